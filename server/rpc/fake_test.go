@@ -228,6 +228,9 @@ func (f *fake) putLocked(r *pb.PutRequest) *mvccpb.KeyValue {
 	if prev != nil {
 		kv.Version, kv.CreateRevision = prev.Version+1, prev.CreateRevision
 	}
+	if prev != nil && r.IgnoreValue {
+		kv.Value = prev.Value
+	}
 	f.write(mvccpb.Event_PUT, kv)
 	return prev
 }

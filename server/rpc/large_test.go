@@ -305,7 +305,6 @@ func checkSilent(t *testing.T, b *budget.Budget, request func() error) {
 func TestSilentClient(t *testing.T) {
 	all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
 	sorted := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), SortOrder: pb.RangeRequest_DESCEND}
-	value := []byte(strings.Repeat("v", 50_000))
 	for name, request := range map[string]func(ctx context.Context, kv pb.KVClient) error{
 		"range":        func(ctx context.Context, kv pb.KVClient) error { _, err := kv.Range(ctx, all); return err },
 		"sorted range": func(ctx context.Context, kv pb.KVClient) error { _, err := kv.Range(ctx, sorted); return err },
@@ -324,13 +323,15 @@ func TestSilentClient(t *testing.T) {
 			return err
 		},
 		"put": func(ctx context.Context, kv pb.KVClient) error {
-			_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("large"), Value: value, PrevKv: true})
+			// The request is small. Flow control would keep a client that reads nothing from sending many large ones.
+			_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("large"), IgnoreValue: true, PrevKv: true})
 			return err
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				h, b := startLimited(t, 2<<20, 50)
+				h.put("large", strings.Repeat("v", 50_000))
 				if err := request(h.ctx, pb.NewKVClient(h.conn)); err != nil {
 					t.Fatal(err)
 				}
