@@ -48,7 +48,7 @@ func TestStartInAnyOrder(t *testing.T) {
 	m1.start(join()...)
 	n.serves()
 	n.has("m1 m2 m3", "")
-	n.write().stop()
+	n.write().Stop()
 }
 
 // One DNS name has the addresses of all machines.
@@ -113,7 +113,7 @@ func TestBackupsOfEarlierCluster(t *testing.T) {
 	flags := join("--upkeep-backup-to", backups, "--upkeep-settle", "1s")
 	n.start(flags...)
 	w := n.write()
-	w.stop()
+	w.Stop()
 	m1.ctl("backup", "run")
 	for _, m := range n.machines {
 		m.losesDisk()
@@ -128,5 +128,5 @@ func TestBackupsOfEarlierCluster(t *testing.T) {
 	m2.start(flags...)
 	n.serves()
 	n.has("m1 m2 m3", "")
-	w.stop()
+	w.Stop()
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/netns"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -15,7 +16,7 @@ import (
 type machine struct {
 	*proc.Member
 	network *network
-	space   *namespace
+	space   *netns.Namespace
 	etc     string // the directory that the machine has as /etc
 	disk    string // working directory of all commands
 	starts  int
@@ -24,8 +25,9 @@ type machine struct {
 // machine adds a machine to the network.
 func (n *network) machine(name, address string) *machine {
 	n.t.Helper()
-	space, err := newNamespace(n.t)
+	space, err := n.space.Attach(name)
 	must(n.t, err)
+	n.t.Cleanup(space.Close)
 	dir := n.t.TempDir()
 	m := &machine{
 		Member: proc.Prepare(n.t, "unshare", name, "", ""), network: n, space: space,
@@ -34,8 +36,6 @@ func (n *network) machine(name, address string) *machine {
 	must(n.t, os.Mkdir(m.etc, 0o700))
 	must(n.t, os.Mkdir(m.disk, 0o700))
 	must(n.t, os.WriteFile(filepath.Join(m.etc, "nsswitch.conf"), []byte("hosts: files\n"), 0o600)) // so no name is looked up elsewhere
-	must(n.t, n.space.ip("link add "+name+" type veth peer name eth0 netns "+space.path(), "link set "+name+" master bridge up"))
-	must(n.t, space.ip("link set lo up", "link set eth0 up"))
 	n.machines = append(n.machines, m)
 	m.move(address)
 	return m
@@ -44,7 +44,7 @@ func (n *network) machine(name, address string) *machine {
 // move gives the machine another address, also while it runs.
 func (m *machine) move(address string) {
 	m.network.t.Helper()
-	must(m.network.t, m.space.ip("address flush dev eth0", "address add "+address+"/24 dev eth0"))
+	must(m.network.t, m.space.IP("address flush dev eth0", "address add "+address+"/24 dev eth0"))
 	m.network.name(m.Name, address)
 }
 
@@ -74,7 +74,7 @@ func (m *machine) start(flags ...string) {
 	m.starts++
 	command := fmt.Sprintf(`echo "%s"; exec "$0" "$@"`, m.startLine())
 	m.Only(m.arguments(append([]string{"sh", "-euc", command, proc.Build(m.network.t, "upkeep")}, flags...)...)...)
-	m.space.inside(m.Launch)
+	m.space.Inside(m.Launch)
 }
 
 func (m *machine) startLine() string { return fmt.Sprintf("--- start %d of %s ---", m.starts, m.Name) }
@@ -142,7 +142,7 @@ func (m *machine) try(args ...string) (string, error) {
 	cmd := exec.Command("unshare", m.arguments(append([]string{proc.Build(m.network.t, "upkeepctl")}, args...)...)...)
 	var out []byte
 	var err error
-	m.space.inside(func() { out, err = cmd.CombinedOutput() })
+	m.space.Inside(func() { out, err = cmd.CombinedOutput() })
 	return string(out), err
 }
 

@@ -78,13 +78,13 @@ func TestNewAddresses(t *testing.T) {
 	for i, m := range n.machines {
 		m.move(fmt.Sprint(subnet, 21+i))
 	}
-	w.continues()
+	w.Continues()
 	for i, m := range n.machines {
 		m.Kill()
 		m.move(fmt.Sprint(subnet, 31+i))
 	}
 	n.start(join()...)
-	w.stop()
+	w.Stop()
 	for name, m := range n.members() {
 		if m.ID != before[name].ID {
 			t.Errorf("%s has another ID", name)
@@ -109,7 +109,7 @@ func TestNewAddressWithoutNames(t *testing.T) {
 			return slices.Equal(slices.Concat(m.PeerURLs, m.ClientURLs), []string{"http://" + address + ":2380", "http://" + address + ":2379"})
 		})
 	}
-	w.stop()
+	w.Stop()
 }
 
 func TestEmptyDisk(t *testing.T) {
@@ -120,7 +120,7 @@ func TestEmptyDisk(t *testing.T) {
 	m1.start(join()...)
 	m1.serves()
 	n.has("m1 m2 m3", "")
-	w.stop()
+	w.Stop()
 	if n.members()["m1"].ID == before["m1"].ID {
 		t.Error("m1 has its old ID")
 	}
@@ -140,7 +140,7 @@ func TestOldDisk(t *testing.T) {
 	m1.start(join()...)
 	n.eventually("m1 has another ID", func() bool { m := n.members()["m1"]; return m != nil && m.ID != before["m1"].ID })
 	n.has("m1 m2 m3", "")
-	w.stop()
+	w.Stop()
 }
 
 // The fourth and the fifth machine are standbys. One of them replaces a voter that is lost. When the lost machine returns, it is a standby,
@@ -159,7 +159,7 @@ func TestLostVoter(t *testing.T) {
 	if aside, err := filepath.Glob(filepath.Join(m2.disk, "default.etcd", "member.old-*", "snap", "db")); len(aside) != 1 {
 		t.Errorf("m2 has set aside the databases %q, %v; want one", aside, err)
 	}
-	w.stop()
+	w.Stop()
 }
 
 // There is no standby when a voter is lost. The next machine that is started replaces it.
@@ -174,7 +174,7 @@ func TestLostVoterWithoutStandby(t *testing.T) {
 	})
 	n.machine("m4", subnet+"4").start(join()...)
 	n.has("m1 m2 m4", "")
-	w.stop()
+	w.Stop()
 }
 
 func TestWantedSize(t *testing.T) {
@@ -198,7 +198,7 @@ func TestWantedSize(t *testing.T) {
 		}
 		return voters == 3 && learners == 2
 	})
-	w.stop()
+	w.Stop()
 }
 
 // A machine that is taken out of service joins again only if the operator deletes its data.
@@ -218,7 +218,7 @@ func TestLeave(t *testing.T) {
 	must(t, os.RemoveAll(filepath.Join(m3.disk, "default.etcd", "member")))
 	m3.start(join()...)
 	n.has("m1 m3 m4", "")
-	w.stop()
+	w.Stop()
 }
 
 // Two of three members are lost. The survivor continues after one command. One of the others returns without its disk, and one with its old
@@ -226,7 +226,7 @@ func TestLeave(t *testing.T) {
 func TestLostMajority(t *testing.T) {
 	n, m1, m2, m3 := running(t)
 	w := n.write()
-	w.stop()
+	w.Stop()
 	m3.ctl("get", "any key") // after this read, m3 knows which writes are committed
 	m1.losesDisk()
 	m2.Kill()
@@ -237,6 +237,6 @@ func TestLostMajority(t *testing.T) {
 	m3.start(join("--force-new-cluster")...)
 	m2.start(join()...)
 	n.has("m1 m2 m3", "")
-	w.stop()
-	n.write().stop()
+	w.Stop()
+	n.write().Stop()
 }
