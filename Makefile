@@ -11,17 +11,17 @@ RACE      ?=
 TESTFLAGS ?=
 BENCHARGS ?=
 # Random tests that run for as long as they may. tests/longrun divides SECONDS among them.
-LONG_TESTS := TestProcesses|TestMixedProcesses|TestVirtualCluster|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster
-LONG_PACKAGES := $(addprefix ./tests/,linearizability simulation soak e2e compat crash day e2e/steps e2e/ctl mixed)
+LONG_TESTS := TestProcesses|TestMixedProcesses|TestVirtualCluster|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestYear|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster
+LONG_PACKAGES := $(addprefix ./tests/,linearizability simulation soak e2e compat crash day year e2e/steps e2e/ctl mixed)
 # Packages that are tested without the race detector, even with RACE=-race. In most of them, the servers run in other processes, where the
 # race detector of the test cannot see them. TESTFLAGS=-race uses it everywhere.
-WITHOUT_RACE := /packaging/|/cmd/upkeep/learn$$|/tests/(adoption|bench|clients|compat|console|day|e2e|exercises|languages|longrun|machines|maintenance|membership|mixed|models|overload|ports|proc|prove|returning|smoke|soak|tidy)(/|$$)
+WITHOUT_RACE := /packaging/|/cmd/upkeep/learn$$|/tests/(adoption|bench|clients|compat|console|day|e2e|exercises|kubernetes|languages|longrun|machines|maintenance|membership|mixed|models|overload|ports|proc|prove|returning|smoke|soak|tidy|year)(/|$$)
 # Some of these packages do run whole clusters in the process of the test. `make test` can omit the race detector there, because tests/cluster,
 # tests/integrity and tests/simulation test nearly the same code with it. `make test-long` uses it for these packages, too.
 LONG_RACE := $(addprefix ./tests/,maintenance returning)
 # Packages that are tested only with ALL=1. They start hundreds of processes, including older versions of etcd, and take longer than all others
 # together.
-ONLY_WITH_ALL := /tests/(adoption|clients|console|e2e/(badinput|flags|gateway|metrics|steps|tls)|machines|membership|mixed|smoke)$$
+ONLY_WITH_ALL := /tests/(adoption|clients|console|e2e/(badinput|flags|gateway|metrics|steps|tls)|kubernetes|machines|membership|mixed|smoke)$$
 # Tests that run in `make lint` instead.
 TESTED_BY_LINT := ./tests/systems
 LEFT_OUT = $(TESTED_BY_LINT:.%=%)$$$(if $(ALL),,|$(ONLY_WITH_ALL))

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/server/backups"
+	"go.uber.org/zap"
+
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
@@ -17,7 +19,15 @@ import (
 func startJoined(ctx context.Context, cfg *config.Config, opts Options) (*Server, error) {
 	own := *cfg
 	own.RebuildFromPeers = true
-	if machines, err := cfg.Machines(); err == nil { // otherwise, the log contains the addresses of the other members
+	if cfg.JoinStatefulSet != "" {
+		set, stop, err := followStatefulSet(ctx, &own, opts, cmp.Or(opts.Logger, zap.NewNop()))
+		if err != nil {
+			return nil, err
+		}
+		defer stop() // the running member takes over
+		opts.statefulSet = set
+	}
+	if machines, err := own.Machines(); err == nil { // otherwise, the log contains the addresses of the other members
 		for _, m := range machines {
 			own.InitialCluster = append(own.InitialCluster, config.Member{
 				Name: config.MachineName(m, machines), PeerURLs: []string{cfg.PeerScheme() + "://" + m},
@@ -58,9 +68,8 @@ func becomeMember(ctx context.Context, cfg *config.Config, opts Options) error {
 	if err != nil || started {
 		return err
 	}
-	c := settings{cfg, opts.Clients}
 	return stopped(cfg, opts, func(o boot.Options, listen boot.Listen) error {
-		return boot.Join(ctx, o, listen, c.mayFound)
+		return settings{cfg, opts.Clients}.foundOrJoin(ctx, o, listen)
 	})
 }
 
@@ -72,31 +81,6 @@ func errHasLeft(cfg *config.Config) error {
 	}
 	return fmt.Errorf("this machine has left its cluster on purpose, and does not join again by itself: to let it join as a new member, "+
 		"delete %s", data)
-}
-
-// mayFound returns an error if the backup repository has the backups of an earlier cluster. A new, empty cluster would hide that they must
-// be restored.
-func (c settings) mayFound(ctx context.Context) error {
-	to := c.Upkeep.BackupTo
-	if to == "" {
-		return nil
-	}
-	repository, err := backups.Repository(to, c.OpenBackups)
-	if err != nil {
-		return fmt.Errorf("--upkeep-backup-to: %w", err)
-	}
-	found, err := repository.List(ctx)
-	if err != nil {
-		return fmt.Errorf("cannot check whether --upkeep-backup-to %s has backups of an earlier cluster: %w", to, err)
-	}
-	if len(found.Backups)+len(found.Unreadable) == 0 {
-		return nil
-	}
-	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster. To continue with them, stop upkeep on one machine, "+
-		"delete %s, restore them with `upkeepctl restore --from %[1]s --data-dir %[3]s`, and start upkeep again: the others join it. "+
-		"After that, set another location on all machines, because each cluster needs its own. To found an empty cluster instead, "+
-		"set another location now",
-		to, boot.NewDir(c.Config).MemberPath(), c.DataDir)
 }
 
 // openJoining opens the service for machines that were started with --join, and for members that have moved.
@@ -112,7 +96,7 @@ func (s *Server) openJoining() error {
 	s.joining = joining.NewMember(joining.MemberConfig{
 		ID: s.id, ClusterID: s.clusterID, Settings: s.cfg.Config, Founding: state, Secret: secret,
 		Cluster: s.replica.Cluster, Transport: s.transport, Logger: s.logger,
-		HasLeader: func() bool { return s.node.Lead() != 0 }, IsReady: s.life.isReady,
+		HasLeader: func() bool { return s.node.Lead() != 0 }, IsLeader: s.node.IsLeader, IsReady: s.life.isReady,
 		Add:  s.members.AdmitJoining,
 		Move: s.move, Removed: s.removedByOthers,
 	})
@@ -128,13 +112,6 @@ func (s *Server) move(ctx context.Context, peerURLs, clientURLs []string) error 
 	}
 	s.publication.Moved.Store(&clientURLs)
 	return s.publication.Propose(ctx)
-}
-
-// followAddresses keeps the addresses of the members up to date, if this member was started with --join.
-func (s *Server) followAddresses(ctx context.Context) {
-	if s.cfg.Joins() {
-		s.joining.FollowAddresses(ctx)
-	}
 }
 
 // joinsAnew ends a member that was removed from its cluster. With --join, the next start joins the cluster as a new member.

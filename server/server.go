@@ -28,6 +28,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/httpapi"
 	"github.com/upkeep-kv/upkeep/server/inspect"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
+	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
 	"github.com/upkeep-kv/upkeep/server/listen"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/membership"
@@ -70,6 +72,8 @@ type Options struct {
 	// time, and compares it with the times that other members have recorded. If nil, the system's clock is used.
 	Clock   func() time.Time
 	Clients Clients
+
+	statefulSet *statefulset.Set // set by startJoined
 }
 
 // Clients are constructors of clients for other services. They are passed as functions so that only programs that need them link the
@@ -137,6 +141,7 @@ type Server struct {
 	publication membership.Publication
 	maintainer  *maintainer.Maintainer
 	joining     *joining.Member
+	pods        pods
 }
 
 // newServer returns a server whose parts are not open yet.
@@ -148,6 +153,7 @@ func newServer(cfg *config.Config, opts Options) *Server {
 	s.certificates.Now = s.clock
 	o := bootOptions(cfg, opts, &s.certificates)
 	s.logger = o.Logger
+	s.pods.set, s.pods.logger = opts.statefulSet, s.logger
 	s.life = newLifetime(s.logger, s.close)
 	s.metrics = metrics.New(prometheus.NewRegistry(), cfg.ExtensiveMetrics)
 	s.admission = admission{
@@ -306,6 +312,7 @@ func (s *Server) openServices() {
 		ID: s.id, Cluster: r.Cluster, Node: s.node, Transport: s.transport, Leadership: s.leadership,
 		Strict: s.cfg.StrictReconfigCheck, Metrics: s.metrics,
 	}
+	s.pods.members = s.members
 	s.publication = membership.Publication{
 		ID: s.id, Name: s.cfg.Name, ClientURLs: s.cfg.ClientURLs(), PlainLog: s.cfg.PlainLog, Joined: s.cfg.Joins(),
 		Node: s.node, Store: r.Store, Cluster: r.Cluster, Log: s.log, Reached: s.reached,
@@ -330,7 +337,7 @@ func (s *Server) maintained() maintainer.Member {
 		ID: s.id, ClusterID: s.clusterID, Config: s.cfg.Config, Dir: s.dir, Disk: s.disk, Clock: s.clock,
 		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images,
 		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.admission.limit, Space: s.admission.disk,
-		Writers:       s.writers,
+		Writers: s.writers, WantedVoters: s.pods.wantedVoters(),
 		UntilStopping: s.life.untilStopping, Stopping: s.life.stopping,
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
 		Observer: maintainer.Observer{Tasks: o.tasks(), TasksOfOthers: o.tasksOfOthers(), Backups: o.backups()},
@@ -367,14 +374,17 @@ func (s *Server) startLoops() {
 	}
 	failures := watchdog{
 		id: s.id, dir: s.dir, notes: s.notes, node: s.node, backend: s.replica.Backend, life: s.life,
-		leaves: func() bool { return s.replica.Cluster.HasLeft(s.id) }, joins: s.cfg.Joins(),
+		leaves: func() bool { return s.replica.Cluster.HasLeft(s.id) || s.pods.leaving.Load() }, joins: s.cfg.Joins(),
 	}
 	s.life.run(
 		s.join, s.publication.Renew, s.selfCheck.FindDuplicate, version.Follow,
 		s.leases.followLeadership, s.leases.revokeExpired, s.leases.checkpointLeases,
 		full.run, full.watchDisk, s.followMemory, s.snapFiles.purge, failures.watchNode, failures.watchBackend, s.logLostLeader,
-		s.tokenUses().announce, s.followAddresses,
+		s.tokenUses().announce,
 	)
+	if s.cfg.Joins() {
+		s.life.run(s.joining.FollowAddresses, s.joining.CallStrangers, s.pods.follow)
+	}
 	s.life.run(s.maintainer.Loops()...)
 	s.maintainer.Plan()
 }
@@ -396,6 +406,9 @@ func (s *Server) join(ctx context.Context) {
 		// Loading the keys has left about as much garbage as live memory. Return the memory of the garbage to the operating system.
 		debug.FreeOSMemory()
 	}
+	if !s.keepUsers(ctx) {
+		return
+	}
 	s.endpoints.serveClients()
 	close(s.life.ready)
 	if readmitted && s.members.PromoteSelf(ctx, s.maintainer.MayStayLearner, s.logger) {
@@ -403,11 +416,28 @@ func (s *Server) join(ctx context.Context) {
 	}
 }
 
+// keepUsers applies --users-file in the background. It returns true once no client can get in without a password, and false if ctx ends first.
+func (s *Server) keepUsers(ctx context.Context) bool {
+	if s.cfg.UsersFile == "" {
+		return true
+	}
+	keeper := usersfile.Keeper{Path: s.cfg.UsersFile, Auth: s.replica.Auth, CatchUp: s.node.LinearizableRead, Propose: s.log.ProposeOwn, Logger: s.logger}
+	protected := make(chan struct{})
+	s.life.background.Go(func() { keeper.Run(ctx, protected) })
+	select {
+	case <-protected:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // Close transfers leadership if possible, waits for open calls, stops serving, commits the database and releases the data directory. It
-// blocks until all of this is done.
+// blocks until all of this is done. If the member runs in a pod that its StatefulSet no longer has, it also leaves the cluster.
 func (s *Server) Close() error {
 	s.leadership.HandOver()
 	callsEnded := s.endpoints.disconnect()
+	s.pods.leave(s.life)
 	err := s.life.stop(nil)
 	<-s.life.done
 	s.endpoints.awaitLast(callsEnded)

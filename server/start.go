@@ -5,12 +5,16 @@ import (
 	"errors"
 	"io/fs"
 	"net"
+	"net/http"
 	"os"
+	"sync"
 
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/httpapi"
+	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
 	"github.com/upkeep-kv/upkeep/server/listen"
 	"github.com/upkeep-kv/upkeep/server/selfcheck"
 )
@@ -30,6 +34,11 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Server, erro
 	cfg.Complete()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
+	}
+	if cfg.UsersFile != "" {
+		if _, err := usersfile.Read(cfg.UsersFile); err != nil {
+			return nil, err
+		}
 	}
 	if cfg.Joins() {
 		return startJoined(ctx, cfg, opts)
@@ -102,12 +111,16 @@ func rebuildStopped(ctx context.Context, cfg *config.Config, opts Options, note 
 }
 
 // stopped calls the function do for a member that is not running. do can open the ports for peers. They are closed when it returns.
+// While they are open, --listen-metrics-urls tell probes that the process is alive, so that it is not killed for waiting.
 func stopped(cfg *config.Config, opts Options, do func(boot.Options, boot.Listen) error) error {
 	own := new(*cfg)
-	own.ListenClientURLs, own.ListenClientHTTPURLs, own.ListenMetricsURLs = nil, nil, nil // no clients are served meanwhile
+	own.ListenClientURLs, own.ListenClientHTTPURLs = nil, nil // no clients are served meanwhile
 	var certificates listen.Certificates
 	var ports listen.Listeners
 	defer ports.Close()
+	probes := &http.Server{Handler: httpapi.WaitingHandler(), ReadHeaderTimeout: readHeaderTimeout}
+	var serving sync.WaitGroup
+	defer func() { probes.Close(); serving.Wait() }()
 	o := bootOptions(own, opts, &certificates)
 	return do(o, func() ([]net.Listener, error) {
 		err := errors.Join(certificates.Open(own, o.Logger), ports.Open(own, opts.Listen), certificates.SelfSign(own, o.Logger))
@@ -115,6 +128,9 @@ func stopped(cfg *config.Config, opts Options, do func(boot.Options, boot.Listen
 			return nil, err
 		}
 		ports.Secure(certificates, o.Logger)
+		for _, p := range ports.MetricsHTTP {
+			serving.Go(func() { _ = probes.Serve(p) }) // it returns an error when it is closed
+		}
 		var forPeers []net.Listener
 		for _, p := range ports.PeerGRPC {
 			forPeers = append(forPeers, p)

@@ -165,7 +165,7 @@ type JoiningAnswer struct {
 	Founded *Founders `protobuf:"bytes,3,opt,name=founded,proto3" json:"founded,omitempty"`
 	// The reason if the called machine has not confirmed the founders or added the caller, or if its cluster has removed the caller.
 	Refusal string `protobuf:"bytes,4,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// The ID of the caller and the members of the cluster, after the caller was added.
+	// The ID of the caller after it was added. The members of the cluster are also sent to a caller that is a member already.
 	YourId  uint64                 `protobuf:"varint,5,opt,name=your_id,json=yourId,proto3" json:"your_id,omitempty"`
 	Members []*etcdserverpb.Member `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
 	// Whether the caller replaces a voter at its address. It may be set together with a refusal, because the voter may have

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"net/url"
 	"os"
 	"slices"
@@ -72,7 +71,7 @@ const (
 
 // Join writes the log of a machine that has no data: it founds a cluster together with the other machines in --join, or joins theirs. It
 // blocks until this is possible. The function mayFound returns an error if no cluster may be founded, for example because there are backups
-// of an earlier one.
+// of an earlier one. With --found-from, Join returns a RestoreError on one of the machines instead of founding a cluster.
 func Join(ctx context.Context, o Options, listen Listen, mayFound func(context.Context) error) error {
 	b := New(o)
 	if err := b.CheckDirectory(); err != nil {
@@ -182,6 +181,9 @@ func (n *newcomer) answer(_ context.Context, _ string, q *peerpb.JoiningQuestion
 		if err := n.machine.Confirm(joining.ToSet(q.Confirm)); err != nil {
 			a.Refusal = err.Error()
 		}
+		if n.Config.FoundFrom != "" { // an earlier start without the flag may have stored the set
+			a.Refusal = "it was started with --found-from: start all machines with the same flags"
+		}
 	}
 	if q.Admit {
 		a.Refusal = "this machine belongs to no cluster"
@@ -239,6 +241,10 @@ func (n *newcomer) round(ctx context.Context) (done, waits bool, err error) {
 	case founding.Follow:
 		return true, false, n.machine.Follow(d.Set, n.found)
 	case founding.Found:
+		if n.Config.FoundFrom != "" {
+			done, reason = n.chooseRestorer(d.Set)
+			break
+		}
 		done, reason = n.foundTogether(ctx, addresses, d.Set)
 	}
 	if done {
@@ -246,86 +252,6 @@ func (n *newcomer) round(ctx context.Context) (done, waits bool, err error) {
 	}
 	n.report.wait(n.Logger, nil, []string{reason.Error()})
 	return false, false, nil
-}
-
-// address is a peer URL at which a machine in the list may answer.
-type address struct {
-	entry string // for messages
-	url   string
-	err   error // the reason if the entry cannot be resolved
-	// unlisted means that the machine is not in --join, and has called this one.
-	unlisted bool
-}
-
-// resolve returns the addresses of the machines in a list, and the reasons not to found a cluster with this list. With --founders, a DNS
-// name stands for all machines whose addresses it has.
-func (n *newcomer) resolve(ctx context.Context, list []string) (addresses []address, problems []string) {
-	at := func(machine string) string { return (&url.URL{Scheme: n.Config.PeerScheme(), Host: machine}).String() }
-	for _, machine := range list {
-		host, port, _ := net.SplitHostPort(machine)
-		if net.ParseIP(host) != nil || host == "localhost" {
-			addresses = append(addresses, address{entry: machine, url: at(machine)})
-			continue
-		}
-		ips, err := n.lookup(ctx, host)
-		switch {
-		case err != nil:
-			addresses = append(addresses, address{entry: machine, err: err})
-		case n.Config.Founders == 0 || len(ips) == 0:
-			addresses = append(addresses, address{entry: machine, url: at(machine)})
-			if len(ips) > 1 {
-				problems = append(problems, fmt.Sprintf("%s has the addresses %s: if they are several machines, add --founders with their number; "+
-					"otherwise, list one address of the machine", host, strings.Join(ips, ", ")))
-			}
-		default:
-			for _, ip := range ips {
-				one := net.JoinHostPort(ip, port)
-				addresses = append(addresses, address{entry: one, url: at(one)})
-			}
-		}
-	}
-	if own, _ := os.Hostname(); len(list) == 1 && n.Config.Founders == 0 && !isOwnName(list[0], own) {
-		problems = append(problems, fmt.Sprintf("%s is the only machine in --join: if it is to found a cluster of one member, add --founders 1",
-			list[0]))
-	}
-	return addresses, problems
-}
-
-// isOwnName reports whether a machine in a list has an IP address, or the host name of this machine. Any other name may get the addresses
-// of more machines later.
-func isOwnName(machine, own string) bool {
-	host, _, _ := net.SplitHostPort(machine)
-	first, _, _ := strings.Cut(host, ".")
-	own, _, _ = strings.Cut(strings.ToLower(own), ".")
-	return net.ParseIP(host) != nil || host == "localhost" || first == own
-}
-
-// lookup returns the addresses at which other machines reach a host: those of IPv4, or if there are none, those of IPv6. The result is
-// empty if the host has only loopback addresses. On many systems, /etc/hosts contains one for the name of the machine itself.
-func (n *newcomer) lookup(ctx context.Context, host string) ([]string, error) {
-	resolver := n.Resolver
-	if resolver == nil {
-		resolver = net.DefaultResolver
-	}
-	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
-	defer cancel()
-	found, err := resolver.LookupNetIP(ctx, "ip", host)
-	if err != nil {
-		return nil, err
-	}
-	for i := range found {
-		found[i] = found[i].Unmap()
-	}
-	found = slices.DeleteFunc(found, netip.Addr.IsLoopback)
-	if is4 := slices.ContainsFunc(found, netip.Addr.Is4); is4 {
-		found = slices.DeleteFunc(found, func(a netip.Addr) bool { return !a.Is4() })
-	}
-	slices.SortFunc(found, netip.Addr.Compare)
-	var texts []string
-	for _, a := range slices.Compact(found) {
-		texts = append(texts, a.String())
-	}
-	return texts, nil
 }
 
 // askAll asks all addresses at the same time.
@@ -415,6 +341,23 @@ func (n *newcomer) foundTogether(ctx context.Context, addresses []address, set f
 		}
 	}
 	return true, n.machine.Found(n.found)
+}
+
+// RestoreError means that no machine has data, and that this one has to restore --found-from, as the only member of a new cluster.
+type RestoreError struct{ Self config.Member }
+
+func (*RestoreError) Error() string { return "this machine has to restore --found-from" }
+
+// chooseRestorer returns a RestoreError on the machine with the first peer URL. Otherwise it returns false, and the reason to wait.
+//
+// The choice does not depend on the IDs of the disks, so all machines make the same one, whenever they ask. The chosen machine does not answer
+// while it restores, and afterwards it answers as a member. So the others cannot found a second cluster.
+func (n *newcomer) chooseRestorer(set founding.Set) (done bool, reason error) {
+	first := slices.MinFunc(set, func(a, b founding.Founder) int { return slices.Compare(a.PeerURLs, b.PeerURLs) })
+	if first.ID != n.machine.ID() {
+		return false, fmt.Errorf("%s restores --found-from first", first.Name)
+	}
+	return true, &RestoreError{config.Member{Name: first.Name, PeerURLs: first.PeerURLs}}
 }
 
 // found writes the log of a founder.

@@ -100,6 +100,12 @@ type Config struct {
 	Join          []string
 	Founders      int    // number of machines that found the cluster, 0 = one for each entry of Join
 	JoinTokenFile string // "" = no secret
+	// JoinStatefulSet is the name of a StatefulSet of Kubernetes whose pods are the machines. Join is then the name of its headless Service.
+	JoinStatefulSet string
+	// ListMachines, if not nil, returns the result of Machines. It must not block. There is no flag for this.
+	ListMachines func() ([]string, error)
+	// FoundFrom is the backup repository or snapshot file whose data a cluster has when the machines in Join found it; "" = no data.
+	FoundFrom string
 	// Discovery determines how to find the founding members if InitialCluster is empty.
 	Discovery Discovery
 	// ForceNewCluster removes all other members at the start, so that this member forms a cluster of its own.
@@ -120,6 +126,7 @@ type Config struct {
 	AuthToken           string // "simple", "jwt,option=value,...", or "" to issue no tokens
 	AuthTokenTTLSeconds uint   // TTL of simple tokens; 0 = DefaultAuthTokenTTLSeconds
 	BcryptCost          uint
+	UsersFile           string // "" = only clients change the users
 
 	// --- limits ---
 

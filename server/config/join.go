@@ -29,6 +29,8 @@ func joinOptions(c *Config) []*option {
 		list("join", clusterSection, "Machines that form a cluster by themselves: host or host:port, separated by commas, or the path of a file that lists them. A value with a slash is a path. Start every machine with the same value, in any order. A machine that is not in the list joins the cluster of the others. A member that has data continues with it, so the flag can stay.", &c.Join),
 		whole("founders", clusterSection, "0", "Number of machines that found the cluster, if --join contains a DNS name with the addresses of several machines. It must be the number of machines that exist at that time. 0 means one machine for each entry of --join.", &c.Founders),
 		file("join-token-file", clusterSection, "", "File with a secret that all machines of --join share. A machine that does not know it cannot found or join the cluster. The secret itself is never sent.", &c.JoinTokenFile),
+		text("join-statefulset", clusterSection, "", "Name of the Kubernetes StatefulSet to which this pod belongs. --join is then the DNS name of its headless Service. Each replica becomes a voter, and a pod leaves the cluster when the StatefulSet becomes too small for it.", &c.JoinStatefulSet),
+		file("found-from", clusterSection, "", "Backup repository or snapshot file. If none of the machines in --join has data, they found their cluster with this data instead of none. Otherwise the flag has no effect, so it can stay.", &c.FoundFrom),
 	}
 	for _, o := range options {
 		o.upkeepOnly = true
@@ -41,6 +43,9 @@ func (c *Config) Joins() bool { return len(c.Join) > 0 }
 
 // Machines returns the entries of --join as sorted addresses, host:port. If --join is a file, Machines reads it.
 func (c *Config) Machines() ([]string, error) {
+	if c.ListMachines != nil {
+		return c.ListMachines()
+	}
 	entries := c.Join
 	if path := c.joinFile(); path != "" {
 		var err error
@@ -229,8 +234,8 @@ func (c *Config) completeJoin(given func(option string) bool) {
 
 func (c *Config) checkJoin() error {
 	if !c.Joins() {
-		if c.Founders != 0 || c.JoinTokenFile != "" {
-			return errors.New("--founders and --join-token-file have no effect without --join")
+		if c.Founders != 0 || c.JoinTokenFile != "" || c.JoinStatefulSet != "" || c.FoundFrom != "" {
+			return errors.New("--founders, --found-from, --join-statefulset and --join-token-file have no effect without --join")
 		}
 		return nil
 	}
@@ -239,6 +244,9 @@ func (c *Config) checkJoin() error {
 	}
 	if len(c.InitialCluster) > 0 || c.Discovery.Wanted() {
 		return errors.New("--join finds the other members by itself: remove --initial-cluster and the flags for discovery")
+	}
+	if c.JoinStatefulSet != "" && (len(c.Join) > 1 || c.joinFile() != "" || c.Founders != 0) {
+		return errors.New("with --join-statefulset, the pods are the machines: set --join to the DNS name of the headless Service, and remove --founders")
 	}
 	if c.joinFile() != "" {
 		return nil // the member reads the file again and again while it waits, so the file may appear later

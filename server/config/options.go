@@ -171,7 +171,10 @@ func maintenanceOptions(c *Config, r *raw) []*option {
 }
 
 func authOptions(c *Config) []*option {
+	users := file("users-file", authSection, "", "YAML file with users, the files of their passwords, and the prefixes that they may read and write. The member creates these users and enables authentication before it serves clients. It applies changes of the files while it runs.", &c.UsersFile)
+	users.upkeepOnly = true
 	return []*option{
+		users,
 		text("auth-token", authSection, DefaultAuthToken,
 			"Type of authentication tokens: 'simple', or 'jwt,sign-method=M,priv-key=F,pub-key=F,ttl=5m' with M one of RS256 to ES512, PS256 to PS512, HS256 to HS512, EdDSA.", &c.AuthToken),
 		whole("auth-token-ttl", authSection, strconv.Itoa(DefaultAuthTokenTTLSeconds), "Seconds after its last use at which a simple token expires.", &c.AuthTokenTTLSeconds),

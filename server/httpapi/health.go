@@ -42,6 +42,18 @@ func (c Config) handleHealth(mux *http.ServeMux) {
 	)
 }
 
+// WaitingHandler answers for a process that has no running member yet, because it waits for other machines or copies their data. The process is
+// alive, but neither ready nor healthy.
+func WaitingHandler() http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/livez" {
+			http.Error(w, "this member has not started yet; its log says what it waits for", http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = fmt.Fprintln(w, "ok")
+	})
+}
+
 // health returns a single result for all checks, for load balancers. An example is /health?serializable=true&exclude=NOSPACE.
 func (c Config) health(w http.ResponseWriter, r *http.Request) {
 	if !onlyGet(w, r) {

@@ -44,6 +44,7 @@ type clusterView struct {
 	samples   samples
 	own       *memberFigures
 	etcd      *etcdmembers.Caller
+	voters    func() int // Member.WantedVoters
 }
 
 func (v clusterView) Now() time.Time                 { return v.now() }
@@ -173,7 +174,13 @@ func AskFigures(ctx context.Context, through network, m member.Member) *schedule
 }
 
 // Flags returns the policy from this member's flags.
-func (v clusterView) Flags() *schedulepb.Policy { return v.cfg.Upkeep.Policy() }
+func (v clusterView) Flags() *schedulepb.Policy {
+	p := v.cfg.Upkeep.Policy()
+	if v.voters != nil {
+		p.Members = &schedulepb.MembersPolicy{Voters: int32(v.voters())}
+	}
+	return p
+}
 
 // Retained returns the newest revision at which --auto-compaction-retention allows a compaction, or 0 if it allows none.
 func (v clusterView) Retained(now time.Time) maintenance.Retained {

@@ -20,7 +20,7 @@ const foundersLook = 10 * time.Second
 // alone, after a restore or with --force-new-cluster, the number of machines in --join counts. wantFounders acts while this member leads, and
 // only as long as the policy says nothing about members.
 func (m *Maintainer) wantFounders(ctx context.Context) {
-	if !m.member.Config.Joins() {
+	if !m.member.Config.Joins() || m.member.WantedVoters != nil {
 		return
 	}
 	for ctx.Err() == nil {

@@ -34,7 +34,7 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
-// Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups.
+// Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups and WantedVoters.
 type Member struct {
 	ID, ClusterID uint64
 	Config        *config.Config
@@ -64,6 +64,8 @@ type Member struct {
 	SecureClient func(ctx context.Context, conn net.Conn, server *url.URL) (net.Conn, error)
 	// OpenBackups opens the backup store at a location. If nil, only directories are supported.
 	OpenBackups func(location string) (backup.Store, error)
+	// WantedVoters returns the wanted number of voters, if the platform determines it instead of the policy.
+	WantedVoters func() int
 
 	Observer Observer
 	Jobs     *Jobs
@@ -126,7 +128,7 @@ func Open(of Member) *Maintainer {
 	}
 	m.view = clusterView{
 		id: of.ID, now: of.Clock, cfg: cfg, node: of.Node, transport: of.Transport, state: r,
-		samples: samples{r.Timeline, &apply.Timeline{}}, own: m.figures,
+		samples: samples{r.Timeline, &apply.Timeline{}}, own: m.figures, voters: of.WantedVoters,
 		etcd: &etcdmembers.Caller{Secure: of.SecureClient, Token: newRootTokens(r.Auth, of.Log).get},
 	}
 	m.plainLog = plainLogSwitch{of.Publication, m.view, m.schedule, r.Changed.OwnLog, logger}

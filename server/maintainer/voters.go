@@ -1,9 +1,14 @@
 package maintainer
 
+import (
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+)
+
 // MayStayLearner reports whether this member, which is a learner, is not needed as a voter: the cluster has the wanted number of voters, and
 // promotes this member when one of them is lost.
 func (m *Maintainer) MayStayLearner() bool {
-	policy := m.schedule.Now().Policy.GetMembers()
+	policy := m.membersPolicy()
 	self, _ := m.member.State.Cluster.Member(m.member.ID)
 	voters, _ := m.voters()
 	return policy.GetVoters() > 0 && (policy.All || self.Joined) && voters >= int64(policy.Voters)
@@ -11,7 +16,11 @@ func (m *Maintainer) MayStayLearner() bool {
 
 // WantedVoters returns the wanted number of voters, or 0 if only operators change the membership.
 func (m *Maintainer) WantedVoters() int64 {
-	return int64(m.schedule.Now().Policy.GetMembers().GetVoters())
+	return int64(m.membersPolicy().GetVoters())
+}
+
+func (m *Maintainer) membersPolicy() *schedulepb.MembersPolicy {
+	return maintenance.InForce(m.schedule.Now(), m.view.Flags()).GetMembers()
 }
 
 // RunningVoters returns the number of voters that this member reaches, including itself.

@@ -233,7 +233,9 @@ func WithFlags(fromOperators, flags *schedulepb.Policy) *schedulepb.Policy {
 	all.Backup = cmp.Or(all.Backup, flags.GetBackup())
 	all.Integrity = cmp.Or(all.Integrity, flags.GetIntegrity())
 	all.Recover = cmp.Or(all.Recover, flags.GetRecover())
-	all.Members = cmp.Or(all.Members, flags.GetMembers())
+	if fixed := flags.GetMembers(); fixed != nil { // by the replicas of a StatefulSet
+		all.Members = &schedulepb.MembersPolicy{Voters: fixed.Voters, ReplaceAfter: all.Members.GetReplaceAfter(), All: all.Members.GetAll()}
+	}
 	if flags != nil {
 		all.Settle = cmp.Or(all.Settle, flags.Settle)
 	}

@@ -89,6 +89,15 @@ func (m Changer) Remove(ctx context.Context, id uint64) ([]*pb.Member, error) {
 	return slices.DeleteFunc(m.Members(), isRemoved), err
 }
 
+// Drop removes a member on behalf of the cluster, so its machine may join again by itself. It also succeeds if the member was removed before.
+func (m Changer) Drop(ctx context.Context, id uint64) error {
+	err := m.remove(ctx, 0, id, true)
+	if m.Cluster.IsRemoved(id) || id == m.ID && errors.Is(err, raftnode.ErrRemoved) {
+		return nil
+	}
+	return err
+}
+
 func (m Changer) remove(ctx context.Context, term, id uint64, byCluster bool) error {
 	if err := m.strictRemove(id); err != nil {
 		return err

@@ -22,7 +22,10 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 	resp.Before, _ = s.policy()
 	summary := "the flags apply again"
 	if r.Policy != nil {
-		var err error
+		err := s.checkVoters(r.Policy.Members)
+		if err != nil {
+			return nil, err
+		}
 		if resp.Trials, err = s.tryPolicy(resp.Policy, s.View.Figures(ctx)); err != nil {
 			return nil, err
 		}
@@ -32,6 +35,15 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		SetPolicy: &schedulepb.SetPolicy{Policy: r.Policy, Summary: summary},
 	}})
 	return resp, err
+}
+
+// checkVoters returns an error if a new policy changes the number of voters, although a StatefulSet determines it.
+func (s Service) checkVoters(p *schedulepb.MembersPolicy) error {
+	fixed, before := s.View.Flags().GetMembers(), s.Schedule.Now().Policy.GetMembers()
+	if fixed == nil || p == nil || p.Voters == fixed.Voters || before != nil && p.Voters == before.Voters {
+		return nil
+	}
+	return bad("each pod of the StatefulSet is a voter: change their number with `kubectl scale statefulset`")
 }
 
 func policySummary(p *schedulepb.Policy) string {

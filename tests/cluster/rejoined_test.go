@@ -1,9 +1,11 @@
 package cluster_test
 
 import (
+	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -53,6 +55,82 @@ func TestDiskIsLostTwice(t *testing.T) {
 		m.AwaitReady()
 		if m.Server().ID() == id {
 			t.Error("the member has its old ID")
+		}
+	})
+}
+
+// The only member that is left is not in --join, and all machines in the list return without data. They join it instead of founding a cluster,
+// whenever they start.
+func TestListedMachinesJoinTheSurvivor(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined(), cluster.Members(1))
+		listed, survivor := c.Member(0), c.JoinMember()
+		c.Put("k", "v")
+		c.WaitApplied()
+		listed.Kill()
+		listed.Wipe()
+		survivor.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = true })
+		time.Sleep(1500 * time.Millisecond) // between two of the slower rounds in which a member checks the addresses
+		listed.Run()
+		listed.AwaitReady()
+		if listed.Status().Header.ClusterId != survivor.Status().Header.ClusterId {
+			t.Fatal("the machine has founded a second cluster")
+		}
+		c.Refresh()
+	})
+}
+
+// The leader and a standby are not in --join, and both have moved while the standby was off. They find each other through a third member.
+func TestUnlistedMembersMove(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined())
+		leader, standby := c.JoinMember(), c.JoinMember()
+		time.Sleep(10 * time.Second)
+		leader.Promote()
+		standby.Stop()
+		leader.Stop()
+		leader.Host, standby.Host = "127.0.9.1", "127.0.9.2"
+		leader.Run()
+		leader.AwaitReady()
+		time.Sleep(15 * time.Second)
+		c.MoveLeader(leader)
+		standby.Run()
+		standby.AwaitReady()
+	})
+}
+
+// With --found-from, machines without data continue with a snapshot. Later, the flag has no effect, even on the machine that has restored it.
+func TestFoundFromSnapshot(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined())
+		c.Put("k", "saved")
+		file := filepath.Join(t.TempDir(), "snapshot")
+		c.Leader().Snapshot(file)
+		for _, m := range c.Members() {
+			m.Kill()
+			m.Wipe()
+			m.Reconfigure(func(cfg *config.Config) { cfg.FoundFrom = file })
+		}
+		for _, m := range c.Members() {
+			m.Run()
+		}
+		for _, m := range c.Members() {
+			m.AwaitReady()
+		}
+		expectVoters(t, c, 5*time.Minute, "m0 m1 m2")
+		if v, _ := c.Get("k"); v != "saved" {
+			t.Fatalf("k is %q after the founding", v)
+		}
+		c.Put("k", "later")
+		time.Sleep(10 * time.Second)
+		first := c.Member(0)
+		first.Kill()
+		first.Wipe()
+		first.Run()
+		first.AwaitReady()
+		c.Wait("m0 to vote again", first.IsVoter)
+		if resp, err := first.Client().Get(ctx, "k"); err != nil || string(resp.Kvs[0].Value) != "later" {
+			t.Errorf("m0 has %v, %v", resp, err)
 		}
 	})
 }

@@ -13,10 +13,11 @@ func parts() map[string]int {
 	return map[string]int{
 		"TestProcesses":         9,
 		"TestMixedProcesses":    5,
-		"TestVirtualCluster":    14,
+		"TestVirtualCluster":    11,
 		"TestKillAtEveryStep":   5,
-		"TestSimulation":        13,
+		"TestSimulation":        11,
 		"TestDay":               5,
+		"TestYear":              5,
 		"TestSoak":              12,
 		"TestMixedCluster":      5,
 		"TestKillNine":          6,

@@ -40,6 +40,7 @@ func mutations() []mutation {
 		modelMutations(),
 		serviceMutations(),
 		membershipMutations(),
+		joiningMutations(),
 	)
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -35,6 +36,7 @@ type MemberConfig struct {
 	Logger        *zap.Logger
 
 	HasLeader func() bool
+	IsLeader  func() bool
 	IsReady   func() bool
 	// Add adds a learner with the given peer URLs. If a member that does not run has these URLs, Add removes it first.
 	Add func(ctx context.Context, peerURLs []string) error
@@ -54,13 +56,15 @@ type Member struct {
 	mu struct {
 		sync.Mutex
 		peerURLs []string // at which others reach this member, as far as it knows
+		// claimed contains the URLs that each other member has named in its last question. Without a majority, the member list cannot have them.
+		claimed map[uint64][]string
 	}
 }
 
 // NewMember returns a Member.
 func NewMember(c MemberConfig) *Member {
 	m := &Member{MemberConfig: c, run: rand.Text(), asker: Asker{Transport: c.Transport, Secret: c.Secret}}
-	m.mu.peerURLs = c.Settings.PeerURLs()
+	m.mu.peerURLs, m.mu.claimed = c.Settings.PeerURLs(), map[uint64][]string{}
 	return m
 }
 
@@ -85,6 +89,7 @@ func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuest
 		a.Refusal = member.ErrIDRemoved.Error()
 	case from.ClusterId == m.ClusterID && from.MemberId != m.ID:
 		m.Transport.Hint(from.MemberId, from.PeerUrls)
+		a.Members = m.introduce(from)
 	case from.ClusterId == 0 && m.awaits(from.Disk):
 		a.Founded = FromSet(m.Founding.Set)
 	}
@@ -101,6 +106,22 @@ func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuest
 		}
 	}
 	return a
+}
+
+// introduce returns the members with all URLs at which they may be. Two members that are not in --join, and have both moved, can find each other
+// only through a third one.
+func (m *Member) introduce(caller *peerpb.JoiningMachine) (out []*pb.Member) {
+	members := m.Cluster.Members()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.claimed[caller.MemberId] = caller.PeerUrls
+	maps.DeleteFunc(m.mu.claimed, func(id uint64, _ []string) bool {
+		return !slices.ContainsFunc(members, func(one member.Member) bool { return one.ID == id })
+	})
+	for _, one := range members {
+		out = append(out, &pb.Member{ID: one.ID, PeerURLs: slices.Concat(one.PeerURLs, m.mu.claimed[one.ID])})
+	}
+	return out
 }
 
 // awaits reports whether the machine with the given disk has founded this cluster, but has never started. It may then start as one of the
@@ -206,7 +227,7 @@ func (m *Member) check(ctx context.Context) bool {
 		known = m.isSelf(ctx, slices.DeleteFunc(slices.Clone(listed), func(u string) bool { return !m.Settings.ReachesFromOutside(u) }))
 	}
 	others := m.IsReady() && m.reachesOthers() // before it is ready, the member may not know the others
-	if !known || !others || m.listsStrangers() {
+	if !known || !others {
 		if found := m.search(ctx, listed); !known {
 			urls = found
 		}
@@ -224,17 +245,6 @@ func (m *Member) check(ctx context.Context) bool {
 		return false
 	}
 	return others
-}
-
-// listsStrangers reports whether --join contains a machine that is not a member at this address. Such a machine may have lost its data, and must not
-// found another cluster; see boot.Join.
-func (m *Member) listsStrangers() bool {
-	machines, _ := m.Settings.Machines()
-	members := m.Cluster.Members()
-	return slices.ContainsFunc(machines, func(machine string) bool {
-		u := m.urlOf(machine)
-		return !slices.ContainsFunc(members, func(one member.Member) bool { return slices.Contains(one.PeerURLs, u) })
-	})
 }
 
 func (m *Member) reachesOthers() bool {
@@ -304,8 +314,22 @@ func (m *Member) ask(ctx context.Context, to string) *peerpb.JoiningAnswer {
 	return a
 }
 
-// search asks all known addresses who answers there, and tells the transport where the other members are. It returns the URL at which this
-// member reaches itself, or nil if it finds none.
+// askAll asks the URLs that are not in answers yet, all at the same time, and adds the results.
+func (m *Member) askAll(ctx context.Context, urls []string, answers map[string]*peerpb.JoiningAnswer) {
+	urls = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(urls))), func(u string) bool { _, asked := answers[u]; return asked })
+	results := make([]*peerpb.JoiningAnswer, len(urls))
+	var asking sync.WaitGroup
+	for i, u := range urls {
+		asking.Go(func() { results[i] = m.ask(ctx, u) })
+	}
+	asking.Wait()
+	for i, u := range urls {
+		answers[u] = results[i]
+	}
+}
+
+// search asks all known addresses who answers there, and then the addresses that these members know. It tells the transport where the other
+// members are, and returns the URL at which this member reaches itself, or nil if it finds none.
 func (m *Member) search(ctx context.Context, listed []string) (own []string) {
 	var urls []string
 	if machines, err := m.Settings.Machines(); err == nil {
@@ -318,22 +342,25 @@ func (m *Member) search(ctx context.Context, listed []string) (own []string) {
 			urls = append(urls, one.PeerURLs...)
 		}
 	}
-	slices.Sort(urls)
-	urls = slices.Compact(urls)
-	answers := make([]*peerpb.JoiningAnswer, len(urls))
-	var asking sync.WaitGroup
-	for i, u := range urls {
-		asking.Go(func() { answers[i] = m.ask(ctx, u) })
+	answers := map[string]*peerpb.JoiningAnswer{}
+	m.askAll(ctx, urls, answers)
+	urls = nil
+	for _, a := range answers {
+		for _, one := range a.GetMembers() {
+			if one.ID != m.ID {
+				urls = append(urls, one.PeerURLs...)
+			}
+		}
 	}
-	asking.Wait()
+	m.askAll(ctx, urls, answers)
 	host := ""
-	for i, a := range answers {
-		switch {
+	for _, u := range slices.Sorted(maps.Keys(answers)) {
+		switch a := answers[u]; {
 		case a == nil:
 		case a.From.Run == m.run:
-			own = []string{urls[i]}
+			own = []string{u}
 		case a.From.ClusterId == m.ClusterID:
-			m.Transport.Hint(a.From.MemberId, []string{urls[i]})
+			m.Transport.Hint(a.From.MemberId, []string{u})
 			host = a.YourHost
 		}
 	}

@@ -1,0 +1,100 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/server/backups"
+	"github.com/upkeep-kv/upkeep/server/boot"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+)
+
+// foundOrJoin writes the log of a machine that has no data.
+func (c settings) foundOrJoin(ctx context.Context, o boot.Options, listen boot.Listen) error {
+	err := boot.Join(ctx, o, listen, c.mayFound)
+	if chosen := new(boot.RestoreError); errors.As(err, &chosen) {
+		if err = c.restore(ctx, o, chosen.Self); err != nil {
+			return fmt.Errorf("--found-from %s: %w", c.FoundFrom, err)
+		}
+	}
+	return err
+}
+
+// mayFound returns an error if the backup repository has the backups of an earlier cluster. A new cluster would hide that they must be restored.
+func (c settings) mayFound(ctx context.Context) error {
+	to := c.Upkeep.BackupTo
+	if to == "" {
+		return nil
+	}
+	repository, err := backups.Repository(to, c.OpenBackups)
+	if err != nil {
+		return fmt.Errorf("--upkeep-backup-to: %w", err)
+	}
+	found, err := repository.List(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot check whether --upkeep-backup-to %s has backups of an earlier cluster: %w", to, err)
+	}
+	if len(found.Backups)+len(found.Unreadable) == 0 {
+		return nil
+	}
+	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster, and each cluster needs a location of its own. Set another one on "+
+		"all machines. To continue with the data of the earlier cluster, also set --found-from %[1]s", to)
+}
+
+// restoreScratch is the directory, inside the data directory, into which --found-from is restored. A restore needs an empty directory, and the
+// data directory may contain data that was set aside.
+const restoreScratch = "found-from.part"
+
+// restore makes this machine the only member of a cluster with the data in --found-from. If it is interrupted, the machine still has no data.
+func (c settings) restore(ctx context.Context, o boot.Options, self config.Member) error {
+	scratch := filepath.Join(c.DataDir, restoreScratch)
+	if err := os.RemoveAll(scratch); err != nil {
+		return err
+	}
+	defer os.RemoveAll(scratch)
+	o.Logger.Info("no machine has data, so this one restores --found-from", zap.String("from", c.FoundFrom))
+	result, err := c.restoreInto(ctx, snapshot.RestoreOptions{
+		DataDir: scratch, WALDir: c.WALDir, Name: self.Name, InitialAdvertisePeerURLs: self.PeerURLs, Logger: o.Logger,
+		InitialCluster: config.FormatInitialCluster([]config.Member{self}),
+		// The members of the earlier cluster may have had the same URLs. If one of them returns, it must not count as a member of this one.
+		InitialClusterToken: rand.Text(),
+	})
+	if err != nil {
+		return err
+	}
+	own := boot.NewDir(c.Config).MemberPath()
+	if err := os.RemoveAll(own); err != nil { // it contains only the ID of the disk
+		return err
+	}
+	if err := vfs.RenameDurably(o.Disk.Files(), filepath.Join(scratch, filepath.Base(own)), own); err != nil {
+		return err
+	}
+	o.Logger.Info("founded a cluster with the restored data; the other machines join it", zap.Int64("revision", result.Revision))
+	return nil
+}
+
+// restoreInto restores a snapshot file, or the newest backup of a repository.
+func (c settings) restoreInto(ctx context.Context, options snapshot.RestoreOptions) (snapshot.RestoreResult, error) {
+	if info, err := os.Stat(c.FoundFrom); err == nil && !info.IsDir() {
+		options.SnapshotPath = c.FoundFrom
+		return snapshot.Restore(ctx, options)
+	}
+	repository, err := backups.Repository(c.FoundFrom, c.OpenBackups)
+	if err != nil {
+		return snapshot.RestoreResult{}, err
+	}
+	plan, err := repository.PlanRestore(ctx, backup.Target{})
+	if err != nil {
+		return snapshot.RestoreResult{}, err
+	}
+	return plan.Run(ctx, options)
+}

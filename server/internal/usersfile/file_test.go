@@ -1,0 +1,49 @@
+package usersfile
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func readText(t testing.TB, text string) (Users, error) {
+	dir := t.TempDir()
+	for name, content := range map[string]string{"users": text, "plain": " pass word ", "windows": "\ufeffsecret\r\n", "empty": "\n", "long": strings.Repeat("p", 73)} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return Read(filepath.Join(dir, "users"))
+}
+
+const withRoot = "root: {password-file: plain}\n"
+
+func TestPasswords(t *testing.T) {
+	users, err := readText(t, "\ufeff"+withRoot+"a:\r\n  password-file: windows\r\n")
+	if err != nil || users["root"].password != " pass word " || users["a"].password != "secret" {
+		t.Errorf("%+v, %v", users, err)
+	}
+}
+
+var mistakes = map[string]string{
+	"":                          "the user root is missing",
+	"- root":                    "expected names of users",
+	"root: {password: plain}":   `unknown field "password"`,
+	withRoot + withRoot:         "already set",
+	"root:":                     `user "root" has no password-file`,
+	"root: {password-file: x}":  "no such file",
+	withRoot + `"": {read: []}`: "the name of a user must have 1 to 1024 bytes",
+
+	"root: {password-file: plain, read: [a]}": "root may read and write all keys",
+	withRoot + "a: {password-file: empty}":    "has 0 bytes, and a password must have 1 to 72",
+	withRoot + "a: {password-file: long}":     "has 73 bytes",
+}
+
+func TestMistakes(t *testing.T) {
+	for text, want := range mistakes {
+		if _, err := readText(t, text); err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "--users-file ") {
+			t.Errorf("%q: %v, want %q", text, err, want)
+		}
+	}
+}

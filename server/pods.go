@@ -1,0 +1,144 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
+	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/membership"
+	"github.com/upkeep-kv/upkeep/server/proposal"
+)
+
+const (
+	// askPatience is how long a member that stops tries to learn from the API server whether its pod is surplus.
+	askPatience = 10 * time.Second
+	// leavePatience is how long it then tries to leave. Both together must fit into the grace period of the pod, which is a minute in the chart.
+	leavePatience = 35 * time.Second
+)
+
+// followStatefulSet takes the list of machines in cfg from the StatefulSet of this pod. It keeps the list up to date until stop is called.
+func followStatefulSet(ctx context.Context, cfg *config.Config, opts Options, logger *zap.Logger) (set *statefulset.Set, stop func(), err error) {
+	service, err := cfg.Machines()
+	if err != nil {
+		return nil, nil, err
+	}
+	if set, err = statefulset.Open(cfg.JoinStatefulSet, service[0], opts.Dial, logger); err != nil {
+		return nil, nil, err
+	}
+	cfg.ListMachines = set.Machines
+	_, _ = set.Ask(ctx) // it logs the error, and a member with data starts anyway
+	ctx, cancel := context.WithCancel(ctx)
+	var following sync.WaitGroup
+	following.Go(func() { set.Follow(ctx) })
+	return set, func() { cancel(); following.Wait(); set.Close() }, nil
+}
+
+// pods removes the members whose pods no longer belong to the StatefulSet. They count as removed by the cluster, so they join again if the
+// StatefulSet grows.
+type pods struct {
+	set     *statefulset.Set // nil without --join-statefulset
+	members membership.Changer
+	logger  *zap.Logger
+	leaving atomic.Bool // set before this member removes itself
+}
+
+// follow keeps the number of replicas up to date. While this member leads, it removes the surplus members that have ended without leaving.
+func (p *pods) follow(ctx context.Context) {
+	if p.set == nil {
+		return
+	}
+	defer p.set.Close()
+	for {
+		// Read the members first. Otherwise, a pod could join in between, and seem surplus according to the earlier number.
+		members := p.members.Cluster.Members()
+		if replicas, err := p.set.Ask(ctx); err == nil && p.members.Node.IsLeader() {
+			_ = p.dropEnded(ctx, p.set.Surplus(members, replicas)) // the next round tries again
+		}
+		if pace.Sleep(ctx, statefulset.Interval) != nil {
+			return
+		}
+	}
+}
+
+// dropEnded removes the given members, except for those that answer.
+func (p *pods) dropEnded(ctx context.Context, surplus []member.Member) error {
+	for _, m := range surplus {
+		if m.ID == p.members.ID || !p.members.Transport.ActiveSince(m.ID).IsZero() {
+			continue
+		}
+		if err := p.members.Drop(ctx, m.ID); err != nil {
+			return err
+		}
+		p.logger.Info("removed a member whose pod no longer belongs to the StatefulSet", zap.String("name", m.Name),
+			zap.String("member-id", identity.Hex(m.ID)))
+	}
+	return nil
+}
+
+// leave is called before this member stops. It removes the member from the cluster if its pod is surplus.
+//
+// Several pods may do this at the same time. Each of them keeps voting until it has been removed, so the majority is never lost. Surplus
+// members that have already ended go first: the cluster would otherwise depend on them.
+func (p *pods) leave(life *lifetime) {
+	if p.set == nil || life.isStopping() {
+		return
+	}
+	defer p.set.Close()
+	replicas := p.currentReplicas()
+	surplus := func() []member.Member { return p.set.Surplus(p.members.Cluster.Members(), replicas) }
+	if !slices.ContainsFunc(surplus(), func(m member.Member) bool { return m.ID == p.members.ID }) {
+		return
+	}
+	p.leaving.Store(true)
+	p.logger.Info("leaving the cluster, because the StatefulSet has become smaller", zap.Int("replicas", replicas))
+	ctx, cancel := context.WithTimeout(context.Background(), leavePatience)
+	defer cancel()
+	for {
+		err := p.dropEnded(ctx, surplus())
+		if err == nil {
+			err = p.members.Drop(ctx, p.members.ID)
+		}
+		if err == nil || life.isStopping() { // the member also stops if another one has removed it
+			return
+		}
+		if pace.Sleep(ctx, proposal.RetryInterval) != nil {
+			p.logger.Error("could not leave the cluster. If the remaining pods have no majority, scale the StatefulSet up again, and scale it "+
+				"down when all pods are ready", zap.Error(err))
+			return
+		}
+	}
+}
+
+// currentReplicas returns the number of replicas. If the API server does not tell it, the last known number applies, or 0 if there is none.
+func (p *pods) currentReplicas() int {
+	ctx, cancel := context.WithTimeout(context.Background(), askPatience)
+	defer cancel()
+	for {
+		replicas, err := p.set.Ask(ctx)
+		if err == nil {
+			return replicas
+		}
+		if errors.Is(err, statefulset.ErrRefused) || pace.Sleep(ctx, proposal.RetryInterval) != nil {
+			replicas, _ = p.set.Replicas()
+			return replicas
+		}
+	}
+}
+
+// wantedVoters returns a function for the number of voters that the StatefulSet requires, or nil without --join-statefulset.
+func (p *pods) wantedVoters() func() int {
+	if p.set == nil {
+		return nil
+	}
+	return func() int { return p.set.Voters(p.members.Cluster.Members()) }
+}

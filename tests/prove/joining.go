@@ -1,0 +1,54 @@
+package main
+
+// joiningMutations break clusters that form by themselves, and what they need on Kubernetes.
+func joiningMutations() []mutation {
+	return []mutation{{
+		what:    "joining: machines that have lost their data found a cluster beside a member that is not in their list",
+		file:    "server/internal/joining/strangers.go",
+		old:     "m.Settings.ElectionTimeout/2",
+		mutated: "checkInterval",
+		tests:   []suite{{"tests/cluster", "TestListedMachinesJoinTheSurvivor"}},
+	}, {
+		what:    "joining: two members that are not in the list, and have moved, never find each other",
+		file:    "server/internal/joining/member.go",
+		old:     "a.Members = m.introduce(from)",
+		mutated: "",
+		tests:   []suite{{"tests/cluster", "TestUnlistedMembersMove"}},
+	}, {
+		what:    "joining: every machine restores --found-from, as a cluster of its own",
+		file:    "server/boot/newcomer.go",
+		old:     "first := slices.MinFunc(set, func(a, b founding.Founder) int { return slices.Compare(a.PeerURLs, b.PeerURLs) })",
+		mutated: "first := set.Find(n.machine.ID())",
+		tests:   []suite{{"tests/cluster", "TestFoundFromSnapshot"}},
+	}, {
+		what:    "joining: a machine that does not answer counts as one without data",
+		file:    "server/internal/founding/decide.go",
+		old:     "d.Missing = append(d.Missing, a.Entry)",
+		mutated: "",
+		tests:   []suite{{"server/internal/founding", "Test.*"}},
+	}, {
+		what:    "joining: all pods leave the cluster when their StatefulSet is switched off",
+		file:    "server/internal/statefulset/statefulset.go",
+		old:     " || n < replicas || replicas == 0",
+		mutated: " || n < replicas",
+		tests:   []suite{{"server/internal/statefulset", "TestSurplusAndVoters"}},
+	}, {
+		what:    "joining: the planner removes a pod that stays when the StatefulSet shrinks",
+		file:    "server/internal/statefulset/statefulset.go",
+		old:     "(!isPod || n >= replicas)",
+		mutated: "(!isPod || n < 0*replicas)",
+		tests:   []suite{{"server/internal/statefulset", "TestSurplusAndVoters"}},
+	}, {
+		what:    "users file: a member with an old copy brings the old password back",
+		file:    "server/internal/usersfile/keeper.go",
+		old:     "if err == nil && !users.equal(applied) {",
+		mutated: "if err == nil && len(applied) >= 0 {",
+		tests:   []suite{{"tests/cluster", "TestUsersFileChangesSlowly"}},
+	}, {
+		what:    "users file: a user that was removed from the file stays",
+		file:    "server/internal/usersfile/keeper.go",
+		old:     "errs = append(errs, k.deleteOthers(ctx, users))",
+		mutated: "",
+		tests:   []suite{{"tests/cluster", "TestUsersFile"}},
+	}}
+}
