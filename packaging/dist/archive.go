@@ -16,10 +16,7 @@ func (r *release) archive(tree string, p platform) error {
 	if p.system == "windows" {
 		return r.pack(tree, ".zip", func(w io.Writer) packer { return &zipper{zip.NewWriter(w)} })
 	}
-	return r.pack(tree, ".tar.gz", func(w io.Writer) packer {
-		compressed := gzip.NewWriter(w)
-		return &tarrer{tar.NewWriter(compressed), compressed}
-	})
+	return r.pack(tree, ".tar.gz", newTarrer)
 }
 
 // packer is an archive format.
@@ -66,6 +63,11 @@ func (r *release) pack(tree, suffix string, format func(io.Writer) packer) (err 
 type tarrer struct {
 	*tar.Writer
 	compressed *gzip.Writer
+}
+
+func newTarrer(w io.Writer) packer {
+	compressed := gzip.NewWriter(w)
+	return &tarrer{tar.NewWriter(compressed), compressed}
 }
 
 func (t *tarrer) add(name string, info os.FileInfo, content io.Reader) error {

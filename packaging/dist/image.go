@@ -1,8 +1,11 @@
 package main
 
 import (
+	"encoding/pem"
 	"os"
 	"path/filepath"
+
+	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
 // addToImage adds the programs of a platform to the directory from which container images are
@@ -11,6 +14,7 @@ import (
 //	Containerfile
 //	linux/amd64/     the programs; there is one such directory per processor
 //	root/data/       empty
+//	authorities.crt  the public certificate authorities, for backups to a bucket
 func (r *release) addToImage(tree string, p platform) error {
 	image := filepath.Join(r.out, "image")
 	programs := filepath.Join(image, p.system, p.processor)
@@ -31,5 +35,19 @@ func (r *release) addToImage(tree string, p platform) error {
 	if err := write(filepath.Join(image, "Containerfile"), text, 0o644); err != nil {
 		return err
 	}
+	if err := write(filepath.Join(image, "authorities.crt"), authorities(), 0o644); err != nil {
+		return err
+	}
 	return r.dateAll(image)
+}
+
+// authorities returns the certificate authorities that Mozilla trusts, as the Go project publishes them. Those that are trusted only
+// under further conditions are left out, because a file cannot express these.
+func authorities() (text []byte) {
+	for root := range bundle.Roots() {
+		if root.Constraint == nil {
+			text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
+		}
+	}
+	return text
 }

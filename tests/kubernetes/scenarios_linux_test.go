@@ -1,0 +1,257 @@
+package kubernetes
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestScenarios runs all scenarios in one Kubernetes cluster, which takes long to start. Each has a namespace with its name.
+func TestScenarios(t *testing.T) {
+	p := startPlane(t)
+	for name, scenario := range map[string]func(*release){
+		"install":     (*release).install,
+		"pods":        (*release).losePods,
+		"node":        (*release).loseNode,
+		"scale":       (*release).scale,
+		"scale-ended": (*release).scaleWithEndedPod,
+		"update":      (*release).update,
+		"restart":     (*release).restartAll,
+		"secrets":     (*release).rotateSecrets,
+		"backups":     (*release).restoreBackups,
+		"parents":     (*release).parentCharts,
+		"from-etcd":   (*release).replaceEtcd,
+		"manual":      (*release).valuesOfManual,
+		"etcd":        (*release).compareWithEtcd,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			scenario(p.newRelease(t, name))
+		})
+	}
+}
+
+// install types the first commands of the manual.
+func (r *release) install() {
+	for _, block := range blocks(r.t, "sh")[:2] { // with helm, and with kubectl
+		out := ""
+		for line := range strings.Lines(strings.ReplaceAll(block, "&&", "\n")) {
+			words := strings.Fields(line)
+			if command, isExec := strings.CutPrefix(line, "kubectl exec upkeep-0 -- upkeepctl "); isExec {
+				out = r.ctl(0, strings.Fields(command)...)
+			} else {
+				r.run(words[0], words[1:]...)
+			}
+		}
+		if out != "OK\n" {
+			r.t.Errorf("these commands print %q:\n%s", out, block)
+		}
+		r.has(3)
+		zones := map[string]bool{}
+		for i := range 3 {
+			node := r.pod(i).Spec.NodeName
+			zones[strings.Replace(node, "node-3", "node-0", 1)] = true // these two are in the same zone
+		}
+		if len(zones) != 3 {
+			r.t.Errorf("the pods are only in the zones of %v", zones)
+		}
+		if strings.HasPrefix(block, "helm") {
+			// The volumes stay, and so must the members, although their pods are deleted together.
+			r.run("helm", "uninstall", "upkeep", "--wait", "--cascade=foreground")
+			r.has(0)
+		}
+	}
+	if out := r.ctl(1, "get", "greeting", "--write-out=fields"); !strings.Contains(out, `"Version" : 2`) {
+		r.t.Errorf("the second installation has not continued with the data of the first:\n%s", out)
+	}
+}
+
+func (r *release) losePods() {
+	r.deploy("")
+	cluster := r.has(3)
+	w := r.write()
+	for _, lose := range []func(n int){
+		func(n int) { r.run("kubectl", "delete", "pod", r.podName(n)) },
+		r.deleteWithVolume,
+		func(n int) { r.run("kubectl", "drain", r.pod(n).Spec.NodeName) },
+	} {
+		n := r.leader(3)
+		old := r.pod(n)
+		lose(n)
+		w.Continues()
+		r.replaced(n, old)
+		if r.has(3) != cluster {
+			r.t.Fatal("the pods have founded another cluster")
+		}
+	}
+	w.Stop()
+}
+
+func (r *release) deleteWithVolume(n int) {
+	r.run("kubectl", "delete", "pvc/data-"+r.podName(n), "pod/"+r.podName(n), "--wait=false")
+}
+
+// loseNode switches the node of the leader off. The cloud provider then deletes its object, and Kubernetes replaces the pod a minute later.
+func (r *release) loseNode() {
+	r.deploy("")
+	r.has(3)
+	w := r.write()
+	n := r.leader(3)
+	old := r.pod(n)
+	r.kubelet.power(old.Spec.NodeName, false)
+	r.run("kubectl", "delete", "node", old.Spec.NodeName)
+	w.Continues()
+	// While one member is missing, the disruption budget protects the others. The controller of nodes, which is off, would mark the pod.
+	must(r.t, r.call(r.t.Context(), http.MethodPatch, old.path()+"/status", []byte(`{"status": {"conditions": [{"type": "Ready", "status": "False"}]}}`), nil))
+	eventually(r.t, "an eviction is refused", func() error {
+		other := r.pod((n + 1) % 3)
+		err := r.call(r.t.Context(), http.MethodPost, other.path()+"/eviction?dryRun=All",
+			fmt.Appendf(nil, `{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": %q}}`, other.Metadata.Name), nil)
+		if err == nil || !strings.Contains(err.Error(), "disruption budget") {
+			return fmt.Errorf("the result is %v", err)
+		}
+		return nil
+	})
+	r.replaced(n, old)
+	r.has(3)
+	w.Stop()
+}
+
+func (r *release) scale() {
+	const values = "{replicaCount: %d, extraEnvVars: [{name: UPKEEP_SETTLE, value: 1s}]}" // one promotion soon after the other
+	r.deploy(fmt.Sprintf(values, 1))
+	cluster := r.has(1)
+	w := r.write()
+	r.deploy(fmt.Sprintf(values, 3))
+	r.has(3)
+	for _, n := range []int{5, 3, 1, 3} { // at the end, the pods get the volumes of members that have left
+		r.scaleTo(n)
+		if r.has(n) != cluster {
+			r.t.Fatal("the pods have founded another cluster")
+		}
+		w.Continues()
+	}
+	w.Stop()
+	if n := r.started(); n != 7 {
+		r.t.Errorf("%d pods have started, want 7: a change of the size must not restart any", n)
+	}
+	if out, err := r.pod(0).exec("upkeepctl", "maintenance", "policy", "set", "--voters", "5"); err == nil || !strings.Contains(string(out), "kubectl scale") {
+		r.t.Errorf("setting the number of voters: %v: %s", err, out)
+	}
+	r.scaleTo(0)
+	r.has(0)
+	r.scaleTo(3)
+	r.has(3)
+	w.Stop()
+}
+
+func (r *release) scaleTo(n int) {
+	r.t.Helper()
+	r.run("kubectl", "scale", "statefulset", r.name, fmt.Sprint("--replicas=", n))
+}
+
+// scaleWithEndedPod shrinks the cluster to one pod while another one cannot leave, because its node is off. The leader is surplus, too.
+func (r *release) scaleWithEndedPod() {
+	r.deploy("")
+	r.has(3)
+	w := r.write()
+	ended := r.pod(1)
+	if r.leader(3) == 1 {
+		ended = r.pod(2)
+	}
+	r.kubelet.power(ended.Spec.NodeName, false)
+	r.scaleTo(1)
+	r.run("kubectl", "delete", "pod", ended.Metadata.Name, "--force")
+	r.has(1)
+	w.Continues()
+	w.Stop()
+}
+
+// update installs another image and a larger quota, which restarts one pod after the other.
+func (r *release) update() {
+	r.deploy("quotaBackendBytes: 1GiB")
+	r.has(3)
+	w := r.write()
+	r.deploy("{image: {tag: next}, quotaBackendBytes: 4294967296}")
+	r.rolledOut()
+	r.has(3)
+	w.Stop()
+	if w.Failed() > 3 || r.started() != 6 {
+		r.t.Errorf("%d writes have failed, and %d pods have started", w.Failed(), r.started())
+	}
+	if out := r.ctl(0, "endpoint", "status", "--cluster", "--write-out=json"); strings.Count(out, `"dbSizeQuota":4294967296`) != 3 {
+		r.t.Errorf("not all members have the new quota: %s", out)
+	}
+}
+
+func (r *release) restartAll() {
+	r.deploy("")
+	cluster := r.has(3)
+	w := r.write()
+	r.run("kubectl", "delete", "pods", "--all")
+	r.has(3)
+	w.Continues()
+
+	for i := range 3 {
+		r.kubelet.power(r.pod(i).Spec.NodeName, false)
+	}
+	before := r.pod(0).sandbox.Load()
+	eventually(r.t, "all pods have ended", func() error {
+		if r.pod(0).sandbox.Load() != nil || r.pod(1).sandbox.Load() != nil || r.pod(2).sandbox.Load() != nil {
+			return errors.New("one still runs")
+		}
+		return nil
+	})
+	// One node returns first. Its member has no majority, but the probes must find it alive.
+	r.kubelet.power(r.pod(0).Spec.NodeName, true)
+	r.isAliveButNotReady(0)
+	for i := range 3 {
+		r.kubelet.power(r.pod(i).Spec.NodeName, true)
+	}
+	w.Continues()
+	if r.has(3) != cluster || r.pod(0).sandbox.Load() == before {
+		r.t.Error("the pods have founded another cluster, or have kept their addresses")
+	}
+	w.Stop()
+}
+
+// isAliveButNotReady waits until a pod passes its liveness probe, and checks that it does not pass its readiness probe.
+func (r *release) isAliveButNotReady(n int) {
+	r.t.Helper()
+	eventually(r.t, r.podName(n)+" is alive", func() error {
+		if !r.passes(n, r.pod(n).Spec.Containers[0].LivenessProbe) {
+			return errors.New("its probe fails")
+		}
+		return nil
+	})
+	if r.passes(n, r.pod(n).Spec.Containers[0].ReadinessProbe) {
+		r.t.Errorf("%s is ready", r.podName(n))
+	}
+}
+
+func (r *release) passes(n int, probe *probeSpec) bool {
+	s := r.pod(n).sandbox.Load()
+	return s != nil && r.pod(n).passes(s, probe)
+}
+
+// valuesOfManual passes each example of the manual to helm lint, and to the API server in a dry run. Then it does so for all of them together.
+func (r *release) valuesOfManual() {
+	var all []string
+	for _, block := range blocks(r.t, "yaml") {
+		if !strings.HasPrefix(block, "dependencies:") {
+			all = append(all, "--values="+r.file(block))
+		}
+	}
+	if len(all) < 5 {
+		r.t.Fatalf("%s has only %d examples", manual, len(all))
+	}
+	for _, values := range append(slices.Collect(slices.Chunk(all, 1)), all) {
+		r.run("helm", append([]string{"lint", "--strict", chart}, values...)...)
+		rendered := r.t.TempDir()
+		r.run("helm", append([]string{"template", "upkeep", chart, "--output-dir", rendered}, values...)...)
+		r.run("kubectl", "apply", "--dry-run=server", "--warnings-as-errors", "--recursive", "--filename", rendered)
+	}
+}
