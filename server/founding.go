@@ -55,6 +55,7 @@ func (c settings) mayFound(ctx context.Context) error {
 const restoreScratch = "found-from.part"
 
 // restore makes this machine the only member of a cluster with the data in --found-from. If it is interrupted, the machine still has no data.
+// The exception is a log in --wal-dir, which is complete a moment before the database: the next start then refuses this log.
 func (c settings) restore(ctx context.Context, o boot.Options, self config.Member) error {
 	scratch := filepath.Join(c.DataDir, restoreScratch)
 	if err := os.RemoveAll(scratch); err != nil {

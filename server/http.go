@@ -25,6 +25,8 @@ type httpState struct {
 	cluster *member.Cluster
 	alarms  *quota.Alarms
 	learner *atomic.Bool
+	// unfit returns the reason if clients should use other members, although this one can read.
+	unfit func() error
 }
 
 func (h httpState) Alarms() []string {
@@ -40,6 +42,9 @@ func (h httpState) IsLearner() bool { return h.learner.Load() }
 
 func (h httpState) Read(ctx context.Context, linearizable bool) error {
 	if linearizable {
+		if err := h.unfit(); err != nil {
+			return err
+		}
 		if err := h.node.LinearizableRead(ctx); err != nil {
 			if ctx.Err() != nil {
 				return err
@@ -57,7 +62,17 @@ func (h httpState) Versions() httpapi.Versions {
 }
 
 func (s *Server) httpState() httpState {
-	return httpState{s.node, s.replica.Store, s.replica.Cluster, s.replica.Alarms, &s.replica.Learner}
+	return httpState{s.node, s.replica.Store, s.replica.Cluster, s.replica.Alarms, &s.replica.Learner, s.unfit}
+}
+
+func (s *Server) unfit() error {
+	switch {
+	case s.cfg.UsersFile != "" && !s.life.isReady():
+		return errors.New("this member serves no clients until it has applied --users-file")
+	case s.cfg.JoinStatefulSet != "": // one Service would lead clients to both clusters
+		return s.joining.Rival()
+	}
+	return nil
 }
 
 // peerState is the httpState that other members see.

@@ -19,12 +19,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/proposal"
 )
 
-const (
-	// askPatience is how long a member that stops tries to learn from the API server whether its pod is surplus.
-	askPatience = 10 * time.Second
-	// leavePatience is how long it then tries to leave. Both together must fit into the grace period of the pod, which is a minute in the chart.
-	leavePatience = 35 * time.Second
-)
+// askPatience is how long a member that stops tries to learn from the API server whether its pod is surplus.
+const askPatience = 10 * time.Second
 
 // followStatefulSet takes the list of machines in cfg from the StatefulSet of this pod. It keeps the list up to date until stop is called.
 func followStatefulSet(ctx context.Context, cfg *config.Config, opts Options, logger *zap.Logger) (set *statefulset.Set, stop func(), err error) {
@@ -87,50 +83,47 @@ func (p *pods) dropEnded(ctx context.Context, surplus []member.Member) error {
 
 // leave is called before this member stops. It removes the member from the cluster if its pod is surplus.
 //
-// Several pods may do this at the same time. Each of them keeps voting until it has been removed, so the majority is never lost. Surplus
-// members that have already ended go first: the cluster would otherwise depend on them.
+// Several pods may do this at the same time. Each of them keeps voting until it has been removed, and Kubernetes kills it if that takes longer
+// than the grace period. Surplus members that have already ended go first: the cluster would otherwise depend on them.
 func (p *pods) leave(life *lifetime) {
 	if p.set == nil || life.isStopping() {
 		return
 	}
 	defer p.set.Close()
-	replicas := p.currentReplicas()
-	surplus := func() []member.Member { return p.set.Surplus(p.members.Cluster.Members(), replicas) }
-	if !slices.ContainsFunc(surplus(), func(m member.Member) bool { return m.ID == p.members.ID }) {
-		return
-	}
-	p.leaving.Store(true)
-	p.logger.Info("leaving the cluster, because the StatefulSet has become smaller", zap.Int("replicas", replicas))
-	ctx, cancel := context.WithTimeout(context.Background(), leavePatience)
-	defer cancel()
-	for {
-		err := p.dropEnded(ctx, surplus())
+	p.askOnceMore()
+	for began, warned := time.Now(), false; !life.isStopping(); time.Sleep(proposal.RetryInterval) { // it stops if another member removes it
+		replicas, _ := p.set.Replicas() // 0 if it is unknown; follow keeps it up to date
+		surplus := p.set.Surplus(p.members.Cluster.Members(), replicas)
+		if !slices.ContainsFunc(surplus, func(m member.Member) bool { return m.ID == p.members.ID }) {
+			return
+		}
+		if !p.leaving.Swap(true) {
+			p.logger.Info("leaving the cluster, because the StatefulSet has become smaller", zap.Int("replicas", replicas))
+		}
+		ctx := context.Background() // each proposal has a timeout
+		err := p.dropEnded(ctx, surplus)
 		if err == nil {
 			err = p.members.Drop(ctx, p.members.ID)
 		}
-		if err == nil || life.isStopping() { // the member also stops if another one has removed it
+		if err == nil {
 			return
 		}
-		if pace.Sleep(ctx, proposal.RetryInterval) != nil {
-			p.logger.Error("could not leave the cluster. If the remaining pods have no majority, scale the StatefulSet up again, and scale it "+
-				"down when all pods are ready", zap.Error(err))
-			return
+		if !warned && time.Since(began) > askPatience {
+			warned = true
+			p.logger.Warn("cannot leave the cluster yet. If this pod is killed first, and the others then lack a majority, scale the StatefulSet "+
+				"up again", zap.Error(err))
 		}
 	}
 }
 
-// currentReplicas returns the number of replicas. If the API server does not tell it, the last known number applies, or 0 if there is none.
-func (p *pods) currentReplicas() int {
+// askOnceMore updates the number of replicas, which may have changed a moment ago.
+func (p *pods) askOnceMore() {
 	ctx, cancel := context.WithTimeout(context.Background(), askPatience)
 	defer cancel()
 	for {
-		replicas, err := p.set.Ask(ctx)
-		if err == nil {
-			return replicas
-		}
-		if errors.Is(err, statefulset.ErrRefused) || pace.Sleep(ctx, proposal.RetryInterval) != nil {
-			replicas, _ = p.set.Replicas()
-			return replicas
+		_, err := p.set.Ask(ctx)
+		if err == nil || errors.Is(err, statefulset.ErrRefused) || pace.Sleep(ctx, proposal.RetryInterval) != nil {
+			return
 		}
 	}
 }

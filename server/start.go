@@ -35,7 +35,8 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Server, erro
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if cfg.UsersFile != "" {
+	// A member with data starts despite a mistake in the file. Otherwise, one mistake that nobody has noticed could stop all members later.
+	if started, _ := boot.NewDir(cfg).Started(); cfg.UsersFile != "" && !started { // the start reports an error of the directory
 		if _, err := usersfile.Read(cfg.UsersFile); err != nil {
 			return nil, err
 		}

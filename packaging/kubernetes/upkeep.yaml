@@ -135,13 +135,13 @@ spec:
       serviceAccountName: "upkeep"
       # Otherwise, a Service with the name etcd or upkeep adds variables that look like settings.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 120
       securityContext:
-        fsGroup: 65532
+        fsGroup: 1001
         fsGroupChangePolicy: OnRootMismatch
-        runAsGroup: 65532
+        runAsGroup: 1001
         runAsNonRoot: true
-        runAsUser: 65532
+        runAsUser: 1001
         seccompProfile:
           type: RuntimeDefault
       affinity:
@@ -204,12 +204,16 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
-          # A member is ready when it votes and has caught up. Rolling updates and the disruption budget wait for this.
+          # A member is ready when it votes and has caught up. A rolling update waits for this before it replaces the next pod.
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 5
+          # The nodes need a moment until they no longer lead new connections to a pod that ends.
+          lifecycle:
+            preStop:
+              sleep: {seconds: 2}
           resources:
             requests:
               cpu: 100m

@@ -2,6 +2,7 @@ package boot
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -84,15 +85,9 @@ func (b *Boot) dropAside() error {
 		roots = append(roots, b.dir.WAL)
 	}
 	for _, root := range roots {
-		entries, err := os.ReadDir(root)
+		old, err := asideIn(root)
 		if err != nil {
 			return err
-		}
-		var old []string // oldest first
-		for _, e := range entries {
-			if e.IsDir() && isAside(e.Name()) {
-				old = append(old, filepath.Join(root, e.Name()))
-			}
 		}
 		for i, dir := range old {
 			free, err := b.Disk.Free(root)
@@ -105,6 +100,29 @@ func (b *Boot) dropAside() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// asideIn returns the paths of the data that was set aside in a directory, oldest first.
+func asideIn(root string) (paths []string, err error) {
+	entries, err := os.ReadDir(root)
+	for _, e := range entries {
+		if e.IsDir() && isAside(e.Name()) {
+			paths = append(paths, filepath.Join(root, e.Name()))
+		}
+	}
+	return paths, err
+}
+
+// checkNothingAside returns an error if this machine has set data aside. It did so to join its cluster again. If no such cluster exists, this data
+// may be all that is left of it, and a new cluster would hide the loss.
+func (d Dir) checkNothingAside() error {
+	old, err := asideIn(d.Root)
+	if err != nil || len(old) == 0 {
+		return err
+	}
+	return fmt.Errorf("%s has data of an earlier cluster, so this machine founds no new one. Start the members of that cluster. If there are none, "+
+		"restore the snapshot file snap/db in this directory with `upkeepctl snapshot restore --skip-hash-check`, or delete all directories %s-*",
+		old[len(old)-1], asidePrefix)
 }
 
 // isAside reports whether SetAside has given a directory its name. An operator may have others, such as member.old.

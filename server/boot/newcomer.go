@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -224,7 +225,7 @@ func (n *newcomer) round(ctx context.Context) (done, waits bool, err error) {
 	}
 	if d.Action == founding.Found {
 		d.Problems = append(d.Problems, problems...)
-		if reason := n.ready(ctx); reason != nil {
+		if reason := cmp.Or(n.dir.checkNothingAside(), n.ready(ctx)); reason != nil {
 			d.Problems = append(d.Problems, reason.Error())
 		}
 		if len(d.Problems) > 0 {

@@ -30,7 +30,8 @@ func joinOptions(c *Config) []*option {
 		whole("founders", clusterSection, "0", "Number of machines that found the cluster, if --join contains a DNS name with the addresses of several machines. It must be the number of machines that exist at that time. 0 means one machine for each entry of --join.", &c.Founders),
 		file("join-token-file", clusterSection, "", "File with a secret that all machines of --join share. A machine that does not know it cannot found or join the cluster. The secret itself is never sent.", &c.JoinTokenFile),
 		text("join-statefulset", clusterSection, "", "Name of the Kubernetes StatefulSet to which this pod belongs. --join is then the DNS name of its headless Service. Each replica becomes a voter, and a pod leaves the cluster when the StatefulSet becomes too small for it.", &c.JoinStatefulSet),
-		file("found-from", clusterSection, "", "Backup repository or snapshot file. If none of the machines in --join has data, they found their cluster with this data instead of none. Otherwise the flag has no effect, so it can stay.", &c.FoundFrom),
+		file("found-from", clusterSection, "", "Backup repository or snapshot file. If none of the machines in --join has data, the new cluster starts with this data. Otherwise the flag has no effect, so it can stay.", &c.FoundFrom),
+		text("force-new-cluster-on", clusterSection, "", "Like --force-new-cluster, for machines that all have the same flags: it applies only to the machine with this --name, and only to its first start with this flag.", &c.ForceNewClusterOn),
 	}
 	for _, o := range options {
 		o.upkeepOnly = true
@@ -234,8 +235,8 @@ func (c *Config) completeJoin(given func(option string) bool) {
 
 func (c *Config) checkJoin() error {
 	if !c.Joins() {
-		if c.Founders != 0 || c.JoinTokenFile != "" || c.JoinStatefulSet != "" || c.FoundFrom != "" {
-			return errors.New("--founders, --found-from, --join-statefulset and --join-token-file have no effect without --join")
+		if c.Founders != 0 || c.JoinTokenFile != "" || c.JoinStatefulSet != "" || c.FoundFrom != "" || c.ForceNewClusterOn != "" {
+			return errors.New("--force-new-cluster-on, --founders, --found-from, --join-statefulset and --join-token-file have no effect without --join")
 		}
 		return nil
 	}
@@ -247,6 +248,12 @@ func (c *Config) checkJoin() error {
 	}
 	if c.JoinStatefulSet != "" && (len(c.Join) > 1 || c.joinFile() != "" || c.Founders != 0) {
 		return errors.New("with --join-statefulset, the pods are the machines: set --join to the DNS name of the headless Service, and remove --founders")
+	}
+	if c.JoinStatefulSet != "" && c.ForceNewCluster {
+		return errors.New("with --force-new-cluster, each pod of the StatefulSet would continue alone: name one pod with --force-new-cluster-on instead")
+	}
+	if c.ForceNewClusterOn != "" && c.Name == "" {
+		return errors.New("--force-new-cluster-on needs --name")
 	}
 	if c.joinFile() != "" {
 		return nil // the member reads the file again and again while it waits, so the file may appear later

@@ -233,7 +233,7 @@ func WithFlags(fromOperators, flags *schedulepb.Policy) *schedulepb.Policy {
 	all.Backup = cmp.Or(all.Backup, flags.GetBackup())
 	all.Integrity = cmp.Or(all.Integrity, flags.GetIntegrity())
 	all.Recover = cmp.Or(all.Recover, flags.GetRecover())
-	if fixed := flags.GetMembers(); fixed != nil { // by the replicas of a StatefulSet
+	if fixed := flags.GetMembers(); fixed != nil { // in a StatefulSet, the replicas determine the number of voters
 		all.Members = &schedulepb.MembersPolicy{Voters: fixed.Voters, ReplaceAfter: all.Members.GetReplaceAfter(), All: all.Members.GetAll()}
 	}
 	if flags != nil {

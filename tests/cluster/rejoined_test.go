@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -131,6 +132,51 @@ func TestFoundFromSnapshot(t *testing.T) {
 		c.Wait("m0 to vote again", first.IsVoter)
 		if resp, err := first.Client().Get(ctx, "k"); err != nil || string(resp.Kvs[0].Value) != "later" {
 			t.Errorf("m0 has %v, %v", resp, err)
+		}
+	})
+}
+
+// All machines have set their data aside. They must not hide this behind a new, empty cluster.
+func TestNoFoundingBesideOldData(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined(), cluster.Members(1))
+		m := c.Member(0)
+		m.Stop()
+		aside := filepath.Join(m.DataDir(), "member.old-20000101T000000.000Z")
+		must(t, os.Rename(filepath.Join(m.DataDir(), "member"), aside))
+		m.Run()
+		time.Sleep(time.Minute)
+		if m.Running() {
+			t.Fatal("the machine has founded a cluster")
+		}
+		must(t, os.RemoveAll(aside))
+		m.AwaitReady()
+	})
+}
+
+// All machines have --force-new-cluster-on with the name of the survivor, and keep the flag. A later restart must not remove the others again.
+func TestForcedOnce(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined())
+		c.Put("k", "v")
+		c.WaitApplied()
+		survivor := c.Member(1)
+		for _, m := range c.Members() {
+			if m.Stop(); m != survivor {
+				m.Wipe()
+			}
+			m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewClusterOn = survivor.Name })
+		}
+		for _, m := range c.Members() {
+			m.Run()
+		}
+		for _, m := range c.Members() {
+			m.AwaitReady()
+		}
+		expectVoters(t, c, 5*time.Minute, "m0 m1 m2")
+		survivor.Restart()
+		if v, _ := c.Get("k"); v != "v" || len(survivor.Server().Members()) != 3 {
+			t.Errorf("k is %q, and the members are %v", v, survivor.Server().Members())
 		}
 	})
 }

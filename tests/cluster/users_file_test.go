@@ -91,6 +91,7 @@ func TestUsersFile(t *testing.T) {
 		c.expect("all", "first", clientv3.OpGet("", clientv3.WithPrefix()), nil)
 
 		c.write("users", "{root: {password-file: root}, shop: [", "m0", "m1", "m2")
+		c.Member(1).Restart()
 		c.expect("shop", "first", clientv3.OpPut("/prices/a", ""), nil)
 
 		c.write("users", "root: {password-file: root}", "m0", "m1", "m2")
@@ -108,6 +109,24 @@ func TestUsersFileChangesSlowly(t *testing.T) {
 			c.expect("shop", "first", clientv3.OpGet("/shop/a"), rpctypes.ErrAuthFailed)
 			c.expect("shop", "second", clientv3.OpGet("/shop/a"), nil)
 			time.Sleep(700 * time.Millisecond)
+		}
+	})
+}
+
+// A version of the file cannot be applied completely. When the previous version returns, it undoes the part that was applied.
+func TestUsersFileIsReverted(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startWithUsers(t)
+		root, err := c.logIn("root", "admin")
+		must(t, err)
+		_, err = root.UserAddWithOptions(ctx, "robot", "", &clientv3.UserAddOptions{NoPassword: true})
+		must(t, err)
+		c.write("users", `{root: {password-file: root}, robot: {password-file: shop}, shop: {password-file: shop, write: [""]}}`, "m0", "m1", "m2")
+		c.expect("shop", "first", clientv3.OpPut("other", ""), nil)
+		c.write("users", shopUsers, "m0", "m1", "m2")
+		c.expect("shop", "first", clientv3.OpPut("other", ""), rpctypes.ErrPermissionDenied)
+		if _, err := root.UserGet(ctx, "robot"); err != nil {
+			t.Errorf("the user that the file has never changed: %v", err)
 		}
 	})
 }

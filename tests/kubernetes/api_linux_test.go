@@ -59,6 +59,9 @@ type containerSpec struct {
 		Name, MountPath string
 		ReadOnly        bool
 	}
+	Lifecycle struct {
+		PreStop struct{ Sleep struct{ Seconds int } }
+	}
 	SecurityContext                             struct{ ReadOnlyRootFilesystem bool }
 	StartupProbe, LivenessProbe, ReadinessProbe *probeSpec
 }

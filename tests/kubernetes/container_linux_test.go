@@ -21,7 +21,7 @@ import (
 // containerVariable makes the test program start a container instead of running tests.
 const containerVariable = "UPKEEP_TEST_CONTAINER"
 
-// TestMain also lets all scenarios run at the same time, because they mostly wait. The flag -parallel overrides this.
+// TestMain also lets more scenarios run at the same time than there are processors, because they mostly wait. The flag -parallel overrides this.
 func TestMain(m *testing.M) {
 	if text := os.Getenv(containerVariable); text != "" {
 		var c container
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "cannot start the container:", err)
 		os.Exit(1)
 	}
-	if err := flag.Set("test.parallel", "16"); err != nil {
+	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
 	os.Exit(m.Run())

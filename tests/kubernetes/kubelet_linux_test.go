@@ -187,7 +187,8 @@ func (p *pod) runContainer(s *sandbox) error {
 		_ = p.refreshVolumes() // the files stay if their Secret is deleted
 	}
 	if exists, grace := p.state(); exists && grace != nil && !p.plane.kubelet.isOff(p.Spec.NodeName) {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // fails if the process has ended
+		_ = pace.Sleep(alive, time.Duration(p.Spec.Containers[0].Lifecycle.PreStop.Sleep.Seconds)*time.Second) // ends early with the process
+		_ = cmd.Process.Signal(syscall.SIGTERM)                                                                // fails if the process has ended
 		if pace.Sleep(alive, time.Duration(*grace)*time.Second) == nil {
 			p.crashes.Add(1)
 		}

@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -38,22 +37,20 @@ func (r *release) restoreBackups() {
 	w := r.write()
 	w.Stop()
 	r.ctl(0, "backup", "run")
-	old := r.pod(0)
+	old := []*pod{r.pod(0), r.pod(1), r.pod(2)}
 	r.scaleTo(0)
 	r.run("kubectl", "delete", "pvc", "data-upkeep-0", "data-upkeep-1", "data-upkeep-2")
 	r.scaleTo(3)
-	r.replaced(0, old)
-	eventually(r.t, "the log says what to do", func() error {
-		if log := tail(r.pod(0).log(), 5); !strings.Contains(log, "also set --found-from /backups/upkeep") {
-			return fmt.Errorf("it ends with %s", log)
-		}
-		return nil
-	})
+	for n, p := range old {
+		r.replaced(n, p)
+	}
+	r.logs(0, "also set --found-from /backups/upkeep")
 	r.isAliveButNotReady(0)
 
-	// A rolling update does not replace pods that are not ready.
-	r.deploy("{backup: {existingClaim: backups, to: /backups/second}, startFromSnapshot: {enabled: true, from: /backups/upkeep}}")
-	r.run("kubectl", "delete", "pods", "--all")
+	// A rolling update would wait for the last pod.
+	r.deploy("{backup: {existingClaim: backups, to: /backups/second}, startFromSnapshot: {enabled: true, from: /backups/upkeep},\n" +
+		"extraEnvVars: [{name: UPKEEP_SETTLE, value: 1s}]}")
+	r.deletePods(0, 1, 2)
 	restored := r.has(3)
 	w.Stop()
 	if restored == earlier {
@@ -61,9 +58,7 @@ func (r *release) restoreBackups() {
 	}
 	// The pod that has restored the backup loses its volume. It must join the others, and not restore the backup again.
 	r.ctl(0, "put", "later", "1")
-	old = r.pod(0)
-	r.deleteWithVolume(0)
-	r.replaced(0, old)
+	r.deleteWithVolumes(0)
 	if r.has(3) != restored || r.ctl(0, "get", "later") != "later\n1\n" {
 		r.t.Error("the backup was restored again")
 	}
@@ -159,9 +154,9 @@ func (r *release) compareWithEtcd() {
 		return err
 	}
 	r.startEtcd()
-	r.run("kubectl", "delete", "pod", r.podName(r.leader(3)))
+	r.deletePods(r.leader(3))
 	must(r.t, outcome("delete a pod", 3))
-	r.run("kubectl", "delete", "pods", "--all")
+	r.deletePods(0, 1, 2)
 	must(r.t, outcome("delete all pods", 3))
 	r.scaleTo(5)
 	_ = outcome("scale to 5", 5)
@@ -169,8 +164,6 @@ func (r *release) compareWithEtcd() {
 	_ = outcome("scale to 1", 1)
 	r.scaleTo(3)
 	r.has(3)
-	old := r.pod(1)
-	r.deleteWithVolume(1)
-	r.replaced(1, old)
+	r.deleteWithVolumes(1)
 	_ = outcome("delete a pod with its volume", 3)
 }

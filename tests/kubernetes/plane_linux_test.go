@@ -25,7 +25,7 @@ const (
 	gateway = "10.244.0.1"
 	apiPort = "6443"
 	// patience is the timeout for everything that Kubernetes and the members do by themselves.
-	patience = 3 * time.Minute
+	patience = 4 * time.Minute
 )
 
 // plane is a Kubernetes cluster in a network of its own.
@@ -48,7 +48,8 @@ type plane struct {
 	kubelet   *kubelet
 }
 
-func startPlane(t *testing.T) *plane {
+// newPlane returns a network in which nothing runs yet.
+func newPlane(t *testing.T) *plane {
 	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "helm"} {
 		tool(t, name)
 	}
@@ -59,7 +60,19 @@ func startPlane(t *testing.T) *plane {
 		TLSClientConfig: trust, ForceAttemptHTTP2: true,
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return p.space.Dial(ctx, address) },
 	}}
-	p.startPrograms()
+	return p
+}
+
+// startPlane starts a cluster without nodes. Kubernetes keeps its own state in Upkeep, too.
+func startPlane(t *testing.T) *plane {
+	p := newPlane(t)
+	p.daemon(proc.Build(t, "upkeep"), "--unsafe-no-fsync")
+	p.startAPIServer()
+	config := "--kubeconfig=" + p.kubeconfig("default")
+	p.daemon(tool(t, "kube-controller-manager"), config, "--leader-elect=false", "--secure-port=0", "--root-ca-file="+p.ca.CertFile,
+		"--kube-api-qps=200", "--kube-api-burst=200", "--pvclaimbinder-sync-period=2s", "--controllers=statefulset,endpointslice,disruption,"+
+			"garbagecollector,podgc,persistentvolume-binder,pvc-protection,serviceaccount,root-ca-cert-publisher")
+	p.daemon(tool(t, "kube-scheduler"), config, "--leader-elect=false", "--secure-port=0")
 	ctx, cancel := context.WithCancel(context.Background())
 	p.ctx = ctx
 	t.Cleanup(func() { cancel(); p.running.Wait() })
@@ -75,14 +88,12 @@ func startPlane(t *testing.T) *plane {
 	return p
 }
 
-// startPrograms starts the control plane. It keeps its own state in Upkeep, too.
-func (p *plane) startPrograms() {
+// startAPIServer returns when the API server is ready. Its store must listen on the default port, inside the network of the plane.
+func (p *plane) startAPIServer() {
 	t := p.t
 	serving := p.ca.Issue(t, certs.Spec{CommonName: "kube-apiserver", IPs: []string{gateway}})
 	tokens := filepath.Join(p.dir, "tokens")
 	must(t, os.WriteFile(tokens, []byte(p.token+",admin,admin,system:masters\n"), 0o600))
-	config := "--kubeconfig=" + p.kubeconfig("default")
-	p.daemon(proc.Build(t, "upkeep"), "--data-dir=store", "--unsafe-no-fsync")
 	p.daemon(tool(t, "kube-apiserver"), "--etcd-servers=http://127.0.0.1:2379", "--bind-address="+gateway, "--advertise-address="+gateway,
 		"--secure-port="+apiPort, "--tls-cert-file="+serving.CertFile, "--tls-private-key-file="+serving.KeyFile, "--token-auth-file="+tokens,
 		"--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/16", "--service-account-issuer=https://kubernetes.default.svc",
@@ -90,10 +101,6 @@ func (p *plane) startPrograms() {
 		// Each scenario has nodes of its own. They send no heartbeats, so nothing would remove the taint of a new node.
 		"--enable-admission-plugins=PodNodeSelector", "--disable-admission-plugins=TaintNodesByCondition")
 	eventually(t, "the API server is ready", func() error { return p.call(t.Context(), http.MethodGet, "/readyz", nil, nil) })
-	p.daemon(tool(t, "kube-controller-manager"), config, "--leader-elect=false", "--secure-port=0", "--root-ca-file="+p.ca.CertFile,
-		"--kube-api-qps=200", "--kube-api-burst=200", "--pvclaimbinder-sync-period=2s", "--controllers=statefulset,endpointslice,disruption,"+
-			"garbagecollector,podgc,persistentvolume-binder,pvc-protection,serviceaccount,root-ca-cert-publisher")
-	p.daemon(tool(t, "kube-scheduler"), config, "--leader-elect=false", "--secure-port=0")
 }
 
 // kubeconfig writes a configuration of the administrator for a namespace, and returns its path.
@@ -107,24 +114,24 @@ func (p *plane) kubeconfig(namespace string) string {
 	return path
 }
 
-// daemon starts a program that runs until the test ends.
-func (p *plane) daemon(program string, args ...string) {
+// daemon starts a program that runs until the test ends, or until kill is called.
+func (p *plane) daemon(program string, args ...string) (kill func()) {
 	name := filepath.Base(program)
 	log, err := os.Create(filepath.Join(p.dir, name+".log"))
 	must(p.t, err)
 	defer log.Close()
 	cmd := exec.Command(program, args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = p.dir, []string{"GOGC=300"}, log, log
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = p.dir, []string{}, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	p.space.Inside(func() { err = cmd.Start() })
 	must(p.t, err)
+	kill = func() { _, _ = cmd.Process.Kill(), cmd.Wait() } // both fail if the program has ended
 	p.t.Cleanup(func() {
-		_ = cmd.Process.Kill() // fails if the program has ended
-		_ = cmd.Wait()
-		if p.t.Failed() {
+		if kill(); p.t.Failed() {
 			p.t.Logf("the end of the log of %s:\n%s", name, tail(log.Name(), 3))
 		}
 	})
+	return kill
 }
 
 // define adds a kind of object, such as Issuer.cert-manager.io. The API server accepts any content for it.
@@ -139,7 +146,7 @@ func (p *plane) define(name string) {
 // eventually waits until a check returns no error.
 func eventually(t *testing.T, goal string, check func() error) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(patience); ; time.Sleep(500 * time.Millisecond) {
 		err := check()
 		if err == nil {
 			return

@@ -119,7 +119,7 @@ func (r *release) pod(n int) *pod {
 // ctl executes upkeepctl in a pod.
 func (r *release) ctl(pod int, args ...string) string {
 	r.t.Helper()
-	out, err := r.pod(pod).exec(append([]string{"upkeepctl"}, args...)...)
+	out, err := r.pod(pod).exec(append([]string{"upkeepctl", "--dial-timeout=1m", "--command-timeout=2m"}, args...)...)
 	if err != nil {
 		r.t.Fatalf("upkeepctl %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
@@ -244,6 +244,28 @@ func (r *release) rolledOut() {
 
 // started returns the number of pods that have ever started.
 func (r *release) started() int { return len(r.kubelet.podsIn(r.namespace)) }
+
+func (r *release) deletePods(pods ...int)        { r.deleteAll(false, pods...) }
+func (r *release) deleteWithVolumes(pods ...int) { r.deleteAll(true, pods...) }
+
+// deleteAll deletes the given pods, all at the same time, and waits until they have successors. `kubectl delete` may wait forever if a successor
+// appears at the wrong moment.
+func (r *release) deleteAll(withVolumes bool, pods ...int) {
+	r.t.Helper()
+	args, old := []string{"delete", "--wait=false", "--ignore-not-found"}, map[int]*pod{}
+	for _, n := range pods {
+		if old[n] = r.pod(n); withVolumes {
+			args = append(args, "pvc/data-"+r.podName(n))
+		}
+	}
+	for _, n := range pods {
+		args = append(args, "pod/"+r.podName(n))
+	}
+	r.run("kubectl", args...)
+	for n, p := range old {
+		r.replaced(n, p)
+	}
+}
 
 // replaced waits until a pod has a successor.
 func (r *release) replaced(n int, old *pod) {

@@ -18,6 +18,8 @@ func TestScenarios(t *testing.T) {
 		"node":        (*release).loseNode,
 		"scale":       (*release).scale,
 		"scale-ended": (*release).scaleWithEndedPod,
+		"majority":    (*release).loseMajority,
+		"rival":       (*release).foundSecondCluster,
 		"update":      (*release).update,
 		"restart":     (*release).restartAll,
 		"secrets":     (*release).rotateSecrets,
@@ -74,8 +76,8 @@ func (r *release) losePods() {
 	cluster := r.has(3)
 	w := r.write()
 	for _, lose := range []func(n int){
-		func(n int) { r.run("kubectl", "delete", "pod", r.podName(n)) },
-		r.deleteWithVolume,
+		func(n int) { r.deletePods(n) },
+		func(n int) { r.deleteWithVolumes(n) },
 		func(n int) { r.run("kubectl", "drain", r.pod(n).Spec.NodeName) },
 	} {
 		n := r.leader(3)
@@ -88,10 +90,6 @@ func (r *release) losePods() {
 		}
 	}
 	w.Stop()
-}
-
-func (r *release) deleteWithVolume(n int) {
-	r.run("kubectl", "delete", "pvc/data-"+r.podName(n), "pod/"+r.podName(n), "--wait=false")
 }
 
 // loseNode switches the node of the leader off. The cloud provider then deletes its object, and Kubernetes replaces the pod a minute later.
@@ -164,10 +162,58 @@ func (r *release) scaleWithEndedPod() {
 	}
 	r.kubelet.power(ended.Spec.NodeName, false)
 	r.scaleTo(1)
-	r.run("kubectl", "delete", "pod", ended.Metadata.Name, "--force")
+	r.run("kubectl", "delete", "pod", ended.Metadata.Name, "--force", "--ignore-not-found")
 	r.has(1)
 	w.Continues()
 	w.Stop()
+}
+
+// loseMajority loses two of three volumes, and continues as the manual says.
+func (r *release) loseMajority() {
+	const values = "{forceNewClusterOn: '%s', extraEnvVars: [{name: UPKEEP_SETTLE, value: 1s}]}"
+	r.deploy(fmt.Sprintf(values, ""))
+	cluster := r.has(3)
+	w := r.write()
+	w.Stop()
+	r.ctl(1, "get", "any key") // after this read, the pod has all writes
+	r.deleteWithVolumes(0, 2)
+	r.logs(0, "which has no majority")
+	r.deploy(fmt.Sprintf(values, "upkeep-1"))
+	r.deletePods(1)
+	r.rolledOut()
+	if r.has(3) != cluster {
+		r.t.Error("the pods have founded another cluster")
+	}
+	w.Stop()
+}
+
+// foundSecondCluster makes the mistake against which the manual warns: the first pod is alone, and has no data.
+func (r *release) foundSecondCluster() {
+	r.deploy("")
+	cluster := r.has(3)
+	r.scaleTo(0)
+	r.run("kubectl", "delete", "pvc", "data-upkeep-0")
+	r.has(0)
+	r.scaleTo(1)
+	r.has(1)
+	r.scaleTo(3)
+	r.logs(0, "there are two clusters")
+	r.isAliveButNotReady(0)
+	r.deleteWithVolumes(0)
+	if r.has(3) != cluster {
+		r.t.Error("the wrong cluster has survived")
+	}
+}
+
+// logs waits until the log of a pod contains a text.
+func (r *release) logs(n int, text string) {
+	r.t.Helper()
+	eventually(r.t, fmt.Sprintf("%s logs %q", r.podName(n), text), func() error {
+		if !strings.Contains(tail(r.pod(n).log(), 1000), text) {
+			return errors.New("it does not")
+		}
+		return nil
+	})
 }
 
 // update installs another image and a larger quota, which restarts one pod after the other.
@@ -191,7 +237,7 @@ func (r *release) restartAll() {
 	r.deploy("")
 	cluster := r.has(3)
 	w := r.write()
-	r.run("kubectl", "delete", "pods", "--all")
+	r.deletePods(0, 1, 2)
 	r.has(3)
 	w.Continues()
 

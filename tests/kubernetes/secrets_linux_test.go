@@ -53,9 +53,7 @@ func (r *release) rotateSecrets() {
 	}
 	r.refusesPeer()
 	// A new member can only connect to the others if they use the new certificates for peers, too.
-	old := r.pod(1)
-	r.deleteWithVolume(1)
-	r.replaced(1, old)
+	r.deleteWithVolumes(1)
 	r.has(3)
 }
 

@@ -27,6 +27,18 @@ func joiningMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"server/internal/founding", "Test.*"}},
 	}, {
+		what:    "joining: machines that have set their data aside found an empty cluster",
+		file:    "server/boot/newcomer.go",
+		old:     "cmp.Or(n.dir.checkNothingAside(), n.ready(ctx))",
+		mutated: "cmp.Or(n.ready(ctx))",
+		tests:   []suite{{"tests/cluster", "TestNoFoundingBesideOldData"}},
+	}, {
+		what:    "joining: --force-new-cluster-on removes the other members at every start",
+		file:    "server/joining.go",
+		old:     "case spent || !named:",
+		mutated: "case !named:",
+		tests:   []suite{{"tests/cluster", "TestForcedOnce"}},
+	}, {
 		what:    "joining: all pods leave the cluster when their StatefulSet is switched off",
 		file:    "server/internal/statefulset/statefulset.go",
 		old:     " || n < replicas || replicas == 0",
@@ -44,6 +56,12 @@ func joiningMutations() []mutation {
 		old:     "if err == nil && !users.equal(applied) {",
 		mutated: "if err == nil && len(applied) >= 0 {",
 		tests:   []suite{{"tests/cluster", "TestUsersFileChangesSlowly"}},
+	}, {
+		what:    "users file: a version that was applied in part stays when the previous one returns",
+		file:    "server/internal/usersfile/keeper.go",
+		old:     "applied, err = nil, k.apply(ctx, users)",
+		mutated: "err = k.apply(ctx, users)",
+		tests:   []suite{{"tests/cluster", "TestUsersFileIsReverted"}},
 	}, {
 		what:    "users file: a user that was removed from the file stays",
 		file:    "server/internal/usersfile/keeper.go",

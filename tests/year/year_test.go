@@ -87,7 +87,6 @@ func live(t *testing.T, seed uint64) {
 	}
 	l.writer.stop()
 	l.writer.checkKept(t, l.running(), 0)
-	l.c.Refresh()
 	t.Logf("%d episodes, %d acknowledged writes, longest pause with a majority %v", played, l.writer.acknowledged(), l.writer.longestPause())
 }
 
@@ -147,6 +146,7 @@ func (l *life) play(e episode) {
 		l.crashMeanwhile()
 	}
 	l.awaitRecovery()
+	l.c.Refresh()
 	l.awaitWrite()
 	l.writer.checkKept(l.t, l.running(), before)
 	if pause := l.writer.longestPause(); pause > longestElection {

@@ -3,7 +3,7 @@ name: upkeep
 description: A replicated key-value store with etcd's API that maintains itself, without an operator
 version: 0.2.0
 appVersion: 0.2.0
-kubeVersion: ">=1.27.0-0"
+kubeVersion: ">=1.30.0-0"
 home: https://github.com/upkeep-kv/upkeep
 keywords: [etcd, key-value, raft]
 annotations:

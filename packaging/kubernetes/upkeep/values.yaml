@@ -1,6 +1,6 @@
 # The settings of the chart, with their defaults. docs/kubernetes.md explains them with examples.
 
-# Number of members. Three continue when one is lost, and five when two are lost. You can change it at any time.
+# Number of members. Three continue when one is lost, and five when two are lost. Change it while all pods are ready.
 replicaCount: 3
 
 image:
@@ -35,8 +35,9 @@ extraVolumeMounts: []
 
 auth:
   rbac:
-    # Require a user name and a password from clients. Changes of users and passwords need no restart.
-    create: false
+    # Require a user name and a password from clients. Changes of users and passwords need no restart. The default is false, but
+    # must be stated if there is a password below.
+    create: null
     rootPassword: "" # the default is a random one, which upgrades keep
     # A Secret of your own with the passwords. It has the key existingSecretPasswordKey for root, and NAME-password for each other user.
     existingSecret: ""
@@ -91,6 +92,9 @@ startFromSnapshot:
   existingClaim: ""
   snapshotFilename: ""
 
+# The name of a pod that continues alone, because the volumes of a majority are lost. Read docs/kubernetes.md first.
+forceNewClusterOn: ""
+
 # Members derive Go's memory limit and their number of threads from the limits, and slow clients down before they run out of memory.
 resources:
   requests:
@@ -122,16 +126,17 @@ topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-# A member usually stops within a second. If the StatefulSet has become smaller, it needs up to this time to leave the cluster.
-terminationGracePeriodSeconds: 60
+# A member usually stops within seconds. If the StatefulSet has become smaller, it tries for this time to leave the cluster.
+terminationGracePeriodSeconds: 120
 
-# The two contexts satisfy the Pod Security Standard "restricted". On OpenShift, set the three IDs to null.
+# The two contexts satisfy the Pod Security Standard "restricted". The IDs are those of Bitnami's chart, so its volumes can be used.
+# On OpenShift, set all three to null.
 podSecurityContext:
   enabled: true
   runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
+  runAsUser: 1001
+  runAsGroup: 1001
+  fsGroup: 1001
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile:
     type: RuntimeDefault

@@ -58,6 +58,7 @@ type Member struct {
 		peerURLs []string // at which others reach this member, as far as it knows
 		// claimed contains the URLs that each other member has named in its last question. Without a majority, the member list cannot have them.
 		claimed map[uint64][]string
+		rival   error // see Rival
 	}
 }
 

@@ -49,17 +49,36 @@ func findAPI(dial Dial) (api, error) {
 }
 
 func newAPI(address, account string, dial Dial) (api, error) {
-	pem, err := os.ReadFile(filepath.Join(account, "ca.crt"))
-	if err != nil {
+	if _, err := os.Stat(filepath.Join(account, "token")); err != nil {
 		return api{}, fmt.Errorf("%w; the pod needs the token of its service account: set automountServiceAccountToken to true", err)
 	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(pem) // if there is none, each call fails with the reason
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}
-	if dial != nil {
-		transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }
+	if dial == nil {
+		dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
 	}
-	return api{address: address, account: account, client: &http.Client{Transport: transport, Timeout: askTimeout}}, nil
+	secure := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		pem, err := os.ReadFile(filepath.Join(account, "ca.crt")) // for each connection, because the authority may be replaced
+		if err != nil {
+			return nil, err
+		}
+		config := &tls.Config{RootCAs: x509.NewCertPool()}
+		config.RootCAs.AppendCertsFromPEM(pem) // if there is none, the handshake fails with the reason
+		config.ServerName, _, _ = net.SplitHostPort(address)
+		ctx, cancel := context.WithTimeout(ctx, askTimeout) // net/http lets a dial outlive its request
+		defer cancel()
+		conn, err := dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		secured := tls.Client(conn, config)
+		if err := secured.HandshakeContext(ctx); err != nil {
+			conn.Close()
+			return nil, err
+		}
+		return secured, nil
+	}
+	return api{address: address, account: account, client: &http.Client{Transport: &http.Transport{DialTLSContext: secure}, Timeout: askTimeout}}, nil
 }
 
 func (a api) close() { a.client.CloseIdleConnections() }

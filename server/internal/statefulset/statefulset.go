@@ -43,8 +43,9 @@ type Set struct {
 	mu struct {
 		sync.Mutex
 		replicas int
-		unknown  error // the reason if the API server has never answered
-		failing  bool  // whether the log says that the API server does not answer
+		asked    time.Time // when the question was sent whose answer is replicas
+		unknown  error     // the reason if the API server has never answered
+		failing  bool      // whether the log says that the API server does not answer
 	}
 }
 
@@ -69,11 +70,14 @@ func (s *Set) Close() { s.api.close() }
 
 // Ask returns the current number of replicas.
 func (s *Set) Ask(ctx context.Context) (int, error) {
+	began := time.Now()
 	replicas, err := s.api.replicas(ctx, s.name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		s.mu.replicas, s.mu.unknown, s.mu.failing = replicas, nil, false
+		if !began.Before(s.mu.asked) { // otherwise, a later question has overtaken this one
+			s.mu.replicas, s.mu.asked, s.mu.unknown, s.mu.failing = replicas, began, nil, false
+		}
 		return replicas, nil
 	}
 	err = fmt.Errorf("read the number of replicas of StatefulSet %s: %w", s.name, err)

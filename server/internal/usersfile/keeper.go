@@ -39,14 +39,14 @@ type Keeper struct {
 	Logger  *zap.Logger
 }
 
-// Run applies the file whenever it has changed, until ctx ends. It closes protected once authentication is enabled, and the users exist as far as
-// possible.
+// Run applies the file whenever it has changed, until ctx ends. It closes protected when authentication is enabled and the file
+// is applied. If the file cannot be applied, authentication alone is enough.
 func (k Keeper) Run(ctx context.Context, protected chan<- struct{}) {
 	var applied Users
 	for failures := 0; ; {
 		users, err := Read(k.Path)
 		if err == nil && !users.equal(applied) {
-			err = k.apply(ctx, users)
+			applied, err = nil, k.apply(ctx, users) // after an error, the cluster matches neither version of the file
 		}
 		pause := readInterval
 		if err == nil {
@@ -175,7 +175,7 @@ func (k Keeper) deleteOthers(ctx context.Context, users Users) error {
 		if _, stays := users[name]; stays || !isOurs {
 			continue
 		}
-		if slices.Contains(k.Auth.UserList(), name) {
+		if roles, _ := k.Auth.UserGet(k.Auth.Root(), name); slices.Contains(roles, role) { // none if the user does not exist
 			commands = append(commands, &pb.InternalRaftRequest{AuthUserDelete: &pb.AuthUserDeleteRequest{Name: name}})
 		}
 		commands = append(commands, &pb.InternalRaftRequest{AuthRoleDelete: &pb.AuthRoleDeleteRequest{Role: role}})

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	interval = 50 * time.Millisecond
+	interval = 100 * time.Millisecond
 	// patience is how long the cluster may need until it answers again.
 	patience = 2 * time.Minute
 )

@@ -13,6 +13,7 @@ with ETCDCTL_ are for `kubectl exec POD -- upkeepctl`.
   "ETCD_AUTO_COMPACTION_RETENTION" $v.autoCompactionRetention
   "ETCD_QUOTA_BACKEND_BYTES" $v.quotaBackendBytes
   "ETCD_LOG_LEVEL" $v.logLevel
+  "UPKEEP_FORCE_NEW_CLUSTER_ON" $v.forceNewClusterOn
   "UPKEEP_AUTO_RECOVER_NOSPACE" "true"
   "UPKEEP_BACKUP_TO" (default (ternary "" (printf "/backups/%s" $name) (empty $v.backup.existingClaim)) $v.backup.to)
 -}}

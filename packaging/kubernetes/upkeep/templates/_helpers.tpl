@@ -70,7 +70,7 @@ scheme: http
 {{- if kindIs "float64" . }}{{ int64 . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end -}}
 {{- end -}}
 
-{{/* Refuses values that cannot work, and values of Bitnami's chart whose absence a user would notice too late. */}}
+{{/* Refuses values that cannot work, and those values of Bitnami's chart that it would be dangerous to ignore. */}}
 {{- define "upkeep.check" -}}
 {{- $v := .Values -}}
 {{- if or (not (regexMatch "^[0-9]+$" (include "upkeep.text" $v.replicaCount))) (gt (int $v.replicaCount) 64) -}}
@@ -85,10 +85,23 @@ scheme: http
 {{- if and $v.auth.rbac.users (not (include "upkeep.rbac" .)) -}}
 {{- fail "auth.rbac.users has no effect without auth.rbac.create" -}}
 {{- end -}}
-{{- range $name, $_ := $v.auth.rbac.users -}}
-{{- if or (eq $name "root") (not (regexMatch "^[A-Za-z0-9][-._A-Za-z0-9]*$" $name)) -}}
-{{- fail (printf "auth.rbac.users cannot contain %q: a name consists of letters, digits, dots, hyphens and underscores, and is not root" $name) -}}
+{{- with $v.auth.rbac -}}
+{{- if and (kindIs "invalid" .create) (kindIs "invalid" .enabled) (or .rootPassword .existingSecret (eq (toString .allowNoneAuthentication) "false")) -}}
+{{- fail "auth.rbac has a password, but authentication is off by default: set auth.rbac.create to true or false" -}}
 {{- end -}}
+{{- end -}}
+{{- range $name, $user := $v.auth.rbac.users -}}
+{{- if or (has $name (list "root" "etcd-root")) (not (regexMatch "^[A-Za-z0-9][-._A-Za-z0-9]*$" $name)) -}}
+{{- fail (printf "auth.rbac.users cannot contain %q: a name consists of letters, digits, dots, hyphens and underscores, and is neither root nor etcd-root" $name) -}}
+{{- end -}}
+{{- range $key, $value := omit (default dict $user) "password" -}}
+{{- if not (and (has $key (list "read" "write")) (kindIs "slice" $value)) -}}
+{{- fail (printf "auth.rbac.users.%s.%s is invalid: a user has a password, and lists of prefixes in read and write" $name $key) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if and (eq (toString $v.autoCompactionMode) "revision") (not (regexMatch "^[0-9]*$" (include "upkeep.text" $v.autoCompactionRetention))) -}}
+{{- fail "autoCompactionMode is revision, so autoCompactionRetention must be a number of revisions" -}}
 {{- end -}}
 {{- if and $v.backup.to (not (contains "://" $v.backup.to)) (not $v.backup.existingClaim) (not $v.extraVolumeMounts) -}}
 {{- fail "backup.to is a directory, so the pods need a volume for it: set backup.existingClaim" -}}

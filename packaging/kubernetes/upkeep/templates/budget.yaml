@@ -4,7 +4,7 @@ kind: PodDisruptionBudget
 metadata:
   {{- include "upkeep.metadata" (list . "") | nindent 2 }}
 spec:
-  maxUnavailable: {{ toJson .Values.pdb.maxUnavailable }}
+  maxUnavailable: {{ ternary 1 .Values.pdb.maxUnavailable (eq (include "upkeep.text" .Values.pdb.maxUnavailable) "") | toJson }}
   selector:
     matchLabels:
       {{- include "upkeep.selector" . | nindent 6 }}

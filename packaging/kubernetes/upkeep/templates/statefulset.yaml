@@ -108,12 +108,16 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
-          # A member is ready when it votes and has caught up. Rolling updates and the disruption budget wait for this.
+          # A member is ready when it votes and has caught up. A rolling update waits for this before it replaces the next pod.
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 5
+          # The nodes need a moment until they no longer lead new connections to a pod that ends.
+          lifecycle:
+            preStop:
+              sleep: {seconds: 2}
           {{- with $v.resources }}
           resources:
             {{- toYaml . | nindent 12 }}

@@ -21,6 +21,9 @@ apiVersion: v1
 kind: Secret
 metadata:
   {{- include "upkeep.metadata" (list . "") | nindent 2 }}
+  annotations:
+    # Like the volumes, which still require these passwords.
+    helm.sh/resource-policy: keep
 data:
   {{- range $key, $password := $passwords }}
   {{ quote $key }}: {{ coalesce (include "upkeep.text" $password | b64enc) (get $before $key) (randAlphaNum 32 | b64enc) | quote }}
