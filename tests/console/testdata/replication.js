@@ -2,7 +2,7 @@
 import { distinct } from "/format.js";
 import { folding, isAutomatic, isRoutine } from "/replication/automatic.js";
 import { caption } from "/replication/caption.js";
-import { Clients } from "/replication/clients.js";
+import { client, Clients } from "/replication/clients.js";
 import { apart, geometry } from "/replication/geometry.js";
 import { Recording } from "/replication/recording.js";
 import { advance } from "/replication/pace.js";
@@ -92,6 +92,17 @@ const tests = {
   "the labels of messages do not overlap"() {
     const box = { x: 10, width: 30, height: 10 };
     equal(apart([{ ...box, y: 50 }, { ...box, y: 52 }, { ...box, y: 52, x: 60 }, { ...box, y: 48 }], 2).map((b) => b.y), [50, 62, 52, 38]);
+  },
+  "a candidate's timer restarts with each election"() {
+    const state = emptyState(), stand = (at, term) => apply(state, { at, kind: "role", member: 1, role: "candidate", term, vote: 1 });
+    apply(state, { at: 0, kind: "start", member: 1 });
+    stand(1000, 3);
+    stand(2500, 4);
+    equal(timer(state.members.get(1), 2500, 1000), 1);
+  },
+  "a client reaches a member that is cut off"() {
+    const r = lostEntry(), state = r.at(250);
+    equal([r.isLost({ from: client, to: 1 }, state), r.isLost({ from: 2, to: 1 }, state)], [false, true]);
   },
   "a client's request travels to the member, and the answer back"() {
     const clients = new Clients(), r = new Recording(), put = { index: 2, term: 2, kind: "request", text: "put a (1 byte)", ids: ["x"], kinds: ["Put"] };

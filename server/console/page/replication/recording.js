@@ -129,7 +129,8 @@ export class Recording {
 
   // isLost reports whether a message under way will not arrive.
   isLost(sent, state) {
-    const away = (number) => number !== client && (state.members.get(number)?.cut || !state.members.get(number)?.running);
+    const isBetweenMembers = sent.from !== client && sent.to !== client; // clients still reach a member that is cut off
+    const away = (number) => number !== client && (isBetweenMembers && state.members.get(number)?.cut || !state.members.get(number)?.running);
     return this.messages.get(sent.message)?.ended?.kind === "drop" || away(sent.from) || away(sent.to);
   }
 

@@ -83,7 +83,7 @@ const changes = {
   save: (m, event) => { m.saved = event.index; },
   role: (m, event) => {
     // A vote for another member, and the start of an election, restart the timer.
-    if (event.vote !== m.vote || event.role !== m.role) m.heard = event.at;
+    if (event.vote !== m.vote || event.role !== m.role || event.term !== m.term) m.heard = event.at;
     Object.assign(m, { role: event.role, term: event.term, vote: event.vote, leader: event.leader });
   },
   send: (_, event, state) => {
