@@ -54,7 +54,7 @@ func TestPictures(t *testing.T) {
 	page.Click("button", "Can a leader lose an entry?")
 	page.Click(".experiment button", "Cut off")
 	page.Click(".experiment button", "Put “blue”")
-	page.See("differently. Only the one that a majority has will remain")
+	page.See("differently. Only one of the two entries can remain")
 	save("replication")
 	page.Click(".experiment button", "blue")
 	leader(page)
@@ -102,6 +102,7 @@ func TestPictureOfMessages(t *testing.T) {
 		document.querySelector('.player button[title="Previous message"]').click();
 	})()`)
 	page.See("Let time run")
+	page.Eval(`document.querySelector("main").scrollTop = 0`)
 	savePicture(t, page, "messages")
 }
 

@@ -14,7 +14,7 @@ export function headline(state) {
   if (up < needed) return `Only ${up} of ${voters} voters can reach each other, and ${needed} are needed. No entry can be committed.`;
   const last = Math.max(...members.map(lastIndex));
   const [different] = conflicts(state, Math.max(1, last - searched), last);
-  if (different) return `Two leaders have filled entry ${different} differently. Only the one that a majority has will remain.`;
+  if (different) return `Two leaders have filled entry ${different} differently. Only one of the two entries can remain.`;
   const candidate = reachable.find((m) => m.role.endsWith("candidate"));
   if (!leader && candidate) return `${candidate.name} asks the others for their votes. It leads once it has ${needed} of ${voters}, including its own.`;
   if (!leader) return "There is no leader. The first member whose timer runs out asks the others for their votes.";
