@@ -8,6 +8,8 @@
 // page/views has one file for each view. The view Replication consists of the modules in page/replication: recording.js and state.js compute
 // the logs at any time of a recording, and picture.js draws them. They also run in the pages that the view saves.
 //
+// page/scenes is the program of the pages that `upkeep learn --scenes` records. [Standalone] assembles them.
+//
 // The server of the page determines what the page can access. A member serves the page only for itself. cmd/upkeep/control serves it for
 // all members of a cluster on this machine, and also allows it to control their processes.
 package console

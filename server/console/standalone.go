@@ -10,10 +10,10 @@ import (
 	"regexp"
 )
 
-// standalonePolicy allows only what a page without a server needs: its own scripts and styles.
-const standalonePolicy = "default-src 'none'; script-src 'unsafe-inline' data:; style-src 'unsafe-inline'"
+// standalonePolicy allows only what a page without a server needs: its own scripts, styles and icon.
+const standalonePolicy = "default-src 'none'; script-src 'unsafe-inline' data:; style-src 'unsafe-inline'; img-src data:"
 
-var styles = []string{"style.css", "replication/replication.css"}
+var styles = []string{"style.css", "replication/replication.css", "scenes/scenes.css"}
 
 // Standalone returns a page that needs no server and no network. It contains the module with the given path below page/, all modules that this
 // one imports, and the style sheets. The module finds data, which must be JSON, in the element with the ID "data".
@@ -30,7 +30,8 @@ func Standalone(module, title string, data []byte) []byte {
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta http-equiv="Content-Security-Policy" content="%s">
 <title>%s</title>
-<style>`, standalonePolicy, html.EscapeString(title))
+<link rel="icon" href="data:image/svg+xml;base64,%s">
+<style>`, standalonePolicy, html.EscapeString(title), base64.StdEncoding.EncodeToString(read("icon.svg")))
 	for _, name := range styles {
 		page.Write(read(name))
 	}

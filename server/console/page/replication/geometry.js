@@ -3,11 +3,12 @@ import { client } from "./clients.js";
 
 // geometry returns the layout for a width. Each member has a row, and each index has a column, except that consecutive entries for which
 // isFolded returns true share a thin one. Between the names and the logs is the network, in which messages travel. If messages is set, it has half of
-// the width, with the client on its left. end is the last index to show if possible, or 0 for the last one of all entries.
-export function geometry({ width, scale, members, last, end, isFolded = () => false, messages = false }) {
-  const narrow = width < 600 * scale, wide = messages && !narrow;
-  const names = (narrow ? 62 : 112) * scale, cell = (narrow ? 44 : 56) * scale;
-  const network = wide ? (width - names) / 2 : (narrow ? 96 : 210) * scale;
+// the width, with the client on its left. end is the last index to show if possible, or 0 for the last one of all entries. hall is
+// the layout for large letters: the rows are closer together, and the logs have room for a few entries only.
+export function geometry({ width, scale, members, last, end, isFolded = () => false, messages = false, hall = false }) {
+  const narrow = !hall && width < 600 * scale, wide = messages && !narrow;
+  const names = (narrow ? 62 : hall ? 76 : 112) * scale, cell = (narrow ? 44 : hall ? 62 : 56) * scale;
+  const network = hall ? width - names - 3.5 * cell : wide ? (width - names) / 2 : (narrow ? 96 : 210) * scale;
   const left = names + network;
   const columns = columnsOf({ room: Math.max(2 * cell, width - left), cell, thin: 14 * scale, newest: end || last, isFolded });
   let x = left;
@@ -16,16 +17,16 @@ export function geometry({ width, scale, members, last, end, isFolded = () => fa
     x += c.width;
   }
   const column = (index) => columns.find((c) => index <= c.last) ?? columns.at(-1);
-  const top = 34 * scale, row = (wide ? 96 : 76) * scale, label = (narrow ? 8 : wide ? 54 : 32) * scale;
+  const top = 34 * scale, row = (hall ? 74 : wide ? 96 : 76) * scale, label = (narrow ? 8 : wide ? 54 : 32) * scale;
   const clientBox = wide ? { x: names + 60 * scale, y: top + 0.42 * members.length * row, width: 104 * scale, height: 62 * scale } : null;
   const node = ((clientBox ? clientBox.x + clientBox.width / 2 : names) + left) / 2;
   return {
-    scale, narrow, width, names, left, cell, columns, top, row,
+    scale, narrow, hall, width, names, left, cell, columns, top, row,
     first: columns[0].first, last: columns.at(-1).last,
     newest: last, // of all entries
     box: { width: cell - 5 * scale, height: 38 * scale },
     bottom: top + members.length * row,
-    height: top + members.length * row + 26 * scale,
+    height: top + members.length * row + (hall ? 0 : 26) * scale,
     x: (index) => column(index).x,
     end: (index) => column(index).x + column(index).width,
     y: (number) => top + (members.indexOf(number) + 0.42) * row,

@@ -37,7 +37,7 @@ function Column({ g, index, revision, conflict, selected }) {
   return html`<g class=${"slot" + (conflict ? " conflict" : "") + (selected ? " selected" : "")}>
     ${(conflict || selected) && html`<rect x=${x - g.cell / 2} y=${2 * g.scale} width=${g.cell} height=${g.bottom - 2 * g.scale} />`}
     <text class="index" x=${x} y=${20 * g.scale} text-anchor="middle">${conflict ? "≠ " : ""}${short(index, g)}</text>
-    ${revision && html`<text class="revision-number" x=${x} y=${g.bottom + 14 * g.scale} text-anchor="middle">${short(revision, g)}</text>`}
+    ${revision && !g.hall && html`<text class="revision-number" x=${x} y=${g.bottom + 14 * g.scale} text-anchor="middle">${short(revision, g)}</text>`}
   </g>`;
 }
 
@@ -86,7 +86,7 @@ function Entry({ g, entry: e, label: name, y, member: m, conflict, revision, sel
     <title>${label}</title>
     ${selected && html`<rect class="ring" x=${x - 3 * g.scale} y=${y - 3 * g.scale} width=${g.box.width + 6 * g.scale} height=${g.box.height + 6 * g.scale} rx=${5 * g.scale} />`}
     <rect class="box" x=${x} y=${y} width=${g.box.width} height=${g.box.height} rx=${3 * g.scale} />
-    <text class="term" x=${x + g.box.width / 2} y=${y + 16 * g.scale} text-anchor="middle">${e.term}</text>
-    <text class="subject" x=${x + g.box.width / 2} y=${y + 30 * g.scale} text-anchor="middle">${name}</text>
+    <text class="term" x=${x + g.box.width / 2} y=${y + 16 * g.scale} text-anchor="middle">${g.hall && "term "}${e.term}</text>
+    <text class="subject" x=${x + g.box.width / 2} y=${y + 30 * g.scale} text-anchor="middle">${g.hall && e.kind === "empty" ? "empty" : name}</text>
   </g>`;
 }

@@ -18,6 +18,7 @@ export function Network({ g, state, recording, still, chosen, choose }) {
   const labels = messages.filter((m) => !isDot(m)).map((m) => labelOf(m, { g, recording, state, still }));
   return html`<g class=${g.client ? "network wide" : "network"}>
     ${pairs.map(([a, b]) => html`<path key=${`${a.number}-${b.number}`} class=${"link" + (a.cut || b.cut ? " cut" : !a.running || !b.running ? " off" : "")} d=${link(g, a.number, b.number).path} />`)}
+    ${labels.map((l) => html`<path key=${`way-${l.message.message}`} class="way" d=${l.path} />`)}
     ${g.client && html`<${Client} g=${g} state=${state} />`}
     ${members.map((m) => html`<${Node} key=${m.number} g=${g} member=${m} left=${recording ? timer(m, state.time, recording.election) : null} />`)}
     ${messages.filter(isDot).map((m) => html`<${Dot} key=${m.message} g=${g} at=${link(g, m.from, m.to).at(still ? 0.5 : recording.progress(m, state.time))} />`)}
@@ -25,14 +26,14 @@ export function Network({ g, state, recording, still, chosen, choose }) {
   </g>`;
 }
 
-// Node shows a member's role. The ring around it is the time that is left until it starts an election.
+// Node shows a member's role. The ring around it is the time that is left until it starts an election. In a lecture hall, it has room for the name.
 function Node({ g, member: m, left }) {
-  const r = 13 * g.scale, around = 2 * Math.PI * r, x = g.node, y = g.y(m.number);
+  const r = (g.hall ? 18 : 13) * g.scale, around = 2 * Math.PI * r, x = g.node, y = g.y(m.number);
   return html`<g class=${"node " + (m.running ? m.role : "off") + (m.cut ? " cut" : "")}>
     <circle class="ground" cx=${x} cy=${y} r=${r} />
     ${left !== null && html`<circle class=${left < 0.5 ? "timer late" : "timer"} cx=${x} cy=${y} r=${r} stroke-dasharray=${`${around * left} ${around}`} transform=${`rotate(-90 ${x} ${y})`}>
       <title>The time that is left until this member starts an election</title></circle>`}
-    <text x=${x} y=${y} dy="0.36em" text-anchor="middle">${m.running ? glyphs[m.role] : "✕"}</text>
+    <text x=${x} y=${y} dy="0.36em" text-anchor="middle">${g.hall ? m.name : m.running ? glyphs[m.role] : "✕"}</text>
   </g>`;
 }
 
@@ -54,7 +55,7 @@ function Client({ g, state }) {
 const clip = (text, letters) => text.length > letters ? text.slice(0, letters - 1) + "…" : text;
 
 // Dot is a message between the members that does not concern the users.
-const Dot = ({ g, at }) => html`<circle class="heartbeat" cx=${at.x} cy=${at.y} r=${2.5 * g.scale} />`;
+const Dot = ({ g, at }) => html`<circle class="heartbeat" cx=${at.x} cy=${at.y} r=${(g.hall ? 4 : 2.5) * g.scale} />`;
 
 // labelOf returns the text of a message and its place. A message that will not arrive stops half-way.
 function labelOf(message, { g, recording, state, still }) {
@@ -63,11 +64,10 @@ function labelOf(message, { g, recording, state, still }) {
   return { message, text, stopped, path: curve.path, ...curve.at(stopped ? 0.5 : progress), width: (10 + (g.client ? 7.7 : 6.6) * text.length) * g.scale, height: (g.client ? 22 : 18) * g.scale };
 }
 
-function Message({ g, label: { message: m, text, stopped, path, x, y, width, height }, state, chosen, choose }) {
+function Message({ g, label: { message: m, text, stopped, x, y, width, height }, state, chosen, choose }) {
   const name = (n) => n === client ? "client" : state.members.get(n)?.name;
   const label = `${name(m.from)} to ${name(m.to)}: ${longMessage(m)}${stopped ? " (lost)" : ""}`;
-  return html`<path class="way" d=${path} />
-    <g class=${"message " + m.type + (chosen ? " chosen" : "") + (m.reject || stopped ? " reject" : "")} ...${button(() => choose(m.message))} aria-label=${label} aria-pressed=${chosen}>
+  return html`<g class=${"message " + m.type + (chosen ? " chosen" : "") + (m.reject || stopped ? " reject" : "")} ...${button(() => choose(m.message))} aria-label=${label} aria-pressed=${chosen}>
     <title>${label}</title>
     <rect x=${x - width / 2} y=${y - height / 2} width=${width} height=${height} rx=${3 * g.scale} />
     <text x=${x} y=${y} dy="0.35em" text-anchor="middle">${text}</text>

@@ -11,8 +11,9 @@ import { Network } from "./network.js";
 const mostMembers = 9;
 
 // Picture draws a state. recording is null if the messages between the members are not known. selected is { member, index }, an entry, and
-// message is the number of a message. end is the last index to show, or 0 for the newest, and pan changes it.
-export function Picture({ state, recording, scale = 1, still = false, selected, select, message, chooseMessage, member, chooseMember, end, pan }) {
+// message is the number of a message. end is the last index to show, or 0 for the newest, and pan changes it. hall selects the
+// layout for a lecture hall, which has no revisions.
+export function Picture({ state, recording, scale = 1, still = false, selected, select, message, chooseMessage, member, chooseMember, end, pan, hall = false }) {
   const box = useRef();
   const [width, setWidth] = useState(800);
   const [unfolded, unfold] = useState(false);
@@ -24,7 +25,7 @@ export function Picture({ state, recording, scale = 1, still = false, selected, 
   const members = [...state.members.values()].sort((a, b) => a.number - b.number).slice(0, mostMembers);
   const last = Math.max(0, ...members.map(lastIndex));
   const isFolded = unfolded ? undefined : folding(state);
-  const g = geometry({ width, scale, members: members.map((m) => m.number), last, end, isFolded, messages: recording !== null });
+  const g = geometry({ width, scale, members: members.map((m) => m.number), last, end, isFolded, messages: recording !== null, hall });
   const different = conflicts(state, g.first, g.last);
   const shown = { ...state, members: new Map(members.map((m) => [m.number, m])) };
 
@@ -44,8 +45,8 @@ export function Picture({ state, recording, scale = 1, still = false, selected, 
     ${members.map((m) => html`<${Name} key=${m.number} g=${g} member=${m} chosen=${member === m.number} choose=${chooseMember} />`)}
     <g class="entries" role="listbox" tabindex="0" aria-label="Log entries" aria-activedescendant=${selected ? `entry-${selected.member}-${selected.index}` : null} onKeyDown=${move}>
       <${Logs} g=${g} state=${shown} conflicts=${different} selected=${selected} select=${select} unfold=${() => unfold(true)} /></g>
-    <text class="axis" x=${g.left - 10 * scale} y=${20 * scale} text-anchor="end">index</text>
-    <text class="axis" x=${g.left - 10 * scale} y=${g.bottom + 14 * scale} text-anchor="end">revision</text>
+    <text class="axis" x=${g.left - 10 * scale} y=${20 * scale} text-anchor="end">${hall ? "log entry" : "index"}</text>
+    ${!hall && html`<text class="axis" x=${g.left - 10 * scale} y=${g.bottom + 14 * scale} text-anchor="end">revision</text>`}
     <${Network} g=${g} state=${shown} recording=${recording} still=${still} chosen=${message} choose=${chooseMessage} />
   </svg></div>`;
 }

@@ -144,8 +144,9 @@ export function conflicts(state, from, to) {
 }
 
 // timer returns how much of a member's election timeout is left, from 1 to 0, or null if the member waits for none. The real timeout is
-// random, between one and two election timeouts, so the member may start an election from 0.5 on.
+// random, between one and two election timeouts, so the member may start an election from 0.5 on. If the real timeout is known, it is
+// member.timeout.
 export function timer(member, time, election) {
   if (!member.running || !["follower", "candidate", "pre-candidate"].includes(member.role)) return null;
-  return Math.max(0, 1 - (time - member.heard) / (2 * election));
+  return Math.max(0, 1 - (time - member.heard) / (member.timeout ?? 2 * election));
 }

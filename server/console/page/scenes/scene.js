@@ -1,0 +1,30 @@
+// One scene on the screen: its title, the picture, the words of the current step, and the buttons.
+import { html } from "../ui.js";
+
+// Scene draws a Show. act returns the handler for an action of main.js. several is set if the page has other scenes.
+export function Scene({ show, scale, act, several, isLast }) {
+  const { story: { title, steps }, step, question } = show;
+  return html`<main class="scene">
+    <div class="top"><h1>${title}</h1>${step > question && html`<p class="asked">${steps[question].text}</p>`}</div>
+    <div class="screen">${show.film.picture(show.time, scale)}</div>
+    <div class=${show.isLeaving ? "words past" : "words"} role="status"><${Words} step=${steps[step]} chosen=${show.chosen} choose=${act("choose")} /></div>
+    <div class="controls" role="group" aria-label="Steps">
+      <button onClick=${act("back")} disabled=${step === 0 && !several} title="Left arrow">◂ Back</button>
+      <button class="main" onClick=${act("toggle")} title="Space">${show.isRunning ? "Stop" : show.hasEnded ? "Play again" : "Play"}</button>
+      <button onClick=${act("next")} disabled=${show.hasEnded && !several} title="Right arrow">${show.hasEnded && several && !isLast ? "Next scene" : "Next"} ▸</button>
+      <ol>${steps.map((s, i) => html`<li><button class=${i <= step ? "seen" : ""} tabindex="-1" aria-label=${`Step ${i + 1}`} onClick=${() => act("jump")(i)}></button></li>`)}</ol>
+      <output>${step + 1} / ${steps.length}</output>
+      ${several && html`<a class="button" href="#">All scenes</a>`}
+      <button onClick=${act("fill")} title="F">Full screen</button>
+    </div>
+  </main>`;
+}
+
+function Words({ step: { text, choices, right }, chosen, choose }) {
+  if (choices) {
+    return html`<p class="question">${text}</p>
+      <p class="options">${choices.map((c, i) => html`<button aria-pressed=${c === chosen} onClick=${() => choose(i)}><b>${i + 1}</b> ${c}</button>`)}</p>`;
+  }
+  if (!right) return html`<p>${text}</p>`;
+  return html`<p class="verdict"><b>Answer: ${right}.</b> ${chosen && html`<small>${chosen === right ? "✓ You were right." : `You chose “${chosen}”.`}</small>`}</p><p>${text}</p>`;
+}
