@@ -32,7 +32,7 @@ build cross exercise peer lint test-without-race: export CGO_ENABLED = $(if $(fi
 test-with-race: export CGO_ENABLED = $(if $(findstring -race,$(RACE) $(TESTFLAGS)),1,0)
 
 .DEFAULT_GOAL := help
-.PHONY: help build cross dist test-dist local exercise test test-with-race test-without-race test-long fuzz prove bench proto lint cover peer clean
+.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-long fuzz prove bench proto lint cover peer clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -43,10 +43,13 @@ build: ## build bin/upkeep and bin/upkeepctl
 		echo "The first build compiles all dependencies, which takes a minute or two."
 	$(GO) build -o $(BIN)/ ./cmd/upkeep ./cmd/upkeepctl
 
+scenes: ## record the scenes, and update their pages in docs/scenes
+	CGO_ENABLED=0 $(GO) run -trimpath ./cmd/upkeep learn --scenes --save docs/scenes
+
 # Pairs of GOOS/GOARCH.
 PLATFORMS ?= linux/amd64 linux/arm64 linux/arm linux/386 darwin/amd64 darwin/arm64 windows/amd64
 # packaging/dist is compiled with the same settings as the programs that it builds, so that Go compiles common packages only once.
-dist: ## archives, packages and an image for PLATFORMS="linux/amd64 …", in bin/dist
+dist: scenes ## archives, packages and an image for PLATFORMS="linux/amd64 …", in bin/dist
 	rm -rf $(BIN)/dist
 	CGO_ENABLED=0 $(GO) run -trimpath ./packaging/dist -out $(BIN)/dist -platforms "$(PLATFORMS)"
 

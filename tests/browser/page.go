@@ -182,6 +182,7 @@ func (p *Page) Drag(selector, target, text string) {
 // all systems.
 var keyCodes = map[string]int{
 	"Tab": 9, "Enter": 13, "Escape": 27, "End": 35, "Home": 36, "ArrowLeft": 37, "ArrowUp": 38, "ArrowRight": 39, "ArrowDown": 40, "Backspace": 8,
+	" ": 32, "PageUp": 33, "PageDown": 34, "F5": 116,
 }
 
 // Press presses the keys one after the other. Examples are "Tab", "ArrowLeft" and "a"; "Shift+Tab" holds Shift while

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -40,7 +41,8 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-var address = regexp.MustCompile(`(http://127\.0\.0\.1:\d+)(/#token=\w+)`)
+// address matches the address of the console, and that of the scenes, which has no token.
+var address = regexp.MustCompile(`(http://127\.0\.0\.1:\d+)(/#token=\w+|/\n)`)
 
 // startLocal runs `upkeep local` and waits until it prints the address of the console. It returns the origin and the
 // path with the token.
@@ -76,9 +78,9 @@ func start(t *testing.T, args ...string) (origin, path string) {
 			t.Logf("upkeep %s: %v\n%s", args[0], err, out.String())
 		}
 	})
-	for until := time.Now().Add(time.Minute); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
+	for until := time.Now().Add(3 * time.Minute); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
 		if found := out.find(address); found != nil {
-			return found[1], found[2]
+			return found[1], strings.TrimSpace(found[2])
 		}
 	}
 	t.Fatalf("upkeep did not print the address of the console:\n%s", out.String())

@@ -106,6 +106,18 @@ func TestPictureOfMessages(t *testing.T) {
 	savePicture(t, page, "messages")
 }
 
+// TestPictureOfScene takes the screenshot for docs/scenes.md.
+func TestPictureOfScene(t *testing.T) {
+	if !*rewrite {
+		t.Skip("run with -rewrite to take the screenshots")
+	}
+	page := browser.Start(t, "file://")
+	openScene(page, filepath.Join(proc.Root(t), "docs", "scenes", "put.html"))
+	page.Click(`[aria-label="Step 8"]`, "")
+	page.See("The client has its OK")
+	savePicture(t, page, "scene")
+}
+
 func savePicture(t *testing.T, page *browser.Page, name string) {
 	t.Helper()
 	dir := filepath.Join(proc.Root(t), "docs", "console")

@@ -4,6 +4,8 @@
 //	$ upkeep learn 3      starts a cluster in a temporary directory, guides you through lab 3, and cleans up
 //	$ upkeep learn FILE   does the same with a lab that you wrote
 //
+// With --scenes, it shows the short stories of package scenes in a browser instead.
+//
 // Package lab parses the files and tracks the learner's progress. Package local runs the members. This package runs the
 // commands of a lab on the members and shows the lab in the terminal. docs/labs.md explains how to write a lab.
 package learn

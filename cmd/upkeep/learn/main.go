@@ -31,15 +31,17 @@ func Main(args []string) int {
 		fmt.Print(usage)
 		return 0
 	}
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard)) // labs and scenes cut connections all the time
 	code := 0
 	switch {
 	case err != nil:
+	case o.scenes:
+		code, err = o.showScenes()
 	case o.lab == "" && o.rescue:
 		err = listMissions(os.Stdout)
 	case o.lab == "":
 		err = list(os.Stdout)
 	default:
-		grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard)) // the labs cut connections all the time
 		code, err = o.learn()
 	}
 	if err != nil {
@@ -65,6 +67,7 @@ func list(out io.Writer) error {
 	}
 	fmt.Fprintln(out, "\nStart with: upkeep learn 1")
 	fmt.Fprintln(out, "Or repair a sick cluster: upkeep learn rescue")
+	fmt.Fprintln(out, "Or watch short stories in a browser: upkeep learn --scenes")
 	return nil
 }
 

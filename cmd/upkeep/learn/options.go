@@ -16,8 +16,15 @@ const usage = `Usage:
   upkeep learn [flags] FILE   do a lab that you wrote (see docs/labs.md)
   upkeep learn rescue         list the rescue missions
   upkeep learn rescue full    repair a cluster that is full
+  upkeep learn --scenes       watch short stories about a cluster in a browser
 
 Flags:
+  --scenes
+    Record the scenes, each on a cluster of its own, and serve them to a browser
+    on this machine until Ctrl-C (see docs/scenes.md).
+  --save 'DIR'
+    With --scenes: do not serve the scenes, but write them into this directory,
+    as HTML files that play without a server.
   --yes
     Play the whole lab without waiting for input: run every command, and take
     every answer from the cluster.
@@ -41,7 +48,8 @@ The exit code is 0 if the lab was finished without skipping a question, else 1.
 // options are the parsed flags of the command line.
 type options struct {
 	yes, check, processes bool
-	etcd, report          string
+	scenes                bool
+	etcd, report, save    string
 	basePort              int
 	lab                   string // number or file name of a lab, or the name of a mission; "" lists the labs
 	rescue                bool   // lab names a mission; if lab is "", the missions are listed
@@ -56,6 +64,8 @@ func (o *options) flags() *flag.FlagSet {
 	fs.BoolVar(&o.yes, "yes", false, "")
 	fs.BoolVar(&o.check, "check", false, "")
 	fs.BoolVar(&o.processes, "processes", false, "")
+	fs.BoolVar(&o.scenes, "scenes", false, "")
+	fs.StringVar(&o.save, "save", "", "")
 	fs.StringVar(&o.report, "report", "", "")
 	fs.StringVar(&o.etcd, "etcd", "", "")
 	fs.IntVar(&o.basePort, "base-port", 0, "")
@@ -86,5 +96,26 @@ func parseOptions(args []string) (*options, error) {
 	if o.basePort < 0 || o.basePort > 65000 {
 		return nil, fmt.Errorf("--base-port must be 0 to 65000 (set to %d)", o.basePort)
 	}
+	if err := o.checkScenes(fs); err != nil {
+		return nil, &config.UsageError{Err: err}
+	}
 	return o, nil
+}
+
+// checkScenes returns an error if the command line mixes scenes and labs.
+func (o *options) checkScenes(fs *flag.FlagSet) (err error) {
+	if o.scenes && (o.lab != "" || o.rescue) {
+		return errors.New("--scenes shows all scenes, and cannot be combined with a lab or a mission")
+	}
+	fs.Visit(func(f *flag.Flag) {
+		switch {
+		case f.Name == "save" && !o.scenes:
+			err = errors.New("--save needs --scenes")
+		case f.Name == "save" && o.save == "":
+			err = errors.New("--save needs the name of a directory")
+		case f.Name != "save" && f.Name != "scenes" && o.scenes:
+			err = fmt.Errorf("--%s is for labs, and cannot be combined with --scenes", f.Name)
+		}
+	})
+	return err
 }

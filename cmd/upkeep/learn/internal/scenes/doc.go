@@ -1,0 +1,22 @@
+// Package scenes records short stories about a cluster, and turns them into pages that play without one. docs/scenes.md describes them.
+//
+//	recorded, err := scenes.Record(ctx, dir) // plays each script on a cluster of its own
+//	pages := scenes.Pages(recorded)          // "index.html", "put.html", …
+//
+// A script acts on a real cluster in virtual time, waits for an event, and only then says what has happened:
+//
+//	t.do("kill 1")
+//	t.await("end member=1")
+//	t.say("The leader crashes.")
+//
+// The page shows a sentence when its picture reaches the event. If the event does not occur, the recording fails. So a script cannot tell
+// a story that the code does not follow.
+//
+// Scripts about raft (raftscripts.go) draw on the cluster's recording of messages and logs (events.go). Scripts about the store
+// (storescripts.go) take a frame of its state after each request (frames.go). The page is in server/console/page/scenes.
+//
+// # Chance
+//
+// Raft chooses its election timeouts at random, and a script does not interfere with that. If another member wins than the story needs, the
+// take is discarded, and the script starts again on a new cluster. Only the times differ between two recordings of a scene.
+package scenes

@@ -1,0 +1,125 @@
+package scenes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+)
+
+// take is one attempt to record a script. Its methods return no errors, so that a script reads like its story. Instead, they end the take
+// by a panic with a failure, which script.take recovers.
+type take struct {
+	Scene
+	ctx     context.Context
+	cluster *virtual.Cluster
+	conns   []*grpc.ClientConn // to m1, m2, …
+	// next is the cue of the next sentence.
+	next cue
+	// seen is the time of the event that the story has reached, in milliseconds of the recording.
+	seen float64
+	// candidacies counts how often the story has told that a member became a candidate.
+	candidacies int
+	// shown is the state that the next frame starts from.
+	shown frame
+}
+
+type failure struct{ error }
+
+// take plays the script on a new cluster, whose time passes only for commands and requests.
+func (s script) take(ctx context.Context, parent string) (scene Scene, err error) {
+	dir, err := os.MkdirTemp(parent, s.name)
+	if err != nil {
+		return Scene{}, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	cluster, err := virtual.Start(virtual.Settings{
+		Members: s.members, DataDir: dir, Configure: s.configure,
+		Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") },
+	})
+	if err != nil {
+		return Scene{}, err
+	}
+	defer func() { err = errors.Join(err, cluster.Close()) }()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	t := &take{ctx: ctx, cluster: cluster, Scene: Scene{story: story{Name: s.name, Title: s.title, About: s.about}}}
+	for _, endpoint := range cluster.Endpoints() {
+		conn, err := local.Member{ClientURL: endpoint}.Dial()
+		if err != nil {
+			return Scene{}, err
+		}
+		defer conn.Close()
+		t.conns = append(t.conns, conn)
+	}
+	defer func() {
+		switch p := recover().(type) {
+		case nil:
+		case failure:
+			err = fmt.Errorf("step %d: %w", len(t.story.Steps)+1, p.error)
+		default:
+			panic(p)
+		}
+		if t.hasOtherElection() {
+			err = errors.Join(errChance, err)
+		}
+	}()
+	s.play(t)
+	return t.Scene, nil
+}
+
+// check ends the take if err is not nil.
+func (t *take) check(err error) {
+	if err != nil {
+		panic(failure{err})
+	}
+}
+
+// expect ends the take unless the cluster has behaved as the story says.
+func (t *take) expect(holds bool, format string, args ...any) {
+	if !holds {
+		t.check(fmt.Errorf(format, args...))
+	}
+}
+
+// byChance discards the take unless raft's random timeouts have had the result that the story needs.
+func (t *take) byChance(holds bool) {
+	if !holds {
+		t.check(errChance)
+	}
+}
+
+// do executes a command of the cluster, such as "kill 1".
+func (t *take) do(line string) {
+	command, err := verbs.ParseLine(line)
+	t.check(err)
+	_, err = t.cluster.Do(t.ctx, command)
+	t.check(err)
+}
+
+func (t *take) add(s step) {
+	t.story.Steps = append(t.story.Steps, s)
+	t.footage.Cues = append(t.footage.Cues, t.next)
+	t.next.From = t.next.Until
+}
+
+// say adds a sentence about the moment that the story has reached.
+func (t *take) say(text string) { t.add(step{Text: text}) }
+
+// ask adds the question of the scene.
+func (t *take) ask(question string, choices ...string) { t.add(step{Text: question, Choices: choices}) }
+
+// answer ends the scene with the right choice and its explanation.
+func (t *take) answer(right, why string) {
+	asked := slices.ContainsFunc(t.story.Steps, func(s step) bool { return slices.Contains(s.Choices, right) })
+	t.expect(asked, "the answer %q is not among the choices", right)
+	t.add(step{Text: why, Right: right})
+}
