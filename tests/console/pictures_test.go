@@ -54,7 +54,7 @@ func TestPictures(t *testing.T) {
 	page.Click("button", "Can a leader lose an entry?")
 	page.Click(".experiment button", "Cut off")
 	page.Click(".experiment button", "Put “blue”")
-	page.See("differently. Only the one that a majority has will remain")
+	page.See("differently. Only one of the two entries can remain")
 	save("replication")
 	page.Click(".experiment button", "blue")
 	leader(page)
@@ -102,7 +102,20 @@ func TestPictureOfMessages(t *testing.T) {
 		document.querySelector('.player button[title="Previous message"]').click();
 	})()`)
 	page.See("Let time run")
+	page.Eval(`document.querySelector("main").scrollTop = 0`)
 	savePicture(t, page, "messages")
+}
+
+// TestPictureOfScene takes the screenshot for docs/scenes.md.
+func TestPictureOfScene(t *testing.T) {
+	if !*rewrite {
+		t.Skip("run with -rewrite to take the screenshots")
+	}
+	page := browser.Start(t, "file://")
+	openScene(page, filepath.Join(proc.Root(t), "docs", "scenes", "put.html"))
+	page.Click(`[aria-label="Step 8"]`, "")
+	page.See("The client has its OK")
+	savePicture(t, page, "scene")
 }
 
 func savePicture(t *testing.T, page *browser.Page, name string) {

@@ -83,7 +83,7 @@ const changes = {
   save: (m, event) => { m.saved = event.index; },
   role: (m, event) => {
     // A vote for another member, and the start of an election, restart the timer.
-    if (event.vote !== m.vote || event.role !== m.role) m.heard = event.at;
+    if (event.vote !== m.vote || event.role !== m.role || event.term !== m.term) m.heard = event.at;
     Object.assign(m, { role: event.role, term: event.term, vote: event.vote, leader: event.leader });
   },
   send: (_, event, state) => {
@@ -144,8 +144,9 @@ export function conflicts(state, from, to) {
 }
 
 // timer returns how much of a member's election timeout is left, from 1 to 0, or null if the member waits for none. The real timeout is
-// random, between one and two election timeouts, so the member may start an election from 0.5 on.
+// random, between one and two election timeouts, so the member may start an election from 0.5 on. If the real timeout is known, it is
+// member.timeout.
 export function timer(member, time, election) {
   if (!member.running || !["follower", "candidate", "pre-candidate"].includes(member.role)) return null;
-  return Math.max(0, 1 - (time - member.heard) / (2 * election));
+  return Math.max(0, 1 - (time - member.heard) / (member.timeout ?? 2 * election));
 }
