@@ -234,16 +234,18 @@ func (p *peer) probe() {
 		if p.activeSince().IsZero() || p.etcd.Open() {
 			continue
 		}
-		client := peerpb.NewPeerClient(p.connection())
-		ctx, cancel := context.WithTimeout(p.ctx, probeTimeout)
-		start := time.Now()
-		// This call only measures the round trip. Without the ID of a transfer, the peer always returns offset 0.
-		_, err := client.SnapshotOffset(ctx, &peerpb.SnapshotHeader{Hello: p.transport.hello(p.id)})
-		cancel()
-		if err == nil {
+		if start := time.Now(); p.ping(p.ctx) == nil {
 			p.transport.config.Observer.RoundTrip(p.id, time.Since(start))
 		}
 	}
+}
+
+// ping makes a call without any effect: without the ID of a transfer, the peer always returns offset 0.
+func (p *peer) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	_, err := peerpb.NewPeerClient(p.connection()).SnapshotOffset(ctx, &peerpb.SnapshotHeader{Hello: p.transport.hello(p.id)})
+	return err
 }
 
 // dial returns a connection that tries the given URLs in turn each time it connects.

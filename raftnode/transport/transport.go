@@ -306,6 +306,13 @@ func (t *Transport) ActiveSince(id uint64) time.Time {
 	return time.Time{}
 }
 
+// Answers reports whether a member answers a call now. If its machine has lost power, its connection remains active for some more seconds. A
+// member that runs etcd is not asked, and counts as answering while it is active.
+func (t *Transport) Answers(ctx context.Context, id uint64) bool {
+	p := t.peer(id)
+	return p != nil && !p.activeSince().IsZero() && (p.etcd.Open() || p.ping(ctx) == nil)
+}
+
 // Silence returns how long a member has been unreachable, or 0 if it is reachable. heard reports whether it was reachable at any time since
 // this process started to connect to it. known is false if the member is not a peer.
 func (t *Transport) Silence(id uint64) (silent time.Duration, heard, known bool) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -99,7 +100,7 @@ func (m Changer) Drop(ctx context.Context, id uint64) error {
 }
 
 func (m Changer) remove(ctx context.Context, term, id uint64, byCluster bool) error {
-	if err := m.strictRemove(id); err != nil {
+	if err := m.strictRemove(ctx, id); err != nil {
 		return err
 	}
 	return m.change(ctx, term, member.Change{Type: raftpb.ConfChangeRemoveNode, Member: member.Member{ID: id}, ByCluster: byCluster})
@@ -230,7 +231,7 @@ func (m Changer) strictAdd(learner bool) error {
 	if !learner && started < quorum(voters) {
 		return member.ErrNotEnoughStarted
 	}
-	if m.connected(0) < quorum(voters) {
+	if len(m.connected(0)) < quorum(voters) {
 		return member.ErrUnhealthy
 	}
 	return nil
@@ -238,7 +239,7 @@ func (m Changer) strictAdd(learner bool) error {
 
 // strictRemove returns an error if the voters that remain after a removal could not form a quorum, because too few of them have ever
 // started, or too few are reachable. The second condition does not apply if the removed member is itself unreachable.
-func (m Changer) strictRemove(id uint64) error {
+func (m Changer) strictRemove(ctx context.Context, id uint64) error {
 	target, ok := m.Cluster.Member(id)
 	if !m.Strict || !ok || target.IsLearner {
 		return nil
@@ -253,7 +254,7 @@ func (m Changer) strictRemove(id uint64) error {
 	if id != m.ID && m.Transport.ActiveSince(id).IsZero() {
 		return nil
 	}
-	if m.connected(id) < quorum(voters-1) {
+	if !m.answer(ctx, m.connected(id), quorum(voters-1)) {
 		return member.ErrUnhealthy
 	}
 	return nil
@@ -273,20 +274,37 @@ func (m Changer) voters() (voters, started int) {
 	return voters, started
 }
 
-// connected returns the number of voters that have been reachable for connectedLongEnough, including this member. excluded is the ID of a
+// answer reports whether at least n of the given members answer now. A member that has just lost power is still connected.
+func (m Changer) answer(ctx context.Context, ids []uint64, n int) bool {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers := make(chan bool, len(ids))
+	for _, id := range ids {
+		asking.Go(func() { answers <- id == m.ID || m.Transport.Answers(ctx, id) })
+	}
+	for left := len(ids); n > 0 && left >= n; left-- {
+		if <-answers {
+			n--
+		}
+	}
+	return n <= 0
+}
+
+// connected returns the voters that have been reachable for connectedLongEnough, including this member. excluded is the ID of a
 // voter that is not counted.
-func (m Changer) connected(excluded uint64) int {
-	count := 0
+func (m Changer) connected(excluded uint64) (ids []uint64) {
 	for _, one := range m.Cluster.Members() {
 		if one.IsLearner || one.ID == excluded {
 			continue
 		}
 		since := m.Transport.ActiveSince(one.ID)
 		if one.ID == m.ID || (!since.IsZero() && time.Since(since) >= connectedLongEnough) {
-			count++
+			ids = append(ids, one.ID)
 		}
 	}
-	return count
+	return ids
 }
 
 func quorum(voters int) int { return voters/2 + 1 }

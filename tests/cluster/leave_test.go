@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -83,5 +85,18 @@ func TestRemovedLeaderLearnsOfIt(t *testing.T) {
 		if !errors.Is(s.Err(), server.ErrLeft) {
 			t.Errorf("the removed leader has stopped with %v", s.Err())
 		}
+	})
+}
+
+// A machine has just lost power, and the others have not noticed it yet. The removal of another voter would leave no majority.
+func TestRemovalRightAfterSilentLoss(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		c.MoveLeader(c.Member(0))
+		time.Sleep(10 * time.Second)
+		c.Member(2).Pause()
+		_, err := c.Member(0).Client().MemberRemove(ctx, c.Member(1).Server().ID())
+		wantErr(t, "the removal", err, rpctypes.ErrUnhealthy)
+		c.Put("k", "v")
 	})
 }

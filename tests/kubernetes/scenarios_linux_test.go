@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestScenarios runs all scenarios in one Kubernetes cluster, which takes long to start. Each has a namespace with its name.
@@ -151,11 +152,12 @@ func (r *release) scaleTo(n int) {
 	r.run("kubectl", "scale", "statefulset", r.name, fmt.Sprint("--replicas=", n))
 }
 
-// scaleWithEndedPod shrinks the cluster to one pod while another one cannot leave, because its node is off. The leader is surplus, too.
+// scaleWithEndedPod shrinks the cluster to one pod while another one cannot leave, because its node is off.
 func (r *release) scaleWithEndedPod() {
 	r.deploy("")
 	r.has(3)
 	w := r.write()
+	time.Sleep(5 * time.Second) // from then on, a member counts as healthy for as long as it seems connected
 	ended := r.pod(1)
 	if r.leader(3) == 1 {
 		ended = r.pod(2)
