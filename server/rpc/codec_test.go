@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	etcdpb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -121,5 +122,19 @@ func BenchmarkBlob(b *testing.B) {
 			b.Fatal(err)
 		}
 		out.Free()
+	}
+}
+
+// gRPC sends a message some time after it was encoded. Until then, its buffer must not be used for another one.
+func TestBufferIsKeptUntilSent(t *testing.T) {
+	c := newCodec(Observer{})
+	for range 20 { // the pool may drop a buffer at any time
+		first := must(c.Marshal(&pb.AuthenticateResponse{Token: strings.Repeat("a", 5000)}))(t)
+		second := must(c.Marshal(&pb.AuthenticateResponse{Token: strings.Repeat("b", 5000)}))(t)
+		if sent := first.Materialize(); strings.Contains(string(sent), "b") {
+			t.Fatal("the second message has overwritten the first")
+		}
+		first.Free()
+		second.Free()
 	}
 }

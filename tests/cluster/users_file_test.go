@@ -105,11 +105,16 @@ func TestUsersFileChangesSlowly(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := startWithUsers(t)
 		c.write("shop", "second", c.Follower().Name)
-		for range 5 {
-			c.expect("shop", "first", clientv3.OpGet("/shop/a"), rpctypes.ErrAuthFailed)
-			c.expect("shop", "second", clientv3.OpGet("/shop/a"), nil)
-			time.Sleep(700 * time.Millisecond)
+		root, err := c.logIn("root", "admin")
+		must(t, err)
+		before, err := root.AuthStatus(ctx)
+		must(t, err)
+		time.Sleep(time.Minute)
+		if after, err := root.AuthStatus(ctx); err != nil || after.AuthRevision != before.AuthRevision {
+			t.Errorf("the users keep changing, from %v to %v, %v", before, after, err)
 		}
+		c.expect("shop", "first", clientv3.OpGet("/shop/a"), rpctypes.ErrAuthFailed)
+		c.expect("shop", "second", clientv3.OpGet("/shop/a"), nil)
 	})
 }
 

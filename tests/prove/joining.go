@@ -39,6 +39,12 @@ func joiningMutations() []mutation {
 		mutated: "case !named:",
 		tests:   []suite{{"tests/cluster", "TestForcedOnce"}},
 	}, {
+		what:    "joining: a voter is removed although another one has just lost power",
+		file:    "raftnode/transport/transport.go",
+		old:     "p.ping(ctx) == nil",
+		mutated: "ctx != nil",
+		tests:   []suite{{"tests/cluster", "TestRemovalRightAfterSilentLoss"}},
+	}, {
 		what:    "joining: all pods leave the cluster when their StatefulSet is switched off",
 		file:    "server/internal/statefulset/statefulset.go",
 		old:     " || n < replicas || replicas == 0",

@@ -68,6 +68,12 @@ func securityMutations() []mutation {
 		file:    "server/rpc/codec.go",
 		old:     "return c.count(mem.BufferSlice{mem.NewBuffer(buf, c.buffers)}, size), nil",
 		mutated: "c.buffers.Put(buf)\n		return c.count(mem.BufferSlice{mem.SliceBuffer(*buf)}, size), nil",
+		tests:   []suite{{"server/rpc", "TestBufferIsKeptUntilSent"}},
+	}, {
+		what:    "answers: the buffer of a response with reserved memory is reused before it is sent",
+		file:    "server/rpc/codec.go",
+		old:     "m.reservation.Send(int64(cap(*buf)))",
+		mutated: "m.reservation.Send(int64(cap(*buf)))\n	c.buffers.Put(buf)",
 		tests:   []suite{{"tests/cluster", "TestAnswersAreOnesOwn"}},
 	}}
 }
