@@ -29,7 +29,7 @@
   // What the picture must show when the words contain a phrase. Each sentence of a scene needs at least one rule.
   const rules = [
     [/m1 is the leader/, healthy],
-    [/The thin marks/, () => all(".folded rect.committed").length === 3],
+    [/The thin mark/, () => all(".folded rect.committed").length === 3],
     [/a heartbeat \(the dots\)/, () => all(".heartbeat").length >= 2],
     [/ring around/, () => all(".node .timer").length === 2],
     [/key “(\w+)”.*client sends it to the leader/, (key) => sends("client", "m1", key)],

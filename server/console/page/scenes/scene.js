@@ -5,7 +5,7 @@ import { html } from "../ui.js";
 export function Scene({ show, scale, act, several, isLast }) {
   const { story: { title, steps }, step, question } = show;
   return html`<main class="scene">
-    <div class="top"><h1>${title}</h1>${step > question && html`<p class="asked">${steps[question].text}</p>`}</div>
+    <div class="top"><h1>${title}</h1>${step > question && html`<p class="asked">Question: ${steps[question].text}</p>`}</div>
     <div class="screen">${show.film.picture(show.time, scale)}</div>
     <div class=${show.isLeaving ? "words past" : "words"} role="status"><${Words} step=${steps[step]} chosen=${show.chosen} choose=${act("choose")} /></div>
     <div class="controls" role="group" aria-label="Steps">

@@ -5,7 +5,7 @@ import "fmt"
 func put(t *take) {
 	t.begin()
 	t.say("Three servers, the members m1, m2 and m3, keep copies of the same data. m1 is the leader: it decides the order of all writes.")
-	t.say("Each member has a log, a numbered list of all writes. The logs are on the right. The thin marks are entries from the start of the cluster.")
+	t.say("Each member has a log, a numbered list of all writes. The logs are on the right. The thin mark in each stands for its older entries.")
 	result := t.request(1, "apple")
 	t.sayInFlight("A client wants to store a value under the key “apple”. Such a write is called a put. The client sends it to the leader.")
 	t.ask("When will the leader answer “OK”?", "When m1 has the put", "When two members have it", "When all three have it")
