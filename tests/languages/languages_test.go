@@ -58,11 +58,7 @@ func TestExamples(t *testing.T) {
 	} {
 		t.Run(example.folder, func(t *testing.T) {
 			t.Parallel()
-			for _, program := range append(example.needs, example.command[0]) {
-				if _, err := exec.LookPath(program); err != nil {
-					t.Skipf("%s is not installed", program)
-				}
-			}
+			needs(t, append(example.needs, example.command[0])...)
 			dir := example.folder
 			if dir == "node" {
 				dir = install(t)
@@ -77,12 +73,20 @@ func TestExamples(t *testing.T) {
 // TestWithEtcd runs an example on a cluster in which one of three members runs etcd, and on one in which all of them do.
 func TestWithEtcd(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("python3 is not installed")
-	}
+	needs(t, "python3")
 	etcd := proc.Peer(t, "etcd")
 	for _, cluster := range []string{"--etcd 2=" + etcd, "--etcd 1=" + etcd + " --etcd 2=" + etcd + " --etcd 3=" + etcd} {
 		run(t, "python", "upkeep local --json "+cluster, "python3", "-B", "-m", "unittest")
+	}
+}
+
+// needs skips the test if one of the programs is not installed.
+func needs(t *testing.T, programs ...string) {
+	t.Helper()
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(program, "is not installed")
+		}
 	}
 }
 
@@ -131,9 +135,7 @@ func install(t *testing.T) string {
 // TestShortExample runs the first example in docs/testing-any-language.md.
 func TestShortExample(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("python3 is not installed")
-	}
+	needs(t, "python3")
 	_, code, _ := strings.Cut(read(t), "```python\n")
 	code, _, found := strings.Cut(code, "```")
 	if !found {

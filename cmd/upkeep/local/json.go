@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -85,14 +84,6 @@ func (s *controlServer) stop() {
 	s.serving.Wait()
 }
 
-// untilInputEnds calls end when standard input is closed, which happens at the latest when the parent process ends.
-func untilInputEnds(end func()) {
-	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // an error also means that the parent has ended
-		end()
-	}()
-}
-
 // errInputClosed is the error of a run whose input was closed before the cluster served clients.
 var errInputClosed = errors.New("standard input is closed; with --json, keep it open for as long as the cluster is needed")
 
@@ -150,7 +141,7 @@ func runForProgram(o *options) (err error) {
 	defer api.stop()
 	ctx, cancel := untilSignal()
 	defer cancel()
-	untilInputEnds(cancel)
+	o.untilUnneeded(cancel)
 	served := false
 	c.serves = func() {
 		served = true

@@ -52,6 +52,10 @@ Flags:
     Run for a program instead of a user: use free ports, print one line of JSON
     with the addresses once the cluster serves clients, and stop when standard
     input is closed. The data is deleted at the end.
+  --end-with-parent
+    With --json, also stop when the parent process ends, although its children
+    keep standard input open. On Linux, this is the default if the parent has
+    the other end of the pipe.
   --logs
     With --json, write the members' logs to standard error.
   --virtual
@@ -102,6 +106,8 @@ type options struct {
 	strictLeases bool
 	instances    int
 
+	endWithParent bool
+
 	given map[string]bool // names of the flags on the command line
 
 	// manual is set if only commands may change the members. With --join, the cluster would solve labs about lost members by itself.
@@ -124,6 +130,7 @@ func (o *options) flags() *flag.FlagSet {
 	fs.IntVar(&o.consolePort, "console-port", 0, "")
 	fs.BoolVar(&o.noConsole, "no-console", false, "")
 	fs.BoolVar(&o.json, "json", false, "")
+	fs.BoolVar(&o.endWithParent, "end-with-parent", false, "")
 	fs.BoolVar(&o.logs, "logs", false, "")
 	fs.BoolVar(&o.virtual, "virtual", false, "")
 	fs.Float64Var(&o.speed, "clock", 1, "")
@@ -212,6 +219,8 @@ func (o *options) checkVirtual() error {
 	switch {
 	case o.virtual && len(o.programs) > 0:
 		return errors.New("--etcd cannot be combined with --virtual: only Upkeep runs in virtual time")
+	case o.endWithParent && !o.json:
+		return errors.New("--end-with-parent needs --json")
 	case o.logs && !o.json:
 		return errors.New("--logs needs --json; without it, the logs are always shown")
 	case !(o.speed >= 0 && o.speed <= 1e6): // also refuses NaN

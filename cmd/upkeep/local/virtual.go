@@ -106,7 +106,7 @@ const longestStop = 5 * time.Second
 func (o *options) serveInstances(settings virtual.Settings) error {
 	ctx, cancel := untilSignal()
 	defer cancel()
-	untilInputEnds(func() {
+	o.untilUnneeded(func() {
 		cancel()
 		// End the program after longestStop at the latest. The command "advance" cannot be interrupted while its
 		// cluster is busy, for example with elections that never succeed.

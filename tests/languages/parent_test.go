@@ -1,0 +1,76 @@
+//go:build unix
+
+package languages
+
+import (
+	"bufio"
+	"encoding/json"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+)
+
+// forkingTest starts a cluster, and a child that inherits the pipe to the cluster. Then it is killed. The child ends with its own input.
+const forkingTest = `
+import os, subprocess, sys
+cluster = subprocess.Popen(sys.argv[1:], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+cluster.stdout.readline()
+if os.fork() == 0:
+    os.close(1), os.close(2)
+    sys.stdin.read()
+    os._exit(0)
+os.kill(os.getpid(), 9)
+`
+
+// startWithPipes starts a command. The input stays open until the test ends, even after the command has ended.
+func startWithPipes(t *testing.T, name string, args ...string) (output *os.File) {
+	t.Helper()
+	theirInput, input, err := os.Pipe()
+	check(t, err)
+	output, theirOutput, err := os.Pipe()
+	check(t, err)
+	t.Cleanup(func() { input.Close(); output.Close() })
+	cmd := exec.Command(name, args...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = theirInput, theirOutput, theirOutput
+	check(t, cmd.Start())
+	theirInput.Close()
+	theirOutput.Close()
+	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	check(t, output.SetReadDeadline(time.Now().Add(patience)))
+	return output
+}
+
+func TestClusterEndsWithKilledTest(t *testing.T) {
+	t.Parallel()
+	needs(t, "python3")
+	commands := []string{"upkeep local --virtual --json --members 1 --end-with-parent"}
+	if runtime.GOOS == "linux" {
+		commands = append(commands, "upkeep local --virtual --json --members 1")
+	}
+	for _, command := range commands {
+		// The cluster has the other end of the output as its standard error.
+		output := startWithPipes(t, "python3", append([]string{"-c", forkingTest}, strings.Fields(command)...)...)
+		if text, err := io.ReadAll(output); err != nil || len(text) > 0 {
+			t.Errorf("%s has not ended properly: %v\n%s", command, err, text)
+		}
+	}
+}
+
+// TestClusterOutlivesLauncher starts the cluster through a shell that only passes on its own input, and ends when the cluster is ready.
+func TestClusterOutlivesLauncher(t *testing.T) {
+	t.Parallel()
+	output := startWithPipes(t, "sh", "-c", `exec 3<&0; mkfifo "$0"; upkeep local --virtual --json --members 1 <&3 >"$0" & head -n 1 "$0"`, t.TempDir()+"/line")
+	line, err := bufio.NewReader(output).ReadBytes('\n')
+	check(t, err)
+	var c virtualCluster
+	check(t, json.Unmarshal(line, &c))
+	time.Sleep(time.Second) // a cluster that watches its parent would end meanwhile
+	response, err := http.Get(c.Control + "/status")
+	check(t, err)
+	response.Body.Close()
+}
