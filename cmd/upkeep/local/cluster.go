@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 
@@ -59,6 +60,7 @@ type cluster struct {
 	program string // path of the program for members without their own
 	environ []string
 	members []*member
+	roles   verbs.Roles
 	// options are the command-line options, except that the member count includes members added later. saveLayout saves
 	// this count for the next run.
 	options    *options

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -12,7 +13,7 @@ import (
 
 // help returns the output of the command "help". It lists the verbs for which the function supports returns true.
 func help(supports func(verbs.Verb) bool) string {
-	return "Commands. MEMBER is a number; several are possible, as in kill 2 3. A number\nalone starts that member.\n" +
+	return "Commands. MEMBER is a number; several are possible, as in kill 2 3. A number\nalone starts that member. The words leader and follower also name a member.\n" +
 		verbs.HelpText(supports) + "  quit\n    Stop all members and exit, as Ctrl-C does."
 }
 
@@ -55,6 +56,8 @@ func (c *cluster) command(ctx context.Context, line string) (quit bool) {
 		c.status(ctx)
 	case commands[0].Verb == "add":
 		c.tasks.Go(func() { c.report(c.addMember(ctx, commands[0])) })
+	case slices.ContainsFunc(commands, verbs.Command.NamesRole):
+		c.tasks.Go(func() { c.report(c.controlFromOutside(ctx, commands)) }) // the members may be slow to tell their roles
 	default:
 		c.report(c.control(commands))
 	}
@@ -130,6 +133,19 @@ func (c *cluster) control(commands []verbs.Command) (said string, err error) {
 		failures = append(failures, err)
 	}
 	return strings.Join(texts, "\n"), errors.Join(failures...)
+}
+
+// controlFromOutside is like control, but also accepts roles. The goroutine of cluster.run must not call it.
+func (c *cluster) controlFromOutside(ctx context.Context, commands []verbs.Command) (said string, err error) {
+	for i := range commands {
+		if commands[i], err = (processes{c}).resolve(ctx, commands[i]); err != nil {
+			return "", err
+		}
+	}
+	if stopped := c.do(ctx, func() { said, err = c.control(commands) }); stopped != nil {
+		return "", stopped
+	}
+	return said, err
 }
 
 func (c *cluster) noMember(number int) error {

@@ -94,9 +94,7 @@ func (r remote) Command(ctx context.Context, line string) (said string, err erro
 	case "add":
 		said, err = r.addMember(ctx, commands[0])
 	default:
-		if stopped := r.do(ctx, func() { said, err = r.control(commands) }); stopped != nil {
-			return "", stopped
-		}
+		said, err = r.controlFromOutside(ctx, commands)
 	}
 	if said != "" {
 		r.say("%s", said)

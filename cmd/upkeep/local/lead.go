@@ -236,6 +236,9 @@ type spared struct {
 
 // Do implements verbs.Cluster.
 func (s spared) Do(ctx context.Context, command verbs.Command) (said string, err error) {
+	if command, err = s.resolve(ctx, command); err != nil {
+		return "", err
+	}
 	if command.Verb == "start" {
 		if stopped := s.do(ctx, func() {
 			if err = s.addUpTo(command.Member); err == nil && command.Member <= len(s.members) {

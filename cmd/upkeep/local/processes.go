@@ -25,6 +25,9 @@ const servingTimeout = 5 * time.Second
 
 // Do implements verbs.Cluster.
 func (p processes) Do(ctx context.Context, command verbs.Command) (said string, err error) {
+	if command, err = p.resolve(ctx, command); err != nil {
+		return "", err
+	}
 	switch command.Verb {
 	case "status":
 		return p.describe(ctx)
@@ -70,6 +73,22 @@ func (p processes) Do(ctx context.Context, command verbs.Command) (said string, 
 		return p.untilServing(ctx, command.Member, name)
 	}
 	return said, nil
+}
+
+// electionTime is how long a command that names a role waits for a leader.
+const electionTime = 15 * time.Second
+
+// resolve replaces the roles in a command with the numbers of members.
+func (p processes) resolve(ctx context.Context, command verbs.Command) (verbs.Command, error) {
+	return p.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
+		for begin := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+			s, err := p.Status(ctx)
+			led := slices.ContainsFunc(s.Members, func(m verbs.MemberStatus) bool { return m.Role == "leader" && !m.Cut })
+			if err != nil || led || time.Since(begin) > electionTime {
+				return s.Members, err
+			}
+		}
+	})
 }
 
 // untilServing blocks until a started member serves clients, and returns a message for the user. If this takes longer

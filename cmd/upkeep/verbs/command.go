@@ -18,13 +18,15 @@ import (
 // Command is a verb with its arguments. Arguments that were not given are zero.
 type Command struct {
 	Verb       string
-	Member, To int // counted from 1
+	Member, To int // counted from 1, or Leader or Follower
 	Message    int // number of a message in the recording
 	What       string
 	By         time.Duration
 	Until, Key string
 	Speed      float64
 	Rate       int64
+	// FromProgram is set for a command that arrived over HTTP. Unlike a user, a program does not read the message in the answer.
+	FromProgram bool
 }
 
 // Cluster executes commands. Its methods may be called by any goroutine.
@@ -67,7 +69,7 @@ func ParseLine(line string) (Command, error) {
 	if len(words) == 0 {
 		return Command{}, bad("there is no command; type help for a list")
 	}
-	if _, err := member(words[0]); err == nil {
+	if _, err := memberNumber(words[0]); err == nil {
 		words = append([]string{"start"}, words...)
 	}
 	v := find(strings.ToLower(words[0]))
@@ -100,7 +102,7 @@ func ParseLine(line string) (Command, error) {
 func ParseLines(line string) ([]Command, error) {
 	words := strings.Fields(line)
 	if len(words) > 0 {
-		if _, err := member(words[0]); err == nil {
+		if _, err := memberNumber(words[0]); err == nil {
 			words = append([]string{"start"}, words...)
 		}
 		if v := find(strings.ToLower(words[0])); v != nil && len(v.Takes) == 1 && v.Takes[0].Field == Member && len(words) > 2 {
@@ -224,11 +226,20 @@ func (c *Command) set(field Field, text string) (err error) {
 	return err
 }
 
-// member parses the number or the name of a member: 2 or m2.
+// member parses the number, the name or the role of a member: 2, m2 or leader.
 func member(text string) (int, error) {
+	for role, name := range roleNames {
+		if strings.EqualFold(text, name) {
+			return role, nil
+		}
+	}
+	return memberNumber(text)
+}
+
+func memberNumber(text string) (int, error) {
 	n, err := strconv.Atoi(strings.TrimPrefix(strings.ToLower(text), "m"))
 	if err != nil || n < 1 {
-		return 0, errors.New("members are numbered from 1")
+		return 0, errors.New("members are numbered from 1; write 2, m2, leader or follower")
 	}
 	return n, nil
 }

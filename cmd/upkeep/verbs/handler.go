@@ -30,6 +30,7 @@ func Handler(c Cluster) http.Handler {
 			Refuse(w, err)
 			return
 		}
+		command.FromProgram = true
 		said, err := c.Do(r.Context(), command)
 		if err != nil {
 			Refuse(w, err)

@@ -30,10 +30,10 @@ type Field string
 
 // Fields of Command. Member, Message and What are part of the path of a request.
 const (
-	Member  Field = "member"  // the number of a member
+	Member  Field = "member"  // the number, the name or the role of a member
 	What    Field = "what"    // a word, such as "nospace"
 	Message Field = "message" // the number of a message in the recording
-	To      Field = "to"      // the number of another member
+	To      Field = "to"      // another member
 	By      Field = "by"      // a duration, such as 200ms or 2h; days and weeks are allowed, such as 1d
 	Until   Field = "until"   // a condition; see Conditions
 	Speed   Field = "speed"   // virtual seconds per second

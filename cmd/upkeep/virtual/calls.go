@@ -93,6 +93,7 @@ type call struct {
 	stays  bool // the call is a stream that stays open until the client ends it
 	keeps  bool // the call is a stream on which the client renews leases
 	atMost time.Duration
+	conn   *conn // nil for calls through the gateway
 
 	// A stream is read and written on different goroutines, and may still be read when its handler has returned.
 	mu struct {
@@ -109,7 +110,7 @@ func (o observer) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.
 	case cluster.ClientHost:
 		return context.WithValue(ctx, ownKey{}, true)
 	case outsideHost:
-		return context.WithValue(ctx, connKey{}, o.leases.connected(o.member))
+		return context.WithValue(ctx, connKey{}, o.leases.connected(o.member, info.RemoteAddr.String()))
 	}
 	// This connection belongs to the gateway. All HTTP clients share it, so its leases cannot be attributed to one client.
 	return ctx
@@ -122,6 +123,7 @@ func (observer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Cont
 		return peer.NewContext(ctx, &peer.Peer{AuthInfo: root})
 	}
 	c := &call{atMost: callTime}
+	c.conn, _ = ctx.Value(connKey{}).(*conn)
 	switch method := info.FullMethodName[strings.LastIndexByte(info.FullMethodName, '/')+1:]; method {
 	case "Watch", "LeaseKeepAlive", "Observe", "ServerReflectionInfo":
 		c.stays, c.keeps, c.atMost = true, method == "LeaseKeepAlive", waitingCallTime
@@ -142,8 +144,8 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	if c == nil {
 		return
 	}
-	if conn, _ := ctx.Value(connKey{}).(*conn); conn != nil {
-		o.observeLeases(conn, c, event)
+	if c.conn != nil {
+		o.observeLeases(c.conn, c, event)
 	}
 	switch event := event.(type) {
 	case *stats.InPayload: // not at Begin: a busy client may send the request much later
@@ -171,7 +173,7 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 		defer c.mu.Unlock()
 		c.mu.over = true
 		c.answeredLocked()
-		o.leases.ended(c)
+		o.leases.ended(c, event.Error)
 	}
 }
 
@@ -199,6 +201,6 @@ func (c *call) answeredLocked() {
 func (o observer) HandleConn(ctx context.Context, event stats.ConnStats) {
 	conn, _ := ctx.Value(connKey{}).(*conn)
 	if _, ended := event.(*stats.ConnEnd); ended && conn != nil {
-		o.leases.closed(conn)
+		o.leases.closed(conn.address)
 	}
 }

@@ -5,10 +5,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -62,7 +60,7 @@ type Cluster struct {
 		sync.Mutex
 		closed bool
 		byName map[string]*port
-		links  map[net.Conn]*port
+		links  map[*link]*port
 	}
 	serving sync.WaitGroup
 
@@ -72,6 +70,7 @@ type Cluster struct {
 	leases   leases
 	end      context.CancelFunc // ends the leases' goroutines
 	faults   faults
+	roles    verbs.Roles
 	oldData  string // data directory of replaced members, until it is deleted
 	beats    heartbeats
 
@@ -103,24 +102,39 @@ const (
 func (c *Cluster) openLeases() {
 	c.leases.ctx, c.end = context.WithCancel(context.Background())
 	c.leases.strict = c.settings.StrictLeases
-	c.leases.mu.byID, c.leases.mu.conns, c.leases.mu.down = map[int64]*renewedLease{}, map[*conn]bool{}, map[string]bool{}
+	c.leases.mu.byID, c.leases.mu.conns, c.leases.mu.down = map[int64]*renewedLease{}, map[string]*conn{}, map[string]bool{}
 	r := renewal{turn: make(chan struct{}, 1), open: c.openRenewal}
 	c.leases.renew = r.renew
 }
 
-// openRenewal opens a stream for the renewal of leases, to any member that is not stopped.
-func (c *Cluster) openRenewal(ctx context.Context) (pb.Lease_LeaseKeepAliveClient, error) {
-	var m *cluster.Member
+// renewer returns the member that is most likely to answer a renewal, or nil if all members are stopped or paused. That is the leader, unless
+// it is cut off. Every other member has to forward the renewal, over links that may be slow.
+func (c *Cluster) renewer() (best *cluster.Member) {
 	c.ports.Lock()
+	defer c.ports.Unlock()
+	bestRank := 0
 	for _, p := range c.ports.byName { // in random order, so that the next attempt may choose another member
-		if p.member != nil && !p.down {
-			m = p.member
-			break
+		if p.member == nil || p.down || c.faults.paused.has(p.member) {
+			continue
+		}
+		rank := 2
+		if s := p.member.Server(); s == nil || c.faults.cut.has(p.member) {
+			rank = 1
+		} else if s.Leader() == s.ID() {
+			rank = 3
+		}
+		if rank > bestRank {
+			best, bestRank = p.member, rank
 		}
 	}
-	c.ports.Unlock()
+	return best
+}
+
+// openRenewal opens a stream for the renewal of leases.
+func (c *Cluster) openRenewal(ctx context.Context) (pb.Lease_LeaseKeepAliveClient, error) {
+	m := c.renewer()
 	if m == nil {
-		return nil, errors.New("every member is stopped")
+		return nil, errors.New("every member is stopped or paused")
 	}
 	client := m.NewClient()
 	context.AfterFunc(ctx, func() { client.Close() })
@@ -138,7 +152,7 @@ func Start(s Settings) (*Cluster, error) {
 	c.reporter.dir = s.DataDir
 	c.recording = newRecording()
 	c.post = newPost(c.recording)
-	c.ports.byName, c.ports.links = map[string]*port{}, map[net.Conn]*port{}
+	c.ports.byName, c.ports.links = map[string]*port{}, map[*link]*port{}
 	for number := 1; number <= s.Members; number++ {
 		if err := c.listen(number); err != nil {
 			return nil, errors.Join(err, c.closePorts())
@@ -178,7 +192,8 @@ func (c *Cluster) found() {
 	}
 	c.recording.forgetMembers(func(int) bool { return true })
 	c.post.heal()
-	c.cluster, c.faults = cluster.Start(&c.reporter, options...), faults{}
+	c.faults.clear()
+	c.cluster = cluster.Start(&c.reporter, options...)
 	for _, m := range c.cluster.Members() {
 		c.connect(m)
 	}
@@ -270,10 +285,10 @@ func (c *Cluster) serve() {
 				if err != nil {
 					return
 				}
-				if c.enter(p, tcp) {
+				if l := newLink(c.bubble, &c.leases, tcp); c.enter(p, l) {
 					c.serving.Go(func() {
-						defer c.leave(tcp)
-						c.bubble.carry(tcp, func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, p) })
+						defer c.leave(l)
+						l.carry(func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, p) })
 					})
 				}
 			}
@@ -282,24 +297,21 @@ func (c *Cluster) serve() {
 }
 
 // enter registers a connection, or closes it if the member is stopped.
-func (c *Cluster) enter(p *port, tcp net.Conn) bool {
+func (c *Cluster) enter(p *port, l *link) bool {
 	c.ports.Lock()
 	defer c.ports.Unlock()
 	if c.ports.closed || p.down {
-		if tcp, ok := tcp.(*net.TCPConn); ok {
-			_ = tcp.SetLinger(0) // the client gets a connection reset, as if no member were running
-		}
-		tcp.Close()
+		l.reset()
 		return false
 	}
-	c.ports.links[tcp] = p
+	c.ports.links[l] = p
 	return true
 }
 
-func (c *Cluster) leave(tcp net.Conn) {
+func (c *Cluster) leave(l *link) {
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	delete(c.ports.links, tcp)
+	delete(c.ports.links, l)
 }
 
 // setDown records whether a member is stopped.
@@ -310,45 +322,6 @@ func (c *Cluster) setDown(m *cluster.Member, down bool) {
 	c.ports.byName[m.Name].down = down
 }
 
-// awaitHangUps waits, for at most hangUpTime, until the clients of stopped members have closed their connections. A request that a client
-// sent over such a connection would fail.
-func (c *Cluster) awaitHangUps() {
-	for start := time.Now(); c.hangingUp() && time.Since(start) < hangUpTime; {
-		time.Sleep(time.Millisecond)
-	}
-}
-
-func (c *Cluster) hangingUp() bool {
-	c.ports.Lock()
-	defer c.ports.Unlock()
-	for _, p := range c.ports.links {
-		if p.down {
-			return true
-		}
-	}
-	return false
-}
-
-// awaitClients blocks until the members have received everything that clients sent before the call, and know which clients have
-// disconnected.
-//
-// It also waits until the clients of stopped members have connected to other members. Otherwise, their leases might expire, because virtual
-// time may pass very fast after this call.
-func (c *Cluster) awaitClients(ctx context.Context) {
-	c.ports.Lock()
-	links := slices.Collect(maps.Keys(c.ports.links))
-	c.ports.Unlock()
-	start := time.Now()
-	for _, tcp := range links {
-		for hasUnread(tcp) && time.Since(start) < hangUpTime && ctx.Err() == nil {
-			time.Sleep(time.Millisecond)
-		}
-	}
-	for c.leases.reconnecting() && ctx.Err() == nil {
-		time.Sleep(time.Millisecond)
-	}
-}
-
 func (c *Cluster) closePorts() error {
 	c.ports.Lock()
 	defer c.ports.Unlock()
@@ -357,8 +330,8 @@ func (c *Cluster) closePorts() error {
 	for _, p := range c.ports.byName {
 		errs = append(errs, p.Close())
 	}
-	for tcp := range c.ports.links {
-		tcp.Close()
+	for l := range c.ports.links {
+		l.tcp.Close()
 	}
 	return errors.Join(errs...)
 }

@@ -27,10 +27,25 @@ func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, e
 	if do == nil {
 		return "", &verbs.Error{Code: http.StatusNotImplemented, Message: command.Verb + " is not possible in virtual time"}
 	}
-	if command.Verb == "advance" {
+	switch {
+	case command.Verb == "advance":
 		c.awaitClients(ctx)
+	case command.Verb == "step" && command.FromProgram:
+		c.awaitRequest(ctx)
 	}
-	return c.command(ctx, func(ctx context.Context) (string, error) { return do(c, ctx, command) })
+	return c.command(ctx, func(ctx context.Context) (string, error) {
+		command, err := c.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
+			if err := c.majority(); err != nil {
+				return nil, err
+			}
+			_, err := c.leader(ctx)
+			return c.status().Members, err
+		})
+		if err != nil {
+			return "", err
+		}
+		return do(c, ctx, command)
+	})
 }
 
 // command waits until no other command runs, and then runs fn in the bubble. If ctx ends, the context of fn ends, too.
@@ -200,7 +215,7 @@ func onRunning(do memberFunc) commandFunc {
 		if err := c.mustRun(m); err != nil {
 			return "", err
 		}
-		if c.faults.cut[m.Name] {
+		if c.faults.cut.has(m) {
 			return "", verbs.Conflict("%s is cut off; join it first", m.Name)
 		}
 		return do(c, m, command)
@@ -238,7 +253,7 @@ func (c *Cluster) mustRun(m *cluster.Member) error {
 	switch {
 	case !runs(m):
 		return verbs.Conflict("%s is stopped; start it first", m.Name)
-	case c.faults.paused[m.Name]:
+	case c.faults.paused.has(m):
 		return verbs.Conflict("%s is paused; resume it first", m.Name)
 	}
 	return nil
@@ -272,9 +287,9 @@ func (c *Cluster) majority() error {
 		switch {
 		case !runs(m):
 			missing = append(missing, m.Name+" is stopped")
-		case c.faults.paused[m.Name]:
+		case c.faults.paused.has(m):
 			missing = append(missing, m.Name+" is paused")
-		case c.faults.cut[m.Name]:
+		case c.faults.cut.has(m):
 			missing = append(missing, m.Name+" is cut off")
 		}
 	}
@@ -308,7 +323,7 @@ const quorumTimeout = 10 * time.Second
 
 // connected returns the members that are running and not cut off.
 func (c *Cluster) connected() []*cluster.Member {
-	return slices.DeleteFunc(c.running(), func(m *cluster.Member) bool { return c.faults.cut[m.Name] })
+	return slices.DeleteFunc(c.running(), func(m *cluster.Member) bool { return c.faults.cut.has(m) })
 }
 
 // client returns a client for a connected member if there is one, otherwise for any running member.

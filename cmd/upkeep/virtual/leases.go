@@ -4,10 +4,13 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	etcdpb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -37,8 +40,8 @@ type leases struct {
 	mu    struct {
 		sync.Mutex
 		byID map[int64]*renewedLease
-		// conns holds the open connections of clients outside of the bubble.
-		conns map[*conn]bool
+		// conns holds the open connections of clients outside of the bubble, by their addresses.
+		conns map[string]*conn
 		// down names the members that a command has stopped. Their clients are still running and will connect to another member.
 		down map[string]bool
 	}
@@ -55,7 +58,7 @@ const (
 
 // renewedLease is a lease that a client renews.
 type renewedLease struct {
-	owner  *call // the client's stream of renewals; nil after its member has stopped
+	owner  *call // the client's stream of renewals; nil after its member has ended it
 	member string
 	ttl    time.Duration
 	// real and virtual are the times of the client's last renewal.
@@ -67,34 +70,68 @@ type renewedLease struct {
 
 // conn is a connection to a member from a client outside of the bubble.
 type conn struct {
-	member string
-	used   map[int64]bool // the leases that the client has granted, renewed or attached to keys through this connection
+	address string
+	member  string
+	used    map[int64]bool // the leases that the client has granted, renewed or attached to keys through this connection
+	failed  bool           // a call on this connection has failed
 }
 
 // connected records a new connection of a client.
-func (l *leases) connected(member string) *conn {
+func (l *leases) connected(member, address string) *conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := &conn{member, map[int64]bool{}}
-	l.mu.conns[c] = true
+	c := &conn{address: address, member: member, used: map[int64]bool{}}
+	l.mu.conns[address] = c
 	return c
 }
 
-// closed is called when a connection has ended. If the client has closed its last connection, its leases are no longer renewed.
-func (l *leases) closed(c *conn) {
+// closed is called when a connection has ended. If the client has closed it, the leases that it has renewed through this connection are no
+// longer renewed.
+func (l *leases) closed(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.mu.conns, c)
+	l.closedLocked(address)
+}
+
+// closing is called when a client has announced the end of a connection. The libraries of gRPC for Node then leave its streams open. They also
+// replace a connection in this way after a call has failed, and the client then still needs its leases.
+func (l *leases) closing(address string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c := l.mu.conns[address]; c != nil && !c.failed {
+		l.closedLocked(address)
+	}
+}
+
+func (l *leases) closedLocked(address string) {
+	c := l.mu.conns[address]
+	if c == nil {
+		return
+	}
+	delete(l.mu.conns, address)
 	for id := range c.used {
 		k := l.mu.byID[id]
 		switch {
-		case k == nil || k.owner != nil || l.hasClientLocked(id):
+		case k == nil || k.owner != nil && k.owner.conn != c || k.owner == nil && l.hasClientLocked(id):
 		case l.mu.down[c.member]:
 			k.lost = virtual.RealTime()
 		default: // the client has closed the connection
 			delete(l.mu.byID, id)
 		}
 	}
+}
+
+// renewsThrough reports whether a client renews a lease through the connection with the given address.
+func (l *leases) renewsThrough(address string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := l.mu.conns[address]
+	for _, k := range l.mu.byID {
+		if c != nil && k.owner != nil && k.owner.conn == c {
+			return true
+		}
+	}
+	return false
 }
 
 // uses is called for each message on a connection. It records which leases the client uses in this message.
@@ -123,7 +160,7 @@ func (l *leases) uses(c *conn, message any) {
 
 // hasClientLocked reports whether a lease was used through a connection that is still open.
 func (l *leases) hasClientLocked(id int64) bool {
-	for c := range l.mu.conns {
+	for _, c := range l.mu.conns {
 		if c.used[id] {
 			return true
 		}
@@ -168,6 +205,9 @@ func (l *leases) renewed(c *call, member string, id int64) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if c.conn != nil && l.mu.conns[c.conn.address] != c.conn {
+		return // the client has closed the connection
+	}
 	k := l.mu.byID[id]
 	if k == nil {
 		k = &renewedLease{}
@@ -191,16 +231,20 @@ func (l *leases) answered(c *call, id, ttl int64) {
 	}
 }
 
-// ended is called when a client's stream of renewals has ended. If the client has ended it, its leases are no longer renewed. If the member
-// has stopped, they are still renewed, because the client will connect to another member.
-func (l *leases) ended(c *call) {
+// ended is called when a call has ended. If the client has ended its stream of renewals, its leases are no longer renewed. If the member has
+// stopped, or has ended the stream because it has no leader, they are still renewed, because the client will open another stream.
+func (l *leases) ended(c *call, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	lost := map[int64]bool{} // leases whose client has lost its stream because the member has stopped
+	if c.conn != nil && err != nil {
+		c.conn.failed = true
+	}
+	unavailable := grpcstatus.Code(err) == codes.Unavailable && strings.HasPrefix(grpcstatus.Convert(err).Message(), "etcdserver:")
+	lost := map[int64]bool{} // leases whose client has lost its stream because of the member
 	for id, k := range l.mu.byID {
 		switch {
 		case k.owner != c:
-		case l.mu.down[k.member]:
+		case l.mu.down[k.member] || unavailable:
 			k.owner, k.lost = nil, virtual.RealTime()
 			lost[id] = true
 		default:
@@ -209,7 +253,7 @@ func (l *leases) ended(c *call) {
 	}
 	// All these leases belong to one client. If the client has used one of them through another connection, that connection counts for all
 	// of them.
-	for c := range l.mu.conns {
+	for _, c := range l.mu.conns {
 		for id := range lost {
 			if c.used[id] {
 				maps.Copy(c.used, lost)

@@ -25,14 +25,20 @@ const (
 // so that sending never blocks the driver.
 type link struct {
 	bubble *bubble
+	leases *leases
 	tcp    net.Conn
 	// notices is set for gRPC clients, which notice at once that a connection has ended. HTTP/1 clients notice it only with their next
 	// request.
 	notices bool
+	// plainHTTP2 is set while the client is connected and speaks HTTP/2 without TLS. Only then can the link send pings.
+	plainHTTP2 atomic.Bool
+	pinged     atomic.Bool  // set until the client has answered
+	local      atomic.Value // see address
 
 	// These channels were made outside of the bubble. Goroutines on both sides may use them.
 	room     chan struct{} // has an element for each chunk on its way to the member
 	toClient chan []byte
+	pings    chan struct{}
 
 	// These channels were made in the bubble. Only goroutines in the bubble may use them.
 	toMember chan []byte
@@ -43,10 +49,16 @@ type link struct {
 	endCall atomic.Pointer[func()]
 }
 
+func newLink(b *bubble, leases *leases, tcp net.Conn) *link {
+	return &link{
+		bubble: b, leases: leases, tcp: tcp, room: make(chan struct{}, chunks), toClient: make(chan []byte, chunks), pings: make(chan struct{}, 1),
+	}
+}
+
 // carry connects a client to a member with the function dial, and forwards data until one side closes the connection.
-func (b *bubble) carry(tcp net.Conn, dial func(ctx context.Context) (net.Conn, error)) {
+func (l *link) carry(dial func(ctx context.Context) (net.Conn, error)) {
+	b, tcp := l.bubble, l.tcp
 	defer tcp.Close()
-	l := &link{bubble: b, tcp: tcp, room: make(chan struct{}, chunks), toClient: make(chan []byte, chunks)}
 	buffer := make([]byte, chunkBytes)
 	// Dial only after the client has sent something. The member closes silent connections after a timeout, which may pass very fast in
 	// virtual time.
@@ -55,11 +67,13 @@ func (b *bubble) carry(tcp net.Conn, dial func(ctx context.Context) (net.Conn, e
 		return
 	}
 	l.notices = requestLine(buffer[:n]) == nil
+	l.plainHTTP2.Store(bytes.HasPrefix(buffer[:n], []byte(http2Preface)))
 	if !b.do(func() { l.open(dial) }) {
 		return
 	}
 	var writing sync.WaitGroup
 	writing.Go(l.write)
+	sent := frames{skip: len(http2Preface)}
 	for err == nil {
 		data := bytes.Clone(buffer[:n])
 		select {
@@ -69,24 +83,83 @@ func (b *bubble) carry(tcp net.Conn, dial func(ctx context.Context) (net.Conn, e
 			continue
 		}
 		b.do(func() { l.pass(data) })
+		if l.plainHTTP2.Load() {
+			sent.read(data, l.noticeFrame)
+		}
 		n, err = tcp.Read(buffer)
 	}
-	b.do(func() { l.answered(); l.cancel(); close(l.toMember) })
+	b.do(func() {
+		// A paused member does not notice the end of the connection.
+		l.leases.closed(l.address())
+		l.answered()
+		l.cancel()
+		close(l.toMember)
+	})
+	l.plainHTTP2.Store(false)
 	writing.Wait()
+}
+
+// noticeFrame is called for each frame that the client has sent.
+func (l *link) noticeFrame(kind, flags byte) {
+	switch {
+	case kind == framePing && flags&flagAck != 0:
+		l.pinged.Store(false)
+	case kind == frameGoAway:
+		l.bubble.do(func() { l.leases.closing(l.address()) })
+	}
+}
+
+// address returns the address under which the member knows the connection, or "" if the link is not connected to the member.
+func (l *link) address() string {
+	address, _ := l.local.Load().(string)
+	return address
+}
+
+// ping sends a ping to the client. It returns false if that is impossible, or if the client has not answered the last one.
+func (l *link) ping() bool {
+	if !l.plainHTTP2.Load() || l.pinged.Swap(true) {
+		return false
+	}
+	select {
+	case l.pings <- struct{}{}:
+	default:
+	}
+	return true
+}
+
+func (l *link) awaitsAnswer() bool { return l.plainHTTP2.Load() && l.pinged.Load() }
+
+// reset ends the connection at once. The client gets a connection reset, as if no member were running.
+func (l *link) reset() {
+	if tcp, ok := l.tcp.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // fails only if the connection has ended
+	}
+	l.tcp.Close()
 }
 
 // write writes the member's bytes to the client.
 func (l *link) write() {
 	defer l.hangUp()
 	written := 0
+	var received frames
 	for {
 		var data []byte
+		var pings chan struct{}
+		if received.between() {
+			pings = l.pings
+		}
 		select {
 		case data = <-l.toClient:
+		case <-pings:
+			_, _ = l.tcp.Write(pingFrame) // an error means that the client has disconnected, which carry notices
+			continue
 		case <-l.bubble.ended:
 		}
 		if data == nil {
 			return
+		}
+		if l.plainHTTP2.Load() {
+			received.read(data, nil)
 		}
 		if _, err := l.tcp.Write(data); err != nil {
 			l.tcp.Close() // the client has disconnected; the remaining data is discarded
@@ -138,6 +211,7 @@ func (l *link) join(ctx context.Context, dial func(context.Context) (net.Conn, e
 	if err != nil {
 		close(l.toClient)
 	} else {
+		l.local.Store(conn.LocalAddr().String())
 		go l.receive(conn)
 	}
 	for data := range l.toMember {
@@ -155,6 +229,7 @@ func (l *link) join(ctx context.Context, dial func(context.Context) (net.Conn, e
 func (l *link) receive(conn net.Conn) {
 	defer close(l.toClient)
 	defer l.answered()
+	defer l.local.Store("") // another connection may get the same address
 	buffer := make([]byte, chunkBytes)
 	for {
 		<-l.credit

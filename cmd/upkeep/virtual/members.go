@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -13,20 +14,28 @@ import (
 
 // faults records the faults that commands have caused and that package tests/cluster does not keep track of.
 type faults struct {
-	cut, paused map[string]bool
+	cut, paused memberSet
 	// spoiled is set if members have lost data, or if members were added or removed. The next reset then starts a new
 	// cluster.
 	spoiled bool
 }
 
-func (f *faults) set(of *map[string]bool, m *cluster.Member, on bool) {
-	if *of == nil {
-		*of = map[string]bool{}
-	}
-	if (*of)[m.Name] = on; !on {
-		delete(*of, m.Name)
-	}
+func (f *faults) clear() {
+	f.cut.Clear()
+	f.paused.Clear()
+	f.spoiled = false
 }
+
+// memberSet is a set of members. The renewal of leases reads it while commands change it.
+type memberSet struct{ sync.Map }
+
+func (s *memberSet) has(m *cluster.Member) bool {
+	_, found := s.Load(m.Name)
+	return found
+}
+
+func (s *memberSet) add(m *cluster.Member)    { s.Store(m.Name, true) }
+func (s *memberSet) remove(m *cluster.Member) { s.Delete(m.Name) }
 
 func (c *Cluster) start(m *cluster.Member, _ verbs.Command) (string, error) {
 	if runs(m) {
@@ -79,7 +88,7 @@ func (c *Cluster) kill(m *cluster.Member, _ verbs.Command) (string, error) {
 	}
 	c.setDown(m, true)
 	m.Kill()
-	c.faults.set(&c.faults.paused, m, false)
+	c.faults.paused.remove(m)
 	return m.Name + " was killed", nil
 }
 
@@ -88,16 +97,16 @@ func (c *Cluster) pause(m *cluster.Member, _ verbs.Command) (string, error) {
 		return "", err
 	}
 	m.Pause()
-	c.faults.set(&c.faults.paused, m, true)
+	c.faults.paused.add(m)
 	return m.Name + " is paused", nil
 }
 
 func (c *Cluster) resume(m *cluster.Member, _ verbs.Command) (string, error) {
-	if !c.faults.paused[m.Name] {
+	if !c.faults.paused.has(m) {
 		return "", verbs.Conflict("%s is not paused", m.Name)
 	}
 	m.Resume()
-	c.faults.set(&c.faults.paused, m, false)
+	c.faults.paused.remove(m)
 	return m.Name + " continues", nil
 }
 
@@ -112,24 +121,24 @@ func (c *Cluster) wipe(m *cluster.Member, _ verbs.Command) (string, error) {
 
 func (c *Cluster) cut(m *cluster.Member, command verbs.Command) (string, error) {
 	switch {
-	case c.faults.cut[m.Name]:
+	case c.faults.cut.has(m):
 		return "", verbs.Conflict("%s is already cut off", m.Name)
 	case len(c.cluster.Members()) == 1:
 		return "", verbs.Conflict("%s is the only member", m.Name)
 	}
 	c.post.setCut(command.Member, true)
 	c.cluster.Partition(m)
-	c.faults.set(&c.faults.cut, m, true)
+	c.faults.cut.add(m)
 	return m.Name + " is cut off from the others", nil
 }
 
 func (c *Cluster) join(m *cluster.Member, command verbs.Command) (string, error) {
-	if !c.faults.cut[m.Name] {
+	if !c.faults.cut.has(m) {
 		return "", verbs.Conflict("%s is not cut off", m.Name)
 	}
-	c.faults.set(&c.faults.cut, m, false)
+	c.faults.cut.remove(m)
 	for _, other := range c.cluster.Members() {
-		if other != m && !c.faults.cut[other.Name] {
+		if other != m && !c.faults.cut.has(other) {
 			c.cluster.Network().Heal(m.Host, other.Host)
 		}
 	}
@@ -152,7 +161,7 @@ func (c *Cluster) healNetwork() {
 			c.cluster.SlowLink(m, other, 0, 0)
 		}
 	}
-	c.faults.cut = nil
+	c.faults.cut.Clear()
 }
 
 func (c *Cluster) damage(m *cluster.Member, _ verbs.Command) (string, error) {

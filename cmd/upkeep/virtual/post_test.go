@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
 // startPut writes a key while time is held, and returns a channel that is closed when the write has succeeded.
@@ -74,6 +76,20 @@ func TestStep(t *testing.T) {
 	put(t, client, "after")
 	if _, err := try(t, c, "release"); err == nil {
 		t.Error("time is released twice")
+	}
+}
+
+// TestStepOfProgram checks that the command waits for a request that is on its way, and fails if there is none.
+func TestStepOfProgram(t *testing.T) {
+	c, _ := start(t, frozen)
+	step, client := verbs.Command{Verb: "step", FromProgram: true}, connectTo(t, c, 1)
+	put(t, client, "connects")
+	if said, err := c.Do(t.Context(), step); err == nil || !strings.Contains(err.Error(), "no message arrived") {
+		t.Errorf("without a request: %q, %v", said, err)
+	}
+	time.AfterFunc(100*time.Millisecond, func() { _, _ = client.Put(t.Context(), "late", "") }) // ends with the test
+	if said, err := c.Do(t.Context(), step); err != nil || !strings.Contains(said, "has arrived") {
+		t.Errorf("with a late request: %q, %v", said, err)
 	}
 }
 

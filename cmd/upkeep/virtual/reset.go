@@ -19,6 +19,7 @@ func (c *Cluster) reset(ctx context.Context, _ verbs.Command) (string, error) {
 	c.bubble.setSpeed(c.settings.Speed)
 	c.post.reset()
 	c.leases.forget()
+	c.roles.Forget()
 	if c.faults.spoiled || c.tooLarge() || c.empty(ctx) != nil {
 		c.replace()
 	}
@@ -42,11 +43,11 @@ func (c *Cluster) empty(ctx context.Context) error {
 		m.EmptyDisk()
 		m.SlowDisk(0)
 		m.SetClock(0)
-		if c.faults.paused[m.Name] {
+		if c.faults.paused.has(m) {
 			m.Resume()
 		}
 	}
-	c.faults.paused = nil
+	c.faults.paused.Clear()
 	c.healNetwork()
 	for _, m := range c.cluster.Members() {
 		if !runs(m) {

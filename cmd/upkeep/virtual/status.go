@@ -28,12 +28,12 @@ func (c *Cluster) status() verbs.Status {
 	s := verbs.Status{Time: &now, Speed: &speed, Held: c.bubble.held.Load()}
 	for _, m := range c.cluster.Members() {
 		row := verbs.MemberStatus{
-			Number: numberOf(m), Name: m.Name, State: "serving", Cut: c.faults.cut[m.Name], ClientURL: c.clientURL(m.Name).String(), PeerURL: m.PeerURL(), DataDir: m.DataDir(),
+			Number: numberOf(m), Name: m.Name, State: "serving", Cut: c.faults.cut.has(m), ClientURL: c.clientURL(m.Name).String(), PeerURL: m.PeerURL(), DataDir: m.DataDir(),
 		}
 		switch {
 		case !runs(m):
 			row.State = "exited"
-		case c.faults.paused[m.Name]:
+		case c.faults.paused.has(m):
 			row.State = "paused"
 		default:
 			describe(&row, m.Server())

@@ -35,7 +35,7 @@ func (c *Cluster) setClock(_ context.Context, command verbs.Command) (string, er
 // because members without a leader send no messages until that timeout has passed.
 const longestSilence = 5 * time.Second
 
-func (c *Cluster) step(ctx context.Context, _ verbs.Command) (string, error) {
+func (c *Cluster) step(ctx context.Context, command verbs.Command) (string, error) {
 	if !c.bubble.held.Load() {
 		c.holdFor(nil)
 	}
@@ -45,7 +45,11 @@ func (c *Cluster) step(ctx context.Context, _ verbs.Command) (string, error) {
 		time.Sleep(time.Nanosecond)
 		return m.text() + " has arrived" + c.post.describe(), nil
 	case <-time.After(longestSilence):
-		return fmt.Sprintf("no message arrived within %v, apart from heartbeats", longestSilence), nil
+		said := fmt.Sprintf("no message arrived within %v, apart from heartbeats", longestSilence)
+		if command.FromProgram {
+			return "", verbs.Conflict("%s; send hold, start a write, and then send step", said)
+		}
+		return said, nil
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
@@ -94,7 +98,7 @@ func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, e
 
 // healthy reports whether all members are running, none is cut off, and all follow the same leader.
 func (c *Cluster) healthy() bool {
-	return len(c.running()) == len(c.cluster.Members()) && len(c.faults.cut) == 0 && c.hasLeader()
+	return len(c.connected()) == len(c.cluster.Members()) && c.hasLeader()
 }
 
 func stamp(t time.Time) string { return t.Format("2006-01-02 15:04:05") }

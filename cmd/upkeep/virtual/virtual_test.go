@@ -237,6 +237,23 @@ func TestMissingMajority(t *testing.T) {
 	}
 }
 
+func TestMembersByRole(t *testing.T) {
+	c, _ := start(t, frozen)
+	for _, step := range [][2]string{
+		{"lead 2", ""}, {"pause follower", "m1 is paused"}, {"resume follower", "m1 continues"}, {"kill leader", "m2 was killed"},
+		{"slow-disk leader 0s", "the disk of m"}, // waits for the election
+		{"start 2", ""}, {"lead m3", ""}, {"cut leader", "m3 is cut off"}, {"join leader", "m3 is connected"},
+		{"reset", ""}, {"kill leader", ""}, {"kill leader", "was killed"},
+	} {
+		if said := do(t, c, step[0]); !strings.Contains(said, step[1]) {
+			t.Errorf("%s: %q, want %q", step[0], said, step[1])
+		}
+	}
+	if _, err := try(t, c, "kill leader"); err == nil || !strings.Contains(err.Error(), "a majority of the members is missing") {
+		t.Errorf("without a leader: %v", err)
+	}
+}
+
 // TestStoppedByItself checks that commands work after a member has stopped by itself, in this case because it has lost
 // its data.
 func TestStoppedByItself(t *testing.T) {

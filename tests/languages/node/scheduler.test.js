@@ -8,7 +8,7 @@ const { Etcd3 } = require('etcd3');
 const { Scheduler, Setting } = require('./scheduler');
 
 const command = (process.env.CLUSTER || 'upkeep local --virtual --json').split(' ');
-let cluster, control, client, virtual;
+let cluster, control, endpoints, client, virtual;
 
 const status = async () => (await fetch(control + '/status')).json();
 const post = async path => {
@@ -18,20 +18,18 @@ const post = async path => {
   return message;
 };
 
-// failOver kills the leader of the cluster and returns its number. In virtual time, the next leader is elected at once.
+// failOver kills the leader of the cluster. In virtual time, the next leader is elected at once.
 const failOver = async () => {
-  const { number } = (await status()).members.find(m => m.role === 'leader');
-  await post(`/kill/${number}`);
+  await post('/kill/leader');
   if (virtual) await post('/advance?until=leader');
-  return number;
 };
 
 before(async () => {
   cluster = spawn(command[0], command.slice(1), { stdio: ['pipe', 'pipe', 'inherit'] });
   const [line] = await once(readline.createInterface({ input: cluster.stdout }), 'line');
   const addresses = JSON.parse(line);
-  control = addresses.control;
-  client = new Etcd3({ hosts: addresses.endpoints });
+  ({ control, endpoints } = addresses);
+  client = new Etcd3({ hosts: endpoints });
   virtual = 'time' in (await status());
 });
 beforeEach(async () => {
@@ -56,14 +54,30 @@ test('another instance leads after a crash', async t => {
   b.crash();
 });
 
+for (const ending of ['release', 'close']) {
+  test(`a lease expires after ${ending}`, async t => {
+    if (!virtual) return t.skip('needs virtual time');
+    // Without this option, the clients of one process share their connections, and close would not end them.
+    const own = new Etcd3({ hosts: endpoints, grpcOptions: { 'grpc.use_local_subchannel_pool': 1 } });
+    const a = new Scheduler(own, 'a');
+    assert(await a.lead());
+    if (ending === 'release') a.crash();
+    else own.close();
+    await post('/advance?by=70s');
+    assert.strictEqual(await client.get('scheduler/leader').string(), null);
+    a.crash();
+    own.close();
+  });
+}
+
 test('the leader keeps leading during a failover', async () => {
   const c = new Scheduler(client, 'c');
   const d = new Scheduler(client, 'd');
   assert(await c.lead());
-  const killed = await failOver();
+  await failOver();
   assert(!(await d.lead()));
   assert(await c.lead());
-  await post(`/start/${killed}`);
+  await post('/start/leader');
   c.crash();
 });
 

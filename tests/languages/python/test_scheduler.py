@@ -28,12 +28,10 @@ class Cluster:
             return json.load(response)["message"]
 
     def fail_over(self):
-        """Kill the leader of the cluster and return its number. In virtual time, the next leader is elected at once."""
-        leader = next(m["number"] for m in self.status()["members"] if m.get("role") == "leader")
-        self.post(f"/kill/{leader}")
+        """Kill the leader of the cluster. In virtual time, the next leader is elected at once."""
+        self.post("/kill/leader")
         if self.virtual:
             self.post("/advance?until=leader")
-        return leader
 
     def close(self):
         self.process.stdin.close()
@@ -65,10 +63,10 @@ class SchedulerTest(unittest.TestCase):
     def test_the_leader_keeps_leading_during_a_failover(self):
         a, b = Scheduler(self.store, "c"), Scheduler(self.store, "d")
         self.assertTrue(a.lead())
-        killed = self.cluster.fail_over()
+        self.cluster.fail_over()
         self.assertFalse(b.lead())
         self.assertTrue(a.lead())
-        self.cluster.post(f"/start/{killed}")
+        self.cluster.post("/start/leader")
 
     def test_a_watch_continues_after_a_compaction(self):
         def put(value):
