@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,9 @@ type Command struct {
 	Until, Key string
 	Speed      float64
 	Rate       int64
+
+	Name, Client, Owner, Keep string
+
 	// FromProgram is set for a command that arrived over HTTP. Unlike a user, a program does not read the message in the answer.
 	FromProgram bool
 }
@@ -163,6 +167,8 @@ func unknown(word string) *Error {
 	return &Error{http.StatusBadRequest, message}
 }
 
+var clientName = regexp.MustCompile(`^[\pL\pN._-]{0,40}$`)
+
 // command returns the verb as a command with the given arguments.
 func (v *Verb) command(values map[Field]string) (Command, error) {
 	c := Command{Verb: v.Name}
@@ -190,6 +196,12 @@ func (v *Verb) command(values map[Field]string) (Command, error) {
 	if v.Name == "advance" && (c.By == 0) == (c.Until == "") {
 		return c, bad("advance needs either a duration or a condition, such as by=2h or until=leader")
 	}
+	if (v.Name == "crash" || v.Name == "isolate") && (c.Client == "") == (c.Owner == "") {
+		return c, bad("%s needs either a client or the key that it owns, such as client=a or owner=locks/a", v.Name)
+	}
+	if v.Name == "client" && !clientName.MatchString(c.Name) {
+		return c, bad("client: the name %q must have at most 40 letters, digits, dots, dashes and underscores", c.Name)
+	}
 	if c.Until == "key-gone" && c.Key == "" {
 		return c, bad("until=key-gone needs the key, such as key=locks/a")
 	}
@@ -212,6 +224,14 @@ func (c *Command) set(field Field, text string) (err error) {
 		c.Until = text
 	case Key:
 		c.Key = text
+	case Name:
+		c.Name = text
+	case Client:
+		c.Client = text
+	case Owner:
+		c.Owner = text
+	case Keep:
+		c.Keep = text
 	case By:
 		c.By, err = duration(text)
 	case Speed:

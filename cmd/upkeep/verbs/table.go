@@ -39,10 +39,24 @@ const (
 	Speed   Field = "speed"   // virtual seconds per second
 	Rate    Field = "rate"    // bytes per second
 	Key     Field = "key"
+	Name    Field = "name"
+	Client  Field = "client" // the name of a client, or one of its endpoints
+	Owner   Field = "owner"  // a key, or the name of a lock or an election; it stands for the client that has its lease
+	Keep    Field = "keep"   // see Keeps
 )
 
 // Conditions are the values of Until.
 var Conditions = []string{"leader", "alarm", "no-alarm", "key-gone", "idle"}
+
+// Values of Keep. They say which leases of a client are renewed on its behalf while virtual time passes.
+const (
+	KeepStreamed = "streamed" // those that it renews through a stream that is still open
+	KeepRenewed  = "renewed"  // those that it has renewed at least once
+	KeepGranted  = "granted"  // all
+)
+
+// Keeps are the values of Keep.
+var Keeps = []string{KeepStreamed, KeepRenewed, KeepGranted}
 
 // Table lists all verbs, in the order of the documentation.
 var Table = []Verb{
@@ -63,6 +77,13 @@ var Table = []Verb{
 	{Name: "pause", Takes: []Argument{{Field: Member}}, Help: "Suspend a member."},
 	{Name: "resume", Takes: []Argument{{Field: Member}}, Help: "Let a paused member continue."},
 	{Name: "wipe", Takes: []Argument{{Field: Member}}, Virtual: true, Help: "Delete the data of a stopped member."},
+
+	{Name: "client", Takes: []Argument{{Field: Name, Optional: true}, {Field: Keep, Optional: true, Values: Keeps}}, Virtual: true,
+		Help: "Open endpoints for one client, so that commands can tell it from the others."},
+	{Name: "crash", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}}, Virtual: true,
+		Help: "End the connections of a client and the renewal of its leases."},
+	{Name: "isolate", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}}, Virtual: true,
+		Help: "Let the connections of a client hang until heal. Its leases are not renewed."},
 
 	{Name: "cut", Takes: []Argument{{Field: Member}}, Help: "Cut a member off from the others. Clients still reach it."},
 	{Name: "join", Takes: []Argument{{Field: Member}}, Help: "End the cut of one member."},

@@ -55,6 +55,8 @@ func TestMistakesAreNamed(t *testing.T) {
 		"advance by=1h until=idle": "either a duration or a condition",
 		"advance until=key-gone":   "needs the key",
 		"alarm full":               "one of nospace, corrupt",
+		"crash":                    "either a client or the key",
+		"client a:b":               "at most 40 letters",
 		"clock NaN":                "0 to 1000000",
 	} {
 		if _, err := ParseLine(typed); err == nil || !strings.Contains(err.Error(), want) {
@@ -130,10 +132,11 @@ func TestHandler(t *testing.T) {
 
 // TestUsageIsValid checks that each verb can be typed as its Usage says, and requested as its Path says.
 func TestUsageIsValid(t *testing.T) {
-	sample := strings.NewReplacer("MEMBER", "1", "TO", "2", "BY", "1s", "SPEED", "2", "MESSAGE", "17", "RATE", "3", "KEY", "k", "nospace|corrupt", "nospace")
+	sample := strings.NewReplacer("MEMBER", "1", "TO", "2", "BY", "1s", "SPEED", "2", "MESSAGE", "17", "RATE", "3", "KEY", "k", "nospace|corrupt", "nospace",
+		strings.Join(Keeps, "|"), KeepRenewed)
 	for i := range Table {
 		v := &Table[i]
-		if v.Name == "advance" {
+		if v.Name == "advance" || v.Name == "crash" || v.Name == "isolate" {
 			continue // it takes one of two arguments, not both
 		}
 		path, _ := url.Parse(sample.Replace(v.Path()))

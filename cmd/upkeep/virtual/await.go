@@ -32,8 +32,8 @@ func (c *Cluster) awaitHangUps() {
 	await(context.Background(), hangUpTime, func() bool {
 		c.ports.Lock()
 		defer c.ports.Unlock()
-		for _, p := range c.ports.links {
-			if p.down {
+		for _, e := range c.ports.links {
+			if e.to.down {
 				return false
 			}
 		}
@@ -47,6 +47,7 @@ func (c *Cluster) awaitHangUps() {
 // It also waits until the clients of stopped members have connected to other members. Otherwise, their leases might expire, because virtual
 // time may pass very fast after this call.
 func (c *Cluster) awaitClients(ctx context.Context) {
+	await(ctx, slowRenewal, func() bool { return !c.ledger.expectsRenewal() })
 	links := c.links()
 	// A client's library may write in the background, after a call such as "close" has returned. It answers a ping after these writes, or
 	// together with them. So they have arrived when it has answered a second ping.

@@ -12,10 +12,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/rpc"
 	"github.com/upkeep-kv/upkeep/server/tracing"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
@@ -72,15 +74,19 @@ func (c *calls) need(now time.Time) time.Duration {
 
 // observer observes the calls that a member receives. It is installed as the member's tracer.
 type observer struct {
-	calls  *calls
-	leases *leases
+	*Cluster
 	member string
 }
 
 var _ tracing.Tracer = observer{}
 
-func (o observer) ServerOption() grpc.ServerOption { return grpc.StatsHandler(o) }
-func (observer) Close()                            {}
+// ServerOption implements tracing.Tracer.
+func (o observer) ServerOption() grpc.ServerOption {
+	return joinOptions(grpc.StatsHandler(o), grpc.ChainUnaryInterceptor(o.unary), grpc.ChainStreamInterceptor(o.stream))
+}
+
+// Close implements tracing.Tracer.
+func (observer) Close() {}
 
 type (
 	ownKey  struct{}
@@ -93,6 +99,7 @@ type call struct {
 	stays  bool // the call is a stream that stays open until the client ends it
 	keeps  bool // the call is a stream on which the client renews leases
 	atMost time.Duration
+	from   *program
 	conn   *conn // nil for calls through the gateway
 
 	// A stream is read and written on different goroutines, and may still be read when its handler has returned.
@@ -105,25 +112,32 @@ type call struct {
 
 // TagConn implements stats.Handler.
 func (o observer) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.Context {
-	host, _, _ := net.SplitHostPort(info.RemoteAddr.String()) // on an error, host is "" and no case matches
-	switch host {
-	case cluster.ClientHost:
+	address := info.RemoteAddr.String()
+	if host, _, _ := net.SplitHostPort(address); host == cluster.ClientHost {
 		return context.WithValue(ctx, ownKey{}, true)
-	case outsideHost:
-		return context.WithValue(ctx, connKey{}, o.leases.connected(o.member, info.RemoteAddr.String()))
 	}
-	// This connection belongs to the gateway. All HTTP clients share it, so its leases cannot be attributed to one client.
+	if from := o.programAt(address); from != nil {
+		return context.WithValue(ctx, connKey{}, o.leases.connected(from, o.member, address))
+	}
+	// This connection belongs to the gateway. All HTTP clients share it.
 	return ctx
 }
 
 // TagRPC implements stats.Handler. When a command of package verbs calls a member, TagRPC makes the call appear to come from the
 // user root, so that commands also work while authentication is enabled.
-func (observer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
+func (o observer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
 	if own, _ := ctx.Value(ownKey{}).(bool); own {
 		return peer.NewContext(ctx, &peer.Peer{AuthInfo: root})
 	}
 	c := &call{atMost: callTime}
-	c.conn, _ = ctx.Value(connKey{}).(*conn)
+	if c.conn, _ = ctx.Value(connKey{}).(*conn); c.conn != nil {
+		c.from = c.conn.from
+	} else if passed := metadata.ValueFromIncomingContext(ctx, rpc.GatewayClient); len(passed) > 0 {
+		c.from = o.programAt(passed[len(passed)-1])
+	}
+	if c.from == nil {
+		c.from = o.shared
+	}
 	switch method := info.FullMethodName[strings.LastIndexByte(info.FullMethodName, '/')+1:]; method {
 	case "Watch", "LeaseKeepAlive", "Observe", "ServerReflectionInfo":
 		c.stays, c.keeps, c.atMost = true, method == "LeaseKeepAlive", waitingCallTime
@@ -155,9 +169,10 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 			return
 		}
 		c.answeredLocked()
-		c.mu.end = o.calls.begin(c.atMost)
+		c.mu.end = o.bubble.calls.begin(c.atMost)
 		if request, ok := event.Payload.(*pb.LeaseKeepAliveRequest); ok && c.keeps {
 			o.leases.renewed(c, o.member, request.ID)
+			o.ledger.renewed(request.ID, c.from)
 		}
 	case *stats.OutPayload:
 		if c.stays {

@@ -60,14 +60,19 @@ type Cluster struct {
 		sync.Mutex
 		closed bool
 		byName map[string]*port
-		links  map[*link]*port
+		links  map[*link]*entrance
+		// programs contains the programs with endpoints of their own, by their hosts. added counts all that there have been.
+		programs map[string]*program
+		added    int
 	}
 	serving sync.WaitGroup
+	shared  *program // the clients at the ports of the members
 
 	// The following fields are used inside the bubble. Those that only commands use need no lock, because only one command runs at a time.
 	reporter reporter
 	cluster  *cluster.Cluster
 	leases   leases
+	ledger   ledger
 	end      context.CancelFunc // ends the leases' goroutines
 	faults   faults
 	roles    verbs.Roles
@@ -81,12 +86,11 @@ type Cluster struct {
 
 // port is the port of a member for clients outside of the bubble.
 type port struct {
-	net.Listener
+	entrance
 	member  *cluster.Member
 	network *memnet.Network
 	// down is set while the member is stopped. Connections of clients are then refused.
-	down   bool
-	served bool
+	down bool
 }
 
 const (
@@ -102,6 +106,8 @@ const (
 func (c *Cluster) openLeases() {
 	c.leases.ctx, c.end = context.WithCancel(context.Background())
 	c.leases.strict = c.settings.StrictLeases
+	c.leases.frozen = func() bool { return c.bubble.speed.Load() == 0 }
+	c.leases.mu.abandoned = map[int64]bool{}
 	c.leases.mu.byID, c.leases.mu.conns, c.leases.mu.down = map[int64]*renewedLease{}, map[string]*conn{}, map[string]bool{}
 	r := renewal{turn: make(chan struct{}, 1), open: c.openRenewal}
 	c.leases.renew = r.renew
@@ -152,7 +158,9 @@ func Start(s Settings) (*Cluster, error) {
 	c.reporter.dir = s.DataDir
 	c.recording = newRecording()
 	c.post = newPost(c.recording)
-	c.ports.byName, c.ports.links = map[string]*port{}, map[*link]*port{}
+	c.ports.byName, c.ports.links, c.ports.programs = map[string]*port{}, map[*link]*entrance{}, map[string]*program{}
+	c.shared = &program{name: "client", host: outsideHost, keep: verbs.KeepStreamed}
+	c.ledger.clear()
 	for number := 1; number <= s.Members; number++ {
 		if err := c.listen(number); err != nil {
 			return nil, errors.Join(err, c.closePorts())
@@ -184,7 +192,7 @@ func (c *Cluster) found() {
 			return sender{t, c.post, numberOf(m)}
 		}),
 		cluster.Clients(server.Clients{OpenTracer: func(t tracing.Config) (tracing.Tracer, error) {
-			return observer{&c.bubble.calls, &c.leases, t.InstanceID}, nil
+			return observer{c, t.InstanceID}, nil
 		}}),
 	}
 	if c.settings.ClientTLS != nil {
@@ -208,11 +216,11 @@ func (c *Cluster) connect(m *cluster.Member) {
 }
 
 // dial connects to a member on behalf of a client outside of the bubble.
-func (c *Cluster) dial(ctx context.Context, p *port) (net.Conn, error) {
+func (c *Cluster) dial(ctx context.Context, e *entrance) (net.Conn, error) {
 	c.ports.Lock()
-	network, member := p.network, p.member
+	network, member := e.to.network, e.to.member
 	c.ports.Unlock()
-	return network.Host(outsideHost).Dial(ctx, net.JoinHostPort(member.Host, "2379"))
+	return network.Host(e.from.host).Dial(ctx, net.JoinHostPort(member.Host, "2379"))
 }
 
 // configure sets the configuration of a member. It is called at each start of the member.
@@ -266,7 +274,9 @@ func (c *Cluster) listen(number int) error {
 	}
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	c.ports.byName[nameOf(number)] = &port{Listener: l}
+	p := &port{}
+	p.entrance = entrance{Listener: l, to: p, from: c.shared}
+	c.ports.byName[nameOf(number)] = p
 	return nil
 }
 
@@ -274,37 +284,46 @@ func (c *Cluster) listen(number int) error {
 func (c *Cluster) serve() {
 	c.ports.Lock()
 	defer c.ports.Unlock()
+	var all []*entrance
 	for _, p := range c.ports.byName {
-		if p.member == nil || p.served {
-			continue
+		all = append(all, &p.entrance)
+	}
+	for _, p := range c.ports.programs {
+		all = append(all, p.entrances...)
+	}
+	for _, e := range all {
+		if e.to.member != nil && !e.served {
+			e.served = true
+			c.serving.Go(func() { c.accept(e) })
 		}
-		p.served = true
-		c.serving.Go(func() {
-			for {
-				tcp, err := p.Accept()
-				if err != nil {
-					return
-				}
-				if l := newLink(c.bubble, &c.leases, tcp); c.enter(p, l) {
-					c.serving.Go(func() {
-						defer c.leave(l)
-						l.carry(func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, p) })
-					})
-				}
-			}
-		})
 	}
 }
 
-// enter registers a connection, or closes it if the member is stopped.
-func (c *Cluster) enter(p *port, l *link) bool {
+// accept serves an entrance until it is closed.
+func (c *Cluster) accept(e *entrance) {
+	for {
+		tcp, err := e.Accept()
+		if err != nil {
+			return
+		}
+		if l := newLink(c.bubble, &c.leases, tcp); c.enter(e, l) {
+			c.serving.Go(func() {
+				defer c.leave(l)
+				l.carry(func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, e) })
+			})
+		}
+	}
+}
+
+// enter registers a connection, or closes it if the member is stopped or the client has crashed.
+func (c *Cluster) enter(e *entrance, l *link) bool {
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	if c.ports.closed || p.down {
+	if c.ports.closed || e.to.down || e.from.crashed.Load() {
 		l.reset()
 		return false
 	}
-	c.ports.links[l] = p
+	c.ports.links[l] = e
 	return true
 }
 
@@ -329,6 +348,9 @@ func (c *Cluster) closePorts() error {
 	var errs []error
 	for _, p := range c.ports.byName {
 		errs = append(errs, p.Close())
+	}
+	for _, p := range c.ports.programs {
+		p.closeEntrances()
 	}
 	for l := range c.ports.links {
 		l.tcp.Close()

@@ -115,6 +115,10 @@ var commands = map[string]commandFunc{
 	"resume":  onMember((*Cluster).resume),
 	"wipe":    onMember((*Cluster).wipe),
 
+	"client":  (*Cluster).addProgram,
+	"crash":   (*Cluster).crash,
+	"isolate": (*Cluster).isolate,
+
 	"cut":  onMember((*Cluster).cut),
 	"join": onMember((*Cluster).join),
 	"heal": (*Cluster).heal,

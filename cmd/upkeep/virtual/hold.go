@@ -58,6 +58,7 @@ func (c *Cluster) hold(context.Context, verbs.Command) (string, error) { return 
 
 func (c *Cluster) holdFor(holder chan struct{}) string {
 	c.record()
+	c.post.show()
 	c.bubble.hold(holder)
 	return "virtual time is held; step lets a message arrive, and release lets time run" + c.post.describe()
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -25,7 +26,8 @@ import (
 //   - the client itself has renewed the lease recently, in real time (see silence),
 //   - more virtual time than real time has passed since then.
 //
-// A client that hangs therefore still loses its lease.
+// A client that hangs therefore still loses its lease. While the clock is frozen, only the first condition applies, so that a debugger may stop
+// the client. A program with endpoints of its own can also ask that its leases are renewed without a stream (verbs.Keeps).
 //
 // When a member stops, its clients lose their streams of renewals. Each client opens a new stream to another member within a second, but
 // sends the first renewal only when one is due. Until then, package virtual has to guess which client a lease belongs to:
@@ -34,6 +36,7 @@ import (
 //   - Otherwise, the lease is assigned to the client that opens the next stream, unless this client is known to have other leases.
 type leases struct {
 	strict bool // if set, no leases are renewed
+	frozen func() bool
 	// renew sends one renewal to the cluster. It returns false if the lease does not exist.
 	renew func(ctx context.Context, id int64) (exists bool)
 	ctx   context.Context // ends with the bubble
@@ -44,6 +47,8 @@ type leases struct {
 		conns map[string]*conn
 		// down names the members that a command has stopped. Their clients are still running and will connect to another member.
 		down map[string]bool
+		// abandoned contains the leases whose renewals are lost, because of the command "crash".
+		abandoned map[int64]bool
 	}
 }
 
@@ -59,6 +64,7 @@ const (
 // renewedLease is a lease that a client renews.
 type renewedLease struct {
 	owner  *call // the client's stream of renewals; nil after its member has ended it
+	from   *program
 	member string
 	ttl    time.Duration
 	// real and virtual are the times of the client's last renewal.
@@ -68,8 +74,12 @@ type renewedLease struct {
 	lost time.Duration
 }
 
+// needsStream reports whether the lease is renewed only as long as its client has a stream of renewals.
+func (k *renewedLease) needsStream() bool { return k.from.keep == verbs.KeepStreamed }
+
 // conn is a connection to a member from a client outside of the bubble.
 type conn struct {
+	from    *program
 	address string
 	member  string
 	used    map[int64]bool // the leases that the client has granted, renewed or attached to keys through this connection
@@ -77,10 +87,10 @@ type conn struct {
 }
 
 // connected records a new connection of a client.
-func (l *leases) connected(member, address string) *conn {
+func (l *leases) connected(from *program, member, address string) *conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := &conn{address: address, member: member, used: map[int64]bool{}}
+	c := &conn{from: from, address: address, member: member, used: map[int64]bool{}}
 	l.mu.conns[address] = c
 	return c
 }
@@ -112,7 +122,8 @@ func (l *leases) closedLocked(address string) {
 	for id := range c.used {
 		k := l.mu.byID[id]
 		switch {
-		case k == nil || k.owner != nil && k.owner.conn != c || k.owner == nil && l.hasClientLocked(id):
+		case k == nil || !k.needsStream():
+		case k.owner != nil && k.owner.conn != c || k.owner == nil && l.hasClientLocked(id):
 		case l.mu.down[c.member]:
 			k.lost = virtual.RealTime()
 		default: // the client has closed the connection
@@ -158,10 +169,12 @@ func (l *leases) uses(c *conn, message any) {
 	}
 }
 
-// hasClientLocked reports whether a lease was used through a connection that is still open.
+// hasClientLocked reports whether the client of a renewed lease still has a connection. For a client without endpoints of its own, only the
+// connections count through which the lease was used.
 func (l *leases) hasClientLocked(id int64) bool {
+	from := l.mu.byID[id].from
 	for _, c := range l.mu.conns {
-		if c.used[id] {
+		if c.used[id] || c.from == from && !from.isShared() {
 			return true
 		}
 	}
@@ -180,7 +193,7 @@ func (l *leases) opened(c *conn) {
 		}
 	}
 	for id, k := range l.mu.byID {
-		if k.owner == nil && !l.hasClientLocked(id) {
+		if k.owner == nil && k.from == c.from && !l.hasClientLocked(id) {
 			c.used[id] = true
 		}
 	}
@@ -191,7 +204,7 @@ func (l *leases) reconnecting() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, k := range l.mu.byID {
-		if k.owner == nil && !l.hasClientLocked(id) && virtual.RealTime()-k.lost < reconnectTime {
+		if k.owner == nil && !k.from.crashed.Load() && !l.hasClientLocked(id) && virtual.RealTime()-k.lost < reconnectTime {
 			return true
 		}
 	}
@@ -205,15 +218,15 @@ func (l *leases) renewed(c *call, member string, id int64) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.conn != nil && l.mu.conns[c.conn.address] != c.conn {
-		return // the client has closed the connection
+	if l.mu.abandoned[id] || c.conn != nil && l.mu.conns[c.conn.address] != c.conn && c.from.keep == verbs.KeepStreamed {
+		return // the client has crashed, or has closed the connection
 	}
 	k := l.mu.byID[id]
 	if k == nil {
 		k = &renewedLease{}
 		l.mu.byID[id] = k
 	}
-	k.owner, k.member, k.real, k.virtual = c, member, virtual.RealTime(), time.Now()
+	k.owner, k.from, k.member, k.real, k.virtual = c, c.from, member, virtual.RealTime(), time.Now()
 }
 
 // answered records the time to live of a lease, and starts to renew the lease if it is new.
@@ -243,7 +256,7 @@ func (l *leases) ended(c *call, err error) {
 	lost := map[int64]bool{} // leases whose client has lost its stream because of the member
 	for id, k := range l.mu.byID {
 		switch {
-		case k.owner != c:
+		case k.owner != c || !k.needsStream():
 		case l.mu.down[k.member] || unavailable:
 			k.owner, k.lost = nil, virtual.RealTime()
 			lost[id] = true
@@ -275,6 +288,21 @@ func (l *leases) forget() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.mu.byID)
+	clear(l.mu.abandoned)
+}
+
+// abandon ends the renewal of one lease, also by its client.
+func (l *leases) abandon(id int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.mu.byID, id)
+	l.mu.abandoned[id] = true
+}
+
+func (l *leases) isAbandoned(id int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.abandoned[id]
 }
 
 // keep renews a lease on behalf of its client until the client has disconnected or hangs.
@@ -289,8 +317,9 @@ func (l *leases) keep(id int64, k *renewedLease) {
 		now := virtual.RealTime()
 		current, silent := l.mu.byID[id] == k, now-k.real
 		ahead := time.Since(k.virtual) - silent
-		gone := k.owner == nil && now-k.lost > reconnectTime && !l.hasClientLocked(id)
-		if current && (gone || silent > max(k.ttl, silence)) {
+		timeless, isolated := l.frozen() || !k.needsStream(), k.from.isolated.Load()
+		gone := current && k.owner == nil && now-k.lost > reconnectTime && !l.hasClientLocked(id)
+		if current && (gone || k.from.crashed.Load() || !timeless && silent > max(k.ttl, silence)) {
 			delete(l.mu.byID, id)
 			current = false
 		}
@@ -298,7 +327,7 @@ func (l *leases) keep(id int64, k *renewedLease) {
 		if !current {
 			return
 		}
-		if ahead > k.ttl/10 && !l.renew(l.ctx, id) {
+		if !isolated && (timeless || ahead > k.ttl/10) && !l.renew(l.ctx, id) {
 			return
 		}
 	}

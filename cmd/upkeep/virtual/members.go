@@ -154,6 +154,9 @@ func (c *Cluster) heal(context.Context, verbs.Command) (string, error) {
 func (c *Cluster) healNetwork() {
 	c.cluster.Heal()
 	c.post.heal()
+	for _, p := range c.programs() {
+		p.isolated.Store(false)
+	}
 	members := c.cluster.Members()
 	for i, m := range members {
 		c.cluster.NarrowLink(m, 0)

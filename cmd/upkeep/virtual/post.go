@@ -294,11 +294,11 @@ func (p *post) show() {
 	}
 }
 
-// reset restores the default delay.
-func (p *post) reset() {
+// reset restores the default delay. It is 0, unless the messages are recorded and shown.
+func (p *post) reset(shown bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.delay, p.mu.chosen = 0, false; p.recording.isOn() {
+	if p.mu.delay, p.mu.chosen = 0, false; shown && p.recording.isOn() {
 		p.mu.delay = shownDelay
 	}
 }

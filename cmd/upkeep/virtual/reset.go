@@ -15,9 +15,12 @@ import (
 // reset prepares the cluster for the next test. Usually, it only empties the running members, because starting new ones
 // takes longer. It starts a new cluster if members have lost data, if the membership has changed, if a database has
 // become too large, or if emptying the members fails.
-func (c *Cluster) reset(ctx context.Context, _ verbs.Command) (string, error) {
+func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, error) {
 	c.bubble.setSpeed(c.settings.Speed)
-	c.post.reset()
+	// Only a user looks at the messages. For a program, delayed messages would hold up watch events while the clock is frozen.
+	c.post.reset(!command.FromProgram)
+	c.removePrograms()
+	c.ledger.clear()
 	c.leases.forget()
 	c.roles.Forget()
 	if c.faults.spoiled || c.tooLarge() || c.empty(ctx) != nil {
