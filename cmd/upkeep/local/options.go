@@ -71,6 +71,10 @@ Flags:
   --color 'auto'
     When to use colors: 'always', 'never', or 'auto' for terminals only.
 
+Environment, with --virtual and --json:
+  UPKEEP_RECORD
+    Directory in which the command timeline saves the recording as a web page.
+
 Examples: run every member with a small quota; run a cluster for a test
 
   upkeep local -- --quota-backend-bytes=16777216

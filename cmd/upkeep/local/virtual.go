@@ -31,6 +31,9 @@ import (
 // `advance` allocates a lot.
 const gcPercent = 400
 
+// recordVariable names the directory for the recordings of failed tests.
+const recordVariable = "UPKEEP_RECORD"
+
 // runVirtual runs a cluster in virtual time, for a user or for the program that started this one.
 func runVirtual(o *options) (err error) {
 	debug.SetGCPercent(gcPercent)
@@ -53,6 +56,9 @@ func runVirtual(o *options) (err error) {
 // virtualSettings returns the settings of a cluster, without its logger.
 func (o *options) virtualSettings() (s virtual.Settings, err error) {
 	s = virtual.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases}
+	if dir := os.Getenv(recordVariable); dir != "" && o.json {
+		s.RecordDir = absolute(dir)
+	}
 	specs, environ := o.specs(), memberEnv(os.Environ(), o.members)
 	if err := checkExtra(specs, environ); err != nil {
 		return s, err

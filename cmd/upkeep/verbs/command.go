@@ -208,7 +208,51 @@ func (v *Verb) command(values map[Field]string) (Command, error) {
 	return c, nil
 }
 
+// texts returns the fields that contain text.
+func (c *Command) texts() map[Field]*string {
+	return map[Field]*string{What: &c.What, Until: &c.Until, Key: &c.Key, Name: &c.Name, Client: &c.Client, Owner: &c.Owner, Keep: &c.Keep}
+}
+
+// String returns the command as it is typed.
+func (c Command) String() string {
+	v := find(c.Verb)
+	if v == nil {
+		return c.Verb
+	}
+	words, named := []string{c.Verb}, false
+	for i, a := range v.Takes {
+		text, isZero := c.get(a.Field)
+		switch named = named || a.Optional && i > 0; {
+		case isZero && a.Optional:
+		case named:
+			words = append(words, string(a.Field)+"="+text)
+		default:
+			words = append(words, text)
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// get returns an argument as it is typed.
+func (c *Command) get(field Field) (text string, isZero bool) {
+	if text := c.texts()[field]; text != nil {
+		if quoted := strconv.Quote(*text); quoted != `"`+*text+`"` || strings.Contains(*text, " ") {
+			return quoted, false
+		}
+		return *text, *text == ""
+	}
+	value := map[Field]any{Member: c.Member, To: c.To, Message: c.Message, By: c.By, Speed: c.Speed, Rate: c.Rate}[field]
+	if number, ok := value.(int); ok && number < 0 && field != Message {
+		return roleNames[number], false
+	}
+	text = fmt.Sprint(value)
+	return text, text == "0" || text == "0s"
+}
+
 func (c *Command) set(field Field, text string) (err error) {
+	if to := c.texts()[field]; to != nil {
+		*to = text
+	}
 	switch field {
 	case Member:
 		c.Member, err = member(text)
@@ -218,20 +262,6 @@ func (c *Command) set(field Field, text string) (err error) {
 		if c.Message, err = strconv.Atoi(text); err != nil {
 			err = errors.New("messages have numbers")
 		}
-	case What:
-		c.What = text
-	case Until:
-		c.Until = text
-	case Key:
-		c.Key = text
-	case Name:
-		c.Name = text
-	case Client:
-		c.Client = text
-	case Owner:
-		c.Owner = text
-	case Keep:
-		c.Keep = text
 	case By:
 		c.By, err = duration(text)
 	case Speed:

@@ -70,6 +70,11 @@ var Table = []Verb{
 	{Name: "step", Virtual: true, Help: "Let virtual time pass until the next message between members arrives, apart from heartbeats, and hold it there."},
 	{Name: "reset", Virtual: true, Help: "End all faults, start all members, remove all data, and set the clock to its first speed."},
 
+	{Name: "timeline", Takes: []Argument{{Field: Name, Optional: true}}, Virtual: true,
+		Help: "List what has happened since the last reset. With UPKEEP_RECORD, also save the recording under the name."},
+	{Name: "expect", Takes: []Argument{{Field: Key}}, Virtual: true, Help: "Expect that a key keeps its value, or a lock its holder, until check."},
+	{Name: "check", Virtual: true, Help: "End all expectations, and fail if one of them was not met."},
+
 	{Name: "start", Takes: []Argument{{Field: Member}}, Help: "Start a member that has ended."},
 	{Name: "stop", Takes: []Argument{{Field: Member}}, Help: "Stop a member gracefully."},
 	{Name: "restart", Takes: []Argument{{Field: Member}}, Help: "Stop a member gracefully, and start it again."},

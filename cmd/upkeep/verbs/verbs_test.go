@@ -26,10 +26,15 @@ func TestTypedAndRequested(t *testing.T) {
 		{"alarm nospace 2", "/alarm/nospace?member=2", Command{Verb: "alarm", What: "nospace", Member: 2}},
 		{"alarm nospace", "/alarm/nospace", Command{Verb: "alarm", What: "nospace"}},
 		{"slow-link 1 3 2s", "/slow-link/1?to=3&by=2s", Command{Verb: "slow-link", Member: 1, To: 3, By: 2 * time.Second}},
+		{"cut leader", "/cut/leader", Command{Verb: "cut", Member: Leader}},
+		{"crash owner=a", "/crash?owner=a", Command{Verb: "crash", Owner: "a"}},
 		{"set-clock 3 -2h", "/set-clock/3?by=-2h", Command{Verb: "set-clock", Member: 3, By: -2 * time.Hour}},
 	} {
 		if got, err := ParseLine(c.typed); err != nil || got != c.want {
 			t.Errorf("%s: %+v, %v", c.typed, got, err)
+		}
+		if got, err := ParseLine(c.want.String()); err != nil || got != c.want {
+			t.Errorf("%s: %+v, %v", c.want, got, err)
 		}
 		u, err := url.Parse(c.path)
 		if err != nil {

@@ -170,6 +170,9 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 		}
 		c.answeredLocked()
 		c.mu.end = o.bubble.calls.begin(c.atMost)
+		if request, ok := event.Payload.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
+			o.timeline.ask(c.from.name, requestText(request.GetCreateRequest()))("")
+		}
 		if request, ok := event.Payload.(*pb.LeaseKeepAliveRequest); ok && c.keeps {
 			o.leases.renewed(c, o.member, request.ID)
 			o.ledger.renewed(request.ID, c.from)

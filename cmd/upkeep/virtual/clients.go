@@ -124,10 +124,7 @@ func (c *Cluster) addProgram(_ context.Context, command verbs.Command) (string, 
 // holder returns the pair of a key. If the key does not exist, it returns the oldest pair below it: locks and elections have a key for each
 // contender, and the oldest one belongs to the holder.
 func (c *Cluster) holder(ctx context.Context, key string) (*mvccpb.KeyValue, error) {
-	if err := c.majority(); err != nil {
-		return nil, err
-	}
-	leader, err := c.leader(ctx)
+	leader, err := c.leaderOfMajority(ctx)
 	if err != nil {
 		return nil, err
 	}

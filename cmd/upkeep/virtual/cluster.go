@@ -46,6 +46,8 @@ type Settings struct {
 	Logger *zap.Logger
 	// DataDir is an existing directory. Close does not delete it.
 	DataDir string
+	// RecordDir is the directory in which the command "timeline" saves the recording as a page. If it is empty, no page is saved.
+	RecordDir string
 }
 
 // Cluster is a cluster in virtual time. Its methods may be called concurrently.
@@ -78,6 +80,10 @@ type Cluster struct {
 	roles    verbs.Roles
 	oldData  string // data directory of replaced members, until it is deleted
 	beats    heartbeats
+
+	timeline  timeline
+	chronicle chronicle
+	changes   changes
 
 	recording *recording
 	post      *post
@@ -161,13 +167,14 @@ func Start(s Settings) (*Cluster, error) {
 	c.ports.byName, c.ports.links, c.ports.programs = map[string]*port{}, map[*link]*entrance{}, map[string]*program{}
 	c.shared = &program{name: "client", host: outsideHost, keep: verbs.KeepStreamed}
 	c.ledger.clear()
+	c.changes.timeline, c.chronicle.members = &c.timeline, map[int]*memberChronicle{}
 	for number := 1; number <= s.Members; number++ {
 		if err := c.listen(number); err != nil {
 			return nil, errors.Join(err, c.closePorts())
 		}
 	}
 	c.bubble = startBubble(s.Speed, func(*bubble) { c.beats.init(); c.openLeases() })
-	if err := c.try(c.found); err != nil {
+	if err := c.try(func() { c.found(); c.beginTest() }); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.serve()
@@ -187,7 +194,10 @@ func (c *Cluster) found() {
 		cluster.Members(c.settings.Members), cluster.FirstNumber(1), cluster.Logger(c.settings.Logger),
 		cluster.ClientListener(func(l net.Listener) net.Listener { return patient{l} }),
 		cluster.Heartbeat(heartbeat), cluster.Configure(c.configure), cluster.Ticker(c.beats.ticker),
-		cluster.Events(func(m *cluster.Member, e raftnode.Event) { c.post.observe(numberOf(m), e) }),
+		cluster.Events(func(m *cluster.Member, e raftnode.Event) {
+			c.post.observe(numberOf(m), e)
+			c.chronicleEvent(numberOf(m), e)
+		}),
 		cluster.Transport(func(m *cluster.Member, t raftnode.Transport) raftnode.Transport {
 			return sender{t, c.post, numberOf(m)}
 		}),

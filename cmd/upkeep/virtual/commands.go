@@ -34,17 +34,16 @@ func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, e
 		c.awaitRequest(ctx)
 	}
 	return c.command(ctx, func(ctx context.Context) (string, error) {
-		command, err := c.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
-			if err := c.majority(); err != nil {
-				return nil, err
+		return c.chronicleCommand(command, func() (string, error) {
+			resolved, err := c.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
+				_, err := c.leaderOfMajority(ctx)
+				return c.status().Members, err
+			})
+			if err != nil {
+				return "", err
 			}
-			_, err := c.leader(ctx)
-			return c.status().Members, err
+			return do(c, ctx, resolved)
 		})
-		if err != nil {
-			return "", err
-		}
-		return do(c, ctx, command)
 	})
 }
 
@@ -106,6 +105,10 @@ var commands = map[string]commandFunc{
 	"release": (*Cluster).release,
 	"step":    (*Cluster).step,
 	"reset":   (*Cluster).reset,
+
+	"timeline": (*Cluster).showTimeline,
+	"expect":   (*Cluster).expect,
+	"check":    (*Cluster).check,
 
 	"start":   onMember((*Cluster).start),
 	"stop":    onMember((*Cluster).stop),
@@ -364,6 +367,14 @@ func (c *Cluster) leader(ctx context.Context) (*cluster.Member, error) {
 		}
 	}
 	return nil, verbs.Conflict("the leader has just changed; try again")
+}
+
+// leaderOfMajority is like leader, but returns an error at once if a majority is missing.
+func (c *Cluster) leaderOfMajority(ctx context.Context) (*cluster.Member, error) {
+	if err := c.majority(); err != nil {
+		return nil, err
+	}
+	return c.leader(ctx)
 }
 
 // settle waits until all connected members have applied the same entries, so that clients see the effect of a command on every member.

@@ -1,7 +1,10 @@
 package virtual
 
 import (
+	"cmp"
 	"context"
+	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,23 +13,45 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/inspectpb"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
+// polled are the services that the console calls all the time.
+var polled = []string{inspectpb.Inspect_ServiceDesc.ServiceName, upkeeppb.Upkeep_ServiceDesc.ServiceName}
+
 // unary intercepts the calls with one request and one response.
-func (o observer) unary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+func (o observer) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	c, _ := ctx.Value(callKey{}).(*call)
-	if c == nil {
+	if c == nil || slices.Contains(polled, path.Dir(info.FullMethod)[1:]) {
 		return handler(ctx, request)
 	}
-	response, err := handler(ctx, request)
-	if err == nil {
-		o.succeeded(ctx, c, request, response)
-	}
+	answered := o.timeline.ask(c.from.name, cmp.Or(requestText(request), path.Base(info.FullMethod)))
+	response, err := o.execute(ctx, c, request, info, handler)
+	answered(answerText(response, rpc.Status(err)))
 	return response, err
 }
 
-// succeeded records the effects of a request.
-func (o observer) succeeded(ctx context.Context, c *call, request, response any) {
+// execute lets the member handle a request, and records its effects.
+func (o observer) execute(ctx context.Context, c *call, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (response any, err error) {
+	switch r := request.(type) {
+	case *pb.RangeRequest:
+		// The usual handler returns the pairs already encoded, so the timeline could not show them.
+		if kv, ok := info.Server.(pb.KVServer); ok {
+			return kv.Range(ctx, r)
+		}
+	case *pb.LeaseRevokeRequest:
+		o.ledger.revoking(r.ID, c.from)
+		defer o.ledger.revoking(r.ID, nil)
+	}
+	if response, err = handler(ctx, request); err != nil {
+		return nil, err
+	}
+	o.changes.succeeded(c.from.name, request, response)
+	if revoke, ok := request.(*pb.LeaseRevokeRequest); ok {
+		o.revoked(revoke.ID) // the member may report the entry as applied only after it has answered
+	}
 	if granted, ok := response.(*pb.LeaseGrantResponse); ok {
 		o.ledger.granted(granted.ID, c.from, firstRenewalDelay(ctx, c))
 		if c.from.keep == verbs.KeepGranted {
@@ -34,9 +59,7 @@ func (o observer) succeeded(ctx context.Context, c *call, request, response any)
 			o.leases.answered(c, granted.ID, granted.TTL)
 		}
 	}
-	if revoke, ok := request.(*pb.LeaseRevokeRequest); ok {
-		o.ledger.remove(revoke.ID)
-	}
+	return response, nil
 }
 
 // firstRenewalDelay returns how long the command "advance" waits for the first renewal of a lease that was granted in a call.

@@ -16,7 +16,8 @@ type ledger struct {
 // grant is a lease in the ledger.
 type grant struct {
 	owner   *program
-	renewed bool // the owner has renewed the lease at least once
+	revoker *program // the program that has asked to revoke the lease, or nil
+	renewed bool     // the owner has renewed the lease at least once
 	// firstRenewal is the real time until which the owner's library may still be about to start renewing.
 	firstRenewal time.Duration
 }
@@ -43,6 +44,15 @@ func (l *ledger) renewed(id int64, by *program) {
 	defer l.mu.Unlock()
 	if g := l.leases[id]; g != nil {
 		g.owner, g.renewed = by, true
+	}
+}
+
+// revoking records that a program has asked to revoke a lease, or, with nil, that this request has failed.
+func (l *ledger) revoking(id int64, by *program) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if g := l.leases[id]; g != nil {
+		g.revoker = by
 	}
 }
 

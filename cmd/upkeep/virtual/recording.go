@@ -102,12 +102,27 @@ func (r *recording) start() bool {
 	if r.on {
 		return false
 	}
+	r.restartLocked()
+	return true
+}
+
+// restart starts the recording anew, from the current state of the members.
+func (r *recording) restart() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.restartLocked()
+}
+
+func (r *recording) restartLocked() {
+	for _, e := range r.events[len(r.events)-(r.last-r.lastGenerated):] {
+		r.stateBefore.add(e)
+	}
 	r.on, r.begin, r.events = true, time.Now(), r.stateBefore.events()
 	for i := range r.events {
 		r.events[i].at = r.begin
 	}
-	r.last, r.lastGenerated = len(r.events), len(r.events)
-	return true
+	r.last += len(r.events)
+	r.lastGenerated = r.last
 }
 
 // Recording is the part of a cluster's recording that one call of [Cluster.Recording] returns.
@@ -142,7 +157,7 @@ func (c *Cluster) Recording(ctx context.Context, after int) (*Recording, error) 
 	var encode func()
 	done := make(chan struct{})
 	if !c.bubble.do(func() {
-		recorded, encode = c.recorded(after)
+		recorded, encode = c.recorded(after, answeredEvents)
 		close(done)
 	}) {
 		return nil, errEnded
@@ -185,9 +200,9 @@ func (c *Cluster) record() {
 	}
 }
 
-// recorded returns the recording without its events, and a function that adds them. Call that function outside of the bubble, because it
-// would block the driver for too long.
-func (c *Cluster) recorded(after int) (out *Recording, encode func()) {
+// recorded returns the recording without its events, and a function that adds at most limit of them. The driver must not call that function,
+// because it takes too long.
+func (c *Cluster) recorded(after, limit int) (out *Recording, encode func()) {
 	r, clock := c.recording, strconv.FormatFloat(c.bubble.clock.speed, 'g', -1, 64)
 	if c.bubble.held.Load() {
 		clock = "held"
@@ -201,7 +216,7 @@ func (c *Cluster) recorded(after int) (out *Recording, encode func()) {
 		after = first - 1
 	}
 	events := r.events[min(after-first+1, len(r.events)):]
-	events = slices.Clone(events[:min(answeredEvents, len(events))])
+	events = slices.Clone(events[:min(limit, len(events))])
 	numbers, begin := maps.Clone(r.numbers), r.begin
 	out = &Recording{
 		Time: milliseconds(time.Since(r.begin)), Clock: clock, Delay: milliseconds(delay),

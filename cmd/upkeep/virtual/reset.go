@@ -26,6 +26,7 @@ func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, err
 	if c.faults.spoiled || c.tooLarge() || c.empty(ctx) != nil {
 		c.replace()
 	}
+	c.beginTest()
 	return "the cluster is empty", nil
 }
 

@@ -128,6 +128,7 @@ func TestEveryVerb(t *testing.T) {
 		{"clock 0", "stands still"}, {"clock 60", "60 times"}, {"clock 1", ""},
 		{"hold", "held"}, {"status", "time is held"}, {"step", "no message arrived"}, {"release", "runs again"}, {"message-delay 5ms", "takes 5ms"},
 		{"advance 2h", "2h0m0s passed"}, {"advance until=idle", "passed"},
+		{"expect a", "a=value"}, {"check", "have stayed"}, {"timeline", "put a=value"},
 		{"client a", "127.0.0.1:"}, {"isolate a", "hang"}, {"crash a", "has crashed"},
 		{"cut 2", "m2 is cut off"}, {"join 2", "connected"},
 		{"slow-link 1 2 20ms", "take 20ms"}, {"narrow-link 1 100000", "100000 bytes"}, {"lose-messages 1 2", "broken"}, {"heal", "no faults"},

@@ -1,0 +1,178 @@
+package virtual
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
+	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	"github.com/upkeep-kv/upkeep/server/inspect"
+)
+
+// changes follows the successful requests of clients. From them, it knows the keys of each lease, and notices when a key changes that the test
+// expects to stay. A watch would be simpler, but it would stall when its member is cut off, and tests that count watchers would see it.
+type changes struct {
+	timeline *timeline
+	mu       struct {
+		sync.Mutex
+		leaseOf  map[string]int64 // the keys that have a lease
+		expected map[string][]byte
+		diverged []string
+	}
+}
+
+func (c *changes) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.leaseOf, c.mu.expected, c.mu.diverged = map[string]int64{}, map[string][]byte{}, nil
+}
+
+// contenderKey returns the key of a contender for a lock or in an election.
+func contenderKey(name []byte, lease int64) string { return fmt.Sprintf("%s/%x", name, lease) }
+
+// succeeded records the effects of a request of the client with the given name.
+func (c *changes) succeeded(who string, request, response any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.applyLocked(who, request, response)
+}
+
+func (c *changes) applyLocked(who string, request, response any) {
+	switch r := request.(type) {
+	case *pb.PutRequest:
+		if !r.IgnoreLease {
+			c.attachLocked(string(r.Key), r.Lease)
+		}
+		if !r.IgnoreValue {
+			c.writtenLocked(who, r.Key, r.Value)
+		}
+	case *pb.DeleteRangeRequest:
+		c.deletedLocked(who, r.Key, r.RangeEnd)
+	case *pb.TxnRequest:
+		result, ok := response.(*pb.TxnResponse)
+		if !ok {
+			return
+		}
+		executed := r.Failure
+		if result.GetSucceeded() {
+			executed = r.Success
+		}
+		for i, part := range result.GetResponses() {
+			c.applyLocked(who, operation(executed[i]), part.GetResponseTxn())
+		}
+	case *v3lockpb.LockRequest:
+		c.attachLocked(contenderKey(r.Name, r.Lease), r.Lease)
+	case *v3lockpb.UnlockRequest:
+		c.deletedLocked(who, r.Key, nil)
+	case *v3electionpb.CampaignRequest:
+		c.attachLocked(contenderKey(r.Name, r.Lease), r.Lease)
+		c.writtenLocked(who, []byte(contenderKey(r.Name, r.Lease)), r.Value)
+	case *v3electionpb.ProclaimRequest:
+		c.writtenLocked(who, r.GetLeader().GetKey(), r.Value)
+	case *v3electionpb.ResignRequest:
+		c.deletedLocked(who, r.GetLeader().GetKey(), nil)
+	}
+}
+
+func (c *changes) attachLocked(key string, lease int64) {
+	if c.mu.leaseOf[key] = lease; lease == 0 {
+		delete(c.mu.leaseOf, key)
+	}
+}
+
+func (c *changes) writtenLocked(who string, key, value []byte) {
+	if expected, ok := c.mu.expected[string(key)]; ok && !bytes.Equal(value, expected) {
+		c.divergedLocked(string(key), who+" has changed it to "+valueText(value))
+	}
+}
+
+func (c *changes) deletedLocked(who string, first, end []byte) {
+	if len(end) == 0 {
+		delete(c.mu.leaseOf, string(first))
+		c.divergedLocked(string(first), who+" has deleted it")
+		return
+	}
+	inRange := func(key string) bool { return key >= string(first) && (string(end) == "\x00" || key < string(end)) }
+	maps.DeleteFunc(c.mu.leaseOf, func(key string, _ int64) bool { return inRange(key) })
+	for key := range c.mu.expected {
+		if inRange(key) {
+			c.divergedLocked(key, who+" has deleted it")
+		}
+	}
+}
+
+// keysLocked returns the keys of a lease.
+func (c *changes) keysLocked(lease int64) (keys []string) {
+	for key, its := range c.mu.leaseOf {
+		if its == lease {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+func (c *changes) detachLocked(lease int64, reason string) {
+	for _, key := range c.keysLocked(lease) {
+		delete(c.mu.leaseOf, key)
+		c.divergedLocked(key, reason)
+	}
+}
+
+// revoked records that the client with the given name has revoked a lease.
+func (c *changes) revoked(lease int64, who string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.detachLocked(lease, who+" has revoked its lease")
+}
+
+// expired records that a lease has expired, and why.
+func (c *changes) expired(lease int64, reason string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.timeline.note(byCluster, "lease %x expired because %s; deleted %s", lease, reason, listText(c.keysLocked(lease), inspect.KeyText))
+	c.detachLocked(lease, "its lease has expired")
+}
+
+// divergedLocked records that a key has changed, if the test expects it to stay.
+func (c *changes) divergedLocked(key, reason string) {
+	value, ok := c.mu.expected[key]
+	if !ok {
+		return
+	}
+	delete(c.mu.expected, key)
+	text := fmt.Sprintf("the test expects %s to stay, but %s", pairText([]byte(key), value), reason)
+	c.timeline.note(">>>", "%s", text)
+	c.mu.diverged = append(c.mu.diverged, fmt.Sprintf("at %s: %s", seconds(c.timeline.elapsed()), text))
+}
+
+func (c *Cluster) expect(ctx context.Context, command verbs.Command) (string, error) {
+	pair, err := c.holder(ctx, command.Key)
+	if err != nil {
+		return "", err
+	}
+	c.changes.mu.Lock()
+	defer c.changes.mu.Unlock()
+	c.changes.mu.expected[string(pair.Key)] = pair.Value
+	c.changes.attachLocked(string(pair.Key), pair.Lease)
+	return pairText(pair.Key, pair.Value) + " is expected to stay", nil
+}
+
+func (c *Cluster) check(context.Context, verbs.Command) (string, error) {
+	c.changes.mu.Lock()
+	defer c.changes.mu.Unlock()
+	diverged := c.changes.mu.diverged
+	c.changes.mu.diverged = nil
+	clear(c.changes.mu.expected)
+	if len(diverged) > 0 {
+		return "", verbs.Conflict("%s", strings.Join(diverged, "\n"))
+	}
+	return "all expected keys have stayed", nil
+}
