@@ -66,6 +66,8 @@ Flags:
   --strict-leases
     Let leases expire when virtual time is advanced, although their clients are
     connected. By default, leases that a client keeps alive survive.
+  --seed '1'
+    With --virtual, determines the random faults. The same seed repeats them.
   --instances '1'
     With --virtual and --json, number of separate clusters, for parallel tests.
   --color 'auto'
@@ -109,6 +111,7 @@ type options struct {
 	speed        float64
 	strictLeases bool
 	instances    int
+	seed         uint64
 
 	endWithParent bool
 
@@ -139,6 +142,7 @@ func (o *options) flags() *flag.FlagSet {
 	fs.BoolVar(&o.virtual, "virtual", false, "")
 	fs.Float64Var(&o.speed, "clock", 1, "")
 	fs.BoolVar(&o.strictLeases, "strict-leases", false, "")
+	fs.Uint64Var(&o.seed, "seed", 1, "")
 	fs.IntVar(&o.instances, "instances", 1, "")
 	return fs
 }
@@ -210,7 +214,7 @@ const maxInstances = 64
 
 // checkVirtual checks --virtual, --json, and the flags that depend on them.
 func (o *options) checkVirtual() error {
-	for _, name := range []string{"clock", "strict-leases", "instances"} {
+	for _, name := range []string{"clock", "strict-leases", "instances", "seed"} {
 		if o.given[name] && !o.virtual {
 			return fmt.Errorf("--%s needs --virtual", name)
 		}

@@ -55,7 +55,7 @@ func runVirtual(o *options) (err error) {
 
 // virtualSettings returns the settings of a cluster, without its logger.
 func (o *options) virtualSettings() (s virtual.Settings, err error) {
-	s = virtual.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases}
+	s = virtual.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases, Seed: o.seed}
 	if dir := os.Getenv(recordVariable); dir != "" && o.json {
 		s.RecordDir = absolute(dir)
 	}

@@ -28,6 +28,9 @@ type Command struct {
 	Rate       int64
 
 	Name, Client, Owner, Keep string
+	Prefix, Only              string
+	Count                     int
+	Share                     float64
 
 	// FromProgram is set for a command that arrived over HTTP. Unlike a user, a program does not read the message in the answer.
 	FromProgram bool
@@ -199,6 +202,12 @@ func (v *Verb) command(values map[Field]string) (Command, error) {
 	if (v.Name == "crash" || v.Name == "isolate") && (c.Client == "") == (c.Owner == "") {
 		return c, bad("%s needs either a client or the key that it owns, such as client=a or owner=locks/a", v.Name)
 	}
+	if v.Name == "fail" && (c.What == Late) != (c.By > 0) {
+		return c, bad("fail: late needs a duration, such as by=2s, and the other faults take none")
+	}
+	if c.What == LostAnswer && c.Only == "reads" || c.What == Compacted && c.Only == "writes" {
+		return c, bad("fail: %s never applies to %s", c.What, c.Only)
+	}
 	if v.Name == "client" && !clientName.MatchString(c.Name) {
 		return c, bad("client: the name %q must have at most 40 letters, digits, dots, dashes and underscores", c.Name)
 	}
@@ -210,7 +219,10 @@ func (v *Verb) command(values map[Field]string) (Command, error) {
 
 // texts returns the fields that contain text.
 func (c *Command) texts() map[Field]*string {
-	return map[Field]*string{What: &c.What, Until: &c.Until, Key: &c.Key, Name: &c.Name, Client: &c.Client, Owner: &c.Owner, Keep: &c.Keep}
+	return map[Field]*string{
+		What: &c.What, Until: &c.Until, Key: &c.Key, Name: &c.Name, Client: &c.Client, Owner: &c.Owner, Keep: &c.Keep,
+		Prefix: &c.Prefix, Only: &c.Only,
+	}
 }
 
 // String returns the command as it is typed.
@@ -241,7 +253,7 @@ func (c *Command) get(field Field) (text string, isZero bool) {
 		}
 		return *text, *text == ""
 	}
-	value := map[Field]any{Member: c.Member, To: c.To, Message: c.Message, By: c.By, Speed: c.Speed, Rate: c.Rate}[field]
+	value := map[Field]any{Member: c.Member, To: c.To, Message: c.Message, By: c.By, Speed: c.Speed, Rate: c.Rate, Count: c.Count, Share: c.Share}[field]
 	if number, ok := value.(int); ok && number < 0 && field != Message {
 		return roleNames[number], false
 	}
@@ -267,6 +279,14 @@ func (c *Command) set(field Field, text string) (err error) {
 	case Speed:
 		if c.Speed, err = strconv.ParseFloat(text, 64); err == nil && !(c.Speed >= 0 && c.Speed <= 1e6) {
 			err = errors.New("the speed must be 0 to 1000000")
+		}
+	case Count:
+		if c.Count, err = strconv.Atoi(text); err != nil || c.Count < 1 {
+			err = errors.New("the count must be a whole number, at least 1")
+		}
+	case Share:
+		if c.Share, err = strconv.ParseFloat(text, 64); err != nil || !(c.Share > 0 && c.Share <= 1) {
+			err = errors.New("the share must be above 0 and at most 1, such as 0.2")
 		}
 	case Rate:
 		if c.Rate, err = strconv.ParseInt(text, 10, 64); err == nil && c.Rate < 0 {

@@ -1,9 +1,6 @@
 package verbs
 
-import (
-	"fmt"
-	"strings"
-)
+import "strings"
 
 // Verb is one command.
 type Verb struct {
@@ -42,6 +39,10 @@ const (
 	Name    Field = "name"
 	Client  Field = "client" // the name of a client, or one of its endpoints
 	Owner   Field = "owner"  // a key, or the name of a lock or an election; it stands for the client that has its lease
+	Prefix  Field = "prefix" // the beginning of keys
+	Only    Field = "only"   // a kind of requests
+	Count   Field = "count"  // a number of requests
+	Share   Field = "share"  // a share of requests, from 0 to 1
 	Keep    Field = "keep"   // see Keeps
 )
 
@@ -57,6 +58,19 @@ const (
 
 // Keeps are the values of Keep.
 var Keeps = []string{KeepStreamed, KeepRenewed, KeepGranted}
+
+// Faults between clients and members, for the verb "fail".
+const (
+	LostAnswer      = "lost-answer"
+	Unavailable     = "unavailable"
+	TooManyRequests = "too-many-requests"
+	Hang            = "hang"
+	Late            = "late"
+	Compacted       = "compacted"
+)
+
+// Faults lists the faults between clients and members.
+var Faults = []string{LostAnswer, Unavailable, TooManyRequests, Hang, Late, Compacted}
 
 // Table lists all verbs, in the order of the documentation.
 var Table = []Verb{
@@ -89,10 +103,15 @@ var Table = []Verb{
 		Help: "End the connections of a client and the renewal of its leases."},
 	{Name: "isolate", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}}, Virtual: true,
 		Help: "Let the connections of a client hang until heal. Its leases are not renewed."},
+	{Name: "fail", Virtual: true, Takes: []Argument{
+		{Field: What, Values: Faults}, {Field: By, Optional: true}, {Field: Count, Optional: true}, {Field: Share, Optional: true},
+		{Field: Prefix, Optional: true}, {Field: Only, Optional: true, Values: []string{"reads", "writes"}},
+		{Field: Client, Optional: true}, {Field: Member, Optional: true},
+	}, Help: "Cause a fault for the next request of a client, for several, or for a share of them."},
 
 	{Name: "cut", Takes: []Argument{{Field: Member}}, Help: "Cut a member off from the others. Clients still reach it."},
 	{Name: "join", Takes: []Argument{{Field: Member}}, Help: "End the cut of one member."},
-	{Name: "heal", Help: "End all faults of the network."},
+	{Name: "heal", Help: "End all faults of the network, also those between clients and members."},
 	{Name: "slow-link", Takes: []Argument{{Field: Member}, {Field: To}, {Field: By}}, Virtual: true, Help: "Delay all messages between two members; 0s ends it."},
 	{Name: "narrow-link", Takes: []Argument{{Field: Member}, {Field: Rate}}, Virtual: true, Help: "Limit the bytes per second between a member and each of the others; 0 ends it."},
 	{Name: "lose-messages", Takes: []Argument{{Field: Member}, {Field: To}}, Virtual: true, Help: "Break the connections between two members. They connect again."},
@@ -121,32 +140,37 @@ var Table = []Verb{
 
 // HelpText lists the verbs for which supported returns true, for a terminal of 80 columns.
 func HelpText(supported func(Verb) bool) string {
-	const width, indent = 80, 4
 	var b strings.Builder
 	for _, v := range Table {
 		if !supported(v) {
 			continue
 		}
-		fmt.Fprintf(&b, "  %s\n", v.Usage())
-		column := 0
-		for word := range strings.FieldsSeq(v.Help) {
-			switch {
-			case column == 0:
-				b.WriteString(strings.Repeat(" ", indent))
-				column = indent
-			case column+1+len(word) > width:
-				b.WriteString("\n" + strings.Repeat(" ", indent))
-				column = indent
-			default:
-				b.WriteString(" ")
-				column++
-			}
-			b.WriteString(word)
-			column += len(word)
-		}
-		b.WriteString("\n")
+		wrap(&b, v.Usage(), 2, 6)
+		wrap(&b, v.Help, 4, 4)
 	}
 	return b.String()
+}
+
+// wrap writes text in lines of at most 80 columns. first and further are the indentations of the lines.
+func wrap(b *strings.Builder, text string, first, further int) {
+	const width = 80
+	column := 0
+	for word := range strings.FieldsSeq(text) {
+		switch {
+		case column == 0:
+			b.WriteString(strings.Repeat(" ", first))
+			column = first
+		case column+1+len(word) > width:
+			b.WriteString("\n" + strings.Repeat(" ", further))
+			column = further
+		default:
+			b.WriteString(" ")
+			column++
+		}
+		b.WriteString(word)
+		column += len(word)
+	}
+	b.WriteString("\n")
 }
 
 // find returns the verb with the given name, or nil if there is none.

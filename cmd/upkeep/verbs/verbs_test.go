@@ -48,21 +48,25 @@ func TestTypedAndRequested(t *testing.T) {
 
 func TestMistakesAreNamed(t *testing.T) {
 	for typed, want := range map[string]string{
-		"":                         "type help",
-		"kil 2":                    "did you mean kill?",
-		"kill":                     "kill needs an argument; usage: kill MEMBER",
-		"kill two":                 "numbered from 1",
-		"kill 2 3":                 "takes no argument",
-		"advance":                  "such as by=2h",
-		"advance 5":                "has a unit",
-		"advance -5s":              "cannot go back",
-		"slow-disk 1 -5s":          "must not be negative",
-		"advance by=1h until=idle": "either a duration or a condition",
-		"advance until=key-gone":   "needs the key",
-		"alarm full":               "one of nospace, corrupt",
-		"crash":                    "either a client or the key",
-		"client a:b":               "at most 40 letters",
-		"clock NaN":                "0 to 1000000",
+		"":                            "type help",
+		"kil 2":                       "did you mean kill?",
+		"kill":                        "kill needs an argument; usage: kill MEMBER",
+		"kill two":                    "numbered from 1",
+		"kill 2 3":                    "takes no argument",
+		"advance":                     "such as by=2h",
+		"advance 5":                   "has a unit",
+		"advance -5s":                 "cannot go back",
+		"slow-disk 1 -5s":             "must not be negative",
+		"advance by=1h until=idle":    "either a duration or a condition",
+		"advance until=key-gone":      "needs the key",
+		"alarm full":                  "one of nospace, corrupt",
+		"crash":                       "either a client or the key",
+		"client a:b":                  "at most 40 letters",
+		"fail late":                   "needs a duration",
+		"fail hang share=20":          "at most 1",
+		"fail hang count=0":           "at least 1",
+		"fail lost-answer only=reads": "never applies to reads",
+		"clock NaN":                   "0 to 1000000",
 	} {
 		if _, err := ParseLine(typed); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", typed, err, want)
@@ -138,7 +142,7 @@ func TestHandler(t *testing.T) {
 // TestUsageIsValid checks that each verb can be typed as its Usage says, and requested as its Path says.
 func TestUsageIsValid(t *testing.T) {
 	sample := strings.NewReplacer("MEMBER", "1", "TO", "2", "BY", "1s", "SPEED", "2", "MESSAGE", "17", "RATE", "3", "KEY", "k", "nospace|corrupt", "nospace",
-		strings.Join(Keeps, "|"), KeepRenewed)
+		strings.Join(Keeps, "|"), KeepRenewed, strings.Join(Faults, "|"), Late, "COUNT", "2", "SHARE", "0.5", "reads|writes", "reads")
 	for i := range Table {
 		v := &Table[i]
 		if v.Name == "advance" || v.Name == "crash" || v.Name == "isolate" {

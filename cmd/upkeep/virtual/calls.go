@@ -179,9 +179,7 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 		}
 	case *stats.OutPayload:
 		if c.stays {
-			c.mu.Lock()
-			c.answeredLocked()
-			c.mu.Unlock()
+			c.answered()
 		}
 		if response, ok := event.Payload.(*pb.LeaseKeepAliveResponse); ok && c.keeps {
 			o.leases.answered(c, response.ID, response.TTL)
@@ -207,6 +205,13 @@ func (o observer) observeLeases(conn *conn, c *call, event stats.RPCStats) {
 	case *stats.OutPayload:
 		o.leases.uses(conn, event.Payload)
 	}
+}
+
+// answered ends the time that may pass for the latest message.
+func (c *call) answered() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.answeredLocked()
 }
 
 func (c *call) answeredLocked() {

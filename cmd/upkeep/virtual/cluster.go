@@ -48,6 +48,8 @@ type Settings struct {
 	DataDir string
 	// RecordDir is the directory in which the command "timeline" saves the recording as a page. If it is empty, no page is saved.
 	RecordDir string
+	// Seed determines which requests are among the share that the command "fail" affects.
+	Seed uint64
 }
 
 // Cluster is a cluster in virtual time. Its methods may be called concurrently.
@@ -75,6 +77,7 @@ type Cluster struct {
 	cluster  *cluster.Cluster
 	leases   leases
 	ledger   ledger
+	injector injector
 	end      context.CancelFunc // ends the leases' goroutines
 	faults   faults
 	roles    verbs.Roles
@@ -167,6 +170,7 @@ func Start(s Settings) (*Cluster, error) {
 	c.ports.byName, c.ports.links, c.ports.programs = map[string]*port{}, map[*link]*entrance{}, map[string]*program{}
 	c.shared = &program{name: "client", host: outsideHost, keep: verbs.KeepStreamed}
 	c.ledger.clear()
+	c.injector.watches = map[*watchStream]bool{}
 	c.changes.timeline, c.chronicle.members = &c.timeline, map[int]*memberChronicle{}
 	for number := 1; number <= s.Members; number++ {
 		if err := c.listen(number); err != nil {
@@ -210,6 +214,7 @@ func (c *Cluster) found() {
 	}
 	c.recording.forgetMembers(func(int) bool { return true })
 	c.post.heal()
+	c.injector.heal()
 	c.faults.clear()
 	c.cluster = cluster.Start(&c.reporter, options...)
 	for _, m := range c.cluster.Members() {

@@ -121,6 +121,7 @@ var commands = map[string]commandFunc{
 	"client":  (*Cluster).addProgram,
 	"crash":   (*Cluster).crash,
 	"isolate": (*Cluster).isolate,
+	"fail":    (*Cluster).fail,
 
 	"cut":  onMember((*Cluster).cut),
 	"join": onMember((*Cluster).join),

@@ -28,9 +28,31 @@ func (o observer) unary(ctx context.Context, request any, info *grpc.UnaryServer
 		return handler(ctx, request)
 	}
 	answered := o.timeline.ask(c.from.name, cmp.Or(requestText(request), path.Base(info.FullMethod)))
-	response, err := o.execute(ctx, c, request, info, handler)
-	answered(answerText(response, rpc.Status(err)))
+	f, applied := o.faultOf(c, request), false
+	response, err := f.suffer(ctx, c, func() (any, error) {
+		response, err := o.execute(ctx, c, request, info, handler)
+		applied = err == nil
+		return response, err
+	})
+	answer := answerText(response, rpc.Status(err))
+	switch {
+	case f.kind != "" && applied && err != nil:
+		answer += " [fault: " + f.kind + "; it was applied]"
+	case f.kind != "":
+		answer += " [fault: " + f.kind + "]"
+	}
+	answered(answer)
 	return response, err
+}
+
+// faultOf returns the fault that a request suffers.
+func (o observer) faultOf(c *call, request any) fault {
+	a, ok := accessOf(request)
+	if !ok {
+		return fault{}
+	}
+	a.from, a.member = c.from, o.member
+	return o.injector.next(a, false)
 }
 
 // execute lets the member handle a request, and records its effects.
@@ -75,8 +97,12 @@ func firstRenewalDelay(ctx context.Context, c *call) time.Duration {
 }
 
 // stream intercepts the calls with streams.
-func (o observer) stream(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	if c, _ := stream.Context().Value(callKey{}).(*call); c != nil && c.keeps {
+func (o observer) stream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	switch c, _ := stream.Context().Value(callKey{}).(*call); {
+	case c == nil:
+	case strings.HasSuffix(info.FullMethod, ".Watch/Watch"):
+		return o.serveWatches(c.from, stream, func(w grpc.ServerStream) error { return handler(service, w) })
+	case c.keeps:
 		c.from.streams.Add(1)
 		defer c.from.streams.Add(-1)
 		stream = renewalStream{stream, &o.leases}

@@ -154,6 +154,7 @@ func (c *Cluster) heal(context.Context, verbs.Command) (string, error) {
 func (c *Cluster) healNetwork() {
 	c.cluster.Heal()
 	c.post.heal()
+	c.injector.heal()
 	for _, p := range c.programs() {
 		p.isolated.Store(false)
 	}

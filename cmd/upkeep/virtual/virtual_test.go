@@ -130,6 +130,7 @@ func TestEveryVerb(t *testing.T) {
 		{"advance 2h", "2h0m0s passed"}, {"advance until=idle", "passed"},
 		{"expect a", "a=value"}, {"check", "have stayed"}, {"timeline", "put a=value"},
 		{"client a", "127.0.0.1:"}, {"isolate a", "hang"}, {"crash a", "has crashed"},
+		{"fail hang prefix=none", "next matching request"},
 		{"cut 2", "m2 is cut off"}, {"join 2", "connected"},
 		{"slow-link 1 2 20ms", "take 20ms"}, {"narrow-link 1 100000", "100000 bytes"}, {"lose-messages 1 2", "broken"}, {"heal", "no faults"},
 		{"fill-disk 1", "full"}, {"empty-disk 1", "free"}, {"slow-disk 1 5ms", "5ms longer"}, {"slow-disk 1 0s", ""}, {"set-clock 1 -2h", "2h0m0s behind"},
