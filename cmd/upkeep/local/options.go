@@ -28,6 +28,10 @@ const usage = `Usage:
     Run a cluster for tests, in one process and in virtual time. The command
     advance 2h takes about a second. The data is deleted at the end.
 
+  upkeep local --virtual --explore [flags] -- command
+    Run a test command again and again, with faults between its clients and
+    the members, and report the smallest schedule of faults that breaks it.
+
 Flags:
   --members '3'
     Number of members.
@@ -68,6 +72,11 @@ Flags:
     connected. By default, leases that a client keeps alive survive.
   --seed '1'
     With --virtual, determines the random faults. The same seed repeats them.
+  --explore
+    With --virtual, search for faults under which the command after -- fails.
+    The default of --clock is then 0.
+  --runs '50'
+    With --explore, number of schedules to try.
   --instances '1'
     With --virtual and --json, number of separate clusters, for parallel tests.
   --color 'auto'
@@ -76,6 +85,8 @@ Flags:
 Environment, with --virtual and --json:
   UPKEEP_RECORD
     Directory in which the command timeline saves the recording as a web page.
+  UPKEEP_FAULTS
+    Schedule of faults that each test suffers, as --explore reports it.
 
 Examples: run every member with a small quota; run a cluster for a test
 
@@ -115,6 +126,11 @@ type options struct {
 
 	endWithParent bool
 
+	explore bool
+	runs    int
+	command []string // the test command of --explore
+	args    []string // the whole command line
+
 	given map[string]bool // names of the flags on the command line
 
 	// manual is set if only commands may change the members. With --join, the cluster would solve labs about lost members by itself.
@@ -143,6 +159,8 @@ func (o *options) flags() *flag.FlagSet {
 	fs.Float64Var(&o.speed, "clock", 1, "")
 	fs.BoolVar(&o.strictLeases, "strict-leases", false, "")
 	fs.Uint64Var(&o.seed, "seed", 1, "")
+	fs.BoolVar(&o.explore, "explore", false, "")
+	fs.IntVar(&o.runs, "runs", 50, "")
 	fs.IntVar(&o.instances, "instances", 1, "")
 	return fs
 }
@@ -166,7 +184,7 @@ func (o *options) addProgram(text string) error {
 
 // parseOptions parses the arguments after "upkeep local".
 func parseOptions(args []string) (*options, error) {
-	o := &options{}
+	o := &options{args: args}
 	if at := slices.Index(args, "--"); at >= 0 {
 		args, o.extra = args[:at], args[at+1:]
 	}
@@ -179,6 +197,12 @@ func parseOptions(args []string) (*options, error) {
 	}
 	o.given = map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { o.given[f.Name] = true })
+	if o.explore {
+		o.command, o.extra = o.extra, nil
+		if !o.given["clock"] {
+			o.speed = 0
+		}
+	}
 	o.dataDir = config.ExpandHome(o.dataDir)
 	if err := errors.Join(o.check(fs.Args()), o.checkVirtual()); err != nil {
 		return o, err
@@ -214,7 +238,7 @@ const maxInstances = 64
 
 // checkVirtual checks --virtual, --json, and the flags that depend on them.
 func (o *options) checkVirtual() error {
-	for _, name := range []string{"clock", "strict-leases", "instances", "seed"} {
+	for _, name := range []string{"clock", "strict-leases", "instances", "seed", "explore"} {
 		if o.given[name] && !o.virtual {
 			return fmt.Errorf("--%s needs --virtual", name)
 		}
@@ -229,6 +253,14 @@ func (o *options) checkVirtual() error {
 		return errors.New("--etcd cannot be combined with --virtual: only Upkeep runs in virtual time")
 	case o.endWithParent && !o.json:
 		return errors.New("--end-with-parent needs --json")
+	case o.explore && len(o.command) == 0:
+		return errors.New("--explore needs a test command after --, such as: upkeep local --virtual --explore -- pytest")
+	case o.explore && (o.json || o.tls):
+		return errors.New("--explore cannot be combined with --json or --tls")
+	case o.given["runs"] && !o.explore:
+		return errors.New("--runs needs --explore")
+	case o.runs < 1:
+		return fmt.Errorf("--runs must be at least 1 (set to %d)", o.runs)
 	case o.logs && !o.json:
 		return errors.New("--logs needs --json; without it, the logs are always shown")
 	case !(o.speed >= 0 && o.speed <= 1e6): // also refuses NaN

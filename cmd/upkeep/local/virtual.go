@@ -47,6 +47,9 @@ func runVirtual(o *options) (err error) {
 	if err != nil {
 		return err
 	}
+	if o.explore {
+		return o.runExplorer(settings)
+	}
 	if o.json {
 		return o.serveInstances(settings)
 	}
@@ -56,8 +59,14 @@ func runVirtual(o *options) (err error) {
 // virtualSettings returns the settings of a cluster, without its logger.
 func (o *options) virtualSettings() (s virtual.Settings, err error) {
 	s = virtual.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases, Seed: o.seed}
-	if dir := os.Getenv(recordVariable); dir != "" && o.json {
-		s.RecordDir = absolute(dir)
+	forProgram := o.json || o.explore
+	if forProgram {
+		if dir := os.Getenv(recordVariable); dir != "" {
+			s.RecordDir = absolute(dir)
+		}
+		if err := followExplorer(&s); err != nil {
+			return s, err
+		}
 	}
 	specs, environ := o.specs(), memberEnv(os.Environ(), o.members)
 	if err := checkExtra(specs, environ); err != nil {
@@ -78,7 +87,7 @@ func (o *options) virtualSettings() (s virtual.Settings, err error) {
 		s.MemberTLS = flags.ClientTLS
 	}
 	s.Listen = func(number int) (net.Listener, error) {
-		if o.json && !o.given["base-port"] {
+		if forProgram && !o.given["base-port"] {
 			return net.Listen("tcp", "127.0.0.1:0")
 		}
 		address := o.spec(number).clientAddress()

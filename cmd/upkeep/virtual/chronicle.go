@@ -127,6 +127,10 @@ func (c *Cluster) chronicleCommand(command verbs.Command, run func() (string, er
 func (c *Cluster) beginTest() {
 	c.timeline.clear()
 	c.changes.clear()
+	c.requests.Store(0)
+	if len(c.settings.Schedule) > 0 {
+		c.timeline.note(byCluster, "the schedule of faults is %s", c.settings.Schedule)
+	}
 	if c.settings.RecordDir != "" {
 		c.recording.restart()
 	}

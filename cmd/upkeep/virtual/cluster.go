@@ -50,6 +50,10 @@ type Settings struct {
 	RecordDir string
 	// Seed determines which requests are among the share that the command "fail" affects.
 	Seed uint64
+	// Schedule lists faults that each test suffers.
+	Schedule Schedule
+	// Requested is called for each request that a schedule can affect, with its number in the test. It may be nil.
+	Requested func(number int, write bool)
 }
 
 // Cluster is a cluster in virtual time. Its methods may be called concurrently.
@@ -78,6 +82,7 @@ type Cluster struct {
 	leases   leases
 	ledger   ledger
 	injector injector
+	requests atomic.Int64       // counts the requests since the last reset, for the schedule
 	end      context.CancelFunc // ends the leases' goroutines
 	faults   faults
 	roles    verbs.Roles

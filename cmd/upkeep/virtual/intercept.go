@@ -52,7 +52,8 @@ func (o observer) faultOf(c *call, request any) fault {
 		return fault{}
 	}
 	a.from, a.member = c.from, o.member
-	return o.injector.next(a, false)
+	scheduled := o.scheduled(a)
+	return cmp.Or(o.injector.next(a, false), scheduled) // the test's own fault goes first
 }
 
 // execute lets the member handle a request, and records its effects.

@@ -1,0 +1,55 @@
+package explore
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+)
+
+// search explores a test with the given requests, which fails if the text of the schedule contains all causes.
+func search(seed uint64, writes []bool, causes ...string) (r Result, schedules []string, err error) {
+	r, err = Search{Runs: 1000, Seed: seed, Run: func(s virtual.Schedule) (Outcome, error) {
+		schedules = append(schedules, s.String())
+		if slices.ContainsFunc(causes, func(cause string) bool { return !strings.Contains(s.String(), cause) }) {
+			return Outcome{Writes: writes}, nil
+		}
+		return Outcome{Failure: "failed", Output: s.String()}, nil
+	}}.Do()
+	return r, schedules, err
+}
+
+func TestSmallestSchedule(t *testing.T) {
+	writes := []bool{true, false, true, true}
+	for _, causes := range [][]string{{"3:lost-answer"}, {"1:late", "4:unavailable"}} {
+		for seed := range uint64(20) {
+			r, _, err := search(seed, writes, causes...)
+			if want := strings.Join(causes, ","); err != nil || r.Schedule.String() != want || r.Outcome.Output != want || !r.Repeats {
+				t.Errorf("seed %d: %+v, %v; want %s", seed, r, err, want)
+			}
+		}
+	}
+}
+
+func TestSeedRepeatsTheSearch(t *testing.T) {
+	writes := []bool{true, false}
+	r, first, err := search(1, writes, "2:lost-answer") // a read never loses its answer
+	if err != nil || r.Schedule != nil || r.Tried != 5+4+5*4 {
+		t.Errorf("%+v, %v", r, err)
+	}
+	_, again, _ := search(1, writes, "2:lost-answer")
+	_, other, _ := search(2, writes, "2:lost-answer")
+	if !slices.Equal(first, again) || slices.Equal(first, other) {
+		t.Errorf("seed 1: %s\nseed 1: %s\nseed 2: %s", first, again, other)
+	}
+}
+
+func TestUnsuitableCommands(t *testing.T) {
+	if _, _, err := search(1, []bool{true}); err == nil || !strings.Contains(err.Error(), "fails without any fault") {
+		t.Error(err)
+	}
+	if _, _, err := search(1, nil, "1:late"); err == nil || !strings.Contains(err.Error(), "has sent no request") {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,184 @@
+package local
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+)
+
+// A test command usually starts its clusters itself. They inherit these environment variables from --explore.
+const (
+	// faultsVariable contains the schedule of faults.
+	faultsVariable = "UPKEEP_FAULTS"
+	// requestsVariable names a file to which the clusters add a line for each request: its number, and whether it is a write.
+	requestsVariable = "UPKEEP_EXPLORE_REQUESTS"
+)
+
+// followExplorer applies the environment variables of --explore to the settings of a cluster.
+func followExplorer(s *virtual.Settings) (err error) {
+	if s.Schedule, err = virtual.ParseSchedule(os.Getenv(faultsVariable)); err != nil {
+		return fmt.Errorf("%s: %w", faultsVariable, err)
+	}
+	if path := os.Getenv(requestsVariable); path != "" {
+		s.Requested = logRequests(path)
+	}
+	return nil
+}
+
+// logRequests returns a function that adds a request to a file. It ignores errors: the file is gone if a cluster has outlived its run.
+func logRequests(path string) func(number int, write bool) {
+	return func(number int, write bool) {
+		if file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0); err == nil {
+			fmt.Fprintln(file, number, write)
+			file.Close()
+		}
+	}
+}
+
+// readRequests returns, for each number of a request in the file, whether it was a write in any test.
+func readRequests(path string) (writes []bool, err error) {
+	text, err := os.ReadFile(path)
+	for line := range strings.Lines(string(text)) {
+		var number int
+		var write bool
+		if _, err := fmt.Sscan(line, &number, &write); err == nil && number > 0 {
+			writes = append(writes, make([]bool, max(0, number-len(writes)))...)
+			writes[number-1] = writes[number-1] || write
+		}
+	}
+	return writes, err
+}
+
+// explorer runs the command of --explore.
+type explorer struct {
+	*options
+	settings virtual.Settings
+	runs     int
+	// limit is how long a run may take. It is 0 until the run without faults has ended.
+	limit time.Duration
+}
+
+// A run with faults has failed if it takes slowdown times as long as the run without, and at least shortestLimit.
+const slowdown, shortestLimit = 10, 30 * time.Second
+
+// runExplorer searches for a schedule of faults under which the command fails. If the environment has a schedule, it runs only this one.
+func (o *options) runExplorer(settings virtual.Settings) error {
+	ctx, cancel := untilSignal()
+	defer cancel()
+	e := &explorer{options: o, settings: settings}
+	if settings.Schedule != nil {
+		outcome, err := e.run(ctx, settings.Schedule)
+		if fmt.Print(outcome.Output); err == nil && outcome.Failure != "" {
+			err = fmt.Errorf("the command fails with %s=%s (%s)", faultsVariable, settings.Schedule, outcome.Failure)
+		}
+		return err
+	}
+	result, err := explore.Search{Runs: o.runs, Seed: o.seed, Run: func(s virtual.Schedule) (explore.Outcome, error) { return e.run(ctx, s) }}.Do()
+	if err != nil {
+		return err
+	}
+	if result.Schedule == nil {
+		fmt.Printf("The command has passed under %d schedules of faults, with seed %d.\n", result.Tried, o.seed)
+		return nil
+	}
+	fmt.Printf("\nThe output with the smallest schedule that fails:\n\n%s\nTo repeat it:\n\n  %s=%s upkeep local %s\n\n",
+		result.Outcome.Output, faultsVariable, result.Schedule, shellWords(o.args))
+	if !result.Repeats {
+		fmt.Println("A second run with this schedule has passed, so the failure also depends on the timing of the command.")
+	}
+	return fmt.Errorf("the command fails with the faults %s (%s)", result.Schedule, result.Outcome.Failure)
+}
+
+// run runs the command once. It offers the command a new cluster, and adds its timeline to the output if the command has used it and fails.
+func (e *explorer) run(ctx context.Context, schedule virtual.Schedule) (outcome explore.Outcome, err error) {
+	e.runs++
+	dir := filepath.Join(e.dataDir, fmt.Sprint(e.runs))
+	requests := dir + ".requests"
+	if err := os.WriteFile(requests, nil, 0o600); err != nil {
+		return outcome, err
+	}
+	var used atomic.Bool
+	settings, log := e.settings, logRequests(requests)
+	settings.Schedule, settings.Requested = schedule, func(number int, write bool) { used.Store(true); log(number, write) }
+	var offered instance
+	defer func() { err = errors.Join(err, offered.stop(), os.RemoveAll(dir), os.Remove(requests)) }()
+	if err := offered.start(settings, dir); err != nil {
+		return outcome, err
+	}
+	outcome, err = e.execute(ctx,
+		faultsVariable+"="+schedule.String(), requestsVariable+"="+requests,
+		"ETCDCTL_ENDPOINTS="+strings.Join(offered.cluster.Endpoints(), ","), "UPKEEP_CONTROL="+offered.api.url())
+	if err != nil {
+		return outcome, err
+	}
+	fmt.Printf("%4d  %-6s  %s\n", e.runs, map[bool]string{true: "passes", false: "FAILS"}[outcome.Failure == ""], cmp.Or(schedule.String(), "no faults"))
+	if outcome.Failure != "" && used.Load() {
+		timeline, err := offered.cluster.Do(ctx, verbs.Command{Verb: "timeline", Name: schedule.String()})
+		if err != nil {
+			return outcome, err
+		}
+		outcome.Output += timeline + "\n"
+	}
+	outcome.Writes, err = readRequests(requests)
+	return outcome, err
+}
+
+// execute runs the command with additional environment variables.
+func (e *explorer) execute(ctx context.Context, environ ...string) (outcome explore.Outcome, err error) {
+	limited := ctx
+	if e.limit > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, e.limit)
+		defer cancel()
+	}
+	cmd := exec.CommandContext(limited, e.command[0], e.command[1:]...) //nolint:gosec // the user has asked for this command
+	cmd.Env = append(os.Environ(), environ...)
+	cmd.SysProcAttr = child.Attributes(true)
+	cmd.Cancel = func() error { return (&process{cmd: cmd}).kill() }
+	cmd.WaitDelay = longestStop // the command's clusters share its output, and end a moment after it
+	begin := time.Now()
+	output, err := cmd.CombinedOutput()
+	outcome.Output = string(output)
+	switch {
+	case ctx.Err() != nil:
+		return outcome, errors.New("interrupted")
+	case cmd.ProcessState == nil:
+		return outcome, fmt.Errorf("the command of --explore does not start: %w", err)
+	case cmd.ProcessState.Success():
+	case limited.Err() != nil:
+		outcome.Failure = fmt.Sprintf("it has not ended within %v", e.limit.Round(time.Second))
+	default:
+		outcome.Failure = cmd.ProcessState.String()
+	}
+	if e.limit == 0 {
+		e.limit = max(shortestLimit, slowdown*time.Since(begin))
+	}
+	return outcome, nil
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:=,@+-]+$`)
+
+// shellWords returns a command line from which a POSIX shell reads the given words.
+func shellWords(words []string) string {
+	words = slices.Clone(words)
+	for i, word := range words {
+		if !plainWord.MatchString(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,58 @@
+package languages
+
+import (
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// counter adds an element to a list, and tries again after an error. If the answer to its write is lost, it adds the element twice. The
+// placeholder stands for the commands that set ETCDCTL_ENDPOINTS.
+const counter = `
+PREPARE
+call() { curl -sf "http://${ETCDCTL_ENDPOINTS%%,*}/v3/kv/$1" -d "$2"; }
+until call put '{"key":"aw=="}'; do :; done
+until found=$(call range '{"key":"aw=="}'); do :; done
+case $found in *'"version":"1"'*) ;; *) echo "it's written twice"; exit 3;; esac
+`
+
+// ownCluster starts a cluster as a package for tests would.
+const ownCluster = `mkfifo "$0/in" "$0/out"
+upkeep local --virtual --json --members 1 --clock 0 <"$0/in" >"$0/out" &
+exec 3>"$0/in"
+ETCDCTL_ENDPOINTS=$(head -n 1 "$0/out" | cut -d '"' -f 4)
+rm "$0/in" "$0/out"`
+
+func TestExplore(t *testing.T) {
+	t.Parallel()
+	needs(t, "sh", "curl")
+	for name, prepare := range map[string]string{"offered cluster": "", "own cluster": ownCluster} {
+		script := strings.Replace(counter, "PREPARE", prepare, 1)
+		out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--", "sh", "-c", script, t.TempDir()).CombinedOutput()
+		repeat := regexp.MustCompile(`(?s)it's written twice.*To repeat it:\s+(UPKEEP_FAULTS=1:lost-answer upkeep .*?)\n\nupkeep local: `).FindSubmatch(out)
+		if err == nil || repeat == nil || prepare == "" && !strings.Contains(string(out), "[fault: lost-answer; it was applied]") {
+			t.Fatalf("%s: %v\n%s", name, err, out)
+		}
+		out, err = exec.CommandContext(t.Context(), "sh", "-c", string(repeat[1])).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "it's written twice") {
+			t.Errorf("%s: the repetition: %v\n%s", name, err, out)
+		}
+	}
+}
+
+func TestExploreWithoutFinding(t *testing.T) {
+	t.Parallel()
+	needs(t, "sh", "curl")
+	for want, args := range map[string][]string{
+		"has passed under 2 schedules": {"--runs=2", "--", "sh", "-c", `curl -s "http://$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"aw=="}'`},
+		"fails without any fault":      {"--", "sh", "-c", "exit 1"},
+		"does not start":               {"--", "./missing"},
+		"needs a test command":         nil,
+	} {
+		out, err := exec.CommandContext(t.Context(), "upkeep", append([]string{"local", "--virtual", "--explore", "--members=1"}, args...)...).CombinedOutput()
+		if !strings.Contains(string(out), want) || (err == nil) != strings.Contains(want, "passed") {
+			t.Errorf("%s: %v\n%s", args, err, out)
+		}
+	}
+}
