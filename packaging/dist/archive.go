@@ -13,13 +13,18 @@ import (
 // archive packs a directory tree into an archive. The top directory of the archive has the name of the
 // tree. The format is .zip for Windows and .tar.gz for other systems.
 func (r *release) archive(tree string, p platform) error {
+	name := filepath.Join(r.out, filepath.Base(tree))
 	if p.system == "windows" {
-		return r.pack(tree, ".zip", func(w io.Writer) packer { return &zipper{zip.NewWriter(w)} })
+		return pack(name+".zip", filepath.Dir(tree), tree, newZip)
 	}
-	return r.pack(tree, ".tar.gz", func(w io.Writer) packer {
-		compressed := gzip.NewWriter(w)
-		return &tarrer{tar.NewWriter(compressed), compressed}
-	})
+	return pack(name+".tar.gz", filepath.Dir(tree), tree, newTar)
+}
+
+func newZip(w io.Writer) packer { return &zipper{zip.NewWriter(w)} }
+
+func newTar(w io.Writer) packer {
+	compressed := gzip.NewWriter(w)
+	return &tarrer{tar.NewWriter(compressed), compressed}
 }
 
 // packer is an archive format.
@@ -30,8 +35,9 @@ type packer interface {
 	Close() error
 }
 
-func (r *release) pack(tree, suffix string, format func(io.Writer) packer) (err error) {
-	file, err := os.Create(filepath.Join(r.out, filepath.Base(tree)+suffix))
+// pack writes a directory tree to the archive at the path to. The names in the archive are relative to base.
+func pack(to, base, tree string, format func(io.Writer) packer) (err error) {
+	file, err := os.Create(to)
 	if err != nil {
 		return err
 	}
@@ -42,7 +48,7 @@ func (r *release) pack(tree, suffix string, format func(io.Writer) packer) (err 
 		if err != nil {
 			return err
 		}
-		name, err := filepath.Rel(filepath.Dir(tree), path)
+		name, err := filepath.Rel(base, path)
 		if err != nil {
 			return err
 		}

@@ -4,8 +4,8 @@
 //
 // For each platform, it creates an archive with both programs, their manual pages and completion
 // scripts. For each Linux platform, it also creates a .deb and an .rpm package, and adds the
-// programs to image/, the directory from which a container image is built. The file SHA256SUMS
-// contains the checksums.
+// programs to image/, the directory from which a container image is built. The packages for tests
+// in other languages are in testing/. The file SHA256SUMS contains the checksums.
 //
 // Builds are reproducible: the same commit produces the same bytes on any machine with the same
 // version of Go, from a checkout or from an archive of the commit. All files have the time of the
@@ -66,6 +66,9 @@ func run(out string, names []string) error {
 			return fmt.Errorf("%s: %w", p, err)
 		}
 	}
+	if err := r.kits(platforms); err != nil {
+		return err
+	}
 	if err := os.RemoveAll(r.work); err != nil {
 		return err
 	}
@@ -79,6 +82,9 @@ func (r *release) make(p platform) error {
 		return err
 	}
 	if err := r.archive(tree, p); err != nil {
+		return err
+	}
+	if err := r.kitsFor(tree, p); err != nil {
 		return err
 	}
 	if p.system != "linux" {

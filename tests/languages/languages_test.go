@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,7 +23,7 @@ const (
 	patience = 2 * time.Minute
 )
 
-var rewrite = flag.Bool("rewrite", false, "update the table of commands in "+page)
+var rewrite = flag.Bool("rewrite", false, "update the methods of the packages, and the table of commands in "+page)
 
 // TestMain puts the programs into PATH, where the examples look for them.
 func TestMain(m *testing.M) {
@@ -105,10 +106,14 @@ func run(t *testing.T, dir, cluster string, command ...string) {
 	}
 }
 
+var installing sync.Mutex
+
 // install copies the example for Node into bin/languages, with the packages that its package-lock.json specifies, unless they are
 // already there.
 func install(t *testing.T) string {
 	t.Helper()
+	installing.Lock()
+	defer installing.Unlock()
 	dir := filepath.Join(proc.Root(t), "bin", "languages")
 	check(t, os.MkdirAll(dir, 0o755))
 	files, err := filepath.Glob("node/*.js*")
@@ -136,7 +141,7 @@ func install(t *testing.T) string {
 func TestShortExample(t *testing.T) {
 	t.Parallel()
 	needs(t, "python3")
-	_, code, _ := strings.Cut(read(t), "```python\n")
+	_, code, _ := strings.Cut(readFile(t, page), "```python\n")
 	code, _, found := strings.Cut(code, "```")
 	if !found {
 		t.Fatal("the page has no example in Python")
@@ -147,7 +152,7 @@ func TestShortExample(t *testing.T) {
 // TestCommands checks that docs/testing-any-language.md lists all commands. With -rewrite, it updates the list.
 func TestCommands(t *testing.T) {
 	const head, end = "| request | effect | without `--virtual` |\n|---|---|---|\n", "\n\n"
-	text := read(t)
+	text := readFile(t, page)
 	before, after, found := strings.Cut(text, head)
 	old, after, ended := strings.Cut(after, end)
 	if !found || !ended {
@@ -174,9 +179,9 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-func read(t *testing.T) string {
+func readFile(t *testing.T, path string) string {
 	t.Helper()
-	text, err := os.ReadFile(page)
+	text, err := os.ReadFile(path)
 	check(t, err)
 	return string(text)
 }

@@ -1,0 +1,147 @@
+// Package upkeeptest gives each test an empty etcd-compatible cluster. The test controls its clock and its faults:
+//
+//	etcd := upkeeptest.Start(t)
+//	a, b := NewWorker(etcd.Client("a")), NewWorker(etcd.Client("b"))
+//	etcd.Kill("leader")
+//	etcd.Crash("a")
+//	etcd.Advance(time.Minute) // returns within milliseconds
+//
+// The cluster runs in the program upkeep, which must be in PATH or be named by the environment variable UPKEEP.
+//
+// A member is named by its number, its name or its role: "2", "m2", "leader" or "follower". If the cluster refuses a command, the method ends
+// the test, so only the goroutine of the test may call methods. Most of them return a sentence that describes the effect.
+package upkeeptest
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Cluster is a cluster of three members whose clock stands still.
+type Cluster struct {
+	// SharedEndpoints are the addresses of the members themselves. Unlike those from Client, they stay open after Reset.
+	SharedEndpoints []string
+	// TLS contains the paths of the files for clients, if the cluster was started with --tls.
+	TLS struct{ CA, Cert, Key string }
+
+	t       testing.TB
+	process *process
+}
+
+// Start returns an empty cluster for a test. If the test fails, its log shows the timeline of the cluster. flags are further flags of
+// `upkeep local`, such as "--members=5".
+//
+// Later tests use the same process again, and it ends with the test program.
+func Start(t testing.TB, flags ...string) *Cluster {
+	t.Helper()
+	p, err := take(flags)
+	if err != nil {
+		t.Fatalf("upkeeptest: %v", err)
+	}
+	t.Cleanup(func() {
+		t.Helper()
+		defer p.giveBack()
+		if _, err := p.send("check", nil); err != nil {
+			t.Errorf("upkeeptest: %v", err)
+		}
+		if t.Failed() {
+			if timeline, err := p.send("timeline", url.Values{"name": {t.Name()}}); err == nil {
+				t.Log(timeline)
+			}
+		}
+	})
+	return &Cluster{SharedEndpoints: append([]string(nil), p.Endpoints...), TLS: p.TLS, t: t, process: p}
+}
+
+// Option is an optional argument of a command.
+type Option struct {
+	name  string
+	value any
+}
+
+// Client returns the endpoints of the client with the given name, as host:port. It takes the option Keep.
+func (c *Cluster) Client(name string, options ...Option) []string {
+	c.t.Helper()
+	return strings.Split(c.send("client", options, Option{"name", name}), ",")
+}
+
+// Crash ends the connections of the client with the given name, and the renewal of its leases.
+func (c *Cluster) Crash(client string) string {
+	c.t.Helper()
+	return c.send("crash", nil, Client(client))
+}
+
+// CrashOwner is like Crash, for the client that owns a key, holds a lock, or has won an election.
+func (c *Cluster) CrashOwner(key string) string {
+	c.t.Helper()
+	return c.send("crash", nil, Option{"owner", key})
+}
+
+// Isolate lets the connections of the client with the given name hang until Heal. Its leases are not renewed.
+func (c *Cluster) Isolate(client string) string {
+	c.t.Helper()
+	return c.send("isolate", nil, Client(client))
+}
+
+// IsolateOwner is like Isolate, for the client that owns a key, holds a lock, or has won an election.
+func (c *Cluster) IsolateOwner(key string) string {
+	c.t.Helper()
+	return c.send("isolate", nil, Option{"owner", key})
+}
+
+// Advance lets virtual time pass.
+func (c *Cluster) Advance(by time.Duration) string {
+	c.t.Helper()
+	return c.send("advance", nil, By(by))
+}
+
+// AdvanceUntil lets virtual time pass until a condition holds: "leader", "alarm", "no-alarm", "idle", or "key-gone" with the option Key.
+func (c *Cluster) AdvanceUntil(condition string, options ...Option) string {
+	c.t.Helper()
+	return c.send("advance", options, Option{"until", condition})
+}
+
+// Status describes a cluster.
+type Status struct {
+	Time    time.Time // virtual
+	Members []MemberStatus
+}
+
+// MemberStatus describes a member.
+type MemberStatus struct {
+	Number int
+	Name   string
+	// State is "serving", "paused" or "exited".
+	State string
+	Cut   bool
+	// Role is "leader", "follower", "learner" or "no leader". It is empty unless the member serves clients.
+	Role     string
+	Revision int64
+	Alarms   []string
+}
+
+// Status returns the virtual time and the state of each member.
+func (c *Cluster) Status() (s Status) {
+	c.t.Helper()
+	if err := c.process.request(http.MethodGet, "/status", &s); err != nil {
+		c.t.Fatalf("upkeeptest: status: %v", err)
+	}
+	return s
+}
+
+func (c *Cluster) send(verb string, options []Option, required ...Option) string {
+	c.t.Helper()
+	query := url.Values{}
+	for _, o := range append(required, options...) {
+		query.Set(o.name, fmt.Sprint(o.value))
+	}
+	said, err := c.process.send(verb, query)
+	if err != nil {
+		c.t.Fatalf("upkeeptest: %s: %v", verb, err)
+	}
+	return said
+}

@@ -1,0 +1,93 @@
+package io.github.upkeepkv.testing;
+
+import java.util.List;
+import java.util.Map;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import org.junit.jupiter.api.extension.AfterEachCallback;
+import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
+import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.ParameterContext;
+import org.junit.jupiter.api.extension.ParameterResolutionException;
+import org.junit.jupiter.api.extension.ParameterResolver;
+import org.opentest4j.TestAbortedException;
+
+/** Passes an empty {@link Cluster} to each test that has such a parameter. If the test fails, the timeline is attached to its exception. */
+public final class UpkeepExtension implements ParameterResolver, AfterTestExecutionCallback, AfterEachCallback {
+  /** The clusters that no test uses, by their flags. They end with this process. */
+  private static final Map<List<String>, Queue<Cluster>> IDLE = new ConcurrentHashMap<>();
+
+  private static final ExtensionContext.Namespace NAMESPACE = ExtensionContext.Namespace.create(UpkeepExtension.class);
+
+  /** A cluster in the store of a test. JUnit may close a bare cluster at the end of the test. */
+  private record Lent(Cluster cluster) {}
+
+  /** Carries the timeline into the report of a test. */
+  private static final class Timeline extends Exception {
+    private static final long serialVersionUID = 1;
+
+    Timeline(String text) {
+      super(text, null, false, false);
+    }
+  }
+
+  private final String[] flags;
+
+  /** Uses clusters of three members. */
+  public UpkeepExtension() {
+    this(new String[0]);
+  }
+
+  /** Uses clusters with further flags of {@code upkeep local}, such as "--members=5". */
+  public UpkeepExtension(String... flags) {
+    this.flags = flags.clone();
+  }
+
+  @Override
+  public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
+    return parameter.getParameter().getType() == Cluster.class;
+  }
+
+  @Override
+  public Cluster resolveParameter(ParameterContext parameter, ExtensionContext context) {
+    if (context.getTestMethod().isEmpty()) {
+      throw new ParameterResolutionException("a Cluster belongs to one test; make it a parameter of the test or of a @BeforeEach method");
+    }
+    return context.getStore(NAMESPACE).getOrComputeIfAbsent(Lent.class, key -> new Lent(take()), Lent.class).cluster();
+  }
+
+  @Override
+  public void afterTestExecution(ExtensionContext context) {
+    Lent lent = context.getStore(NAMESPACE).get(Lent.class, Lent.class);
+    if (lent != null && context.getExecutionException().isEmpty()) {
+      lent.cluster().check();
+    }
+  }
+
+  @Override
+  public void afterEach(ExtensionContext context) {
+    Lent lent = context.getStore(NAMESPACE).remove(Lent.class, Lent.class);
+    if (lent == null || !lent.cluster().isAlive()) {
+      return;
+    }
+    String name = context.getRequiredTestClass().getSimpleName() + "." + context.getRequiredTestMethod().getName();
+    context.getExecutionException()
+        .filter(failure -> !(failure instanceof TestAbortedException))
+        .ifPresent(failure -> failure.addSuppressed(new Timeline(lent.cluster().timeline(Option.name(name)))));
+    idle().add(lent.cluster());
+  }
+
+  private Cluster take() {
+    Cluster cluster = idle().poll();
+    if (cluster == null) {
+      return Cluster.launch(flags);
+    }
+    cluster.reset();
+    return cluster;
+  }
+
+  private Queue<Cluster> idle() {
+    return IDLE.computeIfAbsent(List.of(flags), key -> new ConcurrentLinkedQueue<>());
+  }
+}

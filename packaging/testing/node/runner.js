@@ -1,0 +1,64 @@
+'use strict';
+const { clearTimeout, setTimeout } = require('node:timers');
+const { Cluster } = require('./cluster');
+
+// idle contains the clusters that no test uses: { flags, cluster, timer }. They end after idleTime, because Jest loads this module anew for each
+// file of tests, and would otherwise collect a cluster for each.
+const idle = new Set();
+const idleTime = 2000; // ms
+
+async function take(flags) {
+  const found = [...idle].find(entry => entry.flags === JSON.stringify(flags));
+  if (!found) return Cluster.start(flags);
+  idle.delete(found);
+  clearTimeout(found.timer);
+  try {
+    await found.cluster.reset();
+    return found.cluster;
+  } catch { // the last test has closed the cluster
+    await found.cluster.close();
+    return Cluster.start(flags);
+  }
+}
+
+function giveBack(flags, cluster) {
+  const entry = { flags: JSON.stringify(flags), cluster };
+  entry.timer = setTimeout(() => {
+    idle.delete(entry);
+    cluster.close();
+  }, idleTime).unref();
+  idle.add(entry);
+}
+
+// testName returns the name of the running test in Vitest, node:test or Jest.
+const testName = context => context?.task?.name ?? context?.name ?? globalThis.expect?.getState?.().currentTestName;
+
+// withTimeline returns an error that also shows the timeline. Some runners print the message of an error, and others print its stack.
+function withTimeline(thrown, timeline) {
+  const message = `${thrown?.message ?? thrown}\n\n${timeline}\n`;
+  const error = new Error(message);
+  const frames = String(thrown?.stack ?? '').split('\n').filter(line => /^\s+at /.test(line));
+  error.name = thrown?.name ?? 'Error';
+  error.stack = [`${error.name}: ${message}`, ...frames].join('\n');
+  if (thrown?.showDiff) Object.assign(error, { showDiff: true, actual: thrown.actual, expected: thrown.expected }); // for Vitest
+  return error;
+}
+
+function withCluster(body, { flags = [] } = {}) {
+  // The function declares no parameter, because Jest would then wait for a callback.
+  return async (...args) => {
+    const name = testName(args[0]);
+    const cluster = await take(flags);
+    try {
+      await body(cluster, ...args);
+      await cluster.check();
+    } catch (thrown) {
+      if (thrown?.code === 'VITEST_PENDING') throw thrown; // the test has skipped itself
+      throw withTimeline(thrown, await cluster.timeline(name).catch(err => `There is no timeline: ${err.message}`));
+    } finally {
+      giveBack(flags, cluster);
+    }
+  };
+}
+
+module.exports = { withCluster };

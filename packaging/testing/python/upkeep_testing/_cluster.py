@@ -1,0 +1,127 @@
+from __future__ import annotations
+
+import http.client
+import json
+import os
+import shutil
+import subprocess
+import urllib.parse
+from datetime import timedelta
+from pathlib import Path
+from typing import Any, Literal
+
+from ._verbs import Verbs
+
+
+class UpkeepError(Exception):
+    """The cluster has not started, or has refused a command."""
+
+
+def _program() -> str:
+    """Return the path of upkeep."""
+    named = os.environ.get("UPKEEP")
+    if named:
+        found = shutil.which(named)
+        if not found:
+            raise UpkeepError(f"UPKEEP is {named}, which is not a program")
+        return found
+    found = shutil.which("upkeep", path=Path(__file__).parent / "bin") or shutil.which("upkeep")
+    if not found:
+        raise UpkeepError("upkeep was not found; install the wheel for this platform, add upkeep to PATH, or set UPKEEP to its path")
+    return found
+
+
+class Cluster(Verbs):
+    """A cluster of three members whose clock stands still. It ends with close, or with this process.
+
+    flags are further flags of `upkeep local`, such as "--members=5".
+    """
+
+    def __init__(self, *flags: str) -> None:
+        command = [_program(), "local", "--virtual", "--json", "--clock=0", "--end-with-parent", *flags]
+        self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert self._process.stdout
+        with self._process.stdout as output:
+            line = output.readline()
+        if not line:
+            self.close()
+            raise UpkeepError(f"{command[0]} has ended with status {self._process.returncode}; the reason is on standard error")
+        addresses = json.loads(line)
+        self._control = urllib.parse.urlsplit(addresses["control"]).netloc
+        self.shared_endpoints: list[str] = addresses["endpoints"]
+        """The addresses of the members themselves. They stay the same after reset."""
+        self.tls: dict[str, str] | None = addresses.get("tls")
+        """With --tls, the paths of the files "ca", "cert" and "key"."""
+
+    def __enter__(self) -> Cluster:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """End the cluster, and delete its data."""
+        assert self._process.stdin
+        self._process.stdin.close()
+        if os.name == "posix":
+            self._process.terminate()  # a forked process may keep the input open
+        self._process.wait()
+
+    @property
+    def endpoints(self) -> list[str]:
+        """Addresses for one more client, as host:port. Each use returns new ones, so that crash can tell the clients apart."""
+        return self.client()
+
+    def client(self, name: str | None = None, *, keep: Literal["streamed", "renewed", "granted"] = "renewed") -> list[str]:
+        """Return the endpoints of the client with this name. They are closed by reset.
+
+        keep says which leases survive advance: those with an open stream of renewals, those that were renewed at least once, or all.
+        """
+        return self._send("client", name=name, keep=keep).split(",")
+
+    def crash(self, client: object = None, *, owner: str | None = None) -> str:
+        """End the connections of a client and the renewal of its leases.
+
+        client is a name, a list of endpoints, or an object with the attribute endpoints. owner is a key, a lock or an election.
+        """
+        return self._send("crash", client=_client_name(client), owner=owner)
+
+    def isolate(self, client: object = None, *, owner: str | None = None) -> str:
+        """Let the connections of a client hang until heal. The arguments are those of crash."""
+        return self._send("isolate", client=_client_name(client), owner=owner)
+
+    def status(self) -> dict[str, Any]:
+        """Return the virtual time and the state of each member."""
+        return self._request("GET", "/status")
+
+    def _send(self, verb: str, /, **arguments: object) -> str:
+        query = {
+            name: f"{value.total_seconds():f}s" if isinstance(value, timedelta) else value
+            for name, value in arguments.items()
+            if value is not None
+        }
+        return str(self._request("POST", f"/{verb}?{urllib.parse.urlencode(query)}")["message"])
+
+    def _request(self, method: str, path: str) -> dict[str, Any]:
+        __tracebackhide__ = True  # pytest shows the line of the test instead
+        connection = http.client.HTTPConnection(self._control)  # unlike urllib, it ignores the settings for proxies
+        try:
+            connection.request(method, path)
+            answer: dict[str, Any] = json.load(connection.getresponse())
+        except (OSError, http.client.HTTPException) as err:
+            raise UpkeepError(f"the cluster does not answer: {err}") from None
+        finally:
+            connection.close()
+        if "error" in answer:
+            raise UpkeepError(answer["error"])
+        return answer
+
+
+def _client_name(client: object) -> str | None:
+    """Return the name or an endpoint of a client."""
+    found = getattr(client, "endpoints", client)
+    if isinstance(found, (list, tuple)) and found:
+        found = found[0]
+    if found is None or isinstance(found, str):
+        return found
+    raise TypeError(f"a client is a name, a list of endpoints, or an object with the attribute endpoints, not {type(client).__name__}")

@@ -1,0 +1,44 @@
+"""The plugin for pytest. It provides the fixture etcd."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Any, Generator, Iterator
+
+import pytest
+
+from ._cluster import Cluster, UpkeepError
+
+_CLUSTER = pytest.StashKey[Cluster]()
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addini("upkeep_flags", "further flags of `upkeep local` for the fixture etcd, such as --members=5")
+
+
+@pytest.fixture(scope="session")
+def upkeep_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
+    """The cluster of this process. Tests use the fixture etcd, which empties it."""
+    with Cluster(*shlex.split(pytestconfig.getini("upkeep_flags"))) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def etcd(upkeep_cluster: Cluster, request: pytest.FixtureRequest) -> Cluster:
+    """An empty etcd-compatible cluster whose clock stands still. If the test fails, its report shows the timeline."""
+    upkeep_cluster.reset()
+    request.node.stash[_CLUSTER] = upkeep_cluster
+    return upkeep_cluster
+
+
+@pytest.hookimpl(hookwrapper=True, trylast=True)  # the innermost wrapper, so that xfail sees a failure of check
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+    cluster = item.stash.get(_CLUSTER, None)
+    if cluster and call.when == "call" and not call.excinfo:
+        call.excinfo = pytest.CallInfo.from_call(cluster.check, "call").excinfo
+    report = (yield).get_result()
+    if cluster and call.when != "teardown" and report.failed and not item.get_closest_marker("xfail"):
+        try:
+            report.sections.append(("upkeep", cluster.timeline(item.nodeid)))
+        except UpkeepError as err:
+            report.sections.append(("upkeep", f"There is no timeline: {err}"))

@@ -1,0 +1,173 @@
+package languages
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/internal/runners"
+	"github.com/upkeep-kv/upkeep/tests/proc"
+)
+
+var (
+	repeat  = flag.Int("repeat", 1, "how often TestServices runs each suite")
+	workers = flag.Int("workers", 1, "how many runs of a suite TestServices starts at a time")
+)
+
+// suite is a command that runs tests, with additional environment variables.
+type suite struct {
+	dir              string
+	command, environ []string
+}
+
+func (s suite) cmd(t *testing.T) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, s.command[0], s.command[1:]...)
+	cmd.Dir, cmd.WaitDelay = s.dir, patience
+	cmd.Env = append(cmd.Environ(), s.environ...)
+	return cmd
+}
+
+func (s suite) pass(t *testing.T) {
+	t.Helper()
+	if out, err := s.cmd(t).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", s.command, err, out)
+	}
+}
+
+func absolute(t *testing.T, path string) string {
+	t.Helper()
+	path, err := filepath.Abs(path)
+	check(t, err)
+	return path
+}
+
+// suites return the command that runs the tests in a directory, with the package from this source tree.
+var suites = map[string]func(t *testing.T, dir string) suite{
+	"python": func(t *testing.T, dir string) suite {
+		return suite{
+			dir, []string{runners.Python(t, "pytest"), "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "upkeep_testing.plugin"},
+			[]string{"PYTHONPATH=" + absolute(t, packages+"python"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1"},
+		}
+	},
+	"node": func(t *testing.T, dir string) suite {
+		needs(t, "node", "npm")
+		modules := t.TempDir()
+		check(t, os.CopyFS(filepath.Join(modules, "@upkeep-kv", "testing"), os.DirFS(packages+"node")))
+		path := modules + string(os.PathListSeparator) + filepath.Join(install(t), "node_modules")
+		return suite{dir, []string{"node", "--test", "--test-force-exit", "--test-reporter=tap"}, []string{"NODE_PATH=" + path}}
+	},
+	"go": func(t *testing.T, dir string) suite {
+		program := filepath.Join(t.TempDir(), "suite.exe")
+		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program)
+		build.Dir = dir
+		if out, err := build.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", build, err, out)
+		}
+		return suite{dir, []string{program, "-test.v"}, nil}
+	},
+	"java": func(t *testing.T, dir string) suite {
+		classes := t.TempDir()
+		path := runners.JUnit(t) + string(os.PathListSeparator) + classes
+		sources, err := filepath.Glob(absolute(t, packages+javaSource) + "/*.java")
+		check(t, err)
+		compile := []string{"javac", "-J-XX:TieredStopAtLevel=1", "-encoding", "UTF-8", "-Xlint:all,-path", "-Werror", "-d", classes, "-cp", path}
+		suite{dir: dir, command: slices.Concat(compile, sources, []string{"PackageTest.java"})}.pass(t)
+		return suite{dir, runners.RunJUnit(path, "PackageTest"), nil}
+	},
+}
+
+// TestPackages checks the methods of each package, and its report of a failed test.
+func TestPackages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts four test runners")
+	}
+	t.Parallel()
+	for language, summary := range map[string]string{
+		"python": `2 failed, 2 passed`,
+		"node":   `# pass 2\n# fail 2`,
+		"go":     `(?s)slow-disk: there is no member 7.*FAIL: TestFailsByExpectation.*PASS: TestPasses .*PASS: TestPassesWithFlags`,
+		"java":   `2 tests successful.*\n.* 2 tests failed`,
+	} {
+		t.Run(language, func(t *testing.T) {
+			runners.CheckFailures(t, suites[language](t, "testdata/"+language).cmd(t), summary)
+		})
+	}
+}
+
+// TestServices runs the suites of the example services. With -repeat and -workers, it looks for failures that depend on timing.
+func TestServices(t *testing.T) {
+	if testing.Short() {
+		t.Skip("installs packages of npm")
+	}
+	t.Parallel()
+	for _, language := range []string{"python", "node", "go"} {
+		t.Run(language, func(t *testing.T) {
+			s, begin := suites[language](t, "services/"+language), time.Now()
+			var started atomic.Int64
+			var running sync.WaitGroup
+			for range *workers {
+				running.Go(func() {
+					for run := started.Add(1); run <= int64(*repeat); run = started.Add(1) {
+						if out, err := s.cmd(t).CombinedOutput(); err != nil {
+							t.Errorf("run %d: %v\n%s", run, err, out)
+						}
+					}
+				})
+			}
+			running.Wait()
+			t.Logf("%d runs, %d at a time, in %v", *repeat, *workers, time.Since(begin).Round(time.Second))
+		})
+	}
+}
+
+var compare = flag.Bool("compare", false, "run TestComparison, which takes half a minute")
+
+// TestComparison runs the same tests in virtual time and against etcd, and logs how long they take.
+func TestComparison(t *testing.T) {
+	if !*compare {
+		t.Skip("needs -compare")
+	}
+	for _, flags := range [][]string{nil, {"--etcd", proc.Peer(t, "etcd")}} {
+		s := suites["python"](t, "services/python")
+		s.command = slices.Concat(s.command, []string{"-k", "crash or failover"}, flags)
+		out, err := s.cmd(t).CombinedOutput()
+		if err != nil || !bytes.Contains(out, []byte("3 passed")) {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		t.Logf("flags %q:\n%s", flags, out)
+	}
+}
+
+// TestRecordingPlays opens the recording of a test in a browser.
+func TestRecordingPlays(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a browser")
+	}
+	dir := t.TempDir()
+	t.Setenv("UPKEEP_RECORD", dir)
+	c := startVirtual(t)
+	for _, command := range []string{"/lead/1", "/advance?by=1s", "/kill/1", "/advance?by=100ms", "/timeline?name=failover"} {
+		c.post(t, command)
+	}
+	files := httptest.NewServer(http.FileServer(http.Dir(dir)))
+	defer files.Close()
+	page := browser.Start(t, files.URL)
+	page.Open("/failover.html")
+	page.See("failover")
+	page.Focus(`input[type=range]`)
+	page.Press("End")
+	page.See("m1 ended")
+}
