@@ -140,7 +140,7 @@ func TestComparison(t *testing.T) {
 	if !*compare {
 		t.Skip("needs -compare")
 	}
-	for _, flags := range [][]string{nil, {"--etcd", proc.Peer(t, "etcd")}} {
+	for _, flags := range [][]string{nil, {"--etcd=" + proc.Peer(t, "etcd")}} {
 		s := suites["python"](t, "services/python")
 		s.command = slices.Concat(s.command, []string{"-k", "crash or failover"}, flags)
 		out, err := s.cmd(t).CombinedOutput()

@@ -28,6 +28,9 @@ const (
 	requestsVariable = "UPKEEP_EXPLORE_REQUESTS"
 )
 
+// controlVariable contains the control URL of the cluster that --explore offers to the command.
+const controlVariable = "UPKEEP_CONTROL"
+
 // followExplorer applies the environment variables of --explore to the settings of a cluster.
 func followExplorer(s *virtual.Settings) (err error) {
 	if s.Schedule, err = virtual.ParseSchedule(os.Getenv(faultsVariable)); err != nil {
@@ -121,7 +124,7 @@ func (e *explorer) run(ctx context.Context, schedule virtual.Schedule) (outcome 
 	}
 	outcome, err = e.execute(ctx,
 		faultsVariable+"="+schedule.String(), requestsVariable+"="+requests,
-		"ETCDCTL_ENDPOINTS="+strings.Join(offered.cluster.Endpoints(), ","), "UPKEEP_CONTROL="+offered.api.url())
+		"ETCDCTL_ENDPOINTS="+strings.Join(offered.cluster.Endpoints(), ","), controlVariable+"="+offered.api.url())
 	if err != nil {
 		return outcome, err
 	}

@@ -434,6 +434,9 @@ func memberEnv(environ []string, members int) []string {
 		return func(pair string) bool { return strings.HasPrefix(pair, name+"=") }
 	}
 	environ = slices.DeleteFunc(slices.Clone(environ), named("ETCD_CONFIG_FILE"))
+	for _, own := range []string{recordVariable, faultsVariable, requestsVariable, controlVariable} {
+		environ = slices.DeleteFunc(environ, named(own)) // a member would report it as an unknown setting
+	}
 	for _, shared := range []string{
 		fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.GOMAXPROCS(0)/members)),
 		memory.ShareAmong(members),

@@ -22,7 +22,8 @@ type changes struct {
 	timeline *timeline
 	mu       struct {
 		sync.Mutex
-		leaseOf  map[string]int64 // the keys that have a lease
+		leaseOf  map[string]int64          // the keys that have a lease
+		keysOf   map[int64]map[string]bool // the inverse of leaseOf
 		expected map[string][]byte
 		diverged []string
 	}
@@ -31,7 +32,8 @@ type changes struct {
 func (c *changes) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.leaseOf, c.mu.expected, c.mu.diverged = map[string]int64{}, map[string][]byte{}, nil
+	c.mu.leaseOf, c.mu.keysOf = map[string]int64{}, map[int64]map[string]bool{}
+	c.mu.expected, c.mu.diverged = map[string][]byte{}, nil
 }
 
 // contenderKey returns the key of a contender for a lock or in an election.
@@ -81,10 +83,17 @@ func (c *changes) applyLocked(who string, request, response any) {
 	}
 }
 
+// attachLocked records the lease of a key. The lease is 0 if the key has none, or was deleted.
 func (c *changes) attachLocked(key string, lease int64) {
-	if c.mu.leaseOf[key] = lease; lease == 0 {
-		delete(c.mu.leaseOf, key)
+	delete(c.mu.keysOf[c.mu.leaseOf[key]], key)
+	delete(c.mu.leaseOf, key)
+	if lease == 0 {
+		return
 	}
+	if c.mu.keysOf[lease] == nil {
+		c.mu.keysOf[lease] = map[string]bool{}
+	}
+	c.mu.leaseOf[key], c.mu.keysOf[lease][key] = lease, true
 }
 
 func (c *changes) writtenLocked(who string, key, value []byte) {
@@ -95,12 +104,16 @@ func (c *changes) writtenLocked(who string, key, value []byte) {
 
 func (c *changes) deletedLocked(who string, first, end []byte) {
 	if len(end) == 0 {
-		delete(c.mu.leaseOf, string(first))
+		c.attachLocked(string(first), 0)
 		c.divergedLocked(string(first), who+" has deleted it")
 		return
 	}
 	inRange := func(key string) bool { return key >= string(first) && (string(end) == "\x00" || key < string(end)) }
-	maps.DeleteFunc(c.mu.leaseOf, func(key string, _ int64) bool { return inRange(key) })
+	for key := range c.mu.leaseOf {
+		if inRange(key) {
+			c.attachLocked(key, 0)
+		}
+	}
 	for key := range c.mu.expected {
 		if inRange(key) {
 			c.divergedLocked(key, who+" has deleted it")
@@ -109,14 +122,8 @@ func (c *changes) deletedLocked(who string, first, end []byte) {
 }
 
 // keysLocked returns the keys of a lease.
-func (c *changes) keysLocked(lease int64) (keys []string) {
-	for key, its := range c.mu.leaseOf {
-		if its == lease {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	return keys
+func (c *changes) keysLocked(lease int64) []string {
+	return slices.Sorted(maps.Keys(c.mu.keysOf[lease]))
 }
 
 func (c *changes) detachLocked(lease int64, reason string) {
@@ -124,6 +131,7 @@ func (c *changes) detachLocked(lease int64, reason string) {
 		delete(c.mu.leaseOf, key)
 		c.divergedLocked(key, reason)
 	}
+	delete(c.mu.keysOf, lease)
 }
 
 // revoked records that the client with the given name has revoked a lease.

@@ -33,5 +33,12 @@
 // # Leases
 //
 // Clients renew their leases in real time, so they would lose them when two virtual hours pass in a second. Package virtual therefore
-// renews the leases of connected clients while virtual time is ahead (leases.go).
+// renews the leases of connected clients while virtual time is ahead (leases.go). Before time jumps, it waits until the requests and
+// the disconnects of clients have arrived (await.go).
+//
+// # Clients
+//
+// A client may get ports of its own, and then has its own host in the network of the bubble (clients.go). Its calls pass through
+// interceptors on the members (intercept.go), which cause faults (inject.go, watches.go, schedule.go) and write the timeline (timeline.go).
+// Elections and expired leases reach the timeline from the events of the members (chronicle.go).
 package virtual

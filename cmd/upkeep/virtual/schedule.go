@@ -25,7 +25,7 @@ var Schedulable = []string{verbs.LostAnswer, verbs.Unavailable, verbs.TooManyReq
 
 const (
 	// scheduledDelay is how late an answer is in a schedule.
-	scheduledDelay = 5 * time.Second
+	scheduledDelay = 3 * time.Second
 	// sparedClient is the name of the client whose requests a schedule ignores. A test checks its results with this client.
 	sparedClient = "observer"
 )

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
+	grpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -78,7 +79,7 @@ func (w *watchStream) pass(r watchRequest) bool {
 func (w *watchStream) RecvMsg(message any) error {
 	select {
 	case <-w.Context().Done():
-		return w.Context().Err()
+		return grpcstatus.FromContextError(w.Context().Err()).Err()
 	case r := <-w.requests:
 		if r.err != nil {
 			return r.err

@@ -1,4 +1,4 @@
-"""With --etcd PROGRAM, the tests run against three processes of etcd, in real time. Tests that need other faults are skipped."""
+"""With --etcd=PROGRAM, the tests run against three processes of etcd, in real time. Tests that need other faults are skipped."""
 
 import json
 import subprocess
