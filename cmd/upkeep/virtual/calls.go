@@ -105,8 +105,9 @@ type call struct {
 	// A stream is read and written on different goroutines, and may still be read when its handler has returned.
 	mu struct {
 		sync.Mutex
-		end  func() // ends the time for the latest message
-		over bool   // the handler has returned
+		end      func() // ends the time for the latest message
+		over     bool   // the handler has returned
+		received bool   // a message has arrived
 	}
 }
 
@@ -169,7 +170,8 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 			return
 		}
 		c.answeredLocked()
-		c.mu.end = o.bubble.calls.begin(c.atMost)
+		c.mu.end = o.bubble.calls.begin(o.timeForLocked(c, event.Payload))
+		c.mu.received = true
 		if request, ok := event.Payload.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
 			o.timeline.ask(c.from.name, requestText(request.GetCreateRequest()))("")
 		}
@@ -191,6 +193,17 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 		c.answeredLocked()
 		o.leases.ended(c, event.Error)
 	}
+}
+
+// timeForLocked returns how much time may pass for a message while the clock is frozen.
+//
+// A client usually waits for the first renewal on a stream, so that renewal may take as long as an election. Later ones arrive in the
+// background, and must not move the clock that far.
+func (o observer) timeForLocked(c *call, message any) time.Duration {
+	if renewal, ok := message.(*pb.LeaseKeepAliveRequest); ok && !c.mu.received && !o.leases.isAbandoned(renewal.ID) {
+		return quorumTimeout
+	}
+	return c.atMost
 }
 
 // observeLeases records which leases a client uses through a connection.

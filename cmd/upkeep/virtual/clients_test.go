@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
@@ -183,5 +184,20 @@ func TestEventsArriveWhileFrozen(t *testing.T) {
 				t.Errorf("watch %d of a write to m%d: %+v", i, writer, response)
 			}
 		}
+	}
+}
+
+// TestRenewalWaitsForElection checks that a frozen clock runs for a renewal that a client waits for.
+func TestRenewalWaitsForElection(t *testing.T) {
+	c, client := start(t, frozen)
+	lease := must(client.Grant(request(t), 60)).ID
+	do(t, c, "lead 1")
+	do(t, c, "kill 1")
+	stream := must(etcdserverpb.NewLeaseClient(connectTo(t, c, 2).ActiveConnection()).LeaseKeepAlive(request(t)))
+	if err := stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(lease)}); err != nil {
+		t.Fatal(err)
+	}
+	if response, err := stream.Recv(); response.GetTTL() != 60 {
+		t.Errorf("%v, %v", response, err)
 	}
 }
