@@ -15,16 +15,9 @@ import (
 func (r *release) archive(tree string, p platform) error {
 	name := filepath.Join(r.out, filepath.Base(tree))
 	if p.system == "windows" {
-		return pack(name+".zip", filepath.Dir(tree), tree, newZip)
+		return pack(name+".zip", filepath.Dir(tree), tree, newZipper)
 	}
-	return pack(name+".tar.gz", filepath.Dir(tree), tree, newTar)
-}
-
-func newZip(w io.Writer) packer { return &zipper{zip.NewWriter(w)} }
-
-func newTar(w io.Writer) packer {
-	compressed := gzip.NewWriter(w)
-	return &tarrer{tar.NewWriter(compressed), compressed}
+	return pack(name+".tar.gz", filepath.Dir(tree), tree, newTarrer)
 }
 
 // packer is an archive format.
@@ -74,6 +67,11 @@ type tarrer struct {
 	compressed *gzip.Writer
 }
 
+func newTarrer(w io.Writer) packer {
+	compressed := gzip.NewWriter(w)
+	return &tarrer{tar.NewWriter(compressed), compressed}
+}
+
 func (t *tarrer) add(name string, info os.FileInfo, content io.Reader) error {
 	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime(), Uname: "root", Gname: "root", Typeflag: tar.TypeDir}
 	if content != nil {
@@ -89,6 +87,8 @@ func (t *tarrer) add(name string, info os.FileInfo, content io.Reader) error {
 func (t *tarrer) Close() error { return errors.Join(t.Writer.Close(), t.compressed.Close()) }
 
 type zipper struct{ *zip.Writer }
+
+func newZipper(w io.Writer) packer { return &zipper{zip.NewWriter(w)} }
 
 func (z *zipper) add(name string, info os.FileInfo, content io.Reader) error {
 	h := &zip.FileHeader{Name: name, Method: zip.Deflate, Modified: info.ModTime().UTC()}

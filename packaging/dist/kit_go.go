@@ -15,7 +15,7 @@ func (r *release) goModule() error {
 	prefix := goKit + "@" + version + "/"
 	c.copy(prefix, r.kitSource("go"), "go.mod", "README.md", "upkeeptest/*.go")
 	c.copy(prefix, r.root, "LICENSE")
-	errs := []error{r.bundle(dir+version+".zip", newZip, c)}
+	errs := []error{r.bundle(dir+version+".zip", newZipper, c)}
 	for name, text := range map[string][]byte{
 		"list":            []byte(version + "\n"),
 		version + ".mod":  c.files[prefix+"go.mod"],

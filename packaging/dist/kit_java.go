@@ -22,7 +22,7 @@ func (r *release) jars() error {
 	sources.copy("", sourceDir, javaPackage+"*.java")
 	sources.copy("META-INF/", r.root, "LICENSE")
 	pom := sources.read(filepath.Join(r.kitSource("java"), "pom.xml"))
-	if err := errors.Join(r.bundle(name+"-sources.jar", newZip, sources), write(filepath.Join(r.out, "testing", name+".pom"), pom, 0o644)); err != nil {
+	if err := errors.Join(r.bundle(name+"-sources.jar", newZipper, sources), write(filepath.Join(r.out, "testing", name+".pom"), pom, 0o644)); err != nil {
 		return err
 	}
 	junit := cmp.Or(os.Getenv("JUNIT_CLASSPATH"), debianJUnit)
@@ -43,5 +43,5 @@ func (r *release) jars() error {
 	classes.copy("", classDir, javaPackage+"*.class")
 	classes.copy("META-INF/", r.root, "LICENSE")
 	classes.put("META-INF/MANIFEST.MF", []byte("Manifest-Version: 1.0\r\nAutomatic-Module-Name: io.github.upkeepkv.testing\r\n\r\n"))
-	return r.bundle(name+".jar", newZip, classes)
+	return r.bundle(name+".jar", newZipper, classes)
 }

@@ -53,5 +53,5 @@ func (r *release) npmTarball(name string, manifest map[string]any, c *contents) 
 	}
 	c.put("package/package.json", append(text, '\n'))
 	c.copy("package/", r.root, "LICENSE")
-	return r.bundle(strings.NewReplacer("@", "", "/", "-").Replace(name)+"-"+r.version+".tgz", newTar, c)
+	return r.bundle(strings.NewReplacer("@", "", "/", "-").Replace(name)+"-"+r.version+".tgz", newTarrer, c)
 }

@@ -63,5 +63,5 @@ Description-Content-Type: text/markdown
 		record = fmt.Appendf(record, "%s,sha256=%s,%d\n", name, base64.RawURLEncoding.EncodeToString(sum[:]), len(c.files[name]))
 	}
 	c.put(info+"RECORD", fmt.Appendf(record, "%sRECORD,,\n", info))
-	return r.bundle(name+"-py3-none-"+tag+".whl", newZip, c)
+	return r.bundle(name+"-py3-none-"+tag+".whl", newZipper, c)
 }
