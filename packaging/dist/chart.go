@@ -27,7 +27,7 @@ func (r *release) addChart() error {
 	if err := r.dateAll(tree); err != nil {
 		return err
 	}
-	if err := r.pack(tree, "-"+r.version+".tgz", newTarrer); err != nil {
+	if err := pack(filepath.Join(r.out, filepath.Base(tree)+"-"+r.version+".tgz"), filepath.Dir(tree), tree, newTarrer); err != nil {
 		return err
 	}
 	manifests, err := os.ReadFile(filepath.Join(from, "upkeep.yaml"))

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,7 +23,7 @@ const (
 	patience = 2 * time.Minute
 )
 
-var rewrite = flag.Bool("rewrite", false, "update the table of commands in "+page)
+var rewrite = flag.Bool("rewrite", false, "update the methods of the packages, and the table of commands in "+page)
 
 // TestMain puts the programs into PATH, where the examples look for them.
 func TestMain(m *testing.M) {
@@ -58,11 +59,7 @@ func TestExamples(t *testing.T) {
 	} {
 		t.Run(example.folder, func(t *testing.T) {
 			t.Parallel()
-			for _, program := range append(example.needs, example.command[0]) {
-				if _, err := exec.LookPath(program); err != nil {
-					t.Skipf("%s is not installed", program)
-				}
-			}
+			needs(t, append(example.needs, example.command[0])...)
 			dir := example.folder
 			if dir == "node" {
 				dir = install(t)
@@ -77,12 +74,20 @@ func TestExamples(t *testing.T) {
 // TestWithEtcd runs an example on a cluster in which one of three members runs etcd, and on one in which all of them do.
 func TestWithEtcd(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("python3 is not installed")
-	}
+	needs(t, "python3")
 	etcd := proc.Peer(t, "etcd")
 	for _, cluster := range []string{"--etcd 2=" + etcd, "--etcd 1=" + etcd + " --etcd 2=" + etcd + " --etcd 3=" + etcd} {
 		run(t, "python", "upkeep local --json "+cluster, "python3", "-B", "-m", "unittest")
+	}
+}
+
+// needs skips the test if one of the programs is not installed.
+func needs(t *testing.T, programs ...string) {
+	t.Helper()
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(program, "is not installed")
+		}
 	}
 }
 
@@ -101,10 +106,14 @@ func run(t *testing.T, dir, cluster string, command ...string) {
 	}
 }
 
+var installing sync.Mutex
+
 // install copies the example for Node into bin/languages, with the packages that its package-lock.json specifies, unless they are
 // already there.
 func install(t *testing.T) string {
 	t.Helper()
+	installing.Lock()
+	defer installing.Unlock()
 	dir := filepath.Join(proc.Root(t), "bin", "languages")
 	check(t, os.MkdirAll(dir, 0o755))
 	files, err := filepath.Glob("node/*.js*")
@@ -131,10 +140,8 @@ func install(t *testing.T) string {
 // TestShortExample runs the first example in docs/testing-any-language.md.
 func TestShortExample(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("python3 is not installed")
-	}
-	_, code, _ := strings.Cut(read(t), "```python\n")
+	needs(t, "python3")
+	_, code, _ := strings.Cut(readFile(t, page), "```python\n")
 	code, _, found := strings.Cut(code, "```")
 	if !found {
 		t.Fatal("the page has no example in Python")
@@ -145,7 +152,7 @@ func TestShortExample(t *testing.T) {
 // TestCommands checks that docs/testing-any-language.md lists all commands. With -rewrite, it updates the list.
 func TestCommands(t *testing.T) {
 	const head, end = "| request | effect | without `--virtual` |\n|---|---|---|\n", "\n\n"
-	text := read(t)
+	text := readFile(t, page)
 	before, after, found := strings.Cut(text, head)
 	old, after, ended := strings.Cut(after, end)
 	if !found || !ended {
@@ -172,9 +179,9 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-func read(t *testing.T) string {
+func readFile(t *testing.T, path string) string {
 	t.Helper()
-	text, err := os.ReadFile(page)
+	text, err := os.ReadFile(path)
 	check(t, err)
 	return string(text)
 }

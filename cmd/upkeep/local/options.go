@@ -28,6 +28,10 @@ const usage = `Usage:
     Run a cluster for tests, in one process and in virtual time. The command
     advance 2h takes about a second. The data is deleted at the end.
 
+  upkeep local --virtual --explore [flags] -- command
+    Run a test command again and again, with faults between its clients and
+    the members, and report the smallest schedule of faults that breaks it.
+
 Flags:
   --members '3'
     Number of members.
@@ -52,6 +56,10 @@ Flags:
     Run for a program instead of a user: use free ports, print one line of JSON
     with the addresses once the cluster serves clients, and stop when standard
     input is closed. The data is deleted at the end.
+  --end-with-parent
+    With --json, also stop when the parent process ends, although its children
+    keep standard input open. On Linux, this is the default if the parent has
+    the other end of the pipe.
   --logs
     With --json, write the members' logs to standard error.
   --virtual
@@ -62,10 +70,23 @@ Flags:
   --strict-leases
     Let leases expire when virtual time is advanced, although their clients are
     connected. By default, leases that a client keeps alive survive.
+  --seed '1'
+    With --virtual, determines the random faults. The same seed repeats them.
+  --explore
+    With --virtual, search for faults under which the command after -- fails.
+    The default of --clock is then 0.
+  --runs '50'
+    With --explore, number of schedules to try.
   --instances '1'
     With --virtual and --json, number of separate clusters, for parallel tests.
   --color 'auto'
     When to use colors: 'always', 'never', or 'auto' for terminals only.
+
+Environment, with --virtual and --json:
+  UPKEEP_RECORD
+    Directory in which the command timeline saves the recording as a web page.
+  UPKEEP_FAULTS
+    Schedule of faults that each test suffers, as --explore reports it.
 
 Examples: run every member with a small quota; run a cluster for a test
 
@@ -101,6 +122,14 @@ type options struct {
 	speed        float64
 	strictLeases bool
 	instances    int
+	seed         uint64
+
+	endWithParent bool
+
+	explore bool
+	runs    int
+	command []string // the test command of --explore
+	args    []string // the whole command line
 
 	given map[string]bool // names of the flags on the command line
 
@@ -124,10 +153,14 @@ func (o *options) flags() *flag.FlagSet {
 	fs.IntVar(&o.consolePort, "console-port", 0, "")
 	fs.BoolVar(&o.noConsole, "no-console", false, "")
 	fs.BoolVar(&o.json, "json", false, "")
+	fs.BoolVar(&o.endWithParent, "end-with-parent", false, "")
 	fs.BoolVar(&o.logs, "logs", false, "")
 	fs.BoolVar(&o.virtual, "virtual", false, "")
 	fs.Float64Var(&o.speed, "clock", 1, "")
 	fs.BoolVar(&o.strictLeases, "strict-leases", false, "")
+	fs.Uint64Var(&o.seed, "seed", 1, "")
+	fs.BoolVar(&o.explore, "explore", false, "")
+	fs.IntVar(&o.runs, "runs", 50, "")
 	fs.IntVar(&o.instances, "instances", 1, "")
 	return fs
 }
@@ -151,7 +184,7 @@ func (o *options) addProgram(text string) error {
 
 // parseOptions parses the arguments after "upkeep local".
 func parseOptions(args []string) (*options, error) {
-	o := &options{}
+	o := &options{args: args}
 	if at := slices.Index(args, "--"); at >= 0 {
 		args, o.extra = args[:at], args[at+1:]
 	}
@@ -164,6 +197,12 @@ func parseOptions(args []string) (*options, error) {
 	}
 	o.given = map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { o.given[f.Name] = true })
+	if o.explore {
+		o.command, o.extra = o.extra, nil
+		if !o.given["clock"] {
+			o.speed = 0
+		}
+	}
 	o.dataDir = config.ExpandHome(o.dataDir)
 	if err := errors.Join(o.check(fs.Args()), o.checkVirtual()); err != nil {
 		return o, err
@@ -199,7 +238,7 @@ const maxInstances = 64
 
 // checkVirtual checks --virtual, --json, and the flags that depend on them.
 func (o *options) checkVirtual() error {
-	for _, name := range []string{"clock", "strict-leases", "instances"} {
+	for _, name := range []string{"clock", "strict-leases", "instances", "seed", "explore"} {
 		if o.given[name] && !o.virtual {
 			return fmt.Errorf("--%s needs --virtual", name)
 		}
@@ -212,6 +251,16 @@ func (o *options) checkVirtual() error {
 	switch {
 	case o.virtual && len(o.programs) > 0:
 		return errors.New("--etcd cannot be combined with --virtual: only Upkeep runs in virtual time")
+	case o.endWithParent && !o.json:
+		return errors.New("--end-with-parent needs --json")
+	case o.explore && len(o.command) == 0:
+		return errors.New("--explore needs a test command after --, such as: upkeep local --virtual --explore -- pytest")
+	case o.explore && (o.json || o.tls):
+		return errors.New("--explore cannot be combined with --json or --tls")
+	case o.given["runs"] && !o.explore:
+		return errors.New("--runs needs --explore")
+	case o.runs < 1:
+		return fmt.Errorf("--runs must be at least 1 (set to %d)", o.runs)
 	case o.logs && !o.json:
 		return errors.New("--logs needs --json; without it, the logs are always shown")
 	case !(o.speed >= 0 && o.speed <= 1e6): // also refuses NaN
@@ -385,6 +434,9 @@ func memberEnv(environ []string, members int) []string {
 		return func(pair string) bool { return strings.HasPrefix(pair, name+"=") }
 	}
 	environ = slices.DeleteFunc(slices.Clone(environ), named("ETCD_CONFIG_FILE"))
+	for _, own := range []string{recordVariable, faultsVariable, requestsVariable, controlVariable} {
+		environ = slices.DeleteFunc(environ, named(own)) // a member would report it as an unknown setting
+	}
 	for _, shared := range []string{
 		fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.GOMAXPROCS(0)/members)),
 		memory.ShareAmong(members),

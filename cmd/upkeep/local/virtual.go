@@ -31,6 +31,9 @@ import (
 // `advance` allocates a lot.
 const gcPercent = 400
 
+// recordVariable names the directory for the recordings of failed tests.
+const recordVariable = "UPKEEP_RECORD"
+
 // runVirtual runs a cluster in virtual time, for a user or for the program that started this one.
 func runVirtual(o *options) (err error) {
 	debug.SetGCPercent(gcPercent)
@@ -44,6 +47,9 @@ func runVirtual(o *options) (err error) {
 	if err != nil {
 		return err
 	}
+	if o.explore {
+		return o.runExplorer(settings)
+	}
 	if o.json {
 		return o.serveInstances(settings)
 	}
@@ -52,7 +58,16 @@ func runVirtual(o *options) (err error) {
 
 // virtualSettings returns the settings of a cluster, without its logger.
 func (o *options) virtualSettings() (s virtual.Settings, err error) {
-	s = virtual.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases}
+	s = virtual.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases, Seed: o.seed}
+	forProgram := o.json || o.explore
+	if forProgram {
+		if dir := os.Getenv(recordVariable); dir != "" {
+			s.RecordDir = absolute(dir)
+		}
+		if err := followExplorer(&s); err != nil {
+			return s, err
+		}
+	}
 	specs, environ := o.specs(), memberEnv(os.Environ(), o.members)
 	if err := checkExtra(specs, environ); err != nil {
 		return s, err
@@ -72,7 +87,7 @@ func (o *options) virtualSettings() (s virtual.Settings, err error) {
 		s.MemberTLS = flags.ClientTLS
 	}
 	s.Listen = func(number int) (net.Listener, error) {
-		if o.json && !o.given["base-port"] {
+		if forProgram && !o.given["base-port"] {
 			return net.Listen("tcp", "127.0.0.1:0")
 		}
 		address := o.spec(number).clientAddress()
@@ -106,7 +121,7 @@ const longestStop = 5 * time.Second
 func (o *options) serveInstances(settings virtual.Settings) error {
 	ctx, cancel := untilSignal()
 	defer cancel()
-	untilInputEnds(func() {
+	o.untilUnneeded(func() {
 		cancel()
 		// End the program after longestStop at the latest. The command "advance" cannot be interrupted while its
 		// cluster is busy, for example with elections that never succeed.

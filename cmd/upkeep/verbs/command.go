@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,13 +19,21 @@ import (
 // Command is a verb with its arguments. Arguments that were not given are zero.
 type Command struct {
 	Verb       string
-	Member, To int // counted from 1
+	Member, To int // counted from 1, or Leader or Follower
 	Message    int // number of a message in the recording
 	What       string
 	By         time.Duration
 	Until, Key string
 	Speed      float64
 	Rate       int64
+
+	Name, Client, Owner, Keep string
+	Prefix, Only              string
+	Count                     int
+	Share                     float64
+
+	// FromProgram is set for a command that arrived over HTTP. Unlike a user, a program does not read the message in the answer.
+	FromProgram bool
 }
 
 // Cluster executes commands. Its methods may be called by any goroutine.
@@ -67,7 +76,7 @@ func ParseLine(line string) (Command, error) {
 	if len(words) == 0 {
 		return Command{}, bad("there is no command; type help for a list")
 	}
-	if _, err := member(words[0]); err == nil {
+	if _, err := memberNumber(words[0]); err == nil {
 		words = append([]string{"start"}, words...)
 	}
 	v := find(strings.ToLower(words[0]))
@@ -100,7 +109,7 @@ func ParseLine(line string) (Command, error) {
 func ParseLines(line string) ([]Command, error) {
 	words := strings.Fields(line)
 	if len(words) > 0 {
-		if _, err := member(words[0]); err == nil {
+		if _, err := memberNumber(words[0]); err == nil {
 			words = append([]string{"start"}, words...)
 		}
 		if v := find(strings.ToLower(words[0])); v != nil && len(v.Takes) == 1 && v.Takes[0].Field == Member && len(words) > 2 {
@@ -161,6 +170,8 @@ func unknown(word string) *Error {
 	return &Error{http.StatusBadRequest, message}
 }
 
+var clientName = regexp.MustCompile(`^[\pL\pN._-]{0,40}$`)
+
 // command returns the verb as a command with the given arguments.
 func (v *Verb) command(values map[Field]string) (Command, error) {
 	c := Command{Verb: v.Name}
@@ -188,13 +199,72 @@ func (v *Verb) command(values map[Field]string) (Command, error) {
 	if v.Name == "advance" && (c.By == 0) == (c.Until == "") {
 		return c, bad("advance needs either a duration or a condition, such as by=2h or until=leader")
 	}
+	if (v.Name == "crash" || v.Name == "isolate") && (c.Client == "") == (c.Owner == "") {
+		return c, bad("%s needs either a client or the key that it owns, such as client=a or owner=locks/a", v.Name)
+	}
+	if v.Name == "fail" && (c.What == Late) != (c.By > 0) {
+		return c, bad("fail: late needs a duration, such as by=2s, and the other faults take none")
+	}
+	if c.What == LostAnswer && c.Only == "reads" || c.What == Compacted && c.Only == "writes" {
+		return c, bad("fail: %s never applies to %s", c.What, c.Only)
+	}
+	if v.Name == "client" && !clientName.MatchString(c.Name) {
+		return c, bad("client: the name %q must have at most 40 letters, digits, dots, dashes and underscores", c.Name)
+	}
 	if c.Until == "key-gone" && c.Key == "" {
 		return c, bad("until=key-gone needs the key, such as key=locks/a")
 	}
 	return c, nil
 }
 
+// texts returns the fields that contain text.
+func (c *Command) texts() map[Field]*string {
+	return map[Field]*string{
+		What: &c.What, Until: &c.Until, Key: &c.Key, Name: &c.Name, Client: &c.Client, Owner: &c.Owner, Keep: &c.Keep,
+		Prefix: &c.Prefix, Only: &c.Only,
+	}
+}
+
+// String returns the command as it is typed.
+func (c Command) String() string {
+	v := find(c.Verb)
+	if v == nil {
+		return c.Verb
+	}
+	words, named := []string{c.Verb}, false
+	for i, a := range v.Takes {
+		text, isZero := c.get(a.Field)
+		switch named = named || a.Optional && i > 0; {
+		case isZero && a.Optional:
+		case named:
+			words = append(words, string(a.Field)+"="+text)
+		default:
+			words = append(words, text)
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// get returns an argument as it is typed.
+func (c *Command) get(field Field) (text string, isZero bool) {
+	if text := c.texts()[field]; text != nil {
+		if quoted := strconv.Quote(*text); quoted != `"`+*text+`"` || strings.Contains(*text, " ") {
+			return quoted, false
+		}
+		return *text, *text == ""
+	}
+	value := map[Field]any{Member: c.Member, To: c.To, Message: c.Message, By: c.By, Speed: c.Speed, Rate: c.Rate, Count: c.Count, Share: c.Share}[field]
+	if number, ok := value.(int); ok && number < 0 && field != Message {
+		return roleNames[number], false
+	}
+	text = fmt.Sprint(value)
+	return text, text == "0" || text == "0s"
+}
+
 func (c *Command) set(field Field, text string) (err error) {
+	if to := c.texts()[field]; to != nil {
+		*to = text
+	}
 	switch field {
 	case Member:
 		c.Member, err = member(text)
@@ -204,17 +274,19 @@ func (c *Command) set(field Field, text string) (err error) {
 		if c.Message, err = strconv.Atoi(text); err != nil {
 			err = errors.New("messages have numbers")
 		}
-	case What:
-		c.What = text
-	case Until:
-		c.Until = text
-	case Key:
-		c.Key = text
 	case By:
 		c.By, err = duration(text)
 	case Speed:
 		if c.Speed, err = strconv.ParseFloat(text, 64); err == nil && !(c.Speed >= 0 && c.Speed <= 1e6) {
 			err = errors.New("the speed must be 0 to 1000000")
+		}
+	case Count:
+		if c.Count, err = strconv.Atoi(text); err != nil || c.Count < 1 {
+			err = errors.New("the count must be a whole number, at least 1")
+		}
+	case Share:
+		if c.Share, err = strconv.ParseFloat(text, 64); err != nil || !(c.Share > 0 && c.Share <= 1) {
+			err = errors.New("the share must be above 0 and at most 1, such as 0.2")
 		}
 	case Rate:
 		if c.Rate, err = strconv.ParseInt(text, 10, 64); err == nil && c.Rate < 0 {
@@ -224,11 +296,20 @@ func (c *Command) set(field Field, text string) (err error) {
 	return err
 }
 
-// member parses the number or the name of a member: 2 or m2.
+// member parses the number, the name or the role of a member: 2, m2 or leader.
 func member(text string) (int, error) {
+	for role, name := range roleNames {
+		if strings.EqualFold(text, name) {
+			return role, nil
+		}
+	}
+	return memberNumber(text)
+}
+
+func memberNumber(text string) (int, error) {
 	n, err := strconv.Atoi(strings.TrimPrefix(strings.ToLower(text), "m"))
 	if err != nil || n < 1 {
-		return 0, errors.New("members are numbered from 1")
+		return 0, errors.New("members are numbered from 1; write 2, m2, leader or follower")
 	}
 	return n, nil
 }

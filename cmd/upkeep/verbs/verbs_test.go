@@ -26,10 +26,15 @@ func TestTypedAndRequested(t *testing.T) {
 		{"alarm nospace 2", "/alarm/nospace?member=2", Command{Verb: "alarm", What: "nospace", Member: 2}},
 		{"alarm nospace", "/alarm/nospace", Command{Verb: "alarm", What: "nospace"}},
 		{"slow-link 1 3 2s", "/slow-link/1?to=3&by=2s", Command{Verb: "slow-link", Member: 1, To: 3, By: 2 * time.Second}},
+		{"cut leader", "/cut/leader", Command{Verb: "cut", Member: Leader}},
+		{"crash owner=a", "/crash?owner=a", Command{Verb: "crash", Owner: "a"}},
 		{"set-clock 3 -2h", "/set-clock/3?by=-2h", Command{Verb: "set-clock", Member: 3, By: -2 * time.Hour}},
 	} {
 		if got, err := ParseLine(c.typed); err != nil || got != c.want {
 			t.Errorf("%s: %+v, %v", c.typed, got, err)
+		}
+		if got, err := ParseLine(c.want.String()); err != nil || got != c.want {
+			t.Errorf("%s: %+v, %v", c.want, got, err)
 		}
 		u, err := url.Parse(c.path)
 		if err != nil {
@@ -43,19 +48,25 @@ func TestTypedAndRequested(t *testing.T) {
 
 func TestMistakesAreNamed(t *testing.T) {
 	for typed, want := range map[string]string{
-		"":                         "type help",
-		"kil 2":                    "did you mean kill?",
-		"kill":                     "kill needs an argument; usage: kill MEMBER",
-		"kill two":                 "numbered from 1",
-		"kill 2 3":                 "takes no argument",
-		"advance":                  "such as by=2h",
-		"advance 5":                "has a unit",
-		"advance -5s":              "cannot go back",
-		"slow-disk 1 -5s":          "must not be negative",
-		"advance by=1h until=idle": "either a duration or a condition",
-		"advance until=key-gone":   "needs the key",
-		"alarm full":               "one of nospace, corrupt",
-		"clock NaN":                "0 to 1000000",
+		"":                            "type help",
+		"kil 2":                       "did you mean kill?",
+		"kill":                        "kill needs an argument; usage: kill MEMBER",
+		"kill two":                    "numbered from 1",
+		"kill 2 3":                    "takes no argument",
+		"advance":                     "such as by=2h",
+		"advance 5":                   "has a unit",
+		"advance -5s":                 "cannot go back",
+		"slow-disk 1 -5s":             "must not be negative",
+		"advance by=1h until=idle":    "either a duration or a condition",
+		"advance until=key-gone":      "needs the key",
+		"alarm full":                  "one of nospace, corrupt",
+		"crash":                       "either a client or the key",
+		"client a:b":                  "at most 40 letters",
+		"fail late":                   "needs a duration",
+		"fail hang share=20":          "at most 1",
+		"fail hang count=0":           "at least 1",
+		"fail lost-answer only=reads": "never applies to reads",
+		"clock NaN":                   "0 to 1000000",
 	} {
 		if _, err := ParseLine(typed); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", typed, err, want)
@@ -130,10 +141,11 @@ func TestHandler(t *testing.T) {
 
 // TestUsageIsValid checks that each verb can be typed as its Usage says, and requested as its Path says.
 func TestUsageIsValid(t *testing.T) {
-	sample := strings.NewReplacer("MEMBER", "1", "TO", "2", "BY", "1s", "SPEED", "2", "MESSAGE", "17", "RATE", "3", "KEY", "k", "nospace|corrupt", "nospace")
+	sample := strings.NewReplacer("MEMBER", "1", "TO", "2", "BY", "1s", "SPEED", "2", "MESSAGE", "17", "RATE", "3", "KEY", "k", "nospace|corrupt", "nospace",
+		strings.Join(Keeps, "|"), KeepRenewed, strings.Join(Faults, "|"), Late, "COUNT", "2", "SHARE", "0.5", "reads|writes", "reads")
 	for i := range Table {
 		v := &Table[i]
-		if v.Name == "advance" {
+		if v.Name == "advance" || v.Name == "crash" || v.Name == "isolate" {
 			continue // it takes one of two arguments, not both
 		}
 		path, _ := url.Parse(sample.Replace(v.Path()))

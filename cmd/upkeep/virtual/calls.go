@@ -12,10 +12,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/rpc"
 	"github.com/upkeep-kv/upkeep/server/tracing"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
@@ -72,15 +74,19 @@ func (c *calls) need(now time.Time) time.Duration {
 
 // observer observes the calls that a member receives. It is installed as the member's tracer.
 type observer struct {
-	calls  *calls
-	leases *leases
+	*Cluster
 	member string
 }
 
 var _ tracing.Tracer = observer{}
 
-func (o observer) ServerOption() grpc.ServerOption { return grpc.StatsHandler(o) }
-func (observer) Close()                            {}
+// ServerOption implements tracing.Tracer.
+func (o observer) ServerOption() grpc.ServerOption {
+	return joinOptions(grpc.StatsHandler(o), grpc.ChainUnaryInterceptor(o.unary), grpc.ChainStreamInterceptor(o.stream))
+}
+
+// Close implements tracing.Tracer.
+func (observer) Close() {}
 
 type (
 	ownKey  struct{}
@@ -93,35 +99,46 @@ type call struct {
 	stays  bool // the call is a stream that stays open until the client ends it
 	keeps  bool // the call is a stream on which the client renews leases
 	atMost time.Duration
+	from   *program
+	conn   *conn // nil for calls through the gateway
 
 	// A stream is read and written on different goroutines, and may still be read when its handler has returned.
 	mu struct {
 		sync.Mutex
-		end  func() // ends the time for the latest message
-		over bool   // the handler has returned
+		end      func() // ends the time for the latest message
+		over     bool   // the handler has returned
+		received bool   // a message has arrived
 	}
 }
 
 // TagConn implements stats.Handler.
 func (o observer) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.Context {
-	host, _, _ := net.SplitHostPort(info.RemoteAddr.String()) // on an error, host is "" and no case matches
-	switch host {
-	case cluster.ClientHost:
+	address := info.RemoteAddr.String()
+	if host, _, _ := net.SplitHostPort(address); host == cluster.ClientHost {
 		return context.WithValue(ctx, ownKey{}, true)
-	case outsideHost:
-		return context.WithValue(ctx, connKey{}, o.leases.connected(o.member))
 	}
-	// This connection belongs to the gateway. All HTTP clients share it, so its leases cannot be attributed to one client.
+	if from := o.programAt(address); from != nil {
+		return context.WithValue(ctx, connKey{}, o.leases.connected(from, o.member, address))
+	}
+	// This connection belongs to the gateway. All HTTP clients share it.
 	return ctx
 }
 
 // TagRPC implements stats.Handler. When a command of package verbs calls a member, TagRPC makes the call appear to come from the
 // user root, so that commands also work while authentication is enabled.
-func (observer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
+func (o observer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
 	if own, _ := ctx.Value(ownKey{}).(bool); own {
 		return peer.NewContext(ctx, &peer.Peer{AuthInfo: root})
 	}
 	c := &call{atMost: callTime}
+	if c.conn, _ = ctx.Value(connKey{}).(*conn); c.conn != nil {
+		c.from = c.conn.from
+	} else if passed := metadata.ValueFromIncomingContext(ctx, rpc.GatewayClient); len(passed) > 0 {
+		c.from = o.programAt(passed[len(passed)-1])
+	}
+	if c.from == nil {
+		c.from = o.shared
+	}
 	switch method := info.FullMethodName[strings.LastIndexByte(info.FullMethodName, '/')+1:]; method {
 	case "Watch", "LeaseKeepAlive", "Observe", "ServerReflectionInfo":
 		c.stays, c.keeps, c.atMost = true, method == "LeaseKeepAlive", waitingCallTime
@@ -142,8 +159,8 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	if c == nil {
 		return
 	}
-	if conn, _ := ctx.Value(connKey{}).(*conn); conn != nil {
-		o.observeLeases(conn, c, event)
+	if c.conn != nil {
+		o.observeLeases(c.conn, c, event)
 	}
 	switch event := event.(type) {
 	case *stats.InPayload: // not at Begin: a busy client may send the request much later
@@ -153,15 +170,18 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 			return
 		}
 		c.answeredLocked()
-		c.mu.end = o.calls.begin(c.atMost)
+		c.mu.end = o.bubble.calls.begin(o.timeForLocked(c, event.Payload))
+		c.mu.received = true
+		if request, ok := event.Payload.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
+			o.timeline.ask(c.from.name, requestText(request.GetCreateRequest()))("")
+		}
 		if request, ok := event.Payload.(*pb.LeaseKeepAliveRequest); ok && c.keeps {
 			o.leases.renewed(c, o.member, request.ID)
+			o.ledger.renewed(request.ID, c.from)
 		}
 	case *stats.OutPayload:
 		if c.stays {
-			c.mu.Lock()
-			c.answeredLocked()
-			c.mu.Unlock()
+			c.answered()
 		}
 		if response, ok := event.Payload.(*pb.LeaseKeepAliveResponse); ok && c.keeps {
 			o.leases.answered(c, response.ID, response.TTL)
@@ -171,8 +191,19 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 		defer c.mu.Unlock()
 		c.mu.over = true
 		c.answeredLocked()
-		o.leases.ended(c)
+		o.leases.ended(c, event.Error)
 	}
+}
+
+// timeForLocked returns how much time may pass for a message while the clock is frozen.
+//
+// A client usually waits for the first renewal on a stream, so that renewal may take as long as an election. Later ones arrive in the
+// background, and must not move the clock that far.
+func (o observer) timeForLocked(c *call, message any) time.Duration {
+	if renewal, ok := message.(*pb.LeaseKeepAliveRequest); ok && !c.mu.received && !o.leases.isAbandoned(renewal.ID) {
+		return quorumTimeout
+	}
+	return c.atMost
 }
 
 // observeLeases records which leases a client uses through a connection.
@@ -189,6 +220,13 @@ func (o observer) observeLeases(conn *conn, c *call, event stats.RPCStats) {
 	}
 }
 
+// answered ends the time that may pass for the latest message.
+func (c *call) answered() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.answeredLocked()
+}
+
 func (c *call) answeredLocked() {
 	if c.mu.end != nil {
 		c.mu.end()
@@ -199,6 +237,6 @@ func (c *call) answeredLocked() {
 func (o observer) HandleConn(ctx context.Context, event stats.ConnStats) {
 	conn, _ := ctx.Value(connKey{}).(*conn)
 	if _, ended := event.(*stats.ConnEnd); ended && conn != nil {
-		o.leases.closed(conn)
+		o.leases.closed(conn.address)
 	}
 }

@@ -5,10 +5,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -48,6 +46,14 @@ type Settings struct {
 	Logger *zap.Logger
 	// DataDir is an existing directory. Close does not delete it.
 	DataDir string
+	// RecordDir is the directory in which the command "timeline" saves the recording as a page. If it is empty, no page is saved.
+	RecordDir string
+	// Seed determines which requests are among the share that the command "fail" affects.
+	Seed uint64
+	// Schedule lists faults that each test suffers.
+	Schedule Schedule
+	// Requested is called for each request that a schedule can affect, with its number in the test. It may be nil.
+	Requested func(number int, write bool)
 }
 
 // Cluster is a cluster in virtual time. Its methods may be called concurrently.
@@ -62,18 +68,30 @@ type Cluster struct {
 		sync.Mutex
 		closed bool
 		byName map[string]*port
-		links  map[net.Conn]*port
+		links  map[*link]*entrance
+		// programs contains the programs with endpoints of their own, by their hosts. added counts all that there have been.
+		programs map[string]*program
+		added    int
 	}
 	serving sync.WaitGroup
+	shared  *program // the clients at the ports of the members
 
 	// The following fields are used inside the bubble. Those that only commands use need no lock, because only one command runs at a time.
 	reporter reporter
 	cluster  *cluster.Cluster
 	leases   leases
+	ledger   ledger
+	injector injector
+	requests atomic.Int64       // counts the requests since the last reset, for the schedule
 	end      context.CancelFunc // ends the leases' goroutines
 	faults   faults
+	roles    verbs.Roles
 	oldData  string // data directory of replaced members, until it is deleted
 	beats    heartbeats
+
+	timeline  timeline
+	chronicle chronicle
+	changes   changes
 
 	recording *recording
 	post      *post
@@ -82,12 +100,11 @@ type Cluster struct {
 
 // port is the port of a member for clients outside of the bubble.
 type port struct {
-	net.Listener
+	entrance
 	member  *cluster.Member
 	network *memnet.Network
 	// down is set while the member is stopped. Connections of clients are then refused.
-	down   bool
-	served bool
+	down bool
 }
 
 const (
@@ -103,24 +120,41 @@ const (
 func (c *Cluster) openLeases() {
 	c.leases.ctx, c.end = context.WithCancel(context.Background())
 	c.leases.strict = c.settings.StrictLeases
-	c.leases.mu.byID, c.leases.mu.conns, c.leases.mu.down = map[int64]*renewedLease{}, map[*conn]bool{}, map[string]bool{}
+	c.leases.frozen = func() bool { return c.bubble.speed.Load() == 0 }
+	c.leases.mu.abandoned = map[int64]bool{}
+	c.leases.mu.byID, c.leases.mu.conns, c.leases.mu.down = map[int64]*renewedLease{}, map[string]*conn{}, map[string]bool{}
 	r := renewal{turn: make(chan struct{}, 1), open: c.openRenewal}
 	c.leases.renew = r.renew
 }
 
-// openRenewal opens a stream for the renewal of leases, to any member that is not stopped.
-func (c *Cluster) openRenewal(ctx context.Context) (pb.Lease_LeaseKeepAliveClient, error) {
-	var m *cluster.Member
+// renewer returns the member that is most likely to answer a renewal, or nil if all members are stopped or paused. That is the leader, unless
+// it is cut off. Every other member has to forward the renewal, over links that may be slow.
+func (c *Cluster) renewer() (best *cluster.Member) {
 	c.ports.Lock()
+	defer c.ports.Unlock()
+	bestRank := 0
 	for _, p := range c.ports.byName { // in random order, so that the next attempt may choose another member
-		if p.member != nil && !p.down {
-			m = p.member
-			break
+		if p.member == nil || p.down || c.faults.paused.has(p.member) {
+			continue
+		}
+		rank := 2
+		if s := p.member.Server(); s == nil || c.faults.cut.has(p.member) {
+			rank = 1
+		} else if s.Leader() == s.ID() {
+			rank = 3
+		}
+		if rank > bestRank {
+			best, bestRank = p.member, rank
 		}
 	}
-	c.ports.Unlock()
+	return best
+}
+
+// openRenewal opens a stream for the renewal of leases.
+func (c *Cluster) openRenewal(ctx context.Context) (pb.Lease_LeaseKeepAliveClient, error) {
+	m := c.renewer()
 	if m == nil {
-		return nil, errors.New("every member is stopped")
+		return nil, errors.New("every member is stopped or paused")
 	}
 	client := m.NewClient()
 	context.AfterFunc(ctx, func() { client.Close() })
@@ -138,14 +172,18 @@ func Start(s Settings) (*Cluster, error) {
 	c.reporter.dir = s.DataDir
 	c.recording = newRecording()
 	c.post = newPost(c.recording)
-	c.ports.byName, c.ports.links = map[string]*port{}, map[net.Conn]*port{}
+	c.ports.byName, c.ports.links, c.ports.programs = map[string]*port{}, map[*link]*entrance{}, map[string]*program{}
+	c.shared = &program{name: "client", host: outsideHost, keep: verbs.KeepStreamed}
+	c.ledger.clear()
+	c.injector.watches = map[*watchStream]bool{}
+	c.changes.timeline, c.chronicle.members = &c.timeline, map[int]*memberChronicle{}
 	for number := 1; number <= s.Members; number++ {
 		if err := c.listen(number); err != nil {
 			return nil, errors.Join(err, c.closePorts())
 		}
 	}
 	c.bubble = startBubble(s.Speed, func(*bubble) { c.beats.init(); c.openLeases() })
-	if err := c.try(c.found); err != nil {
+	if err := c.try(func() { c.found(); c.beginTest() }); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.serve()
@@ -165,12 +203,15 @@ func (c *Cluster) found() {
 		cluster.Members(c.settings.Members), cluster.FirstNumber(1), cluster.Logger(c.settings.Logger),
 		cluster.ClientListener(func(l net.Listener) net.Listener { return patient{l} }),
 		cluster.Heartbeat(heartbeat), cluster.Configure(c.configure), cluster.Ticker(c.beats.ticker),
-		cluster.Events(func(m *cluster.Member, e raftnode.Event) { c.post.observe(numberOf(m), e) }),
+		cluster.Events(func(m *cluster.Member, e raftnode.Event) {
+			c.post.observe(numberOf(m), e)
+			c.chronicleEvent(numberOf(m), e)
+		}),
 		cluster.Transport(func(m *cluster.Member, t raftnode.Transport) raftnode.Transport {
 			return sender{t, c.post, numberOf(m)}
 		}),
 		cluster.Clients(server.Clients{OpenTracer: func(t tracing.Config) (tracing.Tracer, error) {
-			return observer{&c.bubble.calls, &c.leases, t.InstanceID}, nil
+			return observer{c, t.InstanceID}, nil
 		}}),
 	}
 	if c.settings.ClientTLS != nil {
@@ -178,7 +219,9 @@ func (c *Cluster) found() {
 	}
 	c.recording.forgetMembers(func(int) bool { return true })
 	c.post.heal()
-	c.cluster, c.faults = cluster.Start(&c.reporter, options...), faults{}
+	c.injector.heal()
+	c.faults.clear()
+	c.cluster = cluster.Start(&c.reporter, options...)
 	for _, m := range c.cluster.Members() {
 		c.connect(m)
 	}
@@ -193,11 +236,11 @@ func (c *Cluster) connect(m *cluster.Member) {
 }
 
 // dial connects to a member on behalf of a client outside of the bubble.
-func (c *Cluster) dial(ctx context.Context, p *port) (net.Conn, error) {
+func (c *Cluster) dial(ctx context.Context, e *entrance) (net.Conn, error) {
 	c.ports.Lock()
-	network, member := p.network, p.member
+	network, member := e.to.network, e.to.member
 	c.ports.Unlock()
-	return network.Host(outsideHost).Dial(ctx, net.JoinHostPort(member.Host, "2379"))
+	return network.Host(e.from.host).Dial(ctx, net.JoinHostPort(member.Host, "2379"))
 }
 
 // configure sets the configuration of a member. It is called at each start of the member.
@@ -251,7 +294,9 @@ func (c *Cluster) listen(number int) error {
 	}
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	c.ports.byName[nameOf(number)] = &port{Listener: l}
+	p := &port{}
+	p.entrance = entrance{Listener: l, to: p, from: c.shared}
+	c.ports.byName[nameOf(number)] = p
 	return nil
 }
 
@@ -259,47 +304,53 @@ func (c *Cluster) listen(number int) error {
 func (c *Cluster) serve() {
 	c.ports.Lock()
 	defer c.ports.Unlock()
+	var all []*entrance
 	for _, p := range c.ports.byName {
-		if p.member == nil || p.served {
-			continue
+		all = append(all, &p.entrance)
+	}
+	for _, p := range c.ports.programs {
+		all = append(all, p.entrances...)
+	}
+	for _, e := range all {
+		if e.to.member != nil && !e.served {
+			e.served = true
+			c.serving.Go(func() { c.accept(e) })
 		}
-		p.served = true
-		c.serving.Go(func() {
-			for {
-				tcp, err := p.Accept()
-				if err != nil {
-					return
-				}
-				if c.enter(p, tcp) {
-					c.serving.Go(func() {
-						defer c.leave(tcp)
-						c.bubble.carry(tcp, func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, p) })
-					})
-				}
-			}
-		})
 	}
 }
 
-// enter registers a connection, or closes it if the member is stopped.
-func (c *Cluster) enter(p *port, tcp net.Conn) bool {
+// accept serves an entrance until it is closed.
+func (c *Cluster) accept(e *entrance) {
+	for {
+		tcp, err := e.Accept()
+		if err != nil {
+			return
+		}
+		if l := newLink(c.bubble, &c.leases, tcp); c.enter(e, l) {
+			c.serving.Go(func() {
+				defer c.leave(l)
+				l.carry(func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, e) })
+			})
+		}
+	}
+}
+
+// enter registers a connection, or closes it if the member is stopped or the client has crashed.
+func (c *Cluster) enter(e *entrance, l *link) bool {
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	if c.ports.closed || p.down {
-		if tcp, ok := tcp.(*net.TCPConn); ok {
-			_ = tcp.SetLinger(0) // the client gets a connection reset, as if no member were running
-		}
-		tcp.Close()
+	if c.ports.closed || e.to.down || e.from.crashed.Load() {
+		l.reset()
 		return false
 	}
-	c.ports.links[tcp] = p
+	c.ports.links[l] = e
 	return true
 }
 
-func (c *Cluster) leave(tcp net.Conn) {
+func (c *Cluster) leave(l *link) {
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	delete(c.ports.links, tcp)
+	delete(c.ports.links, l)
 }
 
 // setDown records whether a member is stopped.
@@ -310,45 +361,6 @@ func (c *Cluster) setDown(m *cluster.Member, down bool) {
 	c.ports.byName[m.Name].down = down
 }
 
-// awaitHangUps waits, for at most hangUpTime, until the clients of stopped members have closed their connections. A request that a client
-// sent over such a connection would fail.
-func (c *Cluster) awaitHangUps() {
-	for start := time.Now(); c.hangingUp() && time.Since(start) < hangUpTime; {
-		time.Sleep(time.Millisecond)
-	}
-}
-
-func (c *Cluster) hangingUp() bool {
-	c.ports.Lock()
-	defer c.ports.Unlock()
-	for _, p := range c.ports.links {
-		if p.down {
-			return true
-		}
-	}
-	return false
-}
-
-// awaitClients blocks until the members have received everything that clients sent before the call, and know which clients have
-// disconnected.
-//
-// It also waits until the clients of stopped members have connected to other members. Otherwise, their leases might expire, because virtual
-// time may pass very fast after this call.
-func (c *Cluster) awaitClients(ctx context.Context) {
-	c.ports.Lock()
-	links := slices.Collect(maps.Keys(c.ports.links))
-	c.ports.Unlock()
-	start := time.Now()
-	for _, tcp := range links {
-		for hasUnread(tcp) && time.Since(start) < hangUpTime && ctx.Err() == nil {
-			time.Sleep(time.Millisecond)
-		}
-	}
-	for c.leases.reconnecting() && ctx.Err() == nil {
-		time.Sleep(time.Millisecond)
-	}
-}
-
 func (c *Cluster) closePorts() error {
 	c.ports.Lock()
 	defer c.ports.Unlock()
@@ -357,8 +369,11 @@ func (c *Cluster) closePorts() error {
 	for _, p := range c.ports.byName {
 		errs = append(errs, p.Close())
 	}
-	for tcp := range c.ports.links {
-		tcp.Close()
+	for _, p := range c.ports.programs {
+		p.closeEntrances()
+	}
+	for l := range c.ports.links {
+		l.tcp.Close()
 	}
 	return errors.Join(errs...)
 }

@@ -27,10 +27,24 @@ func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, e
 	if do == nil {
 		return "", &verbs.Error{Code: http.StatusNotImplemented, Message: command.Verb + " is not possible in virtual time"}
 	}
-	if command.Verb == "advance" {
+	switch {
+	case command.Verb == "advance":
 		c.awaitClients(ctx)
+	case command.Verb == "step" && command.FromProgram:
+		c.awaitRequest(ctx)
 	}
-	return c.command(ctx, func(ctx context.Context) (string, error) { return do(c, ctx, command) })
+	return c.command(ctx, func(ctx context.Context) (string, error) {
+		return c.chronicleCommand(command, func() (string, error) {
+			resolved, err := c.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
+				_, err := c.leaderOfMajority(ctx)
+				return c.status().Members, err
+			})
+			if err != nil {
+				return "", err
+			}
+			return do(c, ctx, resolved)
+		})
+	})
 }
 
 // command waits until no other command runs, and then runs fn in the bubble. If ctx ends, the context of fn ends, too.
@@ -92,6 +106,10 @@ var commands = map[string]commandFunc{
 	"step":    (*Cluster).step,
 	"reset":   (*Cluster).reset,
 
+	"timeline": (*Cluster).showTimeline,
+	"expect":   (*Cluster).expect,
+	"check":    (*Cluster).check,
+
 	"start":   onMember((*Cluster).start),
 	"stop":    onMember((*Cluster).stop),
 	"restart": onMember((*Cluster).restart),
@@ -99,6 +117,11 @@ var commands = map[string]commandFunc{
 	"pause":   onMember((*Cluster).pause),
 	"resume":  onMember((*Cluster).resume),
 	"wipe":    onMember((*Cluster).wipe),
+
+	"client":  (*Cluster).addProgram,
+	"crash":   (*Cluster).crash,
+	"isolate": (*Cluster).isolate,
+	"fail":    (*Cluster).fail,
 
 	"cut":  onMember((*Cluster).cut),
 	"join": onMember((*Cluster).join),
@@ -200,7 +223,7 @@ func onRunning(do memberFunc) commandFunc {
 		if err := c.mustRun(m); err != nil {
 			return "", err
 		}
-		if c.faults.cut[m.Name] {
+		if c.faults.cut.has(m) {
 			return "", verbs.Conflict("%s is cut off; join it first", m.Name)
 		}
 		return do(c, m, command)
@@ -238,7 +261,7 @@ func (c *Cluster) mustRun(m *cluster.Member) error {
 	switch {
 	case !runs(m):
 		return verbs.Conflict("%s is stopped; start it first", m.Name)
-	case c.faults.paused[m.Name]:
+	case c.faults.paused.has(m):
 		return verbs.Conflict("%s is paused; resume it first", m.Name)
 	}
 	return nil
@@ -272,9 +295,9 @@ func (c *Cluster) majority() error {
 		switch {
 		case !runs(m):
 			missing = append(missing, m.Name+" is stopped")
-		case c.faults.paused[m.Name]:
+		case c.faults.paused.has(m):
 			missing = append(missing, m.Name+" is paused")
-		case c.faults.cut[m.Name]:
+		case c.faults.cut.has(m):
 			missing = append(missing, m.Name+" is cut off")
 		}
 	}
@@ -308,7 +331,7 @@ const quorumTimeout = 10 * time.Second
 
 // connected returns the members that are running and not cut off.
 func (c *Cluster) connected() []*cluster.Member {
-	return slices.DeleteFunc(c.running(), func(m *cluster.Member) bool { return c.faults.cut[m.Name] })
+	return slices.DeleteFunc(c.running(), func(m *cluster.Member) bool { return c.faults.cut.has(m) })
 }
 
 // client returns a client for a connected member if there is one, otherwise for any running member.
@@ -345,6 +368,14 @@ func (c *Cluster) leader(ctx context.Context) (*cluster.Member, error) {
 		}
 	}
 	return nil, verbs.Conflict("the leader has just changed; try again")
+}
+
+// leaderOfMajority is like leader, but returns an error at once if a majority is missing.
+func (c *Cluster) leaderOfMajority(ctx context.Context) (*cluster.Member, error) {
+	if err := c.majority(); err != nil {
+		return nil, err
+	}
+	return c.leader(ctx)
 }
 
 // settle waits until all connected members have applied the same entries, so that clients see the effect of a command on every member.

@@ -128,6 +128,9 @@ func TestEveryVerb(t *testing.T) {
 		{"clock 0", "stands still"}, {"clock 60", "60 times"}, {"clock 1", ""},
 		{"hold", "held"}, {"status", "time is held"}, {"step", "no message arrived"}, {"release", "runs again"}, {"message-delay 5ms", "takes 5ms"},
 		{"advance 2h", "2h0m0s passed"}, {"advance until=idle", "passed"},
+		{"expect a", "a=value"}, {"check", "have stayed"}, {"timeline", "put a=value"},
+		{"client a", "127.0.0.1:"}, {"isolate a", "hang"}, {"crash a", "has crashed"},
+		{"fail hang prefix=none", "next matching request"},
 		{"cut 2", "m2 is cut off"}, {"join 2", "connected"},
 		{"slow-link 1 2 20ms", "take 20ms"}, {"narrow-link 1 100000", "100000 bytes"}, {"lose-messages 1 2", "broken"}, {"heal", "no faults"},
 		{"fill-disk 1", "full"}, {"empty-disk 1", "free"}, {"slow-disk 1 5ms", "5ms longer"}, {"slow-disk 1 0s", ""}, {"set-clock 1 -2h", "2h0m0s behind"},
@@ -234,6 +237,23 @@ func TestMissingMajority(t *testing.T) {
 	do(t, c, "kill 1")
 	if _, err := try(t, c, "advance until=leader"); err == nil || !strings.Contains(err.Error(), "no leader for 5m0s") {
 		t.Errorf("messages that take 10 s: %v", err)
+	}
+}
+
+func TestMembersByRole(t *testing.T) {
+	c, _ := start(t, frozen)
+	for _, step := range [][2]string{
+		{"lead 2", ""}, {"pause follower", "m1 is paused"}, {"resume follower", "m1 continues"}, {"kill leader", "m2 was killed"},
+		{"slow-disk leader 0s", "the disk of m"}, // waits for the election
+		{"start 2", ""}, {"lead m3", ""}, {"cut leader", "m3 is cut off"}, {"join leader", "m3 is connected"},
+		{"reset", ""}, {"kill leader", ""}, {"kill leader", "was killed"},
+	} {
+		if said := do(t, c, step[0]); !strings.Contains(said, step[1]) {
+			t.Errorf("%s: %q, want %q", step[0], said, step[1])
+		}
+	}
+	if _, err := try(t, c, "kill leader"); err == nil || !strings.Contains(err.Error(), "a majority of the members is missing") {
+		t.Errorf("without a leader: %v", err)
 	}
 }
 
