@@ -35,6 +35,7 @@ type readRound struct {
 	done  chan struct{}
 	err   error  // set before done is closed
 	index uint64 // the read index; set when it is known
+	first uint64 // the ID of the first request that was sent after all of these reads had begun
 }
 
 func (r *readRound) finish(err error) {
@@ -64,7 +65,7 @@ type readIndexer struct {
 	applied *atomic.Uint64 // indexes.applied
 	shared  *readRounds
 
-	// requested are the rounds that wait for the answer to the latest request.
+	// requested are the rounds that wait for the answer to a request, oldest first.
 	requested []*readRound
 	// id is the ID of the latest request. No two requests of a member have the same ID, not even after a restart.
 	id uint64
@@ -119,6 +120,7 @@ func (r *readIndexer) accept() {
 		return
 	}
 	if next := r.shared.takeNext(); next != nil {
+		next.first = r.id + 1
 		r.requested = append(r.requested, next)
 	}
 	if len(r.requested) == 0 {
@@ -134,16 +136,27 @@ func (r *readIndexer) accept() {
 func (r *readIndexer) reissue() { r.issued = time.Time{} }
 
 // handleReadState handles the answer to a request for a read index.
+//
+// If the round trip takes longer than readRetry, every answer arrives after its request was repeated. Such an answer still serves the reads that
+// had begun before this request, but not the later ones.
 func (r *readIndexer) handleReadState(rs raft.ReadState) {
-	if len(rs.RequestCtx) != 8 || binary.BigEndian.Uint64(rs.RequestCtx) != r.id || r.issued.IsZero() {
-		return // a late answer: the request was repeated in the meantime
+	if len(rs.RequestCtx) != 8 {
+		return
 	}
-	if r.raft.role == raft.StateLeader {
+	id, served := binary.BigEndian.Uint64(rs.RequestCtx), 0
+	for served < len(r.requested) && r.requested[served].first <= id && id <= r.id {
+		served++
+	}
+	if served == 0 {
+		return
+	}
+	if id == r.id && !r.issued.IsZero() && r.raft.role == raft.StateLeader {
 		r.raft.leader.confirm(r.issued)
 	}
-	r.shared.await(r.requested, rs.Index, r.applied)
-	clear(r.requested)
-	r.requested, r.issued = r.requested[:0], time.Time{}
+	r.shared.await(r.requested[:served], rs.Index, r.applied)
+	if r.requested = slices.Delete(r.requested, 0, served); len(r.requested) == 0 {
+		r.issued = time.Time{}
+	}
 }
 
 // await finishes the given rounds as soon as this member has applied the log up to index.

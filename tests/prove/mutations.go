@@ -136,6 +136,12 @@ func logMutations() []mutation {
 		mutated: "r.mu.applying[i].index <= applied+1; i++",
 		tests:   []suite{{"raftnode", "TestReadsShareRoundsAndSeeWrites|TestReadWaitsForApply"}},
 	}, {
+		what:    "stale read: the late answer to an earlier request serves a later read",
+		file:    "raftnode/read.go",
+		old:     "r.requested[served].first <= id && id <= r.id",
+		mutated: "id <= r.id",
+		tests:   []suite{{"raftnode", "TestLateAnswer"}},
+	}, {
 		what:    "stale read: a leader that is cut off answers a follower that is cut off with it",
 		file:    "raftnode/read.go",
 		old:     "len(voters) <= 3 && slices.Contains(voters, a) && slices.Contains(voters, b)",
