@@ -59,6 +59,10 @@ func (e *endpoints) open(services rpc.Deps, peers *grpc.Server, m *metrics.Metri
 	if e.tracer != nil {
 		options.ServerOptions = append(options.ServerOptions, e.tracer.ServerOption())
 	}
+	if i, intercepts := e.tracer.(tracing.Interceptor); intercepts {
+		unary, stream := i.Interceptors()
+		options.ServerOptions = append(options.ServerOptions, grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream))
+	}
 	if e.clients, err = rpc.NewServer(services, options); err != nil {
 		return err
 	}

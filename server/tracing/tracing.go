@@ -23,3 +23,9 @@ type Tracer interface {
 	// Close sends the remaining spans, for at most a few seconds, and stops the tracer.
 	Close()
 }
+
+// Interceptor is a Tracer that also changes calls, for example to cause faults in tests.
+type Interceptor interface {
+	Tracer
+	Interceptors() (grpc.UnaryServerInterceptor, grpc.StreamServerInterceptor)
+}

@@ -78,11 +78,14 @@ type observer struct {
 	member string
 }
 
-var _ tracing.Tracer = observer{}
+var _ tracing.Interceptor = observer{}
 
 // ServerOption implements tracing.Tracer.
-func (o observer) ServerOption() grpc.ServerOption {
-	return joinOptions(grpc.StatsHandler(o), grpc.ChainUnaryInterceptor(o.unary), grpc.ChainStreamInterceptor(o.stream))
+func (o observer) ServerOption() grpc.ServerOption { return grpc.StatsHandler(o) }
+
+// Interceptors implements tracing.Interceptor.
+func (o observer) Interceptors() (grpc.UnaryServerInterceptor, grpc.StreamServerInterceptor) {
+	return o.unary, o.stream
 }
 
 // Close implements tracing.Tracer.
