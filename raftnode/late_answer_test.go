@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // An answer serves the reads that had begun before its request. A write may have been acknowledged before a later read began.
@@ -21,5 +22,15 @@ func TestLateAnswer(t *testing.T) {
 			t.Fatalf("after the answer to request %d, the read indexes are %d and %d; request in progress: %v", c.request, earlier.index, later.index,
 				!r.issued.IsZero())
 		}
+	}
+}
+
+// The only voter has just been elected. Its commit index may be from before its restart, so raft must not get the request of a learner yet.
+func TestEarlyRequestOfLearner(t *testing.T) {
+	state := &raftState{role: raft.StateLeader, conf: configurations{{conf: &raftpb.ConfState{Voters: []uint64{1}, Learners: []uint64{2}}}}}
+	r := &readIndexer{raft: state}
+	early := r.isTooEarly()
+	if state.termCommitted = true; !early || r.isTooEarly() {
+		t.Errorf("the request is dropped before the first commit: %v, and after it: %v", early, r.isTooEarly())
 	}
 }

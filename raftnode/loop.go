@@ -203,7 +203,7 @@ func (l *loop) stepPeer(m *raftpb.Message) {
 		l.stepForwarded(m)
 		return
 	case raftpb.MsgReadIndex:
-		if l.readIndexer.answer(m) {
+		if l.readIndexer.isTooEarly() || l.readIndexer.answer(m) {
 			return
 		}
 	case raftpb.MsgApp:

@@ -215,6 +215,12 @@ func (r *readIndexer) answer(m *raftpb.Message) bool {
 	return true
 }
 
+// isTooEarly reports whether a learner's request for a read index has to be dropped, so that the learner repeats it. Raft would answer it with an
+// outdated commit index, for the same reason as in accept.
+func (r *readIndexer) isTooEarly() bool {
+	return r.raft.role == raft.StateLeader && !r.raft.termCommitted && len(r.raft.conf.inForce().GetVoters()) == 1
+}
+
 // mayAnswer reports whether this member may answer a request for a read index without asking other members. This is the case if it is the
 // leader, and forms a majority together with the member that sent the request.
 //
