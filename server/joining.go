@@ -5,12 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
@@ -37,11 +34,15 @@ func startJoined(ctx context.Context, cfg *config.Config, opts Options) (*Server
 			})
 		}
 	}
-	once, err := forcesOnce(cfg, opts.Disk.Files())
-	if err != nil {
-		return nil, err
+	if own.ForceNewClusterOn != "" && own.ForceNewClusterOn == own.Name && !own.ForceNewCluster {
+		err := stopped(&own, opts, func(o boot.Options, listen boot.Listen) (err error) {
+			own.ForceNewCluster, err = boot.MajorityIsLost(ctx, o, listen)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
-	own.ForceNewCluster = own.ForceNewCluster || once
 	for {
 		if err := becomeMember(ctx, &own, opts); err != nil {
 			return nil, err
@@ -80,26 +81,6 @@ func becomeMember(ctx context.Context, cfg *config.Config, opts Options) error {
 	return stopped(cfg, opts, func(o boot.Options, listen boot.Listen) error {
 		return settings{cfg, opts.Clients}.foundOrJoin(ctx, o, listen)
 	})
-}
-
-// forcedName is the name of a file in the data directory. It exists while the member is started again and again with the same
-// --force-new-cluster-on.
-const forcedName = "forced-new-cluster"
-
-// forcesOnce reports whether --force-new-cluster-on applies to this start. A second time, the member would split a cluster that has recovered.
-func forcesOnce(cfg *config.Config, files vfs.FS) (bool, error) {
-	path := filepath.Join(cfg.DataDir, forcedName)
-	_, err := os.Stat(path)
-	switch spent, named := err == nil, cfg.ForceNewClusterOn != "" && cfg.ForceNewClusterOn == cfg.Name; {
-	case spent && !named:
-		return false, os.Remove(path)
-	case spent || !named:
-		return false, nil
-	}
-	if err := files.MkdirAll(cfg.DataDir, boot.DirMode); err != nil {
-		return false, err
-	}
-	return true, vfs.WriteFile(files, path+".tmp", path, nil)
 }
 
 func errHasLeft(cfg *config.Config) error {

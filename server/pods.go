@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -83,8 +84,9 @@ func (p *pods) dropEnded(ctx context.Context, surplus []member.Member) error {
 
 // leave is called before this member stops. It removes the member from the cluster if its pod is surplus.
 //
-// Several pods may do this at the same time. Each of them keeps voting until it has been removed, and Kubernetes kills it if that takes longer
-// than the grace period. Surplus members that have already ended go first: the cluster would otherwise depend on them.
+// Several pods may be stopped at the same time. They leave one after the other, beginning with the highest number. Otherwise, each of them would
+// count on the others for the majority that has to remain. Surplus members that have already ended go first, for the same reason. A pod keeps
+// voting until it has been removed, and Kubernetes kills it if that takes longer than the grace period.
 func (p *pods) leave(life *lifetime) {
 	if p.set == nil || life.isStopping() {
 		return
@@ -102,7 +104,11 @@ func (p *pods) leave(life *lifetime) {
 		}
 		ctx := context.Background() // each proposal has a timeout
 		err := p.dropEnded(ctx, surplus)
-		if err == nil {
+		switch {
+		case err != nil:
+		case surplus[0].ID != p.members.ID:
+			err = fmt.Errorf("%s has to leave first", surplus[0].Name)
+		default:
 			err = p.members.Drop(ctx, p.members.ID)
 		}
 		if err == nil {

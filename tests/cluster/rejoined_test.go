@@ -155,7 +155,7 @@ func TestNoFoundingBesideOldData(t *testing.T) {
 }
 
 // All machines have --force-new-cluster-on with the name of the survivor, and keep the flag. A later restart must not remove the others again.
-func TestForcedOnce(t *testing.T) {
+func TestForcedOnlyAfterLoss(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
 		c.Put("k", "v")
@@ -175,6 +175,18 @@ func TestForcedOnce(t *testing.T) {
 		}
 		expectVoters(t, c, 5*time.Minute, "m0 m1 m2")
 		survivor.Restart()
+		for _, m := range c.Members() {
+			m.Stop()
+		}
+		survivor.Run() // nobody answers it
+		time.Sleep(time.Minute)
+		for _, m := range []*cluster.Member{c.Member(0), c.Member(2)} {
+			if len(survivor.Server().Members()) != 3 {
+				t.Fatal("the survivor has removed members that were only stopped")
+			}
+			m.Run()
+			m.AwaitReady()
+		}
 		if v, _ := c.Get("k"); v != "v" || len(survivor.Server().Members()) != 3 {
 			t.Errorf("k is %q, and the members are %v", v, survivor.Server().Members())
 		}

@@ -34,10 +34,10 @@ func joiningMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestNoFoundingBesideOldData"}},
 	}, {
 		what:    "joining: --force-new-cluster-on removes the other members at every start",
-		file:    "server/joining.go",
-		old:     "case spent || !named:",
-		mutated: "case !named:",
-		tests:   []suite{{"tests/cluster", "TestForcedOnce"}},
+		file:    "server/boot/lost_majority.go",
+		old:     "if !c.hasLeader && c.empty > 0 && 2*c.empty >= c.machines {",
+		mutated: "if c.machines > 0 {",
+		tests:   []suite{{"tests/cluster", "TestForcedOnlyAfterLoss"}},
 	}, {
 		what:    "joining: a voter is removed although another one has just lost power",
 		file:    "raftnode/transport/transport.go",

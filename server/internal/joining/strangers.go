@@ -17,38 +17,48 @@ import (
 
 // CallStrangers calls the machines in --join that are not members, until ctx ends. If all machines in the list have lost their data, nothing else
 // keeps them from founding a second cluster. They wait only shortly for such a call (see boot.Join), so they are called as often as the transport
-// calls a member that is down. It is enough that the leader does this, if there is one.
+// calls a member that is down. It is enough that the leader does this, if there is one. In a StatefulSet, all members do it, because each of them
+// has to know its Rival.
 func (m *Member) CallStrangers(ctx context.Context) {
-	aliases := map[string]time.Time{} // the entries at which a member has answered, although it is listed with another URL
+	clusters := map[string]uint64{}    // of the strangers, according to their last answers
+	answered := map[string]time.Time{} // when a stranger has last answered as a member of this cluster, which lists it with another URL
 	for pace.Sleep(ctx, m.Settings.ElectionTimeout/2) == nil {
-		maps.DeleteFunc(aliases, func(_ string, answered time.Time) bool { return time.Since(answered) > checkInterval })
-		answers := map[string]*peerpb.JoiningAnswer{}
-		if m.IsLeader() || !m.HasLeader() {
-			m.askAll(ctx, slices.DeleteFunc(m.strangers(), func(u string) bool { return !aliases[u].IsZero() }), answers)
+		if m.HasLeader() && !m.IsLeader() && m.Settings.JoinStatefulSet == "" {
+			continue
 		}
-		var rival error
+		strangers := m.strangers()
+		maps.DeleteFunc(clusters, func(u string, _ uint64) bool { return !slices.Contains(strangers, u) })
+		maps.DeleteFunc(answered, func(_ string, at time.Time) bool { return time.Since(at) > checkInterval })
+		answers := map[string]*peerpb.JoiningAnswer{}
+		m.askAll(ctx, slices.DeleteFunc(strangers, func(u string) bool { return !answered[u].IsZero() }), answers)
 		for u, a := range answers {
-			switch from := a.GetFrom(); {
-			case from.GetClusterId() == m.ClusterID:
-				aliases[u] = time.Now()
-			case from.GetHasLeader():
-				rival = fmt.Errorf("%s is one of this cluster's machines, but belongs to cluster %s, which accepts writes, too. Decide which "+
-					"of the two has the right data, and delete the data of the other one", u, identity.Hex(from.ClusterId))
+			if a == nil {
+				continue
+			}
+			if clusters[u] = a.From.ClusterId; a.From.ClusterId == m.ClusterID {
+				answered[u] = time.Now()
 			}
 		}
-		m.setRival(rival)
+		m.findRival(clusters)
 	}
 }
 
-// Rival returns an error while a machine in --join belongs to another cluster that has a leader. This happens if a machine without data was
-// started with a list that contained only itself.
+// Rival returns an error while a machine in --join belongs to another cluster. This happens if a machine without data was started with a list
+// that contained only itself.
 func (m *Member) Rival() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.rival
 }
 
-func (m *Member) setRival(rival error) {
+func (m *Member) findRival(clusters map[string]uint64) {
+	var rival error
+	for u, cluster := range clusters {
+		if cluster != 0 && cluster != m.ClusterID {
+			rival = fmt.Errorf("%s is one of this cluster's machines, but has the data of cluster %s. If that is intended, remove it from --join. "+
+				"Otherwise, decide which of the two clusters is right, and delete the data of the other one", u, identity.Hex(cluster))
+		}
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if rival != nil && m.mu.rival == nil {

@@ -139,12 +139,15 @@ func (s *Set) ordinal(m member.Member) (int, bool) {
 }
 
 // Surplus returns the members whose pods do not exist with the given number of replicas. No member is surplus with 0 replicas: that only switches
-// the cluster off, and it continues when the pods return.
+// the cluster off, and it continues when the pods return. The member with the highest number comes first.
 func (s *Set) Surplus(members []member.Member, replicas int) []member.Member {
-	return slices.DeleteFunc(slices.Clone(members), func(m member.Member) bool {
+	surplus := slices.DeleteFunc(slices.Clone(members), func(m member.Member) bool {
 		n, isPod := s.ordinal(m)
 		return !isPod || n < replicas || replicas == 0
 	})
+	number := func(m member.Member) int { n, _ := s.ordinal(m); return n }
+	slices.SortFunc(surplus, func(a, b member.Member) int { return number(b) - number(a) })
+	return surplus
 }
 
 // Voters returns the wanted number of voters: one for each replica, and all other voters that exist. So the planner promotes every pod, and never

@@ -98,8 +98,8 @@ func TestSurplusAndVoters(t *testing.T) {
 		voters       int
 	}{
 		{"growing", "store-0 store-1?", 3, "", 3},
-		{"shrinking; the planner must not remove a voter", "store-0 store-1 store-2 store-10?", 1, "store-1 store-2 store-10?", 3},
-		{"the pod that stays must vote before the others can leave", "store-0? store-1 store-2", 1, "store-1 store-2", 3},
+		{"shrinking; the planner must not remove a voter", "store-0 store-1 store-2 store-10?", 1, "store-10? store-2 store-1", 3},
+		{"the pod that stays must vote before the others can leave", "store-0? store-1 store-2", 1, "store-2 store-1", 3},
 		{"switched off, or the API server has never answered", "store-0 store-1 store-2", 0, "", 3},
 		{"other members belong to the operator", "store-0 store-5.elsewhere:2380 store-x store-1-1 other-7", 1, "", 5},
 	} {
