@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -27,7 +28,7 @@ const (
 	// call.
 	callTime = 10 * time.Minute
 	// waitingCallTime is the same limit for calls that wait for other clients, such as Lock, and for each message on a
-	// long-lived stream.
+	// long-lived stream. A call of Lock or Campaign may get more; see contend.
 	waitingCallTime = 100 * time.Millisecond
 )
 
@@ -37,9 +38,8 @@ type calls struct {
 	done func()
 	mu   struct {
 		sync.Mutex
-		open int
-		// deadline is the virtual time at which a frozen clock stops even if calls are still open.
-		deadline time.Time
+		// deadlines has an element for each open call: the virtual time after which a frozen clock no longer runs for it.
+		deadlines []time.Time
 	}
 }
 
@@ -48,16 +48,13 @@ type calls struct {
 func (c *calls) begin(atMost time.Duration) (end func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.open++
-	if until := time.Now().Add(atMost); until.After(c.mu.deadline) {
-		c.mu.deadline = until
-	}
+	deadline := time.Now().Add(atMost)
+	c.mu.deadlines = append(c.mu.deadlines, deadline)
 	return sync.OnceFunc(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.mu.open--; c.mu.open == 0 {
-			c.mu.deadline = time.Time{}
-		}
+		i := slices.IndexFunc(c.mu.deadlines, deadline.Equal)
+		c.mu.deadlines = slices.Delete(c.mu.deadlines, i, i+1)
 		c.done()
 	})
 }
@@ -66,10 +63,10 @@ func (c *calls) begin(atMost time.Duration) (end func()) {
 func (c *calls) need(now time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.open == 0 {
+	if len(c.mu.deadlines) == 0 {
 		return 0
 	}
-	return max(0, c.mu.deadline.Sub(now))
+	return max(0, slices.MaxFunc(c.mu.deadlines, time.Time.Compare).Sub(now))
 }
 
 // observer observes the calls that a member receives. It is installed as the member's tracer.
@@ -173,7 +170,7 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 			return
 		}
 		c.answeredLocked()
-		c.mu.end = o.bubble.calls.begin(o.timeForLocked(c, event.Payload))
+		c.mu.end = o.bubble.calls.begin(c.timeForLocked(event.Payload))
 		c.mu.received = true
 		if request, ok := event.Payload.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
 			o.timeline.ask(c.from.name, requestText(request.GetCreateRequest()))("")
@@ -202,8 +199,8 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 //
 // A client usually waits for the first renewal on a stream, so that renewal may take as long as an election. Later ones arrive in the
 // background, and must not move the clock that far.
-func (o observer) timeForLocked(c *call, message any) time.Duration {
-	if renewal, ok := message.(*pb.LeaseKeepAliveRequest); ok && !c.mu.received && !o.leases.isAbandoned(renewal.ID) {
+func (c *call) timeForLocked(message any) time.Duration {
+	if _, ok := message.(*pb.LeaseKeepAliveRequest); ok && !c.mu.received {
 		return quorumTimeout
 	}
 	return c.atMost

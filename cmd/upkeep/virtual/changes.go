@@ -26,6 +26,8 @@ type changes struct {
 		keysOf   map[int64]map[string]bool // the inverse of leaseOf
 		expected map[string][]byte
 		diverged []string
+		// listeners maps the channels of the method deletions to their prefixes.
+		listeners map[chan struct{}]string
 	}
 }
 
@@ -83,6 +85,35 @@ func (c *changes) applyLocked(who string, request, response any) {
 	}
 }
 
+// deletions returns a channel that receives a value when a key with the prefix may have been deleted, until stop is called.
+func (c *changes) deletions(prefix string) (deleted <-chan struct{}, stop func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.listeners == nil {
+		c.mu.listeners = map[chan struct{}]string{}
+	}
+	listener := make(chan struct{}, 1)
+	c.mu.listeners[listener] = prefix
+	return listener, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.mu.listeners, listener)
+	}
+}
+
+// removeLocked records that a key was deleted.
+func (c *changes) removeLocked(key string) {
+	c.attachLocked(key, 0)
+	for listener, prefix := range c.mu.listeners {
+		if strings.HasPrefix(key, prefix) {
+			select {
+			case listener <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
 // attachLocked records the lease of a key. The lease is 0 if the key has none, or was deleted.
 func (c *changes) attachLocked(key string, lease int64) {
 	delete(c.mu.keysOf[c.mu.leaseOf[key]], key)
@@ -104,14 +135,14 @@ func (c *changes) writtenLocked(who string, key, value []byte) {
 
 func (c *changes) deletedLocked(who string, first, end []byte) {
 	if len(end) == 0 {
-		c.attachLocked(string(first), 0)
+		c.removeLocked(string(first))
 		c.divergedLocked(string(first), who+" has deleted it")
 		return
 	}
 	inRange := func(key string) bool { return key >= string(first) && (string(end) == "\x00" || key < string(end)) }
 	for key := range c.mu.leaseOf {
 		if inRange(key) {
-			c.attachLocked(key, 0)
+			c.removeLocked(key)
 		}
 	}
 	for key := range c.mu.expected {
@@ -128,7 +159,7 @@ func (c *changes) keysLocked(lease int64) []string {
 
 func (c *changes) detachLocked(lease int64, reason string) {
 	for _, key := range c.keysLocked(lease) {
-		delete(c.mu.leaseOf, key)
+		c.removeLocked(key)
 		c.divergedLocked(key, reason)
 	}
 	delete(c.mu.keysOf, lease)

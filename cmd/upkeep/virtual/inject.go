@@ -130,7 +130,7 @@ func (i *injector) heal() {
 }
 
 // suffer executes a request of a call under the fault.
-func (f fault) suffer(ctx context.Context, c *call, execute func() (any, error)) (any, error) {
+func (f fault) suffer(ctx context.Context, c *call, open *calls, execute func() (any, error)) (any, error) {
 	switch f.kind {
 	case verbs.Unavailable:
 		return nil, raftnode.ErrNoLeader
@@ -156,6 +156,7 @@ func (f fault) suffer(ctx context.Context, c *call, execute func() (any, error))
 		if limited && time.Until(deadline) <= delay {
 			delay, response, err = time.Until(deadline)-time.Millisecond, nil, raftnode.ErrTimeout
 		}
+		defer open.begin(callTime)() // the call may have no time left, or less than the delay
 		select {
 		case <-time.After(delay):
 		case <-ctx.Done():

@@ -15,6 +15,8 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
+	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
@@ -29,7 +31,7 @@ func (o observer) unary(ctx context.Context, request any, info *grpc.UnaryServer
 	}
 	answered := o.timeline.ask(c.from.name, cmp.Or(requestText(request), path.Base(info.FullMethod)))
 	f, applied := o.faultOf(c, request), false
-	response, err := f.suffer(ctx, c, func() (any, error) {
+	response, err := f.suffer(ctx, c, &o.bubble.calls, func() (any, error) {
 		response, err := o.execute(ctx, c, request, info, handler)
 		applied = err == nil
 		return response, err
@@ -67,6 +69,10 @@ func (o observer) execute(ctx context.Context, c *call, request any, info *grpc.
 	case *pb.LeaseRevokeRequest:
 		o.ledger.revoking(r.ID, c.from)
 		defer o.ledger.revoking(r.ID, nil)
+	case *v3lockpb.LockRequest:
+		defer o.contend(r.Name, r.Lease)()
+	case *v3electionpb.CampaignRequest:
+		defer o.contend(r.Name, r.Lease)()
 	}
 	if response, err = handler(ctx, request); err != nil {
 		return nil, err
@@ -106,7 +112,7 @@ func (o observer) stream(service any, stream grpc.ServerStream, info *grpc.Strea
 	case c.keeps:
 		c.from.streams.Add(1)
 		defer c.from.streams.Add(-1)
-		stream = renewalStream{stream, &o.leases}
+		stream = renewalStream{stream, c, &o.leases}
 	}
 	return handler(service, stream)
 }
@@ -114,6 +120,7 @@ func (o observer) stream(service any, stream grpc.ServerStream, info *grpc.Strea
 // renewalStream is a stream of renewals. It loses those of the leases that the command "crash" has abandoned.
 type renewalStream struct {
 	grpc.ServerStream
+	call   *call
 	leases *leases
 }
 
@@ -123,5 +130,6 @@ func (s renewalStream) RecvMsg(message any) error {
 		if request, ok := message.(*pb.LeaseKeepAliveRequest); err != nil || !ok || !s.leases.isAbandoned(request.ID) {
 			return err
 		}
+		s.call.answered() // a frozen clock must not run for this renewal
 	}
 }
