@@ -125,12 +125,17 @@ func TestRenewerIsReachable(t *testing.T) {
 	}
 }
 
+// TestClientOfPausedMemberEnds closes a connection as the end of a process does. Client.Close would announce the end with a GOAWAY frame.
 func TestClientOfPausedMemberEnds(t *testing.T) {
 	c, _ := start(t, frozen)
-	client := connectTo(t, c, 1)
+	conn := must(net.Dial("tcp", c.Endpoints()[0]))
+	client := must(clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialOptions: []grpc.DialOption{
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return conn, nil }),
+	}}))
+	defer client.Close()
 	keepAlive(t, client, "a")
 	do(t, c, "pause 1")
-	client.Close()
+	conn.Close()
 	do(t, c, "advance 30s")
 	if count(t, connectTo(t, c, 2), "a") != 0 {
 		t.Error("the lease of a client that has ended was renewed")
