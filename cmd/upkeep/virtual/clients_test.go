@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // named returns a client with endpoints of its own. arguments are those of the command "client".
@@ -126,6 +127,25 @@ func TestSecondLease(t *testing.T) {
 	do(t, c, "advance 1m")
 	if n := count(t, a, "locks/"); n != 2 {
 		t.Errorf("%d of 2 leases have survived", n)
+	}
+}
+
+// TestLateFirstRenewal checks that the command "advance" waits for etcd's client if a busy machine delays its first renewal.
+func TestLateFirstRenewal(t *testing.T) {
+	c, _ := start(t, frozen)
+	a := named(t, c, "a")
+	begin := virtual.RealTime()
+	lease := must(a.Grant(request(t), 10)).ID
+	time.Sleep(2 * promptRenewal)
+	// The test itself may be delayed for longer than the command has to wait.
+	if !c.ledger.expectsRenewal() && virtual.RealTime()-begin < slowRenewal {
+		t.Error("the command would not wait for the first renewal")
+	}
+	must(a.KeepAliveOnce(request(t), lease))
+	must(a.Grant(request(t), 10))
+	do(t, c, "isolate a")
+	if c.ledger.expectsRenewal() {
+		t.Error("the command would wait for a renewal that cannot arrive")
 	}
 }
 

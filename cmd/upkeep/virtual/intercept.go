@@ -82,7 +82,7 @@ func (o observer) execute(ctx context.Context, c *call, request any, info *grpc.
 		o.revoked(revoke.ID) // the member may report the entry as applied only after it has answered
 	}
 	if granted, ok := response.(*pb.LeaseGrantResponse); ok {
-		o.ledger.granted(granted.ID, c.from, firstRenewalDelay(ctx, c))
+		o.ledger.granted(granted.ID, c.from, o.firstRenewalDelay(ctx, c))
 		if c.from.keep == verbs.KeepGranted {
 			o.leases.renewed(c, o.member, granted.ID)
 			o.leases.answered(c, granted.ID, granted.TTL)
@@ -92,12 +92,12 @@ func (o observer) execute(ctx context.Context, c *call, request any, info *grpc.
 }
 
 // firstRenewalDelay returns how long the command "advance" waits for the first renewal of a lease that was granted in a call.
-func firstRenewalDelay(ctx context.Context, c *call) time.Duration {
+func (o observer) firstRenewalDelay(ctx context.Context, c *call) time.Duration {
 	agent := strings.Join(metadata.ValueFromIncomingContext(ctx, "user-agent"), " ")
 	switch {
-	case c.conn == nil || c.from.isShared() || c.from.keep == verbs.KeepGranted:
+	case c.conn == nil || c.from.isShared() || c.from.keep == verbs.KeepGranted || o.settings.StrictLeases:
 		return 0
-	case c.from.streams.Load() > 0 || strings.Contains(agent, "grpc-node"):
+	case c.from.streams.Load() > 0 || strings.Contains(agent, "grpc-go") || strings.Contains(agent, "grpc-node"):
 		return slowRenewal
 	}
 	return promptRenewal

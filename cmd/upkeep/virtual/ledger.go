@@ -24,10 +24,11 @@ type grant struct {
 
 // A library that renews a lease in the background sends the first renewal shortly after the grant. These are the longest delays, in real time.
 const (
-	// promptRenewal is for a library that starts at once.
+	// promptRenewal is for a library that is not known to renew in the background. It is short, because a test waits this long for a
+	// lease that is never renewed.
 	promptRenewal = 30 * time.Millisecond
-	// slowRenewal is for etcd's Go client if its stream is already open, because it then sends renewals twice a second. It is also for
-	// the npm package etcd3, which may first connect to another member.
+	// slowRenewal is for etcd's Go client, the npm package etcd3, and any client whose stream is already open. The Go client sends
+	// renewals twice a second, and both may first connect to another member.
 	slowRenewal = time.Second
 )
 
@@ -72,7 +73,7 @@ func (l *ledger) expectsRenewal() bool {
 	defer l.mu.Unlock()
 	now := virtual.RealTime()
 	for _, g := range l.leases {
-		if !g.renewed && now < g.firstRenewal && !g.owner.crashed.Load() {
+		if !g.renewed && now < g.firstRenewal && !g.owner.crashed.Load() && !g.owner.isolated.Load() {
 			return true
 		}
 	}
