@@ -66,6 +66,33 @@ func TestClockStandsWhileContenderWaits(t *testing.T) {
 	}
 }
 
+// TestWaitingContenderEnds checks that a call that waits for another client ends with its member, and with a reset.
+func TestWaitingContenderEnds(t *testing.T) {
+	c, _ := start(t, frozen)
+	for _, line := range []string{"reset", "kill 2"} {
+		do(t, c, "lead 1")
+		client := connectTo(t, c, 1)
+		put(t, client, "q/holder")
+		waiting := contend(t, dial(t, strings.Split(do(t, c, "client a"), ",")[1]), "Lock", newLease(t, client))
+		await(t.Context(), time.Minute, func() bool { return count(t, client, "q/") == 2 })
+		do(t, c, "advance 1s")
+		do(t, c, line)
+		if err := <-waiting; err == nil {
+			t.Errorf("after %s, the contender has got the lock", line)
+		}
+		await(t.Context(), time.Minute, func() bool {
+			c.changes.mu.Lock()
+			defer c.changes.mu.Unlock()
+			return len(c.changes.mu.listeners) == 0
+		})
+		before := *status(t, c).Time
+		put(t, client, "k")
+		if passed := status(t, c).Time.Sub(before); passed > time.Second {
+			t.Errorf("after %s, %v passed", line, passed)
+		}
+	}
+}
+
 // TestContenderGetsTime checks that a frozen clock runs for a call of Lock or Campaign that does not wait for another client.
 func TestContenderGetsTime(t *testing.T) {
 	for _, fault := range []string{"fail late 3s", "kill 1", "slow-link 1 2 200ms"} {
@@ -94,13 +121,13 @@ func TestLostRenewalsTakeNoTime(t *testing.T) {
 	before := *status(t, c).Time
 	stream := must(etcdserverpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(request(t)))
 	for range 5 {
-		for _, lease := range []clientv3.LeaseID{kept, lost} {
+		for _, lease := range []clientv3.LeaseID{lost, kept} {
 			if err := stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(lease)}); err != nil {
 				t.Fatal(err)
 			}
+			put(t, client, "k")
 		}
 		must(stream.Recv())
-		put(t, client, "k")
 	}
 	if passed := status(t, c).Time.Sub(before); passed >= waitingCallTime {
 		t.Errorf("%v passed", passed)
