@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import contextlib
 import http.client
 import json
 import os
@@ -72,11 +73,15 @@ class Cluster(Verbs):
         """Addresses for one more client, as host:port. Each use returns new ones, so that crash can tell the clients apart."""
         return self.client()
 
-    def client(self, name: str | None = None, *, keep: Literal["streamed", "renewed", "granted"] = "renewed") -> list[str]:
+    def client(self, name: str | None = None, *, keep: Literal["streamed", "renewed", "granted"] | None = None) -> list[str]:
         """Return the endpoints of the client with this name. They are closed by reset.
 
         keep says which leases survive advance: those with an open stream of renewals, those that were renewed at least once, or all.
+        The default is "renewed" for a new client. An existing client retains its setting.
         """
+        if keep is None:
+            with contextlib.suppress(UpkeepError):  # the client may exist with another setting
+                return self._send("client", name=name, keep="renewed").split(",")
         return self._send("client", name=name, keep=keep).split(",")
 
     def crash(self, client: object = None, *, owner: str | None = None) -> str:

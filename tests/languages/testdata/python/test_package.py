@@ -36,6 +36,10 @@ def test_passes(etcd):
     with pytest.raises(TypeError, match="a client is a name"):
         etcd.crash(object())
     assert "#1 has crashed" in etcd.crash(etcd.endpoints)
+    assert etcd.client("a", keep="granted") == etcd.client("a")
+    assert etcd.client("b") == etcd.client("b", keep="renewed")
+    with pytest.raises(UpkeepError, match="exists with keep=granted"):
+        etcd.client("a", keep="renewed")
 
 
 def test_passes_without_a_cluster(monkeypatch):
