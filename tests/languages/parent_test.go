@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -57,6 +58,41 @@ func TestClusterEndsWithKilledTest(t *testing.T) {
 		output := startWithPipes(t, "python3", append([]string{"-c", forkingTest}, strings.Fields(command)...)...)
 		if text, err := io.ReadAll(output); err != nil || len(text) > 0 {
 			t.Errorf("%s has not ended properly: %v\n%s", command, err, text)
+		}
+	}
+}
+
+// leaving starts two background processes that keep the FIFO $0 open. One of them ignores SIGTERM. Both end with their input, the FIFO $1.
+const leaving = `
+exec 3>"$0" 4<"$1"
+trap '' TERM
+cat <&4 >/dev/null 2>&1 &
+trap - TERM
+cat <&4 &
+`
+
+func TestExploreEndsBackgroundProcesses(t *testing.T) {
+	t.Parallel()
+	needs(t, "sh", "mkfifo")
+	held, input := t.TempDir()+"/held", t.TempDir()+"/input"
+	check(t, exec.CommandContext(t.Context(), "mkfifo", held, input).Run())
+	writer, err := os.OpenFile(input, os.O_RDWR, 0)
+	check(t, err)
+	defer writer.Close()
+	reader, err := syscall.Open(held, syscall.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
+	check(t, err)
+	defer syscall.Close(reader)
+	cmd := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--", "sh", "-c", leaving, held, input)
+	cmd.Env = append(cmd.Environ(), "UPKEEP_FAULTS=1:late") // a single run
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	// A read fails with EAGAIN as long as a process has the FIFO open for writing.
+	for begin := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		if _, err := syscall.Read(reader, make([]byte, 1)); err == nil {
+			return
+		} else if time.Since(begin) > 30*time.Second {
+			t.Fatalf("a background process is still running: %v", err)
 		}
 	}
 }

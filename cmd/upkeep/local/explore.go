@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -152,9 +153,8 @@ func (e *explorer) execute(ctx context.Context, environ ...string) (outcome expl
 	cmd.Env = append(os.Environ(), environ...)
 	cmd.SysProcAttr = child.Attributes(true)
 	cmd.Cancel = func() error { return (&process{cmd: cmd}).kill() }
-	cmd.WaitDelay = longestStop // the command's clusters share its output, and end a moment after it
 	begin := time.Now()
-	output, err := cmd.CombinedOutput()
+	output, err := runGroup(cmd)
 	outcome.Output = string(output)
 	switch {
 	case ctx.Err() != nil:
@@ -171,6 +171,39 @@ func (e *explorer) execute(ctx context.Context, environ ...string) (outcome expl
 		e.limit = max(shortestLimit, slowdown*time.Since(begin))
 	}
 	return outcome, nil
+}
+
+// runGroup runs a command that has its own process group, and returns its output. When the command has ended, runGroup ends its background
+// processes. They may first stop gracefully, so that clusters can delete their data.
+func runGroup(cmd *exec.Cmd) ([]byte, error) {
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer reader.Close()
+	cmd.Stdout, cmd.Stderr = writer, writer
+	err = cmd.Start()
+	writer.Close()
+	if err != nil {
+		return nil, err
+	}
+	var output []byte
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		output, _ = io.ReadAll(reader) // an error also ends the output
+	}()
+	err = cmd.Wait()
+	group := &process{cmd: cmd}
+	group.terminateChildren()
+	select {
+	case <-closed:
+	case <-time.After(longestStop):
+		reader.Close()
+		<-closed
+	}
+	_ = group.kill() // fails only for processes of another user
+	return output, err
 }
 
 var plainWord = regexp.MustCompile(`^[\w./:=,@+-]+$`)

@@ -5,6 +5,7 @@ package local
 import (
 	"errors"
 	"syscall"
+	"time"
 )
 
 // signal sends a signal to the process and its children. It is not an error if the process has already ended.
@@ -18,6 +19,14 @@ func (p *process) signal(s syscall.Signal) error {
 // terminate makes the process stop gracefully. SIGCONT follows because a paused process does not handle SIGTERM.
 func (p *process) terminate() error {
 	return errors.Join(p.signal(syscall.SIGTERM), p.signal(syscall.SIGCONT))
+}
+
+// terminateChildren makes the children of a process that has ended stop gracefully, and waits up to a second for them.
+func (p *process) terminateChildren() {
+	_ = p.terminate() // fails only for processes of another user
+	for begin := time.Now(); syscall.Kill(-p.pid(), 0) == nil && time.Since(begin) < time.Second; {
+		time.Sleep(10 * time.Millisecond)
+	}
 }
 
 func (p *process) kill() error   { return p.signal(syscall.SIGKILL) }

@@ -45,6 +45,9 @@ func (p *process) terminate() error {
 	return errors.Join(err, p.resume())
 }
 
+// terminateChildren does nothing, because Windows cannot signal a group of processes.
+func (p *process) terminateChildren() {}
+
 func (p *process) kill() error {
 	return p.control(func(h windows.Handle) error { return windows.TerminateProcess(h, killedCode) })
 }
