@@ -98,7 +98,9 @@ func methods(except []string) (out []method) {
 func options() (out []verbs.Argument) {
 	for _, m := range methods([]string{"crash", "isolate"}) {
 		for _, a := range m.optional {
-			if a.Field != verbs.Until && !slices.ContainsFunc(out, func(b verbs.Argument) bool { return a.Field == b.Field }) {
+			if i := slices.IndexFunc(out, func(b verbs.Argument) bool { return a.Field == b.Field }); i >= 0 {
+				out[i].Values = slices.Concat(out[i].Values, a.Values)
+			} else if a.Field != verbs.Until {
 				out = append(out, a)
 			}
 		}

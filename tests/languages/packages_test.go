@@ -98,7 +98,7 @@ func TestPackages(t *testing.T) {
 	for language, summary := range map[string]string{
 		"python": `2 failed, 2 passed`,
 		"node":   `# pass 2\n# fail 2`,
-		"go":     `(?s)slow-disk: there is no member 7.*FAIL: TestFailsByExpectation.*PASS: TestPasses .*PASS: TestPassesWithFlags`,
+		"go":     `(?s)slow-disk: there is no member 7.*FAIL: TestFailsByExpectation.*PASS: TestPasses .*PASS: TestPassesWithDeferredRevoke.*PASS: TestPassesWithFlags`,
 		"java":   `2 tests successful.*\n.* 2 tests failed`,
 	} {
 		t.Run(language, func(t *testing.T) {

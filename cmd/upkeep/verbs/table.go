@@ -87,7 +87,8 @@ var Table = []Verb{
 	{Name: "timeline", Takes: []Argument{{Field: Name, Optional: true}}, Virtual: true,
 		Help: "List what has happened since the last reset. With UPKEEP_RECORD, also save the recording under the name."},
 	{Name: "expect", Takes: []Argument{{Field: Key}}, Virtual: true, Help: "Expect that a key keeps its value, or a lock its holder, until check."},
-	{Name: "check", Virtual: true, Help: "End all expectations, and fail if one of them was not met."},
+	{Name: "check", Takes: []Argument{{Field: What, Optional: true, Values: []string{"after-cleanup"}}}, Virtual: true,
+		Help: "End all expectations, and fail if one of them was not met."},
 
 	{Name: "start", Takes: []Argument{{Field: Member}}, Help: "Start a member that has ended."},
 	{Name: "stop", Takes: []Argument{{Field: Member}}, Help: "Stop a member gracefully."},

@@ -24,10 +24,32 @@ type changes struct {
 		sync.Mutex
 		leaseOf  map[string]int64          // the keys that have a lease
 		keysOf   map[int64]map[string]bool // the inverse of leaseOf
-		expected map[string][]byte
-		diverged []string
+		expected map[string]expectation
+		diverged []divergence
 		// listeners maps the channels of the method deletions to their prefixes.
 		listeners map[chan struct{}]string
+	}
+}
+
+// expectation describes a key that the test expects to stay.
+type expectation struct {
+	value  []byte
+	holder string // the name of the client that has the lease of the key, or ""
+}
+
+// divergence is an expectation that was not met.
+type divergence struct {
+	text string
+	// cleanup is set if the holder itself has given up the key, and no command has followed.
+	cleanup bool
+}
+
+// testContinues records that the changes so far do not belong to the cleanup of the test.
+func (c *changes) testContinues() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range c.mu.diverged {
+		c.mu.diverged[i].cleanup = false
 	}
 }
 
@@ -35,7 +57,7 @@ func (c *changes) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.leaseOf, c.mu.keysOf = map[string]int64{}, map[int64]map[string]bool{}
-	c.mu.expected, c.mu.diverged = map[string][]byte{}, nil
+	c.mu.expected, c.mu.diverged = map[string]expectation{}, nil
 }
 
 // contenderKey returns the key of a contender for a lock or in an election.
@@ -128,15 +150,15 @@ func (c *changes) attachLocked(key string, lease int64) {
 }
 
 func (c *changes) writtenLocked(who string, key, value []byte) {
-	if expected, ok := c.mu.expected[string(key)]; ok && !bytes.Equal(value, expected) {
-		c.divergedLocked(string(key), who+" has changed it to "+valueText(value))
+	if expected, ok := c.mu.expected[string(key)]; ok && !bytes.Equal(value, expected.value) {
+		c.divergedLocked(string(key), "", who+" has changed it to "+valueText(value))
 	}
 }
 
 func (c *changes) deletedLocked(who string, first, end []byte) {
 	if len(end) == 0 {
 		c.removeLocked(string(first))
-		c.divergedLocked(string(first), who+" has deleted it")
+		c.divergedLocked(string(first), who, who+" has deleted it")
 		return
 	}
 	inRange := func(key string) bool { return key >= string(first) && (string(end) == "\x00" || key < string(end)) }
@@ -147,7 +169,7 @@ func (c *changes) deletedLocked(who string, first, end []byte) {
 	}
 	for key := range c.mu.expected {
 		if inRange(key) {
-			c.divergedLocked(key, who+" has deleted it")
+			c.divergedLocked(key, who, who+" has deleted it")
 		}
 	}
 }
@@ -157,10 +179,10 @@ func (c *changes) keysLocked(lease int64) []string {
 	return slices.Sorted(maps.Keys(c.mu.keysOf[lease]))
 }
 
-func (c *changes) detachLocked(lease int64, reason string) {
+func (c *changes) detachLocked(lease int64, remover, reason string) {
 	for _, key := range c.keysLocked(lease) {
 		c.removeLocked(key)
-		c.divergedLocked(key, reason)
+		c.divergedLocked(key, remover, reason)
 	}
 	delete(c.mu.keysOf, lease)
 }
@@ -169,7 +191,7 @@ func (c *changes) detachLocked(lease int64, reason string) {
 func (c *changes) revoked(lease int64, who string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.detachLocked(lease, who+" has revoked its lease")
+	c.detachLocked(lease, who, who+" has revoked its lease")
 }
 
 // expired records that a lease has expired, and why.
@@ -177,19 +199,21 @@ func (c *changes) expired(lease int64, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.timeline.note(byCluster, "lease %x expired because %s; deleted %s", lease, reason, listText(c.keysLocked(lease), inspect.KeyText))
-	c.detachLocked(lease, "its lease has expired")
+	c.detachLocked(lease, "", "its lease has expired")
 }
 
-// divergedLocked records that a key has changed, if the test expects it to stay.
-func (c *changes) divergedLocked(key, reason string) {
-	value, ok := c.mu.expected[key]
+// divergedLocked records that a key has changed, if the test expects it to stay. remover names the client that has removed the key, if any.
+func (c *changes) divergedLocked(key, remover, reason string) {
+	expected, ok := c.mu.expected[key]
 	if !ok {
 		return
 	}
 	delete(c.mu.expected, key)
-	text := fmt.Sprintf("the test expects %s to stay, but %s", pairText([]byte(key), value), reason)
+	text := fmt.Sprintf("the test expects %s to stay, but %s", pairText([]byte(key), expected.value), reason)
 	c.timeline.note(">>>", "%s", text)
-	c.mu.diverged = append(c.mu.diverged, fmt.Sprintf("at %s: %s", seconds(c.timeline.elapsed()), text))
+	c.mu.diverged = append(c.mu.diverged, divergence{
+		text: fmt.Sprintf("at %s: %s", seconds(c.timeline.elapsed()), text), cleanup: remover != "" && remover == expected.holder,
+	})
 }
 
 func (c *Cluster) expect(ctx context.Context, command verbs.Command) (string, error) {
@@ -197,17 +221,26 @@ func (c *Cluster) expect(ctx context.Context, command verbs.Command) (string, er
 	if err != nil {
 		return "", err
 	}
+	expected := expectation{value: pair.Value}
+	if pair.Lease != 0 {
+		expected.holder = c.ledger.ownerOf(pair.Lease, c.shared).name
+	}
 	c.changes.mu.Lock()
 	defer c.changes.mu.Unlock()
-	c.changes.mu.expected[string(pair.Key)] = pair.Value
+	c.changes.mu.expected[string(pair.Key)] = expected
 	c.changes.attachLocked(string(pair.Key), pair.Lease)
 	return pairText(pair.Key, pair.Value) + " is expected to stay", nil
 }
 
-func (c *Cluster) check(context.Context, verbs.Command) (string, error) {
+func (c *Cluster) check(_ context.Context, command verbs.Command) (string, error) {
 	c.changes.mu.Lock()
 	defer c.changes.mu.Unlock()
-	diverged := c.changes.mu.diverged
+	var diverged []string
+	for _, d := range c.changes.mu.diverged {
+		if !d.cleanup || command.What != "after-cleanup" {
+			diverged = append(diverged, d.text)
+		}
+	}
 	c.changes.mu.diverged = nil
 	clear(c.changes.mu.expected)
 	if len(diverged) > 0 {

@@ -111,6 +111,7 @@ func (c *Cluster) chronicleCommand(command verbs.Command, run func() (string, er
 	}
 	answered := c.timeline.ask(byTest, command.String())
 	said, err := run()
+	c.changes.testContinues()
 	switch {
 	case err != nil:
 		answered("error: " + err.Error())

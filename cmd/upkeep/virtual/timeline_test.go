@@ -93,6 +93,26 @@ func TestExpect(t *testing.T) {
 	}
 }
 
+// TestCheckAfterCleanup checks that only the holder may give up an expected key, and only after the last command.
+func TestCheckAfterCleanup(t *testing.T) {
+	c, other := start(t, frozen)
+	a, ctx := named(t, c, "a keep=granted"), request(t)
+	for want, change := range map[string]func(clientv3.LeaseID){
+		"":                      func(lease clientv3.LeaseID) { must(a.Delete(ctx, "k")); must(a.Revoke(ctx, lease)) },
+		"a has changed it":      func(clientv3.LeaseID) { must(a.Put(ctx, "k", "other")) },
+		"a has revoked":         func(lease clientv3.LeaseID) { must(a.Revoke(ctx, lease)); do(t, c, "advance 1s") },
+		"client has deleted it": func(clientv3.LeaseID) { must(other.Delete(ctx, "k")) },
+	} {
+		lease := newLease(t, a)
+		put(t, a, "k", clientv3.WithLease(lease))
+		do(t, c, "expect k")
+		if change(lease); want != "" {
+			refused(t, c, "check after-cleanup", want)
+		}
+		do(t, c, "check after-cleanup")
+	}
+}
+
 func TestSavedPage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	c, client := start(t, func(s *Settings) { s.Speed, s.RecordDir = 0, dir })

@@ -24,7 +24,7 @@ export class Verbs {
   /** Expect that a key keeps its value, or a lock its holder, until check. */
   expect(key: string): Promise<string>;
   /** End all expectations, and fail if one of them was not met. */
-  check(): Promise<string>;
+  check(options?: 'after-cleanup' | { what?: 'after-cleanup' }): Promise<string>;
   /** Start a member that has ended. */
   start(member: Member): Promise<string>;
   /** Stop a member gracefully. */

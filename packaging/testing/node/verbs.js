@@ -13,7 +13,7 @@ class Verbs {
   reset() { return this.send('reset'); }
   timeline(options) { return this.send('timeline', { ...named('name', options) }); }
   expect(key) { return this.send('expect', { key }); }
-  check() { return this.send('check'); }
+  check(options) { return this.send('check', { ...named('what', options) }); }
   start(member) { return this.send('start', { member }); }
   stop(member) { return this.send('stop', { member }); }
   restart(member) { return this.send('restart', { member }); }

@@ -45,7 +45,8 @@ func Start(t testing.TB, flags ...string) *Cluster {
 	t.Cleanup(func() {
 		t.Helper()
 		defer p.giveBack()
-		if _, err := p.send("check", nil); err != nil {
+		// The deferred calls of the test have already run, and may have released its locks.
+		if _, err := p.send("check/after-cleanup", nil); err != nil {
 			t.Errorf("upkeeptest: %v", err)
 		}
 		if t.Failed() {

@@ -49,9 +49,11 @@ func (c *Cluster) Expect(key string) string {
 }
 
 // Check sends the command check. End all expectations, and fail if one of them was not met.
-func (c *Cluster) Check() string {
+//
+// Options: [What].
+func (c *Cluster) Check(options ...Option) string {
 	c.t.Helper()
-	return c.send("check", nil)
+	return c.send("check", options)
 }
 
 // Start sends the command start. Start a member that has ended.
@@ -251,6 +253,9 @@ func Key(key string) Option { return Option{"key", key} }
 // Name sets the argument name of a command.
 func Name(name string) Option { return Option{"name", name} }
 
+// What sets the argument what of a command. Values of what: "after-cleanup", "learner".
+func What(what string) Option { return Option{"what", what} }
+
 // Keep sets the argument keep of a command. Values of keep: "streamed", "renewed", "granted".
 func Keep(keep string) Option { return Option{"keep", keep} }
 
@@ -271,6 +276,3 @@ func Client(client string) Option { return Option{"client", client} }
 
 // Member sets the argument member of a command.
 func Member(member string) Option { return Option{"member", member} }
-
-// What sets the argument what of a command. Values of what: "learner".
-func What(what string) Option { return Option{"what", what} }

@@ -45,9 +45,9 @@ class Verbs(ABC):
         """Expect that a key keeps its value, or a lock its holder, until check."""
         return self._send("expect", key=key)
 
-    def check(self) -> str:
+    def check(self, what: Literal["after-cleanup"] | None = None) -> str:
         """End all expectations, and fail if one of them was not met."""
-        return self._send("check")
+        return self._send("check", what=what)
 
     def start(self, member: int | str) -> str:
         """Start a member that has ended."""

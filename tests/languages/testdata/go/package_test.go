@@ -10,12 +10,19 @@ import (
 	"github.com/upkeep-kv/upkeep/packaging/testing/go/upkeeptest"
 )
 
-func put(t *testing.T, endpoints []string, value string) {
-	response, err := http.Post("http://"+endpoints[0]+"/v3/kv/put", "application/json", strings.NewReader(`{"key":"YSZi","value":"`+value+`"}`)) // the key a&b
+func post(t *testing.T, endpoints []string, path, body string) {
+	response, err := http.Post("http://"+endpoints[0]+"/v3/"+path, "application/json", strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
 	response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s", path, response.Status)
+	}
+}
+
+func put(t *testing.T, endpoints []string, value string) {
+	post(t, endpoints, "kv/put", `{"key":"YSZi","value":"`+value+`"}`) // the key a&b
 }
 
 func TestFailsOnItsOwn(t *testing.T) {
@@ -43,6 +50,16 @@ func TestPasses(t *testing.T) {
 			t.Errorf("%+v", m)
 		}
 	}
+}
+
+func TestPassesWithDeferredRevoke(t *testing.T) {
+	etcd := upkeeptest.Start(t)
+	a := etcd.Client("a")
+	post(t, a, "lease/grant", `{"ID":1,"TTL":60}`)
+	defer post(t, a, "lease/revoke", `{"ID":1}`)
+	post(t, a, "lock/lock", `{"name":"bG9jaw==","lease":1}`) // the name lock
+	etcd.Expect("lock")
+	etcd.Advance(time.Second)
 }
 
 func TestPassesWithFlags(t *testing.T) {

@@ -29,6 +29,11 @@ public final class Option {
     return new Option("name", name);
   }
 
+  /** Sets the argument what. Values of what: "after-cleanup", "learner". */
+  public static Option what(String what) {
+    return new Option("what", what);
+  }
+
   /** Sets the argument keep. Values of keep: "streamed", "renewed", "granted". */
   public static Option keep(String keep) {
     return new Option("keep", keep);
@@ -62,10 +67,5 @@ public final class Option {
   /** Sets the argument member. */
   public static Option member(String member) {
     return new Option("member", member);
-  }
-
-  /** Sets the argument what. Values of what: "learner". */
-  public static Option what(String what) {
-    return new Option("what", what);
   }
 }

@@ -47,9 +47,9 @@ public abstract class Verbs {
     return send("expect", NONE, new Option("key", key));
   }
 
-  /** End all expectations, and fail if one of them was not met. */
-  public String check() {
-    return send("check", NONE);
+  /** End all expectations, and fail if one of them was not met. Options: {@link Option#what}. */
+  public String check(Option... options) {
+    return send("check", options);
   }
 
   /** Start a member that has ended. */
