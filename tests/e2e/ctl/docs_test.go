@@ -20,8 +20,8 @@ var (
 	serverOwn = regexp.MustCompile(`(?m)^  --([a-z0-9-]+)(?: |$)`)
 )
 
-// v2Calls matches commands for the v2 API, which the help of the tools does not list.
-var v2Calls = regexp.MustCompile("ETCDCTL_API=2 etcdctl [^`\n]*")
+// otherCalls matches commands for the v2 API, which the help of the tools does not list, and commands in which upkeep is only a name.
+var otherCalls = regexp.MustCompile("(ETCDCTL_API=2 etcdctl|helm install|kubectl scale) [^`\n]*")
 
 // TestDocumentedCommands checks that every command and flag in the documentation exists. Other tests execute the
 // walkthroughs in README, adopting.md, http.md and security.md.
@@ -51,7 +51,7 @@ func TestDocumentedCommands(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range calls.FindAllStringSubmatch(joined.ReplaceAllString(v2Calls.ReplaceAllString(string(text), ""), ""), -1) {
+		for _, m := range calls.FindAllStringSubmatch(joined.ReplaceAllString(otherCalls.ReplaceAllString(string(text), ""), ""), -1) {
 			seen++
 			var wrong []string
 			if tree := trees[m[1]]; tree != nil {
