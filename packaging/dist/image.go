@@ -14,7 +14,7 @@ import (
 //	Containerfile
 //	linux/amd64/     the programs; there is one such directory per processor
 //	root/data/       empty
-//	authorities.crt  the public certificate authorities, for backups to a bucket
+//	etc/ssl/certs/   the public certificate authorities, for backups to a bucket
 func (r *release) addToImage(tree string, p platform) error {
 	image := filepath.Join(r.out, "image")
 	programs := filepath.Join(image, p.system, p.processor)
@@ -35,7 +35,7 @@ func (r *release) addToImage(tree string, p platform) error {
 	if err := write(filepath.Join(image, "Containerfile"), text, 0o644); err != nil {
 		return err
 	}
-	if err := write(filepath.Join(image, "authorities.crt"), authorities(), 0o644); err != nil {
+	if err := write(filepath.Join(image, "etc", "ssl", "certs", "ca-certificates.crt"), authorities(), 0o644); err != nil {
 		return err
 	}
 	return r.dateAll(image)

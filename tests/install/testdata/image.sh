@@ -17,7 +17,7 @@ done
 user=$(instruction USER)
 chroot=$(command -v chroot)
 container() { env -i "$(instruction ENV)" "$chroot" --userspec="$user" root "$@"; }
-mkdir root/etc
+grep -q "BEGIN CERTIFICATE" root/etc/ssl/certs/ca-certificates.crt
 echo 127.0.0.1 localhost > root/etc/hosts # container engines create this file
 
 ip link set lo up
