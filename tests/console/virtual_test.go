@@ -155,3 +155,23 @@ func TestPictureAfterKill(t *testing.T) {
 	page.Wait("the committed entry, and no message under way", `!document.querySelector(".message")
 		&& [...document.querySelectorAll(".log:not(.off) .entry.committed")].filter((e) => e.textContent.includes("greeting")).length === 2`)
 }
+
+// TestLinkToOpenViewKeepsTimeStopped clicks the link to the view that the page has opened with. The address changes, but the view must
+// stay as it is: a view that is built again lets time run.
+func TestLinkToOpenViewKeepsTimeStopped(t *testing.T) {
+	origin, path := start(t, "local", "--virtual", "--base-port", strconv.Itoa(ports.FreeWith(t, 10, 20)))
+	page := browser.Start(t, origin)
+	page.Size(1280, 800, false)
+	page.Open(path)
+	page.Click(".player button", "Stop time")
+	command(page, "hold")
+	page.Click("nav a", "Replication")
+	page.Wait("the new address", `location.hash === "#/replication"`)
+	page.Click(`.player button[title="Next message"]`, "")
+	page.Click(".player button", "Let time run")
+	command(page, "release")
+	page.Click("footer button", "All")
+	if n := page.Eval(`[...document.querySelectorAll("footer li code")].filter((e) => e.textContent.includes("hold")).length`); n != 1.0 {
+		t.Errorf("the page stopped time %v times, want 1", n)
+	}
+}

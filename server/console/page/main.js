@@ -104,7 +104,7 @@ function Page({ settings }) {
     </header>
     <div class=${settings.lab ? "with lab" : "with"}>
       ${settings.lab && html`<${Boundary} what="The lab"><${Lab} /></${Boundary}>`}
-      <main id="main" tabindex="-1">${nameless ? html`<${Login} done=${() => { setLogin(false); again(); }} />` : html`<${Boundary} key=${route.view} what=${`The view “${title}”`}><${View} /></${Boundary}>`}</main>
+      <main id="main" tabindex="-1">${nameless ? html`<${Login} done=${() => { setLogin(false); again(); }} />` : html`<${Boundary} key=${title} what=${`The view “${title}”`}><${View} /></${Boundary}>`}</main>
     </div>
     <${Warnings} cluster=${cluster} member=${member} error=${error} version=${settings.version} />
     <${Commands} log=${log} />
