@@ -58,6 +58,7 @@ func TestAPIServerWaitsNoLonger(t *testing.T) {
 
 	var loading sync.WaitGroup
 	loading.Go(func() { load(both, "killed", 36*time.Second) })
+	// The pauses are the schedule of the outages, and wait for no event. Both stores are down for the same 2 s in each third of the load.
 	for range 3 {
 		time.Sleep(2 * time.Second)
 		for _, s := range both {

@@ -129,7 +129,11 @@ func (e *explorer) run(ctx context.Context, schedule virtual.Schedule) (outcome 
 	if err != nil {
 		return outcome, err
 	}
-	fmt.Printf("%4d  %-6s  %s\n", e.runs, map[bool]string{true: "passes", false: "FAILS"}[outcome.Failure == ""], cmp.Or(schedule.String(), "no faults"))
+	verdict := "passes"
+	if outcome.Failure != "" {
+		verdict = "FAILS"
+	}
+	fmt.Printf("%4d  %-6s  %s\n", e.runs, verdict, cmp.Or(schedule.String(), "no faults"))
 	if outcome.Failure != "" && used.Load() {
 		timeline, err := offered.cluster.Do(ctx, verbs.Command{Verb: "timeline", Name: schedule.String()})
 		if err != nil {

@@ -50,7 +50,9 @@ func (o observer) serveWatches(from *program, stream grpc.ServerStream, handler 
 func (i *injector) setOpen(w *watchStream, open bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.watches[w] = true; !open {
+	if open {
+		i.watches[w] = true
+	} else {
 		delete(i.watches, w)
 	}
 }
