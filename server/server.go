@@ -411,7 +411,7 @@ func (s *Server) join(ctx context.Context) {
 	}
 	s.endpoints.serveClients()
 	close(s.life.ready)
-	if readmitted && s.members.PromoteSelf(ctx, s.maintainer.MayStayLearner, s.logger) {
+	if readmitted && s.members.RegainVote(ctx, s.maintainer.MayStayLearner, s.logger) {
 		s.notes.dropReadmitted()
 	}
 }

@@ -51,7 +51,7 @@ func (s *Stream) Create(opt CreateOptions) (id, rev int64, err error) {
 		prevKV: opt.PrevKV, noPut: opt.NoPut, noDelete: opt.NoDelete,
 		progressNotify: opt.ProgressNotify, fragment: opt.Fragment, quiet: true,
 	}
-	if h.cfg.Memory != nil && !h.cfg.Memory.Keep(w.bytes()) {
+	if m, ok := h.cfg.Memory.(watcherMemory); ok && !m.Keep(w.bytes()) {
 		return 0, 0, ErrNoMemory
 	}
 	rev = h.admitLocked(w, opt.Arrived)

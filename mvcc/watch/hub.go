@@ -54,7 +54,8 @@ type Config struct {
 	// TotalBytes (default 64 MiB) bounds the memory of the events that are in the queues of all streams or are being sent.
 	// Events count once if several streams share them.
 	TotalBytes int
-	// Memory is an additional budget for these events, and for the watchers. If it is nil, only TotalBytes limits the events.
+	// Memory is an additional budget for these events. If it is nil, only TotalBytes limits them. If it has the methods Keep and
+	// Forget of budget.Budget, it also limits the watchers.
 	Memory Memory
 	// ReclaimAfter (default 5s) is how long a client may leave its queue unread while others need memory. After that,
 	// the events in the queue are dropped, and read from the history when the client reads again.

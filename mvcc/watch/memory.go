@@ -12,6 +12,10 @@ type Memory interface {
 	Take(n int64) bool
 	// Give releases n reserved bytes.
 	Give(n int64)
+}
+
+// watcherMemory is a Memory that also limits the memory of the watchers themselves.
+type watcherMemory interface {
 	// Keep reserves n bytes for a watcher, or returns false if watchers use too much memory.
 	Keep(n int64) bool
 	// Forget releases n bytes that Keep has reserved.

@@ -161,8 +161,8 @@ func (h *Hub) becomeCancelledLocked(w *watcher) {
 	delete(w.stream.watchers, w.id)
 	w.stream.setWatcherCount(len(w.stream.watchers))
 	h.live.Add(-1)
-	if h.cfg.Memory != nil {
-		h.cfg.Memory.Forget(w.bytes())
+	if m, ok := h.cfg.Memory.(watcherMemory); ok {
+		m.Forget(w.bytes())
 	}
 	w.span = span{} // the queue of the stream may still refer to the watcher
 }

@@ -46,7 +46,7 @@ type behaviour struct {
 
 func newSide(t *testing.T, id uint64, version string) *side {
 	s := &side{arrived: make(chan *raftpb.Message, 16), lost: make(chan struct{}, 16)}
-	s.self = Self{ID: id, ClusterID: 7, Version: version, PeerURLs: func() []string { return nil }, Dial: func(ctx context.Context, peer string) (net.Conn, error) {
+	s.self = Self{ID: id, ClusterID: 7, Version: version, Dial: func(ctx context.Context, peer string) (net.Conn, error) {
 		u, err := url.Parse(peer)
 		if err != nil {
 			return nil, err

@@ -46,10 +46,25 @@ type Self struct {
 	ID, ClusterID uint64
 	// Version is the version of etcd with the same behavior as this program, such as 3.7.3.
 	Version string
-	// PeerURLs returns the peer URLs of this member, which may change.
-	PeerURLs func() []string
+	// URLs returns the peer URLs of this member, which may change.
+	URLs func() []string
+	// PeerURLs is a []string or a func() []string. It is used if URLs is nil.
+	//
+	// Deprecated: use URLs.
+	PeerURLs any
 	// Dial connects to a peer URL for HTTP/1.1. It performs the TLS handshake if the URL requires TLS.
 	Dial func(ctx context.Context, peerURL string) (net.Conn, error)
+}
+
+func (s *Self) urls() []string {
+	if s.URLs != nil {
+		return s.URLs()
+	}
+	if current, ok := s.PeerURLs.(func() []string); ok {
+		return current()
+	}
+	fixed, _ := s.PeerURLs.([]string)
+	return fixed
 }
 
 // identify sets the headers of a raft request to another member.
@@ -58,7 +73,7 @@ func (s *Self) identify(h http.Header, to uint64) {
 	h.Set(headerVersion, s.Version)
 	h.Set(headerMinVersion, minVersion)
 	h.Set(headerCluster, identity.Hex(s.ClusterID))
-	h.Set(headerPeerURLs, strings.Join(s.PeerURLs(), ","))
+	h.Set(headerPeerURLs, strings.Join(s.urls(), ","))
 	h.Set(headerTo, identity.Hex(to))
 }
 

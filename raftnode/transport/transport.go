@@ -176,7 +176,7 @@ func New(config Config) (*Transport, error) {
 	r.freeBytes, r.synced = config.FreeBytes, config.Observer.SnapshotSynced
 	t := &Transport{config: config, log: config.Logger, receiver: r}
 	t.etcd = etcdpeer.Self{
-		ID: config.ID, ClusterID: config.ClusterID, Version: config.EtcdVersion, PeerURLs: t.peerURLs, Dial: t.connectHTTP,
+		ID: config.ID, ClusterID: config.ClusterID, Version: config.EtcdVersion, URLs: t.peerURLs, Dial: t.connectHTTP,
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.mu.peers = make(map[uint64]*peer)

@@ -64,7 +64,7 @@ const maxRebuildPause = 5 * time.Second
 var errNoPeers = errors.New("no other member is known to take it from: name the peer URLs of all members in --initial-cluster")
 
 // Listen loads the certificates and opens the ports for peers, for a member that has not started yet.
-type Listen func() ([]net.Listener, error)
+type Listen = func() ([]net.Listener, error)
 
 // Rebuild replaces the database of this member with a copy from another member. Call it before this member starts. The note contains the
 // reason. If there are other members, Rebuild calls the function listen, which must load the certificates and open the ports for peers.

@@ -64,9 +64,9 @@ func (m Changer) readmit(ctx context.Context, lost uint64, peerURLs []string, jo
 	return err
 }
 
-// PromoteSelf makes this member, which was readmitted as a learner, a voter again once it has caught up. If mayStay returns true, another
-// member has taken its place, and it stays a learner. PromoteSelf returns false if ctx ends first.
-func (m Changer) PromoteSelf(ctx context.Context, mayStay func() bool, logger *zap.Logger) bool {
+// RegainVote makes this member, which was readmitted as a learner, a voter again once it has caught up. If mayStay returns true, another
+// member has taken its place, and it stays a learner. RegainVote returns false if ctx ends first.
+func (m Changer) RegainVote(ctx context.Context, mayStay func() bool, logger *zap.Logger) bool {
 	for !m.isVoter() {
 		if mayStay() {
 			logger.Info("the cluster has the wanted number of voters, so this member stays a learner")
@@ -83,6 +83,22 @@ func (m Changer) PromoteSelf(ctx context.Context, mayStay func() bool, logger *z
 	}
 	logger.Info("this member is a voter again", zap.String("local-member-id", identity.Hex(m.ID)))
 	return true
+}
+
+// PromoteSelf is RegainVote. Its arguments after ctx are an optional func() bool for mayStay, and a *zap.Logger.
+//
+// Deprecated: use RegainVote.
+func (m Changer) PromoteSelf(ctx context.Context, args ...any) bool {
+	mayStay, logger := func() bool { return false }, zap.NewNop()
+	for _, arg := range args {
+		switch arg := arg.(type) {
+		case func() bool:
+			mayStay = arg
+		case *zap.Logger:
+			logger = arg
+		}
+	}
+	return m.RegainVote(ctx, mayStay, logger)
 }
 
 // isVoter reports whether this member is a voter. An earlier promotion may have succeeded, although this member has received an error or
