@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/keyrange"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
 
@@ -49,7 +50,7 @@ func (l *Limits) nextUncounted() *census {
 // count counts the existing keys for one census. It stops early if the limit was removed or the
 // database was replaced.
 func (l *Limits) count(ctx context.Context, c *census, page Page) error {
-	from, end := c.prefix, prefixEnd(c.prefix)
+	from, end := c.prefix, keyrange.PrefixEnd(c.prefix)
 	for l.uses(c) {
 		pairs, err := page(ctx, from, end)
 		if err != nil {
@@ -73,17 +74,4 @@ func (l *Limits) uses(c *census) bool {
 	}
 	e := t.byPrefix[string(c.prefix)]
 	return e != nil && e.census == c
-}
-
-// prefixEnd returns the end of the range that contains all keys with the given prefix, in the
-// encoding of range requests.
-func prefixEnd(prefix []byte) []byte {
-	end := append([]byte(nil), prefix...)
-	for i := len(end) - 1; i >= 0; i-- {
-		if end[i] < 0xff {
-			end[i]++
-			return end[:i+1]
-		}
-	}
-	return []byte{0}
 }

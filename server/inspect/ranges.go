@@ -1,8 +1,11 @@
 package inspect
 
 import (
+	"bytes"
 	"strconv"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/internal/keyrange"
 )
 
 // shownKeyBytes is the maximum number of bytes that KeyText shows.
@@ -26,19 +29,8 @@ func RangeText(key, end []byte) string {
 		return "all keys"
 	case len(end) == 1 && end[0] == 0:
 		return "from " + KeyText(key) + " on"
-	case string(end) == prefixEnd(key):
+	case bytes.Equal(end, keyrange.PrefixEnd(key)):
 		return "prefix " + KeyText(key)
 	}
 	return "[" + KeyText(key) + ", " + KeyText(end) + ")"
-}
-
-// prefixEnd returns the range end for a request for all keys with a prefix. It returns "" if there is none, because all bytes of the prefix
-// are 0xff.
-func prefixEnd(prefix []byte) string {
-	for i := len(prefix) - 1; i >= 0; i-- {
-		if prefix[i] < 0xff {
-			return string(prefix[:i]) + string([]byte{prefix[i] + 1})
-		}
-	}
-	return ""
 }

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/upkeep-kv/upkeep/internal/keyrange"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
@@ -154,7 +155,7 @@ func (s *electionService) Observe(
 // watches the history, because a key that has already been deleted again would be missing in the current state. It returns nil if the
 // history since startRev is compacted.
 func (s *electionService) awaitCandidate(ctx context.Context, prefix []byte, startRev int64) (first *mvccpb.KeyValue, err error) {
-	err = s.events(ctx, watch.CreateOptions{Key: prefix, End: prefixEnd(prefix), StartRev: startRev, NoDelete: true},
+	err = s.events(ctx, watch.CreateOptions{Key: prefix, End: keyrange.PrefixEnd(prefix), StartRev: startRev, NoDelete: true},
 		func(r *watch.Response) (bool, error) {
 			first = r.Events[0].Kv
 			return false, nil

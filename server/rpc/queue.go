@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/keyrange"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
@@ -101,7 +102,7 @@ func outlive(ctx context.Context) (longer context.Context, release func()) {
 // wait blocks until p is first in its queue. It returns errLost if the key of p was deleted.
 func (q *queue) wait(ctx context.Context, p place) (*pb.ResponseHeader, error) {
 	before := &pb.RangeRequest{
-		Key: p.prefix, RangeEnd: prefixEnd(p.prefix), MaxCreateRevision: p.rev - 1, Limit: 1, KeysOnly: true,
+		Key: p.prefix, RangeEnd: keyrange.PrefixEnd(p.prefix), MaxCreateRevision: p.rev - 1, Limit: 1, KeysOnly: true,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
 	}
 	own := &pb.RangeRequest{Key: p.key}
@@ -182,16 +183,9 @@ func textOnly[T any](resp T, err error) (T, error) {
 
 func queuePrefix(name []byte) []byte { return append(append([]byte(nil), name...), '/') }
 
-// prefixEnd returns the end of the range of all keys with a prefix. The prefix must end with a slash.
-func prefixEnd(prefix []byte) []byte {
-	end := append([]byte(nil), prefix...)
-	end[len(end)-1]++
-	return end
-}
-
 func headOf(prefix []byte) *pb.RangeRequest {
 	return &pb.RangeRequest{
-		Key: prefix, RangeEnd: prefixEnd(prefix), Limit: 1,
+		Key: prefix, RangeEnd: keyrange.PrefixEnd(prefix), Limit: 1,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_ASCEND,
 	}
 }

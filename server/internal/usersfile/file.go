@@ -25,6 +25,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/upkeep-kv/upkeep/internal/keyrange"
 	"github.com/upkeep-kv/upkeep/proto/authpb"
 )
 
@@ -113,14 +114,12 @@ func (u Users) equal(other Users) bool {
 // permissions returns one permission for each prefix.
 func (u User) permissions() (all []*authpb.Permission) {
 	for _, prefix := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(u.Read, u.Write)))) {
-		p := &authpb.Permission{PermType: authpb.Permission_READ, Key: []byte(prefix), RangeEnd: []byte(prefix)}
+		p := &authpb.Permission{PermType: authpb.Permission_READ, Key: []byte(prefix), RangeEnd: keyrange.PrefixEnd([]byte(prefix))}
 		if slices.Contains(u.Write, prefix) {
 			p.PermType = authpb.Permission_READWRITE
 		}
 		if prefix == "" {
-			p.Key, p.RangeEnd = []byte{0}, []byte{0} // all keys
-		} else {
-			p.RangeEnd[len(prefix)-1]++ // cannot overflow, because UTF-8 has no byte 0xff
+			p.Key = []byte{0} // all keys
 		}
 		all = append(all, p)
 	}
