@@ -6,15 +6,11 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
-	"github.com/upkeep-kv/upkeep/proto/walpb"
-	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 )
@@ -38,9 +34,7 @@ func window(r *inspectpb.LogRequest, first, last uint64) (from uint64, count int
 	switch {
 	case r.FirstIndex == 0:
 		return max(first, last-min(last, uint64(count))+1), count, nil
-	case r.FirstIndex < first:
-		return 0, 0, notInLog(r.FirstIndex, first, last)
-	case r.FirstIndex > last:
+	case r.FirstIndex < first, r.FirstIndex > last:
 		return 0, 0, notInLog(r.FirstIndex, first, last)
 	}
 	return r.FirstIndex, count, nil
@@ -82,32 +76,4 @@ func logFiles(files vfs.FS, logDir, snapDir string) ([]*inspectpb.LogFile, error
 		out = append(out, f)
 	}
 	return out, nil
-}
-
-// founded reports whether the store was empty at the beginning of the log. This is true for the first members of a cluster, unless the
-// cluster was restored from a snapshot. If the log cannot be read, founded returns false.
-func founded(files vfs.FS, logDir string) bool {
-	empty := true
-	_, err := wal.ReadSince(files, logDir, 1, func(r wal.Record) error {
-		switch r.Type {
-		case wal.TypeSnapshot:
-			s := &walpb.Snapshot{}
-			if err := s.UnmarshalVT(r.Data); err != nil {
-				return err
-			}
-			if empty = s.GetIndex() == 0; !empty {
-				return errEnough
-			}
-		case wal.TypeEntry:
-			e := &raftpb.Entry{}
-			if err := proto.Unmarshal(r.Data, e); err != nil {
-				return err
-			}
-			if !raftnode.ChangesMembership(e) {
-				return errEnough
-			}
-		}
-		return nil
-	})
-	return empty && (err == nil || errors.Is(err, errEnough))
 }

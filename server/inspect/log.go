@@ -6,13 +6,11 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 )
 
-// Log returns entries of the log, and a list of the log files.
+// Log returns entries of the log, and a list of the log files. It names the revisions of the entries that this process has applied recently.
 func (m Member) Log(ctx context.Context, r *inspectpb.LogRequest) (*inspectpb.LogResponse, error) {
 	files, err := logFiles(m.Files, m.LogDir, m.SnapDir)
 	if err != nil {
@@ -37,10 +35,7 @@ func (m Member) Log(ctx context.Context, r *inspectpb.LogRequest) (*inspectpb.Lo
 	if err != nil {
 		return nil, err
 	}
-	resp.Entries = log.show()
-	if err := m.trace(log, resp.Entries); err != nil {
-		return nil, err
-	}
+	resp.Entries = log.show(applied)
 	for _, e := range resp.Entries {
 		if revisions, known := m.Revisions.Of(e.Index, len(e.Commands)); known {
 			for i, rev := range revisions {
@@ -58,18 +53,13 @@ func (m Member) section(ctx context.Context, r *inspectpb.LogRequest, resp *insp
 	if err != nil {
 		return nil, err
 	}
-	begin, _, _, ok := m.Revisions.Begin()
-	if !ok {
-		begin = 0
-	}
-	log := newSection(from, count, resp.FirstIndex, begin)
+	log := &section{from: from, count: count}
 	read := func() error {
 		err := m.Node.ReadLog(log.from, func(entries []*raftpb.Entry) error {
 			for _, e := range entries {
-				if log.full(e.GetIndex()) {
+				if log.add(e); log.full() {
 					return errEnough
 				}
-				log.add(e)
 			}
 			return ctx.Err()
 		})
@@ -91,33 +81,4 @@ func (m Member) section(ctx context.Context, r *inspectpb.LogRequest, resp *insp
 	lowered := m.Pace.Lowered()
 	defer lowered.Close()
 	return log, lowered.Do(read)
-}
-
-// trace determines the revisions of entries that were applied before this process started.
-func (m Member) trace(log *section, shown []*inspectpb.LogEntry) error {
-	begin, newest, refusing, ok := m.Revisions.Begin()
-	if !ok || begin != log.anchor {
-		return nil
-	}
-	view := m.Backend.View()
-	defer view.Close()
-	return log.setRevisions(shown, newest, func(writes int) (*trace, error) {
-		// Call CompactRevision only after opening the view. Otherwise, a compaction in between could delete revisions that the trace reads.
-		t, err := newTrace(liveDatabase{view}, max(m.Store.CompactRevision(), newest-int64(writes)), newest, refusing)
-		if err == nil && log.from == 1 && m.founded() {
-			t.first = emptyStore
-		}
-		return t, err
-	})
-}
-
-// liveDatabase is a consistent view of a running member's database.
-type liveDatabase struct{ *backend.View }
-
-// Scan returns the current keys. For other buckets, it returns the contents as of the last commit to the file.
-func (d liveDatabase) Scan(bucket schema.Bucket, start, end []byte, fn func(k, v []byte) error) error {
-	if bucket == schema.Key {
-		return d.View.Scan(start, end, fn)
-	}
-	return d.ScanBucket(bucket, start, end, fn)
 }

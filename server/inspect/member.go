@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
@@ -50,15 +49,13 @@ type Member struct {
 	censuses *shared[*inspectpb.FileResponse]
 	// logTurn contains a value while a call reads log files, so that only one call at a time does this.
 	logTurn chan struct{}
-	// founded reports whether the store was empty at the beginning of this member's log. It reads the log only once.
-	founded func() bool
 }
 
 // New returns a Member that inspects the given components.
 func New(p Parts) Member {
 	return Member{
 		Parts: p, surveys: newShared[*inspectpb.UsageResponse](), censuses: newShared[*inspectpb.FileResponse](),
-		logTurn: make(chan struct{}, 1), founded: sync.OnceValue(func() bool { return founded(p.Files, p.LogDir) }),
+		logTurn: make(chan struct{}, 1),
 	}
 }
 

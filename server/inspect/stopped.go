@@ -13,6 +13,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -49,9 +50,9 @@ func (d Directory) Log(ctx context.Context, r *inspectpb.LogRequest) (*inspectpb
 		return nil, err
 	}
 	resp.Damage = strings.Join(append(damage, found...), "; ")
-	resp.Entries = log.show()
+	resp.Entries = log.show(resp.Applied)
 	if db != nil {
-		err = d.completeFrom(db, log, resp)
+		err = completeFrom(db, resp)
 	}
 	return resp, err
 }
@@ -75,7 +76,7 @@ func (d Directory) read(r *inspectpb.LogRequest, resp *inspectpb.LogResponse) (*
 	if err != nil {
 		return nil, nil, err
 	}
-	log := &filedLog{section: newSection(from, count, resp.FirstIndex, resp.Applied)}
+	log := &filedLog{section: &section{from: from, count: count}}
 	log.tail.Last = log.from - 1
 	damage, err := log.read(d.LogDir)
 	if err != nil {
@@ -143,30 +144,13 @@ func (l *filedLog) record(r wal.Record) error {
 	return nil
 }
 
-// completeFrom adds information from the database to resp: the name of the member, the revisions of the store, and the revisions that the
-// entries created.
-func (d Directory) completeFrom(db *backend.File, log *section, resp *inspectpb.LogResponse) error {
-	compacted, err := compactedAt(db)
+// completeFrom adds information from the database to resp: the revisions of the store, and the name of the member.
+func completeFrom(db *backend.File, resp *inspectpb.LogResponse) error {
+	store, err := mvcc.OpenFile(db)
 	if err != nil {
 		return err
 	}
-	newest, err := newestRevision(db, compacted)
-	if err != nil {
-		return err
-	}
-	resp.Revisions = &inspectpb.Revisions{Current: newest, Compacted: compacted}
-	if resp.Member.Name, err = nameOf(db, resp.Member.MemberId); err != nil {
-		return err
-	}
-	refusing, err := refuses(db)
-	if err != nil {
-		return err
-	}
-	return log.setRevisions(resp.Entries, newest, func(writes int) (*trace, error) {
-		t, err := newTrace(db, max(compacted, newest-int64(writes)), newest, refusing)
-		if err == nil && log.from == 1 && founded(vfs.OS{}, d.LogDir) {
-			t.first = emptyStore
-		}
-		return t, err
-	})
+	resp.Revisions = &inspectpb.Revisions{Current: store.Revision(), Compacted: store.CompactRevision()}
+	resp.Member.Name, err = nameOf(db, resp.Member.MemberId)
+	return err
 }

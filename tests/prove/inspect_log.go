@@ -2,7 +2,6 @@ package main
 
 // inspectLogMutations let a member show wrong facts about its log, revisions, watchers and leases.
 func inspectLogMutations() []mutation {
-	trace := []suite{{"server/inspect", "TestStoppedLog|TestTraceNeverGuesses"}}
 	return []mutation{{
 		what:    "inspect: every command of a batch is shown with the last revision of the batch",
 		file:    "server/apply/revisions.go",
@@ -10,23 +9,11 @@ func inspectLogMutations() []mutation {
 		mutated: "revisions[c] = r.mu.base + int64(len(r.mu.made))",
 		tests:   []suite{{"server/inspect", "TestLogNamesRevisions"}},
 	}, {
-		what:    "inspect: a trace shows a likely revision as certain",
-		file:    "server/inspect/trace.go",
-		old:     "	case makes && !none && len(after) == 1:\n",
-		mutated: "	case makes:\n",
-		tests:   trace,
-	}, {
-		what:    "inspect: a trace assumes that every delete finds its keys",
-		file:    "server/inspect/outcomes.go",
-		old:     "canBeEmpty = s.refusing || then.has(c.DeleteRange) != yes",
-		mutated: "canBeEmpty = false",
-		tests:   trace,
-	}, {
-		what:    "inspect: a trace assumes that commands succeed although alarms or permissions refuse them",
-		file:    "server/inspect/changes.go",
-		old:     "past: past, samples: map[int64]int64{}, refusing: refusing}",
-		mutated: "past: past, samples: map[int64]int64{}}",
-		tests:   []suite{{"server/inspect", "TestTraceWhereCommandsAreRefused"}},
+		what:    "inspect: a put whose revision is unknown is shown as if it had created none",
+		file:    "server/inspect/section.go",
+		old:     `changingKinds = []string{"Put", `,
+		mutated: `changingKinds = []string{`,
+		tests:   []suite{{"server/inspect", "TestStoppedLog"}},
 	}, {
 		what:    "inspect: damaged parts of a log are left out without a message",
 		file:    "server/inspect/stopped.go",

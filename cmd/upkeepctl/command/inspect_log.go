@@ -25,7 +25,8 @@ func newInspectLog(a *app) *cobra.Command {
 		Long: `Shows entries of a member's log with their requests and the revisions that these
 created. It also shows the files of the log, and how many entries a restart
 would replay. Values and passwords are omitted. The revision is "-" if a request
-created none, and "?" if it is unknown.
+created none, and "?" if it is unknown. Only a running member knows revisions,
+for the latest entries that it has applied since its start.
 
 With --data-dir, it reads the files of a stopped member that ran Upkeep or etcd.`,
 	}

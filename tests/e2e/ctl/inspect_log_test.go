@@ -12,8 +12,8 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-// TestInspectLog checks that the log of a stopped member, of Upkeep or of etcd, shows the same revisions as a running
-// Upkeep member for the same requests.
+// TestInspectLog checks that the log of a stopped member, of Upkeep or of etcd, shows the same requests as that of a running
+// Upkeep member, and that only the running member names their revisions.
 func TestInspectLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
@@ -29,9 +29,13 @@ func TestInspectLog(t *testing.T) {
 	if !slices.Contains(want, "4 delete k") || !slices.Contains(want, `15 put "\x01key" (1 byte)`) {
 		t.Errorf("unexpected writes in the log of a running member: %s", strings.Join(want, "\n"))
 	}
+	for i, write := range want {
+		_, text, _ := strings.Cut(write, " ")
+		want[i] = "0 " + text
+	}
 	for program, dir := range dirs {
 		if got := loggedWrites(s, "--data-dir="+dir); !slices.Equal(got, want) {
-			t.Errorf("%s:\n%s\nwant the same as for a running member:\n%s", program, strings.Join(got, "\n"), strings.Join(want, "\n"))
+			t.Errorf("%s:\n%s\nwant the same requests as for a running member:\n%s", program, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	}
 }
