@@ -7,19 +7,17 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/member"
 )
 
-// raisedAlarms reads the raised alarms of the cluster, and lowers alarms through the log.
-type raisedAlarms struct {
-	*quota.Alarms
-	cluster *member.Cluster
-	log     commands
+// raised reports whether a member has an alarm of the given type.
+func (h *host) raised(member uint64, kind pb.AlarmType) bool {
+	return h.State.Alarms.Raised(quota.Alarm{Member: member, Type: kind})
 }
 
-func (a raisedAlarms) lower(ctx context.Context, alarms []quota.Alarm) error {
+// lowerAlarms lowers alarms through the log.
+func (h *host) lowerAlarms(ctx context.Context, alarms []quota.Alarm) error {
 	for _, alarm := range alarms {
-		err := a.log.ProposeOwn(ctx, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
+		err := h.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
 			Action: pb.AlarmRequest_DEACTIVATE, MemberID: alarm.Member, Alarm: alarm.Type,
 		}})
 		if err != nil {
@@ -31,23 +29,23 @@ func (a raisedAlarms) lower(ctx context.Context, alarms []quota.Alarm) error {
 
 // strayCorrupt returns the CORRUPT alarms of members that are not in the cluster. They may be lowered once all members are proven to have
 // the same history.
-func (a raisedAlarms) strayCorrupt() []quota.Alarm {
+func (h *host) strayCorrupt() []quota.Alarm {
 	var out []quota.Alarm
-	for _, alarm := range a.List(pb.AlarmType_CORRUPT) {
-		if _, member := a.cluster.Member(alarm.Member); !member {
+	for _, alarm := range h.State.Alarms.List(pb.AlarmType_CORRUPT) {
+		if _, member := h.State.Cluster.Member(alarm.Member); !member {
 			out = append(out, alarm)
 		}
 	}
 	return out
 }
 
-// text describes the raised alarms and their members. It returns "" if no alarm is raised.
-func (a raisedAlarms) text() string {
+// alarmsText describes the raised alarms and their members. It returns "" if no alarm is raised.
+func (h *host) alarmsText() string {
 	var members []*schedulepb.Figures
-	for _, m := range a.cluster.Members() {
+	for _, m := range h.State.Cluster.Members() {
 		members = append(members, &schedulepb.Figures{Member: m.ID, Name: m.Name})
 	}
-	return maintenance.AlarmsText(AlarmMembers(a.Alarms), members)
+	return maintenance.AlarmsText(AlarmMembers(h.State.Alarms), members)
 }
 
 // AlarmMembers returns all raised alarms as API messages.

@@ -14,12 +14,9 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/quota"
-	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/etcdmembers"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/member"
-	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
 )
 
@@ -35,42 +32,31 @@ const (
 
 // clusterView implements maintenance.ClusterView and upkeep.View: the members of the cluster and their figures.
 type clusterView struct {
-	id        uint64           // of this member
-	now       func() time.Time // this member's clock
-	cfg       *config.Config
-	node      raft
-	transport network
-	state     *replica.State
-	samples   samples
-	own       *memberFigures
-	etcd      *etcdmembers.Caller
-	voters    func() int // Member.WantedVoters
+	*host
+	samples samples
+	own     *memberFigures
+	etcd    *etcdmembers.Caller
 }
-
-func (v clusterView) Now() time.Time                 { return v.now() }
-func (v clusterView) IsLeader() bool                 { return v.node.IsLeader() }
-func (v clusterView) PlainLog() bool                 { return v.state.Cluster.PlainLog() }
-func (v clusterView) LeaderChanged() <-chan struct{} { return v.node.LeaderChanged() }
 
 // coordinated is the cluster view for the coordinator that uses the replicated schedule. While the log must be plain, plainSchedule
 // maintains the cluster. IsLeader then returns false, so that this coordinator does nothing.
 type coordinated struct{ clusterView }
 
-func (c coordinated) IsLeader() bool { return c.clusterView.IsLeader() && !c.state.Cluster.PlainLog() }
+func (c coordinated) IsLeader() bool { return c.clusterView.IsLeader() && !c.PlainLog() }
 
 func (v clusterView) Members() []uint64 {
 	var ids []uint64
-	for _, m := range v.state.Cluster.Members() {
+	for _, m := range v.State.Cluster.Members() {
 		ids = append(ids, m.ID)
 	}
 	return ids
 }
 
-func (v clusterView) Alarms() []*pb.AlarmMember { return AlarmMembers(v.state.Alarms) }
+func (v clusterView) Alarms() []*pb.AlarmMember { return AlarmMembers(v.State.Alarms) }
 
 // SyncTime implements upkeep.View.
 func (v clusterView) SyncTime(ctx context.Context) time.Duration {
-	return v.own.syncs.read(ctx, cmp.Or(v.cfg.WALDir, filepath.Dir(v.state.Backend.Path())))
+	return v.own.syncs.read(ctx, cmp.Or(v.Config.WALDir, filepath.Dir(v.State.Backend.Path())))
 }
 
 // Figures returns the figures of every member, sorted by ID. It asks the members in parallel. If a member does not answer within
@@ -78,26 +64,26 @@ func (v clusterView) SyncTime(ctx context.Context) time.Duration {
 func (v clusterView) Figures(ctx context.Context) []*schedulepb.Figures {
 	// Read the commit index before asking the members. Otherwise, entries that are committed while a member answers would make the member
 	// look as if it lagged.
-	committed, lead := v.node.CommittedIndex(), v.node.Lead()
+	committed, lead := v.Node.CommittedIndex(), v.Node.Lead()
 	timeout := figuresTimeout
 	if lead == 0 {
 		timeout = leaderlessTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	members := v.state.Cluster.Members()
+	members := v.State.Cluster.Members()
 	out := make([]*schedulepb.Figures, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {
 		asking.Go(func() {
-			switch version, etcd := v.transport.EtcdVersion(m.ID); {
-			case m.ID == v.id:
+			switch version, etcd := v.Transport.EtcdVersion(m.ID); {
+			case m.ID == v.ID:
 				out[i] = v.own.read()
 			case etcd && m.Started():
 				out[i] = v.askEtcd(ctx, m, version, lead)
 			default:
-				asked, began := v.now(), time.Now()
-				out[i] = AskFigures(ctx, v.transport, m)
+				asked, began := v.Now(), time.Now()
+				out[i] = AskFigures(ctx, v.Transport, m)
 				maintenance.CompareClock(out[i], asked, time.Since(began))
 			}
 			out[i].Member, out[i].IsLeader, out[i].IsLearner = m.ID, m.ID == lead, m.IsLearner
@@ -118,9 +104,9 @@ func (v clusterView) Figures(ctx context.Context) []*schedulepb.Figures {
 // askEtcd returns the figures of a member that runs etcd, as far as etcd provides them. Only the leader asks, because the calls may need a
 // token of the user root, and creating one may add an entry to the log.
 func (v clusterView) askEtcd(ctx context.Context, m member.Member, version string, lead uint64) *schedulepb.Figures {
-	if lead != v.id {
+	if lead != v.ID {
 		reason := ", and only the leader collects its figures"
-		if _, etcd := v.transport.EtcdVersion(lead); etcd {
+		if _, etcd := v.Transport.EtcdVersion(lead); etcd {
 			reason = ", and so does the leader: maintenance needs a leader that runs Upkeep (`etcdctl move-leader`)"
 		}
 		return &schedulepb.Figures{Unhealthy: "runs etcd " + version + reason}
@@ -129,12 +115,12 @@ func (v clusterView) askEtcd(ctx context.Context, m member.Member, version strin
 	if f.File == 0 {
 		return f
 	}
-	f.Quota = cmp.Or(f.Quota, v.own.limit.Bytes())
+	f.Quota = cmp.Or(f.Quota, v.Limit.Bytes())
 	// etcd does not report whether it has deleted all compacted revisions. So assume that it has finished the last compaction that this
 	// member has applied.
-	f.CompactRevision = v.state.Store.CompactRevision()
-	f.NoSpace = v.state.Alarms.Raised(quota.Alarm{Member: m.ID, Type: pb.AlarmType_NOSPACE})
-	f.Corrupt = v.state.Alarms.Raised(quota.Alarm{Member: m.ID, Type: pb.AlarmType_CORRUPT})
+	f.CompactRevision = v.State.Store.CompactRevision()
+	f.NoSpace = v.raised(m.ID, pb.AlarmType_NOSPACE)
+	f.Corrupt = v.raised(m.ID, pb.AlarmType_CORRUPT)
 	return f
 }
 
@@ -147,7 +133,7 @@ func (v clusterView) busy(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
 	for _, m := range v.Figures(ctx) {
-		if m.Busy != "" && v.state.Schedule.Now().Open == nil {
+		if m.Busy != "" && v.State.Schedule.Now().Open == nil {
 			return maintenance.NameOf(m)
 		}
 	}
@@ -175,25 +161,25 @@ func AskFigures(ctx context.Context, through network, m member.Member) *schedule
 
 // Flags returns the policy from this member's flags.
 func (v clusterView) Flags() *schedulepb.Policy {
-	p := v.cfg.Upkeep.Policy()
-	if v.voters != nil {
-		p.Members = &schedulepb.MembersPolicy{Voters: int32(v.voters())}
+	p := v.Config.Upkeep.Policy()
+	if v.WantedVoters != nil {
+		p.Members = &schedulepb.MembersPolicy{Voters: int32(v.WantedVoters())}
 	}
 	return p
 }
 
 // Retained returns the newest revision at which --auto-compaction-retention allows a compaction, or 0 if it allows none.
 func (v clusterView) Retained(now time.Time) maintenance.Retained {
-	retention := v.cfg.AutoCompaction
+	retention := v.Config.AutoCompaction
 	r := maintenance.Retained{Configured: retention.Enabled()}
 	switch {
 	case retention.Period > 0:
 		expired, _ := v.samples.expired(now, retention.Period)
 		r.Revision = expired.Revision
 	case retention.Revisions > 0:
-		r.Revision = v.state.Store.Revision() - retention.Revisions
+		r.Revision = v.State.Store.Revision() - retention.Revisions
 	}
-	if r.Revision <= max(v.state.Store.CompactRevision(), 1) {
+	if r.Revision <= max(v.State.Store.CompactRevision(), 1) {
 		r.Revision = 0
 	}
 	return r
@@ -208,7 +194,7 @@ func (m *Maintainer) SparesDisk(ctx context.Context) bool {
 			continue
 		}
 		voters++
-		if f.Member != m.view.id && f.File > 0 && f.FullDisk == nil {
+		if f.Member != m.member.ID && f.File > 0 && f.FullDisk == nil {
 			well++
 		}
 	}

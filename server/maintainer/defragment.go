@@ -9,7 +9,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
-	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -19,14 +18,8 @@ import (
 
 // defragmenter defragments this member's database.
 type defragmenter struct {
-	id      uint64
-	dir     string // directory of the database
-	backend *backend.Backend
-	store   *mvcc.Store
+	*host
 	running atomic.Int32 // number of defragmentations in progress
-	jobs    *Jobs
-	metrics *metrics.Metrics
-	logger  *zap.Logger
 }
 
 // isRunning reports whether a defragmentation is in progress, as a maintenance task or by a direct call.
@@ -36,24 +29,24 @@ func (d *defragmenter) isRunning() bool { return d.running.Load() > 0 }
 func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	d.running.Add(1)
 	defer d.running.Add(-1)
-	d.logger.Info("starting defragmentation", zap.String("local-member-id", identity.Hex(d.id)), zap.Int64("size-bytes", d.backend.Sizes().File))
-	d.metrics.DefragStarted()
-	job := d.jobs.Start(JobDefrag, "copy", d.logger)
+	d.Logger.Info("starting defragmentation", zap.String("local-member-id", identity.Hex(d.ID)), zap.Int64("size-bytes", d.State.Backend.Sizes().File))
+	d.Metrics.DefragStarted()
+	job := d.Jobs.Start(JobDefrag, "copy", d.Logger)
 	defer job.End()
-	result, err := d.backend.Defrag(ctx, backend.DefragOptions{Progress: func(phase string, done, total int64) {
-		d.metrics.DefragProgress(phase, done, total)
+	result, err := d.State.Backend.Defrag(ctx, backend.DefragOptions{Progress: func(phase string, done, total int64) {
+		d.Metrics.DefragProgress(phase, done, total)
 		job.Report(phase, done, total)
 		report(phase, done, total)
 	}})
-	d.metrics.DefragDone(metrics.Defrag{
+	d.Metrics.DefragDone(metrics.Defrag{
 		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter,
 		Took: result.Duration, LongestPause: result.LongestPause, Err: err,
 	})
 	if err != nil {
-		d.logger.Warn("defragmentation failed", zap.Error(err))
+		d.Logger.Warn("defragmentation failed", zap.Error(err))
 		return nil, err
 	}
-	d.logger.Info("finished defragmenting directory", zap.String("dir", d.dir),
+	d.Logger.Info("finished defragmenting directory", zap.String("dir", d.Dir.Snap),
 		zap.Int64("size-bytes-before", result.SizeBefore), zap.Int64("size-bytes-after", result.SizeAfter),
 		zap.Duration("longest-pause", result.LongestPause), zap.Duration("took", result.Duration))
 	outcome := &schedulepb.Outcome{
@@ -62,9 +55,9 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	}
 	job.Report("hash", 0, 0)
 	report("hash", 0, 0)
-	h, err := d.store.ReadHashKV(ctx, 0)
+	h, err := d.State.Store.ReadHashKV(ctx, 0)
 	if err != nil {
-		d.logger.Warn("failed to hash the defragmented database", zap.Error(err))
+		d.Logger.Warn("failed to hash the defragmented database", zap.Error(err))
 		return outcome, nil
 	}
 	outcome.Hash = h.Hash

@@ -11,25 +11,14 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/membership"
-	"github.com/upkeep-kv/upkeep/server/replica"
 )
 
 // memberFigures collects the figures of this member, which the leader uses to plan maintenance.
 type memberFigures struct {
-	id     uint64
-	name   string
-	now    func() time.Time // this member's clock
-	node   raft
-	state  *replica.State
-	limit  quota.Limit
-	disk   *quota.DiskSpace
-	free   func() (int64, error) // returns the free space on the disk of the database
-	jobs   *Jobs
+	*host
 	defrag *defragmenter
 	agent  *maintenance.Agent
 	syncs  syncTimer
-	votes  *membership.Votes
 	// silence returns how long another member has been unreachable; see transport.Transport.Silence.
 	silence func(id uint64) (silent time.Duration, heard, known bool)
 }
@@ -38,22 +27,22 @@ type memberFigures struct {
 func (m *memberFigures) read() *schedulepb.Figures {
 	// Check for a running compaction before reading the sizes. If there is none, the sizes already show all the space that the last
 	// compaction has freed.
-	compacting := m.state.Store.Compacting()
-	sizes, raft := m.state.Backend.Sizes(), m.node.Status()
-	free, err := m.free()
+	compacting := m.State.Store.Compacting()
+	sizes, raft := m.State.Backend.Sizes(), m.Node.Status()
+	free, err := m.Disk.Free(m.Dir.Snap)
 	f := &schedulepb.Figures{
-		Member: m.id, Name: m.name, IsLeader: raft.Lead == m.id, IsLearner: m.state.Learner.Load(),
-		File: sizes.File, InUse: sizes.Live(), Quota: m.limit.Bytes(), DiskFree: free,
+		Member: m.ID, Name: m.Config.Name, IsLeader: raft.Lead == m.ID, IsLearner: m.State.Learner.Load(),
+		File: sizes.File, InUse: sizes.Live(), Quota: m.Limit.Bytes(), DiskFree: free,
 		Applied: raft.Applied, Commit: raft.Commit,
-		Revision: m.state.Store.Revision(), CompactRevision: m.state.Store.CompactRevision(),
-		NoSpace: m.state.Alarms.Raised(quota.Alarm{Member: m.id, Type: pb.AlarmType_NOSPACE}),
-		Corrupt: m.state.Alarms.Raised(quota.Alarm{Member: m.id, Type: pb.AlarmType_CORRUPT}),
+		Revision: m.State.Store.Revision(), CompactRevision: m.State.Store.CompactRevision(),
+		NoSpace: m.raised(m.ID, pb.AlarmType_NOSPACE),
+		Corrupt: m.raised(m.ID, pb.AlarmType_CORRUPT),
 	}
-	f.KnowsLimits, f.Time, f.FullDisk = true, m.now().UnixNano(), fullDisk(m.disk)
-	f.LogKept, f.LogLimit = m.node.KeptLog()
-	f.Contacts, f.VotersKnown = m.contacts(), int64(m.votes.Known())
-	job := m.state.Cluster.Downgrade()
-	f.PlainLog = m.state.Cluster.PlainLog() && m.node.StopsEtcd() == 0 && (!job.Enabled || job.TargetVersion == m.state.Cluster.Version())
+	f.KnowsLimits, f.Time, f.FullDisk = true, m.Now().UnixNano(), fullDisk(m.Space)
+	f.LogKept, f.LogLimit = m.Node.KeptLog()
+	f.Contacts, f.VotersKnown = m.contacts(), int64(m.Votes.Known())
+	job := m.State.Cluster.Downgrade()
+	f.PlainLog = m.PlainLog() && m.Node.StopsEtcd() == 0 && (!job.Enabled || job.TargetVersion == m.State.Cluster.Version())
 	if err != nil {
 		f.Unhealthy = "cannot determine the free space of its disk: " + err.Error()
 	}
@@ -72,7 +61,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 
 // contacts returns whether this member reaches the others.
 func (m *memberFigures) contacts() (out []*schedulepb.Contact) {
-	for _, other := range m.state.Cluster.Members() {
+	for _, other := range m.State.Cluster.Members() {
 		if silent, heard, known := m.silence(other.ID); known {
 			out = append(out, &schedulepb.Contact{Member: other.ID, Silent: int64(silent), Heard: heard})
 		}
@@ -83,8 +72,8 @@ func (m *memberFigures) contacts() (out []*schedulepb.Contact) {
 // allJobs returns all jobs that run on this member: the jobs in the list, and the open maintenance task if the list does not contain it.
 func (m *memberFigures) allJobs() []*schedulepb.Job {
 	var out []*schedulepb.Job
-	for _, j := range m.jobs.List() {
-		since := m.now().Add(-time.Since(j.Since)) // correct even if the clock was set after the job began
+	for _, j := range m.Jobs.List() {
+		since := m.Now().Add(-time.Since(j.Since)) // correct even if the clock was set after the job began
 		out = append(out, &schedulepb.Job{Job: j.Job, Phase: j.Phase, Done: j.Done, Total: j.Total, Since: since.UnixNano()})
 	}
 	p, _ := m.agent.Progress()

@@ -17,7 +17,6 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/quota/limits"
 	"github.com/upkeep-kv/upkeep/quota/writers"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/inspect"
@@ -27,13 +26,7 @@ import (
 )
 
 // limiter implements upkeep.LimitCalls, and counts the stored keys for package limits.
-type limiter struct {
-	used     *limits.Limits
-	view     clusterView
-	schedule replicatedSchedule
-}
-
-func (m *Maintainer) limiter() limiter { return limiter{m.member.State.Limits, m.view, m.schedule} }
+type limiter struct{ *host }
 
 // SetLimit changes or removes one limit.
 func (l limiter) SetLimit(ctx context.Context, r *upkeeppb.SetLimitRequest) (*upkeeppb.SetLimitResponse, error) {
@@ -41,14 +34,14 @@ func (l limiter) SetLimit(ctx context.Context, r *upkeeppb.SetLimitRequest) (*up
 	if err := checkLimit(change); err != nil {
 		return nil, err
 	}
-	if l.view.state.Cluster.PlainLog() {
-		return nil, proposal.NewPlainLogError(l.view.state.Cluster)
+	if l.PlainLog() {
+		return nil, proposal.NewPlainLogError(l.State.Cluster)
 	}
 	if err := l.checkMembers(ctx); err != nil {
 		return nil, err
 	}
-	value, err := l.schedule.Propose(ctx, &schedulepb.Command{
-		Time: l.view.Now().UnixNano(), Action: &schedulepb.Command_SetLimit{SetLimit: change},
+	value, err := l.schedule().Propose(ctx, &schedulepb.Command{
+		Time: l.Now().UnixNano(), Action: &schedulepb.Command_SetLimit{SetLimit: change},
 	})
 	if err != nil {
 		return nil, err
@@ -70,7 +63,7 @@ func (l limiter) checkMembers(ctx context.Context) error {
 		switch {
 		case m.Unhealthy == "" && !m.KnowsLimits:
 			return status.Errorf(codes.FailedPrecondition, "member %s runs an earlier release without support for limits: upgrade it first", m.Name)
-		case m.Unhealthy != "" && !l.used.Active():
+		case m.Unhealthy != "" && !l.State.Limits.Active():
 			return status.Errorf(codes.FailedPrecondition, "member %s %s: before the first limit is set, every member must confirm that it "+
 				"supports limits; start this member, or remove it", m.Name, m.Unhealthy)
 		}
@@ -99,22 +92,22 @@ func checkLimit(change *schedulepb.SetLimit) error {
 // refused requests are summed over the members.
 func (l limiter) Limits(ctx context.Context) (*upkeeppb.LimitsResponse, error) {
 	// Without this read, the response might lack a limit that was just set through another member.
-	if err := l.view.node.LinearizableRead(ctx); err != nil {
+	if err := l.Node.LinearizableRead(ctx); err != nil {
 		return nil, err
 	}
-	resp := &upkeeppb.LimitsResponse{Limits: l.used.Uses()}
+	resp := &upkeeppb.LimitsResponse{Limits: l.State.Limits.Uses()}
 	if len(resp.Limits) == 0 {
 		return resp, nil
 	}
-	if l.view.state.Cluster.PlainLog() {
-		resp.Suspended = "The limits are currently not enforced: " + proposal.NewPlainLogError(l.view.state.Cluster).Error()
+	if l.PlainLog() {
+		resp.Suspended = "The limits are currently not enforced: " + proposal.NewPlainLogError(l.State.Cluster).Error()
 	}
 	for _, use := range resp.Limits {
 		use.Label = inspect.Label(string(use.Limit.Prefix))
 	}
 	for _, m := range l.ask(ctx, &schedulepb.FiguresRequest{Limits: true}) {
 		switch {
-		case m.Member == l.view.id:
+		case m.Member == l.ID:
 		case m.Unhealthy != "":
 			resp.Missing = append(resp.Missing, &upkeeppb.MemberNotReady{Member: m.Member, Name: m.Name, Reason: m.Unhealthy})
 		default:
@@ -152,7 +145,7 @@ func later(a, b *schedulepb.LimitedRequest) *schedulepb.LimitedRequest {
 
 // Writers returns the clients that have written to any member in the last hour, and the names of the members that did not answer.
 func (m *Maintainer) Writers(ctx context.Context) (writing []*schedulepb.Writer, missing []string) {
-	for _, f := range m.limiter().ask(ctx, &schedulepb.FiguresRequest{Writers: true}) {
+	for _, f := range m.limiter.ask(ctx, &schedulepb.FiguresRequest{Writers: true}) {
 		if f.Member == m.member.ID {
 			f.Writers = m.member.Writers.Rows()
 		} else if f.Unhealthy != "" {
@@ -175,8 +168,8 @@ func (l limiter) ask(ctx context.Context, r *schedulepb.FiguresRequest) []*sched
 	var mu sync.Mutex
 	var out []*schedulepb.Figures
 	var asking sync.WaitGroup
-	for _, m := range l.view.state.Cluster.Members() {
-		if _, etcd := l.view.transport.EtcdVersion(m.ID); etcd {
+	for _, m := range l.State.Cluster.Members() {
+		if _, etcd := l.Transport.EtcdVersion(m.ID); etcd {
 			continue
 		}
 		asking.Go(func() {
@@ -193,10 +186,10 @@ func (l limiter) ask(ctx context.Context, r *schedulepb.FiguresRequest) []*sched
 }
 
 func (l limiter) askMember(ctx context.Context, m member.Member, r *schedulepb.FiguresRequest) *schedulepb.Figures {
-	if m.ID == l.view.id {
+	if m.ID == l.ID {
 		return &schedulepb.Figures{KnowsLimits: true}
 	}
-	conn, err := l.view.transport.Conn(m.ID)
+	conn, err := l.Transport.Conn(m.ID)
 	if err != nil {
 		return &schedulepb.Figures{Unhealthy: "is not connected"}
 	}
@@ -214,8 +207,8 @@ const pageKeys = 100
 // count counts the existing keys to which a new limit applies. It reads them at full speed, like a client that lists them. If it made way
 // for requests, like other background work, it might never finish on a busy member, where limits matter most.
 func (l limiter) count(ctx context.Context) {
-	l.used.Count(ctx, func(ctx context.Context, from, end []byte) ([]*mvccpb.KeyValue, error) {
-		found, err := l.view.state.Store.Range(ctx, from, end, mvcc.RangeOptions{Limit: pageKeys, NoCount: true})
+	l.State.Limits.Count(ctx, func(ctx context.Context, from, end []byte) ([]*mvccpb.KeyValue, error) {
+		found, err := l.State.Store.Range(ctx, from, end, mvcc.RangeOptions{Limit: pageKeys, NoCount: true})
 		if err != nil {
 			return nil, err
 		}

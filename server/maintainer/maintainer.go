@@ -85,12 +85,12 @@ type Observer struct {
 
 // Maintainer maintains one member and, while that member leads, plans the maintenance of the cluster.
 type Maintainer struct {
-	member    Member
-	schedule  replicatedSchedule
-	figures   *memberFigures // of this member
-	view      clusterView    // the figures of all members
-	histories histories
-	alarms    raisedAlarms
+	member   *Member
+	host     *host
+	schedule replicatedSchedule
+	figures  *memberFigures // of this member
+	view     clusterView    // the figures of all members
+	limiter  limiter
 
 	defrag    *defragmenter
 	rebuilder *rebuild.Rebuilder
@@ -113,49 +113,34 @@ const scratchName = "backup.scratch"
 // Open returns the Maintainer of a member. It starts the agent, which executes the tasks that the schedule has for this member.
 func Open(of Member) *Maintainer {
 	r, cfg, logger := of.State, of.Config, of.Logger
-	m := &Maintainer{
-		member:    of,
-		schedule:  replicatedSchedule{r.Schedule, of.Log},
-		histories: newHistories(of),
-		alarms:    raisedAlarms{r.Alarms, r.Cluster, of.Log},
-		defrag: &defragmenter{
-			id: of.ID, dir: of.Dir.Snap, backend: r.Backend, store: r.Store, jobs: of.Jobs, metrics: of.Metrics, logger: logger,
-		},
-	}
-	m.figures = &memberFigures{
-		id: of.ID, name: cfg.Name, now: of.Clock, node: of.Node, state: r, limit: of.Limit, disk: of.Space, jobs: of.Jobs, defrag: m.defrag,
-		free: func() (int64, error) { return of.Disk.Free(of.Dir.Snap) }, votes: of.Votes, silence: of.Transport.Silence,
-	}
+	h := newHost(&of)
+	m := &Maintainer{member: &of, host: h, schedule: h.schedule(), limiter: limiter{h}, defrag: &defragmenter{host: h}}
+	m.figures = &memberFigures{host: h, defrag: m.defrag, silence: of.Transport.Silence}
 	m.view = clusterView{
-		id: of.ID, now: of.Clock, cfg: cfg, node: of.Node, transport: of.Transport, state: r,
-		samples: samples{r.Timeline, &apply.Timeline{}}, own: m.figures, voters: of.WantedVoters,
-		etcd: &etcdmembers.Caller{Secure: of.SecureClient, Token: newRootTokens(r.Auth, of.Log).get},
+		host: h, samples: samples{r.Timeline, &apply.Timeline{}}, own: m.figures,
+		etcd: &etcdmembers.Caller{Secure: of.SecureClient, Token: newRootTokens(h).get},
 	}
-	m.plainLog = plainLogSwitch{of.Publication, m.view, m.schedule, r.Changed.OwnLog, logger}
+	m.plainLog = plainLogSwitch{m.view}
 	m.rebuilder = rebuild.New(rebuild.Config{
 		MemberID: of.ID, Cluster: r.Cluster, Alarms: r.Alarms, Node: of.Node, Transport: of.Transport, Images: of.Images,
-		Histories: m.histories, Logger: logger, Pause: &r.LoadNanos, StrayCorrupt: m.alarms.strayCorrupt, Lower: m.alarms.lower,
+		Histories: histories{h}, Logger: logger, Pause: &r.LoadNanos, StrayCorrupt: h.strayCorrupt, Lower: h.lowerAlarms,
 	})
 	m.backups = backups.NewWorker(backups.Config{
 		Backend: r.Backend, Store: r.Store, ClusterID: of.ClusterID, MemberID: of.ID, MemberName: cfg.Name,
 		Scratch: filepath.Join(of.Dir.Root, scratchName), Schedule: r.Schedule, Flags: cfg.Upkeep.Policy(), Timeline: r.Timeline,
-		Histories: m.histories, Pace: of.Pace, Logger: logger, Observer: of.Observer.Backups, Open: of.OpenBackups, Now: of.Clock,
+		Histories: histories{h}, Pace: of.Pace, Logger: logger, Observer: of.Observer.Backups, Open: of.OpenBackups, Now: of.Clock,
 	})
-	m.workers = workers{
-		leadership: of.Leadership, members: of.Members, state: r, alarms: m.alarms, clusterView: m.view,
-		schedule: m.schedule, histories: m.histories, log: of.Log, defragmenter: m.defrag, rebuilder: m.rebuilder, backups: m.backups,
-		logger: logger,
-	}
+	m.workers = workers{h, m.view, m.defrag, m.rebuilder, m.backups}
 	m.agent = maintenance.StartAgent(maintenance.AgentConfig{
 		Member: of.ID, Incarnation: rand.Uint64() | 1, Schedule: m.schedule, Workers: m.workers.byKind(), Now: of.Clock,
 		Timing: maintenance.DefaultTiming(cfg.ElectionTimeout), Logger: logger, Observer: of.Observer.Tasks,
 	})
 	m.figures.agent = m.agent
-	m.plain = newPlainSchedule(m)
+	m.plain = &plainSchedule{host: h, workers: m.workers, view: m.view}
 	m.restorer = restore.New(restore.Config{
 		MemberID: of.ID, SnapDir: of.Dir.Snap, SafetyDir: of.Dir.Safety(), FreeBytes: of.Disk.Free,
 		Backend: r.Backend, Store: r.Store, Cluster: r.Cluster, Node: of.Node, Transport: of.Transport, Images: of.Images,
-		Histories: m.histories, Agent: m.agent, Logger: logger, Busy: m.view.busy, Propose: of.Log.Propose, Pause: &r.LoadNanos,
+		Histories: histories{h}, Agent: m.agent, Logger: logger, Busy: m.view.busy, Propose: of.Log.Propose, Pause: &r.LoadNanos,
 		UntilStopping: of.UntilStopping, RequestTimeout: cfg.RequestTimeout(),
 	})
 	return m
@@ -164,16 +149,14 @@ func Open(of Member) *Maintainer {
 // Plan starts the coordinator, the compactor and the integrity checker. They act whenever this member leads.
 func (m *Maintainer) Plan() {
 	of := m.member
-	m.compactor = maintenance.StartCompactor(retention{
-		now: of.Clock, node: of.Node, store: of.State.Store, samples: m.view.samples, schedule: m.schedule, log: of.Log, logger: of.Logger,
-	}, maintenance.Retention{
+	m.compactor = maintenance.StartCompactor(retention{m.host, m.view.samples}, maintenance.Retention{
 		Window: of.Config.AutoCompaction.Period, Revisions: of.Config.AutoCompaction.Revisions,
 	}, of.Logger)
 	checks := integrity.Config{Interval: of.Config.CorruptCheckTime, Logger: of.Logger}
 	if of.Config.Gates.CompactHashCheck {
 		checks.CompactionInterval = of.Config.CompactHashCheckTime
 	}
-	m.checker = integrity.StartChecker(m.histories, checks)
+	m.checker = integrity.StartChecker(histories{m.host}, checks)
 	m.coordinator = maintenance.StartCoordinator(maintenance.CoordinatorConfig{
 		ClusterView: coordinated{m.view}, Schedule: m.schedule, Planners: m.workers.planners(false), Poked: of.State.Changed.Alarms,
 		Timing: maintenance.DefaultTiming(of.Config.ElectionTimeout), Logger: of.Logger,
@@ -183,7 +166,7 @@ func (m *Maintainer) Plan() {
 
 // Loops returns functions that the caller must run in the background. They return when their context ends.
 func (m *Maintainer) Loops() []func(context.Context) {
-	return []func(context.Context){m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter().count, m.wantFounders}
+	return []func(context.Context){m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders}
 }
 
 // Close stops all tasks and planning. It does nothing if m is nil.
@@ -207,7 +190,7 @@ func (m *Maintainer) Figures() *schedulepb.Figures { return m.figures.read() }
 func (m *Maintainer) Defragmenting() bool { return m.defrag.isRunning() }
 
 // Schedule returns the current schedule as this member knows it. The caller must not modify it.
-func (m *Maintainer) Schedule() *schedulepb.State { return m.plain.schedule() }
+func (m *Maintainer) Schedule() *schedulepb.State { return m.plain.current() }
 
 // OpenRuns returns the number of open runs that users have requested.
 func (m *Maintainer) OpenRuns() int64 { return m.schedule.openRuns() }
@@ -227,5 +210,5 @@ func (m *Maintainer) Restore(ctx context.Context, o restore.Options) (restore.Re
 
 // HashKV returns the hash of this member's history up to rev. If rev is 0, the hash includes the newest revision.
 func (m *Maintainer) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
-	return m.histories.own.HashKV(ctx, rev)
+	return m.host.hashKV(ctx, rev)
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/auth"
+	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -37,12 +38,11 @@ import (
 
 // testMember is a member with a real replicated state. Its log applies each command at once. Its raft node and its peers are fakes.
 type testMember struct {
-	state   *replica.State
-	index   uint64
-	lead    uint64
-	peers   map[uint64]*schedulepb.Figures // the answers of the other members; a member without one does not answer
-	jobs    *Jobs
-	metrics *metrics.Metrics
+	state *replica.State
+	index uint64
+	lead  uint64
+	peers map[uint64]*schedulepb.Figures // the answers of the other members; a member without one does not answer
+	host  *host
 }
 
 const self = 1
@@ -54,12 +54,16 @@ func newTestMember(t *testing.T) *testMember {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { b.Close() })
-	m := &testMember{lead: self, jobs: &Jobs{}, metrics: metrics.New(prometheus.NewRegistry(), false), peers: map[uint64]*schedulepb.Figures{}}
-	m.state = &replica.State{Backend: b, Changed: replica.NewChanges()}
+	m := &testMember{lead: self, state: &replica.State{Backend: b, Changed: replica.NewChanges()}, peers: map[uint64]*schedulepb.Figures{}}
+	m.host = &host{Node: m, Transport: m, Log: m, Member: &Member{
+		ID: self, Config: config.Default(), Dir: boot.Dir{Snap: filepath.Dir(b.Path())}, Clock: time.Now, State: m.state,
+		Limit: quota.Limit{MaxBytes: 1 << 30, Size: func() int64 { return 0 }}, Space: &quota.DiskSpace{}, Votes: &membership.Votes{},
+		Jobs: &Jobs{}, Metrics: metrics.New(prometheus.NewRegistry(), false), Logger: zap.NewNop(),
+	}}
 	err = m.state.Load(replica.Config{
 		MemberID: self, ClusterID: 7, MaxLearners: 1, Leases: lease.Config{MinTTL: 2}, Auth: auth.Config{BcryptCost: 4},
 		Apply:   apply.Config{Logger: zap.NewNop(), MembershipChanged: func() {}},
-		Metrics: m.metrics, Logger: zap.NewNop(),
+		Metrics: m.host.Metrics, Logger: zap.NewNop(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -147,27 +151,16 @@ func (p peerConn) Invoke(_ context.Context, method string, _, reply any, _ ...gr
 	return nil
 }
 
-func (m *testMember) defragmenter() *defragmenter {
-	return &defragmenter{id: self, backend: m.state.Backend, store: m.state.Store, jobs: m.jobs, metrics: m.metrics, logger: zap.NewNop()}
-}
-
 func (m *testMember) view(t *testing.T) clusterView {
 	t.Helper()
-	agent := maintenance.StartAgent(maintenance.AgentConfig{Member: self, Schedule: m.schedule(), Timing: maintenance.DefaultTiming(time.Second), Logger: zap.NewNop()})
+	agent := maintenance.StartAgent(maintenance.AgentConfig{Member: self, Schedule: m.host.schedule(), Timing: maintenance.DefaultTiming(time.Second), Logger: zap.NewNop()})
 	t.Cleanup(agent.Close)
 	own := &memberFigures{
-		id: self, name: "m1", now: time.Now, node: m, state: m.state, limit: quota.Limit{MaxBytes: 1 << 30, Size: func() int64 { return 0 }}, jobs: m.jobs,
-		defrag: m.defragmenter(), free: func() (int64, error) { return 1 << 30, nil }, agent: agent,
-		disk: &quota.DiskSpace{}, votes: &membership.Votes{},
+		host: m.host, defrag: &defragmenter{host: m.host}, agent: agent,
 		silence: func(uint64) (time.Duration, bool, bool) { return 0, false, false },
 	}
-	return clusterView{
-		id: self, now: time.Now, cfg: config.Default(), node: m, transport: m, state: m.state, own: own,
-		samples: samples{m.state.Timeline, &apply.Timeline{}},
-	}
+	return clusterView{host: m.host, own: own}
 }
-
-func (m *testMember) schedule() replicatedSchedule { return replicatedSchedule{m.state.Schedule, m} }
 
 // The figures tell the leader why it cannot maintain a member: the member does not answer, was never started, or lags.
 func TestFiguresOfAllMembers(t *testing.T) {
@@ -223,10 +216,10 @@ func TestDefragment(t *testing.T) {
 	if err := errors.Join(err, m.state.Backend.Flush(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	d, phases := m.defragmenter(), map[string]bool{}
+	d, phases := &defragmenter{host: m.host}, map[string]bool{}
 	outcome, err := d.run(t.Context(), func(phase string, _, _ int64) {
 		phases[phase] = true
-		if !d.isRunning() || len(m.jobs.List()) != 1 {
+		if !d.isRunning() || len(m.host.Jobs.List()) != 1 {
 			t.Error("a running defragmentation is not shown")
 		}
 	})
@@ -237,8 +230,8 @@ func TestDefragment(t *testing.T) {
 	if resp.HashKv != want.Hash || resp.HashRevision != want.HashRevision || resp.SizeAfter == 0 || resp.SizeAfter > resp.SizeBefore/2 {
 		t.Errorf("got %v, want hash %d of revision %d", resp, want.Hash, want.HashRevision)
 	}
-	if !phases["hash"] || d.isRunning() || len(m.jobs.List()) != 0 {
-		t.Errorf("phases %v, jobs left: %v", phases, m.jobs.List())
+	if !phases["hash"] || d.isRunning() || len(m.host.Jobs.List()) != 0 {
+		t.Errorf("phases %v, jobs left: %v", phases, m.host.Jobs.List())
 	}
 }
 
@@ -252,7 +245,7 @@ func TestRecoverLowersAlarms(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w := workers{alarms: raisedAlarms{m.state.Alarms, m.state.Cluster, m}, logger: zap.NewNop()}
+	w := workers{host: m.host}
 	outcome, err := w.recover(t.Context(), &schedulepb.Task{}, func(string, int64, int64) {})
 	if err != nil {
 		t.Fatal(err)
@@ -270,7 +263,7 @@ func TestFirstLimitNeedsAllMembers(t *testing.T) {
 	m := newTestMember(t)
 	m.add(t, 1, "m1")
 	m.add(t, 2, "m2")
-	l := limiter{m.state.Limits, m.view(t), m.schedule()}
+	l := limiter{m.host}
 	keys := int64(5)
 	set := func() error {
 		_, err := l.SetLimit(t.Context(), &upkeeppb.SetLimitRequest{Limit: &schedulepb.SetLimit{Prefix: []byte("a/"), Keys: &keys}})
@@ -293,12 +286,9 @@ func TestFirstLimitNeedsAllMembers(t *testing.T) {
 // memory. Retention uses both these samples and the replicated ones.
 func TestSamplesInPlainLog(t *testing.T) {
 	m := newTestMember(t)
-	view := m.view(t)
 	plain := false
-	r := retention{
-		now: time.Now, node: m, store: m.state.Store, samples: view.samples, schedule: m.schedule(), logger: zap.NewNop(),
-		log: refusingOwn{m, &plain},
-	}
+	m.host.Log = refusingOwn{m, &plain}
+	r := retention{m.host, samples{m.state.Timeline, &apply.Timeline{}}}
 	const samples = 120 // one per minute; during the second half, the log must be plain
 	start, revisions := time.Now(), make([]int64, samples)
 	for i := range samples {

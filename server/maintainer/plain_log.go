@@ -15,39 +15,32 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/member"
-	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/proposal"
 	"github.com/upkeep-kv/upkeep/server/schedule"
 )
 
 // plainLogSwitch implements upkeep.PlainLog. Clients use it to see whether the log is plain, and to make it plain before they replace a
 // member with etcd.
-type plainLogSwitch struct {
-	publication membership.Publication
-	view        clusterView
-	schedule    replicatedSchedule
-	ownLog      <-chan struct{} // signals that the log need no longer be plain
-	logger      *zap.Logger
-}
+type plainLogSwitch struct{ view clusterView }
 
 // State reports whether the log is plain, since when, and why.
 func (p plainLogSwitch) State() *upkeeppb.Log {
-	wish := p.view.state.Cluster.PlainLogWish()
-	state := &upkeeppb.Log{Plain: p.view.state.Cluster.PlainLog()}
+	wish := p.view.State.Cluster.PlainLogWish()
+	state := &upkeeppb.Log{Plain: p.view.PlainLog()}
 	if !state.Plain {
-		for _, e := range p.schedule.Events(0) {
+		for _, e := range p.view.State.Schedule.Events(0) {
 			if e.Type == schedulepb.Event_LOG_OWN {
 				state.Since = e.Time
 			}
 		}
 		return state
 	}
-	for _, m := range p.view.state.Cluster.Members() {
+	for _, m := range p.view.State.Cluster.Members() {
 		if m.NeedsPlainLog() {
 			state.Reasons = append(state.Reasons, &upkeeppb.PlainLogReason{Source: p.source(m), Member: m.ID, Name: m.Name})
 		}
 	}
-	if job := p.view.state.Cluster.Downgrade(); job.Enabled {
+	if job := p.view.State.Cluster.Downgrade(); job.Enabled {
 		state.Reasons = append(state.Reasons, &upkeeppb.PlainLogReason{Source: "downgrade"})
 	}
 	if wish.Plain {
@@ -63,7 +56,7 @@ func (p plainLogSwitch) State() *upkeeppb.Log {
 // published attributes are not enough to decide this. If etcd is started in the directory of an Upkeep member, the attributes remain those
 // of Upkeep with --plain-log. So source also checks which protocol the member speaks.
 func (p plainLogSwitch) source(m member.Member) string {
-	if _, ok := p.view.transport.EtcdVersion(m.ID); ok || m.LogTerm == 0 {
+	if _, ok := p.view.Transport.EtcdVersion(m.ID); ok || m.LogTerm == 0 {
 		return "etcd"
 	}
 	return "flag"
@@ -87,8 +80,8 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 	}
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
-	cluster := p.view.state.Cluster
-	if err := p.view.node.LinearizableRead(ctx); err != nil {
+	cluster := p.view.State.Cluster
+	if err := p.view.Node.LinearizableRead(ctx); err != nil {
 		return nil, err
 	}
 	if wish := cluster.PlainLogWish(); wish.Plain != plain {
@@ -98,7 +91,7 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 			}
 		}
 		wish = member.PlainLogWish{Time: max(time.Now().UnixNano(), wish.Time+1), Plain: plain}
-		if err := p.publication.ProposeWish(ctx, wish); err != nil {
+		if err := p.view.Publication.ProposeWish(ctx, wish); err != nil {
 			return nil, err
 		}
 	}
@@ -107,7 +100,7 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 	if plain {
 		resp.NotReady, err = p.await(ctx)
 	} else {
-		err = p.awaitLeader(ctx, p.view.node.AppliedIndex())
+		err = p.awaitLeader(ctx, p.view.Node.AppliedIndex())
 	}
 	if err != nil {
 		return nil, err
@@ -121,7 +114,7 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 func (p plainLogSwitch) awaitLeader(ctx context.Context, index uint64) error {
 	for {
 		for _, f := range p.view.Figures(ctx) {
-			if _, etcd := p.view.transport.EtcdVersion(f.Member); f.IsLeader && (etcd || f.Applied >= index) {
+			if _, etcd := p.view.Transport.EtcdVersion(f.Member); f.IsLeader && (etcd || f.Applied >= index) {
 				return nil
 			}
 		}
@@ -135,8 +128,8 @@ func (p plainLogSwitch) awaitLeader(ctx context.Context, index uint64) error {
 // cannot contain this event. announce first waits for the open maintenance task to end, because the task could no longer report through the
 // log.
 func (p plainLogSwitch) announce(ctx context.Context) error {
-	for changed := p.schedule.Changed(); !p.view.state.Cluster.PlainLog(); changed = p.schedule.Changed() {
-		open := p.schedule.Now().Open
+	for changed := p.view.State.Schedule.Changed(); !p.view.PlainLog(); changed = p.view.State.Schedule.Changed() {
+		open := p.view.State.Schedule.Now().Open
 		if open == nil {
 			break
 		}
@@ -147,20 +140,13 @@ func (p plainLogSwitch) announce(ctx context.Context) error {
 				"with `upkeepctl maintenance pause`", maintenance.KindName(open.Kind))
 		}
 	}
-	if p.view.state.Cluster.PlainLog() {
+	if p.view.PlainLog() {
 		return nil
 	}
-	err := p.note(ctx, schedulepb.Event_LOG_PLAIN, "requested by a client")
+	err := p.view.note(ctx, &schedulepb.Event{Type: schedulepb.Event_LOG_PLAIN, Reason: "requested by a client"})
 	if errors.Is(err, schedule.ErrPlainLog) {
 		return nil
 	}
-	return err
-}
-
-func (p plainLogSwitch) note(ctx context.Context, kind schedulepb.Event_Type, reason string) error {
-	_, err := p.schedule.Propose(ctx, &schedulepb.Command{Time: p.view.Now().UnixNano(), Action: &schedulepb.Command_Note{
-		Note: &schedulepb.Note{Event: &schedulepb.Event{Type: kind, Reason: reason}},
-	}})
 	return err
 }
 
@@ -202,7 +188,7 @@ func (p plainLogSwitch) notReady(ctx context.Context, level uint64) (missing []*
 	for _, f := range p.view.Figures(ctx) {
 		applied = max(applied, f.Applied)
 		reason := ""
-		switch _, etcd := p.view.transport.EtcdVersion(f.Member); {
+		switch _, etcd := p.view.Transport.EtcdVersion(f.Member); {
 		case etcd || f.NotStarted:
 		case f.File == 0: // the member sent no figures
 			reason = f.Unhealthy
@@ -225,14 +211,14 @@ func (p plainLogSwitch) noteOwnLog(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-p.ownLog:
+		case <-p.view.State.Changed.OwnLog:
 		}
-		for p.view.IsLeader() && !p.view.state.Cluster.PlainLog() {
-			err := p.note(ctx, schedulepb.Event_LOG_OWN, "all members run Upkeep")
+		for p.view.IsLeader() && !p.view.PlainLog() {
+			err := p.view.note(ctx, &schedulepb.Event{Type: schedulepb.Event_LOG_OWN, Reason: "all members run Upkeep"})
 			if err == nil || ctx.Err() != nil {
 				break
 			}
-			p.logger.Warn("failed to record in the maintenance history that the log need no longer be plain; retrying", zap.Error(err))
+			p.view.Logger.Warn("failed to record in the maintenance history that the log need no longer be plain; retrying", zap.Error(err))
 			_ = pace.Sleep(ctx, proposal.RetryInterval)
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/schedule"
 )
@@ -37,15 +36,9 @@ import (
 //     the member reports that it is busy. A member that runs etcd continues, but answers no reads during a defragmentation and therefore
 //     counts as unhealthy.
 type plainSchedule struct {
-	workers     workers
-	view        clusterView
-	publication membership.Publication
-	replicated  *schedule.State
-	changed     <-chan struct{} // signals that an alarm was raised or lowered, or that the need for a plain log has changed
-	// startDelay is the time that a new leader waits before it starts to plan maintenance.
-	startDelay time.Duration
-	timing     maintenance.Timing
-	observer   maintenance.Observer
+	*host
+	workers workers
+	view    clusterView
 
 	// memory is the schedule that this member keeps as leader while the log must be plain. At other times, it is nil.
 	memory atomic.Pointer[schedule.Memory]
@@ -55,26 +48,12 @@ type plainSchedule struct {
 // plainLook is how often the leader looks at the members without being notified of a change. Members that run etcd do not notify it.
 const plainLook = 10 * time.Second
 
-func plainTiming(election time.Duration) maintenance.Timing {
-	t := maintenance.DefaultTiming(election)
-	t.Look = plainLook
-	return t
-}
-
-func newPlainSchedule(m *Maintainer) *plainSchedule {
-	of := m.member
-	return &plainSchedule{
-		workers: m.workers, view: m.view, publication: of.Publication, replicated: of.State.Schedule, changed: of.State.Changed.Plain,
-		startDelay: of.Config.ElectionTimeout, timing: plainTiming(of.Config.ElectionTimeout), observer: of.Observer.TasksOfOthers,
-	}
-}
-
 func (p *plainSchedule) start() { p.loop.Start(p.run) }
 func (p *plainSchedule) close() { p.loop.Stop() }
 
 func (p *plainSchedule) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		deposed := p.view.LeaderChanged()
+		deposed := p.LeaderChanged()
 		if p.due() {
 			p.lead(ctx, deposed)
 			continue
@@ -82,18 +61,18 @@ func (p *plainSchedule) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-deposed:
-		case <-p.changed:
+		case <-p.State.Changed.Plain:
 		}
 	}
 }
 
 // due reports whether this member must maintain the cluster with a schedule in memory.
-func (p *plainSchedule) due() bool { return p.view.IsLeader() && p.view.PlainLog() }
+func (p *plainSchedule) due() bool { return p.IsLeader() && p.PlainLog() }
 
 // lead maintains the cluster until the leader changes, the log no longer has to be plain, or ctx ends. A change of leader closes the
 // channel deposed.
 func (p *plainSchedule) lead(ctx context.Context, deposed <-chan struct{}) {
-	rest := time.NewTimer(p.startDelay)
+	rest := time.NewTimer(p.Config.ElectionTimeout) // see the first rule at plainSchedule
 	defer rest.Stop()
 	select {
 	case <-ctx.Done():
@@ -102,11 +81,13 @@ func (p *plainSchedule) lead(ctx context.Context, deposed <-chan struct{}) {
 		return
 	case <-rest.C:
 	}
-	memory := schedule.NewMemory(p.replicated.Now())
+	memory := schedule.NewMemory(p.State.Schedule.Now())
 	p.memory.Store(&memory)
 	defer p.memory.Store(nil)
+	timing := maintenance.DefaultTiming(p.Config.ElectionTimeout)
+	timing.Look = plainLook
 	agent := maintenance.StartAgent(maintenance.AgentConfig{
-		Incarnation: rand.Uint64() | 1, Schedule: memory, Now: p.view.now, Timing: p.timing, Logger: p.workers.logger, Observer: p.observer,
+		Incarnation: rand.Uint64() | 1, Schedule: memory, Now: p.Now, Timing: timing, Logger: p.Logger, Observer: p.Observer.TasksOfOthers,
 		Workers: map[schedulepb.Kind]maintenance.Worker{
 			schedulepb.Kind_DEFRAG:  maintenance.WorkerFunc(p.defragment),
 			schedulepb.Kind_COMPACT: maintenance.WorkerFunc(p.compact),
@@ -116,7 +97,7 @@ func (p *plainSchedule) lead(ctx context.Context, deposed <-chan struct{}) {
 	defer agent.Close()
 	poked := make(chan struct{}, 1)
 	coordinator := maintenance.StartCoordinator(maintenance.CoordinatorConfig{
-		ClusterView: p.view, Schedule: memory, Planners: p.workers.planners(true), Poked: poked, Timing: p.timing, Logger: p.workers.logger,
+		ClusterView: p.view, Schedule: memory, Planners: p.workers.planners(true), Poked: poked, Timing: timing, Logger: p.Logger,
 	})
 	defer coordinator.Close()
 	for p.due() {
@@ -125,7 +106,7 @@ func (p *plainSchedule) lead(ctx context.Context, deposed <-chan struct{}) {
 			return
 		case <-deposed:
 			return
-		case <-p.changed:
+		case <-p.State.Changed.Plain:
 			replica.Signal(poked)
 		}
 	}
@@ -136,15 +117,15 @@ func (p *plainSchedule) defragment(ctx context.Context, task *schedulepb.Task, r
 	if err := p.mustLead(ctx); err != nil {
 		return nil, err
 	}
-	if task.Member == p.view.id {
+	if task.Member == p.ID {
 		return p.workers.defragment(ctx, task, report)
 	}
-	m, ok := p.view.state.Cluster.Member(task.Member)
+	m, ok := p.State.Cluster.Member(task.Member)
 	if !ok {
 		return nil, fmt.Errorf("there is no member %x in the cluster", task.Member)
 	}
 	report("defragmenting", 0, 0)
-	conn, err := p.view.transport.Conn(m.ID)
+	conn, err := p.Transport.Conn(m.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -163,10 +144,10 @@ func (p *plainSchedule) defragment(ctx context.Context, task *schedulepb.Task, r
 
 // mustLead returns an error unless this member was still the leader at some moment after the call began.
 func (p *plainSchedule) mustLead(ctx context.Context) error {
-	if err := p.view.node.LinearizableRead(ctx); err != nil {
+	if err := p.Node.LinearizableRead(ctx); err != nil {
 		return err
 	}
-	if !p.view.IsLeader() {
+	if !p.IsLeader() {
 		return schedule.ErrStale
 	}
 	return nil
@@ -194,7 +175,7 @@ const commitsToShow = 2
 // attributes of this member again, which changes no keys.
 func (p *plainSchedule) showDeletion(ctx context.Context) error {
 	for range commitsToShow {
-		if err := p.publication.Propose(ctx); err != nil {
+		if err := p.Publication.Propose(ctx); err != nil {
 			return err
 		}
 		if pace.Sleep(ctx, deletionLook) != nil {
@@ -236,12 +217,12 @@ func (p *plainSchedule) awaitDeletion(ctx context.Context) error {
 	return nil
 }
 
-// schedule returns the current schedule as this member knows it.
-func (p *plainSchedule) schedule() *schedulepb.State {
+// current returns the current schedule as this member knows it.
+func (p *plainSchedule) current() *schedulepb.State {
 	if memory := p.memory.Load(); memory != nil {
 		return memory.Now()
 	}
-	return p.replicated.Now()
+	return p.State.Schedule.Now()
 }
 
 // gather returns the input from which the leader plans maintenance. It works on every member. If the leader runs etcd, no member plans
@@ -250,21 +231,21 @@ func (p *plainSchedule) gather(ctx context.Context) maintenance.PlanInput {
 	if memory := p.memory.Load(); memory != nil {
 		return maintenance.Gather(ctx, p.view, memory)
 	}
-	if !p.view.PlainLog() {
-		return maintenance.Gather(ctx, p.view, replicatedSchedule{State: p.replicated})
+	if !p.PlainLog() {
+		return maintenance.Gather(ctx, p.view, p.schedule())
 	}
-	if !p.view.IsLeader() {
+	if !p.IsLeader() {
 		if answer, err := p.askLeader(ctx); err == nil {
 			return maintenance.Input(p.view, answer.Schedule, answer.Members)
 		}
 	}
-	return maintenance.Gather(ctx, p.view, schedule.NewMemory(p.replicated.Now()))
+	return maintenance.Gather(ctx, p.view, schedule.NewMemory(p.State.Schedule.Now()))
 }
 
 func (p *plainSchedule) askLeader(ctx context.Context) (*peerpb.ScheduleResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, figuresTimeout+time.Second/2)
 	defer cancel()
-	conn, err := p.view.transport.Conn(p.view.node.Lead())
+	conn, err := p.Transport.Conn(p.Node.Lead())
 	if err != nil {
 		return nil, err
 	}

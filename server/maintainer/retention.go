@@ -18,13 +18,8 @@ import (
 
 // retention implements maintenance.Cluster, which the compactor uses.
 type retention struct {
-	now      func() time.Time // this member's clock
-	node     raft
-	store    *mvcc.Store
-	samples  samples
-	schedule replicatedSchedule
-	log      commands
-	logger   *zap.Logger
+	*host
+	samples samples
 }
 
 // samples contains the revisions that were current at certain times. They show which revisions are old enough for a compaction.
@@ -50,12 +45,8 @@ func (s samples) last() time.Time {
 	return s.replicated.Last()
 }
 
-func (r retention) IsLeader() bool                 { return r.node.IsLeader() }
-func (r retention) LeaderChanged() <-chan struct{} { return r.node.LeaderChanged() }
-func (r retention) Revision() int64                { return r.store.Revision() }
-func (r retention) CompactRevision() int64         { return r.store.CompactRevision() }
-
-func (r retention) Now() time.Time { return r.now() }
+func (r retention) Revision() int64        { return r.State.Store.Revision() }
+func (r retention) CompactRevision() int64 { return r.State.Store.CompactRevision() }
 
 func (r retention) Expired(now time.Time, window time.Duration) (rev int64, at time.Time, ok bool) {
 	s, ok := r.samples.expired(now, window)
@@ -69,29 +60,25 @@ func (r retention) Sample(ctx context.Context, now, dropBefore time.Time) error 
 	if !dropBefore.IsZero() {
 		req.DropBeforeUnixNano = dropBefore.UnixNano()
 	}
-	err := r.log.ProposeOwn(ctx, &pb.InternalRaftRequest{RetentionSample: req})
+	err := r.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{RetentionSample: req})
 	if errors.Is(err, raftnode.ErrPlainLog) {
-		r.samples.own.Add(apply.Sample{Time: now, Revision: r.store.Revision()}, dropBefore)
+		r.samples.own.Add(apply.Sample{Time: now, Revision: r.State.Store.Revision()}, dropBefore)
 		return nil
 	}
 	return err
 }
 
 func (r retention) Compact(ctx context.Context, rev int64, why string) error {
-	err := r.log.ProposeOwn(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: rev}})
+	err := r.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: rev}})
 	if errors.Is(err, mvcc.ErrCompacted) {
 		return nil // already compacted by a client or by an earlier leader
 	}
 	if err != nil {
 		return err
 	}
-	_, err = r.schedule.Propose(ctx, &schedulepb.Command{Time: r.now().UnixNano(), Action: &schedulepb.Command_Note{
-		Note: &schedulepb.Note{Event: &schedulepb.Event{
-			Type: schedulepb.Event_COMPACTED, Kind: schedulepb.Kind_COMPACT, Reason: why,
-		}},
-	}})
+	err = r.note(ctx, &schedulepb.Event{Type: schedulepb.Event_COMPACTED, Kind: schedulepb.Kind_COMPACT, Reason: why})
 	if err != nil && ctx.Err() == nil && !errors.Is(err, raftnode.ErrPlainLog) {
-		r.logger.Warn("failed to record an automatic compaction in the maintenance history", zap.Error(err))
+		r.Logger.Warn("failed to record an automatic compaction in the maintenance history", zap.Error(err))
 	}
 	return nil
 }

@@ -18,6 +18,16 @@ func (s replicatedSchedule) Propose(ctx context.Context, c *schedulepb.Command) 
 	return s.log.Propose(ctx, &pb.InternalRaftRequest{Maintenance: c})
 }
 
+func (h *host) schedule() replicatedSchedule { return replicatedSchedule{h.State.Schedule, h.Log} }
+
+// note records an event in the maintenance history.
+func (h *host) note(ctx context.Context, e *schedulepb.Event) error {
+	_, err := h.schedule().Propose(ctx, &schedulepb.Command{
+		Time: h.Now().UnixNano(), Action: &schedulepb.Command_Note{Note: &schedulepb.Note{Event: e}},
+	})
+	return err
+}
+
 // openRuns returns the number of open runs that users have requested.
 func (s replicatedSchedule) openRuns() int64 {
 	open := int64(0)

@@ -1,6 +1,7 @@
 package maintainer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,8 +13,6 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/membership"
-	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 	"github.com/upkeep-kv/upkeep/server/schedule"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
@@ -21,37 +20,31 @@ import (
 
 // etcdService implements rpc.Maintenance, which serves etcd's Maintenance service. Its calls affect this member only.
 type etcdService struct {
-	hasher
+	*host
 	apiVersion string
-	node       raft
-	state      *replica.State
-	quotaBytes int64 // --quota-backend-bytes
-	leadership *membership.Leadership
 	agent      *maintenance.Agent
-	busy       func(ctx context.Context) string // see clusterView.busy
-	defrag     *defragmenter
-	workDefrag maintenance.WorkerFunc // defragments as a maintenance task
+	workers    workers
 }
 
-func (m etcdService) Alarms() []*pb.AlarmMember { return AlarmMembers(m.state.Alarms) }
+func (m etcdService) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
+	return m.hashKV(ctx, rev)
+}
+
+func (m etcdService) Alarms() []*pb.AlarmMember { return AlarmMembers(m.State.Alarms) }
 
 func (m etcdService) Status() *pb.StatusResponse {
-	raft, sizes := m.node.Status(), m.state.Backend.Sizes()
-	quotaBytes := m.quotaBytes
-	if quotaBytes == 0 {
-		quotaBytes = quota.DefaultBytes
-	}
+	raft, sizes := m.Node.Status(), m.State.Backend.Sizes()
 	return &pb.StatusResponse{
 		Version:          m.apiVersion,
 		DbSize:           sizes.File,
 		DbSizeInUse:      sizes.InUse,
-		DbSizeQuota:      quotaBytes,
+		DbSizeQuota:      cmp.Or(m.Config.QuotaBackendBytes, quota.DefaultBytes),
 		Leader:           raft.Lead,
 		RaftIndex:        raft.Commit,
 		RaftTerm:         raft.Term,
 		RaftAppliedIndex: raft.Applied,
-		IsLearner:        m.state.Learner.Load(),
-		StorageVersion:   m.state.Cluster.Version(),
+		IsLearner:        m.State.Learner.Load(),
+		StorageVersion:   m.State.Cluster.Version(),
 		DowngradeInfo:    m.DowngradeInfo(),
 	}
 }
@@ -65,14 +58,14 @@ func (m etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, er
 	deadline, _ := ctx.Deadline()
 	outcome, err := m.agent.Call(ctx, maintenance.Asked{
 		Kind: schedulepb.Kind_DEFRAG, Reason: "requested by a client",
-		HasLeader: func() bool { return m.node.Lead() != 0 && !m.state.Cluster.PlainLog() },
-		Busy:      m.busy, GoesOn: true,
+		HasLeader: func() bool { return m.Node.Lead() != 0 && !m.PlainLog() },
+		Busy:      m.workers.view.busy, GoesOn: true,
 		Work: maintenance.WorkerFunc(func(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
-			return m.workDefrag(pace.Until(ctx, deadline), task, report)
+			return m.workers.defragment(pace.Until(ctx, deadline), task, report)
 		}),
 	})
 	if errors.Is(err, maintenance.ErrNoSchedule) || errors.Is(err, schedule.ErrPlainLog) {
-		if outcome, err = m.defrag.run(ctx, func(string, int64, int64) {}); err != nil {
+		if outcome, err = m.workers.defragmenter.run(ctx, func(string, int64, int64) {}); err != nil {
 			return nil, err
 		}
 	}
@@ -83,29 +76,29 @@ func (m etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, er
 }
 
 func (m etcdService) Hash(ctx context.Context) (uint32, error) {
-	defer m.jobs.Start(JobHash, "whole database", m.logger).End()
+	defer m.Jobs.Start(JobHash, "whole database", m.Logger).End()
 	start := time.Now()
-	hash, err := m.state.Backend.Hash(ctx)
-	m.metrics.Hashed(time.Since(start))
+	hash, err := m.State.Backend.Hash(ctx)
+	m.Metrics.Hashed(time.Since(start))
 	return hash, err
 }
 
 func (m etcdService) Snapshot(ctx context.Context, compact bool) (rpc.Snapshot, string, error) {
-	shown := m.jobs.Start(JobSnapshot, "pin", m.logger)
+	shown := m.Jobs.Start(JobSnapshot, "pin", m.Logger)
 	var image *backend.Snapshot
 	var err error
 	if compact {
-		image, err = m.state.Backend.CompactSnapshot(ctx, shown.Report)
+		image, err = m.State.Backend.CompactSnapshot(ctx, shown.Report)
 	} else {
-		image, err = m.state.Backend.Snapshot(ctx)
+		image, err = m.State.Backend.Snapshot(ctx)
 	}
 	if err != nil {
 		shown.End()
 		return nil, "", err
 	}
 	return &savedSnapshot{
-		Snapshot: image, ctx: ctx, start: time.Now(), shown: shown, done: m.metrics.SnapshotStreamed,
-	}, m.state.Cluster.Version(), nil
+		Snapshot: image, ctx: ctx, start: time.Now(), shown: shown, done: m.Metrics.SnapshotStreamed,
+	}, m.State.Cluster.Version(), nil
 }
 
 // savedSnapshot is a snapshot that is sent to a client, slowly enough not to delay other requests. Its progress is reported as a job. Close
@@ -139,12 +132,12 @@ func (s *savedSnapshot) Close() error {
 }
 
 func (m etcdService) MoveLeader(ctx context.Context, target uint64) error {
-	return m.leadership.Move(ctx, target)
+	return m.Leadership.Move(ctx, target)
 }
 
-func (m etcdService) ClusterVersion() string { return m.state.Cluster.Version() }
+func (m etcdService) ClusterVersion() string { return m.State.Cluster.Version() }
 
 func (m etcdService) DowngradeInfo() *pb.DowngradeInfo {
-	d := m.state.Cluster.Downgrade()
+	d := m.State.Cluster.Downgrade()
 	return &pb.DowngradeInfo{Enabled: d.Enabled, TargetVersion: d.TargetVersion}
 }

@@ -15,10 +15,7 @@ import (
 
 // EtcdService returns the implementation of etcd's Maintenance service. apiVersion is the version that its Status call reports.
 func (m *Maintainer) EtcdService(apiVersion string) rpc.Maintenance {
-	return etcdService{
-		hasher: m.histories.own, apiVersion: apiVersion, node: m.member.Node, state: m.member.State, quotaBytes: m.member.Config.QuotaBackendBytes,
-		leadership: m.member.Leadership, agent: m.agent, busy: m.view.busy, defrag: m.defrag, workDefrag: m.workers.defragment,
-	}
+	return etcdService{m.host, apiVersion, m.agent, m.workers}
 }
 
 // Service returns the service with which operators monitor and control maintenance.
@@ -27,7 +24,7 @@ func (m *Maintainer) Service() upkeep.Service {
 	return upkeep.Service{
 		MemberID: of.ID, ClusterID: of.ClusterID, Name: of.Config.Name, Node: of.Node, Cluster: of.State.Cluster, View: m.view, Schedule: m.schedule,
 		Planners: m.workers.planners(false), Gather: m.plain.gather, Agent: m.agent, Jobs: m.figures.allJobs, Backups: m.backups, Restorer: m.restorer,
-		PlainLog: m.plainLog, LimitCalls: m.limiter(), Stopping: of.Stopping,
+		PlainLog: m.plainLog, LimitCalls: m.limiter, Stopping: of.Stopping,
 	}
 }
 

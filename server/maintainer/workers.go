@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strconv"
 
-	"go.uber.org/zap"
-
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -15,26 +13,17 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/rebuild"
-	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
 // workers has a method for each kind of maintenance. The agent calls these methods for the tasks of this member.
 type workers struct {
-	leadership   *membership.Leadership
-	members      membership.Changer
-	state        *replica.State
-	alarms       raisedAlarms
-	clusterView  clusterView
-	schedule     replicatedSchedule
-	histories    histories
-	log          commands
+	*host
+	view         clusterView
 	defragmenter *defragmenter
 	rebuilder    *rebuild.Rebuilder
 	backups      *backups.Worker
-	logger       *zap.Logger
 }
 
 // maintenanceKind is one kind of maintenance, with the worker that executes it on a member and the planner that runs on the leader.
@@ -89,7 +78,7 @@ func (w workers) defragment(ctx context.Context, task *schedulepb.Task, report p
 	}
 	if rev > 0 {
 		report("waiting for the compaction", 0, 0)
-		if err := w.compactAndWait(ctx, min(rev, w.state.Store.CompactRevision())); err != nil {
+		if err := w.compactAndWait(ctx, min(rev, w.State.Store.CompactRevision())); err != nil {
 			return nil, err
 		}
 	}
@@ -115,7 +104,7 @@ func (w workers) compact(ctx context.Context, task *schedulepb.Task, report pace
 	if err != nil {
 		return nil, err
 	}
-	before := w.state.Store.CompactRevision()
+	before := w.State.Store.CompactRevision()
 	report("deleting", 0, 0)
 	if err := w.compactAndWait(ctx, rev); err != nil {
 		return nil, err
@@ -129,7 +118,7 @@ func (w workers) compactAndWait(ctx context.Context, rev int64) error {
 	if rev <= 0 {
 		return nil
 	}
-	value, err := w.log.Propose(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: rev}})
+	value, err := w.Log.Propose(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: rev}})
 	if err != nil && !errors.Is(err, mvcc.ErrCompacted) {
 		return err
 	}
@@ -151,7 +140,7 @@ func (w workers) moveLeader(ctx context.Context, task *schedulepb.Task, _ pace.P
 	if err != nil {
 		return nil, fmt.Errorf("cannot transfer leadership to %q: %w", maintenance.Parameter(task.Parameters, maintenance.ParamTarget), err)
 	}
-	err = w.leadership.Move(ctx, target)
+	err = w.Leadership.Move(ctx, target)
 	if errors.Is(err, raftnode.ErrNotLeader) {
 		return &schedulepb.Outcome{Message: "this member was no longer the leader"}, nil
 	}

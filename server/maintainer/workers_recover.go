@@ -26,15 +26,15 @@ func (w workers) recover(ctx context.Context, task *schedulepb.Task, report pace
 	if err := w.compactAndWait(ctx, rev); err != nil {
 		return nil, err
 	}
-	alarms, lowered := w.alarms.List(pb.AlarmType_NOSPACE), "NOSPACE"
+	alarms, lowered := w.State.Alarms.List(pb.AlarmType_NOSPACE), "NOSPACE"
 	if maintenance.Parameter(task.Parameters, maintenance.ParamAlarm) == pb.AlarmType_CORRUPT.String() {
 		report("comparing", 0, 0)
 		if err := w.mustBeEqual(ctx); err != nil {
 			return nil, err
 		}
-		alarms, lowered = w.alarms.strayCorrupt(), "CORRUPT"
+		alarms, lowered = w.strayCorrupt(), "CORRUPT"
 	}
-	if err := w.alarms.lower(ctx, alarms); err != nil {
+	if err := w.lowerAlarms(ctx, alarms); err != nil {
 		return nil, err
 	}
 	message := fmt.Sprintf("the %s alarm was lowered", lowered)
@@ -42,7 +42,7 @@ func (w workers) recover(ctx context.Context, task *schedulepb.Task, report pace
 		message = fmt.Sprintf("%d %s alarms were lowered", len(alarms), lowered)
 	}
 	// Other alarms may still be raised, or the same ones may have been raised again.
-	if left := w.alarms.text(); left != "" {
+	if left := w.alarmsText(); left != "" {
 		return &schedulepb.Outcome{Message: message + "; writes are still refused: " + left}, nil
 	}
 	return &schedulepb.Outcome{Message: message + "; writes are accepted again"}, nil
@@ -50,7 +50,7 @@ func (w workers) recover(ctx context.Context, task *schedulepb.Task, report pace
 
 // mustBeEqual returns an error unless all members have the same history. It raises CORRUPT for members that differ.
 func (w workers) mustBeEqual(ctx context.Context) error {
-	h := w.histories
+	h := histories{w.host}
 	v, err := integrity.Compare(ctx, h)
 	switch {
 	case err != nil:
@@ -69,9 +69,9 @@ func (w workers) mustBeEqual(ctx context.Context) error {
 		}
 		what = "CORRUPT stays raised, because members differ from the majority; rebuild them with " + strings.Join(commands, ", ")
 	}
-	if err := integrity.Report(ctx, h, v, w.logger, func(integrity.Verdict) {}); err != nil {
+	if err := integrity.Report(ctx, h, v, w.Logger, func(integrity.Verdict) {}); err != nil {
 		// Not critical: another CORRUPT alarm already blocks writes.
-		w.logger.Warn("failed to raise the CORRUPT alarm for members that differ", zap.Error(err))
+		w.Logger.Warn("failed to raise the CORRUPT alarm for members that differ", zap.Error(err))
 	}
 	return fmt.Errorf("%s; %s", what, v.Detail())
 }
@@ -79,7 +79,7 @@ func (w workers) mustBeEqual(ctx context.Context) error {
 // refusalLeft describes the alarms that are still raised and how to lower them. It returns "" if there are none. After a successful check
 // or rebuild, an operator might expect that writes are accepted again, so this text is added to the message.
 func (w workers) refusalLeft(ctx context.Context) string {
-	in := maintenance.Gather(ctx, w.clusterView, w.schedule)
+	in := maintenance.Gather(ctx, w.view, w.schedule())
 	if len(in.Alarms) == 0 {
 		return ""
 	}

@@ -49,7 +49,7 @@ func modelMutations() []mutation {
 	}, {
 		what:    "models: a log is reported as plain because no further entries are allowed in it",
 		file:    "server/maintainer/figures.go",
-		old:     "m.node.StopsEtcd() == 0 &&",
+		old:     "m.Node.StopsEtcd() == 0 &&",
 		mutated: "",
 		tests:   []suite{{"tests/cluster", "TestPlainLogFitsModel"}},
 	}}

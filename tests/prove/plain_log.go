@@ -12,8 +12,8 @@ func plainLogMutations() []mutation {
 	}, {
 		what:    "plain log: the log is reported as plain although it has entries that would stop etcd",
 		file:    "server/maintainer/figures.go",
-		old:     "m.state.Cluster.PlainLog() && m.node.StopsEtcd() == 0 &&",
-		mutated: "m.state.Cluster.PlainLog() &&",
+		old:     "m.PlainLog() && m.Node.StopsEtcd() == 0 &&",
+		mutated: "m.PlainLog() &&",
 		tests:   []suite{{"tests/cluster", "TestPlainLogSwitch"}},
 	}, {
 		what:    "plain log: an older etcd finds a newer cluster version in the log that it takes over",

@@ -5,7 +5,7 @@ func plainMaintenanceMutations() []mutation {
 	return []mutation{{
 		what:    "mixed cluster: there is no maintenance",
 		file:    "server/maintainer/plain_schedule.go",
-		old:     "return p.view.IsLeader() && p.view.PlainLog() }",
+		old:     "return p.IsLeader() && p.PlainLog() }",
 		mutated: "return false }",
 		tests:   []suite{{"tests/maintenance", "TestDefragmentationWithPlainLog"}},
 	}, {

@@ -2,6 +2,7 @@ package maintainer
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -9,7 +10,21 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
-// The parts of this package access the rest of the member through these interfaces, so that each part can be tested without a cluster.
+// host is the member that is maintained. The other types of this package embed it, and add only their own state.
+type host struct {
+	*Member
+	// These interfaces hide the fields of Member with the same names, so that each type can be tested without a cluster.
+	Node      raft
+	Transport network
+	Log       commands
+}
+
+func newHost(of *Member) *host { return &host{of, of.Node, of.Transport, of.Log} }
+
+func (h *host) Now() time.Time                 { return h.Clock() }
+func (h *host) IsLeader() bool                 { return h.Node.IsLeader() }
+func (h *host) LeaderChanged() <-chan struct{} { return h.Node.LeaderChanged() }
+func (h *host) PlainLog() bool                 { return h.State.Cluster.PlainLog() }
 
 // raft is the member's raft node, implemented by *raftnode.Node.
 type raft interface {
