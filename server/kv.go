@@ -11,72 +11,81 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/metrics"
+	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
-// kv implements the read methods of rpc.KV on this member's store.
-type kv struct {
-	node    *raftnode.Node
-	store   *mvcc.Store
-	metrics *metrics.Metrics
+// reader answers clients from the state that this member has applied. It implements rpc.Headers, rpc.State and the read methods of rpc.KV.
+type reader struct {
+	id, clusterID uint64
+	state         *replica.State
+	node          *raftnode.Node
+	metrics       *metrics.Metrics
 }
 
-func (k kv) LinearizableRead(ctx context.Context) error { return k.node.LinearizableRead(ctx) }
+func (r reader) IsLearner() bool { return r.state.Learner.Load() }
+func (r reader) HasLeader() bool { return r.node.Lead() != 0 }
 
-func (k kv) Range(ctx context.Context, req *pb.RangeRequest) (*pb.RangeResponse, error) {
-	return k.RangeWithin(ctx, req, 0)
+func (r reader) Header() *pb.ResponseHeader {
+	return &pb.ResponseHeader{ClusterId: r.clusterID, MemberId: r.id, Revision: r.state.Store.Revision(), RaftTerm: r.node.Term()}
 }
 
-func (k kv) RangeWithin(ctx context.Context, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
+func (r reader) LinearizableRead(ctx context.Context) error { return r.node.LinearizableRead(ctx) }
+
+func (r reader) Range(ctx context.Context, req *pb.RangeRequest) (*pb.RangeResponse, error) {
+	return r.RangeWithin(ctx, req, 0)
+}
+
+func (r reader) RangeWithin(ctx context.Context, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
 	start := time.Now()
-	resp, err := apply.RangeWithin(ctx, k.store, req, maxBytes)
-	return k.count(resp, err, start)
+	resp, err := apply.RangeWithin(ctx, r.state.Store, req, maxBytes)
+	return r.count(resp, err, start)
 }
 
-func (k kv) EncodedRange(ctx context.Context, req *pb.RangeRequest, maxBytes int64, add func(pair []byte)) (*pb.RangeResponse, error) {
+func (r reader) EncodedRange(ctx context.Context, req *pb.RangeRequest, maxBytes int64, add func(pair []byte)) (*pb.RangeResponse, error) {
 	start := time.Now()
-	resp, err := apply.EncodedRange(ctx, k.store, req, maxBytes, add)
-	return k.count(resp, err, start)
+	resp, err := apply.EncodedRange(ctx, r.state.Store, req, maxBytes, add)
+	return r.count(resp, err, start)
 }
 
-func (k kv) RangeBytes(ctx context.Context, req *pb.RangeRequest) (int64, error) {
-	return apply.RangeBytes(ctx, k.store, req)
+func (r reader) RangeBytes(ctx context.Context, req *pb.RangeRequest) (int64, error) {
+	return apply.RangeBytes(ctx, r.state.Store, req)
 }
 
 // count records a range request in the metrics. It ignores a request that failed with a *mvcc.TooLargeError, because the caller reserves
 // more memory and tries again.
-func (k kv) count(resp *pb.RangeResponse, err error, start time.Time) (*pb.RangeResponse, error) {
+func (r reader) count(resp *pb.RangeResponse, err error, start time.Time) (*pb.RangeResponse, error) {
 	if err != nil && errors.As(err, new(*mvcc.TooLargeError)) {
 		return nil, err
 	}
 	took := time.Since(start)
-	k.metrics.Ranged()
-	k.metrics.RangeDone(err == nil, took)
-	k.metrics.RequestDone("Range", err == nil, took)
+	r.metrics.Ranged()
+	r.metrics.RangeDone(err == nil, took)
+	r.metrics.RequestDone("Range", err == nil, took)
 	return resp, err
 }
 
-func (k kv) ReadTxn(ctx context.Context, req *pb.TxnRequest) (*pb.TxnResponse, error) {
-	return k.ReadTxnWithin(ctx, req, 0)
+func (r reader) ReadTxn(ctx context.Context, req *pb.TxnRequest) (*pb.TxnResponse, error) {
+	return r.ReadTxnWithin(ctx, req, 0)
 }
 
-func (k kv) ReadTxnWithin(ctx context.Context, req *pb.TxnRequest, maxBytes int64) (*pb.TxnResponse, error) {
-	txn, err := k.store.Read(0)
+func (r reader) ReadTxnWithin(ctx context.Context, req *pb.TxnRequest, maxBytes int64) (*pb.TxnResponse, error) {
+	txn, err := r.state.Store.Read(0)
 	if err != nil {
 		return nil, err
 	}
 	defer txn.Close()
-	return apply.ReadTxnWithin(ctx, txn, req, k.store.CompactRevision(), maxBytes)
+	return apply.ReadTxnWithin(ctx, txn, req, r.state.Store.CompactRevision(), maxBytes)
 }
 
-func (k kv) Pin(_ context.Context, rev int64) (rpc.PinnedReader, error) {
-	current := k.store.Revision()
-	txn, err := k.store.Read(rev)
+func (r reader) Pin(_ context.Context, rev int64) (rpc.PinnedReader, error) {
+	current := r.state.Store.Revision()
+	txn, err := r.state.Store.Read(rev)
 	if err != nil {
 		return nil, err
 	}
 	defer txn.Close()
-	return pages{store: k.store, rev: txn.Rev(), storeRev: max(current, txn.Rev())}, nil
+	return pages{store: r.state.Store, rev: txn.Rev(), storeRev: max(current, txn.Rev())}, nil
 }
 
 // pages reads one revision page by page. It holds no resources between two pages, so that a client that stops reading its stream does not

@@ -129,7 +129,6 @@ type Server struct {
 	log       proposal.Log
 
 	// The services on top of the log and the state.
-	headers     headers // creates the headers of responses
 	budget      *budget.Budget
 	requests    *budget.Budget // memory for large requests until they are answered
 	admission   admission      // enforces the quota
@@ -299,7 +298,6 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 // openServices opens the services on top of the log: leadership, leases, membership and maintenance.
 func (s *Server) openServices() {
 	r := &s.replica
-	s.headers = headers{s.id, s.clusterID, r.Store, s.node}
 	s.log = proposal.Log{Node: s.node, Auth: r.Auth, Cluster: r.Cluster, Alarms: r.Alarms, Metrics: s.metrics}
 	s.leadership = &membership.Leadership{
 		ID: s.id, Node: s.node, Transport: s.transport, Cluster: r.Cluster, Stopping: s.life.stopping, Logger: s.logger,

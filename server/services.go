@@ -1,11 +1,6 @@
 package server
 
 import (
-	"sync/atomic"
-
-	"github.com/upkeep-kv/upkeep/mvcc"
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
@@ -14,13 +9,14 @@ import (
 
 func (s *Server) rpcDeps() rpc.Deps {
 	r := &s.replica
+	read := reader{s.id, s.clusterID, r, s.node, s.metrics}
 	return rpc.Deps{
-		Headers:     s.headers,
-		State:       state{s.node, &r.Learner},
+		Headers:     read,
+		State:       read,
 		Proposer:    s.log,
 		Admission:   s.admission,
-		KV:          kv{s.node, r.Store, s.metrics},
-		LimitedKV:   kv{s.node, r.Store, s.metrics},
+		KV:          read,
+		LimitedKV:   read,
 		Budget:      s.budget,
 		Watches:     r.Hub,
 		Leases:      s.leases,
@@ -48,28 +44,3 @@ func (s *Server) peerService() peerService {
 func (s *Server) tokenUses() tokenUses {
 	return tokenUses{id: s.id, auth: s.replica.Auth, cluster: s.replica.Cluster, peers: s.transport}
 }
-
-// headers creates response headers.
-type headers struct {
-	id, clusterID uint64
-	store         *mvcc.Store
-	node          *raftnode.Node
-}
-
-func (h headers) Header() *pb.ResponseHeader {
-	return &pb.ResponseHeader{
-		ClusterId: h.clusterID,
-		MemberId:  h.id,
-		Revision:  h.store.Revision(),
-		RaftTerm:  h.node.Term(),
-	}
-}
-
-// state implements rpc.State.
-type state struct {
-	node    *raftnode.Node
-	learner *atomic.Bool
-}
-
-func (s state) IsLearner() bool { return s.learner.Load() }
-func (s state) HasLeader() bool { return s.node.Lead() != 0 }

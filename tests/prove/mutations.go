@@ -126,7 +126,7 @@ func logMutations() []mutation {
 	}, {
 		what:    "stale read: raft is not asked",
 		file:    "server/kv.go",
-		old:     "{ return k.node.LinearizableRead(ctx) }",
+		old:     "{ return r.node.LinearizableRead(ctx) }",
 		mutated: "{ return nil }",
 		tests:   []suite{{"tests/cluster", "TestNoStaleReads"}, {"tests/linearizability", "TestVirtualCluster"}},
 	}, {
