@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
 // TestUsageFits checks that the usage text fits into a terminal with 80 columns.
@@ -15,7 +17,7 @@ func TestUsageFits(t *testing.T) {
 	var b bytes.Buffer
 	WriteUsage(&b)
 	for line := range strings.Lines(b.String()) {
-		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > columns {
+		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > helptext.Columns {
 			t.Errorf("line has %d columns: %s", n, line)
 		}
 	}

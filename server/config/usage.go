@@ -3,8 +3,8 @@ package config
 import (
 	"fmt"
 	"io"
-	"strings"
-	"unicode/utf8"
+
+	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
 const usageHead = `Usage:
@@ -62,8 +62,7 @@ func WriteUsage(w io.Writer) {
 		if o.upkeepOnly {
 			mark = " (own)"
 		}
-		fmt.Fprint(w, fold(fmt.Sprintf("--%s '%s'%s", o.name, o.preset, mark), "  ", "      "))
-		fmt.Fprint(w, fold(o.usage, "    ", "    "))
+		fmt.Fprint(w, helptext.Item(fmt.Sprintf("--%s '%s'%s", o.name, o.preset, mark), o.usage))
 	}
 }
 
@@ -85,26 +84,4 @@ func Flags() []Flag {
 		}
 	}
 	return flags
-}
-
-// columns is the maximum width of the usage text.
-const columns = 80
-
-// fold breaks text at spaces into lines that fit into the width of the usage text. A word that is longer than a line is not broken. The
-// string indent is put before the first line, and the string hang before all others.
-func fold(text, indent, hang string) string {
-	var b strings.Builder
-	line := indent
-	for i, word := range strings.Split(text, " ") {
-		if i > 0 && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > columns {
-			b.WriteString(line + "\n")
-			line = hang + word
-			continue
-		}
-		if i > 0 {
-			line += " "
-		}
-		line += word
-	}
-	return b.String() + line + "\n"
 }

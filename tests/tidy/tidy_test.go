@@ -26,6 +26,7 @@ const (
 // its subdirectories, except for those that are listed as parts themselves. Every package must belong to a part.
 var mayImport = map[string][]string{
 	"proto":                       {"proto"},
+	"internal/helptext":           {},
 	"internal/keyrange":           {},
 	"backend/vfs":                 {},
 	"backend/pace":                {},
@@ -49,7 +50,7 @@ var mayImport = map[string][]string{
 	"server/apply":                {"proto", "backend", "mvcc", "quota", "raftnode", "server/auth", "server/budget", "server/member", "server/schedule"},
 	"server/auth":                 {"proto", "backend"},
 	"server/member":               {"proto", "backend", "raftnode/snapfile"},
-	"server/config":               {"proto/schedulepb", "raftnode/identity", "server/tlsconfig", "server/maintenance/policy", "server/logtext"},
+	"server/config":               {"proto/schedulepb", "internal/helptext", "raftnode/identity", "server/tlsconfig", "server/maintenance/policy", "server/logtext"},
 	"server/logtext":              {},
 	"server/tlsconfig":            {},
 	"server/metrics":              {},
@@ -82,7 +83,7 @@ var mayImport = map[string][]string{
 	"server/selfcheck":            {"proto", "backend/pace", "raftnode", "server/boot", "server/config", "server/member", "server/peers"},
 	"server/maintainer":           {"proto", "backend", "mvcc", "quota", "raftnode", "server", "snapshot/backup"},
 	"server":                      {"proto", "backend", "mvcc", "quota", "raftnode", "snapshot", "server"},
-	"cmd/upkeep":                  {"proto", "backend/vfs", "server", "snapshot/backup/s3", "cmd/upkeep"},
+	"cmd/upkeep":                  {"proto", "internal/helptext", "backend/vfs", "server", "snapshot/backup/s3", "cmd/upkeep"},
 	"cmd/upkeep/virtual":          {"proto", "raftnode", "server", "cmd/upkeep/verbs", "tests/cluster", "tests/virtual"},
 	"cmd/upkeepctl":               {"proto", "snapshot", "backend", "quota/limits", "raftnode", "server", "cmd/upkeep/child", "cmd/upkeepctl"},
 	"packaging":                   {"cmd", "server"},

@@ -8,10 +8,7 @@
 package commandline
 
 import (
-	"flag"
-	"regexp"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -44,10 +41,12 @@ Without flags, it runs a cluster of one with its data in default.etcd. Flags, en
 	settings.Flags().AddFlagSet(root.Flags())
 	cluster := command("local [flags] [-- flags of every member]", "Run a whole cluster on this machine",
 		"Runs a whole cluster on this machine until Ctrl-C, with one process per member. The next run continues with the same data. With --virtual, the members run in one process and in virtual time, for tests.")
-	cluster.Flags().AddGoFlagSet(described(local.Flags()))
+	localFlags, _ := local.Flags()
+	cluster.Flags().AddGoFlagSet(localFlags)
 	lessons := command("learn [flags] [lab]", "Lessons on how the store works inside",
 		"Plays a lab, given by its number or file, on a small temporary cluster. Without an argument, lists the labs. With the word rescue, lists or starts missions, in which you repair a sick cluster.")
-	lessons.Flags().AddGoFlagSet(described(learn.Flags()))
+	learnFlags, _ := learn.Flags()
+	lessons.Flags().AddGoFlagSet(learnFlags)
 	for i := range labs.Names() {
 		lessons.ValidArgs = append(lessons.ValidArgs, strconv.Itoa(i+1))
 	}
@@ -79,16 +78,3 @@ type text struct{ value string }
 func (t *text) String() string         { return t.value }
 func (t *text) Set(value string) error { t.value = value; return nil }
 func (t *text) Type() string           { return "" }
-
-// listed matches a flag and its description in a usage text.
-var listed = regexp.MustCompile(`(?m)^  --([a-z-]+)(?: '.*')?\n((?:    .+\n)+)`)
-
-// described sets the description of each flag to the one in the usage text, and returns the same set of flags.
-func described(flags *flag.FlagSet, usage string) *flag.FlagSet {
-	for _, found := range listed.FindAllStringSubmatch(usage, -1) {
-		if f := flags.Lookup(found[1]); f != nil {
-			f.Usage = strings.Join(strings.Fields(found[2]), " ")
-		}
-	}
-	return flags
-}

@@ -28,6 +28,7 @@ func Main(args []string) int {
 	}
 	o, err := parseOptions(args)
 	if errors.Is(err, flag.ErrHelp) {
+		_, usage := Flags()
 		fmt.Print(usage)
 		return 0
 	}

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 
+	"github.com/upkeep-kv/upkeep/internal/helptext"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
-const usage = `Usage:
+// usageFormat is the help. %s stands for the list of flags.
+const usageFormat = `Usage:
 
   upkeep learn                list the labs
   upkeep learn [flags] 3      do lab 3 on a small temporary cluster
@@ -19,29 +20,7 @@ const usage = `Usage:
   upkeep learn --scenes       watch short stories about a cluster in a browser
 
 Flags:
-  --scenes
-    Record the scenes, each on a cluster of its own, and serve them to a browser
-    on this machine until Ctrl-C (see docs/scenes.md).
-  --save 'DIR'
-    With --scenes: do not serve the scenes, but write them into this directory,
-    as HTML files that play without a server.
-  --yes
-    Play the whole lab without waiting for input: run every command, and take
-    every answer from the cluster.
-  --report 'FILE'
-    Append a line of JSON to this file when a lab or a mission is finished: which
-    one, when, in how many seconds, and with how many answers.
-  --processes
-    Run each member as a process of its own. By default, the members run in this
-    process and in virtual time, so that waiting takes no time.
-  --check
-    Do not run the lab. Only check its file, and report the lines with mistakes.
-  --etcd 'FILE'
-    Path of an etcd binary for the members to run instead of Upkeep, to check
-    that the lab is also true for etcd.
-  --base-port '0'
-    First port of the members, as in upkeep local. 0 selects free ports.
-
+%s
 The exit code is 0 if the lab was finished without skipping a question, else 1.
 `
 
@@ -56,25 +35,32 @@ type options struct {
 }
 
 // Flags returns the flags of "upkeep learn" and the usage text that describes them.
-func Flags() (*flag.FlagSet, string) { return new(options).flags(), usage }
+func Flags() (*flag.FlagSet, string) {
+	f := new(options).flags()
+	return f.Set, fmt.Sprintf(usageFormat, f.List)
+}
 
-func (o *options) flags() *flag.FlagSet {
-	fs := flag.NewFlagSet("upkeep learn", flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
-	fs.BoolVar(&o.yes, "yes", false, "")
-	fs.BoolVar(&o.check, "check", false, "")
-	fs.BoolVar(&o.processes, "processes", false, "")
-	fs.BoolVar(&o.scenes, "scenes", false, "")
-	fs.StringVar(&o.save, "save", "", "")
-	fs.StringVar(&o.report, "report", "", "")
-	fs.StringVar(&o.etcd, "etcd", "", "")
-	fs.IntVar(&o.basePort, "base-port", 0, "")
-	return fs
+// flags returns the flags that write to o.
+func (o *options) flags() *helptext.Flags {
+	f := helptext.NewFlags("upkeep learn")
+	f.Add("scenes", &o.scenes, "Record the scenes, each on a cluster of its own, and serve them to a browser on this machine until Ctrl-C "+
+		"(see docs/scenes.md).")
+	f.Add("save DIR", &o.save, "With --scenes: do not serve the scenes, but write them into this directory, as HTML files that play "+
+		"without a server.")
+	f.Add("yes", &o.yes, "Play the whole lab without waiting for input: run every command, and take every answer from the cluster.")
+	f.Add("report FILE", &o.report, "Append a line of JSON to this file when a lab or a mission is finished: which one, when, in how many "+
+		"seconds, and with how many answers.")
+	f.Add("processes", &o.processes, "Run each member as a process of its own. By default, the members run in this process and in virtual "+
+		"time, so that waiting takes no time.")
+	f.Add("check", &o.check, "Do not run the lab. Only check its file, and report the lines with mistakes.")
+	f.Add("etcd FILE", &o.etcd, "Path of an etcd binary for the members to run instead of Upkeep, to check that the lab is also true for etcd.")
+	f.Add("base-port", &o.basePort, "First port of the members, as in upkeep local. 0 selects free ports.")
+	return f
 }
 
 func parseOptions(args []string) (*options, error) {
 	o := &options{}
-	fs := o.flags()
+	fs := o.flags().Set
 	for len(args) > 0 { // flags may also follow the name of the lab
 		if err := fs.Parse(args); errors.Is(err, flag.ErrHelp) {
 			return nil, err

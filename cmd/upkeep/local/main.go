@@ -22,6 +22,7 @@ import (
 func Main(args []string) int {
 	err := runLocal(args)
 	if errors.Is(err, flag.ErrHelp) {
+		_, usage := Flags()
 		fmt.Print(usage)
 		return 0
 	}

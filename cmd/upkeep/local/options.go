@@ -4,7 +4,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -15,10 +14,12 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
+	"github.com/upkeep-kv/upkeep/internal/helptext"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
-const usage = `Usage:
+// usageFormat is the help. %s stands for the list of flags.
+const usageFormat = `Usage:
 
   upkeep local [flags] [-- flags of every member]
     Run a whole cluster on this machine until Ctrl-C, with one process per
@@ -33,55 +34,7 @@ const usage = `Usage:
     the members, and report the smallest schedule of faults that breaks it.
 
 Flags:
-  --members '3'
-    Number of members.
-  --base-port '2379'
-    Client port of the first member. Its peer port is the next one. The ports of
-    each further member are 10 higher.
-  --data-dir './upkeep-local'
-    Directory for the data of all members.
-  --fresh
-    Delete the data of the last run and start a new cluster.
-  --etcd ''
-    Run etcd as one member, such as '2=/usr/bin/etcd'. The flag can be repeated.
-  --tls
-    Use TLS. Certificates for members and clients are created in the data
-    directory, and members accept only connections that present one.
-  --console-port '0'
-    Port of the console, a web page for browsers on this machine. 0 selects a
-    free port.
-  --no-console
-    Do not serve the console.
-  --json
-    Run for a program instead of a user: use free ports, print one line of JSON
-    with the addresses once the cluster serves clients, and stop when standard
-    input is closed. The data is deleted at the end.
-  --end-with-parent
-    With --json, also stop when the parent process ends, although its children
-    keep standard input open. On Linux, this is the default if the parent has
-    the other end of the pipe.
-  --logs
-    With --json, write the members' logs to standard error.
-  --virtual
-    Run the members in virtual time.
-  --clock '1'
-    Speed of virtual time: 0 freezes it, except for requests that need time to
-    pass; 1 is real time; 60 makes a minute of every second.
-  --strict-leases
-    Let leases expire when virtual time is advanced, although their clients are
-    connected. By default, leases that a client keeps alive survive.
-  --seed '1'
-    With --virtual, determines the random faults. The same seed repeats them.
-  --explore
-    With --virtual, search for faults under which the command after -- fails.
-    The default of --clock is then 0.
-  --runs '50'
-    With --explore, number of schedules to try.
-  --instances '1'
-    With --virtual and --json, number of separate clusters, for parallel tests.
-  --color 'auto'
-    When to use colors: 'always', 'never', or 'auto' for terminals only.
-
+%s
 Environment, with --virtual and --json:
   UPKEEP_RECORD
     Directory in which the command timeline saves the recording as a web page.
@@ -138,31 +91,44 @@ type options struct {
 }
 
 // Flags returns the flags of "upkeep local" and the usage text that describes them.
-func Flags() (*flag.FlagSet, string) { return new(options).flags(), usage }
+func Flags() (*flag.FlagSet, string) {
+	f := defaultOptions().flags()
+	return f.Set, fmt.Sprintf(usageFormat, f.List)
+}
 
-func (o *options) flags() *flag.FlagSet {
-	fs := flag.NewFlagSet("upkeep local", flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
-	fs.IntVar(&o.members, "members", defaultMember, "")
-	fs.IntVar(&o.basePort, "base-port", defaultPort, "")
-	fs.StringVar(&o.dataDir, "data-dir", "upkeep-local", "")
-	fs.BoolVar(&o.fresh, "fresh", false, "")
-	fs.Func("etcd", "", o.addProgram)
-	fs.BoolVar(&o.tls, "tls", false, "")
-	fs.StringVar(&o.color, "color", "auto", "")
-	fs.IntVar(&o.consolePort, "console-port", 0, "")
-	fs.BoolVar(&o.noConsole, "no-console", false, "")
-	fs.BoolVar(&o.json, "json", false, "")
-	fs.BoolVar(&o.endWithParent, "end-with-parent", false, "")
-	fs.BoolVar(&o.logs, "logs", false, "")
-	fs.BoolVar(&o.virtual, "virtual", false, "")
-	fs.Float64Var(&o.speed, "clock", 1, "")
-	fs.BoolVar(&o.strictLeases, "strict-leases", false, "")
-	fs.Uint64Var(&o.seed, "seed", 1, "")
-	fs.BoolVar(&o.explore, "explore", false, "")
-	fs.IntVar(&o.runs, "runs", 50, "")
-	fs.IntVar(&o.instances, "instances", 1, "")
-	return fs
+func defaultOptions() *options {
+	return &options{members: defaultMember, basePort: defaultPort, dataDir: "upkeep-local", color: "auto", speed: 1, seed: 1, runs: 50, instances: 1}
+}
+
+// flags returns the flags that write to o.
+func (o *options) flags() *helptext.Flags {
+	f := helptext.NewFlags("upkeep local")
+	f.Add("members", &o.members, "Number of members.")
+	f.Add("base-port", &o.basePort, "Client port of the first member. Its peer port is the next one. The ports of each further member are "+
+		"10 higher.")
+	f.Add("data-dir ./upkeep-local", &o.dataDir, "Directory for the data of all members.")
+	f.Add("fresh", &o.fresh, "Delete the data of the last run and start a new cluster.")
+	f.Add("etcd", o.addProgram, "Run etcd as one member, such as '2=/usr/bin/etcd'. The flag can be repeated.")
+	f.Add("tls", &o.tls, "Use TLS. Certificates for members and clients are created in the data directory, and members accept only "+
+		"connections that present one.")
+	f.Add("console-port", &o.consolePort, "Port of the console, a web page for browsers on this machine. 0 selects a free port.")
+	f.Add("no-console", &o.noConsole, "Do not serve the console.")
+	f.Add("json", &o.json, "Run for a program instead of a user: use free ports, print one line of JSON with the addresses once the "+
+		"cluster serves clients, and stop when standard input is closed. The data is deleted at the end.")
+	f.Add("end-with-parent", &o.endWithParent, "With --json, also stop when the parent process ends, although its children keep standard "+
+		"input open. On Linux, this is the default if the parent has the other end of the pipe.")
+	f.Add("logs", &o.logs, "With --json, write the members' logs to standard error.")
+	f.Add("virtual", &o.virtual, "Run the members in virtual time.")
+	f.Add("clock", &o.speed, "Speed of virtual time: 0 freezes it, except for requests that need time to pass; 1 is real time; 60 makes a "+
+		"minute of every second.")
+	f.Add("strict-leases", &o.strictLeases, "Let leases expire when virtual time is advanced, although their clients are connected. By "+
+		"default, leases that a client keeps alive survive.")
+	f.Add("seed", &o.seed, "With --virtual, determines the random faults. The same seed repeats them.")
+	f.Add("explore", &o.explore, "With --virtual, search for faults under which the command after -- fails. The default of --clock is then 0.")
+	f.Add("runs", &o.runs, "With --explore, number of schedules to try.")
+	f.Add("instances", &o.instances, "With --virtual and --json, number of separate clusters, for parallel tests.")
+	f.Add("color", &o.color, "When to use colors: 'always', 'never', or 'auto' for terminals only.")
+	return f
 }
 
 // addProgram parses a value of --etcd, such as 2=/usr/bin/etcd.
@@ -184,11 +150,12 @@ func (o *options) addProgram(text string) error {
 
 // parseOptions parses the arguments after "upkeep local".
 func parseOptions(args []string) (*options, error) {
-	o := &options{args: args}
+	o := defaultOptions()
+	o.args = args
 	if at := slices.Index(args, "--"); at >= 0 {
 		args, o.extra = args[:at], args[at+1:]
 	}
-	fs := o.flags()
+	fs := o.flags().Set
 	if err := fs.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil, err

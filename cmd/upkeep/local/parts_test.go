@@ -185,6 +185,7 @@ func TestStatusAndHelpFitATerminal(t *testing.T) {
 	if want := "\n  ETCDCTL_ENDPOINTS=" + o.specs()[0].clientAddress() + " bin/upkeepctl snapshot save "; !strings.Contains(banner, want) {
 		t.Errorf("no %q in\n%s", want, banner)
 	}
+	_, usage := Flags()
 	for line := range strings.Lines(table + "\n" + usage + help(processes{}.Supports) + "\n" + banner[strings.Index(banner, "\nType "):]) {
 		if line = strings.TrimSuffix(line, "\n"); utf8.RuneCountInString(line) > 80 {
 			t.Errorf("wider than 80 columns: %s", line)

@@ -1,6 +1,10 @@
 package verbs
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/upkeep-kv/upkeep/internal/helptext"
+)
 
 // Verb is one command.
 type Verb struct {
@@ -143,35 +147,11 @@ var Table = []Verb{
 func HelpText(supported func(Verb) bool) string {
 	var b strings.Builder
 	for _, v := range Table {
-		if !supported(v) {
-			continue
+		if supported(v) {
+			b.WriteString(helptext.Item(v.Usage(), v.Help))
 		}
-		wrap(&b, v.Usage(), 2, 6)
-		wrap(&b, v.Help, 4, 4)
 	}
 	return b.String()
-}
-
-// wrap writes text in lines of at most 80 columns. first and further are the indentations of the lines.
-func wrap(b *strings.Builder, text string, first, further int) {
-	const width = 80
-	column := 0
-	for word := range strings.FieldsSeq(text) {
-		switch {
-		case column == 0:
-			b.WriteString(strings.Repeat(" ", first))
-			column = first
-		case column+1+len(word) > width:
-			b.WriteString("\n" + strings.Repeat(" ", further))
-			column = further
-		default:
-			b.WriteString(" ")
-			column++
-		}
-		b.WriteString(word)
-		column += len(word)
-	}
-	b.WriteString("\n")
 }
 
 // find returns the verb with the given name, or nil if there is none.
