@@ -84,7 +84,7 @@ var mayImport = map[string][]string{
 	"server/maintainer":           {"proto", "backend", "mvcc", "quota", "raftnode", "server", "snapshot/backup"},
 	"server":                      {"proto", "backend", "mvcc", "quota", "raftnode", "snapshot", "server"},
 	"cmd/upkeep":                  {"proto", "internal/helptext", "backend/vfs", "server", "snapshot/backup/s3", "cmd/upkeep"},
-	"cmd/upkeep/virtual":          {"proto", "raftnode", "server", "cmd/upkeep/verbs", "tests/cluster", "tests/virtual"},
+	"cmd/upkeep/virtual":          {"proto", "raftnode", "server", "cmd/upkeep/verbs", "cmd/upkeep/internal/statustable", "tests/cluster", "tests/virtual"},
 	"cmd/upkeepctl":               {"proto", "snapshot", "backend", "quota/limits", "raftnode", "server", "cmd/upkeep/child", "cmd/upkeepctl"},
 	"packaging":                   {"cmd", "server"},
 	"tests":                       {""},

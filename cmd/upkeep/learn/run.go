@@ -2,6 +2,7 @@ package learn
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,14 +16,13 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/statustable"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -212,26 +212,20 @@ func (c *cluster) status(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "\trole\trevision\tfile\tin use")
+	rows, alarms := []string{"\trole\trevision\tfile\tin use"}, ""
 	for _, m := range status.Members {
-		role, revision, file, inUse := m.State, "-", "-", "-"
-		if m.Role != "" {
-			role, revision = m.Role, strconv.FormatInt(m.Revision, 10)
-			file, inUse = humanize.Bytes(uint64(m.DBSize)), humanize.Bytes(uint64(m.DBSizeInUse))
-		}
+		role := cmp.Or(m.Role, m.State)
 		if m.Cut {
 			role += ", cut"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", m.Name, role, revision, file, inUse)
+		rows = append(rows, m.Name+"\t"+role+"\t"+statustable.Figures(m))
+		alarms = cmp.Or(alarms, strings.Join(m.Alarms, ", "))
 	}
-	for _, m := range status.Members {
-		if len(m.Alarms) > 0 {
-			fmt.Fprintf(table, "alarm: %s\n", strings.Join(m.Alarms, ", "))
-			break
-		}
+	if alarms != "" {
+		rows = append(rows, "alarm: "+alarms)
 	}
-	return table.Flush()
+	_, err = fmt.Fprintln(out, statustable.Format(rows))
+	return err
 }
 
 // program runs upkeepctl, etcdctl or etcdutl in the directory of the cluster, with the cluster's endpoints and with input

@@ -92,6 +92,14 @@ type cluster struct {
 	tasks sync.WaitGroup
 }
 
+// newCluster returns a cluster without members. They will run program, and print to out. client is nil without TLS.
+func newCluster(o *options, program string, environ []string, out io.Writer, client *tls.Config) *cluster {
+	return &cluster{
+		program: program, environ: environ, options: o, saveLayout: func() error { return nil }, out: out, probe: probeHealth(client), tls: client,
+		network: links.New(), events: make(chan func()), ended: make(chan struct{}),
+	}
+}
+
 // Errors that end a run.
 var (
 	errNoneServed = errors.New("every member exited before it served clients; the log lines above show the reason")
@@ -103,11 +111,8 @@ var (
 func (c *cluster) run(ctx context.Context, commands <-chan string) error {
 	c.spawner = newSpawner()
 	c.acceptsCommands = true
-	if c.events == nil {
-		c.events, c.ended = make(chan func()), make(chan struct{})
-	}
 	if c.console != nil {
-		c.console.start(remote{c})
+		c.console.start(processes{c})
 		defer c.console.stop()
 	}
 	for _, m := range c.members {

@@ -53,11 +53,10 @@ func (c *cluster) command(ctx context.Context, line string) (quit bool) {
 	case err != nil:
 		c.report("", err)
 	case commands[0].Verb == "status":
-		c.status(ctx)
-	case commands[0].Verb == "add":
-		c.tasks.Go(func() { c.report(c.addMember(ctx, commands[0])) })
-	case slices.ContainsFunc(commands, verbs.Command.NamesRole):
-		c.tasks.Go(func() { c.report(c.controlFromOutside(ctx, commands)) }) // the members may be slow to tell their roles
+		members := c.list()
+		c.tasks.Go(func() { c.say("%s", statusTable(members, c.ask(ctx, members))) })
+	case commands[0].Verb == "add", slices.ContainsFunc(commands, verbs.Command.NamesRole):
+		c.tasks.Go(func() { c.report(processes{c}.begin(ctx, commands)) }) // the members may be slow to answer
 	default:
 		c.report(c.control(commands))
 	}
@@ -133,19 +132,6 @@ func (c *cluster) control(commands []verbs.Command) (said string, err error) {
 		failures = append(failures, err)
 	}
 	return strings.Join(texts, "\n"), errors.Join(failures...)
-}
-
-// controlFromOutside is like control, but also accepts roles. The goroutine of cluster.run must not call it.
-func (c *cluster) controlFromOutside(ctx context.Context, commands []verbs.Command) (said string, err error) {
-	for i := range commands {
-		if commands[i], err = (processes{c}).resolve(ctx, commands[i]); err != nil {
-			return "", err
-		}
-	}
-	if stopped := c.do(ctx, func() { said, err = c.control(commands) }); stopped != nil {
-		return "", stopped
-	}
-	return said, err
 }
 
 func (c *cluster) noMember(number int) error {

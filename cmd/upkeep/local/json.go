@@ -2,17 +2,15 @@ package local
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"os"
-	"sync"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -41,47 +39,22 @@ func (o *options) files() *clientFiles {
 	return &clientFiles{c.authority, c.clientCert, c.clientKey}
 }
 
-// controlServer lets programs on this machine control a cluster, with the commands of package verbs.
-type controlServer struct {
-	listener net.Listener
-	server   *http.Server
-	serving  sync.WaitGroup
-}
-
-func openControl() (*controlServer, error) {
+// serveControl lets programs on this machine control a cluster, with the commands of package verbs. A token is not necessary: the port is
+// open only to programs on this machine, and accepts only the commands of the prompt. Requests from pages in a browser are refused.
+func serveControl(c verbs.Cluster) (*httpServer, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("control port: %w", err)
 	}
-	return &controlServer{listener: l}, nil
-}
-
-func (s *controlServer) url() string { return "http://" + s.listener.Addr().String() }
-
-// start serves the commands for the given cluster. A token is not necessary: the port is open only to programs on this
-// machine, and accepts only the commands of the prompt. Requests from pages in a browser are refused.
-func (s *controlServer) start(c verbs.Cluster) {
-	handler := verbs.Handler(c)
-	s.server = &http.Server{
-		ReadHeaderTimeout: 10 * time.Second,
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if code, message := control.Refusal(r); code != 0 {
-				verbs.Refuse(w, &verbs.Error{Code: code, Message: message})
-				return
-			}
-			handler.ServeHTTP(w, r)
-		}),
-	}
-	s.serving.Go(func() { _ = s.server.Serve(s.listener) }) // returns when stop closes the server
-}
-
-func (s *controlServer) stop() {
-	if s.server == nil {
-		s.listener.Close()
-		return
-	}
-	_ = s.server.Close()
-	s.serving.Wait()
+	s, handler := &httpServer{listener: l}, verbs.Handler(c)
+	s.serve(func(w http.ResponseWriter, r *http.Request) {
+		if code, message := control.Refusal(r); code != 0 {
+			verbs.Refuse(w, &verbs.Error{Code: code, Message: message})
+			return
+		}
+		handler.ServeHTTP(w, r)
+	})
+	return s, nil
 }
 
 // errInputClosed is the error of a run whose input was closed before the cluster served clients.
@@ -111,33 +84,30 @@ func runForProgram(o *options) (err error) {
 	if err != nil {
 		return err
 	}
-	output := &tail{}
-	c := &cluster{
-		environ: environ, out: &lineWriter{to: output}, network: links.New(), options: o, saveLayout: func() error { return nil },
-		events: make(chan func()), ended: make(chan struct{}),
-	}
-	if o.logs {
-		c.out = &lineWriter{to: os.Stderr}
-	}
-	if c.program, err = os.Executable(); err != nil {
+	program, err := os.Executable()
+	if err != nil {
 		return err
 	}
+	var client *tls.Config
 	if o.tls {
-		if c.tls, err = certificatesIn(o.dataDir).client(); err != nil {
+		if client, err = certificatesIn(o.dataDir).client(); err != nil {
 			return err
 		}
 	}
-	c.probe = probeHealth(c.tls)
+	output := &tail{}
+	c := newCluster(o, program, environ, &lineWriter{to: output}, client)
+	if o.logs {
+		c.out = &lineWriter{to: os.Stderr}
+	}
 	for _, s := range specs {
 		if err := c.add(s); err != nil {
 			return err
 		}
 	}
-	api, err := openControl()
+	api, err := serveControl(processes{c})
 	if err != nil {
 		return err
 	}
-	api.start(processes{c})
 	defer api.stop()
 	ctx, cancel := untilSignal()
 	defer cancel()

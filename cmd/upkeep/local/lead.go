@@ -13,7 +13,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -90,11 +89,7 @@ func (c *Cluster) leadProcesses(ctx context.Context, s Settings, specs []spec) e
 		program = self
 	}
 	running, cancel := context.WithCancel(context.Background())
-	members := &cluster{
-		program: program, environ: withoutSettings(memberEnv(os.Environ(), len(specs))), out: &lineWriter{to: &c.output}, probe: probeHealth(nil),
-		network: links.New(), events: make(chan func()), ended: make(chan struct{}),
-		options: s.options(specs[0].clientPort), saveLayout: func() error { return nil },
-	}
+	members := newCluster(s.options(specs[0].clientPort), program, withoutSettings(memberEnv(os.Environ(), len(specs))), &lineWriter{to: &c.output}, nil)
 	members.options.members, members.options.added = s.Founders, 0 // addMember and addUpTo update these counts
 	abandon := func(err error) error {
 		cancel()

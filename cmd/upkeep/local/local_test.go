@@ -22,7 +22,6 @@ import (
 
 	"github.com/creack/pty"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/ports"
@@ -170,10 +169,8 @@ func startSession(t *testing.T, o *options) *session {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	s := &session{out: newTranscript(), commands: make(chan string), cancel: cancel, done: make(chan struct{})}
-	c := &cluster{
-		program: os.Args[0], environ: append(os.Environ(), "LOCAL_TEST_PART=member"),
-		out: s.out, probe: probeHealth(nil), banner: "the banner", network: links.New(),
-	}
+	c := newCluster(o, os.Args[0], append(os.Environ(), "LOCAL_TEST_PART=member"), s.out, nil)
+	c.banner = "the banner"
 	for _, spec := range o.specs() {
 		if err := c.add(spec); err != nil {
 			t.Fatal(err)

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
@@ -84,10 +83,8 @@ func runLocal(args []string) error {
 	}
 	defer screen.restore()
 	p, ctl := palette{o.useColor(screen.color)}, findCtl(program)
-	c := &cluster{
-		program: program, environ: environ, palette: p, out: screen.out, probe: probeHealth(client), tls: client, network: links.New(),
-		options: o, saveLayout: func() error { return writeLayout(held, o.layout()) },
-	}
+	c := newCluster(o, program, environ, screen.out, client)
+	c.palette, c.saveLayout = p, func() error { return writeLayout(held, o.layout()) }
 	if o.consolePort >= 0 {
 		if c.console, err = openConsoleServer(o.consolePort, ctl, console); err != nil {
 			return err

@@ -11,6 +11,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
@@ -167,17 +169,21 @@ func TestCheckPortsNamesPortAndProcess(t *testing.T) {
 // middle of a word.
 func TestStatusAndHelpFitATerminal(t *testing.T) {
 	o := testOptions(t, 3)
-	var rows []row
+	var members []control.Member
+	var status []verbs.MemberStatus
 	for i, s := range o.specs() {
 		s.clientPort, s.peerPort = 2379+10*i, 2380+10*i
 		reply := &pb.StatusResponse{
 			Header: &pb.ResponseHeader{MemberId: uint64(i), Revision: 12345678}, Leader: 1, DbSize: 123e6, DbSizeInUse: 12e6,
 			Errors: []string{"memberID:4863378578554584953 alarm:NOSPACE ", "memberID:4863378578554584954 alarm:NOSPACE "},
 		}
-		rows = append(rows, row{spec: s, state: serving, pid: 12345, reply: reply})
+		m := control.Member{Name: s.name, State: "serving", ClientURL: s.clientURL(), PeerURL: s.peerURL(), PID: 12345}
+		if i == 2 {
+			m.State, reply = "paused", nil
+		}
+		members, status = append(members, m), append(status, statusOf(m, reply))
 	}
-	rows[2].state, rows[2].reply = paused, nil
-	table := statusTable(rows)
+	table := statusTable(members, status)
 	if !strings.Contains(table, "2389,2390  leader    12345678  123 MB   12 MB   NOSPACE\n") {
 		t.Errorf("the leader's line is not in\n%s", table)
 	}

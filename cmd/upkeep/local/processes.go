@@ -2,19 +2,16 @@ package local
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 
-// processes implements verbs.Cluster for a cluster whose members are processes.
+// processes implements verbs.Cluster for programs, and control.Cluster for the console, for a cluster whose members are processes.
 type processes struct{ *cluster }
-
-var _ verbs.Cluster = processes{}
 
 // Supports implements verbs.Cluster.
 func (processes) Supports(v verbs.Verb) bool { return !v.Virtual }
@@ -23,54 +20,77 @@ func (processes) Supports(v verbs.Verb) bool { return !v.Virtual }
 // serve.
 const servingTimeout = 5 * time.Second
 
-// Do implements verbs.Cluster.
+// begin executes the commands of one line, which all have the same verb. It does not wait until processes have started or ended. The
+// goroutine of cluster.run must not call it.
+func (p processes) begin(ctx context.Context, commands []verbs.Command) (said string, err error) {
+	switch commands[0].Verb {
+	case "status":
+		members, err := p.Members(ctx)
+		if err != nil {
+			return "", err
+		}
+		return statusTable(members, p.ask(ctx, members)), nil
+	case "add":
+		return p.addMember(ctx, commands[0])
+	}
+	for i := range commands {
+		if commands[i], err = p.resolve(ctx, commands[i]); err != nil {
+			return "", err
+		}
+	}
+	if stopped := p.do(ctx, func() { said, err = p.control(commands) }); stopped != nil {
+		return "", stopped
+	}
+	return said, err
+}
+
+// Command implements control.Cluster. It also prints the output in the terminal, unless the command only shows the status.
+func (p processes) Command(ctx context.Context, line string) (said string, err error) {
+	commands, err := parse(line, p)
+	if err != nil {
+		return "", err
+	}
+	if said, err = p.begin(ctx, commands); said != "" && commands[0].Verb != "status" {
+		p.say("%s", said)
+	}
+	return said, err
+}
+
+// Do implements verbs.Cluster. Unlike Command, it waits until processes have started or ended.
 func (p processes) Do(ctx context.Context, command verbs.Command) (said string, err error) {
 	if command, err = p.resolve(ctx, command); err != nil {
 		return "", err
 	}
-	switch command.Verb {
-	case "status":
-		return p.describe(ctx)
-	case "add":
-		if said, err = p.addMember(ctx, command); err != nil {
-			return "", verbs.Conflict("%v", err)
+	if command.Verb == "restart" {
+		members, err := p.Members(ctx)
+		if err == nil && command.Member <= len(members) && members[command.Member-1].State != exited.String() {
+			_, err = p.Do(ctx, verbs.Command{Verb: "stop", Member: command.Member})
 		}
-		var added int
-		if err := p.do(ctx, func() { added = len(p.members) }); err != nil {
+		if err != nil {
 			return "", err
-		}
-		_, err = p.untilServing(ctx, added, "")
-		return said, err
-	case "restart":
-		running := false
-		if err := p.do(ctx, func() {
-			running = command.Member <= len(p.members) && p.members[command.Member-1].state != exited
-		}); err != nil {
-			return "", err
-		}
-		if running {
-			if _, err := p.Do(ctx, verbs.Command{Verb: "stop", Member: command.Member}); err != nil {
-				return "", err
-			}
 		}
 		command.Verb = "start"
 	}
-	name := ""
-	stopped := p.do(ctx, func() {
-		if said, err = p.control([]verbs.Command{command}); err == nil && command.Member > 0 {
-			name = p.members[command.Member-1].name
+	if said, err = p.begin(ctx, []verbs.Command{command}); err != nil {
+		if command.Verb == "add" {
+			err = verbs.Conflict("%v", err)
 		}
-	})
-	if err := errors.Join(stopped, err); err != nil {
 		return said, err
 	}
+	name := nameOfMember(command.Member)
 	switch command.Verb {
+	case "add":
+		members, err := p.Members(ctx)
+		if err == nil {
+			_, err = p.untilServing(ctx, len(members))
+		}
+		return said, err
 	case "kill":
 		return name + " was killed", p.await(ctx, command.Member, exited)
 	case "stop":
 		return name + " has stopped", p.await(ctx, command.Member, exited)
 	case "start":
-		return p.untilServing(ctx, command.Member, name)
+		return p.untilServing(ctx, command.Member)
 	}
 	return said, nil
 }
@@ -93,7 +113,8 @@ func (p processes) resolve(ctx context.Context, command verbs.Command) (verbs.Co
 
 // untilServing blocks until a started member serves clients, and returns a message for the user. If this takes longer
 // than servingTimeout, the message says that there is no quorum.
-func (p processes) untilServing(ctx context.Context, number int, name string) (said string, err error) {
+func (p processes) untilServing(ctx context.Context, number int) (said string, err error) {
+	name := nameOfMember(number)
 	waiting, cancel := context.WithTimeout(ctx, servingTimeout)
 	defer cancel()
 	err = p.await(waiting, number, serving)
@@ -130,36 +151,17 @@ func (c *cluster) await(ctx context.Context, number int, want state) error {
 	}
 }
 
-// describe returns the table of the status command.
-func (p processes) describe(ctx context.Context) (string, error) {
-	var rows []row
-	if err := p.do(ctx, func() { rows = p.rows() }); err != nil {
-		return "", err
-	}
-	return statusTable(p.asked(ctx, rows)), nil
+// Members implements control.Cluster.
+func (p processes) Members(ctx context.Context) (members []control.Member, err error) {
+	err = p.do(ctx, func() { members = p.list() })
+	return members, err
 }
 
 // Status implements verbs.Cluster.
-func (p processes) Status(ctx context.Context) (s verbs.Status, err error) {
-	var rows []row
-	if err := p.do(ctx, func() {
-		rows = p.rows()
-		for _, m := range p.members {
-			s.Members = append(s.Members, verbs.MemberStatus{
-				Number: m.number, Name: m.name, State: m.state.String(), Cut: m.cut, ClientURL: m.clientURL(), PeerURL: m.peerURL(), DataDir: m.dataDir,
-			})
-		}
-	}); err != nil {
-		return s, err
+func (p processes) Status(ctx context.Context) (verbs.Status, error) {
+	members, err := p.Members(ctx)
+	if err != nil {
+		return verbs.Status{}, err
 	}
-	for i, r := range p.asked(ctx, rows) {
-		if m := &s.Members[i]; r.reply != nil {
-			m.Role, m.Revision, m.DBSize, m.DBSizeInUse = roleOf(r.reply), r.reply.GetHeader().GetRevision(), r.reply.DbSize, r.reply.DbSizeInUse
-			m.Alarms = slices.Collect(strings.SplitSeq(alarmsIn(r.reply.Errors), ","))
-			if m.Alarms[0] == "" {
-				m.Alarms = nil
-			}
-		}
-	}
-	return s, nil
+	return verbs.Status{Members: p.ask(ctx, members)}, nil
 }

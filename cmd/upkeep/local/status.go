@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -10,14 +11,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"text/tabwriter"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/statustable"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/etcdmembers"
 )
@@ -49,95 +51,67 @@ func awaitHealth(ctx context.Context, client *http.Client, s spec) error {
 	}
 }
 
-// row is one member's row in the status table.
-type row struct {
-	spec
-	state state
-	pid   int
-	reply *pb.StatusResponse // nil if the member did not answer
-}
-
-// status prints a table of the members. It queries them in the background, because a member may not answer.
-func (c *cluster) status(ctx context.Context) {
-	rows := c.rows()
-	c.tasks.Go(func() { c.say("%s", statusTable(c.asked(ctx, rows))) })
-}
-
-func (c *cluster) rows() []row {
-	rows := make([]row, len(c.members))
-	for i, m := range c.members {
-		rows[i] = row{spec: m.spec, state: m.state}
-		if m.state != exited {
-			rows[i].pid = m.process.pid()
-		}
+// list returns the members with the states of their processes. Only the goroutine of cluster.run may call it.
+func (c *cluster) list() (members []control.Member) {
+	for _, m := range c.members {
+		members = append(members, control.Member{
+			Number: m.number, Name: m.name, State: m.state.String(), Cut: m.cut, ClientURL: m.clientURL(), PeerURL: m.peerURL(),
+			DataDir: m.dataDir, PID: int(m.pid.Load()),
+		})
 	}
-	return rows
+	return members
 }
 
-// asked queries the members, and returns the rows with their replies. Any goroutine may call it, unlike the method
-// rows, which only the goroutine of cluster.run may call.
-func (c *cluster) asked(ctx context.Context, rows []row) []row {
+// ask queries the members that serve clients, and returns the status of all members. It blocks for up to a second.
+func (c *cluster) ask(ctx context.Context, members []control.Member) []verbs.MemberStatus {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
+	all := make([]verbs.MemberStatus, len(members))
 	var asked sync.WaitGroup
-	for i := range rows {
-		if r := &rows[i]; r.state == serving {
-			asked.Go(func() { r.reply = askStatus(ctx, r.clientAddress(), c.tls) })
-		}
+	for i, m := range members {
+		asked.Go(func() {
+			var reply *pb.StatusResponse
+			if _, address, _ := strings.Cut(m.ClientURL, "://"); m.State == serving.String() {
+				reply = askStatus(ctx, address, c.tls)
+			}
+			all[i] = statusOf(m, reply)
+		})
 	}
 	asked.Wait()
-	return rows
-}
-
-// statusTable formats the table for a terminal of 80 columns. It shows only ports; the banner has the full URLs.
-func statusTable(rows []row) string {
-	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "member\tstate\tpid\tports\trole\trevision\tdb size\tin use\talarms")
-	for _, r := range rows {
-		pid, role, revision, size, inUse, alarms := "-", "-", "-", "-", "-", ""
-		if r.pid > 0 {
-			pid = fmt.Sprint(r.pid)
-		}
-		if s := r.reply; s != nil {
-			role, revision = roleOf(s), fmt.Sprint(s.GetHeader().GetRevision())
-			size, inUse = humanize.Bytes(uint64(s.DbSize)), humanize.Bytes(uint64(s.DbSizeInUse))
-			alarms = alarmsIn(s.Errors)
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d,%d\t%s\t%s\t%s\t%s\t%s\n", r.name, r.state, pid, r.clientPort, r.peerPort, role, revision, size, inUse, alarms)
-	}
-	_ = table.Flush() // cannot fail: it writes to memory
-	lines := strings.Split(strings.TrimRight(text.String(), "\n"), "\n")
-	for i, line := range lines {
-		lines[i] = strings.TrimRight(line, " ")
-	}
-	return strings.Join(lines, "\n")
+	return all
 }
 
 var alarmKind = regexp.MustCompile(`alarm:\s*(\w+)`)
 
-// alarmsIn returns each type of alarm once, without member IDs. The errors in a member's status list the alarms of all
-// members, with their long IDs.
-func alarmsIn(errors []string) string {
-	var kinds []string
-	for _, text := range errors {
-		if m := alarmKind.FindStringSubmatch(text); m != nil && !slices.Contains(kinds, m[1]) {
-			kinds = append(kinds, m[1])
+// statusOf returns the status of a member. reply is nil if the member did not answer.
+func statusOf(m control.Member, reply *pb.StatusResponse) verbs.MemberStatus {
+	s := verbs.MemberStatus{Number: m.Number, Name: m.Name, State: m.State, Cut: m.Cut, ClientURL: m.ClientURL, PeerURL: m.PeerURL, DataDir: m.DataDir}
+	if reply == nil {
+		return s
+	}
+	s.Role = statustable.Role(reply.GetHeader().GetMemberId(), reply.Leader, reply.IsLearner)
+	s.Revision, s.DBSize, s.DBSizeInUse = reply.GetHeader().GetRevision(), reply.DbSize, reply.DbSizeInUse
+	// The errors list the alarms of all members, with their long IDs. Keep each type of alarm once.
+	for _, text := range reply.Errors {
+		if found := alarmKind.FindStringSubmatch(text); found != nil && !slices.Contains(s.Alarms, found[1]) {
+			s.Alarms = append(s.Alarms, found[1])
 		}
 	}
-	return strings.Join(kinds, ",")
+	return s
 }
 
-func roleOf(s *pb.StatusResponse) string {
-	switch {
-	case s.GetIsLearner():
-		return "learner"
-	case s.GetLeader() == 0:
-		return "no leader"
-	case s.GetLeader() == s.GetHeader().GetMemberId():
-		return "leader"
+// statusTable formats the members and their status for a terminal of 80 columns. It shows only ports; the banner has the full URLs.
+func statusTable(members []control.Member, status []verbs.MemberStatus) string {
+	rows := []string{"member\tstate\tpid\tports\trole\trevision\tdb size\tin use\talarms"}
+	for i, m := range status {
+		pid, ports := "-", statustable.Port(m.ClientURL)+","+statustable.Port(m.PeerURL)
+		if members[i].PID > 0 {
+			pid = fmt.Sprint(members[i].PID)
+		}
+		cells := []string{m.Name, m.State, pid, ports, cmp.Or(m.Role, "-"), statustable.Figures(m), strings.Join(m.Alarms, ",")}
+		rows = append(rows, strings.Join(cells, "\t"))
 	}
-	return "follower"
+	return statustable.Format(rows)
 }
 
 // dial returns a connection to a member.

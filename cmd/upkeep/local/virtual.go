@@ -170,7 +170,7 @@ func (o *options) printInstances(all []instance) error {
 // instance is a cluster with its control port.
 type instance struct {
 	cluster *virtual.Cluster
-	api     *controlServer
+	api     *httpServer
 }
 
 func (i *instance) start(settings virtual.Settings, dir string) (err error) {
@@ -181,11 +181,8 @@ func (i *instance) start(settings virtual.Settings, dir string) (err error) {
 	if i.cluster, err = virtual.Start(settings); err != nil {
 		return err
 	}
-	if i.api, err = openControl(); err != nil {
-		return err
-	}
-	i.api.start(i.cluster)
-	return nil
+	i.api, err = serveControl(i.cluster)
+	return err
 }
 
 func (i *instance) stop() (err error) {

@@ -1,15 +1,14 @@
 package virtual
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
-	"github.com/dustin/go-humanize"
-
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/statustable"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/server"
 )
@@ -47,16 +46,7 @@ func (c *Cluster) status() verbs.Status {
 func describe(row *verbs.MemberStatus, s *server.Server) {
 	figures := s.Figures()
 	row.Revision, row.DBSize, row.DBSizeInUse = s.Revision(), figures.File, figures.InUse
-	switch lead := s.Leader(); {
-	case figures.IsLearner:
-		row.Role = "learner"
-	case lead == 0:
-		row.Role = "no leader"
-	case lead == s.ID():
-		row.Role = "leader"
-	default:
-		row.Role = "follower"
-	}
+	row.Role = statustable.Role(s.ID(), s.Leader(), figures.IsLearner)
 	for _, a := range s.Alarms() {
 		if kind := a.Alarm.String(); !slices.Contains(row.Alarms, kind) {
 			row.Alarms = append(row.Alarms, kind)
@@ -66,25 +56,13 @@ func describe(row *verbs.MemberStatus, s *server.Server) {
 
 // table formats the status for a terminal of 80 columns.
 func table(s verbs.Status) string {
-	var text strings.Builder
-	columns := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(columns, "member\tstate\tclients\trole\trevision\tdb size\tin use\talarms")
+	rows := []string{"member\tstate\tclients\trole\trevision\tdb size\tin use\talarms"}
 	for _, m := range s.Members {
-		state := m.State
 		if m.Cut {
-			state += ", cut"
+			m.State += ", cut"
 		}
-		role, revision, size, inUse := "-", "-", "-", "-"
-		if m.Role != "" {
-			role, revision, size, inUse = m.Role, fmt.Sprint(m.Revision), humanize.Bytes(uint64(m.DBSize)), humanize.Bytes(uint64(m.DBSizeInUse))
-		}
-		port := m.ClientURL[strings.LastIndexByte(m.ClientURL, ':')+1:]
-		fmt.Fprintf(columns, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, state, port, role, revision, size, inUse, strings.Join(m.Alarms, ","))
-	}
-	_ = columns.Flush() // cannot fail: it writes to memory
-	lines := strings.Split(text.String(), "\n")
-	for i, line := range lines {
-		lines[i] = strings.TrimRight(line, " ")
+		cells := []string{m.Name, m.State, statustable.Port(m.ClientURL), cmp.Or(m.Role, "-"), statustable.Figures(m), strings.Join(m.Alarms, ",")}
+		rows = append(rows, strings.Join(cells, "\t"))
 	}
 	clock := "time stands still"
 	if s.Held {
@@ -92,5 +70,5 @@ func table(s verbs.Status) string {
 	} else if *s.Speed > 0 {
 		clock = fmt.Sprintf("speed %g", *s.Speed)
 	}
-	return strings.Join(lines, "\n") + "virtual time " + stamp(*s.Time) + ", " + clock
+	return statustable.Format(rows) + "\nvirtual time " + stamp(*s.Time) + ", " + clock
 }
