@@ -395,3 +395,15 @@ func TestRefusedPromotion(t *testing.T) {
 		server.Close()
 	}
 }
+
+// TestDeprecatedPeerURLs checks that both forms of Self.PeerURLs reach the other member.
+func TestDeprecatedPeerURLs(t *testing.T) {
+	urls := []string{"http://a:1", "http://b:1"}
+	for _, form := range []any{urls, func() []string { return urls }} {
+		h := http.Header{}
+		(&Self{PeerURLs: form}).identify(h, 2)
+		if got := h.Get(headerPeerURLs); got != "http://a:1,http://b:1" {
+			t.Errorf("with a %T, the header contains %q", form, got)
+		}
+	}
+}
