@@ -76,6 +76,8 @@ func (f *File) Scan(bucket schema.Bucket, start, end []byte, fn func(k, v []byte
 }
 
 // ScanBackwards calls fn for all keys of a bucket, in descending order.
+//
+// Deprecated: use Scan, which reads ahead, or revision.ReadBounds to find the newest revision.
 func (f *File) ScanBackwards(bucket schema.Bucket, fn func(k, v []byte) error) error {
 	b := f.tx.Bucket(bucket.Bytes())
 	if b == nil {

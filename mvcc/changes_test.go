@@ -182,7 +182,6 @@ func randomQuery(random *rand.Rand, last int64) HistoryQuery {
 // TestFileAnswersAsTheStore sends the same queries to a running store and to its file. Some scans of the file can
 // remember only a few keys at a time.
 func TestFileAnswersAsTheStore(t *testing.T) {
-	all := func([]byte) bool { return true }
 	for seed := range uint64(5) {
 		f := newFixture(t, Config{})
 		random := rand.New(rand.NewPCG(seed, 2))
@@ -207,10 +206,22 @@ func TestFileAnswersAsTheStore(t *testing.T) {
 				*to = append(*to, fmt.Sprintf("%s %v %v %v %d", c.Key, c.Rev, c.Deletion, c.Present, c.Bytes))
 			}
 		}
-		if err := f.Survey(t.Context(), all, note(&stored), func(int64) error { return nil }); err != nil {
+		if err := f.Survey(t.Context(), everyKey, note(&stored), func(int64) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		existing, err := f.Range(t.Context(), []byte{0}, []byte{0}, RangeOptions{})
+		if err != nil {
 			t.Fatal(err)
 		}
 		current, compacted := f.Revision(), f.CompactRevision()
+		hashes := map[int64]uint32{}
+		for rev := max(compacted, 1); rev <= current; rev++ {
+			hash, err := f.ReadHashKV(t.Context(), rev)
+			if err != nil {
+				t.Fatal(err)
+			}
+			hashes[rev] = hash.Hash
+		}
 		f.closed(func(file *File) {
 			if file.Revision() != current || file.CompactRevision() != compacted {
 				t.Errorf("revision %d, compacted %d, want %d and %d", file.Revision(), file.CompactRevision(), current, compacted)
@@ -221,12 +232,21 @@ func TestFileAnswersAsTheStore(t *testing.T) {
 					t.Fatalf("%+v: %v\n%v\nwant\n%v", q, err, *h, answers[i])
 				}
 			}
-			for _, seen := range []int{2, 3, 100} {
+			for _, file.remembered = range []int{1, 2, 3, 100} {
+				what := fmt.Sprintf("remembering %d keys", file.remembered)
 				var got []string
-				if err := file.survey(t.Context(), seen, all, note(&got), func(int64) error { return nil }); err != nil {
+				if err := file.Survey(t.Context(), everyKey, note(&got), func(int64) error { return nil }); err != nil {
 					t.Fatal(err)
 				}
-				mustEqual(t, fmt.Sprintf("remembering %d keys", seen), got, stored)
+				mustEqual(t, what, got, stored)
+				if n, err := file.CountKeys(t.Context()); err != nil || n != len(existing.KVs) {
+					t.Errorf("%s: counted %d keys (%v), want %d", what, n, err, len(existing.KVs))
+				}
+				for rev, want := range hashes {
+					if hash, err := file.HashKV(t.Context(), rev, compacted); err != nil || hash != want {
+						t.Errorf("%s: the hash at revision %d is %x (%v), want %x", what, rev, hash, err, want)
+					}
+				}
 			}
 		})
 	}

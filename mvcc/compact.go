@@ -3,7 +3,6 @@ package mvcc
 import (
 	"bytes"
 	"context"
-	"errors"
 	"runtime"
 	"slices"
 	"sync"
@@ -248,11 +247,7 @@ func (s *Store) deletePieces(
 			s.cfg.OnCompactionPiece(CompactionProgress{Revision: rev})
 		}
 	}()
-	piece := compactionPiece{
-		store: s, hash: hash, kept: kept,
-		next: revision.Start(0),
-		end:  revision.Start(rev + 1),
-	}
+	piece := compactionPiece{historyReader: newHistoryReader(0, rev), store: s, hash: hash, kept: kept}
 	job := s.cfg.Pace.Start(pieceSizes)
 	defer job.Close()
 	for {
@@ -316,16 +311,15 @@ func (s *Store) awaitScheduled(ctx context.Context, rev int64) error {
 
 // compactionPiece scans the file in pieces. It takes a new view for each piece, so that no view pins pages for long.
 type compactionPiece struct {
-	store     *Store
-	kept      *index.Kept
-	cursor    index.Cursor // position in kept.Revisions
-	hash      *hasher
-	next, end []byte
-	hashAt    []byte // key at which to stop, because a hash has not read the changes from there on; nil for no limit
-	limit     int
-	scanned   int
-	first     int64 // main revision of the first change in the file
-	done      bool
+	*historyReader
+	store   *Store
+	kept    *index.Kept
+	cursor  index.Cursor // position in kept.Revisions
+	hash    *hasher
+	hashAt  []byte // key at which to stop, because a hash has not read the changes from there on; nil for no limit
+	limit   int
+	scanned int
+	first   int64 // main revision of the first change in the file
 	// ops and keys are reused for the next piece. That is safe, because a piece is durable before the next one starts.
 	ops  []backend.Op
 	keys []byte
@@ -337,11 +331,7 @@ func (p *compactionPiece) progress(rev int64) (done, total int64) {
 	if p.done {
 		return total, total
 	}
-	next, _, err := revision.ParseKey(p.next)
-	if err != nil {
-		return 0, total
-	}
-	return max(next.Main-p.first, 0), total
+	return max(p.nextRev-p.first, 0), total
 }
 
 // step deletes the changes of the next piece that are not kept. It returns their number, and the processor time used.
@@ -369,40 +359,22 @@ func (p *compactionPiece) step(ctx context.Context, rev int64, job *pace.Job) (d
 func (p *compactionPiece) scan(view *backend.View) error {
 	n, size := 0, 0
 	p.ops, p.keys = p.ops[:0], slices.Grow(p.keys[:0], p.limit*revision.TombstoneLen)
-	end, held := p.end, p.hashAt != nil && bytes.Compare(p.hashAt, p.end) < 0
-	if held {
-		end = p.hashAt
-	}
-	err := view.ScanValues(p.next, end, func(k, v []byte) error {
-		if size += len(v); n == p.limit || size > pieceBytes && n > 0 {
-			p.next = append(p.next[:0], k...)
+	return p.piece(view, (*backend.View).ScanValues, func(r record) error {
+		size += len(r.v)
+		if n == p.limit || size > pieceBytes && n > 0 || p.hashAt != nil && bytes.Compare(r.k, p.hashAt) >= 0 {
 			return errStop
 		}
 		n++
-		rev, deletion, err := revision.ParseKey(k)
-		if err != nil {
-			return errors.Join(ErrCorrupt, err)
+		if p.scanned++; p.scanned == 1 {
+			p.first = r.rev.Main
 		}
-		if p.scanned+n == 1 {
-			p.first = rev.Main
-		}
-		p.hash.add(k, v, rev, deletion)
-		if p.kept.Revisions.Contains(rev, &p.cursor) {
+		p.hash.add(r.k, r.v, r.rev, r.deletion)
+		if p.kept.Revisions.Contains(r.rev, &p.cursor) {
 			return nil
 		}
 		from := len(p.keys)
-		p.keys = append(p.keys, k...)
+		p.keys = append(p.keys, r.k...)
 		p.ops = append(p.ops, backend.Op{Bucket: schema.Key, Key: p.keys[from:len(p.keys):len(p.keys)], Delete: true})
 		return nil
 	})
-	p.scanned += n
-	if err == errStop {
-		return nil
-	}
-	if err == nil && held {
-		p.next = append(p.next[:0], end...)
-		return nil
-	}
-	p.done = err == nil
-	return err
 }

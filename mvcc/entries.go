@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	"github.com/upkeep-kv/upkeep/backend"
 )
 
 // entriesBytes is the approximate number of bytes that Entries copies before it closes its view.
@@ -21,27 +21,20 @@ func (s *Store) Entries(ctx context.Context, after, to int64, fn func(k, v []byt
 	if to > s.Revision() {
 		return ErrFutureRevision
 	}
-	p := entriesPiece{
-		next: revision.Start(max(after, 0) + 1),
-		end:  revision.Start(to + 1),
-	}
-	for done := false; !done; {
+	var piece entriesPiece
+	for h := newHistoryReader(max(after, 0)+1, to); !h.done; {
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
-		var err error
-		if done, err = p.read(s); err != nil {
+		if err := piece.read(s, h); err != nil {
 			return err
 		}
-		at := 0
-		for i := 0; i < len(p.lengths); i += 2 {
-			k := p.bytes[at : at+p.lengths[i]]
-			at += len(k)
-			v := p.bytes[at : at+p.lengths[i+1]]
-			at += len(v)
-			if err := fn(k, v); err != nil {
+		for rest, i := piece.bytes, 0; i < len(piece.lengths); i += 2 {
+			k, v := piece.lengths[i], piece.lengths[i+1]
+			if err := fn(rest[:k], rest[k:k+v]); err != nil {
 				return err
 			}
+			rest = rest[k+v:]
 		}
 	}
 	return nil
@@ -49,40 +42,32 @@ func (s *Store) Entries(ctx context.Context, after, to int64, fn func(k, v []byt
 
 // entriesPiece is a copy of some consecutive changes.
 type entriesPiece struct {
-	next, end []byte
-	bytes     []byte
-	lengths   []int // of the first key, its value, the second key, its value, ...
+	bytes   []byte
+	lengths []int // of the first key, its value, the second key, its value, ...
 }
 
-func (p *entriesPiece) read(s *Store) (done bool, err error) {
+// read replaces the content of p with the next piece of h.
+func (p *entriesPiece) read(s *Store, h *historyReader) error {
 	s.gate.RLock()
 	defer s.gate.RUnlock()
 	// Take the view before checking for a compaction. Otherwise a compaction could delete changes between the two
 	// steps.
 	view := s.backend.View()
 	defer view.Close()
-	first, _, err := revision.ParseKey(p.next[:revision.Len])
-	if err != nil {
-		return false, err
-	}
-	if first.Main <= s.CompactRevision() {
-		return false, ErrCompacted
+	if h.nextRev <= s.CompactRevision() {
+		return ErrCompacted
 	}
 	p.bytes, p.lengths = p.bytes[:0], p.lengths[:0]
-	err = view.Scan(p.next, p.end, func(k, v []byte) error {
+	err := h.piece(view, (*backend.View).Scan, func(r record) error {
 		if len(p.bytes) >= entriesBytes {
-			p.next = append(p.next[:0], k...)
 			return errStop
 		}
-		p.bytes = append(append(p.bytes, k...), v...)
-		p.lengths = append(p.lengths, len(k), len(v))
+		p.bytes = append(append(p.bytes, r.k...), r.v...)
+		p.lengths = append(p.lengths, len(r.k), len(r.v))
 		return nil
 	})
-	switch err {
-	case errStop:
-		return false, nil
-	case nil:
-		return true, nil
+	if err != nil {
+		return fmt.Errorf("reading the history: %w", err)
 	}
-	return false, fmt.Errorf("reading the history: %w", err)
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
@@ -54,31 +55,25 @@ func (s *Store) history(from int64, maxRevs int) (revs []revisionEvents, next in
 	if from < s.CompactRevision() {
 		return nil, from, ErrCompacted
 	}
-	size := 0
-	start := revision.Start(from)
-	end := revision.Start(next)
-	err = view.ScanValues(start, end, func(k, v []byte) error {
-		rev, deletion, err := revision.ParseKey(k)
-		if err != nil {
-			return fmt.Errorf("%w: %w", ErrCorrupt, err)
-		}
-		if len(v) == 0 {
+	size, h := 0, newHistoryReader(from, next-1)
+	err = h.piece(view, (*backend.View).ScanValues, func(r record) error {
+		if len(r.v) == 0 {
 			return nil // not a change: restoring with --bump-revision adds an empty entry
 		}
-		if n := len(revs); n == 0 || revs[n-1].rev != rev.Main {
+		if n := len(revs); n == 0 || revs[n-1].rev != r.rev.Main {
 			if n == maxRevs || size > eventsBytes {
-				next = rev.Main
+				next = r.rev.Main
 				return errStop
 			}
-			revs = append(revs, revisionEvents{rev: rev.Main})
+			revs = append(revs, revisionEvents{rev: r.rev.Main})
 		}
-		size += len(v)
-		event, err := makeEvent(rev, deletion, bytes.Clone(v))
+		size += len(r.v)
+		event, err := makeEvent(r.rev, r.deletion, bytes.Clone(r.v))
 		last := &revs[len(revs)-1]
 		last.events = append(last.events, event)
 		return err
 	})
-	if err != nil && err != errStop {
+	if err != nil {
 		return nil, from, err
 	}
 	return revs, next, nil

@@ -3,15 +3,11 @@ package mvcc
 import (
 	"bytes"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
-	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
 
 // hashWalk computes one hash of the history. It scans the file in pieces and takes a new view for each, so that the
@@ -27,9 +23,8 @@ import (
 // deletes.
 type hashWalk struct {
 	*hasher
-	store     *Store
-	content   int64 // Store.content at the start
-	next, end []byte
+	*historyReader
+	content int64 // Store.content at the start
 
 	// reached is the position up to which the compactor may delete changes. It is a copy of next, guarded by
 	// hashWalks.mu.
@@ -104,10 +99,6 @@ func (w *hashWalks) limit(rev int64) (limit []byte) {
 	return slices.Clone(limit)
 }
 
-// ErrReplaced is returned by a walk through the history if the store was replaced in the meantime. A hash then
-// starts again with the new content.
-var ErrReplaced = errors.New("mvcc: the store was replaced")
-
 // ReadHashKV is like HashKV, but always hashes the stored history, and never returns a hash that a compaction has
 // computed. Its result can be reproduced from a copy of the database. The hash of a compaction cannot be reproduced,
 // because it treats deletions differently.
@@ -133,21 +124,18 @@ func (s *Store) walkHash(ctx context.Context, rev int64) (HashKVResult, error) {
 		return HashKVResult{}, err
 	}
 	defer s.walks.remove(w)
-	job := s.cfg.Pace.Start(hashSizes)
-	defer job.Close()
-	for {
-		done, err := w.piece(job)
-		if err != nil {
-			return HashKVResult{}, err
-		}
-		if done {
-			return HashKVResult{Hash: w.sum, HashRevision: rev, CompactRevision: w.floor, CurrentRevision: current}, nil
-		}
-		s.walks.advance(w)
-		if err := job.Rest(ctx); err != nil {
-			return HashKVResult{}, err
-		}
+	err = s.walkHistory(ctx, &historyWalk{
+		historyReader: w.historyReader, content: w.content, scan: (*backend.View).ScanValues, sizes: hashSizes,
+		visit: func(r record) (cost int, err error) {
+			w.add(r.k, r.v, r.rev, r.deletion)
+			return len(r.k) + len(r.v) + keyOverhead, nil
+		},
+		afterPiece: func() error { s.walks.advance(w); return nil },
+	})
+	if err != nil {
+		return HashKVResult{}, err
 	}
+	return HashKVResult{Hash: w.sum, HashRevision: rev, CompactRevision: w.floor, CurrentRevision: current}, nil
 }
 
 // beginHash registers a new hash. Until the hash is registered, a pin delays the deletions of later compactions.
@@ -172,11 +160,7 @@ func (s *Store) beginHash(ctx context.Context, rev int64) (*hashWalk, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &hashWalk{
-		hasher: newHasher(rev, floor, live, true), store: s, content: s.content,
-		next: revision.Start(0),
-		end:  revision.Start(max(rev, 0) + 1),
-	}
+	w := &hashWalk{hasher: newHasher(rev, floor, live, true), historyReader: newHistoryReader(0, max(rev, 0)), content: s.content}
 	w.reached = slices.Clone(w.next)
 	s.walks.add(w)
 	return w, nil
@@ -199,37 +183,4 @@ func (s *Store) liveAt(ctx context.Context, rev, floor int64) (live *index.Kept,
 		return live, err
 	})
 	return live, some, err
-}
-
-// piece hashes the next changes, and reports whether the hash is complete.
-func (w *hashWalk) piece(job *pace.Job) (done bool, err error) {
-	w.store.gate.RLock()
-	defer w.store.gate.RUnlock()
-	if w.content != w.store.content {
-		return false, ErrReplaced
-	}
-	view := w.store.backend.View()
-	defer view.Close()
-	err = job.Do(func() error { return w.scan(view, job.Size()) })
-	if err == errStop {
-		return false, nil
-	}
-	return true, err
-}
-
-// scan hashes about limit bytes.
-func (w *hashWalk) scan(view *backend.View, limit int) error {
-	return view.ScanValues(w.next, w.end, func(k, v []byte) error {
-		if limit <= 0 {
-			w.next = append(w.next[:0], k...)
-			return errStop
-		}
-		rev, deletion, err := revision.ParseKey(k)
-		if err != nil {
-			return fmt.Errorf("%w: %w", ErrCorrupt, err)
-		}
-		w.add(k, v, rev, deletion)
-		limit -= len(k) + len(v) + keyOverhead
-		return nil
-	})
 }

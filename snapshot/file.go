@@ -9,6 +9,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
 
@@ -23,7 +24,7 @@ type FileOptions struct {
 }
 
 // view opens a snapshot or database file for reading and calls fn. It checks the page structure first, so that fn does
-// not encounter damaged pages.
+// not encounter damaged pages. Errors about damaged pages or revisions, including those of fn, match ErrNotDatabase.
 func view(ctx context.Context, path string, options FileOptions, fn func(f *backend.File) error) (err error) {
 	waited := time.Now()
 	for {
@@ -34,13 +35,13 @@ func view(ctx context.Context, path string, options FileOptions, fn func(f *back
 			}
 			continue
 		}
-		if errors.Is(err, backend.ErrCorrupt) {
+		if err == nil {
+			err = errors.Join(fn(f), f.Close())
+		}
+		if errors.Is(err, backend.ErrCorrupt) || errors.Is(err, mvcc.ErrCorrupt) || errors.Is(err, revision.ErrMalformed) {
 			err = fmt.Errorf("%w: %w", ErrNotDatabase, err)
 		}
-		if err != nil {
-			return err
-		}
-		return errors.Join(fn(f), f.Close())
+		return err
 	}
 }
 
@@ -55,38 +56,4 @@ func metaValue(f *backend.File, name string) (value []byte, err error) {
 		return nil
 	})
 	return value, err
-}
-
-// historyOf returns the range of revisions in a file's history.
-func historyOf(f *backend.File) (revision.Bounds, error) {
-	bounds, err := revision.ReadBounds(f.Scan)
-	if errors.Is(err, revision.ErrMalformed) {
-		err = fmt.Errorf("%w: %w", ErrNotDatabase, err)
-	}
-	return bounds, err
-}
-
-// A long scan checks its context after every checkBytes bytes. Each entry counts as entryCost bytes in addition to its
-// size.
-const (
-	checkBytes = 128 << 10
-	entryCost  = 64
-)
-
-// forEachRevision calls fn for each entry of the bucket `key`, in order.
-func forEachRevision(ctx context.Context, f *backend.File, fn func(rev revision.Revision, deletion bool, k, v []byte) error) error {
-	n := 0
-	return f.Scan(schema.Key, nil, nil, func(k, v []byte) error {
-		if n += len(k) + len(v) + entryCost; n >= checkBytes {
-			if err := pace.Spent(ctx, n); err != nil {
-				return err
-			}
-			n = 0
-		}
-		rev, deletion, err := revision.ParseKey(k)
-		if err != nil {
-			return fmt.Errorf("%w: %w", ErrNotDatabase, err)
-		}
-		return fn(rev, deletion, k, v)
-	})
 }

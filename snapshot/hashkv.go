@@ -1,19 +1,17 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"hash/crc32"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	"github.com/upkeep-kv/upkeep/mvcc"
 )
 
-// Errors of HashKV. The texts are those of etcd's HashKV call.
+// Errors of HashKV. They are those of the HashKV call on a server.
 var (
-	ErrCompacted      = errors.New("mvcc: required revision has been compacted")
-	ErrFutureRevision = errors.New("mvcc: required revision is a future revision")
+	ErrCompacted      = mvcc.ErrCompacted
+	ErrFutureRevision = mvcc.ErrFutureRevision
 )
 
 // KVHash is the hash of a history. Its JSON format is that of etcdutl.
@@ -28,21 +26,15 @@ type KVHash struct {
 // account but does not run it. Errors: ErrCompacted, ErrFutureRevision, ErrNotDatabase.
 func HashKV(ctx context.Context, path string, atRevision int64, options FileOptions) (result KVHash, err error) {
 	err = view(ctx, path, options, func(f *backend.File) error {
-		history, err := historyOf(f)
+		history, err := mvcc.OpenFile(f)
 		if err != nil {
 			return err
 		}
-		if atRevision == 0 {
-			atRevision = history.Current
-		}
-		switch {
-		case atRevision < history.Compacted:
+		result = KVHash{HashRevision: cmp.Or(atRevision, history.Revision()), CompactRevision: history.CompactRevision()}
+		if result.HashRevision < result.CompactRevision {
 			return ErrCompacted
-		case atRevision > history.Current:
-			return ErrFutureRevision
 		}
-		result = KVHash{HashRevision: atRevision, CompactRevision: history.Compacted}
-		result.Hash, err = hashHistory(ctx, f, atRevision, history.Compacted)
+		result.Hash, err = history.HashKV(ctx, result.HashRevision, result.CompactRevision)
 		return err
 	})
 	if err != nil {
@@ -57,49 +49,11 @@ func HashKV(ctx context.Context, path string, atRevision int64, options FileOpti
 func HashKVAt(ctx context.Context, path string, rev, floor int64, options FileOptions) (KVHash, error) {
 	result := KVHash{HashRevision: rev, CompactRevision: floor}
 	err := view(ctx, path, options, func(f *backend.File) error {
-		history, err := historyOf(f)
-		if err != nil {
-			return err
+		history, err := mvcc.OpenFile(f)
+		if err == nil {
+			result.Hash, err = history.HashKV(ctx, rev, floor)
 		}
-		if rev > history.Current {
-			return ErrFutureRevision
-		}
-		result.Hash, err = hashHistory(ctx, f, rev, floor)
 		return err
 	})
 	return result, err
-}
-
-// hashHistory hashes the entries up to revision rev, as etcd does after a compaction at revision floor. The hash must
-// not depend on how many entries this compaction has deleted so far. So it leaves out all entries up to floor that a
-// compaction at rev would delete.
-//
-// If no key exists at rev, etcd hashes everything that the compaction at floor has kept, and so does hashHistory.
-func hashHistory(ctx context.Context, f *backend.File, rev, floor int64) (uint32, error) {
-	live, err := findLive(ctx, f, rev, maxHashes)
-	if err == nil && live.count == 0 {
-		live, err = findLive(ctx, f, floor, maxHashes)
-	}
-	if err != nil {
-		return 0, err
-	}
-	return sumHistory(ctx, f, rev, floor, live)
-}
-
-// sumHistory hashes the entries up to revision rev. Entries at or below revision floor are included only if the set
-// kept contains them, and deletions at floor never are.
-func sumHistory(ctx context.Context, f *backend.File, rev, floor int64, kept *liveEntries) (uint32, error) {
-	castagnoli := crc32.MakeTable(crc32.Castagnoli)
-	sum := crc32.Update(0, castagnoli, schema.Key.Bytes())
-	entries := 0
-	err := forEachRevision(ctx, f, func(r revision.Revision, deletion bool, k, v []byte) error {
-		entry := entries
-		entries++
-		if r.Main > rev || r.Main == floor && deletion || r.Main <= floor && !kept.has(entry) {
-			return nil
-		}
-		sum = crc32.Update(crc32.Update(sum, castagnoli, k), castagnoli, v)
-		return nil
-	})
-	return sum, err
 }

@@ -306,7 +306,7 @@ func (p *RestorePlan) planRevision(ctx context.Context, path string) error {
 	o := &p.options
 	err := view(ctx, path, o.Open, func(f *backend.File) (err error) {
 		p.walked = f.Walk()
-		p.history, err = historyOf(f)
+		p.history, err = revision.ReadBounds(f.Scan)
 		return err
 	})
 	if err != nil {

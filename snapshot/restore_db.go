@@ -9,6 +9,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
@@ -33,7 +34,7 @@ func (p *RestorePlan) changeDatabase(ctx context.Context, path string, records [
 		return err
 	}
 	return view(ctx, path, FileOptions{}, func(f *backend.File) error {
-		history, err := historyOf(f)
+		history, err := revision.ReadBounds(f.Scan)
 		result.Revision, result.CompactRevision = history.Current, history.Compacted
 		if err == nil && result.DroppedRevisions > 0 {
 			result.LostLeases, err = countLostLeases(ctx, f)
@@ -165,7 +166,11 @@ func countLostLeases(ctx context.Context, f *backend.File) (int, error) {
 		return 0, err
 	}
 	lost := make(map[string]struct{})
-	err = forEachRevision(ctx, f, func(_ revision.Revision, deletion bool, _, v []byte) error {
+	err = f.Scan(schema.Key, nil, nil, func(k, v []byte) error {
+		_, deletion, err := revision.ParseKey(k)
+		if err != nil {
+			return err
+		}
 		var kv mvccpb.KeyValue
 		if err := kv.UnmarshalVT(v); err != nil {
 			return fmt.Errorf("%w: value: %w", ErrNotDatabase, err)
@@ -175,7 +180,7 @@ func countLostLeases(ctx context.Context, f *backend.File) (int, error) {
 		} else {
 			delete(lost, string(kv.Key))
 		}
-		return nil
+		return pace.Spent(ctx, len(k)+len(v))
 	})
 	return len(lost), err
 }

@@ -147,12 +147,12 @@ func contents(t *testing.T, path string) map[string]string {
 	t.Helper()
 	live := map[string]string{}
 	err := view(t.Context(), path, FileOptions{}, func(f *backend.File) error {
-		return forEachRevision(t.Context(), f, func(_ revision.Revision, deletion bool, _, v []byte) error {
+		return f.Scan(schema.Key, nil, nil, func(k, v []byte) error {
 			var kv mvccpb.KeyValue
 			if err := kv.UnmarshalVT(v); err != nil {
 				return err
 			}
-			if delete(live, string(kv.Key)); !deletion {
+			if delete(live, string(kv.Key)); len(k) != revision.TombstoneLen {
 				live[string(kv.Key)] = fmt.Sprintf("%s/%d", kv.Value, kv.Lease)
 			}
 			return nil

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"strings"
-
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
 
 // Info describes a file. Its JSON format is that of etcdutl.
@@ -51,9 +50,14 @@ func Status(ctx context.Context, path string, options FileOptions) (info Info, e
 		if info.Hash, err = f.Hash(ctx); err != nil {
 			return err
 		}
-		live, err := findLive(ctx, f, math.MaxInt64, maxHashes)
+		bounds, err := revision.ReadBounds(f.Scan)
+		if err != nil {
+			return err
+		}
+		info.Revision = bounds.Newest
+		history, err := mvcc.OpenFile(f)
 		if err == nil {
-			info.Revision, info.TotalKey = live.newest, live.count
+			info.TotalKey, err = history.CountKeys(ctx)
 		}
 		return err
 	})
@@ -74,32 +78,4 @@ func allProblems(ctx context.Context, path string, firstErr error) error {
 		return firstErr
 	}
 	return &integrityError{problems}
-}
-
-// keyOf returns the key, field 1 of an encoded KeyValue, without decoding the other fields. The result points into v.
-// It is empty for the entry that snapshot restore --bump-revision adds, because this entry has an empty value.
-func keyOf(v []byte) ([]byte, error) {
-	return bytesField(v, 1)
-}
-
-func bytesField(v []byte, wanted protowire.Number) ([]byte, error) {
-	for len(v) > 0 {
-		number, kind, n := protowire.ConsumeTag(v)
-		if n < 0 {
-			return nil, fmt.Errorf("%w: value: %w", ErrNotDatabase, protowire.ParseError(n))
-		}
-		v = v[n:]
-		if number == wanted && kind == protowire.BytesType {
-			field, n := protowire.ConsumeBytes(v)
-			if n < 0 {
-				return nil, fmt.Errorf("%w: value: %w", ErrNotDatabase, protowire.ParseError(n))
-			}
-			return field, nil
-		}
-		if n = protowire.ConsumeFieldValue(number, kind, v); n < 0 {
-			return nil, fmt.Errorf("%w: value: %w", ErrNotDatabase, protowire.ParseError(n))
-		}
-		v = v[n:]
-	}
-	return nil, nil
 }

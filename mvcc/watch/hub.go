@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
 
@@ -18,7 +19,7 @@ var (
 	ErrDuplicateID = errors.New("mvcc: duplicate watch ID provided on the WatchStream")
 	// ErrCompacted is returned by Create for a negative start revision. If the start revision has been compacted,
 	// Create succeeds, and the watcher is cancelled right after that.
-	ErrCompacted = errors.New("mvcc: required revision has been compacted")
+	ErrCompacted = mvcc.ErrCompacted
 	// ErrNoMemory is returned by Create if watchers use too much memory.
 	ErrNoMemory = errors.New("mvcc: no memory for another watcher")
 	// ErrClosed is returned once the stream or the hub is closed.

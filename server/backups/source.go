@@ -57,7 +57,7 @@ func (i *image) WriteTo(w io.Writer) (int64, error) { return i.Stream(i.ctx, w) 
 
 // Entries implements backup.Source.
 func (s *Source) Entries(ctx context.Context, after, to int64, fn func(k, v []byte) error) error {
-	return compacted(s.Store.Entries(ctx, after, to, fn))
+	return s.Store.Entries(ctx, after, to, fn)
 }
 
 // Tables implements backup.Source. It reads all buckets as of the same commit.
@@ -83,7 +83,7 @@ func (s *Source) Tables(ctx context.Context, fn func(at backup.Position, scan ba
 func (s *Source) HashKV(ctx context.Context, rev int64) (snapshot.KVHash, error) {
 	h, err := s.Store.ReadHashKV(ctx, rev)
 	if err != nil {
-		return snapshot.KVHash{}, compacted(err)
+		return snapshot.KVHash{}, err
 	}
 	return snapshot.KVHash{Hash: h.Hash, HashRevision: h.HashRevision, CompactRevision: h.CompactRevision}, nil
 }
@@ -97,12 +97,4 @@ func (s *Source) Samples(after int64) []backup.Sample {
 		return nil
 	}
 	return s.Known(after)
-}
-
-// compacted converts mvcc.ErrCompacted to the equivalent error of package backup.
-func compacted(err error) error {
-	if errors.Is(err, mvcc.ErrCompacted) {
-		return backup.ErrCompacted
-	}
-	return err
 }

@@ -91,7 +91,6 @@ func stateErrors() []wireError {
 		{sentinel: quota.ErrCorrupt, code: codes.DataLoss, text: "corrupt cluster"},
 		{sentinel: lease.ErrNotFound, code: codes.NotFound, text: "requested lease not found"},
 		{sentinel: lease.ErrExists, code: codes.FailedPrecondition, text: "lease already exists"},
-		{sentinel: watch.ErrCompacted, code: codes.OutOfRange, text: "mvcc: required revision has been compacted"},
 		{sentinel: mvcc.ErrCompacted, code: codes.OutOfRange, text: "mvcc: required revision has been compacted"},
 		{sentinel: mvcc.ErrFutureRevision, code: codes.OutOfRange, text: "mvcc: required revision is a future revision"},
 		{sentinel: lease.ErrTTLTooLarge, code: codes.OutOfRange, text: "too large lease TTL"},

@@ -11,14 +11,14 @@ func inspectMutations() []mutation {
 	}, {
 		what:    "inspect: old values are counted as current ones",
 		file:    "mvcc/survey.go",
-		old:     "v.present.Contains(change.Rev, &v.cursor)",
-		mutated: "!change.Deletion",
+		old:     "live.Revisions.Contains(change.Rev, &cursor)",
+		mutated: "live.Revisions.Contains(change.Rev, &cursor) || !change.Deletion",
 		tests:   []suite{{"mvcc", "TestSurvey"}},
 	}, {
 		what:    "inspect: keys beyond the number that a pass over the file can remember are left out",
-		file:    "mvcc/file.go",
-		old:     "if high == math.MaxUint64 {",
-		mutated: "if high > 0 {",
+		file:    "mvcc/file_live.go",
+		old:     "high < math.MaxUint64; low",
+		mutated: "high == 0; low",
 		tests:   []suite{{"mvcc", "TestFileAnswersAsTheStore"}},
 	}, {
 		what:    "inspect: a key in a folded group starts the group again",

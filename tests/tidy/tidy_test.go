@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 	"raftnode":                    {"proto", "backend/vfs", "raftnode/wal", "raftnode/identity"},
 	"quota":                       {"proto", "backend"},
 	"quota/limits":                {"proto", "internal/keyrange"},
-	"snapshot":                    {"proto", "backend", "mvcc/revision", "raftnode/wal", "raftnode/snapfile", "raftnode/identity"},
+	"snapshot":                    {"proto", "backend", "mvcc", "raftnode/wal", "raftnode/snapfile", "raftnode/identity"},
 	"server/apply":                {"proto", "backend", "mvcc", "quota", "raftnode", "server/auth", "server/budget", "server/member", "server/schedule"},
 	"server/auth":                 {"proto", "backend"},
 	"server/member":               {"proto", "backend", "raftnode/snapfile"},

@@ -1,0 +1,117 @@
+package mvcc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
+)
+
+// record is an entry of bucket `key`. k and v refer to the memory of the view or the file that it was read from.
+type record struct {
+	k, v     []byte
+	rev      revision.Revision
+	deletion bool
+}
+
+func parseRecord(k, v []byte) (record, error) {
+	rev, deletion, err := revision.ParseKey(k)
+	if err != nil {
+		return record{}, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return record{k, v, rev, deletion}, nil
+}
+
+// historyReader reads a range of revisions in pieces, oldest first. Each piece may come from another view. While a view
+// is open, the file cannot reuse its pages, so a long read takes a new view for each piece.
+type historyReader struct {
+	next, end []byte // keys in bucket `key`; [next, end) remains to be read
+	nextRev   int64  // main revision of next
+	done      bool
+}
+
+// newHistoryReader returns a reader of the revisions in [from, to].
+func newHistoryReader(from, to int64) *historyReader {
+	return &historyReader{next: revision.Start(from), end: revision.Start(to + 1), nextRev: from}
+}
+
+// viewScan is View.Scan, or View.ScanValues for callers that read whole values.
+type viewScan func(view *backend.View, start, end []byte, fn func(k, v []byte) error) error
+
+// piece calls fn for the remaining records. To end the piece, fn returns errStop; the next piece then starts with the
+// same record. If piece reaches the end of the range, it sets done.
+func (h *historyReader) piece(view *backend.View, scan viewScan, fn func(record) error) error {
+	err := scan(view, h.next, h.end, func(k, v []byte) error {
+		r, err := parseRecord(k, v)
+		if err != nil {
+			return err
+		}
+		if err = fn(r); err == errStop {
+			h.next, h.nextRev = append(h.next[:0], k...), r.rev.Main
+		}
+		return err
+	})
+	if err == errStop {
+		return nil
+	}
+	h.done = err == nil
+	return err
+}
+
+// ErrReplaced is returned by a walk through the history if the store was replaced in the meantime. A hash then
+// starts again with the new content.
+var ErrReplaced = errors.New("mvcc: the store was replaced")
+
+// historyWalk reads a range of revisions at the pace of background work.
+type historyWalk struct {
+	*historyReader
+	content int64 // Store.content at the start
+	scan    viewScan
+	// sizes bounds the total cost of the records in one piece. The walk holds Store.gate while it reads a piece, so
+	// large pieces would delay Store.Replace.
+	sizes pace.Sizes
+	visit func(record) (cost int, err error)
+	// afterPiece is called after each piece, when the walk holds no lock and no view.
+	afterPiece func() error
+}
+
+// walkHistory runs w to its end. It returns ErrReplaced, the error of ctx, or the first error of w's functions.
+func (s *Store) walkHistory(ctx context.Context, w *historyWalk) error {
+	job := s.cfg.Pace.Start(w.sizes)
+	defer job.Close()
+	for {
+		if err := s.walkPiece(job, w); err != nil {
+			return err
+		}
+		if err := w.afterPiece(); err != nil || w.done {
+			return err
+		}
+		if err := job.Rest(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *Store) walkPiece(job *pace.Job, w *historyWalk) error {
+	s.gate.RLock()
+	defer s.gate.RUnlock()
+	if w.content != s.content {
+		return ErrReplaced
+	}
+	view := s.backend.View()
+	defer view.Close()
+	left := job.Size()
+	return job.Do(func() error {
+		return w.piece(view, w.scan, func(r record) error {
+			if left <= 0 {
+				return errStop
+			}
+			cost, err := w.visit(r)
+			left -= cost
+			return err
+		})
+	})
+}
