@@ -44,7 +44,7 @@ func TestSaveWithPiecesOfAnySize(t *testing.T) {
 		if err != nil {
 			t.Fatalf("pieces of %d: %v", size, err)
 		}
-		got, err := vfs.ReadFile(disk.CrashClone(1), "backup")
+		got, err := vfs.ReadFile(disk.CrashClone(0), "backup")
 		if err != nil || !bytes.Equal(got, whole) {
 			t.Errorf("pieces of %d: %d bytes are durable, %v", size, len(got), err)
 		}
@@ -174,7 +174,7 @@ func TestSaveImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, _ := vfs.ReadFile(disk.CrashClone(1), "backup")
+	got, _ := vfs.ReadFile(disk.CrashClone(0), "backup")
 	if !bytes.Equal(got, withTrailer(data)) || saved.Size != int64(len(got)) || last != [2]int64{saved.Size, saved.Size} {
 		t.Errorf("%d bytes, %+v, progress %v", len(got), saved, last)
 	}

@@ -5,7 +5,8 @@
 //     loses changes of directories that were not followed by SyncDir. If data was written but not
 //     synced, a seed decides for each sector whether it reached the disk.
 //   - Faulty wraps one of the others and makes chosen operations fail. Examples are an I/O error in
-//     the third fdatasync, a full disk, and a write that stops halfway.
+//     the third fdatasync, a full disk, and a write that stops halfway. It can also report each
+//     operation to an observer.
 //
 // # A worked example
 //

@@ -54,6 +54,9 @@ type Faulty struct {
 	mu    sync.Mutex
 	rules []*Rule
 	count int
+
+	observed Op
+	observer func(verb, path string)
 }
 
 // NewFaulty returns a Faulty without rules, which passes all operations to fs.
@@ -67,6 +70,10 @@ func (f *Faulty) Inject(r Rule) {
 	defer f.mu.Unlock()
 	f.rules = append(f.rules, &r)
 }
+
+// Observe calls fn before each of the given operations, on the goroutine that makes it. verb names the operation, as
+// in fs.PathError. Observe must be called before f is used.
+func (f *Faulty) Observe(ops Op, fn func(verb, path string)) { f.observed, f.observer = ops, fn }
 
 // Clear removes all rules.
 func (f *Faulty) Clear() {
@@ -96,7 +103,10 @@ func (r *Rule) matches(op Op, path string) bool {
 }
 
 // check returns the rule that makes this operation fail, or nil.
-func (f *Faulty) check(op Op, path string) *Rule {
+func (f *Faulty) check(op Op, verb, path string) *Rule {
+	if op&f.observed != 0 {
+		f.observer(verb, path)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.count++
@@ -119,7 +129,7 @@ func (f *Faulty) check(op Op, path string) *Rule {
 }
 
 func (f *Faulty) fail(op Op, verb, path string) error {
-	if r := f.check(op, path); r != nil {
+	if r := f.check(op, verb, path); r != nil {
 		return pathError(verb, path, r.Err)
 	}
 	return nil
@@ -242,7 +252,7 @@ func (f *faultyFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *faultyFile) write(p []byte, do func([]byte) (int, error)) (int, error) {
-	r := f.fs.check(OpWrite, f.Name())
+	r := f.fs.check(OpWrite, "write", f.Name())
 	if r == nil {
 		return do(p)
 	}

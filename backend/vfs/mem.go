@@ -4,7 +4,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"math/rand"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -92,7 +92,7 @@ func (m *Mem) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	case node != nil && flag&os.O_CREATE != 0 && flag&os.O_EXCL != 0:
 		return nil, pathError("open", name, fs.ErrExist)
 	case node == nil:
-		node = newInode(perm)
+		node = newInode(perm, sparse{chunks: map[int64]*chunk{}})
 		m.files[name] = node
 		m.recordLocked(dirOp{path: name, node: node})
 	}
@@ -336,37 +336,88 @@ func (m *Mem) Crash(seed int64) {
 	m.epoch++
 }
 
-// CrashClone returns a new disk with the content that would remain if the power failed now. The
-// original disk is not affected.
+// Clone returns an independent copy of the disk, in which the same changes are not yet durable. It has no open files
+// and no locks.
+func (m *Mem) Clone() *Mem {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c := &Mem{
+		dirs: maps.Clone(m.dirs), files: maps.Clone(m.files), durable: m.durable.clone(), dirOps: slices.Clone(m.dirOps),
+		locks: map[string]bool{},
+	}
+	copies := map[*inode]*inode{}
+	copyOf := func(node *inode) *inode {
+		if node != nil && copies[node] == nil {
+			copies[node] = node.clone()
+		}
+		return copies[node]
+	}
+	for _, files := range []map[string]*inode{c.files, c.durable.files} {
+		for p, node := range files {
+			files[p] = copyOf(node)
+		}
+	}
+	for i, op := range c.dirOps {
+		c.dirOps[i].node = copyOf(op.node)
+	}
+	return c
+}
+
+// The seeds of CrashClone that are not random.
+const loseAll, loseNothing = 0, -1
+
+// CrashClone returns a new disk with the content that would remain if the power failed now. Everything on it is
+// durable. The original disk is not affected.
 //
-// With seed 0, all unsynced changes are lost. Any other seed determines which of them survive, and
-// always selects the same ones: a prefix of the directory changes, the old or the new length of
-// each file, and any of the unsynced 512-byte sectors.
+// With seed 0, all unsynced changes are lost, and with seed -1 none. Any other seed determines which of them survive,
+// and always selects the same ones:
+//
+//   - Each directory keeps its changes up to some point, and loses all later ones. This point is a different one for
+//     each directory. A rename is atomic, and counts as a change of the target directory.
+//   - Each file keeps its writes up to some point, and loses all later ones. Or it loses any of the written sectors of
+//     512 bytes, regardless of their order.
+//   - A file may have its new length without the new data, which then reads as zeros, or the new data without the new
+//     length.
 func (m *Mem) CrashClone(seed int64) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	rng := rand.New(rand.NewSource(seed))
-	left := m.durable.clone()
-	if n := len(m.dirOps); seed != 0 && n > 0 {
-		first := m.dirOps[0].group
-		kept := first + rng.Intn(m.dirOps[n-1].group-first+2)
-		for _, op := range m.dirOps {
-			if op.group < kept {
-				left.apply(op)
-			}
-		}
-	}
-	after := &Mem{dirs: map[string]bool{}, files: map[string]*inode{}, locks: map[string]bool{}}
-	for d := range left.dirs {
-		after.dirs[d] = true
-	}
+	rng := rand.New(rand.NewPCG(uint64(seed), 0))
+	left := m.treeAfterCrashLocked(seed, rng)
+	after := &Mem{dirs: left.dirs, files: map[string]*inode{}, locks: map[string]bool{}}
+	maps.DeleteFunc(after.dirs, func(p string, _ bool) bool { return !after.hasParents(p) })
 	for _, p := range slices.Sorted(maps.Keys(left.files)) {
 		if after.hasParents(p) {
-			after.files[p] = left.files[p].afterCrash(rng, seed != 0)
+			after.files[p] = left.files[p].afterCrash(seed, rng)
 		}
 	}
-	after.durable = tree{maps.Clone(after.dirs), maps.Clone(after.files)}
+	after.durable = tree{after.dirs, after.files}.clone()
 	return after
+}
+
+// treeAfterCrashLocked returns the durable tree with the directory changes that survive a crash.
+func (m *Mem) treeAfterCrashLocked(seed int64, rng *rand.Rand) tree {
+	owner := map[int]string{}    // the directory that each group changes
+	groups := map[string][]int{} // the groups of each directory, in order
+	for _, op := range m.dirOps {
+		if dir := filepath.Dir(op.path); owner[op.group] == "" {
+			owner[op.group], groups[dir] = dir, append(groups[dir], op.group)
+		}
+	}
+	for _, dir := range slices.Sorted(maps.Keys(groups)) {
+		switch {
+		case seed == loseAll:
+			groups[dir] = nil
+		case seed != loseNothing:
+			groups[dir] = groups[dir][:rng.IntN(len(groups[dir])+1)]
+		}
+	}
+	left := m.durable.clone()
+	for _, op := range m.dirOps {
+		if slices.Contains(groups[owner[op.group]], op.group) {
+			left.apply(op)
+		}
+	}
+	return left
 }
 
 // hasParents reports whether all directories above p survived the crash. Otherwise, p is

@@ -43,7 +43,7 @@ func TestRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := Read(disk.CrashClone(1), path) // the file must be durable when Write returns
+		got, err := Read(disk.CrashClone(0), path) // the file must be durable when Write returns
 		if err != nil || !equal(got, want) {
 			t.Errorf("got %+v, %v\nwant %+v", got, err, want)
 		}

@@ -58,7 +58,7 @@ func checkInstalled(t *testing.T, m *testMember, index uint64, want []byte) {
 	if len(m.node.installed) != 1 || m.node.installed[0] != file {
 		t.Errorf("installed the files %v, want %s", m.node.installed, file)
 	}
-	if durable, err := vfs.ReadFile(m.disk.CrashClone(1), file); err != nil || !bytes.Equal(durable, want) {
+	if durable, err := vfs.ReadFile(m.disk.CrashClone(0), file); err != nil || !bytes.Equal(durable, want) {
 		t.Errorf("the file was not durable when it was installed: %d bytes, %v", len(durable), err)
 	}
 	if left := m.files(t, partSuffix); len(left) > 0 {

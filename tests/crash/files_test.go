@@ -66,9 +66,7 @@ func TestSnapFiles(t *testing.T) {
 	for run := range uint64(5) {
 		seed := firstSeed(t) + run
 		rng := rand.New(rand.NewPCG(seed, 3))
-		disk := NewRecorder()
-		must(t, disk.MkdirAll(dir, 0o700))
-		must(t, disk.SyncDir(dir))
+		disk := recorderWith(t, dir)
 		var done []int
 		for n := range uint64(7) {
 			s := &snapfile.Snapshot{Term: 1 + n/3, Index: 10 * (n + 1), ConfState: &raftpb.ConfState{Voters: []uint64{1}}}
@@ -140,9 +138,7 @@ func TestSnapshotSave(t *testing.T) {
 	disks := newTally()
 	for run := range uint64(60) {
 		seed := firstSeed(t) + run
-		disk := NewRecorder()
-		must(t, disk.MkdirAll("backups", 0o700))
-		must(t, disk.SyncDir("backups"))
+		disk := recorderWith(t, "backups")
 		var done []int
 		var files [][]byte
 		for n := range 8 {

@@ -134,10 +134,8 @@ func (discard) InstallSnapshot(*raftpb.Message, string) error { return errors.Ne
 // transfers sends several databases to a member over the real transport, and sometimes breaks the connection.
 func transfers(t *testing.T, seed uint64) *receivingMember {
 	network, rng := memnet.New(seed), rand.New(rand.NewPCG(seed, 5))
-	m := &receivingMember{disk: NewRecorder(), term: 1}
-	must(t, m.disk.MkdirAll(snapDir, 0o700))
-	copyFileTo(t, m.disk, dbPath, database(0, 1000, seed))
-	must(t, m.disk.SyncDir(snapDir))
+	m := &receivingMember{disk: recorderWith(t, snapDir), term: 1}
+	must(t, vfs.WriteFile(m.disk, dbPath+".tmp", dbPath, database(0, 1000, seed)))
 	md := &walpb.Metadata{NodeID: new(uint64(2)), ClusterID: new(uint64(9))}
 	must(t, wal.Bootstrap(m.disk, walDir, md, wal.BootstrapState{}))
 	var err error
@@ -168,13 +166,6 @@ func transfers(t *testing.T, seed uint64) *receivingMember {
 	stopReceiver()
 	must(t, m.log.Close())
 	return m
-}
-
-func copyFileTo(t *testing.T, disk vfs.FS, path string, content []byte) {
-	f, err := disk.Create(path)
-	must(t, err)
-	_, err = f.Write(content)
-	must(t, errors.Join(err, f.Sync(), f.Close()))
 }
 
 func startTransport(t *testing.T, network *memnet.Network, id uint64, disk vfs.FS, handler raftnode.Handler) (*transport.Transport, func()) {

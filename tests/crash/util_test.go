@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"sync/atomic"
 	"testing"
@@ -61,14 +62,38 @@ func newTally() *tally { return &tally{seen: map[tried]bool{}} }
 // disk simulates a power cut and returns the resulting disk. Several results are possible, and choice selects one. If a disk with the same
 // contents was already checked for the same acknowledged steps, disk returns nil.
 func (y *tally) disk(c *Cuts, choice, run uint64, acknowledged int) *vfs.Mem {
-	disk, sum := c.build(choice)
+	disk, hash := c.Disk(choice), sha256.New()
+	writeTree(hash, disk, ".")
 	y.built++
-	key := tried{sum, run, acknowledged}
+	key := tried{[sha256.Size]byte(hash.Sum(nil)), run, acknowledged}
 	if y.seen[key] {
 		return nil
 	}
 	y.seen[key] = true
 	return disk
+}
+
+// writeTree writes the names and the contents of everything in a directory. A disk in memory never fails to read them.
+func writeTree(w io.Writer, disk *vfs.Mem, dir string) {
+	entries, _ := disk.ReadDir(dir)
+	for _, e := range entries {
+		path := dir + "/" + e.Name()
+		if e.IsDir() {
+			fmt.Fprintln(w, path)
+			writeTree(w, disk, path)
+			continue
+		}
+		content, _ := vfs.ReadFile(disk, path)
+		fmt.Fprintln(w, path, len(content))
+		w.Write(content)
+	}
+}
+
+// recorderWith returns a Recorder whose disk has a durable directory.
+func recorderWith(t testing.TB, dir string) *Recorder {
+	disk := vfs.NewMem()
+	must(t, disk.MkdirAll(dir, 0o700))
+	return record(disk.CrashClone(-1))
 }
 
 func (y *tally) report(t testing.TB, what string) {

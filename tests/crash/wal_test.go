@@ -138,7 +138,7 @@ type walRun struct {
 }
 
 func newWALRun(t testing.TB, seed uint64) *walRun {
-	w := &walRun{t: t, rng: rand.New(rand.NewPCG(seed, 7)), disk: NewRecorder(), term: 1}
+	w := &walRun{t: t, rng: rand.New(rand.NewPCG(seed, 7)), disk: recorderWith(t, "data/member"), term: 1}
 	md := &walpb.Metadata{NodeID: new(uint64(0xa)), ClusterID: new(uint64(0xc))}
 	must(t, wal.Bootstrap(w.disk, walDir, md, wal.BootstrapState{}))
 	w.note(w.disk.Now(), 0)
@@ -362,15 +362,11 @@ func TestLog(t *testing.T) {
 // cutRecovery simulates a second power cut during the recovery from the first one. The second recovery must find
 // everything that was acknowledged before the first cut.
 func (w *walRun) cutRecovery(disks *tally, first *Cuts, seed uint64) (tried int) {
-	again := recorderOn(w.t, first.Disk(seed*1000+2))
-	begin := again.Now()
+	again := record(first.Disk(seed*1000 + 2))
 	if _, err := w.check(again, first.At()); err != nil {
 		w.t.Fatal(err)
 	}
 	for cuts := again.Cuts(); cuts.Next(); {
-		if cuts.At() < begin {
-			continue
-		}
 		// The recorded operations include those of appendAndRead, which appends an entry that the model does not contain. So
 		// only the lower bound can be compared.
 		acknowledged, _ := w.bounds(first.At())
@@ -385,7 +381,7 @@ func (w *walRun) cutRecovery(disks *tally, first *Cuts, seed uint64) (tried int)
 		}
 		if err != nil {
 			w.t.Fatalf("seed %d, power cut after operation %d and again after operation %d of the recovery: %v\n%s",
-				seed, first.At(), cuts.At()-begin, err, cuts.Recent(15))
+				seed, first.At(), cuts.At(), err, cuts.Recent(15))
 		}
 	}
 	return tried
@@ -405,33 +401,4 @@ func (w *walRun) atLeast(disk vfs.FS, acknowledged int) error {
 	}
 	return fmt.Errorf("recovered\n  %s\nwant at least the acknowledged state\n  %s", describe(rec.HardState, rec.Snapshot, rec.Entries),
 		w.describe(acknowledged))
-}
-
-// recorderOn returns a recorder that starts with a durable copy of another disk.
-func recorderOn(t testing.TB, disk *vfs.Mem) *Recorder {
-	r := NewRecorder()
-	copyTree(t, disk, r, ".")
-	return r
-}
-
-func copyTree(t testing.TB, from vfs.FS, to *Recorder, dir string) {
-	must(t, to.MkdirAll(dir, 0o700))
-	entries, err := from.ReadDir(dir)
-	must(t, err)
-	for _, e := range entries {
-		path := dir + "/" + e.Name()
-		if e.IsDir() {
-			copyTree(t, from, to, path)
-			continue
-		}
-		content, err := vfs.ReadFile(from, path)
-		must(t, err)
-		f, err := to.Create(path)
-		must(t, err)
-		_, err = f.Write(content)
-		must(t, err)
-		must(t, f.Sync())
-		must(t, f.Close())
-	}
-	must(t, to.SyncDir(dir))
 }
