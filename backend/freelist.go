@@ -2,9 +2,7 @@ package backend
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
-	"hash/fnv"
 	"math"
 	"os"
 )
@@ -39,7 +37,7 @@ func renewMeta(f *os.File, change func(*boltMeta)) error {
 	if err != nil {
 		return err
 	}
-	m := (&walker{data: data}).newestMeta()
+	m := newestMeta(data)
 	if m == nil { // bbolt will refuse the file
 		return munmap(data)
 	}
@@ -52,31 +50,13 @@ func renewMeta(f *os.File, change func(*boltMeta)) error {
 		return err
 	}
 	other := metaPages - 1 - m.offset/m.pageSize
-	txid := m.txid + 1
-	// bbolt writes states with even transaction IDs to meta page 0, and the others to meta page 1.
-	if txid%metaPages != other {
-		txid++
+	// The transaction ID must fit the page; see boltMeta.put.
+	if m.txid++; m.txid%metaPages != other {
+		m.txid++
 	}
-	le := binary.LittleEndian
-	le.PutUint64(page, other)
-	meta := page[pageHeaderBytes:]
-	le.PutUint64(meta[32:], m.freeList)
-	le.PutUint64(meta[40:], m.pages)
-	le.PutUint64(meta[48:], txid)
-	sealMeta(meta)
+	m.put(page)
 	_, err = f.WriteAt(page, int64(other*m.pageSize))
 	return err
-}
-
-// sealMeta writes the checksum at the end of the content of a meta page.
-func sealMeta(meta []byte) {
-	binary.LittleEndian.PutUint64(meta[metaBytes-8:], metaSum(meta))
-}
-
-func metaSum(meta []byte) uint64 {
-	sum := fnv.New64a()
-	sum.Write(meta[:metaBytes-8])
-	return sum.Sum64()
 }
 
 // freeListProblems compares the stored free list with the pages that a complete check has reached.
@@ -93,7 +73,7 @@ func (w *walker) freeListProblems() (problems []string) {
 	var beyond, used, twice, missing pageTally
 	listed := make([]bool, w.pages)
 	for ; len(ids) > 0; ids = ids[8:] {
-		switch id := binary.LittleEndian.Uint64(ids); {
+		switch id := le.Uint64(ids); {
 		case id < metaPages || id >= w.pages:
 			beyond.add(id)
 		case w.seen[id] || own.has(id):
@@ -131,20 +111,18 @@ func (w *walker) storedFreeList() (own pageRange, ids []byte, problem string) {
 	if at < metaPages || at >= w.pages {
 		return own, nil, fmt.Sprintf("it should be on page %d, which is not among the %d pages of the file", at, w.pages)
 	}
-	le := binary.LittleEndian
-	header := w.data[at*w.pageSize:]
-	overflow := uint64(le.Uint32(header[12:]))
-	if id, flags := le.Uint64(header), le.Uint16(header[8:]); id != at || flags != flagFreelist || overflow >= w.pages-at {
+	list := parsePage(w.data[at*w.pageSize:])
+	if !list.isFreeList(at, w.pages) {
 		return own, nil, fmt.Sprintf("page %d, where it should be, holds something else", at)
 	}
-	own = pageRange{at, at + overflow}
+	own = pageRange{at, at + list.overflow}
 	for id := own.first; id <= own.last; id++ {
 		if w.seen[id] {
 			return own, nil, fmt.Sprintf("page %d, which holds it, is in use for something else", id)
 		}
 	}
-	ids = header[pageHeaderBytes : (overflow+1)*w.pageSize]
-	count := uint64(le.Uint16(header[10:]))
+	ids = list.data[pageHeaderBytes : (list.overflow+1)*w.pageSize]
+	count := list.count
 	if count == longFreeList {
 		count, ids = le.Uint64(ids), ids[8:]
 	}

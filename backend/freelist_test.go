@@ -57,7 +57,7 @@ func readList(t testing.TB, path string) *storedList {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	must(t, err)
-	m := (&walker{data: data}).newestMeta()
+	m := newestMeta(data)
 	if m.freeList == noFreeList {
 		t.Fatal("there is no free list in the file")
 	}
@@ -73,9 +73,9 @@ func (l *storedList) set(i int, id uint64) { binary.LittleEndian.PutUint64(l.ent
 
 // move makes the newest meta page refer to another page as the free list.
 func (l *storedList) move(id uint64) {
-	meta := l.data[l.meta.offset+pageHeaderBytes:][:metaBytes]
-	binary.LittleEndian.PutUint64(meta[32:], id)
-	sealMeta(meta)
+	m := *l.meta
+	m.freeList = id
+	m.put(l.data[m.offset:])
 }
 
 var listDamage = []struct {
@@ -208,7 +208,7 @@ func checkEven(t *testing.T, name, path string) {
 	examineList(t, path, "")
 	data, err := os.ReadFile(path)
 	must(t, err)
-	if m := (&walker{data: data}).newestMeta(); m.freeList != noFreeList {
+	if m := newestMeta(data); m.freeList != noFreeList {
 		t.Errorf("%s: there is a free list on page %d", name, m.freeList)
 	}
 	f, err := OpenFile(context.Background(), path)
@@ -287,8 +287,7 @@ func TestForgottenFreeListLeavesTheState(t *testing.T) {
 		if !bytes.Equal(changed[page*sound.meta.pageSize:][:len(meta)], meta) {
 			t.Errorf("the state in meta page %d was overwritten", page)
 		}
-		w := &walker{data: changed}
-		m := w.newestMeta()
+		m := newestMeta(changed)
 		if m.freeList != noFreeList || m.root != sound.meta.root || m.pages != sound.meta.pages || m.txid <= sound.meta.txid ||
 			m.txid%metaPages != m.offset/m.pageSize {
 			t.Errorf("meta page %d: %+v became %+v", page, sound.meta, m)

@@ -1,9 +1,6 @@
 package backend
 
-import (
-	"encoding/binary"
-	"io"
-)
+import "io"
 
 // loader writes a new bbolt file that contains one bucket. It receives the keys in ascending order
 // and builds the tree from the leaves up. Every page is written once, in the order of the file, and
@@ -14,7 +11,7 @@ import (
 //
 // With bbolt transactions, this would take three times as long. It would also allocate more bytes than
 // it copies, and garbage collection would slow down all requests. The formats are documented in
-// structure.go.
+// format.go.
 type loader struct {
 	file     io.WriterAt
 	pageSize int
@@ -53,9 +50,6 @@ const (
 	// mostLeafPages limits the size of a leaf, because bbolt rewrites the whole leaf when one of
 	// its keys is deleted.
 	mostLeafPages = 8
-	flagFreelist  = 0x10
-	flagMeta      = 0x04
-	flagBucket    = 0x01 // flag of an element in a leaf
 )
 
 func newLoader(file io.WriterAt, pageSize int) *loader {
@@ -143,12 +137,14 @@ func (l *loader) finish(bucket string) error {
 	if err := l.write(); err != nil {
 		return err
 	}
-	le := binary.LittleEndian
 	value := le.AppendUint64(le.AppendUint64(nil, root), 0) // the sequence is 0
 	pages := l.next
 	l.next = 0
 	for txid := range uint64(metaPages) {
-		l.meta(txid, pages)
+		p := l.extend(1)
+		clear(p)
+		m := boltMeta{pageSize: uint64(l.pageSize), root: rootPage, freeList: freelistPage, pages: pages, txid: txid}
+		m.put(p)
 	}
 	l.page(flagFreelist, nil, pageHeaderBytes)
 	l.page(flagLeaf, []item{{key: []byte(bucket), value: value}}, pageHeaderBytes+elementBytes+len(bucket)+len(value))
@@ -182,11 +178,7 @@ func (l *loader) root() uint64 {
 func (l *loader) page(flags uint16, items []item, size int) uint64 {
 	id, pages := l.next, l.pagesOf(size)
 	p := l.extend(pages)
-	le := binary.LittleEndian
-	le.PutUint64(p, id)
-	le.PutUint16(p[8:], flags)
-	le.PutUint16(p[10:], uint16(len(items)))
-	le.PutUint32(p[12:], uint32(pages-1))
+	page{id: id, flags: flags, count: uint64(len(items)), overflow: uint64(pages - 1), data: p}.putHeader()
 	data := pageHeaderBytes + len(items)*elementBytes
 	for i, it := range items {
 		e := p[pageHeaderBytes+i*elementBytes:]
@@ -206,23 +198,6 @@ func (l *loader) page(flags uint16, items []item, size int) uint64 {
 	}
 	clear(p[data:])
 	return id
-}
-
-func (l *loader) meta(txid, pages uint64) {
-	le := binary.LittleEndian
-	p := l.extend(1)
-	clear(p)
-	le.PutUint64(p, txid) // the ID of the page, which is equal to the transaction ID here
-	le.PutUint16(p[8:], flagMeta)
-	m := p[pageHeaderBytes:][:metaBytes]
-	le.PutUint32(m, boltMagic)
-	le.PutUint32(m[4:], boltVersion)
-	le.PutUint32(m[8:], uint32(l.pageSize))
-	le.PutUint64(m[16:], rootPage)
-	le.PutUint64(m[32:], freelistPage)
-	le.PutUint64(m[40:], pages)
-	le.PutUint64(m[48:], txid)
-	sealMeta(m)
 }
 
 // extend appends new pages to the buffer and returns them. They may contain old bytes.

@@ -2,7 +2,6 @@ package backend
 
 import (
 	"context"
-	"slices"
 )
 
 // The kinds of pages, for display.
@@ -71,7 +70,7 @@ func (p *pages) show(ctx context.Context, id uint64, skip, limit int) (Page, err
 		if _, err := p.head(id); err != nil {
 			return Page{}, err
 		}
-		if m := (&walker{data: p.data}).metaAt(0); m != nil {
+		if m := metaAt(p.data, 0); m != nil {
 			shown.Meta = &PageMetaData{Transaction: m.txid, Root: m.root, Pages: m.pages}
 		}
 		return shown, nil
@@ -134,11 +133,7 @@ func (p *pages) owner(trees []tree, id uint64) (bucket string, path []uint64) {
 	var first []byte
 	if pg.count > 0 {
 		e := pg.element(0)
-		if e.keyBytes > (pg.overflow+1)*p.size {
-			return "", nil
-		}
-		first = make([]byte, e.keyBytes)
-		if _, err := p.file.ReadAt(first, int64(id*p.size+e.key)); err != nil {
+		if first, err = p.bytesOf(&pg, e.key, e.value); err != nil {
 			return "", nil
 		}
 	}
@@ -151,6 +146,16 @@ func (p *pages) owner(trees []tree, id uint64) (bucket string, path []uint64) {
 		}
 	}
 	return "", nil
+}
+
+// bytesOf reads the bytes at [from,to) of a page and its overflow pages.
+func (p *pages) bytesOf(pg *page, from, to uint64) ([]byte, error) {
+	if to > (pg.overflow+1)*p.size {
+		return nil, corruptf("page %d: a key lies outside of the page", pg.id)
+	}
+	b := make([]byte, to-from)
+	_, err := p.file.ReadAt(b, int64(pg.id*p.size+from))
+	return b, err
 }
 
 // pathTo descends from the root of a tree towards a key. If it passes the page with the given ID, it
@@ -180,7 +185,6 @@ func (p *pages) fill(shown *Page, skip, limit int) error {
 	if err != nil {
 		return err
 	}
-	pg.data = slices.Clone(pg.data)
 	shown.Kind = PageLeaf
 	if pg.flags == flagBranch {
 		shown.Kind = PageBranch
@@ -188,19 +192,19 @@ func (p *pages) fill(shown *Page, skip, limit int) error {
 	shown.Overflow, shown.Count, shown.Used = int(pg.overflow), int(pg.count), int64(pg.used())
 	for i := uint64(skip); i < pg.count && len(shown.Elements) < limit; i++ {
 		e := pg.element(i)
-		if e.value+e.valueBytes > (pg.overflow+1)*p.size {
+		if e.end > (pg.overflow+1)*p.size {
 			return corruptf("page %d: key %d lies outside of the page", shown.ID, i)
 		}
-		bytes := make([]byte, min(e.keyBytes, shownBytes)+min(e.valueBytes, shownBytes))
-		key, value := bytes[:min(e.keyBytes, shownBytes)], bytes[min(e.keyBytes, shownBytes):]
-		if _, err := p.file.ReadAt(key, int64(shown.ID*p.size+e.key)); err != nil {
+		key, err := p.bytesOf(&pg, e.key, min(e.value, e.key+shownBytes))
+		if err != nil {
 			return err
 		}
-		if _, err := p.file.ReadAt(value, int64(shown.ID*p.size+e.value)); err != nil {
+		value, err := p.bytesOf(&pg, e.value, min(e.end, e.value+shownBytes))
+		if err != nil {
 			return err
 		}
 		shown.Elements = append(shown.Elements, PageElement{
-			Key: key, Value: value, KeyBytes: int64(e.keyBytes), ValueBytes: int64(e.valueBytes), Child: e.child,
+			Key: key, Value: value, KeyBytes: int64(e.value - e.key), ValueBytes: int64(e.end - e.value), Child: e.child,
 		})
 	}
 	return nil
@@ -213,10 +217,10 @@ func (p *pages) freeList() (pageRange, bool) {
 	if _, err := p.file.ReadAt(metas, 0); err != nil {
 		return pageRange{}, false
 	}
-	m := (&walker{data: metas}).newestMeta()
+	m := newestMeta(metas)
 	if m == nil || m.freeList == noFreeList {
 		return pageRange{}, false
 	}
 	list, err := p.head(m.freeList)
-	return pageRange{m.freeList, m.freeList + list.overflow}, err == nil && list.flags == flagFreelist && list.overflow < p.count-m.freeList
+	return pageRange{m.freeList, m.freeList + list.overflow}, err == nil && list.isFreeList(m.freeList, p.count)
 }

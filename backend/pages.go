@@ -2,7 +2,6 @@ package backend
 
 import (
 	"bytes"
-	"encoding/binary"
 	"io"
 
 	bolt "go.etcd.io/bbolt"
@@ -12,7 +11,7 @@ import (
 // descriptor, so that pages which are inspected once do not fill bbolt's memory map.
 //
 // While a transaction is open, the pages that it reaches do not change. All other pages may change
-// at any time, so their content cannot be trusted. The formats are documented in structure.go.
+// at any time, so their content cannot be trusted. The formats are documented in format.go.
 type pages struct {
 	tx    *bolt.Tx
 	file  io.ReaderAt
@@ -26,17 +25,7 @@ func newPages(tx *bolt.Tx, file io.ReaderAt) *pages {
 	return &pages{tx: tx, file: file, size: size, count: uint64(tx.Size()) / size}
 }
 
-// page is a page of a tree. Its data includes overflow pages only if they are needed to decode the
-// elements.
-type page struct {
-	id       uint64
-	flags    uint16
-	count    uint64 // number of elements
-	overflow uint64 // number of overflow pages
-	data     []byte // valid until the next page is read
-}
-
-// head reads a page and decodes its header.
+// head reads a page without its overflow pages. The data are valid until the next page is read.
 func (p *pages) head(id uint64) (page, error) {
 	if uint64(cap(p.data)) < p.size {
 		p.data = make([]byte, p.size)
@@ -48,18 +37,13 @@ func (p *pages) head(id uint64) (page, error) {
 	if _, err := p.file.ReadAt(p.data, int64(id*p.size)); err != nil {
 		return page{}, err
 	}
-	le := binary.LittleEndian
-	return page{
-		id: le.Uint64(p.data), flags: le.Uint16(p.data[8:]), count: uint64(le.Uint16(p.data[10:])),
-		overflow: uint64(le.Uint32(p.data[12:])), data: p.data,
-	}, nil
+	return parsePage(p.data), nil
 }
 
 // isTree reports whether pg has a valid header of a branch or a leaf. id is the position of the
 // page in the file.
 func (p *pages) isTree(pg *page, id uint64) bool {
-	return pg.id == id && (pg.flags == flagBranch || pg.flags == flagLeaf) && pg.overflow < p.count-id &&
-		pageHeaderBytes+pg.count*elementBytes <= (pg.overflow+1)*p.size
+	return pg.treeProblem(id, p.count) == "" && pg.elementsEnd() <= (pg.overflow+1)*p.size
 }
 
 // read reads a branch or a leaf. For a leaf, the result may lack the keys and values that are on
@@ -72,7 +56,7 @@ func (p *pages) read(id uint64) (page, error) {
 	if !p.isTree(&pg, id) {
 		return page{}, corruptf("page %d does not belong to a tree", id)
 	}
-	if pg.overflow > 0 && (pg.flags == flagBranch || pageHeaderBytes+pg.count*elementBytes > p.size) {
+	if pg.overflow > 0 && (pg.flags == flagBranch || pg.elementsEnd() > p.size) {
 		p.data = make([]byte, (pg.overflow+1)*p.size)
 		if _, err := p.file.ReadAt(p.data, int64(id*p.size)); err != nil {
 			return page{}, err
@@ -82,41 +66,21 @@ func (p *pages) read(id uint64) (page, error) {
 	return pg, nil
 }
 
-// element contains the offsets and sizes of a key and its value within a page. In a branch, it has
-// a child instead of a value.
-type element struct {
-	key, keyBytes, value, valueBytes uint64
-	child                            uint64
-}
-
-func (pg *page) element(i uint64) element {
-	le := binary.LittleEndian
-	at := pageHeaderBytes + i*elementBytes
-	e := pg.data[at:]
-	if pg.flags == flagBranch {
-		key, size := at+uint64(le.Uint32(e)), uint64(le.Uint32(e[4:]))
-		return element{key: key, keyBytes: size, value: key + size, child: le.Uint64(e[8:])}
-	}
-	key, size := at+uint64(le.Uint32(e[4:])), uint64(le.Uint32(e[8:]))
-	return element{key: key, keyBytes: size, value: key + size, valueBytes: uint64(le.Uint32(e[12:]))}
-}
-
 // used returns the number of bytes in use in the page and its overflow pages.
 func (pg *page) used() uint64 {
 	if pg.count == 0 {
 		return pageHeaderBytes
 	}
-	last := pg.element(pg.count - 1)
-	return last.value + last.valueBytes
+	return pg.element(pg.count - 1).end
 }
 
 // keyOf returns the key of an element of a branch.
 func (pg *page) keyOf(i uint64) ([]byte, error) {
-	e := pg.element(i)
-	if e.value > uint64(len(pg.data)) {
+	key, _, ok := pg.pair(i)
+	if !ok {
 		return nil, corruptf("page %d: key %d lies outside of the page", pg.id, i)
 	}
-	return pg.data[e.key:e.value], nil
+	return key, nil
 }
 
 // childFor returns the index of the child whose subtree contains key, or would contain it.

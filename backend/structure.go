@@ -3,7 +3,6 @@ package backend
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -14,30 +13,13 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 )
 
-// The parts of the bbolt format that are checked here. All numbers are little endian on the supported machines.
-//
-//	page    id u64 | flags u16 | count u16 | overflow u32 | elements
-//	meta    page header | magic u32 | version u32 | pageSize u32 | flags u32
-//	        | root u64 | sequence u64 | freelist u64 | pages u64 | txid u64 | fnv-1a checksum of the fields from magic to txid u64
-//	branch  count x (pos u32 | ksize u32 | child u64)           pos is relative to the element
-//	leaf    count x (flags u32 | pos u32 | ksize u32 | vsize u32)
-//	bucket  the value of a leaf element with flag 1: root u64 | sequence u64, and if root is 0,
-//	        an inline page with the content of the bucket
-//	free    count x id u64                                      if count is 65535, the first id is the real count
-//
-// bbolt checks none of this. It panics on a damaged page, and does so on a goroutine of its own,
-// where the panic cannot be recovered. Therefore every file is checked here before bbolt opens it.
+// bbolt does not check the pages that it reads. It panics on a damaged page, and does so on a goroutine
+// of its own, where the panic cannot be recovered. Therefore every file is checked here before bbolt
+// opens it.
+
 const (
-	pageHeaderBytes = 16
-	elementBytes    = 16
-	bucketBytes     = 16
-	metaBytes       = 64
-	boltMagic       = 0xED0CDAED
-	boltVersion     = 2
-	flagBranch      = 0x01
-	flagLeaf        = 0x02
-	maxDepth        = 64
-	maxProblems     = 100
+	maxDepth    = 64
+	maxProblems = 100
 )
 
 // checkStructure checks all pages of an open file. If it finds a problem, it returns an error that
@@ -117,41 +99,6 @@ func (w *walker) report(format string, args ...any) {
 
 func (w *walker) full() bool { return len(w.problems) >= w.limit }
 
-// boltMeta is a state of the file, as described by a meta page. pages is the number of pages in the
-// file, including free ones. freeList is the first page of the stored free list, or noFreeList.
-type boltMeta struct{ offset, pageSize, root, freeList, pages, txid uint64 }
-
-// metaAt returns the meta page at an offset, or nil if there is no valid one.
-func (w *walker) metaAt(offset uint64) *boltMeta {
-	if offset+pageHeaderBytes+metaBytes > uint64(len(w.data)) {
-		return nil
-	}
-	m := w.data[offset+pageHeaderBytes:][:metaBytes]
-	le := binary.LittleEndian
-	if le.Uint32(m) != boltMagic || le.Uint32(m[4:]) != boltVersion || le.Uint64(m[metaBytes-8:]) != metaSum(m) {
-		return nil
-	}
-	return &boltMeta{
-		offset: offset, pageSize: uint64(le.Uint32(m[8:])),
-		root: le.Uint64(m[16:]), freeList: le.Uint64(m[32:]), pages: le.Uint64(m[40:]), txid: le.Uint64(m[48:]),
-	}
-}
-
-// newestMeta returns the valid meta page with the highest transaction ID. The second meta page
-// starts after the first page, so if the first one is damaged, newestMeta has to try all page sizes.
-func (w *walker) newestMeta() *boltMeta {
-	newest := w.metaAt(0)
-	for size := uint64(1024); size <= 1<<24; size *= 2 {
-		if newest != nil && newest.pageSize != size {
-			continue
-		}
-		if m := w.metaAt(size); m != nil && m.pageSize == size && (newest == nil || m.txid > newest.txid) {
-			newest = m
-		}
-	}
-	return newest
-}
-
 // cutOff returns the message for a file that is shorter than its meta page says.
 func (m *boltMeta) cutOff(bytes int64) string {
 	return fmt.Sprintf("the file has %d bytes, but %d pages of %d bytes are in use: it was cut off", bytes, m.pages, m.pageSize)
@@ -160,7 +107,7 @@ func (m *boltMeta) cutOff(bytes int64) string {
 // CheckSize returns the reason why a file of the given size cannot be a complete database, or "" if
 // it may be one. head is the start of the file, including both meta pages.
 func CheckSize(head []byte, bytes int64) string {
-	switch m := (&walker{data: head}).newestMeta(); {
+	switch m := newestMeta(head); {
 	case m == nil:
 		return noMeta
 	case m.pageSize > 0 && m.pages > uint64(bytes)/m.pageSize:
@@ -179,7 +126,7 @@ func newWalker(data []byte, limit int) *walker {
 }
 
 func (w *walker) begin() {
-	m := w.newestMeta()
+	m := newestMeta(w.data)
 	switch {
 	case m == nil:
 		w.report(noMeta)
@@ -207,39 +154,32 @@ func (w *walker) step(pages int) (more bool) {
 	return len(w.subtrees) > 0 && !w.full()
 }
 
-// page returns the bytes of a page, or nil if its header is invalid or the page was visited before.
-// The bytes of a leaf are valid until the next call.
-func (w *walker) page(id uint64) []byte {
+// page returns a page with its overflow pages. ok is false if its header is invalid or the page was
+// visited before. The bytes of a leaf are valid until the next call.
+func (w *walker) page(id uint64) (pg page, ok bool) {
 	if id < metaPages || id >= w.pages {
 		w.report("page %d: beyond the %d pages of the file", id, w.pages)
-		return nil
+		return pg, false
 	}
-	le := binary.LittleEndian
-	header := w.ahead.page(id, w.pageSize)
-	if header == nil || le.Uint16(header[8:]) != flagLeaf || le.Uint32(header[12:]) > 0 {
-		header = w.data[id*w.pageSize:]
+	if data := w.ahead.page(id, w.pageSize); data != nil {
+		pg = parsePage(data)
 	}
-	overflow := uint64(le.Uint32(header[12:]))
-	flags := le.Uint16(header[8:])
-	switch {
-	case le.Uint64(header) != id:
-		w.report("page %d: its header contains the ID %d", id, le.Uint64(header))
-		return nil
-	case flags != flagBranch && flags != flagLeaf:
-		w.report("page %d: neither branch nor leaf (flags %#x)", id, flags)
-		return nil
-	case overflow >= w.pages-id:
-		w.report("page %d: extends beyond the end of the file", id)
-		return nil
+	if pg.flags != flagLeaf || pg.overflow > 0 {
+		pg = parsePage(w.data[id*w.pageSize:])
 	}
-	for i := id; i <= id+overflow; i++ {
+	if problem := pg.treeProblem(id, w.pages); problem != "" {
+		w.report("page %d: %s", id, problem)
+		return pg, false
+	}
+	for i := id; i <= id+pg.overflow; i++ {
 		if w.seen[i] {
 			w.report("page %d: referenced twice", i)
-			return nil
+			return pg, false
 		}
 		w.seen[i] = true
 	}
-	return header[:(overflow+1)*w.pageSize]
+	pg.data = pg.data[:(pg.overflow+1)*w.pageSize]
+	return pg, true
 }
 
 // visit checks a page and adds its children to subtrees.
@@ -248,47 +188,38 @@ func (w *walker) visit(t subtree) {
 		w.report("page %d: the tree is deeper than %d pages", t.id, maxDepth)
 		return
 	}
-	p := w.page(t.id)
-	if p == nil {
+	pg, ok := w.page(t.id)
+	if !ok {
 		return
 	}
 	w.visited++
 	from := len(w.subtrees)
-	if binary.LittleEndian.Uint16(p[8:]) == flagLeaf {
-		w.leaf(fmt.Sprintf("page %d", t.id), p, t.low, t.high, t.depth)
+	if pg.flags == flagLeaf {
+		w.leaf(fmt.Sprintf("page %d", t.id), &pg, t.low, t.high, t.depth)
 	} else {
-		w.branch(t, p)
+		w.branch(t, &pg)
 	}
 	slices.Reverse(w.subtrees[from:]) // so that the first child is visited first
 }
 
-func (w *walker) branch(t subtree, p []byte) {
-	le := binary.LittleEndian
-	count := uint64(le.Uint16(p[10:]))
-	if count == 0 || pageHeaderBytes+count*elementBytes > uint64(len(p)) {
-		w.report("page %d: impossible number of children %d", t.id, count)
+func (w *walker) branch(t subtree, pg *page) {
+	if pg.count == 0 || pg.elementsEnd() > uint64(len(pg.data)) {
+		w.report("page %d: impossible number of children %d", t.id, pg.count)
 		return
 	}
-	element := func(i uint64) (key []byte, child uint64, ok bool) {
-		e := p[pageHeaderBytes+i*elementBytes:]
-		pos, size := uint64(le.Uint32(e)), uint64(le.Uint32(e[4:]))
-		if pos+size > uint64(len(e)) {
-			w.report("page %d: key %d lies outside of the page", t.id, i)
-			return nil, 0, false
-		}
-		return e[pos : pos+size], le.Uint64(e[8:]), true
-	}
-	for i := range count {
-		key, child, ok := element(i)
+	// Child i has the keys in [bounds[i],bounds[i+1]).
+	bounds := make([][]byte, 0, pg.count+1)
+	for i := range pg.count {
+		key, _, ok := pg.pair(i)
 		if !ok {
+			w.report("page %d: key %d lies outside of the page", t.id, i)
 			return
 		}
-		until := t.high
-		if i+1 < count {
-			if until, _, ok = element(i + 1); !ok {
-				return
-			}
-		}
+		bounds = append(bounds, key)
+	}
+	bounds = append(bounds, t.high)
+	for i := range pg.count {
+		key, until := bounds[i], bounds[i+1]
 		if until != nil && bytes.Compare(key, until) >= 0 {
 			w.report("page %d: key %d is out of order", t.id, i)
 			return
@@ -299,35 +230,30 @@ func (w *walker) branch(t subtree, p []byte) {
 			w.report("page %d: first key is below the parent's", t.id)
 			return
 		}
-		w.subtrees = append(w.subtrees, subtree{child, key, until, t.depth + 1})
+		w.subtrees = append(w.subtrees, subtree{pg.element(i).child, key, until, t.depth + 1})
 	}
 }
 
 // leaf checks a leaf, which may be an inline page, and the buckets in it.
-func (w *walker) leaf(where string, p, low, high []byte, depth int) {
-	le := binary.LittleEndian
-	count := uint64(le.Uint16(p[10:]))
-	if pageHeaderBytes+count*elementBytes > uint64(len(p)) {
-		w.report("%s: impossible number of keys %d", where, count)
+func (w *walker) leaf(where string, pg *page, low, high []byte, depth int) {
+	if pg.elementsEnd() > uint64(len(pg.data)) {
+		w.report("%s: impossible number of keys %d", where, pg.count)
 		return
 	}
 	last := low
-	for i := range count {
-		e := p[pageHeaderBytes+i*elementBytes:]
-		flags, pos := le.Uint32(e), uint64(le.Uint32(e[4:]))
-		ksize, vsize := uint64(le.Uint32(e[8:])), uint64(le.Uint32(e[12:]))
-		if pos+ksize+vsize > uint64(len(e)) {
+	for i := range pg.count {
+		key, value, ok := pg.pair(i)
+		if !ok {
 			w.report("%s: key %d lies outside of the page", where, i)
 			return
 		}
-		key, value := e[pos:pos+ksize], e[pos+ksize:pos+ksize+vsize]
 		order := bytes.Compare(last, key)
 		if last != nil && (order > 0 || order == 0 && i > 0) || high != nil && bytes.Compare(key, high) >= 0 {
 			w.report("%s: key %d (%x) is out of order", where, i, key)
 			return
 		}
 		last = key
-		if flags&1 != 0 {
+		if pg.isBucket(i) {
 			w.bucket(string(key), value, depth)
 		}
 	}
@@ -338,16 +264,16 @@ func (w *walker) bucket(name string, value []byte, depth int) {
 		w.report("bucket %q: header is too short", name)
 		return
 	}
-	if root := binary.LittleEndian.Uint64(value); root != 0 {
+	if root := le.Uint64(value); root != 0 {
 		w.subtrees = append(w.subtrees, subtree{id: root, depth: depth + 1})
 		return
 	}
 	inline := value[bucketBytes:]
-	if len(inline) < pageHeaderBytes || binary.LittleEndian.Uint16(inline[8:]) != flagLeaf {
+	if len(inline) < pageHeaderBytes || parsePage(inline).flags != flagLeaf {
 		w.report("bucket %q: inline page is damaged", name)
 		return
 	}
-	w.leaf(fmt.Sprintf("bucket %q", name), inline, nil, nil, depth+1)
+	w.leaf(fmt.Sprintf("bucket %q", name), new(parsePage(inline)), nil, nil, depth+1)
 }
 
 // Check checks a file that no server has open: the structure of its pages, the order of its keys,

@@ -29,8 +29,7 @@ func soundFile(t *testing.T) string {
 func TestCheckFindsDamage(t *testing.T) {
 	sound, err := os.ReadFile(soundFile(t))
 	must(t, err)
-	f := &walker{data: sound}
-	pages := int(f.newestMeta().pages)
+	pages := int(newestMeta(sound).pages)
 	sound = sound[:pages*4096] // without the reserve by which the file was extended
 	rng := rand.New(rand.NewSource(1))
 	path := filepath.Join(t.TempDir(), "db")
@@ -68,8 +67,7 @@ func TestCheckFindsDamage(t *testing.T) {
 func TestCheckNamesTheProblem(t *testing.T) {
 	sound, err := os.ReadFile(soundFile(t))
 	must(t, err)
-	w := &walker{data: sound}
-	root := w.newestMeta().root
+	root := newestMeta(sound).root
 	for _, c := range []struct {
 		want   string
 		damage func(data []byte) []byte

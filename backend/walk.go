@@ -1,9 +1,6 @@
 package backend
 
-import (
-	"encoding/binary"
-	"os"
-)
+import "os"
 
 // Walk is the result of a successful check of all pages of a file. It records which pages are free.
 type Walk struct {
@@ -38,7 +35,7 @@ func (w *Walk) holds(f *os.File) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	m := (&walker{data: data}).newestMeta()
+	m := newestMeta(data)
 	return m != nil && *m == w.state, munmap(data)
 }
 
@@ -85,11 +82,8 @@ func (w *Walk) freeList() (own pageRange, list []byte) {
 			break
 		}
 	}
-	le := binary.LittleEndian
-	list = le.AppendUint64(make([]byte, 0, need*w.state.pageSize), own.first)
-	list = le.AppendUint16(list, flagFreelist)
-	list = le.AppendUint16(list, uint16(min(free, longFreeList)))
-	list = le.AppendUint32(list, uint32(need-1))
+	list = make([]byte, pageHeaderBytes, need*w.state.pageSize)
+	page{id: own.first, flags: flagFreelist, count: min(free, longFreeList), overflow: need - 1, data: list}.putHeader()
 	if free >= longFreeList {
 		list = le.AppendUint64(list, free)
 	}
