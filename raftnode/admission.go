@@ -8,21 +8,6 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
-const (
-	// While more than maxUnapplied committed entries wait to be applied, this member admits no clients' commands. The value is etcd's.
-	maxUnapplied = 5000
-	// maxPending is the number of commands that may wait for a result before clients' commands are no longer admitted. Other commands are
-	// admitted up to twice this number, so that clients cannot block them. maxPendingBytes limits the size of the clients' commands that
-	// wait for a result.
-	maxPending      = 1 << 16
-	maxPendingBytes = 64 << 20
-	// smallBytes is the largest size of a small command. Small commands wait neither for the memory budget nor for large commands. Small
-	// and large commands each have their own limit of maxPendingBytes.
-	smallBytes = 16 << 10
-	// copies is the number of copies of a command in memory until its call returns: one in the proposal and one in the log entry.
-	copies = 2
-)
-
 // Memory is a budget in bytes that several consumers share. Its methods are safe for concurrent use.
 type Memory interface {
 	// Take reserves n bytes and reports whether there was room for them. It does not block.

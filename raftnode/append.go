@@ -11,15 +11,6 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 )
 
-// syncBytes limits the size of the entries that share one sync. An append that is larger gets a sync of its own. On a disk that writes 2
-// MB/s, a sync of this size takes half a second, which is less than an election timeout. Thousands of small commands fit into it.
-const syncBytes = 1 << 20
-
-// maxAppendJobs limits the jobs that wait for the disk. While there are this many, the member drops appends from the leader. This happens
-// only if the disk is full or hangs: the leader sends at most maxInflight messages with entries, or feedMessages from its log files,
-// before it needs an acknowledgement. After that, it sends one append for each heartbeat, so a dropped append is soon repeated.
-const maxAppendJobs = 2 * feedMessages
-
 // appendJob is work for the appender: a message from raft, a snapshot record, or a notice about the part of the log that other members
 // need.
 type appendJob struct {

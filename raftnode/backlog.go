@@ -6,15 +6,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-const (
-	// windowTime is the time that a command should take under load, from being handed to the leader until it is applied.
-	windowTime = 500 * time.Millisecond
-	// minWindow and maxWindow are the limits of backlog.window, in bytes. A member that was idle starts with minWindow, which is enough for
-	// 50 MB/s if a command takes 5 ms. maxWindow limits the memory.
-	minWindow = 256 << 10
-	maxWindow = 8 << 20
-)
-
 // backlog limits the commands that were handed to the leader and are not applied yet. The limit is called the window. It follows the rate
 // at which this member applies entries, so that a command spends about windowTime in the log of a slow leader. All other commands wait on
 // the member that received them, where a call that times out can remove its command from the queue.

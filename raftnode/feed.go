@@ -29,6 +29,10 @@ import (
 // Every member keeps these files, because any member may be the next leader. The leader computes the first index that another member needs,
 // and sends it in heartbeats, in the field Index, which raft does not use. When the log becomes larger than the state, the files are no
 // longer kept, because sending the state is cheaper.
+//
+// It would take less code to let logStore.Entries read the files. But raft calls Entries on the loop, and cannot continue until the call
+// returns. After one acknowledgement, raft may read up to maxInflightBytes. On a slow or busy disk, that takes longer than an election
+// timeout, and meanwhile the leader would send no heartbeats and commit no writes. So a feed reads the files on a goroutine of its own.
 
 const (
 	// feedWindow is the maximum number of bytes that a feed has sent and the member has not acknowledged yet.

@@ -12,15 +12,8 @@ import (
 
 // A handover is one message that passes commands of this member to the leader.
 
-const (
-	// proposeBytes limits the size of a handover, and so of an entry with several commands. A single command may be larger.
-	proposeBytes = 1 << 20
-	// maxHandovers is the number of handovers that a follower may have in flight. When it is reached, further commands wait and are
-	// coalesced.
-	maxHandovers = 8
-	// batchTag precedes each command of a coalesced entry. It is the tag of field 20000 of InternalRaftRequest, length-delimited.
-	batchTag = 20000<<3 | 2
-)
+// batchTag precedes each command of a coalesced entry. It is the tag of field 20000 of InternalRaftRequest, length-delimited.
+const batchTag = 20000<<3 | 2
 
 // proposalQueue holds the commands of this member until they are handed to the leader. It is a part of the loop.
 type proposalQueue struct {

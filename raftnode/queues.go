@@ -7,14 +7,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-const (
-	// queuedMessages is the capacity of each of the two queues for messages from other members. To limit the memory, at most largeMessages
-	// of these messages may contain more than largeBytes of entries.
-	queuedMessages = 4096
-	largeMessages  = 32
-	largeBytes     = 16 << 10
-)
-
 // loopQueues are the queues through which other goroutines communicate with the loop. Only inbox and bulk are bounded, so only
 // sending to them can block.
 type loopQueues struct {

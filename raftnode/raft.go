@@ -8,17 +8,6 @@ import (
 	"go.uber.org/zap"
 )
 
-const (
-	maxMessageBytes = 1 << 20
-	// maxInflight limits the messages with entries that are sent to a follower before it acknowledges them.
-	maxInflight = 512
-	// maxInflightBytes limits the total size of the entries that are sent to a follower before it acknowledges them. It is large enough to
-	// keep a link of 100 MB/s busy. The transport queues four times as much for a peer before it drops messages.
-	maxInflightBytes = 16 << 20
-	// maxApplyingBytes limits the committed entries that are queued for the applier.
-	maxApplyingBytes = 64 << 20
-)
-
 func raftConfig(cfg *Config, store *logStore) *raft.Config {
 	return &raft.Config{
 		ID:                       cfg.ID,
