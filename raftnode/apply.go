@@ -156,7 +156,7 @@ func (a *applier) apply(e *raftpb.Entry) ([]*pb.InternalRaftRequest, []Result, e
 		return nil, nil, fmt.Errorf("raftnode: entry %d: the state machine returned %d results for %d commands", index, len(results), len(commands))
 	}
 	for _, result := range results {
-		if fatal := new(FatalError); result.Err != nil && errors.As(result.Err, &fatal) {
+		if fatal, ok := errors.AsType[*FatalError](result.Err); ok {
 			return nil, nil, fmt.Errorf("entry %d of term %d cannot be applied: %w", index, term, fatal)
 		}
 	}
