@@ -94,13 +94,14 @@ type testMember struct {
 	disk   *vfs.Mem
 	server *grpc.Server
 	served sync.WaitGroup
+	closed sync.Once
 	logs   *observer.ObservedLogs
 }
 
 func hostOf(id uint64) string { return fmt.Sprintf("m%d", id) }
 func urlOf(id uint64) string  { return fmt.Sprintf("http://m%d:2380", id) }
 
-// start starts a member on the network. change may modify its configuration.
+// start starts a member on the network. change may modify its configuration. The member stops at the end of the test.
 func start(t *testing.T, network *memnet.Network, id uint64, change func(*Config)) *testMember {
 	t.Helper()
 	m := &testMember{node: &fakeNode{unreachable: make(map[uint64]int)}, disk: vfs.NewMem()}
@@ -125,6 +126,7 @@ func start(t *testing.T, network *memnet.Network, id uint64, change func(*Config
 	}
 	m.Attach(m.node, nil)
 	m.serve(t, network)
+	t.Cleanup(m.stop)
 	return m
 }
 
@@ -144,7 +146,7 @@ func (m *testMember) stopServer() {
 
 func (m *testMember) stop() {
 	m.stopServer()
-	m.Transport.Close()
+	m.closed.Do(m.Transport.Close)
 }
 
 // connect adds all members as peers of each other, and waits until all streams are open.

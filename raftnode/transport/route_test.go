@@ -35,7 +35,8 @@ func TestAnswersSenderWhoseURLsTheMemberListLacks(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				network := memnet.New(1)
 				named := func(c *Config) { c.PeerURLs = []string{urlOf(c.ID)} }
-				a, b, other := start(t, network, 1, named), start(t, network, 2, named), start(t, network, 3, named)
+				a, b := start(t, network, 1, named), start(t, network, 2, named)
+				start(t, network, 3, named)
 				if stale != nil {
 					a.AddPeer(2, stale)
 				}
@@ -44,9 +45,6 @@ func TestAnswersSenderWhoseURLsTheMemberListLacks(t *testing.T) {
 				if !reaches(t, b, a) || !reaches(t, a, b) {
 					t.Error("the two members cannot exchange messages")
 				}
-				a.stop()
-				b.stop()
-				other.stop()
 			})
 		})
 	}
@@ -77,8 +75,6 @@ func TestConnectionStaysUntilMemberMoves(t *testing.T) {
 		if !reaches(t, a, moved) {
 			t.Error("the member is not reached at its new URL")
 		}
-		a.stop()
-		moved.stop()
 	})
 }
 
@@ -109,7 +105,5 @@ func TestKnownPositionIsRenewed(t *testing.T) {
 		if reaches(t, a, b) {
 			t.Error("a message was delivered to a member that lacks the announced position")
 		}
-		a.stop()
-		b.stop()
 	})
 }

@@ -84,8 +84,6 @@ func TestSnapshotTransfer(t *testing.T) {
 				if !img.closed.Load() {
 					t.Error("the image was not closed")
 				}
-				a.stop()
-				b.stop()
 			})
 		})
 	}
@@ -127,8 +125,6 @@ func TestSnapshotResumes(t *testing.T) {
 		if took := time.Since(begin); took < 110*time.Second || took > 140*time.Second {
 			t.Errorf("the transfer took %v, which does not match the rate limit", took)
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -157,8 +153,6 @@ func TestSnapshotBreaksWhileInstalling(t *testing.T) {
 		if received.Load() > 5<<19 {
 			t.Errorf("the image was sent again: received %d bytes", received.Load())
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -178,8 +172,6 @@ func TestSnapshotSurvivesRestartOfReceiversServer(t *testing.T) {
 			t.Error("the transfer was reported as failed")
 		}
 		checkInstalled(t, b, 5, img.data)
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -244,7 +236,6 @@ func TestSnapshotThatFails(t *testing.T) {
 						t.Errorf("a file was left: %s", name)
 					}
 				}
-				a.stop()
 			})
 		})
 	}
@@ -276,8 +267,6 @@ func TestSnapshotWithoutRoom(t *testing.T) {
 		if !outcome(t, a, time.Minute) {
 			t.Error("an image that fits was not received")
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -309,8 +298,6 @@ func TestTransferOfAnotherMember(t *testing.T) {
 		if data, err := vfs.ReadFile(b.disk, "snap/"+SnapshotFile(8)); err != nil || !bytes.Equal(data, third.data) {
 			t.Errorf("the received file has %d bytes, error %v", len(data), err)
 		}
-		b.stop()
-		c.stop()
 	})
 }
 
@@ -348,8 +335,6 @@ func TestTransferOfAnotherMemberAfterABrokenStream(t *testing.T) {
 			t.Error("the transfer of a stopped member blocks another one")
 		}
 		checkInstalled(t, b, 6, second.data)
-		b.stop()
-		c.stop()
 	})
 }
 
@@ -371,7 +356,6 @@ func TestAbandonedTransferIsRemoved(t *testing.T) {
 		if left := b.files(t, "*"); len(left) > 0 {
 			t.Errorf("files were left: %v", left)
 		}
-		b.stop()
 	})
 }
 
@@ -440,8 +424,6 @@ func TestUnwantedImage(t *testing.T) {
 			t.Error(err)
 		}
 		checkEnd(ended)
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -512,8 +494,6 @@ func TestSnapshotStaysForTheNextStart(t *testing.T) {
 			t.Error("the database was reported as installed")
 		}
 		checkInstalled(t, b, 5, img.data)
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -545,9 +525,6 @@ func TestTransferWaitsForInstallation(t *testing.T) {
 		if left := b.files(t, ".snap.db*"); len(left) > 0 {
 			t.Errorf("files were left: %v", left)
 		}
-		a.stop()
-		b.stop()
-		c.stop()
 	})
 }
 
@@ -582,8 +559,6 @@ func TestSnapshotResumesAfterALongRead(t *testing.T) {
 			t.Error("the transfer was reported as failed")
 		}
 		checkInstalled(t, b, 5, img.data)
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -630,8 +605,6 @@ func TestSnapshotReadsOnlyTheRest(t *testing.T) {
 		if read := img.read.Load(); read > 20<<20 {
 			t.Errorf("read %d bytes of an image of %d", read, len(img.data))
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -661,7 +634,5 @@ func TestSnapshotResumesThoughFreePagesChange(t *testing.T) {
 		if received.Load() > 9<<20 {
 			t.Errorf("received %d bytes for an image of %d", received.Load(), len(img.data))
 		}
-		a.stop()
-		b.stop()
 	})
 }

@@ -46,8 +46,6 @@ func TestMessagesArriveInOrderAndWhole(t *testing.T) {
 		if a.ActiveSince(2).IsZero() || !a.ActiveSince(3).IsZero() {
 			t.Errorf("the peer is active since %v, an unknown peer since %v", a.ActiveSince(2), a.ActiveSince(3))
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -91,8 +89,6 @@ func TestHeartbeatsPassWaitingEntries(t *testing.T) {
 		if a.node.unreachableCount(2) != before+1 {
 			t.Errorf("reported unreachable %d times, want once", a.node.unreachableCount(2)-before)
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -121,8 +117,6 @@ func TestReconnectAfterRestartOfPeer(t *testing.T) {
 		if lost := a.logs.FilterMessageSnippet("peer became inactive").Len(); lost != 1 {
 			t.Errorf("the loss of the peer was logged %d times, want once", lost)
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -145,8 +139,6 @@ func TestPartitionAndHeal(t *testing.T) {
 		if got, back := b.node.take(), a.node.take(); len(got) != 3 || len(back) != 3 {
 			t.Errorf("after healing: %d messages to b and %d to a, want 3 each", len(got), len(back))
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -196,9 +188,6 @@ func TestHelloIsChecked(t *testing.T) {
 		if logged := stranger.logs.FilterMessageSnippet("refuses").Len(); logged != 1 {
 			t.Errorf("the refusal was logged %d times, want once", logged)
 		}
-		for _, m := range []*testMember{stranger, wrongID, removed, b} {
-			m.stop()
-		}
 	})
 }
 
@@ -237,8 +226,6 @@ func TestRemovedWhileConnected(t *testing.T) {
 		default:
 			t.Error("the removed member was not refused")
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
@@ -275,8 +262,6 @@ func TestPeersComeAndGo(t *testing.T) {
 		if _, added := known[1]; added {
 			t.Error("the member was added as its own peer")
 		}
-		a.stop()
-		b.stop()
 	})
 }
 
