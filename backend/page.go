@@ -1,8 +1,6 @@
 package backend
 
-import (
-	"context"
-)
+import "context"
 
 // The kinds of pages, for display.
 const (

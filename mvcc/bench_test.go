@@ -29,9 +29,7 @@ func fill(f *fixture, n int) (keys [][]byte) {
 			}
 		})
 	}
-	if err := f.backend.Flush(context.Background()); err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, f.backend.Flush(context.Background()))
 	return keys
 }
 

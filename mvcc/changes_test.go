@@ -57,9 +57,7 @@ func (f *fixture) surveyed() (lines []string) {
 	err := f.Survey(context.Background(), func([]byte) bool { return true }, func(c *Stored) {
 		lines = append(lines, fmt.Sprintf("%012d/%d %v %s", c.Rev.Main, c.Rev.Sub, c.Deletion, c.Key))
 	}, func(int64) error { return nil })
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	slices.Sort(lines)
 	return lines
 }
@@ -74,9 +72,7 @@ func TestRemovedBy(t *testing.T) {
 		before := f.histories()
 		mustEqual(t, "changes in the file", f.surveyed(), lines(before, func(index.Change) bool { return true }))
 		for at := int64(2); at <= f.Revision(); at += 1 + random.Int64N(3)*int64(seed) {
-			if err := f.compact(at); err != nil {
-				t.Fatal(err)
-			}
+			must(t, f.compact(at))
 			want := lines(before, func(c index.Change) bool { return c.RemovedBy == 0 || c.RemovedBy > at })
 			what := fmt.Sprintf("seed %d, compacted at %d", seed, at)
 			mustEqual(t, what+": changes in the index", lines(f.histories(), func(index.Change) bool { return true }), want)
@@ -105,9 +101,7 @@ func TestHistoriesAreLimited(t *testing.T) {
 			want.Keys = append(want.Keys, h)
 		}
 		got, err := f.Histories(context.Background(), q)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		left := 0
 		for i := range want.Keys {
 			c := &want.Keys[i].Changes
@@ -131,14 +125,10 @@ func (f *fixture) closed(fn func(*File)) {
 	f.close()
 	defer f.open()
 	db, err := backend.OpenFile(context.Background(), f.path)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	defer db.Close()
 	file, err := OpenFile(db)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	fn(file)
 }
 
@@ -147,9 +137,7 @@ func TestSurvey(t *testing.T) {
 	f := newFixture(t, Config{})
 	f.writeAtRandom(rand.New(rand.NewPCG(5, 1)), 100)
 	read, err := f.Range(context.Background(), []byte("k1"), []byte("k4"), RangeOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var want, got []string
 	for _, kv := range read.KVs {
 		want = append(want, fmt.Sprintf("%s %d", kv.Key, kv.ModRevision))
@@ -159,9 +147,7 @@ func TestSurvey(t *testing.T) {
 			got = append(got, fmt.Sprintf("%s %d", c.Key, c.Rev.Main))
 		}
 	}, func(int64) error { return nil })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	slices.Sort(got)
 	mustEqual(t, "current values", got, want)
 }
@@ -187,18 +173,14 @@ func TestFileAnswersAsTheStore(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 2))
 		f.writeAtRandom(random, 150)
 		if seed > 0 {
-			if err := f.compact(1 + random.Int64N(f.Revision())); err != nil {
-				t.Fatal(err)
-			}
+			must(t, f.compact(1+random.Int64N(f.Revision())))
 		}
 		var queries []HistoryQuery
 		var answers, stored []string
 		for range 200 {
 			q := randomQuery(random, f.Revision())
 			h, err := f.Histories(t.Context(), q)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			queries, answers = append(queries, q), append(answers, fmt.Sprint(*h))
 		}
 		note := func(to *[]string) func(*Stored) {
@@ -206,20 +188,14 @@ func TestFileAnswersAsTheStore(t *testing.T) {
 				*to = append(*to, fmt.Sprintf("%s %v %v %v %d", c.Key, c.Rev, c.Deletion, c.Present, c.Bytes))
 			}
 		}
-		if err := f.Survey(t.Context(), everyKey, note(&stored), func(int64) error { return nil }); err != nil {
-			t.Fatal(err)
-		}
+		must(t, f.Survey(t.Context(), everyKey, note(&stored), func(int64) error { return nil }))
 		existing, err := f.Range(t.Context(), []byte{0}, []byte{0}, RangeOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		current, compacted := f.Revision(), f.CompactRevision()
 		hashes := map[int64]uint32{}
 		for rev := max(compacted, 1); rev <= current; rev++ {
 			hash, err := f.ReadHashKV(t.Context(), rev)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			hashes[rev] = hash.Hash
 		}
 		f.closed(func(file *File) {
@@ -235,9 +211,7 @@ func TestFileAnswersAsTheStore(t *testing.T) {
 			for _, file.remembered = range []int{1, 2, 3, 100} {
 				what := fmt.Sprintf("remembering %d keys", file.remembered)
 				var got []string
-				if err := file.Survey(t.Context(), everyKey, note(&got), func(int64) error { return nil }); err != nil {
-					t.Fatal(err)
-				}
+				must(t, file.Survey(t.Context(), everyKey, note(&got), func(int64) error { return nil }))
 				mustEqual(t, what, got, stored)
 				if n, err := file.CountKeys(t.Context()); err != nil || n != len(existing.KVs) {
 					t.Errorf("%s: counted %d keys (%v), want %d", what, n, err, len(existing.KVs))

@@ -72,9 +72,7 @@ func (f *fixture) checkIndex() {
 	view := f.backend.View()
 	defer view.Close()
 	want, _, _, err := loadIndex(view)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	mustEqual(f.t, "the index", histories(f.index, f.CompactRevision()), histories(want, f.CompactRevision()))
 }
 
@@ -104,13 +102,6 @@ func histories(x *index.Index, floor int64) (all []string) {
 	}
 	x.Leases(func(key string, lease int64) { all = append(all, fmt.Sprintf("%s has lease %d", key, lease)) })
 	return all
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // TestChangesAfterACheckpoint covers the changes after which a checkpoint is still valid, and those after which it must

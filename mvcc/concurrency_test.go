@@ -74,9 +74,7 @@ func TestReadersWriterAndCompaction(t *testing.T) {
 		}
 		if n%700 == 699 {
 			// Replace the content as a state transfer does, but with the same content.
-			if err := f.Replace(func() error { return f.backend.Flush(t.Context()) }); err != nil {
-				t.Fatal(err)
-			}
+			must(t, f.Replace(func() error { return f.backend.Flush(t.Context()) }))
 			done, _ = f.startCompaction(0)
 		}
 	}
@@ -208,9 +206,7 @@ func TestCancelledReads(t *testing.T) {
 		t.Errorf("cancelled hash: %v", err)
 	}
 	f.put("one", "more")
-	if err := f.compact(3); err != nil {
-		t.Fatal(err)
-	}
+	must(t, f.compact(3))
 	res, err := f.Range(t.Context(), []byte("0"), []byte{0}, RangeOptions{})
 	if err != nil || res.Count != 3*chunk+1 || len(res.KVs) != 3*chunk+1 {
 		t.Fatalf("range after compaction: %v, %v", res, err)
@@ -226,14 +222,10 @@ func TestPinHoldsCompaction(t *testing.T) {
 			f.put("a", fmt.Sprint(i))
 		}
 		r, err := f.Read(0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		f.put("a", "last")
 		done, err := f.startCompaction(7)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		time.Sleep(time.Hour)
 		if s, fin := f.marks(); s != 7 || fin != -1 || len(f.stored()) != 6 {
 			t.Fatalf("scheduled %d, finished %d while a reader is pinned", s, fin)
@@ -272,21 +264,15 @@ func testInterrupted(t *testing.T, interrupt func(f *fixture)) {
 	f := newFixture(t, Config{})
 	f.put("a", "1")
 	below, err := f.Read(0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer below.Close()
 	f.put("a", "2")
 	at, err := f.Read(0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer at.Close()
 	f.put("a", "3")
 	done, err := f.startCompaction(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	time.Sleep(time.Minute)
 	before := f.Store
 	interrupt(f)
@@ -337,9 +323,7 @@ func TestFailedReplaceDuringCompaction(t *testing.T) {
 			f.put("a", fmt.Sprint(i))
 		}
 		done, err := f.startCompaction(5)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		time.Sleep(90 * time.Second)
 		if left := len(f.stored()); left == 5 || left == 2 {
 			t.Fatalf("%d changes are left, so the compaction is not in the middle", left)
@@ -359,9 +343,7 @@ func TestFailedReplaceDuringCompaction(t *testing.T) {
 func TestRememberedHashes(t *testing.T) {
 	f := newFixture(t, Config{})
 	for i := range cachedHashes + 3 {
-		if err := f.compact(f.put("a", fmt.Sprint(i))); err != nil {
-			t.Fatal(err)
-		}
+		must(t, f.compact(f.put("a", fmt.Sprint(i))))
 	}
 	newest := f.Revision()
 	for rev := int64(2); rev <= newest; rev++ {

@@ -26,21 +26,15 @@ func TestEncoded(t *testing.T) {
 		{CountOnly: true},
 	} {
 		want, err := f.Range(t.Context(), []byte("k"), []byte("l"), opt)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		var pairs []*mvccpb.KeyValue
 		size := int64(0)
 		got, err := f.Encoded(t.Context(), []byte("k"), []byte("l"), opt, func(pair []byte) {
 			kv := &mvccpb.KeyValue{}
-			if err := kv.UnmarshalVT(pair); err != nil {
-				t.Fatal(err)
-			}
+			must(t, kv.UnmarshalVT(pair))
 			pairs, size = append(pairs, kv), size+int64(len(pair))
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if got.Count != want.Count || got.Rev != want.Rev || got.Bytes != size || len(pairs) != len(want.KVs) {
 			t.Errorf("%+v: count %d, revision %d, %d bytes, %d pairs; want %d, %d, %d, %d", opt,
 				got.Count, got.Rev, got.Bytes, len(pairs), want.Count, want.Rev, size, len(want.KVs))
@@ -71,9 +65,7 @@ func TestMaxBytes(t *testing.T) {
 	} {
 		for _, limit := range []int64{0, 500} {
 			whole, err := read(RangeOptions{Limit: limit})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if _, err := read(RangeOptions{Limit: limit, MaxBytes: whole.Bytes}); err != nil {
 				t.Errorf("%s, limit %d: %v, although MaxBytes is large enough", name, limit, err)
 			}
@@ -85,9 +77,7 @@ func TestMaxBytes(t *testing.T) {
 		}
 	}
 	pair, err := f.Range(t.Context(), []byte("k00001"), nil, RangeOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	size, err := f.Range(t.Context(), []byte("k00001"), nil, RangeOptions{SizeOnly: true, MaxBytes: 1})
 	if err != nil || size.Bytes != pair.Bytes || len(size.KVs) != 0 {
 		t.Errorf("SizeOnly returned %d bytes and %d pairs (%v), want %d bytes", size.Bytes, len(size.KVs), err, pair.Bytes)

@@ -38,9 +38,7 @@ func TestSameAsEtcd(t *testing.T) {
 	tw := &twin{fixture: newFixture(t, Config{CompactionSleep: time.Microsecond}), cli: cli, rng: rand.New(rand.NewSource(7))}
 	for range 3 {
 		lease, err := cli.Grant(t.Context(), 3600)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		tw.leases = append(tw.leases, int64(lease.ID))
 	}
 	tw.checkHashes(1)
@@ -201,13 +199,9 @@ func TestOpensEtcdsFile(t *testing.T) {
 	stop()
 
 	b, err := os.ReadFile(filepath.Join(dir, "member/snap/db"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	theirs := &fixture{t: t, path: filepath.Join(t.TempDir(), "db")}
-	if err := os.WriteFile(theirs.path, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(theirs.path, b, 0o600))
 	theirs.open()
 	defer theirs.close()
 	mustEqual(t, "stored by etcd", theirs.stored(), tw.stored())
@@ -231,9 +225,7 @@ func TestEtcdOpensOurFile(t *testing.T) {
 	}
 	// Interrupt a scheduled compaction, so that etcd has to finish it.
 	r, err := f.Read(0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	f.put("last", "one")
 	if _, err := f.startCompaction(f.Revision()); err != nil {
 		t.Fatal(err)
@@ -241,16 +233,12 @@ func TestEtcdOpensOurFile(t *testing.T) {
 	f.close()
 	r.Close()
 	file, err := os.ReadFile(f.path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 
 	cli, stop := startEtcd(t, dir)
 	defer stop()
 	copied := &fixture{t: t, path: filepath.Join(t.TempDir(), "db")}
-	if err := os.WriteFile(copied.path, file, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(copied.path, file, 0o600))
 	copied.open()
 	defer copied.close()
 	<-copied.compactor.idle()

@@ -52,14 +52,10 @@ func testHashDuringCompaction(t *testing.T, floor int64) {
 	megabytes(f, 24)
 	rev := f.Revision()
 	if floor > 0 {
-		if err := f.compact(floor); err != nil {
-			t.Fatal(err)
-		}
+		must(t, f.compact(floor))
 	}
 	want, err := f.ReadHashKV(t.Context(), rev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	f.marks() // waits until everything is in the file
 	before := f.backend.Sizes().File
 	asked, written, stored := 0, int64(0), len(f.stored())

@@ -39,9 +39,7 @@ func (f *fixture) open() {
 	f.t.Helper()
 	var err error
 	f.backend, err = backend.Open(backend.Config{Path: f.path, BatchInterval: cmp.Or(f.interval, 5*time.Millisecond), NoSync: true})
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	if f.Store, err = Open(f.backend, f.cfg); err != nil {
 		f.t.Fatal(err)
 	}
@@ -119,24 +117,18 @@ func (f *fixture) stored() (entries []string) {
 		entries = append(entries, fmt.Sprintf("%v%s %s", rev, mark, describe(&kv)))
 		return nil
 	})
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	return entries
 }
 
 // marks returns the revisions of the scheduled and the finished compaction in bucket `meta`, -1 for none.
 func (f *fixture) marks() (scheduled, finished int64) {
 	f.t.Helper()
-	if err := f.backend.Flush(context.Background()); err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, f.backend.Flush(context.Background()))
 	view := f.backend.View()
 	defer view.Close()
 	scheduled, finished, err := compactRevisions(view.ScanBucket)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	return scheduled, finished
 }
 
@@ -185,4 +177,11 @@ func mustEqual(t testing.TB, what string, got, want []string) {
 		report += fmt.Sprintf("\n  %s\nwant the order:\n  %s", strings.Join(got, "\n  "), strings.Join(want, "\n  "))
 	}
 	t.Fatal(report)
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

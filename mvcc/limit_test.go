@@ -27,9 +27,7 @@ func TestLastRevision(t *testing.T) {
 	f.put("a", "1")
 	f.raise(revision.Last - 1)
 	f.reopen()
-	if err := f.Writable(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, f.Writable())
 	if rev := f.put("a", "2"); rev != revision.Last {
 		t.Fatalf("the put has revision %d, want revision.Last", rev)
 	}

@@ -21,17 +21,13 @@ func TestCompressed(t *testing.T) {
 		t.Fatal(err)
 	}
 	saved, err := Save(ctx, FromReader(bytes.NewReader(image)), path, SaveOptions{Compress: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	content, err := os.ReadFile(path)
 	if err != nil || saved.Size != int64(len(image)) || len(content) > len(image)/10 {
 		t.Fatalf("%d bytes of %d on disk, %+v, %v", len(content), len(image), saved, err)
 	}
 	plain, remove, err := Unpack(ctx, path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if got, err := os.ReadFile(plain); err != nil || !bytes.Equal(got, image) {
 		t.Errorf("unpacked %d bytes, not what was saved: %v", len(got), err)
 	}
@@ -57,15 +53,11 @@ func TestDamagedCompressed(t *testing.T) {
 		t.Fatal(err)
 	}
 	content, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	flipped := bytes.Clone(content)
 	flipped[len(flipped)/2] ^= 4
 	for name, damaged := range map[string][]byte{"flipped": flipped, "cut": content[:len(content)-3]} {
-		if err := os.WriteFile(path, damaged, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(path, damaged, 0o600))
 		if _, _, err := Unpack(ctx, path); err == nil || !strings.Contains(err.Error(), path+": the compressed stream is damaged") {
 			t.Errorf("%s: %v", name, err)
 		}

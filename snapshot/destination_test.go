@@ -12,14 +12,10 @@ import (
 func TestSaveWhereLinksLead(t *testing.T) {
 	whole := withTrailer(database(5))
 	dir := t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, "storage"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Mkdir(filepath.Join(dir, "storage"), 0o700))
 	link := filepath.Join(dir, "backup.db")
 	for name, to := range map[string]string{"first": "storage/a.db", "second": "backup.db.1"} {
-		if err := os.Symlink(to, filepath.Join(dir, name)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Symlink(to, filepath.Join(dir, name)))
 	}
 	if err := os.Symlink("first", link); err != nil { // a link to a link to a file that does not exist yet
 		t.Fatal(err)

@@ -25,9 +25,7 @@ func FuzzSnapshotFile(f *testing.F) {
 	f.Add(packed.Bytes()[:packed.Len()/2])
 	f.Fuzz(func(t *testing.T, content []byte) {
 		path := filepath.Join(t.TempDir(), "file.db")
-		if err := os.WriteFile(path, content, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(path, content, 0o600))
 		plain, remove, err := Unpack(context.Background(), path)
 		if err == nil {
 			_ = Verify(context.Background(), plain)

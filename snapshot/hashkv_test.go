@@ -36,9 +36,7 @@ func TestMemoryOfHash(t *testing.T) {
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		if err := read(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, read())
 		runtime.ReadMemStats(&after)
 		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > keys*keyBytes/2 {
 			t.Errorf("%s: allocated %d bytes for %d keys of %d bytes", name, allocated, keys, keyBytes)

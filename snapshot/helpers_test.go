@@ -27,9 +27,7 @@ func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	f := &fixture{t: t, path: filepath.Join(t.TempDir(), "db"), rev: 1}
 	db, err := bolt.Open(f.path, 0o600, &bolt.Options{NoFreelistSync: true, NoSync: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	f.db = db
 	f.update(func(tx *bolt.Tx) error {
 		for b := schema.Alarm; b <= schema.Meta; b++ {
@@ -49,9 +47,7 @@ func newFixture(t *testing.T) *fixture {
 
 func (f *fixture) update(fn func(*bolt.Tx) error) {
 	f.t.Helper()
-	if err := f.db.Update(fn); err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, f.db.Update(fn))
 }
 
 func (f *fixture) put(b schema.Bucket, key string, value []byte) {
@@ -68,9 +64,7 @@ func (f *fixture) set(key, value string, lease int64) {
 	f.rev++
 	kv := &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), ModRevision: f.rev, CreateRevision: 1, Version: 1, Lease: lease}
 	encoded, err := kv.MarshalVT()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	f.put(schema.Key, string(revision.AppendKey(nil, revision.Revision{Main: f.rev}, false)), encoded)
 }
 
@@ -78,9 +72,7 @@ func (f *fixture) del(key string) {
 	f.t.Helper()
 	f.rev++
 	encoded, err := (&mvccpb.KeyValue{Key: []byte(key)}).MarshalVT()
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	f.put(schema.Key, string(revision.AppendKey(nil, revision.Revision{Main: f.rev}, true)), encoded)
 }
 
@@ -91,17 +83,11 @@ func (f *fixture) mark(name string, rev int64) {
 // snapshot closes the database, saves it as a snapshot file and returns the path of that file.
 func (f *fixture) snapshot() string {
 	f.t.Helper()
-	if err := f.db.Close(); err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, f.db.Close())
 	data, err := os.ReadFile(f.path)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	path := f.path + ".snapshot"
-	if err := os.WriteFile(path, withTrailer(data), 0o600); err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, os.WriteFile(path, withTrailer(data), 0o600))
 	return path
 }
 
@@ -153,4 +139,11 @@ func tree(t *testing.T, dir string) map[string]string {
 		t.Fatal(err)
 	}
 	return found
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -18,18 +18,14 @@ import (
 func TestErrorsNameTheFileFormat(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	whole, err := os.ReadFile(historyFixture(t).snapshot())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	packed := func(pack func(io.Writer) (io.Writer, io.Closer)) []byte {
 		var b bytes.Buffer
 		w, end := pack(&b)
 		if _, err := w.Write(whole); err != nil {
 			t.Fatal(err)
 		}
-		if err := end.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, end.Close())
 		return b.Bytes()
 	}
 	zipped := packed(func(b io.Writer) (io.Writer, io.Closer) {
@@ -67,9 +63,7 @@ func TestErrorsNameTheFileFormat(t *testing.T) {
 		"whole":          {whole, ""},
 	} {
 		path := filepath.Join(t.TempDir(), "backup")
-		if err := os.WriteFile(path, c.data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(path, c.data, 0o600))
 		plain, remove, err := Unpack(t.Context(), path)
 		if err == nil {
 			err = errors.Join(Verify(t.Context(), plain), remove())

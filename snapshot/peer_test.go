@@ -47,9 +47,7 @@ func startEtcd(t *testing.T, c etcdConfig) *etcd {
 func (e *etcd) hashAt(t *testing.T, rev int64) KVHash {
 	t.Helper()
 	r, err := e.client.HashKV(t.Context(), e.client.Endpoints()[0], rev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return KVHash{Hash: r.Hash, HashRevision: r.HashRevision, CompactRevision: r.CompactRevision}
 }
 
@@ -115,13 +113,6 @@ func makeSource(t *testing.T) *source {
 	must(t, err)
 	e.Stop()
 	return s
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func stateAt(t *testing.T, e *etcd, rev int64) string {

@@ -17,9 +17,7 @@ import (
 func TestSaveIntoPipe(t *testing.T) {
 	whole := withTrailer(database(5))
 	pipe := filepath.Join(t.TempDir(), "pipe")
-	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, syscall.Mkfifo(pipe, 0o600))
 	for _, c := range []struct {
 		data []byte
 		want string

@@ -43,13 +43,9 @@ func optionsFor(snapshot, dataDir string) RestoreOptions {
 func checkMember(t *testing.T, dataDir, walDir string) {
 	t.Helper()
 	members, clusterID, err := identity.ParseCluster(threeMembers, "t")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	recovered, err := wal.Load(vfs.OS{}, walDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var self identity.Member
 	var ids []uint64
 	for _, m := range members {
@@ -105,9 +101,7 @@ func TestRestore(t *testing.T) {
 			o := optionsFor(snapshot, filepath.Join(root, "d"))
 			o.WALDir = filepath.Join(root, walDir)
 			result, err := Restore(t.Context(), o)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if result.Revision != 67 || result.CompactRevision != 40 {
 				t.Errorf("%+v", result)
 			}
@@ -136,9 +130,7 @@ func TestRestore(t *testing.T) {
 func statMode(t *testing.T, path string) os.FileMode {
 	t.Helper()
 	info, err := os.Stat(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return info.Mode().Perm()
 }
 
@@ -158,9 +150,7 @@ func contents(t *testing.T, path string) map[string]string {
 			return nil
 		})
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return live
 }
 
@@ -169,15 +159,11 @@ func contents(t *testing.T, path string) map[string]string {
 func hasOldState(t *testing.T, database string) (named bool) {
 	t.Helper()
 	f, err := backend.OpenFile(t.Context(), database)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer f.Close()
 	for _, prefix := range []string{"index/", "auth/"} {
 		start, end := schema.NumberedRange(prefix)
-		if err := f.Scan(schema.Upkeep, start, end, func([]byte, []byte) error { named = true; return nil }); err != nil {
-			t.Fatal(err)
-		}
+		must(t, f.Scan(schema.Upkeep, start, end, func([]byte, []byte) error { named = true; return nil }))
 	}
 	return named
 }
@@ -193,9 +179,7 @@ func TestRestoreToRevision(t *testing.T) {
 		o := optionsFor(snapshot, filepath.Join(t.TempDir(), "d"))
 		o.ToRevision = rev
 		result, err := Restore(t.Context(), o)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		database := filepath.Join(o.DataDir, "member", "snap", "db")
 		got := contents(t, database)
 		want, lost := map[string]string{}, 0
@@ -252,9 +236,7 @@ func TestToRevisionForgetsLaterSamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		restored, err := backend.OpenFile(t.Context(), filepath.Join(o.DataDir, "member", "snap", "db"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		var got []uint64
 		start, end := schema.NumberedRange(schema.UpkeepTimeline)
 		err = restored.Scan(schema.Upkeep, start, end, func(_, v []byte) error {
@@ -290,9 +272,7 @@ func TestToRevisionWithBump(t *testing.T) {
 	o := optionsFor(historyFixture(t).snapshot(), filepath.Join(t.TempDir(), "d"))
 	o.ToRevision, o.BumpRevision, o.MarkCompacted = 45, 1000, true
 	result, err := Restore(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if result.Revision != 1067 || result.CompactRevision != 1067 {
 		t.Errorf("%+v", result)
 	}
@@ -323,14 +303,10 @@ func TestStoreAfterBump(t *testing.T) {
 		t.Fatal(err)
 	}
 	b, err := backend.Open(backend.Config{Path: filepath.Join(o.DataDir, "member", "snap", "db")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer b.Close()
 	s, err := mvcc.Open(b, mvcc.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer s.Close()
 	if rev := s.Revision(); rev != 1067 {
 		t.Errorf("the snapshot ends at revision 67, and the store continues at %d, want 1067", rev)
@@ -346,15 +322,11 @@ func TestStoreAfterBump(t *testing.T) {
 func TestPlanRefuses(t *testing.T) {
 	snapshot := historyFixture(t).snapshot()
 	whole, err := os.ReadFile(snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	root := t.TempDir()
 	write := func(name string, data []byte) string {
 		path := filepath.Join(root, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, data, 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, data, 0o600)))
 		return path
 	}
 	damaged := bytes.Clone(whole)
@@ -406,9 +378,7 @@ func TestPlanRefuses(t *testing.T) {
 func TestRestoreToVolume(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"lost+found", ".snapshot", "member", "backup.scratch"} {
-		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Mkdir(filepath.Join(dir, name), 0o700))
 	}
 	if _, err := Restore(t.Context(), optionsFor(historyFixture(t).snapshot(), dir)); err != nil {
 		t.Fatal(err)
@@ -425,38 +395,24 @@ func TestRestoreLogToVolume(t *testing.T) {
 		root := t.TempDir()
 		o := optionsFor(historyFixture(t).snapshot(), filepath.Join(root, "d"))
 		o.WALDir = filepath.Join(root, name)
-		if err := os.MkdirAll(filepath.Join(o.WALDir, "lost+found"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.MkdirAll(filepath.Join(o.WALDir, "lost+found"), 0o755))
 		volume, err := os.Stat(o.WALDir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		empty := tree(t, o.WALDir)
 
 		plan, err := Plan(t.Context(), o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(plan.build(t.Context(), new(RestoreResult)), plan.publishLog()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
+		must(t, errors.Join(plan.build(t.Context(), new(RestoreResult)), plan.publishLog()))
 		if maps.Equal(empty, tree(t, o.WALDir)) {
 			t.Error("the log was not published")
 		}
 		again, err := Plan(t.Context(), o) // as if the process had been killed
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := plan.undo(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
+		must(t, plan.undo())
 		if left := tree(t, o.WALDir); !maps.Equal(empty, left) {
 			t.Errorf("files remain after a failure: %v", slices.Collect(maps.Keys(left)))
 		}
-		if err := errors.Join(plan.build(t.Context(), new(RestoreResult)), plan.publishLog()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(plan.build(t.Context(), new(RestoreResult)), plan.publishLog()))
 		if _, err := again.Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -479,9 +435,7 @@ func TestRestoreLogToVolume(t *testing.T) {
 func TestRunThatFails(t *testing.T) {
 	snapshot := historyFixture(t).snapshot()
 	whole, err := os.ReadFile(snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
 	tests := map[string]struct {
@@ -500,13 +454,9 @@ func TestRunThatFails(t *testing.T) {
 			root := t.TempDir()
 			o := optionsFor(filepath.Join(root, "s"), filepath.Join(root, "d"))
 			o.WALDir = filepath.Join(root, "log")
-			if err := errors.Join(os.WriteFile(o.SnapshotPath, whole, 0o600), os.Mkdir(o.DataDir, 0o700)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, errors.Join(os.WriteFile(o.SnapshotPath, whole, 0o600), os.Mkdir(o.DataDir, 0o700)))
 			plan, err := Plan(t.Context(), o)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if test.between != nil {
 				test.between(&o)
 			}
@@ -537,21 +487,15 @@ func TestRunAfterAnotherRestore(t *testing.T) {
 				o := optionsFor(historyFixture(t).snapshot(), filepath.Join(root, "d"))
 				o.WALDir = filepath.Join(root, walDir)
 				late, err := Plan(t.Context(), o)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				other, err := Plan(t.Context(), o)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				if left {
 					err = errors.Join(other.build(t.Context(), new(RestoreResult)), other.publish())
 				} else {
 					_, err = other.Run(t.Context())
 				}
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				if _, err := late.Run(t.Context()); err == nil {
 					t.Error("the second restore replaced the first one")
 				}
@@ -567,12 +511,8 @@ func unpublished(t *testing.T) (root string, o RestoreOptions, plan *RestorePlan
 	o = optionsFor(historyFixture(t).snapshot(), filepath.Join(root, "d"))
 	o.WALDir = filepath.Join(root, "log")
 	plan, err := Plan(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := plan.build(t.Context(), new(RestoreResult)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, plan.build(t.Context(), new(RestoreResult)))
 	return root, o, plan
 }
 
@@ -581,9 +521,7 @@ func unpublished(t *testing.T) (root string, o RestoreOptions, plan *RestorePlan
 func TestLogAppearsDuringPublish(t *testing.T) {
 	root, o, plan := unpublished(t)
 	claim := os.WriteFile(filepath.Join(plan.stage, claimName), []byte(o.WALDir), 0o600)
-	if err := errors.Join(claim, os.Mkdir(o.WALDir, 0o700), os.WriteFile(filepath.Join(o.WALDir, "segment"), nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(claim, os.Mkdir(o.WALDir, 0o700), os.WriteFile(filepath.Join(o.WALDir, "segment"), nil, 0o600)))
 	if _, err := Plan(t.Context(), o); err == nil {
 		t.Error("another restore accepted the log")
 	}
@@ -600,9 +538,7 @@ func TestLogAppearsDuringPublish(t *testing.T) {
 func TestRestoresAtTheSameTime(t *testing.T) {
 	_, o, plan := unpublished(t)
 	lock, err := LockRestore(o.DataDir, o.DataDir) // as if Run were still in progress
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	before := tree(t, o.DataDir)
 	if _, err := Restore(t.Context(), o); err == nil || !strings.Contains(err.Error(), "another restore into data-dir") {
 		t.Errorf("the second restore returned %v", err)
@@ -610,9 +546,7 @@ func TestRestoresAtTheSameTime(t *testing.T) {
 	if !maps.Equal(before, tree(t, o.DataDir)) {
 		t.Error("the second restore changed the files of the first one")
 	}
-	if err := errors.Join(plan.publish(), os.RemoveAll(plan.stage), lock.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(plan.publish(), os.RemoveAll(plan.stage), lock.Close()))
 	checkMember(t, o.DataDir, o.WALDir)
 }
 
@@ -656,20 +590,14 @@ func TestKilledRestore(t *testing.T) {
 		f.put(schema.Auth, fmt.Sprint("filler", i), make([]byte, 100<<10))
 	}
 	data, err := os.ReadFile(f.snapshot())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	begun, finished := 0, 0
 	for delay := 5 * time.Millisecond; finished < 2 && delay < time.Minute; delay += delay / 2 {
 		root := t.TempDir()
-		if err := os.WriteFile(filepath.Join(root, "s"), data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(root, "s"), data, 0o600))
 		child := exec.Command(os.Args[0], "-test.run=^TestKilledRestore$")
 		child.Env = append(os.Environ(), killedEnv+"="+root)
-		if err := child.Start(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, child.Start())
 		kill := time.AfterFunc(delay, func() { child.Process.Kill() })
 		child.Wait()
 		kill.Stop()
@@ -696,14 +624,10 @@ func TestKilledRestore(t *testing.T) {
 // place, but the member is not.
 func TestInterruptedBetweenLogAndMember(t *testing.T) {
 	root, o, plan := unpublished(t)
-	if err := plan.publishLog(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, plan.publishLog())
 	other := o
 	other.WALDir = filepath.Join(root, "log2")
-	if err := os.CopyFS(other.WALDir, os.DirFS(o.WALDir)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(other.WALDir, os.DirFS(o.WALDir)))
 	if _, err := Plan(t.Context(), other); err == nil {
 		t.Error("a log directory that does not belong to the interrupted restore was accepted")
 	}
@@ -717,21 +641,13 @@ func TestInterruptedBetweenLogAndMember(t *testing.T) {
 // list, it would crash or overwrite data.
 func TestSnapshotWithDamagedFreeList(t *testing.T) {
 	f := historyFixture(t)
-	if err := f.db.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, f.db.Close())
 	db, err := bolt.Open(f.path, 0o600, nil) // opening the file writes the list of free pages to it
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	pageSize := db.Info().PageSize
-	if err := db.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, db.Close())
 	data, err := os.ReadFile(f.path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	const kind, freeList, leaf = 8, 0x10, 0x02 // values in the header of a page
 	for page := data; len(page) >= pageSize; page = page[pageSize:] {
 		if page[kind] == freeList {
@@ -739,16 +655,12 @@ func TestSnapshotWithDamagedFreeList(t *testing.T) {
 		}
 	}
 	path := f.path + ".snapshot"
-	if err := os.WriteFile(path, withTrailer(data), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, withTrailer(data), 0o600))
 	if _, freeList, err := backend.Examine(t.Context(), path); err != nil || len(freeList) == 0 {
 		t.Fatalf("the list is not damaged: %v, %v", freeList, err)
 	}
 	want, err := Status(t.Context(), path, FileOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	result, err := Restore(t.Context(), RestoreOptions{SnapshotPath: path, DataDir: filepath.Join(t.TempDir(), "restored")})
 	if err != nil || result.Revision != want.Revision {
 		t.Errorf("restored: %+v, %v, want revision %d", result, err, want.Revision)
@@ -766,9 +678,7 @@ func TestOnlineFilesDiffer(t *testing.T) {
 	hashes := map[string]bool{}
 	for range 2 {
 		online, err := PrepareOnline(t.Context(), snapshot, filepath.Join(t.TempDir(), "online"), 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		hashes[online.SHA256] = true
 	}
 	if len(hashes) != 2 {
@@ -787,9 +697,7 @@ func TestRestoreForgetsAnOldVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		restored, err := backend.OpenFile(t.Context(), filepath.Join(o.DataDir, "member", "snap", "db"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		got := ""
 		if err := restored.Scan(schema.Cluster, nil, nil, func(_, v []byte) error { got += string(v); return nil }); err != nil {
 			t.Error(err)
@@ -810,9 +718,7 @@ func TestRestoreCannotSync(t *testing.T) {
 		plan.files = disk
 		err := plan.publish()
 		if err == nil {
-			if err := os.RemoveAll(plan.stage); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.RemoveAll(plan.stage))
 			checkMember(t, o.DataDir, o.WALDir)
 			if step < 3 {
 				t.Errorf("only %d directories were synced", step)

@@ -88,9 +88,7 @@ func TestTwoSavesAtOnce(t *testing.T) {
 		}
 		return piece, remaining, err
 	}), path, SaveOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, first) {
 		t.Errorf("%d bytes, want %d; %v", len(got), len(first), err)
 	}
@@ -171,9 +169,7 @@ func TestSaveImage(t *testing.T) {
 	saved, err := SaveImage(t.Context(), memoryImage{data, int64(len(data))}, "backup", SaveOptions{
 		FS: disk, Progress: func(received, total int64) { last = [2]int64{received, total} },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	got, _ := vfs.ReadFile(disk.CrashClone(0), "backup")
 	if !bytes.Equal(got, withTrailer(data)) || saved.Size != int64(len(got)) || last != [2]int64{saved.Size, saved.Size} {
 		t.Errorf("%d bytes, %+v, progress %v", len(got), saved, last)

@@ -12,19 +12,13 @@ import (
 func TestShrink(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	f, err := OpenShared(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer f.Close()
-	if err := errors.Join(f.Truncate(5*shrinkBytes/2), os.Remove(path)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(f.Truncate(5*shrinkBytes/2), os.Remove(path)))
 	var sizes []int64
 	if err := Shrink(f, func(time.Duration) {
 		info, err := f.Stat()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		sizes = append(sizes, info.Size())
 	}); err != nil {
 		t.Fatal(err)
@@ -37,21 +31,13 @@ func TestShrink(t *testing.T) {
 func TestRemoveAllGently(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "dir")
 	sub := filepath.Join(dir, "sub")
-	if err := os.MkdirAll(sub, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.MkdirAll(sub, 0o700))
 	for name, size := range map[string]int{"small": 1, "large": shrinkBytes + 1, "sub/large": 2 * shrinkBytes} {
-		if err := os.WriteFile(filepath.Join(dir, name), make([]byte, size), 0o400); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, name), make([]byte, size), 0o400))
 	}
 	outside := filepath.Join(t.TempDir(), "outside")
-	if err := errors.Join(os.WriteFile(outside, []byte("kept"), 0o600), os.Symlink(outside, filepath.Join(dir, "link"))); err != nil {
-		t.Fatal(err)
-	}
-	if err := RemoveAllGradually(dir); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(os.WriteFile(outside, []byte("kept"), 0o600), os.Symlink(outside, filepath.Join(dir, "link"))))
+	must(t, RemoveAllGradually(dir))
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the directory still exists: %v", err)
 	}
@@ -71,13 +57,9 @@ func TestRemoveAllGently(t *testing.T) {
 func TestUnlinkWithoutSync(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "dir")
 	path := filepath.Join(dir, "f")
-	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(path, make([]byte, 2*shrinkBytes), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(path, make([]byte, 2*shrinkBytes), 0o600)))
 	f, err := OpenShared(path, os.O_RDONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer f.Close()
 	shrink, err := Unlink(OS{}, path)
 	if err := errors.Join(err, os.Remove(dir)); err != nil { // a directory that does not exist cannot be synced

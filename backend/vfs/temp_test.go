@@ -12,13 +12,9 @@ func TestFind(t *testing.T) {
 	if found, err := Find(dir, "*"); err != nil || found != nil {
 		t.Errorf("in a directory that does not exist: %v, %v", found, err)
 	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Mkdir(dir, 0o700))
 	for _, name := range []string{"x.tmp.1", "x.tmp.2", "x.tmp", "y.wal", "[x].tmp.3"} {
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
 	for pattern, want := range map[string][]string{
 		"x.tmp.*": {"x.tmp.1", "x.tmp.2"}, "*.wal": {"y.wal"}, "[x].tmp.*": {"[x].tmp.3"}, "x.*.tmp": nil, "y*l": {"y.wal"},

@@ -12,9 +12,7 @@ import (
 func TestWriteBackWriter(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	f, err := (OS{}).Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	w := NewWriteBackWriter(f)
 	if w == f {
 		t.Fatal("NewWriteBackWriter returned a file on a real disk unchanged")
@@ -27,9 +25,7 @@ func TestWriteBackWriter(t *testing.T) {
 			t.Fatalf("wrote %d of %d bytes: %v", n, size, err)
 		}
 	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, f.Close())
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want.Bytes()) {
 		t.Fatalf("the file has %d bytes and does not match the %d written bytes: %v", len(got), want.Len(), err)
 	}
@@ -37,9 +33,7 @@ func TestWriteBackWriter(t *testing.T) {
 		t.Error("writing to a closed file returned no error")
 	}
 	mem, err := NewMem().Create("/f")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if NewWriteBackWriter(mem) != mem {
 		t.Error("NewWriteBackWriter did not return a file in memory unchanged")
 	}

@@ -72,24 +72,16 @@ func (s *scarce) SyncDir(name string) error {
 // TestFewDescriptors checks that the log can start new segments if only two files can be open: the current segment and the next one.
 func TestFewDescriptors(t *testing.T) {
 	disk := &scarce{FS: vfs.NewMem()}
-	if err := Bootstrap(disk.FS, "wal", &walpb.Metadata{}, BootstrapState{}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, Bootstrap(disk.FS, "wal", &walpb.Metadata{}, BootstrapState{}))
 	rec, err := Load(disk.FS, "wal")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	rec.end.fs = disk
 	disk.free.Store(2)
 	w, err := rec.Open(Options{SegmentBytes: 4096})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	const entries = 1000
 	for i := range uint64(entries) {
-		if err := w.Append(nil, []*raftpb.Entry{entry(1, i+1, strings.Repeat("d", 500))}, nil); err != nil {
-			t.Fatal(err)
-		}
+		must(t, w.Append(nil, []*raftpb.Entry{entry(1, i+1, strings.Repeat("d", 500))}, nil))
 		if err := w.Sync(); err != nil {
 			t.Fatalf("entry %d, segment %d: %v", i+1, w.Segments(), err)
 		}
@@ -97,9 +89,7 @@ func TestFewDescriptors(t *testing.T) {
 	if w.Segments() < 20 {
 		t.Errorf("%d segments", w.Segments())
 	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Close())
 	if rec, err = Load(disk.FS, "wal"); err != nil || len(rec.Entries) != entries {
 		t.Errorf("%d of %d entries were found, %v", len(rec.Entries), entries, err)
 	}

@@ -20,9 +20,7 @@ func TestSpaceIsFilledBeforeItIsUsed(t *testing.T) {
 		fsys := vfs.NewMem()
 		options := Options{SegmentBytes: 3*fillBytes + fillBytes/2}
 		w, err := create(fsys, "/wal", &walpb.Metadata{NodeID: new(uint64(1)), ClusterID: new(uint64(2))}, options)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer w.Close()
 		ahead := 0 // number of syncs whose entries overwrote zeroes that were written in advance
 		const syncs = 300
@@ -30,12 +28,8 @@ func TestSpaceIsFilledBeforeItIsUsed(t *testing.T) {
 			time.Sleep(time.Second) // gives the log time to write zeroes
 			segments, filled := w.Segments(), w.filled
 			entry := &raftpb.Entry{Index: new(i + 1), Term: new(uint64(1)), Data: make([]byte, 30<<10)}
-			if err := w.Append(nil, []*raftpb.Entry{entry}, nil); err != nil {
-				t.Fatal(err)
-			}
-			if err := w.Sync(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, w.Append(nil, []*raftpb.Entry{entry}, nil))
+			must(t, w.Sync())
 			if w.Segments() != segments {
 				if w.filled != options.SegmentBytes {
 					t.Fatalf("segment %d is filled up to %d of %d bytes", w.Segments(), w.filled, options.SegmentBytes)
@@ -60,19 +54,13 @@ func TestSpaceIsFilledBeforeItIsUsed(t *testing.T) {
 func TestIdleLogFillsNothing(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w, err := create(vfs.NewMem(), "/wal", &walpb.Metadata{NodeID: new(uint64(1)), ClusterID: new(uint64(2))}, Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer w.Close()
 		entry := &raftpb.Entry{Index: new(uint64(1)), Term: new(uint64(1)), Data: make([]byte, 30<<10)}
-		if err := errors.Join(w.Append(nil, []*raftpb.Entry{entry}, nil), w.Sync()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(w.Append(nil, []*raftpb.Entry{entry}, nil), w.Sync()))
 		time.Sleep(time.Hour)
 		next, err := w.prep.take()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer next.file.Close()
 		if next.filled != 0 {
 			t.Errorf("%d bytes of the next segment were written", next.filled)

@@ -58,20 +58,14 @@ func FuzzRecord(f *testing.F) {
 
 func open(t *testing.T, content []byte) {
 	disk := vfs.NewMem()
-	if err := disk.MkdirAll("wal", 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must(t, disk.MkdirAll("wal", 0o700))
 	path := filepath.Join("wal", segment{}.name())
-	if err := vfs.WriteFile(disk, path+tempSuffix, path, content); err != nil {
-		t.Fatal(err)
-	}
+	must(t, vfs.WriteFile(disk, path+tempSuffix, path, content))
 	w, _, err := Open(disk, "wal")
 	if err != nil {
 		return // the log was refused, and not changed
 	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Close())
 	if _, err := Load(disk, "wal"); err != nil && !errors.Is(err, ErrNotFound) {
 		t.Errorf("what was opened and repaired cannot be read: %v", err)
 	}

@@ -27,14 +27,10 @@ func startPeer(t *testing.T, dataDir, peerURL string) *proc.Member {
 func call(t *testing.T, p *proc.Member, path, body string) map[string]any {
 	t.Helper()
 	resp, err := http.Post(p.ClientURL+path, "application/json", strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer resp.Body.Close()
 	var out map[string]any
-	if err := json.NewDecoder(resp.Body).Decode(&out); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.NewDecoder(resp.Body).Decode(&out))
 	return out
 }
 
@@ -50,15 +46,11 @@ func TestPeerRoundTrip(t *testing.T) {
 
 	walDir := filepath.Join(dataDir, "member", "wal")
 	original, err := vfs.ReadFile(vfs.OS{}, filepath.Join(walDir, segment{}.name()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	reencodes(t, walDir, original)
 
 	w, rec, err := Open(vfs.OS{}, walDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if rec.Repaired != "" {
 		t.Fatalf("repaired what etcd had closed: %s", rec.Repaired)
 	}
@@ -74,21 +66,13 @@ func TestPeerRoundTrip(t *testing.T) {
 			Put:    &pb.PutRequest{Key: fmt.Appendf(nil, "ours-%d", commit), Value: []byte("v")},
 		}
 		data, err := req.MarshalVT()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		ent := &raftpb.Entry{Term: new(last.GetTerm()), Index: new(commit), Data: data}
 		hs := &raftpb.HardState{Term: new(last.GetTerm()), Vote: new(rec.HardState.GetVote()), Commit: new(commit)}
-		if err := w.Append(hs, []*raftpb.Entry{ent}, nil); err != nil {
-			t.Fatal(err)
-		}
-		if err := w.Sync(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, w.Append(hs, []*raftpb.Entry{ent}, nil))
+		must(t, w.Sync())
 	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Close())
 
 	p = startPeer(t, dataDir, peerURL)
 	if got := call(t, p, "/v3/kv/range", `{"key":"b3Vycw==","range_end":"b3VydA==","count_only":true}`); got["count"] != "3" {
@@ -129,9 +113,7 @@ func reencodes(t *testing.T, walDir string, original []byte) {
 		e.record(r.Type, r.Data, nil)
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if !bytes.Equal(e.buf, original[:len(e.buf)]) {
 		t.Fatalf("encoded differently:\n%x\n%x", e.buf, original[:len(e.buf)])
 	}
@@ -147,32 +129,20 @@ func TestPeerBootstrapBytes(t *testing.T) {
 	var md *walpb.Metadata
 	c := &collector{}
 	_, err := Read(vfs.OS{}, filepath.Join(stockDir, "member", "wal"), func(r Record) error { return c.record(r) })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	md = c.metadata
 	cc := decodeConfChange(t, c.runs[0].ents[0])
 	members = append(members, BootstrapMember{ID: cc.GetNodeId(), Context: cc.GetContext()})
 
 	dataDir := filepath.Join(t.TempDir(), "ours")
 	walDir := filepath.Join(dataDir, "member", "wal")
-	if err := os.MkdirAll(walDir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(filepath.Join(dataDir, "member", "snap"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := Bootstrap(vfs.OS{}, walDir, md, BootstrapState{Members: members}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.MkdirAll(walDir, 0o700))
+	must(t, os.MkdirAll(filepath.Join(dataDir, "member", "snap"), 0o700))
+	must(t, Bootstrap(vfs.OS{}, walDir, md, BootstrapState{Members: members}))
 	ours, err := vfs.ReadFile(vfs.OS{}, filepath.Join(walDir, segment{}.name()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	stock, err := vfs.ReadFile(vfs.OS{}, filepath.Join(stockDir, "member", "wal", segment{}.name()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if !bytes.Equal(ours, stock[:len(ours)]) {
 		t.Fatalf("the first records differ:\n%x\n%x", ours, stock[:len(ours)])
 	}
