@@ -14,8 +14,8 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/gateway"
-	"github.com/upkeep-kv/upkeep/server/grpcconn"
 	"github.com/upkeep-kv/upkeep/server/httpapi"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 	"github.com/upkeep-kv/upkeep/server/listen"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/rpc"
@@ -34,9 +34,9 @@ type endpoints struct {
 	version http.Handler   // serves /version to peers
 	etcd    http.Handler   // serves the peers that run etcd
 	tracer  tracing.Tracer // nil without --enable-distributed-tracing
-	clients *grpc.Server
+	clients clientServer
 	// requests is the memory budget for large requests of clients.
-	requests grpcconn.Requests
+	requests grpcserver.Requests
 	// leave makes clients reconnect to other members, and ends long-lived calls such as watches.
 	leave    context.CancelFunc
 	gateway  *gateway.Gateway // nil without --enable-grpc-gateway
@@ -56,14 +56,7 @@ func (e *endpoints) open(services rpc.Deps, peers *grpc.Server, m *metrics.Metri
 	if e.tracer, err = e.openTracer(); err != nil {
 		return err
 	}
-	if e.tracer != nil {
-		options.ServerOptions = append(options.ServerOptions, e.tracer.ServerOption())
-	}
-	if i, intercepts := e.tracer.(tracing.Interceptor); intercepts {
-		unary, stream := i.Interceptors()
-		options.ServerOptions = append(options.ServerOptions, grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream))
-	}
-	if e.clients, err = rpc.NewServer(services, options); err != nil {
+	if e.clients, err = newClientServer(services, options, e.tracer); err != nil {
 		return err
 	}
 	for service, info := range e.clients.GetServiceInfo() {
@@ -85,24 +78,21 @@ func (e *endpoints) servePeers() {
 	paths := http.NewServeMux()
 	paths.Handle("/", e.etcd)
 	paths.Handle("/version", e.version)
-	e.serveHTTP(paths, e.listeners.PeerHTTP, e.peers)
-	e.serveHTTP(httpapi.MetricsHandler(e.http), e.listeners.MetricsHTTP, nil)
+	e.serveHTTP(paths, e.listeners.PeerHTTP, true)
+	e.serveHTTP(httpapi.MetricsHandler(e.http), e.listeners.MetricsHTTP, false)
 }
 
 // serveClients starts to serve clients. Connections that arrived earlier have waited in the listen queue and are served as well.
 func (e *endpoints) serveClients() {
 	for _, l := range e.listeners.ClientGRPC {
-		e.life.background.Go(func() { e.ended("client gRPC", e.clients.Serve(grpcconn.NewLimitedListener(l, e.requests))) })
+		e.life.background.Go(func() { e.ended("client gRPC", e.clients.Serve(l, e.requests)) })
 	}
 	if e.loopback != nil {
 		// The gateway has already reserved memory for its requests. If they had to reserve more, they could all wait for each other.
-		e.life.background.Go(func() { e.ended("gateway", e.clients.Serve(grpcconn.NewListener(e.loopback))) })
+		e.life.background.Go(func() { e.ended("gateway", e.clients.Serve(e.loopback, nil)) })
 	}
-	calls := e.clients
-	if len(e.cfg.ListenClientHTTPURLs) > 0 {
-		calls = nil // gRPC has its own ports
-	}
-	e.serveHTTP(httpapi.ClientHandler(e.http), e.listeners.ClientHTTP, calls)
+	sharesPorts := len(e.cfg.ListenClientHTTPURLs) == 0 // otherwise, gRPC has its own
+	e.serveHTTP(httpapi.ClientHandler(e.http), e.listeners.ClientHTTP, sharesPorts)
 	for _, u := range e.cfg.ListenClientURLs {
 		message := "serving client traffic insecurely; this is strongly discouraged!"
 		if identity.IsSecure(&u) {
@@ -120,15 +110,15 @@ const (
 	idleTimeout = 10 * time.Minute
 )
 
-// serveHTTP serves HTTP on the given ports. With TLS, gRPC calls can arrive there as well, because both use HTTP/2. The gRPC server that is
-// passed as calls receives them. If it is nil, handler receives them.
-func (e *endpoints) serveHTTP(handler http.Handler, ports []listen.Port, calls *grpc.Server) {
+// serveHTTP serves HTTP on the given ports. With TLS, gRPC calls can arrive there as well, because both use HTTP/2. If forwardCalls is set, the
+// gRPC server of the same port receives them, and otherwise handler.
+func (e *endpoints) serveHTTP(handler http.Handler, ports []listen.Port, forwardCalls bool) {
 	for _, l := range ports {
 		server := &http.Server{
 			Handler: handler, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, ConnState: listen.ConnState,
 		}
 		if identity.IsSecure(&l.URL) {
-			httpapi.Secure(server, calls)
+			httpapi.PrepareTLS(server, forwardCalls)
 		}
 		e.life.background.Go(func() { e.ended("HTTP", server.Serve(l)) })
 		e.life.background.Go(func() {

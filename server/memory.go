@@ -30,7 +30,7 @@ func (s *Server) watchBytes() int {
 	return int(min(max(s.budget.Largest()/8, least), most))
 }
 
-// largeRequests implements grpcconn.Requests. Connections take turns when memory is short.
+// largeRequests implements grpcserver.Requests. Connections take turns when memory is short.
 type largeRequests struct{ *budget.Budget }
 
 func (r largeRequests) Reserve(ctx context.Context, client any, bytes int64) (release func(), err error) {

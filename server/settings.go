@@ -7,8 +7,6 @@ import (
 	"math"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
@@ -17,7 +15,6 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/rpc"
-	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
 
 // settings derives the configuration of each part from the member's configuration.
@@ -120,6 +117,5 @@ func (c settings) rpcOptions(leaving context.Context) rpc.Options {
 		CertificateUsers:     c.ClientTLS.ClientCertAuth,
 		NotServingOnDefrag:   c.Gates.StopGRPCServiceOnDefrag,
 		Leaving:              leaving,
-		ServerOptions:        []grpc.ServerOption{grpc.Creds(tlsconfig.Terminated())},
 	}
 }

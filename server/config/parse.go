@@ -232,7 +232,7 @@ func (p *parser) environment(environ []string) error {
 			value = clean(value)
 		}
 		switch {
-		case name == "ETCD_UNSUPPORTED_ARCH":
+		case name == "ETCD_UNSUPPORTED_ARCH", name == "UPKEEP_GRPC_SERVER": // package server reads the second one
 		case name == "ETCD_VERSION":
 			p.warn("cannot set special environment variable", "key", name, "value", value)
 		case o == nil:

@@ -5,8 +5,8 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
-	"time"
+
+	"golang.org/x/net/http2"
 )
 
 // NewListener wraps the connections of l. They must carry the decrypted HTTP/2 of a gRPC server.
@@ -26,24 +26,20 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn := newConn(c)
-	if l.requests != nil {
-		conn.incoming = newIncoming(conn, l.requests)
-		conn.noteSent = conn.incoming.noteSent
-	}
-	return conn, nil
+	return newConn(c, l.requests), nil
+}
+
+// SystemConn is implemented by connections that replay bytes which were already read from the underlying connection.
+//
+// Deprecated: This package does not use it.
+type SystemConn interface {
+	SystemConn() net.Conn
 }
 
 // conn is a connection to a client. Only one goroutine reads from it.
 type conn struct {
 	net.Conn
-	address net.Addr    // a clientAddress
-	timer   *time.Timer // sends the delayed ping acknowledgement
-
-	// raw gives access to the TCP socket. It is nil if the socket cannot be read directly, for example because the
-	// connection uses TLS.
-	raw  syscall.RawConn
-	read int // number of bytes that Read has returned, up to preludeBytes
+	address net.Addr // a clientAddress
 
 	lifetime context.Context // canceled when the connection closes
 	end      context.CancelFunc
@@ -52,28 +48,60 @@ type conn struct {
 	// written is the number of bytes that were written to the connection.
 	written atomic.Int64
 
-	mu      sync.Mutex // held during a write
-	frames  frames     // position in the frames written so far
-	permits []byte     // WINDOW_UPDATE frames to be written after the current frame
-	// noteSent, if not nil, is called with the header of each written frame.
-	noteSent func(header []byte)
-	// held is set while a ping acknowledgement is delayed. sent is the number of bytes written since the last
-	// acknowledgement.
-	held   bool
-	sent   int
-	closed bool
-	// others is a buffer for the other frames of a write that contains a ping acknowledgement.
-	others []byte
+	mu       sync.Mutex // held during a write
+	frames   frames     // position in the frames written so far
+	permits  []byte     // WINDOW_UPDATE frames to be written after the current frame
+	answered func()     // called when the first response begins; may be nil
 }
 
-func newConn(underlying net.Conn) *conn {
-	c := &conn{Conn: underlying, raw: rawOf(underlying)}
+func newConn(underlying net.Conn, requests Requests) *conn {
+	c := &conn{Conn: underlying}
 	remote := underlying.RemoteAddr()
 	c.address = clientAddress{remote, remote.String(), c}
 	c.lifetime, c.end = context.WithCancel(context.Background())
-	c.timer = time.AfterFunc(pause, c.ackLate)
-	c.timer.Stop()
+	if requests != nil {
+		c.incoming = newIncoming(c, requests)
+	}
+	if counted, ok := underlying.(interface{ Answered() }); ok {
+		c.answered = counted.Answered
+	}
 	return c
+}
+
+func (c *conn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.incoming != nil {
+		c.incoming.read(b[:n])
+	}
+	return n, err
+}
+
+func (c *conn) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	rest := b
+	if c.incoming != nil {
+		rest = c.incoming.holdWindowUpdates(rest, c.frames.next(rest))
+	}
+	if len(rest) > 0 {
+		c.frames.add(rest, c.noteSentLocked)
+		if _, err := c.Conn.Write(rest); err != nil {
+			return 0, err
+		}
+		c.written.Add(int64(len(rest)))
+	}
+	return len(b), c.writePermitsLocked()
+}
+
+// noteSentLocked is called with the header of each frame that the server sends.
+func (c *conn) noteSentLocked(header []byte) {
+	if c.answered != nil && http2.FrameType(header[3]) == http2.FrameHeaders {
+		c.answered()
+		c.answered = nil
+	}
+	if c.incoming != nil {
+		c.incoming.noteSent(header)
+	}
 }
 
 // clientAddress is the address of a client, with methods of its connection. gRPC gives a handler the address of the
@@ -101,16 +129,12 @@ func (c *conn) RemoteAddr() net.Addr { return c.address }
 // NetConn returns the wrapped connection, which has the TLS state.
 func (c *conn) NetConn() net.Conn { return c.Conn }
 
-// Close closes the connection and stops the timer. A blocked Write returns.
+// Close closes the connection. A blocked Write returns.
 func (c *conn) Close() error {
 	err := c.Conn.Close()
 	c.end()
 	if c.incoming != nil {
 		c.incoming.close()
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.closed = true
-	c.timer.Stop()
 	return err
 }

@@ -8,10 +8,6 @@ import "golang.org/x/net/http2"
 //	length 3 | type 1 | flags 1 | stream 4 | payload: length
 const headerBytes = 9
 
-// pingAck is the acknowledgement of a ping with which a gRPC client measures its bandwidth. It is a
-// PING frame with the ACK flag and the payload of these pings.
-const pingAck = "\x00\x00\x08\x06\x01\x00\x00\x00\x00" + "\x02\x04\x10\x10\x09\x0e\x07\x07"
-
 // frames finds the boundaries of frames in a stream of bytes, which may arrive in pieces of any size.
 type frames struct {
 	header [headerBytes]byte
@@ -61,13 +57,3 @@ func (f *frames) add(b []byte, onHeader func(header []byte)) {
 }
 
 func payloadBytes(header []byte) int { return int(header[0])<<16 | int(header[1])<<8 | int(header[2]) }
-
-// findPingAck returns the index of the first pingAck in b, or -1. b must start with a frame.
-func findPingAck(b []byte) int {
-	for at := 0; at+headerBytes <= len(b); at += headerBytes + payloadBytes(b[at:]) {
-		if http2.FrameType(b[at+3]) == http2.FramePing && at+len(pingAck) <= len(b) && string(b[at:at+len(pingAck)]) == pingAck {
-			return at
-		}
-	}
-	return -1
-}

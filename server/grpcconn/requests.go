@@ -50,6 +50,7 @@ type largeRequest struct {
 func newIncoming(c *conn, requests Requests) *incoming {
 	in := &incoming{conn: c, requests: requests, streams: make(map[uint32]*largeRequest)}
 	in.onReceived = in.noteReceived
+	in.received.left = len(http2.ClientPreface) // the first frame comes after it
 	return in
 }
 

@@ -2,6 +2,7 @@ package grpcconn
 
 import (
 	"context"
+	"io"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -115,8 +116,21 @@ func TestLargeRequestsWait(t *testing.T) {
 	requests.await(t, 0, 1)
 }
 
-// opening is the first frame of a call on stream 1.
-var opening = frame(func(f *http2.Framer) error {
+// frame returns the frame that write writes.
+func frame(write func(*http2.Framer) error) string {
+	var out strings.Builder
+	if err := write(http2.NewFramer(&out, nil)); err != nil {
+		panic(err)
+	}
+	return out.String()
+}
+
+func data(bytes int) string {
+	return frame(func(f *http2.Framer) error { return f.WriteData(1, false, make([]byte, bytes)) })
+}
+
+// opening is the start of a connection, with the first frame of a call on stream 1.
+var opening = http2.ClientPreface + frame(func(f *http2.Framer) error {
 	return f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte("put"), EndHeaders: true})
 })
 
@@ -139,16 +153,18 @@ func TestPermissionAfterTheEnd(t *testing.T) {
 	}{
 		{"open", func(*conn) {}, 1},
 		{"reset by the client", func(c *conn) {
-			c.noteReceived([]byte(frame(func(f *http2.Framer) error { return f.WriteRSTStream(1, http2.ErrCodeCancel) })))
+			c.incoming.read([]byte(frame(func(f *http2.Framer) error { return f.WriteRSTStream(1, http2.ErrCodeCancel) })))
 		}, 0},
 		{"connection closed", func(c *conn) { c.Close() }, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
-				c, _ := connect(t)
+				client, server := net.Pipe()
+				go io.Copy(io.Discard, client)
 				requests := &plenty{}
-				c.incoming = newIncoming(c, requests)
-				c.noteReceived([]byte(opening))
+				c := newConn(server, requests)
+				defer c.Close()
+				c.incoming.read([]byte(opening))
 				test.end(c)
 				_, _ = c.Write([]byte(update)) // fails if the connection is closed
 				synctest.Wait()
@@ -168,10 +184,8 @@ func TestPermissionBetweenFrames(t *testing.T) {
 	for cut := 1; cut < len(frames); cut++ {
 		client, server := net.Pipe()
 		requests := &oneRequest{room: make(chan struct{}, 1)}
-		c := newConn(server)
-		c.incoming = newIncoming(c, requests)
-		c.noteSent = c.incoming.noteSent
-		c.noteReceived([]byte(opening))
+		c := newConn(server, requests)
+		c.incoming.read([]byte(opening))
 		got := make(chan string)
 		go func() {
 			buf := make([]byte, len(frames))

@@ -17,10 +17,13 @@ type (
 	callsKey struct{}
 )
 
-// Secure prepares an HTTP server for connections whose TLS was terminated by their listener. It sets Request.TLS for handlers and enables
-// HTTP/2. gRPC calls that arrive on connections from Split are passed to its gRPC listener, which calls must serve. If calls is nil, the
+// Secure is like PrepareTLS. It forwards gRPC calls unless calls is nil.
+func Secure(server *http.Server, calls *grpc.Server) { PrepareTLS(server, calls != nil) }
+
+// PrepareTLS prepares an HTTP server for connections whose TLS was terminated by their listener. It sets Request.TLS for handlers and
+// enables HTTP/2. If forwardCalls is set, gRPC calls that arrive on connections from Split are passed to its gRPC listener. Otherwise, the
 // HTTP server handles them like other requests.
-func Secure(server *http.Server, calls *grpc.Server) {
+func PrepareTLS(server *http.Server, forwardCalls bool) {
 	server.Protocols = &http.Protocols{}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetHTTP2(true)
@@ -30,7 +33,7 @@ func Secure(server *http.Server, calls *grpc.Server) {
 		if state, ok := tlsconfig.State(conn); ok {
 			ctx = context.WithValue(ctx, stateKey{}, &state)
 		}
-		if conn, ok := conn.(httpConn); ok && calls != nil {
+		if conn, ok := conn.(httpConn); ok && forwardCalls {
 			ctx = context.WithValue(ctx, callsKey{}, sync.OnceValue(conn.calls))
 		}
 		return ctx

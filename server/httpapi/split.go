@@ -221,9 +221,6 @@ type begunConn struct {
 // NetConn returns the wrapped connection, which has the TLS state.
 func (c *begunConn) NetConn() net.Conn { return c.Conn }
 
-// SystemConn returns the wrapped connection, which provides only the bytes that have not been read yet.
-func (c *begunConn) SystemConn() net.Conn { return c.Conn }
-
 func (c *begunConn) Read(p []byte) (int, error) {
 	if len(c.begin) > 0 {
 		n := copy(p, c.begin)

@@ -6,11 +6,9 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/net/http2"
 )
 
 const (
@@ -209,53 +207,19 @@ type grpcListener struct{ net.Listener }
 func (l grpcListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if counted := clientConnOf(conn); counted != nil {
-		return &grpcConn{Conn: conn, counted: counted}, nil
+		return grpcConn{conn, counted}, nil
 	}
 	return conn, err
 }
 
-// grpcConn detects the first answer to a request. It inspects the bytes that the server writes, because reads may bypass it.
+// grpcConn is a counted connection of a gRPC client.
 type grpcConn struct {
 	net.Conn
-	counted  *clientConn
-	answered atomic.Bool
+	counted *clientConn
 }
 
-func (c *grpcConn) Write(b []byte) (int, error) {
-	if !c.answered.Load() && hasHeaders(b) {
-		c.answered.Store(true)
-		c.counted.answered()
-	}
-	return c.Conn.Write(b)
-}
+// Answered must be called by the gRPC server when it sends its first response.
+func (c grpcConn) Answered() { c.counted.answered() }
 
 // NetConn returns the wrapped connection, which has the TLS state.
-func (c *grpcConn) NetConn() net.Conn { return c.Conn }
-
-// SystemConn returns the connection below the wrappers of this package and of package httpapi. Without TLS, this is the TCP connection,
-// from which gRPC can then read directly.
-func (c *grpcConn) SystemConn() net.Conn {
-	conn := c.Conn
-	if begun, ok := conn.(interface{ SystemConn() net.Conn }); ok {
-		conn = begun.SystemConn()
-	}
-	if conn == net.Conn(c.counted) {
-		return c.counted.Conn
-	}
-	return conn
-}
-
-const frameHeaderBytes = 9
-
-// hasHeaders reports whether the HTTP/2 frames in b include a HEADERS frame, which is the beginning of every answer. Before the first
-// answer, a server sends only short frames, none of which is split between two writes.
-func hasHeaders(b []byte) bool {
-	for len(b) >= frameHeaderBytes {
-		if http2.FrameType(b[3]) == http2.FrameHeaders {
-			return true
-		}
-		payload := int(b[0])<<16 | int(b[1])<<8 | int(b[2])
-		b = b[min(len(b), frameHeaderBytes+payload):]
-	}
-	return false
-}
+func (c grpcConn) NetConn() net.Conn { return c.Conn }

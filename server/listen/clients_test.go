@@ -186,13 +186,3 @@ func TestIsLocal(t *testing.T) {
 		}
 	}
 }
-
-// gRPC must be able to read directly from the TCP connection, and not through the wrappers around it. An idle connection then needs no read
-// buffer.
-func TestSystemConn(t *testing.T) {
-	system := &net.TCPConn{}
-	counted := &clientConn{Conn: system}
-	if got := (&grpcConn{Conn: counted, counted: counted}).SystemConn(); got != net.Conn(system) {
-		t.Errorf("the system's connection is %T", got)
-	}
-}

@@ -80,7 +80,7 @@ type Options struct {
 	// GatewayProgress returns the time at which the gateway began to write the latest part of the response to such a request, or zero
 	// before the first part. Without this function, the budget does not include the memory that the gateway uses for responses.
 	GatewayProgress func(id string) time.Time
-	// ServerOptions contains additional options, such as credentials and stats handlers.
+	// ServerOptions contains additional options for NewServer, such as credentials and stats handlers.
 	ServerOptions []grpc.ServerOption
 }
 

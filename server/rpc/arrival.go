@@ -4,13 +4,11 @@ import (
 	"context"
 	"strings"
 	"time"
-
-	"google.golang.org/grpc/tap"
 )
 
 // A client may open a watch stream, create a watcher, and put the watched key right after that. The handler of the put
 // often starts before the handler of the watch. The watch would then start too late, and miss the event that the client
-// waits for. Therefore the revision is recorded when the stream arrives: gRPC calls a tap handler for each stream, in the
+// waits for. Therefore the revision is recorded when the stream arrives: the server calls noteArrival for each stream, in the
 // order in which the streams arrive on a connection.
 
 // maxArrivalAge is the maximum time between the arrival of a stream and its first request. If the request arrives later, the
@@ -25,14 +23,12 @@ type arrival struct {
 
 type arrivalKey struct{}
 
-// noteArrival returns a tap handler that records the arrival of watch streams.
-func noteArrival(headers Headers) tap.ServerInHandle {
-	return func(ctx context.Context, info *tap.Info) (context.Context, error) {
-		if !strings.HasSuffix(info.FullMethodName, "/Watch") {
-			return ctx, nil
-		}
-		return context.WithValue(ctx, arrivalKey{}, arrival{headers.Header().Revision, time.Now()}), nil
+// noteArrival records the arrival of a watch stream in its context.
+func (s *service) noteArrival(ctx context.Context, method string) context.Context {
+	if !strings.HasSuffix(method, "/Watch") {
+		return ctx
 	}
+	return context.WithValue(ctx, arrivalKey{}, arrival{s.Headers.Header().Revision, time.Now()})
 }
 
 // arrivedWith returns the revision that the store had when the stream of ctx arrived. It returns 0 if the stream arrived

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/tap"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
@@ -14,10 +13,8 @@ import (
 func TestWatchBeginsWhenItArrives(t *testing.T) {
 	h := start(t, newFake(), Options{})
 	h.put("k", "before")
-	ctx, err := noteArrival(h.fake)(h.ctx, &tap.Info{FullMethodName: "/etcdserverpb.Watch/Watch"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := newService(h.deps(), Options{})
+	ctx := s.noteArrival(h.ctx, "/etcdserverpb.Watch/Watch")
 	h.put("k", "after")
 	if got := arrivedWith(ctx); got != 2 {
 		t.Errorf("the stream arrived at revision %d, want 2", got)

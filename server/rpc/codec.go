@@ -11,13 +11,11 @@ import (
 	"github.com/upkeep-kv/upkeep/server/budget"
 )
 
-// codec encodes and decodes messages. It is an option of one server (grpc.ForceServerCodecV2) and not registered globally,
-// so it does not affect other clients and servers in the same program.
+// codec encodes and decodes messages. It belongs to one server and is not registered globally, so it does not affect other clients and
+// servers in the same program.
 //
-// gRPC frees the buffers of a request as soon as Unmarshal returns, but the log and the store keep the request. So
-// Unmarshal copies a request once, from gRPC's buffers to new memory. The keys and values point into that memory
-// (UnmarshalVTUnsafe), which avoids a second copy. The garbage collector frees the memory when none of the keys and
-// values is in use any more.
+// The keys and values of a request point into the bytes that were received (UnmarshalVTUnsafe), which saves a copy. The garbage
+// collector frees these bytes when none of the keys and values is in use any more.
 //
 // Responses are encoded into pooled buffers, which gRPC returns to the pool after sending them. Watch events are already
 // encoded, in buffers that many messages share (watchmessage.go).
@@ -129,7 +127,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	}
 	switch v.(type) {
 	case *pb.RangeRequest, *pb.PutRequest, *pb.DeleteRangeRequest, *pb.TxnRequest, *pb.WatchRequest:
-		return v.(aliasing).UnmarshalVTUnsafe(data.Materialize())
+		return v.(aliasing).UnmarshalVTUnsafe(keep(data))
 	}
 	// All other requests are rare, or small and without keys and values, so the standard decoder is fast enough for them. It also refuses
 	// strings that are not valid UTF-8.
@@ -139,5 +137,15 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	}
 	// Discard unknown fields. These include known fields with a wrong wire type, which the decoder of the log refuses. If
 	// such a request got into the log, no member could apply it.
-	return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data.Materialize(), m)
+	return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(keep(data), m)
+}
+
+// keep returns the bytes of a received message in memory that is not reused. Only buffers from a pool have to be copied for this.
+func keep(data mem.BufferSlice) []byte {
+	if len(data) == 1 {
+		if own, ok := data[0].(mem.SliceBuffer); ok {
+			return own
+		}
+	}
+	return data.Materialize()
 }

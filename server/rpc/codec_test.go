@@ -34,7 +34,7 @@ func TestCodecBytes(t *testing.T) {
 	}
 }
 
-// TestCodecOwnership checks that a request does not change when gRPC reuses its buffers. The request may be split over several buffers.
+// TestCodecOwnership checks that a request does not change when gRPC reuses buffers from a pool. The request may be split over several buffers.
 func TestCodecOwnership(t *testing.T) {
 	c := newCodec(Observer{})
 	want := &pb.PutRequest{Key: []byte("key"), Value: bytes.Repeat([]byte("v"), 5000), Lease: 7}
@@ -42,7 +42,8 @@ func TestCodecOwnership(t *testing.T) {
 		raw := must(want.MarshalVT())(t)
 		var data mem.BufferSlice
 		for i := range pieces {
-			data = append(data, mem.SliceBuffer(raw[i*len(raw)/pieces:(i+1)*len(raw)/pieces]))
+			piece := raw[i*len(raw)/pieces : (i+1)*len(raw)/pieces]
+			data = append(data, mem.NewBuffer(&piece, c.buffers))
 		}
 		got := &pb.PutRequest{}
 		if err := c.Unmarshal(data, got); err != nil {

@@ -6,7 +6,7 @@
 // A client sends a put to /etcdserverpb.KV/Put. The service is registered under this name, and also as
 // upkeep.etcdserverpb.KV, which is the name in our generated code (names.go). The put passes through these steps:
 //
-//	codec.go         copies the request once; its key and value point into that copy
+//	codec.go         decodes the request; its key and value point into the received bytes
 //	interceptors.go  calls the observer; refuses the call on a learner; checks the client's version;
 //	                 refuses the call if the client requires a leader and there is none
 //	kv.go            Admission: is there space for the put?  ErrNoSpace  -> ResourceExhausted
@@ -17,6 +17,8 @@
 //	codec.go         encodes the response into a pooled buffer, which gRPC returns to the pool after sending it
 //
 // The order of the checks is the same as in etcd. So if a request has several errors, clients get the same one as from etcd.
+//
+// The services run on Upkeep's own gRPC server, or on that of grpc-go (transports.go). In this package, "gRPC" means either of them.
 //
 // # Dependencies and errors
 //

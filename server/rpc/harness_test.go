@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/server/grpcconn"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 )
 
 // harness is a server whose dependencies are a fake. Clients connect to it in memory.
@@ -32,23 +34,26 @@ func start(t *testing.T, f *fake, opts Options) *harness {
 
 func startWith(t *testing.T, f *fake, deps Deps, opts Options) *harness {
 	t.Helper()
-	server, err := NewServer(deps, opts)
-	if err != nil {
-		t.Fatal(err)
-	}
 	h := &harness{fake: f, t: t, lis: bufconn.Listen(1 << 20)}
 	served := make(chan error, 1)
-	go func() { served <- server.Serve(grpcconn.NewListener(h.lis)) }()
+	var stop func()
+	// Only the server of grpc-go takes ServerOptions.
+	if os.Getenv("UPKEEP_GRPC_SERVER") == "grpc-go" || len(opts.ServerOptions) > 0 {
+		server := must(NewServer(deps, opts))(t)
+		stop = server.Stop
+		go func() { served <- server.Serve(grpcconn.NewListener(h.lis)) }()
+	} else {
+		server := NewNativeServer(deps, opts, grpcserver.Config{})
+		stop = server.Stop
+		go func() { served <- server.Serve(h.lis, nil) }()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	h.ctx = ctx
-	h.conn, err = grpc.NewClient("passthrough:///member", h.dialOptions()...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	h.conn = must(grpc.NewClient("passthrough:///member", h.dialOptions()...))(t)
 	t.Cleanup(func() {
 		cancel()
 		h.conn.Close()
-		server.Stop()
+		stop()
 		if err := <-served; err != nil {
 			t.Error(err)
 		}

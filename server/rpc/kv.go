@@ -84,7 +84,7 @@ func (s *kvService) readRange(ctx context.Context, allowed access, r *pb.RangeRe
 // encodeRange reads a range and returns the response for the codec. It copies the pairs in the encoding in which the
 // database stores them, without decoding them.
 func (s *kvService) encodeRange(ctx context.Context, allowed access, r *pb.RangeRequest) (any, error) {
-	pairs := pairWriter{pool: s.buffers}
+	pairs := pairWriter{pool: s.codec.buffers}
 	var resp *pb.RangeResponse
 	reserved, err := s.readWithin(ctx, allowed, 1, reading{
 		read: func(maxBytes int64) (bytes int64, err error) {

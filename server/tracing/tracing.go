@@ -17,6 +17,9 @@ type Config struct {
 }
 
 // Tracer creates spans for calls and sends them. Its methods are safe for concurrent use.
+//
+// A Tracer should also have the method StatsHandler() stats.Handler, which returns the handler that ServerOption installs. Without it, a
+// member has to use the server of grpc-go, which needs more processor time than its own.
 type Tracer interface {
 	// ServerOption makes a gRPC server trace its calls.
 	ServerOption() grpc.ServerOption

@@ -319,7 +319,8 @@ func (m *Member) Launch() {
 	output := io.MultiWriter(m.output, m.complaints[len(m.complaints)-1])
 	cmd.Stdout, cmd.Stderr = output, output
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "UPKEEP_") || strings.HasPrefix(v, "ETCD_") // these variables configure the test
+		isForTest := strings.HasPrefix(v, "UPKEEP_") || strings.HasPrefix(v, "ETCD_")
+		return isForTest && !strings.HasPrefix(v, "UPKEEP_GRPC_SERVER=") // with this one, all tests can use the other server
 	})
 	cmd.Env = append(cmd.Env, m.environ...)
 	cmd.SysProcAttr = child.Attributes(false)

@@ -24,7 +24,7 @@ func mutations() []mutation {
 		packagingMutations(),
 		mixedMutations(),
 		platformMutations(),
-		speedMutations(),
+		speedMutations(), grpcServerMutations(),
 		checkpointMutations(),
 		watcherMutations(),
 		commandLineMutations(),

@@ -82,13 +82,13 @@ func overloadMutations() []mutation {
 		tests:   []suite{{"server/rpc", "TestTooLargeAnswers"}},
 	}, {
 		what:    "lost watch event: a watch starts when its handler runs instead of when its stream arrives",
-		file:    "server/rpc/server.go",
-		old:     "		grpc.InTapHandle(noteArrival(deps.Headers)),\n",
-		mutated: "",
+		file:    "server/rpc/transports.go",
+		old:     "cfg.Stream = s.noteArrival, ",
+		mutated: "cfg.Stream = nil, ",
 		tests:   []suite{{"server/rpc", "TestPutRightAfterWatch"}},
 	}, {
-		what:    "overload: clients may send large requests without free memory",
-		file:    "server/grpcconn/pings.go",
+		what:    "overload: clients of grpc-go's server may send large requests without free memory",
+		file:    "server/grpcconn/conn.go",
 		old:     "		rest = c.incoming.holdWindowUpdates(rest, c.frames.next(rest))\n",
 		mutated: "",
 		tests:   []suite{{"server/grpcconn", "TestLargeRequestsWait"}},

@@ -3,29 +3,11 @@ package main
 // speedMutations undo or break optimizations.
 func speedMutations() []mutation {
 	return []mutation{{
-		what:    "connections: every ping that measures a connection is answered at once",
-		file:    "server/grpcconn/pings.go",
-		old:     "if from < 0 {",
-		mutated: "if from < len(b) {",
-		tests:   []suite{{"server/grpcconn", "TestClientPingsRarely"}, {"server/grpcconn", "TestAnswersAreHeldBack"}},
-	}, {
-		what:    "connections: bytes of a value that look like a ping acknowledgement are delayed",
-		file:    "server/grpcconn/pings.go",
-		old:     "if c.frames.between() && len(b) < growBytes {",
-		mutated: "if len(b) < growBytes {",
-		tests:   []suite{{"server/grpcconn", "TestFramesStayWhole"}},
-	}, {
 		what:    "index: a cached count ignores that a key has changed",
 		file:    "mvcc/index/tree.go",
 		old:     "	s.leaf.living.Store(0)\n",
 		mutated: "",
 		tests:   []suite{{"mvcc/index", "TestCount"}},
-	}, {
-		what:    "connections: an idle connection holds a buffer",
-		file:    "server/grpcconn/read.go",
-		old:     "if c.raw == nil ||",
-		mutated: "if true ||",
-		tests:   []suite{{"server/grpcconn", "TestReadOnReady"}},
 	}, {
 		what:    "raft: an acknowledgement that the leader may have missed is not repeated",
 		file:    "raftnode/acknowledged.go",

@@ -80,6 +80,9 @@ var _ tracing.Interceptor = observer{}
 // ServerOption implements tracing.Tracer.
 func (o observer) ServerOption() grpc.ServerOption { return grpc.StatsHandler(o) }
 
+// StatsHandler is the form of ServerOption for the member's own gRPC server.
+func (o observer) StatsHandler() stats.Handler { return o }
+
 // Interceptors implements tracing.Interceptor.
 func (o observer) Interceptors() (grpc.UnaryServerInterceptor, grpc.StreamServerInterceptor) {
 	return o.unary, o.stream

@@ -14,6 +14,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/stats"
 
 	"github.com/upkeep-kv/upkeep/server/tracing"
 )
@@ -48,12 +49,15 @@ func Open(c tracing.Config) (tracing.Tracer, error) {
 }
 
 // ServerOption makes a gRPC server trace its calls.
-func (t *tracer) ServerOption() grpc.ServerOption {
-	return grpc.StatsHandler(otelgrpc.NewServerHandler(
+func (t *tracer) ServerOption() grpc.ServerOption { return grpc.StatsHandler(t.StatsHandler()) }
+
+// StatsHandler returns a handler that creates the spans.
+func (t *tracer) StatsHandler() stats.Handler {
+	return otelgrpc.NewServerHandler(
 		otelgrpc.WithTracerProvider(t.provider),
 		otelgrpc.WithPropagators(propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, propagation.Baggage{})),
 		otelgrpc.WithMeterProvider(noop.NewMeterProvider()),
-	))
+	)
 }
 
 // Close sends the remaining spans, for at most shutdownTimeout, and stops the tracer.

@@ -1,0 +1,78 @@
+package grpcserver
+
+import (
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// Each of these limits stops a known way to exhaust an HTTP/2 server. Ordinary clients stay far below them.
+const (
+	// handshakeTimeout is the time in which a client must send its preface and its settings.
+	handshakeTimeout = 2 * time.Minute
+
+	// maxHeaderBytes limits the headers of a call, as HTTP/2 counts them after decompression. A call with more is refused. If the frames
+	// of the headers have twice this size, the connection ends, because a client could send CONTINUATION frames forever.
+	maxHeaderBytes = 1 << 20
+
+	// maxControlBytes limits the acknowledgements, resets and refusals that wait to be written. A client can cause these without ever
+	// reading them. Above the limit, the server stops reading from it.
+	maxControlBytes = 64 << 10
+
+	// maxAbandoned limits the handlers that still run after the client has reset their calls. They no longer count as open streams, so a
+	// client could start any number of them. Above the limit, the server stops reading from it.
+	maxAbandoned = 1000
+
+	// A client may send maxSettings SETTINGS frames in settingsPeriod. Each of them can change the windows of all open streams.
+	maxSettings, settingsPeriod = 1000, 10 * time.Second
+
+	// callBytes is the approximate memory of an open call without its headers. Most of it is the stack of a goroutine.
+	callBytes = 8 << 10
+	// freeCallBytes is the memory that the calls of a connection may use even if the server is crowded. So one client cannot lock out
+	// the others.
+	freeCallBytes = 1 << 20
+
+	// requestPatience is how long a client may send nothing of a large message for which memory is reserved.
+	requestPatience = 30 * time.Second
+)
+
+var (
+	errLargeHeaders = status.Errorf(codes.ResourceExhausted, "the metadata of the call is larger than %d bytes", maxHeaderBytes)
+	errStalled      = status.Errorf(codes.Unavailable, "the client sent nothing of its large request for %v", requestPatience)
+)
+
+// mustPauseLocked reports whether the reader must wait before it reads more from the client.
+func (c *conn) mustPauseLocked() bool {
+	return len(c.control) > maxControlBytes || c.abandoned > maxAbandoned
+}
+
+// admitLocked returns an error if there is no room for a call that needs the given memory.
+func (c *conn) admitLocked(stream uint32, bytes int64) error {
+	cfg := &c.server.cfg
+	if c.state >= drained || cfg.MaxStreams > 0 && uint32(len(c.calls)) >= cfg.MaxStreams {
+		return http2.StreamError{StreamID: stream, Code: http2.ErrCodeRefusedStream} // the client may send the call again
+	}
+	if cfg.Crowded != nil && c.callBytes+bytes > freeCallBytes {
+		return cfg.Crowded(c.server.callBytes.Load() + bytes)
+	}
+	return nil
+}
+
+// chargeLocked adds to the memory of open calls. bytes may be negative.
+func (c *conn) chargeLocked(bytes int64) {
+	c.callBytes += bytes
+	c.server.callBytes.Add(bytes)
+}
+
+// countSettings counts a SETTINGS frame, and returns an error if there were too many.
+func (c *conn) countSettings() error {
+	if now := time.Now(); now.Sub(c.settingsSince) > settingsPeriod {
+		c.settings, c.settingsSince = 0, now
+	}
+	if c.settings++; c.settings > maxSettings {
+		return violation{http2.ErrCodeEnhanceYourCalm, "too many SETTINGS frames"}
+	}
+	return nil
+}

@@ -1,0 +1,206 @@
+package grpcserver
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"slices"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
+)
+
+// prefixBytes is the size of the prefix of each message. It has these fields, with their sizes in bytes:
+//
+//	compressed 1 | length 4 | message: length
+const prefixBytes = 5
+
+// incoming contains the bytes that the client has sent for a call, until the handler takes them.
+//
+// Invariant: len(data) + window is at most firstWindow, unless the handler has reserved memory for the first message in data.
+type incoming struct {
+	data    []byte
+	window  int  // bytes that the client may still send
+	ended   bool // whether the client has ended its side of the stream
+	arrived signal
+	release func() // returns the memory that is reserved for the last message; may be nil
+}
+
+// receiveLocked adds the data of a frame. length includes the padding of the frame.
+func (k *call) receiveLocked(data []byte, length int, isLast bool) error {
+	in := &k.in
+	switch {
+	case in.ended:
+		return http2.StreamError{StreamID: k.stream, Code: http2.ErrCodeStreamClosed}
+	case length > in.window:
+		return http2.StreamError{StreamID: k.stream, Code: http2.ErrCodeFlowControl}
+	}
+	in.data, in.window, in.ended = append(in.data, data...), in.window-length, isLast
+	in.arrived.send()
+	return nil
+}
+
+// RecvMsg waits for the next message, and decodes it into m. It returns io.EOF after the last message of a client's stream.
+func (s serverStream) RecvMsg(m any) error {
+	cfg := &s.conn.server.cfg
+	data, compressed, err := s.next()
+	wireBytes := len(data)
+	if err == nil && compressed {
+		data, err = s.decompress(data)
+	}
+	if err == io.EOF && !s.method.IsClientStream {
+		err = status.Error(codes.Internal, "the call has no request")
+	}
+	if err != nil {
+		return err
+	}
+	if err := cfg.Codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, m); err != nil {
+		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
+	}
+	if cfg.Stats != nil {
+		cfg.Stats.HandleRPC(s.handlerCtx, &stats.InPayload{
+			Payload: m, Length: len(data), CompressedLength: wireBytes, WireLength: prefixBytes + wireBytes, RecvTime: time.Now(),
+		})
+	}
+	return nil
+}
+
+// next waits for the next message, and returns it without its prefix.
+func (k *call) next() (message []byte, compressed bool, err error) {
+	c, in := k.conn, &k.in
+	if k.method.IsClientStream {
+		k.releaseMemory() // the handler has dealt with the previous message
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := k.awaitLocked(prefixBytes, nil); err != nil {
+		return nil, false, err
+	}
+	compressed = in.data[0] == 1
+	size, most := int64(binary.BigEndian.Uint32(in.data[1:])), int64(c.server.cfg.MaxMessageBytes)
+	switch {
+	case size > most:
+		return nil, false, status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", size, most)
+	case in.data[0] > 1 || compressed && k.description.compressor == nil:
+		return nil, false, status.Error(codes.Internal, "a message is marked as compressed, but the call names no compression")
+	}
+	end := prefixBytes + int(size)
+	if end > firstWindow || compressed {
+		err = k.awaitLargeLocked(end, compressed)
+	} else {
+		err = k.awaitLocked(end, nil)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	message, in.data = in.data[prefixBytes:end:end], in.data[end:]
+	if len(in.data) == 0 {
+		in.data = nil
+	}
+	if k.method.IsClientStream {
+		message = bytes.Clone(message) // a handler that keeps it must not keep its neighbors, too
+	}
+	return message, compressed, nil
+}
+
+// awaitLocked waits until n bytes have arrived, and permits the client to send them. It returns io.EOF if the client has ended the stream
+// between two messages. If patience is not nil, the client must send something before it expires.
+func (k *call) awaitLocked(n int, patience *time.Timer) error {
+	in := &k.in
+	for {
+		if err := k.ctx.Err(); err != nil {
+			return asStatus(err)
+		}
+		// A WINDOW_UPDATE frame is only worth sending if the client needs it, or has used a quarter of its window.
+		permitted := len(in.data) + in.window
+		if more := max(n, firstWindow) - permitted; !in.ended && (permitted < n || more >= firstWindow/4) {
+			in.window += more
+			k.conn.permitLocked(k.stream, more)
+		}
+		switch {
+		case len(in.data) >= n:
+			return nil
+		case in.ended && len(in.data) == 0:
+			return io.EOF
+		case in.ended:
+			return status.Error(codes.Internal, "the client has ended the call in the middle of a message")
+		}
+		var timeout <-chan time.Time
+		if patience != nil {
+			timeout = patience.C
+		}
+		before := len(in.data)
+		if err := k.waitLocked(&in.arrived, timeout); err != nil {
+			return err
+		}
+		if patience != nil && len(in.data) > before {
+			patience.Reset(requestPatience)
+		}
+	}
+}
+
+// awaitLargeLocked is like awaitLocked, but first reserves memory for the message. The memory stays reserved until the handler returns,
+// or asks for the next message. The size of a compressed message is unknown, so the largest one is assumed.
+func (k *call) awaitLargeLocked(n int, compressed bool) error {
+	c, in := k.conn, &k.in
+	if c.requests != nil {
+		need := int64(n)
+		if compressed {
+			need += int64(c.server.cfg.MaxMessageBytes)
+		}
+		c.mu.Unlock()
+		release, err := c.requests.Reserve(k.ctx, c, need)
+		c.mu.Lock()
+		if err != nil {
+			return asStatus(err)
+		}
+		if k.returned { // a goroutine of the handler has outlived it, so nothing would release the memory later
+			go release()
+			return asStatus(k.ctx.Err())
+		}
+		in.release = release
+	}
+	in.data = slices.Grow(in.data, max(n-len(in.data), 0))
+	patience := time.NewTimer(requestPatience)
+	defer patience.Stop()
+	return k.awaitLocked(n, patience)
+}
+
+func (k *call) decompress(message []byte) ([]byte, error) {
+	most := k.conn.server.cfg.MaxMessageBytes
+	from, err := k.description.compressor.Decompress(bytes.NewReader(message))
+	if err == nil {
+		message, err = io.ReadAll(io.LimitReader(from, int64(most)+1))
+	}
+	switch {
+	case err != nil:
+		return nil, status.Errorf(codes.Internal, "cannot decompress the request: %v", err)
+	case len(message) > most:
+		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message after decompression larger than max %d", most)
+	case len(message) <= firstWindow:
+		k.releaseMemory()
+	}
+	return message, nil
+}
+
+// releaseMemory returns the memory that is reserved for the last message, if any.
+func (k *call) releaseMemory() {
+	k.conn.mu.Lock()
+	release := k.in.takeReleaseLocked()
+	k.conn.mu.Unlock()
+	release()
+}
+
+// takeReleaseLocked returns a function that releases the reserved memory, if any. It must be called after the connection is unlocked.
+func (in *incoming) takeReleaseLocked() func() {
+	release := in.release
+	if release == nil {
+		return func() {}
+	}
+	in.release = nil
+	return release
+}

@@ -1,0 +1,161 @@
+package grpcserver
+
+import (
+	"bytes"
+	"container/list"
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
+)
+
+// queueBytes is the amount of unsent data from which SendMsg blocks.
+const queueBytes = 64 << 10
+
+// outgoing contains the response of a call, until it is written.
+type outgoing struct {
+	// queue contains the messages with their prefixes. offset bytes of its first buffer are already written, and bytes are left in all.
+	queue         mem.BufferSlice
+	firstQueue    [4]mem.Buffer // the first array of queue, which is enough for most responses
+	offset, bytes int
+	window        int64  // bytes that the client permits; negative if its settings have reduced the window
+	shrunk        signal // the queue has become shorter
+
+	header, trailer metadata.MD
+	// headerDue means that the headers are complete, and headerSent that they have been encoded.
+	headerDue, headerSent bool
+	err                   error // the status of the call, after the handler has returned
+
+	line  *list.List // conn.ready or conn.starved; nil if the call is in neither
+	place *list.Element
+}
+
+// SendMsg queues a message. It blocks while the client is far behind.
+func (s serverStream) SendMsg(m any) error {
+	if err := s.send(s.handlerCtx, m); err != nil {
+		return err
+	}
+	s.conn.flush()
+	return nil
+}
+
+// send queues a message. The caller must see to it that the connection is written.
+func (k *call) send(ctx context.Context, m any) error {
+	cfg := &k.conn.server.cfg
+	message, err := cfg.Codec.Marshal(m)
+	if err != nil {
+		return status.Errorf(codes.Internal, "cannot encode the response: %v", err)
+	}
+	size := message.Len()
+	if k.description.compressor != nil {
+		message, err = k.compress(message)
+	}
+	wireBytes := message.Len()
+	if err == nil && int64(wireBytes) > math.MaxInt32 {
+		err = status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d vs. %d)", wireBytes, math.MaxInt32)
+	}
+	if err == nil {
+		err = k.enqueue(message, wireBytes)
+	}
+	if err != nil {
+		message.Free()
+		return err
+	}
+	if cfg.Stats != nil {
+		cfg.Stats.HandleRPC(ctx, &stats.OutPayload{
+			Payload: m, Length: size, CompressedLength: wireBytes, WireLength: prefixBytes + wireBytes, SentTime: time.Now(),
+		})
+	}
+	return nil
+}
+
+// compress returns the compressed message. It takes over the original, which is freed together with the result: the memory that the codec
+// has attached to the original must stay reserved until the client has received the message. After an error, it returns the original.
+func (k *call) compress(message mem.BufferSlice) (mem.BufferSlice, error) {
+	var compressed bytes.Buffer
+	to, err := k.description.compressor.Compress(&compressed)
+	if err == nil {
+		for _, buffer := range message {
+			_, written := to.Write(buffer.ReadOnlyData())
+			err = errors.Join(err, written)
+		}
+		err = errors.Join(err, to.Close())
+	}
+	if err != nil {
+		return message, status.Errorf(codes.Internal, "cannot compress the response: %v", err)
+	}
+	return mem.BufferSlice{replacement{mem.SliceBuffer(compressed.Bytes()), message}}, nil
+}
+
+// replacement is a buffer that is sent instead of others, and frees them when it is freed.
+type replacement struct {
+	mem.SliceBuffer
+	originals mem.BufferSlice
+}
+
+func (r replacement) Free() { r.originals.Free() }
+
+// enqueue adds a message to the queue, when there is room for it.
+func (k *call) enqueue(message mem.BufferSlice, size int) error {
+	prefix := make(mem.SliceBuffer, prefixBytes)
+	if k.description.compressor != nil {
+		prefix[0] = 1
+	}
+	binary.BigEndian.PutUint32(prefix[1:], uint32(size))
+
+	k.conn.mu.Lock()
+	defer k.conn.mu.Unlock()
+	out := &k.out
+	for out.bytes >= queueBytes {
+		if err := k.waitLocked(&out.shrunk, nil); err != nil {
+			return err
+		}
+	}
+	if err := k.ctx.Err(); err != nil { // always the case if the stream is closed, or the handler has returned
+		return asStatus(err)
+	}
+	out.queue = append(append(out.queue, prefix), message...)
+	out.bytes += prefixBytes + size
+	out.headerDue = true
+	k.joinLineLocked()
+	return nil
+}
+
+// growWindowLocked changes the number of bytes that the client permits. It returns false if the window has become too large.
+func (k *call) growWindowLocked(bytes int64) bool {
+	k.out.window += bytes
+	k.joinLineLocked()
+	return k.out.window <= maxWindow
+}
+
+// SetHeader adds metadata to the headers of the response.
+func (k *call) SetHeader(md metadata.MD) error { return k.addHeader(md, false) }
+
+// SendHeader adds metadata to the headers of the response, and sends them.
+func (k *call) SendHeader(md metadata.MD) error { return k.addHeader(md, true) }
+
+func (k *call) addHeader(md metadata.MD, complete bool) error {
+	k.conn.mu.Lock()
+	defer k.conn.mu.Unlock()
+	if k.out.headerDue || k.returned {
+		return status.Error(codes.Internal, "the headers of the response have already been sent")
+	}
+	k.out.header, k.out.headerDue = metadata.Join(k.out.header, md), complete
+	k.joinLineLocked()
+	k.conn.flushLocked()
+	return nil
+}
+
+// SetTrailer adds metadata to the status of the call.
+func (k *call) SetTrailer(md metadata.MD) {
+	k.conn.mu.Lock()
+	defer k.conn.mu.Unlock()
+	k.out.trailer = metadata.Join(k.out.trailer, md)
+}
