@@ -12,12 +12,17 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // TestLoader writes files of many shapes. Each must pass the checks of this package and of bbolt,
 // contain the right data, and allow deletions anywhere. For example, no branch may have only one
 // child, because bbolt would panic when a deletion makes it merge pages.
 func TestLoader(t *testing.T) {
+	seeds := uint64(5)
+	if virtual.RaceDetector {
+		seeds = 1
+	}
 	for _, c := range []struct {
 		name         string
 		keys, values int // number of keys, and the length of the longest value
@@ -32,7 +37,7 @@ func TestLoader(t *testing.T) {
 		{"large and small", 500, 100_000, 50},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			for seed := range uint64(5) {
+			for seed := range seeds {
 				testLoader(t, rand.New(rand.NewPCG(seed, 1)), c.keys+int(seed), c.values, c.flushEvery)
 			}
 		})

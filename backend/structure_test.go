@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // soundFile creates a file with branch pages, overflow pages and inline buckets.
@@ -33,8 +35,11 @@ func TestCheckFindsDamage(t *testing.T) {
 	sound = sound[:pages*4096] // without the reserve by which the file was extended
 	rng := rand.New(rand.NewSource(1))
 	path := filepath.Join(t.TempDir(), "db")
-	found := 0
-	for i := range 300 {
+	flips, found := 300, 0
+	if virtual.RaceDetector {
+		flips = 60
+	}
+	for i := range flips {
 		data := append([]byte(nil), sound...)
 		at := (2+rng.Intn(pages-2))*4096 + rng.Intn(64)
 		data[at] ^= byte(1 + rng.Intn(255))
@@ -59,8 +64,8 @@ func TestCheckFindsDamage(t *testing.T) {
 		}
 	}
 	// Many flips hit values or free pages, where damage cannot be detected.
-	if found < 100 {
-		t.Errorf("only %d of 300 flips were found", found)
+	if found < flips/3 {
+		t.Errorf("only %d of %d flips were found", found, flips)
 	}
 }
 

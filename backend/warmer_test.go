@@ -16,7 +16,12 @@ func (r *pagesRead) ReadAt(p []byte, at int64) (int, error) {
 }
 
 func (r *pagesRead) has(page int64) bool {
-	return slices.ContainsFunc(r.calls, func(c [2]int64) bool { return c[0] <= page && page < c[1] })
+	for _, c := range slices.Backward(r.calls) { // usually one of the last calls has read it
+		if c[0] <= page && page < c[1] {
+			return true
+		}
+	}
+	return false
 }
 
 // TestWarmer checks that pages are read ahead if the scan passes them in order. This must take few

@@ -16,6 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // model is a simple reference implementation of the store. It has a list of all changes ever made, and computes every
@@ -172,7 +173,7 @@ type trial struct {
 
 func TestAgainstModel(t *testing.T) {
 	steps := 400
-	if testing.Short() {
+	if testing.Short() || virtual.RaceDetector {
 		steps = 100
 	}
 	for seed := range int64(8) {

@@ -101,7 +101,11 @@ func TestWritesWhileLeadersStop(t *testing.T) {
 		c.leader().mustPut("a")
 		w := startWriters(c, 12, 200*time.Millisecond)
 		defer w.halt()
-		for i := range 30 {
+		stops := 30
+		if virtual.RaceDetector {
+			stops = 10
+		}
+		for i := range stops {
 			old := c.leader()
 			c.must(old.node.TransferLeadership(t.Context(), c.follower().id))
 			time.Sleep(time.Duration(i%5) * 300 * time.Microsecond)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // reloaded writes the index to a checkpoint and loads it again.
@@ -47,8 +48,11 @@ func TestPackedOrNot(t *testing.T) {
 	key := func() []byte {
 		return fmt.Appendf(nil, "%s%d", strings.Repeat("directory/", random.IntN(3)), random.IntN(3000))
 	}
-	floor := int64(0)
-	for main := int64(2); main < 30_000; main++ {
+	floor, end := int64(0), int64(30_000)
+	if testing.Short() || virtual.RaceDetector {
+		end = 10_000
+	}
+	for main := int64(2); main < end; main++ {
 		rev := revision.Revision{Main: main, Sub: random.Int64N(3)}
 		if k := key(); random.IntN(3) == 0 {
 			_, a := plain.Delete(string(k), rev)

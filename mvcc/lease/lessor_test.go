@@ -127,7 +127,11 @@ type modelLease struct {
 // with the model. Leases must expire on time, keys must be attached to the right lease, and a reopened
 // lessor must have the same leases.
 func TestRandomAgainstModel(t *testing.T) {
-	for seed := range uint64(20) {
+	seeds := uint64(20)
+	if virtual.RaceDetector {
+		seeds = 4
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) { runRandom(t, rand.New(rand.NewPCG(seed, 3))) })
 		})

@@ -23,7 +23,7 @@ import (
 //   - A watcher is cancelled only if the next revision that it needs has been compacted.
 func TestRandomConsistency(t *testing.T) {
 	seeds := uint64(40)
-	if testing.Short() {
+	if testing.Short() || virtual.RaceDetector {
 		seeds = 8
 	}
 	for seed := range seeds {

@@ -220,7 +220,10 @@ func TestHalfOpen(t *testing.T) {
 func TestManyStreams(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
-		const streams = 2000
+		streams := 2000
+		if virtual.RaceDetector { // its cost grows with the square of the number of goroutines
+			streams = 300
+		}
 		for range streams {
 			conn := w.listener.dial()
 			t.Cleanup(func() { conn.Close() })

@@ -87,12 +87,17 @@ func TestClockThatWasAhead(t *testing.T) {
 	})
 }
 
+// keepSixHours limits the age of backups. It also makes backups rarer, because they take most of the time of a test.
+func keepSixHours(u *config.Upkeep) {
+	u.BackupKeepAge, u.BackupIncrementalInterval = 6*time.Hour, 20*time.Minute
+}
+
 // TestKeepAgeWithAClockThatIsAhead: the clock of a cluster's only member jumps a year ahead. The existing backups must be kept until they
 // have really reached the configured age, and must then be removed.
 func TestKeepAgeWithAClockThatIsAhead(t *testing.T) {
 	dir := t.TempDir()
 	virtual.Test(t, func(t *testing.T) {
-		c := scheduled(t, dir, 1, func(u *config.Upkeep) { u.BackupKeepAge = 6 * time.Hour })
+		c := scheduled(t, dir, 1, keepSixHours)
 		writeFor(t, c, 4*time.Hour)
 		old := inventoryOf(t, dir).Backups
 		c.Member(0).SetClock(365 * 24 * time.Hour)
@@ -120,7 +125,7 @@ func TestKeepAgeWithAClockThatIsAhead(t *testing.T) {
 func TestKeepAgeByTheMajority(t *testing.T) {
 	dir := t.TempDir()
 	virtual.Test(t, func(t *testing.T) {
-		c := scheduled(t, dir, 3, func(u *config.Upkeep) { u.BackupKeepAge = 6 * time.Hour })
+		c := scheduled(t, dir, 3, keepSixHours)
 		writeFor(t, c, 4*time.Hour)
 		old := inventoryOf(t, dir).Backups
 		c.Leader().SetClock(5 * time.Hour)

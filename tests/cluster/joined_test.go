@@ -171,6 +171,7 @@ func TestMachinesStartLate(t *testing.T) {
 func TestMachineMeetsOnlyStrangers(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
+		wantVoters(t, c, 3)
 		c.Put("k", "v")
 		away := c.Member(0)
 		away.Kill()

@@ -38,8 +38,8 @@ func TestSolutions(t *testing.T) {
 	for _, e := range exercises() {
 		t.Run(e.name, func(t *testing.T) {
 			for _, reference := range []bool{false, true} {
-				if reference && testing.Short() {
-					return // `make test` runs the same tests on the same code
+				if reference && !longrun.Asked(t) {
+					return // the package's own tests run on the same code
 				}
 				solution, err := e.solution(root, reference)
 				if err != nil {
@@ -113,7 +113,11 @@ func TestFaults(t *testing.T) {
 		t.Skip("compiles raftnode for each fault; tests/prove proves the same")
 	}
 	root := newWorkshop(t).root
-	for _, f := range faults() {
+	tried := faults()
+	if !longrun.Asked(t) { // tests/prove proves the others, too
+		tried = tried[:1]
+	}
+	for _, f := range tried {
 		dir := t.TempDir()
 		history, err := f.history(root, dir)
 		if err != nil || !strings.Contains(history, "returns") {

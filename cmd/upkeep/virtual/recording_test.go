@@ -205,6 +205,7 @@ func (p *player) check(c *Cluster) {
 // TestRecordingIsTrue lets members fail at random, and checks that the recorded events lead to the real state of the members.
 func TestRecordingIsTrue(t *testing.T) {
 	c, client := start(t, func(s *Settings) {
+		frozen(s) // so that elections and timeouts take no real time
 		s.Configure = func(cfg *config.Config) {
 			cfg.SnapshotCount, cfg.SnapshotCatchUpEntries, cfg.Upkeep.KeepLogBytes = 10, 5, -1 // so that state transfers are frequent
 		}
