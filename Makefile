@@ -14,22 +14,24 @@ BENCHARGS ?=
 LONG_TESTS := TestProcesses|TestMixedProcesses|TestVirtualCluster|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestYear|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster
 LONG_PACKAGES := $(addprefix ./tests/,linearizability simulation soak e2e compat crash day year e2e/steps e2e/ctl mixed)
 # Packages that are tested without the race detector, even with RACE=-race. In most of them, the servers run in other processes, where the
-# race detector of the test cannot see them. TESTFLAGS=-race uses it everywhere.
-WITHOUT_RACE := /packaging/|/cmd/upkeep/learn$$|/tests/(adoption|bench|clients|compat|console|day|e2e|exercises|kubernetes|languages|longrun|machines|maintenance|membership|mixed|models|overload|ports|proc|prove|returning|smoke|soak|tidy|year)(/|$$)
+# race detector of the test cannot see them, or there is only one goroutine. TESTFLAGS=-race uses it everywhere.
+WITHOUT_RACE := /packaging/|/cmd/upkeep/(commandline|learn|learn/internal/scenes)$$|/server/internal/founding$$|/tests/(adoption|bench|clients|compat|console|day|e2e|exercises|kubernetes|languages|longrun|machines|maintenance|membership|mixed|models|overload|ports|proc|prove|returning|smoke|soak|tidy|year)(/|$$)
 # Some of these packages do run whole clusters in the process of the test. `make test` can omit the race detector there, because tests/cluster,
 # tests/integrity and tests/simulation test nearly the same code with it. `make test-long` uses it for these packages, too.
 LONG_RACE := $(addprefix ./tests/,maintenance returning)
-# Packages that are tested only with ALL=1. They start hundreds of processes, including older versions of etcd, and take longer than all others
-# together.
-ONLY_WITH_ALL := /tests/(adoption|clients|console|e2e/(badinput|flags|gateway|metrics|steps|tls)|kubernetes|machines|membership|mixed|smoke)$$
+# Packages whose random tests use less data with the race detector, which is several times slower. `make test-long` tests them without it, too.
+LESS_WITH_RACE := ./backend ./mvcc/... ./raftnode ./server/gateway
+# Packages that are tested only with ALL=1. They start hundreds of processes, simulate days, or need other programs, such as etcd, Spin and
+# Prometheus' query engine. Together, they take longer than all others.
+ONLY_WITH_ALL := /(cmd/upkeep/learn|packaging/monitoring|tests/(adoption|bench|clients|compat|console|day|e2e|e2e/(badinput|flags|gateway|local|metrics|steps|tls)|exercises|install|kubernetes|languages|machines|membership|mixed|models|overload|returning|smoke|soak|year))$$
 # Tests that run in `make lint` instead.
 TESTED_BY_LINT := ./tests/systems
 LEFT_OUT = $(TESTED_BY_LINT:.%=%)$$$(if $(ALL),,|$(ONLY_WITH_ALL))
 TEST_ARGS = -vet=off -timeout 20m $(if $(ALL),,-short) $(TESTFLAGS)
 
-# Programs without cgo start a sixth faster, and tests start thousands of them. The race detector needs cgo.
-build cross exercise peer lint test-without-race: export CGO_ENABLED = $(if $(findstring -race,$(TESTFLAGS)),1,0)
-test-with-race: export CGO_ENABLED = $(if $(findstring -race,$(RACE) $(TESTFLAGS)),1,0)
+# CGO_ENABLED keeps Go's default, so that make and a plain `go test` share the compiled packages. Only the programs that are released or
+# measured are built without cgo.
+bench cross: export CGO_ENABLED = 0
 
 .DEFAULT_GOAL := help
 .PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-long fuzz prove bench proto lint cover peer clean
@@ -79,18 +81,20 @@ endif
 
 # With the race detector, each test program waits at its end for late reports, by default for a second.
 test: export GORACE := atexit_sleep_ms=50
-# CI uses ALL=1 RACE=-race. Without ALL=1, the packages in ONLY_WITH_ALL and the tests that check testing.Short are skipped. The remaining
-# tests still catch every mutation of tests/prove. With RACE=-race, the tests take twice as long: everything is compiled a second time, and
-# code in the process of the test needs three to six times as much processor time.
+# CI uses ALL=1 RACE=-race. Without ALL=1, the packages in ONLY_WITH_ALL and the tests that need etcd or check testing.Short are skipped. The
+# remaining tests still catch every mutation of tests/prove, except in the code for Windows, and for S3 unless `make peer` has built its server.
+# With RACE=-race, the tests take twice as long: everything is compiled a second time, and code in the process of the test needs three to six
+# times as much processor time.
 #
 # UPKEEP_TEST_PROGRAMS tells tests/proc that the programs are already built, and identifies them. Tests with processes mostly wait for these,
 # and tests in virtual time never wait. So both groups run at the same time, which keeps all processors busy.
-test: build $(if $(ALL),peer,$(PEER)/etcd $(PEER)/etcdctl) ## run most tests (ALL=1 RACE=-race: all tests with the race detector, as in CI)
+test: build $(if $(ALL),peer) ## run most tests (ALL=1 RACE=-race: all tests with the race detector, as in CI)
 	@export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"; \
 	$(MAKE) --no-print-directory --keep-going --jobs=2 test-with-race test-without-race
 test-with-race:
 	@race="$(RACE)"; if [ "$$race" ] && ! command -v "$$($(GO) env CC)" >/dev/null; then \
-		race=; export CGO_ENABLED=0; echo "no C compiler: without the race detector" >&2; fi; \
+		race=; echo "no C compiler: without the race detector" >&2; fi; \
+	[ -z "$$race" ] || export CGO_ENABLED=1; \
 	$(GO) test $$race $(TEST_ARGS) $$($(GO) list ./... | grep -vE '$(WITHOUT_RACE)|$(LEFT_OUT)')
 test-without-race:
 	@$(GO) test $(TEST_ARGS) $$($(GO) list ./... | grep -E '$(WITHOUT_RACE)' | grep -vE '$(LEFT_OUT)')
@@ -98,12 +102,13 @@ test-without-race:
 # The first command only compiles the tests, so that compiling does not count as a part of SECONDS. Then the random tests run one after the
 # other. At the end, some tests run completely that `make test` runs only in part, which takes some minutes: the race detector in more clusters,
 # all command lines with the real etcdctl, all labs on etcd, replacing each version of etcd, the larger configurations of the models, and the
-# usual mistakes in exercises.
+# solutions and usual mistakes of the exercises.
 test-long: build peer ## run the random tests for SECONDS=600 in total
 	$(GO) test -race -count=1 -run '^$$' $(LONG_PACKAGES)
 	UPKEEP_TEST_SECONDS=$(SECONDS) $(GO) test -race -count=1 -p 1 -timeout $$(( $(SECONDS) + 600 ))s -v \
 		-run '^($(LONG_TESTS))$$' $(TESTFLAGS) $(LONG_PACKAGES)
 	$(GO) test -race -count=1 -timeout 30m $(TESTFLAGS) $(LONG_RACE)
+	$(GO) test -count=1 $(TESTFLAGS) $(LESS_WITH_RACE)
 	UPKEEP_TEST_SECONDS=0 $(GO) test -count=1 -run '^TestRecordings$$' $(TESTFLAGS) ./tests/simulation
 	UPKEEP_TEST_SECONDS=0 $(GO) test -count=1 -timeout 30m -skip '^TestCheckPerf$$' $(TESTFLAGS) ./tests/console ./tests/e2e/ctl ./cmd/upkeep/learn ./tests/exercises ./tests/mixed ./tests/models
 

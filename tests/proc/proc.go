@@ -55,8 +55,12 @@ func root() (string, error) {
 }
 
 // Peer returns the path of an etcd program that `make peer` has built. It skips the test if the program is missing.
+// With `go test -short`, it skips the test in any case, because `make test` does not build etcd.
 func Peer(t testing.TB, name string) string {
 	t.Helper()
+	if testing.Short() && strings.HasPrefix(name, "etcd") {
+		t.Skipf("needs %s; run it without -short", name)
+	}
 	path := filepath.Join(Root(t), "bin", "peer", name)
 	if _, err := os.Stat(path); err != nil {
 		t.Skipf("%s is missing: run `make peer`", path)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 func TestLease(t *testing.T) {
@@ -88,7 +90,7 @@ func TestMoveLeader(t *testing.T) {
 	t.Parallel()
 	at := freeAddresses(t, 3)
 	startEtcd(t, at)
-	theirs := newSession(t, peer(t, "etcdctl"), "ETCDCTL_ENDPOINTS="+at.endpoints())
+	theirs := newSession(t, proc.Peer(t, "etcdctl"), "ETCDCTL_ENDPOINTS="+at.endpoints())
 	ours := newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+at.endpoints())
 	find := func(s *session) {
 		s.run(step{args: `endpoint status`, capture: `(?m)^[^,]+, (?P<LEADER>[0-9a-f]+), .* true, false, \d+, \d+`})
@@ -107,7 +109,7 @@ func TestMoveLeader(t *testing.T) {
 		report(t, step{args: line}, "upkeepctl", results[0], results[1])
 	}
 	// move-leader must fail if it is sent to a follower.
-	theirs = newSession(t, peer(t, "etcdctl"))
+	theirs = newSession(t, proc.Peer(t, "etcdctl"))
 	ours = newSession(t, upkeepctl)
 	for _, s := range []*session{theirs, ours} {
 		s.env = []string{"ETCDCTL_ENDPOINTS=" + at.endpoints()}

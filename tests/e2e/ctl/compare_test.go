@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // rewordings lists errors that upkeepctl words differently from etcd's tools. Before the comparison, both versions are
@@ -68,15 +69,15 @@ type starter func(t *testing.T, at addresses) (stop func())
 // Normally, each server runs the script once. etcdctl runs one out of sixteen lines, which shows that the recording is
 // still correct, and that Upkeep also works with the real etcdctl. upkeepctl runs the others. On the second server,
 // etcdctl runs different lines than on the first, so upkeepctl runs every line at least once. In `make test-long`, each
-// tool runs every line.
+// tool runs every line. With -short, only upkeepctl and Upkeep run.
 func compareHistories(t *testing.T, script []step) {
 	t.Helper()
-	etcdctl, at := peer(t, "etcdctl"), freeAddresses(t, 1)
+	at := freeAddresses(t, 1)
 	compared.note(onEtcd, "etcdctl", script)
 	compared.note(onUpkeep, "etcdctl", script)
 	only := func(program string) func(int) string { return func(int) string { return program } }
 	if rewriting() {
-		record(t, "etcdctl", script, play(t, at, startEtcd, only(etcdctl), script))
+		record(t, "etcdctl", script, play(t, at, startEtcd, only(proc.Peer(t, "etcdctl")), script))
 	}
 	theirs := recall(t, "etcdctl", script)
 	compare := func(what string, start starter, tool func(line int) string, masked func(result) result) {
@@ -84,6 +85,11 @@ func compareHistories(t *testing.T, script []step) {
 			report(t, script[i], what+", "+filepath.Base(tool(i)), masked(theirs[i]), masked(ours))
 		}
 	}
+	if testing.Short() {
+		compare("on Upkeep", startUpkeep, only(upkeepctl), maskServer)
+		return
+	}
+	etcdctl := proc.Peer(t, "etcdctl")
 	same := func(r result) result { return r }
 	if longrun.Asked(t) {
 		compare("on etcd", startEtcd, only(etcdctl), same)

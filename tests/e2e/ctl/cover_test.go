@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // The kinds of comparison. In each of them, the expected output is that of etcd's tool on etcd.
@@ -232,7 +233,7 @@ func (c *coverage) gaps() []string {
 	defer c.mu.Unlock()
 	var left []string
 	for _, tool := range []string{"etcdctl", "etcdutl"} {
-		path, _ := filepath.Abs(filepath.Join(peerDir, tool))
+		path, _ := filepath.Abs(filepath.Join("../../../bin/peer", tool))
 		if _, err := os.Stat(path); err != nil {
 			continue // the tests were skipped
 		}
@@ -315,7 +316,7 @@ func TestHelpTree(t *testing.T) {
 		t.Fatal(err)
 	}
 	for tool, least := range map[string]int{"etcdctl": 60, "etcdutl": 8} {
-		theirs, err := readHelp(peer(t, tool))
+		theirs, err := readHelp(proc.Peer(t, tool))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,9 +8,10 @@
 //	{args: `get a -w table`},             // all fail with exit code 4
 //
 // Normally, upkeepctl runs every line, most of them in a single process (shell_test.go), and etcdctl runs one line out
-// of sixteen. `make test-long` runs each script completely with each tool, and every line in its own process. After a
-// change of a script, or of the etcd version in tests/peer, `go test ./tests/e2e/ctl -rewrite` updates the recordings.
-// After an update of etcd, the diff of the recordings shows how the output of its tools has changed.
+// of sixteen. `make test-long` runs each script completely with each tool, and every line in its own process. With
+// -short, upkeepctl runs every line on Upkeep, and no program of etcd is needed. After a change of a script, or of the
+// etcd version in tests/peer, `go test ./tests/e2e/ctl -rewrite` updates the recordings. After an update of etcd, the
+// diff of the recordings shows how the output of its tools has changed.
 //
 // Commands that only read run with both tools, one after the other, on one etcd cluster, and then with etcdctl on an
 // Upkeep cluster. Values that always differ are masked (mask_test.go): durations, log lines, lease IDs, the name of the

@@ -28,7 +28,7 @@ var otherCalls = regexp.MustCompile("(ETCDCTL_API=2 etcdctl|helm install|kubectl
 func TestDocumentedCommands(t *testing.T) {
 	t.Parallel()
 	trees := map[string]helpTree{}
-	for name, path := range map[string]string{"upkeepctl": upkeepctl, "etcdctl": peer(t, "etcdctl"), "etcdutl": peer(t, "etcdutl")} {
+	for name, path := range map[string]string{"upkeepctl": upkeepctl, "etcdctl": proc.Peer(t, "etcdctl"), "etcdutl": proc.Peer(t, "etcdutl")} {
 		tree, err := readHelp(path)
 		if err != nil {
 			t.Fatal(err)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // withData starts a new cluster, writes some keys, and waits until the cluster is stable.
@@ -24,7 +26,7 @@ func withData(t *testing.T, at addresses, start starter) (stop func()) {
 // bothTools returns sessions of both tools on a three-member etcd cluster with some data.
 func bothTools(t *testing.T) (at addresses, theirs, ours *session, stop func()) {
 	at = freeAddresses(t, 3)
-	theirs, ours = newSession(t, peer(t, "etcdctl")), newSession(t, upkeepctl)
+	theirs, ours = newSession(t, proc.Peer(t, "etcdctl")), newSession(t, upkeepctl)
 	return at, theirs, ours, withData(t, at, startEtcd)
 }
 
@@ -163,7 +165,7 @@ func settings(r result) string {
 
 func TestCommandNames(t *testing.T) {
 	t.Parallel()
-	theirs, ours := newSession(t, peer(t, "etcdctl")), newSession(t, upkeepctl)
+	theirs, ours := newSession(t, proc.Peer(t, "etcdctl")), newSession(t, upkeepctl)
 	steps := lines(`completion`, `completion foo`, `completion bash zsh`, `foo`, `ge --foo`, `--foo`, `lease --foo`, `alarm list --foo`)
 	for i := range steps {
 		steps[i].usage = true

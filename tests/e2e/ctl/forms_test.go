@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestSnapshotForms checks compressed and compact snapshots. upkeepctl restores them directly, and etcdutl after
@@ -18,7 +20,7 @@ func TestSnapshotForms(t *testing.T) {
 	t.Parallel()
 	at := freeAddresses(t, 1)
 	startUpkeep(t, at)
-	ours, theirs := newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+at.endpoints()), newSession(t, peer(t, "etcdutl"))
+	ours, theirs := newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+at.endpoints()), newSession(t, proc.Peer(t, "etcdutl"))
 	theirs.dir = ours.dir
 	must := func(s *session, line string) string {
 		t.Helper()

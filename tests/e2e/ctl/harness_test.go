@@ -22,10 +22,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-const (
-	peerDir      = "../../../bin/peer" // directory of the etcd programs
-	stepDeadline = 2 * time.Minute
-)
+const stepDeadline = 2 * time.Minute
 
 // upkeepctl is the path of the program under test. It is built once.
 var upkeepctl string
@@ -52,19 +49,6 @@ func TestMain(m *testing.M) {
 		}
 	}
 	os.Exit(code)
-}
-
-// peer returns the path of an etcd program.
-func peer(t *testing.T, name string) string {
-	t.Helper()
-	path, err := filepath.Abs(filepath.Join(peerDir, name))
-	if err == nil {
-		_, err = os.Stat(path)
-	}
-	if err != nil {
-		t.Skipf("%s is missing: run `make peer` (%v)", name, err)
-	}
-	return path
 }
 
 // addresses holds the URLs of a cluster, so that a second cluster can use the same ones.
@@ -98,7 +82,7 @@ func (a addresses) peerURLs() []string {
 // startEtcd starts a new etcd cluster and returns the function that stops it.
 func startEtcd(t *testing.T, a addresses) (stop func()) {
 	t.Helper()
-	return startServers(t, peer(t, "etcd"), a)
+	return startServers(t, proc.Peer(t, "etcd"), a)
 }
 
 // startUpkeep is like startEtcd, but starts Upkeep. The members have the same IDs as etcd members with the same

@@ -24,7 +24,7 @@ func TestInspectLog(t *testing.T) {
 		want = loggedWrites(s, "--endpoints="+endpoint)
 	})}
 	for _, program := range []string{"etcd-3.5", "etcd-3.6", "etcd"} {
-		dirs[program] = inspectedMember(t, peer(t, program), func(string, string) {})
+		dirs[program] = inspectedMember(t, proc.Peer(t, program), func(string, string) {})
 	}
 	if !slices.Contains(want, "4 delete k") || !slices.Contains(want, `15 put "\x01key" (1 byte)`) {
 		t.Errorf("unexpected writes in the log of a running member: %s", strings.Join(want, "\n"))

@@ -56,7 +56,7 @@ func TestInspect(t *testing.T) {
 	})
 	dirs := map[string]string{"upkeep": dataDir}
 	for _, program := range []string{"etcd-3.5", "etcd-3.6", "etcd"} {
-		dirs[program] = inspectedMember(t, peer(t, program), func(string, string) {})
+		dirs[program] = inspectedMember(t, proc.Peer(t, program), func(string, string) {})
 	}
 	for program, dir := range dirs {
 		if got := inspect(s, "key k --write-out=json", "--data-dir="+dir); !ownMember.MatchString(got) {

@@ -48,8 +48,8 @@ func TestMakeMirror(t *testing.T) {
 	}
 	compared.note(onEtcd, "etcdctl", steps)
 	compared.note(onUpkeep, "etcdctl", steps)
-	want := mirrors(t, peer(t, "etcd"), []string{peer(t, "etcdctl"), upkeepctl}, all)
-	onUpkeep := mirrors(t, proc.Build(t, "upkeep"), []string{peer(t, "etcdctl")}, all)
+	want := mirrors(t, proc.Peer(t, "etcd"), []string{proc.Peer(t, "etcdctl"), upkeepctl}, all)
+	onUpkeep := mirrors(t, proc.Build(t, "upkeep"), []string{proc.Peer(t, "etcdctl")}, all)
 	for i, line := range all {
 		if want[0][i] == "" || want[0][i] != want[1][i] || want[0][i] != onUpkeep[0][i] {
 			t.Errorf("make-mirror %s\n--- etcdctl:           %q\n--- upkeepctl:         %q\n--- etcdctl on Upkeep: %q",

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // verdict matches the output of `check perf` on stdout, with any measured values.
@@ -34,8 +35,8 @@ func TestCheckPerf(t *testing.T) {
 		name, program string
 		start         starter
 	}{
-		{"etcdctl on etcd", peer(t, "etcdctl"), startEtcd}, {"upkeepctl on etcd", upkeepctl, startEtcd},
-		{"etcdctl on Upkeep", peer(t, "etcdctl"), startUpkeep}, {"upkeepctl on Upkeep", upkeepctl, startUpkeep},
+		{"etcdctl on etcd", proc.Peer(t, "etcdctl"), startEtcd}, {"upkeepctl on etcd", upkeepctl, startEtcd},
+		{"etcdctl on Upkeep", proc.Peer(t, "etcdctl"), startUpkeep}, {"upkeepctl on Upkeep", upkeepctl, startUpkeep},
 	} {
 		at := freeAddresses(t, 1)
 		c.start(t, at)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 func TestLockAndElect(t *testing.T) {
@@ -97,7 +99,7 @@ func TestQueue(t *testing.T) {
 	for _, start := range []starter{startEtcd, startUpkeep} {
 		at := freeAddresses(t, 1)
 		stop := start(t, at)
-		s := newSession(t, peer(t, "etcdctl"), "ETCDCTL_ENDPOINTS="+at.endpoints())
+		s := newSession(t, proc.Peer(t, "etcdctl"), "ETCDCTL_ENDPOINTS="+at.endpoints())
 		for _, programs := range [][2]string{{s.program, upkeepctl}, {upkeepctl, s.program}} {
 			inTurn(t, s, at, programs, "lock l", "lock l echo second")
 			inTurn(t, s, at, programs, "elect e first", "elect e second")

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // rewriting reports whether the recordings must be updated. It reads the flag -rewrite of package datadriven, which
@@ -64,8 +66,8 @@ func recall(t *testing.T, tool string, script []step) []result {
 	if err != nil {
 		t.Fatalf("%s: %v", recordingOf(t), err)
 	}
-	if now := versions(t, tool); r.versions != now {
-		t.Fatalf("the recording was made with %s, but bin/peer has %s; %s", r.versions, now, anew)
+	if !testing.Short() && r.versions != versions(t, tool) {
+		t.Fatalf("the recording was made with %s, but bin/peer has %s; %s", r.versions, versions(t, tool), anew)
 	}
 	if len(r.lines) != len(script) {
 		t.Fatalf("the recording has %d lines, but the script has %d; %s", len(r.lines), len(script), anew)
@@ -101,7 +103,7 @@ func record(t *testing.T, tool string, script []step, results []result) {
 func versions(t *testing.T, tool string) string {
 	t.Helper()
 	of := func(name string) string {
-		info, err := buildinfo.ReadFile(peer(t, name))
+		info, err := buildinfo.ReadFile(proc.Peer(t, name))
 		if err != nil {
 			t.Fatal(err)
 		}

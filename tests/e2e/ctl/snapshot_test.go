@@ -31,7 +31,7 @@ func TestSnapshot(t *testing.T) {
 
 	// Give each tool its own copies of the files, with the same names.
 	file := filepath.Join(ours.dir, "db")
-	theirs, ours = newSession(t, peer(t, "etcdutl")), newSession(t, upkeepctl)
+	theirs, ours = newSession(t, proc.Peer(t, "etcdutl")), newSession(t, upkeepctl)
 	content, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -88,11 +88,11 @@ func TestFilesOfUpkeep(t *testing.T) {
 			`migrate --data-dir $DIR/m0 --target-version 3.6`, `migrate --data-dir $DIR/m0 --target-version 3.7`))
 	at := freeAddresses(t, 1)
 	var results [2][]result
-	for i, server := range []string{peer(t, "etcd"), proc.Build(t, "upkeep")} {
-		s := newSession(t, peer(t, "etcdutl"))
+	for i, server := range []string{proc.Peer(t, "etcd"), proc.Build(t, "upkeep")} {
+		s := newSession(t, proc.Peer(t, "etcdutl"))
 		data := t.TempDir()
 		stop := startServersIn(t, server, at, data, syscall.SIGTERM)
-		ctl := newSession(t, peer(t, "etcdctl"), "ETCDCTL_ENDPOINTS="+at.endpoints())
+		ctl := newSession(t, proc.Peer(t, "etcdctl"), "ETCDCTL_ENDPOINTS="+at.endpoints())
 		for _, line := range []string{`put a 1`, `put b 2`, `put a 3`, `del b`, `snapshot save ` + filepath.Join(s.dir, "db")} {
 			ctl.run(step{args: line})
 		}
@@ -145,7 +145,7 @@ func startRestored(t *testing.T, s *session) {
 	if r.code != 0 {
 		t.Fatalf("restore: %s", r)
 	}
-	cmd := exec.Command(peer(t, "etcd"), "--name", "m0", "--data-dir", filepath.Join(s.dir, "run"), "--log-level", "error",
+	cmd := exec.Command(proc.Peer(t, "etcd"), "--name", "m0", "--data-dir", filepath.Join(s.dir, "run"), "--log-level", "error",
 		"--listen-client-urls", "http://"+at.client[0], "--advertise-client-urls", "http://"+at.client[0],
 		"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", "m0="+peerURL)
 	logs := &lockedBuffer{}

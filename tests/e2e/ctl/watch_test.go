@@ -3,6 +3,8 @@ package ctl
 import (
 	"slices"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // Watches start at an old revision, so that their output does not depend on when they start.
@@ -75,7 +77,7 @@ func TestWatchProgress(t *testing.T) {
 	t.Parallel()
 	at := freeAddresses(t, 1)
 	startEtcd(t, at)
-	for _, program := range []string{peer(t, "etcdctl"), upkeepctl} {
+	for _, program := range []string{proc.Peer(t, "etcdctl"), upkeepctl} {
 		s := newSession(t, program, "ETCDCTL_ENDPOINTS="+at.endpoints())
 		r := s.run(step{args: `watch -i`, stdin: "watch nokey\nprogress\n", until: "progress notify: 1\n"})
 		if r.code != 3 || r.stdout != "progress notify: 1\n" {

@@ -73,7 +73,7 @@ func (s *steps) moments(t *testing.T) (all []moment) {
 	return all
 }
 
-// fewMoments is the number of moments for which `make test` has time.
+// fewMoments is the number of moments for which `make test ALL=1` has time.
 const fewMoments = 4
 
 // killMoments selects the moments at which a member is killed. A long test uses all of them. Other tests use the first
