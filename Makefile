@@ -10,6 +10,7 @@ ALL       ?=
 RACE      ?=
 TESTFLAGS ?=
 BENCHARGS ?=
+REV       ?= HEAD
 # Random tests that run for as long as they may. tests/longrun divides SECONDS among them.
 LONG_TESTS := TestProcesses|TestMixedProcesses|TestVirtualCluster|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestYear|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster
 LONG_PACKAGES := $(addprefix ./tests/,linearizability simulation soak e2e compat crash day year e2e/steps e2e/ctl mixed)
@@ -34,7 +35,7 @@ TEST_ARGS = -vet=off -timeout 20m $(if $(ALL),,-short) $(TESTFLAGS)
 bench cross: export CGO_ENABLED = 0
 
 .DEFAULT_GOAL := help
-.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-long fuzz prove bench proto lint cover peer clean
+.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-long fuzz prove bench proto lint record-api cover peer clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -134,11 +135,15 @@ proto: ## generate the code in proto/ again
 	$(GO) tool $(TOOLS) buf generate --config proto/buf.yaml --template proto/buf.gen.fast.yaml
 	$(GO) tool $(TOOLS) buf generate --config proto/buf.yaml --template proto/buf.gen.fastest.yaml
 
-lint: ## gofmt, vet, staticcheck, and the types of all code on every system
+lint: ## gofmt, vet, staticcheck, the types of all code on every system, and the exported names of releases
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
 	$(GO) vet ./...
 	$(GO) tool $(TOOLS) staticcheck ./...
 	$(GO) test $(TESTED_BY_LINT)
+
+record-api: ## after a release: let `make lint` keep the exported names of REV=HEAD
+	dir=$$(mktemp -d) && git archive $(REV) | tar -x -C $$dir && \
+		$(GO) test -count=1 -v -run '^TestCallersOfReleases$$' $(TESTED_BY_LINT) -release $$dir; status=$$?; rm -rf $$dir; exit $$status
 
 cover: build peer ## test coverage of our own packages, as bin/cover.html
 	$(GO) test -timeout 15m -coverpkg=./... -coverprofile=$(BIN)/cover.out ./...

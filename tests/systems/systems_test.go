@@ -1,4 +1,5 @@
-// Package systems type-checks all packages and tests for each system that Upkeep supports. It runs in `make lint`.
+// Package systems type-checks all packages and tests for each system that Upkeep supports, and the callers of earlier
+// releases. It runs in `make lint`.
 package systems
 
 import (
@@ -19,6 +20,8 @@ import (
 	"testing"
 )
 
+const root = "../.."
+
 // systems lists the systems as GOOS/GOARCH. `make cross` also builds and vets the programs for them, but takes minutes.
 var systems = []string{"linux/arm64", "linux/arm", "linux/386", "darwin/amd64", "darwin/arm64", "windows/amd64"}
 
@@ -28,11 +31,11 @@ func TestEverySystem(t *testing.T) {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()
 			goos, goarch, _ := strings.Cut(system, "/")
-			packages, err := listed(goos, goarch)
+			packages, err := listed(root, goos, goarch, "-test")
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := checker{goarch: goarch, packages: map[string]*types.Package{"unsafe": types.Unsafe}, files: token.NewFileSet()}
+			c := newChecker(goarch)
 			found := map[string]bool{} // avoids duplicates: go list returns a package several times if tests use variants of it
 			for _, p := range packages {
 				for _, err := range c.check(p) {
@@ -58,11 +61,12 @@ type source struct {
 	Error *struct{ Err string }
 }
 
-// listed returns the packages and tests of this module for a system, with all their dependencies. Each package comes
-// after its dependencies.
-func listed(goos, goarch string) ([]source, error) {
-	list := exec.Command("go", "list", "-e", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,Module,Error", "./...")
-	list.Dir = filepath.Join("..", "..")
+// listed returns the packages of the module in dir for a system, with all their dependencies. Each package comes after
+// its dependencies. The flags are passed to `go list`.
+func listed(dir, goos, goarch string, flags ...string) ([]source, error) {
+	list := exec.Command("go", "list", "-e", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Module,Error")
+	list.Args = append(append(list.Args, flags...), "./...")
+	list.Dir = dir
 	list.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0")
 	var complaints bytes.Buffer
 	list.Stderr = &complaints
@@ -90,6 +94,10 @@ type checker struct {
 	goarch   string
 	packages map[string]*types.Package
 	files    *token.FileSet
+}
+
+func newChecker(goarch string) *checker {
+	return &checker{goarch: goarch, packages: map[string]*types.Package{"unsafe": types.Unsafe}, files: token.NewFileSet()}
 }
 
 func (c *checker) check(s source) (errs []error) {
