@@ -105,7 +105,7 @@ func (c *trimmer) makePlain() {
 func (c *trimmer) tick() {
 	c.makePlain()
 	durable := c.limitByHold(min(c.cfg.StateMachine.Durable(), c.applied.Load()))
-	c.store.trim(min(durable, c.raft.applied), c.cfg.CatchUpEntries, keepLogBytes)
+	c.store.trim(min(durable, c.raft.applied), c.cfg.CatchUpEntries, min(keepLogBytes, c.cfg.LogMemoryBytes/4))
 	c.record(durable)
 	c.keepForOthers()
 }

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"math"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -40,6 +41,9 @@ type Config struct {
 	// Memory is the memory budget for clients' writes. A write of more than 16 KiB reserves twice its encoded size from its admission until
 	// its call returns. While the budget is exhausted, calls wait in line. If nil, only the limits of this package apply.
 	Memory Memory
+	// LogMemoryBytes is the memory for entries of the log. A follower that exceeds it accepts no more entries until it has applied the
+	// committed ones. At most a quarter of it is used for applied entries that slow followers may need. 0 means no limit.
+	LogMemoryBytes uint64
 	// Coalesce allows proposals that wait at the same time to share a log entry.
 	Coalesce bool
 	// PlainLog reports whether the log must stay plain, that is, contain only entries that etcd understands. The answer reflects the
@@ -91,6 +95,9 @@ type Observer struct {
 func withDefaults(cfg Config) Config {
 	if cfg.MaxRequestBytes == 0 {
 		cfg.MaxRequestBytes = 1536 * 1024
+	}
+	if cfg.LogMemoryBytes == 0 {
+		cfg.LogMemoryBytes = math.MaxUint64
 	}
 	if cfg.CatchUpEntries == 0 {
 		cfg.CatchUpEntries = 5000

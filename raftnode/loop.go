@@ -191,11 +191,19 @@ func (l *loop) takeAnswers() {
 	l.trimmer.cut()
 }
 
+// isBehind reports whether this member must catch up with the entries that it has, before it accepts more. The leader only waits for a
+// majority to write them, so they would fill the memory of a member whose log or database is slow.
+func (l *loop) isBehind() bool {
+	// Without committed entries to apply, waiting would free no memory.
+	isApplying := l.raft.applied < l.indexes.committed.Load()
+	return l.appends.len() >= maxAppendJobs || isApplying && l.trimmer.store.size() > l.raft.cfg.LogMemoryBytes
+}
+
 // stepPeer processes a message from a peer.
 func (l *loop) stepPeer(m *raftpb.Message) {
 	l.queues.taken(m)
-	if m.GetType() == raftpb.MsgApp && l.appends.len() >= maxAppendJobs {
-		return // the disk is full or hangs, and the leader will repeat the append
+	if m.GetType() == raftpb.MsgApp && l.isBehind() {
+		return // the leader will repeat the append
 	}
 	l.cfg.report(Event{Kind: Received, Message: m})
 	switch m.GetType() {

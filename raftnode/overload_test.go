@@ -314,6 +314,29 @@ func TestHungDisk(t *testing.T) {
 	})
 }
 
+// TestHungDatabase: a follower writes its log, but applies nothing. The others continue, and their entries must not fill its memory.
+func TestHungDatabase(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const valueBytes, memoryBytes = 64 << 10, 1 << 20
+		c := newCluster(t, 3, func(cfg *Config) { cfg.LogMemoryBytes = memoryBytes })
+		lead, slow := c.leader(), c.follower()
+		release := slow.sm.setHold()
+		var keys []string
+		for i := range 4 * memoryBytes / valueBytes {
+			keys = append(keys, fmt.Sprint("k", i))
+			if _, err := lead.node.Propose(t.Context(), putBytes(keys[i], valueBytes)); err != nil {
+				t.Error(err)
+			}
+		}
+		time.Sleep(time.Second)
+		if held := slow.node.store.size(); held > 2*memoryBytes {
+			t.Errorf("the follower has %d bytes of the log in memory, want about %d", held, memoryBytes)
+		}
+		release()
+		c.converge(keys...)
+	})
+}
+
 // TestSlowLeaderHandsOver: leadership moves away from a member whose disk is too slow, unless the other members are just as slow.
 func TestSlowLeaderHandsOver(t *testing.T) {
 	for _, test := range []struct {

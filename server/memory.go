@@ -30,6 +30,16 @@ func (s *Server) watchBytes() int {
 	return int(min(max(s.budget.Largest()/8, least), most))
 }
 
+// batchBytes returns the size from which a batch is committed to the database at once. If the disk is slow, two batches wait for it, and
+// their data is also in the log and in bbolt's pages. So a member with little memory needs small batches.
+func (s *Server) batchBytes() int {
+	const least, most = 1 << 20, 32 << 20
+	return int(min(max(s.budget.Largest()/16, least), most))
+}
+
+// logBytes returns the memory for entries of the log. It is several times the size of a batch, whose entries stay until it is committed.
+func (s *Server) logBytes() uint64 { return uint64(max(s.budget.Largest()/2, 8<<20)) }
+
 // largeRequests implements grpcserver.Requests. Connections take turns when memory is short.
 type largeRequests struct{ *budget.Budget }
 

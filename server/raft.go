@@ -74,6 +74,7 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		InitialElectionTickAdvance: s.cfg.InitialElectionTickAdvance,
 		MaxRequestBytes:            int(s.cfg.MaxRequestBytes),
 		Memory:                     s.budget,
+		LogMemoryBytes:             s.logBytes(),
 		Coalesce:                   s.cfg.CoalesceProposals,
 		// If a member was just added, or has switched from Upkeep to etcd, the membership does not show yet that it runs etcd. The
 		// transport already detects this when it connects.

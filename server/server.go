@@ -166,6 +166,7 @@ func newServer(cfg *config.Config, opts Options) *Server {
 	s.budget, s.requests = budget.New(budget.OfProcess()), budget.New(budget.OfProcess()/requestShare)
 	s.replica.Changed = replica.NewChanges()
 	o.Database = s.cfg.database(s.disk, s.observers)
+	o.Database.BatchBytes = s.batchBytes()
 	o.LogWritten, o.LogSynced = s.observers.logWritten, s.observers.logSynced
 	s.boot = boot.New(o)
 	s.notes = notes{s.dir, s.disk.Files(), s.logger}

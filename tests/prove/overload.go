@@ -81,6 +81,12 @@ func overloadMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"server/rpc", "TestTooLargeAnswers"}},
 	}, {
+		what:    "overload: entries fill the memory of a follower that does not apply them",
+		file:    "raftnode/loop.go",
+		old:     "|| isApplying && l.trimmer",
+		mutated: "|| false && isApplying && l.trimmer",
+		tests:   []suite{{"raftnode", "TestHungDatabase"}},
+	}, {
 		what:    "lost watch event: a watch starts when its handler runs instead of when its stream arrives",
 		file:    "server/rpc/transports.go",
 		old:     "cfg.Stream = s.noteArrival, ",
