@@ -373,7 +373,7 @@ func (r *Reservation) FreeProcessor() {
 
 // Send must be called when the response is complete. bytes is the size of the response. Send releases the memory that
 // was reserved beyond this size, and limits the time in which the client must receive the response. If the connection
-// closes, the rest of the memory is released, because gRPC does not free data that it could not send.
+// closes, the rest of the memory is released, because grpc-go does not free data that it could not send.
 //
 // After a read of 10 ms, the processor stays reserved for another 10 ms. In this time, small requests that have arrived
 // during the read can run before the next large one. This shortens the longest waits of small requests by a fifth, and

@@ -21,7 +21,7 @@ import (
 // encoded, in buffers that many messages share (watchmessage.go).
 type codec struct {
 	fallback encoding.CodecV2
-	buffers  *buffers.Pool   // also used by the connections
+	buffers  *buffers.Pool   // grpc-go's server also uses it for its connections
 	received func(bytes int) // may be nil
 	sent     func(bytes int) // may be nil
 }

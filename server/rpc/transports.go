@@ -25,12 +25,7 @@ func NewNativeServer(deps Deps, opts Options, extra grpcserver.Config) *grpcserv
 	cfg.MinPingInterval, cfg.IdleTime, cfg.PingTimeout = s.opts.KeepAliveMinTime, s.opts.KeepAliveInterval, s.opts.KeepAliveTimeout
 	cfg.Arrived, cfg.Unary, cfg.Stream = s.noteArrival, chainUnary(guard.unary, extra.Unary), chainStream(guard.stream, extra.Stream)
 	if deps.Budget != nil {
-		cfg.Crowded = func(bytes int64) error {
-			if bytes > deps.Budget.Largest() {
-				return Status(budget.ErrCrowded)
-			}
-			return nil
-		}
+		cfg.MaxCallBytes, cfg.Crowded = deps.Budget.Largest, Status(budget.ErrCrowded)
 	}
 	server := grpcserver.New(cfg)
 	s.register(server)

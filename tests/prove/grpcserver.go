@@ -7,7 +7,7 @@ func grpcServerMutations() []mutation {
 	return []mutation{{
 		what:    "gRPC server: every ping that measures a connection is answered at once",
 		file:    dir + "pings.go",
-		old:     "if f.Data == measuringPing &&",
+		old:     "if f.Data == measuringPing && !p.held &&",
 		mutated: "if false &&",
 		tests:   []suite{{pkg, "TestMeasuringPingsWait"}},
 	}, {
@@ -31,7 +31,7 @@ func grpcServerMutations() []mutation {
 	}, {
 		what:    "gRPC server: a stream keeps the memory of its last message",
 		file:    dir + "receive.go",
-		old:     "\t\tk.releaseMemory() // the handler has dealt with the previous message\n",
+		old:     "\t\tdefer s.releaseMemory() // the stream may last for days\n",
 		mutated: "",
 		tests:   []suite{{pkg, "TestStreamsReturnMemory"}},
 	}, {
@@ -73,8 +73,14 @@ func grpcServerMutations() []mutation {
 	}, {
 		what:    "gRPC server: a client with many calls locks out the others",
 		file:    dir + "limits.go",
-		old:     " && c.callBytes+bytes > freeCallBytes",
-		mutated: "",
+		old:     "need/callShare > cfg",
+		mutated: "more > cfg",
+		tests:   []suite{{pkg, "TestCrowded"}},
+	}, {
+		what:    "gRPC server: incomplete requests do not count as memory",
+		file:    dir + "frames.go",
+		old:     "return k.chargeInputLocked()",
+		mutated: "return nil",
 		tests:   []suite{{pkg, "TestCrowded"}},
 	}, {
 		what:    "gRPC server: a graceful stop refuses calls that are on their way",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/net/http2"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
@@ -13,7 +14,7 @@ import (
 // call is a gRPC call, which has an HTTP/2 stream of its own.
 //
 // The stream and the handler end independently. A client may reset the stream while the handler runs, and a handler may return long
-// before the client has read the response. The call counts as open until both have ended.
+// before the client has read the response. The memory of the call is counted until both have ended.
 type call struct {
 	conn        *conn
 	stream      uint32
@@ -36,7 +37,7 @@ func (k *call) openLocked(isLast bool) {
 	c := k.conn
 	k.in.window, k.in.ended = firstWindow, isLast
 	k.out.window, k.out.queue = c.streamWindow, k.out.firstQueue[:0]
-	c.calls[k.stream] = k
+	c.calls[k.stream], c.lastCall = k, k.stream
 	c.chargeLocked(k.bytes)
 }
 
@@ -46,6 +47,9 @@ func (k *call) closeLocked() {
 	k.closed = true
 	delete(c.calls, k.stream)
 	k.leaveLineLocked()
+	if k.out.expiry != nil {
+		k.out.expiry.Stop()
+	}
 	if k.returned {
 		c.chargeLocked(-k.bytes)
 	} else {
@@ -53,7 +57,7 @@ func (k *call) closeLocked() {
 	}
 }
 
-// abortLocked ends the stream without a status. Only the reader calls it.
+// abortLocked ends the stream without a status. The caller must unlock the connection with unlockAndFree.
 func (k *call) abortLocked() {
 	k.closeLocked()
 	k.cancel()
@@ -80,6 +84,8 @@ func (k *call) run() {
 		c.chargeLocked(-k.bytes)
 		c.abandoned--
 		c.resume.Signal()
+	} else if deadline, ok := k.ctx.Deadline(); ok && int64(k.out.bytes) > min(k.out.window, c.window) {
+		k.out.expiry = time.AfterFunc(time.Until(deadline), k.expire)
 	}
 	k.joinLineLocked()
 	mustWrite := c.beginWritingLocked()
@@ -88,6 +94,18 @@ func (k *call) run() {
 	c.server.handlers.Done()
 	if mustWrite {
 		c.run()
+	}
+}
+
+// expire ends a call whose client has not taken the response by the deadline.
+func (k *call) expire() {
+	c := k.conn
+	c.mu.Lock()
+	defer c.unlockAndFree()
+	if !k.closed {
+		k.abortLocked()
+		c.control = appendReset(c.control, k.stream, http2.ErrCodeCancel)
+		c.flushLocked()
 	}
 }
 

@@ -154,6 +154,19 @@ func TestDeadline(t *testing.T) {
 		w.expect(t, "status 1 4")
 		time.Sleep(time.Second)
 		w.expect(t, "status 3 4, reset 3 NO_ERROR")
+		w.WriteData(3, true, prefixOf(0))
+		w.expect(t, "")
+
+		// The same holds if the client does not take the response.
+		w = h.wire(initialWindow(0))
+		w.headers(1, fieldsOf("Echo", timeoutField, "1S"))
+		w.WriteData(1, true, prefixOf(0))
+		w.expect(t, "headers 1")
+		time.Sleep(time.Second)
+		w.expect(t, "reset 1 CANCEL")
+		if h.unfreed.Load() != 0 {
+			t.Error("the response is not freed")
+		}
 	})
 }
 
@@ -178,11 +191,11 @@ func TestLargeRequestsWait(t *testing.T) {
 		w.WriteRSTStream(1, http2.ErrCodeCancel)
 		w.expect(t, permission(3))
 
-		// A client that stops in the middle of its request must not keep the memory.
+		// A client that sends its request byte by byte must not keep the memory.
 		begin(7, "Wait")
-		time.Sleep(requestPatience - 1)
+		time.Sleep(requestPatience)
 		w.WriteData(3, false, []byte{1})
-		time.Sleep(requestPatience - 1)
+		time.Sleep(size/leastRate*time.Second - 1)
 		w.expect(t, "")
 		time.Sleep(1)
 		if got := w.take(); !strings.Contains(got, "status 3 14") || !strings.Contains(got, permission(7)) {
@@ -191,7 +204,7 @@ func TestLargeRequestsWait(t *testing.T) {
 	})
 }
 
-// A stream may last for days, so it must return the memory of a message when it asks for the next one.
+// A stream may last for days, so it must return the memory of a message when it has decoded it.
 func TestStreamsReturnMemory(t *testing.T) {
 	withServer(t, Config{}, func(t *testing.T, h *harness) {
 		stream, err := h.client().open(t.Context(), "Chat")

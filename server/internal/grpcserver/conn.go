@@ -68,10 +68,9 @@ type conn struct {
 	input         input
 	framer        *http2.Framer
 	headers       headerReader
-	starting      []*call         // calls that have arrived since the last read
-	dropped       mem.BufferSlice // unsent responses of calls that were reset; freed after mu is unlocked
-	unrenewed     int             // bytes received since the window of the connection was last renewed
-	settings      int             // SETTINGS frames received since settingsSince
+	starting      []*call // calls that have arrived since the last read
+	unrenewed     int     // bytes received since the window of the connection was last renewed
+	settings      int     // SETTINGS frames received since settingsSince
 	settingsSince time.Time
 
 	// mu guards the fields below, and those of all calls.
@@ -81,6 +80,8 @@ type conn struct {
 	deadline   *time.Timer      // ends the handshake, the draining or the lingering
 	calls      map[uint32]*call // the open streams
 	lastStream uint32           // the highest stream that the client has opened
+	lastCall   uint32           // the highest stream whose call was accepted
+	dropped    mem.BufferSlice  // unsent responses of calls that were reset; see unlockAndFree
 	abandoned  int              // handlers that still run although their streams are closed
 	callBytes  int64            // approximate memory of the calls
 	pings      pings
@@ -128,11 +129,10 @@ func (c *conn) serve() {
 		k.abortLocked()
 	}
 	if isBroken {
-		c.goAwayLocked(c.lastStream, broken.code, broken.reason)
+		c.goAwayLocked(c.lastCall, broken.code, broken.reason)
 		c.lingerLocked()
 	}
-	c.mu.Unlock()
-	c.freeDropped()
+	c.unlockAndFree()
 	c.startCalls() // the workers only release these calls, because they are canceled
 	if isBroken {
 		_, _ = io.Copy(io.Discard, c.socket) // any error means that the connection has ended
@@ -195,9 +195,12 @@ func (c *conn) startCalls() {
 	c.starting = c.starting[:0]
 }
 
-func (c *conn) freeDropped() {
-	c.dropped.Free()
+// unlockAndFree unlocks the connection, and then frees the responses of the calls that were aborted.
+func (c *conn) unlockAndFree() {
+	dropped := c.dropped
 	c.dropped = nil
+	c.mu.Unlock()
+	dropped.Free()
 }
 
 // drain ends the connection without failing a call. The first GOAWAY frame tells the client to send no more calls. When it has
@@ -226,7 +229,7 @@ func (c *conn) acceptNoMoreLocked() {
 	if c.state == draining {
 		c.state = drained
 		c.deadline.Stop()
-		c.goAwayLocked(c.lastStream, http2.ErrCodeNo, "graceful_stop")
+		c.goAwayLocked(c.lastCall, http2.ErrCodeNo, "graceful_stop")
 	}
 }
 

@@ -14,7 +14,7 @@
 //
 // There is no goroutine that waits to write. A worker that has queued a response writes it itself, unless another one is already writing
 // to the connection. If other calls are open, it first yields the processor: one sync of the log completes many puts, and their responses
-// can then share a system call. The reader and the handlers of streams must not block on a slow client, so they leave writing to a worker.
+// can then share a system call. The reader and the handlers of streams must not block in a write to a slow client, so they leave writing to a worker.
 //
 // # Memory
 //

@@ -33,9 +33,6 @@ func (c *conn) readFrames() error {
 		} else if err != nil {
 			return c.explain(err)
 		}
-		if len(c.dropped) > 0 {
-			c.freeDropped()
-		}
 		if frame, err = c.framer.ReadFrame(); err != nil {
 			return c.explain(err)
 		}
@@ -76,7 +73,7 @@ func (c *conn) handle(frame http2.Frame) error {
 		return c.onHeaders(f)
 	}
 	c.mu.Lock()
-	defer c.mu.Unlock()
+	defer c.unlockAndFree()
 	switch f := frame.(type) {
 	case *http2.DataFrame:
 		return c.onDataLocked(f)
@@ -169,9 +166,12 @@ func (c *conn) onDataLocked(f *http2.DataFrame) error {
 		c.unrenewed = 0
 	}
 	if k == nil {
-		return http2.StreamError{StreamID: f.StreamID, Code: http2.ErrCodeStreamClosed}
+		return nil // the frame was on its way when the stream ended; a second reset would make some proxies discard the response
 	}
-	return k.receiveLocked(f.Data(), int(f.Length), f.StreamEnded())
+	if err := k.receiveLocked(f.Data(), int(f.Length), f.StreamEnded()); err != nil {
+		return err
+	}
+	return k.chargeInputLocked()
 }
 
 func (c *conn) onWindowUpdateLocked(f *http2.WindowUpdateFrame) error {
@@ -223,7 +223,7 @@ func (c *conn) onSettingsLocked(f *http2.SettingsFrame) error {
 // reset ends a stream because of an error of the client.
 func (c *conn) reset(stream uint32, code http2.ErrCode) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
+	defer c.unlockAndFree()
 	if k := c.calls[stream]; k != nil {
 		k.abortLocked()
 	}

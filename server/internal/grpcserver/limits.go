@@ -28,19 +28,21 @@ const (
 	// A client may send maxSettings SETTINGS frames in settingsPeriod. Each of them can change the windows of all open streams.
 	maxSettings, settingsPeriod = 1000, 10 * time.Second
 
-	// callBytes is the approximate memory of an open call without its headers. Most of it is the stack of a goroutine.
-	callBytes = 8 << 10
-	// freeCallBytes is the memory that the calls of a connection may use even if the server is crowded. So one client cannot lock out
-	// the others.
-	freeCallBytes = 1 << 20
+	// callBytes is the approximate memory of an open call without its headers. Most of it is the stack of a goroutine. It includes
+	// smallRequestBytes of the request.
+	callBytes, smallRequestBytes = 8 << 10, 2 << 10
+	// The calls of a connection may use callShare times the memory that is still free. So a single connection gets at most four fifths,
+	// and several share it evenly. Each may use freeCallBytes in any case.
+	callShare, freeCallBytes = 4, 1 << 20
 
-	// requestPatience is how long a client may send nothing of a large message for which memory is reserved.
-	requestPatience = 30 * time.Second
+	// A client must send a large message within requestPatience plus the time that it takes at leastRate, in bytes per second. Otherwise,
+	// it could keep the reserved memory forever.
+	requestPatience, leastRate = 30 * time.Second, 32 << 10
 )
 
 var (
 	errLargeHeaders = status.Errorf(codes.ResourceExhausted, "the metadata of the call is larger than %d bytes", maxHeaderBytes)
-	errStalled      = status.Errorf(codes.Unavailable, "the client sent nothing of its large request for %v", requestPatience)
+	errStalled      = status.Error(codes.Unavailable, "the client took too long to send its large request")
 )
 
 // mustPauseLocked reports whether the reader must wait before it reads more from the client.
@@ -54,8 +56,14 @@ func (c *conn) admitLocked(stream uint32, bytes int64) error {
 	if c.state >= drained || cfg.MaxStreams > 0 && uint32(len(c.calls)) >= cfg.MaxStreams {
 		return http2.StreamError{StreamID: stream, Code: http2.ErrCodeRefusedStream} // the client may send the call again
 	}
-	if cfg.Crowded != nil && c.callBytes+bytes > freeCallBytes {
-		return cfg.Crowded(c.server.callBytes.Load() + bytes)
+	return c.checkRoomLocked(bytes)
+}
+
+// checkRoomLocked returns an error unless the calls of the connection may use more memory.
+func (c *conn) checkRoomLocked(more int64) error {
+	cfg, need := &c.server.cfg, c.callBytes+more
+	if need > freeCallBytes && cfg.MaxCallBytes != nil && need/callShare > cfg.MaxCallBytes()-c.server.callBytes.Load() {
+		return cfg.Crowded
 	}
 	return nil
 }

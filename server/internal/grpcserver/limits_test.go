@@ -121,26 +121,32 @@ func TestMaxStreams(t *testing.T) {
 	})
 }
 
-// When open calls use too much memory, only the connections that have many of them are refused.
+// Open calls and their incomplete requests share a limited memory. A connection that wants all of it must leave room for others.
 func TestCrowded(t *testing.T) {
-	const most = 2 * freeCallBytes
-	crowded := func(bytes int64) error {
-		if bytes > most {
-			return status.Error(codes.ResourceExhausted, "crowded")
-		}
-		return nil
+	const most = 16 * freeCallBytes
+	cfg := Config{MaxCallBytes: func() int64 { return most }, Crowded: status.Error(codes.ResourceExhausted, "crowded")}
+	for _, test := range []struct{ calls, sent int }{{2 * most / callBytes, 0}, {1000, 2 * frameBytes}} {
+		withServer(t, cfg, func(t *testing.T, h *harness) {
+			greedy := h.wire()
+			for i := range uint32(test.calls) {
+				greedy.headers(2*i+1, fieldsOf("Wait"))
+				greedy.WriteData(2*i+1, false, prefixOf(60_000))
+			}
+			for i := range uint32(test.calls * test.sent / frameBytes) {
+				greedy.WriteData(2*(i/2)+1, false, make([]byte, frameBytes))
+			}
+			refused := strings.Count(greedy.take(), "status")
+			running := int(h.running.Load())
+			if used := running * (callBytes + test.sent); used > most || used < most/2 || running+refused != test.calls {
+				t.Errorf("%d calls run, and %d were refused", running, refused)
+			}
+			other := h.wire()
+			for i := range uint32(2 * freeCallBytes / callBytes) {
+				other.call(2*i+1, "Wait", 1)
+			}
+			other.expect(t, "")
+		})
 	}
-	withServer(t, Config{Crowded: crowded}, func(t *testing.T, h *harness) {
-		greedy := h.wire()
-		for i := range 2 * most / callBytes {
-			greedy.call(uint32(2*i+1), "Wait", 1)
-		}
-		refused := strings.Count(greedy.take(), "status")
-		if running := h.running.Load(); running > most/callBytes || running < most/callBytes*9/10 || int(running)+refused != 2*most/callBytes {
-			t.Errorf("%d calls run, and %d were refused", running, refused)
-		}
-		wantCode(t, "another client", h.client().call(t.Context(), "Echo", nil), codes.OK)
-	})
 }
 
 // A client resets each call right after its handler has started, so that none counts as an open stream.

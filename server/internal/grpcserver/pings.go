@@ -75,7 +75,9 @@ func (c *conn) onPingLocked(f *http2.PingFrame) error {
 		}
 		p.lateAck.Reset(ackDelay)
 	} else {
-		p.sent = 0
+		if f.Data == measuringPing {
+			p.sent = 0
+		}
 		c.sendControlLocked(http2.FramePing, http2.FlagPingAck, 0, f.Data[:])
 	}
 

@@ -24,8 +24,9 @@ const prefixBytes = 5
 // Invariant: len(data) + window is at most firstWindow, unless the handler has reserved memory for the first message in data.
 type incoming struct {
 	data    []byte
-	window  int  // bytes that the client may still send
-	ended   bool // whether the client has ended its side of the stream
+	window  int   // bytes that the client may still send
+	ended   bool  // whether the client has ended its side of the stream
+	charged int64 // the part of call.bytes that is for data
 	arrived signal
 	release func() // returns the memory that is reserved for the last message; may be nil
 }
@@ -44,9 +45,39 @@ func (k *call) receiveLocked(data []byte, length int, isLast bool) error {
 	return nil
 }
 
+// chargeInputLocked counts the received bytes as memory of the call. If there is no room for them, it ends the call.
+func (k *call) chargeInputLocked() error {
+	c, in := k.conn, &k.in
+	more := int64(cap(in.data)) - in.charged
+	if more <= 0 || cap(in.data) <= smallRequestBytes || in.release != nil {
+		return nil
+	}
+	err := c.checkRoomLocked(more)
+	switch {
+	case err == nil:
+		k.chargeLocked(more)
+	case k.out.headerSent:
+		return http2.StreamError{StreamID: k.stream, Code: http2.ErrCodeEnhanceYourCalm}
+	default:
+		k.abortLocked()
+		c.refuseLocked(k.stream, in.ended, err)
+	}
+	return nil
+}
+
+// chargeLocked adds to the memory for the received bytes. bytes may be negative.
+func (k *call) chargeLocked(bytes int64) {
+	k.in.charged += bytes
+	k.bytes += bytes
+	k.conn.chargeLocked(bytes)
+}
+
 // RecvMsg waits for the next message, and decodes it into m. It returns io.EOF after the last message of a client's stream.
 func (s serverStream) RecvMsg(m any) error {
 	cfg := &s.conn.server.cfg
+	if s.method.IsClientStream {
+		defer s.releaseMemory() // the stream may last for days
+	}
 	data, compressed, err := s.next()
 	wireBytes := len(data)
 	if err == nil && compressed {
@@ -72,9 +103,6 @@ func (s serverStream) RecvMsg(m any) error {
 // next waits for the next message, and returns it without its prefix.
 func (k *call) next() (message []byte, compressed bool, err error) {
 	c, in := k.conn, &k.in
-	if k.method.IsClientStream {
-		k.releaseMemory() // the handler has dealt with the previous message
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := k.awaitLocked(prefixBytes, nil); err != nil {
@@ -103,13 +131,16 @@ func (k *call) next() (message []byte, compressed bool, err error) {
 	}
 	if k.method.IsClientStream {
 		message = bytes.Clone(message) // a handler that keeps it must not keep its neighbors, too
+		if in.data == nil && in.charged > 0 && !k.returned {
+			k.chargeLocked(-in.charged)
+		}
 	}
 	return message, compressed, nil
 }
 
 // awaitLocked waits until n bytes have arrived, and permits the client to send them. It returns io.EOF if the client has ended the stream
-// between two messages. If patience is not nil, the client must send something before it expires.
-func (k *call) awaitLocked(n int, patience *time.Timer) error {
+// between two messages. timeout may be nil.
+func (k *call) awaitLocked(n int, timeout <-chan time.Time) error {
 	in := &k.in
 	for {
 		if err := k.ctx.Err(); err != nil {
@@ -129,22 +160,14 @@ func (k *call) awaitLocked(n int, patience *time.Timer) error {
 		case in.ended:
 			return status.Error(codes.Internal, "the client has ended the call in the middle of a message")
 		}
-		var timeout <-chan time.Time
-		if patience != nil {
-			timeout = patience.C
-		}
-		before := len(in.data)
 		if err := k.waitLocked(&in.arrived, timeout); err != nil {
 			return err
-		}
-		if patience != nil && len(in.data) > before {
-			patience.Reset(requestPatience)
 		}
 	}
 }
 
 // awaitLargeLocked is like awaitLocked, but first reserves memory for the message. The memory stays reserved until the handler returns,
-// or asks for the next message. The size of a compressed message is unknown, so the largest one is assumed.
+// or on a client's stream until the message is decoded. The size of a compressed message is unknown, so the largest one is assumed.
 func (k *call) awaitLargeLocked(n int, compressed bool) error {
 	c, in := k.conn, &k.in
 	if c.requests != nil {
@@ -158,16 +181,12 @@ func (k *call) awaitLargeLocked(n int, compressed bool) error {
 		if err != nil {
 			return asStatus(err)
 		}
-		if k.returned { // a goroutine of the handler has outlived it, so nothing would release the memory later
-			go release()
-			return asStatus(k.ctx.Err())
-		}
 		in.release = release
 	}
 	in.data = slices.Grow(in.data, max(n-len(in.data), 0))
-	patience := time.NewTimer(requestPatience)
+	patience := time.NewTimer(requestPatience + time.Duration(n/leastRate)*time.Second)
 	defer patience.Stop()
-	return k.awaitLocked(n, patience)
+	return k.awaitLocked(n, patience.C)
 }
 
 func (k *call) decompress(message []byte) ([]byte, error) {

@@ -31,7 +31,8 @@ type outgoing struct {
 	header, trailer metadata.MD
 	// headerDue means that the headers are complete, and headerSent that they have been encoded.
 	headerDue, headerSent bool
-	err                   error // the status of the call, after the handler has returned
+	err                   error       // the status of the call, after the handler has returned
+	expiry                *time.Timer // ends the call at its deadline, if the response has to wait for the client; may be nil
 
 	line  *list.List // conn.ready or conn.starved; nil if the call is in neither
 	place *list.Element

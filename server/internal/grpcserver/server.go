@@ -24,9 +24,10 @@ type Config struct {
 	MaxMessageBytes int
 	// MaxStreams is the maximum number of open calls on a connection. 0 means no limit.
 	MaxStreams uint32
-	// Crowded gets the approximate memory of all open calls. If it returns an error, connections with many open calls get this error
-	// for further ones. It is called on the reader of the connection, and must not block.
-	Crowded func(bytes int64) error
+	// MaxCallBytes returns the memory for all open calls, apart from large messages. It is called with a lock held, and must not block.
+	// If it is nil, there is no limit. Calls that do not fit fail with the error Crowded.
+	MaxCallBytes func() int64
+	Crowded      error
 
 	// MinPingInterval is the minimum time between the pings of a client that receives no responses.
 	MinPingInterval time.Duration

@@ -41,7 +41,7 @@ func (c *conn) flushLocked() {
 	}
 }
 
-// beginWritingLocked reports whether there is something to write, and nobody to write it. If so, the caller must have run called.
+// beginWritingLocked reports whether there is something to write, and nobody to write it. If so, the caller must call run, or give c to a worker.
 func (c *conn) beginWritingLocked() bool {
 	idle := len(c.control) == 0 && c.nextInLineLocked() == nil
 	if c.writing || idle || c.state == closed {
