@@ -1,5 +1,5 @@
 // Package mvcc implements the multi-version key-value store. Every change gets a revision, and a read can return the
-// state at any revision that has not been compacted.
+// state at any revision that has not been compacted. HashKV hashes the history, so that members can compare theirs.
 //
 // Starting from an empty store, which is at revision 1:
 //

@@ -29,7 +29,8 @@ const (
 	// requests. The share then stays between leastShare and mostShare.
 	firstShare, leastShare, mostShare = 0.15, 0.05, 0.4
 	// firstPiece is the initial duration of a piece while there are requests. The duration then
-	// stays between leastPiece and mostPiece.
+	// stays between leastPiece and mostPiece. Pieces that always take 1 ms make the work take
+	// longer, and do not make requests faster.
 	firstPiece, leastPiece, mostPiece = 1500 * time.Microsecond, 500 * time.Microsecond, 5 * time.Millisecond
 	// idlePiece is the duration of a piece while there are no requests.
 	idlePiece = 40 * time.Millisecond

@@ -11,7 +11,8 @@ import (
 // while the kernel suspends it, Go starts no other goroutine in its place.
 //
 // secondProcessor therefore raises GOMAXPROCS to 2 while there is background work. Go then runs two
-// threads, and the kernel divides the time of the processor between them.
+// threads, and the kernel divides the time of the processor between them. With several processors,
+// a GOMAXPROCS above their number does not make requests faster.
 var secondProcessor struct {
 	sync.Mutex
 	users int

@@ -11,7 +11,8 @@ import (
 // Freeing gigabytes at once keeps the journal of the file system and the disk busy. Syncs of a log
 // on the same disk have to wait meanwhile: in a measurement, 60 ms for 800 MiB. Shrink therefore
 // frees the space in steps of shrinkBytes. After each step, it pauses for shrinkPause, or for
-// shrinkRest times the duration of the step if that is longer.
+// shrinkRest times the duration of the step if that is longer. Steps of 8 MiB with pauses of 10 ms
+// still double the duration of one sync in ten.
 const (
 	shrinkBytes = 2 << 20
 	shrinkPause = 10 * time.Millisecond

@@ -6,11 +6,11 @@ import (
 )
 
 // WriteCache makes a disk write its cache, which contains the latest data of all files. Otherwise, the next sync on this
-// disk, for example of a member's log, would have to wait for it. unchanged is any file on the disk to which little or
-// nothing was written since its last sync.
+// disk, for example of a member's log, would have to wait for it, up to 20 ms. unchanged is any file on the disk to which
+// little or nothing was written since its last sync.
 //
 // After WriteBack, this has the same effect as a sync of the modified file, but that sync would also make the file system
-// commit its journal.
+// commit its journal. After each piece of a defragmentation, such commits make one sync of the log in ten 50% longer.
 func WriteCache(unchanged *os.File) error {
 	return retryInterrupted(func() error { return datasync(unchanged) })
 }

@@ -1,5 +1,5 @@
-// Package index maps each key to the revisions in which it changed. The index is in memory. The values are in the
-// database, stored by revision, and the index tells which revision to read.
+// Package index maps each key to the revisions in which it changed. The index is a B-tree in memory. The values are
+// in the database, stored by revision, and the index tells which revision to read.
 //
 // A key's history is a list of changes in the order of their revisions. A put of a key that does not exist starts a new
 // generation, whose versions count from 1 again. After

@@ -1,5 +1,5 @@
 // Package backup stores backups of a cluster in a directory, or in a bucket of an S3-compatible server. It can restore
-// any moment that the backups cover.
+// any moment that the backups cover, and removes the backups that the retention does not keep.
 //
 // A full backup is a snapshot file, like those of `snapshot save`. An incremental backup contains the history since the
 // previous backup. Suppose that a repository has the following backups:

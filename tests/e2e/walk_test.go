@@ -1,4 +1,5 @@
-// Package e2e runs real processes and controls them with the real etcdctl and etcdutl, and with upkeepctl.
+// Package e2e runs real processes and controls them with the real etcdctl and etcdutl, and with upkeepctl. It also
+// kills them, fills their disks and damages their files.
 package e2e
 
 import (
@@ -89,7 +90,7 @@ func TestMaintenanceWalk(t *testing.T) {
 	}
 }
 
-// walk follows the walkthrough in the README: it fills the database until writes are refused, compacts, defragments,
+// walk fills the database until writes are refused, compacts, defragments,
 // disarms the alarm, writes again, saves a backup, loses the data, and restores the backup.
 func walk(t *testing.T, members int, ctlPath string) {
 	c := proc.Start(t, proc.Build(t, "upkeep"), members, append(proc.Steady(), fmt.Sprintf("--quota-backend-bytes=%d", quotaBytes))...)
