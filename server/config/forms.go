@@ -15,7 +15,7 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// This file parses the values of options. Most values can be written in several forms, which docs/configuration.md lists.
+// This file parses the values of options. Most values can be written in several forms, which forms_test.go lists.
 
 // clean removes characters that surround a value but do not belong to it: spaces, a byte order mark, and quotes that no shell has removed.
 // They come from editors, unit files and compose files.

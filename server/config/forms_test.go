@@ -11,23 +11,73 @@ import (
 	"unicode/utf16"
 )
 
-var formRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\| (refused: )?`([^`]+)` \\|$")
+// form is a way to write a setting, with the resulting setting or a part of the error.
+type form struct {
+	typed   string
+	refused bool
+	want    string
+}
 
-// TestForms verifies the table in docs/configuration.md that lists the forms of values and how they are interpreted.
-func TestForms(t *testing.T) {
-	t.Setenv("HOME", "/home/ann")
+var forms = []form{
+	{"--quota-backend-bytes=8Gi", false, "quota-backend-bytes: 8589934592"},
+	{"--quota-backend-bytes=2G", false, "quota-backend-bytes: 2000000000"},
+	{"--quota-backend-bytes=-1", false, "quota-backend-bytes: -1"},
+	{"--max-request-bytes=10 MiB", false, "max-request-bytes: 10485760"},
+	{"--quota-backend-bytes=8,589,934,592", false, "quota-backend-bytes: 8589934592"},
+	{"--quota-backend-bytes=8.589934592e+09", false, "quota-backend-bytes: 8589934592"},
+	{"--quota-backend-bytes=8.000", true, "a number of bytes has no fraction"},
+	{"--quota-backend-bytes=0.5GiB", false, "quota-backend-bytes: 536870912"},
+	{"--quota-backend-bytes=0,5GiB", true, "write 1.5GiB or 1500GiB"},
+	{"--quota-backend-bytes=0.5", true, "a number of bytes has no fraction"},
+	{"--quota-backend-bytes=much", true, "expected a number of bytes, with or without a unit, such as 8589934592 or 8GiB"},
+	{"--auto-compaction-retention=10m", false, "auto-compaction-retention: 10m"},
+	{"--auto-compaction-retention=1 h", false, "auto-compaction-retention: 1h"},
+	{"--upkeep-backup-keep-age=30d", false, "upkeep-backup-keep-age: 720h"},
+	{"--auto-compaction-retention=8", false, "auto-compaction-retention: 8h"},
+	{"--upkeep-settle=1 min", true, "expected a duration like 100ms, 2h or 1d12h"},
+	{"--upkeep-settle=30", true, "expected a duration like 100ms, 2h or 1d12h"},
+	{"--auto-compaction-mode=Periodic", false, "auto-compaction-mode: periodic"},
+	{"--log-level=DEBUG", false, "log-level: debug"},
+	{"--pre-vote=off", false, "pre-vote: false"},
+	{"--data-dir=~/m7", false, "data-dir: /home/ann/m7"},
+	{"--qouta-backend-bytes=1", true, "did you mean --quota-backend-bytes?"},
+	{`ETCD_NAME="m7"`, false, "name: m7"},
+	{"ETCD_QUOTA_BACKEND_BYTES= 8GiB ", false, "quota-backend-bytes: 8589934592"},
+	{"quota_backend_bytes: 8GiB", false, "quota-backend-bytes: 8589934592"},
+	{"ETCD_QUOTA_BACKEND_BYTES: 8589934592", false, "quota-backend-bytes: 8589934592"},
+	{"name: 007", false, `name: "007"`},
+	{"name: no", false, `name: "no"`},
+	{"pre-vote: no", false, "pre-vote: false"},
+	{"upkeep-settle: 30s", false, "upkeep-settle: 30s"},
+	{"upkeep-settle: 30000000000", false, "upkeep-settle: 30s"},
+	{"upkeep-settle: 30", true, "30 has no unit: write 30s for seconds or 30m for minutes"},
+	{"grpc-keepalive-timeout: 30000000000", false, "grpc-keepalive-timeout: 30000000000"},
+	{"grpc-keepalive-timeout: 30s", false, "grpc-keepalive-timeout: 30000000000"},
+}
+
+// documentedForms returns the examples in docs/configuration.md.
+func documentedForms(t *testing.T) []form {
 	text, err := os.ReadFile(document)
 	if err != nil {
 		t.Fatal(err)
 	}
 	prose, _, _ := strings.Cut(string(text), begin)
 	_, table, _ := strings.Cut(prose, "| written | result |")
-	rows := formRow.FindAllStringSubmatch(table, -1)
-	if len(rows) < 20 {
-		t.Fatalf("the table has only %d rows", len(rows))
+	var found []form
+	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\| (refused: )?`([^`]+)` \\|$").FindAllStringSubmatch(table, -1) {
+		found = append(found, form{row[1], row[2] != "", row[3]})
 	}
-	for _, row := range rows {
-		typed, refused, want := row[1], row[2] != "", row[3]
+	if len(found) < 5 {
+		t.Fatalf("the table has only %d rows", len(found))
+	}
+	return found
+}
+
+// TestForms checks how the forms of values are interpreted.
+func TestForms(t *testing.T) {
+	t.Setenv("HOME", "/home/ann")
+	for _, f := range append(documentedForms(t), forms...) {
+		typed, refused, want := f.typed, f.refused, f.want
 		got, err := explained(t, typed)
 		switch {
 		case refused && (err == nil || !strings.Contains(err.Error(), want)):

@@ -70,7 +70,7 @@ func (l life) migrate(t *testing.T) {
 
 // migrateAll migrates the directories of all members. The migration of a directory is refused if it is unknown whether
 // the last entries of its log are committed. In this case, migrateAll starts and stops the cluster once more, as
-// docs/adopting.md says, and tries again.
+// docs/changing-over.md says, and tries again.
 func migrateAll(t *testing.T, c *proc.Cluster, target string) {
 	t.Helper()
 	for range 5 {

@@ -23,8 +23,8 @@ var (
 // otherCalls matches commands for the v2 API, which the help of the tools does not list, and commands in which upkeep is only a name.
 var otherCalls = regexp.MustCompile("(ETCDCTL_API=2 etcdctl|helm install|kubectl scale) [^`\n]*")
 
-// TestDocumentedCommands checks that every command and flag in the documentation exists. Other tests execute the
-// walkthroughs in README, adopting.md, http.md and security.md.
+// TestDocumentedCommands checks that every command and flag in the documentation exists. Package tests/e2e/manual runs
+// those in console blocks.
 func TestDocumentedCommands(t *testing.T) {
 	t.Parallel()
 	trees := map[string]helpTree{}

@@ -1,3 +1,3 @@
 // Package gateway sends the same HTTP requests to real processes of Upkeep and etcd, and compares the status, the
-// headers and the JSON of the answers. IDs and sizes are masked. It also runs the examples in docs/http.md.
+// headers and the JSON of the answers. IDs and sizes are masked.
 package gateway

@@ -1,0 +1,43 @@
+package manual
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
+)
+
+var (
+	makeTarget = regexp.MustCompile("(?m)(?:^|`|\\$ |^    )make ([a-z-]+)")
+	sourcePath = regexp.MustCompile("(?:`|[` ]\\./)((?:backend|cmd|mvcc|packaging|proto|quota|raftnode|server|snapshot|tests)/[\\w./-]*\\w)")
+)
+
+// TestPaths checks that the targets of make and the paths in the source code that the pages name exist.
+func TestPaths(t *testing.T) {
+	makefile, err := os.ReadFile(filepath.Join(proc.Root(t), "Makefile"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	targets, paths := 0, 0
+	for _, p := range readPages(t) {
+		text := strings.Join(p.lines, "\n")
+		for _, m := range makeTarget.FindAllStringSubmatch(text, -1) {
+			targets++
+			if !strings.Contains(string(makefile), "\n"+m[1]+":") {
+				t.Errorf("%s: the Makefile has no target %s", p.path, m[1])
+			}
+		}
+		for _, m := range sourcePath.FindAllStringSubmatch(text, -1) {
+			paths++
+			if _, err := os.Stat(filepath.Join(proc.Root(t), m[1])); err != nil {
+				t.Errorf("%s: %s does not exist", p.path, m[1])
+			}
+		}
+	}
+	if targets < 30 || paths < 30 {
+		t.Errorf("found only %d targets and %d paths; do the patterns still match?", targets, paths)
+	}
+}
