@@ -12,7 +12,7 @@ TESTFLAGS ?=
 BENCHARGS ?=
 REV       ?= HEAD
 # Random tests that run for as long as they may. tests/longrun divides SECONDS among them.
-LONG_TESTS := TestProcesses|TestMixedProcesses|TestVirtualCluster|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestYear|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster
+LONG_TESTS := TestProcesses|TestMixedProcesses|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestYear|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster
 LONG_PACKAGES := $(addprefix ./tests/,linearizability simulation soak e2e compat crash day year e2e/steps e2e/ctl mixed)
 # Packages that are tested without the race detector, even with RACE=-race. In most of them, the servers run in other processes, where the
 # race detector of the test cannot see them, or there is only one goroutine. TESTFLAGS=-race uses it everywhere.

@@ -37,6 +37,7 @@ func Keep(t testing.TB, h *History, report *Report) {
 		t.Errorf("saving the history: %v", err)
 	}
 	test, _, _ := strings.Cut(t.Name(), "/")
-	t.Errorf("%v\nhistory, faults and picture: %s\nrepeat the test with the same faults: UPKEEP_TEST_SEED=%d go test ./tests/linearizability -run '^%s$'\n"+
-		"repeat only the check: UPKEEP_HISTORY=%s go test ./tests/linearizability -run '^TestHistory$'", report, dir, h.Seed, test, dir)
+	pkg, _ := os.Getwd() // tests run in the directory of their package
+	t.Errorf("%v\nhistory, faults and picture: %s\nrepeat the test with the same faults: UPKEEP_TEST_SEED=%d go test %s -run '^%s$'\n"+
+		"repeat only the check: UPKEEP_HISTORY=%s go test ./tests/linearizability -run '^TestHistory$'", report, dir, h.Seed, pkg, test, dir)
 }

@@ -44,10 +44,16 @@ type Load struct {
 	Clients int
 	Keys    int
 	Timeout time.Duration // timeout of a request; a write that takes longer has an unknown outcome
-	Pause   time.Duration // longest pause between two requests of one client
-	Tasters int           // watchers of random keys from random revisions, in addition to one watcher of all keys per member
+	// Pause is the longest pause between two requests of one client. If it exceeds 100 ms, the watchers slow down, too.
+	Pause   time.Duration
+	Tasters int // watchers of random keys from random revisions, in addition to one watcher of all keys per member
 	// LeaseTTL is in seconds. Members extend it if it is below one and a half election timeouts.
 	LeaseTTL int64
+}
+
+// stretched returns a duration of the watchers, in proportion to the pause of the clients.
+func (l Load) stretched(d time.Duration) time.Duration {
+	return d * max(1, l.Pause/(100*time.Millisecond))
 }
 
 // Run is a load that is running.
@@ -130,14 +136,23 @@ func (r *Run) note(rev int64) {
 }
 
 // Collected returns a revision up to which the log is complete: on every member, the watcher of all keys has received
-// all events up to this revision. A compaction at a higher revision could leave a gap in the log, and the history could
-// not be checked.
+// all events up to this revision, or skipped them after a compaction. A compaction above Watched could leave a gap in
+// the log, and the history could not be checked.
 func (r *Run) Collected() int64 {
 	low := r.collectors[0].next.Load()
 	for _, c := range r.collectors {
 		low = min(low, c.next.Load())
 	}
 	return low - 1
+}
+
+// Watched returns the highest revision that the watcher of all keys has received on any member. The log is complete up
+// to this revision, too. After a compaction at it, the watchers on other members skip the revisions that they lack.
+func (r *Run) Watched() (rev int64) {
+	for _, c := range r.collectors {
+		rev = max(rev, c.next.Load()-1)
+	}
+	return rev
 }
 
 // Compact compacts at rev through one member, and records the request in the history.

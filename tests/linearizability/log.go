@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 )
 
@@ -55,18 +56,8 @@ func (l *log) states(rev int64) []KV {
 			out = append(out, kv)
 		}
 	}
-	slices.SortFunc(out, func(a, b KV) int { return compareStrings(a.Key, b.Key) })
+	slices.SortFunc(out, func(a, b KV) int { return strings.Compare(a.Key, b.Key) })
 	return out
-}
-
-func compareStrings(a, b string) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }
 
 // firstRevision is the revision of the first write to an empty store.

@@ -119,7 +119,7 @@ func event(ev *mvccpb.Event) Event {
 }
 
 // collector watches all keys on one member, starting from the first revision. Its streams end at random times, and each
-// new one continues after the last event or progress notification.
+// new one continues after the last event or progress notification, or at the compacted revision.
 type collector struct {
 	run      *Run
 	endpoint int
@@ -130,7 +130,7 @@ type collector struct {
 func (c *collector) work(ctx context.Context) {
 	for ctx.Err() == nil {
 		c.session(ctx)
-		timer := time.NewTimer(20 * time.Millisecond)
+		timer := time.NewTimer(c.run.load.stretched(20 * time.Millisecond))
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
@@ -141,7 +141,7 @@ func (c *collector) work(ctx context.Context) {
 
 func (c *collector) session(ctx context.Context) {
 	lifetime := 300*time.Millisecond + time.Duration(c.random.Int64N(int64(3*time.Second)))
-	ctx, cancel := context.WithTimeout(ctx, lifetime)
+	ctx, cancel := context.WithTimeout(ctx, c.run.load.stretched(lifetime))
 	defer cancel()
 	watch := &Watch{Watcher: "all of " + c.run.endpoints[c.endpoint].Name, Start: c.next.Load(), PrevKV: c.random.IntN(2) == 0}
 	s, err := c.run.open(ctx, c.run.clients[c.endpoint], watch)
@@ -149,7 +149,7 @@ func (c *collector) session(ctx context.Context) {
 		return
 	}
 	s.got = func(_ *Watch, b Batch) {
-		next := int64(0)
+		next := b.Compacted
 		if len(b.Events) > 0 {
 			next = b.Events[len(b.Events)-1].KV.Mod + 1
 		} else if b.Progress {
@@ -167,7 +167,7 @@ func (c *collector) session(ctx context.Context) {
 	progress := make(chan struct{})
 	go func() {
 		defer close(progress)
-		s.askProgress(ctx, 100*time.Millisecond)
+		s.askProgress(ctx, c.run.load.stretched(100*time.Millisecond))
 	}()
 	_ = s.receive()
 	cancel()
@@ -183,13 +183,14 @@ type randomWatcher struct {
 }
 
 func (t *randomWatcher) work(ctx context.Context) {
-	for t.run.sleep(time.Duration(t.random.Int64N(int64(200 * time.Millisecond)))) {
+	for t.run.sleep(t.run.load.stretched(time.Duration(t.random.Int64N(int64(200 * time.Millisecond))))) {
 		t.session(ctx)
 	}
 }
 
 func (t *randomWatcher) session(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 50*time.Millisecond+time.Duration(t.random.Int64N(int64(time.Second))))
+	lifetime := 50*time.Millisecond + time.Duration(t.random.Int64N(int64(time.Second)))
+	ctx, cancel := context.WithTimeout(ctx, t.run.load.stretched(lifetime))
 	defer cancel()
 	var watches []*Watch
 	for i := range 1 + t.random.IntN(4) {
@@ -211,7 +212,7 @@ func (t *randomWatcher) session(ctx context.Context) {
 	progress := make(chan struct{})
 	go func() {
 		defer close(progress)
-		s.askProgress(ctx, 30*time.Millisecond)
+		s.askProgress(ctx, t.run.load.stretched(30*time.Millisecond))
 	}()
 	_ = s.receive()
 	cancel()

@@ -13,9 +13,8 @@ func parts() map[string]int {
 	return map[string]int{
 		"TestProcesses":         9,
 		"TestMixedProcesses":    5,
-		"TestVirtualCluster":    11,
 		"TestKillAtEveryStep":   5,
-		"TestSimulation":        11,
+		"TestSimulation":        22,
 		"TestDay":               5,
 		"TestYear":              5,
 		"TestSoak":              12,

@@ -8,7 +8,7 @@ func answerMutations() []mutation {
 		old:  "			complete(a.GetHeader(), l.headers)\n",
 		mutated: "			complete(a.GetHeader(), l.headers)\n			if r.LeaseGrant != nil || r.LeaseRevoke != nil {\n" +
 			"				a.GetHeader().Revision = l.headers.Header().Revision\n			}\n",
-		tests: []suite{{"server/rpc", "TestAnswersKeepTheirRevision"}, {"tests/linearizability", "TestVirtualCluster"}},
+		tests: []suite{{"server/rpc", "TestAnswersKeepTheirRevision"}, {"tests/simulation", "TestSimulation"}},
 	}, {
 		what:    "answers: apply sets no revision",
 		file:    "server/apply/machine.go",

@@ -128,7 +128,7 @@ func logMutations() []mutation {
 		file:    "server/kv.go",
 		old:     "{ return r.node.LinearizableRead(ctx) }",
 		mutated: "{ return nil }",
-		tests:   []suite{{"tests/cluster", "TestNoStaleReads"}, {"tests/linearizability", "TestVirtualCluster"}},
+		tests:   []suite{{"tests/cluster", "TestNoStaleReads"}, {"tests/simulation", "TestSimulation"}},
 	}, {
 		what:    "stale read: the member answers before it has applied enough entries",
 		file:    "raftnode/read.go",

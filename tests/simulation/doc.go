@@ -3,8 +3,9 @@
 //
 // # A worked example
 //
-// One run has three members, six writers that write every few heartbeats, two clients that hold leases, and two
-// watchers of all keys. Every minute or so, the run does one thing to the cluster, which the seed determines:
+// One run starts three members, and the clients and watchers of package linearizability. Runs with an odd seed are busy:
+// they last some seconds, in which the clients send thousands of requests. Runs with an even seed are calm, and last
+// minutes or hours. From time to time, the run does one thing to the cluster, which the seed determines:
 //
 //	faults       stop, kill, kill all, start again, pause, partition, mute one direction, slow a link, break connections,
 //	             slow a disk, fill a disk
@@ -18,13 +19,11 @@
 //   - The applied index and the revision of a member never decrease while it runs.
 //   - The hash of a history depends only on its last revision and its compacted revision. It is the same on all members
 //     and at all times.
-//   - A linearizable read through any member returns every write that was acknowledged before the read began.
-//   - A key exists at least as long as its lease was promised to live.
 //   - When all members are asked to defragment, at most one is under maintenance at any moment.
 //
-// At the end of a run, all faults are healed. Every acknowledged write must then exist at its revision on every member,
-// unless it was compacted, and every watcher must have received it once and in order. Finally, the logs of all members
-// must agree on every committed entry.
+// At the end of a run, all faults are healed, and the logs of all members must agree on every committed entry. Package
+// linearizability then checks all answers and events: no acknowledged write is lost, no read is stale, no watcher misses
+// an event, and no lease ends early.
 //
 // # What a seed repeats
 //

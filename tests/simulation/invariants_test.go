@@ -6,7 +6,6 @@ import (
 	"hash/crc32"
 	"path/filepath"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
@@ -68,17 +67,14 @@ func (r *run) check() {
 			lowest = rev
 		}
 		r.checkLeader(m)
-		r.figures.checks += 3
 	}
 	for _, m := range r.up() {
 		r.checkHash(m, lowest)
 	}
-	r.checkRead()
-	r.checkLeases()
 }
 
 func (r *run) checkLeader(m *cluster.Member) {
-	ctx, cancel := context.WithTimeout(context.Background(), r.patience)
+	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
 	defer cancel()
 	status, err := m.Client().Status(ctx, m.ClientURL())
 	if err != nil || status.Leader != m.Server().ID() {
@@ -92,7 +88,7 @@ func (r *run) checkLeader(m *cluster.Member) {
 
 // checkHash compares a member's history with all histories in this run that had the same last and compacted revisions.
 func (r *run) checkHash(m *cluster.Member, rev int64) {
-	ctx, cancel := context.WithTimeout(context.Background(), r.patience)
+	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
 	defer cancel()
 	h, err := m.Server().HashKV(ctx, rev)
 	if err != nil {
@@ -104,72 +100,6 @@ func (r *run) checkHash(m *cluster.Member, rev int64) {
 		r.t.Fatalf("the history %+v has hash %08x on %s and %08x on %s", at, before.hash, before.by, h.Hash, m.Name)
 	}
 	r.seen.hashes[at] = hashed{h.Hash, m.Name}
-	r.figures.checks++
-}
-
-// checkRead reads the key of the newest acknowledged write through every member. These linearizable reads must return
-// this write or a newer one.
-func (r *run) checkRead() {
-	want := r.load.newest()
-	if want.revision == 0 {
-		return
-	}
-	for _, m := range r.up() {
-		ctx, cancel := context.WithTimeout(context.Background(), r.patience/4)
-		resp, err := m.Client().Get(ctx, want.key)
-		cancel()
-		if err != nil {
-			continue // the member may be cut off
-		}
-		r.figures.reads++
-		if len(resp.Kvs) == 0 || resp.Kvs[0].ModRevision < want.revision {
-			r.t.Fatalf("a linearizable read through %s returned %v after %+v was acknowledged", m.Name, resp.Kvs, want)
-		}
-	}
-}
-
-// checkAcknowledged checks that every acknowledged write exists on every member at its revision.
-func (r *run) checkAcknowledged() {
-	r.t.Helper()
-	for _, m := range r.up() {
-		floor := m.Server().CompactRevision()
-		for _, w := range r.load.all() {
-			if w.revision < floor {
-				continue
-			}
-			ctx, cancel := context.WithTimeout(context.Background(), r.patience)
-			resp, err := m.Client().Get(ctx, w.key, clientv3.WithRev(w.revision), clientv3.WithSerializable())
-			cancel()
-			if err != nil {
-				r.t.Fatalf("reading %s at revision %d from %s: %v", w.key, w.revision, m.Name, err)
-			}
-			if len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != w.value || resp.Kvs[0].ModRevision != w.revision {
-				r.t.Fatalf("the acknowledged write %+v is missing on %s, which has compacted at %d: %v", w, m.Name, floor, resp.Kvs)
-			}
-			r.figures.checks++
-		}
-		r.checkVersions(m)
-	}
-}
-
-// checkVersions checks how often each key was written. A request with an unknown outcome must have taken effect at most
-// once.
-func (r *run) checkVersions(m *cluster.Member) {
-	for _, key := range r.load.keys {
-		ctx, cancel := context.WithTimeout(context.Background(), r.patience)
-		resp, err := m.Client().Get(ctx, key, clientv3.WithSerializable())
-		cancel()
-		if err != nil {
-			r.t.Fatalf("reading %s from %s: %v", key, m.Name, err)
-		}
-		version := int64(0)
-		if len(resp.Kvs) > 0 {
-			version = resp.Kvs[0].Version
-		}
-		if least, most := r.load.counts(key); version < least || version > most {
-			r.t.Fatalf("%s has version %d on %s, but %d writes were acknowledged and %d were attempted", key, version, m.Name, least, most)
-		}
-	}
 }
 
 // checkLogs compares the log entries of all members after they have stopped.
@@ -194,7 +124,6 @@ func (r *run) checkLogs(members []*cluster.Member) {
 				r.t.Fatalf("entry %d differs: %s on %s, %s on %s", e.GetIndex(), before.what, before.by, now.what, now.by)
 			}
 			entries[e.GetIndex()] = now
-			r.figures.checks++
 		}
 	}
 }

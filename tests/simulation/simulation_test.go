@@ -1,173 +1,159 @@
 package simulation
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/linearizability"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// figures are the totals over all runs.
-type figures struct {
-	runs, faults, maintenance, moves, changes int
-	writes, tried, reads, events, checks      int
-	simulated                                 time.Duration
-}
-
-func (f *figures) add(o figures) {
-	f.runs += o.runs
-	f.faults += o.faults
-	f.maintenance += o.maintenance
-	f.moves += o.moves
-	f.changes += o.changes
-	f.writes += o.writes
-	f.tried += o.tried
-	f.reads += o.reads
-	f.events += o.events
-	f.checks += o.checks
-	f.simulated += o.simulated
-}
-
-func (f figures) String() string {
-	return fmt.Sprintf("%d runs, %.1f cluster-hours: %d faults, %d maintenance operations, %d leadership transfers, %d changes of "+
-		"membership, %d writes acknowledged of %d attempted, %d linearizable reads, %d revisions watched, %d checks", f.runs, f.simulated.Hours(), f.faults,
-		f.maintenance, f.moves, f.changes, f.writes, f.tried, f.reads, f.events,
-		f.checks)
-}
-
-// run is one simulated cluster.
-type run struct {
-	t        *testing.T
-	c        *cluster.Cluster
-	rng      *rand.Rand
-	load     *load
-	watchers []*watcher
-	seen     *seen
-	figures  figures
-	patience time.Duration
-	paused   map[*cluster.Member]bool
-}
+// parallel is the number of concurrent runs. While one run waits for the disk, others can use the processor.
+const parallel = 3
 
 func TestSimulation(t *testing.T) {
-	length, long := longrun.Length(t, 6*time.Second), longrun.Asked(t)
+	length, long := longrun.Length(t, 10*time.Second), longrun.Asked(t)
 	batch := parallel
 	seed, only := longrun.Seed(t)
 	if only {
 		batch = 1
 	}
-	var sum figures
-	var mu sync.Mutex
-	late := realTimer(length)
-	for end := time.Now().Add(length); sum.runs == 0 || !only && time.Now().Before(end); seed += parallel {
+	var sum totals
+	end := virtual.RealTime() + length
+	late := func() bool { return virtual.RealTime() > end }
+	for first := seed; !t.Failed() && (seed == first || !only && !late()); seed += parallel {
 		// Each batch is a subtest, so that its files are removed before the next batch starts.
 		t.Run("batch", func(t *testing.T) {
 			for i := range batch {
 				seed := seed + uint64(i)
 				t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 					t.Parallel()
-					virtual.Test(t, func(t *testing.T) {
-						t.Cleanup(func() {
-							if t.Failed() {
-								t.Logf("to reproduce: UPKEEP_TEST_SEED=%d go test ./tests/simulation -count=20", seed)
-							}
-						})
-						r := simulate(t, seed, long, late)
-						mu.Lock()
-						defer mu.Unlock()
-						sum.add(r.figures)
-					})
+					var h *linearizability.History
+					virtual.Test(t, func(t *testing.T) { h = simulate(t, seed, long, late) })
+					if h != nil {
+						report := linearizability.Check(h)
+						t.Logf("%v of virtual time: %v", h.Took.Round(time.Second), report)
+						linearizability.Require(t, h, report)
+						sum.add(h, report)
+					}
 				})
 			}
 		})
-		if t.Failed() {
-			break
-		}
 	}
-	fmt.Println("simulation:", sum)
+	fmt.Printf("simulation: %d runs, %.1f cluster-hours, %d faults and other steps, %d requests answered, %d events watched\n",
+		sum.runs, sum.simulated.Hours(), sum.steps, sum.answered, sum.events)
 }
 
-// parallel is the number of concurrent runs. While one run waits for the disk, others can use the processor.
-const parallel = 3
-
-// realTimer returns a function that reports whether the given amount of real time has passed. The function also works
-// in a test that runs in virtual time.
-func realTimer(length time.Duration) (late func() bool) {
-	end := virtual.RealTime() + length
-	return func() bool { return virtual.RealTime() > end }
+// totals are the sums over all runs.
+type totals struct {
+	sync.Mutex
+	runs, steps, answered, events int
+	simulated                     time.Duration
 }
 
-// simulate executes one run. Before each step, it calls the function late. If late returns true, the run has no further
-// steps, but still makes all final checks.
-//
-// The cost of a simulation is proportional to the number of heartbeats, and elections and requests take a fixed number
-// of them. All times are therefore multiples of the heartbeat interval. With slow heartbeats, a simulated day costs no
+func (s *totals) add(h *linearizability.History, report *linearizability.Report) {
+	s.Lock()
+	defer s.Unlock()
+	s.runs++
+	s.steps += len(h.Faults)
+	s.answered += report.Ops
+	s.events += report.Events
+	s.simulated += h.Took
+}
+
+// pace contains the durations of a run. The cost of a simulation is proportional to the number of heartbeats and
+// requests, and elections take a fixed number of heartbeats. With slow heartbeats, a simulated day therefore costs no
 // more than an hour with fast ones.
-func simulate(t *testing.T, seed uint64, long bool, late func() bool) *run {
-	rng := rand.New(rand.NewPCG(seed, 1))
+type pace struct {
+	heartbeat time.Duration
+	length    time.Duration // of the run
+	step      time.Duration // longest time between two steps
+	pause     time.Duration // longest time between two requests of a client
+	patience  time.Duration // timeout of a request
+	delay     time.Duration // longest delay of a message on a healthy link
+	retention time.Duration // zero if only clients compact
+}
+
+// busy is the pace of a run in which many requests overlap with each other, and with each fault. Many short runs of this
+// kind find more bugs than a few long ones.
+func busy() pace {
+	const heartbeat = 20 * time.Millisecond
+	return pace{heartbeat: heartbeat, length: 300 * heartbeat, step: 25 * heartbeat, pause: heartbeat / 2, patience: 25 * heartbeat, delay: heartbeat / 10}
+}
+
+// calm is the pace of a run that lasts for minutes or hours, in which members maintain themselves.
+func calm(rng *rand.Rand, long bool) pace {
 	heartbeat := []time.Duration{200 * time.Millisecond, time.Second, time.Second, 5 * time.Second, 5 * time.Second}[rng.IntN(5)]
-	length := 600 * heartbeat
+	p := pace{heartbeat: heartbeat, length: 600 * heartbeat, step: 200 * heartbeat, pause: 10 * heartbeat, patience: 30*time.Second + 30*heartbeat}
 	if long {
-		length *= time.Duration(6 + rng.IntN(14))
+		p.length *= time.Duration(6 + rng.IntN(14))
 	}
-	r := &run{t: t, rng: rng, seen: newSeen(), paused: map[*cluster.Member]bool{}, patience: 30*time.Second + 30*heartbeat}
-	options := []cluster.Option{cluster.Heartbeat(heartbeat), cluster.Seed(seed), cluster.Configure(func(c *config.Config) {
-		c.SnapshotCount, c.SnapshotCatchUpEntries = 30, 10
-		c.Upkeep.KeepLogBytes = -int64(seed % 2) // decides whether members that lag get entries of the log or a state transfer
-	})}
 	if rng.IntN(3) == 0 {
-		options = append(options, cluster.Retention(length/4))
+		p.retention = p.length / 4
+	}
+	return p
+}
+
+// run is one simulated cluster.
+type run struct {
+	t      *testing.T
+	c      *cluster.Cluster
+	rng    *rand.Rand
+	pace   pace
+	load   *load
+	seen   *seen
+	paused map[*cluster.Member]bool
+}
+
+// simulate executes one run, and returns the history of its clients. Before each step, it calls the function late. If
+// late returns true, the run has no further steps, but still makes all final checks.
+func simulate(t *testing.T, seed uint64, long bool, late func() bool) *linearizability.History {
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("to reproduce: UPKEEP_TEST_SEED=%d go test ./tests/simulation -count=20", seed)
+		}
+	})
+	r := &run{t: t, rng: rand.New(rand.NewPCG(seed, 1)), pace: busy(), seen: newSeen(), paused: map[*cluster.Member]bool{}}
+	entries := uint64(200) // between two snapshots
+	if seed%2 == 0 {
+		r.pace, entries = calm(r.rng, long), 30
+	}
+	keepLog := -r.rng.Int64N(2) // decides whether members that lag get entries of the log or a state transfer
+	options := []cluster.Option{cluster.Heartbeat(r.pace.heartbeat), cluster.Seed(seed), cluster.Configure(func(c *config.Config) {
+		c.SnapshotCount, c.SnapshotCatchUpEntries, c.Upkeep.KeepLogBytes = entries, entries/3, keepLog
+		c.WatchProgressNotifyInterval = 10 * r.pace.pause
+	})}
+	if r.pace.retention > 0 {
+		options = append(options, cluster.Retention(r.pace.retention))
 	}
 	r.c = cluster.Start(t, options...)
-	r.load = startLoad(seed, 5*heartbeat, r.patience)
-	t.Cleanup(r.load.end) // also when the run fails, because a bubble waits for all of its goroutines
-	r.useClients()
-	r.startWatchers(seed, heartbeat)
-	start := time.Now()
-	for time.Since(start) < length && !late() {
-		time.Sleep(time.Duration(rng.Int64N(int64(200 * heartbeat))))
+	r.load = startLoad(t, r.c, seed, r.pace)
+	r.quiet()
+	for start := time.Now(); time.Since(start) < r.pace.length && !late(); {
+		time.Sleep(r.upTo(r.pace.step))
 		r.step()
 		r.check()
 	}
 	r.quiet()
-	r.load.end()
+	h := r.load.finish()
 	r.c.WaitApplied()
 	r.check()
-	r.checkAcknowledged()
-	r.checkWatchers()
 	members := r.c.Members()
 	for _, m := range members {
 		m.Stop()
 	}
 	r.checkLogs(members)
-	r.figures.runs, r.figures.simulated = 1, time.Since(start)
-	r.figures.writes = len(r.load.all())
-	for _, key := range r.load.keys {
-		_, tried := r.load.counts(key)
-		r.figures.tried += int(tried)
-	}
-	return r
+	return h
 }
 
-// useClients gives the writers a new client for each member.
-func (r *run) useClients() {
-	var clients []*clientv3.Client
-	for _, m := range r.c.Members() {
-		clients = append(clients, m.NewClient())
-	}
-	r.load.use(clients)
-}
+// upTo returns a random duration below d.
+func (r *run) upTo(d time.Duration) time.Duration { return time.Duration(r.rng.Int64N(int64(d))) }
 
 // up returns the members that are running and not paused.
 func (r *run) up() []*cluster.Member {
@@ -178,206 +164,4 @@ func (r *run) up() []*cluster.Member {
 		}
 	}
 	return out
-}
-
-// quiet heals all faults and waits until all members have caught up.
-func (r *run) quiet() {
-	r.t.Helper()
-	members := r.c.Members()
-	for i, m := range members {
-		if r.paused[m] {
-			m.Resume()
-			delete(r.paused, m)
-		}
-		if !m.Running() {
-			m.Launch()
-		}
-		m.SlowDisk(0)
-		m.EmptyDisk()
-		for _, o := range members[:i] {
-			r.c.SlowLink(m, o, 0, 0)
-		}
-	}
-	r.c.Heal()
-	for _, m := range members {
-		m.WaitReady()
-	}
-	r.c.WaitApplied()
-}
-
-// step executes one random operation on the cluster.
-func (r *run) step() {
-	r.t.Helper()
-	members := r.c.Members()
-	m := members[r.rng.IntN(len(members))]
-	switch n := r.rng.IntN(100); {
-	case n < 12:
-		r.quiet()
-	case n < 55:
-		r.figures.faults++
-		r.fault(m, members[r.rng.IntN(len(members))])
-	case n < 75:
-		r.figures.maintenance++
-		r.maintain(m)
-	case n < 85:
-		r.quiet()
-		r.figures.moves++
-		r.c.MoveLeader(m)
-	default:
-		r.quiet()
-		r.changeMembership(m)
-	}
-}
-
-func (r *run) fault(m, other *cluster.Member) {
-	if r.paused[m] {
-		m.Resume()
-		delete(r.paused, m)
-		return
-	}
-	if !m.Running() {
-		m.Launch()
-		return
-	}
-	switch r.rng.IntN(11) {
-	case 0:
-		m.Stop()
-	case 1, 2:
-		m.Kill()
-	case 3:
-		m.Pause()
-		r.paused[m] = true
-	case 4:
-		if len(r.c.Members()) > 1 {
-			r.c.Partition(m)
-		}
-	case 5:
-		r.c.Mute(m, other)
-	case 6:
-		r.c.SlowLink(m, other, time.Duration(r.rng.Int64N(int64(2*time.Second))), time.Duration(r.rng.Int64N(int64(time.Second))))
-	case 7:
-		r.c.LoseMessages(m, other)
-	case 8:
-		m.SlowDisk(time.Duration(r.rng.Int64N(int64(time.Second))))
-	case 9:
-		m.FillDisk()
-	case 10: // kills all members at once
-		for _, m := range r.c.Members() {
-			if m.Running() {
-				delete(r.paused, m)
-				m.Kill()
-			}
-		}
-		for _, m := range r.c.Members() {
-			m.Launch()
-		}
-	}
-}
-
-// maintain runs a random maintenance operation. A fault may be active, so errors are ignored.
-func (r *run) maintain(m *cluster.Member) {
-	if !m.Running() || r.paused[m] {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), r.patience)
-	defer cancel()
-	client := m.Client()
-	switch r.rng.IntN(5) {
-	case 0:
-		rev := m.Server().Revision()
-		_, _ = client.Compact(ctx, rev-r.rng.Int64N(rev), clientv3.WithCompactPhysical())
-	case 1:
-		_, _ = client.Defragment(ctx, m.ClientURL())
-	case 2:
-		if stream, err := client.Snapshot(ctx); err == nil {
-			_, _ = io.Copy(io.Discard, stream)
-			stream.Close()
-		}
-	case 3:
-		r.quiet()
-		r.fill(m)
-	case 4:
-		r.quiet()
-		r.defragmentAll()
-	}
-}
-
-// defragmentAll asks all members to defragment at the same time. They must take turns: at most one may be under
-// maintenance.
-func (r *run) defragmentAll() {
-	r.t.Helper()
-	var asked sync.WaitGroup
-	for _, m := range r.up() {
-		client := m.Client()
-		asked.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), r.patience)
-			defer cancel()
-			_, _ = client.Defragment(ctx, m.ClientURL()) // may fail, because leadership may move meanwhile
-		})
-	}
-	all := make(chan struct{})
-	go func() { asked.Wait(); close(all) }()
-	look := time.NewTicker(time.Millisecond)
-	defer look.Stop()
-	for {
-		var at []string
-		for _, m := range r.up() {
-			if m.UnderMaintenance() {
-				at = append(at, m.Name)
-			}
-		}
-		if len(at) > 1 {
-			r.t.Errorf("members under maintenance at the same time: %v", at)
-		}
-		r.figures.checks++
-		select {
-		case <-look.C:
-		case <-all:
-			return
-		}
-	}
-}
-
-// fill makes a member exceed its quota, checks that all members refuse writes, and restores the quota.
-func (r *run) fill(m *cluster.Member) {
-	r.t.Helper()
-	m.SetQuota(1 << 10)
-	defer func() {
-		m.SetQuota(0)
-		r.c.Disarm()
-		r.c.Put("room", "again")
-	}()
-	refused := false
-	for range 200 {
-		members := r.up()
-		ctx, cancel := context.WithTimeout(context.Background(), r.patience)
-		_, err := members[r.rng.IntN(len(members))].Client().Put(ctx, "filler", "x")
-		cancel()
-		if refused = errors.Is(err, rpctypes.ErrNoSpace); refused {
-			break
-		}
-		time.Sleep(time.Second)
-	}
-	if !refused {
-		r.t.Fatalf("%s exceeds its quota, but writes still succeed", m.Name)
-	}
-}
-
-func (r *run) changeMembership(m *cluster.Member) {
-	r.t.Helper()
-	r.figures.changes++
-	if n := len(r.c.Members()); n > 3 || n == 3 && r.rng.IntN(2) == 0 {
-		if r.c.Leader() == m {
-			r.c.MoveLeader(r.c.Follower())
-		}
-		r.c.RemoveMember(m)
-	} else {
-		learner := r.rng.IntN(2) == 0
-		added := r.c.AddMember(learner)
-		if learner {
-			r.c.WaitApplied()
-			added.Promote()
-		}
-	}
-	r.useClients()
 }

@@ -1,0 +1,299 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+)
+
+// step executes one random operation on the cluster.
+func (r *run) step() {
+	r.t.Helper()
+	members := r.c.Members()
+	order := r.rng.Perm(len(members))
+	m, other := members[order[0]], members[order[1]]
+	switch n := r.rng.IntN(100); {
+	case n < 12:
+		r.quiet()
+	case n < 55:
+		r.fault(m, other)
+	case n < 82:
+		r.maintain(m, other)
+	case n < 90:
+		r.quiet()
+		r.note("%s becomes the leader", m.Name)
+		r.c.MoveLeader(m)
+	default:
+		r.quiet()
+		r.changeMembership(m)
+	}
+}
+
+// note adds a step to the history, which is saved after a failure.
+func (r *run) note(format string, args ...any) { r.load.rec.Fault(format, args...) }
+
+// quiet heals all faults and waits until all members have caught up.
+func (r *run) quiet() {
+	r.t.Helper()
+	members := r.c.Members()
+	for i, m := range members {
+		r.revive(m)
+		m.SlowDisk(0)
+		m.EmptyDisk()
+		for _, o := range members[:i] {
+			r.c.SlowLink(m, o, r.pace.delay/10, r.pace.delay)
+		}
+	}
+	r.c.Heal()
+	r.note("all faults are healed")
+	for _, m := range members {
+		m.WaitReady()
+	}
+	time.Sleep(16 * r.pace.heartbeat) // requests that a fault has delayed may still raise an alarm, or change the leader
+	r.c.WaitApplied()
+	r.c.Disarm()
+}
+
+// revive resumes or starts a member, and reports whether this was necessary.
+func (r *run) revive(m *cluster.Member) bool {
+	switch {
+	case r.paused[m]:
+		r.note("%s resumes", m.Name)
+		m.Resume()
+		delete(r.paused, m)
+	case !m.Running():
+		r.note("%s starts", m.Name)
+		m.Launch()
+	default:
+		return false
+	}
+	return true
+}
+
+// fault injects a random fault, which lasts at most until the next call of quiet.
+func (r *run) fault(m, other *cluster.Member) {
+	if r.revive(m) {
+		return
+	}
+	switch r.rng.IntN(16) {
+	case 0:
+		r.note("%s stops", m.Name)
+		m.EmptyDisk() // otherwise Stop reports that the last commit has failed
+		m.Stop()
+	case 1, 2:
+		r.note("%s loses its power", m.Name)
+		m.Kill()
+	case 3:
+		r.note("all members lose their power, and start again")
+		for _, m := range r.c.Members() {
+			if m.Running() {
+				delete(r.paused, m)
+				m.Kill()
+			}
+		}
+		for _, m := range r.c.Members() {
+			m.Launch()
+		}
+	case 4:
+		r.note("%s is paused", m.Name)
+		m.Pause()
+		r.paused[m] = true
+	case 5:
+		delay := r.upTo(min(15*r.pace.heartbeat, time.Second))
+		r.note("every sync and commit of %s takes %v", m.Name, delay)
+		m.SlowDisk(delay)
+	case 6:
+		r.note("the disk of %s is full", m.Name)
+		m.FillDisk()
+	case 7:
+		r.note("the disk of %s is full, and it loses its power and starts again", m.Name)
+		m.FillDisk()
+		m.Kill()
+		m.Launch()
+	default:
+		r.networkFault(m, other)
+	}
+}
+
+func (r *run) networkFault(m, other *cluster.Member) {
+	switch r.rng.IntN(8) {
+	case 0:
+		r.note("%s is cut off from the others", m.Name)
+		r.c.Partition(m)
+	case 1:
+		r.note("no member can reach another")
+		for _, m := range r.c.Members() {
+			r.c.Partition(m)
+		}
+	case 2:
+		r.note("%s and %s cannot reach each other", m.Name, other.Name)
+		r.c.Mute(m, other)
+		r.c.Mute(other, m)
+	case 3:
+		r.note("%s cannot send to %s", m.Name, other.Name)
+		r.c.Mute(m, other)
+	case 4:
+		r.note("%s cannot send to any member", m.Name)
+		for _, other := range r.without(m) {
+			r.c.Mute(m, other)
+		}
+	case 5:
+		most := min(10*r.pace.heartbeat, 2*time.Second)
+		r.note("the link between %s and %s is slow", m.Name, other.Name)
+		r.c.SlowLink(m, other, r.upTo(most), r.upTo(most/2))
+	case 6:
+		r.note("%s and %s lose their connections", m.Name, other.Name)
+		r.c.LoseMessages(m, other)
+	case 7:
+		r.note("%s loses all connections, including those of clients", m.Name)
+		r.c.Network().Crash(m.Host)
+	}
+}
+
+// without returns all members except m.
+func (r *run) without(m *cluster.Member) []*cluster.Member {
+	return slices.DeleteFunc(r.c.Members(), func(other *cluster.Member) bool { return other == m })
+}
+
+// maintain runs a random maintenance operation. A fault may be active, so most of them may fail. Only their effect on
+// clients is checked.
+func (r *run) maintain(m, other *cluster.Member) {
+	if !m.Running() || r.paused[m] {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
+	defer cancel()
+	switch client := m.Client(); r.rng.IntN(10) {
+	case 0:
+		_, err := client.Defragment(ctx, m.ClientURL())
+		r.note("defragment %s: %v", m.Name, err)
+	case 1:
+		stream, err := client.Snapshot(ctx)
+		if err == nil {
+			_, err = io.Copy(io.Discard, stream)
+			stream.Close()
+		}
+		r.note("save a snapshot of %s: %v", m.Name, err)
+	case 2:
+		if other.Running() {
+			_, err := client.MoveLeader(ctx, other.Server().ID())
+			r.note("move leadership from %s to %s: %v", m.Name, other.Name, err)
+		}
+	case 3:
+		added, err := client.MemberAddAsLearner(ctx, []string{"http://127.0.2.1:2380"})
+		if err == nil {
+			_, err = client.MemberRemove(ctx, added.Member.ID)
+		}
+		r.note("add and remove a learner that never starts, through %s: %v", m.Name, err)
+	case 4:
+		r.quiet()
+		r.fill(m)
+	case 5:
+		r.quiet()
+		r.defragmentAll()
+	default:
+		if rev := r.load.Watched() - r.rng.Int64N(50); rev >= 2 {
+			r.note("compact at %d", rev)
+			r.load.Compact(r.rng.IntN(len(r.load.targets)), rev)
+		}
+	}
+}
+
+// defragmentAll asks all members to defragment at the same time. They must take turns: at most one may be under
+// maintenance.
+func (r *run) defragmentAll() {
+	r.t.Helper()
+	r.note("defragment all members")
+	var asked sync.WaitGroup
+	for _, m := range r.up() {
+		client := m.Client()
+		asked.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
+			defer cancel()
+			_, _ = client.Defragment(ctx, m.ClientURL()) // may fail, because leadership may move meanwhile
+		})
+	}
+	all := make(chan struct{})
+	go func() { asked.Wait(); close(all) }()
+	look := time.NewTicker(time.Millisecond)
+	defer look.Stop()
+	for {
+		var at []string
+		for _, m := range r.up() {
+			if m.UnderMaintenance() {
+				at = append(at, m.Name)
+			}
+		}
+		if len(at) > 1 {
+			r.t.Errorf("members under maintenance at the same time: %v", at)
+		}
+		select {
+		case <-look.C:
+		case <-all:
+			return
+		}
+	}
+}
+
+// fill makes a member exceed its quota, checks that all members refuse writes, and restores the quota.
+func (r *run) fill(m *cluster.Member) {
+	r.t.Helper()
+	r.note("%s exceeds its quota", m.Name)
+	m.SetQuota(1 << 10)
+	for _, through := range append([]*cluster.Member{m}, r.without(m)...) {
+		if _, err := through.Client().Put(r.t.Context(), "filler", "x"); !errors.Is(err, rpctypes.ErrNoSpace) {
+			r.t.Fatalf("%s exceeds its quota, but a write through %s returns %v", m.Name, through.Name, err)
+		}
+		r.c.WaitAlarm(pb.AlarmType_NOSPACE)
+	}
+	m.SetQuota(0)
+	r.quiet()
+	r.c.WaitRevision(m.Server().Revision() + 1) // the load can write again
+}
+
+// changeMembership removes m, or adds a member.
+func (r *run) changeMembership(m *cluster.Member) {
+	r.t.Helper()
+	r.removeLearners()
+	if n := len(r.c.Members()); n > 3 || n == 3 && r.rng.IntN(2) == 0 {
+		r.note("%s is removed", m.Name)
+		r.load.use(r.without(m))
+		if r.c.Leader() == m {
+			r.c.MoveLeader(r.c.Follower())
+		}
+		r.c.RemoveMember(m)
+		return
+	}
+	learner := r.rng.IntN(2) == 0
+	r.note("a member is added; as a learner: %v", learner)
+	added := r.c.AddMember(learner)
+	if learner {
+		r.c.WaitApplied()
+		added.Promote()
+	}
+	r.load.use(r.c.Members())
+}
+
+// removeLearners removes the learner that maintain may have left behind during a fault.
+func (r *run) removeLearners() {
+	r.t.Helper()
+	client := r.c.Leader().Client()
+	list, err := client.MemberList(r.t.Context())
+	for _, member := range (*pb.MemberListResponse)(list).GetMembers() {
+		if member.IsLearner {
+			_, err = client.MemberRemove(r.t.Context(), member.ID)
+		}
+	}
+	if err != nil {
+		r.t.Fatalf("removing learners: %v", err)
+	}
+	r.c.WaitApplied()
+}
