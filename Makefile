@@ -24,7 +24,7 @@ LONG_RACE := $(addprefix ./tests/,maintenance returning)
 LESS_WITH_RACE := ./backend ./mvcc/... ./raftnode ./server/gateway
 # Packages that are tested only with ALL=1. They start hundreds of processes, simulate days, or need other programs, such as etcd, Spin and
 # Prometheus' query engine. Together, they take longer than all others.
-ONLY_WITH_ALL := /(cmd/upkeep/learn|packaging/monitoring|tests/(adoption|bench|clients|compat|console|day|e2e|e2e/(badinput|flags|gateway|local|metrics|steps|tls)|exercises|install|kubernetes|languages|machines|membership|mixed|models|overload|returning|smoke|soak|year))$$
+ONLY_WITH_ALL := /(cmd/upkeep/learn|packaging/monitoring|tests/(adoption|bench|clients|compat|console|day|e2e|e2e/(badinput|flags|gateway|local|manual|metrics|steps|tls)|exercises|install|kubernetes|languages|machines|membership|mixed|models|overload|returning|smoke|soak|year))$$
 # Tests that run in `make lint` instead.
 TESTED_BY_LINT := ./tests/systems
 LEFT_OUT = $(TESTED_BY_LINT:.%=%)$$$(if $(ALL),,|$(ONLY_WITH_ALL))
