@@ -21,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -42,7 +43,7 @@ func startBucket(t *testing.T) string {
 		_ = cmd.Process.Kill() // the server may have ended already
 		_ = cmd.Wait()
 	})
-	eventually(t, "the S3 server", func() bool {
+	wait.Until(t, "the S3 server", func() bool {
 		conn, err := net.Dial("tcp", address)
 		if err == nil {
 			conn.Close()
@@ -94,7 +95,7 @@ func (b bucketTest) waitBackups(what string, done func(full, incremental []*upke
 	b.Helper()
 	client := upkeeppb.NewUpkeepClient(b.c.Members[1].Client().ActiveConnection())
 	last := time.Time{}
-	eventually(b.T, what, func() bool {
+	wait.Until(b.T, what, func() bool {
 		settle := int64(0)
 		if time.Since(last) > time.Second {
 			last = time.Now()
@@ -125,7 +126,7 @@ func (b bucketTest) quiet() []*upkeeppb.Backup {
 		Backup: &schedulepb.BackupPolicy{Destination: b.location + "&credentials=iam"},
 	}})
 	check(b, err)
-	eventually(b.T, "the last backup", func() bool {
+	wait.Until(b.T, "the last backup", func() bool {
 		status, err := client.Status(b.Context(), &upkeeppb.StatusRequest{})
 		check(b, err)
 		return status.Open == nil

@@ -2,11 +2,12 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -19,21 +20,15 @@ func TestLimits(t *testing.T) {
 	ctl, other := tool{t, path, c.Members[0].ClientURL}, tool{t, path, c.Members[1].ClientURL}
 	shows := func(texts ...string) {
 		t.Helper()
-		for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		wait.ForSuccess(t, "the limits", func() error {
 			list := strings.Join(strings.Fields(ctl.run("limit")), " ")
-			missing := ""
 			for _, text := range texts {
 				if !strings.Contains(list, text) {
-					missing = text
+					return fmt.Errorf("`upkeepctl limit` does not show %q:\n%s", text, list)
 				}
 			}
-			if missing == "" {
-				return
-			}
-			if time.Now().After(deadline) {
-				t.Fatalf("`upkeepctl limit` does not show %q:\n%s", missing, list)
-			}
-		}
+			return nil
+		})
 	}
 
 	ctl.run("put", "/registry/pods/ci/a", "1")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -36,11 +37,7 @@ func TestMemberFromThePast(t *testing.T) {
 	// After its start, member 1 publishes how far its log reaches. This adds an entry to the log, so member 1 publishes
 	// the new end, too. Wait until member 0 has received both, because only the second one is beyond the end of the
 	// copy.
-	for deadline := time.Now().Add(patience); applied(t, c.Members[0]) < before+2; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the member has not published the end of its log")
-		}
-	}
+	wait.Until(t, "the member publishes the end of its log", func() bool { return applied(t, c.Members[0]) >= before+2 })
 	c.Members[0].Stop()
 	put(t, c.Members[2].Client(), "acknowledged", "1")
 	c.Members[1].Stop()

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,63 +13,17 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// load increments several counters, each with its own client.
-type load struct {
-	c       *cluster.Cluster
-	cancel  context.CancelFunc
-	writers sync.WaitGroup
-	acked   [4]atomic.Int64
-}
-
-func startLoad(c *cluster.Cluster, t *testing.T) *load {
-	l := &load{c: c}
-	ctx, cancel := context.WithCancel(context.Background())
-	l.cancel = cancel
-	members := c.Members()
-	for i := range l.acked {
-		cli := members[i%len(members)].NewClient()
-		l.writers.Go(func() {
-			for n := int64(1); ctx.Err() == nil; n++ {
-				once, done := context.WithTimeout(ctx, 20*time.Second)
-				_, err := cli.Put(once, fmt.Sprint("load", i), fmt.Sprint(n))
-				done()
-				if err == nil {
-					l.acked[i].Store(n)
-				}
-				time.Sleep(25 * time.Millisecond)
-			}
-		})
+// startLoad starts writers on all members.
+func startLoad(c *cluster.Cluster, t *testing.T) *writes.Counters {
+	var clients []*clientv3.Client
+	for _, m := range c.Members() {
+		clients = append(clients, m.NewClient())
 	}
-	return l
-}
-
-// stop ends the load and checks that every member has all acknowledged values.
-func (l *load) stop(t *testing.T) {
-	t.Helper()
-	l.cancel()
-	l.writers.Wait()
-	l.c.WaitApplied()
-	for _, m := range l.c.Members() {
-		if !m.Running() {
-			continue
-		}
-		for i := range l.acked {
-			resp, err := m.Client().Get(t.Context(), fmt.Sprint("load", i))
-			if err != nil {
-				t.Fatal(err)
-			}
-			var got int64
-			if len(resp.Kvs) > 0 {
-				fmt.Sscan(string(resp.Kvs[0].Value), &got)
-			}
-			if want := l.acked[i].Load(); got < want {
-				t.Errorf("%s: writer %d: the value %d was acknowledged, but the member has %d", m.Name, i, want, got)
-			}
-		}
-	}
+	return writes.StartCounters(t, 4, 25*time.Millisecond, clients...)
 }
 
 func sameHashes(t *testing.T, c *cluster.Cluster) {
@@ -114,7 +66,7 @@ func TestRebuild(t *testing.T) {
 				}
 				m.DamageValue("precious-7.")
 				before := m.Server()
-				watched := m.Watch(&pb.WatchCreateRequest{Key: []byte("load0")})
+				watched := m.Watch(&pb.WatchCreateRequest{Key: []byte(writes.Key(0))})
 				l := startLoad(c, t)
 				time.Sleep(time.Second)
 
@@ -127,12 +79,15 @@ func TestRebuild(t *testing.T) {
 					t.Errorf("%+v", result)
 				}
 				time.Sleep(time.Second)
-				l.stop(t)
+				l.Stop()
+				for _, m := range c.Members() {
+					l.Check(m.Name, m.Client())
+				}
 				if m.Server() != before {
 					t.Error("the member has restarted")
 				}
 				sameHashes(t, c)
-				last := l.acked[0].Load()
+				last := l.Last(0)
 				next := int64(1)
 				for next <= last {
 					resp, err := watched.Next()

@@ -66,8 +66,7 @@ func TestOnlineRestore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.cancel()
-		l.writers.Wait()
+		l.Stop()
 		if result.Revision <= before || result.Members != 3 || result.Hash == 0 {
 			t.Errorf("%+v", result)
 		}

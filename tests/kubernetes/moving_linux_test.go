@@ -10,6 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -18,7 +19,7 @@ import (
 func (r *release) claim(name string) (dir string) {
 	r.create(r.t, "/api/v1/namespaces/"+r.namespace+"/persistentvolumeclaims",
 		`{"metadata": {"name": %q}, "spec": {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}}`, name)
-	eventually(r.t, "the claim exists", func() error {
+	wait.ForSuccess(r.t, "the claim exists", func() error {
 		c, found := r.claims.get(r.namespace, name)
 		if !found {
 			return os.ErrNotExist

@@ -17,6 +17,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
 	"github.com/upkeep-kv/upkeep/tests/internal/netns"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -100,7 +101,7 @@ func (p *plane) startAPIServer() {
 		"--service-account-key-file="+serving.KeyFile, "--service-account-signing-key-file="+serving.KeyFile,
 		// Each scenario has nodes of its own. They send no heartbeats, so nothing would remove the taint of a new node.
 		"--enable-admission-plugins=PodNodeSelector", "--disable-admission-plugins=TaintNodesByCondition")
-	eventually(t, "the API server is ready", func() error { return p.call(t.Context(), http.MethodGet, "/readyz", nil, nil) })
+	wait.ForSuccess(t, "the API server is ready", func() error { return p.call(t.Context(), http.MethodGet, "/readyz", nil, nil) })
 }
 
 // kubeconfig writes a configuration of the administrator for a namespace, and returns its path.
@@ -141,20 +142,6 @@ func (p *plane) define(name string) {
 	p.create(p.t, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", `{"metadata": {"name": "%s.%s"}, "spec": {
 		"group": %[2]q, "scope": "Namespaced", "names": {"kind": %[3]q, "plural": %[1]q}, "versions": [{"name": "v1", "served": true, "storage": true,
 		"schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}}]}}`, plural, group, kind)
-}
-
-// eventually waits until a check returns no error.
-func eventually(t *testing.T, goal string, check func() error) {
-	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(500 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("it takes too long until %s: %v", goal, err)
-		}
-	}
 }
 
 // tail returns the last lines of a file.

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -178,7 +179,7 @@ func (r *release) write() *writes.Writer {
 func (r *release) has(n int) (cluster uint64) {
 	r.t.Helper()
 	began := time.Now()
-	eventually(r.t, fmt.Sprint(n, " pods are ready and vote"), func() (err error) {
+	wait.ForSuccess(r.t, fmt.Sprint(n, " pods are ready and vote"), func() (err error) {
 		cluster, err = r.check(n)
 		return err
 	})
@@ -270,7 +271,7 @@ func (r *release) deleteAll(withVolumes bool, pods ...int) {
 // replaced waits until a pod has a successor.
 func (r *release) replaced(n int, old *pod) {
 	r.t.Helper()
-	eventually(r.t, r.podName(n)+" is replaced", func() error {
+	wait.ForSuccess(r.t, r.podName(n)+" is replaced", func() error {
 		if r.pod(n) == old {
 			return errors.New("it has no successor")
 		}
@@ -281,7 +282,7 @@ func (r *release) replaced(n int, old *pod) {
 // leader returns the number of the pod that leads.
 func (r *release) leader(pods int) (n int) {
 	r.t.Helper()
-	eventually(r.t, "a pod leads", func() error {
+	wait.ForSuccess(r.t, "a pod leads", func() error {
 		n = (n + 1) % pods
 		return r.with(r.podHost(n), func(ctx context.Context, c *clientv3.Client) error {
 			status, err := c.Status(ctx, c.Endpoints()[0])

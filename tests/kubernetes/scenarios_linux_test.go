@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 )
 
 // TestScenarios runs all scenarios in one Kubernetes cluster, which takes long to start. Each has a namespace with its name.
@@ -105,7 +107,7 @@ func (r *release) loseNode() {
 	w.Continues()
 	// While one member is missing, the disruption budget protects the others. The controller of nodes, which is off, would mark the pod.
 	must(r.t, r.call(r.t.Context(), http.MethodPatch, old.path()+"/status", []byte(`{"status": {"conditions": [{"type": "Ready", "status": "False"}]}}`), nil))
-	eventually(r.t, "an eviction is refused", func() error {
+	wait.ForSuccess(r.t, "an eviction is refused", func() error {
 		other := r.pod((n + 1) % 3)
 		err := r.call(r.t.Context(), http.MethodPost, other.path()+"/eviction?dryRun=All",
 			fmt.Appendf(nil, `{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": %q}}`, other.Metadata.Name), nil)
@@ -210,7 +212,7 @@ func (r *release) foundSecondCluster() {
 // logs waits until the log of a pod contains a text.
 func (r *release) logs(n int, text string) {
 	r.t.Helper()
-	eventually(r.t, fmt.Sprintf("%s logs %q", r.podName(n), text), func() error {
+	wait.ForSuccess(r.t, fmt.Sprintf("%s logs %q", r.podName(n), text), func() error {
 		if !strings.Contains(tail(r.pod(n).log(), 1000), text) {
 			return errors.New("it does not")
 		}
@@ -247,7 +249,7 @@ func (r *release) restartAll() {
 		r.kubelet.power(r.pod(i).Spec.NodeName, false)
 	}
 	before := r.pod(0).sandbox.Load()
-	eventually(r.t, "all pods have ended", func() error {
+	wait.ForSuccess(r.t, "all pods have ended", func() error {
 		if r.pod(0).sandbox.Load() != nil || r.pod(1).sandbox.Load() != nil || r.pod(2).sandbox.Load() != nil {
 			return errors.New("one still runs")
 		}
@@ -269,7 +271,7 @@ func (r *release) restartAll() {
 // isAliveButNotReady waits until a pod passes its liveness probe, and checks that it does not pass its readiness probe.
 func (r *release) isAliveButNotReady(n int) {
 	r.t.Helper()
-	eventually(r.t, r.podName(n)+" is alive", func() error {
+	wait.ForSuccess(r.t, r.podName(n)+" is alive", func() error {
 		if !r.passes(n, r.pod(n).Spec.Containers[0].LivenessProbe) {
 			return errors.New("its probe fails")
 		}

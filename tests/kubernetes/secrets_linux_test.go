@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 )
 
 // rotateSecrets replaces the certificates and a password of a running cluster.
@@ -35,7 +36,7 @@ func (r *release) rotateSecrets() {
 
 	r.deploy(fmt.Sprintf(values, "second"))
 	shop.password = "second"
-	eventually(r.t, "the new password is valid", func() error { return shop.put("/shop/b") })
+	wait.ForSuccess(r.t, "the new password is valid", func() error { return shop.put("/shop/b") })
 	shop.password = "first"
 	if err := shop.put("/shop/c"); !errors.Is(err, rpctypes.ErrAuthFailed) {
 		r.t.Errorf("a put with the old password: %v", err)

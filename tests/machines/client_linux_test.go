@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 )
 
@@ -32,7 +33,7 @@ func (n *network) client() *clientv3.Client {
 // call repeats a call to the cluster until it succeeds. Each attempt has a new client, because the machines may have got other addresses.
 func (n *network) call(what string, do func(context.Context, *clientv3.Client) error) {
 	n.t.Helper()
-	n.eventually(what, func() bool {
+	wait.Until(n.t, what, func() bool {
 		client := n.client()
 		defer client.Close()
 		ctx, cancel := context.WithTimeout(n.t.Context(), callTimeout)

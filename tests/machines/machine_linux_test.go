@@ -6,9 +6,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/netns"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -89,7 +89,7 @@ func (m *machine) log() string {
 func (m *machine) says(texts ...string) {
 	m.network.t.Helper()
 	for _, text := range texts {
-		m.network.eventually(fmt.Sprintf("%s prints %q", m.Name, text), func() bool { return strings.Contains(m.log(), text) })
+		wait.Until(m.network.t, fmt.Sprintf("%s prints %q", m.Name, text), func() bool { return strings.Contains(m.log(), text) })
 	}
 }
 
@@ -128,7 +128,7 @@ func (m *machine) ctl(args ...string) string {
 // whenHealthy is like ctl, but waits until the members have been connected for the 5 s that a change of the members requires.
 func (m *machine) whenHealthy(args ...string) {
 	m.network.t.Helper()
-	m.network.eventually("upkeepctl "+strings.Join(args, " ")+" succeeds", func() bool {
+	wait.Until(m.network.t, "upkeepctl "+strings.Join(args, " ")+" succeeds", func() bool {
 		out, err := m.try(args...)
 		if err != nil && !strings.Contains(out, "the members must have been connected for 5 seconds; try again") {
 			m.network.t.Fatalf("%v\n%s", err, out)
@@ -144,17 +144,4 @@ func (m *machine) try(args ...string) (string, error) {
 	var err error
 	m.space.Inside(func() { out, err = cmd.CombinedOutput() })
 	return string(out), err
-}
-
-// patience is the timeout for everything that the machines do by themselves.
-const patience = 2 * time.Minute
-
-// eventually waits until a condition is true.
-func (n *network) eventually(what string, condition func() bool) {
-	n.t.Helper()
-	for end := time.Now().Add(patience); !condition(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			n.t.Fatalf("it takes too long until %s", what)
-		}
-	}
 }

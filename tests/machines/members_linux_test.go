@@ -11,6 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 )
 
 // running returns a network in which m1, m2 and m3 run as a cluster.
@@ -48,7 +50,7 @@ func (n *network) has(voters, learners string) {
 			n.t.Logf("the cluster has %s", got)
 		}
 	}()
-	n.eventually("the cluster has "+want, func() bool {
+	wait.Until(n.t, "the cluster has "+want, func() bool {
 		byRole := map[bool][]string{}
 		for name, one := range n.members() {
 			byRole[one.IsLearner] = append(byRole[one.IsLearner], name)
@@ -104,7 +106,7 @@ func TestNewAddressWithoutNames(t *testing.T) {
 	} {
 		address := fmt.Sprint(subnet, 12+i)
 		change(address)
-		n.eventually("the member list contains "+address, func() bool {
+		wait.Until(n.t, "the member list contains "+address, func() bool {
 			m := n.members()[subnet+"2"]
 			return slices.Equal(slices.Concat(m.PeerURLs, m.ClientURLs), []string{"http://" + address + ":2380", "http://" + address + ":2379"})
 		})
@@ -138,7 +140,7 @@ func TestOldDisk(t *testing.T) {
 	m1.losesDisk()
 	must(t, os.CopyFS(m1.disk, os.DirFS(old)))
 	m1.start(join()...)
-	n.eventually("m1 has another ID", func() bool { m := n.members()["m1"]; return m != nil && m.ID != before["m1"].ID })
+	wait.Until(n.t, "m1 has another ID", func() bool { m := n.members()["m1"]; return m != nil && m.ID != before["m1"].ID })
 	n.has("m1 m2 m3", "")
 	w.Stop()
 }
@@ -168,7 +170,7 @@ func TestLostVoterWithoutStandby(t *testing.T) {
 	w := n.write()
 	m1.impatient()
 	m3.Kill()
-	n.eventually("the status says what to do", func() bool {
+	wait.Until(n.t, "the status says what to do", func() bool {
 		status := strings.Join(strings.Fields(m1.ctl("maintenance", "status")), " ") // without line breaks
 		return strings.Contains(status, "there is no standby: start another member with --join")
 	})
@@ -187,7 +189,7 @@ func TestWantedSize(t *testing.T) {
 	m1.ctl("maintenance", "policy", "set", "--voters", "5")
 	n.has("m1 m2 m3 m4 m5", "")
 	m1.ctl("maintenance", "policy", "set", "--voters", "3")
-	n.eventually("three of the members vote", func() bool {
+	wait.Until(n.t, "three of the members vote", func() bool {
 		voters, learners := 0, 0
 		for _, m := range n.members() {
 			if m.IsLearner {

@@ -7,6 +7,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -61,7 +62,7 @@ func lead(t *testing.T, c *proc.Cluster, to *proc.Member) {
 // endpoints of the client with that of a single member.
 func leadBy(t *testing.T, client *clientv3.Client, c *proc.Cluster, to *proc.Member) {
 	t.Helper()
-	wait(t, to.Name+" is the leader", func() bool {
+	wait.Until(t, to.Name+" is the leader", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		own, err := client.Status(ctx, to.ClientURL)

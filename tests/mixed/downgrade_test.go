@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -40,7 +41,7 @@ func TestDowngradeToOlderEtcd(t *testing.T) {
 					t.Fatalf("downgrade %s: %v\n%s", step, err, out)
 				}
 				if version, ok := strings.CutPrefix(step, "enable "); ok {
-					wait(t, "version "+version, func() bool {
+					wait.Until(t, "version "+version, func() bool {
 						at, err := clusterVersion(t.Context(), c.Members[1])
 						return err == nil && at == version+".0"
 					})
@@ -52,7 +53,7 @@ func TestDowngradeToOlderEtcd(t *testing.T) {
 				change(m, older)
 				w.check(m.Name + " is etcd's")
 			}
-			wait(t, "the end of the downgrade", func() bool {
+			wait.Until(t, "the end of the downgrade", func() bool {
 				_, err := c.Client().Downgrade(context.Background(), clientv3.DowngradeValidate, to.next)
 				return err == nil
 			})

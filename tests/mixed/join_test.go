@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -56,7 +57,7 @@ func join(t *testing.T, c *proc.Cluster, program, name string, learner bool) *pr
 		"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state=existing")
 	m.Launch()
 	if learner { // a learner serves no linearizable reads
-		wait(t, name+" is promoted", func() bool {
+		wait.Until(t, name+" is promoted", func() bool {
 			once, cancel := context.WithTimeout(ctx, 5*time.Second)
 			defer cancel()
 			_, err := client.MemberPromote(once, added.Member.ID)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -40,7 +41,7 @@ func TestLimitsRest(t *testing.T) {
 	}
 	refuses := func(m *proc.Member) {
 		t.Helper()
-		wait(t, m.Name+" enforces the limit", func() bool {
+		wait.Until(t, m.Name+" enforces the limit", func() bool {
 			said := limit(m)
 			return strings.Contains(said, "of 1") && !strings.Contains(said, "not enforced") && !strings.Contains(said, "*")
 		})
@@ -51,7 +52,7 @@ func TestLimitsRest(t *testing.T) {
 	refuses(first)
 
 	theirs := join(t, c, etcd, "theirs", false)
-	wait(t, "the limits rest", func() bool { return strings.Contains(limit(first), "not enforced") })
+	wait.Until(t, "the limits rest", func() bool { return strings.Contains(limit(first), "not enforced") })
 	for _, m := range c.Members {
 		if err := put(m, "ci/by/"+m.Name); err != nil {
 			t.Errorf("%s: %v", m.Name, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -41,7 +42,7 @@ func fragment(t *testing.T, c *proc.Cluster) {
 		t.Fatal(err)
 	}
 	for _, m := range c.Members {
-		wait(t, m.Name+" has free space in its file", func() bool {
+		wait.Until(t, m.Name+" has free space in its file", func() bool {
 			// The pages that a commit frees become available only after the next commit. This put causes one.
 			_, err := c.Client().Put(ctx, "big", "")
 			return err == nil && sizes(t, m).free > 2<<20
@@ -95,7 +96,7 @@ func TestMixedClusterIsDefragmented(t *testing.T) {
 			}
 			leader := c.Members[0]
 			lead(t, c, leader)
-			wait(t, "the leader is defragmented", func() bool { return sizes(t, leader).file < 1<<20 })
+			wait.Until(t, "the leader is defragmented", func() bool { return sizes(t, leader).file < 1<<20 })
 			for _, m := range c.Members {
 				if now := sizes(t, m); now.file > 1<<20 {
 					t.Errorf("%s was not defragmented before the leader: it has %d bytes free of %d", m.Name, now.free, now.file)
@@ -103,7 +104,7 @@ func TestMixedClusterIsDefragmented(t *testing.T) {
 			}
 			w.check("at the end")
 			for _, m := range c.Members[:ours] {
-				wait(t, m.Name+" tells of all tasks", func() bool { return len(tasks(t, m)) == 3 })
+				wait.Until(t, m.Name+" tells of all tasks", func() bool { return len(tasks(t, m)) == 3 })
 			}
 		})
 	}
@@ -136,7 +137,7 @@ func TestMixedClusterRecoversFromNoSpace(t *testing.T) {
 	if !errors.Is(full, rpctypes.ErrNoSpace) {
 		t.Fatalf("200 writes of 64 KiB ended with the error %v, want an exceeded quota", full)
 	}
-	wait(t, "writes are accepted", func() bool { return put() == nil })
+	wait.Until(t, "writes are accepted", func() bool { return put() == nil })
 	done := tasks(t, leader)
 	if len(done) != 5 || done[0].Kind != schedulepb.Kind_COMPACT || done[4].Kind != schedulepb.Kind_RECOVER {
 		t.Errorf("unexpected tasks: %v", done)
@@ -158,7 +159,7 @@ func TestUnusableClientURL(t *testing.T) {
 	change(leader, proc.Build(t, "upkeep"))
 	lead(t, c, leader)
 	maintenance, said := maintainer(t), ""
-	wait(t, "the reason", func() bool {
+	wait.Until(t, "the reason", func() bool {
 		said = maintenance(leader, "status")
 		return strings.Contains(said, "not now: m1 cannot be maintained through its client URL (http://")
 	})

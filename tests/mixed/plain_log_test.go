@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -30,7 +31,7 @@ func TestPlainLogByCommand(t *testing.T) {
 	w.check("m0 is Upkeep's again")
 	maintenance(theirs, "status", "has only what etcd can apply since")
 	maintenance(c.Members[0], "plain-log off", "may have entries that etcd does not know")
-	wait(t, "the event", func() bool { return strings.Contains(maintenance(c.Members[1], "history"), "log own") })
+	wait.Until(t, "the event", func() bool { return strings.Contains(maintenance(c.Members[1], "history"), "log own") })
 	maintenance(c.Members[1], "status", "may have entries that etcd does not know since")
 	w.check("at the end")
 }

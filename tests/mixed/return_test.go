@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -47,7 +48,7 @@ func waitOutput(t *testing.T, m *proc.Member, text string) {
 	if *onlyEtcds {
 		return
 	}
-	wait(t, m.Name+" logs: "+text, func() bool { return strings.Contains(m.Output(), text) })
+	wait.Until(t, m.Name+" logs: "+text, func() bool { return strings.Contains(m.Output(), text) })
 }
 
 // TestEtcdJoinsOwnLog adds a member of etcd to an Upkeep cluster whose log has entries that etcd does not understand.

@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -47,7 +48,7 @@ func TestSecureMixedClusterIsMaintained(t *testing.T) {
 			defer root.Close()
 			leadBy(t, root, c, leader)
 			for _, m := range c.Members {
-				wait(t, m.Name+" is defragmented", func() bool {
+				wait.Until(t, m.Name+" is defragmented", func() bool {
 					s, err := root.Status(t.Context(), m.ClientURL)
 					return err == nil && s.DbSize < 1<<20
 				})

@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -58,7 +59,7 @@ func TestVersions(t *testing.T) {
 		atVersion(t, c, end.version)
 		become(end.program)
 		lead(t, c, end.leader) // completes the downgrade
-		wait(t, "the downgrade to "+end.version+" is complete", func() bool { return !downgrading(t, ours) })
+		wait.Until(t, "the downgrade to "+end.version+" is complete", func() bool { return !downgrading(t, ours) })
 		atVersion(t, c, end.version)
 		w.check("etcd is downgraded to " + end.version)
 	}
@@ -76,7 +77,7 @@ func atVersion(t *testing.T, c *proc.Cluster, version string) {
 				t.Logf("%s: %s", m.Name, last)
 			}
 		}()
-		wait(t, m.Name+" is in a cluster of "+version, func() bool {
+		wait.Until(t, m.Name+" is in a cluster of "+version, func() bool {
 			status, err := client.Status(ctx, m.ClientURL)
 			if err != nil {
 				return false

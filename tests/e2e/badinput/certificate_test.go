@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -232,7 +233,7 @@ func TestHalfOpenHandshakes(t *testing.T) {
 			t.Fatal("a connection with an unfinished handshake was not closed")
 		}
 	}
-	eventually(t, "the connections to be given back", func() bool { return files() < idle+50 })
+	wait.Until(t, "the connections to be given back", func() bool { return files() < idle+50 })
 	waitOutput(t, f.Member, "rejected connection.*(deadline exceeded|i/o timeout)")
 	noPanic(t, f.Output())
 }

@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -113,7 +114,7 @@ func idOf(t *testing.T, client *clientv3.Client, name string) uint64 {
 func leader(t *testing.T, c *proc.Cluster) *proc.Member {
 	t.Helper()
 	var lead *proc.Member
-	eventually(t, "a leader", func() bool {
+	wait.Until(t, "a leader", func() bool {
 		for _, m := range c.Members {
 			status, err := m.Client().Status(t.Context(), m.ClientURL)
 			if err == nil && status.Leader == status.Header.MemberId {
@@ -140,7 +141,7 @@ func follower(t *testing.T, c *proc.Cluster) *proc.Member {
 // waitLevel waits until all members have the same revision.
 func waitLevel(t *testing.T, c *proc.Cluster) {
 	t.Helper()
-	eventually(t, "all members to have the same revision", func() bool {
+	wait.Until(t, "all members to have the same revision", func() bool {
 		revisions := map[int64]bool{}
 		for _, m := range c.Members {
 			status, err := m.Client().Status(t.Context(), m.ClientURL)

@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -97,7 +98,7 @@ func (p killedMember) start(t *testing.T) (m *proc.Member, serves bool) {
 	m = proc.Prepare(t, upkeep(t), "m0", p.dir, p.peerURL)
 	m.Launch()
 	exited := m.Exited()
-	eventually(t, "the member to serve or to end", func() bool {
+	wait.Until(t, "the member to serve or to end", func() bool {
 		select {
 		case <-exited:
 			return true
@@ -453,7 +454,7 @@ func TestSnapshotRecords(t *testing.T) {
 		put(t, m.Client(), fmt.Sprintf("key-%03d", i), strings.Repeat("v", 100+i))
 	}
 	snaps := filepath.Join(p.dir, "member", "snap", "*.snap")
-	eventually(t, "a raft snapshot", func() bool {
+	wait.Until(t, "a raft snapshot", func() bool {
 		found, _ := filepath.Glob(snaps)
 		return len(found) > 0 && strings.Contains(m.Output(), "saved snapshot")
 	})

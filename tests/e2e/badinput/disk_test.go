@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -228,7 +229,7 @@ func TestFullDiskOfLog(t *testing.T) {
 // takesWrites waits until the member has detected the free space, has disarmed the alarm, and accepts writes.
 func takesWrites(t *testing.T, client *clientv3.Client) {
 	t.Helper()
-	eventually(t, "writes to be accepted", func() bool {
+	wait.Until(t, "writes to be accepted", func() bool {
 		_, err := client.Put(t.Context(), "after", "1")
 		return err == nil
 	})
@@ -259,13 +260,13 @@ func TestSmallDisk(t *testing.T) {
 		mustMatch(t, m.Output(), `the disk is nearly full; raising alarm.*"path":"[^"]*/disk/data/member/snap","free-bytes":\d+,"needed-bytes":\d+`)
 		filler := disk.leave(t, 7<<20) // so little free space that the member refuses writes
 		status := ended{}
-		eventually(t, "the member to measure the free space", func() bool {
+		wait.Until(t, "the member to measure the free space", func() bool {
 			status = run(t, upkeepctl(t), "--endpoints", m.ClientURL, "maintenance", "status")
 			return strings.Contains(status.out, "/disk/data/")
 		})
 		status.says(t, 0, `NOSPACE is raised for m0`, `nearly\s+full`)
 		check(t, os.Remove(filler))
-		eventually(t, "the end of a task that the kill would interrupt", func() bool {
+		wait.Until(t, "the end of a task that the kill would interrupt", func() bool {
 			out := m.Output()
 			return strings.Count(out, "maintenance task started") == strings.Count(out, "maintenance task ended")
 		})
@@ -294,7 +295,7 @@ func TestFullDiskAtFirstStart(t *testing.T) {
 		m := proc.Prepare(t, upkeep(t), "m0", dir, peerURL(t), "--auto-recover-nospace")
 		m.Launch()
 		serves := false // the member serves if its first files fit on the disk
-		eventually(t, "the member to start or to end", func() bool {
+		wait.Until(t, "the member to start or to end", func() bool {
 			serves = strings.Contains(m.Output(), "ready to serve client requests")
 			select {
 			case <-m.Exited():
@@ -434,7 +435,7 @@ func TestFullDiskDuringTransfer(t *testing.T) {
 	empty := disk.fill(2 << 20)
 	lagging.Launch()
 	waitOutput(t, lagging, `failed to receive database snapshot.*no space left on device`)
-	eventually(t, "the leader to report it", func() bool {
+	wait.Until(t, "the leader to report it", func() bool {
 		return strings.Contains(c.Members[0].Output()+c.Members[1].Output(), "failed to send database snapshot")
 	})
 	empty()

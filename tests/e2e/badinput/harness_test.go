@@ -22,6 +22,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -120,23 +121,7 @@ func fails(t *testing.T, m *proc.Member, want ...string) {
 func waitOutput(t *testing.T, m *proc.Member, pattern string) {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
-	eventually(t, "output of "+m.Name+" that matches "+pattern, func() bool { return re.MatchString(m.Output()) })
-}
-
-// eventually waits until ok returns true.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("timed out after %v waiting for %s", patience, what)
-		}
-	}
+	wait.Until(t, "output of "+m.Name+" that matches "+pattern, func() bool { return re.MatchString(m.Output()) })
 }
 
 func put(t *testing.T, client *clientv3.Client, key, value string) {

@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -27,7 +28,7 @@ func TestKillDuringTransfer(t *testing.T) {
 	incoming := filepath.Join(lagging.DataDir, "member", "snap", "*.snap.db*")
 	interrupted := 0
 	arriving := func(from int64) {
-		eventually(t, "the transfer", func() bool {
+		wait.Until(t, "the transfer", func() bool {
 			found, _ := filepath.Glob(incoming)
 			for _, path := range found {
 				if info, err := os.Stat(path); err == nil && info.Size() >= from {
@@ -64,7 +65,7 @@ func TestKillDuringTransfer(t *testing.T) {
 		}
 		noPanic(t, m.Output())
 	}
-	eventually(t, "the received file to be gone", func() bool {
+	wait.Until(t, "the received file to be gone", func() bool {
 		found, _ := filepath.Glob(incoming)
 		return len(found) == 0
 	})

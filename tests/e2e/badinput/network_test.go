@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -233,7 +234,7 @@ func TestIdleCrowd(t *testing.T) {
 	if got := get(t, client, "k"); got != "x" {
 		t.Errorf("the key is %q", got)
 	}
-	eventually(t, "the connections to be given back", func() bool {
+	wait.Until(t, "the connections to be given back", func() bool {
 		files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", m.Pid()))
 		return err == nil && len(files) < 200
 	})

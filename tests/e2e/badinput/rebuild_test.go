@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -111,7 +112,7 @@ func TestRebuildFromPeers(t *testing.T) {
 	before := w.m.Arguments()
 	w.m.Append("--rebuild-from-peers")
 	w.m.Launch()
-	eventually(t, "the database of another member", func() bool {
+	wait.Until(t, "the database of another member", func() bool {
 		return strings.Contains(w.m.Output(), "received another member's database")
 	})
 	w.m.Kill()
@@ -168,7 +169,7 @@ func TestRebuildWithoutPeers(t *testing.T) {
 		overwrite(t, w.db(), 0, make([]byte, 2*4096))
 		w.m.Append("--rebuild-from-peers")
 		w.m.Launch()
-		eventually(t, "a line that says so", func() bool {
+		wait.Until(t, "a line that says so", func() bool {
 			return strings.Contains(w.m.Output(), "cannot take the database of another member yet")
 		})
 		c.Members[1].Launch() // the rebuilt member restores the majority

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -143,7 +144,7 @@ func waitHealthy(t *testing.T, address string, logs fmt.Stringer) {
 
 func waitServed(t *testing.T, client *http.Client, url string, logs fmt.Stringer) {
 	t.Helper()
-	wait(t, func() error {
+	wait.ForSuccess(t, "the member serves", func() error {
 		resp, err := client.Get(url)
 		if err != nil {
 			return err
@@ -159,7 +160,7 @@ func waitServed(t *testing.T, client *http.Client, url string, logs fmt.Stringer
 // waitStorageVersion waits until the database of a member has the version of the cluster. Members check this every 4 s.
 func waitStorageVersion(t *testing.T, address string) {
 	t.Helper()
-	wait(t, func() error {
+	wait.ForSuccess(t, "the storage version", func() error {
 		resp, err := http.Post("http://"+address+"/v3/maintenance/status", "application/json", strings.NewReader("{}"))
 		if err != nil {
 			return err
@@ -171,26 +172,6 @@ func waitStorageVersion(t *testing.T, address string) {
 		}
 		return err
 	})
-}
-
-// wait calls fn repeatedly until it succeeds.
-func wait(t *testing.T, fn func() error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), stepDeadline)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := fn()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatal(err)
-		}
-	}
 }
 
 // lockedBuffer is a buffer for concurrent use.

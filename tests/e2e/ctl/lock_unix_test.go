@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 )
 
 // TestLostLock checks that `lock` ends the command when the lock is lost, together with the processes that the command
@@ -30,7 +32,7 @@ func TestLostLock(t *testing.T) {
 		{"the key is deleted", "sleep 1000 & echo $!; wait", func(*exec.Cmd) { s.run(step{args: `del l/ --prefix`}) }},
 		{"upkeepctl is suspended until the command has ended", "sleep 0.1 & echo $!; wait", func(holder *exec.Cmd) {
 			_ = holder.Process.Signal(syscall.SIGSTOP)
-			wait(t, func() error {
+			wait.ForSuccess(t, "the end of the lock", func() error {
 				if key() != "" {
 					return errors.New("the lock does not expire")
 				}
@@ -50,7 +52,7 @@ func TestLostLock(t *testing.T) {
 		if err := holder.Wait(); !errors.As(err, &exit) || exit.ExitCode() != 1 || !strings.Contains(seen.err.String(), "the lock was lost while the command ran") {
 			t.Errorf("%s: %v, %s", c.name, err, &seen.err)
 		}
-		wait(t, func() error {
+		wait.ForSuccess(t, "the end of the command", func() error {
 			if syscall.Kill(started, 0) == nil {
 				return errors.New(c.name + ": a process of the command still runs")
 			}
@@ -70,7 +72,7 @@ func TestLostSession(t *testing.T) {
 		holder, held := startTool(t, upkeepctl, at, "\n", strings.Fields(command)...)
 		<-held.found
 		waiter, _ := startTool(t, upkeepctl, at, "\n", strings.Fields(command)...)
-		wait(t, func() error {
+		wait.ForSuccess(t, "a second key in the queue", func() error {
 			if keys := strings.Fields(s.run(step{args: `get q/ --prefix --keys-only`}).stdout); len(keys) != 2 {
 				return errors.New(command + ": nobody waits")
 			}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 )
 
 // TestMirrorRestarted checks that a mirror equals its source again after a restart, although keys were deleted at the
@@ -150,7 +152,7 @@ func mirrorUntil(t *testing.T, source *session, to addresses, flags string, done
 		_ = mirror.Process.Kill()
 		_ = mirror.Wait()
 	}()
-	wait(t, func() error {
+	wait.ForSuccess(t, "the mirror catches up", func() error {
 		if !done(printed.String()) {
 			return fmt.Errorf("make-mirror %s has not copied the last change: %s", flags, printed)
 		}

@@ -129,7 +129,7 @@ func (v *victim) everyChange(operation func() ongoing, check func(), must ...str
 		}
 	}
 	v.t.Logf("%d kills, %d kinds of steps, %d writes acknowledged; steps that did not occur again: %q", hits, len(recorded.names),
-		v.load.count.Load(), missed)
+		v.load.Count(), missed)
 	if hits < tried/2 {
 		v.t.Errorf("of %d moments, only %d occurred again; the steps are\n%s", tried, hits, strings.Join(recorded.names, "\n"))
 	}

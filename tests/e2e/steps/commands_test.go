@@ -42,8 +42,8 @@ func killCommands(t *testing.T) {
 	v := start(t, 1, 2, "--upkeep-backup-to", repository, "--upkeep-backup-full-interval=720h",
 		"--upkeep-backup-incremental-interval=720h")
 	v.maintenance(schedulepb.Kind_BACKUP, map[string]string{"backup": "full"})().finish()
-	v.load.stop()
-	v.load.check(t, v.c)
+	v.load.Stop()
+	v.checkLoad()
 	v.maintenance(schedulepb.Kind_BACKUP, map[string]string{"backup": "incremental"})().finish()
 	w := &world{
 		t: t, root: filepath.Join(filepath.Dir(t.TempDir()), "world"), program: proc.Build(t, "upkeep"),

@@ -7,10 +7,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -32,7 +30,7 @@ type victim struct {
 	c     *proc.Cluster
 	m     *proc.Member
 	watch *proc.Changes // pauses m before each change of a file
-	load  *load
+	load  *writes.Counters
 	// names replaces directories by short names.
 	names *strings.Replacer
 }
@@ -58,7 +56,7 @@ func start(t *testing.T, members, megabytes int, flags ...string) *victim {
 	if _, err := client.Delete(t.Context(), "big/", clientv3.WithRange(fmt.Sprintf("big/%04d", 8*megabytes))); err != nil {
 		t.Fatal(err)
 	}
-	v.load = startLoad(t, c)
+	v.load = writes.StartCounters(t, 4, 40*time.Millisecond, c.Client())
 	return v
 }
 
@@ -203,9 +201,9 @@ func (v *victim) waitRun(id uint64) {
 // end compares all members with the acknowledged writes and with each other, and checks their files.
 func (v *victim) end() {
 	v.t.Helper()
-	v.load.stop()
-	v.load.check(v.t, v.c)
-	sameHashes(v.t, v.c)
+	v.load.Stop()
+	v.checkLoad()
+	writes.CheckHashes(v.t, v.c)
 	for _, m := range v.c.Members {
 		m.Stop()
 		v.checkFiles(m)
@@ -247,96 +245,8 @@ func leftovers(m *proc.Member) (left []string) {
 	return left
 }
 
-// load runs a few writers. Each writer puts increasing numbers into a key of its own, and load remembers the last
-// acknowledged number of each writer.
-type load struct {
-	cancel context.CancelFunc
-	done   sync.WaitGroup
-	count  atomic.Int64
-	last   [4]atomic.Int64
-}
-
-func startLoad(t *testing.T, c *proc.Cluster) *load {
-	ctx, cancel := context.WithCancel(context.Background())
-	l := &load{cancel: cancel}
-	client := c.Client()
-	for w := range l.last {
-		l.done.Go(func() {
-			for n := int64(1); ctx.Err() == nil; n++ {
-				once, cancel := context.WithTimeout(ctx, 5*time.Second)
-				_, err := client.Put(once, fmt.Sprint("counter/", w), strconv.FormatInt(n, 10))
-				cancel()
-				if err == nil {
-					l.last[w].Store(n)
-					l.count.Add(1)
-				}
-				time.Sleep(40 * time.Millisecond)
-			}
-		})
-	}
-	t.Cleanup(l.stop)
-	return l
-}
-
-func (l *load) stop() {
-	l.cancel()
-	l.done.Wait()
-}
-
-// check compares the counters on every member with the last acknowledged numbers.
-func (l *load) check(t *testing.T, c *proc.Cluster) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	for _, m := range c.Members {
-		client := m.Client()
-		for w := range l.last {
-			want := l.last[w].Load()
-			resp, err := client.Get(ctx, fmt.Sprint("counter/", w))
-			if err != nil {
-				t.Fatalf("reading counter %d of %s: %v", w, m.Name, err)
-			}
-			got := int64(0)
-			if len(resp.Kvs) > 0 {
-				got, _ = strconv.ParseInt(string(resp.Kvs[0].Value), 10, 64)
-			}
-			if got < want {
-				t.Errorf("%s: counter %d is %d, but the value %d was acknowledged", m.Name, w, got, want)
-			}
-		}
-	}
-}
-
-// checker returns a function that checks all numbers acknowledged so far, while the writers continue.
-func (l *load) checker(v *victim) func() {
-	return func() {
-		v.t.Helper()
-		l.check(v.t, v.c)
-	}
-}
-
-// sameHashes compares the members' histories at the same revision.
-func sameHashes(t *testing.T, c *proc.Cluster) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	last, err := c.Client().Put(ctx, "last", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	hashes := map[uint32]string{}
-	for _, m := range c.Members {
-		client := m.Client()
-		if _, err := client.Get(ctx, "last"); err != nil {
-			t.Fatal(err)
-		}
-		hash, err := client.HashKV(ctx, m.ClientURL, last.Header.Revision)
-		if err != nil {
-			t.Fatal(err)
-		}
-		hashes[hash.Hash] += " " + m.Name
-	}
-	if len(hashes) != 1 {
-		t.Errorf("the members' histories differ: %v", hashes)
-	}
+// checkLoad checks all numbers acknowledged so far. The writers may still run.
+func (v *victim) checkLoad() {
+	v.t.Helper()
+	v.load.CheckAll(v.c)
 }

@@ -19,7 +19,7 @@ func killAtStart(t *testing.T) {
 	t.Parallel()
 	killStarts(t, "the first start", func(string) {}, map[string]string{})
 	v := start(t, 1, 1)
-	v.load.stop()
+	v.load.Stop()
 	want := contents(t, v.m)
 	_, hit := v.dieAt(moment{"rename data/member/snap/db.tmp.# to data/member/snap/db", 1}, v.maintenance(schedulepb.Kind_DEFRAG, nil))
 	if !hit {

@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -32,7 +33,7 @@ func TestKillAtEveryStep(t *testing.T) {
 func killAtDefrag(t *testing.T) {
 	t.Parallel()
 	v := start(t, 1, 2)
-	v.everyChange(v.maintenance(schedulepb.Kind_DEFRAG, nil), v.load.checker(v),
+	v.everyChange(v.maintenance(schedulepb.Kind_DEFRAG, nil), v.checkLoad,
 		"create data/member/snap/db.tmp.#", "write data/member/snap/db.tmp.#", "sync data/member/snap/db.tmp.#",
 		"rename data/member/snap/db.tmp.# to data/member/snap/db", "sync data/member/snap")
 	v.end()
@@ -43,7 +44,7 @@ func killAtDefrag(t *testing.T) {
 func killAtSnapshot(t *testing.T) {
 	t.Parallel()
 	v := start(t, 1, 2)
-	v.everyChange(v.snapshot, v.load.checker(v),
+	v.everyChange(v.snapshot, v.checkLoad,
 		"create data/member/snap/db.tmp.#", "write data/member/snap/db.tmp.#", "remove data/member/snap/db.tmp.#")
 	v.end()
 }
@@ -148,7 +149,7 @@ func (k *keeper) check() {
 func killAtRebuild(t *testing.T) {
 	t.Parallel()
 	v := start(t, 3, 2)
-	v.everyChange(v.maintenance(schedulepb.Kind_REBUILD, nil), v.load.checker(v))
+	v.everyChange(v.maintenance(schedulepb.Kind_REBUILD, nil), v.checkLoad)
 	v.end()
 }
 
@@ -157,12 +158,12 @@ func killAtRebuild(t *testing.T) {
 func killAtOnlineRestore(t *testing.T) {
 	t.Parallel()
 	v := start(t, 3, 1)
-	v.load.stop() // the restore removes later writes, which the load would report as lost
-	v.load.check(t, v.c)
+	v.load.Stop() // the restore removes later writes, which the load would report as lost
+	v.checkLoad()
 	v.everyChange(v.restoreOnline, func() {})
 	v.kill(v.c.Members[1])
 	v.everyChange(v.restoreOnline, func() {})
-	sameHashes(t, v.c)
+	writes.CheckHashes(t, v.c)
 	for _, m := range v.c.Members {
 		m.Stop()
 		v.checkDatabase(m)
@@ -186,7 +187,7 @@ func (v *victim) restoreOnline() ongoing {
 	finish := func() {
 		v.t.Helper()
 		<-done
-		sameHashes(v.t, v.c)
+		writes.CheckHashes(v.t, v.c)
 		got := map[string]int{}
 		for _, m := range v.c.Members {
 			got[v.marker(m)]++

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -168,7 +169,7 @@ func TestStrangePeers(t *testing.T) {
 				members = append(members, m)
 			}
 			line := regexp.MustCompile("rejected connection on peer endpoint.*" + c.want)
-			eventually(t, line.String(), func() bool { return line.MatchString(members[0].Output()) })
+			wait.Until(t, line.String(), func() bool { return line.MatchString(members[0].Output()) })
 			if out := members[0].Output(); strings.Contains(out, "ready to serve client requests") {
 				t.Errorf("the members accepted each other:\n%s", out)
 			}

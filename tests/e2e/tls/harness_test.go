@@ -91,19 +91,6 @@ func shown(t *testing.T, address string, config *tls.Config) (string, error) {
 
 func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 
-// eventually polls a condition until it holds.
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	deadline := time.After(patience)
-	for !holds() {
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-deadline:
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
-
 func matches(t *testing.T, out, want string) {
 	t.Helper()
 	if !regexp.MustCompile("(?s)" + want).MatchString(out) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -86,6 +87,6 @@ func startLocal(t *testing.T, dir string) (*exec.Cmd, *shownText) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the cluster to start", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all") })
+	wait.Until(t, "the cluster to start", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all") })
 	return cmd, out
 }

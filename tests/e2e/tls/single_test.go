@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -109,7 +110,7 @@ cipher-suites: [TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256]
 				return resp.Proto + " " + string(body), err
 			}
 			for _, port := range []int{free[1], free[2]} {
-				eventually(t, "the member to be healthy", func() bool {
+				wait.Until(t, "the member to be healthy", func() bool {
 					body, err := get(port, true, alice)
 					return err == nil && body == `HTTP/2.0 {"health":"true","reason":""}`
 				})

@@ -1,4 +1,4 @@
-// Package writes keeps writing to a cluster of real processes while a test breaks it, and checks that no acknowledged write is lost.
+// Package writes keeps writing to a cluster while a test breaks it, and checks that no acknowledged write is lost.
 package writes
 
 import (
@@ -12,13 +12,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 )
 
-const (
-	interval = 100 * time.Millisecond
-	// patience is how long the cluster may need until it answers again.
-	patience = 2 * time.Minute
-)
+const interval = 100 * time.Millisecond
 
 // Writer writes one new key after the other until it is stopped. It repeats a failed write with a new client, because the members may have got
 // other addresses.
@@ -75,11 +72,7 @@ func (w *Writer) Failed() int64 { return w.failed.Load() }
 func (w *Writer) Continues() {
 	w.t.Helper()
 	before := w.written.Load()
-	for end := time.Now().Add(patience); w.written.Load() <= before+1; time.Sleep(interval) {
-		if time.Now().After(end) {
-			w.t.Fatalf("no write was acknowledged for %v", patience)
-		}
-	}
+	wait.Until(w.t, "a further write is acknowledged", func() bool { return w.written.Load() > before+1 })
 }
 
 // Stop ends the writes, and checks that no acknowledged one is lost. It can be called again, to check this later.
@@ -88,12 +81,13 @@ func (w *Writer) Stop() {
 	w.cancel()
 	w.running.Wait()
 	written := w.written.Load()
-	found, err := w.count(written)
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); time.Sleep(interval) {
+	var found int64
+	wait.ForSuccess(w.t, "the writes can be read", func() (err error) {
 		found, err = w.count(written)
-	}
-	if err != nil || found != written {
-		w.t.Fatalf("%d of %d acknowledged writes are there (error: %v)", found, written, err)
+		return err
+	})
+	if found != written {
+		w.t.Fatalf("%d of %d acknowledged writes are there", found, written)
 	}
 	w.t.Logf("all %d acknowledged writes are there; %d have failed", written, w.Failed())
 }
