@@ -14,8 +14,12 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// parallel is the number of concurrent runs. While one run waits for the disk, others can use the processor.
-const parallel = 3
+const (
+	// parallel is the number of concurrent runs. While one run waits for the disk, others can use the processor.
+	parallel = 3
+	// leastTime is the real time that a run gets for its steps, even if it had to wait for others until the end of the test.
+	leastTime = 2 * time.Second
+)
 
 func TestSimulation(t *testing.T) {
 	length, long := longrun.Length(t, 10*time.Second), longrun.Asked(t)
@@ -26,14 +30,15 @@ func TestSimulation(t *testing.T) {
 	}
 	var sum totals
 	end := virtual.RealTime() + length
-	late := func() bool { return virtual.RealTime() > end }
-	for first := seed; !t.Failed() && (seed == first || !only && !late()); seed += parallel {
+	for first := seed; !t.Failed() && (seed == first || !only && virtual.RealTime() < end); seed += parallel {
 		// Each batch is a subtest, so that its files are removed before the next batch starts.
 		t.Run("batch", func(t *testing.T) {
 			for i := range batch {
 				seed := seed + uint64(i)
 				t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 					t.Parallel()
+					own := max(end, virtual.RealTime()+leastTime)
+					late := func() bool { return virtual.RealTime() > own }
 					var h *linearizability.History
 					virtual.Test(t, func(t *testing.T) { h = simulate(t, seed, long, late) })
 					if h != nil {
