@@ -3,16 +3,9 @@ package backup_test
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	mrand "math/rand/v2"
 	"net"
 	"os"
@@ -27,6 +20,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 	"github.com/upkeep-kv/upkeep/snapshot/backup/s3"
+	"github.com/upkeep-kv/upkeep/tests/certs"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -312,37 +306,20 @@ func TestBucketFaults(t *testing.T) {
 
 // TestBucketTLS checks that the location can name a custom certificate authority.
 func TestBucketTLS(t *testing.T) {
-	dir := t.TempDir()
-	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	selfSign(t, cert, key)
-	g := startGateway(t, "--cert", cert, "--key", key)
+	ca := certs.NewAuthority(t, "s3")
+	pair := ca.Issue(t, certs.Spec{CommonName: "s3", IPs: []string{"127.0.0.1"}})
+	g := startGateway(t, "--cert", pair.CertFile, "--key", pair.KeyFile)
 	location := fmt.Sprintf("s3://%s?endpoint=https://%s&region=us-east-1&path-style=true", bucketName, g.host())
 	if _, err := store(t, location).List(context.Background()); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("an unknown authority: %v", err)
 	}
-	_, err := store(t, location+"&ca="+cert).List(context.Background())
+	_, err := store(t, location+"&ca="+ca.CertFile).List(context.Background())
 	if err == nil || !strings.Contains(err.Error(), "no such bucket") {
 		t.Errorf("a known one: %v", err)
 	}
-	if _, err := s3.Open(location + "&ca=" + key + "x"); err == nil || !strings.Contains(err.Error(), key) {
+	if _, err := s3.Open(location + "&ca=" + ca.CertFile + "x"); err == nil || !strings.Contains(err.Error(), ca.CertFile) {
 		t.Errorf("a file that is not there: %v", err)
 	}
-}
-
-func selfSign(t *testing.T, certFile, keyFile string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "s3"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	must(t, err)
-	must(t, os.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
-	der, err = x509.MarshalECPrivateKey(key)
-	must(t, err)
-	must(t, os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}), 0o600))
 }
 
 // TestLocations checks that invalid locations are refused, and that the error does not contain a secret.

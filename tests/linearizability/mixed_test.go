@@ -3,28 +3,16 @@
 package linearizability_test
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestMixedProcesses is like TestProcesses, but one or two of the three members are members of etcd. Their version
 // changes with the seed.
 func TestMixedProcesses(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many processes")
-	}
-	first, given := longrun.Seed(t)
-	total := longrun.Length(t, 4*time.Second)
-	end := time.Now().Add(total)
-	for seed := first; seed == first || (!given && time.Now().Before(end) && !t.Failed()); seed++ {
-		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			startProcesses(t, seed, mixed(t, seed)).work(seed, min(total, 20*time.Second))
-		})
-	}
+	workWithSeeds(t, 4*time.Second, mixed)
 }
 
 // mixed returns the programs of the three members. The first member always runs Upkeep, because the test sometimes

@@ -25,15 +25,20 @@ import (
 // TestProcesses runs clusters of three real processes and injects faults that the seed determines. The first member has
 // a small disk of its own, which the test sometimes fills. The disks of all members are sometimes slow.
 func TestProcesses(t *testing.T) {
+	workWithSeeds(t, 5*time.Second, upkeeps)
+}
+
+// workWithSeeds tests one cluster after another, each with the next seed. length is the duration of an ordinary test run.
+func workWithSeeds(t *testing.T, length time.Duration, programs func(*testing.T, uint64) []program) {
 	if testing.Short() {
 		t.Skip("starts many processes")
 	}
 	first, given := longrun.Seed(t)
-	total := longrun.Length(t, 5*time.Second)
+	total := longrun.Length(t, length)
 	end := time.Now().Add(total)
 	for seed := first; seed == first || (!given && time.Now().Before(end) && !t.Failed()); seed++ {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			startProcesses(t, seed, upkeeps(t, seed)).work(seed, min(total, 20*time.Second))
+			startProcesses(t, seed, programs(t, seed)).work(seed, min(total, 20*time.Second))
 		})
 	}
 }
