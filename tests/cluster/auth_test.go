@@ -27,26 +27,20 @@ func cheapPasswords() cluster.Option {
 func enableUsers(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	ctx, client := t.Context(), c.Client()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	_, err := client.UserAdd(ctx, "root", "rpw")
-	must(err)
+	must(t, err)
 	_, err = client.UserGrantRole(ctx, "root", "root")
-	must(err)
+	must(t, err)
 	_, err = client.UserAdd(ctx, "ann", "apw")
-	must(err)
+	must(t, err)
 	_, err = client.RoleAdd(ctx, "ann")
-	must(err)
+	must(t, err)
 	_, err = client.RoleGrantPermission(ctx, "ann", "ann/", "ann0", clientv3.PermissionType(clientv3.PermReadWrite))
-	must(err)
+	must(t, err)
 	_, err = client.UserGrantRole(ctx, "ann", "ann")
-	must(err)
+	must(t, err)
 	_, err = client.AuthEnable(ctx)
-	must(err)
+	must(t, err)
 }
 
 // login returns a context with a token that member m issued.
@@ -175,13 +169,9 @@ func TestLeasesOfUsers(t *testing.T) {
 		c := cluster.Start(t, cheapPasswords())
 		client := c.Follower().Client()
 		mine, err := client.Grant(t.Context(), 10)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		others, err := client.Grant(t.Context(), 10)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for key, id := range map[string]clientv3.LeaseID{"ann/k": mine.ID, "x": others.ID} {
 			if _, err := client.Put(t.Context(), key, "", clientv3.WithLease(id)); err != nil {
 				t.Fatal(err)

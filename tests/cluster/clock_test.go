@@ -55,9 +55,7 @@ func TestClockAheadRefusesCertificates(t *testing.T) {
 // Each member checks JWTs by its own wall clock. Leases do not depend on it.
 func TestClockAheadRefusesTokens(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte("0123456789abcdef0123456789abcdef"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(secret, []byte("0123456789abcdef0123456789abcdef"), 0o600))
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Configure(func(c *config.Config) { c.AuthToken = "jwt,sign-method=HS256,ttl=5m,priv-key=" + secret }))
 		client := c.Client()

@@ -20,9 +20,7 @@ func TestPutAndGet(t *testing.T) {
 		c.Put("k", "v")
 		for _, m := range c.Members() {
 			resp, err := m.Client().Get(ctx, "k")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != "v" {
 				t.Fatalf("%s: %v", m.Name, resp.Kvs)
 			}

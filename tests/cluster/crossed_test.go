@@ -78,9 +78,7 @@ func addUser(t *testing.T, c *cluster.Cluster, name string) {
 func token(t *testing.T, m *cluster.Member, name string) string {
 	t.Helper()
 	resp, err := m.Client().Authenticate(t.Context(), name, "pw")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return resp.Token
 }
 

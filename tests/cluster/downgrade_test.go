@@ -27,9 +27,7 @@ func TestDowngrade(t *testing.T) {
 			var all []string
 			for _, m := range c.Members() {
 				resp, err := m.Client().Status(t.Context(), m.Client().Endpoints()[0])
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				info := resp.DowngradeInfo.TargetVersion
 				if resp.DowngradeInfo.Enabled {
 					info += " enabled"

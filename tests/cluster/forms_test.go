@@ -25,9 +25,7 @@ func TestOwnFieldsOfMaintenance(t *testing.T) {
 			c.Put("k", value)
 		}
 		resp, err := c.Client().Get(t.Context(), "k")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := c.Client().Compact(t.Context(), resp.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
 			t.Fatal(err)
 		}
@@ -38,9 +36,7 @@ func TestOwnFieldsOfMaintenance(t *testing.T) {
 			t.Errorf("plain %+v, compact %+v", plain, compact)
 		}
 		d, err := service.Defragment(t.Context(), &upkeeppb.DefragmentRequest{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		h, err := c.Member(0).Server().HashKV(t.Context(), 0)
 		if err != nil || h.Hash != d.HashKv || d.HashRevision != h.HashRevision || h.HashRevision != resp.Header.Revision {
 			t.Errorf("%+v, but the hash is %+v (%v)", d, h, err)
@@ -58,9 +54,7 @@ func TestOwnFieldsOfMaintenance(t *testing.T) {
 func save(t *testing.T, service upkeeppb.MaintenanceClient, compact bool) snapshot.Info {
 	t.Helper()
 	stream, err := service.Snapshot(t.Context(), &upkeeppb.SnapshotRequest{Compact: compact})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	path := filepath.Join(t.TempDir(), "snapshot")
 	saved, err := snapshot.Save(t.Context(), snapshot.SourceFunc(func() ([]byte, uint64, error) {
 		piece, err := stream.Recv()
@@ -69,9 +63,7 @@ func save(t *testing.T, service upkeeppb.MaintenanceClient, compact bool) snapsh
 		}
 		return piece.Blob, piece.RemainingBytes, nil
 	}), path, snapshot.SaveOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	info, err := snapshot.Status(t.Context(), path, snapshot.FileOptions{})
 	if err != nil || info.TotalSize+sha256.Size != saved.Size {
 		t.Fatalf("%+v of %+v: %v", info, saved, err)

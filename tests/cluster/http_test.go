@@ -30,18 +30,12 @@ func browser(t *testing.T, c *cluster.Cluster) (*http.Client, func(ctx context.C
 func request(t *testing.T, client *http.Client, method, url, body string) string {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	response, err := client.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return fmt.Sprintf("%d %s", response.StatusCode, strings.TrimSpace(string(text)))
 }
 
@@ -95,9 +89,7 @@ func TestHTTPIdle(t *testing.T) {
 			"GET /livez HTTP/1.1\r\nHost: m\r\n\r\n": 11 * time.Minute, // the client sends nothing after this request
 		} {
 			conn, err := dial(t.Context(), address)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			go func() {
 				start := time.Now()
 				_, _ = io.WriteString(conn, sent)
@@ -111,9 +103,7 @@ func TestHTTPIdle(t *testing.T) {
 			}()
 		}
 		stream, err := client.Post(c.Member(0).ClientURL()+"/v3/watch", "", strings.NewReader(`{"create_request":{"key":"Zm9v"}}`))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer stream.Body.Close()
 		lines := bufio.NewScanner(stream.Body)
 		if !lines.Scan() || !strings.Contains(lines.Text(), `"created":true`) {

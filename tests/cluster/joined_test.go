@@ -26,9 +26,7 @@ import (
 func memberList(t *testing.T, c *cluster.Cluster) (list []string) {
 	t.Helper()
 	resp, err := c.Client().MemberList(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, m := range resp.Members {
 		role := " voter"
 		if m.IsLearner {
@@ -91,9 +89,7 @@ func TestOldDiskJoinsAgain(t *testing.T) {
 		before := m.Server().ID()
 		m.Stop()
 		old := t.TempDir()
-		if err := os.CopyFS(old, os.DirFS(m.DataDir())); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.CopyFS(old, os.DirFS(m.DataDir())))
 		m.Run()
 		m.AwaitReady()
 		for range 3 {
@@ -102,9 +98,7 @@ func TestOldDiskJoinsAgain(t *testing.T) {
 		}
 		m.Kill()
 		m.Wipe()
-		if err := os.CopyFS(m.DataDir(), os.DirFS(old)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.CopyFS(m.DataDir(), os.DirFS(old)))
 		m.Run()
 		c.Wait("m1 to vote again", func() bool { return m.Server() != nil && m.Server().ID() != before && m.IsVoter() })
 		m.AwaitReady()

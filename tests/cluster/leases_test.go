@@ -24,9 +24,7 @@ func TestDeposedLeaderRevokesNothing(t *testing.T) {
 		var leases []clientv3.LeaseID
 		for i := range 100 {
 			granted, err := old.Client().Grant(ctx, 2)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			leases = append(leases, granted.ID)
 			if _, err := old.Client().Put(ctx, fmt.Sprint("k", i), "v", clientv3.WithLease(granted.ID)); err != nil {
 				t.Fatal(err)
@@ -56,9 +54,7 @@ func TestLeasesWhileTheLeaderIsRemoved(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		granted, err := c.Client().Grant(ctx, 60)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		time.Sleep(6 * time.Second) // --strict-reconfig-check requires that peers have been connected for 5 s
 		leader := c.Leader()
 		var calls sync.WaitGroup
@@ -137,9 +133,7 @@ func TestPausedLeaderRenewsNothing(t *testing.T) {
 		c.AddMember(false)
 		c.AddMember(false)
 		granted, err := c.Client().Grant(ctx, 60)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		old := c.Leader()
 		number := slices.Index(c.Members(), old)
 		paused[number].Store(true)

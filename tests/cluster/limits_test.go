@@ -31,9 +31,7 @@ func limit(ctx context.Context, m *cluster.Member, change *schedulepb.SetLimit) 
 func limitsOf(t *testing.T, ctx context.Context, m *cluster.Member) *upkeeppb.LimitsResponse {
 	t.Helper()
 	r, err := m.UpkeepClient().Limits(ctx, &upkeeppb.LimitsRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return r
 }
 
@@ -64,9 +62,7 @@ func TestFullPrefixOfCluster(t *testing.T) {
 		for n := range 250 {
 			c.Put(fmt.Sprint("ci/", n), "v")
 		}
-		if err := limit(ctx, c.Follower(), &schedulepb.SetLimit{Prefix: []byte("ci/"), Keys: new(int64(300))}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, limit(ctx, c.Follower(), &schedulepb.SetLimit{Prefix: []byte("ci/"), Keys: new(int64(300))}))
 		waitCounted(t, c)
 		var writing sync.WaitGroup
 		for i, m := range c.Members() {
@@ -106,9 +102,7 @@ func TestRatesOfCluster(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		change := &schedulepb.SetLimit{Prefix: []byte("ci/"), Writes: new(int64(20)), Reads: new(int64(50))}
-		if err := limit(t.Context(), c.Leader(), change); err != nil {
-			t.Fatal(err)
-		}
+		must(t, limit(t.Context(), c.Leader(), change))
 		const seconds = 20
 		const tooMany = 10_000 // without a limit, the clients would never end, because their requests take no virtual time
 		count := func(call func(context.Context, *clientv3.Client) error) int64 {
@@ -162,9 +156,7 @@ func TestLimitsOfUsers(t *testing.T) {
 		if err := limit(ann, m, change); err == nil {
 			t.Error("ann could change a limit")
 		}
-		if err := limit(root, m, change); err != nil {
-			t.Fatal(err)
-		}
+		must(t, limit(root, m, change))
 		for name, call := range map[string]func(context.Context) error{
 			"put":    func(ctx context.Context) error { _, err := m.Client().Put(ctx, "ann/k", "v"); return err },
 			"get":    func(ctx context.Context) error { _, err := m.Client().Get(ctx, "ann/k"); return err },
@@ -187,9 +179,7 @@ func TestLimitsOfUsers(t *testing.T) {
 				}
 			}
 		}
-		if err := limit(root, m, &schedulepb.SetLimit{Prefix: []byte("secret/"), Writes: new(int64(1))}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, limit(root, m, &schedulepb.SetLimit{Prefix: []byte("secret/"), Writes: new(int64(1))}))
 		// After this put, the limit of one write per second delays all other writes. Requests without permission must not wait.
 		if _, err := m.Client().Put(root, "secret/k", "v"); err != nil {
 			t.Fatal(err)
@@ -217,14 +207,10 @@ func TestLimitsInPlainLog(t *testing.T) {
 		c := cluster.Start(t)
 		ctx, m := t.Context(), c.Follower()
 		change := &schedulepb.SetLimit{Prefix: []byte("ci/"), Keys: new(int64(1))}
-		if err := limit(ctx, m, change); err != nil {
-			t.Fatal(err)
-		}
+		must(t, limit(ctx, m, change))
 		waitCounted(t, c)
 		put := func(key string) error { _, err := m.Client().Put(ctx, key, "v"); return err }
-		if err := put("ci/1"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, put("ci/1"))
 		plain := func(on bool) {
 			t.Helper()
 			if _, err := m.UpkeepClient().SetPlainLog(ctx, &upkeeppb.SetPlainLogRequest{Plain: on}); err != nil {

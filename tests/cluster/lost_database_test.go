@@ -36,9 +36,7 @@ func TestDatabaseIsRebuiltFromLog(t *testing.T) {
 				fill(c, 100)
 				before := m.Server().Revision()
 				m.Stop()
-				if err := harm(m.DatabaseFile()); err != nil {
-					t.Fatal(err)
-				}
+				must(t, harm(m.DatabaseFile()))
 				for range 2 { // the second start has nothing left to repair
 					m.Restart()
 					if value, _ := c.Get("k99"); value != "v99" || m.Server().Revision() != before {
@@ -74,9 +72,7 @@ func TestLogOfRestoredMemberIsNoDatabase(t *testing.T) {
 		fill(c, 10)
 		m.Stop()
 		away := m.DatabaseFile() + ".away"
-		if err := os.Rename(m.DatabaseFile(), away); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Rename(m.DatabaseFile(), away))
 		if err := m.TryStart(); err == nil || !strings.Contains(err.Error(), "restore a snapshot") {
 			t.Errorf("started without the data of the snapshot: %v", err)
 		}
@@ -84,9 +80,7 @@ func TestLogOfRestoredMemberIsNoDatabase(t *testing.T) {
 		if err := m.TryStart(); err == nil || !strings.Contains(err.Error(), "a cluster of one member has no other to rebuild it from") {
 			t.Errorf("with --rebuild-from-peers: %v", err)
 		}
-		if err := os.Rename(away, m.DatabaseFile()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Rename(away, m.DatabaseFile()))
 		m.Restart()
 	})
 }

@@ -43,9 +43,7 @@ func TestPlainLogSwitch(t *testing.T) {
 			within, cancel := context.WithTimeout(ctx, 5*time.Second)
 			defer cancel()
 			r, err := m.UpkeepClient().SetPlainLog(within, &upkeeppb.SetPlainLogRequest{Plain: plain})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			return r
 		}
 		pause := func() error {
@@ -132,8 +130,6 @@ func TestDowngradeLeavesNoNewerVersion(t *testing.T) {
 func entriesOf(t *testing.T, m *cluster.Member) []*raftpb.Entry {
 	t.Helper()
 	log, err := wal.Load(vfs.OS{}, filepath.Join(m.DataDir(), "member", "wal"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return log.Entries
 }

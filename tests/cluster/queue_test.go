@@ -29,18 +29,14 @@ func elections(m *cluster.Member) v3electionpb.ElectionClient {
 func grant(t *testing.T, c *clientv3.Client, ttl int64) int64 {
 	t.Helper()
 	resp, err := c.Grant(t.Context(), ttl)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return int64(resp.ID)
 }
 
 func count(t *testing.T, c *clientv3.Client, prefix string) int {
 	t.Helper()
 	resp, err := c.Get(t.Context(), prefix, clientv3.WithPrefix())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return len(resp.Kvs)
 }
 
@@ -85,9 +81,7 @@ func TestLockIsHeldInOrder(t *testing.T) {
 			time.Sleep(10 * time.Millisecond) // so that the callers queue up in this order
 		}
 		for i := range callers {
-			if err := <-errs; err != nil {
-				t.Fatal(err)
-			}
+			must(t, <-errs)
 			if got := <-order; got != i {
 				t.Fatalf("caller %d acquired the lock, want caller %d", got, i)
 			}
@@ -131,9 +125,7 @@ func TestLockOfThoseWhoAreGone(t *testing.T) {
 		if took := time.Since(start); took > 20*time.Second {
 			t.Errorf("the caller learned of the expired lease only after %v", took)
 		}
-		if err := <-next; err != nil {
-			t.Fatal(err)
-		}
+		must(t, <-next)
 		if took := time.Since(start); took < 55*time.Second || took > 75*time.Second {
 			t.Errorf("the lease of 60 s held the lock for %v", took)
 		}
@@ -150,9 +142,7 @@ func TestElection(t *testing.T) {
 		defer cancel()
 		seen := make(chan string, 100)
 		stream, err := elections(c.Member(0)).Observe(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		go func() {
 			for {
 				resp, err := stream.Recv()
@@ -170,9 +160,7 @@ func TestElection(t *testing.T) {
 		wantText(t, "leader before any campaign", err, "election: no leader")
 
 		first, err := e.Campaign(ctx, &v3electionpb.CampaignRequest{Name: []byte("e"), Lease: grant(t, c.Client(), 600), Value: []byte("a")})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		again, err := e.Campaign(ctx, &v3electionpb.CampaignRequest{Name: []byte("e"), Lease: first.Leader.Lease, Value: []byte("b")})
 		if err != nil || again.Leader.Rev != first.Leader.Rev {
 			t.Fatalf("campaign of the leader: %v, %v", again, err)
@@ -198,9 +186,7 @@ func TestElection(t *testing.T) {
 		if _, err := e.Resign(ctx, &v3electionpb.ResignRequest{Leader: first.Leader}); err != nil {
 			t.Fatal(err)
 		}
-		if err := <-second; err != nil {
-			t.Fatal(err)
-		}
+		must(t, <-second)
 		_, err = e.Proclaim(ctx, &v3electionpb.ProclaimRequest{Leader: first.Leader, Value: []byte("f")})
 		wantText(t, "proclaim after resigning", err, "election: not leader")
 		leader, err := e.Leader(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")})
@@ -224,9 +210,7 @@ func TestQueuesOfUsers(t *testing.T) {
 		m := c.Member(0)
 		ann := login(t, m, "ann", "apw")
 		got, err := locks(m).Lock(ann, &v3lockpb.LockRequest{Name: []byte("ann/l")})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		ctx, leave := context.WithCancel(ann)
 		waiting := make(chan error, 1)
 		go func() {
@@ -266,13 +250,9 @@ func TestCallersWhoGiveUpEarlyLeaveTheQueue(t *testing.T) {
 		c := cluster.Start(t)
 		lease := grant(t, c.Client(), 600)
 		held, err := locks(c.Member(0)).Lock(t.Context(), &v3lockpb.LockRequest{Name: []byte("held"), Lease: lease})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		led, err := elections(c.Member(0)).Campaign(t.Context(), &v3electionpb.CampaignRequest{Name: []byte("led"), Lease: lease})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, m := range c.Members() {
 			m.SlowDisk(300 * time.Millisecond)
 		}

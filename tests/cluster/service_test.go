@@ -26,16 +26,12 @@ func TestServiceWithLease(t *testing.T) {
 		c := cluster.Start(t)
 		service := c.NewClient()
 		lease, err := service.Grant(t.Context(), 10)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := service.Put(t.Context(), "/services/a", "10.0.0.1:80", clientv3.WithLease(lease.ID)); err != nil {
 			t.Fatal(err)
 		}
 		alive, err := service.KeepAlive(t.Context(), lease.ID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		go func() {
 			for range alive {
 			}
@@ -66,9 +62,7 @@ func TestLeaderElection(t *testing.T) {
 		start := func(name string) *clientv3.Client {
 			client := c.NewClient()
 			session, err := concurrency.NewSession(client, concurrency.WithTTL(10))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			go func() {
 				if err := concurrency.NewElection(session, "/leader").Campaign(t.Context(), name); err != nil {
 					t.Error(err)

@@ -22,13 +22,9 @@ func TestStoppingMemberAnswers(t *testing.T) {
 		m := c.Follower()
 		conn := m.NewClient().ActiveConnection()
 		watch, err := pb.NewWatchClient(conn).Watch(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		alive, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		locks := v3lockpb.NewLockClient(conn)
 		if _, err := locks.Lock(ctx, &v3lockpb.LockRequest{Name: []byte("l"), Lease: grant(t, c.Client(), 600)}); err != nil {
 			t.Fatal(err)
@@ -79,9 +75,7 @@ func TestLeaderThatDoesNotAnswer(t *testing.T) {
 		id := grant(t, c.Client(), 600)
 		leases := pb.NewLeaseClient(m.NewClient().ActiveConnection())
 		alive, err := leases.LeaseKeepAlive(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		c.WaitApplied()
 		for _, other := range c.Members() {
 			if other != m {
@@ -93,9 +87,7 @@ func TestLeaderThatDoesNotAnswer(t *testing.T) {
 		if err != nil || len(known.Leases) != 1 || time.Since(start) > 50*time.Millisecond {
 			t.Errorf("list of leases, which every member can answer: %v, %v after %v", known, err, time.Since(start))
 		}
-		if err := alive.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, alive.Send(&pb.LeaseKeepAliveRequest{ID: id}))
 		if _, err := alive.Recv(); status.Code(err) != codes.Unavailable {
 			t.Errorf("keep-alive: %v", err)
 		}

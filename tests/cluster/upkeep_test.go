@@ -48,9 +48,7 @@ func TestOneFullMemberStopsWrites(t *testing.T) {
 			t.Fatalf("a delete: %v", err)
 		}
 		resp, err := c.Client().Get(ctx, "k")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := c.Client().Compact(ctx, resp.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
 			t.Fatal(err)
 		}
@@ -100,9 +98,7 @@ func TestManyLeasesExpireAtOnce(t *testing.T) {
 			c.Put("other", "v")
 			slowest = max(slowest, time.Since(start))
 			resp, err := c.Client().Get(ctx, "leased/", clientv3.WithPrefix(), clientv3.WithCountOnly())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if left = resp.Count; left == 0 {
 				break
 			}
@@ -145,9 +141,7 @@ func TestWatchThroughMaintenance(t *testing.T) {
 		next := 0
 		for {
 			resp, err := events.Next()
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			for _, ev := range resp.Events {
 				if got := string(ev.Kv.Value); got != fmt.Sprint(next) {
 					t.Fatalf("got %s, want %d", got, next)

@@ -70,9 +70,7 @@ func TestDiscoveryByToken(t *testing.T) {
 			}
 			slices.Sort(ids)
 			resp, err := service.Client().Get(deadline(t), "/_etcd/", clientv3.WithPrefix())
-			if err != nil {
-				t.Fatal(err)
-			}
+			check(t, err)
 			for _, kv := range resp.Kvs {
 				if want[string(kv.Key)] != string(kv.Value) {
 					t.Errorf("%s = %q, want %q", kv.Key, kv.Value, want[string(kv.Key)])
@@ -83,9 +81,7 @@ func TestDiscoveryByToken(t *testing.T) {
 				t.Errorf("missing %v", want)
 			}
 			list, err := members[0].Client().MemberList(deadline(t))
-			if err != nil {
-				t.Fatal(err)
-			}
+			check(t, err)
 			var got []uint64
 			for _, m := range list.Members {
 				got = append(got, m.ID)

@@ -39,9 +39,7 @@ func forceNewCluster(t *testing.T, program string) forced {
 		put(t, client, fmt.Sprintf("k%02d", i%40), fmt.Sprint(i))
 	}
 	lease, err := client.Grant(deadline(t), 3600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	if _, err := client.Put(deadline(t), "leased", "v", clientv3.WithLease(lease.ID)); err != nil {
 		t.Fatal(err)
 	}
@@ -54,13 +52,9 @@ func forceNewCluster(t *testing.T, program string) forced {
 	survivor := leader(t, cluster)
 	// The read is linearizable, so that the survivor has applied everything.
 	before, err := survivor.Client().Get(deadline(t), "", clientv3.WithPrefix())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	list, err := survivor.Client().MemberList(deadline(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	for _, m := range cluster.Members {
 		if m != survivor {
 			m.Kill()

@@ -66,9 +66,7 @@ func (p page) run(t *testing.T, steps []step) {
 		}
 	}
 	if copied > 0 {
-		if err := os.WriteFile(p.path, []byte(strings.Join(append(rewritten, p.lines[copied:]...), "\n")), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(p.path, []byte(strings.Join(append(rewritten, p.lines[copied:]...), "\n")), 0o644))
 	}
 }
 
