@@ -10,6 +10,7 @@
 //	txn          transactions of a compare, a put and a get, for each of --clients and --members
 //	get          linearizable and serializable reads of one key, for each of --clients and --members
 //	range        reads of 10,000 keys, for each of --clients and --members
+//	stages       the processor time of each stage of a put, from a CPU profile
 //	mixed        puts and gets on three members, one or two of which run the second server, compared with three members of
 //	             the first; only on request
 //	kubernetes   the load of a Kubernetes control plane; see kubernetes.go

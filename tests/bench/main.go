@@ -64,7 +64,7 @@ type contender struct {
 }
 
 var (
-	allRows = []string{"put", "txn", "get", "range", "kubernetes", "watch", "crowd", "restart", "hash", "snapshot", "backup", "inspect", "compaction", "defrag", "console", "cycle", "return", "tests"}
+	allRows = []string{"put", "txn", "get", "range", "stages", "kubernetes", "watch", "crowd", "restart", "hash", "snapshot", "backup", "inspect", "compaction", "defrag", "console", "cycle", "return", "tests"}
 	// moreRows are measured only on request, because they take a long time.
 	moreRows = []string{"mixed", "defrag-large", "scale", "large", "overload"}
 )
@@ -75,6 +75,7 @@ round of a row takes about:
 
   put, txn,     --warmup and --duration, for each number of --members, --clients and
   get, range    --connections
+  stages        --warmup and --duration, for the last of --clients and --connections
   kubernetes    --warmup and --duration, for each number of --members
   watch         --warmup and --duration, for each of --watch-connections twice and once for a mix
   crowd         a minute to connect --crowd clients, --warmup and --duration
@@ -257,6 +258,9 @@ func run(ctx context.Context, args []string) error {
 	case len(args) > 0 && args[0] == preparedCommand:
 		timers.Relax()
 		return servePrepared(ctx, args[1:])
+	case len(args) > 0 && args[0] == thinCommand:
+		timers.Relax()
+		return serveThin(ctx, args[1:])
 	case len(args) > 0 && args[0] == makeStoreCommand:
 		return makeStore(ctx, args[1:])
 	}
@@ -311,6 +315,7 @@ func (b *bench) all(ctx context.Context) error {
 		run  func(context.Context) error
 	}{
 		{[]string{"put", "txn", "get", "range"}, b.steady},
+		{[]string{"stages"}, b.stagesOfPut},
 		{[]string{"kubernetes"}, b.kubernetes},
 		{[]string{"watch"}, b.watching},
 		{[]string{"crowd"}, b.crowd},

@@ -16,12 +16,10 @@ import (
 	"google.golang.org/grpc/encoding"
 	protocodec "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
-
-	"github.com/upkeep-kv/upkeep/server/grpcconn"
 )
 
 // preparedCommand is the subcommand for a server that stores nothing. The results of this server show the minimum cost
-// of gRPC:
+// of grpc-go's server:
 //
 //	upkeep-bench --rows put,txn,watch --members 1 --etcd "bin/upkeep-bench prepared" --names prepared,upkeep
 //
@@ -52,18 +50,17 @@ func (c preparedCodec) Marshal(v any) (mem.BufferSlice, error) {
 	return c.CodecV2.Marshal(v)
 }
 
-// servePrepared runs the server. It accepts all of etcd's flags, and uses only --listen-client-urls.
+// listenForClients opens the port for clients. It accepts all of etcd's flags, and uses only --listen-client-urls.
+func listenForClients(args []string) (net.Listener, error) {
+	at := slices.Index(args, "--listen-client-urls")
+	if at < 0 || at+1 == len(args) {
+		return nil, flag.ErrHelp
+	}
+	return net.Listen("tcp", strings.TrimPrefix(args[at+1], "http://"))
+}
+
 func servePrepared(ctx context.Context, args []string) error {
-	address := ""
-	for i, arg := range args {
-		if arg == "--listen-client-urls" && i+1 < len(args) {
-			address = strings.TrimPrefix(args[i+1], "http://")
-		}
-	}
-	if address == "" {
-		return flag.ErrHelp
-	}
-	listener, err := net.Listen("tcp", address)
+	listener, err := listenForClients(args)
 	if err != nil {
 		return err
 	}
@@ -73,8 +70,7 @@ func servePrepared(ctx context.Context, args []string) error {
 	etcdpb.RegisterKVServer(server, s)
 	etcdpb.RegisterWatchServer(server, s)
 	context.AfterFunc(ctx, server.Stop)
-	// Like Upkeep, this server delays some answers to pings, so that clients send fewer pings.
-	return server.Serve(grpcconn.NewListener(listener))
+	return server.Serve(listener)
 }
 
 func (s *preparedServer) Range(context.Context, *etcdpb.RangeRequest) (*etcdpb.RangeResponse, error) {
