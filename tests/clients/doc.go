@@ -3,6 +3,7 @@
 //   - the packages of etcd's Go client that implement their own protocols: sessions, locks, elections, software
 //     transactional memory, leasing, ordering and mirrors
 //   - the npm client etcd3
+//   - the implementations of gRPC in C and Java
 //   - curl, with JSON
 //   - etcd's grpc-proxy
 //
