@@ -25,6 +25,8 @@ LESS_WITH_RACE := ./backend ./mvcc/... ./raftnode ./server/gateway
 # Packages that are tested only with ALL=1. They start hundreds of processes, simulate days, or need other programs, such as etcd, Spin and
 # Prometheus' query engine. Together, they take longer than all others.
 ONLY_WITH_ALL := /(cmd/upkeep/learn|packaging/monitoring|tests/(adoption|bench|clients|compat|console|day|e2e|e2e/(badinput|flags|gateway|local|manual|metrics|steps|tls)|exercises|install|kubernetes|languages|machines|membership|mixed|models|overload|returning|smoke|soak|year))$$
+# A module of its own, with the test suites of HTTP/2 and gRPC.
+CONFORMANCE := server/internal/grpcserver/conformance
 # Tests that run in `make lint` instead.
 TESTED_BY_LINT := ./tests/systems
 LEFT_OUT = $(TESTED_BY_LINT:.%=%)$$$(if $(ALL),,|$(ONLY_WITH_ALL))
@@ -35,7 +37,7 @@ TEST_ARGS = -vet=off -timeout 20m $(if $(ALL),,-short) $(TESTFLAGS)
 bench cross: export CGO_ENABLED = 0
 
 .DEFAULT_GOAL := help
-.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-long fuzz prove bench proto lint record-api cover peer clean
+.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-conformance test-long fuzz prove bench proto lint record-api cover peer clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -91,7 +93,7 @@ test: export GORACE := atexit_sleep_ms=50
 # and tests in virtual time never wait. So both groups run at the same time, which keeps all processors busy.
 test: build $(if $(ALL),peer) ## run most tests (ALL=1 RACE=-race: all tests with the race detector, as in CI)
 	@export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"; \
-	$(MAKE) --no-print-directory --keep-going --jobs=2 test-with-race test-without-race
+	$(MAKE) --no-print-directory --keep-going --jobs=2 test-with-race test-without-race $(if $(ALL),test-conformance)
 test-with-race:
 	@race="$(RACE)"; if [ "$$race" ] && ! command -v "$$($(GO) env CC)" >/dev/null; then \
 		race=; echo "no C compiler: without the race detector" >&2; fi; \
@@ -99,6 +101,8 @@ test-with-race:
 	$(GO) test $$race $(TEST_ARGS) $$($(GO) list ./... | grep -vE '$(WITHOUT_RACE)|$(LEFT_OUT)')
 test-without-race:
 	@$(GO) test $(TEST_ARGS) $$($(GO) list ./... | grep -E '$(WITHOUT_RACE)' | grep -vE '$(LEFT_OUT)')
+test-conformance:
+	@cd $(CONFORMANCE) && $(GO) test $(TEST_ARGS) .
 
 # The first command only compiles the tests, so that compiling does not count as a part of SECONDS. Then the random tests run one after the
 # other. At the end, some tests run completely that `make test` runs only in part, which takes some minutes: the race detector in more clusters,
@@ -138,6 +142,7 @@ proto: ## generate the code in proto/ again
 lint: ## gofmt, vet, staticcheck, the types of all code on every system, and the exported names of releases
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
 	$(GO) vet ./...
+	cd $(CONFORMANCE) && $(GO) vet .
 	$(GO) tool $(TOOLS) staticcheck ./...
 	$(GO) test $(TESTED_BY_LINT)
 

@@ -23,15 +23,17 @@ func TestOtherImplementations(t *testing.T) {
 		jars = append(jars, filepath.Join("/usr/share/java", name+".jar"))
 	}
 	for _, client := range []struct {
-		name, needs string
-		command     []string
+		name           string
+		needs, command []string
 	}{
-		{"C core", "/usr/lib/python3/dist-packages/grpc", []string{"/usr/bin/python3", "testdata/client.py"}},
-		{"Netty", jars[0], []string{"java", "-ea", "-cp", strings.Join(jars, ":"), "testdata/Client.java"}},
+		{"C core", []string{"/usr/lib/python3/dist-packages/grpc"}, []string{"/usr/bin/python3", "testdata/client.py"}},
+		{"Netty", jars, []string{"java", "-ea", "-cp", strings.Join(jars, ":"), "testdata/Client.java"}},
 	} {
 		t.Run(client.name, func(t *testing.T) {
-			if _, err := os.Stat(client.needs); err != nil {
-				t.Skipf("%s is not installed", client.needs)
+			for _, path := range client.needs {
+				if _, err := os.Stat(path); err != nil {
+					t.Skipf("%s is not installed", path)
+				}
 			}
 			m := proc.Start(t, proc.Build(t, "upkeep"), 1).Members[0]
 			ctx, cancel := context.WithTimeout(t.Context(), patience)

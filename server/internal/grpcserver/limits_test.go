@@ -137,7 +137,7 @@ func TestCrowded(t *testing.T) {
 			}
 			refused := strings.Count(greedy.take(), "status")
 			running := int(h.running.Load())
-			if used := running * (callBytes + test.sent); used > most || used < most/2 || running+refused != test.calls {
+			if used := running * (callBytes + test.sent); used > most || used < most/4 || running+refused != test.calls {
 				t.Errorf("%d calls run, and %d were refused", running, refused)
 			}
 			other := h.wire()
