@@ -322,15 +322,20 @@ func (w *feedWriter) append(ents []*raftpb.Entry, bytes int) error {
 		return err
 	}
 	last := ents[len(ents)-1]
-	w.cfg.Transport.Send([]*raftpb.Message{{
-		Type: raftpb.MsgApp.Enum(), To: new(w.to), From: new(w.request.GetFrom()), Term: new(w.request.GetTerm()),
-		Index: new(w.index), LogTerm: new(w.term), Entries: ents, Commit: new(w.committed.Load()),
-	}})
+	w.sendAppend(ents)
 	w.index, w.term = last.GetIndex(), last.GetTerm()
 	w.sent.Store(w.index)
 	w.inflight = append(w.inflight, inflightAppend{w.index, bytes})
 	w.bytes += bytes
 	return nil
+}
+
+// sendAppend sends entries that follow those sent before.
+func (w *feedWriter) sendAppend(ents []*raftpb.Entry) {
+	w.cfg.Transport.Send([]*raftpb.Message{{
+		Type: raftpb.MsgApp.Enum(), To: new(w.to), From: new(w.request.GetFrom()), Term: new(w.request.GetTerm()),
+		Index: new(w.index), LogTerm: new(w.term), Entries: ents, Commit: new(w.committed.Load()),
+	}})
 }
 
 // wait returns nil when done returns true. It returns an error when the feed is cancelled, when nothing was acknowledged for feedStall,
@@ -358,6 +363,10 @@ func (w *feedWriter) wait(done func() bool) error {
 		select {
 		case <-w.moved:
 		case <-look.C:
+			// A member that is behind drops appends without a response. It rejects this empty one when it has caught up, which starts a new feed.
+			if len(w.inflight) > 0 {
+				w.sendAppend(nil)
+			}
 		case <-w.ctx.Done():
 		}
 	}

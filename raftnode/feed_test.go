@@ -45,6 +45,31 @@ func keepsLog(bytes int64) func(*Config) {
 	}
 }
 
+// A returning member applies slowly, and therefore drops some of the entries that it is fed. The feed must continue soon after the member
+// has room again.
+func TestFeedToAMemberThatIsBehind(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { keepsLog(1 << 30)(cfg); cfg.LogMemoryBytes = 64 << 10 })
+		away := c.follower()
+		away.mustPut("a")
+		c.converge("a")
+		c.isolate(away.id)
+		keys := append([]string{"a"}, c.writeSegments(6)...)
+		release := away.sm.setHold()
+		c.isolate()
+		time.Sleep(2 * time.Second)
+		if last, _ := away.node.store.LastIndex(); last >= uint64(len(keys)) {
+			t.Errorf("the member has accepted %d entries", last)
+		}
+		release()
+		began := time.Now()
+		c.converge(keys...)
+		if took := time.Since(began); took > feedStall/2 {
+			t.Errorf("the member needed %v to catch up", took)
+		}
+	})
+}
+
 // A member that was away catches up from the log instead of receiving the state, even if the leader has changed.
 func TestLogIsKeptForAnAbsentMember(t *testing.T) {
 	for _, test := range []struct {

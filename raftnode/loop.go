@@ -195,7 +195,7 @@ func (l *loop) takeAnswers() {
 // majority to write them, so they would fill the memory of a member whose log or database is slow.
 func (l *loop) isBehind() bool {
 	// Without committed entries to apply, waiting would free no memory.
-	isApplying := l.raft.applied < l.indexes.committed.Load()
+	isApplying := l.indexes.applied.Load() < l.indexes.committed.Load()
 	return l.appends.len() >= maxAppendJobs || isApplying && l.trimmer.store.size() > l.raft.cfg.LogMemoryBytes
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 
@@ -48,6 +49,7 @@ type body struct {
 		drop    context.CancelFunc
 		// progress is the time at which the writing of the latest part of the response began; zero before the first part.
 		progress time.Time
+		due      time.Time // when the current large message of a stream must have arrived; otherwise zero
 	}
 }
 
@@ -147,6 +149,9 @@ func (b *body) releaseLast() {
 
 // setReadDeadline sets the time by which the client must have sent the current message. It never undoes the interruption by end.
 func (b *body) setReadDeadline(deadline time.Time) {
+	b.mu.Lock()
+	b.mu.due = deadline
+	b.mu.Unlock()
 	_ = b.control.SetReadDeadline(deadline)
 	if b.lifetime.Err() != nil {
 		_ = b.control.SetReadDeadline(time.Unix(1, 0))
@@ -177,7 +182,15 @@ func (b *body) fail(err error) {
 func (b *body) failure() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	// When a read times out, the HTTP server cancels the request. The call may end because of this before the read has returned its error.
+	if b.mu.err == nil && !b.mu.due.IsZero() && !time.Now().Before(b.mu.due) {
+		return undecodable(os.ErrDeadlineExceeded)
+	}
 	return b.mu.err
+}
+
+func undecodable(err error) error {
+	return status.Errorf(codes.InvalidArgument, "Failed to decode request: %v", err)
 }
 
 // decode decodes one message from b with the decoder inner, which must read from b.
@@ -185,7 +198,7 @@ func (b *body) decode(inner runtime.Decoder, v any) error {
 	b.left = b.max
 	err := inner.Decode(v)
 	if b.settled == nil && b.release != nil {
-		b.setReadDeadline(time.Time{}) // the pause before the next message may be arbitrarily long
+		defer b.setReadDeadline(time.Time{}) // the pause before the next message may be arbitrarily long
 	}
 	if b.settled != nil {
 		// Lift the time limit only if the whole body was read. Otherwise, the HTTP server reads the rest of the body before it sends the
@@ -198,7 +211,7 @@ func (b *body) decode(inner runtime.Decoder, v any) error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		// The generated handler stops reading, but does not end the call. Without b.cancel, the
 		// call would wait for another message.
-		b.fail(status.Errorf(codes.InvalidArgument, "Failed to decode request: %v", err))
+		b.fail(undecodable(err))
 		b.cancel(err)
 	}
 	return err

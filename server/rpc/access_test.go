@@ -2,19 +2,12 @@ package rpc
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"errors"
-	"math/big"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -26,6 +19,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/auth"
+	"github.com/upkeep-kv/upkeep/tests/certs"
 )
 
 // fakeAuth accepts each user's name as the user's token. Each user may use only the key with the same name, and root may do everything.
@@ -360,7 +354,9 @@ func TestWithoutAuth(t *testing.T) {
 
 // The common name of a client certificate is the user of a call, if this is enabled and there is no token.
 func TestCertificateUsers(t *testing.T) {
-	authority := newAuthority(t)
+	authority := certs.NewAuthority(t, "authority")
+	member := authority.Client(t, authority.Issue(t, certs.Spec{CommonName: "member", IPs: []string{"127.0.0.1"}}))
+	member.ClientAuth, member.ClientCAs = tls.RequireAndVerifyClientCert, member.RootCAs
 	for _, test := range []struct {
 		name         string
 		certificates bool
@@ -376,14 +372,11 @@ func TestCertificateUsers(t *testing.T) {
 		{"disabled", false, "ann", nil, "", true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			h, _, p := startGuarded(t, Options{CertificateUsers: test.certificates,
-				ServerOptions: []grpc.ServerOption{grpc.Creds(credentials.NewTLS(&tls.Config{
-					Certificates: []tls.Certificate{authority.issue(t, "member")}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: authority.pool,
-				}))}})
-			conn, err := grpc.NewClient("passthrough:///member", append(h.dialOptions(),
-				grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{
-					Certificates: []tls.Certificate{authority.issue(t, test.subject)}, RootCAs: authority.pool, ServerName: "member",
-				})))...)
+			h, _, p := startGuarded(t, Options{
+				CertificateUsers: test.certificates, ServerOptions: []grpc.ServerOption{grpc.Creds(credentials.NewTLS(member))},
+			})
+			shown := credentials.NewTLS(authority.Client(t, authority.Issue(t, certs.Spec{CommonName: test.subject})))
+			conn, err := grpc.NewClient("passthrough:///member", append(h.dialOptions(), grpc.WithTransportCredentials(shown))...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -405,53 +398,6 @@ func TestCertificateUsers(t *testing.T) {
 			}
 		})
 	}
-}
-
-// authority is a certificate authority.
-type authority struct {
-	key  *ecdsa.PrivateKey
-	cert *x509.Certificate
-	pool *x509.CertPool
-}
-
-func newAuthority(t *testing.T) *authority {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := &authority{key: key, cert: cert, pool: x509.NewCertPool()}
-	a.pool.AddCert(cert)
-	return a
-}
-
-func (a *authority) issue(t *testing.T, name string) tls.Certificate {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
-	}, a.cert, key.Public(), a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
 // lateAuth is the Auth of a member that has not yet applied the entry which enables authentication.

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 

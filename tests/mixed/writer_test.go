@@ -20,7 +20,9 @@ import (
 
 const (
 	patience = 60 * time.Second
-	// writerPause is the time between two writes. enoughWrites is the number of further writes that must succeed to
+	// writerKeys is the number of keys that are written.
+	writerKeys = 4
+	// writerPause is the average time between two writes. enoughWrites is the number of further writes that must succeed to
 	// show that the cluster works.
 	writerPause, enoughWrites = 20 * time.Millisecond, 5
 )
@@ -37,7 +39,7 @@ func startWriter(t *testing.T, c *proc.Cluster) *writer {
 	t.Helper()
 	watchLogs(t, c)
 	client := c.Client()
-	w := &writer{Counters: writes.StartCounters(t, 1, writerPause, client), t: t, cluster: c}
+	w := &writer{Counters: writes.StartCounters(t, writerKeys, writerKeys*writerPause, client), t: t, cluster: c}
 	var watching sync.WaitGroup
 	watching.Go(func() { w.watch(t.Context(), client) })
 	t.Cleanup(watching.Wait)

@@ -79,8 +79,8 @@ func grpcServerMutations() []mutation {
 	}, {
 		what:    "gRPC server: incomplete requests do not count as memory",
 		file:    dir + "frames.go",
-		old:     "return k.chargeInputLocked()",
-		mutated: "return nil",
+		old:     "	k.chargeInputLocked()\n",
+		mutated: "",
 		tests:   []suite{{pkg, "TestCrowded"}},
 	}, {
 		what:    "gRPC server: a graceful stop refuses calls that are on their way",

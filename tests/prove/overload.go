@@ -87,6 +87,12 @@ func overloadMutations() []mutation {
 		mutated: "|| false && isApplying && l.trimmer",
 		tests:   []suite{{"raftnode", "TestHungDatabase"}},
 	}, {
+		what:    "overload: a feed does not notice that the member has dropped entries",
+		file:    "raftnode/feed.go",
+		old:     "				w.sendAppend(nil)\n",
+		mutated: "",
+		tests:   []suite{{"raftnode", "TestFeedToAMemberThatIsBehind"}},
+	}, {
 		what:    "lost watch event: a watch starts when its handler runs instead of when its stream arrives",
 		file:    "server/rpc/transports.go",
 		old:     "cfg.Stream = s.noteArrival, ",

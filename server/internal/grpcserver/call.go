@@ -84,7 +84,8 @@ func (k *call) run() {
 		c.chargeLocked(-k.bytes)
 		c.abandoned--
 		c.resume.Signal()
-	} else if deadline, ok := k.ctx.Deadline(); ok && int64(k.out.bytes) > min(k.out.window, c.window) {
+	} else if deadline, ok := k.ctx.Deadline(); ok && int64(k.out.bytes) > min(k.out.window, c.window, batchBytes) {
+		// Smaller responses are nearly always written at once, and are not worth a timer.
 		k.out.expiry = time.AfterFunc(time.Until(deadline), k.expire)
 	}
 	k.joinLineLocked()

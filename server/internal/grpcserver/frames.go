@@ -171,7 +171,8 @@ func (c *conn) onDataLocked(f *http2.DataFrame) error {
 	if err := k.receiveLocked(f.Data(), int(f.Length), f.StreamEnded()); err != nil {
 		return err
 	}
-	return k.chargeInputLocked()
+	k.chargeInputLocked()
+	return nil
 }
 
 func (c *conn) onWindowUpdateLocked(f *http2.WindowUpdateFrame) error {

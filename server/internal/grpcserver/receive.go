@@ -46,23 +46,19 @@ func (k *call) receiveLocked(data []byte, length int, isLast bool) error {
 }
 
 // chargeInputLocked counts the received bytes as memory of the call. If there is no room for them, it ends the call.
-func (k *call) chargeInputLocked() error {
+func (k *call) chargeInputLocked() {
 	c, in := k.conn, &k.in
 	more := int64(cap(in.data)) - in.charged
 	if more <= 0 || cap(in.data) <= smallRequestBytes || in.release != nil {
-		return nil
+		return
 	}
-	err := c.checkRoomLocked(more)
-	switch {
-	case err == nil:
-		k.chargeLocked(more)
-	case k.out.headerSent:
-		return http2.StreamError{StreamID: k.stream, Code: http2.ErrCodeEnhanceYourCalm}
-	default:
+	// A stream that has responded continues in any case. Clients would not open it again after this error, and its window limits the bytes.
+	if err := c.checkRoomLocked(more); err != nil && !k.out.headerSent {
 		k.abortLocked()
 		c.refuseLocked(k.stream, in.ended, err)
+		return
 	}
-	return nil
+	k.chargeLocked(more)
 }
 
 // chargeLocked adds to the memory for the received bytes. bytes may be negative.
