@@ -150,7 +150,7 @@ func TestDeadline(t *testing.T) {
 		w.headers(3, fieldsOf("Wait", timeoutField, "3000m")) // never sends its request
 		time.Sleep(2*time.Second - 1)
 		w.expect(t, "")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		w.expect(t, "status 1 4")
 		time.Sleep(time.Second)
 		w.expect(t, "status 3 4, reset 3 NO_ERROR")
@@ -197,7 +197,7 @@ func TestLargeRequestsWait(t *testing.T) {
 		w.WriteData(3, false, []byte{1})
 		time.Sleep(size/leastRate*time.Second - 1)
 		w.expect(t, "")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		if got := w.take(); !strings.Contains(got, "status 3 14") || !strings.Contains(got, permission(7)) {
 			t.Errorf("after a client has stalled: %s", got)
 		}

@@ -14,7 +14,7 @@ func TestMeasuringPingsWait(t *testing.T) {
 		w.expect(t, "ack") // only for the other ping
 		time.Sleep(ackDelay - 1)
 		w.expect(t, "")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		w.expect(t, "ack")
 
 		// The delay ends when so much was sent that the window of the client may have to grow.
@@ -76,7 +76,7 @@ func TestIdleClients(t *testing.T) {
 		w.call(1, "Wait", 1)
 		time.Sleep(time.Minute - 1)
 		w.expect(t, "")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		w.expect(t, "ping")
 		w.WritePing(true, idlePing)
 		time.Sleep(time.Minute)
