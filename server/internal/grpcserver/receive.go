@@ -86,7 +86,11 @@ func (s serverStream) RecvMsg(m any) error {
 		return err
 	}
 	if err := cfg.Codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, m); err != nil {
-		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
+		// Clients get the same texts as from etcd, which has different ones for unary calls and for streams.
+		if s.method.unary != nil {
+			return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
+		}
+		return status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
 	}
 	if cfg.Stats != nil {
 		cfg.Stats.HandleRPC(s.handlerCtx, &stats.InPayload{
