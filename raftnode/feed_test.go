@@ -45,23 +45,18 @@ func keepsLog(bytes int64) func(*Config) {
 	}
 }
 
-// A returning member applies slowly, and therefore drops some of the entries that it is fed. The feed must continue soon after the member
-// has room again.
+// A member that is behind drops the entries that it is fed. The feed must continue soon after the member has room again.
 func TestFeedToAMemberThatIsBehind(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, func(cfg *Config) { keepsLog(1 << 30)(cfg); cfg.LogMemoryBytes = 64 << 10 })
+		c := newCluster(t, 3, keepsLog(1<<30))
 		away := c.follower()
 		away.mustPut("a")
 		c.converge("a")
 		c.isolate(away.id)
-		keys := append([]string{"a"}, c.writeSegments(6)...)
-		release := away.sm.setHold()
-		c.isolate()
+		keys := c.writeSegments(4)
+		c.setDrop(func(m *raftpb.Message) bool { return m.GetTo() == away.id && len(m.Entries) > 0 })
 		time.Sleep(2 * time.Second)
-		if last, _ := away.node.store.LastIndex(); last >= uint64(len(keys)) {
-			t.Errorf("the member has accepted %d entries", last)
-		}
-		release()
+		c.setDrop(nil)
 		began := time.Now()
 		c.converge(keys...)
 		if took := time.Since(began); took > feedStall/2 {

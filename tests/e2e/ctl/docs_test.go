@@ -15,7 +15,7 @@ import (
 var (
 	// calls matches command lines in code blocks and between backquotes, up to the first character that the shell
 	// interprets.
-	calls     = regexp.MustCompile("(?:^|[\\s`(])(?:bin/)?(upkeepctl|upkeep|etcdctl|etcdutl) ([^`|;)>#\n]+)")
+	calls     = regexp.MustCompile("(?:^|[\\s`(])(?:bin/)?(upkeepctl|upkeep|etcdctl|etcdutl) ([^`|;&)>#\n]+)")
 	joined    = regexp.MustCompile(`\\\n\s*`)
 	serverOwn = regexp.MustCompile(`(?m)^  --([a-z0-9-]+)(?: |$)`)
 )
