@@ -7,11 +7,12 @@ import (
 	"io"
 	"net"
 	"os"
-	"strings"
 	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 )
 
 const (
@@ -64,7 +65,7 @@ func readRequest(conn net.Conn, begin *bytes.Buffer) (isGRPC bool, err error) {
 		}
 		switch frame := frame.(type) {
 		case *http2.MetaHeadersFrame:
-			return isGRPCContent(contentType(frame)), nil
+			return grpcserver.IsGRPCContent(contentType(frame)), nil
 		case *http2.PingFrame:
 			// Only gRPC clients open a connection before they have a request, and send pings to keep it open.
 			return true, nil
@@ -92,12 +93,6 @@ func contentType(head *http2.MetaHeadersFrame) string {
 		}
 	}
 	return ""
-}
-
-// isGRPCContent reports whether a content type is application/grpc, with or without an encoding, as in application/grpc+proto.
-func isGRPCContent(kind string) bool {
-	rest, ok := strings.CutPrefix(kind, "application/grpc")
-	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
 }
 
 // settledConn is an HTTP/2 connection on which firstRequest has sent settings. It removes the client's acknowledgement of these settings

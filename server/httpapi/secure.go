@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
 
@@ -45,7 +46,7 @@ func PrepareTLS(server *http.Server, forwardCalls bool) {
 			r.TLS = state
 		}
 		forward, ok := r.Context().Value(callsKey{}).(func() http.Handler)
-		if ok && r.TLS != nil && r.ProtoMajor == 2 && isGRPCContent(r.Header.Get("Content-Type")) {
+		if ok && r.TLS != nil && r.ProtoMajor == 2 && grpcserver.IsGRPCContent(r.Header.Get("Content-Type")) {
 			forward().ServeHTTP(w, r)
 			return
 		}

@@ -59,7 +59,7 @@ var mayImport = map[string][]string{
 	"server/integrity":            {"backend/pace"},
 	"server/discovery":            {"backend/pace"},
 	"server/tracing":              {},
-	"server/httpapi":              {"server/metrics", "server/tlsconfig"},
+	"server/httpapi":              {"server/internal/grpcserver", "server/metrics", "server/tlsconfig"},
 	"server/gateway":              {"proto"},
 	"server/console":              {},
 	"server/grpcconn":             {},

@@ -104,8 +104,7 @@ func (k *call) expire() {
 	c.mu.Lock()
 	defer c.unlockAndFree()
 	if !k.closed {
-		k.abortLocked()
-		c.control = appendReset(c.control, k.stream, http2.ErrCodeCancel)
+		c.resetLocked(k.stream, http2.ErrCodeCancel)
 		c.flushLocked()
 	}
 }

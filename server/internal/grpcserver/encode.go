@@ -71,6 +71,12 @@ func (c *conn) encodeLocked(name, value string) {
 	_ = c.encoder.WriteField(hpack.HeaderField{Name: name, Value: value}) // a headerBlock returns no errors
 }
 
+// beginResponseLocked encodes the fields with which every response begins.
+func (c *conn) beginResponseLocked(httpStatus, contentType string) {
+	c.encodeLocked(":status", httpStatus)
+	c.encodeLocked("content-type", contentType)
+}
+
 func (c *conn) encodeMetadataLocked(md metadata.MD) {
 	for name, values := range md {
 		for _, value := range values {
@@ -95,8 +101,7 @@ func (c *conn) appendBlockLocked(to []byte, stream uint32, flags http2.Flags) []
 
 func (k *call) appendHeadersLocked(to []byte) []byte {
 	c := k.conn
-	c.encodeLocked(":status", "200")
-	c.encodeLocked("content-type", k.description.contentType)
+	c.beginResponseLocked("200", k.description.contentType)
 	if compressor := k.description.compressor; compressor != nil {
 		c.encodeLocked(encodingField, compressor.Name())
 	}
@@ -109,8 +114,7 @@ func (k *call) appendHeadersLocked(to []byte) []byte {
 func (k *call) appendStatusLocked(to []byte) []byte {
 	c := k.conn
 	if !k.out.headerSent {
-		c.encodeLocked(":status", "200")
-		c.encodeLocked("content-type", k.description.contentType)
+		c.beginResponseLocked("200", k.description.contentType)
 	}
 	c.encodeMetadataLocked(k.out.trailer)
 	return c.appendEndLocked(to, k.stream, k.in.ended, k.out.err)
@@ -122,8 +126,7 @@ func (c *conn) refuseLocked(stream uint32, clientEnded bool, err error) {
 	if e, ok := err.(httpError); ok {
 		httpStatus, err = e.httpStatus, e.error
 	}
-	c.encodeLocked(":status", strconv.Itoa(httpStatus))
-	c.encodeLocked("content-type", grpcContent)
+	c.beginResponseLocked(strconv.Itoa(httpStatus), grpcContent)
 	c.control = c.appendEndLocked(c.control, stream, clientEnded, err)
 	c.pings.answered = true
 }

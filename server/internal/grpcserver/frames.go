@@ -225,6 +225,11 @@ func (c *conn) onSettingsLocked(f *http2.SettingsFrame) error {
 func (c *conn) reset(stream uint32, code http2.ErrCode) {
 	c.mu.Lock()
 	defer c.unlockAndFree()
+	c.resetLocked(stream, code)
+}
+
+// resetLocked aborts the call of a stream, if there is one, and queues the reset for the client.
+func (c *conn) resetLocked(stream uint32, code http2.ErrCode) {
 	if k := c.calls[stream]; k != nil {
 		k.abortLocked()
 	}

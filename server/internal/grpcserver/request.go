@@ -170,7 +170,7 @@ func newDescription(base context.Context, fields []hpack.HeaderField) (*descript
 			md[f.Name] = append(md[f.Name], value)
 		}
 	}
-	if rest, ok := strings.CutPrefix(d.contentType, grpcContent); !ok || rest != "" && rest[0] != '+' && rest[0] != ';' {
+	if !IsGRPCContent(d.contentType) {
 		err := status.Errorf(codes.InvalidArgument, "the content type of a gRPC call must be %s, not %.100q", grpcContent, d.contentType)
 		return nil, httpError{err, http.StatusUnsupportedMediaType}
 	}
@@ -185,6 +185,12 @@ func newDescription(base context.Context, fields []hpack.HeaderField) (*descript
 	}
 	d.ctx = metadata.NewIncomingContext(base, md)
 	return d, nil
+}
+
+// IsGRPCContent reports whether a content type is application/grpc, with or without an encoding, as in application/grpc+proto.
+func IsGRPCContent(kind string) bool {
+	rest, ok := strings.CutPrefix(kind, grpcContent)
+	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
 }
 
 func decodeValue(f hpack.HeaderField) (string, error) {
