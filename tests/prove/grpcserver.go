@@ -88,5 +88,29 @@ func grpcServerMutations() []mutation {
 		old:     "c.state >= drained ||",
 		mutated: "c.state >= draining ||",
 		tests:   []suite{{pkg, "TestGracefulStop"}},
+	}, {
+		what:    "gRPC server: the timer of a connection ignores an earlier deadline",
+		file:    dir + "context.go",
+		old:     " && !deadline.Before(e.due)",
+		mutated: "",
+		tests:   []suite{{pkg, "TestDeadlinesInAnyOrder"}},
+	}, {
+		what:    "gRPC server: each deadline makes the server look at all calls",
+		file:    dir + "context.go",
+		old:     "deadline.Before(e.earliest)",
+		mutated: "false",
+		tests:   []suite{{pkg, "TestManyDeadlines"}},
+	}, {
+		what:    "gRPC server: a field keeps its code although the table has changed",
+		file:    dir + "encode.go",
+		old:     "\t\tc.indexed = c.indexed[:0]\n",
+		mutated: "",
+		tests:   []suite{{pkg, "TestChangesOfTheHeaderTable"}},
+	}, {
+		what:    "gRPC server: a field keeps its code although the table has shrunk",
+		file:    dir + "frames.go",
+		old:     "\t\t\tc.indexed = c.indexed[:0]\n",
+		mutated: "",
+		tests:   []suite{{pkg, "TestChangesOfTheHeaderTable"}},
 	}}
 }

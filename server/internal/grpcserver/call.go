@@ -22,8 +22,7 @@ type call struct {
 	description *description
 	bytes       int64 // approximate memory
 
-	ctx    context.Context // canceled when the stream is reset, and when the handler has returned
-	cancel context.CancelFunc
+	ctx callContext // ends at the deadline, when the stream is reset, and when the handler has returned
 
 	// Guarded by conn.mu.
 	closed   bool // whether the stream has ended
@@ -39,6 +38,9 @@ func (k *call) openLocked(isLast bool) {
 	k.out.window, k.out.queue = c.streamWindow, k.out.firstQueue[:0]
 	c.calls[k.stream], c.lastCall = k, k.stream
 	c.chargeLocked(k.bytes)
+	if deadline, ok := k.ctx.Deadline(); ok {
+		c.expireAtLocked(deadline)
+	}
 }
 
 // closeLocked removes the stream from its connection.
@@ -60,7 +62,7 @@ func (k *call) closeLocked() {
 // abortLocked ends the stream without a status. The caller must unlock the connection with unlockAndFree.
 func (k *call) abortLocked() {
 	k.closeLocked()
-	k.cancel()
+	k.ctx.cancel(context.Canceled)
 	k.conn.dropped = append(k.conn.dropped, k.out.queue...)
 	clear(k.out.queue)
 	k.out.queue = nil
@@ -73,9 +75,9 @@ func (k *call) run() {
 	if observer := c.server.cfg.Stats; observer != nil {
 		err = k.handleObserved(observer)
 	} else {
-		err = k.handle(k.ctx)
+		err = k.handle(&k.ctx)
 	}
-	k.cancel()
+	k.ctx.cancel(context.Canceled)
 
 	c.mu.Lock()
 	release := k.in.takeReleaseLocked()
@@ -133,9 +135,9 @@ func (k *call) handle(ctx context.Context) (err error) {
 // handleObserved is like handle, and reports the call to observer.
 func (k *call) handleObserved(observer stats.Handler) error {
 	m, began := k.method, time.Now()
-	md, _ := metadata.FromIncomingContext(k.ctx)
-	client, _ := peer.FromContext(k.ctx)
-	ctx := observer.TagRPC(k.ctx, &stats.RPCTagInfo{FullMethodName: m.FullMethod})
+	md, _ := metadata.FromIncomingContext(&k.ctx)
+	client, _ := peer.FromContext(&k.ctx)
+	ctx := observer.TagRPC(&k.ctx, &stats.RPCTagInfo{FullMethodName: m.FullMethod})
 	observer.HandleRPC(ctx, &stats.InHeader{FullMethod: m.FullMethod, Header: md, RemoteAddr: client.Addr, LocalAddr: client.LocalAddr})
 	observer.HandleRPC(ctx, &stats.Begin{BeginTime: began, IsClientStream: m.IsClientStream, IsServerStream: m.IsServerStream})
 	err := k.handle(ctx)

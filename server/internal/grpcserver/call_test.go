@@ -313,3 +313,49 @@ func TestGracefulStop(t *testing.T) {
 		<-stopped
 	})
 }
+
+// The connection remembers the codes of the usual fields of responses. They are wrong once the table for compression has changed.
+func TestChangesOfTheHeaderTable(t *testing.T) {
+	withServer(t, Config{}, func(t *testing.T, h *harness) {
+		w, stream := h.wire(), uint32(1)
+		echo := func() {
+			for range 3 {
+				w.call(stream, "Echo", 1)
+				w.expect(t, fmt.Sprintf("headers %[1]d, data %[1]d 6, status %[1]d 0", stream))
+				stream += 2
+			}
+		}
+		echo()
+		w.call(stream, "Unknown", 1) // its status and its message enter the table
+		w.take()
+		stream += 2
+		echo()
+
+		// The next block must begin by announcing the new size of the table.
+		w = h.deafWire()
+		for stream = 1; stream <= 7; stream += 2 {
+			if stream == 7 {
+				w.WriteSettings(http2.Setting{ID: http2.SettingHeaderTableSize, Val: 0})
+			}
+			w.call(stream, "Echo", 1)
+			first := w.nextHeaders(t)
+			if announces := first[0]&0xe0 == 0x20; announces != (stream == 7) {
+				t.Errorf("the headers of stream %d are %x", stream, first)
+			}
+			w.nextHeaders(t)
+		}
+	})
+}
+
+// nextHeaders reads up to the next HEADERS frame, and returns its encoded fields.
+func (w *wire) nextHeaders(t *testing.T) []byte {
+	for {
+		frame, err := w.ReadFrame()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if headers, ok := frame.(*http2.HeadersFrame); ok {
+			return headers.HeaderBlockFragment()
+		}
+	}
+}

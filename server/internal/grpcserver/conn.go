@@ -1,7 +1,6 @@
 package grpcserver
 
 import (
-	"container/list"
 	"context"
 	"errors"
 	"io"
@@ -85,17 +84,19 @@ type conn struct {
 	abandoned  int              // handlers that still run although their streams are closed
 	callBytes  int64            // approximate memory of the calls
 	pings      pings
+	expiries   expiries
 
 	// The frames that wait to be written; see write.go.
 	writing      bool   // whether a worker writes to the socket
 	control      []byte // encoded frames that need no window
-	ready        list.List
-	starved      list.List
+	ready        line
+	starved      line
 	window       int64 // bytes of DATA that the client permits on the connection
 	streamWindow int64 // the window with which its streams start
 	encoder      *hpack.Encoder
 	block        headerBlock // the output of encoder
-	answered     func()      // called before the first response is written; may be nil
+	indexed      []indexedField
+	answered     func() // called before the first response is written; may be nil
 }
 
 func newConn(s *Server, socket net.Conn, requests Requests) *conn {
@@ -260,6 +261,9 @@ func (c *conn) close() {
 	c.state = closed
 	c.deadline.Stop()
 	c.pings.stop()
+	if c.expiries.timer != nil {
+		c.expiries.timer.Stop()
+	}
 	c.resume.Signal()
 	c.mu.Unlock()
 	if first {

@@ -10,7 +10,8 @@
 //	worker B                                        └─ put 3 ──── queues
 //
 // Each connection has one goroutine, the reader. It handles all frames that have arrived, and then gives the new calls to workers
-// (workers.go). So a handler usually finds its request complete, and does not block for it (receive.go).
+// (workers.go). So a handler usually finds its request complete, and does not block for it (receive.go). One timer ends all calls of the
+// connection at their deadlines (context.go).
 //
 // There is no goroutine that waits to write. A worker that has queued a response writes it itself, unless another one is already writing
 // to the connection. If other calls are open, it first yields the processor: one sync of the log completes many puts, and their responses

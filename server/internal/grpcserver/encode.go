@@ -67,8 +67,31 @@ func (b *headerBlock) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// indexedField is a field that the table for compression contains, so that a single byte encodes it.
+type indexedField struct {
+	name, value string
+	code        byte
+}
+
+// usualFields is the number of fields in most responses: the HTTP status, the content type and the status of the call.
+const usualFields = 3
+
+// encodeLocked adds a field to the current block. The encoder would look up each field in several maps. So the connection remembers the
+// codes of the usual fields, until a field with a longer encoding may have changed the table.
 func (c *conn) encodeLocked(name, value string) {
+	for _, f := range c.indexed {
+		if f.name == name && f.value == value {
+			c.block = append(c.block, f.code)
+			return
+		}
+	}
+	before := len(c.block)
 	_ = c.encoder.WriteField(hpack.HeaderField{Name: name, Value: value}) // a headerBlock returns no errors
+	if len(c.block) > before+1 {
+		c.indexed = c.indexed[:0]
+	} else if len(c.indexed) < usualFields {
+		c.indexed = append(c.indexed, indexedField{name, value, c.block[before]})
+	}
 }
 
 // beginResponseLocked encodes the fields with which every response begins.

@@ -132,9 +132,6 @@ func (c *conn) onHeaders(f *http2.HeadersFrame) error {
 		c.starting = append(c.starting, k)
 		return nil
 	}
-	if k != nil {
-		k.cancel()
-	}
 	if _, broken := err.(http2.StreamError); broken {
 		return err
 	}
@@ -203,6 +200,7 @@ func (c *conn) onSettingsLocked(f *http2.SettingsFrame) error {
 			window = int64(s.Val)
 		case http2.SettingHeaderTableSize:
 			c.encoder.SetMaxDynamicTableSizeLimit(s.Val)
+			c.indexed = c.indexed[:0]
 		}
 		return s.Valid()
 	})

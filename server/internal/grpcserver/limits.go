@@ -35,6 +35,10 @@ const (
 	// and several share it evenly. Each may use freeCallBytes in any case.
 	callShare, freeCallBytes = 4, 1 << 20
 
+	// After the server has looked for calls whose deadline has passed, it waits for expiryPause times the number of open calls on the
+	// connection. So with 1000 open calls, a handler may be canceled a millisecond late.
+	expiryPause = time.Microsecond
+
 	// A client must send a large message within requestPatience plus the time that it takes at leastRate, in bytes per second. Otherwise,
 	// it could keep the reserved memory forever.
 	requestPatience, leastRate = 30 * time.Second, 32 << 10

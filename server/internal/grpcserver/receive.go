@@ -29,6 +29,10 @@ type incoming struct {
 	charged int64 // the part of call.bytes that is for data
 	arrived signal
 	release func() // returns the memory that is reserved for the last message; may be nil
+
+	// The codec gets each message in these fields, which saves two allocations. Only RecvMsg uses them, without the lock.
+	message  mem.SliceBuffer
+	messages [1]mem.Buffer
 }
 
 // receiveLocked adds the data of a frame. length includes the padding of the frame.
@@ -85,7 +89,11 @@ func (s serverStream) RecvMsg(m any) error {
 	if err != nil {
 		return err
 	}
-	if err := cfg.Codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, m); err != nil {
+	in := &s.in
+	in.message, in.messages[0] = data, &in.message
+	err = cfg.Codec.Unmarshal(in.messages[:], m)
+	in.message = nil
+	if err != nil {
 		// Clients get the same texts as from etcd, which has different ones for unary calls and for streams.
 		if s.method.unary != nil {
 			return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
@@ -176,7 +184,7 @@ func (k *call) awaitLargeLocked(n int, compressed bool) error {
 			need += int64(c.server.cfg.MaxMessageBytes)
 		}
 		c.mu.Unlock()
-		release, err := c.requests.Reserve(k.ctx, c, need)
+		release, err := c.requests.Reserve(&k.ctx, c, need)
 		c.mu.Lock()
 		if err != nil {
 			return asStatus(err)

@@ -227,16 +227,19 @@ func (c *conn) newCall(stream uint32) (*call, error) {
 		return nil, c.server.unknown(r.path)
 	}
 	k := &call{conn: c, stream: stream, method: m, description: d, bytes: int64(callBytes + r.bytes)}
-	ctx := grpc.NewContextWithServerTransportStream(d.ctx, transportStream{k})
+	k.ctx.Context = grpc.NewContextWithServerTransportStream(d.ctx, transportStream{k})
 	if arrived := c.server.cfg.Arrived; arrived != nil {
-		ctx = arrived(ctx, m.FullMethod)
+		k.ctx.Context = arrived(k.ctx.Context, m.FullMethod)
 	}
 	if r.timeout == "" {
-		k.ctx, k.cancel = context.WithCancel(ctx)
-	} else if timeout, ok := parseTimeout(r.timeout); ok {
-		k.ctx, k.cancel = context.WithTimeout(ctx, timeout)
-	} else {
+		return k, nil
+	}
+	timeout, ok := parseTimeout(r.timeout)
+	if !ok {
 		return nil, httpError{status.Errorf(codes.Internal, "the timeout %.100q is invalid", r.timeout), http.StatusBadRequest}
+	}
+	if k.ctx.deadline = time.Now().Add(timeout); timeout == 0 {
+		k.ctx.cancel(context.DeadlineExceeded)
 	}
 	return k, nil
 }

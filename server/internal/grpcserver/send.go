@@ -2,7 +2,6 @@ package grpcserver
 
 import (
 	"bytes"
-	"container/list"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -34,8 +33,23 @@ type outgoing struct {
 	err                   error       // the status of the call, after the handler has returned
 	expiry                *time.Timer // ends the call at its deadline, if the response has to wait for the client; may be nil
 
-	line  *list.List // conn.ready or conn.starved; nil if the call is in neither
-	place *list.Element
+	line           *line // conn.ready or conn.starved; nil if the call is in neither
+	previous, next *call // the neighbors in the line
+}
+
+// prefix is a buffer with the prefix of a message.
+type prefix struct {
+	mem.SliceBuffer
+	bytes [prefixBytes]byte
+}
+
+func newPrefix(size int, compressed bool) *prefix {
+	p := new(prefix)
+	if p.SliceBuffer = p.bytes[:]; compressed {
+		p.bytes[0] = 1
+	}
+	binary.BigEndian.PutUint32(p.bytes[1:], uint32(size))
+	return p
 }
 
 // SendMsg queues a message. It blocks while the client is far behind.
@@ -105,12 +119,7 @@ func (r replacement) Free() { r.originals.Free() }
 
 // enqueue adds a message to the queue, when there is room for it.
 func (k *call) enqueue(message mem.BufferSlice, size int) error {
-	prefix := make(mem.SliceBuffer, prefixBytes)
-	if k.description.compressor != nil {
-		prefix[0] = 1
-	}
-	binary.BigEndian.PutUint32(prefix[1:], uint32(size))
-
+	prefix := newPrefix(size, k.description.compressor != nil)
 	k.conn.mu.Lock()
 	defer k.conn.mu.Unlock()
 	out := &k.out

@@ -1,7 +1,6 @@
 package grpcserver
 
 import (
-	"container/list"
 	"runtime"
 	"slices"
 	"sync"
@@ -16,6 +15,9 @@ import (
 //	starved   have found the window of the connection empty; they go first when it grows
 //
 // A call whose own window is empty is in neither line, until the client permits more.
+
+// line is a doubly linked list of calls.
+type line struct{ first, last *call }
 
 // batchBytes is the size from which a batch is written without adding more frames.
 const batchBytes = 32 << 10
@@ -107,14 +109,10 @@ func (c *conn) fillLocked(b *batch) bool {
 
 // nextInLineLocked returns the call whose turn it is, or nil if no call can send.
 func (c *conn) nextInLineLocked() *call {
-	first := c.ready.Front()
-	if c.window > 0 && c.starved.Len() > 0 {
-		first = c.starved.Front()
+	if c.window > 0 && c.starved.first != nil {
+		return c.starved.first
 	}
-	if first == nil {
-		return nil
-	}
-	return first.Value.(*call)
+	return c.ready.first
 }
 
 // joinLineLocked puts the call at the end of the line ready, if it has something to send and is in no line yet.
@@ -126,13 +124,31 @@ func (k *call) joinLineLocked() {
 	}
 }
 
-func (k *call) enterLocked(line *list.List) { k.out.line, k.out.place = line, line.PushBack(k) }
+func (k *call) enterLocked(l *line) {
+	if l.last == nil {
+		l.first = k
+	} else {
+		l.last.out.next = k
+	}
+	k.out.line, k.out.previous, l.last = l, l.last, k
+}
 
 func (k *call) leaveLineLocked() {
-	if out := &k.out; out.line != nil {
-		out.line.Remove(out.place)
-		out.line, out.place = nil, nil
+	out := &k.out
+	if out.line == nil {
+		return
 	}
+	if out.previous == nil {
+		out.line.first = out.next
+	} else {
+		out.previous.out.next = out.next
+	}
+	if out.next == nil {
+		out.line.last = out.previous
+	} else {
+		out.next.out.previous = out.previous
+	}
+	out.line, out.previous, out.next = nil, nil, nil
 }
 
 // takeTurnLocked adds the next frames of the call to b: its headers, at most one DATA frame, and its status if nothing else is left.

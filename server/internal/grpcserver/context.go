@@ -1,0 +1,117 @@
+package grpcserver
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Nearly every call has a deadline, and nearly none reaches it. context.WithDeadline would allocate, start and stop a timer for each of
+// them. Instead, a call contains its own context, and all calls of a connection share a timer.
+
+// callContext is the context of a call.
+type callContext struct {
+	context.Context           // has the values, and is never canceled
+	deadline        time.Time // zero if there is none
+
+	mu       sync.Mutex
+	err      error
+	done     chan struct{} // nil until it is needed
+	children map[*func()]struct{}
+}
+
+func (c *callContext) Deadline() (time.Time, bool) { return c.deadline, !c.deadline.IsZero() }
+
+func (c *callContext) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err
+}
+
+func (c *callContext) Done() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.done == nil {
+		if c.done = make(chan struct{}); c.err != nil {
+			close(c.done)
+		}
+	}
+	return c.done
+}
+
+// AfterFunc is how package context attaches a derived context. Without this method, each derived context would need a goroutine.
+func (c *callContext) AfterFunc(cancelChild func()) (stop func() bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil {
+		go cancelChild() // the caller holds the lock of the child
+		return func() bool { return false }
+	}
+	if c.children == nil {
+		c.children = map[*func()]struct{}{}
+	}
+	c.children[&cancelChild] = struct{}{}
+	return func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		_, attached := c.children[&cancelChild]
+		delete(c.children, &cancelChild)
+		return attached
+	}
+}
+
+// cancel ends the context and those derived from it. Only the first call has an effect.
+func (c *callContext) cancel(err error) {
+	c.mu.Lock()
+	children := c.children
+	if c.err == nil {
+		c.err, c.children = err, nil
+		if c.done != nil {
+			close(c.done)
+		}
+	}
+	c.mu.Unlock()
+	for cancelChild := range children {
+		(*cancelChild)()
+	}
+}
+
+// expiries is the timer that ends the calls of a connection at their deadlines.
+type expiries struct {
+	timer *time.Timer // nil until a call has a deadline
+	due   time.Time   // when the timer fires; zero if it is not running
+	// earliest is the earliest time at which the timer may fire again. Each time, it looks at all open calls. Without a pause, a client
+	// with many calls and as many different deadlines could keep a processor busy.
+	earliest time.Time
+}
+
+// expireAtLocked makes sure that the timer fires at the given deadline.
+func (c *conn) expireAtLocked(deadline time.Time) {
+	e := &c.expiries
+	if deadline.Before(e.earliest) {
+		deadline = e.earliest
+	}
+	if c.state == closed || !e.due.IsZero() && !deadline.Before(e.due) {
+		return
+	}
+	if e.due = deadline; e.timer == nil {
+		e.timer = time.AfterFunc(time.Until(deadline), c.expireCalls)
+	} else {
+		e.timer.Reset(time.Until(deadline))
+	}
+}
+
+// expireCalls cancels the calls whose deadline has passed, and sets the timer for the others.
+func (c *conn) expireCalls() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	c.expiries.due, c.expiries.earliest = time.Time{}, now.Add(time.Duration(len(c.calls))*expiryPause)
+	for _, k := range c.calls {
+		if deadline, ok := k.ctx.Deadline(); ok && deadline.After(now) {
+			c.expireAtLocked(deadline)
+		} else if ok {
+			k.ctx.cancel(context.DeadlineExceeded)
+		}
+	}
+}
