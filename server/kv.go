@@ -27,7 +27,14 @@ func (r reader) IsLearner() bool { return r.state.Learner.Load() }
 func (r reader) HasLeader() bool { return r.node.Lead() != 0 }
 
 func (r reader) Header() *pb.ResponseHeader {
-	return &pb.ResponseHeader{ClusterId: r.clusterID, MemberId: r.id, Revision: r.state.Store.Revision(), RaftTerm: r.node.Term()}
+	h := &pb.ResponseHeader{Revision: r.state.Store.Revision()}
+	r.CompleteHeader(h)
+	return h
+}
+
+// CompleteHeader sets all fields of h except the revision.
+func (r reader) CompleteHeader(h *pb.ResponseHeader) {
+	h.ClusterId, h.MemberId, h.RaftTerm = r.clusterID, r.id, r.node.Term()
 }
 
 func (r reader) LinearizableRead(ctx context.Context) error { return r.node.LinearizableRead(ctx) }

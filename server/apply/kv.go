@@ -61,7 +61,12 @@ func putIn(w *mvcc.WriteTxn, r *pb.PutRequest, prev *mvccpb.KeyValue) *pb.PutRes
 		leaseID = prev.GetLease()
 	}
 	_, rev := w.Put(r.Key, value, leaseID)
-	resp := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: rev}}
+	both := new(struct { // one allocation instead of two
+		resp   pb.PutResponse
+		header pb.ResponseHeader
+	})
+	resp := &both.resp
+	resp.Header, both.header.Revision = &both.header, rev
 	if r.PrevKv {
 		resp.PrevKv = prev
 	}

@@ -44,11 +44,29 @@ func checkTxn(r *pb.TxnRequest, maxOps int) error {
 	if err := checkTxnOps(r, maxOps); err != nil {
 		return err
 	}
-	if _, err := collectWrites(r.Success); err != nil {
-		return err
+	for _, ops := range [2][]*pb.RequestOp{r.Success, r.Failure} {
+		if !mayWriteTwice(ops) {
+			continue
+		}
+		if _, err := collectWrites(ops); err != nil {
+			return err
+		}
 	}
-	_, err := collectWrites(r.Failure)
-	return err
+	return nil
+}
+
+// mayWriteTwice reports whether ops may contain more than one write. Most transactions do not, so their keys need not be collected.
+func mayWriteTwice(ops []*pb.RequestOp) bool {
+	writes := 0
+	for _, op := range ops {
+		if op.GetRequestTxn() != nil {
+			return true
+		}
+		if op.GetRequestRange() == nil {
+			writes++
+		}
+	}
+	return writes > 1
 }
 
 // checkTxnOps checks a transaction and its nested transactions. maxOps limits the length of the transaction. For a nested transaction, the

@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"slices"
+
 	"google.golang.org/grpc/encoding"
 	protocodec "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
@@ -68,11 +70,11 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	case vtMessage:
 		size := m.SizeVT()
 		if mem.IsBelowBufferPoolingThreshold(size) {
-			buf := make([]byte, size)
-			if _, err := m.MarshalToSizedBufferVT(buf); err != nil {
+			small := newSmallMessage(size)
+			if _, err := m.MarshalToSizedBufferVT(small.data); err != nil {
 				return nil, err
 			}
-			return c.count(mem.BufferSlice{mem.SliceBuffer(buf)}, size), nil
+			return c.count(small.buffers[:], size), nil
 		}
 		buf, err := c.marshal(m, size)
 		if err != nil {
@@ -85,6 +87,19 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		return nil, err
 	}
 	return c.count(out, out.Len()), nil
+}
+
+// smallMessage contains all parts of an encoded message, so that the response to a put takes a single allocation.
+type smallMessage struct {
+	buffers [1]mem.Buffer
+	data    mem.SliceBuffer
+	room    [40]byte
+}
+
+func newSmallMessage(size int) *smallMessage {
+	m := new(smallMessage)
+	m.buffers[0], m.data = &m.data, slices.Grow(m.room[:0], size)[:size]
+	return m
 }
 
 func (c codec) count(out mem.BufferSlice, bytes int) mem.BufferSlice {
@@ -143,8 +158,11 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 // keep returns the bytes of a received message in memory that is not reused. Only buffers from a pool have to be copied for this.
 func keep(data mem.BufferSlice) []byte {
 	if len(data) == 1 {
-		if own, ok := data[0].(mem.SliceBuffer); ok {
+		switch own := data[0].(type) {
+		case mem.SliceBuffer:
 			return own
+		case *mem.SliceBuffer:
+			return *own
 		}
 	}
 	return data.Materialize()

@@ -66,7 +66,7 @@ func (i *interceptors) unary(
 	}
 	took := call.end(err)
 	if i.warn >= 0 && took > i.warn {
-		i.reportSlow(ctx, call, took, req, resp)
+		i.reportSlow(ctx, &call, took, req, resp)
 	}
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (i *interceptors) guardedUnary(ctx context.Context, req any, name string, h
 
 func (i *interceptors) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	call := i.begin(streamKind(info), info.FullMethod)
-	err := Status(i.guardedStream(srv, stream, info, call, handler))
+	err := Status(i.guardedStream(srv, stream, info, &call, handler))
 	call.end(err)
 	return err
 }
@@ -249,9 +249,9 @@ type call struct {
 	start                 time.Time
 }
 
-func (i *interceptors) begin(kind, fullMethod string) *call {
+func (i *interceptors) begin(kind, fullMethod string) call {
 	service, method, _ := strings.Cut(strings.TrimPrefix(fullMethod, "/"), "/")
-	c := &call{observer: &i.observer, kind: kind, service: service, method: method, start: time.Now()}
+	c := call{observer: &i.observer, kind: kind, service: service, method: method, start: time.Now()}
 	if c.observer.Started != nil {
 		c.observer.Started(kind, service, method)
 	}

@@ -78,7 +78,7 @@ func newService(deps Deps, opts Options) service {
 // register adds all services to a server.
 func (s service) register(server reflection.GRPCServer) {
 	keys, leases := &kvService{service: s}, &leaseService{service: s}
-	registerBoth(server, kvDescription(), keys)
+	registerBoth(server, kvDescription(keys), keys)
 	registerBoth(server, &pb.Watch_ServiceDesc, &watchService{service: s, ids: newWatchIDs()})
 	registerBoth(server, &pb.Lease_ServiceDesc, leases)
 	line := queue{kv: keys, leases: leases, watches: s.Watches}
@@ -99,8 +99,15 @@ func (s service) register(server reflection.GRPCServer) {
 // header completes the header of a response: it sets all fields except the revision, which must already be set. It returns h.
 func (s *service) header(h *pb.ResponseHeader) *pb.ResponseHeader { return complete(h, s.Headers) }
 
+// completer is implemented by Headers that can complete a header without allocating another one.
+type completer interface{ CompleteHeader(h *pb.ResponseHeader) }
+
 // complete sets all fields of h except the revision, and returns h.
 func complete(h *pb.ResponseHeader, from Headers) *pb.ResponseHeader {
+	if c, ok := from.(completer); ok {
+		c.CompleteHeader(h)
+		return h
+	}
 	now := from.Header()
 	h.ClusterId, h.MemberId, h.RaftTerm = now.ClusterId, now.MemberId, now.RaftTerm
 	return h
