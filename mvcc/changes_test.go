@@ -225,3 +225,17 @@ func TestFileAnswersAsTheStore(t *testing.T) {
 		})
 	}
 }
+
+// Watchers keep the pair of a change. It must not keep the log entry in memory, into which the key and the value may point.
+func TestPutKeepsNeitherKeyNorValue(t *testing.T) {
+	newFixture(t, Config{}).write(func(w *WriteTxn) {
+		entry := []byte("keyvalue")
+		w.Put(entry[:3], entry[3:], 0)
+		w.Put(entry[:2], entry[2:2], 0)
+		clear(entry)
+		full, empty := w.Changes()[0].KV, w.Changes()[1].KV
+		if string(full.Key) != "key" || string(full.Value) != "value" || string(empty.Key) != "ke" || empty.Value != nil {
+			t.Errorf("the changes are %v and %v", full, empty)
+		}
+	})
+}

@@ -79,7 +79,7 @@ func (w *WriteTxn) Range(key, end []byte, opt RangeOptions) (*RangeResult, error
 	return res, nil
 }
 
-// Put sets key to value, and attaches the key to the given lease, or to none if lease is 0. It takes ownership of key
+// Put sets key to value, and attaches the key to the given lease, or to none if lease is 0. It does not retain key
 // and value. It returns the lease that the key had before, and the revision of the change.
 func (w *WriteTxn) Put(key, value []byte, lease int64) (prevLease, rev int64) {
 	at := revision.Revision{Main: w.main, Sub: int64(len(w.changes))}
@@ -94,7 +94,13 @@ func (w *WriteTxn) Put(key, value []byte, lease int64) (prevLease, rev int64) {
 	}
 	size := kv.SizeVT()
 	buf := revision.AppendKey(make([]byte, 0, revision.Len+size), at, false)[:revision.Len+size]
-	w.batch.Append(buf[:revision.Len:revision.Len], marshal(kv, buf[revision.Len:]))
+	encoded := marshal(kv, buf[revision.Len:])
+	w.batch.Append(buf[:revision.Len:revision.Len], encoded)
+	// Watchers may keep kv for a long time, and key and value may be parts of a large log entry. So let kv point into the encoded pair.
+	kv.Key, kv.Value = nil, nil
+	if err := kv.UnmarshalVTUnsafe(encoded); err != nil {
+		panic("mvcc: decoding a pair: " + err.Error())
+	}
 	w.changes = append(w.changes, Change{Type: mvccpb.Event_PUT, KV: kv, PrevLease: prevLease})
 	return prevLease, w.main
 }

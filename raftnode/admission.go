@@ -55,10 +55,8 @@ func newAdmission(n *Node) *admission {
 
 // admitOther admits a command that is not a client's write.
 func (a *admission) admitOther() error {
-	select {
-	case <-a.life.stopping:
+	if a.life.isStopping() {
 		return a.life.stopped()
-	default:
 	}
 	if a.waiters.len() >= 2*maxPending {
 		return ErrTooManyRequests
@@ -69,10 +67,8 @@ func (a *admission) admitOther() error {
 // enter blocks until there is room for a client's command of size bytes, and reserves this room until leave is called. It returns
 // ErrTooManyRequests if there is no room within the request timeout.
 func (a *admission) enter(ctx context.Context, size int) error {
-	select {
-	case <-a.life.stopping:
+	if a.life.isStopping() {
 		return a.life.stopped()
-	default:
 	}
 	if (size <= smallBytes || a.queued.Load() == 0) && a.take(size) {
 		return nil

@@ -147,7 +147,7 @@ func (a *applier) normal(e *raftpb.Entry) error {
 // apply decodes an entry with commands and passes it to the state machine.
 func (a *applier) apply(e *raftpb.Entry) ([]*pb.InternalRaftRequest, []Result, error) {
 	index, term := e.GetIndex(), e.GetTerm()
-	commands, err := decodeCommands(e.GetData(), a.commands[:0])
+	commands, err := decodeForApply(e.GetData(), a.commands[:0])
 	if err != nil {
 		return nil, nil, fmt.Errorf("raftnode: entry %d of term %d cannot be decoded: %w", index, term, err)
 	}

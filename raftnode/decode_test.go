@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"bytes"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -85,4 +86,30 @@ func encodeMessage(t *testing.T, m proto.Message) []byte {
 		t.Fatal(err)
 	}
 	return b
+}
+
+// The state keeps the names in other commands than writes, and would keep their whole entry with them.
+func TestOnlyWritesPointIntoTheEntry(t *testing.T) {
+	addUser := &pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: "alice"}}
+	for _, test := range []struct {
+		entry  *pb.InternalRaftRequest
+		shares bool
+	}{
+		{put("a"), true},
+		{&pb.InternalRaftRequest{Batch: []*pb.InternalRaftRequest{put("a"), put("b")}}, true},
+		{addUser, false},
+		{&pb.InternalRaftRequest{Batch: []*pb.InternalRaftRequest{put("a"), addUser}}, false},
+	} {
+		data := encodeMessage(t, test.entry)
+		commands, err := decodeForApply(data, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		last := commands[len(commands)-1]
+		before := encodeMessage(t, last)
+		clear(data)
+		if shares := !bytes.Equal(before, encodeMessage(t, last)); shares != test.shares {
+			t.Errorf("%v: shares memory with the entry: %v", test.entry, shares)
+		}
+	}
 }

@@ -1,7 +1,10 @@
 package raftnode
 
 import (
+	"slices"
 	"testing"
+
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
@@ -23,8 +26,10 @@ func FuzzDecodeCommands(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		commands, err := decodeCommands(data, nil)
-		if err != nil {
-			return
+		shared, sharedErr := decodeForApply(data, nil)
+		equal := func(a, b *pb.InternalRaftRequest) bool { return proto.Equal(a, b) }
+		if (err == nil) != (sharedErr == nil) || !slices.EqualFunc(commands, shared, equal) {
+			t.Fatalf("the two decoders return %v, %v and %v, %v", commands, err, shared, sharedErr)
 		}
 		for _, c := range commands {
 			if c == nil {

@@ -43,6 +43,16 @@ func (l *lifetime) fail(cause error) {
 	})
 }
 
+// isStopping reports whether the node has begun to stop.
+func (l *lifetime) isStopping() bool {
+	select {
+	case <-l.stopping:
+		return true
+	default:
+		return false
+	}
+}
+
 // err returns the cause of the stop, or nil if Stop was called. It must not be called before the node begins to stop.
 func (l *lifetime) err() error {
 	if errors.Is(l.cause, ErrStopped) {

@@ -172,6 +172,7 @@ func (l *loop) turn() {
 		}
 		l.handleReady(l.raft.raw.Ready())
 	}
+	l.readIndexer.noteAlone()
 	l.installs.refuse()
 }
 
@@ -331,6 +332,7 @@ func (l *loop) handleReady(rd raft.Ready) {
 	if rd.SoftState != nil {
 		l.noteSoftState(rd.SoftState)
 	}
+	l.readIndexer.noteAlone()
 	l.reporter.trim(l.trimmer.store)
 	l.reporter.ready(rd, l.indexes.committed.Load())
 	l.changes.noteEntries(rd.Entries)

@@ -133,6 +133,11 @@ func (n *Node) newProposal(id uint64, data []byte, start time.Time) *proposal {
 }
 
 func (n *Node) await(ctx context.Context, p *proposal) (Result, error) {
+	// A node that stops later answers the proposal. So calls usually need not wait on a channel that all of them would have to lock.
+	var stopped chan struct{}
+	if n.life.isStopping() {
+		stopped = n.life.done
+	}
 	var out outcome
 	select {
 	case out = <-p.outcome:
@@ -145,7 +150,7 @@ func (n *Node) await(ctx context.Context, p *proposal) (Result, error) {
 		} else {
 			out = <-p.outcome
 		}
-	case <-n.life.done:
+	case <-stopped:
 		// The node answered all waiting proposals before it stopped. But this proposal may have been added later, and then has no answer.
 		select {
 		case out = <-p.outcome:

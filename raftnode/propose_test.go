@@ -318,3 +318,19 @@ func TestDiscard(t *testing.T) {
 		}
 	})
 }
+
+// TestProposalDuringStop: a proposal may be admitted before the node stops, and be added after the node has answered all others.
+func TestProposalDuringStop(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		node := c.leader().node
+		c.halt(1)
+		p := node.newProposal(1, nil, time.Now())
+		node.waiters.add(p)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := node.await(ctx, p); !errors.Is(err, ErrStopped) {
+			t.Errorf("got %v, want ErrStopped", err)
+		}
+	})
+}

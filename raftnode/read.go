@@ -56,6 +56,9 @@ type readRounds struct {
 	// waitIndex is the lowest index for which a round waits, or math.MaxUint64 if there is none. The applier compares it with the index of
 	// each applied entry, so that it locks mu only if a round can be finished.
 	waitIndex atomic.Uint64
+	// alone means that this member is the leader and the only voter, and has committed an entry of its term. Its commit index is then a
+	// read index, because there is no other voter to ask. The loop updates alone before it sends any message.
+	alone atomic.Bool
 }
 
 // readIndexer requests read indexes for the rounds. It is a part of the loop.
@@ -78,6 +81,16 @@ func (r *readRounds) init() { r.waitIndex.Store(^uint64(0)) }
 // LinearizableRead returns when this member has applied every entry that was committed in the cluster before the call. Concurrent calls
 // share one exchange with the other members.
 func (n *Node) LinearizableRead(ctx context.Context) error {
+	if n.readRounds.alone.Load() && !n.life.isStopping() {
+		if index := n.indexes.committed.Load(); n.indexes.applied.Load() >= index {
+			return nil
+		}
+	}
+	return n.readInRound(ctx)
+}
+
+// readInRound joins the next round, and waits until it has ended.
+func (n *Node) readInRound(ctx context.Context) error {
 	n.readRounds.mu.Lock()
 	round := n.readRounds.mu.next
 	fresh := round == nil
@@ -129,6 +142,16 @@ func (r *readIndexer) accept() {
 	r.id++
 	r.issued = time.Now()
 	r.raft.raw.ReadIndex(binary.BigEndian.AppendUint64(nil, r.id))
+}
+
+// noteAlone updates readRounds.alone.
+func (r *readIndexer) noteAlone() {
+	conf := r.raft.conf.inForce()
+	alone := r.raft.role == raft.StateLeader && r.raft.termCommitted &&
+		len(conf.GetVotersOutgoing()) == 0 && slices.Equal(conf.GetVoters(), []uint64{r.cfg.ID})
+	if r.shared.alone.Load() != alone {
+		r.shared.alone.Store(alone)
+	}
 }
 
 // reissue ends the wait for the current answer, so that the next call of accept sends a new request. The new request also serves the reads

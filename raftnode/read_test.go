@@ -1,10 +1,12 @@
 package raftnode
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -213,5 +215,53 @@ func TestReadIndexOfEarlierRun(t *testing.T) {
 			t.Errorf("the read returned before b was applied: %v", err)
 		default:
 		}
+	})
+}
+
+// TestSoleVoterReads: the only voter serves reads without its loop, but only if it has applied all committed entries.
+func TestSoleVoterReads(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		only := c.leader()
+		only.mustPut("a")
+		canceled, cancel := context.WithCancel(t.Context())
+		cancel()
+		unblock := make(chan struct{})
+		only.node.loop.calls.put(func(*loop) { <-unblock })
+		synctest.Wait()
+		if err := only.node.LinearizableRead(canceled); err != nil {
+			t.Errorf("the read has waited for the loop: %v", err)
+		}
+		close(unblock)
+
+		release := only.sm.setHold()
+		go only.put("b")
+		synctest.Wait()
+		if err := only.node.LinearizableRead(t.Context()); !errors.Is(err, ErrTimeoutWaitApplied) {
+			t.Errorf("a read while a committed entry is not applied: %v", err)
+		}
+		release()
+		node := only.node
+		c.converge("a", "b")
+		c.halt(only.id)
+		if err := node.LinearizableRead(t.Context()); !errors.Is(err, ErrStopped) {
+			t.Errorf("a read after the stop: %v", err)
+		}
+	})
+}
+
+// TestFormerSoleVoterAsksOthers: as soon as there are other voters, they can elect another leader.
+func TestFormerSoleVoterAsksOthers(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		first := c.leader()
+		first.mustPut("a")
+		for id := uint64(2); id <= 3; id++ {
+			c.add(id, nil)
+			first.mustChange(change(raftpb.ConfChangeAddNode, id, ""))
+			c.start(id)
+			c.converge("a")
+		}
+		c.checkReadWaits(first)
 	})
 }

@@ -32,5 +32,29 @@ func speedMutations() []mutation {
 		old:     "		share += (1 - g.mu.load) * (fewShare - share)\n",
 		mutated: "",
 		tests:   []suite{{"backend/pace", "TestFewRequests"}},
+	}, {
+		what:    "raft: a sole voter reads before it has applied its committed entries",
+		file:    "raftnode/read.go",
+		old:     "n.indexes.applied.Load() >= index {",
+		mutated: "index > 0 {",
+		tests:   []suite{{"raftnode", "TestSoleVoterReads"}},
+	}, {
+		what:    "raft: a former sole voter reads without asking the other voters",
+		file:    "raftnode/read.go",
+		old:     "if r.shared.alone.Load() != alone {",
+		mutated: "if alone {",
+		tests:   []suite{{"raftnode", "TestFormerSoleVoterAsksOthers"}},
+	}, {
+		what:    "raft: a proposal after the stop waits forever",
+		file:    "raftnode/propose.go",
+		old:     "stopped = n.life.done",
+		mutated: "stopped = nil",
+		tests:   []suite{{"raftnode", "TestProposalDuringStop"}},
+	}, {
+		what:    "store: the pair of a change keeps its log entry in memory",
+		file:    "mvcc/write.go",
+		old:     "\tkv.Key, kv.Value = nil, nil\n",
+		mutated: "",
+		tests:   []suite{{"mvcc", "TestPutKeepsNeitherKeyNorValue"}},
 	}}
 }
