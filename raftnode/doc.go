@@ -53,7 +53,7 @@
 //
 // LinearizableRead waits until this member has applied every entry that was committed before the call. To learn the index of the last
 // one, the loop asks the leader for a read index, which the leader confirms with a majority. Reads that arrive while a request is in
-// progress share the next one. See read.go.
+// progress share the next one. The only voter of a cluster needs no request. See read.go.
 //
 // # Log compaction
 //

@@ -23,6 +23,7 @@ type outgoing struct {
 	// queue contains the messages with their prefixes. offset bytes of its first buffer are already written, and bytes are left in all.
 	queue         mem.BufferSlice
 	firstQueue    [4]mem.Buffer // the first array of queue, which is enough for most responses
+	firstPrefix   prefix        // of a message that finds the queue empty
 	offset, bytes int
 	window        int64  // bytes that the client permits; negative if its settings have reduced the window
 	shrunk        signal // the queue has become shorter
@@ -43,9 +44,16 @@ type prefix struct {
 	bytes [prefixBytes]byte
 }
 
-func newPrefix(size int, compressed bool) *prefix {
-	p := new(prefix)
-	if p.SliceBuffer = p.bytes[:]; compressed {
+// nextPrefix returns the prefix for a new message.
+func (out *outgoing) nextPrefix(size int, compressed bool) *prefix {
+	p := &out.firstPrefix
+	if len(out.queue) > 0 {
+		p = new(prefix)
+	}
+	if p.SliceBuffer == nil { // set only once, because the writer reads it without the lock when it frees the buffer
+		p.SliceBuffer = p.bytes[:]
+	}
+	if compressed {
 		p.bytes[0] = 1
 	}
 	binary.BigEndian.PutUint32(p.bytes[1:], uint32(size))
@@ -53,15 +61,9 @@ func newPrefix(size int, compressed bool) *prefix {
 }
 
 // SendMsg queues a message. It blocks while the client is far behind.
-func (s serverStream) SendMsg(m any) error {
-	if err := s.send(s.handlerCtx, m); err != nil {
-		return err
-	}
-	s.conn.flush()
-	return nil
-}
+func (s serverStream) SendMsg(m any) error { return s.send(s.handlerCtx, m) }
 
-// send queues a message. The caller must see to it that the connection is written.
+// send queues a message. The response to a unary call is written together with its status, after the handler has returned.
 func (k *call) send(ctx context.Context, m any) error {
 	cfg := &k.conn.server.cfg
 	message, err := cfg.Codec.Marshal(m)
@@ -119,7 +121,6 @@ func (r replacement) Free() { r.originals.Free() }
 
 // enqueue adds a message to the queue, when there is room for it.
 func (k *call) enqueue(message mem.BufferSlice, size int) error {
-	prefix := newPrefix(size, k.description.compressor != nil)
 	k.conn.mu.Lock()
 	defer k.conn.mu.Unlock()
 	out := &k.out
@@ -131,10 +132,14 @@ func (k *call) enqueue(message mem.BufferSlice, size int) error {
 	if err := k.ctx.Err(); err != nil { // always the case if the stream is closed, or the handler has returned
 		return asStatus(err)
 	}
+	prefix := out.nextPrefix(size, k.description.compressor != nil)
 	out.queue = append(append(out.queue, prefix), message...)
 	out.bytes += prefixBytes + size
 	out.headerDue = true
 	k.joinLineLocked()
+	if k.method.unary == nil {
+		k.conn.flushLocked()
+	}
 	return nil
 }
 

@@ -30,13 +30,7 @@ type batch struct {
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
-// flush makes sure that everything that can be sent will be written. It does not block.
-func (c *conn) flush() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.flushLocked()
-}
-
+// flushLocked makes sure that everything that can be sent will be written. It does not block.
 func (c *conn) flushLocked() {
 	if c.beginWritingLocked() {
 		c.server.workers.start(c)
