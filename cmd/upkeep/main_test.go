@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -21,6 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // mainVariable is the environment variable that makes TestMain run main. TestMain does not remove it, because upkeep
@@ -163,50 +162,12 @@ func TestSignalWhileStarting(t *testing.T) {
 	}
 }
 
-// process runs upkeep as a separate process. It returns the command and a scanner over its log lines.
-func process(t *testing.T, environ []string, args ...string) (*exec.Cmd, *bufio.Scanner) {
+// process runs upkeep as a separate process.
+func process(t *testing.T, environ []string, args ...string) *proc.Process {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], args...)
 	cmd.Env = append(append(os.Environ(), mainVariable+"=1"), environ...)
-	return cmd, launch(t, cmd)
-}
-
-// launch starts cmd, which is killed when the test ends, and returns a scanner over its output lines.
-func launch(t *testing.T, cmd *exec.Cmd) *bufio.Scanner {
-	t.Helper()
-	reader, writer := io.Pipe()
-	cmd.Stdout, cmd.Stderr = writer, writer
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_ = cmd.Wait() // the test checks ProcessState
-		writer.Close()
-	}()
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		go func() { _, _ = io.Copy(io.Discard, reader) }()
-		<-ended
-	})
-	return bufio.NewScanner(reader)
-}
-
-// await reads lines until one contains text, and returns all lines that it read.
-func await(t *testing.T, lines *bufio.Scanner, text string) string {
-	t.Helper()
-	var read strings.Builder
-	for lines.Scan() {
-		fmt.Fprintln(&read, lines.Text())
-		if text != "" && strings.Contains(lines.Text(), text) {
-			return read.String()
-		}
-	}
-	if text != "" {
-		t.Fatalf("no %q in\n%s", text, &read)
-	}
-	return read.String()
+	return proc.Spawn(t, cmd)
 }
 
 func memberArgs(t *testing.T, dir string) []string {
@@ -225,24 +186,24 @@ func TestServesUntilSignal(t *testing.T) {
 	}
 	defer manager.Close()
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
-		cmd, lines := process(t, []string{"NOTIFY_SOCKET=" + socket}, memberArgs(t, t.TempDir())...)
-		await(t, lines, "ready to serve client requests")
+		p := process(t, []string{"NOTIFY_SOCKET=" + socket}, memberArgs(t, t.TempDir())...)
+		p.Await("ready to serve client requests")
 		if got := notified(t, manager); got != "READY=1" {
 			t.Errorf("the service manager received %q", got)
 		}
-		if err := cmd.Process.Signal(s); err != nil {
+		if err := p.Cmd.Process.Signal(s); err != nil {
 			t.Fatal(err)
 		}
-		rest := await(t, lines, "")
-		if !strings.Contains(rest, "closed upkeep server") {
-			t.Errorf("after %v:\n%s", s, rest)
+		p.WaitExit()
+		if !strings.Contains(p.Output(), "closed upkeep server") {
+			t.Errorf("after %v:\n%s", s, p.Output())
 		}
 		if got := notified(t, manager); got != "STOPPING=1" {
 			t.Errorf("the service manager received %q", got)
 		}
-		status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus)
+		status, ok := p.Cmd.ProcessState.Sys().(syscall.WaitStatus)
 		if !ok || !status.Signaled() || status.Signal() != s {
-			t.Errorf("ended with %v, want %v", cmd.ProcessState, s)
+			t.Errorf("ended with %v, want %v", p.Cmd.ProcessState, s)
 		}
 	}
 }
@@ -267,10 +228,9 @@ func TestPortInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	cmd, lines := process(t, nil, args...)
-	await(t, lines, "--listen-client-urls")
-	await(t, lines, "")
-	if code := cmd.ProcessState.ExitCode(); code != 1 {
+	p := process(t, nil, args...)
+	p.Await("--listen-client-urls")
+	if code := p.WaitExit(); code != 1 {
 		t.Errorf("exit code %d, want 1", code)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestConfigFileFromPipe checks a config file that is a pipe, as in upkeep --config-file <(command). A pipe can be read
@@ -20,7 +22,7 @@ func TestConfigFileFromPipe(t *testing.T) {
 	cmd.Dir = t.TempDir() // in case the member does not read the settings, and uses the default data directory
 	cmd.Env = append(os.Environ(), mainVariable+"=1")
 	cmd.Stdin = strings.NewReader(settings.String())
-	if read := await(t, launch(t, cmd), "starting an upkeep server"); !strings.Contains(read, `"name":"m1"`) {
+	if read := proc.Spawn(t, cmd).Await(".*starting an upkeep server.*\n")[0]; !strings.Contains(read, `"name":"m1"`) {
 		t.Errorf("the settings are not those of the pipe:\n%s", read)
 	}
 }

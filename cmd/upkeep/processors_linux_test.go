@@ -40,9 +40,9 @@ func TestProcessors(t *testing.T) {
 func startMember(t *testing.T) (pid int, metrics string) {
 	t.Helper()
 	args := memberArgs(t, t.TempDir())
-	cmd, lines := process(t, nil, args...)
-	await(t, lines, "ready to serve client requests")
-	return cmd.Process.Pid, strings.TrimPrefix(args[2], "--listen-client-urls=") + "/metrics"
+	p := process(t, nil, args...)
+	p.Await("ready to serve client requests")
+	return p.Cmd.Process.Pid, strings.TrimPrefix(args[2], "--listen-client-urls=") + "/metrics"
 }
 
 var goMaxProcs = regexp.MustCompile(`(?m)^go_sched_gomaxprocs_threads (\d+)$`)

@@ -51,7 +51,7 @@ func (g *gateway) versions() (n int) {
 func TestVersionedBucket(t *testing.T) {
 	ctx := context.Background()
 	g := startGateway(t)
-	g.kill()
+	g.process.Kill()
 	g.start("", "--versions", filepath.Join(g.root, "versions"))
 	g.makeBucket()
 	must(t, g.client().EnableVersioning(ctx, bucketName))

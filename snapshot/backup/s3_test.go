@@ -1,7 +1,6 @@
 package backup_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +35,7 @@ type gateway struct {
 	root    string
 	port    int
 	tls     []string
-	process *exec.Cmd
+	process *proc.Process
 }
 
 // startGateway starts a server with an empty bucket.
@@ -46,7 +45,6 @@ func startGateway(t testing.TB, flags ...string) *gateway {
 	must(t, os.MkdirAll(filepath.Join(g.root, "data"), 0o700))
 	must(t, os.MkdirAll(filepath.Join(g.root, "attributes"), 0o700))
 	must(t, os.MkdirAll(filepath.Join(g.root, "versions"), 0o700))
-	t.Cleanup(g.kill)
 	t.Setenv("AWS_ACCESS_KEY_ID", accessKey)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", secretKey)
 	g.start("")
@@ -60,26 +58,15 @@ func (g *gateway) start(limit string, flags ...string) {
 		"--listen", g.host(), "--access", accessKey, "--secret", secretKey,
 		"--data", filepath.Join(g.root, "data"), "--attributes", filepath.Join(g.root, "attributes")}
 	args = append(append(args, g.tls...), flags...)
-	g.process = exec.Command("/bin/sh", args...)
-	var output bytes.Buffer
-	g.process.Stdout, g.process.Stderr = &output, &output
-	must(g.t, g.process.Start())
+	g.process = proc.Spawn(g.t, exec.Command("/bin/sh", args...))
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		if c, err := net.Dial("tcp", g.host()); err == nil {
 			c.Close()
 			return
 		}
 		if time.Now().After(deadline) {
-			g.kill()
-			g.t.Fatalf("the S3 server does not answer:\n%s", output.String())
+			g.t.Fatalf("the S3 server does not answer:\n%s", g.process.Output())
 		}
-	}
-}
-
-func (g *gateway) kill() {
-	if g.process != nil && g.process.ProcessState == nil {
-		g.process.Process.Kill()
-		g.process.Wait()
 	}
 }
 
@@ -266,7 +253,7 @@ func TestBucketFaults(t *testing.T) {
 	// Kill the server during an upload.
 	err := s.Put(ctx, "20261120T120000Z-full-1200-5f0c81aa07.db", int64(len(content)), func(w io.Writer) error {
 		_, err := w.Write(content[:30<<20])
-		g.kill()
+		g.process.Kill()
 		if err == nil {
 			_, err = w.Write(content[30<<20:])
 		}
@@ -278,7 +265,7 @@ func TestBucketFaults(t *testing.T) {
 	g.start("")
 	one()
 	// Simulate a full disk on the server: no file may become larger than 4 MiB.
-	g.kill()
+	g.process.Kill()
 	g.start("ulimit -f 8192")
 	err = s.Put(ctx, "20261120T120000Z-full-1200-5f0c81aa07.db", int64(len(content)), func(w io.Writer) error {
 		_, err := w.Write(content)
@@ -289,13 +276,13 @@ func TestBucketFaults(t *testing.T) {
 	}
 	one()
 	// Make the bucket read-only.
-	g.kill()
+	g.process.Kill()
 	g.start("", "--readonly")
 	if _, err := backup.Run(ctx, m.options(r, backup.Full)); err == nil || !strings.Contains(err.Error(), "access is denied") {
 		t.Errorf("a bucket that can only be read: %v", err)
 	}
 	one()
-	g.kill()
+	g.process.Kill()
 	g.start("")
 	m.write("a=2")
 	if b := m.run(r, backup.Incremental); b.Kind != backup.Incremental {

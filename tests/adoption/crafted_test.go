@@ -3,7 +3,6 @@ package adoption
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -54,9 +53,7 @@ func TestAdoptRareEntries(t *testing.T) {
 			}
 			own := m.DataDir
 			copied := filepath.Join(t.TempDir(), "copy")
-			if out, err := exec.Command("cp", "-a", "--sparse=always", own, copied).CombinedOutput(); err != nil {
-				t.Fatalf("%v: %s", err, out)
-			}
+			copyDir(t, own, copied)
 			var hashes []uint32
 			for _, run := range []*proc.Member{
 				proc.Prepare(t, proc.Peer(t, program), "m0", copied, m.PeerURL, flags...),

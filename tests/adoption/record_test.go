@@ -75,9 +75,7 @@ func TestRecordEtcd34(t *testing.T) {
 			"--skip-hash-check", "--name="+m.Name, "--data-dir="+dir, "--initial-cluster="+m.Name+"="+m.PeerURL,
 			"--initial-advertise-peer-urls="+m.PeerURL)
 		restore.Env = append(os.Environ(), "ETCDCTL_API=3")
-		if out, err := restore.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		proc.Run(t, restore)
 		m.Replace(proc.Peer(t, "etcd-3.4"), dir)
 		keep(t, c, "restored")
 	})

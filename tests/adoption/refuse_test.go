@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -53,9 +52,7 @@ func TestRefuse(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
-			if out, err := exec.Command("cp", "-a", "--sparse=always", plain.Members[0].DataDir, dir).CombinedOutput(); err != nil {
-				t.Fatalf("%v: %s", err, out)
-			}
+			copyDir(t, plain.Members[0].DataDir, dir)
 			c.change(t, dir)
 			refuses(t, plain.Members[0], dir, c.want)
 		})

@@ -166,14 +166,18 @@ func clientAs(t *testing.T, m *proc.Member, auth ...string) *clientv3.Client {
 	return client
 }
 
+// copyDir copies a data directory. The unused parts of its files take no space in the copy.
+func copyDir(t *testing.T, from, to string) {
+	t.Helper()
+	proc.Run(t, exec.Command("cp", "-a", "--sparse=always", from, to))
+}
+
 // clone copies the directories of stopped members and makes the members use the copies.
 func clone(t *testing.T, c *proc.Cluster, program string) {
 	t.Helper()
 	for _, m := range c.Members {
 		to := m.DataDir + "-copy"
-		if out, err := exec.Command("cp", "-a", "--sparse=always", m.DataDir, to).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		copyDir(t, m.DataDir, to)
 		m.Replace(program, to)
 	}
 }

@@ -36,13 +36,8 @@ func startBucket(t *testing.T) string {
 	for _, dir := range []string{data, attributes} {
 		check(t, os.MkdirAll(dir, 0o700))
 	}
-	cmd := exec.Command(proc.Peer(t, "s3"), "--listen", address, "--access", bucketKey, "--secret", bucketSecret,
-		"--data", data, "--attributes", attributes)
-	check(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // the server may have ended already
-		_ = cmd.Wait()
-	})
+	proc.Spawn(t, exec.Command(proc.Peer(t, "s3"), "--listen", address, "--access", bucketKey, "--secret", bucketSecret,
+		"--data", data, "--attributes", attributes))
 	wait.Until(t, "the S3 server", func() bool {
 		conn, err := net.Dial("tcp", address)
 		if err == nil {
@@ -145,11 +140,7 @@ func (b bucketTest) upkeepctl(args ...string) string {
 	b.Helper()
 	cmd := exec.Command(proc.Build(b, "upkeepctl"), append([]string{"--endpoints", b.c.Endpoints()}, args...)...)
 	cmd.Env = append(os.Environ(), "AWS_ACCESS_KEY_ID="+bucketKey, "AWS_SECRET_ACCESS_KEY="+bucketSecret)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		b.Fatalf("upkeepctl %v: %v\n%s", args, err, out)
-	}
-	return string(out)
+	return proc.Run(b, cmd)
 }
 
 func (b bucketTest) put(key, value string) (revision int64) {

@@ -14,19 +14,12 @@ import (
 // transaction and revokes the lease. Then a watch must return the changes of the key.
 func TestCurlSession(t *testing.T) {
 	t.Parallel()
-	curl, err := exec.LookPath("curl")
-	if err != nil {
-		t.Skip("curl is not installed")
-	}
+	proc.Needs(t, "curl")
 	m := proc.Start(t, proc.Build(t, "upkeep"), 1).Members[0]
 	b64 := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	post := func(path, body string) string {
 		t.Helper()
-		out, err := exec.Command(curl, "-sS", "--fail-with-body", "--max-time", "60", m.ClientURL+path, "-d", body).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", path, err, out)
-		}
-		return string(out)
+		return proc.Run(t, exec.Command("curl", "-sS", "--fail-with-body", "--max-time", "60", m.ClientURL+path, "-d", body))
 	}
 	has := func(out string, want ...string) {
 		t.Helper()
@@ -44,7 +37,7 @@ func TestCurlSession(t *testing.T) {
 	has(post("/v3/lease/timetolive", `{"ID":"77","keys":true}`), b64("a"))
 	has(post("/v3/kv/lease/revoke", `{"ID":"77"}`), `"revision":"4"`)
 
-	watch := exec.Command(curl, "-sSN", "--max-time", "60", m.ClientURL+"/v3/watch", "-d",
+	watch := exec.Command("curl", "-sSN", "--max-time", "60", m.ClientURL+"/v3/watch", "-d",
 		`{"create_request":{"key":"`+b64("a")+`","start_revision":"2"}}`)
 	out, err := watch.StdoutPipe()
 	check(t, err)

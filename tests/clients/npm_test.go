@@ -15,15 +15,12 @@ import (
 // unless they are already there.
 func TestNpmClient(t *testing.T) {
 	t.Parallel()
-	node, err := exec.LookPath("node")
-	if err != nil {
-		t.Skip("node is not installed, which the npm client etcd3 needs")
-	}
+	proc.Needs(t, "node")
 	dir := install(t)
 	c := proc.Start(t, proc.Build(t, "upkeep"), 3, proc.Steady()...)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, node, "client.js", c.Members[0].ClientURL)
+	cmd := exec.CommandContext(ctx, "node", "client.js", c.Members[0].ClientURL)
 	cmd.Dir = dir
 	out, err := cmd.CombinedOutput()
 	if err != nil || !bytes.HasSuffix(out, []byte("\nok\n")) {
@@ -51,8 +48,6 @@ func install(t *testing.T) string {
 	}
 	cmd := exec.Command("npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts")
 	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("npm ci: %v\n%s", err, out)
-	}
+	proc.Run(t, cmd)
 	return dir
 }

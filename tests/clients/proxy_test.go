@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -63,25 +64,16 @@ func countEvents(responses clientv3.WatchChan, enough int) (n int) {
 func throughProxy(t *testing.T, member *proc.Member) *clientv3.Client {
 	t.Helper()
 	address := ports.Address(t)
-	cmd := exec.Command(proc.Peer(t, "etcd"), "grpc-proxy", "start", "--endpoints="+member.ClientURL,
-		"--listen-addr="+address, "--advertise-client-url="+address)
-	check(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // the proxy may have ended already
-		_ = cmd.Wait()
-	})
+	proc.Spawn(t, exec.Command(proc.Peer(t, "etcd"), "grpc-proxy", "start", "--endpoints="+member.ClientURL,
+		"--listen-addr="+address, "--advertise-client-url="+address))
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
 	check(t, err)
 	t.Cleanup(func() { client.Close() })
-	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+	wait.ForSuccess(t, "the proxy answers", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		_, err = client.Get(ctx, "k")
-		cancel()
-		if err == nil {
-			return client
-		}
-		if time.Since(began) > patience/2 {
-			t.Fatalf("the proxy does not answer: %v", err)
-		}
-	}
+		defer cancel()
+		_, err := client.Get(ctx, "k")
+		return err
+	})
+	return client
 }

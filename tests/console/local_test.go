@@ -1,48 +1,18 @@
 package console
 
 import (
-	"bytes"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
-	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-// output collects what a program prints.
-type output struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(p)
-}
-
-func (o *output) find(what *regexp.Regexp) []string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return what.FindStringSubmatch(o.text.String())
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.String()
-}
-
 // address matches the address of the console, and that of the scenes, which has no token.
-var address = regexp.MustCompile(`(http://127\.0\.0\.1:\d+)(/#token=\w+|/\n)`)
+const address = `(http://127\.0\.0\.1:\d+)(/#token=\w+|/\n)`
 
 // startLocal runs `upkeep local` and waits until it prints the address of the console. It returns the origin and the
 // path with the token.
@@ -59,30 +29,16 @@ func start(t *testing.T, args ...string) (origin, path string) {
 	proc.Build(t, "upkeepctl")
 	cmd := exec.Command(proc.Build(t, "upkeep"), args...)
 	cmd.Dir = proc.Root(t) // so that commands in the screenshots begin with bin/upkeepctl
-	cmd.SysProcAttr = child.Attributes(false)
-	var out output
-	cmd.Stdout, cmd.Stderr = &out, &out
 	// `upkeep learn` ends when its standard input is closed, so this pipe stays open until the test ends.
-	keys, err := cmd.StdinPipe()
-	if err != nil {
+	if _, err := cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	p := proc.Spawn(t, cmd)
 	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		err := cmd.Wait()
-		keys.Close()
-		if t.Failed() {
-			t.Logf("upkeep %s: %v\n%s", args[0], err, out.String())
+		if code := p.Stop(); t.Failed() {
+			t.Logf("upkeep %s: exit code %d\n%s", args[0], code, p.Output())
 		}
 	})
-	for until := time.Now().Add(3 * time.Minute); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
-		if found := out.find(address); found != nil {
-			return found[1], strings.TrimSpace(found[2])
-		}
-	}
-	t.Fatalf("upkeep did not print the address of the console:\n%s", out.String())
-	return "", ""
+	found := p.Await(address)
+	return found[1], strings.TrimSpace(found[2])
 }

@@ -47,11 +47,7 @@ func run(t *testing.T, dir, name string, args ...string) string {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", cmd, err, out)
-	}
-	return string(out)
+	return proc.Run(t, cmd)
 }
 
 // TestSameBytes checks that builds are reproducible: building the same commit in another directory must give identical
@@ -95,7 +91,7 @@ func TestImage(t *testing.T) {
 // TestService boots systemd on a temporary copy of this machine and runs the service of the package there.
 func TestService(t *testing.T) {
 	pkg := made(t, "*_"+runtime.GOARCH+".deb")
-	needs(t, "systemd-nspawn", "dpkg")
+	proc.Needs(t, "systemd-nspawn", "dpkg")
 	if mounts, err := os.ReadFile("/proc/mounts"); err != nil || !bytes.Contains(mounts, []byte(" cgroup2 ")) {
 		t.Skipf("this machine does not use cgroup v2: %v", err)
 	}
@@ -105,7 +101,7 @@ func TestService(t *testing.T) {
 // TestContainer builds the image with Podman and runs it as the documentation describes.
 func TestContainer(t *testing.T) {
 	image := made(t, "image")
-	needs(t, "podman")
+	proc.Needs(t, "podman")
 	t.Log(isolated(t, "testdata/podman.sh", absolute(t, "testdata/container.sh"), image))
 }
 
@@ -113,7 +109,7 @@ func TestContainer(t *testing.T) {
 // which must keep the data.
 func TestStaticPod(t *testing.T) {
 	image := made(t, "image")
-	needs(t, "podman", "catatonit")
+	proc.Needs(t, "podman", "catatonit")
 	etcd, pki := proc.Peer(t, "etcd-3.5"), t.TempDir()
 	ca := certs.NewAuthority(t, "etcd-ca")
 	copies := map[string]string{"ca.crt": ca.CertFile}
@@ -128,16 +124,6 @@ func TestStaticPod(t *testing.T) {
 	}
 	t.Log(isolated(t, "testdata/podman.sh", absolute(t, "testdata/pod.sh"), absolute(t, root+"/packaging/service/static-pod.yaml"), etcd, pki,
 		image, runtime.GOARCH))
-}
-
-// needs skips the test if one of the programs is not installed.
-func needs(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, program := range programs {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("%s is not installed", program)
-		}
-	}
 }
 
 func absolute(t *testing.T, path string) string {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/runners"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // These tests install the packages of packaging/testing into new projects, without a network, and run the quick start of each page.
@@ -96,7 +97,7 @@ const test: () => Promise<void> = withCluster(async (etcd: Cluster) => {
 
 func TestNodeKit(t *testing.T) {
 	main, program, p := made(t, "testing/upkeep-kv-testing-[0-9]*.tgz"), made(t, "testing/upkeep-kv-testing-[a-z]*.tgz"), newProject(t)
-	needs(t, "npm")
+	proc.Needs(t, "npm")
 	p.write("package.json", "{}")
 	p.run("added 2 packages", "npm", "install", "--offline", "--no-audit", "--no-fund", "--save-dev", main, program)
 	p.write("start.test.js", quickStart(t, "node"))

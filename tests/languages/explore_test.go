@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // counter adds an element to a list, and tries again after an error. If the answer to its write is lost, it adds the element twice. The
@@ -26,7 +28,7 @@ rm "$0/in" "$0/out"`
 
 func TestExplore(t *testing.T) {
 	t.Parallel()
-	needs(t, "sh", "curl")
+	proc.Needs(t, "sh", "curl")
 	for name, prepare := range map[string]string{"offered cluster": "", "own cluster": ownCluster} {
 		script := strings.Replace(counter, "PREPARE", prepare, 1)
 		out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--", "sh", "-c", script, t.TempDir()).CombinedOutput()
@@ -43,7 +45,7 @@ func TestExplore(t *testing.T) {
 
 func TestExploreWithoutFinding(t *testing.T) {
 	t.Parallel()
-	needs(t, "sh", "curl")
+	proc.Needs(t, "sh", "curl")
 	for want, args := range map[string][]string{
 		"has passed under 2 schedules": {"--runs=2", "--", "sh", "-c", `curl -s "http://$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"aw=="}'`},
 		"fails without any fault":      {"--", "sh", "-c", "exit 1"},

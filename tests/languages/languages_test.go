@@ -59,7 +59,7 @@ func TestExamples(t *testing.T) {
 	} {
 		t.Run(example.folder, func(t *testing.T) {
 			t.Parallel()
-			needs(t, append(example.needs, example.command[0])...)
+			proc.Needs(t, append(example.needs, example.command[0])...)
 			dir := example.folder
 			if dir == "node" {
 				dir = install(t)
@@ -74,20 +74,10 @@ func TestExamples(t *testing.T) {
 // TestWithEtcd runs an example on a cluster in which one of three members runs etcd, and on one in which all of them do.
 func TestWithEtcd(t *testing.T) {
 	t.Parallel()
-	needs(t, "python3")
+	proc.Needs(t, "python3")
 	etcd := proc.Peer(t, "etcd")
 	for _, cluster := range []string{"--etcd 2=" + etcd, "--etcd 1=" + etcd + " --etcd 2=" + etcd + " --etcd 3=" + etcd} {
 		run(t, "python", "upkeep local --json "+cluster, "python3", "-B", "-m", "unittest")
-	}
-}
-
-// needs skips the test if one of the programs is not installed.
-func needs(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, program := range programs {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(program, "is not installed")
-		}
 	}
 }
 
@@ -98,12 +88,10 @@ func run(t *testing.T, dir, cluster string, command ...string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "CLUSTER="+cluster)
-	// The cluster ends a moment after the program. CombinedOutput waits for both, because they share their output.
+	// The cluster ends a moment after the program. Run waits for both, because they share their output.
 	// WaitDelay limits this wait.
 	cmd.WaitDelay = patience
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, out)
-	}
+	proc.Run(t, cmd)
 }
 
 var installing sync.Mutex
@@ -140,7 +128,7 @@ func install(t *testing.T) string {
 // TestShortExample runs the first example in docs/testing-any-language.md.
 func TestShortExample(t *testing.T) {
 	t.Parallel()
-	needs(t, "python3")
+	proc.Needs(t, "python3")
 	_, code, _ := strings.Cut(readFile(t, page), "```python\n")
 	code, _, found := strings.Cut(code, "```")
 	if !found {

@@ -42,9 +42,7 @@ func (s suite) cmd(t *testing.T) *exec.Cmd {
 
 func (s suite) pass(t *testing.T) {
 	t.Helper()
-	if out, err := s.cmd(t).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", s.command, err, out)
-	}
+	proc.Run(t, s.cmd(t))
 }
 
 func absolute(t *testing.T, path string) string {
@@ -63,7 +61,7 @@ var suites = map[string]func(t *testing.T, dir string) suite{
 		}
 	},
 	"node": func(t *testing.T, dir string) suite {
-		needs(t, "node", "npm")
+		proc.Needs(t, "node", "npm")
 		modules := t.TempDir()
 		check(t, os.CopyFS(filepath.Join(modules, "@upkeep-kv", "testing"), os.DirFS(packages+"node")))
 		path := modules + string(os.PathListSeparator) + filepath.Join(install(t), "node_modules")
@@ -73,9 +71,7 @@ var suites = map[string]func(t *testing.T, dir string) suite{
 		program := filepath.Join(t.TempDir(), "suite.exe")
 		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program)
 		build.Dir = dir
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", build, err, out)
-		}
+		proc.Run(t, build)
 		return suite{dir, []string{program, "-test.v"}, nil}
 	},
 	"java": func(t *testing.T, dir string) suite {

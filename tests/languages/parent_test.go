@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // forkingTest starts a cluster, and a child that inherits the pipe to the cluster. Then it is killed. The child ends with its own input.
@@ -48,7 +50,7 @@ func startWithPipes(t *testing.T, name string, args ...string) (output *os.File)
 
 func TestClusterEndsWithKilledTest(t *testing.T) {
 	t.Parallel()
-	needs(t, "python3")
+	proc.Needs(t, "python3")
 	commands := []string{"upkeep local --virtual --json --members 1 --end-with-parent"}
 	if runtime.GOOS == "linux" {
 		commands = append(commands, "upkeep local --virtual --json --members 1")
@@ -73,7 +75,7 @@ cat <&4 &
 
 func TestExploreEndsBackgroundProcesses(t *testing.T) {
 	t.Parallel()
-	needs(t, "sh", "mkfifo")
+	proc.Needs(t, "sh", "mkfifo")
 	held, input := t.TempDir()+"/held", t.TempDir()+"/input"
 	check(t, exec.CommandContext(t.Context(), "mkfifo", held, input).Run())
 	writer, err := os.OpenFile(input, os.O_RDWR, 0)
@@ -84,9 +86,7 @@ func TestExploreEndsBackgroundProcesses(t *testing.T) {
 	defer syscall.Close(reader)
 	cmd := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--", "sh", "-c", leaving, held, input)
 	cmd.Env = append(cmd.Environ(), "UPKEEP_FAULTS=1:late") // a single run
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	proc.Run(t, cmd)
 	// A read fails with EAGAIN as long as a process has the FIFO open for writing.
 	for begin := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		if _, err := syscall.Read(reader, make([]byte, 1)); err == nil {

@@ -37,9 +37,7 @@ func TestDowngradeToOlderEtcd(t *testing.T) {
 			}
 			for _, step := range to.steps {
 				args := append([]string{"--endpoints", c.Members[0].ClientURL, "downgrade"}, strings.Fields(step)...)
-				if out, err := exec.Command(etcdctl, args...).CombinedOutput(); err != nil {
-					t.Fatalf("downgrade %s: %v\n%s", step, err, out)
-				}
+				proc.Run(t, exec.Command(etcdctl, args...))
 				if version, ok := strings.CutPrefix(step, "enable "); ok {
 					wait.Until(t, "version "+version, func() bool {
 						at, err := clusterVersion(t.Context(), c.Members[1])

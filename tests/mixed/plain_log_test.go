@@ -43,11 +43,8 @@ func maintainer(t *testing.T) func(on *proc.Member, command string, want ...stri
 	return func(on *proc.Member, command string, want ...string) string {
 		t.Helper()
 		args := append([]string{"--endpoints", on.ClientURL, "maintenance"}, strings.Fields(command)...)
-		out, err := exec.Command(ctl, args...).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", command, err, out)
-		}
-		said := strings.Join(strings.Fields(string(out)), " ") // without line breaks
+		out := proc.Run(t, exec.Command(ctl, args...))
+		said := strings.Join(strings.Fields(out), " ") // without line breaks
 		for _, text := range want {
 			if !strings.Contains(said, text) {
 				t.Errorf("the output of %s lacks %q:\n%s", command, text, out)

@@ -1,9 +1,8 @@
 // Package proc runs members as real processes on loopback ports, for tests that kill them. The program may be Upkeep or
-// etcd, which accept the same flags.
+// etcd, which accept the same flags. The package also runs the other programs that these tests need.
 package proc
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +29,9 @@ import (
 
 // patience is the timeout for a member to start or stop.
 const patience = 60 * time.Second
+
+// tailBytes limits the output that is kept for each member.
+const tailBytes = 64 << 10
 
 // Root returns the root directory of the module.
 func Root(t testing.TB) string {
@@ -146,7 +148,7 @@ type Member struct {
 	environ []string // in addition to the test's own environment
 	cmd     *exec.Cmd
 	exited  chan struct{} // closed when cmd has exited
-	output  *tail
+	output  *Buffer
 	// complaints contains one element for each process of this member.
 	complaints []*complaints
 	gate       *gate // nil unless system calls are intercepted
@@ -215,7 +217,7 @@ func Prepare(t testing.TB, program, name, dataDir, peerURL string, flags ...stri
 	t.Helper()
 	m := &Member{
 		t: t, program: program, Name: name, DataDir: dataDir, PeerURL: peerURL,
-		ClientURL: fmt.Sprintf("http://127.0.0.1:%d", ports.Free(t, 1)[0]), output: &tail{},
+		ClientURL: fmt.Sprintf("http://127.0.0.1:%d", ports.Free(t, 1)[0]), output: &Buffer{limit: tailBytes},
 	}
 	m.args = append(m.arguments(name+"="+peerURL), flags...)
 	c := &Cluster{t: t, Members: []*Member{m}}
@@ -317,7 +319,7 @@ func (m *Member) Launch() {
 	m.t.Helper()
 	cmd := exec.Command(m.program, m.args...)
 	if m.output == nil {
-		m.output = &tail{}
+		m.output = &Buffer{limit: tailBytes}
 	}
 	m.complaints = append(m.complaints, &complaints{program: m.program})
 	output := io.MultiWriter(m.output, m.complaints[len(m.complaints)-1])
@@ -424,27 +426,3 @@ func (m *Member) Restart() {
 
 // Output returns the last 64 KiB of the member's output.
 func (m *Member) Output() string { return m.output.String() }
-
-// tail keeps the end of a process's output.
-type tail struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-const tailBytes = 64 << 10
-
-func (o *tail) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.buf.Write(p)
-	if extra := o.buf.Len() - tailBytes; extra > 0 {
-		o.buf.Next(extra)
-	}
-	return len(p), nil
-}
-
-func (o *tail) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.String()
-}

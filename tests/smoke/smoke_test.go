@@ -1,7 +1,6 @@
 package smoke
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
 	"io"
@@ -15,12 +14,10 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
-
-// patience is the timeout of each wait for a program.
-const patience = 2 * time.Minute
 
 // programs describes how to run upkeep and upkeepctl on one system.
 type programs struct {
@@ -51,12 +48,12 @@ func play(p *programs) {
 	t := p.t
 	free := ports.Free(t, 2)
 	client, peer := loopback(free[0]), loopback(free[1])
-	start := func(dataDir string) *exec.Cmd {
-		m := p.start(p.upkeep, "--name=m1", "--data-dir="+dataDir, "--listen-client-urls=http://"+client,
+	start := func(dataDir string) *proc.Process {
+		m, _ := p.start(p.upkeep, "--name=m1", "--data-dir="+dataDir, "--listen-client-urls=http://"+client,
 			"--advertise-client-urls=http://"+client, "--listen-peer-urls=http://"+peer, "--initial-advertise-peer-urls=http://"+peer,
 			"--initial-cluster=m1=http://"+peer)
-		m.await("ready to serve client requests")
-		return m.cmd
+		m.Await("ready to serve client requests")
+		return m
 	}
 	ctl := func(args ...string) string {
 		return p.run(append([]string{"--endpoints=" + client, "--command-timeout=1m"}, args...)...)
@@ -88,11 +85,11 @@ func play(p *programs) {
 	ctl("snapshot", "save", "backup.db")
 	ctl("put", "small", "third")
 
-	kill(member)
+	member.Kill()
 	member = start("data")
 	want("small", "third")
 	want("large", large)
-	kill(member)
+	member.Kill()
 
 	// An absolute path has a drive letter on Windows.
 	restored := p.path(filepath.Join(p.dir, "restored"))
@@ -100,7 +97,7 @@ func play(p *programs) {
 		"--initial-cluster=m1=http://"+peer, "--initial-advertise-peer-urls=http://"+peer)
 	member = start(restored)
 	want("small", "second")
-	kill(member)
+	member.Kill()
 
 	p.playLocal()
 }
@@ -110,43 +107,35 @@ func play(p *programs) {
 func (p *programs) playLocal() {
 	base := ports.FreeWith(p.t, 1, 2, 10, 11, 12, 20, 21, 22)
 	client := loopback(base)
-	local := p.start(p.upkeep, "local", "--members=3", "--data-dir=local", "--color=never", fmt.Sprintf("--base-port=%d", base))
-	local.await("A cluster of 3 on this machine")
+	local, input := p.start(p.upkeep, "local", "--members=3", "--data-dir=local", "--color=never", fmt.Sprintf("--base-port=%d", base))
+	local.Await("A cluster of 3 on this machine")
 	p.run("--endpoints="+client, "put", "k", "v")
 	for _, step := range []struct{ command, said string }{
 		{"pause 1", "m1 is paused"}, {"resume 1", "m1 continues"},
 		{"kill 1", "m1 was killed"}, {"start 1", "ready to serve client requests"},
 		{"stop 1", "m1 has stopped"}, {"start 1", "ready to serve client requests"},
 	} {
-		fmt.Fprintln(local.input, step.command)
-		local.await(step.said)
+		fmt.Fprintln(input, step.command)
+		local.Await(step.said)
 	}
 	if got := p.run("--endpoints="+client, "get", "--print-value-only", "k"); strings.TrimSpace(got) != "v" {
 		p.t.Errorf("k is %q", got)
 	}
 	if p.killsPaused {
-		fmt.Fprintln(local.input, "pause 1")
-		local.await("m1 is paused")
+		fmt.Fprintln(input, "pause 1")
+		local.Await("m1 is paused")
 	}
-	kill(local.cmd)
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	local.Kill()
+	wait.Until(p.t, "the members end with the program that started them", func() bool {
 		conn, err := net.Dial("tcp", client)
-		if err != nil {
-			return
+		if err == nil {
+			conn.Close()
 		}
-		conn.Close()
-		if time.Now().After(deadline) {
-			p.t.Fatal("a member is still running after the program that started it was killed")
-		}
-	}
+		return err != nil
+	})
 }
 
 func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
-
-func kill(cmd *exec.Cmd) {
-	_ = cmd.Process.Kill()
-	_ = cmd.Wait()
-}
 
 func (p *programs) command(line []string, args ...string) *exec.Cmd {
 	cmd := exec.Command(line[0], append(line[1:len(line):len(line)], args...)...)
@@ -168,54 +157,14 @@ func (p *programs) run(args ...string) string {
 	return string(out)
 }
 
-// running is a program that runs until it is killed or the test ends.
-type running struct {
-	t     testing.TB
-	cmd   *exec.Cmd
-	input io.Writer
-	lines chan string
-}
-
-func (p *programs) start(line []string, args ...string) *running {
+// start starts a program that runs until it is killed or the test ends.
+func (p *programs) start(line []string, args ...string) (running *proc.Process, input io.Writer) {
 	p.t.Helper()
-	r := &running{t: p.t, cmd: p.command(line, args...), lines: make(chan string, 10_000)}
-	out, err := r.cmd.StdoutPipe()
+	cmd := p.command(line, args...)
+	cmd.WaitDelay = time.Second // Wine's server and paused members outlive the program, and keep its output open
+	input, err := cmd.StdinPipe()
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	if r.input, err = r.cmd.StdinPipe(); err != nil {
-		p.t.Fatal(err)
-	}
-	r.cmd.Stderr = r.cmd.Stdout
-	if err := r.cmd.Start(); err != nil {
-		p.t.Fatal(err)
-	}
-	p.t.Cleanup(func() { kill(r.cmd) })
-	go func() {
-		defer close(r.lines)
-		for scanner := bufio.NewScanner(out); scanner.Scan(); {
-			r.lines <- scanner.Text()
-		}
-	}()
-	return r
-}
-
-// await reads the output of the program until a line contains text.
-func (r *running) await(text string) {
-	r.t.Helper()
-	late := time.After(patience)
-	var read []string
-	for {
-		select {
-		case line, open := <-r.lines:
-			if strings.Contains(line, text) {
-				return
-			}
-			if read = append(read, line); open {
-				continue
-			}
-		case <-late:
-		}
-		r.t.Fatalf("no line contains %q; the output was:\n%s", text, strings.Join(read, "\n"))
-	}
+	return proc.Spawn(p.t, cmd), input
 }

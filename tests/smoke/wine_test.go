@@ -23,9 +23,7 @@ func windows(t testing.TB) *programs {
 	// can reuse the compiled packages.
 	build := exec.Command("go", "build", "-trimpath", "-overlay", os.Getenv("UPKEEP_TEST_OVERLAY"), "-o", built, "./cmd/upkeep", "./cmd/upkeepctl")
 	build.Dir, build.Env = proc.Root(t), append(os.Environ(), "GOOS=windows", "GOARCH=amd64", "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	proc.Run(t, build)
 	p := &programs{
 		t: t, upkeep: []string{wine, built + "upkeep.exe"}, upkeepctl: []string{wine, built + "upkeepctl.exe"},
 		environ: []string{

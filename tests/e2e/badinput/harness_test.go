@@ -6,9 +6,7 @@
 package badinput
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -48,24 +46,14 @@ func run(t *testing.T, program string, args ...string) ended {
 // runAs is like run, but as another user. The ID 0 stands for the user of the test.
 func runAs(t *testing.T, uid uint32, program string, args ...string) ended {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program, args...)
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd := exec.Command(program, args...)
 	cmd.Dir = os.TempDir()
 	cmd.SysProcAttr = child.Attributes(false)
 	if uid != 0 {
 		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: uid, Gid: uid}
 	}
-	err := cmd.Run()
-	if exit := new(exec.ExitError); err != nil && !errors.As(err, &exit) {
-		t.Fatal(err)
-	}
-	if ctx.Err() != nil {
-		t.Fatalf("%s %s did not end:\n%s", filepath.Base(program), strings.Join(args, " "), out.String())
-	}
-	return ended{code: cmd.ProcessState.ExitCode(), out: out.String()}
+	p := proc.Spawn(t, cmd)
+	return ended{code: p.WaitExit(), out: p.Output()}
 }
 
 // says checks the exit code and the output. Each element of want is a regular expression that must match.

@@ -2,8 +2,6 @@ package ctl
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -111,7 +109,7 @@ func startServersIn(t *testing.T, program string, a addresses, dir string, end o
 		steady = proc.Steady()
 	}
 	var running []*exec.Cmd
-	logs := &lockedBuffer{} // of all members
+	logs := &proc.Buffer{} // of all members
 	for i := range a.client {
 		cmd := exec.Command(program, append(steady[:len(steady):len(steady)],
 			"--name", fmt.Sprintf("m%d", i), "--data-dir", filepath.Join(dir, fmt.Sprintf("m%d", i)),
@@ -172,24 +170,6 @@ func waitStorageVersion(t *testing.T, address string) {
 		}
 		return err
 	})
-}
-
-// lockedBuffer is a buffer for concurrent use.
-type lockedBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
 }
 
 // step is one command line for both tools.
@@ -294,13 +274,11 @@ func (s *session) run(st step) result {
 
 func (s *session) runProcess(st step, environ []string) result {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), stepDeadline)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, s.program, s.words(st.args)...)
+	cmd := exec.Command(s.program, s.words(st.args)...)
 	cmd.Env = environ
 	cmd.Dir = s.dir
-	seen := newWatchedOutput(st.until)
-	cmd.Stdout, cmd.Stderr = seen.stream(&seen.out), seen.stream(&seen.err)
+	var stderr proc.Buffer
+	cmd.Stderr = &stderr
 
 	var input io.WriteCloser
 	if st.stdin != "" || st.until != "" {
@@ -309,9 +287,7 @@ func (s *session) runProcess(st step, environ []string) result {
 			s.t.Fatal(err)
 		}
 	}
-	if err := cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
+	p := proc.Spawn(s.t, cmd)
 	if input != nil {
 		// A tool that rejects its arguments does not read its input, so writing may fail.
 		_, _ = io.WriteString(input, st.stdin)
@@ -319,73 +295,16 @@ func (s *session) runProcess(st step, environ []string) result {
 			input.Close()
 		}
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-	var err error
 	if st.until != "" {
-		err = s.awaitOutput(cmd, seen, input, ended)
-	} else {
-		err = <-ended
+		wait.Until(s.t, st.args+" prints "+st.until, func() bool {
+			return p.Ended() || strings.Contains(p.Output(), st.until) || strings.Contains(stderr.String(), st.until)
+		})
+		// A command with -i ends when its input is closed. Any other command is killed.
+		input.Close()
+		if !slices.Contains(cmd.Args, "-i") {
+			p.Kill()
+		}
 	}
-	if ctx.Err() != nil {
-		s.t.Fatalf("%s %s did not end; stdout %q, stderr %q", filepath.Base(s.program), st.args, seen.out.String(), seen.err.String())
-	}
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		s.t.Fatal(err)
-	}
-	return result{seen.out.String(), seen.err.String(), cmd.ProcessState.ExitCode()}
-}
-
-// awaitOutput waits until the command has printed the expected text, and then ends the command and returns its error. A
-// command with -i ends when its input is closed. Any other command is killed.
-func (s *session) awaitOutput(cmd *exec.Cmd, seen *watchedOutput, input io.Closer, ended <-chan error) error {
-	select {
-	case <-seen.found:
-	case err := <-ended: // the command has ended on its own or reached its deadline
-		return err
-	}
-	input.Close()
-	if !slices.Contains(cmd.Args, "-i") {
-		_ = cmd.Process.Kill()
-	}
-	return <-ended
-}
-
-// watchedOutput collects stdout and stderr, and signals when a text appears in either of them.
-type watchedOutput struct {
-	mu       sync.Mutex
-	out, err bytes.Buffer
-	until    string
-	found    chan struct{}
-	done     bool
-}
-
-func newWatchedOutput(until string) *watchedOutput {
-	return &watchedOutput{until: until, found: make(chan struct{})}
-}
-
-type watchedStream struct {
-	o   *watchedOutput
-	buf *bytes.Buffer
-}
-
-func (o *watchedOutput) stream(buf *bytes.Buffer) io.Writer { return &watchedStream{o, buf} }
-
-// stdout returns the output of a command that still runs.
-func (o *watchedOutput) stdout() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.out.String()
-}
-
-func (s *watchedStream) Write(p []byte) (int, error) {
-	s.o.mu.Lock()
-	defer s.o.mu.Unlock()
-	s.buf.Write(p)
-	if !s.o.done && s.o.until != "" && strings.Contains(s.buf.String(), s.o.until) {
-		s.o.done = true
-		close(s.o.found)
-	}
-	return len(p), nil
+	code := p.WaitExit()
+	return result{p.Output(), stderr.String(), code}
 }

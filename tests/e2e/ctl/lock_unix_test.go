@@ -3,15 +3,13 @@
 package ctl
 
 import (
-	"errors"
-	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestLostLock checks that `lock` ends the command when the lock is lost, together with the processes that the command
@@ -24,40 +22,28 @@ func TestLostLock(t *testing.T) {
 	key := func() string { return strings.TrimSpace(s.run(step{args: `get l/ --prefix --keys-only`}).stdout) }
 	for _, c := range []struct {
 		name, command string
-		lose          func(holder *exec.Cmd)
+		lose          func(holder *proc.Process)
 	}{
-		{"the lease is revoked", "sleep 1000 & echo $!; wait", func(*exec.Cmd) {
+		{"the lease is revoked", "sleep 1000 & echo $!; wait", func(*proc.Process) {
 			s.run(step{args: `lease revoke ` + strings.TrimPrefix(key(), "l/")})
 		}},
-		{"the key is deleted", "sleep 1000 & echo $!; wait", func(*exec.Cmd) { s.run(step{args: `del l/ --prefix`}) }},
-		{"upkeepctl is suspended until the command has ended", "sleep 0.1 & echo $!; wait", func(holder *exec.Cmd) {
-			_ = holder.Process.Signal(syscall.SIGSTOP)
-			wait.ForSuccess(t, "the end of the lock", func() error {
-				if key() != "" {
-					return errors.New("the lock does not expire")
-				}
-				return nil
-			})
-			_ = holder.Process.Signal(syscall.SIGCONT)
+		{"the key is deleted", "sleep 1000 & echo $!; wait", func(*proc.Process) { s.run(step{args: `del l/ --prefix`}) }},
+		{"upkeepctl is suspended until the command has ended", "sleep 0.1 & echo $!; wait", func(holder *proc.Process) {
+			_ = holder.Cmd.Process.Signal(syscall.SIGSTOP)
+			wait.Until(t, "the end of the lock", func() bool { return key() == "" })
+			_ = holder.Cmd.Process.Signal(syscall.SIGCONT)
 		}},
 	} {
-		holder, seen := startTool(t, upkeepctl, at, "\n", "lock", "--ttl=1", "l", "--", "sh", "-c", c.command)
-		<-seen.found
-		started, err := strconv.Atoi(strings.TrimSpace(seen.stdout()))
+		holder, stderr := startTool(t, upkeepctl, at, "lock", "--ttl=1", "l", "--", "sh", "-c", c.command)
+		started, err := strconv.Atoi(strings.TrimSpace(holder.Await(".*\n")[0]))
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.lose(holder)
-		var exit *exec.ExitError
-		if err := holder.Wait(); !errors.As(err, &exit) || exit.ExitCode() != 1 || !strings.Contains(seen.err.String(), "the lock was lost while the command ran") {
-			t.Errorf("%s: %v, %s", c.name, err, &seen.err)
+		if code := holder.WaitExit(); code != 1 || !strings.Contains(stderr.String(), "the lock was lost while the command ran") {
+			t.Errorf("%s: exit code %d, %s", c.name, code, stderr)
 		}
-		wait.ForSuccess(t, "the end of the command", func() error {
-			if syscall.Kill(started, 0) == nil {
-				return errors.New(c.name + ": a process of the command still runs")
-			}
-			return nil
-		})
+		wait.Until(t, c.name+": the end of the command", func() bool { return syscall.Kill(started, 0) != nil })
 	}
 }
 
@@ -69,25 +55,19 @@ func TestLostSession(t *testing.T) {
 	startUpkeep(t, at)
 	s := newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+at.endpoints())
 	for _, command := range []string{"lock q", "elect q p"} {
-		holder, held := startTool(t, upkeepctl, at, "\n", strings.Fields(command)...)
-		<-held.found
-		waiter, _ := startTool(t, upkeepctl, at, "\n", strings.Fields(command)...)
-		wait.ForSuccess(t, "a second key in the queue", func() error {
-			if keys := strings.Fields(s.run(step{args: `get q/ --prefix --keys-only`}).stdout); len(keys) != 2 {
-				return errors.New(command + ": nobody waits")
-			}
-			return nil
+		holder, _ := startTool(t, upkeepctl, at, strings.Fields(command)...)
+		holder.Await("\n")
+		waiter, _ := startTool(t, upkeepctl, at, strings.Fields(command)...)
+		wait.Until(t, command+": a second key in the queue", func() bool {
+			return len(strings.Fields(s.run(step{args: `get q/ --prefix --keys-only`}).stdout)) == 2
 		})
 		for _, id := range strings.Fields(s.run(step{args: `get q/ --prefix --keys-only`}).stdout) {
 			s.run(step{args: `lease revoke ` + strings.TrimPrefix(id, "q/")})
 		}
-		for _, cmd := range []*exec.Cmd{holder, waiter} {
-			late := time.AfterFunc(stepDeadline, func() { _ = cmd.Process.Kill() })
-			var exit *exec.ExitError
-			if err := cmd.Wait(); !errors.As(err, &exit) || exit.ExitCode() != 1 {
-				t.Errorf("%s: %v", command, err)
+		for _, p := range []*proc.Process{holder, waiter} {
+			if code := p.WaitExit(); code != 1 {
+				t.Errorf("%s: exit code %d", command, code)
 			}
-			late.Stop()
 		}
 	}
 }

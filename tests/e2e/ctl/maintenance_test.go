@@ -1,8 +1,7 @@
 package ctl
 
 import (
-	"context"
-	"errors"
+	"fmt"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -25,23 +25,15 @@ func TestMaintenance(t *testing.T) {
 		if d.Cmd != "maintenance" {
 			d.Fatalf(t, "unknown command %q, expected maintenance", d.Cmd)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 2*stepDeadline)
-		defer cancel()
 		args := append([]string{"--command-timeout=20s", "--endpoints=" + c.Members[0].ClientURL, "maintenance"}, splitQuoted(d.Input)...)
 		if strings.Contains(d.Input, "--follow") {
 			args = args[1:] // --command-timeout would also limit how long --follow may run
 		}
-		cmd := exec.CommandContext(ctx, upkeepctl, args...)
-		out, err := cmd.CombinedOutput()
-		text := maskMaintenance(string(out))
-		var exit *exec.ExitError
-		switch {
-		case errors.As(err, &exit):
-			text += "\n" + exit.String()
-		case err != nil:
-			t.Fatal(err)
+		p := proc.Spawn(t, exec.Command(upkeepctl, args...))
+		if code := p.WaitExit(); code != 0 {
+			return fmt.Sprintf("%s\nexit status %d", maskMaintenance(p.Output()), code)
 		}
-		return text
+		return maskMaintenance(p.Output())
 	})
 }
 
@@ -49,17 +41,13 @@ func TestMaintenance(t *testing.T) {
 // have not yet connected to a member that has just started.
 func awaitIdle(t *testing.T, c *proc.Cluster) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*stepDeadline)
-	defer cancel()
-	for {
-		out, err := exec.CommandContext(ctx, upkeepctl, "--endpoints="+c.Members[0].ClientURL, "maintenance", "plan", "defrag").CombinedOutput()
-		if err == nil && !strings.Contains(string(out), "not now") {
-			return
+	wait.ForSuccess(t, "the members are ready for maintenance", func() error {
+		out, err := exec.Command(upkeepctl, "--endpoints="+c.Members[0].ClientURL, "maintenance", "plan", "defrag").CombinedOutput()
+		if err != nil || strings.Contains(string(out), "not now") {
+			return fmt.Errorf("%v\n%s", err, out)
 		}
-		if ctx.Err() != nil {
-			t.Fatalf("the members are not ready for maintenance: %v\n%s", err, out)
-		}
-	}
+		return nil
+	})
 }
 
 var (

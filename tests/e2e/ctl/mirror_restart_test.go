@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestMirrorRestarted checks that a mirror equals its source again after a restart, although keys were deleted at the
@@ -104,6 +105,14 @@ func (s *session) each(lines ...string) {
 	}
 }
 
+// spawn runs a command line of a program in the background.
+func (s *session) spawn(program, line string) (p *proc.Process, stderr *proc.Buffer) {
+	s.t.Helper()
+	cmd, stderr := exec.Command(program, s.words(line)...), &proc.Buffer{}
+	cmd.Env, cmd.Stderr = append(cmd.Environ(), s.env...), stderr
+	return proc.Spawn(s.t, cmd), stderr
+}
+
 // pairs returns all pairs as key=value, except for one key.
 func (s *session) pairs(except string) []string {
 	s.t.Helper()
@@ -141,17 +150,8 @@ func mirrorUntilEqual(t *testing.T, source *session, to addresses, dest *session
 // mirrorUntil runs a mirror until done returns true, and returns what it has printed to stderr.
 func mirrorUntil(t *testing.T, source *session, to addresses, flags string, done func(printed string) bool) string {
 	t.Helper()
-	mirror := exec.Command(upkeepctl, source.words(`make-mirror `+flags+` `+to.client[0])...)
-	mirror.Env = append(mirror.Environ(), source.env...)
-	printed := &lockedBuffer{}
-	mirror.Stderr = printed
-	if err := mirror.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = mirror.Process.Kill()
-		_ = mirror.Wait()
-	}()
+	mirror, printed := source.spawn(upkeepctl, `make-mirror `+flags+` `+to.client[0])
+	defer mirror.Kill()
 	wait.ForSuccess(t, "the mirror catches up", func() error {
 		if !done(printed.String()) {
 			return fmt.Errorf("make-mirror %s has not copied the last change: %s", flags, printed)

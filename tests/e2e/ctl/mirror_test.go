@@ -1,7 +1,7 @@
 package ctl
 
 import (
-	"bytes"
+	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -94,36 +95,24 @@ func mirrors(t *testing.T, server string, programs, all []string) (made [][]stri
 // mirrored runs a mirror until the last change of the source has arrived at dest, and returns the resulting keys.
 func mirrored(t *testing.T, source, dest *session, program, line string) string {
 	t.Helper()
-	mirror := exec.CommandContext(t.Context(), program, source.words(`make-mirror `+line)...)
-	mirror.Env = append(mirror.Environ(), source.env...)
-	var printed bytes.Buffer
-	mirror.Stderr = &printed
-	if err := mirror.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := func() {
-		_ = mirror.Process.Kill()
-		_ = mirror.Wait()
-	}
-	deadline := time.Now().Add(stepDeadline)
+	mirror, printed := source.spawn(program, `make-mirror `+line)
 	mark := ""
 	// Write two final changes, and wait for each, to be sure that all earlier changes have arrived. The first one may
 	// arrive with the initial copy, which is not in the order of the changes. The second one is written after the copy
 	// was read, so it arrives last.
 	for _, name := range []string{"begun ", "end "} {
 		mark = name + time.Now().Format(time.RFC3339Nano)
-		for arrived := false; !arrived; {
+		wait.ForSuccess(t, program+" make-mirror "+line, func() error {
 			// Repeat the change until it arrives. The mirror misses changes between the end of its initial copy and the
 			// start of its watch.
 			source.run(step{args: `put a/last '` + mark + `'`})
-			arrived = strings.Contains(dest.run(step{args: `get '' --prefix --print-value-only`}).stdout, mark)
-			if !arrived && time.Now().After(deadline) {
-				ended()
-				t.Fatalf("%s make-mirror %s: the last change did not arrive: %s", program, line, printed.String())
+			if !strings.Contains(dest.run(step{args: `get '' --prefix --print-value-only`}).stdout, mark) {
+				return fmt.Errorf("the last change did not arrive: %s", printed)
 			}
-		}
+			return nil
+		})
 	}
-	ended()
+	mirror.Kill()
 	made := dest.run(step{args: `get '' --prefix`}).stdout
 	dest.run(step{args: `del '' --prefix`})
 	return strings.ReplaceAll(made, mark, "<mark>")
@@ -141,7 +130,7 @@ func startSecure(t *testing.T, server string) (root *session, stop func()) {
 		"--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", "http://"+at.peer[0],
 		"--initial-advertise-peer-urls", "http://"+at.peer[0], "--initial-cluster", "m0=http://"+at.peer[0], "--bcrypt-cost", "4",
 		"--cert-file", pair.CertFile, "--key-file", pair.KeyFile, "--trusted-ca-file", ca.CertFile, "--client-cert-auth")
-	logs := &lockedBuffer{}
+	logs := &proc.Buffer{}
 	cmd.Stderr = logs
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

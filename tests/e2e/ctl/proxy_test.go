@@ -42,8 +42,8 @@ func TestConnectsDirectly(t *testing.T) {
 	source, dest, founded := freeAddresses(t, 1), freeAddresses(t, 1), freeAddresses(t, 1)
 	startUpkeep(t, source)
 	startUpkeep(t, dest)
-	start := func(program string, args ...string) (running *exec.Cmd, printed *lockedBuffer) {
-		cmd, out := exec.Command(program, args...), &lockedBuffer{}
+	start := func(program string, args ...string) (running *exec.Cmd, printed *proc.Buffer) {
+		cmd, out := exec.Command(program, args...), &proc.Buffer{}
 		cmd.Env, cmd.Stdout, cmd.Stderr = environ, out, out
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)

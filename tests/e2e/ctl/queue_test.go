@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"errors"
 	"net"
 	"os/exec"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -46,17 +46,10 @@ func TestHeldUntilSignal(t *testing.T) {
 	startEtcd(t, at)
 	for _, args := range [][]string{{"lock", "l"}, {"elect", "l", "p"}} {
 		for range 2 {
-			cmd := exec.Command(upkeepctl, args...)
-			cmd.Env = append(cmd.Environ(), "ETCDCTL_ENDPOINTS="+at.endpoints())
-			seen := newWatchedOutput("\n")
-			cmd.Stdout, cmd.Stderr = seen.stream(&seen.out), seen.stream(&seen.err)
-			if err := cmd.Start(); err != nil {
-				t.Fatal(err)
-			}
-			<-seen.found
-			_ = cmd.Process.Signal(syscall.SIGTERM)
-			if err := cmd.Wait(); err != nil {
-				t.Errorf("%v: %v", args, err)
+			holder, stderr := startTool(t, upkeepctl, at, args...)
+			holder.Await("\n")
+			if code := holder.Stop(); code != 0 {
+				t.Errorf("%v: exit code %d, %s", args, code, stderr)
 			}
 		}
 	}
@@ -82,12 +75,11 @@ func TestSignalBeforeAnAnswer(t *testing.T) {
 	go func() { _ = silent.Serve(listener) }()
 	defer silent.Stop()
 	for _, args := range [][]string{{"lock", "l"}, {"elect", "l", "p"}} {
-		cmd, _ := startTool(t, upkeepctl, addresses{client: []string{listener.Addr().String()}}, "\n", args...)
+		p, _ := startTool(t, upkeepctl, addresses{client: []string{listener.Addr().String()}}, args...)
 		<-asked
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		var exit *exec.ExitError
-		if err := cmd.Wait(); !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGTERM {
-			t.Errorf("%v: %v", args, err)
+		p.Stop()
+		if p.Cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGTERM {
+			t.Errorf("%v: %v", args, p.Cmd.ProcessState)
 		}
 	}
 }
@@ -112,38 +104,28 @@ func TestQueue(t *testing.T) {
 // must not happen before the first one has ended.
 func inTurn(t *testing.T, s *session, at addresses, programs [2]string, first, second string) {
 	t.Helper()
-	holder, held := startTool(t, programs[0], at, "\n", strings.Fields(first)...)
-	<-held.found
-	waiter, served := startTool(t, programs[1], at, "second\n", strings.Fields(second)...)
+	holder, _ := startTool(t, programs[0], at, strings.Fields(first)...)
+	holder.Await("\n")
+	waiter, _ := startTool(t, programs[1], at, strings.Fields(second)...)
 	queue := strings.Fields(first)[1] + "/"
-	for strings.Count(s.run(step{args: `get ` + queue + ` --prefix --keys-only`}).stdout, queue) < 2 {
-		if t.Context().Err() != nil {
-			t.Fatalf("%s: its key did not appear in the queue", second)
-		}
-	}
-	select {
-	case <-served.found:
+	wait.Until(t, "the key of "+second+" in the queue", func() bool {
+		return strings.Count(s.run(step{args: `get ` + queue + ` --prefix --keys-only`}).stdout, queue) >= 2
+	})
+	if strings.Contains(waiter.Output(), "second\n") {
 		t.Errorf("%s of %s did not wait for %s", second, programs[1], programs[0])
-	default:
 	}
-	_ = holder.Process.Signal(syscall.SIGTERM)
-	<-served.found
-	_ = waiter.Process.Signal(syscall.SIGTERM)
-	_, _ = holder.Wait(), waiter.Wait()
+	holder.Stop()
+	waiter.Await("second\n")
+	waiter.Stop()
 }
 
-// startTool starts a tool, and signals when the tool has printed text.
-func startTool(t *testing.T, program string, at addresses, text string, args ...string) (*exec.Cmd, *watchedOutput) {
+// startTool starts a tool in the background.
+func startTool(t *testing.T, program string, at addresses, args ...string) (p *proc.Process, stderr *proc.Buffer) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd, stderr := exec.Command(program, args...), &proc.Buffer{}
 	cmd.Env = append(cmd.Environ(), "ETCDCTL_ENDPOINTS="+at.endpoints())
-	seen := newWatchedOutput(text)
-	cmd.Stdout, cmd.Stderr = seen.stream(&seen.out), seen.stream(&seen.err)
-	cmd.WaitDelay = stepDeadline // for processes that the tool has left behind, which hold its streams open
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	return cmd, seen
+	cmd.Stderr = stderr
+	return proc.Spawn(t, cmd), stderr
 }
 
 func TestDowngrade(t *testing.T) {

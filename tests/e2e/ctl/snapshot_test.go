@@ -148,7 +148,7 @@ func startRestored(t *testing.T, s *session) {
 	cmd := exec.Command(proc.Peer(t, "etcd"), "--name", "m0", "--data-dir", filepath.Join(s.dir, "run"), "--log-level", "error",
 		"--listen-client-urls", "http://"+at.client[0], "--advertise-client-urls", "http://"+at.client[0],
 		"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", "m0="+peerURL)
-	logs := &lockedBuffer{}
+	logs := &proc.Buffer{}
 	cmd.Stderr = logs
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

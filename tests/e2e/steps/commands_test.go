@@ -56,9 +56,7 @@ func killCommands(t *testing.T) {
 	endpoint := []string{"--endpoints", v.m.ClientURL}
 	w.everyChange("snapshot save", w.save(append(endpoint, "snapshot", "save")))
 	w.everyChange("snapshot save --compress", w.save(append(endpoint, "snapshot", "save", "--compress")))
-	if out, err := exec.Command(w.ctl, append(endpoint, "snapshot", "save", w.snapshot)...).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	proc.Run(t, exec.Command(w.ctl, append(endpoint, "snapshot", "save", w.snapshot)...))
 	v.m.Stop()
 	w.everyChange("snapshot restore", w.restore("snapshot", "restore", w.snapshot))
 	w.everyChange("restore", w.restore("restore", "--from", w.backups))

@@ -3,8 +3,6 @@
 package tls
 
 import (
-	"bytes"
-	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -37,16 +35,9 @@ func sockets(t *testing.T) string {
 // run runs a program and waits for its end.
 func run(t *testing.T, program string, args ...string) (out string, code int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program, args...)
-	var both bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &both, &both
-	_ = cmd.Run()
-	if ctx.Err() != nil {
-		t.Fatalf("%s %s did not end:\n%s", filepath.Base(program), strings.Join(args, " "), both.String())
-	}
-	return both.String(), cmd.ProcessState.ExitCode()
+	p := proc.Spawn(t, exec.Command(program, args...))
+	code = p.WaitExit()
+	return p.Output(), code
 }
 
 // tools returns the paths of upkeepctl and etcdctl. It skips the test if etcdctl is missing.

@@ -1,53 +1,29 @@
 package tls
 
 import (
-	"bytes"
 	"fmt"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
-
-// shownText collects the output of a program.
-type shownText struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (s *shownText) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.buf.Write(p)
-}
-
-func (s *shownText) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.buf.String()
-}
 
 // TestLocal checks that `upkeep local --tls` starts a cluster that works with the printed command lines, and that
 // refuses clients without a certificate.
 func TestLocal(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
-	cmd, out := startLocal(t, dir)
+	local := startLocal(t, dir)
 	defer func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		if err := cmd.Wait(); err != nil {
-			t.Errorf("%v\n%s", err, out)
+		if code := local.Stop(); code != 0 {
+			t.Errorf("exit code %d\n%s", code, local.Output())
 		}
 	}()
 	var exports, curl string
-	for line := range strings.Lines(out.String()) {
+	for line := range strings.Lines(local.Output()) {
 		switch line = strings.TrimSpace(line); {
 		case strings.HasPrefix(line, "export "):
 			exports += line + "\n"
@@ -76,17 +52,12 @@ func TestLocal(t *testing.T) {
 }
 
 // startLocal starts a local cluster and waits until all members serve clients.
-func startLocal(t *testing.T, dir string) (*exec.Cmd, *shownText) {
+func startLocal(t *testing.T, dir string) *proc.Process {
 	t.Helper()
 	port := ports.FreeWith(t, 1, 2, 10, 11, 12) // the port layout of `upkeep local`
 	cmd := exec.Command(proc.Build(t, "upkeep"), "local", "--tls", "--members=2", fmt.Sprint("--base-port=", port), "--data-dir", dir,
 		"--color=never", "--", "--unsafe-no-fsync")
-	cmd.SysProcAttr = child.Attributes(false)
-	out := &shownText{}
-	cmd.Stdout, cmd.Stderr = out, out
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	wait.Until(t, "the cluster to start", func() bool { return strings.Contains(out.String(), "Ctrl-C stops all") })
-	return cmd, out
+	local := proc.Spawn(t, cmd)
+	local.Await("Ctrl-C stops all")
+	return local
 }
