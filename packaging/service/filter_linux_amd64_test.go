@@ -110,15 +110,8 @@ func TestFilter(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, m := range c.Members {
-		m.Kill()
-	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.WaitReady()
-	}
+	c.Kill()
+	c.Restart()
 	saved := filepath.Join(t.TempDir(), "saved.db")
 	run("snapshot", "save", saved)
 	run("del", "key1", "--prefix")
@@ -135,14 +128,7 @@ func TestFilter(t *testing.T) {
 		t.Fatal(err)
 	}
 	run("restore", "--online", saved, "--confirm", fmt.Sprintf("%x", info.Hash))
-	for _, m := range c.Members {
-		m.Stop()
-	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.WaitReady()
-	}
+	c.Stop()
+	c.Restart()
 	run("get", "key59")
 }

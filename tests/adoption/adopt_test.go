@@ -51,13 +51,13 @@ func (l life) adopt(t *testing.T) {
 	c := proc.Start(t, etcd, l.members, append(proc.Steady(), append(l.flags, "--strict-reconfig-check=false")...)...)
 	acknowledged, auth := l.live(t, c)
 	clone(t, c, etcd)
-	startAll(c)
+	c.Restart()
 	before := stateOf(t, c, auth...)
-	endAll(c, false)
+	c.Stop()
 	for _, m := range c.Members {
 		m.Replace(proc.Build(t, "upkeep"), strings.TrimSuffix(m.DataDir, "-copy"))
 	}
-	startAll(c)
+	c.Restart()
 	compare(t, before, stateOf(t, c, auth...), acknowledged)
 	// The member must keep working after a restart.
 	client := clientAs(t, c.Members[0], auth...)
@@ -72,8 +72,8 @@ func (l life) adopt(t *testing.T) {
 	if _, err := client.Put(context.Background(), "new", "v"); err != nil {
 		t.Fatal(err)
 	}
-	endAll(c, true)
-	startAll(c)
+	c.Kill()
+	c.Restart()
 	resp, err := clientAs(t, c.Members[l.members-1], auth...).Get(context.Background(), "new")
 	if err != nil || resp.Count != 1 {
 		t.Fatalf("after a restart: %v, %v", resp, err)
@@ -174,7 +174,7 @@ func (l life) end(t *testing.T, c *proc.Cluster, client *clientv3.Client) int64 
 		if err != nil {
 			t.Fatal(err)
 		}
-		endAll(c, false)
+		c.Stop()
 		return resp.Header.Revision
 	}
 	var newest atomic.Int64
@@ -201,7 +201,7 @@ func (l life) end(t *testing.T, c *proc.Cluster, client *clientv3.Client) int64 
 		}
 	}()
 	<-written
-	endAll(c, true)
+	c.Kill()
 	cancel()
 	<-done
 	return newest.Load()

@@ -34,7 +34,7 @@ func TestBesideEtcd34(t *testing.T) {
 	put(m, "b")
 
 	t.Log("one member is left behind")
-	endAll(c, false)
+	c.Stop()
 	for _, changed := range c.Members[:2] {
 		changed.Replace(upkeep, changed.DataDir)
 		changed.Launch()

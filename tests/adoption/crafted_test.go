@@ -180,12 +180,12 @@ func TestMigrateKilled(t *testing.T) {
 	t.Parallel()
 	c := proc.Start(t, proc.Build(t, "upkeep"), 3)
 	acknowledged := writeMuch(t, c)
-	endAll(c, true)
+	c.Kill()
 	migrateAll(t, c, "3.7")
 	for _, m := range c.Members {
 		m.Replace(proc.Peer(t, "etcd"), m.DataDir)
 	}
-	startAll(c)
+	c.Restart()
 	resp, err := c.Client().Get(context.Background(), "\x00", clientv3.WithFromKey())
 	if err != nil || len(resp.Kvs) != len(acknowledged) {
 		t.Fatalf("etcd has only %d of %d keys: %v", len(resp.Kvs), len(acknowledged), err)

@@ -38,8 +38,7 @@ func TestWrongMembersInDatabase(t *testing.T) {
 				return nil
 			})
 			m.Replace(proc.Build(t, "upkeep"), m.DataDir)
-			m.Launch()
-			m.WaitReady()
+			m.Restart()
 			after, err := m.Client().MemberList(t.Context())
 			if err != nil || len(after.Members) != 1 || after.Members[0].IsLearner || len(after.Members[0].ClientURLs) == 0 {
 				t.Errorf("members %v, %v", after, err)

@@ -41,7 +41,7 @@ func (l life) migrate(t *testing.T) {
 	c := proc.Start(t, upkeep, l.members, append(proc.Steady(), append(l.flags, "--strict-reconfig-check=false")...)...)
 	acknowledged, auth := l.live(t, c)
 	clone(t, c, upkeep)
-	startAll(c)
+	c.Restart()
 	before := stateOf(t, c, auth...)
 	endAll(c, l.killed)
 	for _, m := range c.Members {
@@ -56,15 +56,15 @@ func (l life) migrate(t *testing.T) {
 	for _, m := range c.Members {
 		m.Replace(etcd, m.DataDir)
 	}
-	startAll(c)
+	c.Restart()
 	compare(t, before, stateOf(t, c, auth...), acknowledged)
-	endAll(c, true)
-	startAll(c)
-	endAll(c, false)
+	c.Kill()
+	c.Restart()
+	c.Stop()
 	for _, m := range c.Members {
 		m.Replace(upkeep, m.DataDir)
 	}
-	startAll(c)
+	c.Restart()
 	compare(t, before, stateOf(t, c, auth...), acknowledged)
 }
 
@@ -88,8 +88,8 @@ func migrateAll(t *testing.T, c *proc.Cluster, target string) {
 			return
 		}
 		t.Log(refused)
-		startAll(c)
-		endAll(c, false)
+		c.Restart()
+		c.Stop()
 	}
 	t.Fatal("the migration did not succeed after several attempts")
 }
@@ -110,7 +110,7 @@ func TestMigrateUncertain(t *testing.T) {
 	if _, err := c.Client().Put(t.Context(), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	endAll(c, false)
+	c.Stop()
 	dir := c.Members[1].DataDir
 	batch := &etcdserverpb.InternalRaftRequest{Batch: []*etcdserverpb.InternalRaftRequest{
 		{Put: &etcdserverpb.PutRequest{Key: []byte("a")}}, {Put: &etcdserverpb.PutRequest{Key: []byte("b")}},

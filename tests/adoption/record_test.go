@@ -35,7 +35,7 @@ func TestRecordEtcd34(t *testing.T) {
 			for i := range 12 {
 				must(c.Client().Put(t.Context(), fmt.Sprint("k", i), "v"))
 			}
-			endAll(c, false)
+			c.Stop()
 			keep(t, c, name)
 		})
 	}
@@ -48,7 +48,7 @@ func TestRecordEtcd34(t *testing.T) {
 		must(pb.NewMaintenanceClient(c.Client().ActiveConnection()).Alarm(t.Context(), &pb.AlarmRequest{
 			Action: pb.AlarmRequest_ACTIVATE, MemberID: id, Alarm: pb.AlarmType_NOSPACE,
 		}))
-		endAll(c, true)
+		c.Kill()
 		keep(t, c, "killed")
 	})
 	t.Run("three", func(t *testing.T) {
@@ -62,13 +62,13 @@ func TestRecordEtcd34(t *testing.T) {
 		for i := range 10 {
 			must(running.Client().Put(t.Context(), fmt.Sprint("late", i), "v"))
 		}
-		endAll(c, true)
+		c.Kill()
 		keep(t, c, "three")
 	})
 	t.Run("restored", func(t *testing.T) {
 		c := startRecorded(t, 1)
 		must(c.Client().Put(t.Context(), "k", "v"))
-		endAll(c, false)
+		c.Stop()
 		// After a restore, the list of members is in the raft snapshot file, but not in the database.
 		m, dir := c.Members[0], filepath.Join(t.TempDir(), "restored")
 		restore := exec.Command(proc.Peer(t, "etcdctl-3.4"), "snapshot", "restore", filepath.Join(m.DataDir, "member", "snap", "db"),
@@ -91,24 +91,18 @@ func TestRecordEtcd34(t *testing.T) {
 			t.Fatalf("%v, %v", resp, err)
 		}
 		resp.Body.Close()
-		endAll(c, false)
+		c.Stop()
 		keep(t, c, "v2keys")
 	})
 }
 
 func startRecorded(t *testing.T, n int, flags ...string) *proc.Cluster {
-	var members []*proc.Member
-	var initial []string
+	var urls []string
 	for _, m := range cluster.Founders(n) {
-		initial = append(initial, m.Name+"="+m.PeerURLs[0])
+		urls = append(urls, m.PeerURLs[0])
 	}
-	for _, m := range cluster.Founders(n) {
-		one := proc.Prepare(t, proc.Peer(t, "etcd-3.4"), m.Name, filepath.Join(t.TempDir(), m.Name), m.PeerURLs[0],
-			append(flags, "--initial-cluster="+strings.Join(initial, ","), "--strict-reconfig-check=false")...)
-		members = append(members, one)
-	}
-	c := proc.Together(t, members...)
-	startAll(c)
+	c := proc.PrepareCluster(t, proc.Peer(t, "etcd-3.4"), urls, append(flags, "--strict-reconfig-check=false")...)
+	c.Restart()
 	return c
 }
 
@@ -154,7 +148,7 @@ func keep(t *testing.T, c *proc.Cluster, name string) {
 			t.Fatal(err)
 		}
 	}
-	startAll(c)
+	c.Restart()
 	text, err := recorded.Describe(context.Background(), c.Client(), c.Members[0].ClientURL)
 	if err != nil {
 		t.Fatal(err)

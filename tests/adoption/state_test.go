@@ -182,21 +182,10 @@ func clone(t *testing.T, c *proc.Cluster, program string) {
 	}
 }
 
-func startAll(c *proc.Cluster) {
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.WaitReady()
-	}
-}
-
 func endAll(c *proc.Cluster, kill bool) {
-	for _, m := range c.Members {
-		if kill {
-			m.Kill()
-		} else {
-			m.Stop()
-		}
+	if kill {
+		c.Kill()
+	} else {
+		c.Stop()
 	}
 }

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"slices"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -75,15 +74,7 @@ func TestMemberServesConsole(t *testing.T) {
 // connected.
 func TestFollowerServesConsole(t *testing.T) {
 	members := proc.Start(t, proc.Build(t, "upkeep"), 3, "--enable-console", "--unsafe-no-fsync")
-	leads := func(m *proc.Member) bool {
-		status, err := m.Client().Status(t.Context(), m.ClientURL)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return status.Leader == status.Header.MemberId
-	}
-	lead := slices.IndexFunc(members.Members, leads)
-	leader, follower := members.Members[lead], members.Members[(lead+1)%3]
+	leader, follower := members.Leader(), members.Follower()
 	page := browser.Start(t, follower.ClientURL)
 	page.Size(1280, 800, true)
 	page.Open("/console/#/cluster") // the former address of the view Replication, which must still work
@@ -91,11 +82,7 @@ func TestFollowerServesConsole(t *testing.T) {
 	page.See("The cluster tolerates 1 more failure")
 	page.See("its log is not visible here")
 	page.Wait("the leader", `document.querySelector('`+row(leader.Name)+`').ariaLabel.includes("leader")`)
-	for _, m := range members.Members {
-		if m != follower {
-			m.Kill()
-		}
-	}
+	members.Without(follower).Kill()
 	page.See("Only 1 of 3 voters can reach each other")
 	page.See("not connected")
 }

@@ -22,15 +22,8 @@ func TestUsers(t *testing.T) {
 	setUpUsers(t, tool{t, proc.Peer(t, "etcdctl"), c.Endpoints()})
 	useUsers(t, c.Members[0].ClientURL)
 	checkUsers(t, c.Members[1].ClientURL)
-	for _, m := range c.Members {
-		m.Kill()
-	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.WaitReady()
-	}
+	c.Kill()
+	c.Restart()
 	checkUsers(t, c.Members[2].ClientURL)
 	backUpUsers(t, c.Members[0])
 	tearDownUsers(t, tool{t, proc.Peer(t, "etcdctl"), c.Endpoints()})

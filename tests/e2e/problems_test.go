@@ -1,11 +1,14 @@
 package e2e
 
 import (
+	"fmt"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -18,16 +21,14 @@ func TestStatusNamesProblems(t *testing.T) {
 	// expect waits until the output of `maintenance status` begins with the given problem.
 	expect := func(t *testing.T, m *proc.Member, want string) {
 		t.Helper()
-		for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		wait.ForSuccess(t, "the problem "+want, func() error {
 			out, err := exec.Command(upkeepctl, "--endpoints", m.ClientURL, "maintenance", "status").CombinedOutput()
 			text := strings.Join(strings.Fields(string(out)), " ")
-			if err == nil && strings.HasPrefix(text, "Problem "+want) {
-				return
+			if err != nil || !strings.HasPrefix(text, "Problem "+want) {
+				return fmt.Errorf("%v:\n%s", err, out)
 			}
-			if time.Now().After(end) {
-				t.Fatalf("want %q, got %v:\n%s", want, err, out)
-			}
-		}
+			return nil
+		})
 	}
 	t.Run("slow disk", func(t *testing.T) {
 		t.Parallel()
@@ -65,11 +66,7 @@ func TestStatusNamesProblems(t *testing.T) {
 		}
 		cause := "there is no leader and writes fail, because m0 reaches 1 of 2 voters and 2 are needed: start the new member at " + peerURL
 		expect(t, c.Members[0], cause)
-		for end := time.Now().Add(time.Minute); !strings.Contains(c.Members[0].Output(), cause); time.Sleep(100 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("the log does not name the cause:\n%s", c.Members[0].Output())
-			}
-		}
+		c.Members[0].WaitOutput(regexp.QuoteMeta(cause))
 		out, err := exec.Command(upkeepctl, "--endpoints", c.Members[0].ClientURL, "--command-timeout=1s", "maintenance", "pause").CombinedOutput()
 		if err == nil || !strings.Contains(string(out), cause) {
 			t.Errorf("a pause without a leader: %v:\n%s", err, out)

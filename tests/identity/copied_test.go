@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -64,12 +63,7 @@ func TestMovedMember(t *testing.T) {
 	moved.Append("--name", "renamed", "--initial-cluster", "renamed="+moved.PeerURL)
 	moved.Restart()
 	checkValue(t, moved, "meanwhile", "1")
-	says := regexp.MustCompile(`the member list has other peer URLs .*: after a move, correct it with .etcdctl member update`)
-	for deadline := time.Now().Add(patience); !says.MatchString(moved.Output()); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the log does not mention the new address:\n%s", moved.Output())
-		}
-	}
+	moved.WaitOutput(`the member list has other peer URLs .*: after a move, correct it with .etcdctl member update`)
 	if _, err := c.Members[0].Client().MemberUpdate(t.Context(), id, []string{moved.PeerURL}); err != nil {
 		t.Fatal(err)
 	}

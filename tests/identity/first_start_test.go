@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,28 +12,9 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
-
-// founders returns the members of a new cluster without starting them.
-func founders(t *testing.T, n int) *proc.Cluster {
-	t.Helper()
-	c := &proc.Cluster{}
-	free := ports.Free(t, n)
-	var initial []string
-	for i, port := range free {
-		initial = append(initial, fmt.Sprintf("m%d=http://127.0.0.1:%d", i, port))
-	}
-	dir := t.TempDir()
-	for i, port := range free {
-		name := fmt.Sprintf("m%d", i)
-		c.Members = append(c.Members, proc.Prepare(t, proc.Build(t, "upkeep"), name, filepath.Join(dir, name),
-			fmt.Sprintf("http://127.0.0.1:%d", port), "--initial-cluster", strings.Join(initial, ",")))
-	}
-	return c
-}
 
 // TestFirstStart: the members of a new cluster may start in any order, be killed during their first start and start
 // again, or join long after the others. None of them may be mistaken for a member that has lost its log.
@@ -43,7 +23,7 @@ func TestFirstStart(t *testing.T) {
 		t.Skip("starts many processes")
 	}
 	t.Parallel()
-	c := founders(t, 3)
+	c := proc.PrepareCluster(t, proc.Build(t, "upkeep"), proc.PeerURLs(t, "http", 3))
 	early, late := c.Members[:2], c.Members[2]
 	for range 12 {
 		for _, m := range early {
@@ -55,16 +35,9 @@ func TestFirstStart(t *testing.T) {
 		time.Sleep(rand.N(100 * time.Millisecond))
 		one.Launch()
 		time.Sleep(rand.N(600 * time.Millisecond))
-		for _, m := range early {
-			m.Kill()
-		}
+		c.Without(late).Kill()
 	}
-	for _, m := range early {
-		m.Launch()
-	}
-	for _, m := range early {
-		m.WaitReady()
-	}
+	c.Without(late).Restart()
 	put(t, early[0].Client(), "early", "1")
 	early[0].Stop()
 	late.Restart() // with only one of the other members running

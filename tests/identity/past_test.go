@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -28,16 +27,16 @@ func TestMemberFromThePast(t *testing.T) {
 	c := proc.Start(t, proc.Build(t, "upkeep"), 3)
 	put(t, c.Client(), "before", "1")
 	// Member 1 must not be the leader. Otherwise, its stop would cause an election, which adds an entry to the log.
-	lead(t, c, c.Members[2])
+	c.MoveLeader(c.Client(), c.Members[2])
 	old := filepath.Join(t.TempDir(), "old")
 	c.Members[1].Stop()
 	copyDir(t, c.Members[1].DataDir, old)
-	before := applied(t, c.Members[0])
+	before := c.Members[0].Status().RaftAppliedIndex
 	c.Members[1].Restart()
 	// After its start, member 1 publishes how far its log reaches. This adds an entry to the log, so member 1 publishes
 	// the new end, too. Wait until member 0 has received both, because only the second one is beyond the end of the
 	// copy.
-	wait.Until(t, "the member publishes the end of its log", func() bool { return applied(t, c.Members[0]) >= before+2 })
+	wait.Until(t, "the member publishes the end of its log", func() bool { return c.Members[0].Status().RaftAppliedIndex >= before+2 })
 	c.Members[0].Stop()
 	put(t, c.Members[2].Client(), "acknowledged", "1")
 	c.Members[1].Stop()
@@ -57,35 +56,4 @@ func TestMemberFromThePast(t *testing.T) {
 	c.Members[1].Restart()
 	checkValue(t, c.Members[1], "acknowledged", "1")
 	checkSecondVotes(t, c)
-}
-
-// applied returns the applied index of a member.
-func applied(t *testing.T, m *proc.Member) uint64 {
-	t.Helper()
-	status, err := m.Client().Status(t.Context(), m.ClientURL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return status.RaftAppliedIndex
-}
-
-// lead transfers leadership to a member.
-func lead(t *testing.T, c *proc.Cluster, next *proc.Member) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		wanted, err := next.Client().Status(t.Context(), next.ClientURL)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if wanted.Leader == wanted.Header.MemberId {
-			return
-		}
-		for _, m := range c.Members {
-			status, err := m.Client().Status(t.Context(), m.ClientURL)
-			if err == nil && status.Leader == status.Header.MemberId {
-				_, _ = m.Client().MoveLeader(t.Context(), wanted.Header.MemberId) // the loop retries a failed transfer
-			}
-		}
-	}
-	t.Fatalf("%s did not become the leader", next.Name)
 }

@@ -20,9 +20,9 @@ var lost = regexp.MustCompile(`has lost log entries that it had acknowledged: .*
 
 // acknowledgedByTwo starts three members and stops the first one. It then writes a key, which the other two
 // acknowledge, and stops them too.
-func acknowledgedByTwo(t *testing.T) *proc.Cluster {
+func acknowledgedByTwo(t *testing.T, program string) *proc.Cluster {
 	t.Helper()
-	c := proc.Start(t, proc.Build(t, "upkeep"), 3)
+	c := proc.Start(t, program, 3)
 	put(t, c.Client(), "before", "1")
 	c.Members[0].Stop()
 	put(t, c.Members[2].Client(), "acknowledged", "1")
@@ -88,7 +88,7 @@ func TestWipedMemberDoesNotVote(t *testing.T) {
 		for _, order := range []string{"0 1 2", "1 0 2", "0 2 1", "2 0 1", "1 2 0", "2 1 0"} {
 			t.Run(state+" "+order, func(t *testing.T) {
 				t.Parallel()
-				c := acknowledgedByTwo(t)
+				c := acknowledgedByTwo(t, proc.Build(t, "upkeep"))
 				wiped := c.Members[1]
 				wipe(t, wiped)
 				for _, m := range c.Members {

@@ -9,7 +9,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -88,10 +87,7 @@ func TestCorruptBlocksAsEtcdDoes(t *testing.T) {
 	}
 	var results [2][]string
 	for i, program := range []string{proc.Peer(t, "etcd"), proc.Build(t, "upkeep")} {
-		peer := fmt.Sprintf("http://127.0.0.1:%d", ports.Free(t, 1)[0])
-		m := proc.Prepare(t, program, "m0", t.TempDir(), peer, "--initial-cluster=m0="+peer, "--log-level=error")
-		m.Launch()
-		m.WaitReady()
+		m := proc.Start(t, program, 1, "--log-level=error").Members[0]
 		results[i] = blocked(t, m.Client())
 	}
 	for i, theirs := range results[0] {

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -21,11 +20,7 @@ func TestOnlineRestoreByOperator(t *testing.T) {
 		t.Skip("starts real processes")
 	}
 	ctl, server := proc.Build(t, "upkeepctl"), proc.Build(t, "upkeep")
-	peer := fmt.Sprintf("http://127.0.0.1:%d", ports.Free(t, 1)[0])
-	dir := t.TempDir()
-	m := proc.Prepare(t, server, "m0", dir, peer, "--initial-cluster=m0="+peer, "--log-level=error")
-	m.Launch()
-	m.WaitReady()
+	m := proc.Start(t, server, 1, "--log-level=error").Members[0]
 	upkeepctl := func(want string, args ...string) string {
 		t.Helper()
 		out, err := exec.Command(ctl, append([]string{"--endpoints", m.ClientURL}, args...)...).CombinedOutput()
@@ -77,8 +72,7 @@ func TestOnlineRestoreByOperator(t *testing.T) {
 	}
 	upkeepctl("old", "get", "k")
 	m.Kill()
-	m.Launch()
-	m.WaitReady()
+	m.Restart()
 	upkeepctl("old", "get", "k")
 	upkeepctl("1 of 1 members were compared", "maintenance", "check")
 	upkeepctl("no other to rebuild it from", "maintenance", "rebuild", "m0")

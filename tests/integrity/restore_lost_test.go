@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -206,7 +205,9 @@ func TestOnlineRestoreWithoutTheFileByProcesses(t *testing.T) {
 	c := proc.Start(t, proc.Build(t, "upkeep"), 3)
 	// Members receive their staged files in the order of their IDs. Sort the members in the same way, so that the
 	// victim has its file while the last member is still receiving one.
-	slices.SortFunc(c.Members, func(a, b *proc.Member) int { return cmp.Compare(status(t, a).MemberId, status(t, b).MemberId) })
+	slices.SortFunc(c.Members, func(a, b *proc.Member) int {
+		return cmp.Compare(a.Status().Header.MemberId, b.Status().Header.MemberId)
+	})
 	victim, conductor, last := c.Members[0], c.Members[1], c.Members[2]
 	last.Stop()
 	disk := last.GateSyncs()
@@ -222,7 +223,7 @@ func TestOnlineRestoreWithoutTheFileByProcesses(t *testing.T) {
 		hashes := map[uint32]string{}
 		for _, m := range c.Members {
 			awaitValue(t, m, value)
-			hash, err := m.Client().HashKV(t.Context(), m.ClientURL, status(t, conductor).Revision)
+			hash, err := m.Client().HashKV(t.Context(), m.ClientURL, conductor.Status().Header.Revision)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -235,15 +236,6 @@ func TestOnlineRestoreWithoutTheFileByProcesses(t *testing.T) {
 	if !byItself() {
 		t.Error("the member did not lose the file in time in any round")
 	}
-}
-
-func status(t *testing.T, m *proc.Member) *pb.ResponseHeader {
-	t.Helper()
-	resp, err := m.Client().Status(t.Context(), m.ClientURL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.Header
 }
 
 // restoreWhileLosing writes a value, overwrites it, and restores the cluster to the revision of the first write. It

@@ -1,13 +1,11 @@
 package maintenance
 
 import (
-	"fmt"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -18,12 +16,8 @@ func TestPolicyByOperator(t *testing.T) {
 		t.Skip("starts real processes")
 	}
 	ctl, server := proc.Build(t, "upkeepctl"), proc.Build(t, "upkeep")
-	peer := fmt.Sprintf("http://127.0.0.1:%d", ports.Free(t, 1)[0])
-	dir := t.TempDir()
-	backups := filepath.Join(dir, "b")
-	m := proc.Prepare(t, server, "m0", dir, peer, "--initial-cluster=m0="+peer, "--log-level=error", "--upkeep-settle=1s")
-	m.Launch()
-	m.WaitReady()
+	backups := filepath.Join(t.TempDir(), "b")
+	m := proc.Start(t, server, 1, "--log-level=error", "--upkeep-settle=1s").Members[0]
 	run := func(args ...string) string {
 		t.Helper()
 		out, _ := exec.Command(ctl, append([]string{"--endpoints", m.ClientURL, "maintenance", "policy"}, args...)...).CombinedOutput()
@@ -72,8 +66,7 @@ func TestPolicyByOperator(t *testing.T) {
 	// The keep count stays at 3, because a command has changed it.
 	m.Stop()
 	m.Append("--upkeep-defrag-rule", "free > 3GiB", "--upkeep-backup-keep-count=9")
-	m.Launch()
-	m.WaitReady()
+	m.Restart()
 	expect("rule free > 3GiB", "get")
 	expect("keep count 3", "get")
 	expect("rule free > 3GiB -> free > 2GiB", "set", "--rule", "free > 2GiB")

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -65,24 +64,6 @@ func (s *script) context() context.Context {
 	return ctx
 }
 
-// leader returns the leader and the other members.
-func (s *script) leader() (*proc.Member, []*proc.Member) {
-	s.t.Helper()
-	ctx := s.context()
-	for {
-		for i, m := range s.c.Members {
-			status, err := m.Client().Status(ctx, m.ClientURL)
-			if err == nil && status.Leader != 0 && status.Leader == status.Header.MemberId {
-				return m, slices.Concat(s.c.Members[:i], s.c.Members[i+1:])
-			}
-		}
-		if ctx.Err() != nil {
-			s.t.Fatal("there is no leader")
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-}
-
 func (s *script) idOf(client *clientv3.Client, name string) uint64 {
 	s.t.Helper()
 	list, err := client.MemberList(s.context())
@@ -98,19 +79,14 @@ func (s *script) idOf(client *clientv3.Client, name string) uint64 {
 	return 0
 }
 
-// untilHealthy retries a step until the members have been connected for the 5 s that --strict-reconfig-check requires.
-func untilHealthy(do func() error) error {
-	for deadline := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
-		err := do()
-		if err == nil || !strings.Contains(err.Error(), "unhealthy cluster") || time.Now().After(deadline) {
-			return err
-		}
-	}
-}
+// unhealthy is the reason for refusals until the members have been connected for the 5 s that --strict-reconfig-check
+// requires.
+const unhealthy = "unhealthy cluster"
 
 func play(t *testing.T, program string) []string {
 	s := &script{t: t, c: proc.Start(t, program, 3, proc.Steady()...), program: program}
-	leader, followers := s.leader()
+	leader := s.c.Leader()
+	followers := s.c.Without(leader).Members
 	client := leader.Client()
 	s.badRequests(client, leader)
 	learner := s.learner(client, leader)
@@ -128,7 +104,7 @@ func (s *script) badRequests(client *clientv3.Client, leader *proc.Member) {
 		_, err = client.MemberAddAsLearner(ctx, urls)
 		s.say(fmt.Sprintf("add learner %q", urls), err)
 	}
-	err := untilHealthy(func() error { _, err := client.MemberAddAsLearner(ctx, []string{leader.PeerURL}); return err })
+	err := s.again(unhealthy, func() error { _, err := client.MemberAddAsLearner(ctx, []string{leader.PeerURL}); return err })
 	s.say("add a learner with the URL of another", err)
 	_, err = client.MemberUpdate(ctx, 0xbad, []string{"http://127.0.0.1:1"})
 	s.say("update a stranger", err)
@@ -150,7 +126,7 @@ func (s *script) badRequests(client *clientv3.Client, leader *proc.Member) {
 func (s *script) learner(client *clientv3.Client, leader *proc.Member) *proc.Member {
 	ctx := s.context()
 	var gone *clientv3.MemberAddResponse
-	err := untilHealthy(func() (err error) {
+	err := s.again(unhealthy, func() (err error) {
 		gone, err = client.MemberAddAsLearner(ctx, []string{"http://127.0.0.1:1"})
 		return err
 	})
@@ -230,7 +206,7 @@ func (s *script) prepare(name string, learner bool, client *clientv3.Client) *pr
 	if learner {
 		add = client.MemberAddAsLearner
 	}
-	if err := untilHealthy(func() error { _, err := add(s.context(), []string{url}); return err }); err != nil {
+	if err := s.again(unhealthy, func() error { _, err := add(s.context(), []string{url}); return err }); err != nil {
 		s.t.Fatal(err)
 	}
 	list, err := client.MemberList(s.context())
@@ -254,7 +230,7 @@ func (s *script) prepare(name string, learner bool, client *clientv3.Client) *pr
 func (s *script) strictness(client *clientv3.Client, leader *proc.Member, followers []*proc.Member) {
 	ctx := s.context()
 	for i := range 3 {
-		err := untilHealthy(func() error {
+		err := s.again(unhealthy, func() error {
 			_, err := client.MemberAdd(ctx, []string{fmt.Sprintf("http://127.0.0.1:4%d", i)})
 			return err
 		})
@@ -294,20 +270,18 @@ func ended(m *proc.Member) bool {
 func (s *script) removals(client *clientv3.Client, leader *proc.Member, followers []*proc.Member, learner *proc.Member) {
 	ctx := s.context()
 	id := s.idOf(client, leader.Name)
-	err := untilHealthy(func() error { _, err := client.MemberRemove(ctx, id); return err })
+	err := s.again(unhealthy, func() error { _, err := client.MemberRemove(ctx, id); return err })
 	if errors.Is(err, rpctypes.ErrStopped) {
 		err = nil // the leader has removed itself, and may stop before it answers
 	}
 	s.say("remove the leader", err)
 	s.lines = append(s.lines, fmt.Sprintf("it ends: %v", ended(leader)))
 	s.c.Members = []*proc.Member{followers[1], learner}
-	next, _ := s.leader()
-	client = next.Client()
+	client = s.c.Leader().Client()
 	_, err = client.Put(ctx, "after", "removal")
 	s.say("put after the leader has gone", err)
 	back := s.prepare("m5", false, client)
-	back.Launch()
-	back.WaitReady()
+	back.Restart()
 	resp, err := back.Client().Get(ctx, "after")
 	s.say("get on a new member", err)
 	s.lines = append(s.lines, fmt.Sprintf("%d keys, %d members", len(resp.Kvs), s.count(client)))

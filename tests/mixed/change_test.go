@@ -1,13 +1,8 @@
 package mixed
 
 import (
-	"context"
 	"testing"
-	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -32,13 +27,13 @@ func TestChangeOverAndBack(t *testing.T) {
 				m.Setenv("UPKEEP_PLAIN_LOG", "true") // etcd ignores this variable
 				change(m, upkeep)
 				w.check(m.Name + " runs Upkeep")
-				lead(t, c, m)
+				c.MoveLeader(c.Client(), m)
 				w.check(m.Name + " leads")
 			}
 			for _, m := range c.Members {
 				change(m, etcd)
 				w.check(m.Name + " is etcd's again")
-				lead(t, c, m)
+				c.MoveLeader(c.Client(), m)
 				w.check(m.Name + " leads as etcd")
 			}
 		})
@@ -50,34 +45,4 @@ func change(m *proc.Member, program string) {
 	m.Stop()
 	m.Replace(program, m.DataDir)
 	m.Restart()
-}
-
-// lead transfers leadership to a member from the current leader.
-func lead(t *testing.T, c *proc.Cluster, to *proc.Member) {
-	t.Helper()
-	leadBy(t, c.Client(), c, to)
-}
-
-// leadBy is like lead, but uses the given client, which needs permission to transfer leadership. leadBy may replace the
-// endpoints of the client with that of a single member.
-func leadBy(t *testing.T, client *clientv3.Client, c *proc.Cluster, to *proc.Member) {
-	t.Helper()
-	wait.Until(t, to.Name+" is the leader", func() bool {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		defer cancel()
-		own, err := client.Status(ctx, to.ClientURL)
-		if err != nil || own.Leader == 0 {
-			return false
-		}
-		if own.Leader == own.Header.MemberId {
-			return true
-		}
-		for _, m := range c.Members {
-			if status, err := client.Status(ctx, m.ClientURL); err == nil && status.Leader == status.Header.MemberId {
-				client.SetEndpoints(m.ClientURL)
-				_, _ = client.MoveLeader(ctx, own.Header.MemberId) // if this fails, the next round tries again
-			}
-		}
-		return false
-	})
 }

@@ -17,7 +17,7 @@ func TestDefragOfMixedCluster(t *testing.T) {
 	c := proc.Start(t, etcd, 3, "--strict-reconfig-check=false")
 	change(c.Members[1], upkeep)
 	for _, leader := range c.Members[:2] {
-		lead(t, c, leader)
+		c.MoveLeader(c.Client(), leader)
 		out, err := exec.Command(ctl, "--endpoints", c.Members[2].ClientURL, "defrag", "--cluster").CombinedOutput()
 		lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 		if err != nil || len(lines) != 3 || !strings.Contains(lines[2], leader.ClientURL) {

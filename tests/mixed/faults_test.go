@@ -41,7 +41,7 @@ func TestMixedCluster(t *testing.T) {
 		m.Replace(program, m.DataDir)
 		m.Restart()
 		if random.IntN(2) == 0 {
-			lead(t, c, m)
+			c.MoveLeader(c.Client(), m)
 			how += ", leads"
 		}
 		step := m.Name + " " + how + ", and is now " + name

@@ -3,7 +3,6 @@ package mixed
 import (
 	"context"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,11 +23,11 @@ func TestJoin(t *testing.T) {
 	first := c.Members[0]
 	ours := join(t, c, upkeep, "ours", false)
 	w.check("Upkeep has joined")
-	lead(t, c, ours)
+	c.MoveLeader(c.Client(), ours)
 	renewEverywhere(t, c)
 	join(t, c, etcd, "theirs", true)
 	w.check("etcd has joined as a learner, and was promoted by Upkeep")
-	lead(t, c, first)
+	c.MoveLeader(c.Client(), first)
 	renewEverywhere(t, c)
 	join(t, c, upkeep, "later", true)
 	w.check("Upkeep has joined as a learner, and was promoted by etcd")
@@ -41,10 +40,6 @@ func join(t *testing.T, c *proc.Cluster, program, name string, learner bool) *pr
 	defer cancel()
 	client := c.Client()
 	peerURL := "http://" + ports.Address(t)
-	initial := []string{name + "=" + peerURL}
-	for _, m := range c.Members {
-		initial = append(initial, m.Name+"="+m.PeerURL)
-	}
 	add := client.MemberAdd
 	if learner {
 		add = client.MemberAddAsLearner
@@ -54,7 +49,7 @@ func join(t *testing.T, c *proc.Cluster, program, name string, learner bool) *pr
 		t.Fatalf("adding %s: %v", name, err)
 	}
 	m := proc.Prepare(t, program, name, filepath.Join(t.TempDir(), name), peerURL, "--strict-reconfig-check=false",
-		"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state=existing")
+		"--initial-cluster", name+"="+peerURL+","+c.InitialCluster(), "--initial-cluster-state=existing")
 	m.Launch()
 	if learner { // a learner serves no linearizable reads
 		wait.Until(t, name+" is promoted", func() bool {

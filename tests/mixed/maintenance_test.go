@@ -95,7 +95,7 @@ func TestMixedClusterIsDefragmented(t *testing.T) {
 				change(m, upkeep)
 			}
 			leader := c.Members[0]
-			lead(t, c, leader)
+			c.MoveLeader(c.Client(), leader)
 			wait.Until(t, "the leader is defragmented", func() bool { return sizes(t, leader).file < 1<<20 })
 			for _, m := range c.Members {
 				if now := sizes(t, m); now.file > 1<<20 {
@@ -120,7 +120,7 @@ func TestMixedClusterRecoversFromNoSpace(t *testing.T) {
 	leader := c.Members[0]
 	leader.Append(append(small(), "--auto-recover-nospace")...)
 	change(leader, proc.Build(t, "upkeep"))
-	lead(t, c, leader)
+	c.MoveLeader(c.Client(), leader)
 	client, value := c.Client(), strings.Repeat("v", 64<<10)
 	put := func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -157,7 +157,7 @@ func TestUnusableClientURL(t *testing.T) {
 	away.Stop()
 	away.Restart()
 	change(leader, proc.Build(t, "upkeep"))
-	lead(t, c, leader)
+	c.MoveLeader(c.Client(), leader)
 	maintenance, said := maintainer(t), ""
 	wait.Until(t, "the reason", func() bool {
 		said = maintenance(leader, "status")

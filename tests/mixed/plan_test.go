@@ -26,7 +26,7 @@ func TestPlan(t *testing.T) {
 			}
 		}
 	}
-	lead(t, c, c.Members[0])
+	c.MoveLeader(c.Client(), c.Members[0])
 	plan(false, " 1  m1, etcd 3.7", " 2  m2, etcd 3.7", " 3  m0, etcd 3.7", "(the leader)")
 	change(c.Members[1], upkeep)
 	plan(false, " 1  m2, etcd 3.7", " 2  m0, etcd 3.7", "Upkeep runs on m1.")

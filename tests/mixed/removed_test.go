@@ -29,13 +29,9 @@ func remove(t *testing.T, c *proc.Cluster, m *proc.Member) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	client := c.Client()
-	status, err := client.Status(ctx, m.ClientURL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	status := m.Status()
 	m.Stop()
-	if _, err := client.MemberRemove(ctx, status.Header.MemberId); err != nil {
+	if _, err := c.Client().MemberRemove(ctx, status.Header.MemberId); err != nil {
 		t.Fatal(err)
 	}
 	m.Launch()
@@ -55,13 +51,10 @@ func TestLeaderIsRemoved(t *testing.T) {
 			if runs == "etcd" {
 				leader, asked = asked, leader
 			}
-			lead(t, c, leader)
+			c.MoveLeader(c.Client(), leader)
 			ctx, cancel := context.WithTimeout(context.Background(), patience)
 			defer cancel()
-			status, err := asked.Client().Status(ctx, asked.ClientURL)
-			if err != nil {
-				t.Fatal(err)
-			}
+			status := asked.Status()
 			if _, err := asked.Client().MemberRemove(ctx, status.Leader); err != nil {
 				t.Fatal(err)
 			}

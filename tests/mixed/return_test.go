@@ -1,10 +1,9 @@
 package mixed
 
 import (
-	"strings"
+	"regexp"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -45,10 +44,9 @@ func TestReturnFromOwnLog(t *testing.T) {
 // waitOutput waits until a member has logged a text.
 func waitOutput(t *testing.T, m *proc.Member, text string) {
 	t.Helper()
-	if *onlyEtcds {
-		return
+	if !*onlyEtcds {
+		m.WaitOutput(regexp.QuoteMeta(text))
 	}
-	wait.Until(t, m.Name+" logs: "+text, func() bool { return strings.Contains(m.Output(), text) })
 }
 
 // TestEtcdJoinsOwnLog adds a member of etcd to an Upkeep cluster whose log has entries that etcd does not understand.
@@ -63,6 +61,6 @@ func TestEtcdJoinsOwnLog(t *testing.T) {
 	theirs := join(t, c, etcd, "theirs", false)
 	w.check("etcd has joined")
 	shareEntries(t, c)
-	lead(t, c, theirs)
+	c.MoveLeader(c.Client(), theirs)
 	w.check("etcd leads")
 }

@@ -46,7 +46,7 @@ func TestSecureMixedClusterIsMaintained(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer root.Close()
-			leadBy(t, root, c, leader)
+			c.MoveLeader(root, leader)
 			for _, m := range c.Members {
 				wait.Until(t, m.Name+" is defragmented", func() bool {
 					s, err := root.Status(t.Context(), m.ClientURL)
@@ -61,23 +61,13 @@ func TestSecureMixedClusterIsMaintained(t *testing.T) {
 // URL of each member, without TLS.
 func secureClients(t *testing.T, program string, flags ...string) *proc.Cluster {
 	t.Helper()
-	var members []*proc.Member
-	var initial []string
-	for _, name := range []string{"m0", "m1", "m2"} {
-		m := proc.Prepare(t, program, name, filepath.Join(t.TempDir(), name), "http://"+ports.Address(t))
+	c := proc.PrepareCluster(t, program, proc.PeerURLs(t, "http", 3), flags...)
+	for _, m := range c.Members {
 		secure := "https://" + ports.Address(t)
 		m.Append("--listen-client-urls", m.ClientURL+","+secure, "--advertise-client-urls", secure, "--strict-reconfig-check=false")
-		m.Append(flags...)
-		members, initial = append(members, m), append(initial, name+"="+m.PeerURL)
 	}
-	for _, m := range members {
-		m.Append("--initial-cluster", strings.Join(initial, ","))
-		m.Launch()
-	}
-	for _, m := range members {
-		m.WaitReady()
-	}
-	return proc.Together(t, members...)
+	c.Restart()
+	return c
 }
 
 // enableUsers enables authentication with a user root whose password is "secret".

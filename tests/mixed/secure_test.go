@@ -2,15 +2,11 @@ package mixed
 
 import (
 	"context"
-	"fmt"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -21,30 +17,17 @@ func TestSecureCluster(t *testing.T) {
 	etcd, upkeep := proc.Peer(t, "etcd"), ourProgram(t, "etcd")
 	ca := certs.NewAuthority(t, "ca")
 	shown := ca.Issue(t, certs.Spec{CommonName: "member", IPs: []string{"127.0.0.1"}})
-	var members []*proc.Member
-	var initial []string
-	for i := range 3 {
-		name := fmt.Sprintf("m%d", i)
-		m := proc.Prepare(t, etcd, name, filepath.Join(t.TempDir(), name), "https://"+ports.Address(t))
-		members, initial = append(members, m), append(initial, name+"="+m.PeerURL)
-	}
-	for _, m := range members {
-		m.Append("--initial-cluster", strings.Join(initial, ","), "--strict-reconfig-check=false",
-			"--peer-cert-file", shown.CertFile, "--peer-key-file", shown.KeyFile, "--peer-trusted-ca-file", ca.CertFile,
-			"--peer-client-cert-auth", "--peer-cert-allowed-cn", "member")
-		m.Launch()
-	}
-	for _, m := range members {
-		m.WaitReady()
-	}
-	c := proc.Together(t, members...)
+	c := proc.PrepareCluster(t, etcd, proc.PeerURLs(t, "https", 3), "--strict-reconfig-check=false",
+		"--peer-cert-file", shown.CertFile, "--peer-key-file", shown.KeyFile, "--peer-trusted-ca-file", ca.CertFile,
+		"--peer-client-cert-auth", "--peer-cert-allowed-cn", "member")
+	c.Restart()
 	w := startWriter(t, c)
-	for _, m := range members[:2] {
+	for _, m := range c.Members[:2] {
 		change(m, upkeep)
 		w.check(m.Name + " is Upkeep's")
 	}
-	for _, leader := range members {
-		lead(t, c, leader)
+	for _, leader := range c.Members {
+		c.MoveLeader(c.Client(), leader)
 		w.check(leader.Name + " leads")
 	}
 	tokensAreShared(t, c)

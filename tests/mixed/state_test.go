@@ -25,12 +25,12 @@ func TestStateTransfer(t *testing.T) {
 	waitOutput(t, ours, "received and installed database snapshot")
 	w.check("Upkeep has etcd's database")
 
-	lead(t, c, ours)
+	c.MoveLeader(c.Client(), ours)
 	other.Kill()
 	shareEntries(t, c)
 	other.Restart()
 	waitOutput(t, ours, "sent database snapshot")
 	w.check("etcd has Upkeep's database")
-	lead(t, c, other)
+	c.MoveLeader(c.Client(), other)
 	w.check("and leads with it")
 }

@@ -19,12 +19,8 @@ func TestMemberUpdate(t *testing.T) {
 	for _, m := range c.Members[:2] {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		status, err := m.Client().Status(ctx, m.ClientURL)
-		if err != nil {
-			t.Fatal(err)
-		}
 		moved := "http://" + ports.Address(t)
-		if _, err := m.Client().MemberUpdate(ctx, status.Header.MemberId, []string{moved}); err != nil {
+		if _, err := m.Client().MemberUpdate(ctx, m.Status().Header.MemberId, []string{moved}); err != nil {
 			t.Fatal(err)
 		}
 		w.check(m.Name + " is to move")
@@ -33,7 +29,7 @@ func TestMemberUpdate(t *testing.T) {
 		m.Append("--listen-peer-urls", moved, "--initial-advertise-peer-urls", moved)
 		m.Restart()
 		w.check(m.Name + " has moved")
-		lead(t, c, m)
+		c.MoveLeader(c.Client(), m)
 		w.check(m.Name + " leads")
 	}
 }

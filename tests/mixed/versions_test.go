@@ -32,7 +32,7 @@ func TestVersions(t *testing.T) {
 		}
 	}
 	change(ours, ourProgram(t, "etcd-3.5"))
-	lead(t, c, ours)
+	c.MoveLeader(c.Client(), ours)
 	w.check("Upkeep leads members of 3.5")
 	change(ours, proc.Peer(t, "etcd-3.5"))
 	w.check("all are of 3.5 again")
@@ -41,7 +41,7 @@ func TestVersions(t *testing.T) {
 
 	become("etcd-3.6")
 	atVersion(t, c, "3.6")
-	lead(t, c, ours)
+	c.MoveLeader(c.Client(), ours)
 	become("etcd")
 	atVersion(t, c, "3.7")
 	w.check("etcd is upgraded to 3.7")
@@ -58,7 +58,7 @@ func TestVersions(t *testing.T) {
 		downgrade(t, c, clientv3.DowngradeEnable, end.version)
 		atVersion(t, c, end.version)
 		become(end.program)
-		lead(t, c, end.leader) // completes the downgrade
+		c.MoveLeader(c.Client(), end.leader) // completes the downgrade
 		wait.Until(t, "the downgrade to "+end.version+" is complete", func() bool { return !downgrading(t, ours) })
 		atVersion(t, c, end.version)
 		w.check("etcd is downgraded to " + end.version)

@@ -84,13 +84,6 @@ func Start(t testing.TB, command []string, size Size, flags ...string) *Cluster 
 	return c
 }
 
-// Kill ends all members.
-func (c *Cluster) Kill() {
-	for _, m := range c.Members {
-		m.Kill()
-	}
-}
-
 // put writes the first n keys.
 func (c *Cluster) put(ctx context.Context, n int) error {
 	const writers = 8

@@ -37,12 +37,7 @@ func TestOverload(t *testing.T) {
 		return
 	}
 	c.Kill()
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.WaitReady()
-	}
+	c.Restart()
 }
 
 func judge(t *testing.T, size Size, o *Outcome) {

@@ -177,28 +177,12 @@ type Command struct {
 // flags apply to all members.
 func StartEach(t testing.TB, commands []Command, flags ...string) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t}
-	dir := t.TempDir()
-	free := ports.Free(t, 2*len(commands))
-	var initial []string
-	for i, command := range commands {
-		m := &Member{
-			t: t, program: command.Program, Name: fmt.Sprintf("m%d", i),
-			ClientURL: fmt.Sprintf("http://127.0.0.1:%d", free[2*i]),
-			PeerURL:   fmt.Sprintf("http://127.0.0.1:%d", free[2*i+1]),
-		}
-		m.DataDir = filepath.Join(dir, m.Name)
-		initial = append(initial, m.Name+"="+m.PeerURL)
-		c.Members = append(c.Members, m)
-	}
+	c := PrepareCluster(t, "", PeerURLs(t, "http", len(commands)), flags...)
 	for i, m := range c.Members {
-		m.args = slices.Concat(m.arguments(strings.Join(initial, ",")), flags, commands[i].Flags)
-		m.Launch()
+		m.program = commands[i].Program
+		m.Append(commands[i].Flags...)
 	}
-	t.Cleanup(c.stop)
-	for _, m := range c.Members {
-		m.WaitReady()
-	}
+	c.Restart()
 	return c
 }
 
@@ -220,8 +204,12 @@ func Prepare(t testing.TB, program, name, dataDir, peerURL string, flags ...stri
 		ClientURL: fmt.Sprintf("http://127.0.0.1:%d", ports.Free(t, 1)[0]), output: &Buffer{limit: tailBytes},
 	}
 	m.args = append(m.arguments(name+"="+peerURL), flags...)
-	c := &Cluster{t: t, Members: []*Member{m}}
-	t.Cleanup(c.stop)
+	t.Cleanup(func() {
+		m.Kill()
+		if t.Failed() {
+			t.Logf("--- %s ---\n%s", m.Name, m.Output())
+		}
+	})
 	return m
 }
 
@@ -251,16 +239,6 @@ func (m *Member) arguments(initialCluster string) []string {
 		"--listen-client-urls", m.ClientURL, "--advertise-client-urls", m.ClientURL,
 		"--listen-peer-urls", m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL,
 		"--initial-cluster", initialCluster, "--initial-cluster-token", "upkeep-test",
-	}
-}
-
-// stop ends every member, and prints their logs if the test has failed.
-func (c *Cluster) stop() {
-	for _, m := range c.Members {
-		m.Kill()
-		if c.t.Failed() {
-			c.t.Logf("--- %s ---\n%s", m.Name, m.output.String())
-		}
 	}
 }
 
@@ -318,9 +296,6 @@ func (m *Member) Replace(program, dataDir string) {
 func (m *Member) Launch() {
 	m.t.Helper()
 	cmd := exec.Command(m.program, m.args...)
-	if m.output == nil {
-		m.output = &Buffer{limit: tailBytes}
-	}
 	m.complaints = append(m.complaints, &complaints{program: m.program})
 	output := io.MultiWriter(m.output, m.complaints[len(m.complaints)-1])
 	cmd.Stdout, cmd.Stderr = output, output

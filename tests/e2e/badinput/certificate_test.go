@@ -120,7 +120,7 @@ func TestBadCertificates(t *testing.T) {
 						t.Errorf("%s, at %s: %v", c.what, address, err)
 					}
 					if why != "" && filepath.Base(program) == "upkeep" {
-						waitOutput(t, f.Member, `rejected connection.*`+from+`.*`+why)
+						f.WaitOutput(`rejected connection.*` + from + `.*` + why)
 					}
 				}
 			}
@@ -157,7 +157,7 @@ func TestWrongProtocolAtThePort(t *testing.T) {
 		if !strings.HasPrefix(answer, "HTTP/1.0 400 ") || !strings.Contains(answer, "use https") {
 			t.Errorf("plain HTTP at %s: %q", address, answer)
 		}
-		waitOutput(t, f.Member, "rejected connection.*first record does not look like a TLS handshake")
+		f.WaitOutput("rejected connection.*first record does not look like a TLS handshake")
 	}
 	if _, err := ask(t, f.plain, good); err == nil {
 		t.Error("a TLS handshake succeeded at a port without TLS")
@@ -234,6 +234,6 @@ func TestHalfOpenHandshakes(t *testing.T) {
 		}
 	}
 	wait.Until(t, "the connections to be given back", func() bool { return files() < idle+50 })
-	waitOutput(t, f.Member, "rejected connection.*(deadline exceeded|i/o timeout)")
+	f.WaitOutput("rejected connection.*(deadline exceeded|i/o timeout)")
 	noPanic(t, f.Output())
 }

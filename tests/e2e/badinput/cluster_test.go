@@ -26,7 +26,7 @@ func TestLogLostItsEnd(t *testing.T) {
 	for i := range 100 {
 		put(t, client, fmt.Sprintf("key-%03d", i), strings.Repeat("v", 200))
 	}
-	m := follower(t, c)
+	m := c.Follower()
 	waitLevel(t, c)
 	m.Kill()
 	log := segments(t, m)[0]
@@ -42,12 +42,12 @@ func TestForeignDirectory(t *testing.T) {
 	c := proc.Start(t, upkeep(t), 3)
 	client := c.Client()
 	put(t, client, "k", "v")
-	m := follower(t, c)
+	m := c.Follower()
 	m.Stop()
 
 	t.Run("of another cluster", func(t *testing.T) {
 		other := proc.Prepare(t, upkeep(t), m.Name, filepath.Join(t.TempDir(), "data"), m.PeerURL,
-			"--initial-cluster", initialCluster(c), "--initial-cluster-token", "another")
+			"--initial-cluster", c.InitialCluster(), "--initial-cluster-token", "another")
 		fails(t, other, `refuses this .*member: .*cluster ID mismatch`, `--initial-cluster-token|--data-dir`)
 		mustMatch(t, other.Output(), `refuses this new member.*--initial-cluster-token`)
 		// The member was started twice. The second start must refuse the data directory of the first one.
@@ -60,7 +60,7 @@ func TestForeignDirectory(t *testing.T) {
 		}
 		copied := filepath.Join(t.TempDir(), "data")
 		copyDir(t, running.DataDir, copied)
-		other := proc.Prepare(t, upkeep(t), m.Name, copied, m.PeerURL, "--initial-cluster", initialCluster(c))
+		other := proc.Prepare(t, upkeep(t), m.Name, copied, m.PeerURL, "--initial-cluster", c.InitialCluster())
 		fails(t, other, `--data-dir .* belongs to member [0-9a-f]+ \(`+running.Name+`\), but .* are those of member [0-9a-f]+ \(`+m.Name+`\)`)
 	})
 	t.Run("database of another cluster", func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestForeignDirectory(t *testing.T) {
 		text, err := os.ReadFile(database(stranger))
 		check(t, err)
 		check(t, os.WriteFile(filepath.Join(mixed, "member", "snap", "db"), text, 0o600))
-		other := proc.Prepare(t, upkeep(t), m.Name, mixed, m.PeerURL, "--initial-cluster", initialCluster(c))
+		other := proc.Prepare(t, upkeep(t), m.Name, mixed, m.PeerURL, "--initial-cluster", c.InitialCluster())
 		fails(t, other, `member/snap/db`, `does not know member|do not belong together`)
 	})
 	t.Run("of a removed member", func(t *testing.T) {
@@ -89,14 +89,6 @@ func TestForeignDirectory(t *testing.T) {
 	}
 }
 
-func initialCluster(c *proc.Cluster) string {
-	var parts []string
-	for _, m := range c.Members {
-		parts = append(parts, m.Name+"="+m.PeerURL)
-	}
-	return strings.Join(parts, ",")
-}
-
 func idOf(t *testing.T, client *clientv3.Client, name string) uint64 {
 	t.Helper()
 	resp, err := client.MemberList(t.Context())
@@ -108,34 +100,6 @@ func idOf(t *testing.T, client *clientv3.Client, name string) uint64 {
 	}
 	t.Fatalf("no member is named %s", name)
 	return 0
-}
-
-// leader waits until there is a leader, and returns it.
-func leader(t *testing.T, c *proc.Cluster) *proc.Member {
-	t.Helper()
-	var lead *proc.Member
-	wait.Until(t, "a leader", func() bool {
-		for _, m := range c.Members {
-			status, err := m.Client().Status(t.Context(), m.ClientURL)
-			if err == nil && status.Leader == status.Header.MemberId {
-				lead = m
-				return true
-			}
-		}
-		return false
-	})
-	return lead
-}
-
-func follower(t *testing.T, c *proc.Cluster) *proc.Member {
-	t.Helper()
-	lead := leader(t, c)
-	for _, m := range c.Members {
-		if m != lead {
-			return m
-		}
-	}
-	return nil
 }
 
 // waitLevel waits until all members have the same revision.

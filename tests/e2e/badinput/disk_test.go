@@ -21,7 +21,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
-	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -167,7 +166,7 @@ func TestFullDiskOfDatabase(t *testing.T) {
 			put(t, client, "before", "1")
 			empty := disk.fill(0)
 			n := writeUntilRefused(t, client, "k", text(20_000), 1000)
-			waitOutput(t, m, `backend commit failed, keeping the batch and trying again.*member/snap/db.*no space left on device`)
+			m.WaitOutput(`backend commit failed, keeping the batch and trying again.*member/snap/db.*no space left on device`)
 			if n == 0 || get(t, client, "before", clientv3.WithSerializable()) != "1" {
 				t.Errorf("%d writes acknowledged; the member does not serve what it has", n)
 			}
@@ -179,11 +178,11 @@ func TestFullDiskOfDatabase(t *testing.T) {
 				}
 				mustMatch(t, m.Output(), `closing the database: .*no space left on device; what it lacks is in the log`)
 				m.Launch()
-				waitOutput(t, m, `(?s)closing the database.*backend commit failed.*no space left on device`)
+				m.WaitOutput(`(?s)closing the database.*backend commit failed.*no space left on device`)
 			}
 			empty()
 			m.WaitReady()
-			waitOutput(t, m, `backend commits succeed again`)
+			m.WaitOutput(`backend commits succeed again`)
 			takesWrites(t, client)
 			acknowledgedAreThere(t, client, "k", n)
 			m.Stop()
@@ -375,7 +374,7 @@ func loseSpace(t *testing.T, disk smallDisk, m *proc.Member, watch *proc.Changes
 	if found, _ := filepath.Glob(filepath.Join(m.DataDir, "member", "snap", "db.tmp.*")); len(found) > 0 {
 		t.Errorf("the aborted defragmentation left %v", found)
 	}
-	waitOutput(t, m, `defragmentation failed.*no space left on device`)
+	m.WaitOutput(`defragmentation failed.*no space left on device`)
 	empty()
 }
 
@@ -434,7 +433,7 @@ func TestFullDiskDuringTransfer(t *testing.T) {
 	}
 	empty := disk.fill(2 << 20)
 	lagging.Launch()
-	waitOutput(t, lagging, `failed to receive database snapshot.*no space left on device`)
+	lagging.WaitOutput(`failed to receive database snapshot.*no space left on device`)
 	wait.Until(t, "the leader to report it", func() bool {
 		return strings.Contains(c.Members[0].Output()+c.Members[1].Output(), "failed to send database snapshot")
 	})
@@ -448,23 +447,13 @@ func TestFullDiskDuringTransfer(t *testing.T) {
 // startEach is like proc.Start, with a separate data directory and flags for each member.
 func startEach(t *testing.T, n int, of func(i int) (dataDir string, flags []string)) *proc.Cluster {
 	t.Helper()
-	ports := ports.Free(t, n)
-	var initial []string
-	for i, port := range ports {
-		initial = append(initial, fmt.Sprintf("m%d=http://127.0.0.1:%d", i, port))
-	}
-	c := &proc.Cluster{}
-	for i, port := range ports {
+	c := proc.PrepareCluster(t, upkeep(t), proc.PeerURLs(t, "http", n))
+	for i, m := range c.Members {
 		dir, flags := of(i)
-		c.Members = append(c.Members, proc.Prepare(t, upkeep(t), fmt.Sprintf("m%d", i), dir, fmt.Sprintf("http://127.0.0.1:%d", port),
-			append(flags, "--initial-cluster", strings.Join(initial, ","))...))
+		m.Replace(upkeep(t), dir)
+		m.Append(flags...)
 	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.WaitReady()
-	}
+	c.Restart()
 	return c
 }
 

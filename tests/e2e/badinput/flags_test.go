@@ -77,13 +77,13 @@ func TestPortInUse(t *testing.T) {
 		flags := []string{"--listen-client-urls", "unix://" + socket, "--advertise-client-urls", "unix://" + socket}
 		first := proc.Prepare(t, upkeep(t), "m0", filepath.Join(t.TempDir(), "data"), peerURL(t), flags...)
 		first.Launch()
-		waitOutput(t, first, "ready to serve client requests")
+		first.WaitOutput("ready to serve client requests")
 		fails(t, proc.Prepare(t, upkeep(t), "m0", filepath.Join(t.TempDir(), "data"), peerURL(t), flags...),
 			`--listen-client-urls unix://.*address already in use`)
 		first.Kill() // leaves its socket file in place
 		again := proc.Prepare(t, upkeep(t), "m0", first.DataDir, first.PeerURL, flags...)
 		again.Launch()
-		waitOutput(t, again, "ready to serve client requests")
+		again.WaitOutput("ready to serve client requests")
 		again.Kill()
 		check(t, os.Remove(socket))
 		check(t, os.WriteFile(socket, []byte("precious"), 0o600))

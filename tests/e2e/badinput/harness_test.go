@@ -20,7 +20,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -103,13 +102,6 @@ func fails(t *testing.T, m *proc.Member, want ...string) {
 		m.Launch()
 		ended{m.WaitExit(), m.Output()}.says(t, 1, want...)
 	}
-}
-
-// waitOutput waits until the output of the member matches pattern.
-func waitOutput(t *testing.T, m *proc.Member, pattern string) {
-	t.Helper()
-	re := regexp.MustCompile(pattern)
-	wait.Until(t, "output of "+m.Name+" that matches "+pattern, func() bool { return re.MatchString(m.Output()) })
 }
 
 func put(t *testing.T, client *clientv3.Client, key, value string) {

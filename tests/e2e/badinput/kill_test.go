@@ -22,9 +22,9 @@ func TestKillDuringTransfer(t *testing.T) {
 	t.Parallel()
 	const keys = 64
 	c := proc.Start(t, upkeep(t), 3, "--snapshot-count=20", "--snapshot-catchup-entries=5", "--upkeep-keep-log-bytes=-1")
-	lagging := follower(t, c)
+	lagging := c.Follower()
 	lagging.Kill()
-	fillKeys(t, leader(t, without(c, lagging)).Client(), keys, 1<<20)
+	fillKeys(t, c.Without(lagging).Leader().Client(), keys, 1<<20)
 	incoming := filepath.Join(lagging.DataDir, "member", "snap", "*.snap.db*")
 	interrupted := 0
 	arriving := func(from int64) {
@@ -51,7 +51,7 @@ func TestKillDuringTransfer(t *testing.T) {
 	if interrupted == 0 {
 		t.Error("no transfer was interrupted")
 	}
-	sender := leader(t, without(c, lagging))
+	sender := c.Without(lagging).Leader()
 	sender.Kill()
 	sender.Launch()
 	for _, m := range c.Members {
@@ -81,10 +81,10 @@ func TestPaused(t *testing.T) {
 	c := proc.Start(t, upkeep(t), 3)
 	client := c.Client()
 	put(t, client, "before", "1")
-	old := leader(t, c)
+	old := c.Leader()
 	check(t, syscall.Kill(old.Pid(), syscall.SIGSTOP))
-	rest := without(c, old)
-	lead := leader(t, rest)
+	rest := c.Without(old)
+	lead := rest.Leader()
 	put(t, lead.Client(), "meanwhile", "2")
 	check(t, syscall.Kill(old.Pid(), syscall.SIGCONT))
 	waitLevel(t, c)
@@ -101,16 +101,6 @@ func TestPaused(t *testing.T) {
 	time.Sleep(2 * time.Second) // the pause must be longer than the election timeout
 	check(t, syscall.Kill(single.Pid(), syscall.SIGCONT))
 	put(t, single.Client(), "k", "v")
-}
-
-func without(c *proc.Cluster, gone *proc.Member) *proc.Cluster {
-	rest := &proc.Cluster{}
-	for _, m := range c.Members {
-		if m != gone {
-			rest.Members = append(rest.Members, m)
-		}
-	}
-	return rest
 }
 
 func fillKeys(t *testing.T, client *clientv3.Client, keys, bytes int) {

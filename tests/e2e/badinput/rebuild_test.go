@@ -43,7 +43,7 @@ func (w *damagedCluster) checkRebuild(says string) {
 	before := w.m.Arguments()
 	w.m.Append("--rebuild-from-peers")
 	w.m.Restart()
-	waitOutput(w.t, w.m, `put the database of another member in place`)
+	w.m.WaitOutput(`put the database of another member in place`)
 	w.checkHashes()
 	w.m.Kill()
 	w.m.Only(before...)
@@ -103,7 +103,7 @@ func TestRebuildFromPeers(t *testing.T) {
 	w.put(60)
 	check(t, os.Truncate(w.db(), 6*4096))
 	w.checkRebuild(`member/snap/db: the file has \d+ bytes.*cut off`)
-	waitOutput(t, w.m, `the log goes on from the received database`)
+	w.m.WaitOutput(`the log goes on from the received database`)
 
 	t.Log("missing; the member is also killed during the rebuild")
 	w.m.Kill()
@@ -133,7 +133,7 @@ func TestRebuildFromPeers(t *testing.T) {
 	w.m.Kill()
 	w.m.Append("--rebuild-from-peers")
 	w.m.Restart()
-	waitOutput(t, w.m, `--rebuild-from-peers: the database can be used`)
+	w.m.WaitOutput(`--rebuild-from-peers: the database can be used`)
 	w.checkHashes()
 }
 
@@ -146,7 +146,7 @@ func TestRebuildWithoutPeers(t *testing.T) {
 		check(t, os.Truncate(p.db(), 6*4096))
 		m := proc.Prepare(t, upkeep(t), "m0", p.dir, p.peerURL, "--rebuild-from-peers")
 		m.Restart()
-		waitOutput(t, m, `rebuilding it from the log.*cut off`)
+		m.WaitOutput(`rebuilding it from the log.*cut off`)
 		p.checkKeys(t, m)
 	})
 	t.Run("two members", func(t *testing.T) {
@@ -163,9 +163,7 @@ func TestRebuildWithoutPeers(t *testing.T) {
 		c := proc.Start(t, upkeep(t), 2)
 		w := &damagedCluster{t: t, c: c, m: c.Members[0]}
 		w.put(5)
-		for _, m := range c.Members {
-			m.Kill()
-		}
+		c.Kill()
 		overwrite(t, w.db(), 0, make([]byte, 2*4096))
 		w.m.Append("--rebuild-from-peers")
 		w.m.Launch()

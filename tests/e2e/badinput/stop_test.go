@@ -22,11 +22,11 @@ func TestStop(t *testing.T) {
 	c := proc.Start(t, upkeep(t), 3, fmt.Sprint("--election-timeout=", electionTimeout.Milliseconds()))
 	put(t, c.Client(), "k", "v")
 	waitLevel(t, c)
-	lead := leader(t, c)
+	lead := c.Leader()
 
 	stopped := time.Now()
 	lead.Stop()
-	rest := without(c, lead)
+	rest := c.Without(lead)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if _, err := rest.Members[0].Client().Put(ctx, "k", "w"); err != nil {
@@ -40,7 +40,7 @@ func TestStop(t *testing.T) {
 	lead.Restart()
 	waitLevel(t, c)
 	for range 3 {
-		leader(t, c)
+		c.Leader()
 		var all sync.WaitGroup
 		start := time.Now()
 		for _, m := range c.Members {
@@ -50,12 +50,7 @@ func TestStop(t *testing.T) {
 		if took := time.Since(start); took > electionTimeout/2 {
 			t.Errorf("stopping all members took %v", took)
 		}
-		for _, m := range c.Members {
-			m.Launch()
-		}
-		for _, m := range c.Members {
-			m.WaitReady()
-		}
+		c.Restart()
 	}
 	if got := get(t, c.Members[2].Client(), "k"); got != "w" {
 		t.Errorf("k is %q", got)

@@ -3,9 +3,7 @@ package flags
 import (
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"testing"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
 	"github.com/upkeep-kv/upkeep/tests/ports"
@@ -40,12 +38,9 @@ func TestDiscoveryOverTLS(t *testing.T) {
 					"--listen-peer-urls", m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL, "--discovery-token", "meet",
 					"--peer-cert-file", pair.CertFile, "--peer-key-file", pair.KeyFile, "--peer-trusted-ca-file", ca.CertFile, "--peer-client-cert-auth",
 				}, shown...)...)
-				m.Launch()
 				members = append(members, m)
 			}
-			for _, m := range members {
-				m.WaitReady()
-			}
+			proc.Together(t, members...).Restart()
 			list, err := members[1].Client().MemberList(deadline(t))
 			if err != nil || len(list.Members) != 2 {
 				t.Errorf("%v, %v", list, err)
@@ -55,20 +50,7 @@ func TestDiscoveryOverTLS(t *testing.T) {
 			}
 			nobody := discoveringMember(t, c.members, "m2", service, at...)
 			nobody.Launch()
-			eventuallySays(t, nobody, `the discovery service does not answer`)
+			nobody.WaitOutput(`the discovery service does not answer`)
 		})
-	}
-}
-
-// eventuallySays waits until the output of the member matches want.
-func eventuallySays(t *testing.T, m *proc.Member, want string) {
-	t.Helper()
-	re, ctx := regexp.MustCompile(want), deadline(t)
-	for tick := time.NewTicker(50 * time.Millisecond); !re.MatchString(m.Output()); {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("the output does not match %s:\n%s", want, m.Output())
-		}
 	}
 }

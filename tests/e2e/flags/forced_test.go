@@ -49,7 +49,7 @@ func forceNewCluster(t *testing.T, program string) forced {
 	if _, err := client.MemberAddAsLearner(deadline(t), []string{"http://" + ports.Address(t)}); err != nil {
 		t.Fatal(err)
 	}
-	survivor := leader(t, cluster)
+	survivor := cluster.Leader()
 	// The read is linearizable, so that the survivor has applied everything.
 	before, err := survivor.Client().Get(deadline(t), "", clientv3.WithPrefix())
 	check(t, err)
@@ -78,22 +78,6 @@ func forceNewCluster(t *testing.T, program string) forced {
 	}
 	grow(t, program, survivor)
 	return result
-}
-
-func leader(t *testing.T, cluster *proc.Cluster) *proc.Member {
-	t.Helper()
-	// There may be no leader for a moment, because a busy machine can cause an election.
-	for ctx := deadline(t); ctx.Err() == nil; {
-		for _, m := range cluster.Members {
-			status, err := m.Client().Status(ctx, m.ClientURL)
-			check(t, err)
-			if status.Leader == status.Header.MemberId {
-				return m
-			}
-		}
-	}
-	t.Fatal("there is no leader")
-	return nil
 }
 
 func look(t *testing.T, m *proc.Member, clusterID, memberID uint64) forced {

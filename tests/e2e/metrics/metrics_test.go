@@ -339,13 +339,8 @@ func learner(t *testing.T, ctx context.Context, client *clientv3.Client) {
 // lag replaces a follower by a new member. The log no longer has the first entries, so the new member needs a state
 // transfer.
 func lag(t *testing.T, ctx context.Context, program string, cluster *proc.Cluster) {
-	at := slices.IndexFunc(cluster.Members, func(m *proc.Member) bool {
-		status, err := m.Client().Status(ctx, m.ClientURL)
-		check(t, err)
-		return status.Leader != status.Header.MemberId
-	})
-	others := slices.Delete(slices.Clone(cluster.Members), at, at+1)
-	client := others[0].Client()
+	at := slices.Index(cluster.Members, cluster.Follower())
+	client := cluster.Without(cluster.Members[at]).Members[0].Client()
 	for range 20 {
 		var wait sync.WaitGroup
 		for i := range 30 {

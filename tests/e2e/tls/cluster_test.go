@@ -2,12 +2,10 @@ package tls
 
 import (
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
-	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -35,33 +33,23 @@ func startSecure(t *testing.T) *secureCluster {
 	peers := c.ca.Issue(t, certs.Spec{CommonName: "member", IPs: []string{"127.0.0.1"}, DNS: []string{"p.sock"}})
 	outgoing := c.ca.Issue(t, certs.Spec{CommonName: "member", IPs: []string{"127.0.0.1"}})
 
-	free := ports.Free(t, 5)
-	peerURLs := []string{"https://" + loopback(free[0]), "https://" + loopback(free[1]), "unixs://" + filepath.Join(dir, "p.sock")}
-	var initial []string
-	for i, u := range peerURLs {
-		initial = append(initial, "m"+string(rune('0'+i))+"="+u)
-	}
-	for i, peerURL := range peerURLs {
-		name, _, _ := strings.Cut(initial[i], "=")
-		m := proc.Prepare(t, proc.Build(t, "upkeep"), name, filepath.Join(t.TempDir(), name), peerURL)
-		c.members = append(c.members, m)
-		c.addresses = append(c.addresses, loopback(free[2+i]))
+	peerURLs := append(proc.PeerURLs(t, "https", 2), "unixs://"+filepath.Join(dir, "p.sock"))
+	cluster := proc.PrepareCluster(t, proc.Build(t, "upkeep"), peerURLs)
+	c.members = cluster.Members
+	for i, m := range c.members {
+		c.addresses = append(c.addresses, ports.Address(t))
 		secure := "https://" + c.addresses[i]
 		if i == 0 {
 			secure += "," + c.socket
 		}
-		m.Append("--initial-cluster", strings.Join(initial, ","),
-			"--listen-client-urls", secure+","+m.ClientURL, "--advertise-client-urls", "https://"+c.addresses[i],
+		m.Append("--listen-client-urls", secure+","+m.ClientURL, "--advertise-client-urls", "https://"+c.addresses[i],
 			"--cert-file", c.serving.CertFile, "--key-file", c.serving.KeyFile,
 			"--trusted-ca-file", c.ca.CertFile, "--client-crl-file", c.crl,
 			"--peer-cert-file", peers.CertFile, "--peer-key-file", peers.KeyFile,
 			"--peer-client-cert-file", outgoing.CertFile, "--peer-client-key-file", outgoing.KeyFile,
 			"--peer-trusted-ca-file", c.ca.CertFile, "--peer-client-cert-auth", "--peer-cert-allowed-cn", "member")
-		m.Launch()
 	}
-	for _, m := range c.members {
-		m.WaitReady()
-	}
+	cluster.Restart()
 	return c
 }
 
@@ -155,21 +143,14 @@ func TestStrangePeers(t *testing.T) {
 		{"from elsewhere", elsewhere, "does not match any of"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			free := ports.Free(t, 2)
-			urls := []string{"https://" + loopback(free[0]), "https://" + loopback(free[1])}
-			var members []*proc.Member
+			members := proc.PrepareCluster(t, proc.Build(t, "upkeep"), proc.PeerURLs(t, "https", 2)).Members
 			for i, outgoing := range []certs.Pair{member, c.strange} {
-				name := []string{"m0", "m1"}[i]
-				m := proc.Prepare(t, proc.Build(t, "upkeep"), name, filepath.Join(t.TempDir(), name), urls[i])
-				m.Append("--initial-cluster", "m0="+urls[0]+",m1="+urls[1],
-					"--peer-cert-file", member.CertFile, "--peer-key-file", member.KeyFile,
+				members[i].Append("--peer-cert-file", member.CertFile, "--peer-key-file", member.KeyFile,
 					"--peer-client-cert-file", outgoing.CertFile, "--peer-client-key-file", outgoing.KeyFile,
 					"--peer-trusted-ca-file", ca.CertFile, "--peer-crl-file", crl, "--peer-cert-allowed-cn", "member")
-				m.Launch()
-				members = append(members, m)
+				members[i].Launch()
 			}
-			line := regexp.MustCompile("rejected connection on peer endpoint.*" + c.want)
-			wait.Until(t, line.String(), func() bool { return line.MatchString(members[0].Output()) })
+			members[0].WaitOutput("rejected connection on peer endpoint.*" + c.want)
 			if out := members[0].Output(); strings.Contains(out, "ready to serve client requests") {
 				t.Errorf("the members accepted each other:\n%s", out)
 			}

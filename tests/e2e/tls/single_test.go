@@ -21,30 +21,18 @@ import (
 // TestAutoTLS checks the certificates of --auto-tls and --peer-auto-tls, and that a restart reuses them.
 func TestAutoTLS(t *testing.T) {
 	t.Parallel()
-	free := ports.Free(t, 6)
-	var urls, initial []string
-	for i := range 3 {
-		urls = append(urls, "https://"+loopback(free[i]))
-		initial = append(initial, fmt.Sprintf("m%d=%s", i, urls[i]))
+	c := proc.PrepareCluster(t, proc.Build(t, "upkeep"), proc.PeerURLs(t, "https", 3), "--peer-auto-tls", "--auto-tls")
+	members, free := c.Members, ports.Free(t, 3)
+	for i, m := range members {
+		m.Append("--listen-client-urls", "https://"+loopback(free[i])+","+m.ClientURL)
 	}
-	var members []*proc.Member
-	for i, u := range urls {
-		name := fmt.Sprintf("m%d", i)
-		m := proc.Prepare(t, proc.Build(t, "upkeep"), name, filepath.Join(t.TempDir(), name), u)
-		m.Append("--initial-cluster", strings.Join(initial, ","), "--peer-auto-tls", "--auto-tls",
-			"--listen-client-urls", "https://"+loopback(free[3+i])+","+m.ClientURL)
-		m.Launch()
-		members = append(members, m)
-	}
-	for _, m := range members {
-		m.WaitReady()
-	}
+	c.Restart()
 	file := filepath.Join(members[0].DataDir, "fixtures", "client", "cert.pem")
 	before, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	endpoint := "https://" + loopback(free[3])
+	endpoint := "https://" + loopback(free[0])
 	for _, tool := range tools(t) {
 		ctl(t, tool, 0, "OK", "--endpoints", endpoint, "--insecure-transport=false", "--insecure-skip-tls-verify", "put", "a", "1")
 		ctl(t, tool, 0, "a\n1\n", "--endpoints", endpoint, "--cacert", file, "get", "a")
