@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -93,66 +92,24 @@ func startUpkeep(t *testing.T, a addresses) (stop func()) {
 
 func startServers(t *testing.T, program string, a addresses) (stop func()) {
 	t.Helper()
-	return startServersIn(t, program, a, t.TempDir(), os.Kill)
+	return startCluster(t, program, a).Kill
 }
 
-// startServersIn is like startServers, but stores the data of member mN in dir/mN and ends the members with the given
-// signal.
-func startServersIn(t *testing.T, program string, a addresses, dir string, end os.Signal) (stop func()) {
+// startCluster is like startServers, but returns the members.
+func startCluster(t *testing.T, program string, a addresses) *proc.Cluster {
 	t.Helper()
-	var cluster []string
-	for i, url := range a.peerURLs() {
-		cluster = append(cluster, fmt.Sprintf("m%d=%s", i, url))
-	}
-	var steady []string
-	if len(a.client) > 1 {
-		steady = proc.Steady()
-	}
-	var running []*exec.Cmd
-	logs := &proc.Buffer{} // of all members
-	for i := range a.client {
-		cmd := exec.Command(program, append(steady[:len(steady):len(steady)],
-			"--name", fmt.Sprintf("m%d", i), "--data-dir", filepath.Join(dir, fmt.Sprintf("m%d", i)),
-			"--listen-client-urls", "http://"+a.client[i], "--advertise-client-urls", "http://"+a.client[i],
-			"--listen-peer-urls", "http://"+a.peer[i], "--initial-advertise-peer-urls", a.peerURLs()[i],
-			"--initial-cluster", strings.Join(cluster, ","), "--log-level", "error", "--unsafe-no-fsync", "--bcrypt-cost", "4")...)
-		cmd.Stderr = logs
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
+	// The IDs in the recordings are derived from etcd's default token.
+	c := proc.PrepareCluster(t, program, a.peerURLs(), "--initial-cluster-token", "etcd-cluster",
+		"--log-level", "error", "--unsafe-no-fsync", "--bcrypt-cost", "4")
+	for i, m := range c.Members {
+		m.ClientURL = "http://" + a.client[i]
+		m.Append("--listen-client-urls", m.ClientURL, "--advertise-client-urls", m.ClientURL, "--listen-peer-urls", "http://"+a.peer[i])
+		if len(c.Members) > 1 {
+			m.Append(proc.Steady()...)
 		}
-		running = append(running, cmd)
 	}
-	stop = sync.OnceFunc(func() {
-		for _, cmd := range running {
-			_ = cmd.Process.Signal(end)
-			_ = cmd.Wait()
-		}
-	})
-	t.Cleanup(stop)
-	for _, address := range a.client {
-		waitHealthy(t, address, logs)
-	}
-	return stop
-}
-
-func waitHealthy(t *testing.T, address string, logs fmt.Stringer) {
-	t.Helper()
-	waitServed(t, http.DefaultClient, "http://"+address+"/health", logs)
-}
-
-func waitServed(t *testing.T, client *http.Client, url string, logs fmt.Stringer) {
-	t.Helper()
-	wait.ForSuccess(t, "the member serves", func() error {
-		resp, err := client.Get(url)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		if resp.StatusCode != http.StatusOK {
-			return fmt.Errorf("%s: %s\n%s", url, resp.Status, logs)
-		}
-		return nil
-	})
+	c.Restart()
+	return c
 }
 
 // waitStorageVersion waits until the database of a member has the version of the cluster. Members check this every 4 s.

@@ -3,8 +3,6 @@ package ctl
 import (
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -73,10 +71,10 @@ func TestInspect(t *testing.T) {
 // inspectedMember starts a member, writes the test data, calls live, and stops the member.
 func inspectedMember(t *testing.T, program string, live func(endpoint, dataDir string)) (dataDir string) {
 	t.Helper()
-	a, dir := freeAddresses(t, 1), t.TempDir()
-	defer startServersIn(t, program, a, dir, os.Interrupt)()
-	endpoint := a.client[0]
-	dataDir = filepath.Join(dir, "m0")
+	a := freeAddresses(t, 1)
+	c := startCluster(t, program, a)
+	defer c.Stop()
+	endpoint, dataDir := a.client[0], c.Members[0].DataDir
 	grant := fmt.Sprintf(`{"TTL": 1000, "ID": %d}`, leaseOfInspected)
 	answer, err := http.Post("http://"+endpoint+"/v3/lease/grant", "application/json", strings.NewReader(grant))
 	if err != nil || answer.StatusCode != http.StatusOK {

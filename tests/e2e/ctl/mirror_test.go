@@ -2,16 +2,13 @@ package ctl
 
 import (
 	"fmt"
-	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -67,9 +64,7 @@ func mirrors(t *testing.T, server string, programs, all []string) (made [][]stri
 	defer startServers(t, server, from)()
 	defer startServers(t, server, here)()
 	source := newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+from.endpoints())
-	for _, line := range []string{`put a/1 x`, `put a/2 y`, `put b/1 z`, `del a/2`, `put a/3 'b  c'`} {
-		source.run(step{args: line})
-	}
+	source.each(`put a/1 x`, `put a/2 y`, `put b/1 z`, `del a/2`, `put a/3 'b  c'`)
 	source.run(step{args: `txn`, stdin: "\nput a/t1 1\nput a/t2 2\ndel a/1\n\n\n"})
 	plain := newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+here.endpoints())
 	secure, stop := startSecure(t, server)
@@ -122,33 +117,17 @@ func mirrored(t *testing.T, source, dest *session, program, line string) string 
 // lines can refer to the URL of the server as $SECURE, and to the certificate files as $CA, $CERT and $KEY.
 func startSecure(t *testing.T, server string) (root *session, stop func()) {
 	t.Helper()
-	at := freeAddresses(t, 1)
 	ca := certs.NewAuthority(t, "ca")
 	pair := ca.Issue(t, certs.Spec{CommonName: "all", IPs: []string{"127.0.0.1"}})
-	url := "https://" + at.client[0]
-	cmd := exec.Command(server, "--name", "m0", "--data-dir", filepath.Join(t.TempDir(), "m0"), "--log-level", "error", "--unsafe-no-fsync",
-		"--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", "http://"+at.peer[0],
-		"--initial-advertise-peer-urls", "http://"+at.peer[0], "--initial-cluster", "m0=http://"+at.peer[0], "--bcrypt-cost", "4",
+	url := "https://" + ports.Address(t)
+	c := proc.PrepareCluster(t, server, proc.PeerURLs(t, "http", 1), "--log-level", "error", "--unsafe-no-fsync", "--bcrypt-cost", "4",
 		"--cert-file", pair.CertFile, "--key-file", pair.KeyFile, "--trusted-ca-file", ca.CertFile, "--client-cert-auth")
-	logs := &proc.Buffer{}
-	cmd.Stderr = logs
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	stop = func() {
-		_ = cmd.Process.Signal(os.Kill)
-		_ = cmd.Wait()
-	}
-	transport := &http.Transport{TLSClientConfig: ca.Client(t, pair)}
-	defer transport.CloseIdleConnections()
-	waitServed(t, &http.Client{Transport: transport}, url+"/health", logs)
+	// The second URL, without TLS, is only used to wait for the start.
+	c.Members[0].Append("--listen-client-urls", url+","+c.Members[0].ClientURL, "--advertise-client-urls", url)
+	c.Restart()
 	root = newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+url, "ETCDCTL_CACERT="+ca.CertFile, "ETCDCTL_CERT="+pair.CertFile, "ETCDCTL_KEY="+pair.KeyFile)
 	root.captured = map[string]string{"SECURE": url, "CA": ca.CertFile, "CERT": pair.CertFile, "KEY": pair.KeyFile}
-	for _, line := range []string{`user add root:pw`, `auth enable`} {
-		if r := root.run(step{args: line}); r.code != 0 {
-			t.Fatalf("%s: %s", line, r)
-		}
-	}
+	root.each(`user add root:pw`, `auth enable`)
 	root.env = append(root.env, "ETCDCTL_USER=root:pw")
-	return root, stop
+	return root, c.Kill
 }

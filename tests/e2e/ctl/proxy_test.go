@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -42,35 +43,23 @@ func TestConnectsDirectly(t *testing.T) {
 	source, dest, founded := freeAddresses(t, 1), freeAddresses(t, 1), freeAddresses(t, 1)
 	startUpkeep(t, source)
 	startUpkeep(t, dest)
-	start := func(program string, args ...string) (running *exec.Cmd, printed *proc.Buffer) {
-		cmd, out := exec.Command(program, args...), &proc.Buffer{}
-		cmd.Env, cmd.Stdout, cmd.Stderr = environ, out, out
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		return cmd, out
+	command := func(program string, args ...string) *exec.Cmd {
+		cmd := exec.Command(program, args...)
+		cmd.Env = environ
+		return cmd
 	}
 	for _, words := range [][]string{{"put", "a", "b"}, {"put", "/_etcd/registry/t/_config/size", "1"}} {
-		cmd, printed := start(upkeepctl, append(words, "--endpoints="+local(source.client[0]))...)
-		if err := cmd.Wait(); err != nil {
-			t.Fatalf("%s: %v, %s", words, err, printed)
-		}
+		proc.Run(t, command(upkeepctl, append(words, "--endpoints="+local(source.client[0]))...))
 	}
 
-	mirror, _ := start(upkeepctl, "make-mirror", "--endpoints="+local(source.client[0]), local(dest.client[0]))
-	defer func() { _ = mirror.Process.Kill(); _ = mirror.Wait() }()
-	member, logs := start(proc.Build(t, "upkeep"), "--name=m", "--data-dir="+filepath.Join(t.TempDir(), "m"), "--unsafe-no-fsync", "--log-level=warn",
+	proc.Spawn(t, command(upkeepctl, "make-mirror", "--endpoints="+local(source.client[0]), local(dest.client[0])))
+	member := proc.Spawn(t, command(proc.Build(t, "upkeep"), "--name=m", "--data-dir="+filepath.Join(t.TempDir(), "m"), "--unsafe-no-fsync",
 		"--listen-client-urls=http://"+founded.client[0], "--advertise-client-urls=http://"+founded.client[0],
 		"--listen-peer-urls=http://"+founded.peer[0], "--initial-advertise-peer-urls=http://"+founded.peer[0],
-		"--discovery-token=t", "--discovery-endpoints=http://"+local(source.client[0]))
-	defer func() { _ = member.Process.Kill(); _ = member.Wait() }()
-	waitHealthy(t, founded.client[0], logs)
+		"--discovery-token=t", "--discovery-endpoints=http://"+local(source.client[0])))
+	member.Await("ready to serve client requests")
 	s := newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+dest.endpoints())
-	for s.run(step{args: `get a --print-value-only`}).stdout != "b\n" {
-		if t.Context().Err() != nil {
-			t.Fatal("make-mirror does not copy")
-		}
-	}
+	wait.Until(t, "make-mirror copies the key", func() bool { return s.run(step{args: `get a --print-value-only`}).stdout == "b\n" })
 	if n := used.Load(); n > 0 {
 		t.Errorf("%d connections to the proxy", n)
 	}

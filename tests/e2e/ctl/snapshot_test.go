@@ -3,12 +3,11 @@ package ctl
 import (
 	"bytes"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -90,19 +89,18 @@ func TestFilesOfUpkeep(t *testing.T) {
 	var results [2][]result
 	for i, server := range []string{proc.Peer(t, "etcd"), proc.Build(t, "upkeep")} {
 		s := newSession(t, proc.Peer(t, "etcdutl"))
-		data := t.TempDir()
-		stop := startServersIn(t, server, at, data, syscall.SIGTERM)
+		c := startCluster(t, server, at)
 		ctl := newSession(t, proc.Peer(t, "etcdctl"), "ETCDCTL_ENDPOINTS="+at.endpoints())
 		for _, line := range []string{`put a 1`, `put b 2`, `put a 3`, `del b`, `snapshot save ` + filepath.Join(s.dir, "db")} {
 			ctl.run(step{args: line})
 		}
-		stop()
+		c.Stop()
 		content, err := os.ReadFile(filepath.Join(s.dir, "db"))
 		if err == nil {
 			err = os.WriteFile(filepath.Join(s.dir, "raw"), content[:len(content)-32], 0o600)
 		}
 		if err == nil {
-			err = os.CopyFS(filepath.Join(s.dir, "m0"), os.DirFS(filepath.Join(data, "m0")))
+			err = os.CopyFS(filepath.Join(s.dir, "m0"), os.DirFS(c.Members[0].DataDir))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -138,27 +136,11 @@ func checkOwnFileCommands(t *testing.T, s *session) {
 
 // startRestored starts etcd on a data directory that upkeepctl has restored at an older revision.
 func startRestored(t *testing.T, s *session) {
-	at := freeAddresses(t, 1)
-	peerURL := "http://" + at.peer[0]
-	r := s.run(step{args: `snapshot restore $DIR/db --data-dir $DIR/run --to-revision 3 --name m0 --initial-cluster m0=` + peerURL +
-		` --initial-advertise-peer-urls ` + peerURL})
-	if r.code != 0 {
-		t.Fatalf("restore: %s", r)
-	}
-	cmd := exec.Command(proc.Peer(t, "etcd"), "--name", "m0", "--data-dir", filepath.Join(s.dir, "run"), "--log-level", "error",
-		"--listen-client-urls", "http://"+at.client[0], "--advertise-client-urls", "http://"+at.client[0],
-		"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", "m0="+peerURL)
-	logs := &proc.Buffer{}
-	cmd.Stderr = logs
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	}()
-	waitHealthy(t, at.client[0], logs)
-	got := s.run(step{args: `--endpoints=` + at.client[0] + ` get '' --prefix`})
+	peerURL := "http://" + ports.Address(t)
+	s.each(`snapshot restore $DIR/db --data-dir $DIR/run --to-revision 3 --name m0 --initial-cluster m0=` + peerURL +
+		` --initial-advertise-peer-urls ` + peerURL)
+	m := proc.Single(t, proc.Peer(t, "etcd"), filepath.Join(s.dir, "run"), peerURL)
+	got := s.run(step{args: `--endpoints=` + m.ClientURL + ` get '' --prefix`})
 	if got.stdout != "a\nvalue\nb\nvalue\n" {
 		t.Errorf("restored to revision 3: %s", got)
 	}
