@@ -2,8 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
-	"net/http"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -13,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestProcessors checks that a member uses as many processors as it is allowed to, even if its affinity shrinks while
@@ -51,23 +51,18 @@ var goMaxProcs = regexp.MustCompile(`(?m)^go_sched_gomaxprocs_threads (\d+)$`)
 // second.
 func waitProcessors(t *testing.T, metrics string, want int) {
 	t.Helper()
-	var got int
+	var got string
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
-		resp, err := http.Get(metrics)
-		if err != nil {
-			t.Fatal(err)
+		_, text := proc.Get(t, metrics)
+		found := goMaxProcs.FindStringSubmatch(text)
+		if found == nil {
+			t.Fatal("the metrics lack go_sched_gomaxprocs_threads")
 		}
-		text, err := io.ReadAll(resp.Body)
-		resp.Body.Close()
-		found := goMaxProcs.FindSubmatch(text)
-		if err != nil || found == nil {
-			t.Fatalf("the metrics lack go_sched_gomaxprocs_threads: %v", err)
-		}
-		if got, err = strconv.Atoi(string(found[1])); err == nil && got == want {
+		if got = found[1]; got == strconv.Itoa(want) {
 			return
 		}
 	}
-	t.Fatalf("the member uses %d processors, want %d", got, want)
+	t.Fatalf("the member uses %s processors, want %d", got, want)
 }
 
 // bind restricts all threads of a process to one processor. New threads inherit the restriction from the thread that

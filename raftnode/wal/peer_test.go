@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,11 +25,9 @@ func startPeer(t *testing.T, dataDir, peerURL string) *proc.Member {
 
 func call(t *testing.T, p *proc.Member, path, body string) map[string]any {
 	t.Helper()
-	resp, err := http.Post(p.ClientURL+path, "application/json", strings.NewReader(body))
-	must(t, err)
-	defer resp.Body.Close()
+	_, text := proc.Post(t, p.ClientURL+path, "application/json", body)
 	var out map[string]any
-	must(t, json.NewDecoder(resp.Body).Decode(&out))
+	must(t, json.Unmarshal([]byte(text), &out))
 	return out
 }
 

@@ -3,7 +3,6 @@ package metrics
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -240,26 +239,14 @@ func scrapeEtcd(t *testing.T) map[string]*dto.MetricFamily {
 	if _, err := server.Client().Put(t.Context(), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	get(t, server.ClientURL+"/readyz")
+	proc.Get(t, server.ClientURL+"/readyz")
+	_, text := proc.Get(t, server.ClientURL+"/metrics")
 	parser := expfmt.NewTextParser(model.LegacyValidation)
-	families, err := parser.TextToMetricFamilies(strings.NewReader(get(t, server.ClientURL+"/metrics")))
+	families, err := parser.TextToMetricFamilies(strings.NewReader(text))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return families
-}
-
-func get(t *testing.T, url string) string {
-	response, err := http.Get(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(body)
 }
 
 func TestHandler(t *testing.T) {

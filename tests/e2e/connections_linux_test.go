@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -65,7 +64,7 @@ func TestFewDescriptors(t *testing.T) {
 		t.Errorf("%d of 500 connections were refused, want 234 and a few", refused)
 	}
 	write()
-	shown := metricsOf(t, metricsURL)
+	_, shown := proc.Get(t, metricsURL+"/metrics")
 	for _, want := range []string{"\nupkeep_client_connections_limit 250\n", fmt.Sprintf("\nupkeep_client_connections_refused_total %d\n", refused)} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("the metrics lack %q", want)
@@ -202,18 +201,4 @@ func takeDescriptors(t *testing.T, pid int) (restore func()) {
 			t.Fatal(err)
 		}
 	}
-}
-
-func metricsOf(t *testing.T, url string) string {
-	t.Helper()
-	resp, err := http.Get(url + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }

@@ -1,10 +1,7 @@
 package integrity
 
 import (
-	"bytes"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -46,19 +43,6 @@ func TestOnlineRestoreByOperator(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	post := func(query string, body []byte) string {
-		t.Helper()
-		resp, err := http.Post(m.ClientURL+"/v3/snapshot/restore?"+query, "application/octet-stream", bytes.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer resp.Body.Close()
-		out, err := io.ReadAll(resp.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return fmt.Sprint(resp.StatusCode, " ", string(out))
-	}
 	for _, c := range []struct{ query, want string }{
 		{"confirm=deadbeef", "400 "},
 		{"confirm=deadbeef", "that of the snapshot is " + hash},
@@ -66,7 +50,8 @@ func TestOnlineRestoreByOperator(t *testing.T) {
 		{"confirm=" + hash, "200 "},
 		{"confirm=" + hash, `"restored_revision"`},
 	} {
-		if got := post(c.query, content); !strings.Contains(got, c.want) {
+		code, text := proc.Post(t, m.ClientURL+"/v3/snapshot/restore?"+c.query, "application/octet-stream", string(content))
+		if got := fmt.Sprint(code, " ", text); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %q", c.query, got, c.want)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os/exec"
 	"testing"
@@ -12,6 +11,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // virtualCluster is a cluster in a process of its own.
@@ -49,10 +50,7 @@ func (c *virtualCluster) client(t *testing.T) *clientv3.Client {
 // post sends a command, such as /kill/1.
 func (c *virtualCluster) post(t *testing.T, command string) {
 	t.Helper()
-	response, err := http.Post(c.Control+command, "", nil)
-	check(t, err)
-	defer response.Body.Close()
-	if text, _ := io.ReadAll(response.Body); response.StatusCode != http.StatusOK {
+	if code, text := proc.Post(t, c.Control+command, "", ""); code != http.StatusOK {
 		t.Fatalf("%s: %s", command, text)
 	}
 }

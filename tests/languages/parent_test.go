@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"encoding/json"
 	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"runtime"
@@ -106,7 +105,5 @@ func TestClusterOutlivesLauncher(t *testing.T) {
 	var c virtualCluster
 	check(t, json.Unmarshal(line, &c))
 	time.Sleep(time.Second) // a cluster that watches its parent would end meanwhile
-	response, err := http.Get(c.Control + "/status")
-	check(t, err)
-	response.Body.Close()
+	proc.Get(t, c.Control+"/status")
 }

@@ -1,9 +1,7 @@
 package returning
 
 import (
-	"bufio"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -103,12 +101,9 @@ func nameOf(i int) string { return fmt.Sprint("m", i) }
 // stateTransfers returns how many state transfers the members have started, including failed ones.
 func stateTransfers(t *testing.T, members []*proc.Member) (n int) {
 	for _, m := range members {
-		resp, err := http.Get(m.ClientURL + "/metrics")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
-			name, count, _ := strings.Cut(lines.Text(), " ")
+		_, metrics := proc.Get(t, m.ClientURL+"/metrics")
+		for line := range strings.SplitSeq(metrics, "\n") {
+			name, count, _ := strings.Cut(line, " ")
 			if strings.HasPrefix(name, "etcd_network_snapshot_send_success{") || strings.HasPrefix(name, "etcd_network_snapshot_send_failures{") {
 				sent, err := strconv.Atoi(count)
 				if err != nil {
@@ -117,7 +112,6 @@ func stateTransfers(t *testing.T, members []*proc.Member) (n int) {
 				n += sent
 			}
 		}
-		resp.Body.Close()
 	}
 	return n
 }

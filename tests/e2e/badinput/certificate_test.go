@@ -167,11 +167,7 @@ func TestWrongProtocolAtThePort(t *testing.T) {
 			t.Errorf("a valid client at %s afterwards: %v", address, err)
 		}
 	}
-	if resp, err := http.Get(f.ClientURL + "/version"); err != nil {
-		t.Error(err)
-	} else {
-		resp.Body.Close()
-	}
+	proc.Get(t, f.ClientURL+"/version")
 	noPanic(t, f.Output())
 }
 

@@ -1,10 +1,8 @@
 package ctl
 
 import (
-	"bytes"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -116,16 +114,11 @@ func startCluster(t *testing.T, program string, a addresses) *proc.Cluster {
 func waitStorageVersion(t *testing.T, address string) {
 	t.Helper()
 	wait.ForSuccess(t, "the storage version", func() error {
-		resp, err := http.Post("http://"+address+"/v3/maintenance/status", "application/json", strings.NewReader("{}"))
-		if err != nil {
-			return err
+		_, status := proc.Post(t, "http://"+address+"/v3/maintenance/status", "application/json", "{}")
+		if !strings.Contains(status, `"storageVersion":"3.7.0"`) {
+			return fmt.Errorf("the member at %s does not have storage version 3.7.0 yet: %s", address, status)
 		}
-		defer resp.Body.Close()
-		status, err := io.ReadAll(resp.Body)
-		if err == nil && !bytes.Contains(status, []byte(`"storageVersion":"3.7.0"`)) {
-			err = fmt.Errorf("the member at %s does not have storage version 3.7.0 yet: %s", address, status)
-		}
-		return err
+		return nil
 	})
 }
 

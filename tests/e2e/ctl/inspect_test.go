@@ -76,11 +76,9 @@ func inspectedMember(t *testing.T, program string, live func(endpoint, dataDir s
 	defer c.Stop()
 	endpoint, dataDir := a.client[0], c.Members[0].DataDir
 	grant := fmt.Sprintf(`{"TTL": 1000, "ID": %d}`, leaseOfInspected)
-	answer, err := http.Post("http://"+endpoint+"/v3/lease/grant", "application/json", strings.NewReader(grant))
-	if err != nil || answer.StatusCode != http.StatusOK {
-		t.Fatal(answer, err)
+	if code, text := proc.Post(t, "http://"+endpoint+"/v3/lease/grant", "application/json", grant); code != http.StatusOK {
+		t.Fatal(code, text)
 	}
-	answer.Body.Close()
 	s := newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+endpoint)
 	for _, write := range inspected {
 		s.run(step{args: write})

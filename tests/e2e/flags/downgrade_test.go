@@ -2,12 +2,12 @@ package flags
 
 import (
 	"encoding/json"
-	"net/http"
+	"fmt"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -37,18 +37,12 @@ func awaitVersion(t *testing.T, m *proc.Member, want string) {
 		Cluster string `json:"etcdcluster"`
 		Storage string `json:"storage"`
 	}
-	for ctx := deadline(t); ctx.Err() == nil; {
-		resp, err := http.Get(m.ClientURL + "/version")
-		check(t, err)
-		check(t, json.NewDecoder(resp.Body).Decode(&got))
-		check(t, resp.Body.Close())
-		if got.Cluster == want && got.Storage == want {
-			return
+	wait.ForSuccess(t, "version "+want, func() error {
+		_, text := proc.Get(t, m.ClientURL+"/version")
+		check(t, json.Unmarshal([]byte(text), &got))
+		if got.Cluster != want || got.Storage != want {
+			return fmt.Errorf("the version is %+v", got)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
-	t.Fatalf("the version is %+v, want %s", got, want)
+		return nil
+	})
 }

@@ -145,11 +145,8 @@ func TestDebugRequests(t *testing.T) {
 			for page, want := range map[string]bool{
 				"/debug/requests": c.requests, "/debug/events": c.requests, "/debug/pprof/": c.pprof, "/debug/pprof/heap": c.pprof, "/debug/vars": true,
 			} {
-				resp, err := http.Get(m.ClientURL + page)
-				check(t, err)
-				check(t, resp.Body.Close())
-				if (resp.StatusCode == http.StatusOK) != want {
-					t.Errorf("%s %s: %s is served: %s, want %v", program, c.flag, page, resp.Status, want)
+				if code, _ := proc.Get(t, m.ClientURL+page); (code == http.StatusOK) != want {
+					t.Errorf("%s %s: %s is served: status %d, want %v", program, c.flag, page, code, want)
 				}
 			}
 			m.Kill()

@@ -83,17 +83,13 @@ func run(t *testing.T, flags ...string) addresses {
 func (a addresses) post(t *testing.T, path string) (code int, message string) {
 	t.Helper()
 	begin := time.Now()
-	response, err := http.Post(a.Control+path, "", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
+	code, text := proc.Post(t, a.Control+path, "", "")
 	var answer struct{ Message, Error string }
-	if err := json.NewDecoder(response.Body).Decode(&answer); err != nil {
+	if err := json.Unmarshal([]byte(text), &answer); err != nil {
 		t.Fatalf("%s: %v", path, err)
 	}
 	t.Logf("%6d ms  %s: %s%s", time.Since(begin).Milliseconds(), path, answer.Message, answer.Error)
-	return response.StatusCode, answer.Message + answer.Error
+	return code, answer.Message + answer.Error
 }
 
 func (a addresses) must(t *testing.T, path string) {
@@ -233,12 +229,11 @@ func TestAddedVoterIsWanted(t *testing.T) {
 	t.Parallel()
 	a := run(t, "--", "--unsafe-no-fsync")
 	wanted := func() string {
-		response := must[*http.Response](t)(http.Post("http://"+a.Endpoints[0]+"/v3/upkeep/policy/get", "", strings.NewReader("{}")))
-		defer response.Body.Close()
+		_, text := proc.Post(t, "http://"+a.Endpoints[0]+"/v3/upkeep/policy/get", "", "{}")
 		var policy struct {
 			Set struct{ Members struct{ Voters int } }
 		}
-		if err := json.NewDecoder(response.Body).Decode(&policy); err != nil {
+		if err := json.Unmarshal([]byte(text), &policy); err != nil {
 			t.Fatal(err)
 		}
 		return fmt.Sprint(policy.Set.Members.Voters)

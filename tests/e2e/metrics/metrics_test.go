@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"math"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -153,11 +152,9 @@ func shape(f *dto.MetricFamily) string {
 // scrape reads a member's metrics. It records their shapes, and the names of the counters and histograms that are not
 // zero.
 func scrape(t *testing.T, m *proc.Member, shapes map[string]string, fed map[string]bool) {
-	resp, err := http.Get(m.ClientURL + "/metrics")
-	check(t, err)
-	defer resp.Body.Close()
+	_, text := proc.Get(t, m.ClientURL+"/metrics")
 	parser := expfmt.NewTextParser(model.LegacyValidation)
-	families, err := parser.TextToMetricFamilies(resp.Body)
+	families, err := parser.TextToMetricFamilies(strings.NewReader(text))
 	check(t, err)
 	for name, f := range families {
 		if s := shape(f); len(s) > len(shapes[name]) { // one member may not have all labels of a metric yet
@@ -197,9 +194,7 @@ func work(t *testing.T, program string) (map[string]string, map[string]bool) {
 	lag(t, ctx, program, cluster)
 	for _, m := range cluster.Members {
 		for _, path := range []string{"/health", "/livez", "/readyz", "/metrics"} {
-			resp, err := http.Get(m.ClientURL + path)
-			check(t, err)
-			resp.Body.Close()
+			proc.Get(t, m.ClientURL+path)
 		}
 	}
 	for {
