@@ -22,6 +22,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // member is a gRPC server with the few methods that the tests need.
@@ -167,14 +168,14 @@ type world struct {
 	t        *testing.T
 	gateway  *Gateway
 	member   *member
-	listener *pipeListener
+	listener *virtual.PipeListener
 	client   *http.Client
 	dialed   int // number of connections made by the gateway
 }
 
 // newWorld starts the gateway and the member. They stop when the test ends. The test must run in a bubble.
 func newWorld(t *testing.T, c Config) *world {
-	w := &world{t: t, member: &member{}, listener: &pipeListener{conns: make(chan net.Conn), done: make(chan struct{})}}
+	w := &world{t: t, member: &member{}, listener: virtual.NewPipeListener()}
 	calls := grpc.NewServer(grpc.MaxRecvMsgSize(c.MaxMessageBytes + 1<<20))
 	for _, desc := range []*grpc.ServiceDesc{&pb.KV_ServiceDesc, &pb.Watch_ServiceDesc, &pb.Maintenance_ServiceDesc} {
 		etcd := *desc
@@ -193,7 +194,7 @@ func newWorld(t *testing.T, c Config) *world {
 	var running sync.WaitGroup
 	running.Go(func() { _ = calls.Serve(loopback) })
 	running.Go(func() { _ = server.Serve(w.listener) })
-	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return w.listener.dial(), nil }}
+	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return w.listener.Dial(), nil }}
 	w.client = &http.Client{Transport: transport}
 	t.Cleanup(func() {
 		transport.CloseIdleConnections()
@@ -220,36 +221,3 @@ func (w *world) post(path, body string) (int, string) {
 	}
 	return response.StatusCode, strings.ReplaceAll(string(text), ", ", ",")
 }
-
-// pipeListener is a listener for connections created by dial.
-type pipeListener struct {
-	conns chan net.Conn
-	once  sync.Once
-	done  chan struct{}
-}
-
-func (l *pipeListener) dial() net.Conn {
-	near, far := net.Pipe()
-	select {
-	case l.conns <- far:
-	case <-l.done:
-		far.Close()
-	}
-	return near
-}
-
-func (l *pipeListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.conns:
-		return conn, nil
-	case <-l.done:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *pipeListener) Close() error {
-	l.once.Do(func() { close(l.done) })
-	return nil
-}
-
-func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net: "unix"} }

@@ -184,7 +184,7 @@ func TestMalformed(t *testing.T) {
 func TestHalfOpen(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{BodyTimeout: time.Minute})
-		conn := w.listener.dial()
+		conn := w.listener.Dial()
 		start := time.Now()
 		if _, err := io.WriteString(conn, "POST /v3/kv/range HTTP/1.1\r\nHost: m\r\nContent-Length: 100\r\n\r\n{\"key\":"); err != nil {
 			t.Fatal(err)
@@ -225,7 +225,7 @@ func TestManyStreams(t *testing.T) {
 			streams = 300
 		}
 		for range streams {
-			conn := w.listener.dial()
+			conn := w.listener.Dial()
 			t.Cleanup(func() { conn.Close() })
 			request := create("first")
 			if _, err := fmt.Fprintf(conn, "POST /v3/watch HTTP/1.1\r\nHost: m\r\nContent-Length: 100000\r\n\r\n%s", request); err != nil {

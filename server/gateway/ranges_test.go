@@ -97,7 +97,7 @@ func TestRangePauses(t *testing.T) {
 		w.member.pairs, w.member.delay = 2500, 2*piecePatience
 		transport := &http.Transport{
 			Protocols:   new(http.Protocols),
-			DialContext: func(context.Context, string, string) (net.Conn, error) { return w.listener.dial(), nil },
+			DialContext: func(context.Context, string, string) (net.Conn, error) { return w.listener.Dial(), nil },
 		}
 		defer transport.CloseIdleConnections()
 		transport.Protocols.SetUnencryptedHTTP2(true)

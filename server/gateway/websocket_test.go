@@ -24,7 +24,7 @@ func (w *world) dialWebsocket(path string, protocols ...string) *websocket.Conn 
 	w.t.Helper()
 	dialer := websocket.Dialer{
 		Subprotocols:   protocols,
-		NetDialContext: func(context.Context, string, string) (net.Conn, error) { return w.listener.dial(), nil },
+		NetDialContext: func(context.Context, string, string) (net.Conn, error) { return w.listener.Dial(), nil },
 	}
 	conn, response, err := dialer.Dial("ws://member"+path, nil)
 	if err != nil {

@@ -22,38 +22,6 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// pipeListener accepts in-memory connections, so that the split can be tested in a synctest bubble.
-type pipeListener struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
-func newPipeListener() *pipeListener {
-	return &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
-}
-
-func (l *pipeListener) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.conns:
-		return c, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *pipeListener) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	return nil
-}
-func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net: "unix"} }
-
-func (l *pipeListener) dial() net.Conn {
-	client, server := net.Pipe()
-	l.conns <- server
-	return client
-}
-
 func TestSplitServesBothProtocols(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -108,7 +76,7 @@ func TestSplitServesBothProtocols(t *testing.T) {
 // The preface may arrive in pieces. No byte that was read for the decision may be lost.
 func TestSplitDecidesOnSlowBytes(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		l := newPipeListener()
+		l := virtual.NewPipeListener()
 		forGRPC, forHTTP := Split(l)
 		for _, c := range []struct {
 			text string
@@ -119,7 +87,7 @@ func TestSplitDecidesOnSlowBytes(t *testing.T) {
 			{"GET / HTTP/1.1\r\n", forHTTP},
 			{"X\r\n", forHTTP},
 		} {
-			client := l.dial()
+			client := l.Dial()
 			go func() {
 				for i := range c.text {
 					time.Sleep(time.Second)
@@ -144,16 +112,16 @@ func TestSplitDecidesOnSlowBytes(t *testing.T) {
 // A connection that sends nothing is closed after a timeout, and does not delay others in the meantime.
 func TestSplitDropsSilentConnections(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		l := newPipeListener()
+		l := virtual.NewPipeListener()
 		_, forHTTP := Split(l)
-		silent := l.dial()
+		silent := l.Dial()
 		start := time.Now()
 		dropped := make(chan time.Duration)
 		go func() {
 			_, _ = silent.Read(make([]byte, 1))
 			dropped <- time.Since(start)
 		}()
-		talking := l.dial()
+		talking := l.Dial()
 		go func() { _, _ = talking.Write([]byte("GET / HTTP/1.1\r\n")) }()
 		conn, err := forHTTP.Accept()
 		if err != nil || time.Since(start) > 0 {
@@ -173,9 +141,9 @@ func TestSplitDropsSilentConnections(t *testing.T) {
 // test fails if a goroutine is left, because virtual.Test waits for all of them.
 func TestSplitEnds(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		l := newPipeListener()
+		l := virtual.NewPipeListener()
 		forGRPC, forHTTP := Split(l)
-		silent, waiting := l.dial(), l.dial()
+		silent, waiting := l.Dial(), l.Dial()
 		if _, err := waiting.Write([]byte("GET ")); err != nil {
 			t.Fatal(err)
 		}
@@ -199,10 +167,10 @@ func TestSplitEnds(t *testing.T) {
 
 func TestSplitWithOneSideClosed(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		l := newPipeListener()
+		l := virtual.NewPipeListener()
 		forGRPC, forHTTP := Split(l)
 		forGRPC.Close()
-		turnedAway, accepted := l.dial(), l.dial()
+		turnedAway, accepted := l.Dial(), l.Dial()
 		go func() { _, _ = turnedAway.Write([]byte("PRI ")) }()
 		if _, err := turnedAway.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			t.Errorf("connection for a closed side: %v", err)
