@@ -237,5 +237,8 @@ func TestPutKeepsNeitherKeyNorValue(t *testing.T) {
 		if string(full.Key) != "key" || string(full.Value) != "value" || string(empty.Key) != "ke" || empty.Value != nil {
 			t.Errorf("the changes are %v and %v", full, empty)
 		}
+		if cap(full.Key) > len(full.Key) {
+			t.Error("an append to the key would overwrite the stored pair")
+		}
 	})
 }

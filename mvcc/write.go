@@ -101,6 +101,7 @@ func (w *WriteTxn) Put(key, value []byte, lease int64) (prevLease, rev int64) {
 	if err := kv.UnmarshalVTUnsafe(encoded); err != nil {
 		panic("mvcc: decoding a pair: " + err.Error())
 	}
+	kv.Key, kv.Value = slices.Clip(kv.Key), slices.Clip(kv.Value) // an append must not overwrite the encoded pair
 	w.changes = append(w.changes, Change{Type: mvccpb.Event_PUT, KV: kv, PrevLease: prevLease})
 	return prevLease, w.main
 }

@@ -58,7 +58,7 @@ var (
 type Entry struct {
 	Index, Term uint64
 	// Commands are the commands of the entry, in order of arrival. The empty entry of a new leader has none. An entry has several if
-	// proposals were coalesced. Their keys and values may point into the log, and must not be modified.
+	// proposals were coalesced. Their keys, values and user names may point into the log, so they must not be modified or appended to.
 	Commands []*pb.InternalRaftRequest
 	// Unanswered reports whether the result of a command is not needed, because no call on this member waits for it. That is the case on
 	// all members that did not propose the command, and in every replay. The state machine can then omit the parts of the result that are

@@ -38,8 +38,9 @@ func decodeCommands(data []byte, dst []*pb.InternalRaftRequest) ([]*pb.InternalR
 	return append(dst, req), nil
 }
 
-// decodeForApply is like decodeCommands. But if all commands are writes of clients, their keys and values point into data, because the
-// store copies them anyway. Other commands contain names that the state keeps, and these must not keep the whole entry in memory.
+// decodeForApply is like decodeCommands. But if all commands are writes of clients, their keys, values and user names point into data,
+// because the store copies what it keeps. Other commands contain names that the state keeps, and these must not keep the whole entry
+// in memory.
 func decodeForApply(data []byte, dst []*pb.InternalRaftRequest) ([]*pb.InternalRaftRequest, error) {
 	req := &pb.InternalRaftRequest{}
 	if req.UnmarshalVTUnsafe(data) == nil {

@@ -133,7 +133,8 @@ func (n *Node) newProposal(id uint64, data []byte, start time.Time) *proposal {
 }
 
 func (n *Node) await(ctx context.Context, p *proposal) (Result, error) {
-	// A node that stops later answers the proposal. So calls usually need not wait on a channel that all of them would have to lock.
+	// If the node has not begun to stop, failAll will still find this proposal. The call then need not wait on life.done, a channel that all
+	// calls would have to lock.
 	var stopped chan struct{}
 	if n.life.isStopping() {
 		stopped = n.life.done

@@ -12,9 +12,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// A linearizable read returns every write that was acknowledged before the read began. No member can guarantee that on its own. A follower
-// may not have applied the latest writes. A leader may have been replaced without noticing it: if it is cut off, the other members elect a
-// new leader, which commits writes that the old one never receives.
+// A linearizable read returns every write that was acknowledged before the read began. Unless it is the only voter, no member can guarantee
+// that on its own. A follower may not have applied the latest writes. A leader may have been replaced without noticing it: if it is cut off,
+// the other members elect a new leader, which commits writes that the old one never receives.
 //
 // So the leader notes its commit index, and asks the other voters whether they still follow it. If a majority does, the commit index covers
 // every write that was acknowledged before. The reason is that a later leader can commit a write only with a majority, and any two
@@ -57,7 +57,8 @@ type readRounds struct {
 	// each applied entry, so that it locks mu only if a round can be finished.
 	waitIndex atomic.Uint64
 	// alone means that this member is the leader and the only voter, and has committed an entry of its term. Its commit index is then a
-	// read index, because there is no other voter to ask. The loop updates alone before it sends any message.
+	// read index, because there is no other voter to ask. The loop updates this field before it hands out the messages of a Ready,
+	// and so before this member can vote for another one.
 	alone atomic.Bool
 }
 
@@ -79,7 +80,7 @@ type readIndexer struct {
 func (r *readRounds) init() { r.waitIndex.Store(^uint64(0)) }
 
 // LinearizableRead returns when this member has applied every entry that was committed in the cluster before the call. Concurrent calls
-// share one exchange with the other members.
+// share one exchange with the other voters, if there are any.
 func (n *Node) LinearizableRead(ctx context.Context) error {
 	if n.readRounds.alone.Load() && !n.life.isStopping() {
 		if index := n.indexes.committed.Load(); n.indexes.applied.Load() >= index {

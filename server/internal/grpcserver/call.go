@@ -137,7 +137,10 @@ func (k *call) handleObserved(observer stats.Handler) error {
 	m, began := k.method, time.Now()
 	md, _ := metadata.FromIncomingContext(&k.ctx)
 	client, _ := peer.FromContext(&k.ctx)
-	ctx := observer.TagRPC(&k.ctx, &stats.RPCTagInfo{FullMethodName: m.FullMethod})
+	// The observer wraps the context, which hides callContext.AfterFunc. Derived contexts attach to this one instead.
+	ctx, cancel := context.WithCancel(&k.ctx)
+	defer cancel()
+	ctx = observer.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: m.FullMethod})
 	observer.HandleRPC(ctx, &stats.InHeader{FullMethod: m.FullMethod, Header: md, RemoteAddr: client.Addr, LocalAddr: client.LocalAddr})
 	observer.HandleRPC(ctx, &stats.Begin{BeginTime: began, IsClientStream: m.IsClientStream, IsServerStream: m.IsServerStream})
 	err := k.handle(ctx)

@@ -39,7 +39,7 @@ func (c *callContext) Done() <-chan struct{} {
 	return c.done
 }
 
-// AfterFunc is how package context attaches a derived context. Without this method, each derived context would need a goroutine.
+// AfterFunc lets package context attach a direct child of this context. Without this method, each child would need a goroutine.
 func (c *callContext) AfterFunc(cancelChild func()) (stop func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,12 +80,12 @@ func (c *callContext) cancel(err error) {
 type expiries struct {
 	timer *time.Timer // nil until a call has a deadline
 	due   time.Time   // when the timer fires; zero if it is not running
-	// earliest is the earliest time at which the timer may fire again. Each time, it looks at all open calls. Without a pause, a client
-	// with many calls and as many different deadlines could keep a processor busy.
+	// earliest is the earliest time at which the timer may fire again. expireCalls looks at all open calls. Without a pause, a
+	// client with many calls and as many different deadlines could keep a processor busy.
 	earliest time.Time
 }
 
-// expireAtLocked makes sure that the timer fires at the given deadline.
+// expireAtLocked makes sure that the timer fires no later than the given deadline, or at expiries.earliest if that is later.
 func (c *conn) expireAtLocked(deadline time.Time) {
 	e := &c.expiries
 	if deadline.Before(e.earliest) {

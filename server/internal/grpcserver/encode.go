@@ -67,7 +67,7 @@ func (b *headerBlock) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// indexedField is a field that the table for compression contains, so that a single byte encodes it.
+// indexedField is a field that the encoder has written as a single byte, its index in the table for compression.
 type indexedField struct {
 	name, value string
 	code        byte

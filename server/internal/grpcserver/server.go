@@ -37,7 +37,7 @@ type Config struct {
 
 	// Credentials performs the handshake of each connection, and tells handlers who the client is.
 	Credentials credentials.TransportCredentials
-	// Arrived returns the context for a call. It is called in the order in which the calls arrive on a connection, and must not block.
+	// Arrived adds values to the context of a call. It is called in the order in which the calls arrive on a connection, and must not block.
 	Arrived func(ctx context.Context, method string) context.Context
 	Unary   grpc.UnaryServerInterceptor
 	Stream  grpc.StreamServerInterceptor
