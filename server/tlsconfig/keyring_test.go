@@ -137,6 +137,10 @@ func TestProtocol(t *testing.T) {
 		"at least 1.3":      {min: TLS13, client: func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }, refused: true},
 		"only 1.3, has it":  {min: TLS13, max: TLS13, version: tls.VersionTLS13},
 		"configured suite":  {suites: []string{"TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"}, max: TLS12, version: tls.VersionTLS12, suite: tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384},
+		"older name of a suite": {
+			suites: []string{"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305"}, max: TLS12,
+			version: tls.VersionTLS12, suite: tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+		},
 		"no suite in common": {suites: []string{"TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"}, client: func(c *tls.Config) {
 			c.MaxVersion, c.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}
 		}, refused: true},

@@ -124,6 +124,9 @@ func ParseProtocol(suites []string, minVersion, maxVersion string) (Protocol, er
 	var err error
 	known := slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites())
 	for _, name := range suites {
+		if name == "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305" || name == "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305" {
+			name += "_SHA256" // Go and etcd also accept the older names of these suites
+		}
 		at := slices.IndexFunc(known, func(c *tls.CipherSuite) bool { return c.Name == name })
 		if at < 0 {
 			return p, fmt.Errorf("--cipher-suites: unexpected TLS cipher suite %q (names are those of Go's crypto/tls, such as %s)",
