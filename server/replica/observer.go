@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -36,6 +37,7 @@ func (o *observer) Restoring(active bool) {
 	}
 	o.state.LoadNanos.Store(int64(time.Since(o.loading)))
 	showAlarms(o.metrics, o.state.Alarms)
+	o.showVersion()
 	Signal(o.state.Changed.State)
 }
 
@@ -74,7 +76,7 @@ func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err erro
 				r.Alarm.Action == pb.AlarmRequest_ACTIVATE)
 		}
 	case r.ClusterVersionSet != nil:
-		o.metrics.SetClusterVersion(r.ClusterVersionSet.Ver)
+		o.showVersion()
 		Signal(changed.Version)
 	case r.DowngradeInfoSet != nil:
 		Signal(changed.Version)
@@ -123,6 +125,13 @@ func (o *observer) operations(resp *pb.TxnResponse) {
 		case op.GetResponseTxn() != nil:
 			o.operations(op.GetResponseTxn())
 		}
+	}
+}
+
+// showVersion sets the metric for the cluster version, if there is one. As in etcd, the label for 3.7.0 is 3.7.
+func (o *observer) showVersion() {
+	if parts := strings.Split(o.state.Cluster.Version(), "."); len(parts) >= 2 {
+		o.metrics.SetClusterVersion(parts[0] + "." + parts[1])
 	}
 }
 

@@ -137,6 +137,7 @@ func (r *State) Load(c Config) (err error) {
 	}
 	r.Machine = apply.New(a)
 	showAlarms(c.Metrics, r.Alarms)
+	o.showVersion()
 	return nil
 }
 

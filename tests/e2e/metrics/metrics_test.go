@@ -22,6 +22,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -364,4 +365,17 @@ func lag(t *testing.T, ctx context.Context, program string, cluster *proc.Cluste
 	flags := append([]string{"--initial-cluster-state", "existing", "--initial-cluster", initial + "new=" + peer}, flags...)
 	cluster.Members[at] = proc.Prepare(t, program, "new", t.TempDir()+"/new", peer, flags...)
 	cluster.Members[at].Restart()
+}
+
+// The cluster version is set only once, so a member that restarts must take it from its database.
+func TestClusterVersionAfterRestart(t *testing.T) {
+	m := proc.Start(t, proc.Build(t, "upkeep"), 1).Members[0]
+	for range 2 {
+		wait.Until(t, "the metric for the cluster version", func() bool {
+			_, text := proc.Get(t, m.ClientURL+"/metrics")
+			return strings.Contains(text, `etcd_cluster_version{cluster_version="3.7"} 1`)
+		})
+		m.Stop()
+		m.Restart()
+	}
 }
