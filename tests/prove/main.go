@@ -23,6 +23,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -188,18 +189,16 @@ func (p *prover) overlay(n int, m mutation) (string, error) {
 	return path, os.WriteFile(path, list, 0o600)
 }
 
-// runUnmutated runs every named test without a mutation.
+// runUnmutated runs every named test without a mutation. The tests of a package run together, because linking takes longer than most tests.
 func (p *prover) runUnmutated(all []mutation) error {
-	var seen []suite
+	patterns := map[string][]string{}
 	for _, m := range all {
 		for _, s := range m.tests {
-			if !slices.Contains(seen, s) {
-				seen = append(seen, s)
-			}
+			patterns[s.pkg] = append(patterns[s.pkg], s.run)
 		}
 	}
-	for _, s := range seen {
-		tests, err := p.run("", s)
+	for _, pkg := range slices.Sorted(maps.Keys(patterns)) {
+		tests, err := p.run("", suite{pkg, strings.Join(patterns[pkg], "|")})
 		if err != nil {
 			return err
 		}
@@ -242,9 +241,9 @@ var errBuild = errors.New("does not compile")
 
 func (p *prover) runOnce(overlay string, s suite) (tests outcome, err error) {
 	// The flags of `make test`, and -v to see skipped tests. Without symbols, linking takes a third less time.
-	args := []string{"test", "-v", "-short", "-vet=off", "-ldflags=-s -w", "-count=1", "-timeout=3m"}
+	args := []string{"test", "-v", "-short", "-vet=off", "-ldflags=-s -w", "-count=1"}
 	if overlay != "" {
-		args = append(args, "-overlay", overlay)
+		args = append(args, "-overlay", overlay, "-timeout=3m") // a mutation may cause a deadlock
 	}
 	cmd := exec.Command("go", append(args, "-run", "^("+s.run+")$", "./"+s.pkg)...)
 	cmd.Dir = p.root
