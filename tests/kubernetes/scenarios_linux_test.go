@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -65,7 +67,13 @@ func (r *release) install() {
 		}
 		if strings.HasPrefix(block, "helm") {
 			// The volumes stay, and so must the members, although their pods are deleted together.
-			r.run("helm", "uninstall", "upkeep", "--wait", "--cascade=foreground")
+			manifest := filepath.Join(r.dir, "installed.yaml")
+			if err := os.WriteFile(manifest, []byte(r.run("helm", "get", "manifest", "upkeep")), 0o600); err != nil {
+				r.t.Fatal(err)
+			}
+			// On a busy machine, helm's own --wait sometimes fails at once, because the StatefulSet still exists.
+			r.run("helm", "uninstall", "upkeep", "--cascade=foreground")
+			r.run("kubectl", "wait", "--for=delete", "--timeout=3m", "--filename", manifest)
 			r.has(0)
 		}
 	}
