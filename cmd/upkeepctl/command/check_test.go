@@ -71,7 +71,8 @@ func TestCheckEveryKindOfFile(t *testing.T) {
 			t.Errorf("%s: exit %d, %q, want %q", path, code, got, want)
 		}
 	}
-	for path, where := range map[string]int{segment: 200, snap: 20} {
+	// Damage the data of the entry. Its offset varies, and a damaged length would look like a write that was never completed.
+	for path, where := range map[string]int{segment: bytes.Index(content, []byte("127.0.0.1")), snap: 20} {
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err == nil {
 			_, err = f.WriteAt([]byte("damage"), int64(where))
