@@ -9,6 +9,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/apply"
+	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 )
 
@@ -130,8 +131,8 @@ func (o *observer) operations(resp *pb.TxnResponse) {
 
 // showVersion sets the metric for the cluster version, if there is one. As in etcd, the label for 3.7.0 is 3.7.
 func (o *observer) showVersion() {
-	if parts := strings.Split(o.state.Cluster.Version(), "."); len(parts) >= 2 {
-		o.metrics.SetClusterVersion(parts[0] + "." + parts[1])
+	if version := o.state.Cluster.Version(); version != "" {
+		o.metrics.SetClusterVersion(strings.TrimSuffix(member.MinorVersion(version, 0), ".0"))
 	}
 }
 
