@@ -3,6 +3,7 @@ package mvcc
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -295,10 +296,11 @@ func (s *Store) walk(ctx context.Context, res *RangeResult, key, end []byte, rev
 			return err
 		}
 		if opt.MaxBytes > 0 && res.Bytes > opt.MaxBytes {
-			all := taken + s.index.Count(span, rev)
+			left := int64(math.MaxInt64)
 			if opt.Limit > 0 {
-				all = min(all, opt.Limit)
+				left = opt.Limit - taken
 			}
+			all := taken + s.index.CountUpTo(span, rev, left)
 			return &TooLargeError{Estimate: int64(float64(res.Bytes) / float64(taken) * float64(all))}
 		}
 	}

@@ -189,6 +189,34 @@ func TestLeavesShrink(t *testing.T) {
 	}
 }
 
+func TestDescendingKeysShareLeaves(t *testing.T) {
+	x := New()
+	for i := range leafItems {
+		x.Put(fmt.Appendf(nil, "a%05d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0)
+	}
+	for i := range 10_000 {
+		x.Put(fmt.Appendf(nil, "b%05d", 10_000-i), revision.Revision{Main: 3, Sub: int64(i)}, 0)
+	}
+	check(t, x)
+	if leaves := x.tree.leaves.Len(); leaves > 3*x.Len()/leafItems {
+		t.Errorf("%d keys are in %d leaves", x.Len(), leaves)
+	}
+}
+
+// A leaf with very many changes is not packed while the index is built. Its keys must be found, too.
+func TestBuiltLeafWithManyChanges(t *testing.T) {
+	const newest = 2 * mostPackedChanges
+	l := NewLoader()
+	for i := range int64(newest) {
+		l.Add(&Record{Key: []byte("a"), Rev: revision.Revision{Main: i + 1}, Created: 1, Version: i + 1})
+	}
+	x := Build(l)
+	packed := x.tree.slotOf("a").leaf.packed.Load() != nil
+	if _, ok := x.Get([]byte("a"), newest); !ok || packed {
+		t.Error("the key was not found in an unpacked leaf")
+	}
+}
+
 // FuzzPacked checks that parsing either rejects arbitrary data or returns keys that can be packed again.
 func FuzzPacked(f *testing.F) {
 	e := &entry{}

@@ -72,13 +72,13 @@ func (t *tree) compactLeaf(s slot, key string, main int64, kept *Kept) (visits i
 	s.leaf.living.Store(0)
 	first, _ := search(items, key)
 	left := first
-	for _, it := range items[first:] {
+	for i, it := range items[first:] {
 		rev, stays, gone := it.entry.compact(main)
 		if stays {
 			kept.Revisions.add(rev)
 		}
 		if !gone {
-			items[left] = it
+			items[left], s.leaf.tags[left] = it, s.leaf.tags[first+i]
 			left++
 		}
 	}

@@ -1,16 +1,22 @@
 package index
 
-import "sync/atomic"
+import (
+	"math"
+	"sync/atomic"
+)
 
 // Count returns the number of keys in the span that exist at revision main. It reads one cached number for most leaves.
 // It visits keys only in leaves that are partly outside the span, that have changed after main, or that have no cached
 // number.
-func (x *Index) Count(span Span, main int64) int64 {
-	c := counter{span: span, main: main}
+func (x *Index) Count(span Span, main int64) int64 { return x.CountUpTo(span, main, math.MaxInt64) }
+
+// CountUpTo is like Count, but returns limit as soon as it has found this number of keys.
+func (x *Index) CountUpTo(span Span, main, limit int64) int64 {
+	c := counter{span: span, main: main, limit: limit}
 	for !c.span.done {
 		c.count(x)
 	}
-	return c.found
+	return min(c.found, limit)
 }
 
 // living caches the number of existing keys in a leaf, together with the main revision of the newest change in the
@@ -23,9 +29,9 @@ type living struct{ atomic.Int64 }
 const livingBits = 8
 
 type counter struct {
-	span        Span
-	main, found int64
-	visits      int // keys and cached numbers read since the lock was taken
+	span               Span
+	main, found, limit int64
+	visits             int // keys and cached numbers read since the lock was taken
 }
 
 // count counts the keys of the next leaves, and advances the span past them. It stops after a bounded number of keys,
@@ -67,7 +73,7 @@ func (c *counter) leaf(s slot, end string, isLast bool) {
 			return true
 		})
 	}
-	c.span.next, c.span.done = end, isLast || c.span.past(end)
+	c.span.next, c.span.done = end, isLast || c.span.past(end) || c.found >= c.limit
 }
 
 // living returns the number of existing keys in a leaf. known is false if the caller has to count the keys itself.

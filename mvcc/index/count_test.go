@@ -65,6 +65,22 @@ func TestCountAtHighRevisions(t *testing.T) {
 	}
 }
 
+func TestCountUpTo(t *testing.T) {
+	const keys = 10 * leafItems
+	x, all := New(), NewSpan([]byte{0}, []byte{0})
+	for i := range keys {
+		x.Put(fmt.Appendf(nil, "%05d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0)
+	}
+	for _, limit := range []int64{0, 1, leafItems, keys, keys + 1} {
+		if got := x.CountUpTo(all, 2, limit); got != min(limit, keys) {
+			t.Errorf("with the limit %d, the result is %d", limit, got)
+		}
+		if counted := x.tree.slotOf("00700").leaf.living.Load() != 0; counted != (limit >= keys) {
+			t.Errorf("with the limit %d, a leaf in the middle was counted: %t", limit, counted)
+		}
+	}
+}
+
 func BenchmarkCount(b *testing.B) {
 	x := New()
 	for i := range 1_000_000 {

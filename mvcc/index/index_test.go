@@ -44,6 +44,9 @@ func check(t *testing.T, x *Index) {
 		if it.key <= last {
 			t.Fatalf("key %q after %q", it.key, last)
 		}
+		if found, ok := x.tree.get(it.key); !ok || found != it {
+			t.Fatalf("key %q is in a leaf, but its tag does not lead to it", it.key)
+		}
 		last = it.key
 		return true
 	})

@@ -1,7 +1,9 @@
 package index
 
 import (
+	"bytes"
 	"encoding/binary"
+	"hash/maphash"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,6 +27,7 @@ type leaf struct {
 	packed    atomic.Pointer[packedLeaf]
 	unpacking sync.Mutex
 	items     []item
+	tags      []byte      // tags[i] is tagOf(items[i].key); see get
 	used      atomic.Bool // whether a request has used the leaf since the last call of Index.Pack
 
 	living living // cached number of existing keys; see count.go
@@ -61,7 +64,7 @@ func (l *leaf) pack() {
 	}
 	p := pack(l.items)
 	p.newest = newest
-	l.items = nil
+	l.items, l.tags = nil, nil
 	l.packed.Store(p)
 }
 
@@ -69,19 +72,39 @@ func (l *leaf) unpack() {
 	l.unpacking.Lock()
 	defer l.unpacking.Unlock()
 	if p := l.packed.Load(); p != nil {
-		l.items = p.unpack()
+		l.setItems(p.unpack())
 		l.packed.Store(nil)
 	}
 }
 
-// get returns the item of a key. ok is false if the key is unknown.
-func (l *leaf) get(key string) (it item, ok bool) {
-	items := l.open()
-	i, ok := search(items, key)
-	if ok {
-		it = items[i]
+// setItems replaces the keys of the leaf.
+func (l *leaf) setItems(items []item) {
+	l.items, l.tags = items, make([]byte, len(items), cap(items))
+	for i, it := range items {
+		l.tags[i] = tagOf(it.key)
 	}
-	return it, ok
+}
+
+var tagSeed = maphash.MakeSeed()
+
+// tagOf returns one byte of the key's hash.
+func tagOf(key string) byte { return byte(maphash.String(tagSeed, key)) }
+
+// get returns the item of a key. ok is false if the key is unknown.
+//
+// A binary search would compare eight keys, each at another place in memory, and most of its time would be cache misses. The tags of
+// a full leaf fit into two cache lines, and usually only one key has the right tag.
+func (l *leaf) get(key string) (it item, ok bool) {
+	items, tag := l.open(), tagOf(key)
+	for i := 0; ; i++ {
+		skipped := bytes.IndexByte(l.tags[i:], tag)
+		if skipped < 0 {
+			return item{}, false
+		}
+		if i += skipped; items[i].key == key {
+			return items[i], true
+		}
+	}
 }
 
 // read calls fn for the keys at or above key, until fn returns false. It does not unpack the leaf. In a packed leaf,
@@ -137,13 +160,13 @@ func (l *leaf) insert(i int, it item) {
 		copy(larger, l.items)
 		l.items = larger
 	}
-	l.items = slices.Insert(l.items, i, it)
+	l.items, l.tags = slices.Insert(l.items, i, it), slices.Insert(l.tags, i, tagOf(it.key))
 }
 
 // truncate drops the item at position i and all later ones.
 func (l *leaf) truncate(i int) {
 	clear(l.items[i:])
-	l.items = l.items[:i]
+	l.items, l.tags = l.items[:i], l.tags[:i]
 }
 
 // search returns the position of a key. If the key is missing, ok is false and i is the position at which to insert it.

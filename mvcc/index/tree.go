@@ -62,31 +62,30 @@ func (t *tree) get(key string) (it item, ok bool) { return t.slotOf(key).leaf.ge
 func (t *tree) getOrAdd(key []byte) *entry {
 	s := t.slotOf(alias(key))
 	s.leaf.living.Store(0)
-	items := s.leaf.open()
-	i, ok := search(items, alias(key))
-	if ok {
-		return items[i].entry
+	if known, ok := s.leaf.get(alias(key)); ok {
+		return known.entry
 	}
+	items := s.leaf.items
+	i, _ := search(items, alias(key))
 	it := item{key: string(key), entry: new(entry)}
 	t.count++
 	if len(items) < leafItems {
 		s.leaf.insert(i, it)
 		return it.entry
 	}
-	// If the new key is above all keys of the full leaf, it starts a new leaf. So leaves stay full if keys arrive in
-	// ascending order. Otherwise the leaf is split in half.
-	middle := len(items)
-	if i < len(items) {
-		middle /= 2
+	// A full leaf is split in half. But if the new key is above all others, only the last key moves, so that leaves stay
+	// nearly full if keys arrive in ascending order. If none moved, the gap below the new key would still belong to the
+	// full leaf, and keys that fill it in descending order would each start a leaf.
+	middle := len(items) / 2
+	if i == len(items) {
+		middle = len(items) - 1
 	}
 	upper := &leaf{}
+	upper.setItems(append(make([]item, 0, leafItems), items[middle:]...))
+	s.leaf.truncate(middle)
 	if i >= middle {
-		upper.items = append(make([]item, 0, leafItems), items[middle:i]...)
-		upper.items = append(append(upper.items, it), items[i:]...)
-		s.leaf.truncate(middle)
+		upper.insert(i-middle, it)
 	} else {
-		upper.items = append(make([]item, 0, leafItems), items[middle:]...)
-		s.leaf.truncate(middle)
 		s.leaf.insert(i, it)
 	}
 	// Clone the key. It may share a block of memory with other keys, and would keep the whole block in use.
@@ -122,7 +121,7 @@ func (t *tree) shrunk(s slot) {
 		if before.packed.Load() != nil || len(before.items)+len(s.leaf.items) > builtItems {
 			return
 		}
-		before.items = append(before.items, s.leaf.items...)
+		before.items, before.tags = append(before.items, s.leaf.items...), append(before.tags, s.leaf.tags...)
 		before.living.Store(0)
 	}
 	t.leaves.Delete(slot{from: s.from})
@@ -162,6 +161,7 @@ func (b *builder) endLeaf() {
 	if b.keys > 0 {
 		l, first := &leaf{items: b.room.items[:b.keys]}, strings.Clone(b.room.items[0].key)
 		if l.pack(); l.packed.Load() == nil {
+			l.setItems(l.items)
 			b.room = new(builtLeaf)
 		}
 		b.addLeaf(first, l, b.keys)
