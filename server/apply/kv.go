@@ -61,16 +61,22 @@ func putIn(w *mvcc.WriteTxn, r *pb.PutRequest, prev *mvccpb.KeyValue) *pb.PutRes
 		leaseID = prev.GetLease()
 	}
 	_, rev := w.Put(r.Key, value, leaseID)
-	both := new(struct { // one allocation instead of two
-		resp   pb.PutResponse
-		header pb.ResponseHeader
-	})
-	resp := &both.resp
-	resp.Header, both.header.Revision = &both.header, rev
+	resp, header := withHeader[pb.PutResponse](rev)
+	resp.Header = header
 	if r.PrevKv {
 		resp.PrevKv = prev
 	}
 	return resp
+}
+
+// withHeader returns an empty response and a header for it, in one allocation instead of two.
+func withHeader[Response any](rev int64) (*Response, *pb.ResponseHeader) {
+	both := new(struct {
+		resp   Response
+		header pb.ResponseHeader
+	})
+	both.header.Revision = rev
+	return &both.resp, &both.header
 }
 
 // deleteRange applies a delete that is not part of a transaction.
@@ -93,7 +99,7 @@ func (m *Machine) deleteRange(batch *backend.Batch, r *pb.DeleteRangeRequest, an
 func deleteIn(w *mvcc.WriteTxn, r *pb.DeleteRangeRequest, reads *lateReads) (*pb.DeleteRangeResponse, error) {
 	resp := &pb.DeleteRangeResponse{}
 	end := rangeEnd(r.RangeEnd)
-	if r.PrevKv && reads != nil {
+	if r.PrevKv {
 		err := reads.read(w, &pb.RangeRequest{Key: r.Key, RangeEnd: r.RangeEnd}, func(found *pb.RangeResponse) { resp.PrevKvs = found.Kvs })
 		if err != nil {
 			return nil, err

@@ -72,21 +72,25 @@ func readsOf(answered bool) *lateReads {
 }
 
 // read passes the result of a range to the function visit. A small range is read at once, and a large one after the command.
+// If l is nil, no call waits for the response, and nothing is read.
 func (l *lateReads) read(w *mvcc.WriteTxn, request *pb.RangeRequest, visit func(*pb.RangeResponse)) error {
-	found, err := RangeWithin(context.Background(), writing{w}, request, lateBytes)
-	switch {
-	case errors.As(err, new(*mvcc.TooLargeError)):
-		later := lateRead{request: request, rev: w.Revision(), visit: visit}
-		if len(w.Changes()) == 0 {
-			l.beforeWrites = append(l.beforeWrites, later)
-		} else {
-			l.afterWrite = append(l.afterWrite, later)
-		}
+	if l == nil {
 		return nil
-	case err != nil:
+	}
+	found, err := RangeWithin(context.Background(), writing{w}, request, lateBytes)
+	if err == nil {
+		visit(found)
+		return nil
+	}
+	if !errors.As(err, new(*mvcc.TooLargeError)) {
 		return err
 	}
-	visit(found)
+	later := lateRead{request: request, rev: w.Revision(), visit: visit}
+	if len(w.Changes()) == 0 {
+		l.beforeWrites = append(l.beforeWrites, later)
+	} else {
+		l.afterWrite = append(l.afterWrite, later)
+	}
 	return nil
 }
 

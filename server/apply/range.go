@@ -115,7 +115,8 @@ func rangeIn(r ranger, req *pb.RangeRequest) (*pb.RangeResponse, error) {
 // arrange filters, sorts and truncates the pairs that the store has returned for opt. The semantics are
 // those of etcd, even where they are surprising.
 func arrange(found *mvcc.RangeResult, req *pb.RangeRequest, opt mvcc.RangeOptions) *pb.RangeResponse {
-	resp := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: found.Rev}, Count: found.Count}
+	resp, header := withHeader[pb.RangeResponse](found.Rev)
+	resp.Header, resp.Count = header, found.Count
 	if req.CountOnly {
 		return resp
 	}

@@ -116,19 +116,21 @@ func (m *Machine) txn(batch *backend.Batch, r *pb.TxnRequest, answered bool) (an
 // runTxn executes the chosen path. Like in etcd, nested responses have an empty header. The parameter reads is nil if
 // no call waits for the response. Ranges then have empty results.
 func runTxn(w *mvcc.WriteTxn, r *pb.TxnRequest, p *plan, reads *lateReads) (*pb.TxnResponse, error) {
-	resp := &pb.TxnResponse{Header: &pb.ResponseHeader{}, Succeeded: p.succeeded}
-	nested := p.nested
-	for _, op := range p.chosen(r) {
-		out := &pb.ResponseOp{}
+	ops, nested := p.chosen(r), p.nested
+	resp, header := withHeader[pb.TxnResponse](0)
+	resp.Header, resp.Succeeded, resp.Responses = header, p.succeeded, make([]*pb.ResponseOp, len(ops))
+	responses := make([]pb.ResponseOp, len(ops))
+	for i, op := range ops {
+		out := &responses[i]
 		switch {
 		case op.GetRequestRange() != nil:
-			result := &pb.ResponseOp_ResponseRange{ResponseRange: &pb.RangeResponse{}}
+			result := &pb.ResponseOp_ResponseRange{}
 			out.Response = result
-			if reads == nil {
-				break
-			}
 			if err := reads.read(w, op.GetRequestRange(), func(found *pb.RangeResponse) { result.ResponseRange = found }); err != nil {
 				return nil, err
+			}
+			if result.ResponseRange == nil { // the range is read later, or not at all
+				result.ResponseRange = &pb.RangeResponse{}
 			}
 		case op.GetRequestPut() != nil:
 			prev, err := previous(w, op.GetRequestPut())
@@ -153,7 +155,7 @@ func runTxn(w *mvcc.WriteTxn, r *pb.TxnRequest, p *plan, reads *lateReads) (*pb.
 			nested = nested[1:]
 			out.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: child}
 		}
-		resp.Responses = append(resp.Responses, out)
+		resp.Responses[i] = out
 	}
 	return resp, nil
 }
