@@ -14,6 +14,7 @@ type grpcMetrics struct {
 	clientRequests                         *prometheus.CounterVec
 
 	methods cache[method, *methodMetrics]
+	byName  cache[string, *methodMetrics] // the first method that was used under each name
 	results cache[result, prometheus.Counter]
 	clients cache[client, prometheus.Counter]
 
@@ -32,7 +33,9 @@ type client struct{ kind, version string }
 
 // methodMetrics contains the metrics of one method.
 type methodMetrics struct {
+	method
 	started, received, sent prometheus.Counter
+	succeeded               prometheus.Counter
 	seconds                 prometheus.Observer // nil without --metrics=extensive
 }
 
@@ -57,23 +60,32 @@ func (g *grpcMetrics) DeclareMethod(kind, service, name string) {
 // it would account for a tenth of the start time.
 func (g *grpcMetrics) createDeclared() {
 	for _, m := range g.declared {
-		g.method(m.kind, m.service, m.name)
-		g.result(m, codes.OK)
+		g.methods.get(m, g.newMethod)
 	}
 }
 
+// method returns the metrics of a method. Each call needs them four times. The name alone nearly always identifies the method, and is
+// much cheaper to look up than all three labels.
 func (g *grpcMetrics) method(kind, service, name string) *methodMetrics {
-	return g.methods.get(method{kind, service, name}, func(m method) *methodMetrics {
-		of := &methodMetrics{
-			started:  g.started.WithLabelValues(m.kind, m.service, m.name),
-			received: g.msgReceived.WithLabelValues(m.kind, m.service, m.name),
-			sent:     g.msgSent.WithLabelValues(m.kind, m.service, m.name),
-		}
-		if g.seconds != nil {
-			of.seconds = g.seconds.WithLabelValues(m.kind, m.service, m.name)
-		}
+	m := method{kind, service, name}
+	if of := g.byName.get(name, func(string) *methodMetrics { return g.methods.get(m, g.newMethod) }); of.method == m {
 		return of
-	})
+	}
+	return g.methods.get(m, g.newMethod)
+}
+
+func (g *grpcMetrics) newMethod(m method) *methodMetrics {
+	of := &methodMetrics{
+		method:    m,
+		started:   g.started.WithLabelValues(m.kind, m.service, m.name),
+		received:  g.msgReceived.WithLabelValues(m.kind, m.service, m.name),
+		sent:      g.msgSent.WithLabelValues(m.kind, m.service, m.name),
+		succeeded: g.result(m, codes.OK),
+	}
+	if g.seconds != nil {
+		of.seconds = g.seconds.WithLabelValues(m.kind, m.service, m.name)
+	}
+	return of
 }
 
 func (g *grpcMetrics) result(m method, code codes.Code) prometheus.Counter {
@@ -89,9 +101,14 @@ func (g *grpcMetrics) CallStarted(kind, service, name string) {
 
 // CallHandled is called at the end of each call. The duration took is used only with --metrics=extensive.
 func (g *grpcMetrics) CallHandled(kind, service, name string, code codes.Code, took time.Duration) {
-	g.result(method{kind, service, name}, code).Inc()
-	if seconds := g.method(kind, service, name).seconds; seconds != nil {
-		seconds.Observe(took.Seconds())
+	of := g.method(kind, service, name)
+	if code == codes.OK {
+		of.succeeded.Inc()
+	} else {
+		g.result(of.method, code).Inc()
+	}
+	if of.seconds != nil {
+		of.seconds.Observe(took.Seconds())
 	}
 }
 

@@ -290,6 +290,21 @@ func TestConcurrentUse(t *testing.T) {
 	}
 }
 
+func TestMethodsWithTheSameName(t *testing.T) {
+	m := New(prometheus.NewRegistry(), false)
+	calls := map[string]float64{"first": 1, "second": 2}
+	for _, service := range []string{"second", "first", "second"} {
+		m.CallHandled("unary", service, "Status", codes.OK, time.Millisecond)
+	}
+	for service, want := range calls {
+		var metric dto.Metric
+		err := m.handled.WithLabelValues("unary", service, "Status", "OK").Write(&metric)
+		if got := metric.GetCounter().GetValue(); err != nil || got != want {
+			t.Errorf("%s has %g calls, want %g (%v)", service, got, want, err)
+		}
+	}
+}
+
 func TestClientVersionsAreBounded(t *testing.T) {
 	m := New(prometheus.NewRegistry(), false)
 	for i := range 1000 {
