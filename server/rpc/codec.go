@@ -26,6 +26,8 @@ type codec struct {
 	buffers  *buffers.Pool   // grpc-go's server also uses it for its connections
 	received func(bytes int) // may be nil
 	sent     func(bytes int) // may be nil
+	// lendsLists allows Marshal to return a list of buffers that is reused after SendMsg. grpc-go's server would keep the list.
+	lendsLists bool
 }
 
 func newCodec(o Observer) codec {
@@ -50,7 +52,10 @@ type aliasing interface {
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
 	case *watchMessage:
-		return c.count(m.buffers, m.bytes), nil
+		if c.lendsLists {
+			return c.count(m.buffers, m.bytes), nil
+		}
+		return c.count(slices.Clone(m.buffers), m.bytes), nil
 	case *encodedRange:
 		return c.count(m.buffers, m.bytes), nil
 	case unshared:

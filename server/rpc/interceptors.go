@@ -11,13 +11,13 @@ import (
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 )
 
 // Metadata keys that clients send.
@@ -120,10 +120,13 @@ func (i *interceptors) guardedStream(
 	return cutShort(ctx, handler(srv, &framedStream{ServerStream: stream, ctx: ctx, call: call}))
 }
 
+// operatorMethods is the prefix of the methods of the service Upkeep.
+var operatorMethods = "/" + upkeeppb.Upkeep_ServiceDesc.ServiceName + "/"
+
 // checkOperator returns an error if the method belongs to the service Upkeep, which is for
 // operators, and the caller does not have the role root.
 func (i *interceptors) checkOperator(ctx context.Context, method string) error {
-	if !strings.HasPrefix(method, "/"+upkeeppb.Upkeep_ServiceDesc.ServiceName+"/") {
+	if !strings.HasPrefix(method, operatorMethods) {
 		return nil
 	}
 	return i.callers.requireRoot(ctx)
@@ -168,7 +171,7 @@ func cutShort(ctx context.Context, err error) error {
 // checkMetadata reports the client's API version to the observer. It returns an error if the client requires a leader and there is none.
 func (i *interceptors) checkMetadata(ctx context.Context, kind string) error {
 	version := "unknown"
-	if values := metadata.ValueFromIncomingContext(ctx, metaClientAPIVersion); len(values) > 0 {
+	if values := grpcserver.Metadata(ctx, metaClientAPIVersion); len(values) > 0 {
 		version = values[0]
 		if !utf8.ValidString(version) {
 			return ErrInvalidClientAPIVersion
@@ -184,7 +187,7 @@ func (i *interceptors) checkMetadata(ctx context.Context, kind string) error {
 }
 
 func requiresLeader(ctx context.Context) bool {
-	values := metadata.ValueFromIncomingContext(ctx, metaRequireLeader)
+	values := grpcserver.Metadata(ctx, metaRequireLeader)
 	return len(values) > 0 && values[0] == "true"
 }
 

@@ -20,6 +20,7 @@ import (
 // those of this package. Its other fields are set from deps and opts.
 func NewNativeServer(deps Deps, opts Options, extra grpcserver.Config) *grpcserver.Server {
 	s := newService(deps, opts)
+	s.codec.lendsLists = true
 	guard, cfg := newInterceptors(s.Deps, s.callers, s.opts), extra
 	cfg.Codec, cfg.MaxMessageBytes, cfg.MaxStreams = s.codec, MaxMessageBytes(s.opts.MaxRequestBytes), s.opts.MaxConcurrentStreams
 	cfg.MinPingInterval, cfg.IdleTime, cfg.PingTimeout = s.opts.KeepAliveMinTime, s.opts.KeepAliveInterval, s.opts.KeepAliveTimeout

@@ -23,8 +23,9 @@ const noWatchID int64 = -1
 type watchService struct {
 	pb.UnimplementedWatchServer
 	service
-	ids   *watchIDs
-	ready sync.Pool // contains *readyResponses
+	ids *watchIDs
+	// These pools contain *readyResponses, with room for fewResponses and for manyResponses.
+	few, many sync.Pool
 }
 
 // watchStream is a watch stream of a client. Two goroutines serve it: one reads requests, and the other one sends responses. The events of
@@ -36,8 +37,8 @@ type watchStream struct {
 	watchers *watch.Stream
 	// created is the number of watchers created so far. Only the goroutine that reads requests uses it.
 	created int
-	// message contains the events that are being sent. Only the goroutine that sends responses uses it.
-	message watchMessage
+	// busy means that the stream has had manyWatchers. Only the goroutine that sends responses uses it.
+	busy bool
 
 	mu struct {
 		sync.Mutex
@@ -213,13 +214,17 @@ func (w *watchStream) sendResponses(ctx context.Context) error {
 
 // sendReady sends all responses that are available.
 func (w *watchStream) sendReady() error {
-	ready, ok := w.ready.Get().(*readyResponses)
-	if !ok {
-		ready = &readyResponses{}
+	pool, room := &w.few, fewResponses
+	if w.busy {
+		pool, room = &w.many, manyResponses
 	}
-	defer w.ready.Put(ready)
+	ready, ok := pool.Get().(*readyResponses)
+	if !ok {
+		ready = &readyResponses{responses: make([]watch.Response, room), sent: make([]bool, room)}
+	}
+	defer pool.Put(ready)
 	for {
-		n, err := w.watchers.Take(ready.responses[:])
+		n, err := w.watchers.Take(ready.responses)
 		if err != nil || n == 0 {
 			return err
 		}
@@ -243,6 +248,7 @@ func (w *watchStream) send(r *watch.Response) error {
 		return err
 	}
 	w.mu.announced++
+	w.busy = w.mu.announced >= manyWatchers
 	for len(w.mu.refusals) > 0 && w.mu.refusals[0].afterCreated <= w.mu.announced {
 		if err := w.sendLocked(w.mu.refusals[0].response); err != nil {
 			return err

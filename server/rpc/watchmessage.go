@@ -96,24 +96,36 @@ func encodeWatchID(id int64) mem.Buffer {
 	return mem.SliceBuffer(protowire.AppendVarint(protowire.AppendTag(nil, watchIDField, protowire.VarintType), uint64(id)))
 }
 
-// newMessage returns a message without events.
-func (ids *watchIDs) newMessage(watchID int64) watchMessage {
+// begin adds the watch ID to an empty message.
+func (m *watchMessage) begin(watchID int64, ids *watchIDs) {
 	var id mem.Buffer
 	switch {
 	case watchID == 0:
-		return watchMessage{buffers: make(mem.BufferSlice, 0, 2)} // protobuf omits fields that are 0
+		return // protobuf omits fields that are 0
 	case watchID > 0 && watchID < smallIDs:
 		id = ids[watchID]
 	default:
 		id = encodeWatchID(watchID)
 	}
-	return watchMessage{buffers: append(make(mem.BufferSlice, 0, 3), id), bytes: id.Len()}
+	m.buffers, m.bytes = append(m.buffers, id), id.Len()
 }
+
+// reset empties the message. It keeps the list for the next message, but none of the buffers.
+func (m *watchMessage) reset() {
+	clear(m.buffers)
+	*m = watchMessage{buffers: m.buffers[:0]}
+}
+
+// Events can be merged only among the responses that a stream takes from its queue at once. With 20 watchers of the same keys, fewResponses
+// contain only three events for each. So a stream with manyWatchers takes manyResponses, which saves a sixth of the processor time.
+// Other streams do not, because a stream keeps this memory while its client does not read.
+const fewResponses, manyResponses, manyWatchers = 64, 256, 8
 
 // readyResponses contains responses that are sent one after another, so that they can share a write to the connection.
 type readyResponses struct {
-	responses [64]watch.Response
-	sent      [64]bool
+	responses []watch.Response
+	sent      []bool
+	message   watchMessage // the message that is being sent
 }
 
 // isLast reports whether all responses with events after response i were sent.
@@ -154,8 +166,10 @@ func (w *watchStream) sendFrom(ready *readyResponses, i, n int) error {
 	if !first.Shared() {
 		return w.sendUnshared(first)
 	}
-	w.message = w.ids.newMessage(first.WatchID)
-	for j := i; j < n && len(ready.responses[j].Events) > 0 && w.message.bytes < joinedBytes; j++ {
+	message := &ready.message
+	message.begin(first.WatchID, w.ids)
+	defer message.reset()
+	for j := i; j < n && len(ready.responses[j].Events) > 0 && message.bytes < joinedBytes; j++ {
 		r := &ready.responses[j]
 		if r.WatchID != first.WatchID {
 			continue
@@ -167,7 +181,7 @@ func (w *watchStream) sendFrom(ready *readyResponses, i, n int) error {
 		if shared.err != nil {
 			return shared.err
 		}
-		if w.message.bytes+shared.bytes >= w.fragmentBytes() {
+		if message.bytes+shared.bytes >= w.fragmentBytes() {
 			if j == i && r.Fragment {
 				return w.sendUnshared(first)
 			}
@@ -175,15 +189,13 @@ func (w *watchStream) sendFrom(ready *readyResponses, i, n int) error {
 				break
 			}
 		}
-		w.message.add(shared, len(r.Events))
+		message.add(shared, len(r.Events))
 		ready.sent[j] = true
 	}
 	if ready.isLast(i, n) {
-		w.message.buffers = w.withReceipt(w.message.buffers)
+		message.buffers = w.withReceipt(message.buffers)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	err := w.sendCountedLocked(&w.message, WatchEvents, w.message.events)
-	w.message = watchMessage{} // release the memory, because the stream may become idle
-	return err
+	return w.sendCountedLocked(message, WatchEvents, message.events)
 }

@@ -85,8 +85,11 @@ func TestWatchMessages(t *testing.T) {
 			if err := w.sendReady(); err != nil {
 				t.Fatal(err)
 			}
-			if w.message.buffers != nil {
-				t.Error("the stream still references the last message")
+			if ready, ok := w.few.Get().(*readyResponses); ok { // the pool may have dropped it
+				if list := ready.message.buffers; slices.ContainsFunc(list[:cap(list)], func(b mem.Buffer) bool { return b != nil }) {
+					t.Error("the pool still references the last message")
+				}
+				w.few.Put(ready)
 			}
 			if s := f.hub.Stats(); (s.Bytes+s.Sending > 0) != (bytesOut > joinedBytes) {
 				t.Errorf("%d bytes were not received, but the hub counts %+v", bytesOut, s)
@@ -138,5 +141,22 @@ func TestWatchMessages(t *testing.T) {
 		if least := 8 * joinedBytes; lastOut < least || lastOut > least+1000 {
 			t.Errorf("SentBytes reported %d bytes, want slightly more than %d", lastOut, least)
 		}
+
+		// A stream with many watchers looks further ahead for events that it can merge.
+		var created, merged []string
+		for id := range int64(manyWatchers) {
+			create(watch.CreateOptions{ID: 10 + id, Key: []byte("d")})
+			created = append(created, fmt.Sprintf("%d @9:", 10+id))
+		}
+		want(created...)
+		events := ""
+		for i := range fewResponses/manyWatchers + 1 {
+			h.put("d", "")
+			events += fmt.Sprintf(" d@%d", 10+i)
+		}
+		for id := range manyWatchers {
+			merged = slices.Insert(merged, 0, fmt.Sprintf("%d @%d:%s", 10+id, 10+fewResponses/manyWatchers, events))
+		}
+		want(merged...)
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
@@ -102,7 +103,7 @@ func TestMetadataAndStatus(t *testing.T) {
 		h.custom = func(s grpc.ServerStream) error {
 			md, _ := metadata.FromIncomingContext(s.Context())
 			method, _ := grpc.Method(s.Context())
-			s.SetHeader(metadata.MD{"token": md["token"], "method": {method}})
+			s.SetHeader(metadata.MD{"token": Metadata(s.Context(), "token"), "method": {method}})
 			s.SetTrailer(metadata.MD{"key-bin": md["key-bin"]})
 			return failure.Err()
 		}
@@ -259,6 +260,39 @@ func TestWindows(t *testing.T) {
 		w.expect(t, "")
 		if h.unfreed.Load() != 0 || h.running.Load() != 0 {
 			t.Errorf("after the resets, %d bytes and %d handlers are left", h.unfreed.Load(), h.running.Load())
+		}
+	})
+}
+
+// The buffers of a small message take much more memory than its data, so a stream queues fewer bytes of such messages.
+func TestSmallMessagesAreQueuedByNumber(t *testing.T) {
+	withServer(t, Config{}, func(t *testing.T, h *harness) {
+		w := h.wire(initialWindow(0))
+		w.call(1, "Flood", 0)
+		w.expect(t, "headers 1")
+		if messages := h.unfreed.Load(); messages == 0 || messages > queueBuffers {
+			t.Errorf("%d empty messages are queued", messages)
+		}
+	})
+}
+
+// The server frees the buffers of a message, even if the handler has reused their list before they were written.
+func TestListsOfBuffersAreNotKept(t *testing.T) {
+	withServer(t, Config{}, func(t *testing.T, h *harness) {
+		h.custom = func(s grpc.ServerStream) error {
+			h.unfreed.Add(1)
+			list := mem.BufferSlice{counted{mem.SliceBuffer("data"), 1, &h.unfreed}}
+			err := s.SendMsg(list)
+			list[0] = mem.SliceBuffer("other")
+			return err
+		}
+		w := h.wire(initialWindow(0))
+		w.headers(1, fieldsOf("Custom"))
+		w.headers(3, fieldsOf("Custom", encodingField, "gzip"))
+		w.take()
+		w.WriteSettings(initialWindow(100))
+		if got := w.take(); h.unfreed.Load() != 0 || strings.Count(got, "status") != 2 {
+			t.Errorf("%d buffers were not freed after these frames: %s", h.unfreed.Load(), got)
 		}
 	})
 }

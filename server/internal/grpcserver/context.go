@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"google.golang.org/grpc/metadata"
 )
 
 // Nearly every call has a deadline, and nearly none reaches it. context.WithDeadline would allocate, start and stop a timer for each of
@@ -13,14 +15,39 @@ import (
 type callContext struct {
 	context.Context           // has the values, and is never canceled
 	deadline        time.Time // zero if there is none
+	metadata        metadata.MD
 
 	mu       sync.Mutex
 	err      error
 	done     chan struct{} // nil until it is needed
-	children map[*func()]struct{}
+	children *child        // the first one of a list
+}
+
+// child is a function that is called when its context ends. Most calls have at most one, so a list is cheaper than a map.
+type child struct {
+	cancel         func() // nil after stop
+	previous, next *child
 }
 
 func (c *callContext) Deadline() (time.Time, bool) { return c.deadline, !c.deadline.IsZero() }
+
+func (c *callContext) Value(key any) any {
+	if key == (metadataKey{}) {
+		return c.metadata
+	}
+	return c.Context.Value(key)
+}
+
+type metadataKey struct{}
+
+// Metadata returns the values that the client of a call has sent under a name, which must be in lower case. They must not be modified.
+// It works like metadata.ValueFromIncomingContext, which copies the values, and compares a missing name with all others.
+func Metadata(ctx context.Context, name string) []string {
+	if md, ok := ctx.Value(metadataKey{}).(metadata.MD); ok {
+		return md[name]
+	}
+	return metadata.ValueFromIncomingContext(ctx, name)
+}
 
 func (c *callContext) Err() error {
 	c.mu.Lock()
@@ -40,6 +67,7 @@ func (c *callContext) Done() <-chan struct{} {
 }
 
 // AfterFunc lets package context attach a direct child of this context. Without this method, each child would need a goroutine.
+// cancelChild must not block, because it may be called while the connection is locked.
 func (c *callContext) AfterFunc(cancelChild func()) (stop func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,17 +75,31 @@ func (c *callContext) AfterFunc(cancelChild func()) (stop func() bool) {
 		go cancelChild() // the caller holds the lock of the child
 		return func() bool { return false }
 	}
-	if c.children == nil {
-		c.children = map[*func()]struct{}{}
+	added := &child{cancel: cancelChild, next: c.children}
+	if added.next != nil {
+		added.next.previous = added
 	}
-	c.children[&cancelChild] = struct{}{}
-	return func() bool {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		_, attached := c.children[&cancelChild]
-		delete(c.children, &cancelChild)
-		return attached
+	c.children = added
+	return func() bool { return c.detach(added) }
+}
+
+// detach removes a child. It returns false if the child was removed before, or if the context has ended.
+func (c *callContext) detach(old *child) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil || old.cancel == nil {
+		return false
 	}
+	if old.previous == nil {
+		c.children = old.next
+	} else {
+		old.previous.next = old.next
+	}
+	if old.next != nil {
+		old.next.previous = old.previous
+	}
+	*old = child{}
+	return true
 }
 
 // cancel ends the context and those derived from it. Only the first call has an effect.
@@ -71,8 +113,8 @@ func (c *callContext) cancel(err error) {
 		}
 	}
 	c.mu.Unlock()
-	for cancelChild := range children {
-		(*cancelChild)()
+	for ; children != nil; children = children.next { // the list no longer changes
+		children.cancel()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -71,8 +72,12 @@ func TestDerivedContexts(t *testing.T) {
 			_, cancelAtOnce := context.WithCancel(parent)
 			cancelAtOnce()
 		}
-		if started := runtime.NumGoroutine() - before; started > 50 || len(parent.children) != len(children) {
-			t.Errorf("%d open contexts need %d goroutines and %d entries", len(children), started, len(parent.children))
+		entries := 0
+		for c := parent.children; c != nil; c = c.next {
+			entries++
+		}
+		if started := runtime.NumGoroutine() - before; started > 50 || entries != len(children) {
+			t.Errorf("%d open contexts need %d goroutines and %d entries", len(children), started, entries)
 		}
 
 		parent.cancel(context.DeadlineExceeded)
@@ -92,4 +97,27 @@ func TestDerivedContexts(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Functions can be stopped in any order. The end of the context calls exactly the others.
+func TestStoppedFunctions(t *testing.T) {
+	for _, stopped := range [][]int{{0}, {1}, {3}, {1, 2}, {2, 1}, {3, 2}, {0, 3}, {1, 3, 0, 2}} {
+		ctx := &callContext{Context: context.Background()}
+		var stops [4]func() bool
+		var called [4]bool
+		for i := range stops {
+			stops[i] = ctx.AfterFunc(func() { called[i] = true })
+		}
+		for _, i := range stopped {
+			if !stops[i]() || stops[i]() {
+				t.Errorf("%v: only the first stop of function %d must succeed", stopped, i)
+			}
+		}
+		ctx.cancel(context.Canceled)
+		for i, stop := range stops {
+			if late := stop(); late || called[i] == slices.Contains(stopped, i) {
+				t.Errorf("%v: function %d: called %t, stopped after the end %t", stopped, i, called[i], late)
+			}
+		}
+	}
 }

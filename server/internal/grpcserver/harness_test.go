@@ -23,12 +23,15 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// rawCodec sends byte slices as they are. It counts the bytes of the buffers that have not been freed yet.
+// rawCodec sends byte slices and lists of buffers as they are. It counts the bytes of the buffers that have not been freed yet.
 type rawCodec struct{ unfreed *atomic.Int64 }
 
 func (rawCodec) Name() string { return "proto" }
 
 func (c rawCodec) Marshal(v any) (mem.BufferSlice, error) {
+	if list, ok := v.(mem.BufferSlice); ok {
+		return list, nil
+	}
 	data := v.([]byte)
 	if c.unfreed == nil {
 		return mem.BufferSlice{mem.SliceBuffer(data)}, nil

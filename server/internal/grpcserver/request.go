@@ -51,6 +51,7 @@ type headerReader struct {
 // description contains everything that the headers say about a call, except for its method and its timeout.
 type description struct {
 	ctx         context.Context // has the metadata
+	metadata    metadata.MD
 	contentType string
 	compressor  encoding.Compressor // nil if messages are not compressed
 }
@@ -183,7 +184,7 @@ func newDescription(base context.Context, fields []hpack.HeaderField) (*descript
 			return nil, status.Errorf(codes.Unimplemented, "the compression %.100q is not supported: use gzip or none", compression)
 		}
 	}
-	d.ctx = metadata.NewIncomingContext(base, md)
+	d.ctx, d.metadata = metadata.NewIncomingContext(base, md), md
 	return d, nil
 }
 
@@ -227,7 +228,7 @@ func (c *conn) newCall(stream uint32) (*call, error) {
 		return nil, c.server.unknown(r.path)
 	}
 	k := &call{conn: c, stream: stream, method: m, description: d, bytes: int64(callBytes + r.bytes)}
-	k.ctx.Context = grpc.NewContextWithServerTransportStream(d.ctx, transportStream{k})
+	k.ctx.Context, k.ctx.metadata = grpc.NewContextWithServerTransportStream(d.ctx, transportStream{k}), d.metadata
 	if arrived := c.server.cfg.Arrived; arrived != nil {
 		k.ctx.Context = arrived(k.ctx.Context, m.FullMethod)
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -15,8 +16,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// queueBytes is the amount of unsent data from which SendMsg blocks.
-const queueBytes = 64 << 10
+// SendMsg blocks while a call has queueBytes of unsent data, or queueBuffers buffers. The second limit is for small messages, whose
+// buffers take several times as much memory as their data.
+const queueBytes, queueBuffers = 64 << 10, 512
 
 // outgoing contains the response of a call, until it is written.
 type outgoing struct {
@@ -108,7 +110,7 @@ func (k *call) compress(message mem.BufferSlice) (mem.BufferSlice, error) {
 	if err != nil {
 		return message, status.Errorf(codes.Internal, "cannot compress the response: %v", err)
 	}
-	return mem.BufferSlice{replacement{mem.SliceBuffer(compressed.Bytes()), message}}, nil
+	return mem.BufferSlice{replacement{mem.SliceBuffer(compressed.Bytes()), slices.Clone(message)}}, nil
 }
 
 // replacement is a buffer that is sent instead of others, and frees them when it is freed.
@@ -124,7 +126,7 @@ func (k *call) enqueue(message mem.BufferSlice, size int) error {
 	k.conn.mu.Lock()
 	defer k.conn.mu.Unlock()
 	out := &k.out
-	for out.bytes >= queueBytes {
+	for out.bytes >= queueBytes || len(out.queue) >= queueBuffers {
 		if err := k.waitLocked(&out.shrunk, nil); err != nil {
 			return err
 		}

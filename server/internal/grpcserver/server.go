@@ -18,7 +18,8 @@ import (
 
 // Config contains the settings of a server. Codec and MaxMessageBytes are required.
 type Config struct {
-	// Codec encodes and decodes all messages. The data that it gets to decode is never reused, so messages may point into it.
+	// Codec encodes and decodes all messages. The data that it gets to decode is never reused, so messages may point into it. The server
+	// keeps the buffers of an encoded message, but not their list, which may be reused when SendMsg has returned.
 	Codec encoding.CodecV2
 	// MaxMessageBytes is the maximum size of a received message, before and after decompression.
 	MaxMessageBytes int
