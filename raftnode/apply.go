@@ -197,7 +197,7 @@ func (a *applier) answer(id uint64, result Result) {
 		p.gone.Store(true)
 		signal(a.loop.wake)
 	}
-	p.outcome <- outcome{result: result}
+	p.finish(result, nil)
 }
 
 func (a *applier) confChange(e *raftpb.Entry) error {

@@ -200,7 +200,7 @@ func (q *proposalQueue) takeBack(m *raftpb.Message) {
 func (q *proposalQueue) refuse(p *proposal, err error) {
 	if q.waiters.remove(p.id) != nil {
 		p.gone.Store(true)
-		p.outcome <- outcome{err: err}
+		p.finish(Result{}, err)
 	}
 }
 

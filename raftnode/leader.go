@@ -101,7 +101,7 @@ func (n *Node) ConfirmLeadership(ctx context.Context) error {
 	if certain {
 		return nil
 	}
-	if err := n.readInRound(ctx); err != nil { // only a round updates certain
+	if err := n.ReadInRound(ctx); err != nil { // only a round updates certain
 		return err
 	}
 	if n.LeadingTerm() != term {

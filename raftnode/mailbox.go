@@ -21,11 +21,18 @@ func newMailbox[T any](wake chan struct{}) *mailbox[T] {
 }
 
 func (m *mailbox[T]) put(items ...T) {
+	m.add(items...)
+	signal(m.wake)
+}
+
+// add is like put, but does not wake the reader. It reports whether the mailbox was empty.
+func (m *mailbox[T]) add(items ...T) (first bool) {
 	m.mu.Lock()
+	defer m.mu.Unlock()
+	first = len(m.items) == 0
 	m.items = append(m.items, items...)
 	m.count.Store(int64(len(m.items)))
-	m.mu.Unlock()
-	signal(m.wake)
+	return first
 }
 
 // take returns all queued items. The reader passes the slice that it received from the previous call, so that its memory can be reused.

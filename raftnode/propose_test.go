@@ -230,6 +230,45 @@ func TestAbandonedProposalsAreForgotten(t *testing.T) {
 	})
 }
 
+// callContext has a method AfterFunc, like the context of a gRPC call.
+type callContext struct {
+	context.Context
+	attached int
+}
+
+func (c *callContext) AfterFunc(f func()) (stop func() bool) {
+	c.attached++
+	detach := context.AfterFunc(c.Context, f)
+	return func() bool {
+		c.attached--
+		return detach()
+	}
+}
+
+// TestCanceledCalls: a call returns as soon as its context ends, and leaves nothing attached to the context. If the context has ended
+// before the call, the command is not proposed.
+func TestCanceledCalls(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		only := c.leader()
+		only.mustPut("a")
+		limited, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		ctx, start := &callContext{Context: limited}, time.Now()
+		release := only.sm.setHold()
+		_, err := only.node.Propose(ctx, put("b"))
+		if took := time.Since(start); err != context.DeadlineExceeded || took != time.Millisecond || ctx.attached != 0 {
+			t.Errorf("after %v, the error is %v, and %d functions are attached", took, err, ctx.attached)
+		}
+		release()
+		if _, err := only.node.Propose(ctx, put("never")); err != context.DeadlineExceeded {
+			t.Errorf("with a context that has ended, the error is %v", err)
+		}
+		only.mustPut("c")
+		c.converge("a", "b", "c")
+	})
+}
+
 // TestAbandonedHandoversFreeTheirPlace: a follower has at most maxHandovers handovers in flight. A handover whose call has returned must
 // free its place immediately. Otherwise the next command would wait for a tick.
 func TestAbandonedHandoversFreeTheirPlace(t *testing.T) {

@@ -87,11 +87,12 @@ func (n *Node) LinearizableRead(ctx context.Context) error {
 			return nil
 		}
 	}
-	return n.readInRound(ctx)
+	return n.ReadInRound(ctx)
 }
 
-// readInRound joins the next round, and waits until it has ended.
-func (n *Node) readInRound(ctx context.Context) error {
+// ReadInRound is like LinearizableRead, but involves the loop even if this member is the only voter. So a health check that calls it also
+// notices a loop that hangs.
+func (n *Node) ReadInRound(ctx context.Context) error {
 	n.readRounds.mu.Lock()
 	round := n.readRounds.mu.next
 	fresh := round == nil

@@ -232,6 +232,9 @@ func TestSoleVoterReads(t *testing.T) {
 		if err := only.node.LinearizableRead(canceled); err != nil {
 			t.Errorf("the read has waited for the loop: %v", err)
 		}
+		if err := only.node.ReadInRound(canceled); err == nil {
+			t.Error("a read in a round has not waited for the loop")
+		}
 		close(unblock)
 
 		release := only.sm.setHold()

@@ -10,7 +10,7 @@ const waiterShards = 16
 
 // waiters maps the ID of each command to the proposal whose call waits for the result.
 //
-// Invariant: only the goroutine that removes a proposal writes its outcome.
+// Invariant: only the goroutine that removes a proposal calls its method finish.
 type waiters struct {
 	count  atomic.Int64
 	shards [waiterShards]struct {
@@ -66,7 +66,7 @@ func (w *waiters) failIf(fn func(p *proposal) error) {
 				delete(s.byID, id)
 				w.count.Add(-1)
 				p.gone.Store(true)
-				p.outcome <- outcome{err: err}
+				p.finish(Result{}, err)
 			}
 		}
 		s.Unlock()

@@ -45,7 +45,7 @@ func (h httpState) Read(ctx context.Context, linearizable bool) error {
 		if err := h.unfit(); err != nil {
 			return err
 		}
-		if err := h.node.LinearizableRead(ctx); err != nil {
+		if err := h.node.ReadInRound(ctx); err != nil {
 			if ctx.Err() != nil {
 				return err
 			}
