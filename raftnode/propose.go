@@ -75,9 +75,6 @@ func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.Interna
 	} else if err := n.admission.admitOther(); err != nil {
 		return Result{}, err
 	}
-	if err := ctx.Err(); err != nil {
-		return Result{}, err
-	}
 	data := make([]byte, size)
 	if _, err := req.MarshalToSizedBufferVT(data); err != nil {
 		return Result{}, err
@@ -89,16 +86,15 @@ func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.Interna
 	if n.cfg.Observer.Event != nil {
 		n.cfg.report(Event{Kind: Proposed, Entries: []*raftpb.Entry{{Data: data}}})
 	}
-	n.submit(p)
-	return n.await(ctx, p)
+	return n.await(ctx, p, n.submit)
 }
 
 // submit passes a command to the loop.
 //
 // Go runs a goroutine that has just been woken ahead of those that already wait for a processor. So the loop would propose the first
 // command alone, although the calls for many more are about to run. Each entry costs a turn of the loop and a sync, however few commands
-// it has. Therefore the first call in the queue lets the waiting goroutines run before it wakes the loop. With 10 to 1000 clients, this
-// saves about a tenth of the processor time of a put. The loop itself must not yield, because that would delay heartbeats.
+// it has. Therefore a call that finds the queue empty lets the waiting goroutines run before it wakes the loop. With 10 to 1000 clients,
+// this saves about a tenth of the processor time of a put. The loop itself must not yield, because that would delay heartbeats.
 func (n *Node) submit(p *proposal) {
 	if !p.clients {
 		n.loop.proposals.put(p)
@@ -146,17 +142,26 @@ func (n *Node) ProposeConfChangeAsLeader(ctx context.Context, term uint64, cc *r
 	p := n.newProposal(cc.GetId(), data, time.Now())
 	p.confEntry, p.leading = true, term
 	n.waiters.add(p)
+	return n.await(ctx, p, n.submitChange)
+}
+
+// submitChange passes a membership change to the loop.
+func (n *Node) submitChange(p *proposal) {
 	n.loop.calls.put(func(l *loop) { l.changes.waiting = append(l.changes.waiting, p) })
-	return n.await(ctx, p)
 }
 
 func (n *Node) newProposal(id uint64, data []byte, start time.Time) *proposal {
 	return &proposal{id: id, data: data, start: start, deadline: start.Add(n.cfg.RequestTimeout), done: make(chan struct{})}
 }
 
-// await blocks until p has an outcome.
-func (n *Node) await(ctx context.Context, p *proposal) (Result, error) {
-	defer afterFunc(ctx, func() { n.abandon(p, ctx.Err()) })()
+// await submits p, unless ctx has already ended, and blocks until p has an outcome.
+func (n *Node) await(ctx context.Context, p *proposal, submit func(*proposal)) (Result, error) {
+	if err := ctx.Err(); err != nil {
+		n.abandon(p, err)
+	} else {
+		defer afterFunc(ctx, func() { n.abandon(p, ctx.Err()) })()
+		submit(p)
+	}
 	// If the node has not begun to stop, failAll will still find this proposal. Otherwise, it may have been added too late for that.
 	if n.life.isStopping() {
 		select {

@@ -368,7 +368,7 @@ func TestProposalDuringStop(t *testing.T) {
 		node.waiters.add(p)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := node.await(ctx, p); !errors.Is(err, ErrStopped) {
+		if _, err := node.await(ctx, p, node.submit); !errors.Is(err, ErrStopped) {
 			t.Errorf("got %v, want ErrStopped", err)
 		}
 	})

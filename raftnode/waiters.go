@@ -10,7 +10,7 @@ const waiterShards = 16
 
 // waiters maps the ID of each command to the proposal whose call waits for the result.
 //
-// Invariant: only the goroutine that removes a proposal calls its method finish.
+// Invariant: only the goroutine that removes a proposal may finish it.
 type waiters struct {
 	count  atomic.Int64
 	shards [waiterShards]struct {

@@ -189,17 +189,22 @@ func TestLeavesShrink(t *testing.T) {
 	}
 }
 
+// Names that begin with a reversed time arrive in descending order, alone or in ascending groups.
 func TestDescendingKeysShareLeaves(t *testing.T) {
-	x := New()
-	for i := range leafItems {
-		x.Put(fmt.Appendf(nil, "a%05d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0)
-	}
-	for i := range 10_000 {
-		x.Put(fmt.Appendf(nil, "b%05d", 10_000-i), revision.Revision{Main: 3, Sub: int64(i)}, 0)
-	}
-	check(t, x)
-	if leaves := x.tree.leaves.Len(); leaves > 3*x.Len()/leafItems {
-		t.Errorf("%d keys are in %d leaves", x.Len(), leaves)
+	for group := 1; group <= 3; group++ {
+		for before := leafItems - group; before <= leafItems; before++ {
+			x := New()
+			for i := range before {
+				x.Put(fmt.Appendf(nil, "a%04d", i), revision.Revision{Main: 2, Sub: int64(i)}, 0)
+			}
+			for i := range 1000 {
+				x.Put(fmt.Appendf(nil, "b%04d/%d", 1000-i/group, i%group), revision.Revision{Main: 3, Sub: int64(i)}, 0)
+			}
+			check(t, x)
+			if leaves := x.tree.leaves.Len(); leaves > 3*x.Len()/leafItems {
+				t.Errorf("groups of %d after %d keys: %d keys are in %d leaves", group, before, x.Len(), leaves)
+			}
+		}
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 // number.
 func (x *Index) Count(span Span, main int64) int64 { return x.CountUpTo(span, main, math.MaxInt64) }
 
-// CountUpTo is like Count, but returns limit as soon as it has found this number of keys.
+// CountUpTo is like Count, but stops counting at limit.
 func (x *Index) CountUpTo(span Span, main, limit int64) int64 {
 	c := counter{span: span, main: main, limit: limit}
 	for !c.span.done {

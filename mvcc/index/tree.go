@@ -73,14 +73,15 @@ func (t *tree) getOrAdd(key []byte) *entry {
 		s.leaf.insert(i, it)
 		return it.entry
 	}
-	// A full leaf is split in half. But if the new key is above all others, only the last key moves, so that leaves stay
-	// nearly full if keys arrive in ascending order. If none moved, the gap below the new key would still belong to the
-	// full leaf, and keys that fill it in descending order would each start a leaf.
-	middle := len(items) / 2
-	if i == len(items) {
-		middle = len(items) - 1
-	}
 	upper := &leaf{}
+	if i == len(items) {
+		// The new key is above all others, and starts a new leaf. So leaves stay full if keys arrive in ascending order. The
+		// gap below the key also belongs to the new leaf. Otherwise, keys that fill the gap from above would each start a leaf.
+		upper.setItems(append(make([]item, 0, leafItems), it))
+		t.leaves.ReplaceOrInsert(slot{from: items[i-1].key + "\x00", leaf: upper})
+		return it.entry
+	}
+	const middle = leafItems / 2
 	upper.setItems(append(make([]item, 0, leafItems), items[middle:]...))
 	s.leaf.truncate(middle)
 	if i >= middle {

@@ -37,8 +37,8 @@ type watchStream struct {
 	watchers *watch.Stream
 	// created is the number of watchers created so far. Only the goroutine that reads requests uses it.
 	created int
-	// busy means that the stream has had manyWatchers. Only the goroutine that sends responses uses it.
-	busy bool
+	// open is the number of watchers that were confirmed to the client, and not canceled. Only the goroutine that sends responses uses it.
+	open int
 
 	mu struct {
 		sync.Mutex
@@ -215,7 +215,7 @@ func (w *watchStream) sendResponses(ctx context.Context) error {
 // sendReady sends all responses that are available.
 func (w *watchStream) sendReady() error {
 	pool, room := &w.few, fewResponses
-	if w.busy {
+	if w.open >= manyWatchers {
 		pool, room = &w.many, manyResponses
 	}
 	ready, ok := pool.Get().(*readyResponses)
@@ -242,13 +242,18 @@ func (w *watchStream) send(r *watch.Response) error {
 		Header: w.header(&pb.ResponseHeader{Revision: r.Rev}), WatchId: r.WatchID,
 		Created: r.Created, Canceled: r.Canceled, CompactRevision: r.CompactRev,
 	}
+	if r.Created {
+		w.open++
+	}
+	if r.Canceled {
+		w.open--
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := w.sendLocked(response); err != nil || !r.Created {
 		return err
 	}
 	w.mu.announced++
-	w.busy = w.mu.announced >= manyWatchers
 	for len(w.mu.refusals) > 0 && w.mu.refusals[0].afterCreated <= w.mu.announced {
 		if err := w.sendLocked(w.mu.refusals[0].response); err != nil {
 			return err

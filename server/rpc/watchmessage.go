@@ -116,9 +116,9 @@ func (m *watchMessage) reset() {
 	*m = watchMessage{buffers: m.buffers[:0]}
 }
 
-// Events can be merged only among the responses that a stream takes from its queue at once. With 20 watchers of the same keys, fewResponses
-// contain only three events for each. So a stream with manyWatchers takes manyResponses, which saves a sixth of the processor time.
-// Other streams do not, because a stream keeps this memory while its client does not read.
+// Events can be merged only among the responses that a stream takes from its queue at once. If 20 watchers watch the same keys, 64
+// responses contain only three events for each. So a stream with at least manyWatchers watchers takes more responses at once, which saves
+// a sixth of the processor time. Other streams do not, because a stream keeps this memory while its client does not read.
 const fewResponses, manyResponses, manyWatchers = 64, 256, 8
 
 // readyResponses contains responses that are sent one after another, so that they can share a write to the connection.

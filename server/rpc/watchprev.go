@@ -102,6 +102,7 @@ func (w *watchStream) abort(ready *readyResponses, i, n int, rev int64, reason *
 	if !w.watchers.Abort(r) {
 		return nil
 	}
+	w.open--
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// The revision in the header is the last one that the client has received, so it can continue after this revision.

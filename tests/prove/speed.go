@@ -71,8 +71,8 @@ func speedMutations() []mutation {
 	}, {
 		what:    "index: keys in descending order each start a leaf",
 		file:    "mvcc/index/tree.go",
-		old:     "middle = len(items) - 1",
-		mutated: "middle = len(items)",
+		old:     `items[i-1].key + "\x00"`,
+		mutated: "it.key",
 		tests:   []suite{{"mvcc/index", "TestDescendingKeysShareLeaves"}},
 	}, {
 		what:    "index: a limited count reads the whole range",

@@ -20,7 +20,7 @@ type callContext struct {
 	mu       sync.Mutex
 	err      error
 	done     chan struct{} // nil until it is needed
-	children *child        // the first one of a list
+	children *child        // the head of a linked list
 }
 
 // child is a function that is called when its context ends. Most calls have at most one, so a list is cheaper than a map.
@@ -41,7 +41,7 @@ func (c *callContext) Value(key any) any {
 type metadataKey struct{}
 
 // Metadata returns the values that the client of a call has sent under a name, which must be in lower case. They must not be modified.
-// It works like metadata.ValueFromIncomingContext, which copies the values, and compares a missing name with all others.
+// Unlike metadata.ValueFromIncomingContext, it does not copy the values, or scan all names if the name is missing.
 func Metadata(ctx context.Context, name string) []string {
 	if md, ok := ctx.Value(metadataKey{}).(metadata.MD); ok {
 		return md[name]
@@ -66,8 +66,8 @@ func (c *callContext) Done() <-chan struct{} {
 	return c.done
 }
 
-// AfterFunc lets package context attach a direct child of this context. Without this method, each child would need a goroutine.
-// cancelChild must not block, because it may be called while the connection is locked.
+// AfterFunc calls cancelChild when the context ends. Package context uses it to attach a child without a goroutine, and raftnode to end
+// a proposal. cancelChild must not block, because it may be called while the connection is locked.
 func (c *callContext) AfterFunc(cancelChild func()) (stop func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
