@@ -172,7 +172,7 @@ func (l *loop) acceptConfChanges() {
 	ents := []*raftpb.Entry{change}
 	if l.raft.role == raft.StateLeader {
 		if err := c.check(ents); err != nil {
-			l.proposals.refuse(c.waiting[0], err)
+			l.proposals.waiters.fail(c.waiting[0], err)
 			return
 		}
 	}

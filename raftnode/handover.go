@@ -168,7 +168,7 @@ func (q *proposalQueue) refuseOutdated(p *proposal) bool {
 	if p.leading == 0 || q.raft.role == raft.StateLeader && q.raft.term == p.leading {
 		return false
 	}
-	q.refuse(p, ErrNotLeader)
+	q.waiters.fail(p, ErrNotLeader)
 	return true
 }
 
@@ -177,7 +177,7 @@ func (q *proposalQueue) refuseOwn(p *proposal) bool {
 	if isPlain(p.data) {
 		return false
 	}
-	q.refuse(p, ErrPlainLog)
+	q.waiters.fail(p, ErrPlainLog)
 	return true
 }
 
@@ -191,16 +191,9 @@ func (q *proposalQueue) takeBack(m *raftpb.Message) {
 		commands, _ := decodeCommands(e.GetData(), nil) // commands that cannot be decoded are not from this member
 		for _, c := range commands {
 			if p := q.waiters.get(commandID(c)); p != nil && p.forwarded.Load() == m.GetTerm() {
-				q.refuse(p, ErrPlainLog)
+				q.waiters.fail(p, ErrPlainLog)
 			}
 		}
-	}
-}
-
-func (q *proposalQueue) refuse(p *proposal, err error) {
-	if q.waiters.remove(p.id) != nil {
-		p.gone.Store(true)
-		p.finish(Result{}, err)
 	}
 }
 

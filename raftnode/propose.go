@@ -179,11 +179,9 @@ func (n *Node) await(ctx context.Context, p *proposal, submit func(*proposal)) (
 
 // abandon ends the call of p with an error, unless p already has an outcome. It does not block.
 func (n *Node) abandon(p *proposal, err error) {
-	if n.waiters.remove(p.id) != nil {
-		p.gone.Store(true)
+	if n.waiters.fail(p, err) {
 		// The end of this call may end a handover. Wake the loop, because it can then hand over other commands.
 		signal(n.loop.wake)
-		p.finish(Result{}, err)
 	}
 }
 

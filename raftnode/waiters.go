@@ -56,6 +56,16 @@ func (w *waiters) remove(id uint64) *proposal {
 	return p
 }
 
+// fail removes p and answers it with err. It returns false if p was already removed.
+func (w *waiters) fail(p *proposal, err error) bool {
+	if w.remove(p.id) == nil {
+		return false
+	}
+	p.gone.Store(true)
+	p.finish(Result{}, err)
+	return true
+}
+
 // failIf removes every proposal for which fn returns an error, and answers it with that error.
 func (w *waiters) failIf(fn func(p *proposal) error) {
 	for i := range w.shards {

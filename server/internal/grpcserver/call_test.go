@@ -103,7 +103,10 @@ func TestMetadataAndStatus(t *testing.T) {
 		h.custom = func(s grpc.ServerStream) error {
 			md, _ := metadata.FromIncomingContext(s.Context())
 			method, _ := grpc.Method(s.Context())
-			s.SetHeader(metadata.MD{"token": Metadata(s.Context(), "token"), "method": {method}})
+			if got := Metadata(s.Context(), "token"); !slices.Equal(got, md["token"]) {
+				t.Errorf("Metadata returns %.20q, want %.20q", got, md["token"])
+			}
+			s.SetHeader(metadata.MD{"token": md["token"], "method": {method}})
 			s.SetTrailer(metadata.MD{"key-bin": md["key-bin"]})
 			return failure.Err()
 		}
