@@ -283,6 +283,18 @@ func (c *pausedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// flood sends many requests at once, and then many more, one after the other. The first group does not always fill the budget: most of it may
+// be refused while a few responses are still being read.
+func flood(request func()) {
+	for range 100 {
+		go request()
+	}
+	for range 150 {
+		synctest.Wait()
+		go request()
+	}
+}
+
 // checkSilent checks the budget while a client does not read its responses, and others wait for memory. Then it sends the same request from
 // another client, which must get its response, and checks that all memory is released in the end.
 func checkSilent(t *testing.T, b *budget.Budget, request func() error) {
@@ -337,9 +349,7 @@ func TestSilentClient(t *testing.T) {
 				}
 				silent := h.silentClient()
 				silent.pause()
-				for range 200 {
-					go func() { _ = request(h.ctx, pb.NewKVClient(silent)) }()
-				}
+				flood(func() { _ = request(h.ctx, pb.NewKVClient(silent)) })
 				checkSilent(t, b, func() error { return request(h.ctx, pb.NewKVClient(h.conn)) })
 			})
 		})
@@ -396,9 +406,7 @@ func TestSilentSnapshots(t *testing.T) {
 			h := startWith(t, f, deps, Options{})
 			silent := h.silentClient()
 			silent.pause()
-			for range 200 {
-				must(pb.NewMaintenanceClient(silent).Snapshot(h.ctx, &pb.SnapshotRequest{}))(t)
-			}
+			flood(func() { _, _ = pb.NewMaintenanceClient(silent).Snapshot(h.ctx, &pb.SnapshotRequest{}) })
 			checkSilent(t, deps.Budget, func() error {
 				stream := must(pb.NewMaintenanceClient(h.conn).Snapshot(h.ctx, &pb.SnapshotRequest{}))(t)
 				for received := 0; ; {
