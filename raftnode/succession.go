@@ -15,7 +15,7 @@ import (
 
 // Durations, as multiples of the election timeout, which is one second by default.
 const (
-	// slowTimeouts is how long a leader must be slow without interruption before it transfers leadership.
+	// slowTimeouts is how long a leader must be slow before it transfers leadership.
 	slowTimeouts = 10
 	// stayTimeouts is the minimum time between an election and a transfer, so that leadership does not flap.
 	stayTimeouts = 30
@@ -38,13 +38,8 @@ type succession struct {
 	applied *atomic.Uint64 // indexes.applied
 
 	others map[uint64]heartbeatResponse // the last response of each other member
-	// targetIndex is the highest index that another voter had applied at the time targetSetAt. This member is slow if it takes at least
-	// half an election timeout to apply the log up to targetIndex.
-	targetIndex uint64
-	targetSetAt time.Time
-	// lastFast is the last time at which this member reached targetIndex fast enough, or changed its role.
-	lastFast time.Time
-	since    time.Time // when this member changed its role
+	lag    lag
+	since  time.Time // when this member changed its role
 	// earliest is the earliest time at which this member may transfer leadership again because it is slow.
 	earliest time.Time
 
@@ -64,7 +59,7 @@ type heartbeatResponse struct {
 
 func (s *succession) roleChanged(now time.Time) {
 	clear(s.others)
-	s.targetIndex, s.targetSetAt, s.lastFast = 0, now, now
+	s.lag = newLag(s.cfg.electionTimeout()/2, now)
 	s.since, s.earliest = now, now.Add(stayTimeouts*s.cfg.electionTimeout())
 	s.leaving, s.leavingSince, s.call = 0, time.Time{}, nil
 }
@@ -167,13 +162,7 @@ func (s *succession) tick(now time.Time) {
 	s.callAgain()
 	own := s.applied.Load()
 	successor, applied := s.furthest()
-	if own >= s.targetIndex {
-		if now.Sub(s.targetSetAt) < s.cfg.electionTimeout()/2 {
-			s.lastFast = now
-		}
-		s.targetIndex, s.targetSetAt = applied, now
-	}
-	slow := now.Sub(s.lastFast)
+	slow := s.lag.slowFor(own, applied, now)
 	if slow < slowTimeouts*s.cfg.electionTimeout() || now.Before(s.earliest) || applied <= own {
 		return
 	}

@@ -104,5 +104,11 @@ func overloadMutations() []mutation {
 		old:     "		rest = c.incoming.holdWindowUpdates(rest, c.frames.next(rest))\n",
 		mutated: "",
 		tests:   []suite{{"server/grpcconn", "TestLargeRequestsWait"}},
+	}, {
+		what:    "overload: a slow leader counts as fast whenever it draws level for a moment",
+		file:    "raftnode/lag.go",
+		old:     "l.lastSlow = now",
+		mutated: "",
+		tests:   []suite{{"raftnode", "TestLag"}},
 	}}
 }
