@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -36,22 +35,6 @@ func decodeCommands(data []byte, dst []*pb.InternalRaftRequest) ([]*pb.InternalR
 		return append(dst, req.Batch...), nil
 	}
 	return append(dst, req), nil
-}
-
-// decodeForApply is like decodeCommands. But if all commands are writes of clients, their keys, values and user names point into data,
-// because the store copies what it keeps. Other commands contain names that the state keeps, and these must not keep the whole entry
-// in memory.
-func decodeForApply(data []byte, dst []*pb.InternalRaftRequest) ([]*pb.InternalRaftRequest, error) {
-	req := &pb.InternalRaftRequest{}
-	if req.UnmarshalVTUnsafe(data) == nil {
-		if len(req.Batch) == 0 && isClients(req) {
-			return append(dst, req), nil
-		}
-		if len(req.Batch) > 0 && !slices.ContainsFunc(req.Batch, func(r *pb.InternalRaftRequest) bool { return !isClients(r) }) {
-			return append(dst, req.Batch...), nil
-		}
-	}
-	return decodeCommands(data, dst)
 }
 
 // unmarshalLeniently decodes a command as etcd does. A client may send a field with the wrong wire type to a member that runs etcd. That

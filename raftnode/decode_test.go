@@ -91,14 +91,16 @@ func encodeMessage(t *testing.T, m proto.Message) []byte {
 // The state keeps the names in other commands than writes, and would keep their whole entry with them.
 func TestOnlyWritesPointIntoTheEntry(t *testing.T) {
 	addUser := &pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: "alice"}}
+	write := put("a")
+	write.Header, addUser.Header = &pb.RequestHeader{ID: 1}, &pb.RequestHeader{ID: 2}
 	for _, test := range []struct {
 		entry  *pb.InternalRaftRequest
 		shares bool
 	}{
-		{put("a"), true},
-		{&pb.InternalRaftRequest{Batch: []*pb.InternalRaftRequest{put("a"), put("b")}}, true},
+		{write, true},
+		{&pb.InternalRaftRequest{Batch: []*pb.InternalRaftRequest{write, write}}, true},
 		{addUser, false},
-		{&pb.InternalRaftRequest{Batch: []*pb.InternalRaftRequest{put("a"), addUser}}, false},
+		{&pb.InternalRaftRequest{Batch: []*pb.InternalRaftRequest{write, addUser}}, false},
 	} {
 		data := encodeMessage(t, test.entry)
 		commands, err := decodeForApply(data, nil)

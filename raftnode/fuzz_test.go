@@ -15,7 +15,12 @@ func FuzzDecodeCommands(f *testing.F) {
 		{Header: &pb.RequestHeader{ID: 1}, Put: &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}},
 		{Header: &pb.RequestHeader{ID: 2}, Compaction: &pb.CompactionRequest{Revision: 3}},
 	}}
-	for _, req := range append(batch.Batch, batch) {
+	put := batch.Batch[0]
+	deletion := &pb.InternalRaftRequest{Header: &pb.RequestHeader{ID: 3}, DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k")}}
+	writes := []*pb.InternalRaftRequest{put, deletion}
+	for _, req := range append(batch.Batch, batch, &pb.InternalRaftRequest{Batch: writes}, &pb.InternalRaftRequest{ID: 4, Put: put.Put},
+		&pb.InternalRaftRequest{Header: put.Header, Put: put.Put, Batch: writes},
+		&pb.InternalRaftRequest{Batch: writes, RetentionSample: &pb.RetentionSampleRequest{}}) {
 		data, err := req.MarshalVT()
 		if err != nil {
 			f.Fatal(err)
@@ -39,7 +44,7 @@ func FuzzDecodeCommands(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := (&pb.InternalRaftRequest{}).UnmarshalVT(again); err != nil {
+			if _, err := decodeCommands(again, nil); err != nil {
 				t.Errorf("the encoded command cannot be decoded: %v", err)
 			}
 		}
