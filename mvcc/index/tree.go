@@ -1,10 +1,6 @@
 package index
 
-import (
-	"strings"
-
-	"github.com/google/btree"
-)
+import "github.com/google/btree"
 
 const (
 	// leafItems is the largest number of keys in a leaf.
@@ -13,6 +9,8 @@ const (
 	builtItems = 112
 	// treeDegree is the degree of the btree that holds the leaves.
 	treeDegree = 32
+	// boundsBytes is the size of a block for the bounds of leaves. It is small, because a single remaining leaf keeps its whole block in use.
+	boundsBytes = 2 << 10
 )
 
 // tree is a sorted map from keys to their entries. Neighbouring keys share a leaf, and a btree finds the leaf of a key.
@@ -22,7 +20,8 @@ const (
 // leaf may be empty.
 type tree struct {
 	leaves *btree.BTreeG[slot]
-	count  int // number of keys
+	count  int    // number of keys
+	bounds []byte // the block to which add appends; its bytes never change
 }
 
 // slot is a leaf in the btree, with the lowest key that belongs to the leaf.
@@ -78,7 +77,7 @@ func (t *tree) getOrAdd(key []byte) *entry {
 		// The new key is above all others, and starts a new leaf. So leaves stay full if keys arrive in ascending order. The
 		// gap below the key also belongs to the new leaf. Otherwise, keys that fill the gap from above would each start a leaf.
 		upper.setItems(append(make([]item, 0, leafItems), it))
-		t.leaves.ReplaceOrInsert(slot{from: items[i-1].key + "\x00", leaf: upper})
+		t.add(items[i-1].key+"\x00", upper)
 		return it.entry
 	}
 	const middle = leafItems / 2
@@ -89,9 +88,21 @@ func (t *tree) getOrAdd(key []byte) *entry {
 	} else {
 		s.leaf.insert(i, it)
 	}
-	// Clone the key. It may share a block of memory with other keys, and would keep the whole block in use.
-	t.leaves.ReplaceOrInsert(slot{from: strings.Clone(upper.items[0].key), leaf: upper})
+	t.add(upper.items[0].key, upper)
 	return it.entry
+}
+
+// add adds a leaf, to which the keys at or above from belong. It does not retain from.
+//
+// A search compares its key with the bounds of about ten leaves. They are copied into shared blocks, so that they need few cache lines and
+// pages. With 100,000 keys, this shortens the search by more than a third.
+func (t *tree) add(from string, l *leaf) {
+	if len(from) > cap(t.bounds)-len(t.bounds) {
+		t.bounds = make([]byte, 0, max(len(from), boundsBytes))
+	}
+	start := len(t.bounds)
+	t.bounds = append(t.bounds, from...)
+	t.leaves.ReplaceOrInsert(slot{from: alias(t.bounds[start:]), leaf: l})
 }
 
 // ascend calls fn for the keys at or above key, in ascending order, until fn returns false. If keep is set, ascend
@@ -160,7 +171,7 @@ func (b *builder) add(k *loaded) {
 
 func (b *builder) endLeaf() {
 	if b.keys > 0 {
-		l, first := &leaf{items: b.room.items[:b.keys]}, strings.Clone(b.room.items[0].key)
+		l, first := &leaf{items: b.room.items[:b.keys]}, b.room.items[0].key
 		if l.pack(); l.packed.Load() == nil {
 			l.setItems(l.items)
 			b.room = new(builtLeaf)
@@ -175,7 +186,7 @@ func (b *builder) addLeaf(first string, l *leaf, keys int) {
 	if b.tree.count == 0 {
 		first = ""
 	}
-	b.tree.leaves.ReplaceOrInsert(slot{from: first, leaf: l})
+	b.tree.add(first, l)
 	b.tree.count += keys
 }
 

@@ -71,7 +71,7 @@ func speedMutations() []mutation {
 	}, {
 		what:    "index: keys in descending order each start a leaf",
 		file:    "mvcc/index/tree.go",
-		old:     `items[i-1].key + "\x00"`,
+		old:     `items[i-1].key+"\x00"`,
 		mutated: "it.key",
 		tests:   []suite{{"mvcc/index", "TestDescendingKeysShareLeaves"}},
 	}, {
