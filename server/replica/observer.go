@@ -22,13 +22,14 @@ type observer struct {
 	warn    time.Duration // see Config.WarnApply
 
 	// Only the apply goroutine uses the fields below.
-	last         time.Time // when the last command ended
-	plainMembers int       // last result of Cluster.CountPlain
-	plain        bool      // last result of Cluster.PlainLog
-	loading      time.Time // when the installation of a received state began
+	began        time.Time     // when the current entry began
+	spent        time.Duration // the time from then until its last command ended
+	plainMembers int           // last result of Cluster.CountPlain
+	plain        bool          // last result of Cluster.PlainLog
+	loading      time.Time     // when the installation of a received state began
 }
 
-func (o *observer) EntryBegins() { o.last = time.Now() }
+func (o *observer) EntryBegins() { o.began, o.spent = time.Now(), 0 }
 
 func (o *observer) Restoring(active bool) {
 	o.metrics.SnapshotApplying(active)
@@ -43,9 +44,8 @@ func (o *observer) Restoring(active bool) {
 }
 
 func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err error) {
-	now := time.Now()
-	took := now.Sub(o.last)
-	o.last = now
+	took := time.Since(o.began) - o.spent // time.Since reads one clock, and time.Now reads two
+	o.spent += took
 	name := apply.CommandName(r)
 	o.metrics.Applied(name, err == nil, took)
 	if o.warn > 0 && took > o.warn {
