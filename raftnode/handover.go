@@ -21,6 +21,7 @@ type proposalQueue struct {
 	raft    *raftState
 	waiters *waiters
 	arrived *mailbox[*proposal]
+	crowd   *crowd
 
 	// waiting are the commands that have not been handed over, the next one first. New commands are inserted by rank. Commands that have to
 	// be proposed again are put at the front.
@@ -70,6 +71,7 @@ func (q *proposalQueue) accept() {
 		return
 	}
 	q.drop(used)
+	q.crowd.noteHandover(used)
 	if first != nil {
 		q.noteSent(handover{first, bytesOf(ents)})
 	}

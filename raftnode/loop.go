@@ -72,7 +72,7 @@ func newLoop(n *Node, raw *raft.RawNode) *loop {
 		cfg: cfg, life: n.life, queues: n.loop, indexes: &n.indexes, leader: &n.leader,
 		appends: n.appends, votes: n.votes, applies: n.applies,
 		raft:      r,
-		proposals: &proposalQueue{cfg: cfg, raft: r, waiters: &n.waiters, arrived: n.loop.proposals},
+		proposals: &proposalQueue{cfg: cfg, raft: r, waiters: &n.waiters, arrived: n.loop.proposals, crowd: &n.loop.crowd},
 		changes:   &confChanges{raft: r},
 		// An answer to a request from before a restart may still arrive, so the request IDs start from a new unique ID.
 		readIndexer: &readIndexer{cfg: cfg, raft: r, applied: &n.indexes.applied, shared: &n.readRounds, id: n.ids.Next()},

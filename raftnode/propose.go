@@ -96,11 +96,30 @@ func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.Interna
 // it has. Therefore a call that finds the queue empty lets the waiting goroutines run before it wakes the loop. With 10 to 1000 clients,
 // this saves about a tenth of the processor time of a put. The loop itself must not yield, because that would delay heartbeats.
 func (n *Node) submit(p *proposal) {
-	if !p.clients {
+	if !p.clients || n.loop.crowd.isGone() {
 		n.loop.proposals.put(p)
 	} else if first := n.loop.proposals.add(p); first {
 		runtime.Gosched()
 		signal(n.loop.wake)
+	}
+}
+
+// crowd tells calls whether other commands are likely to arrive together with theirs. If a command arrives alone, yielding only wakes
+// another thread. That costs a single client about 3 % more processor time.
+type crowd struct {
+	lone atomic.Int64 // the number of consecutive handovers with a single command; written by the loop
+}
+
+// loneHandovers is the number of consecutive handovers with a single command, after which calls stop yielding.
+const loneHandovers = 8
+
+func (c *crowd) isGone() bool { return c.lone.Load() >= loneHandovers }
+
+func (c *crowd) noteHandover(commands int) {
+	if commands == 1 {
+		c.lone.Add(1)
+	} else {
+		c.lone.Store(0)
 	}
 }
 

@@ -269,6 +269,28 @@ func TestCanceledCalls(t *testing.T) {
 	})
 }
 
+// TestCrowd: calls stop yielding when their commands have been arriving alone, and begin again as soon as two commands share a handover.
+func TestCrowd(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		only := newCluster(t, 1, nil).leader()
+		for range loneHandovers {
+			only.mustPut("a")
+		}
+		if !only.node.loop.crowd.isGone() {
+			t.Error("the calls of a single client still yield")
+		}
+		only.bytesPerSecond.Store(1 << 10) // the first command keeps the log busy until the others have arrived
+		var calls sync.WaitGroup
+		for range 3 {
+			calls.Go(func() { only.mustPut("b") })
+		}
+		calls.Wait()
+		if only.node.loop.crowd.isGone() {
+			t.Error("the calls of concurrent clients do not yield")
+		}
+	})
+}
+
 // TestAbandonedHandoversFreeTheirPlace: a follower has at most maxHandovers handovers in flight. A handover whose call has returned must
 // free its place immediately. Otherwise the next command would wait for a tick.
 func TestAbandonedHandoversFreeTheirPlace(t *testing.T) {

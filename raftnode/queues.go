@@ -17,6 +17,7 @@ type loopQueues struct {
 	answers   *mailbox[localEvent]
 	calls     *mailbox[func(*loop)] // functions to run on the loop's goroutine
 	proposals *mailbox[*proposal]
+	crowd     crowd
 	life      *lifetime
 }
 

@@ -63,6 +63,18 @@ func speedMutations() []mutation {
 		mutated: "runtime.Gosched()",
 		tests:   []suite{{"raftnode", "TestCanceledCalls"}},
 	}, {
+		what:    "raft: calls never yield again after a single client has written",
+		file:    "raftnode/propose.go",
+		old:     "c.lone.Store(0)",
+		mutated: "",
+		tests:   []suite{{"raftnode", "TestCrowd"}},
+	}, {
+		what:    "raft: every decoded write contains a put",
+		file:    "raftnode/decode_writes.go",
+		old:     " && data[0] == putTag",
+		mutated: "",
+		tests:   []suite{{"raftnode", "FuzzDecodeCommands"}},
+	}, {
 		what:    "index: a compaction moves keys without their tags",
 		file:    "mvcc/index/compact.go",
 		old:     "items[left], s.leaf.tags[left] = it, s.leaf.tags[first+i]",
