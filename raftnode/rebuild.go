@@ -180,7 +180,8 @@ func (a *applier) reapply(from, to uint64, confs configurations) error {
 
 func (a *applier) reapplyEntry(e *raftpb.Entry, confs configurations) error {
 	if e.GetType() == raftpb.EntryNormal {
-		_, _, err := a.apply(e)
+		commands, _, err := a.apply(e)
+		clear(commands) // the buffer would keep the entry in memory
 		return err
 	}
 	cc, err := DecodeConfChange(e)
