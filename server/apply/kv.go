@@ -97,9 +97,9 @@ func (m *Machine) deleteRange(batch *backend.Batch, r *pb.DeleteRangeRequest, an
 // deleteIn deletes a range, as part of the transaction w. If the response must contain the deleted pairs, they are read before the
 // deletion. The parameter reads is nil if no call waits for the response.
 func deleteIn(w *mvcc.WriteTxn, r *pb.DeleteRangeRequest, reads *lateReads) (*pb.DeleteRangeResponse, error) {
-	resp := &pb.DeleteRangeResponse{}
-	end := rangeEnd(r.RangeEnd)
-	if r.PrevKv {
+	resp, header := withHeader[pb.DeleteRangeResponse](0)
+	resp.Header = header
+	if r.PrevKv && reads != nil {
 		err := reads.read(w, &pb.RangeRequest{Key: r.Key, RangeEnd: r.RangeEnd}, func(found *pb.RangeResponse) { resp.PrevKvs = found.Kvs })
 		if err != nil {
 			return nil, err
@@ -108,9 +108,7 @@ func deleteIn(w *mvcc.WriteTxn, r *pb.DeleteRangeRequest, reads *lateReads) (*pb
 	if err := reads.flush(w); err != nil {
 		return nil, err
 	}
-	deleted, rev := w.DeleteRange(r.Key, end)
-	resp.Deleted = deleted
-	resp.Header = &pb.ResponseHeader{Revision: rev}
+	resp.Deleted, header.Revision = w.DeleteRange(r.Key, rangeEnd(r.RangeEnd))
 	return resp, nil
 }
 
