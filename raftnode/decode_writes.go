@@ -23,7 +23,7 @@ func decodeForApply(data []byte, dst []*pb.InternalRaftRequest) ([]*pb.InternalR
 	return dst, nil
 }
 
-// decodedWrite is a client's write, next to the messages that it points to. So all puts of an entry need one allocation instead of three
+// decodedWrite holds a client's write together with its header and its put. So all puts of an entry need one allocation instead of three
 // each, which halves the time for decoding them.
 type decodedWrite struct {
 	command pb.InternalRaftRequest

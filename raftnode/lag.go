@@ -5,8 +5,8 @@ import "time"
 // lag measures how long a leader has been applying entries much later than another voter.
 //
 // The leader notes the applied index of the other voter, and measures the time that it needs to reach this index. If it needs limit or
-// longer, it is slow. A slow leader often seems fast for a moment: it delays the writes of all members until it has applied their earlier
-// ones, so it draws level with the others at the end of each sync. Therefore it only counts as fast again after it has kept up for limit.
+// longer, it is slow. A slow leader often seems fast for a moment: new writes wait until it has applied the earlier ones, so it catches up
+// at the end of each sync. Therefore it only counts as fast again after it has kept up for limit.
 type lag struct {
 	limit time.Duration
 	// target is the applied index of the other voter at the time targetSetAt.

@@ -15,7 +15,7 @@ func TestLag(t *testing.T) {
 		{"keeps up", "==========", 0},
 		{"a little late", "=...=...=...=", 0},
 		{"stuck", "=..........", 900 * time.Millisecond},
-		{"draws level after each sync", "=........==........===........", 2800 * time.Millisecond},
+		{"catches up after each sync", "=........==........===........", 2800 * time.Millisecond},
 		{"has recovered", "=........======", 0},
 	} {
 		now := time.Now()

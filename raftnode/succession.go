@@ -24,8 +24,9 @@ const (
 // succession transfers leadership to another voter in two cases. It is a part of the loop.
 //
 // The first case is a slow leader, if another voter applies entries much earlier. A leader with a slow disk or state machine delays all writes
-// of the cluster (see backlog). If the other members are just as slow, leadership stays: an entry is applied only after a majority has stored
-// it, so no voter can be far ahead.
+// of the cluster (see backlog). If the other members are just as slow, leadership usually stays: an entry is applied only after a majority
+// has stored it, so no voter is ahead by more than one sync. If every sync takes most of a second or longer, that can be enough for a
+// transfer, which gains nothing and costs little.
 //
 // The second case is the removal of the leader from the cluster. Without a transfer, the other members would notice only after an election
 // timeout that they have no leader.

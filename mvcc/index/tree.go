@@ -9,7 +9,8 @@ const (
 	builtItems = 112
 	// treeDegree is the degree of the btree that holds the leaves.
 	treeDegree = 32
-	// boundsBytes is the size of a block for the bounds of leaves. It is small, because a single remaining leaf keeps its whole block in use.
+	// boundsBytes is the size of a block for the lower bounds of leaves (slot.from). It is small, because a single remaining leaf keeps its
+	// whole block in use.
 	boundsBytes = 2 << 10
 )
 
@@ -21,7 +22,7 @@ const (
 type tree struct {
 	leaves *btree.BTreeG[slot]
 	count  int    // number of keys
-	bounds []byte // the block to which add appends; its bytes never change
+	bounds []byte // the block to which add appends; appended bytes never change, because slots point to them
 }
 
 // slot is a leaf in the btree, with the lowest key that belongs to the leaf.
@@ -75,7 +76,7 @@ func (t *tree) getOrAdd(key []byte) *entry {
 	upper := &leaf{}
 	if i == len(items) {
 		// The new key is above all others, and starts a new leaf. So leaves stay full if keys arrive in ascending order. The
-		// gap below the key also belongs to the new leaf. Otherwise, keys that fill the gap from above would each start a leaf.
+		// new leaf starts right after the last key of the full one. Otherwise, keys that arrive in descending order would each start a leaf.
 		upper.setItems(append(make([]item, 0, leafItems), it))
 		t.add(items[i-1].key+"\x00", upper)
 		return it.entry
@@ -94,7 +95,7 @@ func (t *tree) getOrAdd(key []byte) *entry {
 
 // add adds a leaf, to which the keys at or above from belong. It does not retain from.
 //
-// A search compares its key with the bounds of about ten leaves. They are copied into shared blocks, so that they need few cache lines and
+// A search compares its key with the lower bounds of about ten leaves. They are copied into shared blocks, so that they need few cache lines and
 // pages. With 100,000 keys, this shortens the search by more than a third.
 func (t *tree) add(from string, l *leaf) {
 	if len(from) > cap(t.bounds)-len(t.bounds) {

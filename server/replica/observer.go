@@ -23,7 +23,7 @@ type observer struct {
 
 	// Only the apply goroutine uses the fields below.
 	began        time.Time     // when the current entry began
-	spent        time.Duration // the time from then until its last command ended
+	spent        time.Duration // the time from began to the end of the previous command
 	plainMembers int           // last result of Cluster.CountPlain
 	plain        bool          // last result of Cluster.PlainLog
 	loading      time.Time     // when the installation of a received state began
@@ -44,7 +44,7 @@ func (o *observer) Restoring(active bool) {
 }
 
 func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err error) {
-	took := time.Since(o.began) - o.spent // time.Since reads one clock, and time.Now reads two
+	took := time.Since(o.began) - o.spent // cheaper than time.Now, because time.Since reads only the monotonic clock
 	o.spent += took
 	name := apply.CommandName(r)
 	o.metrics.Applied(name, err == nil, took)

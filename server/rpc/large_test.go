@@ -283,8 +283,8 @@ func (c *pausedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// flood sends many requests at once, and then many more, one after the other. The first group does not always fill the budget: most of it may
-// be refused while a few responses are still being read.
+// flood sends many requests at once, and then many more, one after the other. The first group does not always fill the budget: most of its
+// requests may be refused while a few responses are still being read.
 func flood(request func()) {
 	for range 100 {
 		go request()

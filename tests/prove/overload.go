@@ -105,7 +105,7 @@ func overloadMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"server/grpcconn", "TestLargeRequestsWait"}},
 	}, {
-		what:    "overload: a slow leader counts as fast whenever it draws level for a moment",
+		what:    "overload: a slow leader counts as fast whenever it catches up for a moment",
 		file:    "raftnode/lag.go",
 		old:     "l.lastSlow = now",
 		mutated: "",
