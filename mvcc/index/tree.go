@@ -1,6 +1,10 @@
 package index
 
-import "github.com/google/btree"
+import (
+	"strings"
+
+	"github.com/google/btree"
+)
 
 const (
 	// leafItems is the largest number of keys in a leaf.
@@ -21,8 +25,8 @@ const (
 // leaf may be empty.
 type tree struct {
 	leaves *btree.BTreeG[slot]
-	count  int    // number of keys
-	bounds []byte // the block to which add appends; appended bytes never change, because slots point to them
+	count  int              // number of keys
+	bounds *strings.Builder // the block to which add appends; may be nil
 }
 
 // slot is a leaf in the btree, with the lowest key that belongs to the leaf.
@@ -98,12 +102,13 @@ func (t *tree) getOrAdd(key []byte) *entry {
 // A search compares its key with the lower bounds of about ten leaves. They are copied into shared blocks, so that they need few cache lines and
 // pages. With 100,000 keys, this shortens the search by more than a third.
 func (t *tree) add(from string, l *leaf) {
-	if len(from) > cap(t.bounds)-len(t.bounds) {
-		t.bounds = make([]byte, 0, max(len(from), boundsBytes))
+	if t.bounds == nil || len(from) > t.bounds.Cap()-t.bounds.Len() {
+		t.bounds = new(strings.Builder)
+		t.bounds.Grow(max(len(from), boundsBytes))
 	}
-	start := len(t.bounds)
-	t.bounds = append(t.bounds, from...)
-	t.leaves.ReplaceOrInsert(slot{from: alias(t.bounds[start:]), leaf: l})
+	start := t.bounds.Len()
+	t.bounds.WriteString(from)
+	t.leaves.ReplaceOrInsert(slot{from: t.bounds.String()[start:], leaf: l})
 }
 
 // ascend calls fn for the keys at or above key, in ascending order, until fn returns false. If keep is set, ascend
