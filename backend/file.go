@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"time"
 
 	bolt "go.etcd.io/bbolt"
 
@@ -28,7 +29,7 @@ func OpenFile(ctx context.Context, path string) (*File, error) {
 	}
 	walk, err := checkStructure(ctx, f)
 	if err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, errors.Join(err, closeLocked(f))
 	}
 	file, err := openRead(f)
 	if err == nil {
@@ -46,13 +47,19 @@ func openRead(f *os.File) (*File, error) {
 	}
 	tx, err := db.Begin(false)
 	if err != nil {
+		unlock(f)
 		return nil, errors.Join(err, db.Close())
 	}
 	return &File{db: db, tx: tx, file: f}, nil
 }
 
 // Close closes the file.
-func (f *File) Close() error { return errors.Join(f.tx.Rollback(), CloseBolt(f.db)) }
+func (f *File) Close() error {
+	size := f.tx.Size() // must be read under the lock, because another process could enlarge the file beyond the memory map
+	err := f.tx.Rollback()
+	unlock(f.file) // bbolt unlocks only files that it has opened for writing
+	return errors.Join(err, closeMapped(f.db, size, time.Sleep))
+}
 
 // Walk returns the result of the check in OpenFile. A server that opens the file next can use it as
 // Config.Walked.

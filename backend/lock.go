@@ -58,7 +58,7 @@ func openLocked(path string, flag int) (*os.File, error) {
 		have, err1 := f.Stat()
 		want, err2 := os.Stat(path)
 		if err := errors.Join(err, err1, err2); err != nil {
-			return nil, errors.Join(err, f.Close())
+			return nil, errors.Join(err, closeLocked(f))
 		}
 		if os.SameFile(have, want) {
 			return f, nil
@@ -67,6 +67,16 @@ func openLocked(path string, flag int) (*os.File, error) {
 			return nil, err
 		}
 	}
+}
+
+// unlock releases the lock of a file that is about to be closed. See vfs.UnlockFile for the reason.
+func unlock(f *os.File) {
+	_ = vfs.UnlockFile(f) // if this fails, the file is not locked, or closing it releases the lock
+}
+
+func closeLocked(f *os.File) error {
+	unlock(f)
+	return f.Close()
 }
 
 // lockRetry is the interval between attempts to take a lock.
@@ -81,7 +91,7 @@ func CheckUnlocked(paths []string) error {
 			return err
 		}
 		err = trySegment(f)
-		f.Close() // also releases the lock
+		closeLocked(f)
 		if errors.Is(err, vfs.ErrLocked) {
 			return lockOwner(path)
 		}

@@ -165,7 +165,7 @@ func openWritable(path string, opts *bolt.Options, prepare func(*os.File) error)
 		return nil, err
 	}
 	if err := prepare(f); err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, errors.Join(err, closeLocked(f))
 	}
 	return openOpened(f, opts)
 }

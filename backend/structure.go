@@ -295,7 +295,7 @@ func Examine(ctx context.Context, path string) (problems, freeList []string, err
 	}
 	problems, err = walkFile(ctx, f, maxProblems, func(w *walker) { freeList = w.freeListProblems() })
 	if err != nil || len(problems) > 0 {
-		return problems, freeList, errors.Join(err, f.Close())
+		return problems, freeList, errors.Join(err, closeLocked(f))
 	}
 	store, err := openRead(f)
 	if err != nil {

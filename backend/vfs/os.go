@@ -49,7 +49,15 @@ func (OS) Lock(name string) (io.Closer, error) {
 		f.Close()
 		return nil, &fs.PathError{Op: "lock", Path: name, Err: err}
 	}
-	return f, nil
+	return lockedFile{f}, nil
+}
+
+// lockedFile is a file that is unlocked before it is closed; see UnlockFile.
+type lockedFile struct{ *os.File }
+
+func (f lockedFile) Close() error {
+	_ = UnlockFile(f.File) // if this fails, closing releases the lock
+	return f.File.Close()
 }
 
 type osFile struct{ *os.File }

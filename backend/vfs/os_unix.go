@@ -38,6 +38,12 @@ func LockFile(f *os.File, exclusive bool) error {
 	return err
 }
 
+// UnlockFile releases a lock taken by LockFile. Closing the file is not enough if the process is starting another program at that moment:
+// until the program runs, the new process has copies of all descriptors, and these keep the lock.
+func UnlockFile(f *os.File) error {
+	return retryInterrupted(func() error { return syscall.Flock(int(f.Fd()), syscall.LOCK_UN) })
+}
+
 // LockDir locks a directory against other processes that call LockDir, until the lock is closed or
 // the process ends. If the directory is already locked, it returns ErrLocked.
 func LockDir(name string) (io.Closer, error) {
@@ -58,7 +64,7 @@ func LockDir(name string) (io.Closer, error) {
 	if err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
-	return d, nil
+	return lockedFile{d}, nil
 }
 
 // Map maps a file for reading, from its beginning up to the given size. The caller must release the

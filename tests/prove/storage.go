@@ -3,6 +3,12 @@ package main
 // storageMutations break the checks and copies of databases, the handling of full disks, and backups in S3 buckets.
 func storageMutations() []mutation {
 	return []mutation{{
+		what:    "backend: a child process keeps the lock of a file that was read",
+		file:    "backend/file.go",
+		old:     "unlock(f.file)",
+		mutated: "",
+		tests:   []suite{{"backend", "TestChildKeepsNoLockOfFile"}},
+	}, {
 		what:    "database: a stored free list is trusted",
 		file:    "backend/freelist.go",
 		old:     "return renewMeta(f, func(m *boltMeta) { m.freeList = noFreeList })",
