@@ -36,6 +36,8 @@ func FuzzDecodeCommands(f *testing.F) {
 		if (err == nil) != (sharedErr == nil) || !slices.EqualFunc(commands, shared, equal) {
 			t.Fatalf("the two decoders return %v, %v and %v, %v", commands, err, shared, sharedErr)
 		}
+		// A command keeps its fields with a wrong wire type, which only the lenient decoder accepts.
+		isWellFormed := (&pb.InternalRaftRequest{}).UnmarshalVT(data) == nil || !unmarshalLeniently(data, &pb.InternalRaftRequest{})
 		for _, c := range commands {
 			if c == nil {
 				t.Fatal("decoded a nil command")
@@ -44,7 +46,12 @@ func FuzzDecodeCommands(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := decodeCommands(again, nil); err != nil {
+			if isWellFormed {
+				err = (&pb.InternalRaftRequest{}).UnmarshalVT(again)
+			} else {
+				_, err = decodeCommands(again, nil)
+			}
+			if err != nil {
 				t.Errorf("the encoded command cannot be decoded: %v", err)
 			}
 		}

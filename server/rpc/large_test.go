@@ -406,7 +406,11 @@ func TestSilentSnapshots(t *testing.T) {
 			h := startWith(t, f, deps, Options{})
 			silent := h.silentClient()
 			silent.pause()
-			flood(func() { _, _ = pb.NewMaintenanceClient(silent).Snapshot(h.ctx, &pb.SnapshotRequest{}) })
+			flood(func() {
+				if _, err := pb.NewMaintenanceClient(silent).Snapshot(h.ctx, &pb.SnapshotRequest{}); err != nil {
+					t.Error(err)
+				}
+			})
 			checkSilent(t, deps.Budget, func() error {
 				stream := must(pb.NewMaintenanceClient(h.conn).Snapshot(h.ctx, &pb.SnapshotRequest{}))(t)
 				for received := 0; ; {
