@@ -5,7 +5,7 @@ const (
 	// Version is the version of Upkeep.
 	Version = "0.3.0"
 	// APIVersion is the etcd version whose API is served. Clients derive the available features from it.
-	APIVersion = "3.7.3"
+	APIVersion = "3.7.5"
 	// ClusterVersion is the newest cluster version, and the version of the storage schema.
 	ClusterVersion = "3.7.0"
 )

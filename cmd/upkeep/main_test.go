@@ -72,10 +72,10 @@ func TestExitCodes(t *testing.T) {
 		log      string
 	}{
 		{name: "help", args: "--help", want: 0, out: "--quota-backend-bytes '0'"},
-		{name: "version", args: "--version", want: 0, out: "etcd Version: 3.7.3\nGit SHA: "},
+		{name: "version", args: "--version", want: 0, out: "etcd Version: 3.7.5\nGit SHA: "},
 		{name: "help as a word", args: "help", want: 0, out: "--quota-backend-bytes '0'"},
 		{name: "help of a command", args: "config help", want: 0, out: "--quota-backend-bytes '0'"},
-		{name: "version as a word", args: "version", want: 0, out: "etcd Version: 3.7.3\nGit SHA: "},
+		{name: "version as a word", args: "version", want: 0, out: "etcd Version: 3.7.5\nGit SHA: "},
 		{name: "unknown flag", args: "--qouta-backend-bytes=1", want: 2,
 			err: "flag provided but not defined: --qouta-backend-bytes; did you mean --quota-backend-bytes?\nRun upkeep --help for all flags.\n"},
 		{name: "bad value", args: "--pre-vote=maybe", want: 2, err: "for flag --pre-vote"},
