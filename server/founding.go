@@ -68,6 +68,8 @@ func (c settings) restore(ctx context.Context, o boot.Options, self config.Membe
 		InitialCluster: config.FormatInitialCluster([]config.Member{self}),
 		// The members of the earlier cluster may have had the same URLs. If one of them returns, it must not count as a member of this one.
 		InitialClusterToken: rand.Text(),
+		// Clients of the earlier cluster may have seen later revisions. If these were used again, their watches would miss changes.
+		BumpRevision: c.FoundFromBumpRevision, MarkCompacted: c.FoundFromBumpRevision > 0,
 	})
 	if err != nil {
 		return err

@@ -301,6 +301,10 @@ func hasLog(dir string) bool {
 	return err != nil || len(segments) > 0
 }
 
+// lastUsed returns the highest revision that a database has used, or 0 if nothing was ever written. This revision may have no entry,
+// for example after an online restore. It is then the compacted revision.
+func lastUsed(history revision.Bounds) int64 { return max(history.Newest, history.Compacted) }
+
 // planRevision checks that the database has the requested revision.
 func (p *RestorePlan) planRevision(ctx context.Context, path string) error {
 	o := &p.options
@@ -312,9 +316,9 @@ func (p *RestorePlan) planRevision(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	if room := revision.LastRestored - p.history.Newest; o.BumpRevision > uint64(max(room, 0)) {
+	if room := revision.LastRestored - lastUsed(p.history); o.BumpRevision > uint64(max(room, 0)) {
 		return fmt.Errorf("%w: the snapshot is at revision %d, which can be increased by at most %d, so that enough revisions remain for "+
-			"later writes", ErrBumpTooLarge, p.history.Newest, max(room, 0))
+			"later writes", ErrBumpTooLarge, lastUsed(p.history), max(room, 0))
 	}
 	if o.ToRevision == 0 {
 		return nil

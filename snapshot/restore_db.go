@@ -233,7 +233,7 @@ func (p *RestorePlan) bump(tx *bolt.Tx) error {
 	if p.options.BumpRevision == 0 {
 		return nil
 	}
-	target := revision.Start(p.history.Newest + int64(p.options.BumpRevision))
+	target := revision.Start(lastUsed(p.history) + int64(p.options.BumpRevision))
 	keys, err := tx.CreateBucketIfNotExists(schema.Key.Bytes())
 	if err != nil {
 		return err

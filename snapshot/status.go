@@ -16,7 +16,7 @@ import (
 type Info struct {
 	// Hash is the CRC-32C of all buckets.
 	Hash uint32 `json:"hash"`
-	// Revision is the revision of the latest entry, or 0 if there is none.
+	// Revision is the revision of the store, or 0 if nothing was ever written.
 	Revision int64 `json:"revision"`
 	// TotalKey is the number of live keys at that revision.
 	TotalKey int `json:"totalKey"`
@@ -54,7 +54,7 @@ func Status(ctx context.Context, path string, options FileOptions) (info Info, e
 		if err != nil {
 			return err
 		}
-		info.Revision = bounds.Newest
+		info.Revision = lastUsed(bounds)
 		history, err := mvcc.OpenFile(f)
 		if err == nil {
 			info.TotalKey, err = history.CountKeys(ctx)

@@ -106,6 +106,8 @@ type Config struct {
 	ListMachines func() ([]string, error)
 	// FoundFrom is the backup repository or snapshot file whose data a cluster has when the machines in Join found it; "" = no data.
 	FoundFrom string
+	// FoundFromBumpRevision is added to the revision of FoundFrom, and the history is marked as compacted. 0 keeps the revision and the history.
+	FoundFromBumpRevision uint64
 	// Discovery determines how to find the founding members if InitialCluster is empty.
 	Discovery Discovery
 	// ForceNewCluster removes all other members at the start, so that this member forms a cluster of its own.
@@ -231,6 +233,7 @@ func Default() *Config {
 		AdvertiseClientURLs:         mustURLs(DefaultListenClientURL),
 		InitialClusterState:         ClusterNew,
 		InitialClusterToken:         DefaultInitialClusterToken,
+		FoundFromBumpRevision:       1_000_000_000,
 		StrictReconfigCheck:         true,
 		MaxLearners:                 1,
 		Discovery:                   defaultDiscovery(),

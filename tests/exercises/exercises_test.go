@@ -75,7 +75,7 @@ func TestMistakes(t *testing.T) {
 		"06-lease-expiry":    {{"it.RemainingTTL > 0", "false"}, {"time.Duration(left)*time.Second+l.grace", "time.Duration(left)*time.Second"}},
 		"07-quota-alarm":     {{"l.Size()+cost < limit", "l.Size() < limit"}, {"Cost(r) > 0", "writes(r)"}},
 		"08-defragmentation": {{"!j.mu.everything && string(o.Key) > j.mu.limit", "true"}, {"delete(c.backlog, t)", "clear(c.backlog)"}},
-		"09-restore":         {{"p.history.Newest", "p.options.ToRevision"}, {"meta.Put([]byte(schema.MetaScheduledCompaction), target)", "meta.Put([]byte(schema.MetaFinishedCompaction), nil)"}},
+		"09-restore":         {{"lastUsed(p.history)", "p.options.ToRevision"}, {"meta.Put([]byte(schema.MetaScheduledCompaction), target)", "meta.Put([]byte(schema.MetaFinishedCompaction), nil)"}},
 		"10-hashkv":          {{"rev.Main <= h.floor && h.filtered && !", "rev.Main < h.floor && h.filtered && !"}, {"rev.Main <= h.floor && h.filtered && !", "false && !"}},
 	}
 	for _, e := range exercises() {

@@ -30,8 +30,8 @@ func answerMutations() []mutation {
 	}, {
 		what:    "revisions: a restore may raise revisions up to the end of int64",
 		file:    "snapshot/restore.go",
-		old:     "revision.LastRestored - p.history.Newest;",
-		mutated: "revision.LastRestored*2 - 1 + revision.LastRestored*2 - p.history.Newest;",
+		old:     "revision.LastRestored - lastUsed(p.history);",
+		mutated: "revision.LastRestored*2 - 1 + revision.LastRestored*2 - lastUsed(p.history);",
 		tests:   []suite{{"snapshot", "TestToRevisionWithBump"}},
 	}, {
 		what:    "revisions: a read of a compacted revision retries forever",

@@ -12,6 +12,7 @@ func mutations() []mutation {
 		upkeepMutations(),
 		returningMutations(),
 		alarmMutations(),
+		bumpMutations(),
 		processorMutations(),
 		storageMutations(),
 		answerMutations(),
