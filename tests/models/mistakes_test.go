@@ -95,6 +95,80 @@ func foundedCluster() model {
 	}
 }
 
+func knownMembers() model {
+	return model{
+		file:  "members.pml",
+		small: [][]string{nil, {"EARLIER=true"}},
+		large: [][]string{{"FAULTS=3", "CHANGES=3"}, {"EARLIER=true", "CHANGES=3"}},
+		mistakes: []mistake{{
+			what:      "rule 1: a member believes one peer that says that it was removed",
+			invariant: "WRITES",
+			old:       "most(ids(accuses, m), others(m))",
+			mutated:   "(ids(accuses, m) != 0)",
+			constants: []string{"EARLIER=true"},
+		}, {
+			what:      "rule 1: a member that has lost log entries does not wait for a majority",
+			invariant: "WRITES",
+			old:       "damaged[m] -> continues(o, m)",
+			mutated:   "damaged[m] -> true",
+		}, {
+			what:      "rule 2: a member accepts calls that are meant for another one",
+			invariant: "VOTER",
+			old:       "(fellow(o, m) && id[o] == v)",
+			mutated:   "fellow(o, m)",
+		}, {
+			what:      "rule 3: a restored cluster keeps the lineage",
+			invariant: "VOTER",
+			old:       "become(m, RESTORED, RESTORED,",
+			mutated:   "become(m, RESTORED, ORIGINAL,",
+		}, {
+			what:      "rule 3: --force-new-cluster acts at every start",
+			invariant: "FORCING",
+			old:       "flag && !spent ->",
+			mutated:   "flag ->",
+		}, {
+			what:      "rule 3: --force-new-cluster-on counts machines that are not voters",
+			invariant: "FORCING",
+			old:       "expects(1, n) && ",
+			mutated:   "",
+		}, {
+			what:      "rule 4: a machine joins every cluster that calls it",
+			invariant: "CONSENT",
+			old:       " && list[o] == list[m]",
+			mutated:   "",
+		}, {
+			what:      "rule 4: every cluster admits machines",
+			invariant: "CONSENT",
+			old:       "admits && trusts(m, o)",
+			mutated:   "trusts(m, o)",
+		}, {
+			what:      "the limit: a pod believes a member that an earlier release has forced",
+			invariant: "WRITES",
+			old:       "proves(o) && !abandons(o, m)",
+			mutated:   "proves(o)",
+			constants: []string{"EARLIER=true"},
+		}, {
+			what:      "the limit: the only other voter that a member knows was forced by an earlier release",
+			invariant: "WRITES",
+			old:       " && !misled(m)",
+			mutated:   "",
+			constants: []string{"EARLIER=true"},
+		}, {
+			what:      "the limit: a forced cluster meets an original one that has no lineage",
+			invariant: "VOTER",
+			old:       " && !confused(o, m)",
+			mutated:   "",
+			constants: []string{"EARLIER=true"},
+		}, {
+			what:      "the limit: --force-new-cluster-on acts on a member that has missed a change of the voters",
+			invariant: "FORCING",
+			old:       " && !outdated(1)",
+			mutated:   "",
+			constants: []string{"FAULTS=1"},
+		}},
+	}
+}
+
 func logDropped() model {
 	return model{
 		file:  "log_dropped.pml",

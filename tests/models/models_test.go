@@ -25,7 +25,7 @@ type mistake struct {
 }
 
 func models() []model {
-	return []model{readIndex(), lostLog(), foundedCluster(), logDropped(), plainLog(), replacedDatabase()}
+	return []model{readIndex(), lostLog(), foundedCluster(), knownMembers(), logDropped(), plainLog(), replacedDatabase()}
 }
 
 func TestModels(t *testing.T) {

@@ -1,0 +1,237 @@
+/*
+ * A cluster that knows its own members: server/selfcheck/removal.go, raftnode/transport/addressee.go, server/boot, server/internal/joining
+ *
+ * Machines 1, 2 and 3 are the voters of a cluster, and machine 4 has no data. Disks are lost, damaged, copied and restored, a stranger gets the
+ * address of a voter, and the flags for forcing a new cluster stay in the settings of machine 1. The four rules of ARCHITECTURE.md are marked
+ * below. The model checks:
+ *
+ *   WRITES    A cluster that has the disks of a majority of its voters never loses this majority because a member sets its data aside.
+ *   VOTER     A voter never counts as answering because another machine has its address, or another cluster has its ID.
+ *   FORCING   A cluster with an intact majority is forced only if the operator has just asked for it, and this majority does not answer.
+ *   CONSENT   A machine becomes a member only of a cluster that it was told to join, and that admits machines.
+ *
+ * The invariants have real limits, see docs/models.md. Each limit is a guard in the model. Without this guard, Spin shows the limit.
+ *
+ * What is simplified, and why no behaviour is lost:
+ *
+ *   - Raft is a single step, in which a majority changes the voters. There are no entries: a cluster stands for one history of acknowledged
+ *     writes, and every majority of its voters has all of them. There are no learners, so a machine votes as soon as it has joined.
+ *   - There is no clock, and no machine stops. Any machines may be silent when a member is to be forced. In all other steps, all machines
+ *     answer, because silence could only prevent the step. For the same reason, a member may believe the successors of its voters even
+ *     while it reaches a majority.
+ *   - A member that believes that an operator has removed it stops, and keeps its data. This is like a member that takes no more steps.
+ *   - Copied disks that run elsewhere are like restored ones: they have the old IDs and another lineage. A different secret is like a
+ *     different list. An old copy that runs in the place of its original is in lost_log.pml.
+ */
+
+#ifndef FAULTS
+#define FAULTS 2 /* how often a disk is lost, damaged or restored, or the operator sets --force-new-cluster */
+#endif
+#ifndef CHANGES
+#define CHANGES 2 /* how often a voter is added or removed */
+#endif
+#ifndef EARLIER
+#define EARLIER false /* machine 1 runs etcd or Upkeep 0.3.0 at first, so the cluster has no lineage */
+#endif
+
+/* The number of a machine is its address. Member IDs are 1 to 4 for founders, and 5 to 7 for members that join. A set is a set of bits. */
+#define bit(n)         (1 << (n) >> 1)
+#define has(set, n)    (((set) & bit(n)) != 0)
+#define size(set)      (((set) * 2113665 & 17895697) % 15) /* counts up to 7 bits; a sum of them would be slow to compile */
+#define most(set, all) (2 * size((set) & (all)) > size(all))
+
+/* The clusters. Only STRANGE has a cluster ID of its own. Members cannot read these variables. */
+mtype = { ORIGINAL, FORCED, RESTORED, STRANGE };
+byte voters[5];
+
+/* The machines. */
+mtype cluster[5]; /* to which the data really belongs; 0 if there is no data */
+mtype lineage[5]; /* 0 if the member has none */
+byte id[5];
+byte known[5];    /* the voters, according to the member's data */
+byte removed[5];  /* the removed members, according to the member's data */
+bool damaged[5];  /* the member has lost log entries, and knows it */
+byte list[5];     /* the machines in --join */
+
+byte at[8];       /* the address of each member ID */
+byte leftBehind;  /* the members that the forcing has removed */
+bool byEarlier;   /* an earlier release has forced, so this removal looks like one by an operator */
+bool admits;      /* the members were started with --join, or the policy wants a number of voters */
+byte faults, changes, joined;
+
+byte heard = 15;  /* the machines that answer in this step */
+byte answering;   /* the result of call */
+byte v;           /* a temporary value */
+
+/* ids: the member IDs of the machines o for which test(o, x) holds. */
+#define ids(test, x)  (test(1, x) * bit(id[1]) | test(2, x) * bit(id[2]) | test(3, x) * bit(id[3]) | test(4, x) * bit(id[4]))
+#define holds(o, c)   (cluster[o] == c)
+#define intact(o, c)  (cluster[o] == c && !damaged[o])
+#define healthy(c)    most(intact(1, c) * bit(id[1]) | intact(2, c) * bit(id[2]) | intact(3, c) * bit(id[3]) | intact(4, c) * bit(id[4]), voters[c])
+#define runs(o)       (cluster[o] != 0 && !damaged[o])
+#define outdated(o)   (known[o] != voters[cluster[o]])
+
+/* proves: o completes a linearizable read. Its majority may include machines that are silent to the member that asks. */
+#define proves(o) (runs(o) && !outdated(o) && has(known[o], id[o]) && healthy(cluster[o]))
+
+/* fellow: o answers m as a member of the same cluster. A forced member tells those that it has left behind that it belongs to another one. */
+#define sameLineage(o, m) (lineage[o] == lineage[m] || lineage[o] == 0 || lineage[m] == 0)
+#define abandons(o, m)    (cluster[o] == FORCED && has(leftBehind, id[m]))
+#define fellow(o, m)      (has(heard, o) && cluster[o] != 0 && (cluster[o] == STRANGE) == (cluster[m] == STRANGE) && sameLineage(o, m) && \
+	(byEarlier || !abandons(o, m)) && !confused(o, m))
+
+/* Limit: if the original cluster has no lineage, a forced one is recognized only by the members that it has left behind. */
+#define confused(o, m) (EARLIER && cluster[o] != cluster[m] && !abandons(o, m))
+
+inline become(n, c, l, i, set, gone) { cluster[n] = c; lineage[n] = l; id[n] = i; known[n] = set; removed[n] = gone; damaged[n] = false }
+#define wipe(m) become(m, 0, 0, 0, 0, 0)
+
+/* Rule 2: a call names the cluster, the lineage and the member v that it is meant for. All others refuse it. */
+#define accepts(o, m) (fellow(o, m) && id[o] == v)
+
+/* call: m calls the voters that it knows. */
+inline call(m) {
+	answering = 0;
+	for (v : 1 .. 7) {
+		if
+		:: has(known[m], v) && runs(at[v]) && accepts(at[v], m) && !has(removed[at[v]], id[m]) ->
+			if :: cluster[at[v]] != cluster[m] || id[at[v]] != v -> printf("%d takes machine %d for member %d\n", m, at[v], v) :: else fi;
+			assert(cluster[at[v]] == cluster[m] && id[at[v]] == v); /* VOTER */
+			answering = answering | bit(v)
+		:: else
+		fi
+	}
+}
+
+/* change: if a majority answers, the leader m commits other voters. The others learn this later, or never. */
+#define mayChange(m) (changes < CHANGES && proves(m))
+inline change(n, next) { changes++; removed[n] = removed[n] | known[n] & ~(next); known[n] = next; voters[cluster[n]] = known[n] }
+
+inline remove(m, r) {
+	mayChange(m) && (r) != id[m] && has(known[m], r) -> call(m);
+	if :: most(answering, known[m]) -> change(m, known[m] & ~bit(r)); printf("%d leads, and removes member %d\n", m, r) :: else fi
+}
+
+inline catchUp(m, o) {
+	runs(m) && cluster[o] == cluster[m] && outdated(m) && !outdated(o) && !has(removed[m], id[m]) ->
+	known[m] = known[o]; removed[m] = removed[o]; printf("%d catches up with %d\n", m, o)
+}
+
+/* Rule 4: m joins through a machine in its list, or through a caller with the same list. This member must admit machines.
+ * Only a stranger has a list that contains nothing but itself. */
+#define isAt(o, i, n) (has(known[o], i) && at[i] == n)
+#define expects(o, n) (isAt(o, n, n) || isAt(o, 5, n) || isAt(o, 6, n) || isAt(o, 7, n)) /* o knows a voter with the address n */
+#define trusts(m, o)  (has(list[m], o) || (expects(o, m) || has(list[o], m)) && list[o] == list[m])
+inline join(m, o) {
+	cluster[m] == 0 && joined < 3 && mayChange(o) && admits && trusts(m, o) -> call(o);
+	if
+	:: most(answering, known[o]) ->
+		v = 5 + joined; joined++; at[v] = m; change(o, known[o] | bit(v)); become(m, cluster[o], lineage[o], v, known[o], removed[o]);
+		printf("%d joins the cluster %e through %d, as member %d\n", m, cluster[m], o, v);
+		assert(admits && list[m] != bit(m)) /* CONSENT */
+	:: else
+	fi
+}
+
+/* Rule 1: only the member's own majority can remove it. The member believes a majority of the other voters that it knows. It also believes one
+ * member that proves a majority, unless the removal looks like one by an operator. Limit: a pod of a StatefulSet lacks this exception. */
+#define others(m)       (known[m] & ~bit(id[m]))
+#define accuses(o, m)   (fellow(o, m) && runs(o) && has(removed[o], id[m]))
+#define confirmed(m)    most(ids(accuses, m), others(m))
+#define replaced(o, m)  (accuses(o, m) && proves(o) && !abandons(o, m))
+#define continues(o, m) (fellow(o, m) && proves(o))
+
+/* Limit: if a member knows only one other voter, it believes this voter, even if an earlier release has forced it. */
+#define misled(m) (byEarlier && size(others(m)) == 1)
+
+inline setAside(m, o) {
+	cluster[m] != 0 && (has(removed[m], id[m]) || (damaged[m] -> continues(o, m) : confirmed(m) && !misled(m) || replaced(o, m))) ->
+	printf("%d sets its data aside\n", m);
+	v = cluster[m]; answering = ids(holds, v); wipe(m);
+	assert(most(ids(holds, v), voters[v]) || !most(answering, voters[v])) /* WRITES */
+}
+
+/* force: m continues alone, with the data of machine 1. So any other machine forces a copy. There is only one forcing. */
+#define mayForce(m) (voters[FORCED] == 0 && cluster[1] == ORIGINAL && runs(1) && has(known[1], id[1]) && (m == 1 || cluster[m] == 0))
+inline force(m, new) {
+	leftBehind = others(1); voters[FORCED] = bit(id[1]); become(m, FORCED, new, id[1], bit(id[1]), removed[1] | leftBehind);
+	printf("%d continues alone, with the data of member %d\n", m, id[m])
+}
+
+/* Rule 3: forcing makes a new lineage. The flag has only one turn, and is refused while the cluster runs. */
+bool flag, spent;
+#define present(o, m) (o != m && fellow(o, m) && runs(o))
+#define awake(o, c)   (o != 1 && has(heard, o) && intact(o, c))
+#define hasLeader     most(ids(awake, ORIGINAL), voters[ORIGINAL])
+#define running       (hasLeader || most(ids(present, 1), known[1]))
+inline startWithFlag(m) {
+	flag && !spent -> printf("%d starts with --force-new-cluster\n", m);
+	if
+	:: running -> printf("%d is refused, because the cluster runs\n", m)
+	:: else ->
+		v = !healthy(ORIGINAL) || !spent && !hasLeader; force(m, FORCED);
+		assert(v) /* FORCING */
+	fi;
+	spent = true
+}
+
+/* --force-new-cluster-on acts only if machines without data answer at the addresses of half of the voters.
+ * Limit: machine 1 must know the present voters. */
+#define lost(n) (expects(1, n) && has(heard, n) && !runs(n))
+inline startWithFlagOn(m) {
+	m == 1 && !outdated(1) && !running && 2 * (lost(2) + lost(3) + lost(4)) >= size(known[1]) ->
+	printf("1 starts with --force-new-cluster-on\n"); v = !healthy(ORIGINAL); force(1, FORCED);
+	assert(v) /* FORCING */
+}
+
+/* An earlier release forces at every start with the flag, and makes no lineage. Afterwards, it may be upgraded. */
+inline startEarlier(m) {
+	EARLIER && mayForce(m) && flag -> printf("%d starts with --force-new-cluster on an earlier release\n", m); byEarlier = true; force(m, 0)
+}
+
+/* The faults. Limit: without lineages, members cannot recognize a restored cluster, and one with a lost log cannot recognize a forced one. */
+#define mayFail (faults < FAULTS)
+inline setFlag()   { mayFail && !flag -> faults++; flag = true }
+inline loseDisk(m) { mayFail && cluster[m] != 0 -> faults++; wipe(m); printf("%d loses its disk\n", m) }
+inline loseLog(m)  { mayFail && !EARLIER && runs(m) -> faults++; damaged[m] = true; printf("%d loses log entries\n", m) }
+inline restore(m) {
+	mayFail && !EARLIER && m <= 3 && (voters[RESTORED] == 0 || cluster[m] == ORIGINAL && voters[RESTORED] == 7) ->
+	faults++; voters[RESTORED] = 7; become(m, RESTORED, RESTORED, m, 7, 0); printf("%d is restored from a snapshot\n", m)
+}
+inline giveAway(m) {
+	mayFail && list[m] != bit(m) -> faults++; wipe(m); list[m] = bit(m); printf("a stranger, with only itself in --join, gets the address %d\n", m)
+}
+inline found(m) {
+	cluster[m] == 0 && list[m] == bit(m) && voters[STRANGE] == 0 ->
+	voters[STRANGE] = bit(m); become(m, STRANGE, STRANGE, m, bit(m), 0); printf("%d founds a cluster of its own\n", m)
+}
+
+#define any(n)    if :: n = 1 :: n = 2 :: n = 3 :: n = 4 fi
+#define silent(n) if :: heard = heard & ~bit(n) :: skip fi
+
+init {
+	byte x, y;
+	atomic {
+		for (x : 1 .. 4) { at[x] = x; list[x] = 7 }
+		for (x : 1 .. 3) { become(x, ORIGINAL, (EARLIER -> 0 : ORIGINAL), x, 7, 0) }
+		voters[ORIGINAL] = 7; x = 0;
+		if :: admits = true :: admits = false fi
+	}
+	do
+	:: atomic { /* each round is one step of machine x, or none */
+		any(x);
+		if
+		:: d_step { loseDisk(x) } :: d_step { loseLog(x) } :: d_step { restore(x) } :: d_step { giveAway(x) } :: d_step { found(x) }
+		:: d_step { setFlag() } :: d_step { startEarlier(x) }
+		:: mayForce(x) -> silent(2); silent(3); silent(4);
+			if :: d_step { startWithFlag(x) } :: d_step { startWithFlagOn(x) } :: skip fi
+		:: any(y);
+			if
+			:: d_step { remove(x, y) } :: d_step { remove(x, y + 4) } :: d_step { catchUp(x, y) }
+			:: d_step { join(x, y) } :: d_step { setAside(x, y) } :: skip
+			fi
+		fi;
+		d_step { x = 0; y = 0; v = 0; heard = 15; answering = 0 }
+	}
+	od
+}
