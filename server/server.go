@@ -394,6 +394,7 @@ const manyKeys = 100_000
 
 // join publishes this member's name and URLs through the log, which requires a quorum. Then it starts to serve clients.
 func (s *Server) join(ctx context.Context) {
+	before, _ := s.replica.Cluster.Member(s.id) // has client URLs only if an earlier start has published them
 	if !s.publication.Publish(ctx) {
 		return
 	}
@@ -405,7 +406,7 @@ func (s *Server) join(ctx context.Context) {
 		// Loading the keys has left about as much garbage as live memory. Return the memory of the garbage to the operating system.
 		debug.FreeOSMemory()
 	}
-	if !s.keepUsers(ctx) {
+	if !s.keepUsers(ctx, len(before.ClientURLs) > 0) {
 		return
 	}
 	s.endpoints.serveClients()
@@ -415,16 +416,19 @@ func (s *Server) join(ctx context.Context) {
 	}
 }
 
-// keepUsers applies --users-file in the background. It returns true once no client can get in without a password, and false if ctx ends first.
-func (s *Server) keepUsers(ctx context.Context) bool {
+// keepUsers applies --users-file in the background. It returns true once the member may serve clients, and false if ctx ends first.
+func (s *Server) keepUsers(ctx context.Context, restarted bool) bool {
 	if s.cfg.UsersFile == "" {
 		return true
 	}
-	keeper := usersfile.Keeper{Path: s.cfg.UsersFile, Auth: s.replica.Auth, CatchUp: s.node.LinearizableRead, Propose: s.log.ProposeOwn, Logger: s.logger}
-	protected := make(chan struct{})
-	s.life.background.Go(func() { keeper.Run(ctx, protected) })
+	keeper := usersfile.Keeper{
+		Path: s.cfg.UsersFile, Auth: s.replica.Auth, CatchUp: s.node.LinearizableRead, Propose: s.log.ProposeOwn,
+		Dir: s.dir.Snap, Files: s.disk.Files(), Restarted: restarted, Logger: s.logger,
+	}
+	ready := make(chan struct{})
+	s.life.background.Go(func() { keeper.Run(ctx, ready) })
 	select {
-	case <-protected:
+	case <-ready:
 		return true
 	case <-ctx.Done():
 		return false

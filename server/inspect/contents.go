@@ -37,6 +37,7 @@ var partsOf = []struct{ pattern, holds string }{
 	{"member/snap/db", "the database"},
 	{"member/wal/*.wal", "the log"},
 	{"member/snap/*.snap", "raft snapshots: each names a log entry up to which everything was applied, and contains no keys"},
+	{"member/snap/users-file.mark", "the last version of --users-file that this member has had"},
 	{"member/snap/log.id", "the ID of the log to which the database belongs"},
 	{"member/snap/index.checkpoint", "the revisions of each key, so that a start need not read the whole database"},
 	{"member/snap/*.restore.db", "the database for an online restore"},

@@ -58,15 +58,27 @@ func joiningMutations() []mutation {
 		tests:   []suite{{"server/internal/statefulset", "TestSurplusAndVoters"}},
 	}, {
 		what:    "users file: a member with an old copy brings the old password back",
+		file:    "server/internal/usersfile/history.go",
+		old:     "if found && successor > marked {",
+		mutated: "if found && successor > marked && false {",
+		tests:   []suite{{"tests/cluster", "TestOldUsersFile"}},
+	}, {
+		what:    "users file: a file that is changed back while its member is stopped counts as outdated",
 		file:    "server/internal/usersfile/keeper.go",
-		old:     "if err == nil && !users.equal(applied) {",
-		mutated: "if err == nil && len(applied) >= 0 {",
-		tests:   []suite{{"tests/cluster", "TestUsersFileChangesSlowly"}},
+		old:     "mark := k.readMark()",
+		mutated: `mark := ""`,
+		tests:   []suite{{"tests/cluster", "TestUsersFileIsChangedBack"}},
+	}, {
+		what:    "users file: a typo keeps a restarted member from serving",
+		file:    "server/internal/usersfile/keeper.go",
+		old:     "unusable && k.Restarted",
+		mutated: "unusable && false",
+		tests:   []suite{{"tests/cluster", "TestFirstUsersFileHasATypo"}},
 	}, {
 		what:    "users file: a version that was applied in part stays when the previous one returns",
 		file:    "server/internal/usersfile/keeper.go",
-		old:     "applied, err = nil, k.apply(ctx, users)",
-		mutated: "err = k.apply(ctx, users)",
+		old:     "handled, err = nil, k.apply(ctx, users, &mark)",
+		mutated: "err = k.apply(ctx, users, &mark)",
 		tests:   []suite{{"tests/cluster", "TestUsersFileIsReverted"}},
 	}, {
 		what:    "users file: a user that was removed from the file stays",

@@ -69,7 +69,7 @@ var mayImport = map[string][]string{
 	"server/internal/founding":    {},
 	"server/internal/joining":     {"proto", "backend/pace", "raftnode", "server/config", "server/internal/founding", "server/member"},
 	"server/internal/statefulset": {"backend/pace", "server/member"},
-	"server/internal/usersfile":   {"proto", "internal/keyrange", "backend/pace", "server/auth"},
+	"server/internal/usersfile":   {"proto", "internal/keyrange", "backend/pace", "backend/vfs", "server/auth"},
 	"server/peers":                {"proto", "backend/vfs", "raftnode"},
 	"server/boot":                 {"proto", "backend", "mvcc/revision", "raftnode", "snapshot", "server/config", "server/discovery", "server/integrity", "server/internal", "server/member", "server/peers"},
 	"server/rebuild":              {"proto", "backend/pace", "quota", "raftnode", "server/boot", "server/integrity", "server/member", "server/peers"},

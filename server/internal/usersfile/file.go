@@ -10,8 +10,9 @@
 // The user shop gets a role of its own, users-file:shop, with the permissions for these prefixes. The role also marks the user as one from the
 // file, so the user is deleted when the file no longer contains it. Other users and roles are not touched.
 //
-// A member applies the file when it starts, and whenever the file or a password changes. It does not compare the file with the cluster at other
-// times. The copies of the members change one after the other, so a member with an old copy would bring the old password back.
+// A member applies the file when it starts, and whenever the file or a password changes. The copies of the members change one after the other, and a
+// machine may return after months. So the cluster keeps a history of the versions that it has applied, and a member ignores its file if it
+// has missed a change (history.go).
 package usersfile
 
 import (

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/proto/authpb"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/auth"
@@ -26,6 +28,8 @@ const (
 	quietAttempts = 10
 
 	rolePrefix = "users-file:"
+	// markFile contains the member's mark in the history; see history.changes.
+	markFile = "users-file.mark"
 )
 
 // Keeper applies a file to the cluster. All fields are required.
@@ -36,29 +40,46 @@ type Keeper struct {
 	CatchUp func(context.Context) error
 	// Propose proposes a command as the user root, and returns its error once this member has applied it.
 	Propose func(context.Context, *pb.InternalRaftRequest) error
-	Logger  *zap.Logger
+	// Dir is the directory in Files that contains markFile.
+	Dir   string
+	Files vfs.FS
+	// Restarted means that the member has been in service before this start.
+	Restarted bool
+	Logger    *zap.Logger
 }
 
-// Run applies the file whenever it has changed, until ctx ends. It closes protected when authentication is enabled and the file
-// is applied. If the file cannot be applied, authentication alone is enough.
-func (k Keeper) Run(ctx context.Context, protected chan<- struct{}) {
-	var applied Users
+// Run applies the file whenever it has changed, until ctx ends. It closes ready when the member may serve clients, which is normally
+// when authentication is enabled and the file is applied. If the file cannot be applied, authentication alone is enough. A restarted
+// member whose file is unusable serves even without authentication, as it did before the restart.
+func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) {
+	var handled Users // the version of the file that was applied, or found to be outdated
+	mark := k.readMark()
 	for failures := 0; ; {
 		users, err := Read(k.Path)
-		if err == nil && !users.equal(applied) {
-			applied, err = nil, k.apply(ctx, users) // after an error, the cluster matches neither version of the file
+		unusable := err != nil
+		if err == nil && !users.equal(handled) {
+			handled, err = nil, k.apply(ctx, users, &mark) // after an error, the cluster matches neither version of the file
+		}
+		if errors.Is(err, errOutdated) {
+			k.Logger.Warn("ignored --users-file; copy the current file and passwords to this machine", zap.String("path", k.Path), zap.Error(err))
+			unusable, err = true, nil
 		}
 		pause := readInterval
 		if err == nil {
-			applied, failures = users, 0
+			handled, failures = users, 0
+		} else if errors.Is(err, errOvertaken) {
+			pause = retryInterval // not a failure, because the other member makes progress
 		} else if failures++; failures < quietAttempts {
 			pause = retryInterval
 		} else if failures == quietAttempts && ctx.Err() == nil {
 			k.Logger.Warn("cannot apply --users-file; retrying", zap.Error(err))
 		}
-		if protected != nil && pause == readInterval && k.Auth.Enabled() {
-			close(protected)
-			protected = nil
+		if ready != nil && pause == readInterval && (k.Auth.Enabled() || unusable && k.Restarted) {
+			if !k.Auth.Enabled() {
+				k.Logger.Error("authentication stays disabled until --users-file is corrected", zap.String("path", k.Path))
+			}
+			close(ready)
+			ready = nil
 		}
 		if pace.Sleep(ctx, pause) != nil {
 			return
@@ -66,11 +87,44 @@ func (k Keeper) Run(ctx context.Context, protected chan<- struct{}) {
 	}
 }
 
-// apply proposes the commands that make the cluster match the file. If it does already, there are none, and the tokens of all users stay valid.
-func (k Keeper) apply(ctx context.Context, users Users) error {
+// readMark returns the content of markFile. Without it, the member takes every earlier version of the file as outdated, which is safe.
+func (k Keeper) readMark() string {
+	mark, _ := vfs.ReadFile(k.Files, filepath.Join(k.Dir, markFile))
+	return string(mark)
+}
+
+func (k Keeper) writeMark(mark string) {
+	if err := vfs.WriteFile(k.Files, filepath.Join(k.Dir, "tmp-"+markFile), filepath.Join(k.Dir, markFile), []byte(mark)); err != nil {
+		k.Logger.Warn("cannot store the version of --users-file", zap.Error(err)) // a full disk must not delay a new password
+	}
+}
+
+// apply records the file in the history, advances the mark, and makes the cluster match the file. If the file is outdated, it changes
+// nothing.
+func (k Keeper) apply(ctx context.Context, users Users, mark *string) error {
 	if err := k.CatchUp(ctx); err != nil {
 		return err
 	}
+	h, parts := readHistory(k.Auth), users.parts()
+	changed, err := h.changes(parts, *mark)
+	if err != nil {
+		return err
+	}
+	if h, err = k.record(ctx, h, changed); err != nil {
+		return err
+	}
+	if newest := h.newest().key; newest != *mark {
+		*mark = newest
+		k.writeMark(newest)
+	}
+	if err := k.asOf(h).match(ctx, users); err != nil {
+		return err
+	}
+	return k.asOf(h).proposeAll(ctx, h.forget(parts))
+}
+
+// match proposes the commands that make the cluster match the file. If it does already, there are none, and the tokens of all users stay valid.
+func (k Keeper) match(ctx context.Context, users Users) error {
 	before := k.Auth.Revision()
 	if !k.Auth.Enabled() {
 		if err := k.keepUser(ctx, root, users[root]); err != nil {

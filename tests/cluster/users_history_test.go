@@ -1,0 +1,119 @@
+package cluster_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+)
+
+const onlyRoot = "root: {password-file: root}"
+
+var getCart = clientv3.OpGet("/shop/cart")
+
+func TestOldUsersFile(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startWithUsers(t)
+		unchanged := func() {
+			t.Helper()
+			c.expect("shop", "first", getCart, rpctypes.ErrAuthFailed)
+			c.expect("root", "admin", getCart, rpctypes.ErrAuthFailed)
+			c.expect("root", "third", getCart, nil)
+		}
+		away := c.Member(2)
+		away.Stop()
+		c.write("users", onlyRoot, "m0", "m1")
+		c.write("root", "second", "m0", "m1")
+		c.write("root", "third", "m0", "m1")
+		away.Restart()
+		unchanged()
+
+		// Its files are updated one by one, and pass through a version that it has missed.
+		for _, password := range []string{"second", "third"} {
+			c.write("root", password, "m2")
+			unchanged()
+		}
+		c.write("root", "admin", "m2")
+		c.write("users", onlyRoot, "m2")
+		unchanged()
+
+		// A new machine starts from an old image.
+		for name, text := range map[string]string{"users": shopUsers, "root": "admin", "shop": "first"} {
+			c.write(name, text, "m3")
+		}
+		fresh := c.Prepare()
+		root, err := c.logIn("root", "third")
+		must(t, err)
+		_, err = root.MemberAdd(ctx, []string{fresh.PeerURL()})
+		must(t, err)
+		fresh.Restart()
+		unchanged()
+
+		c.write("root", "third", "m2")
+		c.write("root", "fourth", "m2")
+		c.expect("root", "fourth", getCart, nil)
+	})
+}
+
+func TestUsersFileIsChangedBack(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startWithUsers(t)
+		c.write("users", onlyRoot, "m0", "m1", "m2")
+		c.write("root", "second", "m0", "m1", "m2")
+		c.write("root", "admin", "m0")
+		c.expect("root", "admin", getCart, nil)
+		c.Member(1).Restart() // still has the password that was withdrawn
+		c.expect("root", "admin", getCart, nil)
+
+		c.Member(0).Stop()
+		c.write("users", shopUsers, "m0")
+		c.Member(0).Restart()
+		c.expect("shop", "first", getCart, nil)
+
+		// The list of m2 is the current one again, but its password is from before the user was deleted.
+		c.write("shop", "second", "m0")
+		c.Member(2).Stop()
+		c.write("users", shopUsers, "m2")
+		c.Member(2).Restart()
+		c.expect("shop", "second", getCart, nil)
+	})
+}
+
+func TestUsersHistoryIsLimited(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startWithUsers(t)
+		for i := range 17 {
+			c.write("root", fmt.Sprint(i), "m0")
+		}
+		root, err := c.logIn("root", "16")
+		must(t, err)
+		history, err := root.RoleGet(ctx, "users-file-history")
+		must(t, err)
+		if n := strings.Count(fmt.Sprint(history.Perm), "password of root"); n != 16 {
+			t.Errorf("%d passwords of root, want 16", n)
+		}
+	})
+}
+
+// The flag is added to a running cluster.
+func TestFirstUsersFileHasATypo(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := withUsers{Cluster: cluster.Start(t), t: t, dir: t.TempDir()}
+		c.write("root", "admin", "m0")
+		c.write("users", "root: {pasword-file: root}", "m0")
+		m := c.Member(0)
+		m.Reconfigure(func(cfg *config.Config) { cfg.UsersFile, cfg.BcryptCost = filepath.Join(c.dir, "m0", "users"), 4 })
+		_, err := m.Client().Do(ctx, getCart)
+		must(t, err)
+
+		c.write("users", onlyRoot, "m0")
+		c.expect("", "", getCart, rpctypes.ErrUserEmpty)
+	})
+}
