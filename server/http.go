@@ -70,7 +70,7 @@ func (s *Server) unfit() error {
 	case s.cfg.UsersFile != "" && !s.life.isReady():
 		return errors.New("this member serves no clients until it has applied --users-file")
 	case s.cfg.JoinStatefulSet != "": // one Service would lead clients to both clusters
-		return s.joining.Rival()
+		return s.joining.Competitor()
 	}
 	return nil
 }

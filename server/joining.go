@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
@@ -34,53 +37,86 @@ func startJoined(ctx context.Context, cfg *config.Config, opts Options) (*Server
 			})
 		}
 	}
-	if own.ForceNewClusterOn != "" && own.ForceNewClusterOn == own.Name && !own.ForceNewCluster {
-		err := stopped(&own, opts, func(o boot.Options, listen boot.Listen) (err error) {
-			own.ForceNewCluster, err = boot.MajorityIsLost(ctx, o, listen)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
+	if err := decideForcing(ctx, &own, &opts); err != nil {
+		return nil, err
 	}
 	for {
 		if err := becomeMember(ctx, &own, opts); err != nil {
 			return nil, err
 		}
 		s, err := startFromDirectory(ctx, &own, opts)
-		removed := new(boot.RemovedError)
-		if !errors.As(err, &removed) {
+		if err := giveUpData(ctx, &own, opts, err); err != nil || s != nil {
 			return s, err
-		}
-		if removed.Left && cfg.JoinStatefulSet == "" { // a pod is in service for as long as its StatefulSet has it
-			return nil, errHasLeft(cfg)
-		}
-		if err := boot.SetAside(bootOptions(&own, opts, &listen.Certificates{}), removed.Reason()); err != nil {
-			return nil, err
 		}
 	}
 }
+
+// giveUpData is called with the result of a start. If the member can never start with its data, giveUpData sets the data aside and returns nil.
+// Otherwise it returns the error for the operator.
+func giveUpData(ctx context.Context, cfg *config.Config, opts Options, failure error) error {
+	removed := new(boot.RemovedError)
+	switch {
+	case cfg.ForceNewCluster: // according to the operator, there is no cluster to join
+		return failure
+	case boot.IsLogLost(failure):
+		return setAsideForMajority(ctx, cfg, opts, failure)
+	case !errors.As(failure, &removed):
+		return failure
+	case removed.Left && staysOut(cfg):
+		return errHasLeft(cfg)
+	case removed.Reported:
+		return setAsideForMajority(ctx, cfg, opts, errors.New(removed.Reason()))
+	}
+	return boot.SetAside(bootOptions(cfg, opts, &listen.Certificates{}), removed.Reason())
+}
+
+// setAsideForMajority sets the data aside as soon as a majority of the cluster runs without it.
+func setAsideForMajority(ctx context.Context, cfg *config.Config, opts Options, cause error) error {
+	err := stopped(cfg, opts, func(o boot.Options, listen boot.Listen) error { return boot.AwaitMajority(ctx, o, listen, cause) })
+	if err != nil {
+		return err
+	}
+	return boot.SetAside(bootOptions(cfg, opts, &listen.Certificates{}), cause.Error())
+}
+
+// staysOut reports whether a machine with --join does not join again after an operator has removed it. A pod is in service for as long as its
+// StatefulSet has it.
+func staysOut(cfg *config.Config) bool { return cfg.Joins() && cfg.JoinStatefulSet == "" }
 
 // becomeMember returns once the data directory has the log of a member that may start.
 func becomeMember(ctx context.Context, cfg *config.Config, opts Options) error {
 	dir := boot.NewDir(cfg)
 	note, err := dir.ReadNote()
+	switch {
+	case err != nil || note == nil || !note.Rejoin && !note.Left && note.Readmit == 0:
+	case cfg.ForceNewCluster: // this data is the best that is left
+		err = os.Remove(dir.NotePath())
+	case note.Left && staysOut(cfg):
+		err = errHasLeft(cfg)
+	case note.Readmit != 0:
+		err = setAsideForMajority(ctx, cfg, opts, errors.New(note.Reason))
+	default:
+		err = boot.SetAside(bootOptions(cfg, opts, &listen.Certificates{}), note.Reason)
+	}
 	if err != nil {
 		return err
 	}
-	if note != nil && (note.Rejoin || note.Readmit != 0) {
-		if err := boot.SetAside(bootOptions(cfg, opts, &listen.Certificates{}), note.Reason); err != nil {
-			return err
-		}
-	}
 	started, err := dir.Started()
-	if err != nil || started {
+	switch {
+	case err != nil || started && cfg.JoinStatefulSet != "": // see openLineage for the volumes of another StatefulSet
 		return err
+	case started:
+		return stopped(cfg, opts, func(o boot.Options, listen boot.Listen) error { return boot.CheckPlace(ctx, o, listen) })
 	}
-	cfg.ForceNewCluster = false // there is no data to continue with
-	return stopped(cfg, opts, func(o boot.Options, listen boot.Listen) error {
+	err = stopped(cfg, opts, func(o boot.Options, listen boot.Listen) error {
 		return settings{cfg, opts.Clients}.foundOrJoin(ctx, o, listen)
 	})
+	if boot.IsLogLost(err) {
+		if err = setAsideForMajority(ctx, cfg, opts, err); err == nil {
+			return becomeMember(ctx, cfg, opts)
+		}
+	}
+	return err
 }
 
 func errHasLeft(cfg *config.Config) error {
@@ -90,8 +126,26 @@ func errHasLeft(cfg *config.Config) error {
 		data += " and the log in " + dir.WAL
 	}
 	return fmt.Errorf("this machine has left its cluster on purpose, and does not join again by itself: to let it join as a new member, "+
-		"delete %s", data)
+		"delete %s. %s", data, dir.Salvage())
 }
+
+// roomInterval is the interval at which a member with old data checks the free space of its disk.
+const roomInterval = 5 * time.Second
+
+// makeRoom deletes old data when the member needs its space. It ends when there is none.
+func (s *Server) makeRoom(ctx context.Context) {
+	isInCluster := func() bool { return s.life.isReady() && s.node.LinearizableRead(ctx) == nil }
+	for left := true; left && pace.Sleep(ctx, roomInterval) == nil; {
+		var err error
+		if left, err = boot.MakeRoom(s.boot.Options, s.replica.Backend.Sizes().File, isInCluster); err != nil {
+			s.logger.Warn("cannot delete old data that was set aside", zap.Error(err))
+			return
+		}
+	}
+}
+
+// rival returns an error while there is another cluster beside this one.
+func (s *Server) rival() error { return cmp.Or(s.joining.Rival(), s.selfCheck.Rival()) }
 
 // openJoining opens the service for machines that were started with --join, and for members that have moved.
 func (s *Server) openJoining() error {
@@ -107,8 +161,9 @@ func (s *Server) openJoining() error {
 		ID: s.id, ClusterID: s.clusterID, Settings: s.cfg.Config, Founding: state, Secret: secret,
 		Cluster: s.replica.Cluster, Transport: s.transport, Logger: s.logger,
 		HasLeader: func() bool { return s.node.Lead() != 0 }, IsLeader: s.node.IsLeader, IsReady: s.life.isReady,
-		Add:  s.members.AdmitJoining,
-		Move: s.move, Removed: s.removedByOthers,
+		HasMajority: func(ctx context.Context) bool { return s.node.LinearizableRead(ctx) == nil },
+		WantsVoters: func() bool { return s.replica.Schedule.Now().Policy.GetMembers().GetVoters() > 0 },
+		Lineage:     s.selfCheck.Lineage, SuspectRemoval: s.selfCheck.SuspectRemoval, Add: s.members.AdmitJoining, Move: s.move,
 	})
 	return nil
 }

@@ -28,6 +28,7 @@ type peerService struct {
 	maintainer.PeerService // serves the leader's maintenance planning
 
 	clusterID  uint64
+	lineage    func() uint64
 	cluster    *member.Cluster
 	leadership *membership.Leadership
 	leases     leases
@@ -41,6 +42,7 @@ func (p peerService) Members(context.Context, *peerpb.MembersRequest) (*peerpb.M
 		Members:        p.members.Members(),
 		Removed:        p.cluster.Removed(),
 		ClusterVersion: p.cluster.Version(),
+		Lineage:        new(p.lineage()),
 	}, nil
 }
 

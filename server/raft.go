@@ -28,6 +28,7 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 	var err error
 	s.transport, err = transport.New(transport.Config{
 		ID: s.id, ClusterID: s.clusterID, Version: Version, EtcdVersion: APIVersion, PeerURLs: s.cfg.PeerURLs(),
+		Lineage: s.selfCheck.Lineage, OtherLineage: s.selfCheck.OtherLineage,
 		Downgrading: func() bool { return s.replica.Cluster.Downgrade().Enabled },
 		Correct:     boot.CorrectMembers,
 		Dial:        s.boot.Dial, Secure: s.certificates.SecurePeer, FS: s.disk.Files(), SnapDir: s.dir.Snap, FreeBytes: s.disk.Free,

@@ -28,6 +28,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/httpapi"
 	"github.com/upkeep-kv/upkeep/server/inspect"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
 	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
 	"github.com/upkeep-kv/upkeep/server/listen"
@@ -74,6 +75,7 @@ type Options struct {
 	Clients Clients
 
 	statefulSet *statefulset.Set // set by startJoined
+	spent       lineage.Spent    // set by decideForcing
 }
 
 // Clients are constructors of clients for other services. They are passed as functions so that only programs that need them link the
@@ -119,6 +121,7 @@ type Server struct {
 
 	// The member's identity, from the data directory or from the flags, and the checks that this process may use it.
 	id, clusterID uint64
+	lineage       lineage.Record // as of the start
 	selfCheck     *selfcheck.Checker
 
 	// The replicated state, and the log through which it changes.
@@ -219,6 +222,9 @@ func (s *Server) open(ctx context.Context, opts Options) error {
 	if err := o.ForceNewCluster(s.replica.Cluster.Members(), s.logger); err != nil {
 		return err
 	}
+	if s.lineage, err = s.openLineage(o, opts.spent); err != nil {
+		return err
+	}
 	s.selfCheck = s.newSelfCheck(o)
 	if err := s.startNode(o, opts.NewTicker); err != nil {
 		return err
@@ -288,7 +294,7 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 		ID: s.id, ClusterID: s.clusterID, Dir: s.dir, Restarted: o.Restarted, LogEnd: o.End(), RebuildFromPeers: s.cfg.RebuildFromPeers,
 		PeerURLs: s.cfg.PeerURLs(), Contacts: o.Contacts, Cluster: s.replica.Cluster, Logger: s.logger,
 		Note: s.notes.leave, IsReady: s.life.isReady, Fail: s.life.fail, Removed: s.removedByOthers,
-		Joins: s.cfg.Joins(),
+		Joins: s.cfg.Joins(), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,
 	}
 	if known := s.replica.Cluster.Members(); len(known) > 0 {
 		c.Contacts = known
@@ -336,7 +342,7 @@ func (s *Server) maintained() maintainer.Member {
 		ID: s.id, ClusterID: s.clusterID, Config: s.cfg.Config, Dir: s.dir, Disk: s.disk, Clock: s.clock,
 		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images,
 		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.admission.limit, Space: s.admission.disk,
-		Writers: s.writers, WantedVoters: s.pods.wantedVoters(),
+		Writers: s.writers, WantedVoters: s.pods.wantedVoters(), Rival: s.rival,
 		UntilStopping: s.life.untilStopping, Stopping: s.life.stopping,
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
 		Observer: maintainer.Observer{Tasks: o.tasks(), TasksOfOthers: o.tasksOfOthers(), Backups: o.backups()},
@@ -373,16 +379,16 @@ func (s *Server) startLoops() {
 	}
 	failures := watchdog{
 		id: s.id, dir: s.dir, notes: s.notes, node: s.node, backend: s.replica.Backend, life: s.life,
-		leaves: func() bool { return s.replica.Cluster.HasLeft(s.id) || s.pods.leaving.Load() }, joins: s.cfg.Joins(),
+		leaves: func() bool { return s.replica.Cluster.HasLeft(s.id) || s.pods.leaving.Load() }, cfg: s.cfg.Config, selfCheck: s.selfCheck,
 	}
 	s.life.run(
 		s.join, s.publication.Renew, s.selfCheck.FindDuplicate, version.Follow,
 		s.leases.followLeadership, s.leases.revokeExpired, s.leases.checkpointLeases,
 		full.run, full.watchDisk, s.followMemory, s.snapFiles.purge, failures.watchNode, failures.watchBackend, s.logLostLeader,
-		s.tokenUses().announce,
+		s.tokenUses().announce, s.learnLineage, func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
 	)
 	if s.cfg.Joins() {
-		s.life.run(s.joining.FollowAddresses, s.joining.CallStrangers, s.pods.follow)
+		s.life.run(s.joining.FollowAddresses, s.joining.CallStrangers, s.pods.follow, s.makeRoom)
 	}
 	s.life.run(s.maintainer.Loops()...)
 	s.maintainer.Plan()

@@ -37,7 +37,7 @@ func (s *Server) peerService() peerService {
 	r := &s.replica
 	return peerService{
 		Images: s.images, imageSender: imageSender{s.node, r.Machine, s.transport, s.life, s.logger}, PeerService: s.maintainer.PeerService(),
-		clusterID: s.clusterID, cluster: r.Cluster, leadership: s.leadership, leases: s.leases, members: s.members,
+		clusterID: s.clusterID, lineage: s.selfCheck.Lineage, cluster: r.Cluster, leadership: s.leadership, leases: s.leases, members: s.members,
 	}
 }
 

@@ -44,6 +44,12 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Server, erro
 	if cfg.Joins() {
 		return startJoined(ctx, cfg, opts)
 	}
+	if cfg.ForceNewCluster {
+		cfg = new(*cfg)
+		if err := decideForcing(ctx, cfg, &opts); err != nil {
+			return nil, err
+		}
+	}
 	return startFromDirectory(ctx, cfg, opts)
 }
 

@@ -10,17 +10,20 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/boot"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/selfcheck"
 )
 
 // watchdog stops the member when its raft node or its database has failed.
 type watchdog struct {
-	id      uint64
-	dir     boot.Dir
-	notes   notes
-	node    *raftnode.Node
-	backend *backend.Backend
-	life    *lifetime
-	joins   bool // --join
+	id        uint64
+	dir       boot.Dir
+	notes     notes
+	node      *raftnode.Node
+	backend   *backend.Backend
+	life      *lifetime
+	cfg       *config.Config
+	selfCheck *selfcheck.Checker
 	// leaves reports whether an operator has taken this member out of the cluster.
 	leaves func() bool
 }
@@ -39,14 +42,19 @@ func (w watchdog) watchNode(ctx context.Context) {
 		switch err := w.node.Err(); {
 		case errors.Is(err, raftnode.ErrRemoved) && w.leaves():
 			w.life.fail(fmt.Errorf("%w: an operator has removed member %s", boot.ErrLeft, identity.Hex(w.id)))
+		case errors.Is(err, raftnode.ErrRemoved) && w.selfCheck.HasLeft() && staysOut(w.cfg):
+			w.notes.leave(boot.Note{Left: true})
+			w.life.fail(fmt.Errorf("%w: an operator has removed member %s", boot.ErrLeft, identity.Hex(w.id)))
 		case errors.Is(err, raftnode.ErrRemoved):
-			w.life.fail(w.notes.joinsAnew(w.joins, w.dir.Removed(w.id)))
+			w.life.fail(w.notes.joinsAnew(w.cfg.Joins(), w.dir.Removed(w.id)))
 		case errors.As(err, &lost):
 			w.notes.leave(boot.Note{Reason: err.Error(), Index: lost.Index, Automatic: true})
 			w.life.fail(fmt.Errorf("%w: %w", err, ErrStartAgain))
 		case errors.As(err, new(*raftnode.FatalError)):
 			w.notes.leave(boot.Note{Reason: err.Error()})
 			w.life.fail(&boot.DamagedError{Reason: err})
+		case errors.Is(err, raftnode.ErrLogLost) && w.cfg.RebuildFromPeers:
+			_ = w.selfCheck.LoseLog(err.Error()) // the directory is a copy that is more recent than the last published position
 		case errors.Is(err, raftnode.ErrLogLost):
 			w.life.fail(fmt.Errorf("%w; %s", err, remedyLog))
 		case err != nil:

@@ -47,6 +47,8 @@ const (
 	MemberRemoved = "removed"
 	// MemberReplaced is the value for a member that the cluster has removed by itself.
 	MemberReplaced = "replaced"
+	// MemberLeftBehind is the value for a member that --force-new-cluster has removed.
+	MemberLeftBehind = "left behind"
 )
 
 // Uint64 encodes a number as 8 bytes, big endian.

@@ -92,7 +92,9 @@ type JoiningQuestion struct {
 	// If set, the called machine confirms that it has found the same founders.
 	Confirm *Founders `protobuf:"bytes,3,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	// If set, the caller asks to be added to the cluster of the called member, with its peer URLs.
-	Admit         bool `protobuf:"varint,4,opt,name=admit,proto3" json:"admit,omitempty"`
+	Admit bool `protobuf:"varint,4,opt,name=admit,proto3" json:"admit,omitempty"`
+	// If set, the called member first asks a majority of its voters, and has_leader in its answer says whether they have answered.
+	Verify        bool `protobuf:"varint,5,opt,name=verify,proto3" json:"verify,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -155,6 +157,13 @@ func (x *JoiningQuestion) GetAdmit() bool {
 	return false
 }
 
+func (x *JoiningQuestion) GetVerify() bool {
+	if x != nil {
+		return x.Verify
+	}
+	return false
+}
+
 type JoiningAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The called machine.
@@ -170,7 +179,9 @@ type JoiningAnswer struct {
 	Members []*etcdserverpb.Member `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
 	// Whether the caller replaces a voter at its address. It may be set together with a refusal, because the voter may have
 	// been removed before the error.
-	WasVoter      bool `protobuf:"varint,7,opt,name=was_voter,json=wasVoter,proto3" json:"was_voter,omitempty"`
+	WasVoter bool `protobuf:"varint,7,opt,name=was_voter,json=wasVoter,proto3" json:"was_voter,omitempty"`
+	// Whether an operator has removed the caller from the cluster.
+	Left          bool `protobuf:"varint,8,opt,name=left,proto3" json:"left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,6 +265,13 @@ func (x *JoiningAnswer) GetWasVoter() bool {
 	return false
 }
 
+func (x *JoiningAnswer) GetLeft() bool {
+	if x != nil {
+		return x.Left
+	}
+	return false
+}
+
 // JoiningMachine is a machine without data, or a member of a cluster.
 type JoiningMachine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -263,13 +281,17 @@ type JoiningMachine struct {
 	Name     string   `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// The random ID of the data directory.
 	Disk string `protobuf:"bytes,4,opt,name=disk,proto3" json:"disk,omitempty"`
-	// The values of --join and --founders. Only machines without data have them.
+	// The values of --join and --founders. Members send the list only if they are thorough.
 	List     []string `protobuf:"bytes,5,rep,name=list,proto3" json:"list,omitempty"`
 	Founders uint32   `protobuf:"varint,6,opt,name=founders,proto3" json:"founders,omitempty"`
 	// Only members have an ID and a cluster.
-	ClusterId     uint64 `protobuf:"varint,7,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	MemberId      uint64 `protobuf:"varint,8,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"`
-	HasLeader     bool   `protobuf:"varint,9,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"`
+	ClusterId uint64 `protobuf:"varint,7,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	MemberId  uint64 `protobuf:"varint,8,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"`
+	HasLeader bool   `protobuf:"varint,9,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"`
+	// Distinguishes clusters with the same ID. It is 0 if the member does not know it.
+	Lineage uint64 `protobuf:"fixed64,10,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	// Whether the member sends its list, follows verify, and sets left. Members of Upkeep 0.3.0 do none of this.
+	Thorough      bool `protobuf:"varint,11,opt,name=thorough,proto3" json:"thorough,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -367,6 +389,20 @@ func (x *JoiningMachine) GetHasLeader() bool {
 	return false
 }
 
+func (x *JoiningMachine) GetLineage() uint64 {
+	if x != nil {
+		return x.Lineage
+	}
+	return 0
+}
+
+func (x *JoiningMachine) GetThorough() bool {
+	if x != nil {
+		return x.Thorough
+	}
+	return false
+}
+
 type Founders struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Founders      []*JoiningMachine      `protobuf:"bytes,1,rep,name=founders,proto3" json:"founders,omitempty"`
@@ -419,12 +455,13 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\x0eJoiningMessage\x12\x1c\n" +
 	"\tchallenge\x18\x01 \x01(\fR\tchallenge\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\fR\acontent\x12\x14\n" +
-	"\x05proof\x18\x03 \x01(\fR\x05proof\"\xa5\x01\n" +
+	"\x05proof\x18\x03 \x01(\fR\x05proof\"\xbd\x01\n" +
 	"\x0fJoiningQuestion\x121\n" +
 	"\x04from\x18\x01 \x01(\v2\x1d.upkeep.peerpb.JoiningMachineR\x04from\x12\x16\n" +
 	"\x06called\x18\x02 \x01(\tR\x06called\x121\n" +
 	"\aconfirm\x18\x03 \x01(\v2\x17.upkeep.peerpb.FoundersR\aconfirm\x12\x14\n" +
-	"\x05admit\x18\x04 \x01(\bR\x05admit\"\x99\x02\n" +
+	"\x05admit\x18\x04 \x01(\bR\x05admit\x12\x16\n" +
+	"\x06verify\x18\x05 \x01(\bR\x06verify\"\xad\x02\n" +
 	"\rJoiningAnswer\x121\n" +
 	"\x04from\x18\x01 \x01(\v2\x1d.upkeep.peerpb.JoiningMachineR\x04from\x12\x1b\n" +
 	"\tyour_host\x18\x02 \x01(\tR\byourHost\x121\n" +
@@ -432,7 +469,8 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\arefusal\x18\x04 \x01(\tR\arefusal\x12\x17\n" +
 	"\ayour_id\x18\x05 \x01(\x04R\x06yourId\x125\n" +
 	"\amembers\x18\x06 \x03(\v2\x1b.upkeep.etcdserverpb.MemberR\amembers\x12\x1b\n" +
-	"\twas_voter\x18\a \x01(\bR\bwasVoter\"\xf2\x01\n" +
+	"\twas_voter\x18\a \x01(\bR\bwasVoter\x12\x12\n" +
+	"\x04left\x18\b \x01(\bR\x04left\"\xa8\x02\n" +
 	"\x0eJoiningMachine\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x12\n" +
@@ -444,7 +482,10 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"cluster_id\x18\a \x01(\x04R\tclusterId\x12\x1b\n" +
 	"\tmember_id\x18\b \x01(\x04R\bmemberId\x12\x1d\n" +
 	"\n" +
-	"has_leader\x18\t \x01(\bR\thasLeader\"E\n" +
+	"has_leader\x18\t \x01(\bR\thasLeader\x12\x18\n" +
+	"\alineage\x18\n" +
+	" \x01(\x06R\alineage\x12\x1a\n" +
+	"\bthorough\x18\v \x01(\bR\bthorough\"E\n" +
 	"\bFounders\x129\n" +
 	"\bfounders\x18\x01 \x03(\v2\x1d.upkeep.peerpb.JoiningMachineR\bfounders2R\n" +
 	"\aJoining\x12G\n" +

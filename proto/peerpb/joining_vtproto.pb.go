@@ -5,6 +5,7 @@
 package peerpb
 
 import (
+	binary "encoding/binary"
 	fmt "fmt"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
 	etcdserverpb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -104,6 +105,16 @@ func (m *JoiningQuestion) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Verify {
+		i--
+		if m.Verify {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x28
+	}
 	if m.Admit {
 		i--
 		if m.Admit {
@@ -173,6 +184,16 @@ func (m *JoiningAnswer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Left {
+		i--
+		if m.Left {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x40
 	}
 	if m.WasVoter {
 		i--
@@ -279,6 +300,22 @@ func (m *JoiningMachine) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Thorough {
+		i--
+		if m.Thorough {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x58
+	}
+	if m.Lineage != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Lineage))
+		i--
+		dAtA[i] = 0x51
 	}
 	if m.HasLeader {
 		i--
@@ -435,6 +472,9 @@ func (m *JoiningQuestion) SizeVT() (n int) {
 	if m.Admit {
 		n += 2
 	}
+	if m.Verify {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -477,6 +517,9 @@ func (m *JoiningAnswer) SizeVT() (n int) {
 		}
 	}
 	if m.WasVoter {
+		n += 2
+	}
+	if m.Left {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -523,6 +566,12 @@ func (m *JoiningMachine) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.MemberId))
 	}
 	if m.HasLeader {
+		n += 2
+	}
+	if m.Lineage != 0 {
+		n += 9
+	}
+	if m.Thorough {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -851,6 +900,26 @@ func (m *JoiningQuestion) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Admit = bool(v != 0)
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Verify", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Verify = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -1119,6 +1188,26 @@ func (m *JoiningAnswer) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.WasVoter = bool(v != 0)
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Left", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Left = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -1407,6 +1496,36 @@ func (m *JoiningMachine) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.HasLeader = bool(v != 0)
+		case 10:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Lineage", wireType)
+			}
+			m.Lineage = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Lineage = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+		case 11:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Thorough", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Thorough = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -878,8 +878,10 @@ type MembersResponse struct {
 	// The IDs of members that were removed. They must not rejoin.
 	Removed        []uint64 `protobuf:"varint,3,rep,packed,name=removed,proto3" json:"removed,omitempty"`
 	ClusterVersion string   `protobuf:"bytes,4,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Distinguishes clusters with the same ID. It is 0 if the called member does not know it yet. etcd and Upkeep 0.3.0 do not send it.
+	Lineage       *uint64 `protobuf:"fixed64,5,opt,name=lineage,proto3,oneof" json:"lineage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MembersResponse) Reset() {
@@ -938,6 +940,13 @@ func (x *MembersResponse) GetClusterVersion() string {
 		return x.ClusterVersion
 	}
 	return ""
+}
+
+func (x *MembersResponse) GetLineage() uint64 {
+	if x != nil && x.Lineage != nil {
+		return *x.Lineage
+	}
+	return 0
 }
 
 var File_proto_peerpb_peer_proto protoreflect.FileDescriptor
@@ -999,13 +1008,16 @@ const file_proto_peerpb_peer_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
 	"\tmember_id\x18\x02 \x01(\x04R\bmemberId\x12\x1b\n" +
 	"\tpeer_urls\x18\x03 \x03(\tR\bpeerUrls\"\x10\n" +
-	"\x0eMembersRequest\"\xaa\x01\n" +
+	"\x0eMembersRequest\"\xd5\x01\n" +
 	"\x0fMembersResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x125\n" +
 	"\amembers\x18\x02 \x03(\v2\x1b.upkeep.etcdserverpb.MemberR\amembers\x12\x18\n" +
 	"\aremoved\x18\x03 \x03(\x04R\aremoved\x12'\n" +
-	"\x0fcluster_version\x18\x04 \x01(\tR\x0eclusterVersion2\x99\t\n" +
+	"\x0fcluster_version\x18\x04 \x01(\tR\x0eclusterVersion\x12\x1d\n" +
+	"\alineage\x18\x05 \x01(\x06H\x00R\alineage\x88\x01\x01B\n" +
+	"\n" +
+	"\b_lineage2\x99\t\n" +
 	"\x04Peer\x12=\n" +
 	"\x04Raft\x12\x18.upkeep.peerpb.RaftBatch\x1a\x19.upkeep.peerpb.RaftClosed(\x01\x12P\n" +
 	"\x0eSnapshotOffset\x12\x1d.upkeep.peerpb.SnapshotHeader\x1a\x1f.upkeep.peerpb.SnapshotPosition\x12K\n" +
@@ -1122,6 +1134,7 @@ func file_proto_peerpb_peer_proto_init() {
 	if File_proto_peerpb_peer_proto != nil {
 		return
 	}
+	file_proto_peerpb_peer_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

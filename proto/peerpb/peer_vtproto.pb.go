@@ -5,6 +5,7 @@
 package peerpb
 
 import (
+	binary "encoding/binary"
 	fmt "fmt"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
 	etcdserverpb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -826,6 +827,12 @@ func (m *MembersResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Lineage != nil {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(*m.Lineage))
+		i--
+		dAtA[i] = 0x29
+	}
 	if len(m.ClusterVersion) > 0 {
 		i -= len(m.ClusterVersion)
 		copy(dAtA[i:], m.ClusterVersion)
@@ -1206,6 +1213,9 @@ func (m *MembersResponse) SizeVT() (n int) {
 	l = len(m.ClusterVersion)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Lineage != nil {
+		n += 9
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3084,6 +3094,17 @@ func (m *MembersResponse) UnmarshalVT(dAtA []byte) error {
 			}
 			m.ClusterVersion = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 5:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Lineage", wireType)
+			}
+			var v uint64
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+			m.Lineage = &v
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -21,6 +21,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
 
 // maxCallBytes limits the body of a call between members. The value is etcd's.
@@ -163,6 +164,9 @@ func (c Conn) fetch(ctx context.Context, method, path string, req, reply form) (
 		r, err := http.NewRequest(method, base+path, bytes.NewReader(data))
 		if err == nil {
 			c.authorize(ctx, r)
+			if c.Self.ClusterID != 0 {
+				r.Header.Set(headerCluster, identity.Hex(c.Self.ClusterID))
+			}
 		}
 		return r, err
 	})

@@ -60,6 +60,11 @@ func NewHandler(self *Self, s Service) http.Handler {
 	mux.HandleFunc("GET /downgrade/enabled", h.downgrade)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(headerCluster, identity.Hex(self.ClusterID))
+		// etcd names the cluster in requests for raft and for hashes.
+		if named := r.Header.Get(headerCluster); named != "" && named != identity.Hex(self.ClusterID) {
+			http.Error(w, "cluster ID mismatch", http.StatusPreconditionFailed)
+			return
+		}
 		mux.ServeHTTP(w, r)
 	})
 }

@@ -23,7 +23,7 @@
 // Every stream begins with a hello. It names the cluster, the sender and the receiver. It also contains the position that the
 // receiver's log has reached, as far as the sender knows. If the hello arrives at a different member or cluster, the stream is
 // refused with FailedPrecondition, which the sender logs once. If the receiver's log has not reached that position, the stream is
-// refused with Unavailable.
+// refused with Unavailable. All other calls name their receiver, too; see addressee.go.
 //
 // If a peer does not provide this service, it may be a member of etcd. If its version confirms this, the transport uses etcd's protocol
 // until the peer can no longer be reached that way. See package etcdpeer.

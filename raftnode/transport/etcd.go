@@ -48,6 +48,7 @@ func (p *peer) followEtcd() {
 	p.transport.etcds.Add(1)
 	err := p.etcd.Run(p.ctx)
 	p.transport.etcds.Add(-1)
+	p.stranger.Store(errors.Is(err, etcdpeer.ErrRefused))
 	if errors.Is(err, etcdpeer.ErrRemoved) || errors.Is(err, etcdpeer.ErrRefused) && !p.route.leave() {
 		p.refused(err)
 	}
@@ -80,6 +81,9 @@ func (p *peer) etcdConn() etcdpeer.Conn {
 
 // caller returns a connection for calls of peerpb.Peer.
 func (p *peer) caller() grpc.ClientConnInterface {
+	if p.stranger.Load() {
+		return strangerConn{}
+	}
 	if p.etcd.Open() {
 		return p.etcdConn()
 	}
@@ -95,7 +99,7 @@ func (p *peer) newEtcdLink() *etcdpeer.Link {
 				return errNotReady
 			}
 			s := service{transport: t}
-			if err := s.admit(p.id); err != nil {
+			if err := t.admit(p.id); err != nil {
 				return err
 			}
 			if m.GetType() == raftpb.MsgProp {
@@ -173,7 +177,7 @@ func (t *Transport) enter() bool {
 
 func (t *Transport) newEtcdHandler(s service) http.Handler {
 	return etcdpeer.NewHandler(&t.etcd, etcdpeer.Service{
-		Admit: s.admit,
+		Admit: t.admit,
 		Link: func(from uint64, peerURLs []string) *etcdpeer.Link {
 			if t.handler() == nil {
 				return nil

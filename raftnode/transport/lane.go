@@ -136,6 +136,7 @@ func (l *lane) run() {
 				pause = reconnectMin
 				continue
 			}
+			l.peer.stranger.Store(isElsewhere(err))
 			l.peer.becomeInactive(err)
 		}
 		if l.peer.ctx.Err() != nil || l.peer.isRetired() {

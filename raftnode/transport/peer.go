@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -36,6 +37,8 @@ const (
 	// reconnectMin and reconnectMax limit the pause between attempts to reach a disconnected peer; see Config.longestPause.
 	reconnectMin = 20 * time.Millisecond
 	reconnectMax = 500 * time.Millisecond
+	// steadyContact is how long a stream must last to count as a sign of life; see Transport.Silence.
+	steadyContact = 3 * time.Second
 	// retireTimeout limits the time for which a removed member is sent its last messages.
 	retireTimeout = time.Second
 	// connectTimeout limits one attempt to connect.
@@ -58,6 +61,8 @@ type peer struct {
 	// control carries small, urgent messages, and bulk carries entries.
 	control, bulk *lane
 	route         *route
+	// stranger is set while the last attempt to open a stream has reached another member or cluster.
+	stranger atomic.Bool
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -71,10 +76,10 @@ type peer struct {
 		conn *grpc.ClientConn
 		// since is the time at which the control stream was accepted, or zero if there is none.
 		since time.Time
-		// silent is the time at which the last control stream ended. If there was none, it is the time at which this member started to
-		// connect.
+		// silent is the time at which the last control stream ended that had lasted for steadyContact. If there was none, it is the time at
+		// which this member started to connect, and heard is false.
 		silent time.Time
-		heard  bool // whether the peer has ever accepted a control stream
+		heard  bool
 		// refusal is the reason for which the peer last refused this member's hello.
 		refusal string
 		lost    bool // the loss of the peer has been logged
@@ -155,7 +160,7 @@ func (p *peer) hint(urls []string) {
 
 // dial returns a connection that uses the peer's route each time it connects.
 func (p *peer) dial() (*grpc.ClientConn, error) {
-	return p.transport.dialWith(p.route.urls(), 1, func(ctx context.Context, _ string) (net.Conn, error) {
+	return p.transport.dialWith(p.route.urls(), 1, p.id, func(ctx context.Context, _ string) (net.Conn, error) {
 		return p.route.dial(ctx, func(ctx context.Context, url string) (net.Conn, string, error) {
 			return p.transport.connectFor(ctx, url, "h2")
 		})
@@ -181,9 +186,10 @@ func (p *peer) silence() (silent time.Duration, heard bool) {
 // becomeActive is called when the peer has accepted the control stream.
 func (p *peer) becomeActive() {
 	p.route.arrived()
+	p.stranger.Store(false)
 	p.mu.Lock()
 	p.mu.since, p.mu.refusal = time.Now(), ""
-	p.mu.lost, p.mu.heard = false, true
+	p.mu.lost = false
 	p.mu.Unlock()
 	p.log.Info("peer became active")
 	p.transport.config.Observer.PeerActive(p.id, true)
@@ -193,10 +199,10 @@ func (p *peer) becomeActive() {
 func (p *peer) becomeInactive(cause error) {
 	p.mu.Lock()
 	wasActive, first := !p.mu.since.IsZero(), !p.mu.lost
-	p.mu.since, p.mu.lost = time.Time{}, true
-	if wasActive {
-		p.mu.silent = time.Now()
+	if wasActive && time.Since(p.mu.since) >= steadyContact {
+		p.mu.silent, p.mu.heard = time.Now(), true
 	}
+	p.mu.since, p.mu.lost = time.Time{}, true
 	p.mu.Unlock()
 	if wasActive {
 		p.transport.config.Observer.PeerActive(p.id, false)
@@ -248,14 +254,14 @@ func (p *peer) ping(ctx context.Context) error {
 	return err
 }
 
-// dial returns a connection that tries the given URLs in turn each time it connects.
-func (t *Transport) dial(addresses []string) (*grpc.ClientConn, error) {
-	return t.dialWith(addresses, len(addresses), t.connect)
+// dial returns a connection that tries the given URLs in turn each time it connects. to is the member that its calls are meant for, or 0.
+func (t *Transport) dial(addresses []string, to uint64) (*grpc.ClientConn, error) {
+	return t.dialWith(addresses, len(addresses), to, t.connect)
 }
 
 // dialWith returns a connection that calls connect for the first n addresses in turn, until one call succeeds. connect may also dial the
 // other addresses, so the timeout is longer if any of the addresses requires TLS.
-func (t *Transport) dialWith(addresses []string, n int, connect func(ctx context.Context, address string) (net.Conn, error),
+func (t *Transport) dialWith(addresses []string, n int, to uint64, connect func(ctx context.Context, address string) (net.Conn, error),
 ) (*grpc.ClientConn, error) {
 	builder := manual.NewBuilderWithScheme("peer")
 	var endpoints []resolver.Endpoint
@@ -271,7 +277,7 @@ func (t *Transport) dialWith(addresses []string, n int, connect func(ctx context
 	if err != nil {
 		return nil, err
 	}
-	return grpc.NewClient("peer:///"+cmp.Or(first.Host, "localhost"),
+	return grpc.NewClient("peer:///"+cmp.Or(first.Host, "localhost"), append(t.addressing(to),
 		grpc.WithResolvers(builder),
 		grpc.WithContextDialer(connect),
 		// connect already returns a TLS connection if one is required.
@@ -289,5 +295,5 @@ func (t *Transport) dialWith(addresses []string, n int, connect func(ctx context
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time: keepaliveInterval, Timeout: keepaliveTimeout, PermitWithoutStream: true,
 		}),
-	)
+	)...)
 }

@@ -23,21 +23,11 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
 
-// ErrMemberMismatch refuses a hello that was meant for another member of the same cluster: the sender has an outdated address of that member.
-var ErrMemberMismatch = status.Error(codes.FailedPrecondition, "etcdserver: member ID mismatch")
-
-// Other errors with which a hello is refused. The text of errClusterMismatch is etcd's.
+// Errors with which a hello is refused, besides those of checkEnvelope.
 var (
-	errClusterMismatch = status.Error(codes.FailedPrecondition, "etcdserver: cluster ID mismatch")
-	errNoHello         = status.Error(codes.InvalidArgument, "transport: the first message must be a hello")
-	errNotReady        = status.Error(codes.Unavailable, "transport: member is starting or stopping")
+	errNoHello  = status.Error(codes.InvalidArgument, "transport: the first message must be a hello")
+	errNotReady = status.Error(codes.Unavailable, "transport: member is starting or stopping")
 )
-
-// isElsewhere reports whether a hello was refused because it reached the wrong member or cluster.
-func isElsewhere(err error) bool {
-	text := status.Convert(err).Message()
-	return text == status.Convert(errClusterMismatch).Message() || text == status.Convert(ErrMemberMismatch).Message()
-}
 
 // peerURLsKey is the metadata key for the sender's peer URLs.
 const peerURLsKey = "peer-urls"
@@ -52,7 +42,7 @@ func SenderURLs(ctx context.Context) []string {
 const windowBytes = 8 << 20
 
 // NewServer returns a gRPC server with the peer service. It is configured for peers: it accepts large messages and frequent keepalive
-// pings, and uses the codec that avoids a copy.
+// pings, and uses the codec that avoids a copy. It refuses calls that are meant for another member, also those of services that are added later.
 func (t *Transport) NewServer(options ...grpc.ServerOption) *grpc.Server {
 	options = append([]grpc.ServerOption{
 		grpc.ForceServerCodecV2(codec{&t.buffers}),
@@ -67,12 +57,12 @@ func (t *Transport) NewServer(options ...grpc.ServerOption) *grpc.Server {
 		}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout}),
 	}, options...)
-	server := grpc.NewServer(options...)
+	server := grpc.NewServer(append(t.checking(), options...)...)
 	t.Register(server)
 	return server
 }
 
-// Register adds the peer service to an existing server. A server from NewServer is faster.
+// Register adds the peer service to an existing server. A server from NewServer is faster, and also checks the receiver of calls without a hello.
 func (t *Transport) Register(server grpc.ServiceRegistrar) {
 	peerpb.RegisterPeerServer(server, &service{transport: t})
 }
@@ -83,27 +73,21 @@ type service struct {
 	transport *Transport
 }
 
-// checkHello returns an error if a hello names another cluster or receiver, or if Config.Admit or Config.Recognize refuses it. Admit comes
-// before the receiver: a member that was removed long ago may find other members at the addresses that it knows, and must learn of its removal.
+// checkHello returns an error if a hello names another cluster or receiver, or if Config.Admit or Config.Recognize refuses it.
 func (s *service) checkHello(hello *peerpb.Hello) error {
-	config := &s.transport.config
 	if hello == nil {
 		return errNoHello
 	}
-	reason := errClusterMismatch
-	if hello.ClusterId == config.ClusterID {
-		if err := s.admit(hello.From); err != nil {
-			return err
-		}
-		if hello.To == config.ID {
-			return s.recognize(hello)
-		}
-		reason = ErrMemberMismatch
+	if hello.ClusterId == 0 && s.transport.config.ClusterID != 0 || hello.To == 0 {
+		return errNoHello // unlike other calls, one with a hello must name its receiver
 	}
-	s.transport.log.Warn("refused a peer's stream", zap.Error(reason),
-		hexField("remote-cluster-id", hello.ClusterId), hexField("local-cluster-id", config.ClusterID),
-		hexField("remote-peer-id", hello.From), hexField("meant-for", hello.To))
-	return reason
+	if err := s.transport.checkEnvelope(envelope{cluster: hello.ClusterId, from: hello.From, to: hello.To}); err != nil {
+		return err
+	}
+	if err := s.transport.admit(hello.From); err != nil {
+		return err
+	}
+	return s.recognize(hello)
 }
 
 // recognize returns an error if this member's log has not reached the position that the peer expects. The code is Unavailable, so that the
@@ -114,17 +98,6 @@ func (s *service) recognize(hello *peerpb.Hello) error {
 	}
 	if err := s.transport.config.Recognize(raftnode.Position{Term: hello.LogTerm, Index: hello.LogIndex}); err != nil {
 		return status.Error(codes.Unavailable, err.Error())
-	}
-	return nil
-}
-
-// admit returns an error if Config.Admit refuses the member.
-func (s *service) admit(from uint64) error {
-	if s.transport.config.Admit == nil {
-		return nil
-	}
-	if err := s.transport.config.Admit(from); err != nil {
-		return status.Error(codes.FailedPrecondition, err.Error())
 	}
 	return nil
 }
@@ -172,7 +145,7 @@ func (s *service) Raft(stream grpc.ClientStreamingServer[peerpb.RaftBatch, peerp
 // deliver passes a batch to the node. A sender that was removed from the cluster may not know this yet, and keep its stream open. So
 // deliver checks for each batch whether the sender is still admitted. An error ends the stream.
 func (s *service) deliver(ctx context.Context, handler raftnode.Handler, from uint64, batch *inBatch) error {
-	if err := s.admit(from); err != nil {
+	if err := s.transport.admit(from); err != nil {
 		return err
 	}
 	if err := batch.unpack(); err != nil {

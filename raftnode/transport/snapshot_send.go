@@ -127,7 +127,7 @@ func (p *peer) trySnapshot(ctx context.Context, m *raftpb.Message, image string,
 		Id:    fmt.Sprintf("%x-%x-%s", p.transport.config.ID, s.Index, rand.Text()),
 		Image: image,
 	}
-	conn, err := p.transport.dial(p.route.urls())
+	conn, err := p.transport.dial(p.route.urls(), p.id)
 	if err != nil {
 		return err
 	}

@@ -33,6 +33,11 @@ var (
 // Config contains the parameters of New.
 type Config struct {
 	ID, ClusterID uint64
+	// Lineage returns the number that distinguishes this cluster from others with the same ID, or 0 while it is unknown. Calls from another
+	// lineage are refused. nil means 0.
+	Lineage func() uint64
+	// OtherLineage, if not nil, is called when a call from another lineage is refused. It must not block.
+	OtherLineage func(from uint64)
 	// Version is the version of this program, which is sent to peers. EtcdVersion is the version of etcd with the same behavior, such as
 	// 3.7.3, which is sent to members of etcd.
 	Version, EtcdVersion string
@@ -314,7 +319,8 @@ func (t *Transport) Answers(ctx context.Context, id uint64) bool {
 }
 
 // Silence returns how long a member has been unreachable, or 0 if it is reachable. heard reports whether it was reachable at any time since
-// this process started to connect to it. known is false if the member is not a peer.
+// this process started to connect to it. known is false if the member is not a peer. A contact that ended within a few seconds does not
+// count, because a member that fails at every start is as useless as one that is off.
 func (t *Transport) Silence(id uint64) (silent time.Duration, heard, known bool) {
 	p := t.peer(id)
 	if p == nil {
@@ -333,14 +339,14 @@ func (t *Transport) Conn(id uint64) (grpc.ClientConnInterface, error) {
 	return nil, fmt.Errorf("%w: %x", ErrUnknownPeer, id)
 }
 
-// DialURLs connects to a member of which only the peer URLs are known, as when this member joins the cluster. The caller closes the
-// connection.
+// DialURLs connects to a member of which only the peer URLs are known, as when this member joins the cluster. If Config.ClusterID is set,
+// members of other clusters refuse the calls. The caller closes the connection.
 func (t *Transport) DialURLs(urls []string) (*EitherConn, error) {
 	addresses, err := addressesOf(urls)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := t.dial(addresses)
+	conn, err := t.dial(addresses, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -100,6 +101,34 @@ func (b *Boot) dropAside() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// roomForLog is the free space that a member needs for the next segments of its log.
+const roomForLog = 128 << 20
+
+// MakeRoom deletes old data, oldest first, while the disk has no room for the log and for a defragmentation of a database of the given size. Old
+// data is what was set aside, and what repairs have left. MakeRoom first calls mayDelete, which must show that the cluster runs with this member.
+// It reports whether old data is left.
+func MakeRoom(o Options, databaseBytes int64, mayDelete func() bool) (left bool, err error) {
+	d := NewDir(o.Config)
+	old, err := asideIn(d.Root)
+	inWAL, inWALErr := asideIn(d.WAL)
+	damaged, damagedErr := vfs.Find(d.Snap, "db.damaged-*")
+	if err := errors.Join(err, inWALErr, damagedErr); err != nil {
+		return true, err
+	}
+	for _, path := range slices.Concat(old, inWAL, damaged) {
+		free, err := o.Disk.Free(filepath.Dir(path))
+		if err != nil || free >= databaseBytes+roomForLog || !mayDelete() {
+			left = true
+			continue
+		}
+		if err := os.RemoveAll(path); err != nil {
+			return true, err
+		}
+		o.Logger.Warn("deleted old data, because the disk is nearly full", zap.String("path", path), zap.Int64("free-bytes-before", free))
+	}
+	return left, nil
 }
 
 // asideIn returns the paths of the data that was set aside in a directory, oldest first.

@@ -11,8 +11,8 @@ import (
 )
 
 // callers contains the members of a cluster that call a machine without data. They call it because it was a member before it lost its data, or
-// because their --join contains it. So this machine must join their cluster instead of founding one, even if its own --join does not contain
-// them.
+// because their --join contains it, or because it has got the address of such a machine. This machine asks them back, and package founding
+// decides whether their cluster is the one that it was told to join.
 type callers struct {
 	mu struct {
 		sync.Mutex
@@ -35,11 +35,6 @@ func (n *newcomer) untilCalled(list []string) time.Duration {
 		return n.Config.ElectionTimeout * 6 / 10
 	}
 	return n.Config.ElectionTimeout + callTimeout
-}
-
-// calledBy is called with the peer URLs of a member that has called this machine. A member that was just restored may announce localhost.
-func (n *newcomer) calledBy(peerURLs []string) {
-	n.callers.note(slices.DeleteFunc(slices.Clone(peerURLs), func(u string) bool { return !n.Config.ReachesFromOutside(u) }))
 }
 
 func (c *callers) note(peerURLs []string) {

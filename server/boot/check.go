@@ -168,8 +168,8 @@ func (b *Boot) checkWithoutLog(file *backend.File) error {
 	if applied == 0 {
 		return nil
 	}
-	return fmt.Errorf("the database %s holds the log up to index %d, but there is no log in %s: point --wal-dir at "+
-		"it, or restore a snapshot into a new directory", b.dir.DB, applied, b.dir.WAL)
+	return errShortLog{fmt.Errorf("the database %s holds the log up to index %d, but there is no log in %s: point --wal-dir at "+
+		"it, or restore a snapshot into a new directory", b.dir.DB, applied, b.dir.WAL)}
 }
 
 // checkStarted checks the directory of a member that has started before.
@@ -288,7 +288,7 @@ func (b *Boot) checkMembership(c *member.Cluster, applied uint64) error {
 	own, found := c.Member(b.id)
 	switch {
 	case c.IsRemoved(b.id):
-		return &RemovedError{ID: b.id, Left: c.HasLeft(b.id), dir: b.dir.Root}
+		return &RemovedError{ID: b.id, Left: c.HasLeft(b.id), dir: b.dir}
 	case !found && len(c.Members()) > 0 && applied > 0:
 		return fmt.Errorf("the database %s does not know member %s, to which the log %s belongs: they are of different "+
 			"clusters or members", b.dir.DB, identity.Hex(b.id), b.dir.WAL)

@@ -151,7 +151,9 @@ type RemovedError struct {
 	// Left means that an operator has removed the member while it was running. If the member was down, its data does not show who has removed
 	// it, and Left is false.
 	Left bool
-	dir  string
+	// Reported means that the removal is not in the data of the member, and only another member says so.
+	Reported bool
+	dir      Dir
 }
 
 // Reason returns the error without the advice, which does not apply to a member that was started with --join.
@@ -160,12 +162,18 @@ func (e *RemovedError) Reason() string {
 }
 
 func (e *RemovedError) Error() string {
-	return fmt.Sprintf("%s: move --data-dir %q away and join as a new member, with `etcdctl member add` and --initial-cluster-state=existing",
-		e.Reason(), e.dir)
+	return fmt.Sprintf("%s: move --data-dir %q away and join as a new member, with `etcdctl member add` and --initial-cluster-state=existing. %s",
+		e.Reason(), e.dir.Root, e.dir.Salvage())
+}
+
+// Salvage returns the advice for a directory from which no member can start, although its database is intact.
+func (d Dir) Salvage() string {
+	return fmt.Sprintf("If nothing else is left of the cluster, make a new one from this data with `upkeepctl snapshot restore %s --skip-hash-check "+
+		"--data-dir NEW`", d.DB)
 }
 
 // Removed returns the error for the directory of a member that was removed from its cluster.
-func (d Dir) Removed(id uint64) *RemovedError { return &RemovedError{ID: id, dir: d.Root} }
+func (d Dir) Removed(id uint64) *RemovedError { return &RemovedError{ID: id, dir: d} }
 
 // removeLeftovers deletes the temporary files of earlier processes. It keeps the temporary files of package wal, which have other names.
 // The caller must hold the lock of the database, so that no other process uses the deleted files.

@@ -60,7 +60,7 @@ func (o *Opened) ForceNewCluster(known []member.Member, logger *zap.Logger) erro
 	}
 	for _, m := range members {
 		if m.ID != o.ID {
-			changes = append(changes, member.Change{Type: raftpb.ConfChangeRemoveNode, Member: member.Member{ID: m.ID}})
+			changes = append(changes, member.Change{Type: raftpb.ConfChangeRemoveNode, Member: member.Member{ID: m.ID}, Forced: true})
 		}
 	}
 	if !alone {

@@ -3,7 +3,6 @@ package boot
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net"
 	"net/url"
@@ -20,7 +19,8 @@ import (
 // peer URLs of the member, and the founders if it is one of them.
 const foundingFile = "founding.json"
 
-// ReadFounding returns the content of the file, or the zero value if there is none.
+// ReadFounding returns the content of the file, or the zero value if there is none. A damaged file counts as none: a member finds the same
+// information in its member list, and a machine without data continues like one with a new disk.
 func (d Dir) ReadFounding(files vfs.FS) (founding.State, error) {
 	var s founding.State
 	path := filepath.Join(d.Snap, foundingFile)
@@ -31,8 +31,8 @@ func (d Dir) ReadFounding(files vfs.FS) (founding.State, error) {
 	if err != nil {
 		return s, dirError("--data-dir", d.Root, err)
 	}
-	if err := json.Unmarshal(content, &s); err != nil {
-		return s, fmt.Errorf("%s: %w; remove the file", path, err)
+	if json.Unmarshal(content, &s) != nil {
+		return founding.State{}, nil
 	}
 	return s, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
@@ -85,11 +86,22 @@ func (b *Boot) askCluster(ctx context.Context) (*peerpb.MembersResponse, error) 
 	}
 }
 
-// newProbe returns a transport for questions to other members, before this member has an ID.
+// newProbe returns a transport for questions to other members, before this member runs. Once the ID of the cluster is known, other clusters
+// refuse its calls.
 func (b *Boot) newProbe() (*transport.Transport, error) {
 	return transport.New(transport.Config{
+		ClusterID: b.clusterID, Lineage: b.storedLineage(),
 		Dial: b.Dial, Secure: b.Secure, FS: b.Disk.Files(), SnapDir: b.dir.Snap, Version: b.Version, Logger: b.Logger,
 	})
+}
+
+// storedLineage returns a function for the lineage in the data directory. It is 0 if the directory has none for this cluster.
+func (b *Boot) storedLineage() func() uint64 {
+	record, _ := lineage.Read(b.Disk.Files(), b.dir.Snap) // without a lineage, this member is accepted by all
+	if record.Cluster != b.clusterID {
+		record.Lineage = 0
+	}
+	return func() uint64 { return record.Lineage }
 }
 
 // askMembers asks the other members for the membership, and returns the first answer that includes this member. A member that lags may
@@ -101,15 +113,9 @@ func (b *Boot) askMembers(ctx context.Context, probe *transport.Transport) (*pee
 		if m.Name == b.Config.Name {
 			continue
 		}
-		conn, err := probe.DialURLs(m.PeerURLs)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", m.Name, err))
-			continue
-		}
 		once, cancel := context.WithTimeout(ctx, b.Config.RequestTimeout())
-		resp, err := peerpb.NewPeerClient(conn).Members(once, &peerpb.MembersRequest{})
+		resp, err := askMembersAt(once, probe, m.PeerURLs)
 		cancel()
-		conn.Close()
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("%s: %w", m.Name, err))

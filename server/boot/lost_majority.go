@@ -2,78 +2,117 @@ package boot
 
 import (
 	"context"
-	"crypto/rand"
+	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
-	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
 
 // lossPatience is how long MajorityIsLost waits for machines that do not answer. They may be starting at the same time.
 const lossPatience = 30 * time.Second
 
-// MajorityIsLost reports whether so many machines in --join have no data that the others cannot be a majority. It decides whether
-// --force-new-cluster-on applies. The flag is shared by all machines, so it may stay or come back by mistake, and must then do no harm.
-func MajorityIsLost(ctx context.Context, o Options, listen Listen) (bool, error) {
-	b := New(o)
-	if started, err := b.dir.Started(); err != nil || !started {
-		return false, err
-	}
-	secret, err := joining.ReadSecret(o.Config.JoinTokenFile)
-	if err != nil {
-		return false, err
-	}
-	ports, err := listen() // it also loads the certificates
-	if err != nil {
-		return false, err
-	}
-	for _, port := range ports {
-		port.Close() // this machine has data, so it must not answer like one without
-	}
-	probe, err := b.newProbe()
-	if err != nil {
-		return false, err
-	}
-	defer probe.Close()
-	n := &newcomer{Boot: b, run: rand.Text(), asker: joining.Asker{Transport: probe, Secret: secret}}
-	for end := time.Now().Add(lossPatience); ; {
-		c := n.count(ctx)
-		if !c.hasLeader && c.empty > 0 && 2*c.empty >= c.machines {
-			return true, nil
-		}
-		if c.hasLeader || c.machines > 0 && 2*(c.members+1) > c.machines || time.Now().After(end) {
-			b.Logger.Warn("ignoring --force-new-cluster-on: it applies only if at least half of the machines run without data",
-				zap.Int("machines", c.machines), zap.Int("without-data", c.empty))
-			return false, nil
-		}
-		if err := pace.Sleep(ctx, askInterval); err != nil {
-			return false, err
-		}
-	}
-}
-
-// census describes the machines in --join.
-type census struct {
-	machines       int
-	empty, members int // the other machines that answer, without and with data
-	hasLeader      bool
-}
-
-func (n *newcomer) count(ctx context.Context) (c census) {
-	list, _ := n.Config.Machines() // none if the list is not known yet
-	addresses, _ := n.resolve(ctx, list)
-	c.machines = max(len(addresses), n.Config.Founders)
-	for _, a := range n.askAll(ctx, addresses) {
+// MayForce decides whether --force-new-cluster applies. It does not while the cluster of this member is running. If the flag was only left in
+// the settings of a member, this member can start as usual. On a copy of the member, MayForce returns an error instead, because the copy would
+// take the place of the original.
+func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err error) {
+	err = whileResting(o, listen, false, func(r *resting) error {
+		replies := r.askAround(ctx)
+		runs := r.count(replies).runs
 		switch {
-		case a.Err != nil || a.Run == n.run:
-		case a.Cluster == 0:
-			c.empty++
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case runs == "":
+			may = true
+		case !r.isAtHome(replies):
+			return fmt.Errorf("--force-new-cluster is refused, because the cluster of --data-dir %q is running: %s. Stop its members first. To get "+
+				"a second cluster with the same data, use `upkeepctl snapshot save` and `upkeepctl snapshot restore`", r.dir.Root, runs)
 		default:
-			c.members++
-			c.hasLeader = c.hasLeader || a.HasLeader
+			r.Logger.Warn("ignoring --force-new-cluster, because the cluster is running; remove the flag", zap.String("reason", runs))
 		}
+		return nil
+	})
+	return may, err
+}
+
+// MajorityIsLost reports whether so many voters have lost their data that the others cannot be a majority. It decides whether
+// --force-new-cluster-on applies. The flag is shared by all machines, so it may stay or come back by mistake, and must then do no harm.
+func MajorityIsLost(ctx context.Context, o Options, listen Listen) (lost bool, err error) {
+	if started, err := NewDir(o.Config).Started(); err != nil || !started {
+		return false, err
+	}
+	err = whileResting(o, listen, false, func(r *resting) error {
+		for end := time.Now().Add(lossPatience); ; {
+			c := r.count(r.askAround(ctx))
+			if lost = c.runs == "" && c.lost > 0 && 2*c.lost >= c.voters; lost {
+				return nil
+			}
+			if c.runs != "" || 2*c.present > c.voters || time.Now().After(end) {
+				r.Logger.Warn("ignoring --force-new-cluster-on: it applies only if at least half of the voters run without data",
+					zap.Int("voters", c.voters), zap.Int("without-data", c.lost))
+				return nil
+			}
+			if err := pace.Sleep(ctx, askInterval); err != nil {
+				return err
+			}
+		}
+	})
+	return lost, err
+}
+
+// census describes the voters that this member knows.
+type census struct {
+	voters  int
+	present int    // they have answered under their IDs; this member is one of them if it votes
+	lost    int    // a machine that has lost its data has answered at their address
+	runs    string // the evidence that the cluster runs without this member, or ""
+}
+
+func (r *resting) count(replies []reply) (c census) {
+	others := 0
+	for _, m := range r.members {
+		if m.IsLearner {
+			continue
+		}
+		c.voters++
+		isPresent := func(a reply) bool { return r.isFellow(a) && a.From.MemberId == m.ID }
+		isLost := func(a reply) bool {
+			return a.expected.ID == m.ID && a.From.MemberId == 0 && (a.From.ClusterId == 0 || r.isFellow(a))
+		}
+		switch {
+		case slices.ContainsFunc(replies, isPresent):
+			c.present++
+			others++
+		case m.ID == r.id:
+			c.present++
+		case slices.ContainsFunc(replies, isLost):
+			c.lost++
+		}
+	}
+	if 2*others > c.voters {
+		c.runs = fmt.Sprintf("%d of its %d voters answer", others, c.voters)
+	}
+	if i := slices.IndexFunc(replies, func(a reply) bool { return r.isFellow(a) && a.From.HasLeader }); i >= 0 {
+		c.runs = fmt.Sprintf("member %s at %s has a leader", identity.Hex(replies[i].From.MemberId), replies[i].url)
+	}
+	if c.voters == 1 && len(r.members) == 1 && r.members[0].ID == r.id {
+		c.runs = "" // there is nobody to leave behind, and the copy of a sole member is a cluster of its own anyway
 	}
 	return c
+}
+
+// isAtHome reports whether this process has the address of its member.
+func (r *resting) isAtHome(replies []reply) bool {
+	if slices.ContainsFunc(replies, r.isDuplicate) {
+		return false
+	}
+	for _, m := range r.members {
+		if m.ID == r.id && !identity.Match(m.PeerURLs, r.Config.PeerURLs()) {
+			return slices.ContainsFunc(replies, func(a reply) bool { return a.expected.ID == r.id && a.From.Run == r.run })
+		}
+	}
+	return true
 }

@@ -15,19 +15,15 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
-	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/founding"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
 
@@ -113,7 +109,7 @@ func Join(ctx context.Context, o Options, listen Listen, mayFound func(context.C
 	}
 	defer probe.Close()
 	n.asker = joining.Asker{Transport: probe, Secret: secret}
-	defer n.serve(ports)()
+	defer n.serveQuestions(ports, secret, n.answer, &n.callers)()
 	n.began = time.Now()
 	for interval := shortestAskInterval; ; interval = min(2*interval, longestAskInterval) {
 		done, waits, err := n.round(ctx)
@@ -150,33 +146,8 @@ func (n *newcomer) meet(run string) {
 	}
 }
 
-// serve answers the questions of other machines. All other calls fail, and their callers try again: members may still send messages to the
-// member that this machine was before it lost its data. The returned function stops the server.
-func (n *newcomer) serve(ports []net.Listener) (stop func()) {
-	server := grpc.NewServer(
-		grpc.UnknownServiceHandler(func(_ any, call grpc.ServerStream) error {
-			n.calledBy(transport.SenderURLs(call.Context()))
-			return status.Error(codes.Unavailable, "this machine has no data yet, and waits to found or join a cluster")
-		}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-	)
-	peerpb.RegisterJoiningServer(server, &joining.Service{Secret: n.secret, Answer: n.answer, Logger: n.Logger})
-	var serving sync.WaitGroup
-	for _, l := range ports {
-		serving.Go(func() {
-			if err := server.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-				n.Logger.Error("a listener failed", zap.String("listener", "peer gRPC"), zap.Error(err))
-			}
-		})
-	}
-	return func() { server.Stop(); serving.Wait() }
-}
-
 func (n *newcomer) answer(_ context.Context, _ string, q *peerpb.JoiningQuestion) *peerpb.JoiningAnswer {
 	n.meet(q.From.Run)
-	if q.From.ClusterId != 0 {
-		n.calledBy(q.From.PeerUrls)
-	}
 	a := &peerpb.JoiningAnswer{From: n.describe()}
 	if q.Confirm != nil {
 		if err := n.machine.Confirm(joining.ToSet(q.Confirm)); err != nil {
@@ -277,7 +248,7 @@ func (n *newcomer) askAll(ctx context.Context, addresses []address) []founding.A
 }
 
 func (n *newcomer) ask(ctx context.Context, to address) founding.Answer {
-	result := founding.Answer{Entry: to.entry, Err: to.err}
+	result := founding.Answer{Entry: to.entry, Err: to.err, Caller: to.unlisted}
 	if to.err != nil {
 		return result
 	}
@@ -290,7 +261,7 @@ func (n *newcomer) ask(ctx context.Context, to address) founding.Answer {
 		}
 	}
 	if err != nil {
-		result.Err = err
+		result.Err, result.Stranger = err, errors.Is(err, joining.ErrOtherSecret) || errors.Is(err, joining.ErrForeign)
 		return result
 	}
 	if a.YourHost != "" && a.From.Run != n.run {
@@ -299,7 +270,8 @@ func (n *newcomer) ask(ctx context.Context, to address) founding.Answer {
 		n.mu.Unlock()
 	}
 	result.Run, result.Founder, result.List, result.Founders = a.From.Run, joining.ToFounder(a.From), a.From.List, int(a.From.Founders)
-	result.Cluster, result.HasLeader = a.From.ClusterId, a.From.HasLeader
+	result.Cluster, result.Lineage, result.HasLeader = a.From.ClusterId, a.From.Lineage, a.From.HasLeader
+	result.HidesList = a.From.ClusterId != 0 && !a.From.Thorough
 	if !to.unlisted || a.From.HasLeader { // otherwise, the machines in the list may have agreed on other founders since then
 		result.Founded = joining.ToSet(a.Founded)
 	}
@@ -328,6 +300,9 @@ func (n *newcomer) foundTogether(ctx context.Context, addresses []address, set f
 		return true, err
 	}
 	for _, to := range addresses {
+		if to.unlisted {
+			continue
+		}
 		once, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
 		a, err := n.asker.Ask(once, to.url, &peerpb.JoiningQuestion{From: n.describe(), Confirm: joining.FromSet(set)})
 		cancel()
@@ -441,6 +416,9 @@ func (n *newcomer) joinAfter(a *peerpb.JoiningAnswer, self founding.Founder) err
 		if err := n.dropAside(); err != nil {
 			n.Logger.Warn("cannot delete old data that was set aside", zap.Error(err))
 		}
+		if err := (lineage.Record{Cluster: n.clusterID, Lineage: a.From.Lineage}).Write(n.Disk.Files(), n.dir.Snap); err != nil {
+			return err
+		}
 		return n.createLog(nil)
 	})
 }
@@ -460,7 +438,7 @@ func unusedName(self founding.Founder, id uint64, members []*pb.Member) string {
 // missing returns the entries that have not answered, with the reasons.
 func missing(answers []founding.Answer) (texts []string) {
 	for _, a := range answers {
-		if a.Err != nil {
+		if a.Err != nil && !(a.Caller && a.Stranger) {
 			texts = append(texts, fmt.Sprintf("%s (%v)", a.Entry, a.Err))
 		}
 	}

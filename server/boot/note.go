@@ -26,6 +26,8 @@ type Note struct {
 	Cluster uint64 `json:"cluster,omitempty"`
 	// Rejoin means that the cluster has removed the member, and that it joins anew if it is started with --join.
 	Rejoin bool `json:"rejoin,omitempty"`
+	// Left means that an operator has removed the member, according to the other members.
+	Left bool `json:"left,omitempty"`
 	// Found reports whether this member was still in the cluster when its readmission began. If Found is true and the member is missing
 	// later, the readmission has removed it. If Found is false, an operator has removed it on purpose.
 	Found bool `json:"found,omitempty"`

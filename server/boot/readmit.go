@@ -86,7 +86,7 @@ func (r *rebuild) noteFound(resp *peerpb.MembersResponse) error {
 			return r.dir.WriteNote(r.Disk.Files(), r.note)
 		}
 	}
-	return fmt.Errorf("%w: %w", member.ErrIDRemoved, r.dir.Removed(r.id))
+	return fmt.Errorf("%w: %w", member.ErrIDRemoved, &RemovedError{ID: r.id, Reported: true, dir: r.dir})
 }
 
 // renewLog replaces the log with an empty one for the new ID. It keeps the old segments under other names.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -21,10 +20,8 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
-	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/integrity"
@@ -149,7 +146,7 @@ func (r *rebuild) loadLog() (err error) {
 func (r *rebuild) openTransport(ports []net.Listener) error {
 	var err error
 	r.transport, err = transport.New(transport.Config{
-		ID: r.id, ClusterID: r.clusterID, Version: r.Version,
+		ID: r.id, ClusterID: r.clusterID, Lineage: r.storedLineage(), Version: r.Version,
 		Dial: r.Dial, Secure: r.Secure, FS: r.Disk.Files(), SnapDir: r.dir.Snap, FreeBytes: r.Disk.Free,
 		Logger: r.Logger,
 	})
@@ -180,12 +177,7 @@ func (r *rebuild) close() {
 
 // contactsOf returns the peer URLs of possible members, from the log, raft's last snapshot file and the flags.
 func (r *rebuild) contactsOf() ([][]string, error) {
-	known := newMembership(membersOf(wal.ToConfState(r.log.Snapshot.GetConfState()))...)
-	if names, err := snapfile.List(r.Disk.Files(), r.dir.Snap); err == nil && len(names) > 0 {
-		if snap, err := snapfile.Read(r.Disk.Files(), filepath.Join(r.dir.Snap, names[0])); err == nil {
-			known.load(snap)
-		}
-	}
+	known := r.membersBefore(r.log)
 	if err := known.follow(r.log.Entries); err != nil {
 		return nil, err
 	}
@@ -217,15 +209,9 @@ func (r *rebuild) contactsOf() ([][]string, error) {
 func (r *rebuild) learnMembers(ctx context.Context, contacts [][]string) error {
 	var errs []error
 	for _, urls := range contacts {
-		conn, err := r.transport.DialURLs(urls)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
 		once, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
-		resp, err := peerpb.NewPeerClient(conn).Members(once, &peerpb.MembersRequest{})
+		resp, err := askMembersAt(once, r.transport, urls)
 		cancel()
-		conn.Close()
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("%s: %w", strings.Join(urls, ","), err))
@@ -234,7 +220,7 @@ func (r *rebuild) learnMembers(ctx context.Context, contacts [][]string) error {
 			errs = append(errs, fmt.Errorf("%s is of cluster %s", strings.Join(urls, ","), identity.Hex(resp.ClusterId)))
 			continue
 		case slices.Contains(resp.Removed, r.id):
-			return r.dir.Removed(r.id)
+			return &RemovedError{ID: r.id, Reported: true, dir: r.dir}
 		}
 		r.peers = r.peers[:0]
 		for _, m := range resp.Members {

@@ -112,7 +112,7 @@ type Config struct {
 	Discovery Discovery
 	// ForceNewCluster removes all other members at the start, so that this member forms a cluster of its own.
 	ForceNewCluster bool
-	// ForceNewClusterOn has the effect of ForceNewCluster on the member with this name, if at least half of the machines in Join have no data.
+	// ForceNewClusterOn has the effect of ForceNewCluster on the member with this name, if at least half of the voters have no data.
 	ForceNewClusterOn string
 	// RebuildFromPeers lets a member whose database is missing or damaged copy the database of another member at the start.
 	RebuildFromPeers    bool

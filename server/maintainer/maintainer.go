@@ -34,7 +34,7 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
-// Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups and WantedVoters.
+// Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups, WantedVoters and Rival.
 type Member struct {
 	ID, ClusterID uint64
 	Config        *config.Config
@@ -66,6 +66,8 @@ type Member struct {
 	OpenBackups func(location string) (backup.Store, error)
 	// WantedVoters returns the wanted number of voters, if the platform determines it instead of the policy.
 	WantedVoters func() int
+	// Rival returns an error while there is another cluster beside this one.
+	Rival func() error
 
 	Observer Observer
 	Jobs     *Jobs

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -29,9 +30,8 @@ type Cluster struct {
 	mu          struct {
 		sync.RWMutex
 		members   map[uint64]Member
-		removed   map[uint64]bool
-		replaced  map[uint64]bool // the removed members that the cluster has removed by itself
-		version   string          // such as "3.7.0"; empty until the members have agreed on one
+		removed   map[uint64]string // the values in the bucket, which say who has removed each member
+		version   string            // such as "3.7.0"; empty until the members have agreed on one
 		downgrade Downgrade
 		wish      PlainLogWish
 	}
@@ -43,7 +43,7 @@ type Cluster struct {
 func New(clusterID uint64, maxLearners int) *Cluster {
 	c := &Cluster{id: clusterID, maxLearners: maxLearners}
 	c.mu.members = map[uint64]Member{}
-	c.mu.removed, c.mu.replaced = map[uint64]bool{}, map[uint64]bool{}
+	c.mu.removed = map[uint64]string{}
 	c.plain.Store(true)
 	return c
 }
@@ -54,7 +54,7 @@ type Scan func(bucket schema.Bucket, start, end []byte, fn func(k, v []byte) err
 
 // Load replaces the membership with the one in the database that scan reads.
 func (c *Cluster) Load(scan Scan) error {
-	members, removed, replaced := map[uint64]Member{}, map[uint64]bool{}, map[uint64]bool{}
+	members, removed := map[uint64]Member{}, map[uint64]string{}
 	err := scan(schema.Members, nil, nil, func(k, v []byte) error {
 		id, err := schema.ParseMemberKey(k)
 		if err != nil {
@@ -72,7 +72,7 @@ func (c *Cluster) Load(scan Scan) error {
 	}
 	err = scan(schema.MembersRemoved, nil, nil, func(k, v []byte) error {
 		id, err := schema.ParseMemberKey(k)
-		removed[id], replaced[id] = true, string(v) == schema.MemberReplaced
+		removed[id] = cmp.Or(string(v), schema.MemberRemoved)
 		return err
 	})
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *Cluster) Load(scan Scan) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.members, c.mu.removed, c.mu.replaced = members, removed, replaced
+	c.mu.members, c.mu.removed = members, removed
 	c.mu.version, c.mu.downgrade, c.mu.wish = version, downgrade, wish
 	c.notePlainLocked()
 	return nil
@@ -161,17 +161,22 @@ func (c *Cluster) Removed() []uint64 {
 }
 
 // IsRemoved reports whether the member with the given ID was removed from the cluster.
-func (c *Cluster) IsRemoved(id uint64) bool {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	return c.mu.removed[id]
-}
+func (c *Cluster) IsRemoved(id uint64) bool { return c.removal(id) != "" }
 
 // HasLeft reports whether an operator has removed the member with the given ID from the cluster.
 func (c *Cluster) HasLeft(id uint64) bool {
+	how := c.removal(id)
+	return how != "" && how != schema.MemberReplaced
+}
+
+// IsLeftBehind reports whether --force-new-cluster has removed the member with the given ID. Such a member was not removed from its own cluster,
+// which may still be running.
+func (c *Cluster) IsLeftBehind(id uint64) bool { return c.removal(id) == schema.MemberLeftBehind }
+
+func (c *Cluster) removal(id uint64) string {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.mu.removed[id] && !c.mu.replaced[id]
+	return c.mu.removed[id]
 }
 
 // IsLearner reports whether the member with the given ID is a learner.
@@ -228,7 +233,7 @@ func (c *Cluster) Check(change Change) error {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	id := change.Member.ID
-	if c.mu.removed[id] {
+	if c.mu.removed[id] != "" {
 		return ErrIDRemoved
 	}
 	current, exists := c.mu.members[id]
@@ -343,10 +348,13 @@ func (c *Cluster) Apply(batch Batch, change Change) {
 	case change.Type == raftpb.ConfChangeRemoveNode:
 		delete(c.mu.members, m.ID)
 		value := schema.MemberRemoved
-		if change.ByCluster {
+		switch {
+		case change.ByCluster:
 			value = schema.MemberReplaced
+		case change.Forced:
+			value = schema.MemberLeftBehind
 		}
-		c.mu.removed[m.ID], c.mu.replaced[m.ID] = true, change.ByCluster
+		c.mu.removed[m.ID] = value
 		batch.Delete(schema.Members, m.Key())
 		batch.Put(schema.MembersRemoved, m.Key(), []byte(value))
 		c.notePlainLocked()

@@ -65,6 +65,8 @@ type Change struct {
 	Promote bool
 	// ByCluster is set for the removal of a member that no operator has requested.
 	ByCluster bool
+	// Forced is set for a removal by --force-new-cluster, to which no majority has agreed.
+	Forced bool
 }
 
 // context is the JSON context of a configuration change.
@@ -72,13 +74,14 @@ type context struct {
 	Member
 	IsPromote bool `json:"isPromote,omitempty"`
 	ByCluster bool `json:"upkeepByCluster,omitempty"`
+	Forced    bool `json:"upkeepForced,omitempty"`
 }
 
 // ConfChange returns c in the form that raft replicates.
 func (c Change) ConfChange() *raftpb.ConfChange {
 	cc := &raftpb.ConfChange{Type: c.Type.Enum(), NodeId: &c.Member.ID}
-	if c.Type != raftpb.ConfChangeRemoveNode || c.ByCluster { // etcd expects no context for a removal, and ignores it
-		cc.Context, _ = json.Marshal(context{Member: c.Member, IsPromote: c.Promote, ByCluster: c.ByCluster})
+	if c.Type != raftpb.ConfChangeRemoveNode || c.ByCluster || c.Forced { // etcd expects no context for a removal, and ignores it
+		cc.Context, _ = json.Marshal(context{Member: c.Member, IsPromote: c.Promote, ByCluster: c.ByCluster, Forced: c.Forced})
 	}
 	return cc
 }
@@ -89,7 +92,7 @@ func ParseChange(cc *raftpb.ConfChange) (Change, error) {
 	var ctx context
 	err := json.Unmarshal(cc.GetContext(), &ctx)
 	if c.Type == raftpb.ConfChangeRemoveNode {
-		c.ByCluster = err == nil && ctx.ByCluster
+		c.ByCluster, c.Forced = err == nil && ctx.ByCluster, err == nil && ctx.Forced
 		return c, nil
 	}
 	if err != nil {

@@ -3,7 +3,9 @@
 // The data directory alone does not contain this information. The evidence comes from the other members:
 //
 //	lost_log.go    their state shows that this member's log has lost entries
-//	refusal.go     they reject this member's streams, because it was removed or belongs to another cluster
+//	refusal.go     they reject this member's streams, because it belongs to another cluster
+//	removal.go     a majority of them says that this member was removed
+//	lineage.go     they know which of several clusters with the same ID this one is
 //	duplicate.go   another process answers at this member's addresses, so one of the two runs on a copy of the directory
 //
 // For example, the directory of m2 is restored from last week's backup. When m2 starts, m1 opens a stream to it. The first message on this

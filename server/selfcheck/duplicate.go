@@ -29,6 +29,7 @@ func (c *Checker) FindDuplicate(ctx context.Context) {
 		if !found {
 			continue
 		}
+		own.PeerURLs = c.listedURLs(ctx, own.PeerURLs)
 		before := c.ownCalls.Load()
 		err := c.callItself(ctx, own.PeerURLs)
 		at := strings.Join(own.PeerURLs, ",")
@@ -46,6 +47,19 @@ func (c *Checker) FindDuplicate(ctx context.Context) {
 				zap.Strings("initial-advertise-peer-urls", c.PeerURLs), zap.Error(err))
 		}
 	}
+}
+
+// listedURLs returns this member's peer URLs according to the other members. They differ from the known ones if the second process has started
+// first, and has changed them.
+func (c *Checker) listedURLs(ctx context.Context, known []string) []string {
+	for _, peer := range c.Cluster.Members() {
+		for _, m := range c.askMembers(ctx, peer.ID).GetMembers() {
+			if m.ID == c.ID && !identity.Match(m.PeerURLs, known) {
+				return m.PeerURLs
+			}
+		}
+	}
+	return known
 }
 
 // callItself returns nil if a process answers as this member at one of the URLs. This may be the current process.

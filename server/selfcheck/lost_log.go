@@ -92,14 +92,14 @@ func (c *Checker) Recognize(known raftnode.Position) error {
 	if known == publishedByOthers && c.Restarted && reaches == (raftnode.Position{}) {
 		return nil // the log is empty because this member was stopped during its first state transfer
 	}
-	return c.stopLostLog(fmt.Sprintf("member %s has lost log entries that it had acknowledged: its log %s ends at index %d of term %d, but "+
+	return c.LoseLog(fmt.Sprintf("member %s has lost log entries that it had acknowledged: its log %s ends at index %d of term %d, but "+
 		"according to the other members it had reached at least index %d of term %d. The directory was emptied, or is an old copy",
 		identity.Hex(c.ID), c.Dir.WAL, reaches.Index, reaches.Term, known.Index, known.Term))
 }
 
-// stopLostLog stops a member whose log has lost acknowledged entries, and returns the error. With --rebuild-from-peers, the member fails
+// LoseLog stops a member whose log has lost acknowledged entries, and returns the error. With --rebuild-from-peers, the member fails
 // with ErrStartAgain instead, and the next start adds it to the cluster again.
-func (c *Checker) stopLostLog(reason string) error {
+func (c *Checker) LoseLog(reason string) error {
 	err := &LostLogError{Reason: reason}
 	c.lost.Do(func() {
 		c.Note(boot.Note{Reason: err.Reason, Readmit: c.ID, Cluster: c.ClusterID})

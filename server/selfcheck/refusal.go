@@ -22,28 +22,36 @@ import (
 type refusals struct {
 	mu struct {
 		sync.Mutex
-		reasons map[uint64]string // by member ID; nil before the first refusal
+		reasons map[uint64]error // by member ID; nil before the first refusal
 	}
 	removed atomic.Bool // this member stops, because it was removed from the cluster
 }
 
-// note records a rejection. It returns the IDs of all peers that have rejected a stream so far, sorted.
-func (r *refusals) note(peer uint64, reason string) []uint64 {
+func (r *refusals) note(peer uint64, reason error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.reasons == nil {
-		r.mu.reasons = map[uint64]string{}
+		r.mu.reasons = map[uint64]error{}
 	}
 	r.mu.reasons[peer] = reason
-	return slices.Sorted(maps.Keys(r.mu.reasons))
 }
 
-// Refused is called when a peer rejects this member's stream. It stops the member in two cases:
-//
-//   - The peer says that this member was removed from the cluster. If the member was down at that time, there is no other way to
-//     detect the removal.
-//   - The member has never been ready, and the voters that have not rejected it are too few for a quorum. The member then has the data or
-//     the addresses of another cluster, and would otherwise wait forever.
+// peers returns the sorted IDs of the peers whose last rejection had a matching reason. They may have accepted this member since then.
+func (r *refusals) peers(matches func(reason error) bool) []uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.mu.reasons)), func(id uint64) bool { return !matches(r.mu.reasons[id]) })
+}
+
+func saysRemoved(reason error) bool {
+	return errors.Is(reason, etcdpeer.ErrRemoved) || strings.Contains(reason.Error(), member.ErrIDRemoved.Error())
+}
+
+func saysOtherLineage(reason error) bool { return errors.Is(reason, transport.ErrOtherLineage) }
+
+// Refused is called when a peer rejects this member's stream. If the peer says that this member was removed, an inquiry begins; see
+// WatchRemoval. Otherwise, Refused stops the member if it has never been ready, and the voters that have not rejected it are too few for a
+// quorum. The member then has the data or the addresses of another cluster, and would wait forever.
 //
 // With --join, machines may exchange their addresses, also with those of another cluster. So it means nothing if another member answers at
 // the address of the peer.
@@ -51,20 +59,19 @@ func (c *Checker) Refused(peer uint64, err error) {
 	if c.Joins && errors.Is(err, transport.ErrMemberMismatch) {
 		return
 	}
-	refusing := c.refusals.note(peer, err.Error())
-	if errors.Is(err, etcdpeer.ErrRemoved) || strings.Contains(err.Error(), member.ErrIDRemoved.Error()) {
-		if c.log.reaches().Compare(publishedByOthers) < 0 {
-			// The log is empty, so this member has computed its ID from the flags. The cluster has removed this ID. Either an operator has
-			// removed the member, or the member had lost its log and was readmitted under a new ID. Treat both cases as a lost log.
-			_ = c.stopLostLog(fmt.Sprintf("member %s was removed from its cluster, and --data-dir %q was emptied (if you removed it on "+
-				"purpose, add it again with `etcdctl member add` and start it with --initial-cluster-state=existing)", identity.Hex(c.ID), c.Dir.Root))
-			return
-		}
-		c.refusals.removed.Store(true)
-		c.Removed()
+	c.refusals.note(peer, err)
+	isEmpty := c.log.reaches().Compare(publishedByOthers) < 0 && !c.HasData
+	switch {
+	case saysRemoved(err) && isEmpty:
+		// The log is empty, so this member has computed its ID from the flags. The cluster has removed this ID. Either an operator has
+		// removed the member, or the member had lost its log and was readmitted under a new ID. Treat both cases as a lost log.
+		_ = c.LoseLog(fmt.Sprintf("member %s was removed from its cluster, and --data-dir %q was emptied (if you removed it on "+
+			"purpose, add it again with `etcdctl member add` and start it with --initial-cluster-state=existing)", identity.Hex(c.ID), c.Dir.Root))
 		return
-	}
-	if c.refusals.removed.Load() {
+	case saysRemoved(err):
+		c.SuspectRemoval()
+		return
+	case c.refusals.removed.Load():
 		return
 	}
 	c.Logger.Warn("a peer refuses this member", zap.String("peer", identity.Hex(peer)), zap.Strings("peer-urls", c.peerURLsOf(peer)),
@@ -72,19 +79,19 @@ func (c *Checker) Refused(peer uint64, err error) {
 	if c.IsReady() {
 		return
 	}
-	voters := c.voterIDs()
+	voters, refusing := c.voterIDs(), c.refusals.peers(func(error) bool { return true })
 	left := 0
 	for _, id := range voters {
-		if !slices.Contains(refusing, id) {
+		if !slices.Contains(refusing, id) || c.isActive(id) {
 			left++
 		}
 	}
-	if len(voters) == 0 || left > len(voters)/2 || !c.stillRefused(refusing) {
+	if len(voters) == 0 || left > len(voters)/2 {
 		return
 	}
 	stranger := c.strangerError(peer, err)
 	if c.Joins {
-		if c.log.reaches().Compare(publishedByOthers) >= 0 {
+		if !isEmpty {
 			return // the addresses now belong to another cluster, and this member looks for its own one
 		}
 		// This member has founded a cluster, but the others have then founded another one without it. Its log never had a leader.
@@ -94,16 +101,14 @@ func (c *Checker) Refused(peer uint64, err error) {
 	c.Fail(stranger)
 }
 
-// stillRefused reports whether all of the peers still reject this member. If a peer has an open stream, it has accepted this member after
-// the rejection.
-func (c *Checker) stillRefused(peers []uint64) bool {
-	return !slices.ContainsFunc(peers, func(id uint64) bool { return !c.Transport.ActiveSince(id).IsZero() })
-}
-
 // strangerError returns the error for a member that the cluster rejects. It explains the likely cause: wrong flags if the member is new,
 // and otherwise the data directory of another cluster.
 func (c *Checker) strangerError(peer uint64, err error) error {
 	at := strings.Join(c.peerURLsOf(peer), ",")
+	if saysOtherLineage(err) {
+		return fmt.Errorf("peer %s at %s refuses this member: %w. If the cluster of that peer is the right one, move --data-dir %q away, and add "+
+			"this member to it again. Otherwise, stop the members of that cluster", identity.Hex(peer), at, err, c.Dir.Root)
+	}
 	if !c.Restarted {
 		return fmt.Errorf("peer %s at %s refuses this new member: %w; --initial-cluster and --initial-cluster-token must "+
 			"be the same on all members of a new cluster, and --initial-cluster-state=existing is for joining one that "+

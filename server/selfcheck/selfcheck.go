@@ -22,6 +22,8 @@ var ErrStartAgain = errors.New("the member must start again, to copy the state o
 type Config struct {
 	ID, ClusterID    uint64 // from the data directory or the flags
 	Dir              boot.Dir
+	KnownLineage     uint64            // from the data directory; may be 0
+	HasData          bool              // the store is not empty at the start
 	Restarted        bool              // the log existed before this start
 	LogEnd           raftnode.Position // the end of the log at the start
 	RebuildFromPeers bool              // --rebuild-from-peers: a member that has lost its log rejoins as a new member
@@ -48,17 +50,23 @@ type Checker struct {
 	Transport *transport.Transport
 
 	log      ownLog
-	lost     sync.Once // runs stopLostLog
+	lost     sync.Once // runs LoseLog
 	moved    sync.Once // runs adviseUpdate
 	refusals refusals
 	// ownCalls counts the calls that this process has received from its own member ID. Only FindDuplicate makes such calls. If a call does
 	// not increase this number, another process has answered it.
 	ownCalls atomic.Int64
+
+	suspected chan struct{} // has capacity 1; see SuspectRemoval
+	left      atomic.Bool   // see HasLeft
+	lineage   atomic.Uint64
+	sighted   atomic.Pointer[sighting] // the last call from another lineage
 }
 
 // New returns a Checker without a transport.
 func New(c Config) *Checker {
-	checker := &Checker{Config: c}
+	checker := &Checker{Config: c, suspected: make(chan struct{}, 1)}
+	checker.lineage.Store(c.KnownLineage)
 	checker.log.raise(c.LogEnd)
 	return checker
 }
@@ -79,10 +87,17 @@ func (c *Checker) adviseUpdate() {
 		zap.Strings("initial-advertise-peer-urls", c.PeerURLs))
 }
 
+// isActive reports whether a peer accepts this member's streams at the moment.
+func (c *Checker) isActive(peer uint64) bool { return !c.Transport.ActiveSince(peer).IsZero() }
+
 // Admit returns an error for streams of members that were removed.
 func (c *Checker) Admit(from uint64) error {
 	if from == c.ID {
 		c.ownCalls.Add(1)
+	}
+	if c.Cluster.IsLeftBehind(from) { // it may send no lineage, and must not believe that its own cluster has removed it
+		c.OtherLineage(from)
+		return transport.ErrOtherLineage
 	}
 	if c.Cluster.IsRemoved(from) {
 		return member.ErrIDRemoved

@@ -39,6 +39,7 @@ type Service struct {
 	Backups             *backups.Worker
 	Restorer            *restore.Restorer
 	PlainLog            PlainLog
+	Rival               func() error // returns an error while there is another cluster beside this one; may be nil
 	LimitCalls
 	Stopping <-chan struct{} // closed when this member stops
 }

@@ -35,8 +35,8 @@ func joiningMutations() []mutation {
 	}, {
 		what:    "joining: --force-new-cluster-on removes the other members at every start",
 		file:    "server/boot/lost_majority.go",
-		old:     "if !c.hasLeader && c.empty > 0 && 2*c.empty >= c.machines {",
-		mutated: "if c.machines > 0 {",
+		old:     "lost = c.runs == \"\" && c.lost > 0 && 2*c.lost >= c.voters;",
+		mutated: "lost = true;",
 		tests:   []suite{{"tests/cluster", "TestForcedOnlyAfterLoss"}},
 	}, {
 		what:    "joining: a voter is removed although another one has just lost power",

@@ -41,7 +41,7 @@ func mutations() []mutation {
 		modelMutations(),
 		serviceMutations(),
 		membershipMutations(),
-		joiningMutations(),
+		joiningMutations(), lineageMutations(),
 	)
 }
 
@@ -199,7 +199,7 @@ func logMutations() []mutation {
 	}, {
 		what:    "membership: a removed member is not notified",
 		file:    "raftnode/transport/service.go",
-		old:     "	if err := s.admit(from); err != nil {\n		return err\n	}\n",
+		old:     "	if err := s.transport.admit(from); err != nil {\n		return err\n	}\n",
 		mutated: "",
 		tests:   []suite{{"raftnode/transport", "TestRemovedWhileConnected"}, {"tests/simulation", ".*"}},
 	}}

@@ -1,8 +1,9 @@
 // Package year simulates the life of machines that were started with --join, in virtual time.
 //
 // Three machines found a cluster, and two more join it. While a client writes, the test plays episodes in a random order: machines crash and
-// return, lose their disks, get other addresses, leave, and are replaced. Each episode is a row of the tables in docs/members.md. In half of
-// them, another machine crashes at a random moment. Nobody repairs the cluster, except where the manual says so.
+// return, lose their disks, get other addresses, leave, and are replaced. Clones and a second cluster appear on the same network, and the flags for
+// forcing a new cluster are forgotten. docs/members.md describes what happens in each episode. In half of them,
+// another machine crashes at a random moment. Nobody repairs the cluster, except where the manual says so.
 //
 // The test checks the following:
 //

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server"
-	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -31,6 +30,9 @@ var episodes = []episode{
 	{"the wanted size changes", (*life).resize},
 	{"all machines restart with other addresses", (*life).powerFails},
 	{"a majority is lost for good", (*life).majorityLost},
+	{"another cluster gets the address of a lost machine", (*life).secondCluster},
+	{"a clone runs beside its original", (*life).cloneRuns},
+	{"the flags for forcing are forgotten", (*life).flagsAreForgotten},
 }
 
 // returns lets a machine crash, changes it, and starts it again.
@@ -114,12 +116,14 @@ func (l *life) majorityLost() {
 	}
 	time.Sleep(l.upTo(2 * time.Minute))
 	l.crash(survivor)
-	forced := true
-	survivor.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = forced })
-	l.note("--force-new-cluster")
+	l.setForced(survivor, false) // a flag that has stayed works again only after a start without it
+	l.start(survivor)
+	l.await(survivor.Name+" runs", survivor.Running)
+	l.crash(survivor)
+	l.setForced(survivor, true)
+	l.note("--force-new-cluster, which is never removed")
 	l.start(survivor)
 	l.await(survivor.Name+" serves clients", func() bool { return serves(survivor) })
-	forced = false
 	for _, m := range others {
 		if l.down[m] {
 			l.start(m)
@@ -159,6 +163,7 @@ func (l *life) useOldDisk(m *cluster.Member) {
 	m.Wipe()
 	l.must(os.CopyFS(m.DataDir(), os.DirFS(l.copies[m])))
 	l.dropCopy(m)
+	l.setForced(m, false) // the copy may be from before the flag and from another address, and the start would then be refused
 }
 
 func (l *life) dropCopy(m *cluster.Member) {
@@ -168,12 +173,15 @@ func (l *life) dropCopy(m *cluster.Member) {
 
 // move gives a stopped machine an address that no machine has at the moment.
 func (l *life) move(m *cluster.Member) {
+	m.Host = l.freeHost()
+	l.publish()
+}
+
+func (l *life) freeHost() string {
 	for {
 		host := fmt.Sprint("127.0.1.", 1+l.rng.IntN(addresses))
-		if !slices.ContainsFunc(l.machines, func(other *cluster.Member) bool { return other.Host == host }) {
-			m.Host = host
-			l.publish()
-			return
+		if !l.taken[host] && !slices.ContainsFunc(l.machines, func(other *cluster.Member) bool { return other.Host == host }) {
+			return host
 		}
 	}
 }

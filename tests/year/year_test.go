@@ -59,6 +59,7 @@ type life struct {
 	machines  []*cluster.Member
 	down      map[*cluster.Member]bool
 	copies    map[*cluster.Member]string // an old copy of the data directory
+	taken     map[string]bool            // the addresses of machines that do not belong to the cluster
 	voters    int                        // the wanted number
 	lostAfter time.Duration              // until a voter is replaced
 	skipped   time.Duration              // by which the clocks of the machines are ahead
@@ -68,7 +69,7 @@ type life struct {
 func live(t *testing.T, seed uint64) {
 	l := &life{
 		t: t, rng: rand.New(rand.NewPCG(seed, 0)), list: filepath.Join(t.TempDir(), "machines"), voters: founders, lostAfter: 10 * time.Minute,
-		down: map[*cluster.Member]bool{}, copies: map[*cluster.Member]string{},
+		down: map[*cluster.Member]bool{}, copies: map[*cluster.Member]string{}, taken: map[string]bool{},
 	}
 	defer func() {
 		if t.Failed() {

@@ -21,15 +21,22 @@ type Answer struct {
 	Err   error  // the reason if there is no answer; the other fields are then empty
 	Run   string // random ID of the process that has answered
 
+	// Caller means that the address is not in the list, but that a member has called this machine from there.
+	Caller bool
+	// Stranger means that the answer is missing because the machine has another secret, or takes no questions.
+	Stranger bool
+	List     []string // its --join
+
 	// These fields describe a machine without data.
 	Founder  Founder
-	List     []string
 	Founders int
 
 	// These fields describe a member of a cluster.
 	Cluster   uint64
+	Lineage   uint64 // 0 if it is unknown
 	HasLeader bool
-	Founded   Set // the set with which the cluster was founded, if the asking machine belongs to it and has not started yet
+	HidesList bool // the member runs a release that does not send its list
+	Founded   Set  // the set with which the cluster was founded, if the asking machine belongs to it and has not started yet
 }
 
 // Action is what a machine without data does next.
@@ -55,11 +62,21 @@ type Decision struct {
 
 // Decide returns what this machine does next, after it has asked every address.
 func (s Self) Decide(answers []Answer) Decision {
+	answers, doubts := s.screenCallers(answers)
+	// If members have the same list as this machine, it was told to join their cluster. Another one has only got an address in the list.
+	isMeant := func(cluster uint64) bool {
+		return slices.ContainsFunc(answers, func(a Answer) bool { return a.Cluster == cluster && slices.Equal(a.List, s.List) })
+	}
+	anyIsMeant := slices.ContainsFunc(answers, func(a Answer) bool { return a.Cluster != 0 && isMeant(a.Cluster) })
 	running := map[uint64][]string{} // entries of clusters with a leader
+	lineages := map[uint64]bool{}    // of these
 	var founded, foundedRunning Set
 	for _, a := range answers {
-		if a.Cluster == 0 {
+		if a.Cluster == 0 || anyIsMeant && !isMeant(a.Cluster) {
 			continue
+		}
+		if a.HasLeader && a.Lineage != 0 {
+			lineages[a.Lineage] = true
 		}
 		if a.HasLeader {
 			running[a.Cluster] = append(running[a.Cluster], a.Entry)
@@ -75,6 +92,9 @@ func (s Self) Decide(answers []Answer) Decision {
 	case len(running) > 1:
 		return Decision{Problems: []string{"the list contains members of different clusters: " + describeClusters(running) +
 			". Remove the members of all but one from --join"}}
+	case len(lineages) > 1:
+		return Decision{Problems: []string{"the list contains members of two clusters with the same ID: " + describeClusters(running) +
+			". Stop the members of one of them; `upkeepctl maintenance status` names them"}}
 	case foundedRunning != nil:
 		return Decision{Action: Follow, Set: foundedRunning}
 	case len(running) == 1:
@@ -84,7 +104,26 @@ func (s Self) Decide(answers []Answer) Decision {
 	case founded != nil:
 		return Decision{Action: Follow, Set: founded}
 	}
-	return s.decideFounding(answers)
+	return s.decideFounding(answers, doubts)
+}
+
+// screenCallers removes the answers of callers whose cluster this machine was not told to join. A member calls the address of a lost machine for
+// some time, whoever has this address by then. So a caller counts only if it has the same list and the same secret.
+//
+// It is uncertain what the operator means if the caller's list is unknown, or contains all machines of this one's. This machine then neither joins
+// the caller nor founds a cluster, and doubts contains the reasons.
+func (s Self) screenCallers(answers []Answer) (kept []Answer, doubts []string) {
+	for _, a := range answers {
+		switch {
+		case !a.Caller, a.Err != nil && !a.Stranger, a.Cluster != 0 && slices.Equal(a.List, s.List):
+			kept = append(kept, a)
+		case a.Cluster == 0:
+		case a.HidesList || !slices.ContainsFunc(s.List, func(machine string) bool { return !slices.Contains(a.List, machine) }):
+			doubts = append(doubts, fmt.Sprintf("%s, a member of cluster %s, expects a member at the address of this machine. To join that cluster, "+
+				"add %[1]s to --join. To found another one, give it a --join-token-file of its own", a.Entry, strconv.FormatUint(a.Cluster, 16)))
+		}
+	}
+	return kept, doubts
 }
 
 func describeClusters(running map[uint64][]string) string {
@@ -96,9 +135,9 @@ func describeClusters(running map[uint64][]string) string {
 	return strings.Join(texts, ", ")
 }
 
-// decideFounding checks whether the machines can found a cluster now. None of them belongs to a cluster with a leader.
-func (s Self) decideFounding(answers []Answer) Decision {
-	var d Decision
+// decideFounding checks whether the machines can found a cluster now. There is no cluster that this machine can join.
+func (s Self) decideFounding(answers []Answer, doubts []string) Decision {
+	d := Decision{Problems: doubts}
 	problem := func(format string, args ...any) { d.Problems = append(d.Problems, fmt.Sprintf(format, args...)) }
 	var founders []Founder
 	entryOf := map[string]string{} // by process
@@ -108,6 +147,9 @@ func (s Self) decideFounding(answers []Answer) Decision {
 		switch {
 		case a.Err != nil:
 			d.Missing = append(d.Missing, a.Entry)
+			continue
+		case a.HasLeader:
+			problem("%s belongs to cluster %s, which has another list: remove it from --join", a.Entry, strconv.FormatUint(a.Cluster, 16))
 			continue
 		case a.Cluster != 0:
 			problem("%s has the data of cluster %s, which has no majority. Start the other members of this cluster with their data. If this data is "+

@@ -21,6 +21,12 @@ func TestDecide(t *testing.T) {
 	}
 	silent := Answer{Entry: "m2:2380", Err: errors.New("refused")}
 	change := func(a Answer, change func(*Answer)) Answer { change(&a); return a }
+	called := func(how func(*Answer)) []Answer { // a member calls one of three machines without data
+		return []Answer{fresh("0"), fresh("1"), fresh("2"), change(member("9", 7, true), func(a *Answer) { a.Caller = true; how(a) })}
+	}
+	meant := func(leader bool) Answer {
+		return change(member("1", 7, leader), func(a *Answer) { a.List, a.Lineage = list, 1 })
+	}
 	founded := Set{{ID: "d0"}, {ID: "d1"}, {ID: "d2"}}
 	for name, test := range map[string]struct {
 		answers []Answer
@@ -28,13 +34,25 @@ func TestDecide(t *testing.T) {
 		action  Action
 		problem string // part of the problems or of the missing entries
 	}{
-		"all have no data":         {answers: []Answer{fresh("0"), fresh("1"), fresh("2")}, action: Found},
-		"one is missing":           {answers: []Answer{fresh("0"), fresh("1"), silent}, problem: "m2:2380"},
-		"one is a member":          {answers: []Answer{fresh("0"), member("1", 7, true), silent}, action: Join},
-		"one has data, no leader":  {answers: []Answer{fresh("0"), member("1", 7, false), fresh("2")}, problem: "--force-new-cluster"},
-		"members of two clusters":  {answers: []Answer{fresh("0"), member("1", 7, true), member("2", 0xab, true)}, problem: "m1:2380 in cluster 7, m2:2380 in cluster ab"},
-		"the others have founded":  {answers: []Answer{fresh("0"), change(member("1", 7, false), func(a *Answer) { a.Founded = founded }), silent}, action: Follow},
-		"founded, and another one": {answers: []Answer{fresh("0"), change(member("1", 7, false), func(a *Answer) { a.Founded = founded }), member("2", 8, true)}, action: Join},
+		"all have no data":              {answers: []Answer{fresh("0"), fresh("1"), fresh("2")}, action: Found},
+		"one is missing":                {answers: []Answer{fresh("0"), fresh("1"), silent}, problem: "m2:2380"},
+		"one is a member":               {answers: []Answer{fresh("0"), member("1", 7, true), silent}, action: Join},
+		"one has data, no leader":       {answers: []Answer{fresh("0"), member("1", 7, false), fresh("2")}, problem: "--force-new-cluster"},
+		"members of two clusters":       {answers: []Answer{fresh("0"), member("1", 7, true), member("2", 0xab, true)}, problem: "m1:2380 in cluster 7, m2:2380 in cluster ab"},
+		"the others have founded":       {answers: []Answer{fresh("0"), change(member("1", 7, false), func(a *Answer) { a.Founded = founded }), silent}, action: Follow},
+		"founded, and another one":      {answers: []Answer{fresh("0"), change(member("1", 7, false), func(a *Answer) { a.Founded = founded }), member("2", 8, true)}, action: Join},
+		"a caller has the same list":    {answers: called(func(a *Answer) { a.List = list }), action: Join},
+		"a caller has another list":     {answers: called(func(a *Answer) { a.List = []string{"m0:2380", "x:2380"} }), action: Found},
+		"a caller has no list":          {answers: called(func(*Answer) {}), action: Found},
+		"a caller has another secret":   {answers: called(func(a *Answer) { *a = Answer{Caller: true, Err: silent.Err, Stranger: true} }), action: Found},
+		"a caller does not answer":      {answers: called(func(a *Answer) { *a = Answer{Entry: "x", Caller: true, Err: silent.Err} }), problem: "x"},
+		"a caller has a longer list":    {answers: called(func(a *Answer) { a.List = append(list[:3:3], "m9:2380") }), problem: "add m9:2380 to --join"},
+		"a caller of an older release":  {answers: called(func(a *Answer) { a.HidesList = true }), problem: "add m9:2380 to --join"},
+		"a stranger beside its cluster": {answers: []Answer{fresh("0"), meant(true), member("2", 8, true)}, action: Join},
+		"only a stranger has a leader":  {answers: []Answer{fresh("0"), meant(false), member("2", 8, true)}, problem: "m2:2380 belongs to cluster 8"},
+		"two lineages": {
+			answers: []Answer{fresh("0"), meant(true), change(member("2", 7, true), func(a *Answer) { a.Lineage = 2 })}, problem: "two clusters with the same ID",
+		},
 		"lists differ": {
 			answers: []Answer{fresh("0"), fresh("1"), change(fresh("2"), func(a *Answer) { a.List = list[1:] })},
 			problem: "m2:2380 has another list: --join m1:2380,m2:2380 there, and --join m0:2380,m1:2380,m2:2380 here",

@@ -25,7 +25,8 @@
 // the lost disk. So once S can be founded, T can not.
 //
 // If the members of a cluster are no longer in the list, the machines in the list must not found another one. Package boot prevents this: members
-// call the machines at which they expect other members, and a machine that was called asks them, too.
+// call the machines at which they expect other members, and a machine that was called asks them, too. It joins them if they have
+// the same list, and so never joins a cluster that only knew the previous owner of its address.
 //
 // This requires that all machines have the same list. If an operator starts some of them with a shorter list at the very moment of the founding,
 // a machine may found a cluster alone. It never finds a majority, so it acknowledges nothing, and package selfcheck lets it join the others.

@@ -22,10 +22,12 @@ import (
 // ErrForeign means that the other side does not know these questions.
 var ErrForeign = errors.New("this machine runs etcd, or a release of Upkeep without --join")
 
+// ErrOtherSecret means that the two machines do not have the same secret.
+var ErrOtherSecret = errors.New("the secret is wrong or missing: start all machines with the same --join-token-file")
+
 var (
-	errUnproven = status.Error(codes.PermissionDenied, "the secret is wrong or missing: start all machines with the same --join-token-file")
+	errUnproven = status.Error(codes.PermissionDenied, ErrOtherSecret.Error())
 	errNameless = errors.New("the other machine does not say what it is")
-	errNoProof  = errors.New("the other machine does not know the secret: start all machines with the same --join-token-file")
 )
 
 // Asker asks other machines.
@@ -52,7 +54,9 @@ func (a Asker) Ask(ctx context.Context, to string, q *peerpb.JoiningQuestion) (*
 	switch status.Code(err) {
 	case codes.Unimplemented:
 		return nil, ErrForeign
-	case codes.Unavailable, codes.PermissionDenied, codes.DeadlineExceeded:
+	case codes.PermissionDenied:
+		return nil, ErrOtherSecret
+	case codes.Unavailable, codes.DeadlineExceeded:
 		return nil, errors.New(shorten(status.Convert(err).Message()))
 	}
 	return answer, err
@@ -91,7 +95,7 @@ func (a Asker) exchange(ctx context.Context, conn grpc.ClientConnInterface, q *p
 		return nil, err
 	}
 	if !a.Secret.accepts(m.Proof, calledSide, begin.Challenge, own, m.Content) {
-		return nil, errNoProof
+		return nil, ErrOtherSecret
 	}
 	answer := &peerpb.JoiningAnswer{}
 	if err := answer.UnmarshalVT(m.Content); err != nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/founding"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
@@ -35,15 +36,20 @@ type MemberConfig struct {
 	Transport     *transport.Transport
 	Logger        *zap.Logger
 
+	Lineage   func() uint64
 	HasLeader func() bool
-	IsLeader  func() bool
-	IsReady   func() bool
+	// HasMajority reports whether a majority of the voters answers now.
+	HasMajority func(context.Context) bool
+	// WantsVoters reports whether the policy lets the cluster change its members by itself.
+	WantsVoters func() bool
+	IsLeader    func() bool
+	IsReady     func() bool
 	// Add adds a learner with the given peer URLs. If a member that does not run has these URLs, Add removes it first.
 	Add func(ctx context.Context, peerURLs []string) error
 	// Move changes the URLs of this member in the member list.
 	Move func(ctx context.Context, peerURLs, clientURLs []string) error
-	// Removed stops this member because the others have removed it from the cluster. It does not block.
-	Removed func()
+	// SuspectRemoval is called when a member says that this one was removed from the cluster. It does not block.
+	SuspectRemoval func()
 }
 
 // Member answers the questions of other machines for a member of a cluster. It also keeps the addresses of the members up to date.
@@ -57,8 +63,8 @@ type Member struct {
 		sync.Mutex
 		peerURLs []string // at which others reach this member, as far as it knows
 		// claimed contains the URLs that each other member has named in its last question. Without a majority, the member list cannot have them.
-		claimed map[uint64][]string
-		rival   error // see Rival
+		claimed           map[uint64][]string
+		rival, competitor error // see Rival and Competitor
 	}
 }
 
@@ -75,19 +81,36 @@ func (m *Member) Service() *Service {
 }
 
 func (m *Member) describe() *peerpb.JoiningMachine {
+	list, _ := m.Settings.Machines() // none if the list cannot be read
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return &peerpb.JoiningMachine{
-		Run: m.run, Name: m.Settings.Name, PeerUrls: m.mu.peerURLs, ClusterId: m.ClusterID, MemberId: m.ID, HasLeader: m.HasLeader(),
+		Run: m.run, Name: m.Settings.Name, PeerUrls: m.mu.peerURLs, ClusterId: m.ClusterID, Lineage: m.Lineage(), MemberId: m.ID,
+		HasLeader: m.HasLeader(), List: list, Thorough: true,
 	}
+}
+
+// isFellow reports whether an answer comes from this member's own cluster.
+func (m *Member) isFellow(a *peerpb.JoiningAnswer) bool { return IsFrom(a, m.ClusterID, m.Lineage()) }
+
+// IsFrom reports whether an answer comes from a member of the given cluster and lineage.
+func IsFrom(a *peerpb.JoiningAnswer, cluster, of uint64) bool {
+	return a.From.ClusterId == cluster && lineage.Match(a.From.Lineage, of) && a.Refusal != transport.ErrOtherLineage.Error()
 }
 
 func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuestion) *peerpb.JoiningAnswer {
 	a := &peerpb.JoiningAnswer{From: m.describe()}
+	if q.Verify && a.From.HasLeader {
+		verifying, cancel := context.WithTimeout(ctx, verifyTimeout)
+		a.From.HasLeader = m.HasMajority(verifying)
+		cancel()
+	}
 	from := q.From
 	switch {
+	case from.ClusterId == m.ClusterID && (!lineage.Match(from.Lineage, a.From.Lineage) || m.Cluster.IsLeftBehind(from.MemberId)):
+		a.Refusal = transport.ErrOtherLineage.Error()
 	case from.ClusterId == m.ClusterID && m.Cluster.IsRemoved(from.MemberId):
-		a.Refusal = member.ErrIDRemoved.Error()
+		a.Refusal, a.Left = member.ErrIDRemoved.Error(), m.Cluster.HasLeft(from.MemberId)
 	case from.ClusterId == m.ClusterID && from.MemberId != m.ID:
 		m.Transport.Hint(from.MemberId, from.PeerUrls)
 		a.Members = m.introduce(from)
@@ -148,9 +171,15 @@ func (m *Member) awaits(disk string) bool {
 	return false
 }
 
+var errNoConsent = errors.New("this cluster was not started with --join, and admits no machines by itself: add the machine with `upkeepctl member " +
+	"add` and start it without --join, or let the cluster admit machines with `upkeepctl maintenance policy set --voters`")
+
 // admit adds a machine without data to the cluster. It first asks this machine back at its own address: otherwise, a firewall could keep
 // the other members from reaching it, or two machines could get the same ID.
 func (m *Member) admit(ctx context.Context, from *peerpb.JoiningMachine, a *peerpb.JoiningAnswer) error {
+	if !m.Settings.Joins() && !m.WantsVoters() {
+		return errNoConsent
+	}
 	if !a.From.HasLeader {
 		return fmt.Errorf("the cluster has no leader")
 	}
@@ -191,6 +220,8 @@ func protos(members []member.Member) (out []*pb.Member) {
 const (
 	// reachTimeout is how long to wait for the answer to a question.
 	reachTimeout = 2 * time.Second
+	// verifyTimeout is how long to wait for a majority before such an answer.
+	verifyTimeout = reachTimeout * 3 / 4
 	// While a member cannot be reached, the others are asked at intervals that grow from searchInterval to checkInterval.
 	searchInterval = time.Second
 	checkInterval  = 10 * time.Second
@@ -295,33 +326,33 @@ func (m *Member) setPeerURLs(urls []string) bool {
 // isSelf reports whether this process answers at one of the URLs.
 func (m *Member) isSelf(ctx context.Context, urls []string) bool {
 	return slices.ContainsFunc(urls, func(u string) bool {
-		a := m.ask(ctx, u)
+		a := m.ask(ctx, u, false)
 		return a != nil && a.From.Run == m.run
 	})
 }
 
 // ask returns nil if there is no answer.
-func (m *Member) ask(ctx context.Context, to string) *peerpb.JoiningAnswer {
+func (m *Member) ask(ctx context.Context, to string, verify bool) *peerpb.JoiningAnswer {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	a, err := m.asker.Ask(ctx, to, &peerpb.JoiningQuestion{From: m.describe()})
+	a, err := m.asker.Ask(ctx, to, &peerpb.JoiningQuestion{From: m.describe(), Verify: verify})
 	if err != nil {
 		return nil
 	}
-	if a.From.ClusterId == m.ClusterID && a.Refusal == member.ErrIDRemoved.Error() {
+	if !verify && m.isFellow(a) && a.Refusal == member.ErrIDRemoved.Error() {
 		// The members that this one knows may have been replaced, so that nobody else tells it.
-		m.Removed()
+		m.SuspectRemoval()
 	}
 	return a
 }
 
 // askAll asks the URLs that are not in answers yet, all at the same time, and adds the results.
-func (m *Member) askAll(ctx context.Context, urls []string, answers map[string]*peerpb.JoiningAnswer) {
+func (m *Member) askAll(ctx context.Context, urls []string, verify bool, answers map[string]*peerpb.JoiningAnswer) {
 	urls = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(urls))), func(u string) bool { _, asked := answers[u]; return asked })
 	results := make([]*peerpb.JoiningAnswer, len(urls))
 	var asking sync.WaitGroup
 	for i, u := range urls {
-		asking.Go(func() { results[i] = m.ask(ctx, u) })
+		asking.Go(func() { results[i] = m.ask(ctx, u, verify) })
 	}
 	asking.Wait()
 	for i, u := range urls {
@@ -329,9 +360,8 @@ func (m *Member) askAll(ctx context.Context, urls []string, answers map[string]*
 	}
 }
 
-// search asks all known addresses who answers there, and then the addresses that these members know. It tells the transport where the other
-// members are, and returns the URL at which this member reaches itself, or nil if it finds none.
-func (m *Member) search(ctx context.Context, listed []string) (own []string) {
+// askEverybody asks all known addresses who answers there, and then the addresses that these members know. It returns the answers by URL.
+func (m *Member) askEverybody(ctx context.Context, verify bool) map[string]*peerpb.JoiningAnswer {
 	var urls []string
 	if machines, err := m.Settings.Machines(); err == nil {
 		for _, machine := range machines {
@@ -344,7 +374,7 @@ func (m *Member) search(ctx context.Context, listed []string) (own []string) {
 		}
 	}
 	answers := map[string]*peerpb.JoiningAnswer{}
-	m.askAll(ctx, urls, answers)
+	m.askAll(ctx, urls, verify, answers)
 	urls = nil
 	for _, a := range answers {
 		for _, one := range a.GetMembers() {
@@ -353,14 +383,20 @@ func (m *Member) search(ctx context.Context, listed []string) (own []string) {
 			}
 		}
 	}
-	m.askAll(ctx, urls, answers)
+	m.askAll(ctx, urls, verify, answers)
+	return answers
+}
+
+// search tells the transport where the other members are. It returns the URL at which this member reaches itself, or nil if it finds none.
+func (m *Member) search(ctx context.Context, listed []string) (own []string) {
+	answers := m.askEverybody(ctx, false)
 	host := ""
 	for _, u := range slices.Sorted(maps.Keys(answers)) {
 		switch a := answers[u]; {
 		case a == nil:
 		case a.From.Run == m.run:
 			own = []string{u}
-		case a.From.ClusterId == m.ClusterID:
+		case m.isFellow(a):
 			m.Transport.Hint(a.From.MemberId, []string{u})
 			host = a.YourHost
 		}

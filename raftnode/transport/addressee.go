@@ -1,0 +1,158 @@
+package transport
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+)
+
+// An address does not show who answers there: the address of a lost member is soon given to another machine. So every call names the member that
+// it is meant for, and all others refuse it. Interceptors do both, so that no method can forget it.
+//
+// Members of etcd and of Upkeep 0.3.0 name and check the receiver only when they open a stream for raft. Their other calls are accepted. In the
+// other direction, no call is sent to an address at which the last stream has reached somebody else.
+
+// ErrMemberMismatch refuses a call that was meant for another member of the same cluster: the sender has an outdated address of that member.
+var ErrMemberMismatch = status.Error(codes.FailedPrecondition, "etcdserver: member ID mismatch")
+
+// ErrOtherLineage refuses a call from a cluster that has the same ID as this one, but another history; see Config.Lineage.
+var ErrOtherLineage = status.Error(codes.FailedPrecondition, "transport: there are two clusters with this ID, because one of them was made with "+
+	"--force-new-cluster, from a snapshot, or from copied disks")
+
+// errClusterMismatch has the text that etcd uses.
+var errClusterMismatch = status.Error(codes.FailedPrecondition, "etcdserver: cluster ID mismatch")
+
+var errStranger = status.Error(codes.Unavailable, "transport: another member answers at the address of this peer")
+
+// isElsewhere reports whether a call was refused because it reached the wrong member or cluster.
+func isElsewhere(err error) bool {
+	switch status.Convert(err).Message() {
+	case status.Convert(errClusterMismatch).Message(), status.Convert(ErrMemberMismatch).Message(), status.Convert(ErrOtherLineage).Message():
+		return true
+	}
+	return false
+}
+
+// envelope says from whom a call comes, and for whom it is meant. A zero means that the caller does not know the value, and matches every
+// receiver. For example, a machine that joins knows only an address.
+type envelope struct{ cluster, lineage, from, to uint64 }
+
+// The metadata keys for the fields of an envelope. The values are hexadecimal.
+const (
+	clusterKey = "upkeep-cluster"
+	lineageKey = "upkeep-lineage"
+	fromKey    = "upkeep-from"
+	toKey      = "upkeep-to"
+)
+
+func (t *Transport) lineage() uint64 {
+	if t.config.Lineage == nil {
+		return 0
+	}
+	return t.config.Lineage()
+}
+
+// addressing returns the options that add an envelope to each call. If to is 0, the calls are meant for any member of this cluster.
+func (t *Transport) addressing(to uint64) []grpc.DialOption {
+	address := func(ctx context.Context, method string) context.Context {
+		if strings.HasPrefix(method, "/"+peerpb.Joining_ServiceDesc.ServiceName+"/") {
+			return ctx // it asks who is at an address, so it is meant for anybody
+		}
+		return metadata.AppendToOutgoingContext(ctx, clusterKey, identity.Hex(t.config.ClusterID), lineageKey, identity.Hex(t.lineage()),
+			fromKey, identity.Hex(t.config.ID), toKey, identity.Hex(to))
+	}
+	return []grpc.DialOption{
+		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, next grpc.UnaryInvoker,
+			options ...grpc.CallOption,
+		) error {
+			return next(address(ctx, method), method, req, reply, cc, options...)
+		}),
+		grpc.WithChainStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, next grpc.Streamer,
+			options ...grpc.CallOption,
+		) (grpc.ClientStream, error) {
+			return next(address(ctx, method), desc, cc, method, options...)
+		}),
+	}
+}
+
+// checking returns the options that check the envelope of each call, for all services of a server.
+func (t *Transport) checking() []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+			if err := t.checkEnvelope(envelopeOf(ctx)); err != nil {
+				return nil, err
+			}
+			return next(ctx, req)
+		}),
+		grpc.ChainStreamInterceptor(func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+			if err := t.checkEnvelope(envelopeOf(stream.Context())); err != nil {
+				return err
+			}
+			return next(server, stream)
+		}),
+	}
+}
+
+func envelopeOf(ctx context.Context) envelope {
+	id := func(key string) uint64 {
+		n, _ := strconv.ParseUint(strings.Join(metadata.ValueFromIncomingContext(ctx, key), ""), 16, 64) // 0 if it is missing
+		return n
+	}
+	return envelope{cluster: id(clusterKey), lineage: id(lineageKey), from: id(fromKey), to: id(toKey)}
+}
+
+// checkEnvelope returns an error if a call is not meant for this member.
+func (t *Transport) checkEnvelope(e envelope) error {
+	var reason error
+	switch own := t.lineage(); {
+	case e.cluster != 0 && e.cluster != t.config.ClusterID:
+		reason = errClusterMismatch
+	case e.lineage != 0 && own != 0 && e.lineage != own:
+		reason = ErrOtherLineage
+		if t.config.OtherLineage != nil {
+			t.config.OtherLineage(e.from)
+		}
+	case e.to != 0 && e.to != t.config.ID:
+		// A member that was removed long ago may find other members at the addresses that it knows, and must learn of its removal.
+		if err := t.admit(e.from); err != nil {
+			return err
+		}
+		reason = ErrMemberMismatch
+	default:
+		return nil
+	}
+	t.log.Warn("refused a peer's stream", zap.Error(reason), hexField("remote-cluster-id", e.cluster),
+		hexField("local-cluster-id", t.config.ClusterID), hexField("remote-peer-id", e.from), hexField("meant-for", e.to))
+	return reason
+}
+
+// admit returns an error if Config.Admit refuses the member.
+func (t *Transport) admit(from uint64) error {
+	if t.config.Admit == nil {
+		return nil
+	}
+	if err := t.config.Admit(from); err != nil {
+		return status.Error(codes.FailedPrecondition, status.Convert(err).Message())
+	}
+	return nil
+}
+
+// strangerConn replaces the connection to a peer while somebody else answers at its address.
+type strangerConn struct{}
+
+func (strangerConn) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+	return errStranger
+}
+
+func (strangerConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, errStranger
+}

@@ -1,0 +1,63 @@
+package boot
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
+)
+
+// CheckPlace is called before a member with --join starts. If its list has no machine in common with that of its last start, either the cluster
+// has moved, or this is a copy of a disk that runs elsewhere. A copy must not take the place of its original, so the machines are asked:
+//
+//	the original of this member runs, or another copy has found its own   a copy: it gets the lineage of the copies
+//	the cluster runs at its old addresses, and not in the new list        uncertain: CheckPlace waits, and the log says why
+//	anything else                                                         the member has moved
+func CheckPlace(ctx context.Context, o Options, listen Listen) error {
+	record, err := lineage.Read(o.Disk.Files(), NewDir(o.Config).Snap)
+	list, unreadable := o.Config.Machines()
+	if err != nil || unreadable != nil || len(record.Join) == 0 || overlap(record.Join, list) {
+		return nil // the start reports the errors
+	}
+	return whileResting(o, listen, false, func(r *resting) error {
+		for {
+			list, _ := r.Config.Machines() // if it is a file, it may have been corrected
+			replies, ofCopies := r.askAround(ctx), lineage.Copied(r.clusterID, list)
+			if slices.ContainsFunc(replies, func(a reply) bool { return r.isDuplicate(a) || a.inList && a.From.Lineage == ofCopies }) {
+				r.Logger.Warn("this data directory is a copy, and its original cluster runs elsewhere; the copies form a cluster of their own",
+					zap.Strings("join-before", record.Join), zap.Strings("join", list))
+				r.record.Lineage, r.record.Join = ofCopies, list
+				return r.record.Write(r.Disk.Files(), r.dir.Snap)
+			}
+			original := r.findOriginal(replies, list)
+			if original == "" {
+				return ctx.Err()
+			}
+			if err := r.wait(ctx, fmt.Sprintf("the cluster of this data directory runs at %s, but none of its members is in --join. If this member "+
+				"has moved, add one of them to --join. If this is a copy, start the other copies", original)); err != nil {
+				return err
+			}
+		}
+	})
+}
+
+// findOriginal returns the address of a member that runs where it was before, if the running cluster has nothing to do with the list.
+func (r *resting) findOriginal(replies []reply, list []string) (url string) {
+	for _, a := range replies {
+		switch {
+		case !r.isFellow(a) || !a.From.HasLeader:
+		case a.inList || overlap(a.From.List, list):
+			return ""
+		case a.From.MemberId == a.expected.ID:
+			url = a.url
+		}
+	}
+	return url
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(machine string) bool { return slices.Contains(b, machine) })
+}

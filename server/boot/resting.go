@@ -1,0 +1,209 @@
+package boot
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
+	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
+	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/peers"
+)
+
+// resting is a member that has data, and asks the other machines before it starts. It does so before a step that cannot be undone:
+//
+//	lost_majority.go   before it is forced to continue alone
+//	copied.go          before it continues at another place
+//	give_up.go         before it sets its data aside
+//
+// Meanwhile it answers as a member without a leader, so that no cluster is founded beside its data.
+type resting struct {
+	*Boot
+	run      string // random ID of this process
+	record   lineage.Record
+	members  []member.Member // according to the data directory, as far as it can be read
+	lostLog  bool            // this member can no longer vote
+	asker    joining.Asker
+	callers  callers
+	reported time.Time // when the log has last said why this member waits
+}
+
+// restInterval is the pause between two rounds of questions.
+const restInterval = time.Second
+
+// whileResting locks and reads the data directory, answers other machines, and calls do.
+func whileResting(o Options, listen Listen, lostLog bool, do func(*resting) error) error {
+	r := &resting{Boot: New(o), run: rand.Text(), lostLog: lostLog}
+	if err := r.Lock(); err != nil {
+		return err
+	}
+	defer r.Close()
+	secret, err := joining.ReadSecret(o.Config.JoinTokenFile)
+	if err != nil {
+		return err
+	}
+	if err := r.recall(); err != nil {
+		return err
+	}
+	ports, err := listen()
+	if err != nil {
+		return err
+	}
+	probe, err := r.newProbe()
+	if err != nil {
+		return err
+	}
+	defer probe.Close()
+	r.asker = joining.Asker{Transport: probe, Secret: secret}
+	defer r.serveQuestions(ports, secret, r.answer, &r.callers)()
+	return do(r)
+}
+
+// recall reads the IDs and the members from those files that are intact.
+func (r *resting) recall() (err error) {
+	if r.record, err = lineage.Read(r.Disk.Files(), r.dir.Snap); err != nil {
+		return dirError("--data-dir", r.dir.Root, err)
+	}
+	log, err := r.loadLog()
+	if err != nil {
+		log = &wal.Recovered{}
+	}
+	_, id, _ := wal.ReadID(r.Disk.Files(), r.dir.Snap) // 0 if it cannot be read
+	r.id, r.clusterID = cmp.Or(log.Metadata.GetNodeID(), id), cmp.Or(log.Metadata.GetClusterID(), r.record.Cluster)
+	if r.record.Cluster != r.clusterID {
+		r.record = lineage.Record{Cluster: r.clusterID}
+	}
+	known, after := r.membersBefore(log), log.Snapshot.GetIndex()
+	if file, err := backend.OpenFile(context.Background(), r.dir.DB); err == nil {
+		stored := member.New(0, 0)
+		if applied, term := file.Applied(); applied >= after && term != 0 && stored.Load(file.Scan) == nil {
+			known, after = newMembership(stored.Members()...), applied
+		}
+		file.Close()
+	}
+	for i, e := range log.Entries {
+		if e.GetIndex() > after && e.GetIndex() <= log.HardState.GetCommit() {
+			_ = known.follow(log.Entries[i : i+1]) // the start reports an invalid entry
+		}
+	}
+	r.members = known.cluster.Members()
+	return nil
+}
+
+// membersBefore returns the members at the start of a log. Their URLs are from raft's last snapshot file, if there is one.
+func (b *Boot) membersBefore(log *wal.Recovered) *membership {
+	known := newMembership(membersOf(wal.ToConfState(log.Snapshot.GetConfState()))...)
+	if names, err := snapfile.List(b.Disk.Files(), b.dir.Snap); err == nil && len(names) > 0 {
+		if snap, err := snapfile.Read(b.Disk.Files(), filepath.Join(b.dir.Snap, names[0])); err == nil {
+			known.load(snap)
+		}
+	}
+	return known
+}
+
+func (r *resting) describe() *peerpb.JoiningMachine {
+	list, _ := r.Config.Machines() // none if the list cannot be read
+	return &peerpb.JoiningMachine{
+		Run: r.run, Name: r.Config.Name, ClusterId: r.clusterID, Lineage: r.record.Lineage, MemberId: r.id, List: list, Thorough: true,
+	}
+}
+
+func (r *resting) answer(context.Context, string, *peerpb.JoiningQuestion) *peerpb.JoiningAnswer {
+	a := &peerpb.JoiningAnswer{From: r.describe(), Refusal: "this member has not started yet"}
+	if r.lostLog {
+		a.From.MemberId = 0 // it no longer counts as that member
+	}
+	return a
+}
+
+// reply is the answer from one address.
+type reply struct {
+	*peerpb.JoiningAnswer
+	url      string
+	inList   bool          // --join leads to the address
+	expected member.Member // the member that has the address, according to the data directory; the zero value if there is none
+}
+
+// askAround asks at the addresses of the known members, of the machines in --join, and of the members that have called. It returns the answers.
+func (r *resting) askAround(ctx context.Context) []reply {
+	list, _ := r.Config.Machines() // none if the list cannot be read
+	addresses, _ := r.resolve(ctx, list)
+	var replies []reply
+	for _, a := range r.callers.addTo(addresses) {
+		if a.err == nil {
+			replies = append(replies, reply{url: a.url, inList: !a.unlisted})
+		}
+	}
+	for _, m := range r.members {
+		for _, u := range m.PeerURLs {
+			if i := slices.IndexFunc(replies, func(one reply) bool { return one.url == u }); i >= 0 {
+				replies[i].expected = m
+			} else {
+				replies = append(replies, reply{url: u, expected: m})
+			}
+		}
+	}
+	var asking sync.WaitGroup
+	for i := range replies {
+		asking.Go(func() { replies[i].JoiningAnswer = r.ask(ctx, replies[i].url, replies[i].expected.ID) })
+	}
+	asking.Wait()
+	return slices.DeleteFunc(replies, func(one reply) bool { return one.JoiningAnswer == nil })
+}
+
+// ask returns nil if there is no answer. A member that takes no questions, such as one of etcd, reveals only its cluster. It is then assumed to
+// be the expected member.
+func (r *resting) ask(ctx context.Context, url string, expected uint64) *peerpb.JoiningAnswer {
+	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
+	defer cancel()
+	a, err := r.asker.Ask(ctx, url, &peerpb.JoiningQuestion{From: r.describe(), Verify: true})
+	if expected == 0 || !errors.Is(err, joining.ErrForeign) && !errors.Is(err, joining.ErrOtherSecret) {
+		return a
+	}
+	resp, err := askMembersAt(ctx, r.asker.Transport, []string{url})
+	if err != nil || slices.Contains(resp.Removed, r.id) {
+		return nil
+	}
+	return &peerpb.JoiningAnswer{From: &peerpb.JoiningMachine{ClusterId: resp.ClusterId, Lineage: resp.GetLineage(), MemberId: expected}}
+}
+
+// askMembersAt returns the membership according to the member at the given peer URLs.
+func askMembersAt(ctx context.Context, through *transport.Transport, urls []string) (*peerpb.MembersResponse, error) {
+	conn, err := through.DialURLs(urls)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return peerpb.NewPeerClient(conn).Members(ctx, &peerpb.MembersRequest{})
+}
+
+// wait pauses before the next round of questions, and logs the reason from time to time.
+func (r *resting) wait(ctx context.Context, reason string) error {
+	if time.Since(r.reported) >= reportInterval {
+		r.reported = time.Now()
+		r.Logger.Warn("this member cannot start yet", zap.String("reason", reason))
+	}
+	return pace.Sleep(ctx, restInterval)
+}
+
+// isFellow reports whether another process of the same cluster and lineage has answered.
+func (r *resting) isFellow(a reply) bool {
+	return a.From.Run != r.run && a.From.ClusterId != 0 && joining.IsFrom(a.JoiningAnswer, r.clusterID, r.record.Lineage)
+}
+
+// isDuplicate reports whether another process has answered as this member.
+func (r *resting) isDuplicate(a reply) bool { return r.isFellow(a) && a.From.MemberId == r.id }

@@ -1,0 +1,94 @@
+// Package lineage distinguishes clusters that have the same ID.
+//
+// As in etcd, the IDs of a cluster and its members stay the same when a member is forced to continue alone, when a snapshot is restored with the
+// same flags, and when the disks are copied. The old cluster may still exist in each case, and the two then write different logs under the same
+// IDs. So each cluster also has a number, its lineage. Members send it with every call, and refuse calls from another lineage.
+//
+//	how the cluster came to be   its lineage                       why
+//	founded                      the cluster ID
+//	--force-new-cluster          random                            only one member chooses it
+//	restored from a snapshot     derived from the revision         the members are restored one by one, and must agree
+//	copied to another place      derived from the list in --join   the same holds for the copies
+//
+// A member without a lineage sends none, and accepts all. That is what members of etcd and of Upkeep 0.3.0 do. A member that is new, or has
+// just replaced such a program, learns the lineage from the members that accept it; see selfcheck.Checker.LearnLineage.
+//
+// The lineage is stored in a file of each member, and not in the replicated state. Programs that do not know it could not keep it there.
+package lineage
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"path/filepath"
+	"syscall"
+
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+)
+
+// fileName is the name of the file with the Record, next to the database.
+const fileName = "lineage.json"
+
+// Record says to which cluster a data directory belongs, and how the member was last started.
+type Record struct {
+	Cluster uint64 `json:"cluster"`
+	// Lineage is 0 until the member has learned it.
+	Lineage uint64 `json:"lineage,omitempty"`
+	// Join is the list in --join.
+	Join []string `json:"join,omitempty"`
+	Spent
+}
+
+// Spent says which flags for forcing a new cluster have had their turn. They have no effect until the member has started once without them.
+type Spent struct {
+	Forced   bool `json:"forced,omitempty"`   // --force-new-cluster
+	ForcedOn bool `json:"forcedOn,omitempty"` // --force-new-cluster-on
+}
+
+// Read returns the record in the directory of a database. It returns the zero value if there is no file, or if the file is damaged: the member
+// then learns its lineage again.
+func Read(files vfs.FS, dir string) (Record, error) {
+	content, err := vfs.ReadFile(files, filepath.Join(dir, fileName))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return Record{}, nil
+	}
+	var r Record
+	if err != nil || json.Unmarshal(content, &r) != nil {
+		return Record{}, err
+	}
+	return r, nil
+}
+
+// Write stores the record durably in the directory of a database.
+func (r Record) Write(files vfs.FS, dir string) error {
+	content, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFile(files, filepath.Join(dir, "tmp-"+fileName), filepath.Join(dir, fileName), content)
+}
+
+// Match reports whether two lineages may be the same one.
+func Match(a, b uint64) bool { return a == b || a == 0 || b == 0 }
+
+// forced returns the lineage for a member that continues alone.
+func forced() uint64 { return rand.Uint64() | 1 }
+
+// restored returns the lineage of a cluster that was restored at a revision.
+func restored(cluster uint64, revision int64) uint64 {
+	return derive(fmt.Sprintf("cluster %x restored at revision %d", cluster, revision))
+}
+
+// Copied returns the lineage of copied disks that run with another list in --join.
+func Copied(cluster uint64, join []string) uint64 {
+	return derive(fmt.Sprintf("cluster %x copied to %q", cluster, join))
+}
+
+func derive(origin string) uint64 {
+	sum := sha256.Sum256([]byte(origin))
+	return binary.BigEndian.Uint64(sum[:]) | 1
+}

@@ -1,0 +1,53 @@
+package lineage
+
+import (
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// Start describes the start of a member.
+type Start struct {
+	Cluster  uint64
+	Revision int64  // of its store
+	Term     uint64 // of the last entry in its log
+	Forced   bool   // this start has forced a new cluster
+	// PeerURLs are those of this member in its member list. Service is the value of --join, if the member runs with --join-statefulset.
+	PeerURLs []string
+	Service  string
+}
+
+// After returns the lineage that the member has after a start. It is 0 if the member still has to learn it.
+func (r Record) After(s Start) uint64 {
+	if r.Cluster != s.Cluster {
+		r = Record{}
+	}
+	switch {
+	case s.Forced:
+		return forced()
+	case r.Lineage == 0 && s.Revision > 1 && s.Term <= 1: // it has data, although no leader was ever elected
+		return restored(s.Cluster, s.Revision)
+	case s.IsCopiedPod():
+		return Copied(s.Cluster, []string{s.Service})
+	}
+	return r.Lineage
+}
+
+// IsCopiedPod reports whether the volume comes from a pod of another Service. Such a pod is called pod.service.namespace.svc, followed by the
+// domain of the Kubernetes cluster.
+func (s Start) IsCopiedPod() bool {
+	host, _, err := net.SplitHostPort(s.Service)
+	if err != nil {
+		host = s.Service
+	}
+	own := strings.Split(strings.ToLower(host), ".")
+	return len(own) >= 2 && slices.ContainsFunc(s.PeerURLs, func(text string) bool {
+		u, err := url.Parse(text)
+		if err != nil {
+			return false
+		}
+		pod := strings.Split(u.Hostname(), ".")
+		return len(pod) >= 4 && pod[3] == "svc" && !slices.Equal(pod[1:3], own[:2])
+	})
+}

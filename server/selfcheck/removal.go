@@ -1,0 +1,116 @@
+package selfcheck
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/internal/joining"
+)
+
+// A member that was down when it was removed never applies its removal, so it depends on what others say. But one peer proves nothing. If etcd
+// or an earlier release has forced this peer to continue alone, it calls all other members removed, although they may be a healthy majority. So
+// the word of a peer only starts an inquiry. The member believes it in two cases:
+//
+//   - A majority of the other voters that it knows confirm the removal. Raft could not continue without one of them anyway.
+//   - The voters that it knows no longer let it reach a majority, for example because they were replaced, too. A member of the same lineage
+//     confirms the removal, and has just been answered by a majority of the present voters.
+
+// inquiryInterval is the pause between two rounds of an inquiry. It is also the time that the known voters have to accept this member, before
+// the word of their successors counts.
+const inquiryInterval = 3 * time.Second
+
+// SuspectRemoval starts an inquiry, because a peer says that this member was removed. It does not block.
+func (c *Checker) SuspectRemoval() {
+	select {
+	case c.suspected <- struct{}{}:
+	default:
+	}
+}
+
+// HasLeft reports whether an inquiry has shown that an operator has taken this member out of service.
+func (c *Checker) HasLeft() bool { return c.left.Load() }
+
+// WatchRemoval conducts the inquiries until ctx ends, or until it has called Config.Removed. inquire must ask all members that can be found.
+func (c *Checker) WatchRemoval(ctx context.Context, inquire func(context.Context) []joining.Witness) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.suspected:
+		}
+		for round := 0; ; round++ {
+			accusers := c.accusers(inquire(ctx))
+			if len(accusers) == 0 {
+				break
+			}
+			if known := c.knownVotersConfirm(accusers); known || round > 0 && c.successorsConfirm(accusers) {
+				// An operator removes a stopped member to have it replaced, and its machine may join anew. But to a successor, a member that
+				// another program has left behind looks the same, and that one must keep its data.
+				byOperator := slices.ContainsFunc(accusers, func(w joining.Witness) bool { return w.SaysLeft })
+				c.left.Store(byOperator && (c.IsReady() || !known))
+				c.refusals.removed.Store(true)
+				c.Removed()
+				return
+			}
+			if round == 2 {
+				c.Logger.Warn("a peer says that this member was removed, but no majority confirms it, so this member continues. If the other "+
+					"members are gone for good, move its data directory away, and add it as a new member",
+					zap.String("peer", identity.Hex(accusers[0].ID)), zap.String("data-dir", c.Dir.Root))
+			}
+			if pace.Sleep(ctx, inquiryInterval) != nil {
+				return
+			}
+		}
+	}
+}
+
+// accusers returns the members that say that this one was removed, each of them once. Members of etcd answer no questions, and only refuse this
+// member's streams. Such a refusal does not show who has sent it, so it counts only if nobody has answered at the address of the peer.
+func (c *Checker) accusers(witnesses []joining.Witness) (found []joining.Witness) {
+	add := func(w joining.Witness) {
+		if w.ID != c.ID && !slices.ContainsFunc(found, func(other joining.Witness) bool { return other.ID == w.ID }) {
+			found = append(found, w)
+		}
+	}
+	for _, w := range witnesses {
+		if w.SaysRemoved {
+			add(w)
+		}
+	}
+	for _, peer := range c.refusals.peers(saysRemoved) {
+		urls := c.peerURLsOf(peer)
+		answered := slices.ContainsFunc(witnesses, func(w joining.Witness) bool { return w.ID == peer || slices.Contains(urls, w.URL) })
+		if !answered && !c.isActive(peer) {
+			add(joining.Witness{ID: peer})
+		}
+	}
+	return found
+}
+
+// knownVotersConfirm reports whether the accusers are a majority of the other voters that this member knows.
+func (c *Checker) knownVotersConfirm(accusers []joining.Witness) bool {
+	others := slices.DeleteFunc(c.voterIDs(), func(id uint64) bool { return id == c.ID })
+	confirming := 0
+	for _, w := range accusers {
+		if slices.Contains(others, w.ID) {
+			confirming++
+		}
+	}
+	return confirming > len(others)/2
+}
+
+// successorsConfirm reports whether an accuser has a majority, while this member reaches none.
+func (c *Checker) successorsConfirm(accusers []joining.Witness) bool {
+	voters, reached := c.voterIDs(), 0
+	for _, id := range voters {
+		if id == c.ID || c.isActive(id) {
+			reached++
+		}
+	}
+	return reached <= len(voters)/2 && slices.ContainsFunc(accusers, func(w joining.Witness) bool { return w.HasMajority })
+}

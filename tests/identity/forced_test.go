@@ -1,0 +1,237 @@
+package identity
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+)
+
+// bothKinds runs a test with members that have --join, and with members that have --initial-cluster.
+func bothKinds(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
+	for name, options := range map[string][]cluster.Option{"joined": {cluster.Joined()}, "static": nil} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				c := cluster.Start(t, options...)
+				c.Put("before", "1")
+				time.Sleep(time.Second) // until all members know their lineage
+				test(t, c)
+			})
+		})
+	}
+}
+
+// The flag has no effect while the cluster runs, and none at a later start at which nobody answers.
+func TestForcingFlagIsForgotten(t *testing.T) {
+	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
+		m := c.Follower()
+		m.Stop()
+		c.Put("acknowledged", "1")
+		m.Reconfigure(force)
+		m.Restart()
+		if !has(t, m, "acknowledged") {
+			t.Fatal("the member was forced although its cluster has a leader")
+		}
+		for _, one := range c.Members() {
+			one.Kill()
+		}
+		m.Launch()
+		time.Sleep(10 * time.Second)
+		if n := len(m.Server().Members()); n != 3 {
+			t.Fatalf("%d members are left after the second start with the flag", n)
+		}
+	})
+}
+
+// A start without the flag makes it work again.
+func TestForcingTwice(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		m, forced := c.Member(0), true
+		m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = forced })
+		lost := c.AddMember(false)
+		lost.Kill()
+		c.Forget(lost)
+		for _, step := range []struct {
+			flag    bool
+			members int
+		}{{true, 2}, {false, 2}, {true, 1}} {
+			forced = step.flag
+			m.Launch()
+			time.Sleep(5 * time.Second)
+			if n := len(m.Server().Members()); n != step.members {
+				t.Fatalf("%d members after the step %+v", n, step)
+			}
+		}
+	})
+}
+
+func TestForcedCopyIsRefused(t *testing.T) {
+	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
+		m := c.Follower()
+		m.Stop()
+		copied := clone(t, c, m, "127.0.9.1")
+		copied.Reconfigure(force)
+		run(t, copied)
+		expectEnd(t, c, copied, "--force-new-cluster is refused")
+		m.Restart()
+	})
+}
+
+// A member is forced while it is cut off. The majority keeps its data, and both sides say that there are two clusters.
+func TestForcedBesideMajority(t *testing.T) {
+	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
+		m := c.Follower()
+		c.Partition(m)
+		m.Stop()
+		c.Put("acknowledged", "1")
+		m.Reconfigure(force)
+		m.Restart()
+		c.Heal()
+		write(t, m, "alone")
+		time.Sleep(30 * time.Second)
+		for _, one := range c.Members() {
+			expectKept(t, one)
+			expectProblem(t, one, "there are two clusters")
+			if has(t, one, "acknowledged") == (one == m) || has(t, one, "alone") != (one == m) {
+				t.Errorf("%s has the wrong keys", one.Name)
+			}
+		}
+		m.Stop()
+	})
+}
+
+// A copy is forced at another address, and a new machine joins it. This machine looks for the member with the ID of the copy, and must not take the
+// original for it.
+func TestMemberOfForcedCopyMeetsOriginal(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined(), cluster.Members(1))
+		original := c.Member(0)
+		original.Stop()
+		copied, added := clone(t, c, original, "127.0.9.1", "127.0.9.1"), outsider(t, c, "127.0.9.2", "127.0.9.1")
+		copied.Reconfigure(force)
+		copied.Run()
+		run(t, added)
+		added.AwaitReady()
+		copied.Kill()
+		original.Host = copied.Host
+		original.Restart()
+		time.Sleep(20 * time.Second)
+		expectProblem(t, original, "there are two clusters")
+	})
+}
+
+// The flag names a voter. Two listed machines have no data, but they have not been voters for a long time.
+func TestForcedOnlyAfterLossOfVoters(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined())
+		replaceSoon(t, c)
+		named, former, present := c.Member(0), c.Members()[1:], []*cluster.Member{c.JoinMember(), c.JoinMember()}
+		for i, m := range former {
+			m.Kill()
+			m.Wipe()
+			c.WaitFor(5*time.Minute, "a standby to vote", present[i].IsVoter)
+		}
+		named.Stop()
+		c.Put("acknowledged", "1")
+		named.Reconfigure(func(cfg *config.Config) { cfg.ForceNewClusterOn = named.Name })
+		for _, m := range present {
+			m.Kill()
+		}
+		for _, m := range append(former, named) {
+			m.Run()
+		}
+		time.Sleep(time.Minute)
+		for _, m := range present {
+			m.Run()
+		}
+		named.AwaitReady()
+		if !has(t, named, "acknowledged") {
+			t.Error("the member was forced")
+		}
+	})
+}
+
+// Two members are restored with the same IDs, while the third one still runs with its old log. Neither side gives up its data.
+func TestRestoredBesideOldMember(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		c.Put("saved", "1")
+		file := filepath.Join(t.TempDir(), "snapshot")
+		c.Leader().Snapshot(file)
+		c.Put("later", "1")
+		time.Sleep(time.Second)
+		old, restored := c.Member(0), c.Members()[1:]
+		for _, m := range restored {
+			m.Stop()
+			m.Wipe()
+			_, err := snapshot.Restore(t.Context(), snapshot.RestoreOptions{
+				SnapshotPath: file, Name: m.Name, DataDir: m.DataDir(), InitialCluster: config.FormatInitialCluster(cluster.Founders(3)),
+				InitialAdvertisePeerURLs: []string{m.PeerURL()},
+			})
+			succeed(t, err)
+		}
+		for _, m := range restored {
+			m.Launch()
+		}
+		for _, m := range restored {
+			m.WaitReady()
+			if !has(t, m, "saved") || has(t, m, "later") {
+				t.Errorf("%s does not have the restored keys", m.Name)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		expectProblem(t, restored[0], "there are two clusters")
+		old.Stop()
+	})
+}
+
+// All disks are copied to machines with a list of their own. The original of the first copy is down, so this copy could take its place.
+func TestCopiesFormTheirOwnCluster(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined())
+		c.Put("before", "1")
+		c.WaitApplied()
+		hosts := []string{"127.0.9.1", "127.0.9.2", "127.0.9.3"}
+		var copies []*cluster.Member
+		for i, m := range c.Members() {
+			m.Kill()
+			copies = append(copies, clone(t, c, m, hosts[i], hosts...))
+		}
+		c.Member(1).Launch()
+		c.Member(2).Restart()
+		write(t, c.Member(2), "original")
+		run(t, copies[0])
+		time.Sleep(10 * time.Second)
+		run(t, copies[1:]...)
+		for _, m := range copies {
+			m.AwaitReady()
+		}
+		write(t, copies[0], "copy")
+		c.Member(0).Restart()
+		if !has(t, copies[0], "before") || has(t, copies[0], "original") || has(t, c.Member(0), "copy") {
+			t.Error("the copies and the originals are one cluster")
+		}
+		expectKept(t, append(copies, c.Members()...)...)
+	})
+}
+
+// The clone of a stopped member starts first, and takes its place. The original must say why it cannot.
+func TestCloneStartsFirst(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined())
+		m := c.Follower()
+		m.Stop()
+		c.Forget(m)
+		copied := clone(t, c, m, "127.0.9.1")
+		run(t, copied)
+		copied.AwaitReady()
+		time.Sleep(15 * time.Second)
+		run(t, m)
+		expectEnd(t, c, m, "another process runs as member")
+	})
+}
