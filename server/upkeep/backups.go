@@ -89,6 +89,9 @@ func (s Service) VerifyBackup(ctx context.Context, r *upkeeppb.VerifyBackupReque
 		for i, m := range chosen {
 			report("verify "+m.ID, int64(i), int64(len(chosen)))
 			v, err := repository.Verify(ctx, inventory, m, r.ReadOnly, s.Backups.Scratch())
+			if r.All && errors.Is(err, backup.ErrUnknown) {
+				continue // it was pruned in the meantime
+			}
 			if err != nil {
 				return fmt.Errorf("cannot verify backup %s: %w", m.ID, err)
 			}

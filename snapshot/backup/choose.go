@@ -34,7 +34,8 @@ func (i *Inventory) Choose(ids []string, all bool) ([]*Manifest, error) {
 
 // Verify verifies a backup and stores the result in its manifest. If readOnly is true, Verify only reads the backup.
 // Otherwise it restores the backup to a scratch directory, together with the backups that it is based on. Problems with
-// the backup are part of the result. An error means that the backup could not be verified.
+// the backup are part of the result. An error means that the backup could not be verified. It is an ErrUnknown if the
+// backup has been removed since it was listed.
 func (r *Repository) Verify(ctx context.Context, i *Inventory, m *Manifest, readOnly bool, scratch string) (v *Verification, err error) {
 	chain, broken := i.Chain(m)
 	switch {
@@ -46,6 +47,9 @@ func (r *Repository) Verify(ctx context.Context, i *Inventory, m *Manifest, read
 		v, err = r.VerifyByRestoring(ctx, chain, scratch)
 	}
 	if err != nil {
+		if _, gone := r.stored(ctx, m.ID); errors.Is(gone, ErrUnknown) {
+			return nil, gone // reading an object can fail in many ways while it is being deleted
+		}
 		return nil, err
 	}
 	return v, r.Record(ctx, m, v)

@@ -98,6 +98,9 @@ func (r *Repository) List(ctx context.Context) (*Inventory, error) {
 	if err := r.readManifests(ctx, manifests, inventory); err != nil {
 		return nil, err
 	}
+	if err := r.confirmMissingData(ctx, inventory, byName); err != nil {
+		return nil, err
+	}
 	correctDates(inventory.Backups, inventory.currentTime(ctx))
 	for _, m := range inventory.Backups {
 		data, ok := byName[m.Object.Name]
@@ -123,6 +126,32 @@ func (r *Repository) List(ctx context.Context) (*Inventory, error) {
 		return cmp.Or(a.TakenAt.Compare(b.TakenAt), cmp.Compare(a.ToRevision, b.ToRevision), cmp.Compare(a.ID, b.ID))
 	})
 	return inventory, nil
+}
+
+// confirmMissingData looks again at each backup whose data is not in byName. Listing a store is not atomic, so it can show
+// only the manifest of a backup that is being added or removed. confirmMissingData adds the data of a new backup to byName,
+// and drops a removed backup from the inventory.
+func (r *Repository) confirmMissingData(ctx context.Context, inventory *Inventory, byName map[string]ObjectInfo) error {
+	kept := inventory.Backups[:0]
+	for _, m := range inventory.Backups {
+		if _, listed := byName[m.Object.Name]; !listed {
+			data, err := r.store.Stat(ctx, m.Object.Name)
+			if err == nil {
+				byName[m.Object.Name] = data
+			} else if errors.Is(err, ErrNotExist) {
+				_, err = r.store.Stat(ctx, m.ID+manifestSuffix)
+			}
+			if errors.Is(err, ErrNotExist) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+		}
+		kept = append(kept, m)
+	}
+	inventory.Backups = kept
+	return nil
 }
 
 func (i *Inventory) broken(m *Manifest, format string, args ...any) {
@@ -251,11 +280,15 @@ func (r *Repository) publish(ctx context.Context, m *Manifest) error {
 }
 
 // Remove removes a backup. It deletes the manifest first, so that the backup is no longer listed, and then the data.
+// Finally it deletes the manifest again, in case a verification has written it in between; see Record.
 func (r *Repository) Remove(ctx context.Context, m *Manifest) error {
 	if err := r.store.Delete(ctx, m.ID+manifestSuffix); err != nil {
 		return err
 	}
-	return r.store.Delete(ctx, m.Object.Name)
+	if err := r.store.Delete(ctx, m.Object.Name); err != nil {
+		return err
+	}
+	return r.store.Delete(ctx, m.ID+manifestSuffix)
 }
 
 // upload writes the data of a backup and describes it in m.Object.

@@ -150,10 +150,3 @@ func roomFor(chain []*Manifest) (bytes int64) {
 	}
 	return 2 * bytes
 }
-
-// Record stores the result of a verification in the manifest of the backup.
-func (r *Repository) Record(ctx context.Context, m *Manifest, v *Verification) error {
-	verified := *m
-	verified.Verification = v
-	return r.publish(ctx, &verified)
-}

@@ -15,6 +15,7 @@ func mutations() []mutation {
 		bumpMutations(),
 		processorMutations(),
 		storageMutations(),
+		pruningMutations(),
 		answerMutations(),
 		identityMutations(),
 		recoveryMutations(),

@@ -220,6 +220,9 @@ func verifyHere(ctx context.Context, location string, ids []string, all, read bo
 	}
 	for _, m := range chosen {
 		v, err := r.Verify(ctx, inventory, m, read, scratch)
+		if all && errors.Is(err, backup.ErrUnknown) {
+			continue // it was pruned in the meantime
+		}
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,19 @@
+package main
+
+// pruningMutations break the rules by which backups can be verified and listed while they are removed.
+func pruningMutations() []mutation {
+	orders := []suite{{"snapshot/backup", "TestRemovalDuringVerification"}}
+	return []mutation{{
+		what:    "pruning: a verification keeps the manifest that it has written after the removal",
+		file:    "snapshot/backup/record.go",
+		old:     "!errors.Is(dataErr, ErrNotExist) {\n		return errors.Join(err, dataErr)",
+		mutated: "true {\n		return err",
+		tests:   orders,
+	}, {
+		what:    "pruning: a removal leaves the manifest that a verification has written",
+		file:    "snapshot/backup/repository.go",
+		old:     "	return r.store.Delete(ctx, m.ID+manifestSuffix)\n",
+		mutated: "	return nil\n",
+		tests:   orders,
+	}}
+}
