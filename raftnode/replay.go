@@ -88,8 +88,8 @@ func Own(e *raftpb.Entry) bool {
 	return len(req.Batch) > 0 || req.RetentionSample != nil || req.Maintenance != nil || req.OnlineRestore != nil
 }
 
-// ForV2Store reports whether an entry is a request to the v2 store. etcd up to 3.5 also writes such entries for its own purposes. etcd 3.7 panics
-// when it reads one.
+// ForV2Store reports whether an entry is a request to the v2 store. etcd up to 3.5 also writes such entries for its own purposes. etcd 3.7.3
+// panics when it reads one. etcd 3.7.5 skips those that publish a member or the cluster version, and panics at the others.
 func ForV2Store(e *raftpb.Entry) bool {
 	var req pb.InternalRaftRequest
 	if e.GetType() != raftpb.EntryNormal || len(e.GetData()) == 0 || req.UnmarshalVT(e.GetData()) == nil {
