@@ -294,7 +294,7 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 		ID: s.id, ClusterID: s.clusterID, Dir: s.dir, Restarted: o.Restarted, LogEnd: o.End(), RebuildFromPeers: s.cfg.RebuildFromPeers,
 		PeerURLs: s.cfg.PeerURLs(), Contacts: o.Contacts, Cluster: s.replica.Cluster, Logger: s.logger,
 		Note: s.notes.leave, IsReady: s.life.isReady, Fail: s.life.fail, Removed: s.removedByOthers,
-		Joins: s.cfg.Joins(), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,
+		Joins: s.cfg.Joins(), StaysOut: staysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,
 	}
 	if known := s.replica.Cluster.Members(); len(known) > 0 {
 		c.Contacts = known

@@ -42,7 +42,7 @@ func (w watchdog) watchNode(ctx context.Context) {
 		switch err := w.node.Err(); {
 		case errors.Is(err, raftnode.ErrRemoved) && w.leaves():
 			w.life.fail(fmt.Errorf("%w: an operator has removed member %s", boot.ErrLeft, identity.Hex(w.id)))
-		case errors.Is(err, raftnode.ErrRemoved) && w.selfCheck.HasLeft() && staysOut(w.cfg):
+		case errors.Is(err, raftnode.ErrRemoved) && w.selfCheck.HasLeft():
 			w.notes.leave(boot.Note{Left: true})
 			w.life.fail(fmt.Errorf("%w: an operator has removed member %s", boot.ErrLeft, identity.Hex(w.id)))
 		case errors.Is(err, raftnode.ErrRemoved):

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
@@ -30,8 +31,11 @@ func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) e
 		}
 		for {
 			for _, a := range r.askAround(ctx) {
-				isOwn := r.isFellow(a) || r.clusterID == 0 && a.inList // only the log, which is lost, may have had the ID
-				if isOwn && a.From.HasLeader {
+				cluster := r.clusterID
+				if cluster == 0 && a.inList { // only the log had the ID
+					cluster = a.From.ClusterId
+				}
+				if joining.SpeaksFor(a.JoiningAnswer, cluster, r.record.Lineage) {
 					return nil
 				}
 			}

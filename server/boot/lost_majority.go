@@ -10,6 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/member"
 )
 
 // lossPatience is how long MajorityIsLost waits for machines that do not answer. They may be starting at the same time.
@@ -21,7 +22,7 @@ const lossPatience = 30 * time.Second
 func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err error) {
 	err = whileResting(o, listen, false, func(r *resting) error {
 		replies := r.askAround(ctx)
-		runs := r.count(replies).runs
+		runs := r.count(replies, r.members).runs
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -46,8 +47,9 @@ func MajorityIsLost(ctx context.Context, o Options, listen Listen) (lost bool, e
 	}
 	err = whileResting(o, listen, false, func(r *resting) error {
 		for end := time.Now().Add(lossPatience); ; {
-			c := r.count(r.askAround(ctx))
-			if lost = c.runs == "" && c.lost > 0 && 2*c.lost >= c.voters; lost {
+			replies := r.askAround(ctx)
+			c := r.count(replies, r.members)
+			if lost = c.runs == "" && c.isLost() && r.othersAgree(replies); lost {
 				return nil
 			}
 			if c.runs != "" || 2*c.present > c.voters || time.Now().After(end) {
@@ -63,7 +65,22 @@ func MajorityIsLost(ctx context.Context, o Options, listen Listen) (lost bool, e
 	return lost, err
 }
 
-// census describes the voters that this member knows.
+// othersAgree reports whether the majority is also lost according to the other member lists that can be found. This member may have missed a
+// change of the voters.
+func (r *resting) othersAgree(replies []reply) bool {
+	for _, a := range replies {
+		var members []member.Member
+		for _, m := range a.Members {
+			members = append(members, member.Member{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: m.IsLearner})
+		}
+		if len(members) > 0 && r.isFellow(a) && !r.count(replies, members).isLost() {
+			return false
+		}
+	}
+	return r.count(replies, r.pending).isLost()
+}
+
+// census describes the voters in a member list.
 type census struct {
 	voters  int
 	present int    // they have answered under their IDs; this member is one of them if it votes
@@ -71,16 +88,18 @@ type census struct {
 	runs    string // the evidence that the cluster runs without this member, or ""
 }
 
-func (r *resting) count(replies []reply) (c census) {
+func (c census) isLost() bool { return c.lost > 0 && 2*c.lost >= c.voters }
+
+func (r *resting) count(replies []reply, members []member.Member) (c census) {
 	others := 0
-	for _, m := range r.members {
+	for _, m := range members {
 		if m.IsLearner {
 			continue
 		}
 		c.voters++
 		isPresent := func(a reply) bool { return r.isFellow(a) && a.From.MemberId == m.ID }
 		isLost := func(a reply) bool {
-			return a.expected.ID == m.ID && a.From.MemberId == 0 && (a.From.ClusterId == 0 || r.isFellow(a))
+			return slices.Contains(m.PeerURLs, a.url) && a.From.MemberId == 0 && (a.From.ClusterId == 0 || r.isFellow(a))
 		}
 		switch {
 		case slices.ContainsFunc(replies, isPresent):
@@ -98,7 +117,7 @@ func (r *resting) count(replies []reply) (c census) {
 	if i := slices.IndexFunc(replies, func(a reply) bool { return r.isFellow(a) && a.From.HasLeader }); i >= 0 {
 		c.runs = fmt.Sprintf("member %s at %s has a leader", identity.Hex(replies[i].From.MemberId), replies[i].url)
 	}
-	if c.voters == 1 && len(r.members) == 1 && r.members[0].ID == r.id {
+	if len(members) == 1 && members[0].ID == r.id {
 		c.runs = "" // there is nobody to leave behind, and the copy of a sole member is a cluster of its own anyway
 	}
 	return c

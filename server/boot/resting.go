@@ -36,6 +36,7 @@ type resting struct {
 	run      string // random ID of this process
 	record   lineage.Record
 	members  []member.Member // according to the data directory, as far as it can be read
+	pending  []member.Member // the same after all entries of the log, which may be committed without this member knowing it
 	lostLog  bool            // this member can no longer vote
 	asker    joining.Asker
 	callers  callers
@@ -95,12 +96,17 @@ func (r *resting) recall() (err error) {
 		}
 		file.Close()
 	}
-	for i, e := range log.Entries {
-		if e.GetIndex() > after && e.GetIndex() <= log.HardState.GetCommit() {
-			_ = known.follow(log.Entries[i : i+1]) // the start reports an invalid entry
+	follow := func(upTo uint64) []member.Member {
+		for i, e := range log.Entries {
+			if e.GetIndex() > after && e.GetIndex() <= upTo {
+				_ = known.follow(log.Entries[i : i+1]) // the start reports an invalid entry
+				after = e.GetIndex()
+			}
 		}
+		return known.cluster.Members()
 	}
-	r.members = known.cluster.Members()
+	r.members = follow(log.HardState.GetCommit())
+	r.pending = follow(endOf(log).Index)
 	return nil
 }
 

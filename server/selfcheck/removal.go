@@ -14,11 +14,14 @@ import (
 
 // A member that was down when it was removed never applies its removal, so it depends on what others say. But one peer proves nothing. If etcd
 // or an earlier release has forced this peer to continue alone, it calls all other members removed, although they may be a healthy majority. So
-// the word of a peer only starts an inquiry. The member believes it in two cases:
+// the word of a peer only starts an inquiry. There are two kinds of evidence:
 //
-//   - A majority of the other voters that it knows confirm the removal. Raft could not continue without one of them anyway.
+//   - A majority of the other voters that this member knows confirm the removal. Raft could not continue without one of them anyway.
 //   - The voters that it knows no longer let it reach a majority, for example because they were replaced, too. A member of the same lineage
 //     confirms the removal, and has just been answered by a majority of the present voters.
+//
+// Both may rest on a single peer, if the cluster is small. A member that was forced in this way takes all removals for those of an operator. So a
+// machine with --join gives up its data on the word of a single peer only if this peer says that the cluster itself has removed the member.
 
 // inquiryInterval is the pause between two rounds of an inquiry. It is also the time that the known voters have to accept this member, before
 // the word of their successors counts.
@@ -32,7 +35,7 @@ func (c *Checker) SuspectRemoval() {
 	}
 }
 
-// HasLeft reports whether an inquiry has shown that an operator has taken this member out of service.
+// HasLeft reports whether an inquiry has shown that an operator has taken this member out of service. It is false unless Config.StaysOut is set.
 func (c *Checker) HasLeft() bool { return c.left.Load() }
 
 // WatchRemoval conducts the inquiries until ctx ends, or until it has called Config.Removed. inquire must ask all members that can be found.
@@ -48,11 +51,8 @@ func (c *Checker) WatchRemoval(ctx context.Context, inquire func(context.Context
 			if len(accusers) == 0 {
 				break
 			}
-			if known := c.knownVotersConfirm(accusers); known || round > 0 && c.successorsConfirm(accusers) {
-				// An operator removes a stopped member to have it replaced, and its machine may join anew. But to a successor, a member that
-				// another program has left behind looks the same, and that one must keep its data.
-				byOperator := slices.ContainsFunc(accusers, func(w joining.Witness) bool { return w.SaysLeft })
-				c.left.Store(byOperator && (c.IsReady() || !known))
+			if removed, left := c.judge(accusers, round > 0); removed {
+				c.left.Store(left)
 				c.refusals.removed.Store(true)
 				c.Removed()
 				return
@@ -78,7 +78,8 @@ func (c *Checker) accusers(witnesses []joining.Witness) (found []joining.Witness
 		}
 	}
 	for _, w := range witnesses {
-		if w.SaysRemoved {
+		// If two processes answer as the same member, one of them is a copy, and it is unknown which.
+		if w.SaysRemoved && !slices.ContainsFunc(witnesses, func(other joining.Witness) bool { return other.ID == w.ID && !other.SaysRemoved }) {
 			add(w)
 		}
 	}
@@ -92,16 +93,28 @@ func (c *Checker) accusers(witnesses []joining.Witness) (found []joining.Witness
 	return found
 }
 
-// knownVotersConfirm reports whether the accusers are a majority of the other voters that this member knows.
-func (c *Checker) knownVotersConfirm(accusers []joining.Witness) bool {
+// judge decides whether this member stops because it was removed. left means that it must not join again by itself. waited says whether the known
+// voters have had time to accept this member.
+func (c *Checker) judge(accusers []joining.Witness, waited bool) (removed, left bool) {
 	others := slices.DeleteFunc(c.voterIDs(), func(id uint64) bool { return id == c.ID })
-	confirming := 0
+	confirming, byOperator, byCluster := 0, false, false
 	for _, w := range accusers {
 		if slices.Contains(others, w.ID) {
 			confirming++
 		}
+		byOperator, byCluster = byOperator || w.SaysLeft, byCluster || w.SaysReplaced
 	}
-	return confirming > len(others)/2
+	isMajority := confirming > len(others)/2
+	switch {
+	case isMajority && confirming > 1:
+		// An operator removes a stopped member to have it replaced, and its machine may join anew.
+		return true, byOperator && c.StaysOut && c.IsReady()
+	case !isMajority && !(waited && c.successorsConfirm(accusers)):
+		return false, false
+	case byCluster || !c.Joins: // without --join, the member keeps its data in any case
+		return true, false
+	}
+	return byOperator && c.StaysOut, true
 }
 
 // successorsConfirm reports whether an accuser has a majority, while this member reaches none.

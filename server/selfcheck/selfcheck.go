@@ -41,6 +41,8 @@ type Config struct {
 	// Removed stops the member because the others have removed it from the cluster. It does not block.
 	Removed func()
 	Joins   bool // --join: the member corrects its addresses, and joins the cluster anew if it cannot continue
+	// StaysOut means that the member has --join, but does not join anew after an operator has removed it.
+	StaysOut bool
 }
 
 // Checker stops this process if it must not act under its member ID.

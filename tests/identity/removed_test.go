@@ -22,20 +22,35 @@ import (
 // One peer says that all others were removed, as it does after etcd or an earlier release has forced it to continue alone.
 func TestOnePeerRemovesNobody(t *testing.T) {
 	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
-		m := c.Follower()
-		m.Stop()
-		forced := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
-			return status.Error(codes.FailedPrecondition, member.ErrIDRemoved.Error())
-		}))
-		defer forced.Stop()
-		l, err := c.Network().Host(m.Host).Listen(2380)
-		succeed(t, err)
-		go forced.Serve(l)
+		defer callAllRemoved(t, c, c.Follower())()
 		time.Sleep(30 * time.Second)
 		c.Follower().Restart()
 		c.Put("later", "1")
 		expectKept(t, c.Members()...)
 	})
+}
+
+// The same in a cluster of two, in which this peer is all other voters.
+func TestOnlyPeerRemovesNobody(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined(), cluster.Members(2))
+		c.Put("k", "v")
+		defer callAllRemoved(t, c, c.Member(0))()
+		time.Sleep(30 * time.Second)
+		expectKept(t, c.Member(1))
+	})
+}
+
+// callAllRemoved replaces a member by a server that says to all callers that they were removed. It returns a function that stops this server.
+func callAllRemoved(t *testing.T, c *cluster.Cluster, m *cluster.Member) (stop func()) {
+	m.Stop()
+	forced := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
+		return status.Error(codes.FailedPrecondition, member.ErrIDRemoved.Error())
+	}))
+	l, err := c.Network().Host(m.Host).Listen(2380)
+	succeed(t, err)
+	go forced.Serve(l)
+	return forced.Stop
 }
 
 func TestRemovedDuringPartitionStaysOut(t *testing.T) {

@@ -134,14 +134,14 @@ inline join(m, o) {
 }
 
 /* Rule 1: only the member's own majority can remove it. The member believes a majority of the other voters that it knows. It also believes one
- * member that proves a majority, unless the removal looks like one by an operator. Limit: a pod of a StatefulSet lacks this exception. */
+ * member that proves a majority, unless the removal looks like one by an operator. */
 #define others(m)       (known[m] & ~bit(id[m]))
 #define accuses(o, m)   (fellow(o, m) && runs(o) && has(removed[o], id[m]))
 #define confirmed(m)    most(ids(accuses, m), others(m))
 #define replaced(o, m)  (accuses(o, m) && proves(o) && !abandons(o, m))
 #define continues(o, m) (fellow(o, m) && proves(o))
 
-/* Limit: if a member knows only one other voter, it believes this voter, even if an earlier release has forced it. */
+/* If a member knows only one other voter, the same exception applies to this voter. */
 #define misled(m) (byEarlier && size(others(m)) == 1)
 
 inline setAside(m, o) {

@@ -142,13 +142,13 @@ func knownMembers() model {
 			old:       "admits && trusts(m, o)",
 			mutated:   "trusts(m, o)",
 		}, {
-			what:      "the limit: a pod believes a member that an earlier release has forced",
+			what:      "rule 1: a member believes the majority of one that an earlier release has forced",
 			invariant: "WRITES",
 			old:       "proves(o) && !abandons(o, m)",
 			mutated:   "proves(o)",
 			constants: []string{"EARLIER=true"},
 		}, {
-			what:      "the limit: the only other voter that a member knows was forced by an earlier release",
+			what:      "rule 1: a member believes its only other voter, which an earlier release has forced",
 			invariant: "WRITES",
 			old:       " && !misled(m)",
 			mutated:   "",

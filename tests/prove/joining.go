@@ -35,7 +35,7 @@ func joiningMutations() []mutation {
 	}, {
 		what:    "joining: --force-new-cluster-on removes the other members at every start",
 		file:    "server/boot/lost_majority.go",
-		old:     "lost = c.runs == \"\" && c.lost > 0 && 2*c.lost >= c.voters;",
+		old:     "lost = c.runs == \"\" && c.isLost() && r.othersAgree(replies);",
 		mutated: "lost = true;",
 		tests:   []suite{{"tests/cluster", "TestForcedOnlyAfterLoss"}},
 	}, {

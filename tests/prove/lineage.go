@@ -6,20 +6,20 @@ func lineageMutations() []mutation {
 	return []mutation{{
 		what:    "members: one peer's word removes a member",
 		file:    "server/selfcheck/removal.go",
-		old:     "return confirming > len(others)/2",
-		mutated: "return confirming > 0",
+		old:     "case isMajority && confirming > 1:",
+		mutated: "case confirming > 0:",
 		tests:   identity("TestOnePeerRemovesNobody"),
 	}, {
 		what:    "members: a member that an operator removes during a partition joins again",
 		file:    "server/selfcheck/removal.go",
-		old:     "byOperator && (c.IsReady() || !known)",
-		mutated: "byOperator && !known",
+		old:     "byOperator && c.StaysOut && c.IsReady()",
+		mutated: "false",
 		tests:   identity("TestRemovedDuringPartitionStaysOut"),
 	}, {
 		what:    "members: a machine without a log sets its database aside although no majority runs",
-		file:    "server/boot/give_up.go",
-		old:     "isOwn && a.From.HasLeader",
-		mutated: "isOwn",
+		file:    "server/internal/joining/witness.go",
+		old:     "return a.From.HasLeader && IsFrom(",
+		mutated: "return IsFrom(",
 		tests:   identity("TestDataIsKeptUntilMajorityRuns"),
 	}, {
 		what:    "members: old data stays on a full disk",
@@ -78,7 +78,7 @@ func lineageMutations() []mutation {
 	}, {
 		what:    "members: --force-new-cluster-on counts empty machines that are no voters",
 		file:    "server/boot/lost_majority.go",
-		old:     "a.expected.ID == m.ID && a.From.MemberId == 0",
+		old:     "slices.Contains(m.PeerURLs, a.url) && a.From.MemberId == 0",
 		mutated: "a.From.MemberId == 0",
 		tests:   identity("TestForcedOnlyAfterLossOfVoters"),
 	}, {

@@ -23,7 +23,7 @@ var episodes = []episode{
 	{"a machine restarts with another address", func(l *life) { l.returns(l.move) }},
 	{"a machine returns with an empty disk", func(l *life) { l.returns(l.wipe) }},
 	{"a machine returns with an empty disk and another address", func(l *life) { l.returns(func(m *cluster.Member) { l.wipe(m); l.move(m) }) }},
-	{"a machine returns with an old disk", func(l *life) { l.returns(l.useOldDisk) }},
+	{"a machine returns with an old disk", (*life).returnsWithOldDisk},
 	{"a voter returns after it was replaced", (*life).returnsLate},
 	{"a machine is lost for good", (*life).lostForGood},
 	{"a machine is taken out of service", (*life).leaves},
@@ -42,6 +42,26 @@ func (l *life) returns(change func(*cluster.Member)) {
 	change(m)
 	time.Sleep(l.upTo([]time.Duration{time.Second, time.Minute, l.lostAfter * 5 / 4}[l.rng.IntN(3)]))
 	l.start(m)
+}
+
+// returnsWithOldDisk needs an operator if the copy is from before a forcing. It belongs to another cluster, whose data only the operator gives up.
+func (l *life) returnsWithOldDisk() {
+	var leftBehind *cluster.Member
+	l.returns(func(m *cluster.Member) {
+		if l.beforeForcing[l.copies[m]] {
+			leftBehind = m
+		}
+		l.useOldDisk(m)
+	})
+	if m := leftBehind; m != nil {
+		if time.Sleep(l.upTo(time.Minute)); serves(m) {
+			l.t.Fatalf("%s has followed the forced cluster", m.Name)
+		}
+		l.crash(m)
+		l.wipe(m)
+		l.dropCopy(m)
+		l.start(m)
+	}
 }
 
 func (l *life) returnsLate() {
@@ -120,6 +140,9 @@ func (l *life) majorityLost() {
 	l.start(survivor)
 	l.await(survivor.Name+" runs", survivor.Running)
 	l.crash(survivor)
+	for _, dir := range l.copies {
+		l.beforeForcing[dir] = true
+	}
 	l.setForced(survivor, true)
 	l.note("--force-new-cluster, which is never removed")
 	l.start(survivor)

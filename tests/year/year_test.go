@@ -56,20 +56,21 @@ type life struct {
 	writer *writer
 	list   string // the file in --join, which contains the current addresses of the first three machines
 	// machines are all machines that exist, running or not.
-	machines  []*cluster.Member
-	down      map[*cluster.Member]bool
-	copies    map[*cluster.Member]string // an old copy of the data directory
-	taken     map[string]bool            // the addresses of machines that do not belong to the cluster
-	voters    int                        // the wanted number
-	lostAfter time.Duration              // until a voter is replaced
-	skipped   time.Duration              // by which the clocks of the machines are ahead
-	diary     []string                   // printed if the test fails
+	machines      []*cluster.Member
+	down          map[*cluster.Member]bool
+	copies        map[*cluster.Member]string // an old copy of the data directory
+	beforeForcing map[string]bool            // the copies that are older than the last forcing
+	taken         map[string]bool            // the addresses of machines that do not belong to the cluster
+	voters        int                        // the wanted number
+	lostAfter     time.Duration              // until a voter is replaced
+	skipped       time.Duration              // by which the clocks of the machines are ahead
+	diary         []string                   // printed if the test fails
 }
 
 func live(t *testing.T, seed uint64) {
 	l := &life{
 		t: t, rng: rand.New(rand.NewPCG(seed, 0)), list: filepath.Join(t.TempDir(), "machines"), voters: founders, lostAfter: 10 * time.Minute,
-		down: map[*cluster.Member]bool{}, copies: map[*cluster.Member]string{}, taken: map[string]bool{},
+		down: map[*cluster.Member]bool{}, copies: map[*cluster.Member]string{}, taken: map[string]bool{}, beforeForcing: map[string]bool{},
 	}
 	defer func() {
 		if t.Failed() {

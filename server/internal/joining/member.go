@@ -143,7 +143,7 @@ func (m *Member) introduce(caller *peerpb.JoiningMachine) (out []*pb.Member) {
 		return !slices.ContainsFunc(members, func(one member.Member) bool { return one.ID == id })
 	})
 	for _, one := range members {
-		out = append(out, &pb.Member{ID: one.ID, PeerURLs: slices.Concat(one.PeerURLs, m.mu.claimed[one.ID])})
+		out = append(out, &pb.Member{ID: one.ID, IsLearner: one.IsLearner, PeerURLs: slices.Concat(one.PeerURLs, m.mu.claimed[one.ID])})
 	}
 	return out
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
@@ -12,10 +13,18 @@ import (
 type Witness struct {
 	URL string // at which it has answered
 	// The other fields are set only for members of the same cluster and lineage.
-	ID          uint64
-	SaysRemoved bool
-	SaysLeft    bool // an operator has removed this member
-	HasMajority bool // a majority of its voters has answered it after the question had arrived
+	ID           uint64
+	SaysRemoved  bool
+	SaysLeft     bool // an operator has removed this member
+	SaysReplaced bool // the cluster itself has removed this member; Upkeep 0.3.0 says neither
+	HasMajority  bool // a majority of its voters has answered it after the question had arrived
+}
+
+// SpeaksFor reports whether an answer comes from a member with a leader that may speak for the given cluster and lineage. A member without a
+// lineage cannot do so for a cluster that was forced, restored or copied, because it may belong to the original.
+func SpeaksFor(a *peerpb.JoiningAnswer, cluster, lineage uint64) bool {
+	isDerived := lineage != 0 && lineage != cluster
+	return a.From.HasLeader && IsFrom(a, cluster, lineage) && (a.From.Lineage != 0 || !isDerived)
 }
 
 // Inquire asks all machines that this member can find whether it was removed, and returns those that answer.
@@ -27,9 +36,10 @@ func (m *Member) Inquire(ctx context.Context) (witnesses []Witness) {
 		case !m.isFellow(a):
 			witnesses = append(witnesses, Witness{URL: u})
 		default:
+			removed := a.Refusal == member.ErrIDRemoved.Error()
 			witnesses = append(witnesses, Witness{
-				URL: u, ID: a.From.MemberId, SaysRemoved: a.Refusal == member.ErrIDRemoved.Error(), SaysLeft: a.Left,
-				HasMajority: a.From.Thorough && a.From.HasLeader,
+				URL: u, ID: a.From.MemberId, SaysRemoved: removed, SaysLeft: a.Left, SaysReplaced: removed && a.From.Thorough && !a.Left,
+				HasMajority: a.From.Thorough && SpeaksFor(a, m.ClusterID, m.Lineage()),
 			})
 		}
 	}
