@@ -121,12 +121,8 @@ func becomeMember(ctx context.Context, cfg *config.Config, opts Options) error {
 
 func errHasLeft(cfg *config.Config) error {
 	dir := boot.NewDir(cfg)
-	data := dir.MemberPath()
-	if cfg.WALDir != "" {
-		data += " and the log in " + dir.WAL
-	}
 	return fmt.Errorf("this machine has left its cluster on purpose, and does not join again by itself: to let it join as a new member, "+
-		"delete %s. %s", data, dir.Salvage())
+		"delete %s. %s", dir.Data(), dir.Salvage())
 }
 
 // roomInterval is the interval at which a member with old data checks the free space of its disk.

@@ -12,9 +12,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/listen"
 )
 
-// decideForcing sets cfg.ForceNewCluster if this start is to force a new cluster, and clears it otherwise. A flag that stays in the settings has
-// only one turn. For --force-new-cluster, this is the first start with the flag. For --force-new-cluster-on, it is the first start at which a
-// majority is lost.
+// decideForcing sets cfg.ForceNewCluster if this start is to force a new cluster, and clears it otherwise. A flag that stays in the settings acts
+// only once: --force-new-cluster at the first start that has it, and --force-new-cluster-on at the first start at which a majority is lost.
 func decideForcing(ctx context.Context, cfg *config.Config, opts *Options) error {
 	dir := boot.NewDir(cfg)
 	record, _ := lineage.Read(opts.Disk.Files(), dir.Snap) // the start reports an error of the directory
@@ -55,7 +54,7 @@ func (s *Server) openLineage(o *boot.Opened, spent lineage.Spent) (lineage.Recor
 	if s.cfg.JoinStatefulSet != "" {
 		start.Service = s.cfg.Join[0]
 	}
-	r := lineage.Record{Cluster: s.clusterID, Lineage: before.After(start), Join: before.Join, Spent: spent}
+	r := lineage.Record{Cluster: s.clusterID, Lineage: before.After(start), Join: before.Join, WALDir: s.cfg.WALDir, Spent: spent}
 	if list, err := s.cfg.Machines(); err == nil {
 		r.Join = list
 	}

@@ -76,7 +76,7 @@ type peer struct {
 		conn *grpc.ClientConn
 		// since is the time at which the control stream was accepted, or zero if there is none.
 		since time.Time
-		// silent is the time at which the last control stream ended that had lasted for steadyContact. If there was none, it is the time at
+		// silent is the end of the last control stream that lasted at least steadyContact. If there was none, it is the time at
 		// which this member started to connect, and heard is false.
 		silent time.Time
 		heard  bool

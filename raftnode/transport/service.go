@@ -79,7 +79,7 @@ func (s *service) checkHello(hello *peerpb.Hello) error {
 		return errNoHello
 	}
 	if hello.ClusterId == 0 && s.transport.config.ClusterID != 0 || hello.To == 0 {
-		return errNoHello // unlike other calls, one with a hello must name its receiver
+		return ErrMemberMismatch // unlike an envelope, a hello must name its receiver
 	}
 	if err := s.transport.checkEnvelope(envelope{cluster: hello.ClusterId, from: hello.From, to: hello.To}); err != nil {
 		return err

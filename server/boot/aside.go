@@ -107,7 +107,7 @@ func (b *Boot) dropAside() error {
 const roomForLog = 128 << 20
 
 // MakeRoom deletes old data, oldest first, while the disk has no room for the log and for a defragmentation of a database of the given size. Old
-// data is what was set aside, and what repairs have left. MakeRoom first calls mayDelete, which must show that the cluster runs with this member.
+// data means the directories that were set aside, and damaged databases. MakeRoom first calls mayDelete, which must show that the cluster runs with this member.
 // It reports whether old data is left.
 func MakeRoom(o Options, databaseBytes int64, mayDelete func() bool) (left bool, err error) {
 	d := NewDir(o.Config)

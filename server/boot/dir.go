@@ -31,6 +31,14 @@ type Dir struct {
 // MemberPath returns the directory with all data of the member, except for a log in --wal-dir.
 func (d Dir) MemberPath() string { return filepath.Dir(d.Snap) }
 
+// Data names the places with the data of the member, for a message.
+func (d Dir) Data() string {
+	if d.WAL == d.defaultWAL() {
+		return d.MemberPath()
+	}
+	return d.MemberPath() + " and the log in " + d.WAL
+}
+
 // DirMode is the mode of the directories that a member creates.
 const DirMode = 0o700
 

@@ -22,27 +22,40 @@ func IsLogLost(err error) bool {
 // AwaitMajority is called before a member with --join sets its data aside because its log is lost. It blocks until a majority of the same
 // cluster runs without this member, and so has all acknowledged writes. Until then, this data may be the best that is left.
 //
-// It returns cause if the cluster has no other members.
+// If the log is missing or damaged, it returns cause in two cases: no other machine is known, or --wal-dir has changed, so that the log may only be
+// somewhere else.
 func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) error {
 	return whileResting(o, listen, true, func(r *resting) error {
 		list, _ := r.Config.Machines() // none if the list cannot be read
-		if !slices.ContainsFunc(r.members, func(m member.Member) bool { return m.ID != r.id }) && len(list) <= 1 && IsLogLost(cause) {
+		isAlone := len(list) <= 1 && !slices.ContainsFunc(r.members, func(m member.Member) bool { return m.ID != r.id })
+		if IsLogLost(cause) && (isAlone || r.record.WALDir != r.Config.WALDir) {
 			return cause
 		}
-		for {
-			for _, a := range r.askAround(ctx) {
-				cluster := r.clusterID
-				if cluster == 0 && a.inList { // only the log had the ID
-					cluster = a.From.ClusterId
-				}
-				if joining.SpeaksFor(a.JoiningAnswer, cluster, r.record.Lineage) {
-					return nil
-				}
-			}
+		for !r.hasMajority(r.askAround(ctx)) {
 			if err := r.wait(ctx, fmt.Sprintf("%v. This machine keeps its data until a majority of its cluster answers, and then joins anew. If "+
-				"another member was forced to continue alone, or the cluster was restored, move %s away", cause, r.dir.MemberPath())); err != nil {
+				"another member was forced to continue alone, or the cluster was restored, stop this machine, move %s away, and start it again",
+				cause, r.dir.Data())); err != nil {
 				return err
 			}
 		}
+		return nil
 	})
+}
+
+// hasMajority reports whether the answers show that a majority of the cluster runs. A member of Upkeep 0.3.0 does not verify that it still has a
+// leader, so two of them have to answer.
+func (r *resting) hasMajority(replies []reply) bool {
+	witnesses := map[uint64]bool{}
+	for _, a := range replies {
+		cluster := r.clusterID
+		if cluster == 0 && a.inList { // the ID of the cluster is unknown if it was only in the lost log
+			cluster = a.From.ClusterId
+		}
+		if joining.SpeaksFor(a.JoiningAnswer, cluster, r.record.Lineage) {
+			if witnesses[a.From.MemberId] = true; a.From.Thorough || len(witnesses) > 1 {
+				return true
+			}
+		}
+	}
+	return false
 }

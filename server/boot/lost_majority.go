@@ -32,14 +32,14 @@ func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err erro
 			return fmt.Errorf("--force-new-cluster is refused, because the cluster of --data-dir %q is running: %s. Stop its members first. To get "+
 				"a second cluster with the same data, use `upkeepctl snapshot save` and `upkeepctl snapshot restore`", r.dir.Root, runs)
 		default:
-			r.Logger.Warn("ignoring --force-new-cluster, because the cluster is running; remove the flag", zap.String("reason", runs))
+			r.Logger.Warn("ignoring --force-new-cluster, because it could lose writes; remove the flag", zap.String("reason", runs))
 		}
 		return nil
 	})
 	return may, err
 }
 
-// MajorityIsLost reports whether so many voters have lost their data that the others cannot be a majority. It decides whether
+// MajorityIsLost reports whether at least half of the voters have lost their data. It decides whether
 // --force-new-cluster-on applies. The flag is shared by all machines, so it may stay or come back by mistake, and must then do no harm.
 func MajorityIsLost(ctx context.Context, o Options, listen Listen) (lost bool, err error) {
 	if started, err := NewDir(o.Config).Started(); err != nil || !started {
@@ -85,7 +85,7 @@ type census struct {
 	voters  int
 	present int    // they have answered under their IDs; this member is one of them if it votes
 	lost    int    // a machine that has lost its data has answered at their address
-	runs    string // the evidence that the cluster runs without this member, or ""
+	runs    string // the evidence that the cluster runs without this member, or has a better member to continue with
 }
 
 func (c census) isLost() bool { return c.lost > 0 && 2*c.lost >= c.voters }
@@ -113,6 +113,9 @@ func (r *resting) count(replies []reply, members []member.Member) (c census) {
 	}
 	if 2*others > c.voters {
 		c.runs = fmt.Sprintf("%d of its %d voters answer", others, c.voters)
+	}
+	if r.lostLog && others > 0 {
+		c.runs = "this member has lost log entries, and another voter with its log answers"
 	}
 	if i := slices.IndexFunc(replies, func(a reply) bool { return r.isFellow(a) && a.From.HasLeader }); i >= 0 {
 		c.runs = fmt.Sprintf("member %s at %s has a leader", identity.Hex(replies[i].From.MemberId), replies[i].url)

@@ -271,7 +271,9 @@ func (n *newcomer) ask(ctx context.Context, to address) founding.Answer {
 	}
 	result.Run, result.Founder, result.List, result.Founders = a.From.Run, joining.ToFounder(a.From), a.From.List, int(a.From.Founders)
 	result.Cluster, result.Lineage, result.HasLeader = a.From.ClusterId, a.From.Lineage, a.From.HasLeader
-	result.HidesList = a.From.ClusterId != 0 && !a.From.Thorough
+	if a.From.ClusterId != 0 {
+		result.HidesList, result.LostLog = !a.From.Thorough, a.From.MemberId == 0
+	}
 	if !to.unlisted || a.From.HasLeader { // otherwise, the machines in the list may have agreed on other founders since then
 		result.Founded = joining.ToSet(a.Founded)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,7 +31,8 @@ import (
 //	copied.go          before it continues at another place
 //	give_up.go         before it sets its data aside
 //
-// Meanwhile it answers as a member without a leader, so that no cluster is founded beside its data.
+// Meanwhile it answers as a member without a leader, so that no cluster is founded beside its data. If its log is lost, it
+// answers without its member ID, and perhaps without the ID of its cluster.
 type resting struct {
 	*Boot
 	run      string // random ID of this process
@@ -79,6 +81,9 @@ func (r *resting) recall() (err error) {
 	if r.record, err = lineage.Read(r.Disk.Files(), r.dir.Snap); err != nil {
 		return dirError("--data-dir", r.dir.Root, err)
 	}
+	if note, _ := r.dir.ReadNote(); note != nil && note.Readmit != 0 { // the start reports an invalid note
+		r.lostLog = true
+	}
 	log, err := r.loadLog()
 	if err != nil {
 		log = &wal.Recovered{}
@@ -107,7 +112,39 @@ func (r *resting) recall() (err error) {
 	}
 	r.members = follow(log.HardState.GetCommit())
 	r.pending = follow(endOf(log).Index)
+	r.adoptPods()
 	return nil
+}
+
+// adoptPods handles a volume that comes from another StatefulSet. The other members are then the pods of this one that have the same numbers.
+func (r *resting) adoptPods() {
+	i := slices.IndexFunc(r.members, func(m member.Member) bool { return m.ID == r.id })
+	if i < 0 || r.Config.JoinStatefulSet == "" {
+		return
+	}
+	start := lineage.Start{Cluster: r.clusterID, PeerURLs: r.members[i].PeerURLs, Service: r.Config.Join[0]}
+	if !start.IsCopiedPod() {
+		return
+	}
+	r.record.Lineage = r.record.After(start)
+	pods, _ := r.Config.Machines() // none if the number of replicas is unknown
+	for _, members := range [][]member.Member{r.members, r.pending} {
+		for i, m := range members {
+			members[i].PeerURLs = nil
+			for _, pod := range pods {
+				u := r.Config.PeerScheme() + "://" + pod
+				if slices.ContainsFunc(m.PeerURLs, func(before string) bool { return podNumber(before) == podNumber(u) }) {
+					members[i].PeerURLs = []string{u}
+				}
+			}
+		}
+	}
+}
+
+// podNumber returns the number in the peer URL of a pod, such as "2" for http://db-2.db.shop.svc:2380.
+func podNumber(peerURL string) string {
+	pod, _, _ := strings.Cut(peerURL, ".")
+	return pod[strings.LastIndex(pod, "-")+1:]
 }
 
 // membersBefore returns the members at the start of a log. Their URLs are from raft's last snapshot file, if there is one.

@@ -41,22 +41,25 @@ func (c *Checker) LearnLineage(ctx context.Context, keep func(lineage uint64) er
 	}
 }
 
-// askLineage returns the lineage of a member that accepts this one's streams. If no member has a lineage, the cluster is the one that was founded.
-// The result is 0 if this is uncertain, because some members do not answer, or run a program without lineages.
+// askLineage returns the lineage of a member that accepts this one's streams. If a majority of the voters has none, the cluster is the one that was
+// founded. The result is 0 if this is uncertain, because too few voters answer, or a member runs a program without lineages.
 func (c *Checker) askLineage(ctx context.Context) uint64 {
-	lineage := c.ClusterID
+	without, isMixed := 0, false
 	for _, m := range c.Cluster.Members() {
-		if m.ID == c.ID || !m.Started() {
-			continue
-		}
-		switch resp := c.askMembers(ctx, m.ID); {
-		case resp == nil || resp.Lineage == nil:
-			lineage = 0
+		resp := c.askMembers(ctx, m.ID)
+		switch {
 		case resp.GetLineage() != 0:
 			return resp.GetLineage()
+		case resp != nil && resp.Lineage == nil:
+			isMixed = true
+		case !m.IsLearner && (resp != nil || m.ID == c.ID):
+			without++
 		}
 	}
-	return lineage
+	if isMixed || without <= len(c.voterIDs())/2 {
+		return 0
+	}
+	return c.ClusterID
 }
 
 // askMembers returns the membership according to a peer, or nil if the peer does not answer or does not accept this member's streams.

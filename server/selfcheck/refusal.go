@@ -62,9 +62,10 @@ func (c *Checker) Refused(peer uint64, err error) {
 	c.refusals.note(peer, err)
 	isEmpty := c.log.reaches().Compare(publishedByOthers) < 0 && !c.HasData
 	switch {
-	case saysRemoved(err) && isEmpty:
+	case isEmpty && (saysRemoved(err) || !c.Joins && saysOtherLineage(err)):
 		// The log is empty, so this member has computed its ID from the flags. The cluster has removed this ID. Either an operator has
 		// removed the member, or the member had lost its log and was readmitted under a new ID. Treat both cases as a lost log.
+		// The same holds if a forced member has left this ID behind. Otherwise, emptied members could form an empty cluster beside it.
 		_ = c.LoseLog(fmt.Sprintf("member %s was removed from its cluster, and --data-dir %q was emptied (if you removed it on "+
 			"purpose, add it again with `etcdctl member add` and start it with --initial-cluster-state=existing)", identity.Hex(c.ID), c.Dir.Root))
 		return

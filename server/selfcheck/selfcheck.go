@@ -97,7 +97,7 @@ func (c *Checker) Admit(from uint64) error {
 	if from == c.ID {
 		c.ownCalls.Add(1)
 	}
-	if c.Cluster.IsLeftBehind(from) { // it may send no lineage, and must not believe that its own cluster has removed it
+	if c.Cluster.IsLeftBehind(from) { // the caller may run a release without lineages, and would believe that it was removed
 		c.OtherLineage(from)
 		return transport.ErrOtherLineage
 	}

@@ -105,6 +105,41 @@ func TestForcedBesideMajority(t *testing.T) {
 	})
 }
 
+// The other members return with empty directories and their old flags. They must not form an empty cluster beside the forced one.
+func TestEmptiedMembersMeetForcedOne(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		survivor, emptied := c.Member(0), c.Members()[1:]
+		for _, m := range emptied {
+			m.Kill()
+			m.Wipe()
+			c.Forget(m)
+		}
+		survivor.Reconfigure(force)
+		run(t, emptied...)
+		for _, m := range emptied {
+			expectEnd(t, c, m, "was emptied")
+		}
+	})
+}
+
+// A member that has lost log entries is not forced while another one has them.
+func TestMemberWithLostLogIsNotForced(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined(), cluster.Members(2))
+		m := c.Follower()
+		rollBack(t, c, m)
+		m.Run()
+		time.Sleep(10 * time.Second)
+		m.Kill()
+		m.Reconfigure(force)
+		m.Run()
+		if time.Sleep(10 * time.Second); m.Running() {
+			t.Error("the member has started")
+		}
+	})
+}
+
 // A copy is forced at another address, and a new machine joins it. This machine looks for the member with the ID of the copy, and must not take the
 // original for it.
 func TestMemberOfForcedCopyMeetsOriginal(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -153,6 +154,23 @@ func TestDataIsKeptUntilMajorityRuns(t *testing.T) {
 		}
 		m.LeaveOnDisk(100 << 20)
 		c.Wait("the old data to be deleted", func() bool { return len(setAside(m)) == 0 })
+	})
+}
+
+// The log is not lost if only --wal-dir was forgotten.
+func TestForgottenLogDirectory(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined())
+		m := c.PrepareJoined()
+		c.Forget(m)
+		logs := t.TempDir()
+		m.Reconfigure(func(cfg *config.Config) { cfg.WALDir = logs })
+		m.Run()
+		m.AwaitReady()
+		m.Stop()
+		m.Reconfigure(func(cfg *config.Config) { cfg.WALDir = "" })
+		run(t, m)
+		expectEnd(t, c, m, "point --wal-dir at it")
 	})
 }
 

@@ -158,7 +158,7 @@ inline force(m, new) {
 	printf("%d continues alone, with the data of member %d\n", m, id[m])
 }
 
-/* Rule 3: forcing makes a new lineage. The flag has only one turn, and is refused while the cluster runs. */
+/* Rule 3: forcing makes a new lineage. The flag acts only once, and is refused while the cluster runs. */
 bool flag, spent;
 #define present(o, m) (o != m && fellow(o, m) && runs(o))
 #define awake(o, c)   (o != 1 && has(heard, o) && intact(o, c))

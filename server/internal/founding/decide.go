@@ -35,6 +35,7 @@ type Answer struct {
 	Cluster   uint64
 	Lineage   uint64 // 0 if it is unknown
 	HasLeader bool
+	LostLog   bool // the member has lost its log, and waits for a majority
 	HidesList bool // the member runs a release that does not send its list
 	Founded   Set  // the set with which the cluster was founded, if the asking machine belongs to it and has not started yet
 }
@@ -150,6 +151,9 @@ func (s Self) decideFounding(answers []Answer, doubts []string) Decision {
 			continue
 		case a.HasLeader:
 			problem("%s belongs to cluster %s, which has another list: remove it from --join", a.Entry, strconv.FormatUint(a.Cluster, 16))
+			continue
+		case a.LostLog:
+			problem("%s has lost its log, and waits for a majority of cluster %s", a.Entry, strconv.FormatUint(a.Cluster, 16))
 			continue
 		case a.Cluster != 0:
 			problem("%s has the data of cluster %s, which has no majority. Start the other members of this cluster with their data. If this data is "+

@@ -41,6 +41,7 @@ func TestDecide(t *testing.T) {
 		"members of two clusters":       {answers: []Answer{fresh("0"), member("1", 7, true), member("2", 0xab, true)}, problem: "m1:2380 in cluster 7, m2:2380 in cluster ab"},
 		"the others have founded":       {answers: []Answer{fresh("0"), change(member("1", 7, false), func(a *Answer) { a.Founded = founded }), silent}, action: Follow},
 		"founded, and another one":      {answers: []Answer{fresh("0"), change(member("1", 7, false), func(a *Answer) { a.Founded = founded }), member("2", 8, true)}, action: Join},
+		"one has lost its log":          {answers: []Answer{fresh("0"), change(member("1", 7, false), func(a *Answer) { a.LostLog = true }), fresh("2")}, problem: "has lost its log"},
 		"a caller has the same list":    {answers: called(func(a *Answer) { a.List = list }), action: Join},
 		"a caller has another list":     {answers: called(func(a *Answer) { a.List = []string{"m0:2380", "x:2380"} }), action: Found},
 		"a caller has no list":          {answers: called(func(*Answer) {}), action: Found},

@@ -21,7 +21,7 @@ import (
 // calls a member that is down. It is enough that the leader does this, if there is one. The others call more rarely, to know their Rival.
 func (m *Member) CallStrangers(ctx context.Context) {
 	last := map[string]*peerpb.JoiningAnswer{} // of the strangers
-	quiet := map[string]time.Time{}            // when a stranger was last called that need not be called often
+	quiet := map[string]time.Time{}            // the time of the last call, by URL
 	for pace.Sleep(ctx, m.Settings.ElectionTimeout/2) == nil {
 		follows := m.HasLeader() && !m.IsLeader() && m.Settings.JoinStatefulSet == "" // a pod is not ready while it has a Competitor
 		strangers := m.strangers()

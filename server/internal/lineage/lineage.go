@@ -40,10 +40,12 @@ type Record struct {
 	Lineage uint64 `json:"lineage,omitempty"`
 	// Join is the list in --join.
 	Join []string `json:"join,omitempty"`
+	// WALDir is the value of --wal-dir.
+	WALDir string `json:"walDir,omitempty"`
 	Spent
 }
 
-// Spent says which flags for forcing a new cluster have had their turn. They have no effect until the member has started once without them.
+// Spent says which flags for forcing a new cluster have been used. They have no effect until the member has started once without them.
 type Spent struct {
 	Forced   bool `json:"forced,omitempty"`   // --force-new-cluster
 	ForcedOn bool `json:"forcedOn,omitempty"` // --force-new-cluster-on

@@ -1,0 +1,40 @@
+package boot
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
+	"github.com/upkeep-kv/upkeep/server/member"
+)
+
+// One volume is restored into another release, whose other pods are empty. They count as the lost voters, although the original cluster runs.
+func TestCopiedPodMayBeForced(t *testing.T) {
+	const service = "new.test.svc"
+	cfg := &config.Config{Join: []string{service}, JoinStatefulSet: "new", ListMachines: func() ([]string, error) {
+		return []string{"new-0." + service + ":2380", "new-1." + service + ":2380", "new-2." + service + ":2380"}, nil
+	}}
+	r := &resting{Boot: &Boot{Options: Options{Config: cfg}, id: 1, clusterID: 7}, run: "self", record: lineage.Record{Cluster: 7, Lineage: 7}}
+	for i, pod := range []string{"old-0", "old-1", "old-2"} {
+		r.members = append(r.members, member.Member{ID: uint64(i + 1), PeerURLs: []string{"http://" + pod + ".old.shop.svc:2380"}})
+	}
+	r.pending = slices.Clone(r.members)
+	r.adoptPods()
+	answer := func(url string, from *peerpb.JoiningMachine) reply {
+		return reply{JoiningAnswer: &peerpb.JoiningAnswer{From: from}, url: url}
+	}
+	replies := []reply{
+		answer("http://new-1."+service+":2380", &peerpb.JoiningMachine{}),
+		answer("http://new-2."+service+":2380", &peerpb.JoiningMachine{}),
+		answer("http://old-1.old.shop.svc:2380", &peerpb.JoiningMachine{ClusterId: 7, Lineage: 7, MemberId: 2, HasLeader: true}),
+	}
+	if c := r.count(replies, r.members); c.runs != "" || !c.isLost() || !r.othersAgree(replies) {
+		t.Errorf("the majority does not count as lost: %+v", c)
+	}
+	r.pending = append(r.pending, member.Member{ID: 4}, member.Member{ID: 5})
+	if r.othersAgree(replies) {
+		t.Error("the voters in the uncommitted part of the log do not count")
+	}
+}
