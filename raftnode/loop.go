@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -45,6 +46,8 @@ type loop struct {
 	lastHeartbeat time.Time
 	// removedTicks is the number of ticks until the node stops with ErrRemoved, or 0 if this member was not removed.
 	removedTicks int
+	// silentTicks is the number of ticks since the last heartbeat of a leader.
+	silentTicks int
 
 	// Buffers for reuse.
 	events []localEvent
@@ -227,6 +230,7 @@ func (l *loop) stepPeer(m *raftpb.Message) {
 		// etcd does not provide this, so no log is kept for other members. Its heartbeats can be recognized: those of etcd 3.7 have no
 		// Index, and those of 3.5 and 3.6 have a LogTerm.
 		if m.GetTerm() >= l.raft.term {
+			l.silentTicks = 0
 			l.trimmer.needed = math.MaxUint64
 			l.successor.ledByEtcd = m.Index == nil || m.LogTerm != nil
 			if !l.successor.ledByEtcd {
@@ -459,6 +463,7 @@ func (l *loop) noteHeartbeat(outgoing []*raftpb.Message) {
 
 func (l *loop) tick() {
 	l.raft.raw.Tick()
+	l.forgetSilentLeader()
 	now := time.Now()
 	l.leader.tick(now, l.cfg.electionTimeout())
 	l.raft.backlog.tick(now)
@@ -473,5 +478,17 @@ func (l *loop) tick() {
 		if l.removedTicks--; l.removedTicks == 0 {
 			l.life.fail(ErrRemoved)
 		}
+	}
+}
+
+// forgetSilentLeader implements Config.LearnerForgetsLeader. It waits for two election timeouts, within which a voter would have started an
+// election.
+func (l *loop) forgetSilentLeader() {
+	if !l.cfg.LearnerForgetsLeader || l.raft.lead == raft.None || slices.Contains(l.raft.conf.inForce().GetVoters(), l.cfg.ID) {
+		l.silentTicks = 0
+		return
+	}
+	if l.silentTicks++; l.silentTicks >= 2*l.cfg.ElectionTicks {
+		_ = l.raft.raw.ForgetLeader() // raft returns no error for this local message
 	}
 }

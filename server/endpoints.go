@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -35,6 +36,7 @@ type endpoints struct {
 	etcd    http.Handler   // serves the peers that run etcd
 	tracer  tracing.Tracer // nil without --enable-distributed-tracing
 	clients clientServer
+	calls   sync.Once // starts clients; see serveCalls
 	// requests is the memory budget for large requests of clients.
 	requests grpcserver.Requests
 	// leave makes clients reconnect to other members, and ends long-lived calls such as watches.
@@ -51,6 +53,7 @@ func (e *endpoints) open(services rpc.Deps, peers *grpc.Server, m *metrics.Metri
 	leaving, leave := context.WithCancel(context.Background())
 	e.leave = leave
 	options := e.cfg.rpcOptions(leaving)
+	options.Ready = e.life.ready
 	options.GatewayRequest = func(id string) (context.Context, func()) { return e.gateway.Request(id) }
 	options.GatewayProgress = func(id string) time.Time { return e.gateway.Progress(id) }
 	if e.tracer, err = e.openTracer(); err != nil {
@@ -82,11 +85,18 @@ func (e *endpoints) servePeers() {
 	e.serveHTTP(httpapi.MetricsHandler(e.http), e.listeners.MetricsHTTP, false)
 }
 
+// serveCalls starts to accept the gRPC connections of clients, unless it has already done so.
+func (e *endpoints) serveCalls() {
+	e.calls.Do(func() {
+		for _, l := range e.listeners.ClientGRPC {
+			e.life.background.Go(func() { e.ended("client gRPC", e.clients.Serve(l, e.requests)) })
+		}
+	})
+}
+
 // serveClients starts to serve clients. Connections that arrived earlier have waited in the listen queue and are served as well.
 func (e *endpoints) serveClients() {
-	for _, l := range e.listeners.ClientGRPC {
-		e.life.background.Go(func() { e.ended("client gRPC", e.clients.Serve(l, e.requests)) })
-	}
+	e.serveCalls()
 	if e.loopback != nil {
 		// The gateway has already reserved memory for its requests. If they had to reserve more, they could all wait for each other.
 		e.life.background.Go(func() { e.ended("gateway", e.clients.Serve(e.loopback, nil)) })

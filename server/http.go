@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 
 	"google.golang.org/grpc/status"
 
@@ -24,7 +23,7 @@ type httpState struct {
 	store   *mvcc.Store
 	cluster *member.Cluster
 	alarms  *quota.Alarms
-	learner *atomic.Bool
+	learner func() bool
 	// unfit returns the reason if clients should use other members, although this one can read.
 	unfit func() error
 }
@@ -38,7 +37,7 @@ func (h httpState) Alarms() []string {
 }
 
 func (h httpState) HasLeader() bool { return h.node.Lead() != 0 }
-func (h httpState) IsLearner() bool { return h.learner.Load() }
+func (h httpState) IsLearner() bool { return h.learner() }
 
 func (h httpState) Read(ctx context.Context, linearizable bool) error {
 	if linearizable {
@@ -62,7 +61,13 @@ func (h httpState) Versions() httpapi.Versions {
 }
 
 func (s *Server) httpState() httpState {
-	return httpState{s.node, s.replica.Store, s.replica.Cluster, s.replica.Alarms, &s.replica.Learner, s.unfit}
+	return httpState{s.node, s.replica.Store, s.replica.Cluster, s.replica.Alarms, s.lacksVote, s.unfit}
+}
+
+// lacksVote reports whether this member is not ready because it is a learner. A standby is ready, except in a StatefulSet. Every pod is meant
+// to vote, and Kubernetes stops the next pod as soon as this one is ready, which could cost the cluster its majority.
+func (s *Server) lacksVote() bool {
+	return s.replica.Learner.Load() && (!s.cfg.Joins() || s.cfg.JoinStatefulSet != "")
 }
 
 func (s *Server) unfit() error {

@@ -21,9 +21,13 @@ type reader struct {
 	state         *replica.State
 	node          *raftnode.Node
 	metrics       *metrics.Metrics
+	joins         bool // whether this member was started with --join
 }
 
-func (r reader) IsLearner() bool { return r.state.Learner.Load() }
+// IsLearner reports whether this member refuses the requests that a learner of etcd refuses. A standby does not, because its clients cannot
+// know who votes. Like a follower, it sends proposals, requests for read indexes and renewals of leases to the leader.
+func (r reader) IsLearner() bool { return !r.joins && r.state.Learner.Load() }
+
 func (r reader) HasLeader() bool { return r.node.Lead() != 0 }
 
 func (r reader) Header() *pb.ResponseHeader {

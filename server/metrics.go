@@ -39,6 +39,7 @@ func (s *Server) observeLevels() {
 		MaintenanceRuns:    s.maintainer.OpenRuns,
 		WantedVoters:       s.maintainer.WantedVoters,
 		RunningVoters:      s.maintainer.RunningVoters,
+		ToleratedLosses:    s.maintainer.ToleratedLosses,
 		BackupTime:         s.maintainer.Backups().Newest,
 		BackupAge:          s.maintainer.Backups().Age,
 		Limits:             s.maintainer.LimitLevels,

@@ -9,7 +9,7 @@ import (
 
 func (s *Server) rpcDeps() rpc.Deps {
 	r := &s.replica
-	read := reader{s.id, s.clusterID, r, s.node, s.metrics}
+	read := reader{s.id, s.clusterID, r, s.node, s.metrics, s.cfg.Joins()}
 	return rpc.Deps{
 		Headers:     read,
 		State:       read,

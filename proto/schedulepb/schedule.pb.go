@@ -2964,7 +2964,12 @@ type Contact struct {
 	// How long the other member has been unreachable; 0 if it is reachable.
 	Silent int64 `protobuf:"varint,2,opt,name=silent,proto3" json:"silent,omitempty"`
 	// Whether the other member was reachable at any time since the process started that reports this.
-	Heard         bool `protobuf:"varint,3,opt,name=heard,proto3" json:"heard,omitempty"`
+	Heard bool `protobuf:"varint,3,opt,name=heard,proto3" json:"heard,omitempty"`
+	// How long the other member has been reachable without interruption, in nanoseconds; 0 if it is unreachable, or if
+	// the member that reports this does not measure it.
+	Connected int64 `protobuf:"varint,4,opt,name=connected,proto3" json:"connected,omitempty"`
+	// Whether the reporting process has seen an earlier connection to the other member, which has ended.
+	Interrupted   bool `protobuf:"varint,5,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3016,6 +3021,20 @@ func (x *Contact) GetSilent() int64 {
 func (x *Contact) GetHeard() bool {
 	if x != nil {
 		return x.Heard
+	}
+	return false
+}
+
+func (x *Contact) GetConnected() int64 {
+	if x != nil {
+		return x.Connected
+	}
+	return 0
+}
+
+func (x *Contact) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
 	}
 	return false
 }
@@ -3606,11 +3625,13 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\awriters\x18\x1b \x03(\v2\x19.upkeep.schedulepb.WriterR\awriters\x12\x16\n" +
 	"\x06joined\x18\x1c \x01(\bR\x06joined\x126\n" +
 	"\bcontacts\x18\x1d \x03(\v2\x1a.upkeep.schedulepb.ContactR\bcontacts\x12!\n" +
-	"\fvoters_known\x18\x1e \x01(\x03R\vvotersKnown\"O\n" +
+	"\fvoters_known\x18\x1e \x01(\x03R\vvotersKnown\"\x8f\x01\n" +
 	"\aContact\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x16\n" +
 	"\x06silent\x18\x02 \x01(\x03R\x06silent\x12\x14\n" +
-	"\x05heard\x18\x03 \x01(\bR\x05heard\"\xe8\x01\n" +
+	"\x05heard\x18\x03 \x01(\bR\x05heard\x12\x1c\n" +
+	"\tconnected\x18\x04 \x01(\x03R\tconnected\x12 \n" +
+	"\vinterrupted\x18\x05 \x01(\bR\vinterrupted\"\xe8\x01\n" +
 	"\x06Writer\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +

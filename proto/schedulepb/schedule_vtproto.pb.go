@@ -2430,6 +2430,21 @@ func (m *Contact) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Interrupted {
+		i--
+		if m.Interrupted {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x28
+	}
+	if m.Connected != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Connected))
+		i--
+		dAtA[i] = 0x20
+	}
 	if m.Heard {
 		i--
 		if m.Heard {
@@ -3727,6 +3742,12 @@ func (m *Contact) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Silent))
 	}
 	if m.Heard {
+		n += 2
+	}
+	if m.Connected != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Connected))
+	}
+	if m.Interrupted {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -9928,6 +9949,45 @@ func (m *Contact) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Heard = bool(v != 0)
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Connected", wireType)
+			}
+			m.Connected = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Connected |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Interrupted", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Interrupted = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -1,6 +1,7 @@
 package maintainer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -21,6 +22,14 @@ type memberFigures struct {
 	syncs  syncTimer
 	// silence returns how long another member has been unreachable; see transport.Transport.Silence.
 	silence func(id uint64) (silent time.Duration, heard, known bool)
+	// activeSince returns the start of the current connection to another member; see transport.Transport.ActiveSince.
+	activeSince func(id uint64) time.Time
+
+	mu struct {
+		sync.Mutex
+		// connected contains, for each member, the start of the first connection to it that contacts has seen.
+		connected map[uint64]time.Time
+	}
 }
 
 // read returns the current figures. Do not call it before m.agent is set.
@@ -59,13 +68,25 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	return f
 }
 
-// contacts returns whether this member reaches the others.
+// contacts returns whether this member reaches the others, and for how long.
 func (m *memberFigures) contacts() (out []*schedulepb.Contact) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	first := map[uint64]time.Time{} // replaces m.mu.connected, so that removed members are forgotten
 	for _, other := range m.State.Cluster.Members() {
-		if silent, heard, known := m.silence(other.ID); known {
-			out = append(out, &schedulepb.Contact{Member: other.ID, Silent: int64(silent), Heard: heard})
+		silent, heard, known := m.silence(other.ID)
+		if !known {
+			continue
 		}
+		since := m.activeSince(other.ID)
+		first[other.ID] = cmp.Or(m.mu.connected[other.ID], since)
+		c := &schedulepb.Contact{Member: other.ID, Silent: int64(silent), Heard: heard, Interrupted: !since.Equal(first[other.ID])}
+		if !since.IsZero() {
+			c.Connected = max(1, int64(time.Since(since)))
+		}
+		out = append(out, c)
 	}
+	m.mu.connected = first
 	return out
 }
 

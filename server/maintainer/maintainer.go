@@ -117,7 +117,7 @@ func Open(of Member) *Maintainer {
 	r, cfg, logger := of.State, of.Config, of.Logger
 	h := newHost(&of)
 	m := &Maintainer{member: &of, host: h, schedule: h.schedule(), limiter: limiter{h}, defrag: &defragmenter{host: h}}
-	m.figures = &memberFigures{host: h, defrag: m.defrag, silence: of.Transport.Silence}
+	m.figures = &memberFigures{host: h, defrag: m.defrag, silence: of.Transport.Silence, activeSince: of.Transport.ActiveSince}
 	m.view = clusterView{
 		host: h, samples: samples{r.Timeline, &apply.Timeline{}}, own: m.figures,
 		etcd: &etcdmembers.Caller{Secure: of.SecureClient, Token: newRootTokens(h).get},

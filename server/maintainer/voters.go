@@ -29,6 +29,13 @@ func (m *Maintainer) RunningVoters() int64 {
 	return running
 }
 
+// ToleratedLosses returns how many of the voters that this member reaches can fail before the others are no majority. It is negative if they
+// are no majority.
+func (m *Maintainer) ToleratedLosses() int64 {
+	all, running := m.voters()
+	return running - (all/2 + 1)
+}
+
 func (m *Maintainer) voters() (all, running int64) {
 	for _, one := range m.member.State.Cluster.Members() {
 		if one.IsLearner {

@@ -85,6 +85,7 @@ type Coordinator struct {
 	noted       map[waitKey]time.Time
 	last        time.Time       // time at which the figures were last collected
 	wrongClocks map[uint64]bool // members with a wrong clock, for which a warning was already logged
+	fewVoters   string          // the last result of FewVoters
 	// opened maps each open run to the time at which this member first saw it.
 	opened map[uint64]time.Time
 	// refused is the number of the first task that can have started after this member first saw the current alarms, or 0 if there are none.
@@ -153,6 +154,7 @@ func (c *Coordinator) step(ctx context.Context) time.Duration {
 	in := c.gather(ctx)
 	c.last = now
 	c.logClocks(in.Members)
+	c.logFewVoters(in)
 	next := c.cfg.Timing.Look
 	if len(in.raised(pb.AlarmType_NOSPACE)) > 0 {
 		next = min(next, urgentLook)

@@ -26,6 +26,12 @@ const (
 	// manualLearnerAfter is how long a learner that was not started with --join must have been unreachable before it is removed. It is long
 	// because somebody must add such a learner again by hand.
 	manualLearnerAfter = 24 * time.Hour
+	// stableAfter is how long the leader must have been connected to a learner before the learner is promoted. It is short, because a cluster
+	// that lacks a voter is at risk, too.
+	stableAfter = 5 * time.Second
+	// stableAgainAfter replaces stableAfter for a learner whose connection has been interrupted before. Such a learner may be crashing again and
+	// again, and the majority must not come to depend on it.
+	stableAgainAfter = time.Minute
 )
 
 // ReplaceAfter returns how long a voter must have been unreachable before it is replaced.
@@ -43,7 +49,7 @@ func MembersText(p *schedulepb.MembersPolicy) string {
 
 // MembersPlanner plans changes of the membership, so that the wanted number of voters runs:
 //
-//	fewer voters than wanted     a learner that has caught up (a standby) becomes a voter
+//	fewer voters than wanted     a learner that has caught up and is stable (a standby) becomes a voter
 //	a voter is lost              a standby replaces it
 //	more voters than wanted      the lost ones are removed, then others, and the leader last
 //	a learner is lost            it is removed, so that it does not count towards --max-learners
@@ -80,6 +86,7 @@ func (MembersPlanner) Plan(in PlanInput) []Proposal {
 			plan.standbys = append(plan.standbys, f)
 		}
 	}
+	slices.SortStableFunc(plan.standbys, func(a, b *schedulepb.Figures) int { return cmp.Compare(plan.untilStable(a), plan.untilStable(b)) })
 	plan.grow()
 	plan.replace()
 	plan.shrink()
@@ -95,7 +102,7 @@ type memberSteps struct {
 	after     time.Duration // how long a voter must have been unreachable before it is replaced
 	voters    []*schedulepb.Figures
 	answering int                   // the number of voters that answer
-	standbys  []*schedulepb.Figures // the learners that have caught up and are not part of a step yet
+	standbys  []*schedulepb.Figures // the learners that have caught up and are not part of a step yet; stable ones first
 	steps     []Proposal
 }
 
@@ -131,6 +138,21 @@ func silence(members []*schedulepb.Figures, f *schedulepb.Figures) time.Duration
 	return time.Duration(min(longest, heard))
 }
 
+// untilStable returns how much longer the leader must stay connected to a learner before the learner may be promoted, or 0.
+func (m *memberSteps) untilStable(learner *schedulepb.Figures) time.Duration {
+	for _, c := range m.leader.Contacts {
+		if c.Member != learner.Member || c.Connected == 0 && c.Silent == 0 { // a leader of an earlier release reports neither
+			continue
+		}
+		needed := stableAfter
+		if c.Interrupted {
+			needed = min(stableAgainAfter, m.after)
+		}
+		return max(0, needed-time.Duration(c.Connected))
+	}
+	return 0
+}
+
 // nextStandby returns a standby for the next step, or nil if there is none.
 func (m *memberSteps) nextStandby() *schedulepb.Figures {
 	if len(m.standbys) == 0 {
@@ -149,6 +171,12 @@ func byName(members []*schedulepb.Figures) []*schedulepb.Figures {
 // step adds a step, unless it is blocked by a condition that applies to all steps. f is the member that the step is about. The leader
 // executes the step, so the task names the leader.
 func (m *memberSteps) step(f, remove, promote *schedulepb.Figures, reason string) {
+	if promote != nil {
+		if left := m.untilStable(promote); left > 0 {
+			m.wait(f, reason, fmt.Sprintf("the learner %s has not been connected for long enough", NameOf(promote)), left)
+			return
+		}
+	}
 	p := Proposal{Kind: schedulepb.Kind_MEMBERS, Member: f.Member, Reason: reason}
 	if p.Blocked = m.gate(remove, promote); p.Blocked == "" {
 		p.NextAt, p.Blocked = backOff(m.in, schedulepb.Kind_MEMBERS, m.leader.Member)

@@ -24,6 +24,7 @@ type Sources struct {
 	MaintenancePaused                   func() bool
 	MaintenanceWaiting, MaintenanceRuns func() int64
 	WantedVoters, RunningVoters         func() int64
+	ToleratedLosses                     func() int64
 
 	Limits func() []Limit
 	Budget func() Budget
@@ -91,6 +92,7 @@ func (m *Metrics) Observe(s Sources) {
 	level("upkeep_maintenance_runs", "Runs on demand that are not over.", s.MaintenanceRuns)
 	level("upkeep_maintenance_wanted_voters", "Wanted number of voters; 0 if only operators change the membership.", s.WantedVoters)
 	level("upkeep_maintenance_running_voters", "Voters that this member reaches, including itself.", s.RunningVoters)
+	level("upkeep_maintenance_tolerated_losses", "Voters that this member reaches beyond a majority; negative without a majority.", s.ToleratedLosses)
 	if s.Budget != nil {
 		r.observeBudget(s.Budget)
 	}

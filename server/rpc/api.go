@@ -73,6 +73,9 @@ type Options struct {
 	// Canceling Leaving ends long-lived calls, such as watches. Otherwise, GracefulStop would wait until the clients
 	// end these calls. If Leaving is nil, they last until Stop.
 	Leaving context.Context
+	// Ready is closed when the member serves clients. Until then, it answers only requests for its status. If Ready is nil, the member is
+	// ready from the start.
+	Ready <-chan struct{}
 	// GatewayRequest returns a context and a function that cancels an HTTP request to the JSON gateway. The context is canceled when the
 	// gateway no longer needs the responses to the calls that it has made for this request so far. id is the value of the metadata key
 	// GatewayRequest. Without this function, slow clients of the gateway are not disconnected.
@@ -94,6 +97,7 @@ type Headers interface {
 
 // State is the part of this member's state that every call checks. The methods must be as cheap as an atomic load.
 type State interface {
+	// IsLearner reports whether this member serves only the requests of a learner. It is false for a standby, which serves all.
 	IsLearner() bool
 	HasLeader() bool
 }

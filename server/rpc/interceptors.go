@@ -35,6 +35,7 @@ type interceptors struct {
 	leader   *leaderWatch
 	leaving  context.Context // Options.Leaving
 	callers  callers
+	start    startGate
 }
 
 func newInterceptors(deps Deps, who callers, opts Options) *interceptors {
@@ -46,6 +47,7 @@ func newInterceptors(deps Deps, who callers, opts Options) *interceptors {
 		leader:   newLeaderWatch(deps.State.HasLeader, opts.ElectionTimeout),
 		leaving:  opts.Leaving,
 		callers:  who,
+		start:    startGate{ready: opts.Ready, patience: opts.ElectionTimeout},
 	}
 }
 
@@ -75,6 +77,9 @@ func (i *interceptors) unary(
 }
 
 func (i *interceptors) guardedUnary(ctx context.Context, req any, name string, handler grpc.UnaryHandler) (any, error) {
+	if err := i.start.await(ctx, name); err != nil {
+		return nil, err
+	}
 	if i.state.IsLearner() && !learnerServes(req) && !isOfMember(name) {
 		return nil, ErrLearner
 	}
@@ -100,10 +105,13 @@ func (i *interceptors) stream(srv any, stream grpc.ServerStream, info *grpc.Stre
 func (i *interceptors) guardedStream(
 	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, call *call, handler grpc.StreamHandler,
 ) error {
+	ctx := stream.Context()
+	if err := i.start.await(ctx, info.FullMethod); err != nil {
+		return err
+	}
 	if i.state.IsLearner() && !strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot") && !isOfMember(info.FullMethod) {
 		return ErrLearner
 	}
-	ctx := stream.Context()
 	if err := i.checkMetadata(ctx, "stream"); err != nil {
 		return err
 	}

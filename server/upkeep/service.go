@@ -86,6 +86,9 @@ func (s Service) Status(ctx context.Context) (*upkeeppb.StatusResponse, error) {
 		Members: in.Members, Time: s.View.Now().UnixNano(), WayOut: maintenance.WayOut(in), Next: s.steps(in, schedulepb.Kind_ANY),
 		Log: s.PlainLog.State(),
 	}
+	if warning := maintenance.FewVoters(in, s.View.Flags()); warning != "" {
+		resp.Problems = append(resp.Problems, warning)
+	}
 	for _, a := range in.Alarms {
 		_, member := s.Cluster.Member(a.MemberID)
 		resp.Alarms = append(resp.Alarms, &upkeeppb.Alarm{Type: a.Alarm.String(), Member: a.MemberID, InCluster: member})

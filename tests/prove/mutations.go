@@ -43,6 +43,7 @@ func mutations() []mutation {
 		serviceMutations(),
 		membershipMutations(),
 		joiningMutations(), lineageMutations(),
+		standbyMutations(),
 	)
 }
 

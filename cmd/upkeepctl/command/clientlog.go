@@ -117,12 +117,15 @@ func (c errorFilter) Write(entry zapcore.Entry, fields []zapcore.Field) error {
 			c.reasons.note(c.endpoints, reason)
 			return nil
 		}
-		if answered(err) {
+		if answered(err) || status.Convert(err).Message() == memberStarts {
 			return nil
 		}
 	}
 	return c.Core.Write(entry, fields)
 }
+
+// memberStarts is the error of a member that has restarted without a majority. The library repeats the call until the deadline.
+const memberStarts = "there is no connection available"
 
 func answered(err error) bool {
 	code := status.Code(err)

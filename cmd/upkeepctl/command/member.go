@@ -56,7 +56,7 @@ process ends with exit code 0. It does not join the cluster again by itself.`,
 				return nil, err
 			}
 			id := status.Header.GetMemberId()
-			if status.IsLearner { // learners do not accept changes of the membership
+			if status.IsLearner { // not every learner accepts changes of the membership
 				others, err := a.clientOfOthers(ctx, cmd, client, id)
 				if err != nil {
 					return nil, err

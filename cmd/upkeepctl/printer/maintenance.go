@@ -145,6 +145,9 @@ func (m *Maintenance) Status(r *upkeeppb.StatusResponse) error {
 	if voters := votersText(r); voters != "" {
 		m.wrap("Voters", 10, voters)
 	}
+	if losses := lossesText(r); losses != "" {
+		m.wrap("Tolerates", 10, losses)
+	}
 	if log := logText(r.Log); log != "" {
 		m.wrap("Log", 10, log)
 	}

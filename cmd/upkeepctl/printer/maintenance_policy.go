@@ -43,6 +43,40 @@ func votersText(r *upkeeppb.StatusResponse) string {
 	return fmt.Sprintf("%d answer, and %d are wanted; lost ones are replaced after %s", answering, p.Voters, span(int64(maintenance.ReplaceAfter(p))))
 }
 
+// lossesText says how many more voters can fail before the cluster loses its majority. It returns "" if the status contains no voters.
+func lossesText(r *upkeeppb.StatusResponse) string {
+	unreachable := map[uint64]bool{} // from the called member; the only sign of life of members that run etcd and are not asked for figures
+	for _, f := range r.Members {
+		if f.Member == r.MemberId {
+			for _, c := range f.Contacts {
+				unreachable[c.Member] = c.Silent > 0
+			}
+		}
+	}
+	voters, running := 0, 0
+	for _, f := range r.Members {
+		if f.IsLearner {
+			continue
+		}
+		voters++
+		if maintenance.Answers(f) && (f.File > 0 || !unreachable[f.Member]) {
+			running++
+		}
+	}
+	switch majority := voters/2 + 1; {
+	case voters == 0:
+		return ""
+	case running < majority:
+		return fmt.Sprintf("no loss: a majority needs %d of the %d voters, and lacks %d", majority, voters, majority-running)
+	case running == majority:
+		return "no loss of a voter"
+	case running == majority+1:
+		return "the loss of 1 more voter"
+	default:
+		return fmt.Sprintf("the loss of %d more voters", running-majority)
+	}
+}
+
 // Policy prints the current policy.
 func (m *Maintenance) Policy(r *upkeeppb.GetPolicyResponse) error {
 	if done, err := m.asJSON(r); done {
