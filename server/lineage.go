@@ -54,7 +54,7 @@ func (s *Server) openLineage(o *boot.Opened, spent lineage.Spent) (lineage.Recor
 	if s.cfg.JoinStatefulSet != "" {
 		start.Service = s.cfg.Join[0]
 	}
-	r := lineage.Record{Cluster: s.clusterID, Lineage: before.After(start), Join: before.Join, WALDir: s.cfg.WALDir, Spent: spent}
+	r := lineage.Record{Cluster: s.clusterID, Lineage: before.After(start), Join: before.Join, WAL: lineage.WALOf(s.cfg.WALDir), Spent: spent}
 	if list, err := s.cfg.Machines(); err == nil {
 		r.Join = list
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
@@ -28,8 +29,13 @@ func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) e
 	return whileResting(o, listen, true, func(r *resting) error {
 		list, _ := r.Config.Machines() // none if the list cannot be read
 		isAlone := len(list) <= 1 && !slices.ContainsFunc(r.members, func(m member.Member) bool { return m.ID != r.id })
-		if IsLogLost(cause) && (isAlone || r.record.WALDir != r.Config.WALDir) {
+		switch {
+		case !IsLogLost(cause):
+		case isAlone:
 			return cause
+		case r.record.WAL != "" && r.record.WAL != lineage.WALOf(r.Config.WALDir):
+			return fmt.Errorf("%w. The last start had its log in %s. If this log is lost, move %s away, so that this machine joins anew", cause,
+				r.record.WAL, r.dir.MemberPath())
 		}
 		for !r.hasMajority(r.askAround(ctx)) {
 			if err := r.wait(ctx, fmt.Sprintf("%v. This machine keeps its data until a majority of its cluster answers, and then joins anew. If "+
@@ -43,16 +49,17 @@ func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) e
 }
 
 // hasMajority reports whether the answers show that a majority of the cluster runs. A member of Upkeep 0.3.0 does not verify that it still has a
-// leader, so two of them have to answer.
+// leader, so two of them have to answer, unless there is only one voter.
 func (r *resting) hasMajority(replies []reply) bool {
 	witnesses := map[uint64]bool{}
+	voters := r.count(nil, r.members).voters
 	for _, a := range replies {
 		cluster := r.clusterID
 		if cluster == 0 && a.inList { // the ID of the cluster is unknown if it was only in the lost log
 			cluster = a.From.ClusterId
 		}
 		if joining.SpeaksFor(a.JoiningAnswer, cluster, r.record.Lineage) {
-			if witnesses[a.From.MemberId] = true; a.From.Thorough || len(witnesses) > 1 {
+			if witnesses[a.From.MemberId] = true; a.From.Thorough || len(witnesses) > 1 || voters == 1 {
 				return true
 			}
 		}

@@ -33,6 +33,8 @@ func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err erro
 				"a second cluster with the same data, use `upkeepctl snapshot save` and `upkeepctl snapshot restore`", r.dir.Root, runs)
 		default:
 			r.Logger.Warn("ignoring --force-new-cluster, because it could lose writes; remove the flag", zap.String("reason", runs))
+			r.record.Forced = true // the member may wait for long before it starts, and stores its record
+			return r.record.Write(r.Disk.Files(), r.dir.Snap)
 		}
 		return nil
 	})
@@ -73,7 +75,8 @@ func (r *resting) othersAgree(replies []reply) bool {
 		for _, m := range a.Members {
 			members = append(members, member.Member{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: m.IsLearner})
 		}
-		if len(members) > 0 && r.isFellow(a) && !r.count(replies, members).isLost() {
+		isOutdated := a.Refusal == member.ErrIDRemoved.Error() || len(members) > 0 && !r.count(replies, members).isLost()
+		if isOutdated && r.isFellow(a) {
 			return false
 		}
 	}

@@ -33,6 +33,10 @@ func TestCopiedPodMayBeForced(t *testing.T) {
 	if c := r.count(replies, r.members); c.runs != "" || !c.isLost() || !r.othersAgree(replies) {
 		t.Errorf("the majority does not count as lost: %+v", c)
 	}
+	removed := answer("", &peerpb.JoiningMachine{ClusterId: 7, Lineage: r.record.Lineage, MemberId: 9})
+	if removed.Refusal = member.ErrIDRemoved.Error(); r.othersAgree(append(replies, removed)) {
+		t.Error("it does not count that another member knows of the removal of this one")
+	}
 	r.pending = append(r.pending, member.Member{ID: 4}, member.Member{ID: 5})
 	if r.othersAgree(replies) {
 		t.Error("the voters in the uncommitted part of the log do not count")

@@ -114,7 +114,8 @@ func (c *Checker) judge(accusers []joining.Witness, waited bool) (removed, left 
 	case byCluster || !c.Joins: // without --join, the member keeps its data in any case
 		return true, false
 	}
-	return byOperator && c.StaysOut, true
+	// If the known voters are only unreachable, they may return, and this member must then be there.
+	return isMajority && byOperator && c.StaysOut, true
 }
 
 // successorsConfirm reports whether an accuser has a majority, while this member reaches none.

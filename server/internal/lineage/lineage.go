@@ -17,6 +17,7 @@
 package lineage
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -40,8 +41,8 @@ type Record struct {
 	Lineage uint64 `json:"lineage,omitempty"`
 	// Join is the list in --join.
 	Join []string `json:"join,omitempty"`
-	// WALDir is the value of --wal-dir.
-	WALDir string `json:"walDir,omitempty"`
+	// WAL is the directory of the log, relative to the data directory unless it is set with --wal-dir. "" means unknown.
+	WAL string `json:"wal,omitempty"`
 	Spent
 }
 
@@ -73,6 +74,9 @@ func (r Record) Write(files vfs.FS, dir string) error {
 	}
 	return vfs.WriteFile(files, filepath.Join(dir, "tmp-"+fileName), filepath.Join(dir, fileName), content)
 }
+
+// WALOf returns Record.WAL for a value of --wal-dir.
+func WALOf(flag string) string { return filepath.Clean(cmp.Or(flag, "member/wal")) }
 
 // Match reports whether two lineages may be the same one.
 func Match(a, b uint64) bool { return a == b || a == 0 || b == 0 }
