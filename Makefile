@@ -37,7 +37,7 @@ TEST_ARGS = -vet=off -timeout 20m $(if $(ALL),,-short) $(TESTFLAGS)
 bench cross: export CGO_ENABLED = 0
 
 .DEFAULT_GOAL := help
-.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-conformance test-long fuzz prove bench proto lint record-api cover peer clean
+.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-conformance test-long test-suites fuzz prove bench proto lint record-api cover peer clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -107,7 +107,7 @@ test-conformance:
 # The first command only compiles the tests, so that compiling does not count as a part of SECONDS. Then the random tests run one after the
 # other. At the end, some tests run completely that `make test` runs only in part, which takes some minutes: the race detector in more clusters,
 # all command lines with the real etcdctl, all labs on etcd, replacing each version of etcd, the larger configurations of the models, and the
-# solutions and usual mistakes of the exercises.
+# solutions and usual mistakes of the exercises. The suites of etcd and Kubernetes come last.
 test-long: build peer ## run the random tests for SECONDS=600 in total
 	$(GO) test -race -count=1 -run '^$$' $(LONG_PACKAGES)
 	UPKEEP_TEST_SECONDS=$(SECONDS) $(GO) test -race -count=1 -p 1 -timeout $$(( $(SECONDS) + 600 ))s -v \
@@ -116,6 +116,16 @@ test-long: build peer ## run the random tests for SECONDS=600 in total
 	$(GO) test -count=1 $(TESTFLAGS) $(LESS_WITH_RACE)
 	UPKEEP_TEST_SECONDS=0 $(GO) test -count=1 -run '^TestRecordings$$' $(TESTFLAGS) ./tests/simulation
 	UPKEEP_TEST_SECONDS=0 $(GO) test -count=1 -timeout 30m -skip '^TestCheckPerf$$' $(TESTFLAGS) ./tests/console ./tests/e2e/ctl ./cmd/upkeep/learn ./tests/exercises ./tests/mixed ./tests/models
+	$(MAKE) --no-print-directory test-suites
+
+# The suites are compiled from their own modules, which no other target needs. Their tests mostly wait for servers, so several run at a time.
+SUITES := $(BIN)/suites
+COMPILE_SUITES = $(GO) test -c -vet=off -ldflags='-s -w' -o ../../../$(SUITES)/
+test-suites: build $(addprefix $(PEER)/,etcdctl etcdutl) ## run the tests of etcd and Kubernetes against Upkeep
+	cd tests/suites/etcd && $(COMPILE_SUITES) -tags e2e go.etcd.io/etcd/tests/v3/common
+	cd tests/suites/kubernetes && $(COMPILE_SUITES) -gcflags='k8s.io/api/...=$(PLAIN)' -gcflags='k8s.io/client-go/...=$(PLAIN)' \
+		$(addprefix k8s.io/apiserver/pkg/storage/,cacher etcd3 storagebackend/factory)
+	$(GO) test -tags suites -count=1 -parallel 4 -timeout 2h ./tests/suites $(TESTFLAGS)
 
 # SECONDS is divided among the fuzz targets. Inputs that fail are stored in testdata/fuzz, and `make test` tests them from then on.
 fuzz: ## feed random input to every decoder for SECONDS=600 in total
