@@ -27,7 +27,7 @@ func rewriting() bool { return flag.Lookup("rewrite").Value.String() == "true" }
 // front and the input at the end. Each is followed by its masked output: lines with | are from stdout, and lines with !
 // from stderr. Unprintable text and lines without a newline are quoted:
 //
-//	etcdctl v3.7.3 on etcd v3.7.3
+//	etcdctl v3.7.5 on etcd v3.7.5
 //
 //	$ get a
 //	| a
