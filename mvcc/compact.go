@@ -200,17 +200,18 @@ func (s *Store) compact(ctx context.Context, job *compaction) error {
 		return err
 	}
 	s.checkpoints.compacted.Store(job.rev)
-	hash := newHasher(job.rev, job.previous, kept, kept.Revisions.Len() > 0)
+	some := kept.Revisions.Len() > 0
+	hash := &historyHasher{without: newHasher(job.rev, job.previous, kept, some), someKept: some}
 	info := CompactionInfo{Revision: job.rev, Keys: kept.Keys, IndexHold: kept.LongestHold}
 	if err := s.deletePieces(ctx, job.rev, kept, hash, &info); err != nil {
 		return err
 	}
 	info.Duration = time.Since(started)
 	if !job.resumed {
-		s.hashes.add(HashKVResult{Hash: hash.sum, HashRevision: job.rev, CompactRevision: job.previous})
+		s.hashes.add(hash.result())
 	}
 	s.logger.Info("finished scheduled compaction", zap.Int64("compact-revision", job.rev),
-		zap.Duration("took", info.Duration), zap.Int("deleted", info.Deleted), zap.Uint32("hash", hash.sum))
+		zap.Duration("took", info.Duration), zap.Int("deleted", info.Deleted), zap.Uint32("hash", hash.result().Hash))
 	if s.cfg.OnCompaction != nil {
 		s.cfg.OnCompaction(info)
 	}
@@ -239,7 +240,7 @@ func (s *Store) walkIndex(ctx context.Context, walk func(rest func(keys int) err
 // deletePieces deletes all changes up to rev that are not kept, piece by piece. The governor or the configuration
 // sets the pause between two pieces.
 func (s *Store) deletePieces(
-	ctx context.Context, rev int64, kept *index.Kept, hash *hasher, info *CompactionInfo,
+	ctx context.Context, rev int64, kept *index.Kept, hash *historyHasher, info *CompactionInfo,
 ) (err error) {
 	started := time.Now()
 	defer func() {
@@ -315,7 +316,8 @@ type compactionPiece struct {
 	store   *Store
 	kept    *index.Kept
 	cursor  index.Cursor // position in kept.Revisions
-	hash    *hasher
+	hash    *historyHasher
+	bump    []byte // key of the newest entry of a bump that the scan has passed; nil for none
 	hashAt  []byte // key at which to stop, because a hash has not read the changes from there on; nil for no limit
 	limit   int
 	scanned int
@@ -368,12 +370,16 @@ func (p *compactionPiece) scan(view *backend.View) error {
 		if p.scanned++; p.scanned == 1 {
 			p.first = r.rev.Main
 		}
-		p.hash.add(r.k, r.v, r.rev, r.deletion)
-		if p.kept.Revisions.Contains(r.rev, &p.cursor) {
+		p.hash.add(r)
+		doomed := r.k
+		if r.isBump() { // it replaces the entry of the previous bump
+			doomed, p.bump = p.bump, bytes.Clone(r.k)
+		}
+		if doomed == nil || p.kept.Revisions.Contains(r.rev, &p.cursor) {
 			return nil
 		}
 		from := len(p.keys)
-		p.keys = append(p.keys, r.k...)
+		p.keys = append(p.keys, doomed...)
 		p.ops = append(p.ops, backend.Op{Bucket: schema.Key, Key: p.keys[from:len(p.keys):len(p.keys)], Delete: true})
 		return nil
 	})

@@ -378,9 +378,7 @@ func TestBumpedRevision(t *testing.T) {
 	if _, err := f.Range(t.Context(), []byte("a"), nil, RangeOptions{Rev: 3}); !errors.Is(err, ErrCompacted) {
 		t.Errorf("read before the bump: %v", err)
 	}
-	mustEqual(t, "stored", f.stored(), []string{"3/0 a=2 created 2 modified 3 version 2"})
-	// The compaction has deleted the empty entry. The store must still know its revision, from the records of the
-	// compaction.
+	mustEqual(t, "stored", f.stored(), []string{"3/0 a=2 created 2 modified 3 version 2", "1000/0 ="})
 	f.reopen()
 	if rev := f.put("a", "3"); rev != 1001 {
 		t.Errorf("the next put made revision %d", rev)

@@ -106,13 +106,23 @@ func (f *File) CountKeys(ctx context.Context) (int, error) {
 // at revision floor. If floor is -1, the member has never compacted. The file must contain all changes that such a
 // compaction keeps. If rev is above the file's revision, the error is ErrFutureRevision.
 func (f *File) HashKV(ctx context.Context, rev, floor int64) (uint32, error) {
+	return f.hash(ctx, rev, floor, everyKey)
+}
+
+// HashWithoutBump is like HashKV, but leaves out the entry that a restore with --bump-revision has added.
+func (f *File) HashWithoutBump(ctx context.Context, rev, floor int64) (uint32, error) {
+	return f.hash(ctx, rev, floor, func(key []byte) bool { return key != nil })
+}
+
+// hash includes the compacted records only of the wanted keys.
+func (f *File) hash(ctx context.Context, rev, floor int64, wanted func(key []byte) bool) (uint32, error) {
 	if rev > f.bounds.Current {
 		return 0, ErrFutureRevision
 	}
-	live, err := f.findLive(ctx, rev, everyKey, nil)
+	live, err := f.findLive(ctx, rev, wanted, nil)
 	if err == nil && live.count == 0 {
 		// If no key exists at rev, etcd hashes everything that the compaction at floor has kept.
-		live, err = f.findLive(ctx, floor, everyKey, nil)
+		live, err = f.findLive(ctx, floor, wanted, nil)
 	}
 	if err != nil {
 		return 0, err

@@ -18,6 +18,8 @@ type HashKVResult struct {
 	HashRevision    int64
 	CompactRevision int64 // the compacted revision when the hash was computed, -1 for none
 	CurrentRevision int64
+	// WithoutBump is the hash without the entry that a restore with --bump-revision has added, or 0 if there is no such entry.
+	WithoutBump uint32
 }
 
 // hasher computes a HashKV. Members delete compacted changes at different times, but must get the same hash. So the

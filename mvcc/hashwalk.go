@@ -22,7 +22,7 @@ import (
 // overtake the hash. The compaction at C may still be running, so the hash skips all changes that this compaction
 // deletes.
 type hashWalk struct {
-	*hasher
+	*historyHasher
 	*historyReader
 	content int64 // Store.content at the start
 
@@ -92,7 +92,7 @@ func (w *hashWalks) limit(rev int64) (limit []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, h := range w.list {
-		if h.floor < rev && (limit == nil || bytes.Compare(h.reached, limit) < 0) {
+		if h.without.floor < rev && (limit == nil || bytes.Compare(h.reached, limit) < 0) {
 			limit = h.reached
 		}
 	}
@@ -127,7 +127,7 @@ func (s *Store) walkHash(ctx context.Context, rev int64) (HashKVResult, error) {
 	err = s.walkHistory(ctx, &historyWalk{
 		historyReader: w.historyReader, content: w.content, scan: (*backend.View).ScanValues, sizes: hashSizes,
 		visit: func(r record) (cost int, err error) {
-			w.add(r.k, r.v, r.rev, r.deletion)
+			w.add(r)
 			return len(r.k) + len(r.v) + keyOverhead, nil
 		},
 		afterPiece: func() error { s.walks.advance(w); return nil },
@@ -135,7 +135,9 @@ func (s *Store) walkHash(ctx context.Context, rev int64) (HashKVResult, error) {
 	if err != nil {
 		return HashKVResult{}, err
 	}
-	return HashKVResult{Hash: w.sum, HashRevision: rev, CompactRevision: w.floor, CurrentRevision: current}, nil
+	result := w.result()
+	result.CurrentRevision = current
+	return result, nil
 }
 
 // beginHash registers a new hash. Until the hash is registered, a pin delays the deletions of later compactions.
@@ -160,7 +162,8 @@ func (s *Store) beginHash(ctx context.Context, rev int64) (*hashWalk, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &hashWalk{hasher: newHasher(rev, floor, live, true), historyReader: newHistoryReader(0, max(rev, 0)), content: s.content}
+	hash := &historyHasher{without: newHasher(rev, floor, live, true), someKept: some}
+	w := &hashWalk{historyHasher: hash, historyReader: newHistoryReader(0, max(rev, 0)), content: s.content}
 	w.reached = slices.Clone(w.next)
 	s.walks.add(w)
 	return w, nil

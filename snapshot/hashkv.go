@@ -47,11 +47,23 @@ func HashKV(ctx context.Context, path string, atRevision int64, options FileOpti
 // compaction at revision floor. If floor is -1, the member has never compacted. The file must contain all entries that
 // such a compaction keeps. Errors: ErrFutureRevision, ErrNotDatabase.
 func HashKVAt(ctx context.Context, path string, rev, floor int64, options FileOptions) (KVHash, error) {
+	return hashAt(ctx, path, rev, floor, options, (*mvcc.File).HashKV)
+}
+
+// HashWithoutBump is like HashKVAt, but leaves out the entry that a restore with BumpRevision has added.
+func HashWithoutBump(ctx context.Context, path string, rev, floor int64, options FileOptions) (KVHash, error) {
+	return hashAt(ctx, path, rev, floor, options, (*mvcc.File).HashWithoutBump)
+}
+
+func hashAt(
+	ctx context.Context, path string, rev, floor int64, options FileOptions,
+	hash func(*mvcc.File, context.Context, int64, int64) (uint32, error),
+) (KVHash, error) {
 	result := KVHash{HashRevision: rev, CompactRevision: floor}
 	err := view(ctx, path, options, func(f *backend.File) error {
 		history, err := mvcc.OpenFile(f)
 		if err == nil {
-			result.Hash, err = history.HashKV(ctx, rev, floor)
+			result.Hash, err = hash(history, ctx, rev, floor)
 		}
 		return err
 	})

@@ -1765,8 +1765,11 @@ type HashKVResponse struct {
 	// The compacted revision when the hash was computed; -1 if the history was never compacted.
 	CompactRevision int64 `protobuf:"varint,3,opt,name=compact_revision,json=compactRevision,proto3" json:"compact_revision,omitempty"`
 	HashRevision    int64 `protobuf:"varint,4,opt,name=hash_revision,json=hashRevision,proto3" json:"hash_revision,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Set only between members of Upkeep, and only if the history has the entry that a restore with --bump-revision adds. This field is then
+	// the hash that clients and etcd receive. The field hash leaves the entry out, as releases up to 0.3.0 do.
+	HashWithBump  uint32 `protobuf:"varint,1000,opt,name=hash_with_bump,json=hashWithBump,proto3" json:"hash_with_bump,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HashKVResponse) Reset() {
@@ -1823,6 +1826,13 @@ func (x *HashKVResponse) GetCompactRevision() int64 {
 func (x *HashKVResponse) GetHashRevision() int64 {
 	if x != nil {
 		return x.HashRevision
+	}
+	return 0
+}
+
+func (x *HashKVResponse) GetHashWithBump() uint32 {
+	if x != nil {
+		return x.HashWithBump
 	}
 	return 0
 }
@@ -6073,12 +6083,13 @@ const file_proto_etcdserverpb_rpc_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2#.upkeep.etcdserverpb.ResponseHeaderR\x06header\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\rR\x04hash\"+\n" +
 	"\rHashKVRequest\x12\x1a\n" +
-	"\brevision\x18\x01 \x01(\x03R\brevision\"\xb1\x01\n" +
+	"\brevision\x18\x01 \x01(\x03R\brevision\"\xd8\x01\n" +
 	"\x0eHashKVResponse\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2#.upkeep.etcdserverpb.ResponseHeaderR\x06header\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\rR\x04hash\x12)\n" +
 	"\x10compact_revision\x18\x03 \x01(\x03R\x0fcompactRevision\x12#\n" +
-	"\rhash_revision\x18\x04 \x01(\x03R\fhashRevision\",\n" +
+	"\rhash_revision\x18\x04 \x01(\x03R\fhashRevision\x12%\n" +
+	"\x0ehash_with_bump\x18\xe8\a \x01(\rR\fhashWithBump\",\n" +
 	"\x0fSnapshotRequest\x12\x19\n" +
 	"\acompact\x18\xe8\a \x01(\bR\acompact\"\xa6\x01\n" +
 	"\x10SnapshotResponse\x12;\n" +

@@ -1365,6 +1365,13 @@ func (m *HashKVResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.HashWithBump != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HashWithBump))
+		i--
+		dAtA[i] = 0x3e
+		i--
+		dAtA[i] = 0xc0
+	}
 	if m.HashRevision != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HashRevision))
 		i--
@@ -5908,6 +5915,9 @@ func (m *HashKVResponse) SizeVT() (n int) {
 	if m.HashRevision != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.HashRevision))
 	}
+	if m.HashWithBump != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.HashWithBump))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -10202,6 +10212,25 @@ func (m *HashKVResponse) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.HashRevision |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 1000:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HashWithBump", wireType)
+			}
+			m.HashWithBump = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.HashWithBump |= uint32(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -21553,6 +21582,25 @@ func (m *HashKVResponse) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.HashRevision |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 1000:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HashWithBump", wireType)
+			}
+			m.HashWithBump = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.HashWithBump |= uint32(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

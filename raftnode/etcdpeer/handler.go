@@ -235,6 +235,9 @@ func (h *handler) hashKV(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, status.Convert(err).Message(), http.StatusBadRequest)
 			return
 		}
+		if resp.HashWithBump != 0 { // the hash that etcd computes
+			resp.Hash, resp.HashWithBump = resp.HashWithBump, 0
+		}
 		writeJSON(w, resp)
 	}
 }

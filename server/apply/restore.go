@@ -120,9 +120,10 @@ func (m *Machine) install(e raftnode.Entry, r *pb.OnlineRestoreRequest, rev int6
 		return &StagedLostError{Index: e.Index, Reason: err}
 	}
 	ctx := context.Background()
+	// The compacted revision alone raises the store's revision. An empty entry, as `snapshot restore` adds one, would change HashKV only
+	// on some members, because releases up to 0.3.0 delete it.
 	compacted := revision.Start(rev)
 	ops := []backend.Op{
-		{Bucket: schema.Key, Key: compacted, Value: []byte{}},
 		{Bucket: schema.Meta, Key: []byte(schema.MetaScheduledCompaction), Value: compacted},
 		{Bucket: schema.Meta, Key: []byte(schema.MetaConsistentIndex), Value: schema.Uint64(e.Index)},
 		{Bucket: schema.Meta, Key: []byte(schema.MetaTerm), Value: schema.Uint64(e.Term)},

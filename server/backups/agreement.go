@@ -1,12 +1,14 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -22,6 +24,10 @@ func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) erro
 	var asking sync.WaitGroup
 	var same, other atomic.Int64
 	same.Add(1)
+	// own leaves out the entry of a bump, but the hash of a member of etcd includes it.
+	withBump := sync.OnceValue(func() integrity.Answer {
+		return w.cfg.Histories.Hash(ctx, integrity.Member{ID: w.cfg.MemberID}, own.HashRevision)
+	})
 	for _, m := range w.cfg.Histories.Members() {
 		if m.ID == w.cfg.MemberID {
 			continue
@@ -30,7 +36,7 @@ func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) erro
 			a := w.cfg.Histories.Hash(ctx, m, own.HashRevision)
 			switch {
 			case a.Err != nil || a.Short || a.CompactRevision != own.CompactRevision:
-			case a.Sum == own.Hash:
+			case cmp.Or(a.WithoutBump, a.Sum) == own.Hash, withBump().WithoutBump == own.Hash && withBump().Sum == a.Sum:
 				same.Add(1)
 			default:
 				other.Add(1)

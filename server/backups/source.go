@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -79,13 +80,13 @@ func (s *Source) Tables(ctx context.Context, fn func(at backup.Position, scan ba
 	return fn(at, scan)
 }
 
-// HashKV implements backup.Source.
+// HashKV implements backup.Source. The hash leaves out the entry of a bump, so that it is the same on all members.
 func (s *Source) HashKV(ctx context.Context, rev int64) (snapshot.KVHash, error) {
 	h, err := s.Store.ReadHashKV(ctx, rev)
 	if err != nil {
 		return snapshot.KVHash{}, err
 	}
-	return snapshot.KVHash{Hash: h.Hash, HashRevision: h.HashRevision, CompactRevision: h.CompactRevision}, nil
+	return snapshot.KVHash{Hash: cmp.Or(h.WithoutBump, h.Hash), HashRevision: h.HashRevision, CompactRevision: h.CompactRevision}, nil
 }
 
 // CompactRevision implements backup.Source.

@@ -292,7 +292,8 @@ func (r *rebuild) sources(ctx context.Context) ([]integrity.Member, error) {
 			a.Revision = lowest
 			resp, err := peers.HashKV(ctx, r.transport, a.Member.ID, lowest)
 			if a.Err = err; err == nil {
-				a.Sum, a.CompactRevision = resp.Hash, resp.CompactRevision
+				a.SetSums(resp.Hash, resp.HashWithBump)
+				a.CompactRevision = resp.CompactRevision
 			}
 		}
 	}

@@ -206,7 +206,7 @@ func Search(ctx context.Context, cluster Cluster, healthy, differing Member, rev
 		case !a.Short && !b.Short && a.CompactRevision != b.CompactRevision:
 			return false, 0, ErrNotComparable
 		}
-		return a.Sum != b.Sum || a.Short != b.Short, a.CompactRevision, nil
+		return !a.SameSum(b) || a.Short != b.Short, a.CompactRevision, nil
 	}
 	different, compacted, err := differ(rev)
 	if err != nil || !different {

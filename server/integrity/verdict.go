@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,10 +30,25 @@ type Hash struct {
 type Answer struct {
 	Member Member
 	Hash
+	// WithoutBump is the hash without the entry that a restore with --bump-revision has added. It is 0 if the member has only one
+	// hash: etcd always includes the entry in Sum, and releases up to 0.3.0 never do. These releases also delete the entry.
+	WithoutBump uint32
 	// Short means that the member has applied the same log as the others, but its history ends before the requested revision.
 	Short bool
 	// Err is set if the member did not answer. Hash is then invalid.
 	Err error
+}
+
+// SetSums stores the hashes of a peer's response: the fields hash and hash_with_bump.
+func (a *Answer) SetSums(hash, withBump uint32) {
+	if a.Sum, a.WithoutBump = hash, 0; withBump != 0 {
+		a.Sum, a.WithoutBump = withBump, hash
+	}
+}
+
+// SameSum reports whether two answers have the same hash, with or without the entry of a bump.
+func (a Answer) SameSum(b Answer) bool {
+	return a.Sum == b.Sum || cmp.Or(a.WithoutBump, a.Sum) == cmp.Or(b.WithoutBump, b.Sum)
 }
 
 func (a Answer) String() string {
@@ -98,13 +114,20 @@ func Judge(answers []Answer) Verdict {
 	if !ok {
 		return v
 	}
+	// A member that has both hashes shows which hashes of the other members stand for the same changes.
+	withoutBump := map[uint32]uint32{}
+	for _, a := range answers {
+		if a.WithoutBump != 0 {
+			withoutBump[a.Sum] = a.WithoutBump
+		}
+	}
 	groups := map[content][]Member{}
 	for _, a := range answers {
 		if a.Err != nil || !a.Short && a.CompactRevision != compacted {
 			continue
 		}
 		v.Compared++
-		key := content{sum: a.Sum}
+		key := content{sum: cmp.Or(withoutBump[a.Sum], a.Sum)}
 		if a.Short {
 			key = content{short: true}
 		}

@@ -17,8 +17,18 @@ import (
 // hashTimeout limits a HashKV call to one member. It is long because the member has to read its whole history.
 const hashTimeout = 10 * time.Minute
 
-// hashKV hashes this member's history. The hash is listed as a job and reported to the metrics.
+// hashKV hashes this member's history, and returns the response for a client.
 func (h *host) hashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
+	resp, err := h.hashForPeer(ctx, rev)
+	if resp.GetHashWithBump() != 0 {
+		resp.Hash, resp.HashWithBump = resp.HashWithBump, 0
+	}
+	return resp, err
+}
+
+// hashForPeer hashes this member's history, and returns the response for a member of Upkeep. The hash is listed as a job and reported to
+// the metrics.
+func (h *host) hashForPeer(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
 	defer h.Jobs.Start(JobHash, "history", h.Logger).End()
 	start := time.Now()
 	found, err := h.State.Store.HashKV(ctx, rev)
@@ -26,10 +36,14 @@ func (h *host) hashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error
 	if err != nil {
 		return nil, err
 	}
-	return &pb.HashKVResponse{
+	resp := &pb.HashKVResponse{
 		Header: &pb.ResponseHeader{Revision: found.CurrentRevision},
 		Hash:   found.Hash, CompactRevision: found.CompactRevision, HashRevision: found.HashRevision,
-	}, nil
+	}
+	if found.WithoutBump != 0 {
+		resp.Hash, resp.HashWithBump = found.WithoutBump, found.Hash
+	}
+	return resp, nil
 }
 
 // histories implements integrity.Cluster. Package integrity uses it to compare the histories of the members, and to raise CORRUPT.
@@ -59,13 +73,14 @@ func (h histories) Hash(ctx context.Context, m integrity.Member, rev int64) inte
 	a := integrity.Answer{Member: m, Hash: integrity.Hash{Revision: rev}}
 	var resp *pb.HashKVResponse
 	if m.ID == h.ID {
-		resp, a.Err = h.hashKV(ctx, rev)
+		resp, a.Err = h.hashForPeer(ctx, rev)
 	} else {
 		resp, a.Err = peers.HashKV(ctx, h.Transport, m.ID, rev)
 	}
 	switch {
 	case a.Err == nil:
-		a.Sum, a.CompactRevision = resp.Hash, resp.CompactRevision
+		a.SetSums(resp.Hash, resp.HashWithBump)
+		a.CompactRevision = resp.CompactRevision
 	case isFutureRevision(a.Err):
 		a.Err, a.Short = nil, true
 	}

@@ -51,7 +51,7 @@ func (h histories) judgeInitially(own integrity.Answer, answers []integrity.Answ
 		case a.Err != nil, a.Short, a.CompactRevision != own.CompactRevision:
 			h.Logger.Warn("initial corruption check: a peer's history could not be compared", zap.Stringer("answer", a))
 			continue
-		case a.Sum != own.Sum:
+		case !a.SameSum(own):
 			differing = append(differing, a.String())
 		}
 		compared++

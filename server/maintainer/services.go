@@ -43,7 +43,7 @@ func (p PeerService) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashK
 			return nil, rpc.Status(err)
 		}
 	}
-	resp, err := p.m.HashKV(ctx, r.Revision)
+	resp, err := p.m.host.hashForPeer(ctx, r.Revision)
 	if err != nil {
 		return nil, rpc.Status(err)
 	}

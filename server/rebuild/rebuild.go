@@ -187,7 +187,8 @@ func (r *Rebuilder) verify(ctx context.Context, o Options, result *Result) error
 			source = &v.Answers[i]
 		}
 	}
-	if own == nil || source == nil || own.Err != nil || source.Err != nil || own.Short || source.Short || own.Hash != source.Hash {
+	if own == nil || source == nil || own.Err != nil || source.Err != nil || own.Short || source.Short ||
+		own.CompactRevision != source.CompactRevision || !own.SameSum(*source) {
 		return fmt.Errorf("the database was replaced, but this member's history still differs: %s", v.Detail())
 	}
 	result.Hash, result.Revision = own.Sum, own.Revision

@@ -260,6 +260,13 @@ func compareHash(ctx context.Context, m *Manifest, path string) error {
 		return err
 	}
 	if got != m.Hash {
+		// Members record the hash without the entry of a bump, because the backups of one chain may come from members that differ in it.
+		got, err = snapshot.HashWithoutBump(ctx, path, m.Hash.HashRevision, m.Hash.CompactRevision, snapshot.FileOptions{})
+		if err != nil {
+			return err
+		}
+	}
+	if got != m.Hash {
 		return fmt.Errorf("%w: backup %s: the restored data has HashKV %d at revision %d, but the member had %d",
 			ErrDamaged, m.ID, got.Hash, got.HashRevision, m.Hash.Hash)
 	}

@@ -104,6 +104,7 @@ type setting struct {
 	mixed   bool // one member of the Upkeep cluster runs etcd; etcdOfMixed is its index
 	auth    bool // authentication may be enabled
 	flags   []string
+	from    origin
 }
 
 func startPair(t testing.TB, s setting) *pair {
@@ -119,11 +120,18 @@ func startPair(t testing.TB, s setting) *pair {
 		ours[etcdOfMixed] = etcd
 	}
 	done := make(chan struct{})
-	go func() { defer close(done); p.theirs = startSide(t, "etcd", theirs, s.flags...) }()
-	p.ours = startSide(t, "upkeep", ours, s.flags...)
+	go func() { defer close(done); p.theirs = startSide(t, "etcd", s.from, theirs, s.flags...) }()
+	p.ours = startSide(t, "upkeep", s.from, ours, s.flags...)
 	<-done
 	if p.theirs == nil { // startSide has reported the reason
 		t.FailNow()
+	}
+	if s.from.file != "" { // compare the history before any compaction changes it
+		err := p.request(step{req: &pb.HashKVRequest{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.floor = max(0, p.last.messages[0].(*pb.HashKVResponse).CompactRevision)
 	}
 	return p
 }

@@ -43,11 +43,11 @@ type side struct {
 	}
 }
 
-func startSide(t testing.TB, name string, members []proc.Command, flags ...string) *side {
+func startSide(t testing.TB, name string, from origin, members []proc.Command, flags ...string) *side {
 	t.Helper()
 	flags = append([]string{"--unsafe-no-fsync", "--bcrypt-cost=4"}, flags...)
 	s := &side{
-		name: name, members: proc.StartEach(t, members, flags...).Members,
+		name: name, members: from.start(t, members, flags...).Members,
 		ids: map[uint64]uint64{}, streams: map[int]*watching{}, waits: map[int]*waiting{},
 		web: &http.Client{Transport: &http.Transport{}},
 	}

@@ -14,5 +14,17 @@ func bumpMutations() []mutation {
 		old:     "BumpRevision: c.FoundFromBumpRevision, MarkCompacted: c.FoundFromBumpRevision > 0,",
 		mutated: "",
 		tests:   []suite{{"tests/cluster", "TestFoundFromBumpsRevision"}},
+	}, {
+		what:    "bumps: a compaction deletes the entry of the newest bump",
+		file:    "mvcc/compact.go",
+		old:     "doomed, p.bump = p.bump, bytes.Clone(r.k)",
+		mutated: "p.bump = nil",
+		tests:   []suite{{"mvcc", "TestHashWithoutBump"}},
+	}, {
+		what:    "bumps: a member that has lost the entry of a bump counts as corrupt",
+		file:    "server/integrity/verdict.go",
+		old:     "cmp.Or(withoutBump[a.Sum], a.Sum)",
+		mutated: "a.Sum",
+		tests:   []suite{{"tests/integrity", "TestLostEntryOfABump"}},
 	}}
 }

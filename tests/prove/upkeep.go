@@ -17,8 +17,8 @@ func upkeepMutations() []mutation {
 	}, {
 		what:    "rebuild: one of two members that differ is trusted",
 		file:    "server/boot/rebuild.go",
-		old:     "a.Sum, a.CompactRevision = resp.Hash, resp.CompactRevision",
-		mutated: "a.CompactRevision = resp.CompactRevision",
+		old:     "a.SetSums(resp.Hash, resp.HashWithBump)",
+		mutated: "a.SetSums(0, 0)",
 		tests:   []suite{{"tests/integrity", "TestRebuildAtStartRefusals"}},
 	}, {
 		what:    "restore: a member that has lost the staged file does not recover",
