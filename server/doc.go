@@ -13,7 +13,7 @@
 // Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log. After that it
 // serves clients, and the channel that [Server.Ready] returns is closed.
 //
-// A client's put arrives in server/rpc, which calls the parts that services.go names: admission checks the quota, and log proposes the
+// A client's put arrives in server/rpc, which calls the parts that services.go names: noSpace checks the quota, and log proposes the
 // command and blocks until the command has been applied to replica.
 //
 // [Server.Close] transfers leadership, makes clients reconnect to m2 or m3, and closes the parts in roughly the reverse order.

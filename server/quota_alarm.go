@@ -13,33 +13,18 @@ import (
 	"github.com/upkeep-kv/upkeep/server/replica"
 )
 
-// admission refuses requests for which this member has no space. It implements rpc.Admission.
+// admission has the quota and the free disk space of this member.
 type admission struct {
 	limit quota.Limit
 	disk  *quota.DiskSpace
 	alone func() bool // reports whether this member is the only voter
-	// These channels wake quotaAlarm: exceed if the quota is exceeded, and full if a disk is nearly full. Both have capacity 1.
+	// These channels wake quotaAlarm: exceed if the file has grown beyond the quota, and full if a disk is nearly full. Both have capacity 1.
 	exceed, full chan struct{}
-}
-
-// Admit returns an error if a request would exceed the quota.
-//
-// If this member is the only voter, Admit also refuses requests that need space while a disk is nearly full. If there are other voters,
-// quotaAlarm decides whether the cluster can continue without this member.
-func (a admission) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
-	if err := a.limit.Admit(req); err != nil {
-		replica.Signal(a.exceed)
-		return err
-	}
-	if quota.Cost(req) > 0 && a.disk.Full() != nil && a.alone() && a.disk.Measure() {
-		replica.Signal(a.full)
-		return quota.ErrNoSpace
-	}
-	return nil
+	// raising has capacity 1. It holds a value while the alarm is proposed, so that concurrent requests propose it only once.
+	raising chan struct{}
 }
 
 // grown is called after the database file has grown. It signals quotaAlarm if the file exceeds the quota, or if a disk is nearly full.
-// After keys have been deleted, the file stays large, but it no longer grows. So the alarm is not raised again when an operator lowers it.
 func (a admission) grown(fileBytes int64) {
 	if limit := a.limit.Bytes(); limit >= 0 && fileBytes >= limit {
 		replica.Signal(a.exceed)
@@ -49,18 +34,79 @@ func (a admission) grown(fileBytes int64) {
 	}
 }
 
-// quotaAlarm raises NOSPACE for this member:
+// noSpace raises the NOSPACE alarm of this member. It implements rpc.Admission.
+type noSpace struct {
+	admission
+	id     uint64
+	log    proposal.Log
+	logger *zap.Logger
+}
+
+// raiseTimeout limits an attempt to raise the alarm. The attempt fails if there is no leader, or if the disk has no room for the log.
+const raiseTimeout = 5 * time.Second
+
+// Admit returns an error if a request would exceed the quota. It returns when the alarm has been applied, so the client finds the alarm,
+// and cannot disarm it too early. If the alarm cannot be raised, the request is refused anyway, and the next one tries again.
 //
-//   - when admission has refused a request;
+// If this member is the only voter, Admit also refuses requests that need space while a disk is nearly full. If there are other voters,
+// quotaAlarm decides whether the cluster can continue without this member.
+func (n noSpace) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
+	if err := n.limit.Admit(req); err != nil {
+		n.raiseForQuota(ctx, func() bool { return true })
+		return err
+	}
+	if quota.Cost(req) > 0 && n.disk.Full() != nil && n.alone() && n.disk.Measure() {
+		n.raiseForDisk(ctx)
+		return quota.ErrNoSpace
+	}
+	return nil
+}
+
+func (n noSpace) raiseForQuota(ctx context.Context, due func() bool) (ok bool) {
+	return n.raise(ctx, due, "message exceeded backend quota; raising alarm",
+		zap.Int64("quota-size-bytes", n.limit.Bytes()), zap.Int64("size-bytes", n.limit.Size()))
+}
+
+func (n noSpace) raiseForDisk(ctx context.Context) {
+	if full := n.disk.Full(); full != nil {
+		n.raise(ctx, n.disk.Measure, "the disk is nearly full; raising alarm", full.Fields()...)
+	}
+}
+
+// raise raises the alarm, unless it is raised already or due returns false. It reports whether the attempt has ended without a failure.
+func (n noSpace) raise(caller context.Context, due func() bool, reason string, fields ...zap.Field) (ok bool) {
+	ctx, cancel := context.WithTimeout(caller, raiseTimeout)
+	defer cancel()
+	// The alarm may have been disarmed a moment ago through another member.
+	if n.log.Node.LinearizableRead(ctx) != nil {
+		return false
+	}
+	select {
+	case n.raising <- struct{}{}:
+		defer func() { <-n.raising }()
+	case <-ctx.Done():
+		return false
+	}
+	if n.log.Alarms.Raised(noSpaceOf(n.id)) || !due() {
+		return true
+	}
+	n.logger.Warn(reason, fields...)
+	err := n.log.ProposeOwn(ctx, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
+		Action: pb.AlarmRequest_ACTIVATE, MemberID: n.id, Alarm: pb.AlarmType_NOSPACE,
+	}})
+	if err != nil && caller.Err() == nil {
+		n.logger.Warn("failed to raise the NOSPACE alarm", zap.Error(err))
+	}
+	return err == nil
+}
+
+// quotaAlarm raises NOSPACE for this member without a request:
+//
 //   - when the database has grown beyond the quota, because other members admitted requests;
 //   - when a disk is nearly full, unless the other members can continue without this one. In that case, this member may lag, and catches up
 //     when there is space again.
 type quotaAlarm struct {
-	admission
-	id         uint64
-	alarms     *quota.Alarms
-	log        proposal.Log
-	logger     *zap.Logger
+	noSpace
 	leadership interface {
 		IsLeader() bool
 		HandOver()
@@ -92,8 +138,10 @@ func (q quotaAlarm) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-q.exceed:
-			q.raise(ctx, q.exceed, "message exceeded backend quota; raising alarm",
-				zap.Int64("quota-size-bytes", q.limit.Bytes()), zap.Int64("size-bytes", q.limit.Size()))
+			if !q.raiseForQuota(ctx, q.outgrown) {
+				replica.Signal(q.exceed)
+				_ = pace.Sleep(ctx, proposal.RetryInterval) // the loop checks ctx
+			}
 			continue
 		case <-q.full:
 		}
@@ -102,7 +150,7 @@ func (q quotaAlarm) run(ctx context.Context) {
 		}
 		full := q.disk.Full()
 		switch {
-		case full == nil || q.alarms.Raised(noSpaceOf(q.id)):
+		case full == nil || q.log.Alarms.Raised(noSpaceOf(q.id)):
 			needed = time.Time{}
 		case q.spares(ctx):
 			if !spared {
@@ -115,27 +163,16 @@ func (q quotaAlarm) run(ctx context.Context) {
 		case needed.IsZero() && !q.alone():
 			needed = time.Now()
 		case q.alone() || time.Since(needed) >= neededFor:
-			// The delay needs no timer, because watchDisk sends a signal regularly while the disk is nearly full.
+			// Neither the delay nor a retry needs a timer, because watchDisk sends a signal regularly while the disk is nearly full.
 			spared = false
-			q.raise(ctx, q.full, "the disk is nearly full; raising alarm", full.Fields()...)
+			q.raiseForDisk(ctx)
 		}
 		last = time.Now()
 	}
 }
 
-// raise raises the alarm unless it is raised already. After a failure, it pauses. It also sends a signal to the channel retry, so that run
-// calls raise again.
-func (q quotaAlarm) raise(ctx context.Context, retry chan struct{}, reason string, fields ...zap.Field) {
-	if q.alarms.Raised(noSpaceOf(q.id)) {
-		return
-	}
-	q.logger.Warn(reason, fields...)
-	err := q.log.ProposeOwn(ctx, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
-		Action: pb.AlarmRequest_ACTIVATE, MemberID: q.id, Alarm: pb.AlarmType_NOSPACE,
-	}})
-	if err != nil && ctx.Err() == nil {
-		q.logger.Warn("failed to raise the NOSPACE alarm; retrying", zap.Error(err))
-		replica.Signal(retry)
-		_ = pace.Sleep(ctx, proposal.RetryInterval) // ignore the error, because run checks ctx itself
-	}
+// outgrown reports whether the database exceeds the quota, and has been written to since the last disarm. The file also grows when earlier
+// writes are committed, and when deletions and compactions copy pages. An operator has already answered this growth with the disarm.
+func (q quotaAlarm) outgrown() bool {
+	return q.log.Alarms.Written() && q.limit.Size() >= q.limit.Bytes()
 }

@@ -162,7 +162,7 @@ func newServer(cfg *config.Config, opts Options) *Server {
 		disk:   quota.NewDiskSpace(s.dir.Snap, cfg.WALDir, s.disk.Free, s.logger),
 		alone:  func() bool { return len(s.replica.Cluster.ConfState().GetVoters()) == 1 },
 		limit:  quota.Limit{MaxBytes: cfg.QuotaBackendBytes, Size: func() int64 { return s.replica.Backend.QuotaBytes() }},
-		exceed: make(chan struct{}, 1), full: make(chan struct{}, 1),
+		exceed: make(chan struct{}, 1), full: make(chan struct{}, 1), raising: make(chan struct{}, 1),
 	}
 	s.observers = newObservers(s.metrics, pace.New(cfg.OwnProcess), s.logger, opts, s.admission.grown)
 	s.writers = writers.New(inspect.FirstPart)
@@ -374,8 +374,7 @@ func (s *Server) startLoops() {
 		Changed: s.replica.Changed.Version, CheckTime: s.cfg.DowngradeCheckTime, Logger: s.logger,
 	}
 	full := quotaAlarm{
-		admission: s.admission, id: s.id, alarms: s.replica.Alarms, log: s.log, logger: s.logger,
-		leadership: s.leadership, spares: s.maintainer.SparesDisk,
+		noSpace: noSpace{s.admission, s.id, s.log, s.logger}, leadership: s.leadership, spares: s.maintainer.SparesDisk,
 	}
 	failures := watchdog{
 		id: s.id, dir: s.dir, notes: s.notes, node: s.node, backend: s.replica.Backend, life: s.life,

@@ -14,7 +14,7 @@ func (s *Server) rpcDeps() rpc.Deps {
 		Headers:     read,
 		State:       read,
 		Proposer:    s.log,
-		Admission:   s.admission,
+		Admission:   noSpace{s.admission, s.id, s.log, s.logger},
 		KV:          read,
 		LimitedKV:   read,
 		Budget:      s.budget,

@@ -146,6 +146,7 @@ func (m *Machine) command(batch *backend.Batch, e raftnode.Entry, r *pb.Internal
 			return nil, err
 		}
 	}
+	m.Alarms.Applying(r)
 	return m.perform(batch, e, r)
 }
 

@@ -13,6 +13,7 @@ func mutations() []mutation {
 		returningMutations(),
 		alarmMutations(),
 		bumpMutations(),
+		noSpaceMutations(),
 		processorMutations(),
 		storageMutations(),
 		pruningMutations(),
