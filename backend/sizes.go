@@ -7,8 +7,8 @@ type Sizes struct {
 	// File is the size of the database up to the highest page ever used, like etcd's dbSize. The
 	// file on the disk may be longer, because it grows in steps.
 	File int64
-	// InUse is the size without free pages, like etcd's dbSizeInUse. Pages that only an open view
-	// still needs do not count as in use.
+	// InUse is the size without free pages. Pages that only an open view still needs do not count
+	// as in use. An idle member makes no further commit, so users are shown Live instead.
 	InUse int64
 	// Freed is the size of the pages that the last commit has freed. They are still included in
 	// InUse, and become free with the next commit. A defragmentation does not copy them.

@@ -12,7 +12,7 @@ func (s *Server) observeLevels() {
 		Applied:         s.node.AppliedIndex,
 		QuotaBytes:      s.admission.limit.Bytes,
 		DBSize:          func() int64 { return s.replica.Backend.Sizes().File },
-		DBInUse:         func() int64 { return s.replica.Backend.Sizes().InUse },
+		DBInUse:         func() int64 { return s.replica.Backend.Sizes().Live() },
 		DBPending:       func() int64 { return s.replica.Backend.Sizes().Pending },
 		DBReadTxs:       func() int64 { return int64(s.replica.Backend.Sizes().OpenReadTxs) },
 		Keys:            func() int64 { return int64(s.replica.Store.Stats().Keys) },

@@ -317,7 +317,7 @@ const grownBytes = 16 << 20
 // The first full backup of a new cluster is almost empty. Without another full backup, a restore would have to read all data of the
 // first day from incremental backups. A store rarely doubles, so this adds only a few full backups.
 func (w *Worker) grown(inventory *backup.Inventory) string {
-	held, inUse := int64(-1), w.cfg.Backend.Sizes().InUse
+	held, inUse := int64(-1), w.cfg.Backend.Sizes().Live()
 	for _, m := range inventory.Backups {
 		if m.Kind == backup.Full && m.ClusterID == backup.HexID(w.cfg.ClusterID) {
 			held = m.Object.ContentBytes // the backups are sorted by time, so the newest full backup remains

@@ -3,7 +3,6 @@ package maintainer
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/rpc"
-	"github.com/upkeep-kv/upkeep/server/schedule"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
 )
 
@@ -37,7 +35,7 @@ func (m etcdService) Status() *pb.StatusResponse {
 	return &pb.StatusResponse{
 		Version:          m.apiVersion,
 		DbSize:           sizes.File,
-		DbSizeInUse:      sizes.InUse,
+		DbSizeInUse:      sizes.Live(),
 		DbSizeQuota:      cmp.Or(m.Config.QuotaBackendBytes, quota.DefaultBytes),
 		Leader:           raft.Lead,
 		RaftIndex:        raft.Commit,
@@ -52,8 +50,8 @@ func (m etcdService) Status() *pb.StatusResponse {
 // Defragment defragments this member as a maintenance task, so it waits until no other member is under maintenance. Without a leader, and
 // while the log must be plain, the schedule cannot contain the task. In these cases, the defragmentation starts at once.
 //
-// The defragmentation speeds up if it would otherwise miss the caller's deadline. If the caller disconnects, it still runs to its end, as
-// in etcd: etcdctl waits only 5 s, and the defragmentation of a large database must not start over with every call.
+// The defragmentation speeds up if it would otherwise miss the caller's deadline. If the caller disconnects, it still waits for its turn and
+// runs to its end: etcdctl waits only 5 s for each member, and etcd completes the defragmentation as well.
 func (m etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, error) {
 	deadline, _ := ctx.Deadline()
 	outcome, err := m.agent.Call(ctx, maintenance.Asked{
@@ -63,12 +61,10 @@ func (m etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, er
 		Work: maintenance.WorkerFunc(func(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 			return m.workers.defragment(pace.Until(ctx, deadline), task, report)
 		}),
+		Unscheduled: func(ctx context.Context) (*schedulepb.Outcome, error) {
+			return m.workers.defragmenter.run(pace.Until(ctx, deadline), func(string, int64, int64) {})
+		},
 	})
-	if errors.Is(err, maintenance.ErrNoSchedule) || errors.Is(err, schedule.ErrPlainLog) {
-		if outcome, err = m.workers.defragmenter.run(ctx, func(string, int64, int64) {}); err != nil {
-			return nil, err
-		}
-	}
 	if err != nil {
 		return nil, upkeep.CallError(err)
 	}

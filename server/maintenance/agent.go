@@ -67,9 +67,11 @@ type Observer struct {
 
 // Agent executes the tasks of a member, one at a time.
 type Agent struct {
-	cfg    AgentConfig
-	cancel context.CancelCauseFunc
-	done   chan struct{}
+	cfg      AgentConfig
+	life     context.Context // ends with Close
+	cancel   context.CancelCauseFunc
+	done     chan struct{}
+	detached sync.WaitGroup // the goroutines of callDetached; they are started while mu is held and life has not ended
 
 	mu struct {
 		sync.Mutex
@@ -91,11 +93,11 @@ type Progress struct {
 
 // call describes one execution of Call, which blocks until its task has ended.
 type call struct {
-	ctx      context.Context
-	work     Worker          // if nil, the worker for the kind is used
-	detached bool            // whether the work continues after the caller's context has ended
-	result   chan callResult // capacity 1
-	taken    bool            // whether the agent has taken the task, and will therefore deliver a result; guarded by Agent.mu
+	ctx    context.Context
+	work   Worker          // if nil, the worker for the kind is used
+	result chan callResult // capacity 1
+	taken  bool            // whether the agent has taken the task, and will therefore deliver a result; guarded by Agent.mu
+	orphan *Asked          // the request, if it waits without its caller; guarded by Agent.mu
 }
 
 type callResult struct {
@@ -109,7 +111,7 @@ func StartAgent(cfg AgentConfig) *Agent {
 		cfg.Now = time.Now
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
-	a := &Agent{cfg: cfg, cancel: cancel, done: make(chan struct{})}
+	a := &Agent{cfg: cfg, life: ctx, cancel: cancel, done: make(chan struct{})}
 	a.mu.calls = map[uint64]*call{}
 	a.mu.moved = make(chan struct{})
 	go func() {
@@ -121,8 +123,11 @@ func StartAgent(cfg AgentConfig) *Agent {
 
 // Close stops the running task, tries to close it in the schedule as interrupted, and blocks until the agent has stopped.
 func (a *Agent) Close() {
+	a.mu.Lock()
 	a.cancel(ErrStopping)
+	a.mu.Unlock()
 	<-a.done
+	a.detached.Wait()
 }
 
 // run executes each task of this member once.
@@ -224,12 +229,14 @@ func (a *Agent) execute(ctx context.Context, task *schedulepb.Task, waiting *cal
 	}
 	var watching sync.WaitGroup
 	watching.Go(func() { watch.run(ctx) })
-	if waiting != nil && !waiting.detached {
+	if waiting != nil {
 		watching.Go(func() {
 			select {
 			case <-ctx.Done():
 			case <-waiting.ctx.Done():
-				cancel(fmt.Errorf("%w: %w", errCallerGone, waiting.ctx.Err()))
+				if a.life.Err() == nil { // otherwise, the task is about to end with ErrStopping
+					cancel(fmt.Errorf("%w: %w", errCallerGone, waiting.ctx.Err()))
+				}
 			}
 		})
 	}

@@ -18,8 +18,10 @@ type Asked struct {
 	Reason string
 	// Work is the worker to use. If nil, the worker for the kind is used.
 	Work Worker
-	// GoesOn makes the work continue to its end if the caller's context ends after the work has started.
+	// GoesOn makes the request survive its caller: if the caller's context ends, the work still waits for its turn and runs to its end.
 	GoesOn bool
+	// Unscheduled is the work that starts at once if the schedule cannot contain the task. It may be nil.
+	Unscheduled func(ctx context.Context) (*schedulepb.Outcome, error)
 	// HasLeader reports whether there is a leader. Without one, the schedule cannot be changed.
 	HasLeader func() bool
 	// Busy returns the name of a member that is under maintenance outside of the schedule, or "" if there is none. It may be nil.
@@ -30,12 +32,28 @@ type Asked struct {
 
 // Call executes maintenance on this member as a maintenance task, and returns the outcome. If another task is open, Call first waits for
 // its end. If ctx ends earlier, Call returns an error. If there is no leader, Call returns ErrNoSchedule, and if the log must be plain,
-// schedule.ErrPlainLog. In both cases, it has done nothing.
+// schedule.ErrPlainLog. In both cases, it has done nothing. With Asked.Unscheduled, it executes this work instead.
 func (a *Agent) Call(ctx context.Context, asked Asked) (*schedulepb.Outcome, error) {
-	waiting := &call{ctx: ctx, work: asked.Work, detached: asked.GoesOn, result: make(chan callResult, 1)}
-	told := uint64(0)
-	number := a.register(waiting)
-	defer a.unregister(number)
+	if asked.GoesOn {
+		return a.callDetached(ctx, asked)
+	}
+	waiting := &call{ctx: ctx, work: asked.Work, result: make(chan callResult, 1)}
+	return a.serve(waiting, a.register(waiting), asked)
+}
+
+// serve executes a registered call, as a task if possible.
+func (a *Agent) serve(waiting *call, number uint64, asked Asked) (*schedulepb.Outcome, error) {
+	outcome, err := a.asTask(waiting, number, asked)
+	a.unregister(number)
+	if asked.Unscheduled != nil && waiting.ctx.Err() == nil && (errors.Is(err, ErrNoSchedule) || errors.Is(err, schedule.ErrPlainLog)) {
+		return asked.Unscheduled(waiting.ctx)
+	}
+	return outcome, err
+}
+
+// asTask waits until no task is open, opens one for the call, and returns its result.
+func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.Outcome, error) {
+	ctx, told := waiting.ctx, uint64(0)
 	for {
 		changed := a.cfg.Schedule.Changed()
 		replicated := a.cfg.Schedule.Now()
@@ -110,16 +128,11 @@ func (a *Agent) created(open *schedulepb.Task, number uint64) bool {
 	return open.GetCall() == number && open.Incarnation == a.cfg.Incarnation
 }
 
-// result blocks until the agent has the result of c. If the caller's context ends first, a detached call returns at once, and its work
-// continues. For any other call, the agent stops the work and then delivers the result.
+// result blocks until the agent has the result of c. If the context of c ends first, the agent stops the work and then delivers the result.
 //
 // The leader closes the task if the agent does not take it in time. This happens if the agent's previous task does not stop. There is no
 // result then, and result returns an error.
 func (a *Agent) result(c *call, number uint64) (*schedulepb.Outcome, error) {
-	var gone <-chan struct{}
-	if c.detached {
-		gone = c.ctx.Done()
-	}
 	for {
 		changed := a.cfg.Schedule.Changed()
 		if !a.created(a.cfg.Schedule.Now().Open, number) && a.withdraw(c, number) {
@@ -128,8 +141,6 @@ func (a *Agent) result(c *call, number uint64) (*schedulepb.Outcome, error) {
 		select {
 		case r := <-c.result:
 			return r.outcome, r.err
-		case <-gone:
-			return nil, c.ctx.Err()
 		case <-changed:
 		case <-a.done:
 			select {

@@ -66,7 +66,7 @@ func TestSameAnswersFromFiles(t *testing.T) {
 	plain := databaseOf(origin{}.used(t, etcd))
 	bumped := databaseOf(origin{plain, 30}.used(t, etcd))
 	migrated := origin{plain, 30}.used(t, proc.Build(t, "upkeep"))
-	proc.Run(t, exec.Command(proc.Build(t, "upkeepctl"), "migrate", "--data-dir", migrated.DataDir, "--to-etcd"))
+	proc.Run(t, exec.Command(proc.Build(t, "upkeepctl"), "migrate", "--data-dir", migrated.DataDir))
 	for name, from := range map[string]origin{
 		"restored": {plain, 0}, "bumped": {plain, 30}, "bumped twice": {bumped, 30}, "migrated": {databaseOf(migrated), 0},
 	} {

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-const smallQuota = 1_000_000
+const tightQuota = 1_000_000
 
 func withoutRecovery() cluster.Option {
 	return cluster.Upkeep(func(u *config.Upkeep) { u.RecoverNoSpace = false })
@@ -22,11 +23,11 @@ func withoutRecovery() cluster.Option {
 // A client that is refused must find the alarm at once, and the alarm must not return after the client has disarmed it.
 func TestAlarmComesBeforeTheRefusal(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.Quota(smallQuota), withoutRecovery())
+		c := cluster.Start(t, cluster.Quota(tightQuota), withoutRecovery())
 		m := c.Follower()
 		c.SlowLink(m, c.Leader(), 20*time.Millisecond, 0)
 		for range 2 {
-			if _, err := m.Client().Put(t.Context(), "k", strings.Repeat("x", smallQuota)); !errors.Is(err, rpctypes.ErrNoSpace) {
+			if _, err := m.Client().Put(t.Context(), "k", strings.Repeat("x", tightQuota)); !errors.Is(err, rpctypes.ErrNoSpace) {
 				t.Fatal(err)
 			}
 			if len(m.Server().Alarms()) != 1 {
@@ -44,12 +45,12 @@ func TestAlarmComesBeforeTheRefusal(t *testing.T) {
 // The files grow beyond the quota only after the disarm, when an earlier put is committed. Only a later put may raise the alarm again.
 func TestEarlierGrowthRaisesNoAlarm(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.Quota(smallQuota), withoutRecovery(),
+		c := cluster.Start(t, cluster.Quota(tightQuota), withoutRecovery(),
 			cluster.Configure(func(c *config.Config) { c.BackendBatchInterval = 5 * time.Second }))
 		roomy := c.Member(0)
-		roomy.SetQuota(10 * smallQuota)
+		roomy.SetQuota(10 * tightQuota)
 		put := func(m *cluster.Member, key string) error {
-			_, err := m.Client().Put(t.Context(), key, strings.Repeat("x", smallQuota))
+			_, err := m.Client().Put(t.Context(), key, strings.Repeat("x", tightQuota))
 			return err
 		}
 		if err := put(roomy, "a"); err != nil {
@@ -67,5 +68,22 @@ func TestEarlierGrowthRaisesNoAlarm(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Wait("both full members to raise the alarm", func() bool { return len(c.Alarms()) == 2 })
+	})
+}
+
+// Tools read the size in use after a compaction, to decide whether to defragment. No further write may be needed.
+func TestSizeInUseOfAnIdleMember(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		var rev int64
+		for range 20 {
+			rev = c.Put("k", strings.Repeat("x", 100_000))
+		}
+		if _, err := c.Client().Compact(t.Context(), rev, clientv3.WithCompactPhysical()); err != nil {
+			t.Fatal(err)
+		}
+		if s := c.Member(0).Status(); s.DbSizeInUse > s.DbSize/4 {
+			t.Errorf("%d of %d bytes are in use", s.DbSizeInUse, s.DbSize)
+		}
 	})
 }

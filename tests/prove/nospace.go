@@ -1,6 +1,6 @@
 package main
 
-// noSpaceMutations break the order of refusals, NOSPACE alarms and disarms.
+// noSpaceMutations break the order of refusals, NOSPACE alarms and disarms, and the steps with which operators free space.
 func noSpaceMutations() []mutation {
 	return []mutation{{
 		what:    "nospace: a request is refused before the alarm is raised",
@@ -14,5 +14,17 @@ func noSpaceMutations() []mutation {
 		old:     "q.log.Alarms.Written() && ",
 		mutated: "",
 		tests:   []suite{{"tests/maintenance", "TestEarlierGrowthRaisesNoAlarm"}},
+	}, {
+		what:    "nospace: an idle member reports the size in use from before a compaction",
+		file:    "server/maintainer/service.go",
+		old:     "sizes.Live()",
+		mutated: "sizes.InUse",
+		tests:   []suite{{"tests/maintenance", "TestSizeInUseOfAnIdleMember"}},
+	}, {
+		what:    "nospace: a defragmentation that waits for its turn ends with its caller",
+		file:    "server/maintenance/detached.go",
+		old:     "if a.leave(waiting, &asked) {",
+		mutated: "if a.leave(waiting, &asked) || true {",
+		tests:   []suite{{"server/maintenance", "TestWaitingCallSurvivesItsCaller"}},
 	}}
 }
