@@ -30,7 +30,14 @@ func (c settings) foundOrJoin(ctx context.Context, o boot.Options, listen boot.L
 }
 
 // mayFound returns an error if the backup repository has the backups of an earlier cluster. A new cluster would hide that they must be restored.
+// It also returns an error while the permissions of --found-from keep this process from reading it.
 func (c settings) mayFound(ctx context.Context) error {
+	if file, err := os.Open(c.FoundFrom); err == nil {
+		file.Close()
+	} else if errors.Is(err, os.ErrPermission) {
+		return fmt.Errorf("--found-from: %w. A saved snapshot is readable only by its owner: give user %d access, for example with chmod a+r",
+			err, os.Getuid())
+	}
 	to := c.Upkeep.BackupTo
 	if to == "" {
 		return nil

@@ -50,6 +50,7 @@ type pods struct {
 }
 
 // follow keeps the number of replicas up to date. While this member leads, it removes the surplus members that have ended without leaving.
+// While there is no leader, a rolling update may be waiting for pods that cannot start.
 func (p *pods) follow(ctx context.Context) {
 	if p.set == nil {
 		return
@@ -58,8 +59,12 @@ func (p *pods) follow(ctx context.Context) {
 	for {
 		// Read the members first. Otherwise, a pod could join in between, and seem surplus according to the earlier number.
 		members := p.members.Cluster.Members()
-		if replicas, err := p.set.Ask(ctx); err == nil && p.members.Node.IsLeader() {
+		switch replicas, err := p.set.Ask(ctx); {
+		case err != nil: // Ask logs it
+		case p.members.Node.IsLeader():
 			_ = p.dropEnded(ctx, p.set.Surplus(members, replicas)) // the next round tries again
+		case p.members.Node.Lead() == 0:
+			p.set.UnblockRollout(ctx)
 		}
 		if pace.Sleep(ctx, statefulset.Interval) != nil {
 			return
@@ -131,6 +136,14 @@ func (p *pods) askOnceMore() {
 		if err == nil || errors.Is(err, statefulset.ErrRefused) || pace.Sleep(ctx, proposal.RetryInterval) != nil {
 			return
 		}
+	}
+}
+
+// warnOfPasswords is called if the member has no --users-file. A rollback of the chart can remove this flag, and Helm prints no notes then.
+func (p *pods) warnOfPasswords(required bool) {
+	if p.set != nil && required {
+		p.logger.Warn("clients still need passwords, although this pod has no --users-file. Set auth.rbac.create in the chart, or turn " +
+			"authentication off with: upkeepctl --user root auth disable")
 	}
 }
 

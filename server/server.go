@@ -425,6 +425,7 @@ func (s *Server) join(ctx context.Context) {
 // keepUsers applies --users-file in the background. It returns true once the member may serve clients, and false if ctx ends first.
 func (s *Server) keepUsers(ctx context.Context, restarted bool) bool {
 	if s.cfg.UsersFile == "" {
+		s.pods.warnOfPasswords(s.replica.Auth.Enabled())
 		return true
 	}
 	keeper := usersfile.Keeper{

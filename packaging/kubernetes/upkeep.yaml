@@ -46,7 +46,7 @@ metadata:
     app.kubernetes.io/instance: upkeep
     app.kubernetes.io/name: upkeep
 ---
-# The members may read the number of replicas of their own StatefulSet, and nothing else.
+# The members read the number of replicas of their own StatefulSet. They also replace its pods if those cannot start and block a rolling update.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -56,9 +56,16 @@ metadata:
     app.kubernetes.io/name: upkeep
 rules:
   - apiGroups: [apps]
-    resources: [statefulsets/scale]
+    resources: [statefulsets, statefulsets/scale]
     resourceNames: ["upkeep"]
     verbs: [get]
+  - apiGroups: [""]
+    resources: [pods]
+    resourceNames:
+      - "upkeep-0"
+      - "upkeep-1"
+      - "upkeep-2"
+    verbs: [get, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -116,6 +123,9 @@ metadata:
   labels:
     app.kubernetes.io/instance: upkeep
     app.kubernetes.io/name: upkeep
+  annotations:
+    # The next upgrade changes the size only if it has another replicaCount.
+    upkeep/replica-count: "3"
 spec:
   # The template does not contain this number, so a change restarts no pod. The members read it from the API server.
   replicas: 3

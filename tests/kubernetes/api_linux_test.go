@@ -29,7 +29,7 @@ type podObject struct {
 	Metadata metadata
 	Spec     struct {
 		NodeName, Hostname, Subdomain, ServiceAccountName string
-		SecurityContext                                   struct{ RunAsUser, RunAsGroup, FSGroup int }
+		SecurityContext                                   securitySpec
 		Containers                                        []containerSpec
 		Volumes                                           []volumeSpec
 	}
@@ -41,6 +41,11 @@ type podObject struct {
 
 func (p podObject) isReady() bool {
 	return p.Metadata.DeletionGracePeriodSeconds == nil && slices.Contains(p.Status.Conditions, struct{ Type, Status string }{"Ready", "True"})
+}
+
+type securitySpec struct {
+	RunAsUser, RunAsGroup, FSGroup int
+	FSGroupChangePolicy            string
 }
 
 type containerSpec struct {

@@ -59,7 +59,12 @@ func blocks(t *testing.T, language string) (all []string) {
 
 // render returns the manifests for the given values, or the output of helm if it fails.
 func render(t *testing.T, values string) (string, error) {
-	cmd := exec.Command(tool(t, "helm"), "template", "upkeep", chart, "--values", "-")
+	return helm(t, values, "template", "upkeep", chart)
+}
+
+// helm is like render, for any command.
+func helm(t *testing.T, values string, args ...string) (string, error) {
+	cmd := exec.Command(tool(t, "helm"), append(args, "--values", "-")...)
 	var failure bytes.Buffer
 	cmd.Dir, cmd.Stdin, cmd.Stderr = proc.Root(t), strings.NewReader(values), &failure
 	out, err := cmd.Output()
@@ -104,6 +109,16 @@ func TestValues(t *testing.T) {
 		{values: "service: {port: 1234}", contains: "port: 1234, targetPort: client"},
 		{values: `auth: {rbac: {create: true, rootPassword: "a: #'\"\n"}}`, contains: `"YTogIyciCg=="`},
 		{values: "auth: {rbac: {create: true, rootPassword: 12345678}}", contains: `"MTIzNDU2Nzg="`},
+		{values: "image: {tag: 20261226}", contains: `upkeep:20261226"`},
+		{values: "image: {tag: 0.4}", contains: `upkeep:0.4"`},
+		{values: "auth: {rbac: {create: true, rootPassword: 1.5}}", contains: `"MS41"`},
+		{values: "serviceAccount: {annotations: {eks.amazonaws.com/role-arn: a}}", contains: "  annotations:\n    eks.amazonaws.com/role-arn: a\n"},
+		{values: "startFromSnapshot: {enabled: true, existingClaim: a, snapshotFilename: b}", contains: "fsGroupChangePolicy: Always"},
+		{values: "networkPolicy: {istioAmbient: true}", contains: "{port: 2380}, {port: 15008}]"},
+		{values: "networkPolicy: {istioAmbient: true}", contains: "[{port: 2379}, {port: 15008}]"},
+		{values: "networkPolicy: {istioAmbient: true}", contains: `notPrincipals: ["*/ns/default/sa/upkeep"]`},
+		{values: "networkPolicy: {istioAmbient: true, enabled: false}", refused: true, contains: "no effect without networkPolicy.enabled"},
+		{values: "global: {compatibility: {openshift: {adaptSecurityContext: true}}}", refused: true, contains: "must be auto, force or disabled"},
 		{values: "replicaCount: three", refused: true, contains: "replicaCount is three, and must be a number"},
 		{values: "fullnameOverride: " + strings.Repeat("a", 53), refused: true, contains: "too long for a StatefulSet"},
 		{values: "auth: {rbac: {users: {a: {}}}}", refused: true, contains: "no effect without auth.rbac.create"},

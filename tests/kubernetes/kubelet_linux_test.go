@@ -123,6 +123,7 @@ func (p *pod) run() {
 		case grace != nil:
 			_ = p.plane.call(ctx, http.MethodDelete, p.path(), // if this fails, the pod still exists in the next round
 				fmt.Appendf(nil, `{"gracePeriodSeconds": 0, "preconditions": {"uid": %q}}`, p.Metadata.UID), nil)
+		case p.plane.kubelet.images[p.Spec.Containers[0].Image].programs == nil: // the pod stays pending
 		default:
 			volumes, err := p.prepareVolumes()
 			if err != nil {
@@ -256,8 +257,10 @@ func (p *pod) passes(s *sandbox, probe *probeSpec) bool {
 // report writes the status of the pod, and reports whether this has succeeded.
 func (p *pod) report(s *sandbox, ready bool) bool {
 	return p.plane.call(p.plane.ctx, http.MethodPatch, p.path()+"/status", fmt.Appendf(nil, `{"metadata": {"uid": %q}, "status": {"phase": "Running",
-		"podIP": %q, "podIPs": [{"$patch": "replace"}, {"ip": %[2]q}], "conditions": [{"type": "Ready", "status": %[3]q, "lastTransitionTime": %[4]q}]}}`,
-		p.Metadata.UID, s.address, map[bool]string{true: "True", false: "False"}[ready], time.Now().UTC().Format(time.RFC3339)), nil) == nil
+		"podIP": %q, "podIPs": [{"$patch": "replace"}, {"ip": %[2]q}], "conditions": [{"type": "Ready", "status": %[3]q, "lastTransitionTime": %[4]q}],
+		"containerStatuses": [{"name": %[5]q, "state": {"running": {}}}]}}`,
+		p.Metadata.UID, s.address, map[bool]string{true: "True", false: "False"}[ready], time.Now().UTC().Format(time.RFC3339),
+		p.Spec.Containers[0].Name), nil) == nil
 }
 
 // exec executes a command in the container of the pod, like `kubectl exec`.

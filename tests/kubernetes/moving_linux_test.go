@@ -110,7 +110,9 @@ func (r *release) startEtcd() (cluster uint64) {
 func (r *release) replaceEtcd() {
 	cluster := r.startEtcd()
 	must(r.t, r.put("before"))
-	file, err := os.Create(filepath.Join(r.claim("snapshots"), "etcd.db"))
+	snapshots := r.claim("snapshots")
+	must(r.t, shareWith(securitySpec{FSGroup: 1001}, snapshots)) // as for the pod in which etcdctl saves the snapshot
+	file, err := os.OpenFile(filepath.Join(snapshots, "etcd.db"), os.O_CREATE|os.O_WRONLY, 0o600)
 	must(r.t, err)
 	defer file.Close()
 	must(r.t, r.with(r.podHost(r.leader(3)), func(ctx context.Context, c *clientv3.Client) error {

@@ -83,7 +83,10 @@ func startPlane(t *testing.T) *plane {
 	p.serveDNS()
 	p.running.Go(p.provision)
 	p.kubelet = startKubelet(p)
-	for _, kind := range []string{"Issuer.cert-manager.io", "Certificate.cert-manager.io", "PodMonitor.monitoring.coreos.com", "PrometheusRule.monitoring.coreos.com"} {
+	for _, kind := range []string{
+		"Issuer.cert-manager.io", "Certificate.cert-manager.io", "PodMonitor.monitoring.coreos.com", "PrometheusRule.monitoring.coreos.com",
+		"AuthorizationPolicy.security.istio.io",
+	} {
 		p.define(kind)
 	}
 	return p
@@ -138,7 +141,7 @@ func (p *plane) daemon(program string, args ...string) (kill func()) {
 // define adds a kind of object, such as Issuer.cert-manager.io. The API server accepts any content for it.
 func (p *plane) define(name string) {
 	kind, group, _ := strings.Cut(name, ".")
-	plural := strings.ToLower(kind) + "s"
+	plural := strings.Replace(strings.ToLower(kind)+"s", "ys", "ies", 1)
 	p.create(p.t, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", `{"metadata": {"name": "%s.%s"}, "spec": {
 		"group": %[2]q, "scope": "Namespaced", "names": {"kind": %[3]q, "plural": %[1]q}, "versions": [{"name": "v1", "served": true, "storage": true,
 		"schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}}]}}`, plural, group, kind)

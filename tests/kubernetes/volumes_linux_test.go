@@ -49,7 +49,7 @@ func (p *pod) prepareVolumes() (map[string]string, error) {
 			}
 			dir = p.plane.claimDir(claim)
 		}
-		if err := errors.Join(os.MkdirAll(dir, 0o700), shareWith(p.Spec.SecurityContext.FSGroup, dir)); err != nil {
+		if err := errors.Join(os.MkdirAll(dir, 0o700), shareWith(p.Spec.SecurityContext, dir)); err != nil {
 			return nil, err
 		}
 		dirs[v.Name] = dir
@@ -57,9 +57,10 @@ func (p *pod) prepareVolumes() (map[string]string, error) {
 	return dirs, p.refreshVolumes()
 }
 
-// shareWith gives a group access to all files in a volume, unless it has access already.
-func shareWith(group int, dir string) error {
-	if info, err := os.Stat(dir); err != nil || int(info.Sys().(*syscall.Stat_t).Gid) == group {
+// shareWith gives the group of a pod access to all files in a volume. With OnRootMismatch, it does nothing if the directory has this group already.
+func shareWith(pod securitySpec, dir string) error {
+	group := pod.FSGroup
+	if info, err := os.Stat(dir); err != nil || pod.FSGroupChangePolicy == "OnRootMismatch" && int(info.Sys().(*syscall.Stat_t).Gid) == group {
 		return err
 	}
 	return filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {

@@ -25,6 +25,7 @@ func mutations() []mutation {
 		consoleMutations(),
 		labMutations(),
 		packagingMutations(),
+		chartMutations(),
 		mixedMutations(),
 		platformMutations(),
 		speedMutations(), grpcServerMutations(),

@@ -7,7 +7,7 @@ image:
   registry: ghcr.io
   # If this names an image of etcd, as the values of a parent chart may do, the chart uses the image of Upkeep instead.
   repository: upkeep-kv/upkeep
-  tag: "" # the default is the version of the chart
+  tag: "" # the default is the version of the chart; quote a tag such as "1.10", which YAML would read as 1.1
   digest: "" # replaces the tag
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of Secrets
@@ -74,7 +74,7 @@ persistence:
   enabled: true
   storageClass: "" # the default class; "-" means none
   accessModes: [ReadWriteOnce]
-  size: 8Gi
+  size: 8Gi # docs/kubernetes.md says how to grow the volumes later
   annotations: {}
 
 backup:
@@ -83,6 +83,9 @@ backup:
   to: ""
   existingClaim: "" # a PersistentVolumeClaim that all pods can mount (ReadWriteMany); it appears as /backups
   existingSecret: "" # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+
+serviceAccount:
+  annotations: {} # for example an IAM role for backups; add credentials=iam to backup.to
 
 # The data with which the cluster starts. This has no effect while any pod has data, so it can stay.
 startFromSnapshot:
@@ -112,6 +115,8 @@ networkPolicy:
   enabled: true
   # If false, only pods with the label NAME-client: "true" may connect as clients, where NAME is the name of the StatefulSet.
   allowExternal: true
+  # Set this if the pods are in Istio's ambient mesh. It opens the port of Istio's tunnel, and protects the port for members with an AuthorizationPolicy.
+  istioAmbient: false
   extraIngress: []
 
 pdb:
@@ -130,7 +135,6 @@ priorityClassName: ""
 terminationGracePeriodSeconds: 120
 
 # The two contexts satisfy the Pod Security Standard "restricted". The IDs are those of Bitnami's chart, so its volumes can be used.
-# On OpenShift, set all three to null.
 podSecurityContext:
   enabled: true
   runAsNonRoot: true
@@ -146,6 +150,12 @@ containerSecurityContext:
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+
+global:
+  compatibility:
+    openshift:
+      # Omit the user and group IDs, which OpenShift assigns itself: "auto" does so on OpenShift, "force" always, and "disabled" never.
+      adaptSecurityContext: auto
 
 # Members always serve /metrics on port 2381. The first two objects need the Prometheus Operator.
 metrics:

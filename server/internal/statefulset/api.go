@@ -1,6 +1,7 @@
 package statefulset
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -30,10 +31,18 @@ const (
 // the StatefulSet and its service account are being deleted.
 var ErrRefused = errors.New("the API server refuses")
 
+var errNotFound = fmt.Errorf("%w: 404 Not Found", ErrRefused)
+
+// The paths of the API groups.
+const (
+	coreGroup = "api/v1"
+	appsGroup = "apis/apps/v1"
+)
+
 // Dial connects to host:port.
 type Dial = func(ctx context.Context, address string) (net.Conn, error)
 
-// api is a client for the one call that a member needs. Kubernetes' own client library would double the size of the program.
+// api is a client for the few calls that a member needs. Kubernetes' own client library would double the size of the program.
 type api struct {
 	address string // host:port
 	account string // the directory with the files token, namespace and ca.crt
@@ -83,38 +92,56 @@ func newAPI(address, account string, dial Dial) (api, error) {
 
 func (a api) close() { a.client.CloseIdleConnections() }
 
-// replicas returns the wanted number of replicas of a StatefulSet in the namespace of this pod.
-func (a api) replicas(ctx context.Context, name string) (int, error) {
+// call sends a request for a resource in the namespace of this pod, and decodes the response into result. options is the body, unless it is nil.
+func (a api) call(ctx context.Context, method, group, resource string, options, result any) error {
 	token, err := os.ReadFile(filepath.Join(a.account, "token")) // each time, because Kubernetes replaces it before it expires
 	if err != nil {
-		return 0, err
+		return err
 	}
 	namespace, err := os.ReadFile(filepath.Join(a.account, "namespace"))
 	if err != nil {
-		return 0, err
+		return err
 	}
-	u := (&url.URL{Scheme: "https", Host: a.address}).JoinPath("apis/apps/v1/namespaces", strings.TrimSpace(string(namespace)), "statefulsets", name, "scale")
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
+	var body []byte
+	if options != nil {
+		if body, err = json.Marshal(options); err != nil {
+			return err
+		}
+	}
+	u := (&url.URL{Scheme: "https", Host: a.address}).JoinPath(group, "namespaces", strings.TrimSpace(string(namespace)), resource)
+	request, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(body))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	request.Header.Set("Content-Type", "application/json")
 	response, err := a.client.Do(request)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer response.Body.Close()
-	var answer struct {
-		Kind    string
-		Message string // of an error
-		Spec    struct{ Replicas uint32 }
+	decoder := json.NewDecoder(io.LimitReader(response.Body, 1<<20))
+	if response.StatusCode == http.StatusOK {
+		return decoder.Decode(result)
 	}
-	err = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&answer)
-	switch code := response.StatusCode; {
-	case code == http.StatusUnauthorized || code == http.StatusForbidden || code == http.StatusNotFound:
-		return 0, fmt.Errorf("%w: %s: %s", ErrRefused, response.Status, answer.Message)
-	case code != http.StatusOK:
-		return 0, fmt.Errorf("%s: %s", response.Status, answer.Message)
+	var failure struct{ Message string }
+	_ = decoder.Decode(&failure) // a proxy may send only the status
+	switch response.StatusCode {
+	case http.StatusNotFound:
+		return fmt.Errorf("%w: %s", errNotFound, failure.Message)
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return fmt.Errorf("%w: %s: %s", ErrRefused, response.Status, failure.Message)
+	}
+	return fmt.Errorf("%s: %s", response.Status, failure.Message)
+}
+
+// replicas returns the wanted number of replicas of a StatefulSet in the namespace of this pod.
+func (a api) replicas(ctx context.Context, name string) (int, error) {
+	var answer struct {
+		Kind string
+		Spec struct{ Replicas uint32 }
+	}
+	switch err := a.call(ctx, http.MethodGet, appsGroup, "statefulsets/"+name+"/scale", nil, &answer); {
 	case err != nil:
 		return 0, err
 	case answer.Kind != "Scale":

@@ -22,6 +22,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -39,6 +40,8 @@ type Set struct {
 	service string // host:port
 	api     api
 	logger  *zap.Logger
+
+	rolloutRefused atomic.Bool // whether the log says that UnblockRollout lacks a permission
 
 	mu struct {
 		sync.Mutex
@@ -91,10 +94,12 @@ func (s *Set) Ask(ctx context.Context) (int, error) {
 	return 0, err
 }
 
-// Follow asks regularly, until ctx ends.
+// Follow asks regularly, until ctx ends. It is for a member that has not started yet, so it also calls UnblockRollout.
 func (s *Set) Follow(ctx context.Context) {
 	for pace.Sleep(ctx, Interval) == nil {
-		_, _ = s.Ask(ctx) // it logs the error
+		if _, err := s.Ask(ctx); err == nil { // it logs the error
+			s.UnblockRollout(ctx)
+		}
 	}
 }
 

@@ -21,14 +21,19 @@ const service = "store-headless.shop.svc:2380"
 
 // served returns a StatefulSet whose API server sends the given status and text.
 func served(t *testing.T, answer func() (status int, text string)) *Set {
-	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return servedBy(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/apis/apps/v1/namespaces/shop/statefulsets/store/scale" || r.Header.Get("Authorization") != "Bearer secret" {
 			t.Errorf("request for %s with %v", r.URL, r.Header)
 		}
 		status, text := answer()
 		w.WriteHeader(status)
 		fmt.Fprint(w, text)
-	}))
+	})
+}
+
+// servedBy returns a StatefulSet whose API server is the given handler.
+func servedBy(t *testing.T, handler http.HandlerFunc) *Set {
+	server := httptest.NewTLSServer(handler)
 	t.Cleanup(server.Close)
 	account := t.TempDir()
 	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})

@@ -33,7 +33,7 @@ labels:
 {{- $image = dict "registry" "ghcr.io" "repository" "upkeep-kv/upkeep" -}}
 {{- end -}}
 {{- $registry := default $image.registry (.Values.global).imageRegistry -}}
-{{- $version := ternary (printf "@%s" $image.digest) (printf ":%v" (default .Chart.AppVersion $image.tag)) (not (empty $image.digest)) -}}
+{{- $version := ternary (printf "@%s" $image.digest) (printf ":%s" (default .Chart.AppVersion $image.tag | include "upkeep.text")) (not (empty $image.digest)) -}}
 {{- list $registry $image.repository | compact | join "/" }}{{ $version -}}
 {{- end -}}
 
@@ -67,7 +67,7 @@ scheme: http
 
 {{/* Helm reads all numbers as floating-point numbers, and would print 4294967296 with an exponent. */}}
 {{- define "upkeep.text" -}}
-{{- if kindIs "float64" . }}{{ int64 . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end -}}
+{{- if and (kindIs "float64" .) (eq (floor .) (float64 .)) }}{{ int64 . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end -}}
 {{- end -}}
 
 {{/* Refuses values that cannot work, and those values of Bitnami's chart that it would be dangerous to ignore. */}}
@@ -116,6 +116,9 @@ scheme: http
 {{- end -}}
 {{- if and ($v.disasterRecovery).enabled (not (or $v.backup.to $v.backup.existingClaim)) -}}
 {{- fail "disasterRecovery does not exist, because the members take backups themselves: set backup.to or backup.existingClaim" -}}
+{{- end -}}
+{{- if and $v.networkPolicy.istioAmbient (not $v.networkPolicy.enabled) -}}
+{{- fail "networkPolicy.istioAmbient has no effect without networkPolicy.enabled" -}}
 {{- end -}}
 {{- if or $v.configuration $v.existingConfigmap -}}
 {{- fail "configuration and existingConfigmap do not exist: put the settings into extraEnvVars" -}}

@@ -1,4 +1,5 @@
 {{- if .Values.networkPolicy.enabled -}}
+{{- $tunnel := ternary "" ", {port: 15008}" (empty .Values.networkPolicy.istioAmbient) -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -9,12 +10,12 @@ spec:
       {{- include "upkeep.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 2379}, {port: 2380}]
+    - ports: [{port: 2379}, {port: 2380}{{ $tunnel }}]
       from:
         - podSelector:
             matchLabels:
               {{- include "upkeep.selector" . | nindent 14 }}
-    - ports: [{port: 2379}]
+    - ports: [{port: 2379}{{ $tunnel }}]
       {{- if not .Values.networkPolicy.allowExternal }}
       from:
         - podSelector:
@@ -25,4 +26,25 @@ spec:
     {{- with .Values.networkPolicy.extraIngress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
+{{- if $tunnel }}
+---
+# Istio's tunnel on port 15008 leads to every port of a pod, so the NetworkPolicy cannot keep the clients in the mesh from the port for members.
+apiVersion: security.istio.io/v1
+kind: AuthorizationPolicy
+metadata:
+  {{- include "upkeep.metadata" (list . "") | nindent 2 }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "upkeep.selector" . | nindent 6 }}
+  action: DENY
+  rules:
+    - from:
+        - source:
+            principals: ["*"]
+            notPrincipals: [{{ printf "*/ns/%s/sa/%s" .Release.Namespace (include "upkeep.fullname" .) | quote }}]
+      to:
+        - operation:
+            ports: ["2380"]
+{{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- include "upkeep.check" . -}}
+{{- include "upkeep.checkVolumes" . -}}
 {{- $v := .Values -}}
 {{- $name := include "upkeep.fullname" . -}}
 {{- $service := printf "%s-headless.$(POD_NAMESPACE).svc.%s" $name $v.clusterDomain -}}
@@ -10,9 +11,12 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "upkeep.metadata" (list . "") | nindent 2 }}
+  annotations:
+    # The next upgrade changes the size only if it has another replicaCount.
+    upkeep/replica-count: {{ int $v.replicaCount | quote }}
 spec:
   # The template does not contain this number, so a change restarts no pod. The members read it from the API server.
-  replicas: {{ int $v.replicaCount }}
+  replicas: {{ include "upkeep.replicas" . }}
   serviceName: {{ $name }}-headless
   # No pod is ready before a majority runs, so they must not wait for each other.
   podManagementPolicy: Parallel
@@ -33,8 +37,10 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ int $v.terminationGracePeriodSeconds }}
       {{- if $v.podSecurityContext.enabled }}
+      {{- /* A saved snapshot has the mode 0600. With OnRootMismatch, Kubernetes would skip it if a pod has used the volume before. */}}
+      {{- $policy := ternary dict (dict "fsGroupChangePolicy" "Always") (empty $snapshotClaim) }}
       securityContext:
-        {{- omit $v.podSecurityContext "enabled" | toYaml | nindent 8 }}
+        {{- include "upkeep.securityContext" (list . (merge $policy $v.podSecurityContext)) | nindent 8 }}
       {{- end }}
       {{- with concat $v.image.pullSecrets (default list ($v.global).imagePullSecrets) }}
       imagePullSecrets:
@@ -124,7 +130,7 @@ spec:
           {{- end }}
           {{- if $v.containerSecurityContext.enabled }}
           securityContext:
-            {{- omit $v.containerSecurityContext "enabled" | toYaml | nindent 12 }}
+            {{- include "upkeep.securityContext" (list . $v.containerSecurityContext) | nindent 12 }}
           {{- end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/upkeep}

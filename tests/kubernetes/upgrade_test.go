@@ -1,0 +1,74 @@
+package kubernetes
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
+)
+
+// chartWith returns a copy of the chart that finds the given StatefulSet without an API server. It also renders its notes, in a ConfigMap.
+func chartWith(t *testing.T, installed string) string {
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, os.DirFS(filepath.Join(proc.Root(t), chart))))
+	must(t, os.RemoveAll(filepath.Join(dir, "monitoring"))) // links to files outside of the chart
+	for name, text := range map[string]string{
+		"_lookup.tpl": fmt.Sprintf(`{{ define "upkeep.installed" }}{{ fromYaml %q | toJson }}{{ end }}`, installed),
+		"notes.yaml":  `{kind: ConfigMap, data: {notes: {{ include (print .Template.BasePath "/NOTES.txt") . | quote }} }}`,
+	} {
+		must(t, os.WriteFile(filepath.Join(dir, "templates", name), []byte(text), 0o600))
+	}
+	return dir
+}
+
+// TestUpgrades renders the chart for a StatefulSet that exists already, and for OpenShift.
+func TestUpgrades(t *testing.T) {
+	const (
+		claims = "volumeClaimTemplates: [{spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 8Gi}}}}]"
+		scaled = "{metadata: {annotations: {upkeep/replica-count: '3'}}, spec: {replicas: 5, " + claims + "}}"
+		users  = "{spec: {replicas: 3, template: {spec: {containers: [{env: [{name: UPKEEP_USERS_FILE}]}]}}, " + claims + "}}"
+		fixed  = "spec: {replicas: 3, template: {spec: {securityContext: {runAsUser: 1001}}}, " + claims + "}"
+		adapt  = "global: {compatibility: {openshift: {adaptSecurityContext: %s}}}"
+	)
+	changed := func(from, to string) string { return strings.Replace(scaled, from, to, 1) }
+	for _, c := range []struct {
+		why, installed, values string
+		openshift, refused     bool
+		contains, lacks        string
+	}{
+		{why: "the size of kubectl scale stays", installed: scaled, contains: "replicas: 5"},
+		{why: "the notes say so", installed: scaled, contains: "was scaled to 5 replicas"},
+		{why: "another replicaCount applies", installed: scaled, values: "replicaCount: 7", contains: "replicas: 7", lacks: "was scaled"},
+		{why: "no permission for foreign pods", installed: "{}", values: "replicaCount: 0", lacks: "[pods]"},
+
+		{why: "larger volumes", installed: scaled, values: "persistence: {size: 10Gi}", refused: true, contains: `{"storage": "10Gi"}`},
+		{why: "smaller volumes", installed: scaled, values: "persistence: {size: 8G}", refused: true, contains: "volumes cannot shrink"},
+		{why: "another unit", installed: changed("8Gi", "1536Mi"), values: "persistence: {size: 1.5Gi}"},
+		{why: "no unit", installed: scaled, values: "persistence: {size: 8589934592}"},
+		{why: "another class", installed: scaled, values: "persistence: {storageClass: fast}", refused: true, contains: "--cascade=orphan"},
+		{why: "still no class", installed: changed("accessModes", "storageClassName: '', accessModes"), values: "persistence: {storageClass: '-'}"},
+		{why: "no more volumes", installed: scaled, values: "persistence: {enabled: false}", refused: true, contains: "persistence.enabled cannot change"},
+		{why: "still no volumes", installed: "spec: {replicas: 3}", values: "persistence: {enabled: false}"},
+
+		{why: "passwords stay", installed: users, contains: "auth disable"},
+		{why: "there were no passwords", installed: scaled, lacks: "auth disable"},
+
+		{why: "OpenShift assigns the IDs", installed: "{}", values: "containerSecurityContext: {runAsUser: 1001}", openshift: true, lacks: "1001"},
+		{why: "OpenShift has refused the pods", installed: "{" + fixed + "}", openshift: true, contains: "runAsNonRoot: true", lacks: "1001"},
+		{why: "OpenShift has accepted the pods", installed: "{status: {replicas: 3}, " + fixed + "}", openshift: true, contains: "runAsUser: 1001"},
+		{why: "forced", installed: "{}", values: fmt.Sprintf(adapt, "force"), lacks: "1001"},
+		{why: "disabled", installed: "{}", values: fmt.Sprintf(adapt, "disabled"), openshift: true, contains: "runAsUser: 1001"},
+	} {
+		args := []string{"template", "upkeep", chartWith(t, c.installed)}
+		if c.openshift {
+			args = append(args, "--api-versions=security.openshift.io/v1")
+		}
+		out, err := helm(t, c.values, args...)
+		if (err != nil) != c.refused || !strings.Contains(out, c.contains) || c.lacks != "" && strings.Contains(out, c.lacks) {
+			t.Errorf("%s: error %v, and the output must contain %q, but not %q:\n%.1000s", c.why, err, c.contains, c.lacks, out)
+		}
+	}
+}
