@@ -3,9 +3,13 @@ package raftnode
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/upkeep-kv/upkeep/internal/shape"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
 var _ Handler = (*Node)(nil)
@@ -19,8 +23,28 @@ func (n *Node) Step(ctx context.Context, m *raftpb.Message) error {
 		return fmt.Errorf("raftnode: member %x sent a snapshot without its file", m.GetFrom())
 	case m.GetTo() != n.cfg.ID:
 		return fmt.Errorf("raftnode: received a message for member %x, but this is member %x", m.GetTo(), n.cfg.ID)
+	case m.GetType() == raftpb.MsgProp:
+		if err := checkDepth(m.Entries); err != nil {
+			return fmt.Errorf("raftnode: member %x sent an invalid proposal: %w", m.GetFrom(), err)
+		}
 	}
 	return n.loop.deliver(ctx, m)
+}
+
+// checkDepth returns an error if a proposed command is nested so deeply that decoding it could exhaust the stack. The check belongs here,
+// because every member must apply an entry once it is in the log. The number of operations is left to the member that has received the
+// request, whose limit may be higher than that of this member.
+func checkDepth(proposed []*raftpb.Entry) error {
+	limits := shape.Limits{Depth: shape.MaxDepth, Elements: math.MaxInt}
+	for _, e := range proposed {
+		if e.GetType() != raftpb.EntryNormal {
+			continue
+		}
+		if err := limits.Check(e.GetData(), (*pb.InternalRaftRequest)(nil)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ReportUnreachable implements Handler.

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"errors"
 	"slices"
 
 	"google.golang.org/grpc/encoding"
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/upkeep-kv/upkeep/internal/shape"
 	"github.com/upkeep-kv/upkeep/proto/buffers"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/budget"
@@ -23,6 +25,7 @@ import (
 // encoded, in buffers that many messages share (watchmessage.go).
 type codec struct {
 	fallback encoding.CodecV2
+	limits   shape.Limits    // for requests
 	buffers  *buffers.Pool   // grpc-go's server also uses it for its connections
 	received func(bytes int) // may be nil
 	sent     func(bytes int) // may be nil
@@ -31,7 +34,10 @@ type codec struct {
 }
 
 func newCodec(o Observer) codec {
-	return codec{fallback: encoding.GetCodecV2(protocodec.Name), buffers: &buffers.Pool{}, received: o.ReceivedBytes, sent: o.SentBytes}
+	return codec{
+		fallback: encoding.GetCodecV2(protocodec.Name), limits: shape.ForRequests(defaultMaxTxnOps), buffers: &buffers.Pool{},
+		received: o.ReceivedBytes, sent: o.SentBytes,
+	}
 }
 
 func (codec) Name() string { return protocodec.Name }
@@ -145,9 +151,11 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if c.received != nil {
 		c.received(data.Len())
 	}
-	switch v.(type) {
-	case *pb.RangeRequest, *pb.PutRequest, *pb.DeleteRangeRequest, *pb.TxnRequest, *pb.WatchRequest:
+	switch r := v.(type) {
+	case *pb.RangeRequest, *pb.PutRequest, *pb.DeleteRangeRequest, *pb.WatchRequest: // these contain no lists of messages or strings
 		return v.(aliasing).UnmarshalVTUnsafe(keep(data))
+	case *pb.TxnRequest:
+		return c.unmarshalTxn(keep(data), r)
 	}
 	// All other requests are rare, or small and without keys and values, so the standard decoder is fast enough for them. It also refuses
 	// strings that are not valid UTF-8.
@@ -155,9 +163,23 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if !ok {
 		return c.fallback.Unmarshal(data, v)
 	}
+	encoded := keep(data)
+	if err := c.limits.Check(encoded, m); err != nil {
+		return err
+	}
 	// Discard unknown fields. These include known fields with a wrong wire type, which the decoder of the log refuses. If
 	// such a request got into the log, no member could apply it.
-	return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(keep(data), m)
+	return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(encoded, m)
+}
+
+func (c codec) unmarshalTxn(data []byte, r *pb.TxnRequest) error {
+	switch err := c.limits.Check(data, r); {
+	case errors.Is(err, shape.ErrDepth), errors.Is(err, shape.ErrElements):
+		return Status(ErrTooManyOps)
+	case err != nil:
+		return err
+	}
+	return r.UnmarshalVTUnsafe(data)
 }
 
 // keep returns the bytes of a received message in memory that is not reused. Only buffers from a pool have to be copied for this.

@@ -9,6 +9,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/upkeep-kv/upkeep/internal/shape"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -72,7 +73,9 @@ func newService(deps Deps, opts Options) service {
 	who := callers{auth: deps.Auth, certificates: opts.CertificateUsers}
 	log := clientLog{log: deps.Proposer, limits: deps.Limits, writers: deps.Writers, callers: who, headers: deps.Headers}
 	deps.Proposer = log
-	return service{Deps: deps, callers: who, log: log, opts: opts, codec: newCodec(deps.Observer)}
+	s := service{Deps: deps, callers: who, log: log, opts: opts, codec: newCodec(deps.Observer)}
+	s.codec.limits = shape.ForRequests(opts.MaxTxnOps)
+	return s
 }
 
 // register adds all services to a server.
