@@ -43,6 +43,9 @@ func (r reader) CompleteHeader(h *pb.ResponseHeader) {
 
 func (r reader) LinearizableRead(ctx context.Context) error { return r.node.LinearizableRead(ctx) }
 
+// ReadInRound is like LinearizableRead, but notices a raft loop that hangs even if this member is the only voter.
+func (r reader) ReadInRound(ctx context.Context) error { return r.node.ReadInRound(ctx) }
+
 func (r reader) Range(ctx context.Context, req *pb.RangeRequest) (*pb.RangeResponse, error) {
 	return r.RangeWithin(ctx, req, 0)
 }

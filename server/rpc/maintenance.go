@@ -74,8 +74,18 @@ func (s *maintenanceService) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb
 	return nil, apply.ErrUnknownCommand
 }
 
+// roundReader is implemented by a KV whose LinearizableRead can succeed without the raft loop. ReadInRound always involves the loop.
+type roundReader interface {
+	ReadInRound(ctx context.Context) error
+}
+
+// listAlarms is part of "endpoint health", so it must fail if the raft loop hangs.
 func (s *maintenanceService) listAlarms(ctx context.Context, wanted pb.AlarmType) (*pb.AlarmResponse, error) {
-	if err := s.KV.LinearizableRead(ctx); err != nil {
+	read := s.KV.LinearizableRead
+	if r, ok := s.KV.(roundReader); ok {
+		read = r.ReadInRound
+	}
+	if err := read(ctx); err != nil {
 		return nil, err
 	}
 	resp := &pb.AlarmResponse{Header: s.Headers.Header()}
