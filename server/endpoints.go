@@ -222,6 +222,7 @@ func (e *endpoints) openGateway(users rpc.Auth) {
 		ClientKey:         rpc.GatewayClient,
 		RequestKey:        rpc.GatewayRequest,
 		MaxMessageBytes:   rpc.MaxMessageBytes(int(e.cfg.MaxRequestBytes)),
+		MaxTxnOps:         int(e.cfg.MaxTxnOps),
 		Requests:          e.requests,
 		IgnoresCommonName: func() bool { return e.cfg.ClientTLS.ClientCertAuth && users.Enabled() },
 		Logger:            e.logger,

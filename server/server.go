@@ -27,6 +27,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/httpapi"
 	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/internal/intake"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
@@ -355,7 +356,7 @@ func (s *Server) serve() error {
 	s.transport.Attach(s.node, s.peerService())
 	s.endpoints = endpoints{
 		cfg: s.cfg, listeners: &s.listeners, node: s.node, life: s.life, logger: s.logger, http: s.httpConfig(),
-		requests: largeRequests{s.requests}, version: httpapi.PeerHandler(httpapi.Config{State: peerState{s.httpState()}}), etcd: s.transport.EtcdHandler(),
+		requests: intake.From(largeRequests{s.requests}), version: httpapi.PeerHandler(httpapi.Config{State: peerState{s.httpState()}}), etcd: s.transport.EtcdHandler(),
 	}
 	forPeers := s.transport.NewServer()
 	peerpb.RegisterTokensServer(forPeers, s.tokenUses())

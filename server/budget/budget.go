@@ -57,8 +57,8 @@ type Client struct {
 	// Copies is the number of copies of the response that a gateway keeps until the end of Lifetime, which must not be nil. 0 means that the
 	// memory of each part is released as soon as the part is sent.
 	Copies int64
-	// Written returns the number of bytes that were written to the connection so far. If it is nil, the same rules apply to small
-	// responses as to large ones.
+	// Written returns the number of bytes that were written to the connection so far. If it is nil, only the release of a part
+	// shows that the client receives data.
 	Written func() int64
 	// Progress returns the time at which a gateway began to write the latest part of the response to its client, or zero before the first
 	// part. It is required if Copies is not 0, and must not call methods of the budget.
@@ -337,7 +337,7 @@ type Reservation struct {
 	// due is the time by which the client must have received the response; zero while nothing is being sent. progress
 	// is the time at which it last received a part.
 	due, progress time.Time
-	// writtenBefore is the value of Client.Written at the call of Send. Only small responses have it.
+	// writtenBefore is the value of Client.Written at the time progress.
 	writtenBefore int64
 	// outlive prevents the release at the end of Client.Lifetime; nil before Send.
 	outlive func() bool
@@ -347,16 +347,24 @@ func (r *Reservation) isSlowLocked(now time.Time) bool {
 	if r.due.IsZero() {
 		return false
 	}
-	if r.small && r.client.Written != nil {
-		// Thousands of small responses may share a connection. Each of them can take long, although the client receives them steadily.
+	if r.client.Written != nil && !r.progress.IsZero() {
+		// A client may receive steadily, although no part is released: a large response may consist of a single part, and thousands of
+		// small ones may share a connection.
 		late := now.Sub(r.progress) - patience
-		return float64(r.client.Written()-r.writtenBefore) < leastRate*late.Seconds()
+		return !r.small && now.After(r.due) || float64(r.client.Written()-r.writtenBefore) < leastRate*late.Seconds()
 	}
 	progress := r.progress
 	if r.client.Copies > 0 {
 		progress = r.client.Progress() // zero while the gateway converts the response
 	}
 	return now.After(r.due) || !progress.IsZero() && now.Sub(progress) > patience
+}
+
+func (r *Reservation) noteProgressLocked() {
+	r.progress = time.Now()
+	if r.client.Written != nil {
+		r.writtenBefore = r.client.Written()
+	}
 }
 
 // FreeProcessor releases the processor, but keeps the memory. Call it before proposing a command that returns keys. These are read when the
@@ -382,7 +390,7 @@ func (r *Reservation) Send(bytes int64) {
 	b := r.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r.progress = time.Now()
+	r.noteProgressLocked()
 	if took := r.progress.Sub(r.since); r.reading && took > 0 {
 		time.AfterFunc(took, r.FreeProcessor)
 	} else {
@@ -392,9 +400,6 @@ func (r *Reservation) Send(bytes int64) {
 		bytes = min(r.client.Copies*bytes, r.bytes)
 	}
 	r.due = r.progress.Add(patience + time.Duration(float64(bytes)/leastRate*float64(time.Second)))
-	if r.small && r.client.Written != nil {
-		r.writtenBefore = r.client.Written()
-	}
 	r.giveLocked(r.bytes - bytes)
 	if r.client.Lifetime != nil && r.bytes > 0 {
 		r.outlive = context.AfterFunc(r.client.Lifetime, r.Release)
@@ -439,7 +444,7 @@ func (r *Reservation) expect(due time.Time) {
 func (r *Reservation) Give(bytes int64) {
 	r.budget.mu.Lock()
 	defer r.budget.mu.Unlock()
-	r.progress = time.Now()
+	r.noteProgressLocked()
 	if r.client.Copies > 0 {
 		return
 	}

@@ -14,9 +14,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/upkeep-kv/upkeep/internal/shape"
+	"github.com/upkeep-kv/upkeep/server/internal/intake"
 )
 
-// body is the body of a request, which contains one JSON message or a stream of them. It limits the size of each
+// body is the body of a request, which contains one JSON message or a stream of them. It limits the size and the shape of each
 // message. It also keeps the first error of reading or decoding, because the generated handlers do not return it.
 type body struct {
 	io.ReadCloser
@@ -26,10 +29,13 @@ type body struct {
 	settled func()        // called when a body with a single message was read; nil for streams
 	timeout time.Duration // maximum time to receive the rest of a large message
 	id      string        // identifies the request in Gateway.Request
+	shape   shape.JSON    // used only by the decoding goroutine
 
-	// reserve blocks until there is memory for a large message, and release frees this memory. Read calls reserve, and sets release.
-	reserve func() (release func(), err error)
-	release func() // nil if no memory is reserved
+	// reserve blocks until there is memory for a large message, and release frees this memory. Read calls reserve, and sets release
+	// and large.
+	reserve func() (large *intake.Request, release func(), err error)
+	release func()          // nil if no memory is reserved
+	large   *intake.Request // the last large message; may be nil
 
 	control  *http.ResponseController
 	lifetime context.Context         // the context of the request
@@ -100,6 +106,9 @@ func (w *responseWriter) Write(text []byte) (written int, err error) {
 	}
 }
 
+// errTooManyOps is the error for a message with too many elements. In practice this is a transaction, so the text is that of the gRPC server.
+var errTooManyOps = status.Error(codes.InvalidArgument, "etcdserver: too many operations in txn request")
+
 // Read reads the first largeBodyBytes of a message at once, and the rest when there is memory for it.
 func (b *body) Read(p []byte) (int, error) {
 	b.reading.Lock()
@@ -122,15 +131,29 @@ func (b *body) Read(p []byte) (int, error) {
 		b.fail(err)
 		return 0, err
 	}
-	b.whole = errors.Is(err, io.EOF)
+	if err := b.shape.Check(p[:n]); err != nil {
+		if errors.Is(err, shape.ErrElements) {
+			b.fail(errTooManyOps)
+		}
+		return 0, err
+	}
+	if n > 0 && b.release != nil {
+		b.large.Heard()
+	}
+	if b.whole = errors.Is(err, io.EOF); b.whole {
+		b.large.End()
+	}
 	return n, err
 }
 
 // reserveRest reserves memory for a large message, until the next message of the stream or the end of the request. The client must
 // send the rest of the message within the timeout, so that it does not keep the memory forever.
 func (b *body) reserveRest() (err error) {
-	if b.release, err = b.reserve(); err != nil {
-		b.fail(status.FromContextError(err).Err())
+	if b.large, b.release, err = b.reserve(); err != nil {
+		if _, ok := status.FromError(err); !ok {
+			err = status.FromContextError(err).Err()
+		}
+		b.fail(err)
 		return err
 	}
 	b.setReadDeadline(time.Now().Add(b.timeout))
@@ -197,6 +220,7 @@ func undecodable(err error) error {
 func (b *body) decode(inner runtime.Decoder, v any) error {
 	b.left = b.max
 	err := inner.Decode(v)
+	b.large.End()
 	if b.settled == nil && b.release != nil {
 		defer b.setReadDeadline(time.Time{}) // the pause before the next message may be arbitrarily long
 	}
@@ -229,16 +253,16 @@ const (
 	bodyCopies = 3
 )
 
-// reserve blocks until there is memory for a large message in the body of r.
-func (g *Gateway) reserve(ctx context.Context, r *http.Request) (release func(), err error) {
-	if g.Requests == nil {
-		return func() {}, nil
+// reserve blocks until there is memory for a large message in b, the body of r.
+func (g *Gateway) reserve(ctx context.Context, r *http.Request, b *body) (large *intake.Request, release func(), err error) {
+	if g.memory == nil {
+		return nil, func() {}, nil
 	}
 	size := r.ContentLength
 	if size < 0 { // a chunked body, whose length is not known in advance
 		size = int64(g.MaxMessageBytes)
 	}
-	return g.Requests.Reserve(ctx, r.RemoteAddr, bodyCopies*size)
+	return g.memory.Admit(ctx, r.RemoteAddr, bodyCopies*size, func() { b.setReadDeadline(time.Unix(1, 0)) })
 }
 
 // limited replaces the body of each request with a value of type body, which limits its size and the time to receive it.
@@ -250,8 +274,10 @@ func (g *Gateway) limited(next http.Handler) http.Handler {
 		// Errors from setting read deadlines or full duplex are ignored, because websockets neither support nor need them.
 		control := http.NewResponseController(w)
 		b := &body{ReadCloser: r.Body, max: most, left: most, timeout: g.BodyTimeout, control: control, lifetime: ctx, cancel: cancel}
-		b.reserve = func() (func(), error) { return g.reserve(ctx, r) }
+		b.shape.Limits = shape.ForRequests(g.MaxTxnOps)
+		b.reserve = func() (*intake.Request, func(), error) { return g.reserve(ctx, r, b) }
 		defer func() {
+			b.large.End()
 			if b.release != nil {
 				b.release()
 			}

@@ -21,6 +21,7 @@ import (
 
 	description "github.com/upkeep-kv/upkeep/proto/gateway"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/internal/intake"
 )
 
 // OpenAPIPath is the path of the OpenAPI description.
@@ -38,6 +39,9 @@ type Config struct {
 	// MaxMessageBytes is the maximum size of a message for the gRPC server. Its JSON text may be
 	// maxInflation times as large. The default is 2 MiB.
 	MaxMessageBytes int
+	// MaxTxnOps is the maximum length of a list in a transaction. It determines how deep a message may be, and how many elements it may have.
+	// The default is 128.
+	MaxTxnOps int
 	// BodyTimeout is the maximum time to receive a request that consists of a single message. The default is 5 minutes.
 	BodyTimeout time.Duration
 	// Requests manages the memory for large requests. If nil, large requests do not wait for memory.
@@ -71,6 +75,7 @@ const streamWindowBytes, windowBytes = 64 << 10, 4 << 20
 // Gateway is an http.Handler for all paths below /v3/.
 type Gateway struct {
 	Config
+	memory *intake.Memory // for Requests; nil if that is nil
 
 	// built guards handler, conn and err. The first request or Close sets them, and they never change again.
 	built   sync.Once
@@ -101,7 +106,7 @@ func New(c Config) *Gateway {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
-	g := &Gateway{Config: c}
+	g := &Gateway{Config: c, memory: intake.From(c.Requests)}
 	g.mu.upgraded, g.mu.running = map[*websocket.Conn]struct{}{}, map[string]*body{}
 	return g
 }

@@ -95,6 +95,16 @@ func (s *service) reserveSmall(ctx context.Context, who access, copies, bytes in
 	return reserved, reserved != nil
 }
 
+// reserveSpare reserves memory for the compressed copy of a response. It does not wait, and returns nil if there is no room.
+func (s *service) reserveSpare(ctx context.Context, bytes int64) (release func()) {
+	reserved := s.Budget.TryReserve(s.clientOf(ctx, access{}), bytes)
+	if reserved == nil {
+		return nil
+	}
+	reserved.Send(bytes)
+	return reserved.Release
+}
+
 // wholeFor returns the client and the memory for the response to a unary call. The JSON gateway receives such a response as a whole, and
 // keeps gatewayCopies of it until its client has received the JSON text. So for the gateway, at least this many copies are reserved. If
 // they exceed the budget, the response is not refused, but gets as much memory as possible.

@@ -27,6 +27,7 @@ func NewNativeServer(deps Deps, opts Options, extra grpcserver.Config) *grpcserv
 	cfg.Arrived, cfg.Unary, cfg.Stream = s.noteArrival, chainUnary(guard.unary, extra.Unary), chainStream(guard.stream, extra.Stream)
 	if deps.Budget != nil {
 		cfg.MaxCallBytes, cfg.Crowded = deps.Budget.Largest, Status(budget.ErrCrowded)
+		cfg.Spare = s.reserveSpare
 	}
 	server := grpcserver.New(cfg)
 	s.register(server)

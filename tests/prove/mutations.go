@@ -39,6 +39,7 @@ func mutations() []mutation {
 		plainMaintenanceMutations(),
 		largeMutations(),
 		overloadMutations(),
+		stallMutations(),
 		clockMutations(),
 		recordingMutations(),
 		modelMutations(),

@@ -47,8 +47,8 @@ func overloadMutations() []mutation {
 	}, {
 		what:    "overload: a client with many small answers is disconnected although it receives them steadily",
 		file:    "server/budget/budget.go",
-		old:     "	if r.small && r.client.Written != nil {\n		// Thousands",
-		mutated: "	if false {\n		// Thousands",
+		old:     "	if r.client.Written != nil && !r.progress.IsZero() {",
+		mutated: "	if false {",
 		tests:   []suite{{"server/budget", "TestManySmallResponses"}},
 	}, {
 		what:    "overload: snapshots that a client does not read use memory without limit",

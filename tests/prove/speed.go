@@ -106,7 +106,7 @@ func speedMutations() []mutation {
 		tests:   []suite{{"server/internal/grpcserver", "TestSmallMessagesAreQueuedByNumber"}},
 	}, {
 		what:    "grpc: a compressed message keeps the list of its buffers",
-		file:    "server/internal/grpcserver/send.go",
+		file:    "server/internal/grpcserver/compress.go",
 		old:     "slices.Clone(message)",
 		mutated: "slices.Clip(message)",
 		tests:   []suite{{"server/internal/grpcserver", "TestListsOfBuffersAreNotKept"}},

@@ -48,6 +48,7 @@ func (k *call) closeLocked() {
 	c := k.conn
 	k.closed = true
 	delete(c.calls, k.stream)
+	k.setWindowLocked(0)
 	k.leaveLineLocked()
 	if k.out.expiry != nil {
 		k.out.expiry.Stop()

@@ -183,7 +183,9 @@ func TestLargeRequestsWait(t *testing.T) {
 			w.headers(stream, fieldsOf(method))
 			w.WriteData(stream, false, prefixOf(size))
 		}
-		permission := func(stream int) string { return fmt.Sprint("window ", stream, " ", prefixBytes+size-firstWindow) }
+		permission := func(stream int) string {
+			return fmt.Sprint("window ", stream, " ", prefixBytes+size+spareWindow-firstWindow)
+		}
 		begin(1, "Wait")
 		w.expect(t, permission(1))
 		if got := h.memory.size.Load(); got < size {
@@ -196,10 +198,10 @@ func TestLargeRequestsWait(t *testing.T) {
 		w.expect(t, permission(3))
 
 		// A client that sends its request byte by byte must not keep the memory.
-		begin(7, "Wait")
 		time.Sleep(requestPatience)
 		w.WriteData(3, false, []byte{1})
 		time.Sleep(size/leastRate*time.Second - 1)
+		begin(7, "Wait")
 		w.expect(t, "")
 		time.Sleep(time.Nanosecond)
 		if got := w.take(); !strings.Contains(got, "status 3 14") || !strings.Contains(got, permission(7)) {

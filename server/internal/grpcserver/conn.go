@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
+
+	"github.com/upkeep-kv/upkeep/server/internal/intake"
 )
 
 // Sizes that HTTP/2 prescribes, or uses until a setting changes them (RFC 9113, section 6.5.2).
@@ -54,9 +56,9 @@ const (
 // conn is a connection to a client.
 type conn struct {
 	server   *Server
-	requests Requests // may be nil
-	accepted net.Conn // as the listener returned it
-	socket   net.Conn // after the handshake; set before the state is open
+	requests *intake.Memory // may be nil
+	accepted net.Conn       // as the listener returned it
+	socket   net.Conn       // after the handshake; set before the state is open
 
 	lifetime context.Context // canceled when the connection closes
 	end      context.CancelFunc
@@ -83,6 +85,7 @@ type conn struct {
 	dropped    mem.BufferSlice  // unsent responses of calls that were reset; see unlockAndFree
 	abandoned  int              // handlers that still run although their streams are closed
 	callBytes  int64            // approximate memory of the calls
+	wide       wideWindows
 	pings      pings
 	expiries   expiries
 
@@ -99,7 +102,7 @@ type conn struct {
 	answered     func() // called before the first response is written; may be nil
 }
 
-func newConn(s *Server, socket net.Conn, requests Requests) *conn {
+func newConn(s *Server, socket net.Conn, requests *intake.Memory) *conn {
 	c := &conn{server: s, requests: requests, accepted: socket, calls: map[uint32]*call{}, window: firstWindow, streamWindow: firstWindow}
 	c.lifetime, c.end = context.WithCancel(context.Background())
 	c.resume.L = &c.mu
@@ -260,6 +263,9 @@ func (c *conn) close() {
 	first := c.state != closed
 	c.state = closed
 	c.deadline.Stop()
+	if first && c.wide.wideness > 0 {
+		c.server.wideConns.Add(-1)
+	}
 	c.pings.stop()
 	if c.expiries.timer != nil {
 		c.expiries.timer.Stop()

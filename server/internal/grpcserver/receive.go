@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
+	"math"
 	"slices"
 	"time"
 
@@ -12,6 +13,8 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
+
+	"github.com/upkeep-kv/upkeep/server/internal/intake"
 )
 
 // prefixBytes is the size of the prefix of each message. It has these fields, with their sizes in bytes:
@@ -19,16 +22,21 @@ import (
 //	compressed 1 | length 4 | message: length
 const prefixBytes = 5
 
+// spareWindow is the number of bytes that a client may send beyond the end of a message. HTTP/2 needs no window for the empty frame that
+// ends a stream, but curl and HAProxy do not send it without one.
+const spareWindow = 1
+
 // incoming contains the bytes that the client has sent for a call, until the handler takes them.
 //
-// Invariant: len(data) + window is at most firstWindow, unless the handler has reserved memory for the first message in data.
+// Invariant: len(data) + window is at most firstWindow + spareWindow, unless the handler has reserved memory for the first message in data.
 type incoming struct {
 	data    []byte
-	window  int   // bytes that the client may still send
+	window  int   // bytes that the client may still send; negative if some have arrived early (wide.go)
 	ended   bool  // whether the client has ended its side of the stream
 	charged int64 // the part of call.bytes that is for data
 	arrived signal
-	release func() // returns the memory that is reserved for the last message; may be nil
+	release func()          // returns the memory that is reserved for the last message; may be nil
+	large   *intake.Request // not nil while a message with reserved memory arrives
 
 	// The codec gets each message in these fields, which saves two allocations. Only RecvMsg uses them, without the lock.
 	message  mem.SliceBuffer
@@ -41,10 +49,14 @@ func (k *call) receiveLocked(data []byte, length int, isLast bool) error {
 	switch {
 	case in.ended:
 		return http2.StreamError{StreamID: k.stream, Code: http2.ErrCodeStreamClosed}
-	case length > in.window:
+	case !k.maySendLocked(length):
 		return http2.StreamError{StreamID: k.stream, Code: http2.ErrCodeFlowControl}
 	}
-	in.data, in.window, in.ended = append(in.data, data...), in.window-length, isLast
+	in.data, in.ended = append(in.data, data...), isLast
+	k.setWindowLocked(in.window - length)
+	if len(data) > 0 {
+		in.large.Heard()
+	}
 	in.arrived.send()
 	return nil
 }
@@ -94,6 +106,9 @@ func (s serverStream) RecvMsg(m any) error {
 	err = cfg.Codec.Unmarshal(in.messages[:], m)
 	in.message = nil
 	if err != nil {
+		if _, ok := status.FromError(err); ok {
+			return err
+		}
 		// Clients get the same texts as from etcd, which has different ones for unary calls and for streams.
 		if s.method.unary != nil {
 			return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err)
@@ -139,6 +154,9 @@ func (k *call) next() (message []byte, compressed bool, err error) {
 	}
 	if k.method.IsClientStream {
 		message = bytes.Clone(message) // a handler that keeps it must not keep its neighbors, too
+		if end > firstWindow {
+			in.data = bytes.Clone(in.data) // the beginning of the next message must not keep this one
+		}
 		if in.data == nil && in.charged > 0 && !k.returned {
 			k.chargeLocked(-in.charged)
 		}
@@ -156,9 +174,11 @@ func (k *call) awaitLocked(n int, timeout <-chan time.Time) error {
 		}
 		// A WINDOW_UPDATE frame is only worth sending if the client needs it, or has used a quarter of its window.
 		permitted := len(in.data) + in.window
-		if more := max(n, firstWindow) - permitted; !in.ended && (permitted < n || more >= firstWindow/4) {
-			in.window += more
-			k.conn.permitLocked(k.stream, more)
+		if more := max(n+spareWindow, firstWindow) - permitted; permitted < n+spareWindow || more >= firstWindow/4 {
+			k.setWindowLocked(in.window + more)
+			if !in.ended {
+				k.conn.permitLocked(k.stream, more)
+			}
 		}
 		switch {
 		case len(in.data) >= n:
@@ -178,23 +198,44 @@ func (k *call) awaitLocked(n int, timeout <-chan time.Time) error {
 // or on a client's stream until the message is decoded. The size of a compressed message is unknown, so the largest one is assumed.
 func (k *call) awaitLargeLocked(n int, compressed bool) error {
 	c, in := k.conn, &k.in
+	patience := time.NewTimer(math.MaxInt64)
+	defer patience.Stop()
 	if c.requests != nil {
 		need := int64(n)
 		if compressed {
 			need += int64(c.server.cfg.MaxMessageBytes)
 		}
-		c.mu.Unlock()
-		release, err := c.requests.Reserve(&k.ctx, c, need)
-		c.mu.Lock()
-		if err != nil {
+		if err := k.reserveLocked(need, len(in.data) >= n, func() { patience.Reset(0) }); err != nil {
 			return asStatus(err)
 		}
-		in.release = release
+		defer func() {
+			in.large.End()
+			in.large = nil
+		}()
+		if n > firstWindow {
+			c.widenLocked()
+		}
 	}
-	in.data = slices.Grow(in.data, max(n-len(in.data), 0))
-	patience := time.NewTimer(requestPatience + time.Duration(n/leastRate)*time.Second)
-	defer patience.Stop()
+	in.data = slices.Grow(in.data, max(n+spareWindow-len(in.data), 0))
+	patience.Reset(requestPatience + time.Duration(n/leastRate)*time.Second)
 	return k.awaitLocked(n, patience.C)
+}
+
+// reserveLocked unlocks the connection until there is memory for a message. stalled is called if the rest of the message does not arrive,
+// and others need the memory.
+func (k *call) reserveLocked(bytes int64, arrived bool, stalled func()) (err error) {
+	c := k.conn
+	var large *intake.Request
+	var release func()
+	c.mu.Unlock()
+	if arrived {
+		release, err = c.requests.Reserve(&k.ctx, c, bytes)
+	} else {
+		large, release, err = c.requests.Admit(&k.ctx, c, bytes, stalled)
+	}
+	c.mu.Lock()
+	k.in.large, k.in.release = large, release
+	return err
 }
 
 func (k *call) decompress(message []byte) ([]byte, error) {

@@ -1,12 +1,9 @@
 package grpcserver
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"math"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -55,7 +52,7 @@ func (out *outgoing) nextPrefix(size int, compressed bool) *prefix {
 	if p.SliceBuffer == nil { // set only once, because the writer reads it without the lock when it frees the buffer
 		p.SliceBuffer = p.bytes[:]
 	}
-	if compressed {
+	if p.bytes[0] = 0; compressed {
 		p.bytes[0] = 1
 	}
 	binary.BigEndian.PutUint32(p.bytes[1:], uint32(size))
@@ -72,16 +69,15 @@ func (k *call) send(ctx context.Context, m any) error {
 	if err != nil {
 		return status.Errorf(codes.Internal, "cannot encode the response: %v", err)
 	}
-	size := message.Len()
+	size, compressed := message.Len(), false
 	if k.description.compressor != nil {
-		message, err = k.compress(message)
+		message, compressed = k.compress(ctx, message)
 	}
 	wireBytes := message.Len()
-	if err == nil && int64(wireBytes) > math.MaxInt32 {
+	if int64(wireBytes) > math.MaxInt32 {
 		err = status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d vs. %d)", wireBytes, math.MaxInt32)
-	}
-	if err == nil {
-		err = k.enqueue(message, wireBytes)
+	} else {
+		err = k.enqueue(message, wireBytes, compressed)
 	}
 	if err != nil {
 		message.Free()
@@ -95,34 +91,8 @@ func (k *call) send(ctx context.Context, m any) error {
 	return nil
 }
 
-// compress returns the compressed message. It takes over the original, which is freed together with the result: the memory that the codec
-// has attached to the original must stay reserved until the client has received the message. After an error, it returns the original.
-func (k *call) compress(message mem.BufferSlice) (mem.BufferSlice, error) {
-	var compressed bytes.Buffer
-	to, err := k.description.compressor.Compress(&compressed)
-	if err == nil {
-		for _, buffer := range message {
-			_, written := to.Write(buffer.ReadOnlyData())
-			err = errors.Join(err, written)
-		}
-		err = errors.Join(err, to.Close())
-	}
-	if err != nil {
-		return message, status.Errorf(codes.Internal, "cannot compress the response: %v", err)
-	}
-	return mem.BufferSlice{replacement{mem.SliceBuffer(compressed.Bytes()), slices.Clone(message)}}, nil
-}
-
-// replacement is a buffer that is sent instead of others, and frees them when it is freed.
-type replacement struct {
-	mem.SliceBuffer
-	originals mem.BufferSlice
-}
-
-func (r replacement) Free() { r.originals.Free() }
-
 // enqueue adds a message to the queue, when there is room for it.
-func (k *call) enqueue(message mem.BufferSlice, size int) error {
+func (k *call) enqueue(message mem.BufferSlice, size int, compressed bool) error {
 	k.conn.mu.Lock()
 	defer k.conn.mu.Unlock()
 	out := &k.out
@@ -134,8 +104,11 @@ func (k *call) enqueue(message mem.BufferSlice, size int) error {
 	if err := k.ctx.Err(); err != nil { // always the case if the stream is closed, or the handler has returned
 		return asStatus(err)
 	}
-	prefix := out.nextPrefix(size, k.description.compressor != nil)
+	prefix := out.nextPrefix(size, compressed)
 	out.queue = append(append(out.queue, prefix), message...)
+	if cap(out.queue) > len(out.firstQueue) {
+		clear(out.firstQueue[:]) // the queue has moved, and its first array must not keep the buffers
+	}
 	out.bytes += prefixBytes + size
 	out.headerDue = true
 	k.joinLineLocked()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,12 +15,15 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/stats"
+
+	"github.com/upkeep-kv/upkeep/server/internal/intake"
 )
 
 // Config contains the settings of a server. Codec and MaxMessageBytes are required.
 type Config struct {
 	// Codec encodes and decodes all messages. The data that it gets to decode is never reused, so messages may point into it. The server
-	// keeps the buffers of an encoded message, but not their list, which may be reused when SendMsg has returned.
+	// keeps the buffers of an encoded message, but not their list, which may be reused when SendMsg has returned. If a decoding error has a gRPC
+	// status, the client gets this status.
 	Codec encoding.CodecV2
 	// MaxMessageBytes is the maximum size of a received message, before and after decompression.
 	MaxMessageBytes int
@@ -29,6 +33,9 @@ type Config struct {
 	// If it is nil, there is no limit. Calls that do not fit fail with the error Crowded.
 	MaxCallBytes func() int64
 	Crowded      error
+	// Spare reserves memory for compressing a response to the call of ctx. It must not block, and returns nil if there is no room. The
+	// response is then sent uncompressed. If Spare is nil, there is no limit.
+	Spare func(ctx context.Context, bytes int64) (release func())
 
 	// MinPingInterval is the minimum time between the pings of a client that receives no responses.
 	MinPingInterval time.Duration
@@ -58,8 +65,11 @@ type Server struct {
 	methods  map[string]*method // by path, such as "/etcdserverpb.KV/Put"
 	services map[string]grpc.ServiceInfo
 
+	compressing chan struct{} // has an element for each large response that is being compressed
+
 	workers   workers
 	callBytes atomic.Int64   // approximate memory of all open calls
+	wideConns atomic.Int64   // connections that may have wide windows
 	serving   sync.WaitGroup // calls of Serve, and the readers of connections
 	handlers  sync.WaitGroup
 	stopping  chan struct{} // closed by Stop and GracefulStop, with mu held
@@ -82,6 +92,7 @@ type method struct {
 // New returns a server without services.
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, methods: map[string]*method{}, services: map[string]grpc.ServiceInfo{}, stopping: make(chan struct{})}
+	s.compressing = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.mu.listeners, s.mu.conns = map[*closeOnce]struct{}{}, map[*conn]struct{}{}
 	return s
 }
@@ -116,6 +127,7 @@ func (s *Server) Serve(l net.Listener, requests Requests) error {
 		return grpc.ErrServerStopped
 	}
 	defer s.end(func() { delete(s.mu.listeners, closing) })
+	memory := intake.From(requests)
 	const firstPause, longestPause = 5 * time.Millisecond, time.Second
 	for pause := firstPause; ; {
 		socket, err := l.Accept()
@@ -123,7 +135,7 @@ func (s *Server) Serve(l net.Listener, requests Requests) error {
 		switch {
 		case err == nil:
 			pause = firstPause
-			s.accept(socket, requests)
+			s.accept(socket, memory)
 		case s.isStopping():
 			return nil
 		case errors.As(err, &passing) && passing.Temporary(): // for example, the process has no free file descriptor
@@ -149,7 +161,7 @@ func (l *closeOnce) Close() (err error) {
 	return err
 }
 
-func (s *Server) accept(socket net.Conn, requests Requests) {
+func (s *Server) accept(socket net.Conn, requests *intake.Memory) {
 	c := newConn(s, socket, requests)
 	if !s.begin(func() { s.mu.conns[c] = struct{}{} }) {
 		c.close()

@@ -1,0 +1,77 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/mem"
+
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/budget"
+)
+
+// nestedTxn returns a transaction with the given number of levels.
+func nestedTxn(levels int) *pb.TxnRequest {
+	r := &pb.TxnRequest{Success: []*pb.RequestOp{rangeOp(&pb.RangeRequest{Key: make([]byte, 2000)})}}
+	for range levels - 1 {
+		r = &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: r}}}}
+	}
+	return r
+}
+
+func TestShapeIsCheckedBeforeDecoding(t *testing.T) {
+	c, h := newCodec(Observer{}), start(t, newFake(), Options{})
+	decode := func(r interface{ MarshalVT() ([]byte, error) }, into any) error {
+		return c.Unmarshal(mem.BufferSlice{mem.SliceBuffer(must(r.MarshalVT())(t))}, into)
+	}
+	wide := &pb.TxnRequest{Compare: slices.Repeat([]*pb.Compare{{}}, c.limits.Elements+1)}
+	for name, r := range map[string]*pb.TxnRequest{"deep": nestedTxn(1000), "wide": wide} {
+		var decoded pb.TxnRequest
+		if err := decode(r, &decoded); err == nil || decoded.SizeVT() > 0 {
+			t.Errorf("%s: %d bytes were decoded, and the error is %v", name, decoded.SizeVT(), err)
+		}
+		if _, err := pb.NewKVClient(h.conn).Txn(h.ctx, r); message(err) != message(Status(ErrTooManyOps)) {
+			t.Errorf("%s: the client got %v", name, err)
+		}
+	}
+	if err := decode(nestedTxn(defaultMaxTxnOps), &pb.TxnRequest{}); err != nil {
+		t.Errorf("the deepest valid transaction: %v", err)
+	}
+	if decode(&pb.MemberAddRequest{PeerURLs: make([]string, c.limits.Elements+1)}, &pb.MemberAddRequest{}) == nil {
+		t.Error("a long list in another request was decoded")
+	}
+	c = newService(Deps{}, Options{MaxTxnOps: 1000}).codec
+	if err := decode(nestedTxn(1000), &pb.TxnRequest{}); err != nil {
+		t.Errorf("with a higher limit: %v", err)
+	}
+}
+
+func TestCompressedCopiesCount(t *testing.T) {
+	s := newService(Deps{Budget: budget.New(1 << 20)}, Options{})
+	release := s.reserveSpare(t.Context(), 600<<10)
+	if release == nil || s.reserveSpare(t.Context(), 600<<10) != nil {
+		t.Fatal("exactly one of two copies must fit")
+	}
+	if release(); s.Budget.Stats().Answers != 0 {
+		t.Error("the memory was not released")
+	}
+}
+
+// hungLoop is the KV of a sole voter whose raft loop hangs.
+type hungLoop struct{ KV }
+
+func (hungLoop) ReadInRound(context.Context) error { return errors.New("the loop hangs") }
+
+// "endpoint health" reads a key, which a sole voter does without its loop, and lists the alarms.
+func TestAlarmListNeedsTheLoop(t *testing.T) {
+	f := newFake()
+	deps := f.deps()
+	deps.KV = hungLoop{deps.KV}
+	h := startWith(t, f, deps, Options{})
+	if _, err := pb.NewMaintenanceClient(h.conn).Alarm(h.ctx, &pb.AlarmRequest{}); !strings.Contains(message(err), "hangs") {
+		t.Errorf("got %v", err)
+	}
+}

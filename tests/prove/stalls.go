@@ -1,0 +1,37 @@
+package main
+
+// stallMutations break the protections against requests that stall or end a member.
+func stallMutations() []mutation {
+	const server = "server/internal/grpcserver"
+	return []mutation{{
+		what:    "stalls: a transaction of any depth is decoded",
+		file:    "server/rpc/codec.go",
+		old:     "c.limits.Check(data, r);",
+		mutated: "c.limits.Check(nil, r);",
+		tests:   []suite{{"server/rpc", "TestShapeIsCheckedBeforeDecoding"}},
+	}, {
+		what:    "stalls: a waiting request blocks its connection in a proxy",
+		file:    "server/internal/intake/intake.go",
+		old:     "\t\t\tr.refuse(errBlocking)\n",
+		mutated: "",
+		tests:   []suite{{server, "TestSilentRequests"}, {"server/gateway", "TestWaitingBodyDoesNotBlockTheConnection"}},
+	}, {
+		what:    "stalls: the windows remain wide while requests wait for memory",
+		file:    server + "/wide.go",
+		old:     "c.wide.active && c.wide.early > narrowBytes",
+		mutated: "false",
+		tests:   []suite{{server, "TestWideWindows"}},
+	}, {
+		what:    "stalls: a compressed copy needs no memory",
+		file:    server + "/compress.go",
+		old:     "if s.cfg.Spare == nil {",
+		mutated: "if true {",
+		tests:   []suite{{server, "TestCompressionNeedsMemory"}},
+	}, {
+		what:    "stalls: an idle stream keeps its last messages",
+		file:    server + "/send.go",
+		old:     "cap(out.queue) > len(out.firstQueue)",
+		mutated: "false",
+		tests:   []suite{{server, "TestIdleStreamKeepsNoMessage"}},
+	}}
+}
