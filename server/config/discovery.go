@@ -6,6 +6,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/server/internal/textfile"
 )
 
 const discoverySection section = "Discovery"
@@ -89,7 +91,7 @@ func gone(name, reason string) *option {
 
 // flattenDiscovery replaces the section discovery-config by the corresponding flags. In this section, etcd nests the settings of the
 // connection under client, secure and auth.
-func flattenDiscovery(keys map[string]any) error {
+func flattenDiscovery(keys map[string]textfile.Value) error {
 	value, ok := keys["discovery-config"]
 	if !ok {
 		return nil
@@ -98,12 +100,11 @@ func flattenDiscovery(keys map[string]any) error {
 	return flattenDiscoveryMap(keys, value)
 }
 
-func flattenDiscoveryMap(keys map[string]any, value any) error {
-	settings, ok := value.(map[string]any)
-	if !ok && value != nil {
-		return errors.New("discovery-config: expected a section with settings such as token")
+func flattenDiscoveryMap(keys map[string]textfile.Value, settings textfile.Value) error {
+	if settings.Kind != textfile.Mapping && settings.Kind != textfile.Empty {
+		return fmt.Errorf("line %d: discovery-config: expected a section with settings such as token", settings.Line)
 	}
-	for name, value := range settings {
+	for name, value := range settings.Fields {
 		switch name {
 		case "client", "secure", "auth":
 			if err := flattenDiscoveryMap(keys, value); err != nil {

@@ -1,17 +1,19 @@
 package config
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/internal/textfile"
 )
 
 const (
@@ -48,20 +50,15 @@ func (c *Config) Machines() ([]string, error) {
 	if c.ListMachines != nil {
 		return c.ListMachines()
 	}
-	entries := c.Join
-	if path := c.joinFile(); path != "" {
-		var err error
-		if entries, err = readMachines(path); err != nil {
-			return nil, fmt.Errorf("--join: %w", err)
-		}
-	}
 	var machines []string
-	for _, e := range entries {
-		machine, err := parseMachine(e)
-		if err != nil {
-			return nil, fmt.Errorf("--join: %w", err)
-		}
-		machines = append(machines, machine)
+	var err error
+	if path := c.joinFile(); path != "" {
+		machines, err = readMachines(path)
+	} else if machines, err = parseMachines(strings.Join(c.Join, ",")); err == nil && len(machines) == 0 && c.Joins() {
+		err = fmt.Errorf("%q lists no machine", strings.Join(c.Join, ","))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--join: %w", err)
 	}
 	slices.Sort(machines)
 	machines = slices.Compact(machines)
@@ -77,25 +74,46 @@ func (c *Config) joinFile() string {
 }
 
 // readMachines reads a file with one or more entries per line. The rest of a line after a # is a comment.
-func readMachines(path string) (entries []string, err error) {
-	f, err := os.Open(path)
+func readMachines(path string) (machines []string, err error) {
+	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		text, _, _ := strings.Cut(lines.Text(), "#")
-		entries = append(entries, strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })...)
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if err := lines.Err(); err != nil {
-		return nil, err
+	for i, line := range textfile.Lines(text) {
+		line, _, _ = strings.Cut(line, "#")
+		found, err := parseMachines(line)
+		if err != nil {
+			return nil, fmt.Errorf("%s: line %d: %w", path, i+1, err)
+		}
+		machines = append(machines, found...)
 	}
-	if len(entries) == 0 {
+	if len(machines) == 0 {
 		return nil, fmt.Errorf("%s lists no machine", path)
 	}
-	return entries, nil
+	return machines, nil
 }
+
+// parseMachines parses entries that are separated by commas, semicolons or spaces. They may be in quotes, or be the items of a YAML list.
+func parseMachines(line string) (machines []string, err error) {
+	for entry := range strings.FieldsFuncSeq(line, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }) {
+		if entry = strings.Trim(entry, "\"'\ufeff"); entry == "" || entry == "-" || entry == "---" {
+			continue
+		}
+		machine, err := parseMachine(entry)
+		if err != nil {
+			return nil, err
+		}
+		machines = append(machines, machine)
+	}
+	return machines, nil
+}
+
+// hostName matches a host name in lower case. It is more than digits and dots, which would be a mistyped address or a port.
+var hostName = regexp.MustCompile(`^([0-9][0-9.]*[a-z_-]|[a-z_])[a-z0-9._-]*$`)
 
 // parseMachine returns an entry of --join as host:port. Different spellings of the same address give the same result.
 func parseMachine(entry string) (string, error) {
@@ -113,7 +131,7 @@ func parseMachine(entry string) (string, error) {
 		}
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || n == 0 || host == "" || strings.Contains(host, ":") && net.ParseIP(host) == nil {
+	if err != nil || n == 0 || !hostName.MatchString(host) && net.ParseIP(host) == nil {
 		return "", fmt.Errorf("%q is not a machine: expected a host or host:port", entry)
 	}
 	return net.JoinHostPort(host, strconv.FormatUint(n, 10)), nil
@@ -273,6 +291,6 @@ func (p *parser) warnJoin() {
 }
 
 func isLocalEntry(entry string) bool {
-	machine, err := parseMachine(entry)
-	return err == nil && isLocal(machine)
+	machines, _ := parseMachines(entry) // none for the path of a file
+	return AreLocal(machines)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/internal/textfile"
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
 
@@ -83,21 +84,17 @@ var securityMaps = []struct {
 }
 
 // flattenSecurity replaces the sections in securityMaps by the corresponding flags.
-func flattenSecurity(keys map[string]any) error {
+func flattenSecurity(keys map[string]textfile.Value) error {
 	for _, m := range securityMaps {
 		value, ok := keys[m.key]
 		if !ok {
 			continue
 		}
 		delete(keys, m.key)
-		section, ok := value.(map[string]any)
-		if !ok {
-			if value == nil {
-				continue
-			}
-			return fmt.Errorf("%s: expected a section with settings such as cert-file", m.key)
+		if value.Kind != textfile.Mapping && value.Kind != textfile.Empty {
+			return fmt.Errorf("line %d: %s: expected a section with settings such as cert-file", value.Line, m.key)
 		}
-		for name, value := range section {
+		for name, value := range value.Fields {
 			flag, known := m.flags[name]
 			if !known {
 				flag = m.prefix + name

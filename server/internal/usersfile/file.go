@@ -16,18 +16,17 @@
 package usersfile
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-
-	"sigs.k8s.io/yaml"
+	"strings"
 
 	"github.com/upkeep-kv/upkeep/internal/keyrange"
 	"github.com/upkeep-kv/upkeep/proto/authpb"
+	"github.com/upkeep-kv/upkeep/server/internal/textfile"
 )
 
 const (
@@ -42,10 +41,8 @@ type Users map[string]User
 
 // User is an entry of the file.
 type User struct {
-	PasswordFile string `json:"password-file"` // a relative path starts in the directory of the file
 	// Read contains the prefixes of the keys that the user may read, and Write those that it may read and write.
-	Read  []string `json:"read"`
-	Write []string `json:"write"`
+	Read, Write []string
 
 	password string
 }
@@ -60,48 +57,102 @@ func Read(path string) (Users, error) {
 }
 
 func read(path string) (Users, error) {
-	text, err := os.ReadFile(path)
+	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	var users Users
-	if err := yaml.UnmarshalStrict(text, &users); err != nil {
-		return nil, fmt.Errorf("%w; expected names of users, each with password-file, read and write", err)
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return nil, err
+	}
+	document, err := textfile.ParseYAML(text, func(name string) string { return name })
+	switch {
+	case err != nil:
+		return nil, err
+	case document.Kind != textfile.Mapping && document.Kind != textfile.Empty:
+		return nil, fmt.Errorf("line %d: expected names of users, each with password-file, read and write", document.Line)
+	case len(document.Duplicates) > 0:
+		return nil, fmt.Errorf("line %d: %q is already set", document.Duplicates[0].Line, document.Duplicates[0].Text)
+	case document.SecondDocument > 0:
+		return nil, fmt.Errorf("line %d: a second YAML document begins: remove the ---", document.SecondDocument)
+	}
+	users := Users{}
+	for _, name := range slices.Sorted(maps.Keys(document.Fields)) {
+		if users[name], err = readUser(name, document.Fields[name], filepath.Dir(path)); err != nil {
+			return nil, err
+		}
 	}
 	if _, found := users[root]; !found {
 		return nil, errors.New("the user root is missing: authentication cannot be enabled without it")
 	}
-	for _, name := range users.names() {
-		u := users[name]
-		switch {
-		case name == "" || len(name) > mostNameBytes:
-			return nil, fmt.Errorf("the name of a user must have 1 to %d bytes, and one has %d", mostNameBytes, len(name))
-		case name == root && len(u.Read)+len(u.Write) > 0:
-			return nil, errors.New("root may read and write all keys: remove its prefixes")
-		case u.PasswordFile == "":
-			return nil, fmt.Errorf("user %q has no password-file", name)
-		case !filepath.IsAbs(u.PasswordFile):
-			u.PasswordFile = filepath.Join(filepath.Dir(path), u.PasswordFile)
-		}
-		if u.password, err = readPassword(u.PasswordFile); err != nil {
-			return nil, fmt.Errorf("the password of user %q: %w", name, err)
-		}
-		users[name] = u
-	}
 	return users, nil
 }
 
-// readPassword returns the content of a file, without what editors add: a byte order mark, and a line break at the end.
+// readUser reads an entry of the file. The relative path of a password starts in dir.
+func readUser(name string, entry textfile.Value, dir string) (u User, err error) {
+	if name == "" || len(name) > mostNameBytes {
+		return u, fmt.Errorf("line %d: the name of a user must have 1 to %d bytes, and this one has %d", entry.Line, mostNameBytes, len(name))
+	}
+	fields := map[string]textfile.Value{}
+	for _, key := range slices.Sorted(maps.Keys(entry.Fields)) {
+		field, value := strings.ReplaceAll(strings.ToLower(key), "_", "-"), entry.Fields[key]
+		if field != "password-file" && field != "read" && field != "write" {
+			return u, fmt.Errorf("line %d: unknown field %q: expected password-file, read or write", value.Line, key)
+		}
+		if _, twice := fields[field]; twice {
+			return u, fmt.Errorf("line %d: %q is already set", value.Line, key)
+		}
+		fields[field] = value
+	}
+	if u.Read, err = readPrefixes(fields["read"]); err != nil {
+		return u, err
+	}
+	if u.Write, err = readPrefixes(fields["write"]); err != nil {
+		return u, err
+	}
+	file := fields["password-file"]
+	switch {
+	case name == root && len(u.Read)+len(u.Write) > 0:
+		return u, fmt.Errorf("line %d: root may read and write all keys: remove its prefixes", entry.Line)
+	case file.Text == "":
+		return u, fmt.Errorf("line %d: user %q has no password-file", entry.Line, name)
+	case !filepath.IsAbs(file.Text):
+		file.Text = filepath.Join(dir, file.Text)
+	}
+	if u.password, err = readPassword(file.Text); err != nil {
+		return u, fmt.Errorf("line %d: the password of user %q: %w", file.Line, name, err)
+	}
+	return u, nil
+}
+
+func readPrefixes(list textfile.Value) (prefixes []string, err error) {
+	if list.Kind != textfile.List && list.Kind != textfile.Empty {
+		return nil, fmt.Errorf("line %d: expected a list of prefixes, such as [/shop/, /prices/]", list.Line)
+	}
+	for _, item := range list.Items {
+		if item.Kind != textfile.Scalar {
+			return nil, fmt.Errorf("line %d: the list item is not a prefix: remove it, or write the prefix in quotes", item.Line)
+		}
+		prefixes = append(prefixes, item.Text)
+	}
+	return prefixes, nil
+}
+
+// readPassword returns the text of a file, without the line break at its end.
 func readPassword(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	content, err := os.ReadFile(path)
 	if err != nil {
 		return "", err
 	}
-	text = bytes.TrimRight(bytes.TrimPrefix(text, []byte("\ufeff")), "\r\n")
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	text = strings.TrimRight(text, "\r\n")
 	if len(text) == 0 || len(text) > mostPasswordBytes {
 		return "", fmt.Errorf("%s has %d bytes, and a password must have 1 to %d", path, len(text), mostPasswordBytes)
 	}
-	return string(text), nil
+	return text, nil
 }
 
 func (u Users) names() []string { return slices.Sorted(maps.Keys(u)) }

@@ -9,7 +9,8 @@ import (
 
 func readText(t testing.TB, text string) (Users, error) {
 	dir := t.TempDir()
-	for name, content := range map[string]string{"users": text, "plain": " pass word ", "windows": "\ufeffsecret\r\n", "empty": "\n", "long": strings.Repeat("p", 73)} {
+	for name, content := range map[string]string{"users": text, "plain": " pass word ", "windows": "\ufeffsecret\r\n", "empty": "\n",
+		"utf16": "\xff\xfep\x00w\x00\r\x00\n\x00", "latin1": "caf\xe9", "long": strings.Repeat("p", 73)} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -26,6 +27,15 @@ func TestPasswords(t *testing.T) {
 	}
 }
 
+func TestValuesStayAsWritten(t *testing.T) {
+	users, err := readText(t, "---\n"+withRoot+"no:\n\tPassword-File: utf16\n\tread: [007, 1.10, on, '']\n\twrite:\n---\n")
+	if u := users["no"]; err != nil || u.password != "pw" || strings.Join(u.Read, ",") != "007,1.10,on," || u.Write != nil {
+		t.Errorf("%+v, %v", users, err)
+	}
+}
+
+const withShop = withRoot + "shop:\n  password-file: plain\n"
+
 var mistakes = map[string]string{
 	"":                          "the user root is missing",
 	"- root":                    "expected names of users",
@@ -38,6 +48,14 @@ var mistakes = map[string]string{
 	"root: {password-file: plain, read: [a]}": "root may read and write all keys",
 	withRoot + "a: {password-file: empty}":    "has 0 bytes, and a password must have 1 to 72",
 	withRoot + "a: {password-file: long}":     "has 73 bytes",
+	withRoot + "a: {password-file: latin1}":   "latin1: line 1: the file is not UTF-8",
+
+	withShop + "  write:\n  - /shop/\n  - # /cart/\n": "line 6: the list item is not a prefix",
+	withShop + "  read: [~]":                          "line 4: the list item is not a prefix",
+	withShop + "  read:\n  - |\n":                     "line 5: the list item is not a prefix",
+	withShop + "  read: /a/, /b/":                     "line 4: expected a list",
+	withShop + "  Read: [a]\n  read: [b]":             `line 5: "read" is already set`,
+	withShop + "---\na: {password-file: plain}":       "line 4: a second YAML document",
 }
 
 func TestMistakes(t *testing.T) {

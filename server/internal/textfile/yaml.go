@@ -1,0 +1,142 @@
+package textfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Kind is the form of a Value.
+type Kind int
+
+const (
+	Empty Kind = iota // nothing, null or ~. An empty text in quotes is a Scalar
+	Scalar
+	List
+	Mapping
+)
+
+// Value is a part of a YAML or JSON document.
+type Value struct {
+	Kind Kind
+	Line int // in a mapping, the line of the key
+
+	// Text is a Scalar exactly as written. Decoding it as YAML would turn the name 007 into a number, and the value no into a boolean.
+	Text    string
+	Integer bool // whether Text is a whole number without quotes
+
+	Items  []Value          // of a List
+	Fields map[string]Value // of a Mapping
+}
+
+// Document is a parsed file. It also reports the parts of the file that have no effect, which the caller refuses or warns about.
+type Document struct {
+	Value
+	// Duplicates are the keys that occur again in their mapping. Fields has the last value.
+	Duplicates []Value
+	// SecondDocument is the line at which another document with content begins, or 0. The line is approximate if that document is invalid.
+	SecondDocument int
+}
+
+// maxValues limits the number of values that aliases add to a document. With aliases, a small file can expand to billions of values, or a
+// value can contain itself.
+const maxValues = 10_000
+
+// ParseYAML parses the result of Decode. key converts the keys of all mappings to their normal form.
+func ParseYAML(text string, key func(string) string) (Document, error) {
+	r := reader{key: key, room: maxValues + len(text)}
+	decoder := yaml.NewDecoder(strings.NewReader(plainBlanks(text)))
+	for r.SecondDocument == 0 {
+		var n yaml.Node
+		switch err := decoder.Decode(&n); {
+		case errors.Is(err, io.EOF):
+			return r.Document, nil
+		case err != nil && r.Kind == Empty:
+			return Document{}, err
+		case err != nil:
+			r.SecondDocument = r.lastLine + 1
+		case r.Kind == Empty:
+			if r.Value = r.read(n.Content[0]); r.room < 0 {
+				return Document{}, fmt.Errorf("more than %d values, possibly because one refers to itself", maxValues)
+			}
+		case n.Content[0].Tag != "!!null":
+			r.SecondDocument = n.Line
+		}
+	}
+	return r.Document, nil
+}
+
+// plainBlanks replaces characters that look like spaces, but that YAML does not accept as such: each tab at the start of a line becomes two
+// spaces, and each no-break space becomes one.
+func plainBlanks(text string) string {
+	lines := Lines(strings.ReplaceAll(text, "\u00a0", " "))
+	for i, line := range lines {
+		rest := strings.TrimLeft(line, "\t")
+		lines[i] = strings.Repeat("  ", len(line)-len(rest)) + rest
+	}
+	return strings.Join(lines, "\n")
+}
+
+// reader converts the nodes of a document to values.
+type reader struct {
+	Document
+	key      func(string) string
+	room     int // number of values that may still be read
+	lastLine int
+}
+
+func (r *reader) read(n *yaml.Node) Value {
+	v := Value{Line: n.Line}
+	r.lastLine = max(r.lastLine, n.Line)
+	switch r.room--; {
+	case r.room < 0:
+	case n.Kind == yaml.AliasNode:
+		return r.read(n.Alias)
+	case n.Kind == yaml.SequenceNode:
+		v.Kind = List
+		for _, item := range n.Content {
+			v.Items = append(v.Items, r.read(item))
+		}
+	case n.Kind == yaml.MappingNode:
+		v.Kind, v.Fields = Mapping, r.fields(n)
+	case n.Tag == "!!null", n.Value == "" && n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) == 0:
+	default:
+		v.Kind, v.Text, v.Integer = Scalar, n.Value, n.Tag == "!!int"
+		if n.Tag == "!!binary" {
+			_ = n.Decode(&v.Text) // invalid base64 stays as written
+		}
+	}
+	return v
+}
+
+func (r *reader) fields(n *yaml.Node) map[string]Value {
+	fields := map[string]Value{}
+	var merged []Value
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		key, value := n.Content[i], r.read(n.Content[i+1])
+		if key.Tag == "!!merge" {
+			merged = append(append(merged, value), value.Items...) // a mapping, or a list of mappings
+			continue
+		}
+		if value.Line = key.Line; key.Kind == yaml.AliasNode {
+			key = key.Alias
+		}
+		name := r.key(key.Value)
+		if _, twice := fields[name]; twice {
+			r.Duplicates = append(r.Duplicates, Value{Kind: Scalar, Line: value.Line, Text: key.Value})
+		}
+		fields[name] = value
+	}
+	// The mapping's own keys take precedence over merged ones, and earlier merged mappings over later ones.
+	for _, source := range merged {
+		for name, value := range source.Fields {
+			if _, exists := fields[name]; !exists {
+				fields[name] = value
+			}
+		}
+	}
+	return fields
+}
