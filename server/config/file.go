@@ -82,6 +82,10 @@ func (p *parser) fileKey(path, name string, value textfile.Value) error {
 	if err != nil {
 		return err
 	}
+	if name == "discovery-fallback" && text != "exit" { // etcd's sample file has the value proxy, which etcd rejects only as a flag
+		p.warn("ignored a key of the config file, because there is no v2 proxy", "key", name)
+		return nil
+	}
 	if err := o.setFrom(text, path); err != nil {
 		return fmt.Errorf("invalid value %q: %w", text, err)
 	}

@@ -224,7 +224,7 @@ func (c *Config) ClientURLsAt(host string) []url.URL {
 			urls[i].Host = net.JoinHostPort(host, u.Port())
 		}
 	}
-	return urls
+	return slices.Compact(urls) // 0.0.0.0 and [::] have become the same
 }
 
 func isUnix(u url.URL) bool { network, _ := identity.Address(&u); return network == "unix" }

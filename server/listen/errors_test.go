@@ -37,8 +37,8 @@ func TestOverlappingAddresses(t *testing.T) {
 	port := ":" + strconv.Itoa(free.Addr().(*net.TCPAddr).Port)
 	free.Close()
 	for _, c := range []struct{ first, second, want string }{
-		{"http://0.0.0.0" + port, "http://[::]" + port, "for http://0.0.0.0" + port + ": 0.0.0.0 and [::] each include all addresses"},
-		{"http://127.0.0.1" + port, "http://0.0.0.0" + port, "for http://127.0.0.1" + port + ": 0.0.0.0 and [::] each include all addresses"},
+		{"http://0.0.0.0" + port, "https://[::]" + port, "for http://0.0.0.0" + port + ": 0.0.0.0 and [::] each include all addresses"},
+		{"http://127.0.0.1" + port, "https://0.0.0.0" + port, "for http://127.0.0.1" + port + ": 0.0.0.0 and [::] each include all addresses"},
 		{"http://127.0.0.1" + port, "https://127.0.0.1" + port, "it occurs twice in the configuration"},
 	} {
 		if err := openURLs(t, c.first, c.second); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -74,6 +74,27 @@ func TestUnusableSockets(t *testing.T) {
 	} {
 		if err := openURLs(t, "unix://"+path); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", path, err, want)
+		}
+	}
+}
+
+func TestOneListenerServesOverlappingAddresses(t *testing.T) {
+	for urls, want := range map[string]string{
+		"http://0.0.0.0:1,http://[::]:1":                     "0.0.0.0:1",
+		"http://127.0.0.1:1,http://[::]:1,http://[::1]:2":    "[::1]:2 [::]:1",
+		"http://0.0.0.0:0,http://[::]:0,https://127.0.0.1:0": "0.0.0.0:0 [::]:0 127.0.0.1:0",
+	} {
+		parsed, err := config.ParseURLs(urls)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var opened []string
+		err = new(Listeners).Open(&config.Config{ListenPeerURLs: parsed}, func(_, address string) (net.Listener, error) {
+			opened = append(opened, address)
+			return nil, nil
+		})
+		if err != nil || strings.Join(opened, " ") != want {
+			t.Errorf("%s: %v, %v, want %s", urls, opened, err, want)
 		}
 	}
 }

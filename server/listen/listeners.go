@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"slices"
 	"syscall"
 
 	"go.uber.org/zap"
@@ -75,7 +76,7 @@ func (l *Listeners) Open(cfg *config.Config, listen listenFunc) error {
 			l.MetricsHTTP = append(l.MetricsHTTP, p)
 		}},
 	} {
-		for _, u := range group.urls {
+		for _, u := range withoutCovered(group.urls) {
 			n, err := listenOn(listen, u)
 			if err != nil {
 				err = l.explainOverlap(err, u)
@@ -88,6 +89,21 @@ func (l *Listeners) Open(cfg *config.Config, listen listenFunc) error {
 		}
 	}
 	return nil
+}
+
+// withoutCovered leaves out each URL that another one includes, because it has the same scheme and port, and the host 0.0.0.0 or [::]. A
+// listener on either of these accepts connections to all addresses of IPv4 and IPv6, and the system refuses a second one on its port.
+func withoutCovered(urls []url.URL) (needed []url.URL) {
+	for i, u := range urls {
+		first := slices.IndexFunc(urls, func(all url.URL) bool {
+			network, _ := identity.Address(&all)
+			return network == "tcp" && isUnspecified(all) && all.Scheme == u.Scheme && all.Port() == u.Port() && u.Port() != "0"
+		})
+		if first < 0 || first == i {
+			needed = append(needed, u)
+		}
+	}
+	return needed
 }
 
 // Secure starts accepting connections. It adds TLS where the URL requires it, and splits the connections by protocol.
