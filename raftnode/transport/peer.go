@@ -192,6 +192,7 @@ func (p *peer) becomeActive() {
 	p.mu.lost = false
 	p.mu.Unlock()
 	p.log.Info("peer became active")
+	p.log.Info("established TCP streaming connection with remote peer") // the entry scripts of etcd images wait for this line
 	p.transport.config.Observer.PeerActive(p.id, true)
 }
 

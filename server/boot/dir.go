@@ -170,8 +170,9 @@ func (e *RemovedError) Reason() string {
 }
 
 func (e *RemovedError) Error() string {
-	return fmt.Sprintf("%s: move --data-dir %q away and join as a new member, with `etcdctl member add` and --initial-cluster-state=existing. %s",
-		e.Reason(), e.dir.Root, e.dir.Salvage())
+	// The entry scripts of etcd images wait for the words after "because".
+	return fmt.Sprintf("%s: move --data-dir %q away and join as a new member, with `etcdctl member add` and --initial-cluster-state=existing, "+
+		"because the member has been permanently removed from the cluster. %s", e.Reason(), e.dir.Root, e.dir.Salvage())
 }
 
 // Salvage returns the advice for a directory from which no member can start, although its database is intact.

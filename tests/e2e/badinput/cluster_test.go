@@ -79,7 +79,11 @@ func TestForeignDirectory(t *testing.T) {
 		// members.
 		_, err := client.MemberRemove(t.Context(), idOf(t, client, m.Name))
 		check(t, err)
-		fails(t, m, `was removed from its cluster: move --data-dir .* away and join as a new member`)
+		fails(t, m, `was removed from its cluster: move --data-dir .* away and join as a new member.*the member has been permanently removed from the cluster`)
+		// The entry scripts of etcd images tell a removed member from a connected one by the text above and by this one.
+		if !strings.Contains(c.Members[0].Output()+c.Members[1].Output(), "established TCP streaming connection with remote peer") {
+			t.Error("a connected member has not logged its connection")
+		}
 		put(t, client, "k", "w")
 	})
 	resp, err := client.MemberList(t.Context())
