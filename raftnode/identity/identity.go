@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"crypto/fips140"
 	"crypto/sha1"
 	"encoding/binary"
 	"errors"
@@ -22,15 +23,18 @@ func Hex(id uint64) string { return strconv.FormatUint(id, 16) }
 func MemberID(peerURLs []string, token string, unixSeconds int64) uint64 {
 	sorted := slices.Clone(peerURLs)
 	slices.Sort(sorted)
-	hash := sha1.New()
-	for _, u := range sorted {
-		hash.Write([]byte(u))
-	}
-	hash.Write([]byte(token))
+	raw := []byte(strings.Join(sorted, "") + token)
 	if unixSeconds != 0 {
-		hash.Write(strconv.AppendInt(nil, unixSeconds, 10))
+		raw = strconv.AppendInt(raw, unixSeconds, 10)
 	}
-	return binary.BigEndian.Uint64(hash.Sum(nil))
+	return idOf(raw)
+}
+
+// idOf returns the start of the SHA-1 hash, as in etcd. IDs are not a means of security, so the hash is allowed with GODEBUG=fips140=only.
+func idOf(raw []byte) uint64 {
+	var sum [sha1.Size]byte
+	fips140.WithoutEnforcement(func() { sum = sha1.Sum(raw) })
+	return binary.BigEndian.Uint64(sum[:])
 }
 
 // ClusterID derives the ID of a cluster from the IDs of its first members, in any order.
@@ -41,8 +45,7 @@ func ClusterID(memberIDs []uint64) uint64 {
 	for _, id := range sorted {
 		raw = binary.BigEndian.AppendUint64(raw, id)
 	}
-	sum := sha1.Sum(raw)
-	return binary.BigEndian.Uint64(sum[:])
+	return idOf(raw)
 }
 
 // Member is a member of an initial cluster, with its derived ID.

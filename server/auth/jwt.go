@@ -5,6 +5,7 @@ import (
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"crypto/rsa"
 	"errors"
 	"fmt"
@@ -156,6 +157,10 @@ func (s *signedTokens) readKeys(t Tokens) error {
 	if _, secret := s.method.(*jwt.SigningMethodHMAC); secret {
 		if len(private) == 0 {
 			return fmt.Errorf("%s needs priv-key, a file that contains the secret", t.Method)
+		}
+		const leastFIPSBytes = 14 // crypto/hmac panics with a shorter key
+		if fips140.Enforced() && len(private) < leastFIPSBytes {
+			return fmt.Errorf("priv-key has %d bytes, and GODEBUG=fips140=only requires at least %d", len(private), leastFIPSBytes)
 		}
 		s.private, s.public = private, private
 		return nil

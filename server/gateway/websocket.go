@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"context"
+	"crypto/fips140"
 	"io"
 	"math"
 	"net/http"
@@ -32,7 +33,9 @@ func (g *Gateway) websockets(next http.Handler) http.Handler {
 		if strings.HasPrefix(r.Header.Get("Sec-WebSocket-Protocol"), "Bearer") {
 			header.Set("Sec-WebSocket-Protocol", "Bearer") // a browser requires that the server chooses a protocol
 		}
-		conn, err := upgrader.Upgrade(w, r, header)
+		var conn *websocket.Conn
+		var err error
+		fips140.WithoutEnforcement(func() { conn, err = upgrader.Upgrade(w, r, header) }) // the handshake uses SHA-1, but not for security
 		if err != nil {
 			return // the client has already received the error
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/fips140"
 	"crypto/md5"
 	"encoding/base64"
 	"fmt"
@@ -33,9 +34,11 @@ func (s *store) upload(ctx context.Context, key string, expected int64, r io.Rea
 		return err
 	}
 	if int64(len(part)) < size {
-		_, err := s.try(ctx, func() error {
-			_, err := s.client.PutObject(ctx, s.options.Bucket, key, bytes.NewReader(part), int64(len(part)), minio.PutObjectOptions{
-				ContentType: contentType, SendContentMd5: true, DisableMultipart: true,
+		_, err := s.try(ctx, func() (err error) {
+			fips140.WithoutEnforcement(func() { // MD5 only detects damage in transit
+				_, err = s.client.PutObject(ctx, s.options.Bucket, key, bytes.NewReader(part), int64(len(part)), minio.PutObjectOptions{
+					ContentType: contentType, SendContentMd5: true, DisableMultipart: true,
+				})
 			})
 			return err
 		})
@@ -135,7 +138,8 @@ func (u *multipart) run(ctx context.Context, part []byte, r io.Reader) error {
 
 func (u *multipart) send(ctx context.Context, part []byte) (failed bool, err error) {
 	number := len(u.parts) + 1
-	sum := md5.Sum(part)
+	var sum [md5.Size]byte
+	fips140.WithoutEnforcement(func() { sum = md5.Sum(part) }) // only detects damage in transit
 	failed, err = u.try(ctx, func() error {
 		sent, err := u.core.PutObjectPart(ctx, u.options.Bucket, u.key, u.id, number, bytes.NewReader(part), int64(len(part)),
 			minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:])})
