@@ -387,6 +387,7 @@ func (s *Server) startLoops() {
 		full.run, full.watchDisk, s.followMemory, s.snapFiles.purge, failures.watchNode, failures.watchBackend, s.logLostLeader,
 		s.tokenUses().announce, s.learnLineage, func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
 		s.serveStatusAlone,
+		s.cancelDeniedWatchers,
 	)
 	if s.cfg.Joins() {
 		s.life.run(s.joining.FollowAddresses, s.joining.CallStrangers, s.pods.follow, s.makeRoom)

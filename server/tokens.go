@@ -61,3 +61,15 @@ func (t tokenUses) Used(_ context.Context, r *peerpb.UsedTokens) (*peerpb.UsedTo
 	t.auth.Renew(used)
 	return &peerpb.UsedTokensResponse{}, nil
 }
+
+// cancelDeniedWatchers cancels the watchers of users who are deleted or lose a permission, until ctx ends.
+func (s *Server) cancelDeniedWatchers(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.replica.Auth.Changed():
+			s.replica.Hub.CancelDenied()
+		}
+	}
+}

@@ -20,6 +20,9 @@ type CreateOptions struct {
 	ProgressNotify bool
 	// Fragment allows splitting a response between two events. It is copied to Response.Fragment.
 	Fragment bool
+	// Allowed, if not nil, reports whether the client may still read the keys. It is called before each response with events, and by
+	// Hub.CancelDenied. If it returns false, the watcher is cancelled. It must be fast, and must not call the hub.
+	Allowed func() bool
 }
 
 // Create starts a watcher. It returns the watch ID, and the revision in the created response of the watcher. If
@@ -49,7 +52,7 @@ func (s *Stream) Create(opt CreateOptions) (id, rev int64, err error) {
 	w := &watcher{
 		id: id, stream: s, span: sp, startRev: opt.StartRev, seq: h.seq,
 		prevKV: opt.PrevKV, noPut: opt.NoPut, noDelete: opt.NoDelete,
-		progressNotify: opt.ProgressNotify, fragment: opt.Fragment, quiet: true,
+		progressNotify: opt.ProgressNotify, fragment: opt.Fragment, allowed: opt.Allowed, quiet: true,
 	}
 	if m, ok := h.cfg.Memory.(watcherMemory); ok && !m.Keep(w.bytes()) {
 		return 0, 0, ErrNoMemory

@@ -150,7 +150,13 @@ func (h *Hub) release(b *batch) {
 }
 
 // bytes returns the memory of the watcher, which is charged until it is cancelled.
-func (w *watcher) bytes() int64 { return watcherBytes + int64(len(w.span.key)+len(w.span.end)) }
+func (w *watcher) bytes() int64 {
+	keys := int64(len(w.span.key) + len(w.span.end))
+	if w.allowed != nil {
+		keys *= 2 // the function has a copy of the range
+	}
+	return watcherBytes + keys
+}
 
 func (h *Hub) reclaim() {
 	h.mu.Lock()

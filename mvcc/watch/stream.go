@@ -88,6 +88,7 @@ const (
 	kindEvents kind = iota
 	kindCreated
 	kindCanceled
+	kindDenied
 	kindProgress
 )
 
@@ -115,6 +116,8 @@ type Response struct {
 	// CompactRev is set in a Canceled response if a compaction has cancelled the watcher. It is the revision from
 	// which the client can start again.
 	CompactRev int64
+	// Denied is set in a Canceled response if CreateOptions.Allowed has cancelled the watcher.
+	Denied bool
 	// Fragment reports whether the watcher allows splitting the response between two events.
 	Fragment bool
 	// LacksPrev reports that the watcher has requested previous pairs, but they are large, and so Events does not have
@@ -254,10 +257,16 @@ func (s *Stream) complete(r *Response) bool {
 		r.Created = true
 	case kindCanceled:
 		r.Canceled, r.CompactRev = true, e.compactRev
+	case kindDenied:
+		r.Canceled, r.Denied = true, true
 	case kindProgress:
 		return e.w == nil || !e.w.muted.Load()
 	case kindEvents:
 		if e.w.muted.Load() {
+			return false
+		}
+		if e.w.denied() {
+			s.hub.deny(e.w)
 			return false
 		}
 		r.Rev = e.batch.rev

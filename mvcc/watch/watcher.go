@@ -56,6 +56,7 @@ type watcher struct {
 	noDelete       bool
 	progressNotify bool
 	fragment       bool
+	allowed        func() bool // nil if the client needs no permission
 
 	// muted is set when the client cancels the watcher. Next then skips its queued responses, without taking the hub's
 	// lock.

@@ -50,7 +50,8 @@ func (s *Store) RoleDelete(b Batch, name string) error {
 // RoleGrantPermission adds a permission to a role. The permissions of a role are sorted by key.
 //
 // The new permission replaces an existing one for the same range. But if the role has several permissions with the same start key, only the
-// first of them can be replaced. If the existing permission is not the first, the role keeps both. This is the same as in etcd.
+// first of them can be replaced. If the existing permission is not the first, the role keeps both. This is the same as in etcd,
+// and all members must agree; see Exceeds.
 func (s *Store) RoleGrantPermission(b Batch, name string, p *authpb.Permission) error {
 	if p == nil {
 		return ErrPermissionGiven
@@ -74,6 +75,14 @@ func (s *Store) RoleGrantPermission(b Batch, name string, p *authpb.Permission) 
 	}
 	s.putRole(b, &authpb.Role{Name: role.Name, KeyPermission: all})
 	return nil
+}
+
+// Exceeds reports whether a role has a permission for exactly the range of p that allows something that p does not. After p was granted,
+// this means that the grant has failed to replace that permission. Revoking the range and granting p again removes it.
+func (s *Store) Exceeds(role string, p *authpb.Permission) bool {
+	return slices.ContainsFunc(s.current.Load().roles[role].GetKeyPermission(), func(has *authpb.Permission) bool {
+		return sameRange(has, p.Key, p.RangeEnd) && has.PermType != p.PermType && p.PermType != authpb.Permission_READWRITE
+	})
 }
 
 // validRange reports whether a permission can be granted for the range: a single key, all keys at or above a key, or a range that is not

@@ -48,6 +48,7 @@ type Store struct {
 
 	backend *backend.Backend
 	renewed chan []UsedToken // capacity 1; see Renewed
+	changed chan struct{}    // capacity 1; see Changed
 
 	open  context.Context // ends when the store is closed
 	close context.CancelFunc
@@ -85,7 +86,7 @@ func Open(b *backend.Backend, cfg Config) (*Store, error) {
 }
 
 func newStore(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg.withDefaults(), renewed: make(chan []UsedToken, 1)}
+	s := &Store{cfg: cfg.withDefaults(), renewed: make(chan []UsedToken, 1), changed: make(chan struct{}, 1)}
 	s.open, s.close = context.WithCancel(context.Background())
 	s.simple.init(s.cfg.SimpleTTL)
 	s.hashing.atOnce = passwordsAtOnce
@@ -139,7 +140,7 @@ func (s *Store) Reload(view *backend.View) error {
 	if err := s.loadTokens(view, loaded.users); err != nil {
 		return err
 	}
-	s.current.Store(loaded)
+	s.set(loaded)
 	return nil
 }
 
@@ -171,7 +172,7 @@ func (s *Store) Enable(b Batch) error {
 	next := *now // the maps can be shared, because they are not modified
 	next.enabled = true
 	b.Put(schema.Auth, []byte(schema.AuthEnabled), []byte{1})
-	s.current.Store(&next)
+	s.set(&next)
 	s.cfg.Logger.Info("enabled authentication", zap.Uint64("auth-revision", next.revision))
 	return nil
 }
@@ -194,8 +195,21 @@ func (s *Store) Disable(b Batch) {
 func (s *Store) publish(b Batch, state *state) {
 	state.revision++
 	writeRevision(b, state.revision)
-	s.current.Store(state)
+	s.set(state)
 }
+
+// set makes a state current, and signals the change.
+func (s *Store) set(state *state) {
+	s.current.Store(state)
+	select {
+	case s.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Changed returns a channel that receives a value after users, roles or the result of Enabled have changed. Several changes may share one
+// value. The channel is meant for a single receiver.
+func (s *Store) Changed() <-chan struct{} { return s.changed }
 
 func writeRevision(b Batch, revision uint64) {
 	b.Put(schema.Auth, []byte(schema.AuthRevision), schema.Uint64(revision))

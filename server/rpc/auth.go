@@ -2,8 +2,10 @@ package rpc
 
 import (
 	"context"
+	"errors"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/proto/authpb"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/auth"
@@ -145,10 +147,26 @@ func (s *authService) RoleDelete(ctx context.Context, r *pb.AuthRoleDeleteReques
 	return propose[*pb.AuthRoleDeleteResponse](ctx, s.Proposer, &pb.InternalRaftRequest{AuthRoleDelete: r})
 }
 
+// RoleGrantPermission replaces the permission of a role for a range. Apply sometimes keeps the old permission next to the new one, as etcd
+// does, and cannot be changed, because members of all releases must agree. If the old one allows more, two further commands remove it.
 func (s *authService) RoleGrantPermission(
 	ctx context.Context, r *pb.AuthRoleGrantPermissionRequest,
 ) (*pb.AuthRoleGrantPermissionResponse, error) {
-	return propose[*pb.AuthRoleGrantPermissionResponse](ctx, s.Proposer, &pb.InternalRaftRequest{AuthRoleGrantPermission: r})
+	grant := func() (*pb.AuthRoleGrantPermissionResponse, error) {
+		return propose[*pb.AuthRoleGrantPermissionResponse](ctx, s.Proposer, &pb.InternalRaftRequest{AuthRoleGrantPermission: r})
+	}
+	response, err := grant()
+	roles, ok := s.Auth.(interface {
+		Exceeds(role string, p *authpb.Permission) bool
+	})
+	if err != nil || !ok || !roles.Exceeds(r.Name, r.Perm) {
+		return response, err
+	}
+	_, err = s.RoleRevokePermission(ctx, &pb.AuthRoleRevokePermissionRequest{Role: r.Name, Key: r.Perm.Key, RangeEnd: r.Perm.RangeEnd})
+	if err != nil && !errors.Is(err, auth.ErrPermissionMissing) { // another call may have revoked it
+		return nil, err
+	}
+	return grant()
 }
 
 func (s *authService) RoleRevokePermission(

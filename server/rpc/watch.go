@@ -1,9 +1,11 @@
 package rpc
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
+	"math"
 	"sync"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/auth"
 	"github.com/upkeep-kv/upkeep/server/budget"
 )
 
@@ -131,8 +134,8 @@ func (w *watchStream) create(r *pb.WatchCreateRequest, first bool) error {
 			opt.NoDelete = true
 		}
 	}
-	err := w.mayWatch(r)
-	if err == nil {
+	var err error
+	if opt.Allowed, err = w.mayWatch(r); err == nil {
 		_, _, err = w.watchers.Create(opt)
 	}
 	switch {
@@ -147,25 +150,26 @@ func (w *watchStream) create(r *pb.WatchCreateRequest, first bool) error {
 	})
 }
 
-// mayWatch returns an error unless the caller may read every key in the range. This is checked only when a watcher is
-// created: the watcher continues even if the permission is revoked later. If the start revision is invalid, mayWatch returns
-// nil, because clients must then get the error for the invalid revision, as in etcd.
-func (w *watchStream) mayWatch(r *pb.WatchCreateRequest) error {
+// mayWatch returns an error unless the caller may read every key in the range. With authentication, it also returns a function that
+// reports whether this is still so. If the start revision is invalid, mayWatch returns no error, because clients must then get the error
+// for the invalid revision, as in etcd.
+func (w *watchStream) mayWatch(r *pb.WatchCreateRequest) (still func() bool, err error) {
 	allowed, err := w.access(w.grpc.Context())
-	switch {
-	case r.StartRevision < 0 || (err == nil && allowed.auth == nil):
-		return nil
-	case err == nil:
-		key := r.Key
-		if len(key) == 0 {
-			key = []byte{0}
-		}
-		err = allowed.read(key, r.RangeEnd)
+	if r.StartRevision < 0 || (err == nil && allowed.auth == nil) {
+		return nil, nil
+	}
+	key, end := bytes.Clone(r.Key), bytes.Clone(r.RangeEnd)
+	if len(key) == 0 {
+		key = []byte{0}
+	}
+	if err == nil {
+		err = allowed.read(key, end)
 	}
 	if err != nil {
-		return notAllowed{err}
+		return nil, notAllowed{err}
 	}
-	return nil
+	allowed.id.Revision = math.MaxUint64 // the watcher outlives its token, and only the permissions of the user count
+	return func() bool { return allowed.read(key, end) == nil }, nil
 }
 
 // notAllowed is an error due to missing permissions.
@@ -247,6 +251,9 @@ func (w *watchStream) send(r *watch.Response) error {
 	}
 	if r.Canceled {
 		w.open--
+	}
+	if r.Denied {
+		response.CancelReason = refusalText(notAllowed{auth.ErrPermissionDenied})
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -23,6 +23,8 @@ import (
 type officer struct {
 	*generator
 	hash string // bcrypt hash of the password "pw1", in base64
+	// ends contains the range ends that were granted so far, by role and key.
+	ends map[[2]string][]string
 }
 
 func (o *officer) user() string {
@@ -105,6 +107,7 @@ func (o *officer) order() proto.Message {
 		r := &pb.AuthRoleGrantPermissionRequest{Name: o.role()}
 		if !o.oneIn(20) {
 			r.Perm = &authpb.Permission{PermType: authpb.Permission_Type(o.IntN(3)), Key: o.key(), RangeEnd: o.end()}
+			o.avoidLowering(r)
 		}
 		return r
 	case n < 35:
@@ -113,6 +116,40 @@ func (o *officer) order() proto.Message {
 		return &pb.AuthEnableRequest{}
 	}
 	return &pb.AuthDisableRequest{}
+}
+
+// avoidLowering keeps a grant from lowering a permission that starts at the same key as another one of the role. etcd may then keep the old
+// permission, and Upkeep removes it.
+func (o *officer) avoidLowering(r *pb.AuthRoleGrantPermissionRequest) {
+	if o.ends == nil {
+		o.ends = map[[2]string][]string{}
+	}
+	start, end := [2]string{r.Name, string(r.Perm.Key)}, string(r.Perm.RangeEnd)
+	if !slices.Contains(o.ends[start], end) {
+		o.ends[start] = append(o.ends[start], end)
+	} else if len(o.ends[start]) > 1 {
+		r.Perm.PermType = authpb.Permission_READWRITE
+	}
+}
+
+// closeEndangeredWatches closes the watch streams of ordinary users before a step that may take a permission away. Upkeep would cancel
+// their watchers, and etcd would not.
+func (p *pair) closeEndangeredWatches(st step) error {
+	switch st.req.(type) {
+	case *pb.AuthUserDeleteRequest, *pb.AuthUserRevokeRoleRequest, *pb.AuthRoleDeleteRequest, *pb.AuthRoleGrantPermissionRequest,
+		*pb.AuthRoleRevokePermissionRequest:
+	default:
+		return nil
+	}
+	for n, w := range p.ours.streams {
+		if w.user == "" || w.user == "root" {
+			continue
+		}
+		if err := p.closeWatch(n); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // removeEmptyRanges removes each range end that is lower than its key. Such a range contains no key, and etcd sometimes

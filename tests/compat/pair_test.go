@@ -167,6 +167,9 @@ func (p *pair) request(st step) error {
 	if r, ok := st.req.(*pb.WatchRequest); ok {
 		return p.watch(st, r)
 	}
+	if err := p.closeEndangeredWatches(st); err != nil {
+		return err
+	}
 	if _, ok := st.req.(*pb.CompactionRequest); ok {
 		// Wait until all watchers are up to date. Otherwise, the compaction could remove events that only one cluster
 		// has sent.
@@ -353,6 +356,11 @@ func (p *pair) renew(n int) error {
 	if ours == nil || !ours.isMute() && !theirs.isMute() {
 		return nil
 	}
+	return p.closeWatch(n)
+}
+
+// closeWatch compares the remaining events, and closes the watch stream with the given number.
+func (p *pair) closeWatch(n int) error {
 	if err := p.settle(); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 
 // watching is an open watch stream. heard contains everything that it has received, by watch ID.
 type watching struct {
+	user   string
 	stream pb.Watch_WatchClient
 	cancel context.CancelFunc
 	ended  chan struct{} // closed when the stream has ended and heard is complete
@@ -47,7 +48,7 @@ func (s *side) watch(st step) (*watching, error) {
 		cancel()
 		return nil, err
 	}
-	w := &watching{stream: stream, cancel: cancel, ended: make(chan struct{}), change: make(chan struct{}, 1),
+	w := &watching{user: st.user, stream: stream, cancel: cancel, ended: make(chan struct{}), change: make(chan struct{}, 1),
 		heard: map[int64][]string{}, live: map[int64]bool{}}
 	s.streams[st.stream] = w
 	go w.listen()

@@ -7,7 +7,7 @@ func mutations() []mutation {
 		logMutations(),
 		storeMutations(),
 		securityMutations(),
-		authMutations(),
+		authMutations(), accessMutations(),
 		queueMutations(),
 		upkeepMutations(),
 		returningMutations(),

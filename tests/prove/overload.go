@@ -65,7 +65,7 @@ func overloadMutations() []mutation {
 	}, {
 		what:    "overload: the keys of watchers use memory without limit",
 		file:    "mvcc/watch/memory.go",
-		old:     "return watcherBytes + int64(len(w.span.key)+len(w.span.end))",
+		old:     "return watcherBytes + keys",
 		mutated: "return watcherBytes",
 		tests:   []suite{{"mvcc/watch", "TestWatcherMemory"}},
 	}, {
