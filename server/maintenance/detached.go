@@ -12,13 +12,14 @@ func (a *Agent) callDetached(ctx context.Context, asked Asked) (*schedulepb.Outc
 	waiting := &call{ctx: own, work: asked.Work, result: make(chan callResult, 1)}
 	number := a.register(waiting)
 	ended := make(chan callResult, 1)
+	serve := func() {
+		defer cancel()
+		outcome, err := a.serve(waiting, number, asked)
+		ended <- callResult{outcome, err}
+	}
 	a.mu.Lock()
 	if a.life.Err() == nil {
-		a.detached.Go(func() {
-			defer cancel()
-			outcome, err := a.serve(waiting, number, asked)
-			ended <- callResult{outcome, err}
-		})
+		a.detached.Go(serve)
 	}
 	a.mu.Unlock()
 	select {
@@ -28,7 +29,6 @@ func (a *Agent) callDetached(ctx context.Context, asked Asked) (*schedulepb.Outc
 		}
 		return r.outcome, r.err
 	case <-a.done:
-		cancel()
 		return nil, ErrStopping
 	case <-ctx.Done():
 		if a.leave(waiting, &asked) {
