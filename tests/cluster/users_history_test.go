@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -116,4 +117,74 @@ func TestFirstUsersFileHasATypo(t *testing.T) {
 		c.write("users", onlyRoot, "m0")
 		c.expect("", "", getCart, rpctypes.ErrUserEmpty)
 	})
+}
+
+// forgetHistory removes the history and the marks. The next start of each member is then like its upgrade from 0.3.0.
+func (c withUsers) forgetHistory(password string) {
+	root, err := c.logIn("root", password)
+	must(c.t, err)
+	_, err = root.RoleDelete(ctx, "users-file-history")
+	must(c.t, err)
+	for i := range 3 {
+		must(c.t, os.Remove(filepath.Join(c.Member(i).DataDir(), "member", "snap", "users-file.mark")))
+	}
+}
+
+func TestUsersFileIsOlderThanTheHistory(t *testing.T) {
+	for _, stopped := range []bool{false, true} {
+		virtual.Test(t, func(t *testing.T) {
+			c := startWithUsers(t)
+			unchanged := func() {
+				t.Helper()
+				c.expect("shop", "first", getCart, rpctypes.ErrAuthFailed)
+				c.expect("root", "second", getCart, nil)
+			}
+			away := c.Member(2)
+			away.Stop()
+			c.write("users", onlyRoot, "m0", "m1")
+			c.write("root", "second", "m0", "m1")
+			c.forgetHistory("second")
+			c.Member(0).Restart()
+			c.Member(1).Restart()
+			for range 2 {
+				away.Restart()
+				unchanged()
+			}
+			c.write("root", "second", "m2") // must not bring its list into effect
+			unchanged()
+
+			if stopped {
+				away.Stop()
+			}
+			c.write("root", "reset", "m2")
+			c.write("users", onlyRoot, "m2")
+			if stopped {
+				away.Restart()
+			}
+			c.expect("root", "reset", getCart, nil)
+		})
+	}
+}
+
+func TestUsersFileChangesDuringUpgrade(t *testing.T) {
+	for _, order := range [][]int{{0, 1, 2}, {1, 2, 0}} {
+		virtual.Test(t, func(t *testing.T) {
+			c := startWithUsers(t)
+			c.forgetHistory("admin")
+			if order[0] != 0 {
+				c.Member(0).Restart() // is upgraded before the change, and gets the new file last
+			}
+			for _, i := range order {
+				m := c.Member(i)
+				m.Stop()
+				c.write("users", onlyRoot, m.Name)
+				c.write("root", "second", m.Name)
+				m.Restart()
+			}
+			c.expect("shop", "first", getCart, rpctypes.ErrAuthFailed)
+			c.expect("root", "second", getCart, nil)
+			c.write("root", "third", "m1")
+			c.expect("root", "third", getCart, nil)
+		})
+	}
 }

@@ -69,6 +69,12 @@ func joiningMutations() []mutation {
 		mutated: `mark := ""`,
 		tests:   []suite{{"tests/cluster", "TestUsersFileIsChangedBack"}},
 	}, {
+		what:    "users file: a copy from before the history counts as new",
+		file:    "server/internal/usersfile/keeper.go",
+		old:     `if *mark == "" && k.Restarted {`,
+		mutated: "if false {",
+		tests:   []suite{{"tests/cluster", "TestUsersFileIsOlderThanTheHistory"}},
+	}, {
 		what:    "users file: a typo keeps a restarted member from serving",
 		file:    "server/internal/usersfile/keeper.go",
 		old:     "unusable && k.Restarted",

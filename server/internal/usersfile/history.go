@@ -40,7 +40,8 @@ type history []version
 //	0000000001 9f86d081...        users                 SHA-256, in hexadecimal
 //	0000000002 JDJhJDEwJHh...     password of root      bcrypt, as auth.Store.Hash returns it
 //
-// Members that record at the same time may use the same serial number, and may record the same password twice.
+// Members that record at the same time may use the same serial number, and may record the same password twice. Versions from before the
+// history began have the serial number 0.
 type version struct {
 	key        string
 	serial     uint64
@@ -100,23 +101,14 @@ func (p part) is(v version) bool {
 var errOutdated = errors.New("the file is older than the one that the cluster has applied")
 
 // changes returns the parts that differ from their latest versions. mark is the key of the newest version at the last time when this
-// member's file was up to date, or "".
+// member's file was up to date, or else neverCurrent or "".
 //
 // If a part equals an earlier version, the mark tells why. If this version was replaced at or before the mark, the member has had its
 // successor, so somebody has changed the file back. Otherwise the member has missed a change, and the error is errOutdated.
 func (h history) changes(parts []part, mark string) (changed []part, err error) {
 	marked := slices.IndexFunc(h, func(v version) bool { return v.key == mark })
 	for _, p := range parts {
-		found, successor := false, -1
-		for i, v := range slices.Backward(h) {
-			if v.part != p.name {
-				continue
-			}
-			if found = p.is(v); found {
-				break
-			}
-			successor = i
-		}
+		found, successor := h.find(p)
 		if found && successor > marked {
 			return nil, fmt.Errorf("%w: it has an earlier version of the %s", errOutdated, p.name)
 		}
@@ -127,6 +119,39 @@ func (h history) changes(parts []part, mark string) (changed []part, err error) 
 	return changed, nil
 }
 
+// find reports whether p is in the history. successor is the index of the version that has replaced it, or -1 if there is none. If p is not
+// found, successor is the oldest version of the part.
+func (h history) find(p part) (found bool, successor int) {
+	successor = -1
+	for i, v := range slices.Backward(h) {
+		if v.part != p.name {
+			continue
+		}
+		if p.is(v) {
+			return true, successor
+		}
+		successor = i
+	}
+	return false, successor
+}
+
+// backdate records the parts of which h has only other versions as older than all of those. It returns the resulting history.
+//
+// It is meant for a member that has served without a mark, usually on an earlier release. Its file may have been replaced before the history
+// began. If the file is new instead, it takes effect when it reaches a member with a mark, for which it looks like a change back.
+func (k Keeper) backdate(ctx context.Context, h history, parts []part) (history, error) {
+	for _, p := range parts {
+		if found, successor := h.find(p); !found && successor >= 0 {
+			v, err := k.add(ctx, p, 0)
+			if err != nil {
+				return nil, err
+			}
+			h = slices.Insert(h, 0, v)
+		}
+	}
+	return h, nil
+}
+
 // record adds a version of each part to h, which must be the current history. It returns the result.
 func (k Keeper) record(ctx context.Context, h history, changed []part) (history, error) {
 	if !slices.Contains(k.Auth.RoleList(), historyRole) {
@@ -135,22 +160,27 @@ func (k Keeper) record(ctx context.Context, h history, changed []part) (history,
 		}
 	}
 	for _, p := range changed {
-		v := version{serial: h.newest().serial + 1, hash: p.content, part: p.name}
-		if p.name != listPart {
-			var err error
-			if v.hash, err = k.Auth.Hash(ctx, p.content); err != nil {
-				return nil, err
-			}
-		}
-		v.key = fmt.Sprintf("%010d %s %s", v.serial, v.hash, v.part)
-		if err := k.asOf(h).Propose(ctx, &pb.InternalRaftRequest{AuthRoleGrantPermission: &pb.AuthRoleGrantPermissionRequest{
-			Name: historyRole, Perm: &authpb.Permission{PermType: authpb.Permission_READ, Key: []byte(v.key)},
-		}}); err != nil {
+		v, err := k.asOf(h).add(ctx, p, h.newest().serial+1)
+		if err != nil {
 			return nil, err
 		}
 		h = append(h, v)
 	}
 	return h, nil
+}
+
+// add stores a version of p in historyRole.
+func (k Keeper) add(ctx context.Context, p part, serial uint64) (v version, err error) {
+	v = version{serial: serial, hash: p.content, part: p.name}
+	if p.name != listPart {
+		if v.hash, err = k.Auth.Hash(ctx, p.content); err != nil {
+			return v, err
+		}
+	}
+	v.key = fmt.Sprintf("%010d %s %s", v.serial, v.hash, v.part)
+	return v, k.Propose(ctx, &pb.InternalRaftRequest{AuthRoleGrantPermission: &pb.AuthRoleGrantPermissionRequest{
+		Name: historyRole, Perm: &authpb.Permission{PermType: authpb.Permission_READ, Key: []byte(v.key)},
+	}})
 }
 
 var errOvertaken = errors.New("another member applies its file at the same time")

@@ -30,6 +30,8 @@ const (
 	rolePrefix = "users-file:"
 	// markFile contains the member's mark in the history; see history.changes.
 	markFile = "users-file.mark"
+	// neverCurrent is the mark of a member that has had only outdated files. Unlike a missing mark, it lets new versions take effect.
+	neverCurrent = "none"
 )
 
 // Keeper applies a file to the cluster. All fields are required.
@@ -100,14 +102,23 @@ func (k Keeper) writeMark(mark string) {
 }
 
 // apply records the file in the history, advances the mark, and makes the cluster match the file. If the file is outdated, it changes
-// nothing.
-func (k Keeper) apply(ctx context.Context, users Users, mark *string) error {
+// no user.
+func (k Keeper) apply(ctx context.Context, users Users, mark *string) (err error) {
 	if err := k.CatchUp(ctx); err != nil {
 		return err
 	}
 	h, parts := readHistory(k.Auth), users.parts()
+	if *mark == "" && k.Restarted {
+		if h, err = k.backdate(ctx, h, parts); err != nil {
+			return err
+		}
+	}
 	changed, err := h.changes(parts, *mark)
 	if err != nil {
+		if *mark == "" {
+			*mark = neverCurrent
+			k.writeMark(neverCurrent)
+		}
 		return err
 	}
 	if h, err = k.record(ctx, h, changed); err != nil {
