@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"math"
 	"strings"
 
 	"google.golang.org/grpc/credentials"
@@ -112,6 +113,16 @@ func (a access) read(key, end []byte) error {
 		return nil
 	}
 	return a.auth.CheckRead(a.id, key, end)
+}
+
+// stillReads returns the function for watch.CreateOptions.Allowed, which reports whether the user may read all keys in [key, end). It
+// returns nil if everything is allowed.
+func (a access) stillReads(key, end []byte) func() bool {
+	if a.auth == nil {
+		return nil
+	}
+	a.id.Revision = math.MaxUint64 // a watcher outlives its token, and only the permissions of the user count
+	return func() bool { return a.read(key, end) == nil }
 }
 
 // write returns an error unless the caller may write all keys in [key, end).

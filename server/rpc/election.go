@@ -113,7 +113,7 @@ func (s *electionService) Leader(ctx context.Context, r *v3electionpb.LeaderRequ
 }
 
 // Observe sends the current leader, and then each change of the leader or of its value. It sends every value that the current leader
-// sets. It skips a leader that resigns before Observe has read its key.
+// sets. It skips a leader that resigns before Observe has read its key. It ends when the caller may no longer read the election.
 func (s *electionService) Observe(
 	r *v3electionpb.LeaderRequest, stream grpc.ServerStreamingServer[v3electionpb.LeaderResponse],
 ) error {
@@ -126,11 +126,16 @@ func (s *electionService) Observe(
 		if err != nil {
 			return ErrObserveClosed // for any error, as in etcd
 		}
+		who, err := s.kv.access(ctx)
+		if err != nil {
+			return ErrObserveClosed
+		}
+		allowed := who.stillReads(prefix, keyrange.PrefixEnd(prefix)) // if it cancels a watcher, the next call of first fails
 		header, leader := resp.Header, (*mvccpb.KeyValue)(nil)
 		if len(resp.Kvs) > 0 {
 			leader = resp.Kvs[0]
 		} else {
-			if leader, err = s.awaitCandidate(ctx, prefix, header.Revision+1); err != nil {
+			if leader, err = s.awaitCandidate(ctx, prefix, header.Revision+1, allowed); err != nil {
 				return err
 			}
 			if leader == nil {
@@ -142,7 +147,7 @@ func (s *electionService) Observe(
 		if err := stream.Send(&v3electionpb.LeaderResponse{Header: header, Kv: leader}); err != nil {
 			return err
 		}
-		err = s.follow(ctx, leader.Key, rev+1, func(rev int64, kv *mvccpb.KeyValue) error {
+		err = s.follow(ctx, leader.Key, rev+1, allowed, func(rev int64, kv *mvccpb.KeyValue) error {
 			return stream.Send(&v3electionpb.LeaderResponse{Header: s.kv.header(&pb.ResponseHeader{Revision: rev}), Kv: kv})
 		})
 		if err != nil {
@@ -153,9 +158,11 @@ func (s *electionService) Observe(
 
 // awaitCandidate blocks until a key with the prefix is put, at startRev or a later revision. It returns the pair as of that put. It
 // watches the history, because a key that has already been deleted again would be missing in the current state. It returns nil if the
-// history since startRev is compacted.
-func (s *electionService) awaitCandidate(ctx context.Context, prefix []byte, startRev int64) (first *mvccpb.KeyValue, err error) {
-	err = s.events(ctx, watch.CreateOptions{Key: prefix, End: keyrange.PrefixEnd(prefix), StartRev: startRev, NoDelete: true},
+// history since startRev is compacted, or if allowed returns false.
+func (s *electionService) awaitCandidate(
+	ctx context.Context, prefix []byte, startRev int64, allowed func() bool,
+) (first *mvccpb.KeyValue, err error) {
+	err = s.events(ctx, watch.CreateOptions{Key: prefix, End: keyrange.PrefixEnd(prefix), StartRev: startRev, NoDelete: true, Allowed: allowed},
 		func(r *watch.Response) (bool, error) {
 			first = r.Events[0].Kv
 			return false, nil
@@ -164,8 +171,10 @@ func (s *electionService) awaitCandidate(ctx context.Context, prefix []byte, sta
 }
 
 // follow calls onPut with the revision and the pair of each put of key, from startRev on. It returns when the key is deleted.
-func (s *electionService) follow(ctx context.Context, key []byte, startRev int64, onPut func(int64, *mvccpb.KeyValue) error) error {
-	return s.events(ctx, watch.CreateOptions{Key: key, StartRev: startRev}, func(r *watch.Response) (bool, error) {
+func (s *electionService) follow(
+	ctx context.Context, key []byte, startRev int64, allowed func() bool, onPut func(int64, *mvccpb.KeyValue) error,
+) error {
+	return s.events(ctx, watch.CreateOptions{Key: key, StartRev: startRev, Allowed: allowed}, func(r *watch.Response) (bool, error) {
 		for _, event := range r.Events {
 			if event.Type == mvccpb.Event_DELETE {
 				return false, nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"sync"
 	"time"
 
@@ -168,8 +167,7 @@ func (w *watchStream) mayWatch(r *pb.WatchCreateRequest) (still func() bool, err
 	if err != nil {
 		return nil, notAllowed{err}
 	}
-	allowed.id.Revision = math.MaxUint64 // the watcher outlives its token, and only the permissions of the user count
-	return func() bool { return allowed.read(key, end) == nil }, nil
+	return allowed.stillReads(key, end), nil
 }
 
 // notAllowed is an error due to missing permissions.

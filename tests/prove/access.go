@@ -26,5 +26,11 @@ func accessMutations() []mutation {
 		old:     "s.replica.Hub.CancelDenied()",
 		mutated: "",
 		tests:   []suite{{"tests/cluster", "TestRevocationCancelsWatchers"}},
+	}, {
+		what:    "access: the observer of an election gets values after a revocation",
+		file:    "server/rpc/election.go",
+		old:     "StartRev: startRev, Allowed: allowed}",
+		mutated: "StartRev: startRev}",
+		tests:   []suite{{"tests/cluster", "TestRevocationEndsElectionsAndLocks"}},
 	}}
 }
