@@ -198,6 +198,20 @@ func (b *Budget) TryReserve(client Client, bytes int64) *Reservation {
 	return r
 }
 
+// TryReserveSpare reserves memory that a response can do without, such as a piece of its compressed copy. It never blocks, and returns nil
+// if there is no room or if requests wait.
+func (b *Budget) TryReserveSpare(client Client, bytes int64) *Reservation {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.line.len() > 0 || b.usedLocked()+bytes > b.total.Load() {
+		return nil
+	}
+	r := &Reservation{budget: b, client: client, bytes: bytes, spare: true}
+	b.answers += bytes
+	b.reserved[r] = struct{}{}
+	return r
+}
+
 // admitLocked grants waiting requests in turn, until one does not fit. Later requests that would fit have to wait too,
 // since a large request might otherwise wait forever.
 func (b *Budget) admitLocked() {
@@ -327,8 +341,9 @@ func (b *Budget) Stats() Stats {
 type Reservation struct {
 	budget  *Budget
 	client  Client
-	granted chan struct{} // closed when the reservation is granted; nil for TryReserve
+	granted chan struct{} // closed when the reservation is granted; nil if small or spare
 	small   bool          // granted by TryReserve
+	spare   bool          // granted by TryReserveSpare
 
 	// The fields below are guarded by Budget.mu.
 	bytes   int64     // bytes not yet released
@@ -339,6 +354,9 @@ type Reservation struct {
 	due, progress time.Time
 	// writtenBefore is the value of Client.Written at the time progress.
 	writtenBefore int64
+	// writtenLast is the latest known value of Client.Written, and grew is the time at which it was first seen.
+	writtenLast int64
+	grew        time.Time
 	// outlive prevents the release at the end of Client.Lifetime; nil before Send.
 	outlive func() bool
 }
@@ -350,8 +368,12 @@ func (r *Reservation) isSlowLocked(now time.Time) bool {
 	if r.client.Written != nil && !r.progress.IsZero() {
 		// A client may receive steadily, although no part is released: a large response may consist of a single part, and thousands of
 		// small ones may share a connection.
+		if written := r.client.Written(); written != r.writtenLast {
+			r.writtenLast, r.grew = written, now
+		}
 		late := now.Sub(r.progress) - patience
-		return !r.small && now.After(r.due) || float64(r.client.Written()-r.writtenBefore) < leastRate*late.Seconds()
+		overdue := !r.small && !r.spare && now.After(r.due)
+		return overdue || now.Sub(r.grew) > patience || float64(r.writtenLast-r.writtenBefore) < leastRate*late.Seconds()
 	}
 	progress := r.progress
 	if r.client.Copies > 0 {
@@ -364,6 +386,7 @@ func (r *Reservation) noteProgressLocked() {
 	r.progress = time.Now()
 	if r.client.Written != nil {
 		r.writtenBefore = r.client.Written()
+		r.writtenLast, r.grew = r.writtenBefore, r.progress
 	}
 }
 

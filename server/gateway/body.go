@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -55,7 +56,7 @@ type body struct {
 		drop    context.CancelFunc
 		// progress is the time at which the writing of the latest part of the response began; zero before the first part.
 		progress time.Time
-		due      time.Time // when the current large message of a stream must have arrived; otherwise zero
+		due      time.Time // when the current large message must have arrived; otherwise zero
 	}
 }
 
@@ -181,6 +182,14 @@ func (b *body) setReadDeadline(deadline time.Time) {
 	}
 }
 
+// expire ends the time for the current message. It does not block.
+func (b *body) expire() {
+	b.setReadDeadline(time.Unix(1, 0))
+	if messages, isWebsocket := b.ReadCloser.(*io.PipeReader); isWebsocket {
+		messages.Close() // websockets do not support deadlines
+	}
+}
+
 // end interrupts the current read, waits until it has returned, and prevents further reads. The generated handler reads
 // on its own goroutine, but the HTTP server does not allow reads after the end of a request.
 func (b *body) end() {
@@ -221,6 +230,11 @@ func (b *body) decode(inner runtime.Decoder, v any) error {
 	b.left = b.max
 	err := inner.Decode(v)
 	b.large.End()
+	if err == nil { // the message has arrived, so its deadline must not replace the error of the call
+		b.mu.Lock()
+		b.mu.due = time.Time{}
+		b.mu.Unlock()
+	}
 	if b.settled == nil && b.release != nil {
 		defer b.setReadDeadline(time.Time{}) // the pause before the next message may be arbitrarily long
 	}
@@ -235,7 +249,7 @@ func (b *body) decode(inner runtime.Decoder, v any) error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		// The generated handler stops reading, but does not end the call. Without b.cancel, the
 		// call would wait for another message.
-		b.fail(undecodable(err))
+		b.fail(cmp.Or(b.failure(), undecodable(err)))
 		b.cancel(err)
 	}
 	return err
@@ -262,7 +276,18 @@ func (g *Gateway) reserve(ctx context.Context, r *http.Request, b *body) (large 
 	if size < 0 { // a chunked body, whose length is not known in advance
 		size = int64(g.MaxMessageBytes)
 	}
-	return g.memory.Admit(ctx, r.RemoteAddr, bodyCopies*size, func() { b.setReadDeadline(time.Unix(1, 0)) })
+	large = g.memory.Begin(ctx, windowOf(r), b.expire)
+	release, err = large.Reserve(bodyCopies * size)
+	return large, release, err
+}
+
+// windowOf returns a value that is equal for requests that share the window of an HTTP/2 connection.
+func windowOf(r *http.Request) any {
+	if r.ProtoMajor == 1 {
+		return r
+	}
+	// All clients of a Unix socket have the same remote address, but each connection has its own pointer to the local one.
+	return [2]any{r.RemoteAddr, r.Context().Value(http.LocalAddrContextKey)}
 }
 
 // limited replaces the body of each request with a value of type body, which limits its size and the time to receive it.

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gorilla/websocket"
+
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -72,4 +74,55 @@ func TestWaitingBodyDoesNotBlockTheConnection(t *testing.T) {
 		rest.Close()
 		posts.Wait()
 	})
+}
+
+// The clients of a Unix socket all have the same address, like those in this test. With HTTP/1, they cannot block each other.
+func TestStalledBodyLosesItsMemory(t *testing.T) {
+	spaces := strings.Repeat(" ", 2*largeBodyBytes)
+	for _, path := range []string{"", rangePath, "/v3/watch"} { // of a websocket, if not empty
+		virtual.Test(t, func(t *testing.T) {
+			w := newWorld(t, Config{Requests: make(oneAtATime, 1), MaxMessageBytes: 1 << 20})
+			var answer []byte
+			var stalled sync.WaitGroup
+			if path == "" {
+				conn := w.listener.Dial()
+				defer conn.Close()
+				io.WriteString(conn, "POST "+rangePath+" HTTP/1.1\r\nHost: member\r\nContent-Length: 200000\r\n\r\n"+spaces)
+				stalled.Go(func() { answer, _ = io.ReadAll(conn) })
+			} else {
+				conn := w.dialWebsocket(path)
+				message, _ := conn.NextWriter(websocket.TextMessage)
+				io.WriteString(message, spaces)
+				stalled.Go(func() { _, answer, _ = conn.ReadMessage() })
+			}
+			synctest.Wait()
+			start := time.Now()
+			if code, text := w.post(rangePath, spaces+`{"key":"Zm9v"}`); code != http.StatusOK || time.Since(start) > 6*time.Second {
+				t.Errorf("%q: after %v, the waiting request got %d %s", path, time.Since(start), code, text)
+			}
+			if stalled.Wait(); !strings.Contains(string(answer), "timeout") {
+				t.Errorf("%q: the stalled request got %q", path, answer)
+			}
+		})
+	}
+}
+
+// If a message arrives just as its time ends, the client must get the error of the call.
+func TestDeadlineEndsWithTheMessage(t *testing.T) {
+	b := &body{control: http.NewResponseController(nil), lifetime: t.Context(), settled: func() {}}
+	b.setReadDeadline(time.Unix(1, 0))
+	if b.decode(newMarshaler().NewDecoder(strings.NewReader("{}")), new(map[string]any)); b.failure() != nil {
+		t.Error(b.failure())
+	}
+}
+
+func TestConnectionsOfUnixSocketDiffer(t *testing.T) {
+	connect := func() *http.Request {
+		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.UnixAddr{Name: "socket", Net: "unix"})
+		return (&http.Request{ProtoMajor: 2, RemoteAddr: "@"}).WithContext(ctx)
+	}
+	r := connect()
+	if windowOf(r) != windowOf(r.Clone(r.Context())) || windowOf(r) == windowOf(connect()) {
+		t.Error("requests must share a window exactly if they share a connection")
+	}
 }

@@ -95,9 +95,9 @@ func (s *service) reserveSmall(ctx context.Context, who access, copies, bytes in
 	return reserved, reserved != nil
 }
 
-// reserveSpare reserves memory for the compressed copy of a response. It does not wait, and returns nil if there is no room.
+// reserveSpare reserves memory for the compressed copy of a response. It does not wait, and returns nil if memory is short.
 func (s *service) reserveSpare(ctx context.Context, bytes int64) (release func()) {
-	reserved := s.Budget.TryReserve(s.clientOf(ctx, access{}), bytes)
+	reserved := s.Budget.TryReserveSpare(s.clientOf(ctx, access{}), bytes)
 	if reserved == nil {
 		return nil
 	}

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc/mem"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/budget"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // nestedTxn returns a transaction with the given number of levels.
@@ -33,7 +35,8 @@ func TestShapeIsCheckedBeforeDecoding(t *testing.T) {
 		if err := decode(r, &decoded); err == nil || decoded.SizeVT() > 0 {
 			t.Errorf("%s: %d bytes were decoded, and the error is %v", name, decoded.SizeVT(), err)
 		}
-		if _, err := pb.NewKVClient(h.conn).Txn(h.ctx, r); message(err) != message(Status(ErrTooManyOps)) {
+		// The server of grpc-go wraps the errors of the codec.
+		if _, err := pb.NewKVClient(h.conn).Txn(h.ctx, r); !strings.Contains(message(err), message(Status(ErrTooManyOps))) {
 			t.Errorf("%s: the client got %v", name, err)
 		}
 	}
@@ -58,6 +61,22 @@ func TestCompressedCopiesCount(t *testing.T) {
 	if release(); s.Budget.Stats().Answers != 0 {
 		t.Error("the memory was not released")
 	}
+}
+
+// Compressed copies must not use up the memory that small responses may take while requests wait.
+func TestCompressedCopiesDelayNobody(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		s := newService(Deps{Budget: budget.New(100 << 20)}, Options{})
+		defer s.reserveSpare(t.Context(), 30<<20)()
+		go s.Budget.Reserve(t.Context(), budget.Client{}, 80<<20)
+		synctest.Wait()
+		if s.Budget.TryReserve(budget.Client{}, 64<<10) == nil {
+			t.Error("a small response has to wait")
+		}
+		if s.reserveSpare(t.Context(), 1) != nil {
+			t.Error("a copy got memory while a request waits")
+		}
+	})
 }
 
 // hungLoop is the KV of a sole voter whose raft loop hangs.

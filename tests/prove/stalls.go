@@ -12,9 +12,15 @@ func stallMutations() []mutation {
 	}, {
 		what:    "stalls: a waiting request blocks its connection in a proxy",
 		file:    "server/internal/intake/intake.go",
-		old:     "\t\t\tr.refuse(errBlocking)\n",
+		old:     "r.refuse(errBlocking)",
 		mutated: "",
 		tests:   []suite{{server, "TestSilentRequests"}, {"server/gateway", "TestWaitingBodyDoesNotBlockTheConnection"}},
+	}, {
+		what:    "stalls: a slow link is mistaken for a blocked proxy",
+		file:    "server/internal/intake/intake.go",
+		old:     "r.connection.busy.Store(true)",
+		mutated: "",
+		tests:   []suite{{server, "TestRequestsTakeTurnsOnSlowLink"}},
 	}, {
 		what:    "stalls: the windows remain wide while requests wait for memory",
 		file:    server + "/wide.go",

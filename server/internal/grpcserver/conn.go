@@ -278,6 +278,9 @@ func (c *conn) close() {
 	}
 }
 
+// Written returns the number of bytes that were written to the socket so far. Package intake calls it.
+func (c *conn) Written() int64 { return c.written.Load() }
+
 // clientAddress is the address of a client, with methods of its connection. Handlers get it from peer.FromContext.
 type clientAddress struct {
 	net.Addr
@@ -294,4 +297,4 @@ func (a *clientAddress) Disconnect() { a.conn.close() }
 func (a *clientAddress) Lifetime() context.Context { return a.conn.lifetime }
 
 // Written returns the number of bytes that were written to the connection so far. It grows only while the client receives data.
-func (a *clientAddress) Written() int64 { return a.conn.written.Load() }
+func (a *clientAddress) Written() int64 { return a.conn.Written() }

@@ -36,7 +36,7 @@ type incoming struct {
 	charged int64 // the part of call.bytes that is for data
 	arrived signal
 	release func()          // returns the memory that is reserved for the last message; may be nil
-	large   *intake.Request // not nil while a message with reserved memory arrives
+	large   *intake.Request // not nil while a large message waits for memory or arrives
 
 	// The codec gets each message in these fields, which saves two allocations. Only RecvMsg uses them, without the lock.
 	message  mem.SliceBuffer
@@ -205,13 +205,13 @@ func (k *call) awaitLargeLocked(n int, compressed bool) error {
 		if compressed {
 			need += int64(c.server.cfg.MaxMessageBytes)
 		}
-		if err := k.reserveLocked(need, len(in.data) >= n, func() { patience.Reset(0) }); err != nil {
-			return asStatus(err)
-		}
 		defer func() {
 			in.large.End()
 			in.large = nil
 		}()
+		if err := k.reserveLocked(need, len(in.data) >= n, func() { patience.Reset(0) }); err != nil {
+			return asStatus(err)
+		}
 		if n > firstWindow {
 			c.widenLocked()
 		}
@@ -225,16 +225,19 @@ func (k *call) awaitLargeLocked(n int, compressed bool) error {
 // and others need the memory.
 func (k *call) reserveLocked(bytes int64, arrived bool, stalled func()) (err error) {
 	c := k.conn
-	var large *intake.Request
+	if !arrived {
+		k.in.large = c.requests.Begin(&k.ctx, c, stalled)
+	}
+	large := k.in.large
 	var release func()
 	c.mu.Unlock()
 	if arrived {
 		release, err = c.requests.Reserve(&k.ctx, c, bytes)
 	} else {
-		large, release, err = c.requests.Admit(&k.ctx, c, bytes, stalled)
+		release, err = large.Reserve(bytes)
 	}
 	c.mu.Lock()
-	k.in.large, k.in.release = large, release
+	k.in.release = release
 	return err
 }
 

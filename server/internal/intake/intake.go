@@ -11,6 +11,10 @@
 // The member cannot see the window of the proxy. It only notices that the requests with memory receive nothing. It then refuses the
 // waiting requests of the same connection, so that the proxy discards their bytes. The proxy may also have sent them over another
 // connection. So if the silence continues while any request waits, the member ends the silent requests, and their memory goes to others.
+//
+// A slow link must not be mistaken for a blocked proxy. So the time does not count as silence while the waiting requests receive data,
+// because a client sends its streams in turn. Nor does it count while the client may be reading responses, because the permission to send
+// may be queued after them.
 package intake
 
 import (
@@ -28,6 +32,10 @@ const (
 	checkInterval = 250 * time.Millisecond
 	// After refuseChecks without data, the waiting requests of the connection are refused. After stallChecks, the silent requests are ended.
 	refuseChecks, stallChecks = 4, 20
+	// Responses excuse the silence of a request for at most excusedChecks. A blocked proxy can receive responses forever.
+	excusedChecks = 20
+	// readBytes is the number of bytes that a client on a slow link reads between two checks. This is 1 Mbit/s.
+	readBytes = 32 << 10
 )
 
 // errBlocking is the error of a refused request. Clients of etcd know its code and its text.
@@ -48,11 +56,14 @@ type Memory struct {
 	waiting map[*Request]struct{}
 }
 
-// connection contains the incomplete large requests of a connection. Memory.mu guards all fields except heard.
+// connection contains the incomplete large requests of a connection. Memory.mu guards all fields except heard and busy.
 type connection struct {
 	client            any
 	waiting, arriving map[*Request]struct{}
 	heard             atomic.Bool // whether an arriving request has received data since the last check
+	busy              atomic.Bool // whether a waiting request has received data since the last check
+	written           int64       // bytes written to the connection until the last check
+	unread            int64       // the part of written that a client on a slow link would not have read yet
 	check             *time.Timer
 }
 
@@ -60,10 +71,15 @@ type connection struct {
 type Request struct {
 	memory     *Memory
 	connection *connection
-	since      time.Time // when it began to wait
+	since      time.Time       // when it began to wait
+	wait       context.Context // canceled by refuse
 	refuse     context.CancelCauseFunc
 	stalled    func()
-	silence    int // consecutive checks at which the connection was silent; guarded by Memory.mu
+	hasMemory  atomic.Bool
+
+	// The checks since an arriving request of the connection has received data; guarded by Memory.mu.
+	silence int // those that count as silence
+	excused int // those at which the client may have been reading responses
 }
 
 // From returns the Memory for a source. If source is a Memory, it is returned itself, so that several servers can share it. The result
@@ -88,39 +104,51 @@ func (m *Memory) Reserve(ctx context.Context, client any, bytes int64) (release 
 	return release, err
 }
 
-// Admit is like Reserve, for a request whose rest has yet to arrive. If the request is refused, the error has a gRPC status. Otherwise, the
-// caller must call Request.Heard whenever it receives data, and Request.End when it expects no more.
+// Begin starts to observe a request whose rest has yet to arrive. The caller must then call Request.Reserve. It must call Request.Heard
+// whenever it receives data, and Request.End when it expects no more. client may have a method Written() int64, which returns the number
+// of bytes that were written to the connection so far.
 //
 // stalled must end the request. It is called with a lock held, so it must not block. It is never called after End has returned.
-func (m *Memory) Admit(ctx context.Context, client any, bytes int64, stalled func()) (r *Request, release func(), err error) {
-	ctx, refuse := context.WithCancelCause(ctx)
-	defer refuse(nil)
+func (m *Memory) Begin(ctx context.Context, client any, stalled func()) *Request {
 	m.mu.Lock()
-	c := m.connectionLocked(client)
-	r = &Request{memory: m, connection: c, since: time.Now(), refuse: refuse, stalled: stalled}
-	c.waiting[r] = struct{}{}
-	m.mu.Unlock()
+	defer m.mu.Unlock()
+	r := &Request{memory: m, connection: m.connectionLocked(client), since: time.Now(), stalled: stalled}
+	r.wait, r.refuse = context.WithCancelCause(ctx)
+	r.connection.waiting[r] = struct{}{}
+	r.Heard()
+	return r
+}
 
-	release, err = m.Reserve(ctx, client, bytes)
+// Reserve blocks until there is memory for the request. If the request is refused, the error has a gRPC status. After an error, End need
+// not be called.
+func (r *Request) Reserve(bytes int64) (release func(), err error) {
+	defer r.refuse(nil)
+	m, c := r.memory, r.connection
+	release, err = m.Reserve(r.wait, c.client, bytes)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(c.waiting, r)
 	if err == nil {
 		c.arriving[r] = struct{}{}
-		return r, release, nil
+		r.hasMemory.Store(true)
+		return release, nil
 	}
 	m.forgetIfIdleLocked(c)
-	if context.Cause(ctx) == errBlocking {
+	if context.Cause(r.wait) == errBlocking {
 		err = errBlocking
 	}
-	return nil, nil, err
+	return nil, err
 }
 
 // Heard records that a part of the request has arrived. It does nothing if r is nil.
 func (r *Request) Heard() {
-	if r != nil {
+	switch {
+	case r == nil:
+	case r.hasMemory.Load():
 		r.connection.heard.Store(true)
+	default:
+		r.connection.busy.Store(true)
 	}
 }
 
@@ -139,6 +167,7 @@ func (m *Memory) connectionLocked(client any) *connection {
 	c := m.clients[client]
 	if c == nil {
 		c = &connection{client: client, waiting: map[*Request]struct{}{}, arriving: map[*Request]struct{}{}}
+		c.written = writtenTo(client)
 		c.check = time.AfterFunc(checkInterval, func() { m.check(c) })
 		m.clients[client] = c
 	}
@@ -160,31 +189,48 @@ func (m *Memory) check(c *connection) {
 		return
 	}
 	c.check.Reset(checkInterval)
-	heard, longest := c.heard.Swap(false), 0
+	heard, busy, reading, longest := c.heard.Swap(false), c.busy.Swap(false), c.mayBeReadingLocked(), 0
 	for r := range c.arriving {
-		if r.silence++; heard {
-			r.silence = 0
-		}
-		longest = max(longest, r.silence)
-	}
-	if longest < refuseChecks {
-		return
-	}
-	refused := false
-	for r := range c.waiting {
-		if r.lacksMemory() {
-			r.refuse(errBlocking)
-			refused = true
+		switch {
+		case heard:
+			r.silence, r.excused = 0, 0
+		case busy: // does not reset the count, or the retries of refused requests would protect a stalled one
+		case reading && r.excused < excusedChecks:
+			r.excused++
+		default:
+			r.silence++
+			longest = max(longest, r.silence)
 		}
 	}
-	if refused || longest < stallChecks || !m.isShortLocked() {
-		return
-	}
-	for r := range c.arriving {
-		if r.silence >= stallChecks {
-			r.stalled()
+	switch {
+	case longest >= stallChecks && m.isShortLocked():
+		for r := range c.arriving {
+			if r.silence >= stallChecks {
+				r.stalled()
+			}
+		}
+	case longest >= refuseChecks:
+		for r := range c.waiting {
+			if r.lacksMemory() {
+				r.refuse(errBlocking)
+			}
 		}
 	}
+}
+
+// mayBeReadingLocked reports whether a client on a slow link may still be reading responses. It must be called once in each check.
+func (c *connection) mayBeReadingLocked() bool {
+	before := c.written
+	c.written = writtenTo(c.client)
+	c.unread = min(max(c.unread+c.written-before-readBytes, 0), excusedChecks*readBytes)
+	return c.unread > 0
+}
+
+func writtenTo(client any) int64 {
+	if counted, ok := client.(interface{ Written() int64 }); ok {
+		return counted.Written()
+	}
+	return 0
 }
 
 // lacksMemory reports whether a waiting request is blocked. Even a request that gets its memory at once counts as waiting for a moment.
