@@ -45,15 +45,23 @@ type noSpace struct {
 // raiseTimeout limits an attempt to raise the alarm. The attempt fails if there is no leader, or if the disk has no room for the log.
 const raiseTimeout = 5 * time.Second
 
+// leaderlessTimeout replaces raiseTimeout while there is no leader. It is long enough for a usual election, and short enough for the refusal
+// to reach etcdctl, which waits for 5 s.
+const leaderlessTimeout = 3 * time.Second
+
 // Admit returns an error if a request would exceed the quota. It returns when the alarm has been applied, so the client finds the alarm,
 // and cannot disarm it too early. If the alarm cannot be raised, the request is refused anyway, and the next one tries again.
 //
 // If this member is the only voter, Admit also refuses requests that need space while a disk is nearly full. If there are other voters,
 // quotaAlarm decides whether the cluster can continue without this member.
 func (n noSpace) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
-	if err := n.limit.Admit(req); err != nil {
-		n.raiseForQuota(ctx, func() bool { return true })
-		return err
+	if n.limit.Admit(req) != nil {
+		// A defragmentation may make room while the request waits. The request is then admitted.
+		fits := false
+		n.raiseForQuota(ctx, func() bool { fits = n.limit.Admit(req) == nil; return !fits })
+		if !fits {
+			return quota.ErrNoSpace
+		}
 	}
 	if quota.Cost(req) > 0 && n.disk.Full() != nil && n.alone() && n.disk.Measure() {
 		n.raiseForDisk(ctx)
@@ -77,6 +85,12 @@ func (n noSpace) raiseForDisk(ctx context.Context) {
 func (n noSpace) raise(caller context.Context, due func() bool, reason string, fields ...zap.Field) (ok bool) {
 	ctx, cancel := context.WithTimeout(caller, raiseTimeout)
 	defer cancel()
+	defer time.AfterFunc(leaderlessTimeout, func() {
+		for n.log.Node.Lead() != 0 && ctx.Err() == nil {
+			_ = pace.Sleep(ctx, proposal.RetryInterval) // the loop checks ctx
+		}
+		cancel()
+	}).Stop()
 	// The alarm may have been disarmed a moment ago through another member.
 	if n.log.Node.LinearizableRead(ctx) != nil {
 		return false

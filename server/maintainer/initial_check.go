@@ -51,7 +51,7 @@ func (h histories) judgeInitially(own integrity.Answer, answers []integrity.Answ
 		case a.Err != nil, a.Short, a.CompactRevision != own.CompactRevision:
 			h.Logger.Warn("initial corruption check: a peer's history could not be compared", zap.Stringer("answer", a))
 			continue
-		case !a.SameSum(own):
+		case !a.SameSum(own) && !linked(own, a, answers):
 			differing = append(differing, a.String())
 		}
 		compared++
@@ -63,6 +63,14 @@ func (h histories) judgeInitially(own integrity.Answer, answers []integrity.Answ
 	}
 	return fmt.Errorf("corrupt data found: this member has %s, but %s; if this member has the wrong data, %s",
 		own, strings.Join(differing, ", "), remedyDiffering(h.ID))
+}
+
+// linked reports whether a third member shows that the hashes of a and b differ only in the entry of a bump. A member that has the entry
+// knows both hashes: that of etcd, and that of a member that has lost the entry.
+func linked(a, b integrity.Answer, answers []integrity.Answer) bool {
+	return slices.ContainsFunc(answers, func(third integrity.Answer) bool {
+		return third.WithoutBump != 0 && third.SameSum(a) && third.SameSum(b)
+	})
 }
 
 // remedyDiffering returns the advice for a member whose history differs from that of the others.

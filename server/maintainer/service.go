@@ -56,8 +56,8 @@ func (m etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, er
 	deadline, _ := ctx.Deadline()
 	outcome, err := m.agent.Call(ctx, maintenance.Asked{
 		Kind: schedulepb.Kind_DEFRAG, Reason: "requested by a client",
-		HasLeader: func() bool { return m.Node.Lead() != 0 && !m.PlainLog() },
-		Busy:      m.workers.view.busy, GoesOn: true,
+		HasLeader: func() bool { return m.Node.Lead() != 0 }, PlainLog: m.PlainLog,
+		Busy: m.workers.view.busy, GoesOn: true,
 		Work: maintenance.WorkerFunc(func(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 			return m.workers.defragment(pace.Until(ctx, deadline), task, report)
 		}),

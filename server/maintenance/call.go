@@ -20,10 +20,13 @@ type Asked struct {
 	Work Worker
 	// GoesOn makes the request survive its caller: if the caller's context ends, the work still waits for its turn and runs to its end.
 	GoesOn bool
-	// Unscheduled is the work that starts at once if the schedule cannot contain the task. It may be nil.
+	// Unscheduled is the work that starts at once if the schedule cannot contain the task. It may be nil. If the leader is lost only
+	// while the call waits, the call keeps waiting: otherwise, an election would start the waiting calls of all members together.
 	Unscheduled func(ctx context.Context) (*schedulepb.Outcome, error)
 	// HasLeader reports whether there is a leader. Without one, the schedule cannot be changed.
 	HasLeader func() bool
+	// PlainLog reports whether the log must be plain. It may be nil.
+	PlainLog func() bool
 	// Busy returns the name of a member that is under maintenance outside of the schedule, or "" if there is none. It may be nil.
 	Busy func(ctx context.Context) string
 	// Waiting is called once for each open task for which the call has to wait. It may be nil.
@@ -54,7 +57,7 @@ func (a *Agent) serve(waiting *call, number uint64, asked Asked) (*schedulepb.Ou
 // asTask waits until no task is open, opens one for the call, and returns its result.
 func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.Outcome, error) {
 	ctx, told := waiting.ctx, uint64(0)
-	for {
+	for first := true; ; first = false {
 		changed := a.cfg.Schedule.Changed()
 		replicated := a.cfg.Schedule.Now()
 		open := replicated.Open
@@ -63,11 +66,13 @@ func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.O
 		if a.created(open, number) || len(waiting.result) > 0 {
 			return a.result(waiting, number)
 		}
-		switch {
-		case !asked.HasLeader():
+		switch leaderless := !asked.HasLeader(); {
+		case asked.PlainLog != nil && asked.PlainLog():
+			return nil, schedule.ErrPlainLog
+		case leaderless && (first || asked.Unscheduled == nil):
 			return nil, ErrNoSchedule
-		case open != nil:
-			if asked.Waiting != nil && told != open.Sequence {
+		case leaderless, open != nil:
+			if asked.Waiting != nil && open != nil && told != open.Sequence {
 				told = open.Sequence
 				asked.Waiting(open)
 			}
@@ -120,7 +125,7 @@ func (a *Agent) await(ctx context.Context, changed <-chan struct{}) error {
 	case <-changed:
 	case <-timer.C:
 	}
-	return nil
+	return ctx.Err() // ctx may have ended at the same time
 }
 
 // created reports whether the open task was created by the call with the given number.

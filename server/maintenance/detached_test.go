@@ -3,6 +3,7 @@ package maintenance
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,4 +45,30 @@ func TestUnscheduledWorkSurvivesItsCaller(t *testing.T) {
 			t.Errorf("the work stopped at %v, and the agent at %v", stopped, time.Now())
 		}
 	})
+}
+
+// The leader is lost while a call waits for another member's task. The work must start only in its turn, or when the log must be plain.
+func TestWaitingCallOutlastsAnElection(t *testing.T) {
+	for _, becomesPlain := range []bool{false, true} {
+		withAgent(t, func(t *testing.T, f *fakeSchedule, _ *slowWorker, a *Agent) {
+			var leaderless, plain, unscheduled atomic.Bool
+			f.begin(&schedulepb.Task{Member: 2})
+			callBriefly(t, a, Asked{
+				HasLeader: func() bool { return !leaderless.Load() }, PlainLog: plain.Load,
+				Unscheduled: func(context.Context) (*schedulepb.Outcome, error) { unscheduled.Store(true); return nil, nil },
+			})
+			leaderless.Store(true)
+			plain.Store(becomesPlain)
+			time.Sleep(time.Minute)
+			if unscheduled.Load() != becomesPlain {
+				t.Fatalf("plain log: %v, started outside of the schedule: %v", becomesPlain, unscheduled.Load())
+			}
+			leaderless.Store(false)
+			f.set(func(s *schedulepb.State) { s.Open = nil })
+			time.Sleep(2 * time.Hour)
+			if !becomesPlain {
+				expectOutcomes(t, f, "done")
+			}
+		})
+	}
 }

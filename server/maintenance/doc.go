@@ -26,8 +26,8 @@
 //	9 s  finish {task 7, DONE, 1.0 GiB → 450 MiB}
 //
 // The reports renew a lease. If none has been applied for 20 s, m2 stops the task. The leader closes the task only after 60 s without a
-// report. So two members never execute tasks at the same time, even if one of them is partitioned. After a restart, m2 finds its open
-// task with the incarnation of the previous process, and closes it as interrupted.
+// report, or after 30 s if m2 has been unreachable for that long. So two members never execute tasks at the same time, even if one of them
+// is partitioned. After a restart, m2 finds its open task with the incarnation of the previous process, and closes it as interrupted.
 //
 // # Planners
 //

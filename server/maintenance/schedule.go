@@ -109,7 +109,8 @@ type Timing struct {
 	// Lease is how long a member may continue its task after a report. The time is measured from the moment at which the member proposed
 	// the report. Only reports that are applied count.
 	Lease time.Duration
-	// Abandon is how long the leader waits for the next report before it closes the task.
+	// Abandon is how long the leader waits for the next report before it closes the task. If the member has reported and then become
+	// unreachable, the leader waits only one and a half times Lease.
 	Abandon time.Duration
 	// Look is the interval at which the leader plans if nothing changes.
 	Look time.Duration

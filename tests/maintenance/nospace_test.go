@@ -87,3 +87,55 @@ func TestSizeInUseOfAnIdleMember(t *testing.T) {
 		}
 	})
 }
+
+// A defragmentation makes room while a put waits to raise the alarm. The put must succeed, and no alarm may be raised.
+func TestRoomIsMadeBeforeTheAlarm(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Quota(tightQuota), withoutRecovery())
+		var rev int64
+		for range 5 {
+			rev = c.Put("k", strings.Repeat("x", tightQuota/10))
+		}
+		c.Compact(rev)
+		time.Sleep(time.Second)
+		m := c.Follower()
+		c.Partition(m)
+		c.Wait("the member to lose its leader", func() bool { return m.Status().Leader == 0 })
+		put := make(chan error, 1)
+		go func() {
+			_, err := m.Client().Put(t.Context(), "k", strings.Repeat("x", tightQuota*6/10))
+			put <- err
+		}()
+		time.Sleep(10 * time.Millisecond)
+		m.Defrag()
+		c.Heal()
+		if err := <-put; err != nil {
+			t.Errorf("%v; alarms: %v", err, c.Alarms())
+		}
+	})
+}
+
+// etcdctl waits for 5 s. Without a leader, it must get the refusal in time. With a slow leader, the alarm still comes first.
+func TestWaitForTheAlarm(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Quota(tightQuota), withoutRecovery(), cluster.Heartbeat(time.Second))
+		m := c.Follower()
+		refused := func() {
+			t.Helper()
+			start := time.Now()
+			_, err := m.Client().Put(t.Context(), "k", strings.Repeat("x", tightQuota))
+			if took := time.Since(start); !errors.Is(err, rpctypes.ErrNoSpace) || took > 4500*time.Millisecond {
+				t.Fatalf("after %v: %v", took, err)
+			}
+		}
+		c.SlowLink(m, c.Leader(), 900*time.Millisecond, 0)
+		refused()
+		if len(m.Server().Alarms()) != 1 {
+			t.Fatal("the put was refused before the alarm was raised")
+		}
+		c.Partition(m)
+		c.Wait("the member to lose its leader", func() bool { return m.Status().Leader == 0 })
+		refused()
+		c.Heal()
+	})
+}

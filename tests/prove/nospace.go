@@ -5,7 +5,7 @@ func noSpaceMutations() []mutation {
 	return []mutation{{
 		what:    "nospace: a request is refused before the alarm is raised",
 		file:    "server/quota_alarm.go",
-		old:     "n.raiseForQuota(ctx, func() bool { return true })",
+		old:     "n.raiseForQuota(ctx, func() bool { fits = n.limit.Admit(req) == nil; return !fits })",
 		mutated: "go n.raiseForQuota(context.WithoutCancel(ctx), func() bool { return true })",
 		tests:   []suite{{"tests/maintenance", "TestAlarmComesBeforeTheRefusal"}},
 	}, {
@@ -26,5 +26,17 @@ func noSpaceMutations() []mutation {
 		old:     "if a.leave(waiting, &asked) {",
 		mutated: "if a.leave(waiting, &asked) || true {",
 		tests:   []suite{{"server/maintenance", "TestWaitingCallSurvivesItsCaller"}},
+	}, {
+		what:    "nospace: an election starts all waiting defragmentations",
+		file:    "server/maintenance/call.go",
+		old:     "(first || asked.Unscheduled == nil)",
+		mutated: "(first || true)",
+		tests:   []suite{{"server/maintenance", "TestWaitingCallOutlastsAnElection"}},
+	}, {
+		what:    "nospace: the leader closes the task of a reachable member early",
+		file:    "server/maintenance/coordinator.go",
+		old:     "c.unreachableFor(ctx, task.Member) >= stopped && ",
+		mutated: "",
+		tests:   []suite{{"server/maintenance", "TestWhenASilentTaskIsClosed"}},
 	}}
 }
