@@ -180,7 +180,7 @@ type JoiningAnswer struct {
 	// Whether the caller replaces a voter at its address. It may be set together with a refusal, because the voter may have
 	// been removed before the error.
 	WasVoter bool `protobuf:"varint,7,opt,name=was_voter,json=wasVoter,proto3" json:"was_voter,omitempty"`
-	// Whether an operator has removed the caller from the cluster.
+	// Whether an operator has removed the caller from the cluster, or a forced cluster has left it behind.
 	Left          bool `protobuf:"varint,8,opt,name=left,proto3" json:"left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

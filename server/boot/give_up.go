@@ -21,7 +21,8 @@ func IsLogLost(err error) bool {
 }
 
 // AwaitMajority is called before a member with --join sets its data aside because its log is lost. It blocks until a majority of the same
-// cluster runs without this member, and so has all acknowledged writes. Until then, this data may be the best that is left.
+// cluster runs without this member, and so has all acknowledged writes. Until then, this data may be the best that is left. It also returns
+// if a forced cluster has taken the place of this one.
 //
 // If the log is missing or damaged, it returns cause in two cases: no other machine is known, or --wal-dir has changed, so that the log may only be
 // somewhere else.
@@ -37,7 +38,7 @@ func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) e
 			return fmt.Errorf("%w. The last start had its log in %s. If this log is lost, move %s away, so that this machine joins anew", cause,
 				r.record.WAL, r.dir.MemberPath())
 		}
-		for !r.hasMajority(r.askAround(ctx)) {
+		for replies := r.askAround(ctx); !r.hasMajority(replies) && !r.hasGoneOver(replies, list); replies = r.askAround(ctx) {
 			if err := r.wait(ctx, fmt.Sprintf("%v. This machine keeps its data until a majority of its cluster answers, and then joins anew. If "+
 				"another member was forced to continue alone, or the cluster was restored, stop this machine, move %s away, and start it again",
 				cause, r.dir.Data())); err != nil {
@@ -46,6 +47,20 @@ func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) e
 		}
 		return nil
 	})
+}
+
+// hasGoneOver reports whether most of the other voters, and at least two, belong to a forced cluster or have lost their data, too. The cluster of
+// this member can then never have a majority again.
+func (r *resting) hasGoneOver(replies []reply, list []string) bool {
+	others := slices.DeleteFunc(slices.Clone(r.members), func(m member.Member) bool { return m.IsLearner || m.ID == r.id })
+	forced := 0
+	for _, m := range others {
+		if slices.ContainsFunc(replies, func(a reply) bool { return a.expected.ID == m.ID && joining.LeavesBehind(a.JoiningAnswer, list) }) {
+			forced++
+		}
+	}
+	c := r.count(replies, others)
+	return forced > 0 && forced+c.lost > max(1, c.voters/2) && 2*c.present < c.voters
 }
 
 // hasMajority reports whether the answers show that a majority of the cluster runs. A member of Upkeep 0.3.0 does not verify that it still has a

@@ -121,13 +121,15 @@ func (c *Checker) strangerError(peer uint64, err error) error {
 }
 
 func (c *Checker) peerURLsOf(id uint64) []string {
+	if m, found := c.Cluster.Member(id); found {
+		return m.PeerURLs
+	}
 	for _, m := range c.Contacts {
 		if m.ID == id {
 			return m.PeerURLs
 		}
 	}
-	m, _ := c.Cluster.Member(id)
-	return m.PeerURLs
+	return nil
 }
 
 // voterIDs returns the IDs of the voters according to the state that this member has applied. The result is empty on a new member that has

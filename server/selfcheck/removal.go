@@ -17,6 +17,7 @@ import (
 // the word of a peer only starts an inquiry. There are two kinds of evidence:
 //
 //   - A majority of the other voters that this member knows confirm the removal. Raft could not continue without one of them anyway.
+//     A voter also confirms it if its machine has gone over to a forced cluster.
 //   - The voters that it knows no longer let it reach a majority, for example because they were replaced, too. A member of the same lineage
 //     confirms the removal, and has just been answered by a majority of the present voters.
 //
@@ -81,6 +82,13 @@ func (c *Checker) accusers(witnesses []joining.Witness) (found []joining.Witness
 		// If two processes answer as the same member, one of them is a copy, and it is unknown which.
 		if w.SaysRemoved && !slices.ContainsFunc(witnesses, func(other joining.Witness) bool { return other.ID == w.ID && !other.SaysRemoved }) {
 			add(w)
+		}
+	}
+	for _, id := range c.voterIDs() {
+		urls := c.peerURLsOf(id)
+		hasGoneOver := slices.ContainsFunc(witnesses, func(w joining.Witness) bool { return w.IsForced && slices.Contains(urls, w.URL) })
+		if hasGoneOver && !c.isActive(id) && !slices.ContainsFunc(witnesses, func(w joining.Witness) bool { return w.ID == id }) {
+			add(joining.Witness{ID: id})
 		}
 	}
 	for _, peer := range c.refusals.peers(saysRemoved) {

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -121,6 +122,32 @@ func TestEmptiedMembersMeetForcedOne(t *testing.T) {
 			expectEnd(t, c, m, "was emptied")
 		}
 	})
+}
+
+// A member that was left behind joins the forced cluster only when the machine of the third voter has done so, too.
+func TestLeftBehindFollowsWithoutMajority(t *testing.T) {
+	for name, losesLog := range map[string]bool{"with its data": false, "without its log": true} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				c := cluster.Start(t, cluster.Joined())
+				c.Put("k", "v")
+				time.Sleep(time.Second)
+				survivor, returning, emptied := c.Member(0), c.Member(1), c.Member(2)
+				returning.Stop()
+				emptied.Kill()
+				emptied.Wipe()
+				if losesLog {
+					succeed(t, os.RemoveAll(filepath.Join(returning.DataDir(), "member", "wal")))
+				}
+				survivor.Reconfigure(force)
+				returning.Run()
+				time.Sleep(20 * time.Second)
+				expectKept(t, returning)
+				emptied.Run()
+				returning.AwaitReady()
+			})
+		})
+	}
 }
 
 // A member that has lost log entries is not forced while another one has them.

@@ -108,7 +108,7 @@ func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuest
 	from := q.From
 	switch {
 	case from.ClusterId == m.ClusterID && (!lineage.Match(from.Lineage, a.From.Lineage) || m.Cluster.IsLeftBehind(from.MemberId)):
-		a.Refusal = transport.ErrOtherLineage.Error()
+		a.Refusal, a.Left = transport.ErrOtherLineage.Error(), m.Cluster.IsLeftBehind(from.MemberId)
 	case from.ClusterId == m.ClusterID && m.Cluster.IsRemoved(from.MemberId):
 		a.Refusal, a.Left = member.ErrIDRemoved.Error(), m.Cluster.HasLeft(from.MemberId)
 	case from.ClusterId == m.ClusterID && from.MemberId != m.ID:
@@ -339,7 +339,7 @@ func (m *Member) ask(ctx context.Context, to string, verify bool) *peerpb.Joinin
 	if err != nil {
 		return nil
 	}
-	if !verify && m.isFellow(a) && a.Refusal == member.ErrIDRemoved.Error() {
+	if !verify && (m.isFellow(a) && a.Refusal == member.ErrIDRemoved.Error() || m.isLeftBehindBy(a)) {
 		// The members that this one knows may have been replaced, so that nobody else tells it.
 		m.SuspectRemoval()
 	}

@@ -6,12 +6,15 @@ import (
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
 // Witness is a machine that was asked whether this member still belongs to the cluster.
 type Witness struct {
 	URL string // at which it has answered
+	// IsForced means that the machine belongs to a running cluster that was forced, and has left this member behind.
+	IsForced bool
 	// The other fields are set only for members of the same cluster and lineage.
 	ID           uint64
 	SaysRemoved  bool
@@ -27,6 +30,20 @@ func SpeaksFor(a *peerpb.JoiningAnswer, cluster, lineage uint64) bool {
 	return a.From.HasLeader && IsFrom(a, cluster, lineage) && (a.From.Lineage != 0 || !isDerived)
 }
 
+// LeavesBehind reports whether an answer comes from a running cluster that was forced, and has left the asking member behind. list is the --join
+// of this member. If the lists differ, one of the two runs on a copy at another place.
+func LeavesBehind(a *peerpb.JoiningAnswer, list []string) bool {
+	return a.Left && a.Refusal == transport.ErrOtherLineage.Error() && a.From.HasLeader && slices.Equal(a.From.List, list)
+}
+
+func (m *Member) isLeftBehindBy(a *peerpb.JoiningAnswer) bool {
+	if !a.Left {
+		return false
+	}
+	list, _ := m.Settings.Machines() // none if the list cannot be read
+	return LeavesBehind(a, list)
+}
+
 // Inquire asks all machines that this member can find whether it was removed, and returns those that answer.
 func (m *Member) Inquire(ctx context.Context) (witnesses []Witness) {
 	answers := m.askEverybody(ctx, true)
@@ -34,7 +51,7 @@ func (m *Member) Inquire(ctx context.Context) (witnesses []Witness) {
 		switch a := answers[u]; {
 		case a == nil:
 		case !m.isFellow(a):
-			witnesses = append(witnesses, Witness{URL: u})
+			witnesses = append(witnesses, Witness{URL: u, IsForced: m.isLeftBehindBy(a)})
 		default:
 			removed := a.Refusal == member.ErrIDRemoved.Error()
 			witnesses = append(witnesses, Witness{

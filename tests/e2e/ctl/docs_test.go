@@ -21,7 +21,7 @@ var (
 )
 
 // otherCalls matches commands for the v2 API, which the help of the tools does not list, and commands in which upkeep is only a name.
-var otherCalls = regexp.MustCompile("(ETCDCTL_API=2 etcdctl|helm install|kubectl scale) [^`\n]*")
+var otherCalls = regexp.MustCompile("(ETCDCTL_API=2 etcdctl|helm install|kubectl scale|kubectl delete) [^`\n]*")
 
 // TestDocumentedCommands checks that every command and flag in the documentation exists. Package tests/e2e/manual runs
 // those in console blocks.
