@@ -87,6 +87,9 @@ func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.O
 			}
 			continue
 		}
+		if ctx.Err() != nil { // await may have seen a change at the same moment
+			return nil, ctx.Err()
+		}
 		_, err := a.cfg.Schedule.Propose(ctx, &schedulepb.Command{Time: a.cfg.Now().UnixNano(), Action: &schedulepb.Command_Begin{
 			Begin: &schedulepb.Begin{AfterTask: replicated.TaskSequence + 1, Task: &schedulepb.Task{
 				Kind: asked.Kind, Member: a.cfg.Member, Reason: asked.Reason, Call: number, Incarnation: a.cfg.Incarnation,
