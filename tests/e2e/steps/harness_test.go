@@ -237,7 +237,7 @@ func leftovers(m *proc.Member) (left []string) {
 			return nil
 		}
 		name := strings.TrimPrefix(path, m.DataDir+"/")
-		if known, _ := regexp.MatchString(`^(member/snap/(db|log\.id|index\.checkpoint|[0-9a-f-]+\.snap|[0-9a-f]{64}\.restore\.db)|member/wal/([0-9a-f-]+\.wal|[01]\.tmp)|safety/.*)$`, name); !known && !d.IsDir() {
+		if known, _ := regexp.MatchString(`^(member/snap/(db|log\.id|lineage\.json|index\.checkpoint|[0-9a-f-]+\.snap|[0-9a-f]{64}\.restore\.db)|member/wal/([0-9a-f-]+\.wal|[01]\.tmp)|safety/.*)$`, name); !known && !d.IsDir() {
 			left = append(left, name)
 		}
 		return nil
