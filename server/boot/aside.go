@@ -107,8 +107,8 @@ func (b *Boot) dropAside() error {
 const roomForLog = 128 << 20
 
 // MakeRoom deletes old data, oldest first, while the disk has no room for the log and for a defragmentation of a database of the given size. Old
-// data means the directories that were set aside, and damaged databases. MakeRoom first calls mayDelete, which must show that the cluster runs with this member.
-// It reports whether old data is left.
+// data means the directories that were set aside, and damaged databases. MakeRoom first calls mayDelete, which must show that the
+// cluster runs with this member. It reports whether old data is left.
 func MakeRoom(o Options, databaseBytes int64, mayDelete func() bool) (left bool, err error) {
 	d := NewDir(o.Config)
 	old, err := asideIn(d.Root)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -53,28 +54,33 @@ func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) e
 // this member can then never have a majority again.
 func (r *resting) hasGoneOver(replies []reply, list []string) bool {
 	others := slices.DeleteFunc(slices.Clone(r.members), func(m member.Member) bool { return m.IsLearner || m.ID == r.id })
-	forced := 0
-	for _, m := range others {
-		if slices.ContainsFunc(replies, func(a reply) bool { return a.expected.ID == m.ID && joining.LeavesBehind(a.JoiningAnswer, list) }) {
-			forced++
+	forced := map[uint64]uint64{} // the IDs in the forced cluster, by the voter whose address they have
+	for _, a := range replies {
+		isOther := slices.ContainsFunc(others, func(m member.Member) bool { return m.ID == a.expected.ID })
+		switch {
+		case r.isFellow(a) && joining.KnowsMore(a.JoiningAnswer, r.members):
+			return false
+		case isOther && joining.LeavesBehind(a.JoiningAnswer, list):
+			forced[a.expected.ID] = a.From.MemberId
 		}
 	}
-	c := r.count(replies, others)
-	return forced > 0 && forced+c.lost > max(1, c.voters/2) && 2*c.present < c.voters
+	c, processes := r.count(replies, others), len(slices.Compact(slices.Sorted(maps.Values(forced))))
+	return processes > 0 && processes+c.lost > max(1, c.voters/2) && 2*c.present < c.voters
 }
 
 // hasMajority reports whether the answers show that a majority of the cluster runs. A member of Upkeep 0.3.0 does not verify that it still has a
-// leader, so two of them have to answer, unless there is only one voter.
+// leader, so two of them have to answer, unless it is the only voter.
 func (r *resting) hasMajority(replies []reply) bool {
 	witnesses := map[uint64]bool{}
-	voters := r.count(nil, r.members).voters
+	voters := slices.DeleteFunc(slices.Clone(r.members), func(m member.Member) bool { return m.IsLearner })
 	for _, a := range replies {
 		cluster := r.clusterID
 		if cluster == 0 && a.inList { // the ID of the cluster is unknown if it was only in the lost log
 			cluster = a.From.ClusterId
 		}
 		if joining.SpeaksFor(a.JoiningAnswer, cluster, r.record.Lineage) {
-			if witnesses[a.From.MemberId] = true; a.From.Thorough || len(witnesses) > 1 || voters == 1 {
+			witnesses[a.From.MemberId] = true
+			if a.From.Thorough || len(witnesses) > 1 || len(voters) == 1 && witnesses[voters[0].ID] {
 				return true
 			}
 		}

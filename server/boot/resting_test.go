@@ -4,11 +4,37 @@ import (
 	"slices"
 	"testing"
 
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
+
+// Member 1 has lost its log, and a forced cluster answers at the addresses of the other two voters.
+func TestHasGoneOver(t *testing.T) {
+	r := &resting{Boot: &Boot{id: 1, clusterID: 7}, run: "self", members: []member.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
+	forced := func(at, id uint64) reply {
+		return reply{expected: member.Member{ID: at}, JoiningAnswer: &peerpb.JoiningAnswer{
+			From: &peerpb.JoiningMachine{ClusterId: 7, MemberId: id, HasLeader: true}, Left: true, Refusal: transport.ErrOtherLineage.Error(),
+		}}
+	}
+	added := reply{JoiningAnswer: &peerpb.JoiningAnswer{From: &peerpb.JoiningMachine{ClusterId: 7, MemberId: 4}, Members: []*pb.Member{{ID: 4}}}}
+	for name, test := range map[string]struct {
+		replies []reply
+		want    bool
+	}{
+		"two members":                  {[]reply{forced(2, 2), forced(3, 9)}, true},
+		"one member":                   {[]reply{forced(2, 2)}, false},
+		"one member at both addresses": {[]reply{forced(2, 2), forced(3, 2)}, false},
+		"an unknown voter answers":     {[]reply{forced(2, 2), forced(3, 9), added}, false},
+	} {
+		if got := r.hasGoneOver(test.replies, nil); got != test.want {
+			t.Errorf("%s: %v, want %v", name, got, test.want)
+		}
+	}
+}
 
 // One volume is restored into another release, whose other pods are empty. They count as the lost voters, although the original cluster runs.
 func TestCopiedPodMayBeForced(t *testing.T) {

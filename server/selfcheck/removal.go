@@ -84,12 +84,8 @@ func (c *Checker) accusers(witnesses []joining.Witness) (found []joining.Witness
 			add(w)
 		}
 	}
-	for _, id := range c.voterIDs() {
-		urls := c.peerURLsOf(id)
-		hasGoneOver := slices.ContainsFunc(witnesses, func(w joining.Witness) bool { return w.IsForced && slices.Contains(urls, w.URL) })
-		if hasGoneOver && !c.isActive(id) && !slices.ContainsFunc(witnesses, func(w joining.Witness) bool { return w.ID == id }) {
-			add(joining.Witness{ID: id})
-		}
+	for _, id := range c.goneOver(witnesses) {
+		add(joining.Witness{ID: id})
 	}
 	for _, peer := range c.refusals.peers(saysRemoved) {
 		urls := c.peerURLsOf(peer)
@@ -99,6 +95,23 @@ func (c *Checker) accusers(witnesses []joining.Witness) (found []joining.Witness
 		}
 	}
 	return found
+}
+
+// goneOver returns the voters at whose addresses members of a forced cluster answer. Each of these members counts for one voter. The result is empty
+// if this member does not know all voters, because the others may then be a majority with it.
+func (c *Checker) goneOver(witnesses []joining.Witness) (voters []uint64) {
+	if slices.ContainsFunc(witnesses, func(w joining.Witness) bool { return w.KnowsMore }) {
+		return nil
+	}
+	counted := map[uint64]bool{0: true}
+	for _, id := range c.voterIDs() {
+		urls := c.peerURLsOf(id)
+		i := slices.IndexFunc(witnesses, func(w joining.Witness) bool { return !counted[w.ForcedID] && slices.Contains(urls, w.URL) })
+		if i >= 0 && !c.isActive(id) && !slices.ContainsFunc(witnesses, func(w joining.Witness) bool { return w.ID == id }) {
+			counted[witnesses[i].ForcedID], voters = true, append(voters, id)
+		}
+	}
+	return voters
 }
 
 // judge decides whether this member stops because it was removed. left means that it must not join again by itself. waited says whether the known

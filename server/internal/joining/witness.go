@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -13,14 +14,15 @@ import (
 // Witness is a machine that was asked whether this member still belongs to the cluster.
 type Witness struct {
 	URL string // at which it has answered
-	// IsForced means that the machine belongs to a running cluster that was forced, and has left this member behind.
-	IsForced bool
+	// ForcedID is the ID of the machine in a running cluster that was forced, and has left this member behind. It is 0 for other machines.
+	ForcedID uint64
 	// The other fields are set only for members of the same cluster and lineage.
 	ID           uint64
 	SaysRemoved  bool
 	SaysLeft     bool // an operator has removed this member
 	SaysReplaced bool // the cluster itself has removed this member; Upkeep 0.3.0 says neither
 	HasMajority  bool // a majority of its voters has answered it after the question had arrived
+	KnowsMore    bool // see the function KnowsMore
 }
 
 // SpeaksFor reports whether an answer comes from a member with a leader that may speak for the given cluster and lineage. A member without a
@@ -34,6 +36,13 @@ func SpeaksFor(a *peerpb.JoiningAnswer, cluster, lineage uint64) bool {
 // of this member. If the lists differ, one of the two runs on a copy at another place.
 func LeavesBehind(a *peerpb.JoiningAnswer, list []string) bool {
 	return a.Left && a.Refusal == transport.ErrOtherLineage.Error() && a.From.HasLeader && slices.Equal(a.From.List, list)
+}
+
+// KnowsMore reports whether an answer lists a voter that is not a voter in members. The asking member may then have missed a change of the voters.
+func KnowsMore(a *peerpb.JoiningAnswer, members []member.Member) bool {
+	return slices.ContainsFunc(a.Members, func(listed *pb.Member) bool {
+		return !listed.IsLearner && !slices.ContainsFunc(members, func(m member.Member) bool { return m.ID == listed.ID && !m.IsLearner })
+	})
 }
 
 func (m *Member) isLeftBehindBy(a *peerpb.JoiningAnswer) bool {
@@ -50,13 +59,15 @@ func (m *Member) Inquire(ctx context.Context) (witnesses []Witness) {
 	for _, u := range slices.Sorted(maps.Keys(answers)) {
 		switch a := answers[u]; {
 		case a == nil:
+		case m.isLeftBehindBy(a):
+			witnesses = append(witnesses, Witness{URL: u, ForcedID: a.From.MemberId})
 		case !m.isFellow(a):
-			witnesses = append(witnesses, Witness{URL: u, IsForced: m.isLeftBehindBy(a)})
+			witnesses = append(witnesses, Witness{URL: u})
 		default:
 			removed := a.Refusal == member.ErrIDRemoved.Error()
 			witnesses = append(witnesses, Witness{
 				URL: u, ID: a.From.MemberId, SaysRemoved: removed, SaysLeft: a.Left, SaysReplaced: removed && a.From.Thorough && !a.Left,
-				HasMajority: a.From.Thorough && SpeaksFor(a, m.ClusterID, m.Lineage()),
+				HasMajority: a.From.Thorough && SpeaksFor(a, m.ClusterID, m.Lineage()), KnowsMore: KnowsMore(a, m.Cluster.Members()),
 			})
 		}
 	}
