@@ -27,20 +27,20 @@ type Alarms struct {
 	// raised points to the active alarms, sorted by member, then by type. Each change stores a new slice, so that every
 	// write can check the alarms without a lock.
 	raised atomic.Pointer[[]Alarm]
-	// written is the result of Written. It is not replicated, and apply does not depend on it.
-	written atomic.Bool
+	// disarmed is the opposite of Written. It is not replicated, and apply does not depend on it.
+	disarmed atomic.Bool
 }
 
 // Applying notes that r has passed Check and is about to be applied.
 func (a *Alarms) Applying(r *pb.InternalRaftRequest) {
-	if !a.written.Load() && Cost(r) > 0 {
-		a.written.Store(true)
+	if a.disarmed.Load() && Cost(r) > 0 {
+		a.disarmed.Store(false)
 	}
 }
 
-// Written reports whether a command that needs space has been applied since the start of this member, and since a NOSPACE alarm was last
-// deactivated.
-func (a *Alarms) Written() bool { return a.written.Load() }
+// Written reports whether a command that needs space has been applied since a NOSPACE alarm was last deactivated. It is true if this
+// process has applied no deactivation, so a member that restarts with a lower quota raises the alarm when its file grows.
+func (a *Alarms) Written() bool { return !a.disarmed.Load() }
 
 func (a *Alarms) active() []Alarm {
 	if raised := a.raised.Load(); raised != nil {
@@ -95,7 +95,7 @@ func (a *Alarms) Deactivate(batch *backend.Batch, alarm Alarm) bool {
 		return false
 	}
 	if alarm.Type == pb.AlarmType_NOSPACE {
-		a.written.Store(false)
+		a.disarmed.Store(true)
 	}
 	raised = slices.Delete(raised, i, i+1)
 	a.raised.Store(&raised)

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -112,11 +113,15 @@ func TestFoundFromSnapshot(t *testing.T) {
 			m.Wipe()
 			m.Reconfigure(func(cfg *config.Config) { cfg.FoundFrom = file })
 		}
-		for _, m := range c.Members() {
+		for _, m := range slices.Backward(c.Members()) { // the others are ready to found a cluster before m0 is
 			m.Run()
+			time.Sleep(time.Second)
 		}
 		for _, m := range c.Members() {
 			m.AwaitReady()
+		}
+		if leader := c.Leader(); leader != c.Member(0) {
+			t.Fatalf("%s has restored the snapshot", leader.Name)
 		}
 		expectVoters(t, c, 5*time.Minute, "m0 m1 m2")
 		if v, _ := c.Get("k"); v != "saved" {
