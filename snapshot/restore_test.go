@@ -676,13 +676,14 @@ func TestSnapshotWithDamagedFreeList(t *testing.T) {
 func TestOnlineFilesDiffer(t *testing.T) {
 	snapshot := historyFixture(t).snapshot()
 	hashes := map[string]bool{}
-	for range 2 {
+	const attempts = 12 // two files may differ by chance, because bbolt writes buckets in the order of a map
+	for range attempts {
 		online, err := PrepareOnline(t.Context(), snapshot, filepath.Join(t.TempDir(), "online"), 0)
 		must(t, err)
 		hashes[online.SHA256] = true
 	}
-	if len(hashes) != 2 {
-		t.Error("both attempts have the same file")
+	if len(hashes) != attempts {
+		t.Error("two attempts have the same file")
 	}
 }
 
