@@ -13,22 +13,24 @@ BENCHARGS ?=
 REV       ?= HEAD
 # Random tests that run for as long as they may. tests/longrun divides SECONDS among them.
 LONG_TESTS := TestProcesses|TestMixedProcesses|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestYear|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster
-LONG_PACKAGES := $(addprefix ./tests/,linearizability simulation soak e2e compat crash day year e2e/steps e2e/ctl mixed)
+LONG_PACKAGES := $(addprefix ./tests/,linearizability simulation soak e2e e2e/interop/compat crash virtual/long/day virtual/long/year e2e/steps e2e/ctl e2e/interop/mixed)
 # Packages that are tested without the race detector, even with RACE=-race. In most of them, the servers run in other processes, where the
 # race detector of the test cannot see them, or there is only one goroutine. TESTFLAGS=-race uses it everywhere.
-WITHOUT_RACE := /packaging/|/cmd/upkeep/(commandline|learn|learn/internal/scenes)$$|/server/internal/founding$$|/tests/(adoption|bench|clients|compat|console|day|e2e|exercises|kubernetes|languages|longrun|machines|maintenance|membership|mixed|models|overload|ports|proc|prove|returning|smoke|soak|tidy|year)(/|$$)
+WITHOUT_RACE = $(ONLY_WITH_ALL)|/(packaging/.*|commandline|scenes|founding|tests/(internal/.*|longrun|ports|proc|prove|virtual/maintenance))$$
 # Some of these packages do run whole clusters in the process of the test. `make test` can omit the race detector there, because tests/cluster,
-# tests/integrity and tests/simulation test nearly the same code with it. `make test-long` uses it for these packages, too.
-LONG_RACE := $(addprefix ./tests/,maintenance returning)
+# tests/virtual/integrity and tests/simulation test nearly the same code with it. `make test-long` uses it for these packages, too.
+LONG_RACE := $(addprefix ./tests/virtual/,maintenance long/returning)
 # Packages whose random tests use less data with the race detector, which is several times slower. `make test-long` tests them without it, too.
 LESS_WITH_RACE := ./backend ./mvcc/... ./raftnode ./server/gateway
 # Packages that are tested only with ALL=1. They start hundreds of processes, simulate days, or need other programs, such as etcd, Spin and
 # Prometheus' query engine. Together, they take longer than all others.
-ONLY_WITH_ALL := /(cmd/upkeep/learn|packaging/monitoring|tests/(adoption|bench|clients|compat|console|day|e2e|e2e/(badinput|flags|gateway|local|manual|metrics|steps|tls)|exercises|install|kubernetes|languages|machines|membership|mixed|models|overload|returning|smoke|soak|year))$$
+ONLY_WITH_ALL := /(learn|monitoring|exercises|tests/(adoption|e2e.*|kubernetes|languages|models|overload|smoke|soak|virtual/long/.*))$$
+# An exception: it compares the command lines with recordings of etcd, which is fast.
+EVEN_WITHOUT_ALL := ./tests/e2e/ctl
 # A module of its own, with the test suites of HTTP/2 and gRPC.
 CONFORMANCE := server/internal/grpcserver/conformance
 # Tests that run in `make lint` instead.
-TESTED_BY_LINT := ./tests/systems
+TESTED_BY_LINT := ./tests/internal/systems
 LEFT_OUT = $(TESTED_BY_LINT:.%=%)$$$(if $(ALL),,|$(ONLY_WITH_ALL))
 TEST_ARGS = -vet=off -timeout 20m $(if $(ALL),,-short) $(TESTFLAGS)
 
@@ -60,7 +62,7 @@ dist: scenes ## archives, packages and an image for PLATFORMS="linux/amd64 …",
 
 test-dist: $(PEER)/etcd-3.5 ## make the packages for this machine, install them, and use them
 	$(MAKE) dist PLATFORMS="$$($(GO) env GOOS)/$$($(GO) env GOARCH)"
-	UPKEEP_DIST=$(CURDIR)/$(BIN)/dist $(GO) test -count=1 -v -timeout 60m ./tests/install
+	UPKEEP_DIST=$(CURDIR)/$(BIN)/dist $(GO) test -count=1 -v -timeout 60m ./tests/e2e/install
 
 # go vet compiles everything except the tests. This takes a minute for each system the first time.
 cross: ## build the programs for PLATFORMS="windows/amd64 …", and vet everything there
@@ -74,7 +76,7 @@ local: build ## run a cluster of MEMBERS=3 on this machine, in the foreground
 	$(BIN)/upkeep local --members $(MEMBERS)
 
 exercise: ## write parts of Upkeep yourself: N=3 (HINT=1, BREAK=term); without N, list the exercises
-	@$(GO) run ./tests/exercises $(if $(HINT),-hint $(HINT)) $(if $(BREAK),-break $(BREAK)) $(N)
+	@$(GO) run ./tests/internal/exercises $(if $(HINT),-hint $(HINT)) $(if $(BREAK),-break $(BREAK)) $(N)
 # `make exercise 3` is short for `make exercise N=3`.
 ifeq ($(firstword $(MAKECMDGOALS)),exercise)
 N ?= $(word 2,$(MAKECMDGOALS))
@@ -100,7 +102,7 @@ test-with-race:
 	[ -z "$$race" ] || export CGO_ENABLED=1; \
 	$(GO) test $$race $(TEST_ARGS) $$($(GO) list ./... | grep -vE '$(WITHOUT_RACE)|$(LEFT_OUT)')
 test-without-race:
-	@$(GO) test $(TEST_ARGS) $$($(GO) list ./... | grep -E '$(WITHOUT_RACE)' | grep -vE '$(LEFT_OUT)')
+	@$(GO) test $(TEST_ARGS) $$($(GO) list ./... | grep -E '$(WITHOUT_RACE)' | grep -vE '$(LEFT_OUT)') $(if $(ALL),,$(EVEN_WITHOUT_ALL))
 test-conformance:
 	@cd $(CONFORMANCE) && $(GO) test $(TEST_ARGS) .
 
@@ -115,17 +117,17 @@ test-long: build peer ## run the random tests for SECONDS=600 in total
 	$(GO) test -race -count=1 -timeout 30m $(TESTFLAGS) $(LONG_RACE)
 	$(GO) test -count=1 $(TESTFLAGS) $(LESS_WITH_RACE)
 	UPKEEP_TEST_SECONDS=0 $(GO) test -count=1 -run '^TestRecordings$$' $(TESTFLAGS) ./tests/simulation
-	UPKEEP_TEST_SECONDS=0 $(GO) test -count=1 -timeout 30m -skip '^TestCheckPerf$$' $(TESTFLAGS) ./tests/console ./tests/e2e/ctl ./cmd/upkeep/learn ./tests/exercises ./tests/mixed ./tests/models
+	UPKEEP_TEST_SECONDS=0 $(GO) test -count=1 -timeout 30m -skip '^TestCheckPerf$$' $(TESTFLAGS) ./tests/e2e/interop/console ./tests/e2e/ctl ./cmd/upkeep/learn ./tests/internal/exercises ./tests/e2e/interop/mixed ./tests/models
 	$(MAKE) --no-print-directory test-suites
 
 # The suites are compiled from their own modules, which no other target needs. Their tests mostly wait for servers, so several run at a time.
 SUITES := $(BIN)/suites
-COMPILE_SUITES = $(GO) test -c -vet=off -ldflags='-s -w' -o ../../../$(SUITES)/
+COMPILE_SUITES = $(GO) test -c -vet=off -ldflags='-s -w' -o $(CURDIR)/$(SUITES)/
 test-suites: build $(addprefix $(PEER)/,etcdctl etcdutl) ## run the tests of etcd and Kubernetes against Upkeep
-	cd tests/suites/etcd && $(COMPILE_SUITES) -tags e2e go.etcd.io/etcd/tests/v3/common
-	cd tests/suites/kubernetes && $(COMPILE_SUITES) -gcflags='k8s.io/api/...=$(PLAIN)' -gcflags='k8s.io/client-go/...=$(PLAIN)' \
+	cd tests/e2e/interop/suites/etcd && $(COMPILE_SUITES) -tags e2e go.etcd.io/etcd/tests/v3/common
+	cd tests/e2e/interop/suites/kubernetes && $(COMPILE_SUITES) -gcflags='k8s.io/api/...=$(PLAIN)' -gcflags='k8s.io/client-go/...=$(PLAIN)' \
 		$(addprefix k8s.io/apiserver/pkg/storage/,cacher etcd3 storagebackend/factory)
-	$(GO) test -tags suites -count=1 -parallel 4 -timeout 2h ./tests/suites $(TESTFLAGS)
+	$(GO) test -tags suites -count=1 -parallel 4 -timeout 2h ./tests/e2e/interop/suites $(TESTFLAGS)
 
 # SECONDS is divided among the fuzz targets. Inputs that fail are stored in testdata/fuzz, and `make test` tests them from then on.
 fuzz: ## feed random input to every decoder for SECONDS=600 in total
@@ -140,7 +142,7 @@ prove: build peer ## break the code on purpose, and show which tests notice
 	$(GO) run ./tests/prove
 
 bench: build peer ## compare with etcd, side by side on this machine (BENCHARGS="--help" lists the rows)
-	$(GO) build -o $(BIN)/upkeep-bench ./tests/bench
+	$(GO) build -o $(BIN)/upkeep-bench ./tests/e2e/bench
 	nice -n -10 $(BIN)/upkeep-bench --upkeep $(BIN)/upkeep --etcd $(PEER)/etcd $(BENCHARGS)
 
 proto: ## generate the code in proto/ again
@@ -171,17 +173,17 @@ PEERS := $(addprefix $(PEER)/,etcd etcdctl etcdutl etcd-3.5 etcd-3.6 s3)
 PLAIN := -N -l -dwarf=false
 peer: $(PEERS) ## build etcd's programs and an S3 server into bin/peer
 
-$(PEER)/etcd: tests/peer/v37/go.mod
-	cd tests/peer/v37 && $(GO) build -ldflags='-s -w' -o ../../../$@ go.etcd.io/etcd/server/v3
-$(PEER)/etcdctl: tests/peer/v37/go.mod
-	cd tests/peer/v37 && $(GO) build -ldflags='-s -w' -o ../../../$@ go.etcd.io/etcd/etcdctl/v3
-$(PEER)/etcdutl: tests/peer/v37/go.mod
-	cd tests/peer/v37 && $(GO) build -ldflags='-s -w' -o ../../../$@ go.etcd.io/etcd/etcdutl/v3
+$(PEER)/etcd: tests/e2e/interop/peer/v37/go.mod
+	cd tests/e2e/interop/peer/v37 && $(GO) build -ldflags='-s -w' -o $(CURDIR)/$@ go.etcd.io/etcd/server/v3
+$(PEER)/etcdctl: tests/e2e/interop/peer/v37/go.mod
+	cd tests/e2e/interop/peer/v37 && $(GO) build -ldflags='-s -w' -o $(CURDIR)/$@ go.etcd.io/etcd/etcdctl/v3
+$(PEER)/etcdutl: tests/e2e/interop/peer/v37/go.mod
+	cd tests/e2e/interop/peer/v37 && $(GO) build -ldflags='-s -w' -o $(CURDIR)/$@ go.etcd.io/etcd/etcdutl/v3
 # Older servers, for tests that start Upkeep on their data directories.
-$(PEER)/etcd-3.5: tests/peer/v35/go.mod
-	cd tests/peer/v35 && $(GO) build -ldflags='-s -w' -gcflags='go.etcd.io/...=$(PLAIN)' -o ../../../$@ go.etcd.io/etcd/server/v3
-$(PEER)/etcd-3.6: tests/peer/v36/go.mod
-	cd tests/peer/v36 && $(GO) build -ldflags='-s -w' -gcflags='go.etcd.io/...=$(PLAIN)' -o ../../../$@ go.etcd.io/etcd/server/v3
+$(PEER)/etcd-3.5: tests/e2e/interop/peer/v35/go.mod
+	cd tests/e2e/interop/peer/v35 && $(GO) build -ldflags='-s -w' -gcflags='go.etcd.io/...=$(PLAIN)' -o $(CURDIR)/$@ go.etcd.io/etcd/server/v3
+$(PEER)/etcd-3.6: tests/e2e/interop/peer/v36/go.mod
+	cd tests/e2e/interop/peer/v36 && $(GO) build -ldflags='-s -w' -gcflags='go.etcd.io/...=$(PLAIN)' -o $(CURDIR)/$@ go.etcd.io/etcd/server/v3
 # etcd 3.4 and its etcdctl come from the packages of Debian 12 or Ubuntu 24.04, because go.mod cannot require a release of etcd 3.4 by its
 # version. Most tests use recorded data directories of etcd 3.4 (server/boot/testdata), and do not need these programs.
 $(PEER)/etcd-3.4:
@@ -190,8 +192,8 @@ $(PEER)/etcd-3.4:
 		usr/bin/etcd --version | grep 'Version: 3\.4\.') && cp $$dir/usr/bin/etcdctl $(PEER)/etcdctl-3.4 && cp $$dir/usr/bin/etcd $@; \
 		status=$$?; rm -rf $$dir; exit $$status
 # An S3 server for testing backups in buckets.
-$(PEER)/s3: tests/s3/go.mod tests/s3/main.go
-	cd tests/s3 && $(GO) build -ldflags='-s -w' -gcflags='github.com/...=$(PLAIN)' -o ../../$@ .
+$(PEER)/s3: tests/e2e/interop/s3/go.mod tests/e2e/interop/s3/main.go
+	cd tests/e2e/interop/s3 && $(GO) build -ldflags='-s -w' -gcflags='github.com/...=$(PLAIN)' -o $(CURDIR)/$@ .
 
 clean: ## remove everything that was built
 	rm -rf $(BIN)

@@ -13,7 +13,7 @@ import (
 )
 
 // BenchmarkSaturated decodes and applies puts of random keys without a pause, and commits them to the database. It has no clients, log or
-// metrics. The keys and the size of the values are those of the row "put" in tests/bench.
+// metrics. The keys and the size of the values are those of the row "put" in tests/e2e/bench.
 func BenchmarkSaturated(b *testing.B) {
 	const keys, perEntry, valueBytes = 100_000, 100, 256
 	m := newMachine(b, filepath.Join(b.TempDir(), "db"))

@@ -6,7 +6,7 @@
 //	go test ./tests/overload -run 'TestOverload/64_clients' -v     # one of them, with its measurements
 //	UPKEEP_TEST_SECONDS=0 go test ./tests/overload -timeout 30m    # full size
 //
-// With UPKEEP_OVERLOAD_PROGRAM=$PWD/bin/peer/etcd, the members run etcd. The row "overload" in the results of tests/bench
+// With UPKEEP_OVERLOAD_PROGRAM=$PWD/bin/peer/etcd, the members run etcd. The row "overload" in the results of tests/e2e/bench
 // compares both programs.
 //
 // The kernel enforces the memory limit if the test may create control groups, which usually requires root. Otherwise

@@ -19,21 +19,21 @@ func alarmMutations() []mutation {
 			return own
 		}(),`,
 		tests: []suite{
-			{"tests/maintenance", "TestAlarmOfARemovedMember.*|TestAlarmOfASilentMember|TestAlarmOfARestoredSnapshot"},
-			{"tests/integrity", "TestRecoversFromARemovedCorruptMember"},
+			{"tests/virtual/maintenance", "TestAlarmOfARemovedMember.*|TestAlarmOfASilentMember|TestAlarmOfARestoredSnapshot"},
+			{"tests/virtual/integrity", "TestRecoversFromARemovedCorruptMember"},
 		},
 	}, {
 		what:    "alarms: without --auto-recover-nospace, operators are not told how to end the refusal of writes",
 		file:    "server/maintenance/recover.go",
 		old:     "return []Proposal{{Kind: schedulepb.Kind_RECOVER, Reason: why, Blocked: p.onlyOnDemand(in)}}",
 		mutated: "return nil",
-		tests:   []suite{scripts, {"tests/maintenance", "TestAlarmOfARemovedMemberIsLowered"}},
+		tests:   []suite{scripts, {"tests/virtual/maintenance", "TestAlarmOfARemovedMemberIsLowered"}},
 	}, {
 		what:    "alarms: recovery succeeds while a CORRUPT alarm still refuses writes",
 		file:    "server/maintenance/recover.go",
 		old:     "	why := refused(in)\n",
 		mutated: "	why := refused(in)\n	if len(in.raised(pb.AlarmType_NOSPACE)) == 0 {\n		why = \"\"\n	}\n",
-		tests:   []suite{scripts, {"tests/maintenance", "TestRecoveryLeavesACorruptMember"}},
+		tests:   []suite{scripts, {"tests/virtual/maintenance", "TestRecoveryLeavesACorruptMember"}},
 	}, {
 		what:    "alarms: recovery succeeds while a member exceeds its quota",
 		file:    "server/maintenance/recover.go",
@@ -45,12 +45,12 @@ func alarmMutations() []mutation {
 		file:    "server/maintainer/workers_recover.go",
 		old:     "case v.Equal() && v.Complete():",
 		mutated: "case true:",
-		tests:   []suite{{"tests/integrity", "TestRecoveryFromATie|TestRecoveryFindsAnotherCorruptMember"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestRecoveryFromATie|TestRecoveryFindsAnotherCorruptMember"}},
 	}, {
 		what:    "alarms: CORRUPT stays raised after a rebuild has settled a tie",
 		file:    "server/rebuild/rebuild.go",
 		old:     "settled = append(settled, r.StrayCorrupt()...)",
 		mutated: "",
-		tests:   []suite{{"tests/integrity", "TestRecoveryFromATie"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestRecoveryFromATie"}},
 	}}
 }

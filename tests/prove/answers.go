@@ -20,7 +20,7 @@ func answerMutations() []mutation {
 		file:    "server/rpc/rangestream.go",
 		old:     "if r.SortTarget != pb.RangeRequest_KEY && !r.CountOnly {",
 		mutated: "if r.SortTarget < 0 {",
-		tests:   []suite{{"server/rpc", "TestSortedRangeStream"}, {"tests/compat", "TestRangeOptions"}},
+		tests:   []suite{{"server/rpc", "TestSortedRangeStream"}, {"tests/e2e/interop/compat", "TestRangeOptions"}},
 	}, {
 		what:    "revisions: writes continue up to the end of int64 and overflow",
 		file:    "mvcc/write.go",

@@ -25,6 +25,6 @@ func bumpMutations() []mutation {
 		file:    "server/integrity/verdict.go",
 		old:     "cmp.Or(withoutBump[a.Sum], a.Sum)",
 		mutated: "a.Sum",
-		tests:   []suite{{"tests/integrity", "TestLostEntryOfABump"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestLostEntryOfABump"}},
 	}}
 }

@@ -44,11 +44,15 @@ func TestMutationsAreCaughtWithoutAll(t *testing.T) {
 		t.Fatal("the Makefile does not define ONLY_WITH_ALL")
 	}
 	leftOut := regexp.MustCompile(string(line[1]) + "$")
+	runs := func(s suite) bool {
+		exception := strings.Contains(string(makefile), "\nEVEN_WITHOUT_ALL := ./"+s.pkg+"\n")
+		return (exception || !leftOut.MatchString("/"+s.pkg)) && runsInShort(t, s)
+	}
 	for _, m := range mutations() {
 		if strings.HasSuffix(m.file, "_windows.go") {
 			continue
 		}
-		if !slices.ContainsFunc(m.tests, func(s suite) bool { return !leftOut.MatchString("/"+s.pkg) && runsInShort(t, s) }) {
+		if !slices.ContainsFunc(m.tests, runs) {
 			t.Errorf("%s: no test that catches it runs in `make test` without ALL=1", m.what)
 		}
 	}

@@ -2,7 +2,7 @@ package main
 
 // identityMutations let a member continue although it has lost its log or its data.
 func identityMutations() []mutation {
-	lost := []suite{{"tests/identity", "TestLostLog"}}
+	lost := []suite{{"tests/virtual/identity", "TestLostLog"}}
 	return []mutation{{
 		what:    "identity: the log of a member is applied to the database of its restored successor",
 		file:    "server/boot/belong.go",

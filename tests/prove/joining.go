@@ -37,7 +37,7 @@ func joiningMutations() []mutation {
 		file:    "server/boot/lost_majority.go",
 		old:     "lost = c.runs == \"\" && c.isLost() && r.othersAgree(replies);",
 		mutated: "lost = true;",
-		tests:   []suite{{"tests/identity", "TestForcedOnlyAfterLossOfVoters"}},
+		tests:   []suite{{"tests/virtual/identity", "TestForcedOnlyAfterLossOfVoters"}},
 	}, {
 		what:    "joining: a voter is removed although another one has just lost power",
 		file:    "raftnode/transport/transport.go",

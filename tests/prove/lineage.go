@@ -2,7 +2,7 @@ package main
 
 // lineageMutations break the four rules by which a cluster knows its own members.
 func lineageMutations() []mutation {
-	identity := func(test string) []suite { return []suite{{"tests/identity", test}} }
+	identity := func(test string) []suite { return []suite{{"tests/virtual/identity", test}} }
 	return []mutation{{
 		what:    "members: one peer's word removes a member",
 		file:    "server/selfcheck/removal.go",

@@ -3,7 +3,7 @@ package main
 // modelMutations let the code differ from the models in tests/models.
 func modelMutations() []mutation {
 	dropped := []suite{{"raftnode", "TestDroppedLogFitsModel"}}
-	replaced := []suite{{"tests/integrity", "TestReplacedDatabaseFitsModel"}}
+	replaced := []suite{{"tests/virtual/integrity", "TestReplacedDatabaseFitsModel"}}
 	return []mutation{{
 		what:    "models: a new leader keeps no log for members that have not responded",
 		file:    "raftnode/compact.go",
@@ -27,7 +27,7 @@ func modelMutations() []mutation {
 		file:    "server/membership/publication.go",
 		old:     "reached := p.Node.Reached()\n",
 		mutated: "reached := p.Node.Reached()\n	reached.Index++\n",
-		tests:   []suite{{"tests/identity", "TestLostLog"}},
+		tests:   []suite{{"tests/virtual/identity", "TestLostLog"}},
 	}, {
 		what:    "models: the log is not kept for a rebuild",
 		file:    "raftnode/compact.go",

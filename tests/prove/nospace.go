@@ -7,19 +7,19 @@ func noSpaceMutations() []mutation {
 		file:    "server/quota_alarm.go",
 		old:     "n.raiseForQuota(ctx, func() bool { fits = n.limit.Admit(req) == nil; return !fits })",
 		mutated: "go n.raiseForQuota(context.WithoutCancel(ctx), func() bool { return true })",
-		tests:   []suite{{"tests/maintenance", "TestAlarmComesBeforeTheRefusal"}},
+		tests:   []suite{{"tests/virtual/maintenance", "TestAlarmComesBeforeTheRefusal"}},
 	}, {
 		what:    "nospace: growth from before a disarm raises the alarm again",
 		file:    "server/quota_alarm.go",
 		old:     "q.log.Alarms.Written() && ",
 		mutated: "",
-		tests:   []suite{{"tests/maintenance", "TestEarlierGrowthRaisesNoAlarm"}},
+		tests:   []suite{{"tests/virtual/maintenance", "TestEarlierGrowthRaisesNoAlarm"}},
 	}, {
 		what:    "nospace: an idle member reports the size in use from before a compaction",
 		file:    "server/maintainer/service.go",
 		old:     "sizes.Live()",
 		mutated: "sizes.InUse",
-		tests:   []suite{{"tests/maintenance", "TestSizeInUseOfAnIdleMember"}},
+		tests:   []suite{{"tests/virtual/maintenance", "TestSizeInUseOfAnIdleMember"}},
 	}, {
 		what:    "nospace: a defragmentation that waits for its turn ends with its caller",
 		file:    "server/maintenance/detached.go",

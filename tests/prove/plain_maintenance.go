@@ -7,7 +7,7 @@ func plainMaintenanceMutations() []mutation {
 		file:    "server/maintainer/plain_schedule.go",
 		old:     "return p.IsLeader() && p.PlainLog() }",
 		mutated: "return false }",
-		tests:   []suite{{"tests/maintenance", "TestDefragmentationWithPlainLog"}},
+		tests:   []suite{{"tests/virtual/maintenance", "TestDefragmentationWithPlainLog"}},
 	}, {
 		what:    "mixed cluster: a member of etcd counts as healthy during its defragmentation",
 		file:    "server/etcdmembers/caller.go",

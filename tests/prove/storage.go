@@ -43,7 +43,7 @@ func storageMutations() []mutation {
 		file:    "quota/disk.go",
 		old:     "return d.FreeBytes < d.NeededBytes",
 		mutated: "return d.FreeBytes < 0",
-		tests:   []suite{{"quota", "TestDatabaseDisk"}, {"tests/maintenance", "TestNearlyFullDisk"}},
+		tests:   []suite{{"quota", "TestDatabaseDisk"}, {"tests/virtual/maintenance", "TestNearlyFullDisk"}},
 	}, {
 		what:    "disk: a defragmentation takes the last space",
 		file:    "backend/copy.go",
@@ -93,7 +93,7 @@ func storageMutations() []mutation {
 		file:    "server/quota_alarm.go",
 		old:     "			spared, needed = false, time.Time{}\n",
 		mutated: "			needed = time.Time{}\n",
-		tests:   []suite{{"tests/maintenance", "TestEveryFullDiskIsLogged"}},
+		tests:   []suite{{"tests/virtual/maintenance", "TestEveryFullDiskIsLogged"}},
 	}, {
 		what:    "disk: a commit is repeated although the disk is still full",
 		file:    "backend/commit.go",

@@ -7,31 +7,31 @@ func upkeepMutations() []mutation {
 		file:    "server/boot/rebuild.go",
 		old:     "if got.Term != termAt(r.log, got.Index) {",
 		mutated: "if got.Index > 0 {",
-		tests:   []suite{{"tests/integrity", "TestRebuildAtStartLosesNothing"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestRebuildAtStartLosesNothing"}},
 	}, {
 		what:    "rebuild: an image from before the start of the log is accepted",
 		file:    "server/peers/images.go",
 		old:     "case resp.Index < atLeast:",
 		mutated: "case resp.Index < atLeast && from == 0:",
-		tests:   []suite{{"tests/integrity", "TestRebuildAtStartRefusals"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestRebuildAtStartRefusals"}},
 	}, {
 		what:    "rebuild: one of two members that differ is trusted",
 		file:    "server/boot/rebuild.go",
 		old:     "a.SetSums(resp.Hash, resp.HashWithBump)",
 		mutated: "a.SetSums(0, 0)",
-		tests:   []suite{{"tests/integrity", "TestRebuildAtStartRefusals"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestRebuildAtStartRefusals"}},
 	}, {
 		what:    "restore: a member that has lost the staged file does not recover",
 		file:    "server/start.go",
 		old:     "(note.Automatic || cfg.RebuildFromPeers)",
 		mutated: "cfg.RebuildFromPeers",
-		tests:   []suite{{"tests/integrity", "TestOnlineRestoreWithoutTheFile$"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestOnlineRestoreWithoutTheFile$"}},
 	}, {
 		what:    "restore: a command that was refused because the log is plain counts as possibly applied",
 		file:    "raftnode/outcome.go",
 		old:     "ErrPlainLog, ErrRequestTooLarge",
 		mutated: "ErrRequestTooLarge",
-		tests:   []suite{{"tests/integrity", "TestOnlineRestoreNotInTheLog"}, {"raftnode", "TestForwardedIntoPlainLog"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestOnlineRestoreNotInTheLog"}, {"raftnode", "TestForwardedIntoPlainLog"}},
 	}, {
 		what:    "restore: two attempts with the same snapshot share their files",
 		file:    "snapshot/online.go",
@@ -43,13 +43,13 @@ func upkeepMutations() []mutation {
 		file:    "server/restore/restore.go",
 		old:     "passed && err == nil && latest == earlier",
 		mutated: "passed && err == nil && latest != earlier",
-		tests:   []suite{{"tests/integrity", "TestOnlineRestoreNotInTheLog"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestOnlineRestoreNotInTheLog"}},
 	}, {
 		what:    "restore: the result of a restore that can no longer be stopped is replaced by the reason to stop it",
 		file:    "server/maintenance/agent.go",
 		old:     "errors.As(err, &final)",
 		mutated: "errors.As(err, &final) && err == nil",
-		tests:   []suite{{"tests/integrity", "TestOnlineRestoreNotInTheLog"}},
+		tests:   []suite{{"tests/virtual/integrity", "TestOnlineRestoreNotInTheLog"}},
 	}, {
 		what:    "log: a command that the leader refuses for a plain log ends with a timeout",
 		file:    "raftnode/loop.go",
@@ -91,6 +91,6 @@ func upkeepMutations() []mutation {
 		file:    "server/backups/worker.go",
 		old:     "inUse < 2*held ||",
 		mutated: "inUse > 0 ||",
-		tests:   []suite{{"tests/backups", "TestFullBackupOfAStoreThatHasGrown"}},
+		tests:   []suite{{"tests/virtual/backups", "TestFullBackupOfAStoreThatHasGrown"}},
 	}}
 }

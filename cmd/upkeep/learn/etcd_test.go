@@ -25,7 +25,7 @@ func proofOnEtcd(t *testing.T, number int) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	version, err := os.ReadFile(filepath.Join(proc.Root(t), "tests", "peer", "v37", "go.mod"))
+	version, err := os.ReadFile(filepath.Join(proc.Root(t), "tests", "e2e", "interop", "peer", "v37", "go.mod"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -209,7 +209,7 @@ func TestSourceFiles(t *testing.T) {
 	}
 	for prefix, module := range modules {
 		cmd := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module)
-		cmd.Dir = filepath.Join(proc.Root(t), "tests", "peer", "v37")
+		cmd.Dir = filepath.Join(proc.Root(t), "tests", "e2e", "interop", "peer", "v37")
 		dir, err := cmd.Output()
 		if err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@
 // Normally, upkeepctl runs every line, most of them in a single process (shell_test.go), and etcdctl runs one line out
 // of sixteen. `make test-long` runs each script completely with each tool, and every line in its own process. With
 // -short, upkeepctl runs every line on Upkeep, and no program of etcd is needed. After a change of a script, or of the
-// etcd version in tests/peer, `go test ./tests/e2e/ctl -rewrite` updates the recordings. After an update of etcd, the
+// etcd version in tests/e2e/interop/peer, `go test ./tests/e2e/ctl -rewrite` updates the recordings. After an update of etcd, the
 // diff of the recordings shows how the output of its tools has changed.
 //
 // Commands that only read run with both tools, one after the other, on one etcd cluster, and then with etcdctl on an
