@@ -14,6 +14,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/simdisk"
 )
 
 // openBolt opens or creates a bbolt file with the options that all files of the backend share.
@@ -87,7 +88,7 @@ func createFile(path string, cfg *Config) error {
 }
 
 func fillEmpty(path string, cfg *Config) error {
-	db, err := bolt.Open(path, 0o600, &bolt.Options{NoFreelistSync: true, FreelistType: bolt.FreelistMapType, NoSync: cfg.NoSync})
+	db, err := boltOpen(path, &bolt.Options{NoFreelistSync: true, FreelistType: bolt.FreelistMapType, NoSync: cfg.NoSync})
 	if err != nil {
 		return err
 	}
@@ -177,7 +178,7 @@ func openOpened(f *os.File, opts *bolt.Options) (*bolt.DB, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	opts.OpenFile = func(string, int, os.FileMode) (*os.File, error) { return f, nil }
-	db, err := bolt.Open(f.Name(), 0o600, opts)
+	db, err := boltOpen(f.Name(), opts)
 	switch {
 	case err == nil:
 		return db, nil
@@ -186,6 +187,17 @@ func openOpened(f *os.File, opts *bolt.Options) (*bolt.DB, error) {
 	default:
 		return nil, fmt.Errorf("backend: open %s: %w", f.Name(), err)
 	}
+}
+
+// boltOpen calls bolt.Open. If a test simulates the disk, it leaves this call to the disk, which must see the syncs of bbolt.
+func boltOpen(path string, opts *bolt.Options) (*bolt.DB, error) {
+	type opener interface {
+		OpenBolt(string, os.FileMode, *bolt.Options) (*bolt.DB, error)
+	}
+	if d, ok := simdisk.Of(path).(opener); ok {
+		return d.OpenBolt(path, 0o600, opts)
+	}
+	return bolt.Open(path, 0o600, opts)
 }
 
 // OpenCopy opens a copy of a member's database, for a tool that changes it. The memory map has a size of

@@ -1,6 +1,10 @@
 package backend
 
-import "os"
+import (
+	"os"
+
+	"github.com/upkeep-kv/upkeep/internal/simdisk"
+)
 
 // Walk is the result of a successful check of all pages of a file. It records which pages are free.
 type Walk struct {
@@ -48,7 +52,7 @@ func (w *Walk) listFree(f *os.File, noSync bool) error {
 	if err := forgetFreeList(f); err != nil || w.state.pages < listedPages {
 		return err
 	}
-	sync := f.Sync
+	sync := func() error { return simdisk.Sync(f, (*os.File).Sync) }
 	if noSync {
 		sync = func() error { return nil }
 	}

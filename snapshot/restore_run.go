@@ -16,6 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/simdisk"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -199,7 +200,7 @@ func (p *RestorePlan) copyDatabase(ctx context.Context, to string) error {
 		err = target.Truncate(info.Size() - int64(len(t.tail)))
 	}
 	if err == nil {
-		err = target.Sync()
+		err = simdisk.Sync(target, (*os.File).Sync)
 	}
 	return errors.Join(err, target.Close())
 }

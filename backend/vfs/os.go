@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+
+	"github.com/upkeep-kv/upkeep/internal/simdisk"
 )
 
 // OS is the real file system.
@@ -36,7 +38,12 @@ func (OS) Stat(name string) (fs.FileInfo, error)        { return os.Stat(name) }
 
 // SyncDir syncs a directory. If no file descriptor is available, it waits for one instead of failing,
 // because the caller has usually renamed a file already and cannot undo that.
-func (OS) SyncDir(name string) error { return AwaitDescriptor(func() error { return syncDir(name) }) }
+func (OS) SyncDir(name string) error {
+	if d := simdisk.Of(name); d != nil {
+		return d.SyncDir(name)
+	}
+	return AwaitDescriptor(func() error { return syncDir(name) })
+}
 
 // Lock takes a lock that belongs to the open file. A second Lock therefore fails even in the same
 // process. The system releases the lock when the process ends.
@@ -62,8 +69,10 @@ func (f lockedFile) Close() error {
 
 type osFile struct{ *os.File }
 
+func (f osFile) Sync() error { return simdisk.Sync(f.File, (*os.File).Sync) }
+
 func (f osFile) Datasync() error {
-	if err := retryInterrupted(func() error { return datasync(f.File) }); err != nil {
+	if err := retryInterrupted(func() error { return simdisk.Sync(f.File, datasync) }); err != nil {
 		return &fs.PathError{Op: "fdatasync", Path: f.Name(), Err: err}
 	}
 	return nil

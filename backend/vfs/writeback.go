@@ -3,6 +3,8 @@ package vfs
 import (
 	"io"
 	"os"
+
+	"github.com/upkeep-kv/upkeep/internal/simdisk"
 )
 
 // WriteCache makes a disk write its cache, which contains the latest data of all files. Otherwise, the next sync on this
@@ -12,7 +14,7 @@ import (
 // After WriteBack, this has the same effect as a sync of the modified file, but that sync would also make the file system
 // commit its journal. After each piece of a defragmentation, such commits make one sync of the log in ten 50% longer.
 func WriteCache(unchanged *os.File) error {
-	return retryInterrupted(func() error { return datasync(unchanged) })
+	return retryInterrupted(func() error { return simdisk.Sync(unchanged, datasync) })
 }
 
 // writeBackBytes is the number of bytes written between two calls of WriteBack.

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/simdisk"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -137,7 +138,7 @@ func (b *Boot) walOptions() wal.Options {
 		SegmentBytes:   b.Disk.LogSegmentBytes,
 		FreeBytes:      b.Disk.Free,
 		NoSync:         b.Config.UnsafeNoFsync,
-		NoFill:         b.Disk.NoSync,
+		NoFill:         b.Disk.NoSync || simdisk.Of(b.dir.WAL) != nil,
 		OnWrite:        b.LogWritten,
 		OnPrepareError: b.crampedLog,
 		OnSync:         b.LogSynced,

@@ -40,7 +40,8 @@ type Cluster struct {
 	// listed is a copy of members for the watchdog of virtual.Test, which reads it in another goroutine while the test
 	// may change members.
 	listed  atomic.Pointer[[]*Member]
-	founded int // number of members created so far, including removed ones
+	founded int     // number of members created so far, including removed ones
+	disks   []*disk // of all members, including removed ones
 	cuts    cuts
 	events  events
 	// virtual is true if the cluster was started in a synctest bubble. The cluster can then be used only in that
@@ -66,6 +67,7 @@ type options struct {
 	clients   server.Clients
 	program   forProgram
 	joined    bool // the members have --join
+	losePages bool
 	sent      func([]*raftpb.Message)
 	event     func(*Member, raftnode.Event)
 	transport func(*Member, raftnode.Transport) raftnode.Transport
@@ -198,6 +200,7 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	if o.snapshot != "" {
 		c.restore(o.snapshot)
 	}
+	t.Cleanup(c.unmountDisks)
 	t.Cleanup(c.finish)
 	virtual.Report(t, c.report, c.newestRevision)
 	if o.joined {
@@ -349,7 +352,7 @@ func (c *Cluster) newMember(state config.ClusterState) *Member {
 	i := c.founded
 	c.founded++
 	name := nameOf(c.options.program.firstNumber + i)
-	return &Member{Name: name, Host: hostOf(i), cluster: c, state: state, dir: filepath.Join(c.dir, name), disk: newDisk()}
+	return &Member{Name: name, Host: hostOf(i), cluster: c, state: state, dir: filepath.Join(c.dir, name), disk: c.addDisk()}
 }
 
 func nameOf(i int) string { return fmt.Sprintf("m%d", i) }

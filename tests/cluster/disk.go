@@ -23,8 +23,11 @@ var errPowerCut = errors.New("cluster: the member was killed")
 // Member.Kill undoes them. Syncs never reach the real disk, since the machine that runs the test stays up.
 //
 // The removal or replacement of a file is not undone, because the log never needs such a file again.
+//
+// With the option LosePages, a pageCache decides what is lost, and the layer records nothing.
 type disk struct {
-	mu struct {
+	cache *pageCache // nil without LosePages
+	mu    struct {
 		sync.Mutex
 		nodes map[string]*node // by path
 		undo  []undo           // oldest first
@@ -61,6 +64,9 @@ type dataUndo struct {
 type nameUndo struct{ dir, oldName string }
 
 func (d *disk) noteLocked(u undo) {
+	if d.cache != nil {
+		return
+	}
 	d.mu.seq++
 	u.seq = d.mu.seq
 	d.mu.undo = append(d.mu.undo, u)
@@ -79,6 +85,9 @@ func (d *disk) powerOff() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.cut = true
+	if d.cache != nil {
+		d.cache.cutPower()
+	}
 	d.wakeLocked()
 }
 
@@ -94,6 +103,9 @@ func (d *disk) powerOn() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var errs []error
+	if d.cache != nil {
+		errs = append(errs, d.cache.powerOn())
+	}
 	for _, u := range slices.Backward(d.mu.undo) {
 		errs = append(errs, u.run())
 	}
@@ -174,7 +186,7 @@ func (d *disk) reach() error {
 }
 
 func (d *disk) stateLocked() error {
-	if d.mu.cut {
+	if d.mu.cut || d.cache != nil && d.cache.off.Load() {
 		return errPowerCut
 	}
 	return nil
@@ -228,6 +240,9 @@ func (d *disk) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, erro
 		d.noteLocked(undo{node: n, name: &nameUndo{dir: filepath.Dir(name)}})
 	}
 	file := &diskFile{File: f, disk: d, node: n, appends: flag&os.O_APPEND != 0}
+	if !created {
+		file.changed = wholeFile
+	}
 	if flag&os.O_TRUNC != 0 {
 		if err := file.truncateLocked(0); err != nil {
 			return nil, errors.Join(err, f.Close())
@@ -301,6 +316,9 @@ func (d *disk) SyncDir(name string) error {
 		return err
 	}
 	name = filepath.Clean(name)
+	if d.cache != nil {
+		return d.cache.SyncDir(name)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.undo = slices.DeleteFunc(d.mu.undo, func(u undo) bool { return u.name != nil && u.name.dir == name })
@@ -313,6 +331,9 @@ type diskFile struct {
 	disk    *disk
 	node    *node
 	appends bool
+	// For a pageCache, changed includes all bytes that may have changed since the last sync, and changes counts the writes.
+	changed span
+	changes int
 }
 
 func (f *diskFile) Write(p []byte) (int, error) {
@@ -345,6 +366,7 @@ func (f *diskFile) write(off int64, p []byte, do func() (int, error)) (int, erro
 	if f.disk.mu.full && off+int64(len(p)) > info.Size() {
 		return 0, &fs.PathError{Op: "write", Path: f.Name(), Err: syscall.ENOSPC}
 	}
+	f.changeLocked(span{off, off + int64(len(p))})
 	if err := f.rememberLocked(off, min(int64(len(p)), info.Size()-off), info.Size()); err != nil {
 		return 0, err
 	}
@@ -354,6 +376,9 @@ func (f *diskFile) write(off int64, p []byte, do func() (int, error)) (int, erro
 // rememberLocked records how to undo a change of the file. size is the current size of the file. off and length are the
 // range of old bytes that the change overwrites or removes. A negative length means that there are none.
 func (f *diskFile) rememberLocked(off, length, size int64) error {
+	if f.disk.cache != nil {
+		return nil
+	}
 	old := make([]byte, max(0, length))
 	if _, err := f.ReadAt(old, off); err != nil && len(old) > 0 && !errors.Is(err, io.EOF) {
 		return err
@@ -382,6 +407,7 @@ func (f *diskFile) truncateLocked(size int64) error {
 	case size > info.Size() && f.disk.mu.full:
 		return &fs.PathError{Op: "truncate", Path: f.Name(), Err: syscall.ENOSPC}
 	}
+	f.changeLocked(span{size, info.Size()})
 	if err := f.rememberLocked(size, info.Size()-size, info.Size()); err != nil {
 		return err
 	}
@@ -400,6 +426,9 @@ func (f *diskFile) Preallocate(size int64) error {
 func (f *diskFile) Sync() error { return f.Datasync() }
 
 func (f *diskFile) Datasync() error {
+	if f.disk.cache != nil {
+		return f.syncPages()
+	}
 	// Writes that happen during the delay are not part of this sync.
 	f.disk.mu.Lock()
 	written := f.disk.mu.seq
@@ -413,4 +442,29 @@ func (f *diskFile) Datasync() error {
 		return u.data != nil && u.node == f.node && u.seq <= written
 	})
 	return nil
+}
+
+func (f *diskFile) changeLocked(s span) {
+	f.changed = f.changed.with(s)
+	f.changes++
+}
+
+// syncPages is Datasync on a disk with a pageCache.
+func (f *diskFile) syncPages() error {
+	f.disk.mu.Lock()
+	changes := f.changes
+	complete, err := f.disk.cache.beginSync(f.File, f.changed)
+	f.disk.mu.Unlock()
+	if err == nil {
+		err = f.disk.reach()
+	}
+	if err == nil {
+		err = complete()
+	}
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	if err == nil && f.changes == changes {
+		f.changed = span{}
+	}
+	return err
 }

@@ -64,6 +64,7 @@ func (m *Member) Run() {
 	if m.Running() || m.process() != nil {
 		m.cluster.t.Fatalf("cluster: %s is already running", m.Name)
 	}
+	m.mountDisk()
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{cancel: cancel, ended: make(chan struct{})}
 	m.mu.Lock()

@@ -141,6 +141,7 @@ func (m *Member) tryStart() (err error) {
 	if m.Running() {
 		m.cluster.t.Fatalf("cluster: %s is already running", m.Name)
 	}
+	m.mountDisk()
 	s, err := m.open(context.Background())
 	if err != nil {
 		return err
@@ -168,7 +169,7 @@ func (m *Member) open(ctx context.Context) (s *server.Server, err error) {
 			Listen: m.listen, NewTicker: c.options.program.newTicker,
 			Dial: c.network.Host(m.Host).Dial,
 			Disk: server.Disk{
-				FS: m.disk, BeforeCommit: m.disk.beforeCommit, FreeBytes: m.disk.freeBytes, NoSync: true,
+				FS: m.disk, BeforeCommit: m.disk.beforeCommit, FreeBytes: m.disk.freeBytes, NoSync: m.disk.cache == nil,
 				LogSegmentBytes: logSegmentBytes,
 			},
 			Changed: c.events.happened,
@@ -252,10 +253,11 @@ func (m *Member) Stop() {
 }
 
 // Kill ends the member as a power failure would. The log loses everything that was not synced, the database returns to
-// its last commit, and all connections break without notice. A paused member can be killed too.
+// its last commit, and all connections break without notice. A paused member can be killed too. With the option
+// LosePages, every file loses a random part of the changes that were not synced.
 func (m *Member) Kill() {
 	m.cluster.t.Helper()
-	if m.Server() == nil && m.process() == nil {
+	if m.Server() == nil && m.process() == nil && !m.powerFailed() {
 		m.cluster.t.Fatalf("cluster: Kill of %s: it is stopped", m.Name)
 	}
 	m.paused.Store(false)

@@ -15,7 +15,7 @@ func mutations() []mutation {
 		bumpMutations(),
 		noSpaceMutations(),
 		processorMutations(),
-		storageMutations(),
+		storageMutations(), powerMutations(),
 		pruningMutations(),
 		answerMutations(),
 		identityMutations(),

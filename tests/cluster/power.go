@@ -1,0 +1,63 @@
+package cluster
+
+import "math/rand/v2"
+
+// LosePages makes power cuts affect all files of a member, including its database. Each file loses a random subset of
+// the pages that were written and not synced, and each directory may return to its last sync. Seed determines the
+// choices. Syncs take some more processor time with this option.
+func LosePages() Option { return func(o *options) { o.losePages = true } }
+
+// CutPowerAt makes the power fail in the middle of an operation: during the first sync for which the function at
+// returns true. The seed determines what is lost. The cluster must have the option LosePages.
+//
+// The argument of at is the path of the file inside the data directory, such as "member/snap/db". The path of a
+// directory ends with a slash. A commit of a database has two syncs. at is called in goroutines of the member, one call
+// at a time, and must not block.
+//
+// When the power fails, the member is cut off from the network, and the returned channel is closed. The test must call
+// Kill in any case. If the power has not failed by then, it fails at that moment. To cut the power during a start, call
+// CutPowerAt before TryStart or Run.
+func (m *Member) CutPowerAt(seed uint64, at func(path string) bool) <-chan struct{} {
+	m.cluster.t.Helper()
+	if m.disk.cache == nil {
+		m.cluster.t.Fatalf("cluster: CutPowerAt of %s: the cluster needs the option LosePages", m.Name)
+	}
+	failed, host := make(chan struct{}), m.Host
+	m.disk.cache.arm(seed, at, func() {
+		m.cluster.network.Isolate(host)
+		close(failed)
+	})
+	return failed
+}
+
+// powerFailed reports whether the power has failed, and Kill has not been called yet.
+func (m *Member) powerFailed() bool { return m.disk.cache != nil && m.disk.cache.off.Load() }
+
+// addDisk returns the disk for a new member.
+func (c *Cluster) addDisk() *disk {
+	d := newDisk()
+	if c.options.losePages {
+		d.cache = newPageCache(rand.NewPCG(c.options.seed, uint64(len(c.disks))))
+	}
+	c.disks = append(c.disks, d)
+	return d
+}
+
+// mountDisk is called before a member starts. The test may have changed its files, so all of them count as synced.
+func (m *Member) mountDisk() {
+	m.cluster.t.Helper()
+	if m.disk.cache == nil {
+		return
+	}
+	if err := m.disk.cache.mount(m.dir); err != nil {
+		m.cluster.t.Errorf("cluster: reading the files of %s: %v", m.Name, err)
+	}
+}
+
+func (c *Cluster) unmountDisks() {
+	for _, d := range c.disks {
+		if d.cache != nil {
+			d.cache.unmount()
+		}
+	}
+}
