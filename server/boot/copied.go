@@ -29,8 +29,9 @@ func CheckPlace(ctx context.Context, o Options, listen Listen) error {
 			if slices.ContainsFunc(replies, func(a reply) bool { return r.isDuplicate(a) || a.inList && a.From.Lineage == ofCopies }) {
 				r.Logger.Warn("this data directory is a copy, and its original cluster runs elsewhere; the copies form a cluster of their own",
 					zap.Strings("join-before", record.Join), zap.Strings("join", list))
-				r.record.Lineage, r.record.Join = ofCopies, list
-				return r.record.Write(r.Disk.Files(), r.dir.Snap)
+				next := r.record
+				next.Lineage, next.Join = ofCopies, list
+				return next.Write(r.Disk.Files(), r.dir.Snap)
 			}
 			original := r.findOriginal(replies, list)
 			if original == "" {

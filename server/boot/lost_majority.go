@@ -33,8 +33,9 @@ func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err erro
 				"a second cluster with the same data, use `upkeepctl snapshot save` and `upkeepctl snapshot restore`", r.dir.Root, runs)
 		default:
 			r.Logger.Warn("ignoring --force-new-cluster, because it could lose writes; remove the flag", zap.String("reason", runs))
-			r.record.Forced = true // the member may wait for long before it starts, and stores its record
-			return r.record.Write(r.Disk.Files(), r.dir.Snap)
+			next := r.record
+			next.Forced = true // the member may wait for long before it starts, and stores its record
+			return next.Write(r.Disk.Files(), r.dir.Snap)
 		}
 		return nil
 	})

@@ -35,8 +35,8 @@ import (
 // answers without its member ID, and perhaps without the ID of its cluster.
 type resting struct {
 	*Boot
-	run      string // random ID of this process
-	record   lineage.Record
+	run      string          // random ID of this process
+	record   lineage.Record  // does not change once other machines can ask, because the answers read it
 	members  []member.Member // according to the data directory, as far as it can be read
 	pending  []member.Member // the same after all entries of the log, which may be committed without this member knowing it
 	lostLog  bool            // this member can no longer vote
