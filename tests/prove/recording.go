@@ -11,7 +11,7 @@ func recordingMutations() []mutation {
 		tests:   []suite{truth},
 	}, {
 		what:    "recording: replaced entries stay in the state from which a recording begins",
-		file:    "cmd/upkeep/virtual/state.go",
+		file:    "internal/recording/state.go",
 		old:     "m.log = m.log[:e.entries[0].Index-m.base-1]",
 		mutated: "",
 		tests:   []suite{{"cmd/upkeep/virtual", "TestForgottenEvents"}},

@@ -133,7 +133,7 @@ func (c *Cluster) beginTest() {
 		c.timeline.note(byCluster, "the schedule of faults is %s", c.settings.Schedule)
 	}
 	if c.settings.RecordDir != "" {
-		c.recording.restart()
+		c.recording.Restart()
 	}
 	for _, m := range c.status().Members {
 		if m.Role == "leader" {

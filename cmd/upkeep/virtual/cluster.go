@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/recording"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 	"github.com/upkeep-kv/upkeep/server"
@@ -93,7 +94,7 @@ type Cluster struct {
 	chronicle chronicle
 	changes   changes
 
-	recording *recording
+	recording *recording.Recorder
 	post      *post
 	election  atomic.Int64 // the election timeout of the members, in nanoseconds
 }
@@ -170,7 +171,7 @@ func Start(s Settings) (*Cluster, error) {
 	}
 	c := &Cluster{settings: s, turn: make(chan struct{}, 1)}
 	c.reporter.dir = s.DataDir
-	c.recording = newRecording()
+	c.recording = recording.New()
 	c.post = newPost(c.recording)
 	c.ports.byName, c.ports.links, c.ports.programs = map[string]*port{}, map[*link]*entrance{}, map[string]*program{}
 	c.shared = &program{name: "client", host: outsideHost, keep: verbs.KeepStreamed}
@@ -217,7 +218,7 @@ func (c *Cluster) found() {
 	if c.settings.ClientTLS != nil {
 		options = append(options, cluster.TLS(c.settings.MemberTLS, c.settings.ClientTLS))
 	}
-	c.recording.forgetMembers(func(int) bool { return true })
+	c.recording.ForgetMembers(func(int) bool { return true })
 	c.post.heal()
 	c.injector.heal()
 	c.faults.clear()

@@ -202,6 +202,6 @@ func (c *Cluster) remove(m *cluster.Member, _ verbs.Command) (string, error) {
 	}()
 	c.faults.spoiled = true
 	c.cluster.RemoveMember(m)
-	c.recording.forgetMembers(func(number int) bool { return number == numberOf(m) })
+	c.recording.ForgetMembers(func(number int) bool { return number == numberOf(m) })
 	return m.Name + " was removed from the cluster", nil
 }

@@ -24,7 +24,7 @@ func (c *Cluster) savePage(title string) (path string, err error) {
 		*Recording
 		Note string `json:"note"`
 	}
-	recorded, encode := c.recorded(0, keptEvents)
+	recorded, encode := c.recorded(0, c.recording.Keep)
 	encode()
 	file.Recording, file.Note, recorded.Clock = recorded, title, "held"
 	data, err := json.Marshal(map[string]any{"recording": file})

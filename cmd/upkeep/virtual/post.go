@@ -10,13 +10,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/recording"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
 // post carries the raft messages between the members. It can hold each message for some time before it sends the message over the network.
 // In this time, commands can drop the message or delay it further. Without a delay or a recording, post sends all messages at once.
 type post struct {
-	recording *recording
+	recording *recording.Recorder
 
 	mu struct {
 		sync.Mutex
@@ -36,7 +37,7 @@ type post struct {
 
 // parcel is a message under way.
 type parcel struct {
-	header
+	recording.Header
 	number   int
 	from, to int // numbers of members
 	due      time.Time
@@ -45,20 +46,13 @@ type parcel struct {
 
 // text describes a message: "message 17 from m1 to m2 (append, entries 12 to 14)".
 func (p *parcel) text() string {
-	contents := messageTypes[p.kind]
-	switch {
-	case p.first != p.last:
-		contents += fmt.Sprintf(", entries %d to %d", p.first, p.last)
-	case p.last != 0:
-		contents += fmt.Sprintf(", entry %d", p.last)
-	}
-	return fmt.Sprintf("message %d from %s to %s (%s)", p.number, nameOf(p.from), nameOf(p.to), contents)
+	return fmt.Sprintf("message %d from %s to %s (%s)", p.number, nameOf(p.from), nameOf(p.to), p.Header)
 }
 
 // spacing is the minimum time between two messages, so that the command "step" can stop time after each of them.
 const spacing = 10 * time.Microsecond
 
-func newPost(r *recording) *post {
+func newPost(r *recording.Recorder) *post {
 	p := &post{recording: r}
 	p.mu.cutOff, p.mu.runs = map[int]bool{}, map[int]bool{}
 	return p
@@ -67,7 +61,7 @@ func newPost(r *recording) *post {
 // overtakes reports whether a message could arrive before an earlier one. That is impossible if both use the same stream. A member has two
 // streams to each other member: one for appends and forwarded commands, and one for all other messages.
 func (p *parcel) overtakes(earlier *parcel) bool {
-	bulk := func(p *parcel) bool { return p.kind == raftpb.MsgApp || p.kind == raftpb.MsgProp }
+	bulk := func(p *parcel) bool { return p.Kind == raftpb.MsgApp || p.Kind == raftpb.MsgProp }
 	return p.from != earlier.from || p.to != earlier.to || bulk(p) != bulk(earlier)
 }
 
@@ -83,7 +77,7 @@ func (s sender) Send(messages []*raftpb.Message) {
 	p := s.post
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.delay == 0 && len(p.mu.pending) == 0 && !p.recording.isOn() {
+	if p.mu.delay == 0 && len(p.mu.pending) == 0 && !p.recording.IsOn() {
 		s.Transport.Send(messages)
 		return
 	}
@@ -103,7 +97,7 @@ func (s sender) sendLocked(m *raftpb.Message, pass func()) {
 	p := s.post
 	p.mu.last++
 	next := &parcel{
-		header: headerOf(m), number: p.mu.last, from: s.member, to: p.recording.numberOf(m.GetTo()), pass: pass, due: time.Now().Add(p.mu.delay),
+		Header: recording.HeaderOf(m), number: p.mu.last, from: s.member, to: p.recording.NumberOf(m.GetTo()), pass: pass, due: time.Now().Add(p.mu.delay),
 	}
 	at := 0
 	for i, earlier := range p.mu.pending {
@@ -115,11 +109,7 @@ func (s sender) sendLocked(m *raftpb.Message, pass func()) {
 			at = i + 1
 		}
 	}
-	sending := event{Event: raftnode.Event{Kind: sent}, message: next.number, header: next.header, due: next.due}
-	if next.kind == raftpb.MsgProp {
-		sending.entries = entriesOf(m.Entries) // the commands are in no log yet
-	}
-	p.recording.add(sending)
+	p.recording.Sent(next.number, m, next.due)
 	if !next.due.After(time.Now()) {
 		p.passLocked(next)
 		return
@@ -143,13 +133,13 @@ func (p *post) passLocked(m *parcel) {
 // and the network reports the failure.
 func (p *post) discardLocked(m *parcel) {
 	p.loseLocked(m)
-	if m.kind == raftpb.MsgSnap {
+	if m.Kind == raftpb.MsgSnap {
 		m.pass()
 	}
 }
 
 func (p *post) loseLocked(m *parcel) {
-	p.recording.add(event{Event: raftnode.Event{Kind: lost}, message: m.number})
+	p.recording.Lost(m.number)
 }
 
 func (p *post) setTimerLocked() {
@@ -178,22 +168,22 @@ func (p *post) deliver() {
 func (p *post) observe(member int, step raftnode.Event) {
 	switch step.Kind {
 	case raftnode.Received:
-		p.received(member, headerOf(step.Message))
+		p.received(member, recording.HeaderOf(step.Message))
 		return
 	case raftnode.Started:
 		p.started(member)
 	case raftnode.Ended:
 		p.ended(member)
 	}
-	p.recording.observe(member, step)
+	p.recording.Observe(member, step)
 }
 
 // received handles the arrival of a message. Members do not know the numbers of messages, so received looks for the first message with the
 // same header. Earlier messages on the same stream can no longer arrive, so they are recorded as lost.
-func (p *post) received(member int, h header) {
+func (p *post) received(member int, h recording.Header) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if at := slices.IndexFunc(p.mu.inNetwork, func(m *parcel) bool { return m.to == member && m.header == h }); at >= 0 {
+	if at := slices.IndexFunc(p.mu.inNetwork, func(m *parcel) bool { return m.to == member && m.Header == h }); at >= 0 {
 		arrived := p.mu.inNetwork[at]
 		p.mu.inNetwork = slices.DeleteFunc(p.mu.inNetwork, func(m *parcel) bool {
 			if m.number < arrived.number && !m.overtakes(arrived) {
@@ -202,8 +192,8 @@ func (p *post) received(member int, h header) {
 			}
 			return m == arrived
 		})
-		p.recording.add(event{Event: raftnode.Event{Kind: raftnode.Received}, message: arrived.number})
-		if p.mu.arrival != nil && !h.isHeartbeat() {
+		p.recording.Received(arrived.number)
+		if p.mu.arrival != nil && !h.IsHeartbeat() {
 			p.mu.arrival <- arrived
 			p.mu.arrival = nil
 		}
@@ -244,11 +234,7 @@ func (p *post) setCut(member int, isCut bool) {
 		return
 	}
 	p.mu.cutOff[member] = isCut
-	kind := joined
-	if isCut {
-		kind = cut
-	}
-	p.recording.add(event{Event: raftnode.Event{Kind: kind}, member: member})
+	p.recording.Cut(member, isCut)
 }
 
 // heal reconnects all members.
@@ -275,7 +261,7 @@ func (p *post) describe() string {
 	defer p.mu.Unlock()
 	text := ""
 	for _, m := range p.mu.pending {
-		if !m.isHeartbeat() {
+		if !m.IsHeartbeat() {
 			text += "\nunder way: " + m.text()
 		}
 	}
@@ -298,7 +284,7 @@ func (p *post) show() {
 func (p *post) reset(shown bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.delay, p.mu.chosen = 0, false; shown && p.recording.isOn() {
+	if p.mu.delay, p.mu.chosen = 0, false; shown && p.recording.IsOn() {
 		p.mu.delay = shownDelay
 	}
 }
@@ -323,7 +309,7 @@ func (p *post) drop(number int) error {
 	if err != nil {
 		return err
 	}
-	if m.kind == raftpb.MsgSnap {
+	if m.Kind == raftpb.MsgSnap {
 		return verbs.Conflict("message %d is a state transfer, which cannot be dropped; cut the member off instead", number)
 	}
 	p.mu.pending = slices.DeleteFunc(p.mu.pending, func(other *parcel) bool { return other == m })
@@ -344,7 +330,7 @@ func (p *post) retard(number int, by time.Duration) error {
 		if later == m || later.number > m.number && !later.overtakes(m) && !later.due.After(due) {
 			later.due = due
 			due = due.Add(spacing)
-			p.recording.add(event{Event: raftnode.Event{Kind: delayed}, message: later.number, due: later.due})
+			p.recording.Delayed(later.number, later.due)
 		}
 	}
 	slices.SortStableFunc(p.mu.pending, func(a, b *parcel) int { return a.due.Compare(b.due) })

@@ -1,4 +1,4 @@
-package virtual
+package recording
 
 import (
 	"fmt"
@@ -21,35 +21,8 @@ type event struct {
 	entries        []entry
 	revisions      map[uint64]int64 // maps the index of an entry to the revision that the entry created
 	message        int              // number of the message
-	header         header           // of a sent message
+	header         Header           // of a sent message
 	due            time.Time        // when a sent or delayed message arrives
-}
-
-// header is a message without its contents.
-type header struct {
-	kind                         raftpb.MessageType
-	from, to                     uint64
-	term, index, logTerm, commit uint64
-	reject                       bool
-	first, last                  uint64 // indexes of the first and the last entry in an append, otherwise 0
-}
-
-func (h header) isHeartbeat() bool {
-	return h.kind == raftpb.MsgHeartbeat || h.kind == raftpb.MsgHeartbeatResp
-}
-
-func headerOf(m *raftpb.Message) header {
-	h := header{
-		kind: m.GetType(), from: m.GetFrom(), to: m.GetTo(), term: m.GetTerm(), index: m.GetIndex(), logTerm: m.GetLogTerm(),
-		commit: m.GetCommit(), reject: m.GetReject(),
-	}
-	if state := m.GetSnapshot().GetMetadata(); state != nil {
-		h.index, h.logTerm = state.GetIndex(), state.GetTerm()
-	}
-	if last := len(m.Entries) - 1; h.kind == raftpb.MsgApp && last >= 0 {
-		h.first, h.last = m.Entries[0].GetIndex(), m.Entries[last].GetIndex()
-	}
-	return h
 }
 
 // Kinds of events that package raftnode does not have.
@@ -63,7 +36,7 @@ const (
 
 // fields returns the event with number n as it appears in JSON. members maps the ID of each member to its number.
 func (e *event) fields(n int, begin time.Time, members map[uint64]int) map[string]any {
-	f := map[string]any{"n": n, "at": milliseconds(e.at.Sub(begin)), "kind": e.Kind}
+	f := map[string]any{"n": n, "at": Milliseconds(e.at.Sub(begin)), "kind": e.Kind}
 	if e.member != 0 {
 		f["member"] = e.member
 	}
@@ -87,13 +60,13 @@ func (e *event) fields(n int, begin time.Time, members map[uint64]int) map[strin
 		f["id"], f["text"], f["kinds"] = e.entries[0].IDs[0], e.entries[0].Text, e.entries[0].Kinds
 	case sent:
 		h := e.header
-		f["message"], f["due"], f["from"], f["to"] = e.message, milliseconds(e.due.Sub(begin)), members[h.from], members[h.to]
-		f["type"], f["term"], f["index"], f["log_term"] = messageTypes[h.kind], h.term, h.index, h.logTerm
+		f["message"], f["due"], f["from"], f["to"] = e.message, Milliseconds(e.due.Sub(begin)), members[h.From], members[h.To]
+		f["type"], f["term"], f["index"], f["log_term"] = messageTypes[h.Kind], h.term, h.index, h.logTerm
 		f["commit"], f["reject"] = h.commit, h.reject
 		if h.last != 0 {
 			f["entries"] = []uint64{h.first, h.last}
 		}
-		if h.kind == raftpb.MsgProp {
+		if h.Kind == raftpb.MsgProp {
 			kinds := []string{}
 			for _, d := range e.entries {
 				kinds = append(kinds, d.Kinds...)
@@ -101,21 +74,15 @@ func (e *event) fields(n int, begin time.Time, members map[uint64]int) map[strin
 			f["kinds"] = kinds
 		}
 	case delayed:
-		f["message"], f["due"] = e.message, milliseconds(e.due.Sub(begin))
+		f["message"], f["due"] = e.message, Milliseconds(e.due.Sub(begin))
 	case raftnode.Received, lost:
 		f["message"] = e.message
 	}
 	return f
 }
 
-func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-
-var messageTypes = map[raftpb.MessageType]string{
-	raftpb.MsgVote: "vote", raftpb.MsgVoteResp: "vote-answer", raftpb.MsgPreVote: "pre-vote", raftpb.MsgPreVoteResp: "pre-vote-answer",
-	raftpb.MsgApp: "append", raftpb.MsgAppResp: "append-answer", raftpb.MsgHeartbeat: "heartbeat", raftpb.MsgHeartbeatResp: "heartbeat-answer",
-	raftpb.MsgSnap: "state", raftpb.MsgReadIndex: "read", raftpb.MsgReadIndexResp: "read-answer", raftpb.MsgProp: "forward",
-	raftpb.MsgTimeoutNow: "timeout-now",
-}
+// Milliseconds converts a duration to the unit of all times in a recording.
+func Milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // entry is a log entry. Until it becomes part of a recording, its description has only the index, the term and the size.
 type entry struct {
