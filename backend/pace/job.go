@@ -75,8 +75,12 @@ func (j *Job) Worked(piece func() error) (worked time.Duration, err error) {
 	return worked, err
 }
 
-// Worked runs a piece on the calling thread and returns the processor time that it used.
+// Worked runs a piece on the calling thread and returns the processor time that it used. In virtual time, work takes no time, and so the
+// result is 0. The speed of the machine then has no influence on a simulation.
 func Worked(piece func() error) (worked time.Duration, err error) {
+	if now := time.Now(); now == now.Round(0) { // only the clock of a synctest bubble has no monotonic reading
+		return 0, piece()
+	}
 	runtime.LockOSThread() // because processorTime measures the thread
 	defer runtime.UnlockOSThread()
 	before := processorTime()
