@@ -24,7 +24,7 @@ LONG_RACE := $(addprefix ./tests/virtual/,maintenance long/returning)
 LESS_WITH_RACE := ./backend ./mvcc/... ./raftnode ./server/gateway
 # Packages that are tested only with ALL=1. They start hundreds of processes, simulate days, or need other programs, such as etcd, Spin and
 # Prometheus' query engine. Together, they take longer than all others.
-ONLY_WITH_ALL := /(learn|monitoring|exercises|tests/(adoption|e2e.*|kubernetes|languages|models|overload|smoke|soak|virtual/long/.*))$$
+ONLY_WITH_ALL := /(learn|monitoring|exercises|replay|tests/(adoption|e2e.*|kubernetes|languages|models|overload|smoke|soak|virtual/long/.*))$$
 # An exception: it compares the command lines with recordings of etcd, which is fast.
 EVEN_WITHOUT_ALL := ./tests/e2e/ctl
 # A module of its own, with the test suites of HTTP/2 and gRPC.
@@ -39,7 +39,7 @@ TEST_ARGS = -vet=off -timeout 20m $(if $(ALL),,-short) $(TESTFLAGS)
 bench cross: export CGO_ENABLED = 0
 
 .DEFAULT_GOAL := help
-.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-conformance test-long test-suites fuzz prove bench proto lint record-api cover peer clean
+.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-conformance test-long test-suites fuzz replay simulate prove bench proto lint record-api cover peer clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -137,6 +137,12 @@ fuzz: ## feed random input to every decoder for SECONDS=600 in total
 		echo "$$target, $$each s"; \
 		$(GO) test -run '^$$' -fuzz "^$${target##*:}\$$" -fuzztime $${each}s $$(dirname $${target%%:*}) || exit 1; \
 	done
+
+replay: ## repeat the simulation of SEED=7 exactly, and print the hash of its events
+	@$(GO) run ./tests/internal/replay/simulate -seed "$(SEED)" -only "$(ONLY)"
+
+simulate: ## search for a simulation that fails, on all processors, for SECONDS=600
+	@$(GO) run ./tests/internal/replay/simulate -seconds $(SECONDS) -seed "$(SEED)"
 
 prove: build peer ## break the code on purpose, and show which tests notice
 	$(GO) run ./tests/prove

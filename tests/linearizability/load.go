@@ -46,7 +46,11 @@ type Load struct {
 	Tasters int // watchers of random keys from random revisions, in addition to one watcher of all keys per member
 	// LeaseTTL is in seconds. Members extend it if it is below one and a half election timeouts.
 	LeaseTTL int64
+	// Omitted has a bit for each client that is left out. Clients are counted from 0, and the tasters follow them.
+	Omitted uint64
 }
+
+func (l Load) omits(client int) bool { return l.Omitted>>client&1 == 1 }
 
 // stretched returns a duration of the watchers, in proportion to the pause of the clients.
 func (l Load) stretched(d time.Duration) time.Duration {
@@ -92,10 +96,16 @@ func StartLoad(rec *Recorder, seed uint64, endpoints []Endpoint, load Load) (*Ru
 		r.watches.Go(func() { c.work(ctx) })
 	}
 	for i := range load.Tasters {
+		if load.omits(load.Clients + i) {
+			continue
+		}
 		t := &randomWatcher{run: r, endpoint: i % len(endpoints), random: rand.New(rand.NewPCG(seed, uint64(2000+i)))}
 		r.requests.Go(func() { t.work(ctx) })
 	}
 	for i := range load.Clients {
+		if load.omits(i) {
+			continue
+		}
 		w := &worker{
 			run: r, id: i, client: r.clients[i%len(endpoints)], random: rand.New(rand.NewPCG(seed, uint64(i))),
 			known: map[string]int64{},

@@ -20,6 +20,9 @@ import (
 // loadHost is the machine of the load in the network of the cluster.
 const loadHost = "load"
 
+// The numbers of clients that send requests, and of those that watch random keys.
+const clients, tasters = 9, 3
+
 // load connects the clients and watchers of package linearizability to a cluster whose members change. They use three
 // endpoints, each of which leads to one member at a time.
 type load struct {
@@ -31,7 +34,7 @@ type load struct {
 	targets [3]atomic.Pointer[cluster.Member] // by endpoint
 }
 
-func startLoad(t *testing.T, c *cluster.Cluster, seed uint64, p pace) *load {
+func startLoad(t *testing.T, c *cluster.Cluster, seed uint64, p pace, omitted uint64) *load {
 	l := &load{rec: linearizability.NewRecorder(seed), t: t, c: c, pace: p}
 	l.use(c.Members())
 	// Watchers must reconnect long before the retention of history ends.
@@ -48,7 +51,8 @@ func startLoad(t *testing.T, c *cluster.Cluster, seed uint64, p pace) *load {
 	}
 	var err error
 	l.Run, err = linearizability.StartLoad(l.rec, seed, endpoints, linearizability.Load{
-		Clients: 9, Keys: 8, Tasters: 3, Timeout: p.patience, Pause: p.pause, LeaseTTL: int64(50 * p.heartbeat / time.Second),
+		Clients: clients, Tasters: tasters, Omitted: omitted,
+		Keys: 8, Timeout: p.patience, Pause: p.pause, LeaseTTL: int64(50 * p.heartbeat / time.Second),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -3,51 +3,44 @@ package simulation
 import (
 	"fmt"
 	"math/rand/v2"
-	"sync"
+	"os"
 	"testing"
+	"testing/cryptotest"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/internal/replay"
 	"github.com/upkeep-kv/upkeep/tests/linearizability"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-const (
-	// parallel is the number of concurrent runs. While one run waits for the disk, others can use the processor.
-	parallel = 3
-	// leastTime is the real time that a run gets for its steps, even if it had to wait for others until the end of the test.
-	leastTime = 2 * time.Second
-)
-
+// TestSimulation runs a fixed number of seeds. A long run continues with further seeds until its time is up.
 func TestSimulation(t *testing.T) {
-	length, long := longrun.Length(t, 10*time.Second), longrun.Asked(t)
-	batch := parallel
-	seed, only := longrun.Seed(t)
-	if only {
-		batch = 1
+	first, single := longrun.Seed(t)
+	only, err := replay.ParseParts(os.Getenv(replay.OnlyVariable))
+	if err != nil {
+		t.Fatalf("%s: %v", replay.OnlyVariable, err)
+	}
+	seeds, long := uint64(6), longrun.Asked(t)
+	if single {
+		seeds = 1
 	}
 	var sum totals
-	end := virtual.RealTime() + length
-	for first := seed; !t.Failed() && (seed == first || !only && virtual.RealTime() < end); seed += parallel {
-		// Each batch is a subtest, so that its files are removed before the next batch starts.
-		t.Run("batch", func(t *testing.T) {
-			for i := range batch {
-				seed := seed + uint64(i)
-				t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-					t.Parallel()
-					own := max(end, virtual.RealTime()+leastTime)
-					late := func() bool { return virtual.RealTime() > own }
-					var h *linearizability.History
-					virtual.Test(t, func(t *testing.T) { h = simulate(t, seed, long, late) })
-					if h != nil {
-						report := linearizability.Check(h)
-						t.Logf("%v of virtual time: %v", h.Took.Round(time.Second), report)
-						linearizability.Require(t, h, report)
-						sum.add(h, report)
-					}
-				})
+	end := virtual.RealTime() + longrun.Length(t, 0)
+	for seed := first; !t.Failed() && (seed-first < seeds || long && !single && virtual.RealTime() < end); seed++ {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			plan, j := replay.Plan{Seed: seed, Only: only}, openJournal(t)
+			cryptotest.SetGlobalRandom(t, seed)
+			var h *linearizability.History
+			virtual.Test(t, func(t *testing.T) { h = simulate(t, plan, long, j) })
+			if h != nil {
+				j.addHistory(h)
+				report := linearizability.Check(h)
+				linearizability.Require(t, h, report)
+				t.Logf("%v of virtual time: %v", h.Took.Round(time.Second), report)
+				sum.add(h, report)
 			}
 		})
 	}
@@ -57,14 +50,11 @@ func TestSimulation(t *testing.T) {
 
 // totals are the sums over all runs.
 type totals struct {
-	sync.Mutex
 	runs, steps, answered, events int
 	simulated                     time.Duration
 }
 
 func (s *totals) add(h *linearizability.History, report *linearizability.Report) {
-	s.Lock()
-	defer s.Unlock()
 	s.runs++
 	s.steps += len(h.Faults)
 	s.answered += report.Ops
@@ -107,24 +97,25 @@ func calm(rng *rand.Rand, long bool) pace {
 
 // run is one simulated cluster.
 type run struct {
-	t      *testing.T
-	c      *cluster.Cluster
-	rng    *rand.Rand
-	pace   pace
-	load   *load
-	seen   *seen
-	paused map[*cluster.Member]bool
+	t       *testing.T
+	c       *cluster.Cluster
+	rng     *rand.Rand
+	pace    pace
+	load    *load
+	seen    *seen
+	paused  map[*cluster.Member]bool
+	journal *journal
 }
 
-// simulate executes one run, and returns the history of its clients. Before each step, it calls the function late. If
-// late returns true, the run has no further steps, but still makes all final checks.
-func simulate(t *testing.T, seed uint64, long bool, late func() bool) *linearizability.History {
+// simulate executes one run, and returns the history of its clients.
+func simulate(t *testing.T, plan replay.Plan, long bool, j *journal) *linearizability.History {
+	seed := plan.Seed
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("to reproduce: UPKEEP_TEST_SEED=%d go test ./tests/simulation -count=20", seed)
+			t.Logf("to search for the same failure with an exact replay: %s", plan.Command())
 		}
 	})
-	r := &run{t: t, rng: rand.New(rand.NewPCG(seed, 1)), pace: busy(), seen: newSeen(), paused: map[*cluster.Member]bool{}}
+	r := &run{t: t, journal: j, rng: rand.New(rand.NewPCG(seed, 1)), pace: busy(), seen: newSeen(), paused: map[*cluster.Member]bool{}}
 	entries := uint64(200) // between two snapshots
 	if seed%2 == 0 {
 		r.pace, entries = calm(r.rng, long), 30
@@ -137,14 +128,10 @@ func simulate(t *testing.T, seed uint64, long bool, late func() bool) *lineariza
 	if r.pace.retention > 0 {
 		options = append(options, cluster.Retention(r.pace.retention))
 	}
-	r.c = cluster.Start(t, options...)
-	r.load = startLoad(t, r.c, seed, r.pace)
+	r.c = cluster.Start(t, append(options, j.options(r.pace)...)...)
+	r.load = startLoad(t, r.c, seed, r.pace, r.omittedClients(plan))
 	r.quiet()
-	for start := time.Now(); time.Since(start) < r.pace.length && !late(); {
-		time.Sleep(r.upTo(r.pace.step))
-		r.step()
-		r.check()
-	}
+	r.takeSteps(plan)
 	r.quiet()
 	h := r.load.finish()
 	r.c.WaitApplied()

@@ -38,7 +38,10 @@ func (r *run) step() {
 }
 
 // note adds a step to the history, which is saved after a failure.
-func (r *run) note(format string, args ...any) { r.load.rec.Fault(format, args...) }
+func (r *run) note(format string, args ...any) {
+	r.load.rec.Fault(format, args...)
+	r.journal.note(format, args...)
+}
 
 // quiet heals all faults and waits until all members have caught up.
 func (r *run) quiet() {

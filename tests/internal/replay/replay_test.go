@@ -1,0 +1,164 @@
+package replay
+
+import (
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// brokenSeed is a seed for which the program of the test crashes, if the run has the parts in brokenBy.
+const (
+	brokenSeed = 1_000_000
+	brokenBy   = "c2,s1,s3"
+	crash      = `
+		if plan.Seed == 1_000_000 && n == 3 && plan.Has(replay.Part{Kind: 'c', Number: 2}) && plan.Has(replay.Part{Kind: 's', Number: 1}) {
+			go func() { panic("a bug") }()
+			select {}
+		}`
+)
+
+func buildBroken(t *testing.T) *Program {
+	source, err := filepath.Abs("../../simulation/plan_test.go")
+	succeed(t, err)
+	text, err := os.ReadFile(source)
+	succeed(t, err)
+	broken := filepath.Join(t.TempDir(), "plan_test.go")
+	succeed(t, os.WriteFile(broken, []byte(strings.Replace(string(text), "r.step()", crash+"\nr.step()", 1)), 0o600))
+	p, err := Build(map[string]string{source: broken})
+	succeed(t, err)
+	t.Cleanup(func() { succeed(t, p.Close()) })
+	return p
+}
+
+func TestReplay(t *testing.T) {
+	p := buildBroken(t)
+
+	// The two runs compete for the processors, and only one of them records a page.
+	t.Run("a seed determines every event", func(t *testing.T) {
+		hashes := map[string]bool{}
+		for seed := range uint64(4) {
+			dir := t.TempDir()
+			options := []Options{{Events: filepath.Join(dir, "1")}, {Events: filepath.Join(dir, "2"), Page: filepath.Join(dir, "page")}}
+			events := make([]Events, len(options))
+			var runs sync.WaitGroup
+			for i, o := range options {
+				runs.Go(func() {
+					result, err := p.Run(t.Context(), Plan{Seed: seed}, o)
+					if err == nil {
+						events[i], err = ReadEvents(o.Events)
+					}
+					if err != nil || result.Failed {
+						t.Errorf("%s: %v\n%s", result.Plan.Command(), err, result.Output)
+					}
+				})
+			}
+			runs.Wait()
+			if difference := events[0].Difference(events[1]); difference != "" {
+				t.Fatalf("something other than seed %d determines its run; %s", seed, difference)
+			}
+			if len(events[0]) < 1000 || hashes[events[0].Hash()] {
+				t.Fatalf("seed %d has only %d events, or the same ones as another seed", seed, len(events[0]))
+			}
+			hashes[events[0].Hash()] = true
+		}
+	})
+
+	t.Run("a failure is found, made smaller, and recorded", func(t *testing.T) {
+		var failed Result
+		succeed(t, p.Search(t.Context(), brokenSeed, func(r Result) bool {
+			failed = r
+			return !r.Failed
+		}))
+		if failed.Plan.Seed != brokenSeed || !failed.Crashed() || failed.Cause() != "panic: a bug" {
+			t.Fatalf("seed %d:\n%s", failed.Plan.Seed, failed.Output)
+		}
+		o := Options{Events: filepath.Join(t.TempDir(), "events"), Page: filepath.Join(t.TempDir(), "page")}
+		_, err := p.Run(t.Context(), failed.Plan, o)
+		succeed(t, err)
+		events, err := ReadEvents(o.Events)
+		succeed(t, err)
+		smallest, err := p.Shrink(t.Context(), failed, events.Parts())
+		succeed(t, err)
+		if got := formatParts(smallest.Plan.Only); got != brokenBy {
+			t.Errorf("the parts %s remain of %v, want %s", got, events.Parts(), brokenBy)
+		}
+		o.LastEvent = len(events)
+		_, err = p.Run(t.Context(), failed.Plan, o)
+		succeed(t, err)
+		if page, err := os.ReadFile(o.Page); !strings.Contains(string(page), `"role":"leader"`) {
+			t.Errorf("the page shows no leader: %v", err)
+		}
+	})
+}
+
+// In a simulation, leaving out one part can make another one unnecessary, or necessary. So the results here are random.
+func TestMinimize(t *testing.T) {
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		var parts []Part
+		for n := range rng.IntN(20) {
+			parts = append(parts, Part{Step, n + 1})
+		}
+		known := map[string]bool{formatParts(parts): true}
+		fails := func(only []Part) (bool, error) {
+			if _, ok := known[formatParts(only)]; !ok {
+				known[formatParts(only)] = rng.IntN(4) == 0
+			}
+			return known[formatParts(only)], nil
+		}
+		left, _ := minimize(parts, fails)
+		if !known[formatParts(left)] {
+			t.Fatalf("seed %d: %v does not fail", seed, left)
+		}
+		for i := range left {
+			if failed, _ := fails(slices.Delete(slices.Clone(left), i, i+1)); failed {
+				t.Fatalf("seed %d: %v is not needed in %v", seed, left[i], left)
+			}
+		}
+	}
+}
+
+func TestParts(t *testing.T) {
+	for _, text := range []string{"", "none", "c2", "c12,s1,s7"} {
+		if parts, err := ParseParts(text); err != nil || formatParts(parts) != text {
+			t.Errorf("%q becomes %v, %v", text, parts, err)
+		}
+	}
+	for _, text := range []string{",", "s", "s0", "s-1", "x1", "7", "s1,", "s1 c2"} {
+		if parts, err := ParseParts(text); err == nil {
+			t.Errorf("%q becomes %v", text, parts)
+		}
+	}
+}
+
+func TestDifference(t *testing.T) {
+	run := Events{"0.1 a", "0.2 b"}
+	for want, other := range map[string]Events{
+		"": run,
+		"event 2 is the first that differs:\n  0.1 a\n- 0.2 b\n+ 0.2 c":               {"0.1 a", "0.2 c", "0.3 d"},
+		"event 2 is the first that differs:\n  0.1 a\n- 0.2 b\n+ (the run has ended)": {"0.1 a"},
+	} {
+		if got := run.Difference(other); got != want {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+}
+
+func TestAnotherGoIsRefused(t *testing.T) {
+	goroot := t.TempDir()
+	succeed(t, update(filepath.Join(goroot, "src", edits[0].file), "package runtime\n"))
+	if _, err := writeOverlay(goroot, t.TempDir()); err == nil || !strings.Contains(err.Error(), edits[0].file+" does not contain") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func succeed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

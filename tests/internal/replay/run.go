@@ -1,0 +1,97 @@
+package replay
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// Options selects the files that a run writes. They do not change the run.
+type Options struct {
+	Events    string // all events, one in each line
+	Page      string // the recording
+	LastEvent int    // if not 0, the run saves the page after this number of events, and ends
+	Artifacts string // a directory for the history of the clients, if it has a violation
+}
+
+// Result is the outcome of a run.
+type Result struct {
+	Plan   Plan
+	Failed bool
+	Output string
+}
+
+// longestRun is the real time after which a run counts as stuck. Most runs take about a second.
+const longestRun = 5 * time.Minute
+
+// Run executes a plan in a new process. A failure of the simulation is a result, and not an error.
+func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result, err error) {
+	dir, err := workDir()
+	if err != nil {
+		return Result{}, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	limited, cancel := context.WithTimeout(ctx, longestRun)
+	defer cancel()
+	// A timeout of the test would start a timer and the watchdog of package virtual, which run in real time.
+	run := exec.CommandContext(limited, p.path(), "-test.run=^TestSimulation$", "-test.timeout=0")
+	run.Cancel = func() error { return run.Process.Signal(syscall.SIGQUIT) } // prints the stacks
+	run.WaitDelay = 5 * time.Second
+	// The directories of the members have relative paths, which are the same in every run.
+	run.Dir, run.Env = dir, []string{
+		"GOMAXPROCS=1", "GOGC=off", "GOTMPDIR=.", "TMPDIR=.",
+		fmt.Sprint(SeedVariable, "=", plan.Seed), OnlyVariable + "=" + formatParts(plan.Only),
+		EventsVariable + "=" + o.Events, PageVariable + "=" + o.Page, fmt.Sprint(LastEventVariable, "=", o.LastEvent),
+		"UPKEEP_TEST_ARTIFACTS=" + cmp.Or(o.Artifacts, dir),
+	}
+	out, err := run.CombinedOutput()
+	var exit *exec.ExitError
+	switch {
+	case ctx.Err() != nil:
+		return Result{}, ctx.Err()
+	case limited.Err() != nil:
+		out = append(fmt.Appendf(nil, "the run has not ended after %v\n", longestRun), out...)
+	case errors.As(err, &exit) && exit.Exited():
+	case err != nil:
+		return Result{}, fmt.Errorf("running seed %d: %w\n%s", plan.Seed, err, out)
+	}
+	return Result{Plan: plan, Failed: err != nil, Output: string(bytes.TrimSpace(out))}, nil
+}
+
+// workDir creates a directory for a run, in memory if the system has a file system there.
+func workDir() (string, error) {
+	if dir, err := os.MkdirTemp("/dev/shm", "upkeep-run-"); err == nil {
+		return dir, nil
+	}
+	return os.MkdirTemp("", "upkeep-run-")
+}
+
+// Cause returns the first line that describes a failure.
+func (r Result) Cause() string {
+	for line := range strings.Lines(r.Output) {
+		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "--- ") {
+			return line
+		}
+	}
+	return ""
+}
+
+var wordsWithDigits = regexp.MustCompile(`\S*\d\S*`)
+
+// kind returns what two failures with the same cause have in common: the place in the code, and the first words that are not names or numbers.
+func (r Result) kind() string {
+	place, text, _ := strings.Cut(r.Cause(), " ")
+	words := strings.Fields(wordsWithDigits.ReplaceAllString(text, ""))
+	return place + strings.Join(words[:min(3, len(words))], " ")
+}
+
+// Crashed reports whether the process has ended before the test could report a failure.
+func (r Result) Crashed() bool { return r.Failed && !strings.HasSuffix(r.Output, "\nFAIL") }
