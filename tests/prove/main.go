@@ -3,10 +3,13 @@
 //
 //	go run ./tests/prove [-only REGEXP] [-markdown]
 //	go run ./tests/prove -only REGEXP -overlay DIR
+//	go run ./tests/prove -simulation [-only REGEXP] [-every N]
 //
 // Each mutation replaces a piece of one source file and names the tests that must fail. The change is made in an
 // overlay of `go test`, so the source tree stays untouched. prove first runs the named tests on the original code,
-// where they must pass, and then once for each mutation.
+// where they must pass, and then for each mutation until one of them fails. It tries a mutation on each processor.
+//
+// With -simulation, it measures how many mutations the simulation catches without the other tests; see simulation.go.
 //
 // With -overlay, it runs no tests. It writes the overlay of one mutation to a directory and prints its path, for use with
 // `go build -overlay` or `go test -overlay`.
@@ -28,8 +31,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -49,12 +55,15 @@ func main() {
 	only := flag.String("only", "", "run only the mutations whose description matches this regular expression")
 	markdown := flag.Bool("markdown", false, "print the table as markdown")
 	overlay := flag.String("overlay", "", "write the overlay of the one chosen mutation to this directory, print its path, and run nothing")
+	simulation := flag.Bool("simulation", false, "run only the simulation, with the mutations of raft, storage and membership")
+	every := flag.Int("every", 1, "run only every nth of the mutations, as a sample")
 	flag.Parse()
 	pattern, err := regexp.Compile(*only)
 	if err != nil {
 		fail(fmt.Errorf("-only: %w", err))
 	}
-	chosen := slices.DeleteFunc(mutations(), func(m mutation) bool { return !pattern.MatchString(m.what) })
+	chosen := slices.DeleteFunc(mutations(), func(m mutation) bool { return !pattern.MatchString(m.what) || *simulation && !m.isInCore() })
+	chosen = sample(chosen, *every)
 	if len(chosen) == 0 {
 		fail(fmt.Errorf("-only %q matches no mutation", *only))
 	}
@@ -68,15 +77,23 @@ func main() {
 		}
 		return
 	}
+	p.simulation = *simulation
 	counts, err := p.proveAll(chosen, *markdown)
 	p.close()
 	if err != nil {
 		fail(err)
 	}
 	fmt.Printf("\n%d mutations, %d caught, %d survived, %d not tested\n", len(chosen), counts[caught], counts[survived], counts[notTested])
-	if counts[survived] > 0 {
+	if counts[survived] > 0 && !*simulation {
 		os.Exit(1)
 	}
+}
+
+func sample(all []mutation, every int) (chosen []mutation) {
+	for i := 0; i < len(all); i += max(1, every) {
+		chosen = append(chosen, all[i])
+	}
+	return chosen
 }
 
 func fail(err error) {
@@ -87,6 +104,8 @@ func fail(err error) {
 type prover struct {
 	root string // root directory of the module
 	dir  string // temporary directory for overlays
+	// simulation is set if the simulation runs instead of the tests that a mutation names.
+	simulation bool
 }
 
 func newProver() (*prover, error) {
@@ -146,25 +165,33 @@ func (p *prover) proveAll(all []mutation, markdown bool) (counts map[verdict]int
 	}
 	fmt.Printf(row, "fault", "time", "caught by")
 	fmt.Print(between)
-	for i, m := range all {
-		started := time.Now()
-		tests, err := p.try(overlays[i], m.tests)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", m.what, err)
-		}
-		result, by := caught, strings.Join(tests.failed, ", ")
-		switch {
-		case len(tests.failed) > 0:
-		case len(tests.skipped) > 0:
-			result, by = notTested, "not tested: skipped "+strings.Join(tests.skipped, ", ")
-		default:
-			result, by = survived, "NOTHING"
-		}
-		counts[result]++
-		fmt.Printf(row, m.what, time.Since(started).Round(time.Second/10), by)
+	var (
+		next    atomic.Int64
+		mu      sync.Mutex // guards counts, err and the output
+		workers sync.WaitGroup
+	)
+	for range runtime.GOMAXPROCS(0) {
+		workers.Go(func() {
+			for i := int(next.Add(1)) - 1; i < len(all); i = int(next.Add(1)) - 1 {
+				started := time.Now()
+				tests, failure := p.try(i, all[i], overlays[i])
+				mu.Lock()
+				if result, by := tests.verdict(); failure == nil {
+					counts[result]++
+					fmt.Printf(row, all[i].what, time.Since(started).Round(time.Second/10), by)
+				} else {
+					err = errors.Join(err, fmt.Errorf("%s: %w", all[i].what, failure))
+				}
+				mu.Unlock()
+			}
+		})
 	}
-	return counts, nil
+	workers.Wait()
+	return counts, err
 }
+
+// mutatedFile returns the path of the changed copy of a source file, for mutation n.
+func (p *prover) mutatedFile(n int) string { return filepath.Join(p.dir, fmt.Sprintf("%d.go", n)) }
 
 // overlay writes the mutated file, and a JSON file for the flag -overlay of `go test`. It returns the path of the JSON
 // file.
@@ -177,7 +204,7 @@ func (p *prover) overlay(n int, m mutation) (string, error) {
 	if count := strings.Count(string(original), m.old); count != 1 {
 		return "", fmt.Errorf("%s has the code to replace %d times, want once", m.file, count)
 	}
-	broken := filepath.Join(p.dir, fmt.Sprintf("%d.go", n))
+	broken := p.mutatedFile(n)
 	if err := os.WriteFile(broken, []byte(strings.Replace(string(original), m.old, m.mutated, 1)), 0o600); err != nil {
 		return "", err
 	}
@@ -191,6 +218,13 @@ func (p *prover) overlay(n int, m mutation) (string, error) {
 
 // runUnmutated runs every named test without a mutation. The tests of a package run together, because linking takes longer than most tests.
 func (p *prover) runUnmutated(all []mutation) error {
+	if p.simulation {
+		tests, err := simulate(nil)
+		if err == nil && len(tests.failed) > 0 {
+			err = fmt.Errorf("the simulation fails without any mutation; fix it first: %s", tests.failed[0])
+		}
+		return err
+	}
 	patterns := map[string][]string{}
 	for _, m := range all {
 		for _, s := range m.tests {
@@ -212,15 +246,29 @@ func (p *prover) runUnmutated(all []mutation) error {
 // outcome contains the names of tests as "package.Test".
 type outcome struct{ failed, skipped []string }
 
-// try runs the suites with a mutation.
-func (p *prover) try(overlay string, tests []suite) (outcome, error) {
+// verdict returns what the tests have shown, and a text that names them.
+func (o outcome) verdict() (verdict, string) {
+	switch {
+	case len(o.failed) > 0:
+		return caught, strings.Join(o.failed, ", ")
+	case len(o.skipped) > 0:
+		return notTested, "not tested: skipped " + strings.Join(o.skipped, ", ")
+	}
+	return survived, "NOTHING"
+}
+
+// try runs the tests of mutation n, until one of them fails.
+func (p *prover) try(n int, m mutation, overlay string) (outcome, error) {
+	if p.simulation {
+		return simulate(map[string]string{filepath.Join(p.root, filepath.FromSlash(m.file)): p.mutatedFile(n)})
+	}
 	var all outcome
-	for _, s := range tests {
+	for _, s := range m.tests {
 		one, err := p.run(overlay, s)
-		if err != nil {
-			return all, err
+		if err != nil || len(one.failed) > 0 {
+			return one, err
 		}
-		all.failed, all.skipped = append(all.failed, one.failed...), append(all.skipped, one.skipped...)
+		all.skipped = append(all.skipped, one.skipped...)
 	}
 	return all, nil
 }
@@ -243,7 +291,7 @@ func (p *prover) runOnce(overlay string, s suite) (tests outcome, err error) {
 	// The flags of `make test`, and -v to see skipped tests. Without symbols, linking takes a third less time.
 	args := []string{"test", "-v", "-short", "-vet=off", "-ldflags=-s -w", "-count=1"}
 	if overlay != "" {
-		args = append(args, "-overlay", overlay, "-timeout=3m") // a mutation may cause a deadlock
+		args = append(args, "-overlay", overlay, "-failfast", "-timeout=3m") // a mutation may cause a deadlock
 	}
 	cmd := exec.Command("go", append(args, "-run", "^("+s.run+")$", "./"+s.pkg)...)
 	cmd.Dir = p.root

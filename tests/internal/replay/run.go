@@ -27,6 +27,7 @@ type Result struct {
 	Plan   Plan
 	Failed bool
 	Output string
+	Used   time.Duration // processor time
 }
 
 // longestRun is the real time after which a run counts as stuck. Most runs take about a second.
@@ -45,9 +46,10 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 	run := exec.CommandContext(limited, p.path(), "-test.run=^TestSimulation$", "-test.timeout=0")
 	run.Cancel = func() error { return run.Process.Signal(syscall.SIGQUIT) } // prints the stacks
 	run.WaitDelay = 5 * time.Second
-	// The directories of the members have relative paths, which are the same in every run.
+	// The directories of the members have relative paths, which are the same in every run. A run needs about 300 MB. Only one that never ends
+	// reaches the limit, at which the garbage collector starts.
 	run.Dir, run.Env = dir, []string{
-		"GOMAXPROCS=1", "GOGC=off", "GOTMPDIR=.", "TMPDIR=.",
+		"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GOTMPDIR=.", "TMPDIR=.",
 		fmt.Sprint(SeedVariable, "=", plan.Seed), OnlyVariable + "=" + formatParts(plan.Only),
 		EventsVariable + "=" + o.Events, PageVariable + "=" + o.Page, fmt.Sprint(LastEventVariable, "=", o.LastEvent),
 		"UPKEEP_TEST_ARTIFACTS=" + cmp.Or(o.Artifacts, dir),
@@ -63,7 +65,8 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 	case err != nil:
 		return Result{}, fmt.Errorf("running seed %d: %w\n%s", plan.Seed, err, out)
 	}
-	return Result{Plan: plan, Failed: err != nil, Output: string(bytes.TrimSpace(out))}, nil
+	used := run.ProcessState.UserTime() + run.ProcessState.SystemTime()
+	return Result{Plan: plan, Failed: err != nil, Output: string(bytes.TrimSpace(out)), Used: used}, nil
 }
 
 // workDir creates a directory for a run, in memory if the system has a file system there.
