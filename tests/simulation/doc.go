@@ -27,12 +27,9 @@
 //
 // # What a seed repeats
 //
-// A seed determines the configuration, the steps, their targets, and their times in virtual time. It does not determine
-// the order in which goroutines run that become ready at the same moment, since the Go scheduler has no seed. Two runs
-// with the same seed are therefore similar, but not identical. To reproduce a failure that depends on that order,
-// repeat the run:
-//
-//	UPKEEP_TEST_SEED=1234 go test ./tests/simulation -count=20
+// A seed determines the configuration and the steps. With Go's ordinary runtime, it does not determine the order of goroutines
+// that are ready at the same moment, so two runs with the same seed soon differ. `make replay SEED=7` and `make simulate` build this
+// package with a changed runtime, in which the seed determines every event; see tests/internal/replay.
 //
 // UPKEEP_TEST_SECONDS sets for how long the test tries new seeds. The test prints the totals at the end.
 package simulation
