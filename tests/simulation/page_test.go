@@ -13,26 +13,22 @@ import (
 	"github.com/upkeep-kv/upkeep/server/console"
 )
 
-// page collects the events of a run, and saves the latest of them as a page on which the console plays them.
+// page collects the events of a run, and saves them as a page on which the console plays them.
 type page struct {
 	path, title string
 	election    time.Duration
-	names       []string // of the members; their numbers on the page are the positions plus 1
 	events      []pageEvent
 }
 
 type pageEvent struct {
 	raftnode.Event
 	at     time.Time
-	member int // 0 for a message that was sent
+	member string // empty for a message that was sent
 }
 
 func (p *page) observe(name string, e raftnode.Event) {
-	if !slices.Contains(p.names, name) {
-		p.names = append(p.names, name)
-	}
 	e.Entries = slices.Clone(e.Entries) // the log reuses its slice
-	p.events = append(p.events, pageEvent{e, time.Now(), slices.Index(p.names, name) + 1})
+	p.events = append(p.events, pageEvent{e, time.Now(), name})
 }
 
 func (p *page) sent(m *raftpb.Message) {
@@ -45,11 +41,11 @@ func (p *page) arrivals() map[int]int {
 	arrivals, underWay := map[int]int{}, map[recording.Header][]int{}
 	for i, e := range p.events {
 		header := recording.Header{}
-		if e.member == 0 || e.Kind == raftnode.Received {
+		if e.member == "" || e.Kind == raftnode.Received {
 			header = recording.HeaderOf(e.Message)
 		}
 		switch sent := underWay[header]; {
-		case e.member == 0:
+		case e.member == "":
 			underWay[header] = append(sent, i)
 		case e.Kind == raftnode.Received && len(sent) > 0:
 			arrivals[sent[len(sent)-1]], underWay[header] = i, sent[:len(sent)-1]
@@ -58,32 +54,46 @@ func (p *page) arrivals() map[int]int {
 	return arrivals
 }
 
+// names returns the names of the members. Their numbers on the page are their positions, counted from 1.
+func (p *page) names() (names []string) {
+	for _, e := range p.events {
+		if e.member != "" && !slices.Contains(names, e.member) {
+			names = append(names, e.member)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// keptEvents is enough for most runs. The page of a longer run begins later.
+const keptEvents = 200_000
+
 func (p *page) save() error {
 	if len(p.events) == 0 {
 		return nil
 	}
 	now := p.events[0].at
 	r := recording.New()
-	r.Now = func() time.Time { return now }
+	r.Keep, r.Now = keptEvents, func() time.Time { return now }
 	r.Start()
-	arrivals, messages := p.arrivals(), map[int]int{}
+	arrivals, messages, names := p.arrivals(), map[int]int{}, p.names()
 	for i, e := range p.events {
 		now = e.at
 		switch arrival, arrives := arrivals[i]; {
 		case arrives:
 			messages[arrival] = i
 			r.Sent(i, e.Message, p.events[arrival].at)
-		case e.member == 0:
+		case e.member == "":
 			r.Sent(i, e.Message, now)
 			r.Lost(i)
 		case e.Kind != raftnode.Received:
-			r.Observe(e.member, e.Event)
+			r.Observe(slices.Index(names, e.member)+1, e.Event)
 		case messages[i] != 0:
 			r.Received(messages[i])
 		}
 	}
 	var members []map[string]any
-	for i, name := range p.names {
+	for i, name := range names {
 		members = append(members, map[string]any{"number": i + 1, "name": name})
 	}
 	all := r.After(0, r.Keep)
