@@ -48,7 +48,8 @@ func (m etcdService) Status() *pb.StatusResponse {
 }
 
 // Defragment defragments this member as a maintenance task, so it waits until no other member is under maintenance. Without a leader, and
-// while the log must be plain, the schedule cannot contain the task. In these cases, the defragmentation starts at once.
+// while the log must be plain, the schedule cannot contain the task. In these cases, the defragmentation runs outside of the
+// schedule; see maintenance.Asked.Unscheduled.
 //
 // The defragmentation speeds up if it would otherwise miss the caller's deadline. If the caller disconnects, it still waits for its turn and
 // runs to its end: etcdctl waits only 5 s for each member, and etcd completes the defragmentation as well.

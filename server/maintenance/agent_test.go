@@ -49,6 +49,9 @@ func (f *fakeSchedule) set(do func(s *schedulepb.State)) {
 }
 
 func (f *fakeSchedule) Propose(ctx context.Context, c *schedulepb.Command) (any, error) {
+	if ctx.Err() != nil { // like the real log
+		return nil, ctx.Err()
+	}
 	for {
 		f.mu.Lock()
 		if !f.cut {

@@ -20,8 +20,9 @@ type Asked struct {
 	Work Worker
 	// GoesOn makes the request survive its caller: if the caller's context ends, the work still waits for its turn and runs to its end.
 	GoesOn bool
-	// Unscheduled is the work that starts at once if the schedule cannot contain the task. It may be nil. If the leader is lost only
-	// while the call waits, the call keeps waiting: otherwise, an election would start the waiting calls of all members together.
+	// Unscheduled is the work that starts if the schedule cannot contain the task. It may be nil. A call that finds neither a leader nor
+	// an open task starts it at once. Other calls start it after Timing.Abandon without a leader, because tasks continue during an
+	// election, and because an election must not start the waiting calls of all members together.
 	Unscheduled func(ctx context.Context) (*schedulepb.Outcome, error)
 	// HasLeader reports whether there is a leader. Without one, the schedule cannot be changed.
 	HasLeader func() bool
@@ -57,7 +58,8 @@ func (a *Agent) serve(waiting *call, number uint64, asked Asked) (*schedulepb.Ou
 // asTask waits until no task is open, opens one for the call, and returns its result.
 func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.Outcome, error) {
 	ctx, told := waiting.ctx, uint64(0)
-	for first := true; ; first = false {
+	var patience time.Time // until when the call waits for a leader; see Asked.Unscheduled
+	for {
 		changed := a.cfg.Schedule.Changed()
 		replicated := a.cfg.Schedule.Now()
 		open := replicated.Open
@@ -66,10 +68,14 @@ func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.O
 		if a.created(open, number) || len(waiting.result) > 0 {
 			return a.result(waiting, number)
 		}
-		switch leaderless := !asked.HasLeader(); {
+		leaderless := !asked.HasLeader()
+		if !leaderless || open != nil && patience.IsZero() {
+			patience = time.Now().Add(a.cfg.Timing.Abandon)
+		}
+		switch {
 		case asked.PlainLog != nil && asked.PlainLog():
 			return nil, schedule.ErrPlainLog
-		case leaderless && (first || asked.Unscheduled == nil):
+		case leaderless && (asked.Unscheduled == nil || time.Now().After(patience)):
 			return nil, ErrNoSchedule
 		case leaderless, open != nil:
 			if asked.Waiting != nil && open != nil && told != open.Sequence {
@@ -86,9 +92,6 @@ func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.O
 				return nil, err
 			}
 			continue
-		}
-		if ctx.Err() != nil { // await may have seen a change at the same moment
-			return nil, ctx.Err()
 		}
 		_, err := a.cfg.Schedule.Propose(ctx, &schedulepb.Command{Time: a.cfg.Now().UnixNano(), Action: &schedulepb.Command_Begin{
 			Begin: &schedulepb.Begin{AfterTask: replicated.TaskSequence + 1, Task: &schedulepb.Task{

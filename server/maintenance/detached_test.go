@@ -59,7 +59,7 @@ func TestWaitingCallOutlastsAnElection(t *testing.T) {
 			})
 			leaderless.Store(true)
 			plain.Store(becomesPlain)
-			time.Sleep(time.Minute)
+			time.Sleep(55 * time.Second)
 			if unscheduled.Load() != becomesPlain {
 				t.Fatalf("plain log: %v, started outside of the schedule: %v", becomesPlain, unscheduled.Load())
 			}
@@ -71,4 +71,19 @@ func TestWaitingCallOutlastsAnElection(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A call arrives without a leader, while another member's task is open. It waits until this task must have stopped, but not forever.
+func TestCallWithoutLeaderWaitsForTheOpenTask(t *testing.T) {
+	withAgent(t, func(t *testing.T, f *fakeSchedule, _ *slowWorker, a *Agent) {
+		f.begin(&schedulepb.Task{Member: 2})
+		start, timing := time.Now(), a.cfg.Timing
+		_, err := a.Call(t.Context(), Asked{
+			HasLeader:   func() bool { return false },
+			Unscheduled: func(context.Context) (*schedulepb.Outcome, error) { return nil, nil },
+		})
+		if waited := time.Since(start); err != nil || waited < timing.Abandon || waited > timing.Abandon+timing.Report {
+			t.Errorf("the call ended after %v: %v", waited, err)
+		}
+	})
 }
