@@ -27,8 +27,9 @@ type Alarms struct {
 	// raised points to the active alarms, sorted by member, then by type. Each change stores a new slice, so that every
 	// write can check the alarms without a lock.
 	raised atomic.Pointer[[]Alarm]
-	// disarmed is the opposite of Written. It is not replicated, and apply does not depend on it.
-	disarmed atomic.Bool
+	// These fields are not replicated, and apply does not depend on them.
+	disarmed atomic.Bool // the opposite of Written
+	disarms  atomic.Uint64
 }
 
 // Applying notes that r has passed Check and is about to be applied.
@@ -41,6 +42,9 @@ func (a *Alarms) Applying(r *pb.InternalRaftRequest) {
 // Written reports whether a command that needs space has been applied since a NOSPACE alarm was last deactivated. It is true if this
 // process has applied no deactivation, so a member that restarts with a lower quota raises the alarm when its file grows.
 func (a *Alarms) Written() bool { return !a.disarmed.Load() }
+
+// Disarms returns the number of NOSPACE alarms that this process has deactivated.
+func (a *Alarms) Disarms() uint64 { return a.disarms.Load() }
 
 func (a *Alarms) active() []Alarm {
 	if raised := a.raised.Load(); raised != nil {
@@ -96,6 +100,7 @@ func (a *Alarms) Deactivate(batch *backend.Batch, alarm Alarm) bool {
 	}
 	if alarm.Type == pb.AlarmType_NOSPACE {
 		a.disarmed.Store(true)
+		a.disarms.Add(1)
 	}
 	raised = slices.Delete(raised, i, i+1)
 	a.raised.Store(&raised)

@@ -82,6 +82,9 @@ func (n noSpace) raiseForDisk(ctx context.Context) {
 }
 
 // raise raises the alarm, unless it is raised already or due returns false. It reports whether the attempt has ended without a failure.
+//
+// An operator may disarm the alarm of another member while the proposal is in flight. Apply cannot refuse the proposal then, because etcd
+// and earlier releases would accept it. So raise lowers such an alarm again.
 func (n noSpace) raise(caller context.Context, due func() bool, reason string, fields ...zap.Field) (ok bool) {
 	ctx, cancel := context.WithTimeout(caller, raiseTimeout)
 	defer cancel()
@@ -95,23 +98,33 @@ func (n noSpace) raise(caller context.Context, due func() bool, reason string, f
 	if n.log.Node.LinearizableRead(ctx) != nil {
 		return false
 	}
+	disarms := n.log.Alarms.Disarms()
+	outdated := func() bool { return n.log.Alarms.Disarms() != disarms && !n.outgrown() }
 	select {
 	case n.raising <- struct{}{}:
 		defer func() { <-n.raising }()
 	case <-ctx.Done():
 		return false
 	}
-	if n.log.Alarms.Raised(noSpaceOf(n.id)) || !due() {
+	if n.log.Alarms.Raised(noSpaceOf(n.id)) || !due() || outdated() {
 		return true
 	}
 	n.logger.Warn(reason, fields...)
-	err := n.log.ProposeOwn(ctx, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
-		Action: pb.AlarmRequest_ACTIVATE, MemberID: n.id, Alarm: pb.AlarmType_NOSPACE,
-	}})
+	err := n.propose(ctx, pb.AlarmRequest_ACTIVATE)
+	if err == nil && outdated() && n.log.Alarms.Raised(noSpaceOf(n.id)) {
+		n.logger.Info("a disarm overtook the NOSPACE alarm of this member; lowering it")
+		if err := n.propose(ctx, pb.AlarmRequest_DEACTIVATE); err != nil {
+			n.logger.Warn("failed to lower the NOSPACE alarm; disarm it again", zap.Error(err))
+		}
+	}
 	if err != nil && caller.Err() == nil {
 		n.logger.Warn("failed to raise the NOSPACE alarm", zap.Error(err))
 	}
 	return err == nil
+}
+
+func (n noSpace) propose(ctx context.Context, action pb.AlarmRequest_AlarmAction) error {
+	return n.log.ProposeOwn(ctx, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: action, MemberID: n.id, Alarm: pb.AlarmType_NOSPACE}})
 }
 
 // quotaAlarm raises NOSPACE for this member without a request:
@@ -187,6 +200,6 @@ func (q quotaAlarm) run(ctx context.Context) {
 
 // outgrown reports whether the database exceeds the quota, and has been written to since the last disarm. The file also grows when earlier
 // writes are committed, and when deletions and compactions copy pages. An operator has already answered this growth with the disarm.
-func (q quotaAlarm) outgrown() bool {
-	return q.log.Alarms.Written() && q.limit.Size() >= q.limit.Bytes()
+func (n noSpace) outgrown() bool {
+	return n.log.Alarms.Written() && n.limit.Size() >= n.limit.Bytes()
 }

@@ -11,9 +11,15 @@ func noSpaceMutations() []mutation {
 	}, {
 		what:    "nospace: growth from before a disarm raises the alarm again",
 		file:    "server/quota_alarm.go",
-		old:     "q.log.Alarms.Written() && ",
+		old:     "n.log.Alarms.Written() && ",
 		mutated: "",
 		tests:   []suite{{"tests/virtual/maintenance", "TestEarlierGrowthRaisesNoAlarm"}},
+	}, {
+		what:    "nospace: an alarm that a disarm has overtaken remains",
+		file:    "server/quota_alarm.go",
+		old:     "err == nil && outdated()",
+		mutated: "false",
+		tests:   []suite{{"tests/virtual/maintenance", "TestDisarmOvertakesAnAlarm"}},
 	}, {
 		what:    "nospace: an idle member reports the size in use from before a compaction",
 		file:    "server/maintainer/service.go",
@@ -29,9 +35,15 @@ func noSpaceMutations() []mutation {
 	}, {
 		what:    "nospace: an election starts all waiting defragmentations",
 		file:    "server/maintenance/call.go",
-		old:     "(first || asked.Unscheduled == nil)",
-		mutated: "(first || true)",
+		old:     "time.Now().After(patience)",
+		mutated: "true",
 		tests:   []suite{{"server/maintenance", "TestWaitingCallOutlastsAnElection"}},
+	}, {
+		what:    "nospace: a defragmentation starts during an election, although a task is open",
+		file:    "server/maintenance/call.go",
+		old:     " || open != nil && patience.IsZero()",
+		mutated: "",
+		tests:   []suite{{"server/maintenance", "TestCallWithoutLeaderWaitsForTheOpenTask"}},
 	}, {
 		what:    "nospace: the leader closes the task of a reachable member early",
 		file:    "server/maintenance/coordinator.go",

@@ -3,6 +3,7 @@ package maintenance
 import (
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -68,6 +69,34 @@ func TestEarlierGrowthRaisesNoAlarm(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Wait("both full members to raise the alarm", func() bool { return len(c.Alarms()) == 2 })
+	})
+}
+
+// The leader's alarm is disarmed while the alarm of a follower is on its way to the leader. No alarm may remain.
+func TestDisarmOvertakesAnAlarm(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const latency = 200 * time.Millisecond
+		c := cluster.Start(t, cluster.Quota(tightQuota), withoutRecovery())
+		leader, m := c.Leader(), c.Follower()
+		refused := func(m *cluster.Member) {
+			if _, err := m.Client().Put(t.Context(), "k", strings.Repeat("x", tightQuota)); !errors.Is(err, rpctypes.ErrNoSpace) {
+				t.Error(err)
+			}
+		}
+		refused(leader)
+		c.SlowLink(m, leader, latency, 0)
+		var put sync.WaitGroup
+		put.Go(func() { refused(m) })
+		time.Sleep(latency * 5 / 2) // the follower needs one round trip to catch up before it proposes
+		disarmed, err := leader.Client().AlarmDisarm(t.Context(), &clientv3.AlarmMember{})
+		put.Wait()
+		if err != nil || len(disarmed.Alarms) != 1 {
+			t.Fatalf("disarmed %v, %v; want only the alarm of the leader", disarmed, err)
+		}
+		time.Sleep(time.Second)
+		if alarms := c.Alarms(); len(alarms) > 0 {
+			t.Errorf("after the disarm: %v", alarms)
+		}
 	})
 }
 
