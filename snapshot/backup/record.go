@@ -1,9 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -17,6 +20,9 @@ import (
 //	Remove: a. delete the manifest   b. delete the data   c. delete the manifest again
 //
 // If step 1 comes before step c, Remove deletes the new manifest. Otherwise step 2 comes after step b, and Record does.
+//
+// The process may be killed between its two steps. So an object next to the manifest, the intent, exists during both.
+// A manifest that has an intent but no data belongs to a removed backup: List omits it, and Sweep deletes it.
 func (r *Repository) Record(ctx context.Context, m *Manifest, v *Verification) error {
 	// Look for the data first. If the manifest exists after that, missing data was lost, and not removed by Remove.
 	_, dataErr := r.store.Stat(ctx, m.Object.Name)
@@ -29,17 +35,36 @@ func (r *Repository) Record(ctx context.Context, m *Manifest, v *Verification) e
 	}
 	verified := *stored // not m, whose times List may have corrected
 	verified.Verification = v
+	intent := m.ID + intentInfix + strings.ToLower(rand.Text())
+	if err = r.putText(ctx, intent, intentText); err == nil {
+		err = r.publish(ctx, &verified)
+	}
 	// A write that has failed or was cancelled may still have taken effect, so step 2 always follows.
-	err = r.publish(ctx, &verified)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
-	if _, dataErr = r.store.Stat(ctx, m.Object.Name); !errors.Is(dataErr, ErrNotExist) {
+	if _, dataErr = r.store.Stat(ctx, m.Object.Name); errors.Is(dataErr, ErrNotExist) {
+		err, dataErr = removedError(m.ID), r.store.Delete(ctx, m.ID+manifestSuffix)
+	}
+	if dataErr != nil {
 		return errors.Join(err, dataErr)
 	}
-	if err := r.store.Delete(ctx, m.ID+manifestSuffix); err != nil {
-		return err
+	if r.store.Delete(ctx, intent) != nil { // the credentials may not permit deletions
+		err = cmp.Or(err, r.putText(ctx, intent, ""))
 	}
-	return removedError(m.ID)
+	return err
+}
+
+// The name of an intent consists of the ID of its backup, intentInfix, and a random text. An empty intent has ended.
+const intentInfix, intentText = ".verifying-", "A verification is writing the manifest of this backup.\n"
+
+// hasIntent reports whether objects contains an intent for the backup with the given ID.
+func hasIntent(objects map[string]ObjectInfo, id string) bool {
+	for name, o := range objects {
+		if o.Size > 0 && strings.HasPrefix(name, id+intentInfix) {
+			return true
+		}
+	}
+	return false
 }
 
 // undoTimeout limits the time for which Record continues after its context has ended.

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
@@ -61,9 +64,11 @@ func oneBackup(t *testing.T) func() backup.Store {
 	}
 }
 
+// The largest numbers of accesses to the store.
+const verifySteps, removeSteps = 10, 3
+
 // A backup is removed while it is verified, in every order of the accesses to the store. It stays removed, and does not count as damaged.
 func TestRemovalDuringVerification(t *testing.T) {
-	const verifySteps, removeSteps = 8, 3
 	fresh := oneBackup(t)
 	var try func(order []int)
 	try = func(order []int) {
@@ -110,6 +115,47 @@ func removeDuringVerification(t *testing.T, store backup.Store, order []int) {
 	}
 }
 
+// A backup is removed while it is verified, and the verification is killed at any later access to the store. The backup stays removed.
+func TestKilledVerification(t *testing.T) {
+	fresh, ctx := oneBackup(t), t.Context()
+	for removeAt := range verifySteps {
+		for killAt := removeAt; killAt < verifySteps; killAt++ {
+			store := fresh()
+			r := backup.NewRepository(store)
+			inventory, err := r.List(ctx)
+			must(t, err)
+			m, step := inventory.Backups[0], 0
+			var verifier sync.WaitGroup
+			verifier.Go(func() {
+				backup.NewRepository(steppedStore{store, func() {
+					if step == removeAt {
+						r.Remove(ctx, m)
+					}
+					if step++; step > killAt {
+						runtime.Goexit()
+					}
+				}}).Verify(ctx, inventory, m, true, "")
+			})
+			if verifier.Wait(); step <= removeAt {
+				continue // the verification has ended before the removal
+			}
+			inventory, err = r.List(ctx)
+			if err != nil || len(inventory.Backups)+len(inventory.Problems) > 0 {
+				t.Fatalf("removed at %d, killed at %d: %+v, %v", removeAt, killAt, inventory, err)
+			}
+			must(t, r.Sweep(ctx, inventory, time.Now()))
+			if _, err := store.Stat(ctx, m.ID+".json"); !errors.Is(err, backup.ErrNotExist) {
+				t.Fatalf("removed at %d, killed at %d: the manifest was not swept: %v", removeAt, killAt, err)
+			}
+		}
+	}
+}
+
+// keepingStore has credentials that do not permit deletions.
+type keepingStore struct{ backup.Store }
+
+func (keepingStore) Delete(context.Context, string) error { return errors.New("access denied") }
+
 // A backup whose data was lost is bad, and stays listed.
 func TestVerificationOfLostData(t *testing.T) {
 	store := oneBackup(t)()
@@ -117,6 +163,8 @@ func TestVerificationOfLostData(t *testing.T) {
 	inventory, err := r.List(t.Context())
 	must(t, err)
 	m := inventory.Backups[0]
+	_, err = backup.NewRepository(keepingStore{store}).Verify(t.Context(), inventory, m, true, "") // must not make it look removed
+	must(t, err)
 	must(t, store.Delete(t.Context(), m.Object.Name))
 	if v, err := r.Verify(t.Context(), inventory, m, true, ""); err != nil || v.Error == "" {
 		t.Errorf("result %+v, %v; want a bad backup", v, err)

@@ -60,6 +60,7 @@ type Inventory struct {
 	// Strays are objects that do not belong to a backup. They are from a run that is in progress or was interrupted.
 	Strays []ObjectInfo
 
+	revived []string  // the IDs of removed backups whose manifests a verification has written again; see Record
 	marked  bool      // the location has the marker of a repository
 	written time.Time // time of the latest write, by the clock of the file server or bucket if it has one
 }
@@ -138,6 +139,8 @@ func (r *Repository) confirmMissingData(ctx context.Context, inventory *Inventor
 			data, err := r.store.Stat(ctx, m.Object.Name)
 			if err == nil {
 				byName[m.Object.Name] = data
+			} else if errors.Is(err, ErrNotExist) && hasIntent(byName, m.ID) {
+				inventory.revived = append(inventory.revived, m.ID)
 			} else if errors.Is(err, ErrNotExist) {
 				_, err = r.store.Stat(ctx, m.ID+manifestSuffix)
 			}
@@ -273,8 +276,12 @@ func (r *Repository) publish(ctx context.Context, m *Manifest) error {
 	if err != nil {
 		return err
 	}
-	return r.store.Put(ctx, m.ID+manifestSuffix, int64(len(text)), func(w io.Writer) error {
-		_, err := w.Write(text)
+	return r.putText(ctx, m.ID+manifestSuffix, string(text))
+}
+
+func (r *Repository) putText(ctx context.Context, name, text string) error {
+	return r.store.Put(ctx, name, int64(len(text)), func(w io.Writer) error {
+		_, err := io.WriteString(w, text)
 		return err
 	})
 }
@@ -374,8 +381,14 @@ func (r *Repository) download(ctx context.Context, m *Manifest, read func(io.Rea
 // strayAge is the age at which data without a manifest counts as abandoned. No upload takes that long.
 const strayAge = 48 * time.Hour
 
-// Sweep removes the remains of interrupted runs: data without a manifest, and unfinished uploads.
+// Sweep removes the remains of interrupted runs: data without a manifest, unfinished uploads, and the manifests of
+// removed backups.
 func (r *Repository) Sweep(ctx context.Context, inventory *Inventory, now time.Time) error {
+	for _, id := range inventory.revived { // before their intents, which are strays
+		if err := r.store.Delete(ctx, id+manifestSuffix); err != nil {
+			return err
+		}
+	}
 	before := now.Add(-strayAge)
 	for _, o := range inventory.Strays {
 		if o.Modified.Before(before) {

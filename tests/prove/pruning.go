@@ -6,8 +6,8 @@ func pruningMutations() []mutation {
 	return []mutation{{
 		what:    "pruning: a verification keeps the manifest that it has written after the removal",
 		file:    "snapshot/backup/record.go",
-		old:     "!errors.Is(dataErr, ErrNotExist) {\n		return errors.Join(err, dataErr)",
-		mutated: "true {\n		return err",
+		old:     "m.Object.Name); errors.Is(dataErr, ErrNotExist) {",
+		mutated: "m.Object.Name); false {",
 		tests:   orders,
 	}, {
 		what:    "pruning: a removal leaves the manifest that a verification has written",
@@ -15,5 +15,11 @@ func pruningMutations() []mutation {
 		old:     "	return r.store.Delete(ctx, m.ID+manifestSuffix)\n",
 		mutated: "	return nil\n",
 		tests:   orders,
+	}, {
+		what:    "pruning: the manifest that a killed verification has written counts as a damaged backup",
+		file:    "snapshot/backup/repository.go",
+		old:     "hasIntent(byName, m.ID)",
+		mutated: "false",
+		tests:   []suite{{"snapshot/backup", "TestKilledVerification"}},
 	}}
 }
