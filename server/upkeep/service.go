@@ -82,10 +82,11 @@ func (s Service) Status(ctx context.Context) (*upkeeppb.StatusResponse, error) {
 	now, leader := in.State, s.Node.Lead()
 	resp := &upkeeppb.StatusResponse{
 		ClusterId: s.ClusterID, MemberId: s.MemberID, Leader: leader, Problems: s.problems(in.Members, leader, <-syncTime),
-		Open: now.Open, Paused: now.Paused, Waiting: now.Waiting, Runs: now.Runs, Outcomes: now.Outcomes,
+		Open: now.Open, Paused: now.Paused, Runs: now.Runs, Outcomes: now.Outcomes,
 		Members: in.Members, Time: s.View.Now().UnixNano(), WayOut: maintenance.WayOut(in), Next: s.steps(in, schedulepb.Kind_ANY),
 		Log: s.PlainLog.State(),
 	}
+	resp.Waiting = s.waiting(in, resp.Next)
 	if warning := maintenance.FewVoters(in, s.View.Flags()); warning != "" {
 		resp.Problems = append(resp.Problems, warning)
 	}
@@ -95,6 +96,26 @@ func (s Service) Status(ctx context.Context) (*upkeeppb.StatusResponse, error) {
 	}
 	resp.Policy, resp.PolicySource = s.policy()
 	return resp, nil
+}
+
+// waiting returns the tasks that still wait, with their current reasons. next contains the steps that the policy requires. The list in the
+// schedule lags, because the leader updates an entry at most once a minute, and only between tasks.
+func (s Service) waiting(in maintenance.PlanInput, next []*upkeeppb.PlanStep) (waiting []*schedulepb.Waiting) {
+	var steps []*upkeeppb.PlanStep
+	for _, run := range in.State.Runs {
+		if run.State == schedulepb.Run_OPEN {
+			in.Run = run
+			steps = append(steps, s.steps(in, run.Kind)...)
+		}
+	}
+	steps = append(steps, next...)
+	for _, w := range in.State.Waiting {
+		at := slices.IndexFunc(steps, func(p *upkeeppb.PlanStep) bool { return p.Kind == w.Kind && p.Member == w.Member })
+		if at >= 0 && steps[at].Blocked != "" {
+			waiting = append(waiting, &schedulepb.Waiting{Kind: w.Kind, Member: w.Member, Reason: steps[at].Blocked, Since: w.Since})
+		}
+	}
+	return waiting
 }
 
 // policy returns the policy in force and its source, "flags" or "set".
