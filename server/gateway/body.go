@@ -37,6 +37,8 @@ type body struct {
 	reserve func() (large *intake.Request, release func(), err error)
 	release func()          // nil if no memory is reserved
 	large   *intake.Request // the last large message; may be nil
+	// count reports the traffic of the request to package intake. It is nil with HTTP/1, where requests do not share a connection.
+	count func(received, written int)
 
 	control  *http.ResponseController
 	lifetime context.Context         // the context of the request
@@ -91,6 +93,9 @@ type responseWriter struct {
 // receives none counts as stalled.
 const partBytes = 256 << 10
 
+// countedBytes replaces partBytes if the traffic is counted. Even on a slow link, a part of this size does not look like silence.
+const countedBytes = 32 << 10
+
 // Unwrap allows http.ResponseController to use the other methods of the writer.
 func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
@@ -99,7 +104,12 @@ func (w *responseWriter) Write(text []byte) (written int, err error) {
 		w.body.mu.Lock()
 		w.body.mu.progress = time.Now()
 		w.body.mu.Unlock()
-		n, err := w.ResponseWriter.Write(text[written:min(len(text), written+partBytes)])
+		part := min(len(text)-written, partBytes)
+		if w.body.count != nil {
+			part = min(part, countedBytes)
+			w.body.count(0, part)
+		}
+		n, err := w.ResponseWriter.Write(text[written : written+part])
 		written += n
 		if err != nil || written == len(text) {
 			return written, err
@@ -127,6 +137,9 @@ func (b *body) Read(p []byte) (int, error) {
 		}
 	}
 	n, err := b.ReadCloser.Read(p[:min(int64(len(p)), most)])
+	if b.count != nil {
+		b.count(n, 0)
+	}
 	if b.left -= int64(n); b.left < 0 {
 		err := status.Errorf(codes.ResourceExhausted, "http: received message larger than max (%d bytes)", b.max)
 		b.fail(err)
@@ -301,6 +314,10 @@ func (g *Gateway) limited(next http.Handler) http.Handler {
 		b := &body{ReadCloser: r.Body, max: most, left: most, timeout: g.BodyTimeout, control: control, lifetime: ctx, cancel: cancel}
 		b.shape.Limits = shape.ForRequests(g.MaxTxnOps)
 		b.reserve = func() (*intake.Request, func(), error) { return g.reserve(ctx, r, b) }
+		if r.ProtoMajor > 1 {
+			window := windowOf(r)
+			b.count = func(received, written int) { g.memory.Count(window, received, written) }
+		}
 		defer func() {
 			b.large.End()
 			if b.release != nil {

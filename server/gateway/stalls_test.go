@@ -42,16 +42,61 @@ func (o oneAtATime) Reserve(ctx context.Context, _ any, _ int64) (func(), error)
 	}
 }
 
+// http2 returns a client whose requests share one connection.
+func (w *world) http2() *http.Transport {
+	transport := &http.Transport{
+		Protocols:   new(http.Protocols),
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return w.listener.Dial(), nil },
+	}
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	w.t.Cleanup(transport.CloseIdleConnections)
+	return transport
+}
+
+// A body with memory receives nothing, while other requests or responses may saturate a slow link. They excuse this for five seconds.
+func TestSilenceDuringOtherTraffic(t *testing.T) {
+	for name, other := range map[string]string{
+		"requests":  strings.Repeat(" ", 10_000) + `{"key":"Zm9v"}`,
+		"responses": `{"key":"AA==","range_end":"AA=="}`,
+	} {
+		virtual.Test(t, func(t *testing.T) {
+			w := newWorld(t, Config{Requests: make(oneAtATime, 1), MaxMessageBytes: 1 << 20})
+			w.member.pairs, w.member.valueBytes = 1, 50_000
+			client := &http.Client{Transport: w.http2()}
+			post := func(body io.Reader) (code int) {
+				if response, err := client.Post("http://member"+rangePath, "", body); err == nil {
+					defer response.Body.Close()
+					io.Copy(io.Discard, response.Body)
+					code = response.StatusCode
+				}
+				return code
+			}
+			spaces, start := strings.Repeat(" ", 2*largeBodyBytes), time.Now()
+			silent, end := io.Pipe()
+			var posts sync.WaitGroup
+			posts.Go(func() { post(io.MultiReader(strings.NewReader(spaces), silent)) })
+			synctest.Wait()
+			posts.Go(func() {
+				code := post(strings.NewReader(spaces))
+				if waited := time.Since(start); code != http.StatusTooManyRequests || waited < 5*time.Second || waited > 7*time.Second {
+					t.Errorf("%s: the waiting request got %d after %v", name, code, waited)
+				}
+			})
+			for range 40 {
+				time.Sleep(201 * time.Millisecond)
+				post(strings.NewReader(other))
+			}
+			end.Close()
+			posts.Wait()
+		})
+	}
+}
+
 // A body that waits for memory fills the window of an HTTP/2 connection. It must be refused, so that the body with the memory can arrive.
 func TestWaitingBodyDoesNotBlockTheConnection(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{Requests: make(oneAtATime, 1), MaxMessageBytes: 1 << 20})
-		transport := &http.Transport{
-			Protocols:   new(http.Protocols),
-			DialContext: func(context.Context, string, string) (net.Conn, error) { return w.listener.Dial(), nil },
-		}
-		transport.Protocols.SetUnencryptedHTTP2(true)
-		defer transport.CloseIdleConnections()
+		transport := w.http2()
 		var posts sync.WaitGroup
 		post := func(body io.Reader, want int) {
 			posts.Go(func() {

@@ -24,9 +24,27 @@ func stallMutations() []mutation {
 	}, {
 		what:    "stalls: the windows remain wide while requests wait for memory",
 		file:    server + "/wide.go",
-		old:     "c.wide.active && c.wide.early > narrowBytes",
+		old:     "early > limit/2",
 		mutated: "false",
 		tests:   []suite{{server, "TestWideWindows"}},
+	}, {
+		what:    "stalls: the early bytes of many connections have no limit",
+		file:    server + "/wide.go",
+		old:     "early > limit && !k.out.headerSent",
+		mutated: "false",
+		tests:   []suite{{server, "TestWideWindowsOfManyConnections"}},
+	}, {
+		what:    "stalls: the windows of HAProxy become narrow",
+		file:    server + "/wide.go",
+		old:     "!w.always && ",
+		mutated: "",
+		tests:   []suite{{server, "TestWindowsOfProxyStayWide"}},
+	}, {
+		what:    "stalls: other traffic hides a stalled request",
+		file:    "server/internal/intake/intake.go",
+		old:     "r.excused < excusable",
+		mutated: "excusable > 0",
+		tests:   []suite{{server, "TestStalledRequestAmongSteadyRequests"}},
 	}, {
 		what:    "stalls: a compressed copy needs no memory",
 		file:    server + "/compress.go",

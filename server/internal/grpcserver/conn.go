@@ -263,9 +263,6 @@ func (c *conn) close() {
 	first := c.state != closed
 	c.state = closed
 	c.deadline.Stop()
-	if first && c.wide.wideness > 0 {
-		c.server.wideConns.Add(-1)
-	}
 	c.pings.stop()
 	if c.expiries.timer != nil {
 		c.expiries.timer.Stop()
@@ -277,9 +274,6 @@ func (c *conn) close() {
 		c.accepted.Close()
 	}
 }
-
-// Written returns the number of bytes that were written to the socket so far. Package intake calls it.
-func (c *conn) Written() int64 { return c.written.Load() }
 
 // clientAddress is the address of a client, with methods of its connection. Handlers get it from peer.FromContext.
 type clientAddress struct {
@@ -297,4 +291,4 @@ func (a *clientAddress) Disconnect() { a.conn.close() }
 func (a *clientAddress) Lifetime() context.Context { return a.conn.lifetime }
 
 // Written returns the number of bytes that were written to the connection so far. It grows only while the client receives data.
-func (a *clientAddress) Written() int64 { return a.conn.Written() }
+func (a *clientAddress) Written() int64 { return a.conn.written.Load() }

@@ -24,7 +24,7 @@
 // they have been written, or when the call or the connection has ended, so a codec can attach memory to them. A response is compressed only
 // if there is memory for the copy (compress.go). An idle connection has no write buffer, and a small read buffer (read.go).
 //
-// While memory is plentiful, a limited number of connections may send large messages without waiting for permission (wide.go).
+// While memory is plentiful, clients may send large messages without waiting for permission (wide.go).
 //
 // # Limits
 //

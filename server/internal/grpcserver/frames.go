@@ -129,6 +129,7 @@ func (c *conn) onHeaders(f *http2.HeadersFrame) error {
 	}
 	if err == nil {
 		k.openLocked(isLast)
+		c.widenLocked()
 		c.starting = append(c.starting, k)
 		return nil
 	}
@@ -158,6 +159,7 @@ func (c *conn) onDataLocked(f *http2.DataFrame) error {
 	if err != nil {
 		return err
 	}
+	c.requests.Count(c, int(f.Length), 0)
 	if c.unrenewed += int(f.Length); c.unrenewed >= connWindow/4 {
 		c.permitLocked(0, c.unrenewed)
 		c.unrenewed = 0
@@ -169,6 +171,9 @@ func (c *conn) onDataLocked(f *http2.DataFrame) error {
 		return err
 	}
 	k.chargeInputLocked()
+	if !k.closed && k.in.window < 0 && f.Length > 0 {
+		return k.limitEarlyLocked()
+	}
 	return nil
 }
 
@@ -176,6 +181,10 @@ func (c *conn) onWindowUpdateLocked(f *http2.WindowUpdateFrame) error {
 	if f.StreamID == 0 {
 		if c.window += int64(f.Increment); c.window > maxWindow {
 			return violation{http2.ErrCodeFlowControl, "the window of the connection is too large"}
+		}
+		if f.Increment >= hugeIncrement {
+			c.wide.always = true
+			c.widenLocked()
 		}
 		return nil
 	}

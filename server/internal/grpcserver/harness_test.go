@@ -109,6 +109,9 @@ func withServer(t *testing.T, cfg Config, test func(*testing.T, *harness)) {
 			if err := <-served; err != nil {
 				t.Errorf("Serve: %v", err)
 			}
+			if early := h.server.early.Load(); early != 0 {
+				t.Errorf("left over: %d early bytes", early)
+			}
 			if h.running.Load() != 0 || h.unfreed.Load() != 0 || len(h.memory.room) != 0 || h.server.callBytes.Load() != 0 {
 				t.Errorf("left over: %d handlers, %d bytes of responses, %d large requests, %d bytes of calls",
 					h.running.Load(), h.unfreed.Load(), len(h.memory.room), h.server.callBytes.Load())

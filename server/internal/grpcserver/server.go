@@ -69,7 +69,7 @@ type Server struct {
 
 	workers   workers
 	callBytes atomic.Int64   // approximate memory of all open calls
-	wideConns atomic.Int64   // connections that may have wide windows
+	early     atomic.Int64   // the early bytes of all connections; see wide.go
 	serving   sync.WaitGroup // calls of Serve, and the readers of connections
 	handlers  sync.WaitGroup
 	stopping  chan struct{} // closed by Stop and GracefulStop, with mu held

@@ -90,3 +90,35 @@ func TestStalledRequestAmongRetries(t *testing.T) {
 		w.expectAmong(t, "status 1 14")
 	})
 }
+
+// New large requests keep arriving on the connection of a stalled one. They excuse its silence only for ten seconds.
+func TestStalledRequestAmongSteadyRequests(t *testing.T) {
+	withServer(t, Config{}, func(t *testing.T, h *harness) {
+		w := h.wire()
+		w.begin(1, "Wait", largeSize)
+		w.take()
+		for i := range uint32(80) {
+			w.begin(2*i+3, "Wait", largeSize)
+			time.Sleep(201 * time.Millisecond)
+		}
+		w.expectAmong(t, "status 1 14")
+	})
+}
+
+// Small requests saturate a slow link, so that the request with memory receives nothing. They must not hide a blocked proxy forever.
+func TestSilenceDuringSmallRequests(t *testing.T) {
+	withServer(t, Config{}, func(t *testing.T, h *harness) {
+		w := h.wire()
+		w.begin(1, "Wait", largeSize)
+		w.take()
+		w.begin(3, "Wait", largeSize)
+		for i := range uint32(65) {
+			if i == 55 {
+				w.expectNoStatus(t)
+			}
+			w.call(2*i+5, "Wait", 3000)
+			time.Sleep(101 * time.Millisecond)
+		}
+		w.expectAmong(t, "status 3 8")
+	})
+}

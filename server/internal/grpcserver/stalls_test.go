@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
 )
 
 // begin starts a call, and sends the prefix of a message of the given size.
@@ -79,45 +80,82 @@ func TestWindowRemainsAfterRequest(t *testing.T) {
 	})
 }
 
-// roomForOneWide is a configuration in which one connection can have wide windows.
-var roomForOneWide = Config{MaxCallBytes: func() int64 { return earlyShare * maxEarlyBytes }}
+// littleRoom is the configuration with the least memory in which windows become wide.
+var littleRoom = Config{MaxCallBytes: func() int64 { return earlyShare * minEarlyLimit }, Crowded: status.Error(codes.ResourceExhausted, "crowded")}
 
+// wideWire returns a connection with wide windows. Its next stream is 3.
+func (h *harness) wideWire() *wire {
+	w := h.wire()
+	w.call(1, "Echo", 1)
+	w.expectAmong(h.t, "settings")
+	return w
+}
+
+// sendWhole sends the largest request without waiting for permission, and returns what the client has received.
+func (w *wire) sendWhole(stream uint32) string {
+	w.begin(stream, "Wait", maxTestMessage)
+	w.take()
+	w.fill(stream, maxTestMessage)
+	return w.take()
+}
+
+// Requests arrive without permission, until the windows become narrow. A client that ignores this is stopped.
 func TestWideWindows(t *testing.T) {
-	withServer(t, roomForOneWide, func(t *testing.T, h *harness) {
-		const size = maxTestMessage
-		w, other := h.wire(), h.wire()
-		w.begin(1, "Wait", size)
-		w.expectAmong(t, "settings")
-		w.fill(1, size)
-
-		// Further requests arrive without permission, until the windows become narrow. A client that ignores this is stopped.
-		for stream := uint32(3); stream <= 15; stream += 2 {
-			w.begin(stream, "Wait", size)
-			w.fill(stream, size)
-			got := w.take()
-			if strings.Contains(got, "settings") != (stream == 7) || strings.Contains(got, "reset") != (stream == 15) {
+	withServer(t, littleRoom, func(t *testing.T, h *harness) {
+		w := h.wideWire()
+		for stream := uint32(3); stream <= 21; stream += 2 {
+			got := w.sendWhole(stream)
+			if strings.Contains(got, "settings") != (stream == 13) || strings.Contains(got, "reset") != (stream == 21) {
 				t.Fatalf("after stream %d: %s", stream, got)
 			}
 		}
 		close(h.release)
 		w.take()
-		other.begin(1, "Echo", size)
-		other.expect(t, fmt.Sprint("window 1 ", prefixBytes+size+spareWindow-firstWindow))
-		other.fill(1, size)
-		other.take()
-		w.begin(17, "Echo", size)
+		w.call(23, "Echo", 1)
 		w.expectAmong(t, "settings")
+	})
+}
 
-		w.conn.Close()
-		synctest.Wait()
-		other.begin(3, "Echo", size)
-		other.expectAmong(t, "settings")
+// Any number of connections have wide windows. If they all send at once, the requests that do not fit are refused.
+func TestWideWindowsOfManyConnections(t *testing.T) {
+	withServer(t, littleRoom, func(t *testing.T, h *harness) {
+		var wires []*wire
+		for range 12 {
+			wires = append(wires, h.wideWire())
+		}
+		for i, w := range wires {
+			if got := w.sendWhole(3); strings.Contains(got, "status 3 8") != (i > 8) {
+				t.Fatalf("connection %d: %s", i, got)
+			}
+		}
+		late := h.wire()
+		late.call(1, "Echo", 1)
+		late.expect(t, "headers 1, data 1 6, status 1 0")
+	})
+}
+
+// HAProxy could hang with narrow windows. It gets wide ones even while memory is short, and its requests are refused instead.
+func TestWindowsOfProxyStayWide(t *testing.T) {
+	withServer(t, littleRoom, func(t *testing.T, h *harness) {
+		other := h.wideWire()
+		other.sendWhole(3)
+		other.sendWhole(5)
+		time.Sleep(time.Second)
+		w := h.wire()
+		w.WriteWindowUpdate(0, hugeIncrement)
+		w.expect(t, "settings")
+		for stream := uint32(1); stream <= 19; stream += 2 {
+			got := w.sendWhole(stream)
+			if strings.Contains(got, "settings") || strings.Contains(got, fmt.Sprint("status ", stream, " 8")) != (stream > 13) {
+				t.Fatalf("after stream %d: %s", stream, got)
+			}
+		}
 	})
 }
 
 // A real client follows the changes of the windows, and none of its requests fails.
 func TestWideWindowsUnderLoad(t *testing.T) {
-	withServer(t, roomForOneWide, func(t *testing.T, h *harness) {
+	withServer(t, littleRoom, func(t *testing.T, h *harness) {
 		c, request := h.client(), make([]byte, maxTestMessage/2)
 		for range 2 {
 			wantCode(t, "single call", c.call(t.Context(), "Echo", request), codes.OK)

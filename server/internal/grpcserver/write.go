@@ -68,6 +68,7 @@ func (c *conn) run() {
 		}
 		n, err := c.socket.Write(b.frames)
 		c.written.Add(int64(n))
+		c.requests.Count(c, 0, n)
 		b.copied.Free()
 		clear(b.copied)
 		b.frames, b.copied = b.frames[:0], b.copied[:0]

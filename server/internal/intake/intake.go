@@ -12,9 +12,8 @@
 // waiting requests of the same connection, so that the proxy discards their bytes. The proxy may also have sent them over another
 // connection. So if the silence continues while any request waits, the member ends the silent requests, and their memory goes to others.
 //
-// A slow link must not be mistaken for a blocked proxy. So the time does not count as silence while the waiting requests receive data,
-// because a client sends its streams in turn. Nor does it count while the client may be reading responses, because the permission to send
-// may be queued after them.
+// A slow link must not be mistaken for a blocked proxy. So other traffic on the connection excuses the silence for a limited time: a client
+// sends its streams in turn, and the permission to send may be queued after responses.
 package intake
 
 import (
@@ -32,8 +31,11 @@ const (
 	checkInterval = 250 * time.Millisecond
 	// After refuseChecks without data, the waiting requests of the connection are refused. After stallChecks, the silent requests are ended.
 	refuseChecks, stallChecks = 4, 20
-	// Responses excuse the silence of a request for at most excusedChecks. A blocked proxy can receive responses forever.
-	excusedChecks = 20
+	// Traffic excuses the silence of a request for at most excusedChecks. A blocked proxy can receive responses forever, and forward the
+	// requests of other clients. The data of waiting requests excuses it for busyChecks, because their turns are long.
+	excusedChecks, busyChecks = 20, 40
+	// A client that sends sentBytes between two checks may have saturated a slow link. This is 128 kbit/s.
+	sentBytes = 4 << 10
 	// readBytes is the number of bytes that a client on a slow link reads between two checks. This is 1 Mbit/s.
 	readBytes = 32 << 10
 )
@@ -49,7 +51,8 @@ type Source interface {
 
 // Memory is a Source that observes how the requests arrive. All methods are safe for concurrent use.
 type Memory struct {
-	source Source
+	source   Source
+	observed atomic.Int64 // len(clients), so that Count usually needs no lock
 
 	mu      sync.Mutex
 	clients map[any]*connection // the connections with requests that wait or arrive
@@ -62,8 +65,8 @@ type connection struct {
 	waiting, arriving map[*Request]struct{}
 	heard             atomic.Bool // whether an arriving request has received data since the last check
 	busy              atomic.Bool // whether a waiting request has received data since the last check
-	written           int64       // bytes written to the connection until the last check
-	unread            int64       // the part of written that a client on a slow link would not have read yet
+	received          int         // bytes of any requests since the last check
+	unread            int         // bytes of responses that a client on a slow link would not have read yet
 	check             *time.Timer
 }
 
@@ -79,7 +82,7 @@ type Request struct {
 
 	// The checks since an arriving request of the connection has received data; guarded by Memory.mu.
 	silence int // those that count as silence
-	excused int // those at which the client may have been reading responses
+	excused int // those at which the connection had other traffic
 }
 
 // From returns the Memory for a source. If source is a Memory, it is returned itself, so that several servers can share it. The result
@@ -104,9 +107,21 @@ func (m *Memory) Reserve(ctx context.Context, client any, bytes int64) (release 
 	return release, err
 }
 
+// Count records that bytes of any requests were received from a client, or that bytes were written to it. It does nothing if m is nil.
+func (m *Memory) Count(client any, received, written int) {
+	if m == nil || m.observed.Load() == 0 {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if c := m.clients[client]; c != nil {
+		c.received += received
+		c.unread += written
+	}
+}
+
 // Begin starts to observe a request whose rest has yet to arrive. The caller must then call Request.Reserve. It must call Request.Heard
-// whenever it receives data, and Request.End when it expects no more. client may have a method Written() int64, which returns the number
-// of bytes that were written to the connection so far.
+// whenever it receives data, and Request.End when it expects no more.
 //
 // stalled must end the request. It is called with a lock held, so it must not block. It is never called after End has returned.
 func (m *Memory) Begin(ctx context.Context, client any, stalled func()) *Request {
@@ -167,9 +182,9 @@ func (m *Memory) connectionLocked(client any) *connection {
 	c := m.clients[client]
 	if c == nil {
 		c = &connection{client: client, waiting: map[*Request]struct{}{}, arriving: map[*Request]struct{}{}}
-		c.written = writtenTo(client)
 		c.check = time.AfterFunc(checkInterval, func() { m.check(c) })
 		m.clients[client] = c
+		m.observed.Add(1)
 	}
 	return c
 }
@@ -178,6 +193,7 @@ func (m *Memory) forgetIfIdleLocked(c *connection) {
 	if len(c.waiting)+len(c.arriving) == 0 && m.clients[c.client] == c {
 		c.check.Stop()
 		delete(m.clients, c.client)
+		m.observed.Add(-1)
 	}
 }
 
@@ -189,13 +205,12 @@ func (m *Memory) check(c *connection) {
 		return
 	}
 	c.check.Reset(checkInterval)
-	heard, busy, reading, longest := c.heard.Swap(false), c.busy.Swap(false), c.mayBeReadingLocked(), 0
+	heard, excusable, longest := c.heard.Swap(false), c.excusableLocked(), 0
 	for r := range c.arriving {
 		switch {
 		case heard:
 			r.silence, r.excused = 0, 0
-		case busy: // does not reset the count, or the retries of refused requests would protect a stalled one
-		case reading && r.excused < excusedChecks:
+		case r.excused < excusable: // does not reset the count, or the retries of refused requests would protect a stalled one
 			r.excused++
 		default:
 			r.silence++
@@ -218,17 +233,15 @@ func (m *Memory) check(c *connection) {
 	}
 }
 
-// mayBeReadingLocked reports whether a client on a slow link may still be reading responses. It must be called once in each check.
-func (c *connection) mayBeReadingLocked() bool {
-	before := c.written
-	c.written = writtenTo(c.client)
-	c.unread = min(max(c.unread+c.written-before-readBytes, 0), excusedChecks*readBytes)
-	return c.unread > 0
-}
-
-func writtenTo(client any) int64 {
-	if counted, ok := client.(interface{ Written() int64 }); ok {
-		return counted.Written()
+// excusableLocked returns the number of silent checks that the traffic since the last check can excuse. It must be called once in each check.
+func (c *connection) excusableLocked() int {
+	sending := c.received >= sentBytes
+	c.received, c.unread = 0, min(max(c.unread-readBytes, 0), excusedChecks*readBytes)
+	switch {
+	case c.busy.Swap(false):
+		return busyChecks
+	case sending || c.unread > 0:
+		return excusedChecks
 	}
 	return 0
 }
