@@ -104,7 +104,9 @@ func ask(t *testing.T, queries ...query) []answer {
 		dir, err := os.MkdirTemp("", "promql")
 		check(t, err)
 		built.program = filepath.Join(dir, "promql.exe") // Windows needs the suffix
-		build := exec.CommandContext(t.Context(), "go", "build", "-o", built.program, ".")
+		const plain = "-N -l -dwarf=false" // without optimization, compiling takes a third less time
+		build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w",
+			"-gcflags=k8s.io/...="+plain, "-gcflags=github.com/prometheus/prometheus/...="+plain, "-o", built.program, ".")
 		build.Dir = "promql"
 		if said, err := build.CombinedOutput(); err != nil {
 			built.err = fmt.Errorf("%s: %w\n%s", build, err, said)
