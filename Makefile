@@ -14,19 +14,19 @@ REV       ?= HEAD
 # Random tests that run for as long as they may. tests/longrun divides SECONDS among them.
 LONG_TESTS := TestProcesses|TestMixedProcesses|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestYear|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster
 LONG_PACKAGES := $(addprefix ./tests/,linearizability simulation soak e2e e2e/interop/compat crash virtual/long/day virtual/long/year e2e/steps e2e/ctl e2e/interop/mixed)
+# Packages that are tested only with ALL=1. They start hundreds of processes, simulate days, or need other programs, such as etcd, Spin and
+# Prometheus' query engine. Together, they take longer than all others.
+ONLY_WITH_ALL := /(learn|monitoring|exercises|replay|tests/(adoption|e2e.*|kubernetes|languages|models|overload|smoke|soak|virtual/long/.*))$$
+# An exception, because it is fast: it compares the command lines with recordings of etcd.
+EVEN_WITHOUT_ALL := ./tests/e2e/ctl
 # Packages that are tested without the race detector, even with RACE=-race. In most of them, the servers run in other processes, where the
 # race detector of the test cannot see them, or there is only one goroutine. TESTFLAGS=-race uses it everywhere.
-WITHOUT_RACE = $(ONLY_WITH_ALL)|/(packaging/.*|commandline|scenes|founding|tests/(internal/.*|longrun|ports|proc|prove|virtual/maintenance))$$
+WITHOUT_RACE := $(ONLY_WITH_ALL)|/(packaging/.*|commandline|scenes|founding|tests/(internal/.*|longrun|ports|proc|prove|virtual/maintenance))$$
 # Some of these packages do run whole clusters in the process of the test. `make test` can omit the race detector there, because tests/cluster,
 # tests/virtual/integrity and tests/simulation test nearly the same code with it. `make test-long` uses it for these packages, too.
 LONG_RACE := $(addprefix ./tests/virtual/,maintenance long/returning)
 # Packages whose random tests use less data with the race detector, which is several times slower. `make test-long` tests them without it, too.
 LESS_WITH_RACE := ./backend ./mvcc/... ./raftnode ./server/gateway
-# Packages that are tested only with ALL=1. They start hundreds of processes, simulate days, or need other programs, such as etcd, Spin and
-# Prometheus' query engine. Together, they take longer than all others.
-ONLY_WITH_ALL := /(learn|monitoring|exercises|replay|tests/(adoption|e2e.*|kubernetes|languages|models|overload|smoke|soak|virtual/long/.*))$$
-# An exception: it compares the command lines with recordings of etcd, which is fast.
-EVEN_WITHOUT_ALL := ./tests/e2e/ctl
 # A module of its own, with the test suites of HTTP/2 and gRPC.
 CONFORMANCE := server/internal/grpcserver/conformance
 # Tests that run in `make lint` instead.
@@ -37,6 +37,14 @@ TEST_ARGS = -vet=off -timeout 20m $(if $(ALL),,-short) $(TESTFLAGS)
 # CGO_ENABLED keeps Go's default, so that make and a plain `go test` share the compiled packages. Only the programs that are released or
 # measured are built without cgo.
 bench cross: export CGO_ENABLED = 0
+
+# Go already runs one compiler or vet for each processor. With one thread and fewer garbage collections, each of them needs about a tenth less
+# processor time. The results are the same, so the build cache stays shared. Unlike the environment, -toolexec does not affect the tests.
+THRIFTY := $(shell $(GO) env GOFLAGS) '-toolexec=env GOMAXPROCS=1 GOGC=400'
+test lint peer: export GOFLAGS := $(THRIFTY)
+# staticcheck and tests/internal/systems keep large programs in memory, and would spend a quarter of their time on garbage collection.
+lint: export GOGC := 400
+lint: export GOMEMLIMIT := 3GiB
 
 .DEFAULT_GOAL := help
 .PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-conformance test-long test-suites fuzz replay simulate prove bench proto lint record-api cover peer clean
@@ -92,10 +100,11 @@ test: export GORACE := atexit_sleep_ms=50
 # times as much processor time.
 #
 # UPKEEP_TEST_PROGRAMS tells tests/proc that the programs are already built, and identifies them. Tests with processes mostly wait for these,
-# and tests in virtual time never wait. So both groups run at the same time, which keeps all processors busy.
+# and tests in virtual time never wait. So both groups run at the same time, which keeps all processors busy. With the race detector, they run one
+# after the other, because the first group would take the processors from the clusters in real time for many minutes.
 test: build $(if $(ALL),peer) ## run most tests (ALL=1 RACE=-race: all tests with the race detector, as in CI)
 	@export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"; \
-	$(MAKE) --no-print-directory --keep-going --jobs=2 test-with-race test-without-race $(if $(ALL),test-conformance)
+	$(MAKE) --no-print-directory --keep-going --jobs=$(if $(RACE),1,2) test-with-race test-without-race $(if $(ALL),test-conformance)
 test-with-race:
 	@race="$(RACE)"; if [ "$$race" ] && ! command -v "$$($(GO) env CC)" >/dev/null; then \
 		race=; echo "no C compiler: without the race detector" >&2; fi; \
@@ -172,9 +181,9 @@ cover: build peer ## test coverage of our own packages, as bin/cover.html
 	$(GO) test -timeout 15m -coverpkg=./... -coverprofile=$(BIN)/cover.out ./...
 	$(GO) tool cover -html=$(BIN)/cover.out -o $(BIN)/cover.html
 
-# etcd is the program that tests and benchmarks compare with. If possible, its modules use the same versions of dependencies as Upkeep, so that
-# Go compiles these only once. Without symbols (-s -w), linking takes a third less time. Programs whose speed does not matter are compiled
-# without optimization, which takes a third less time.
+# etcd is the program that tests and benchmarks compare with. Its modules use the same versions of basic dependencies as Upkeep, so that Go
+# compiles these only once; tests/internal/tidy checks this. Without symbols (-s -w), linking takes a third less time. Programs whose speed does
+# not matter are compiled without optimization, which takes a third less time.
 PEERS := $(addprefix $(PEER)/,etcd etcdctl etcdutl etcd-3.5 etcd-3.6 s3)
 PLAIN := -N -l -dwarf=false
 peer: $(PEERS) ## build etcd's programs and an S3 server into bin/peer
