@@ -45,6 +45,12 @@ func noSpaceMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"server/maintenance", "TestCallWithoutLeaderWaitsForTheOpenTask"}},
 	}, {
+		what:    "nospace: the status shows a reason for waiting that has ended",
+		file:    "server/upkeep/service.go",
+		old:     "s.waiting(in, resp.Next)",
+		mutated: "now.Waiting",
+		tests:   []suite{{"tests/virtual/maintenance", "TestStatusShowsCurrentReasons"}},
+	}, {
 		what:    "nospace: the leader closes the task of a reachable member early",
 		file:    "server/maintenance/coordinator.go",
 		old:     "c.unreachableFor(ctx, task.Member) >= stopped && ",

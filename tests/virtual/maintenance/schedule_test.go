@@ -166,26 +166,35 @@ func TestStoppedMemberDelaysMaintenance(t *testing.T) {
 		if notes := len(c.Events(0)); notes > 4 {
 			t.Errorf("%d events in ten minutes:\n%s", notes, c.EventLines(c.Events(0)))
 		}
-		waitsForMember := func() bool {
-			status, err := c.Leader().UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			return slices.ContainsFunc(status.Waiting, func(w *schedulepb.Waiting) bool { return w.Reason == waiting[0].Reason })
-		}
-		if !waitsForMember() {
-			t.Error("the status does not show the reason")
-		}
 		down.Restart()
-		if c.WaitApplied(); waitsForMember() {
-			t.Error("the status shows a reason that has ended")
-		}
 		time.Sleep(10 * time.Minute)
 		if done := strings.Count(eventLines(c, schedulepb.Event_ENDED), "done"); done < 2 {
 			t.Errorf("events after the member has returned:\n%s", c.EventLines(c.Events(0)))
 		}
 		if left := c.Leader().Maintenance().Waiting; len(left) != 0 {
 			t.Errorf("tasks that are still waiting: %v", left)
+		}
+	})
+}
+
+// A member returns just after the leader has recorded that tasks wait for it. The status must no longer name this reason.
+func TestStatusShowsCurrentReasons(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, unchecked(), cluster.DefragRule(smallRule))
+		down := c.Follower()
+		down.Kill()
+		fragment(c)
+		waitsForMember := func() bool {
+			status, err := c.Leader().UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return slices.ContainsFunc(status.Waiting, func(w *schedulepb.Waiting) bool { return w.Reason == down.Name+" does not answer" })
+		}
+		c.Wait("the status to show the reason", waitsForMember)
+		down.Restart()
+		if c.WaitApplied(); waitsForMember() {
+			t.Error("the status shows a reason that has ended")
 		}
 	})
 }
