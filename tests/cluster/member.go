@@ -274,6 +274,7 @@ func (m *Member) Kill() {
 	if err := m.disk.powerOn(); err != nil {
 		m.cluster.t.Fatalf("cluster: killing %s: %v", m.Name, err)
 	}
+	m.checkAfterCut()
 }
 
 // Restart stops the member if it is running, starts it with its existing data, and waits until it serves clients.

@@ -130,11 +130,13 @@ func (c *pageCache) choices(path string) *rand.Rand {
 func mix(synced, written content, rng *rand.Rand) content {
 	left := content{size: []int64{synced.size, written.size}[rng.IntN(2)]}
 	left.data = make([]byte, min(left.size, int64(max(len(synced.data), len(written.data)))))
-	lost := []float64{0, 0.1, 0.5, 0.5, 0.9, 1}[rng.IntN(6)]
+	lost := []float64{0, 0.1, 0.5, 0.9, 1, 1}[rng.IntN(6)]
+	// The first two pages of a database refer to all others, so it is most dangerous if only these arrive.
+	spared := rng.IntN(2) * 2 * os.Getpagesize()
 	for at := 0; at < len(left.data); at += pageBytes {
 		page := left.data[at:min(at+pageBytes, len(left.data))]
 		copy(page, synced.data[min(at, len(synced.data)):])
-		if rng.Float64() >= lost && int64(at) < written.size {
+		if (rng.Float64() >= lost || at < spared) && int64(at) < written.size {
 			page = page[:min(int64(len(page)), written.size-int64(at))]
 			clear(page)
 			copy(page, written.data[min(at, len(written.data)):])

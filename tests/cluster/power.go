@@ -1,10 +1,17 @@
 package cluster
 
-import "math/rand/v2"
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+
+	"github.com/upkeep-kv/upkeep/backend"
+)
 
 // LosePages makes power cuts affect all files of a member, including its database. Each file loses a random subset of
 // the pages that were written and not synced, and each directory may return to its last sync. Seed determines the
-// choices. Syncs take some more processor time with this option.
+// choices. The test fails if a power cut damages a database.
 func LosePages() Option { return func(o *options) { o.losePages = true } }
 
 // CutPowerAt makes the power fail in the middle of an operation: during the first sync for which the function at
@@ -32,6 +39,19 @@ func (m *Member) CutPowerAt(seed uint64, at func(path string) bool) <-chan struc
 
 // powerFailed reports whether the power has failed, and Kill has not been called yet.
 func (m *Member) powerFailed() bool { return m.disk.cache != nil && m.disk.cache.off.Load() }
+
+// checkAfterCut checks that lost pages have not damaged the database. The next start might hide that, because a member
+// can rebuild its database from the log.
+func (m *Member) checkAfterCut() {
+	m.cluster.t.Helper()
+	if m.disk.cache == nil || m.damaged {
+		return
+	}
+	problems, err := backend.Check(context.Background(), m.DatabaseFile())
+	if len(problems) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.cluster.t.Fatalf("cluster: the power cut has damaged the database of %s: %v, %v", m.Name, problems, err)
+	}
+}
 
 // addDisk returns the disk for a new member.
 func (c *Cluster) addDisk() *disk {

@@ -40,27 +40,32 @@ func startOutages(t *testing.T, options ...cluster.Option) *outages {
 
 // write writes several pages.
 func (o *outages) write(ctx context.Context, client *clientv3.Client) {
-	if _, err := client.Put(ctx, fmt.Sprintf("k%04d", o.written), strings.Repeat("v", 10_000)); err == nil {
+	if _, err := client.Put(ctx, fmt.Sprintf("k%04d", o.written), strings.Repeat("v", 6000)); err == nil {
 		o.written++
 	}
 }
 
-// atEachSync runs an operation with a power cut at its first sync, then with one at its second sync, and so on, and finally with
-// one after its end. It counts only the syncs of files that match the pattern. The member must recover from each cut.
+// numbers matches the parts of a path that differ each time.
+var numbers = regexp.MustCompile(`[0-9a-f]{6,}|[0-9]+`)
+
+// atEachSync runs an operation again and again, each time with a power cut at another of its syncs, and finally with one after its
+// end. It counts only the syncs of files that match the pattern. The member must recover from each cut.
 func (o *outages) atEachSync(pattern string, operation func(context.Context)) {
 	o.t.Helper()
 	counts := regexp.MustCompile(pattern)
-	for n, completed := 1, false; !completed; n++ {
+	tried := map[string]int{} // the number of syncs of each file that have had their cut
+	for completed := false; !completed; {
 		o.cuts++
 		o.server = o.m.Server()
-		left := n
+		hits, seen := len(o.hit), map[string]int{}
 		failed := o.m.CutPowerAt(o.cuts, func(path string) bool {
-			if counts.MatchString(path) {
-				if left--; left == 0 {
-					o.hit = append(o.hit, path)
-				}
+			file := numbers.ReplaceAllString(path, "")
+			if seen[file]++; !counts.MatchString(path) || seen[file] <= tried[file] {
+				return false
 			}
-			return left == 0
+			tried[file]++
+			o.hit = append(o.hit, path)
+			return true
 		})
 		ctx, cancel := context.WithTimeout(o.t.Context(), 5*time.Minute)
 		ended := make(chan struct{})
@@ -75,7 +80,7 @@ func (o *outages) atEachSync(pattern string, operation func(context.Context)) {
 		cancel()
 		o.m.Kill()
 		<-ended
-		completed = left > 0
+		completed = len(o.hit) == hits
 		o.m.Restart()
 		o.check()
 	}
@@ -105,8 +110,9 @@ func TestPowerCutDuringCommit(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		o := startOutages(t, cluster.Members(1))
 		client := o.m.NewClient()
-		for range 4 {
+		for range 8 {
 			o.atEachSync("/db$", func(ctx context.Context) {
+				o.write(ctx, client)
 				o.write(ctx, client)
 				time.Sleep(150 * time.Millisecond) // until the commit
 			})
@@ -117,16 +123,14 @@ func TestPowerCutDuringCommit(t *testing.T) {
 
 func TestPowerCutDuringDefragmentation(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		o := startOutages(t, cluster.Members(1))
+		o := startOutages(t, cluster.Members(1), cluster.Upkeep(func(u *config.Upkeep) { u.Settle = 0 }))
 		client := o.m.NewClient()
-		for range 2 {
-			o.atEachSync(`/db\.tmp|/snap/$`, func(ctx context.Context) {
-				// On a slow disk, a commit is in progress when the copy is synced. So the last step has something to copy.
-				o.m.SlowDisk(time.Second)
-				defer o.m.SlowDisk(0)
-				o.write(ctx, client)
-				_, _ = client.Defragment(ctx, o.m.ClientURL()) // fails if the power does
-			})
+		defragment := func(ctx context.Context) {
+			_, _ = client.Defragment(ctx, o.m.ClientURL()) // fails if the power does
+		}
+		o.atEachSync(`/db\.tmp`, defragment)
+		for range 3 {
+			o.atEachSync("/snap/$", defragment)
 		}
 		o.mustHaveHit(`/db\.tmp`, "^member/snap/$")
 	})

@@ -9,11 +9,21 @@ func powerMutations() []mutation {
 		mutated: "true,",
 		tests:   []suite{{"tests/cluster", "TestPowerCutDuringCommit"}},
 	}, {
-		what:    "power cut: the last changes of a defragmented copy are not synced before the rename",
-		file:    "backend/defrag.go",
-		old:     "if err := d.newDB.Update(func(*bolt.Tx) error { return nil }); err != nil {",
-		mutated: "if err := d.newDB.View(func(*bolt.Tx) error { return nil }); err != nil {",
-		tests:   []suite{{"tests/cluster", "TestPowerCutDuringDefragmentation"}},
+		what: "power cut: a defragmented copy is not synced before the rename",
+		file: "backend/defrag.go",
+		old: `	if !d.b.cfg.NoSync {
+		if err := d.newDB.Sync(); err != nil {
+			return err
+		}
+	}
+	d.report("swap", d.copied, d.copied)
+	return d.b.pipeline.exclusively(d.ctx, d.finish)`,
+		mutated: `	return d.b.pipeline.exclusively(d.ctx, func() error {
+		d.b.cfg.NoSync = true
+		defer func() { d.b.cfg.NoSync, d.b.current.db.NoSync = false, false }()
+		return d.finish()
+	})`,
+		tests: []suite{{"tests/cluster", "TestPowerCutDuringDefragmentation"}},
 	}, {
 		what:    "power cut: the file of a state transfer is not synced",
 		file:    "raftnode/transport/snapshot_receive.go",
