@@ -27,4 +27,6 @@
 // A write that returned an error may or may not have taken effect. The log shows whether it did, because no two writes
 // have the same value. If it took effect, this must have happened only once, after the request was sent and before a
 // watcher first saw the value.
+//
+// A history may include restores, which return all keys to an earlier revision, and the contents of backups (restore.go).
 package linearizability

@@ -154,6 +154,8 @@ type History struct {
 	Ops     []*Op         `json:"ops"`
 	Watches []*Watch      `json:"watches"`
 	Faults  []Fault       `json:"faults"`
+	// Restores are in the order in which they took effect.
+	Restores []Restore `json:"restores,omitempty"`
 }
 
 // Recorder collects a history. It is safe for concurrent use.

@@ -28,6 +28,7 @@ type log struct {
 	first, last int64 // inclusive
 	revisions   []transaction
 	versions    map[string][]version // ascending
+	holes       []hole               // one for each restore
 }
 
 // at returns a revision of the log, or nil if the log does not contain it.
@@ -73,8 +74,12 @@ func (c *checker) buildLog() {
 			c.mergeBatch(w, b)
 		}
 	}
+	c.findHoles()
 	for i := range l.revisions {
 		rev := l.first + int64(i)
+		if c.replayRestore(rev) {
+			continue
+		}
 		if len(l.revisions[i].events) == 0 {
 			c.violate("missing revision", "no watcher of all keys received an event of revision %d; the last revision is %d", rev, l.last)
 			continue

@@ -45,6 +45,8 @@ func stepKey(state, input, output any) (bool, any) {
 	}
 	next := keyState{kv: s.kv, seen: out.rev}
 	switch {
+	case in.kind == restoreKind:
+		next.kv = out.kv
 	case !out.changed:
 		if in.kind == Delete && s.kv.Mod != 0 {
 			return false, s
@@ -94,7 +96,7 @@ func model() porcupine.Model {
 
 func describeStep(in step, out answer) string {
 	s := fmt.Sprintf("%s %s", in.kind, in.key)
-	if in.op == nil {
+	if in.op == nil && in.kind == Delete {
 		s = "expired lease of " + in.key
 	}
 	if in.kind == Swap {
@@ -137,7 +139,7 @@ func (c *checker) keyOperations() []porcupine.Operation {
 		out = append(out, porcupine.Operation{ClientId: client, Call: call, Return: ret, Input: in, Output: a})
 	}
 	for _, op := range c.history.Ops {
-		if op.Outcome != Done {
+		if op.Outcome != Done || c.log.unknown(op.Rev) {
 			continue
 		}
 		switch op.Kind {
@@ -177,7 +179,7 @@ func (c *checker) keyOperations() []porcupine.Operation {
 			}
 		}
 	}
-	return out
+	return append(out, c.restoreOperations(nobody)...)
 }
 
 func (c *checker) addWrites(op *Op, rev, ret int64, add func(int, int64, int64, step, answer)) {

@@ -39,6 +39,9 @@ func (c *checker) checkAnswer(op *Op) {
 		c.violate("impossible revision", "the log ends at %d: %v", c.log.last, op)
 		return
 	}
+	if c.log.unknown(op.Rev) {
+		return
+	}
 	switch op.Kind {
 	case Put:
 		c.claim(op)
@@ -238,6 +241,9 @@ func (c *checker) explainExpiry(rev int64, tx *transaction) {
 	c.checkEnd(lease, rev)
 	var alive time.Duration // earliest time at which the lease may expire
 	for _, op := range c.leases[lease] {
+		if op.Outcome == Done && c.log.era(op.Rev) != c.log.era(rev) {
+			continue // a restore brings leases back, with a new TTL
+		}
 		switch {
 		case op.Outcome != Done:
 		case op.Kind == Revoke && (op.Rev < rev || op.Rev > rev && !op.Late):
@@ -287,6 +293,9 @@ func (c *checker) checkOrder() {
 		for _, b := range w.Batches {
 			bounds = append(bounds, bound{seq: b.Seq, rev: b.Rev, why: "the watcher of " + w.Watcher})
 		}
+	}
+	for _, r := range c.history.Restores {
+		bounds = append(bounds, bound{seq: r.Return, rev: r.Rev, why: "a restore"})
 	}
 	slices.SortFunc(bounds, func(a, b bound) int { return cmp.Compare(a.seq, b.seq) })
 	slices.SortFunc(ops, func(a, b *Op) int { return cmp.Compare(a.Call, b.Call) })

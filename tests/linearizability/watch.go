@@ -50,6 +50,9 @@ func (c *checker) checkWatch(w *Watch) {
 			}
 			continue
 		}
+		if !c.checkWatchEnds(w, start, b) {
+			return
+		}
 		if len(b.Events) > 0 && b.Events[0].KV.Mod == last && last >= start {
 			c.violate("torn revision", "watch %d (%s): revision %d is split over two responses", w.ID, w.Watcher, last)
 			return
@@ -84,8 +87,8 @@ func (c *checker) checkEvent(w *Watch, cursor *watchCursor, last int64, b Batch,
 	want, rev, ok := cursor.next()
 	mod := ev.KV.Mod
 	switch {
-	case mod > c.log.last:
-		return false // the log ends before this event, so there is nothing to compare it with
+	case mod > c.log.last || c.log.unknown(mod):
+		return false // the log does not have this revision, so there is nothing to compare it with
 	case mod < last || (!ok || mod < rev):
 		c.violate("repeated or reordered event", "watch %d (%s) of %q from %d: %s at revision %d after revision %d",
 			w.ID, w.Watcher, w.Key, w.Start, describe([]Event{ev}), mod, last)
