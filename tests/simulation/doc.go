@@ -9,9 +9,20 @@
 //
 //	faults       stop, kill, kill all, start again, pause, partition, mute one direction, slow a link, break connections,
 //	             slow a disk, fill a disk
+//	power cuts   in the middle of a sync: of the log, a commit, a defragmentation, a rebuild, a start, or a state transfer
 //	leadership   move it
 //	membership   add a member (sometimes as a learner that is promoted), remove one
 //	maintenance  compact, defragment, defragment all members at once, save a snapshot, exceed the quota and recover
+//
+// Every loss of power takes a random subset of the pages that were not synced, from all files; see cluster.LosePages.
+//
+// In half of the calm runs, the members are three voters and a standby that were started with --join. Nobody adds or
+// removes members there. Instead, machines lose their disks, get other addresses, stay off until the standby replaces
+// them, or are lost for good, and the cluster must recover by itself.
+//
+// Two runs in five take backups. While the clients continue, they restore the cluster online, to a backup or to an
+// earlier revision, often with a power cut. With --join, all machines may also lose their disks, and found a new cluster
+// from the backups.
 //
 // After each step, the run checks these invariants:
 //
@@ -20,10 +31,13 @@
 //   - The hash of a history depends only on its last revision and its compacted revision. It is the same on all members
 //     and at all times.
 //   - When all members are asked to defragment, at most one is under maintenance at any moment.
+//   - Each backup that was reported as complete is in the repository. Each backup in the repository can be verified and
+//     restored.
 //
 // At the end of a run, all faults are healed, and the logs of all members must agree on every committed entry. Package
 // linearizability then checks all answers and events: no acknowledged write is lost, no read is stale, no watcher misses
-// an event, and no lease ends early.
+// an event, and no lease ends early. Each backup has the keys that the history has at its revision. A restore brings back
+// exactly the keys of the restored revision, at a revision that was never used, and cancels all watches.
 //
 // # What a seed repeats
 //

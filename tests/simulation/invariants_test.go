@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"path/filepath"
@@ -35,9 +36,11 @@ func newSeen() *seen {
 }
 
 // stopped reports whether a server has stopped on its own, as a removed member does.
-func stopped(s *server.Server) bool {
+func stopped(s *server.Server) bool { return closed(s.Done()) }
+
+func closed(c <-chan struct{}) bool {
 	select {
-	case <-s.Done():
+	case <-c:
 		return true
 	default:
 		return false
@@ -50,6 +53,9 @@ func (r *run) check() {
 	lowest := int64(0)
 	for _, m := range r.up() {
 		s := m.Server()
+		if s == nil || stopped(s) && r.machines != nil && errors.Is(s.Err(), server.ErrStartAgain) {
+			continue // the machine was removed from the cluster, and joins again
+		}
 		if stopped(s) {
 			r.t.Fatalf("%s stopped unexpectedly: %v", m.Name, s.Err())
 		}
@@ -71,13 +77,17 @@ func (r *run) check() {
 	for _, m := range r.up() {
 		r.checkHash(m, lowest)
 	}
+	if r.backups != nil {
+		r.checkBackups()
+	}
 }
 
 func (r *run) checkLeader(m *cluster.Member) {
 	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
 	defer cancel()
+	id := m.Server().ID()
 	status, err := m.Client().Status(ctx, m.ClientURL())
-	if err != nil || status.Leader != m.Server().ID() {
+	if err != nil || status.Leader != id {
 		return // only the leader itself knows for sure which term it leads
 	}
 	if other, known := r.seen.leaders[status.RaftTerm]; known && other != status.Leader {
@@ -90,7 +100,11 @@ func (r *run) checkLeader(m *cluster.Member) {
 func (r *run) checkHash(m *cluster.Member, rev int64) {
 	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
 	defer cancel()
-	h, err := m.Server().HashKV(ctx, rev)
+	s := m.Server()
+	if s == nil {
+		return
+	}
+	h, err := s.HashKV(ctx, rev)
 	if err != nil {
 		return // this member has compacted meanwhile, or is installing a state transfer
 	}

@@ -31,8 +31,12 @@ type load struct {
 	t       *testing.T
 	c       *cluster.Cluster
 	pace    pace
-	targets [3]atomic.Pointer[cluster.Member] // by endpoint
+	targets [3]atomic.Pointer[target] // by endpoint
+	final   int64                     // the last revision of the history, once the load has ended
 }
+
+// target is the address of a member. A member that moves gets another one.
+type target struct{ host, url string }
 
 func startLoad(t *testing.T, c *cluster.Cluster, seed uint64, p pace, omitted uint64) *load {
 	l := &load{rec: linearizability.NewRecorder(seed), t: t, c: c, pace: p}
@@ -42,7 +46,7 @@ func startLoad(t *testing.T, c *cluster.Cluster, seed uint64, p pace, omitted ui
 	var endpoints []linearizability.Endpoint
 	for i := range l.targets {
 		dial := func(ctx context.Context, _ string) (net.Conn, error) {
-			return c.Network().Host(loadHost).Dial(ctx, strings.TrimPrefix(l.targets[i].Load().ClientURL(), "http://"))
+			return c.Network().Host(loadHost).Dial(ctx, strings.TrimPrefix(l.targets[i].Load().url, "http://"))
 		}
 		endpoints = append(endpoints, linearizability.Endpoint{
 			Name: fmt.Sprint("endpoint ", i), URL: c.Member(i).ClientURL(),
@@ -70,10 +74,10 @@ func (l *load) use(members []*cluster.Member) {
 	for i := range l.targets {
 		m := members[len(members)-1-i%len(members)]
 		l.c.Network().Delay(loadHost, m.Host, 200*time.Microsecond, l.pace.delay)
-		if old := l.targets[i].Swap(m); old != m {
+		if old := l.targets[i].Swap(&target{m.Host, m.ClientURL()}); old == nil || old.host != m.Host {
 			l.rec.Fault("endpoint %d leads to %s", i, m.Name)
 			if old != nil {
-				l.c.Network().Disconnect(loadHost, old.Host)
+				l.c.Network().Disconnect(loadHost, old.host)
 			}
 		}
 	}
@@ -84,7 +88,7 @@ func (l *load) finish() *linearizability.History {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 2*time.Minute+500*l.pace.heartbeat)
 	defer cancel()
 	h, err := l.Finish(ctx)
-	l.Run = nil
+	l.Run, l.final = nil, h.Final
 	if l.pace.retention > 0 { // the cluster may have compacted any revision at any time
 		h.Ops = append(h.Ops, &linearizability.Op{Kind: linearizability.Compact, AtRev: math.MaxInt64, Outcome: linearizability.Unknown})
 	}

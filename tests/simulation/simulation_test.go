@@ -105,6 +105,7 @@ type run struct {
 	seen    *seen
 	paused  map[*cluster.Member]bool
 	journal *journal
+	variant
 }
 
 // simulate executes one run, and returns the history of its clients.
@@ -125,6 +126,7 @@ func simulate(t *testing.T, plan replay.Plan, long bool, j *journal) *linearizab
 		c.SnapshotCount, c.SnapshotCatchUpEntries, c.Upkeep.KeepLogBytes = entries, entries/3, keepLog
 		c.WatchProgressNotifyInterval = 10 * r.pace.pause
 	})}
+	options = append(options, r.chooseVariant(seed)...)
 	if r.pace.retention > 0 {
 		options = append(options, cluster.Retention(r.pace.retention))
 	}

@@ -21,16 +21,26 @@ func (r *run) step() {
 	order := r.rng.Perm(len(members))
 	m, other := members[order[0]], members[order[1]]
 	switch n := r.rng.IntN(100); {
+	case r.machines != nil && r.rng.IntN(3) == 0:
+		r.changeMachines()
+	case r.backups != nil && r.rng.IntN(4) == 0:
+		r.useBackups(m, other)
 	case n < 12:
 		r.quiet()
-	case n < 55:
+	case n < 45:
 		r.fault(m, other)
+	case n < 58:
+		r.cutPower(m)
 	case n < 82:
 		r.maintain(m, other)
 	case n < 90:
 		r.quiet()
-		r.note("%s becomes the leader", m.Name)
-		r.c.MoveLeader(m)
+		if m.IsVoter() {
+			r.note("%s becomes the leader", m.Name)
+			r.c.MoveLeader(m)
+		}
+	case r.machines != nil:
+		r.changeMachines()
 	default:
 		r.quiet()
 		r.changeMembership(m)
@@ -57,6 +67,9 @@ func (r *run) quiet() {
 	}
 	r.c.Heal()
 	r.note("all faults are healed")
+	if r.machines != nil {
+		r.awaitMachines()
+	}
 	for _, m := range members {
 		m.WaitReady()
 	}
@@ -72,18 +85,37 @@ func (r *run) revive(m *cluster.Member) bool {
 		r.note("%s resumes", m.Name)
 		m.Resume()
 		delete(r.paused, m)
-	case !m.Running():
+	case r.off[m]:
 		r.note("%s starts", m.Name)
-		m.Launch()
+		r.launch(m)
 	default:
 		return false
 	}
 	return true
 }
 
+// launch starts a member that is off. With --join, it may have no server for a while.
+func (r *run) launch(m *cluster.Member) {
+	delete(r.off, m)
+	if r.machines != nil {
+		m.Run()
+	} else {
+		m.Launch()
+	}
+}
+
+// kill cuts the power of a member, unless it is off.
+func (r *run) kill(m *cluster.Member) {
+	if !r.off[m] {
+		delete(r.paused, m)
+		r.off[m] = true
+		m.Kill()
+	}
+}
+
 // fault injects a random fault, which lasts at most until the next call of quiet.
 func (r *run) fault(m, other *cluster.Member) {
-	if r.revive(m) {
+	if r.revive(m) || !m.Running() {
 		return
 	}
 	switch r.rng.IntN(16) {
@@ -91,19 +123,17 @@ func (r *run) fault(m, other *cluster.Member) {
 		r.note("%s stops", m.Name)
 		m.EmptyDisk() // otherwise Stop reports that the last commit has failed
 		m.Stop()
+		r.off[m] = true
 	case 1, 2:
 		r.note("%s loses its power", m.Name)
-		m.Kill()
+		r.kill(m)
 	case 3:
 		r.note("all members lose their power, and start again")
 		for _, m := range r.c.Members() {
-			if m.Running() {
-				delete(r.paused, m)
-				m.Kill()
-			}
+			r.kill(m)
 		}
 		for _, m := range r.c.Members() {
-			m.Launch()
+			r.launch(m)
 		}
 	case 4:
 		r.note("%s is paused", m.Name)
@@ -119,8 +149,8 @@ func (r *run) fault(m, other *cluster.Member) {
 	case 7:
 		r.note("the disk of %s is full, and it loses its power and starts again", m.Name)
 		m.FillDisk()
-		m.Kill()
-		m.Launch()
+		r.kill(m)
+		r.launch(m)
 	default:
 		r.networkFault(m, other)
 	}
@@ -191,6 +221,9 @@ func (r *run) maintain(m, other *cluster.Member) {
 			r.note("move leadership from %s to %s: %v", m.Name, other.Name, err)
 		}
 	case 3:
+		if r.machines != nil {
+			return // the cluster changes its members by itself
+		}
 		added, err := client.MemberAddAsLearner(ctx, []string{"http://127.0.2.1:2380"})
 		if err == nil {
 			_, err = client.MemberRemove(ctx, added.Member.ID)
@@ -250,16 +283,24 @@ func (r *run) defragmentAll() {
 func (r *run) fill(m *cluster.Member) {
 	r.t.Helper()
 	r.note("%s exceeds its quota", m.Name)
-	m.SetQuota(1 << 10)
+	r.setQuota(m, 1<<10)
 	for _, through := range append([]*cluster.Member{m}, r.without(m)...) {
 		if _, err := through.Client().Put(r.t.Context(), "filler", "x"); !errors.Is(err, rpctypes.ErrNoSpace) {
 			r.t.Fatalf("%s exceeds its quota, but a write through %s returns %v", m.Name, through.Name, err)
 		}
 		r.c.WaitAlarm(pb.AlarmType_NOSPACE)
 	}
-	m.SetQuota(0)
+	r.setQuota(m, 0)
 	r.quiet()
 	r.c.WaitRevision(m.Server().Revision() + 1) // the load can write again
+}
+
+// setQuota restarts a member with another quota.
+func (r *run) setQuota(m *cluster.Member, bytes int64) {
+	m.Stop()
+	m.SetQuota(bytes)
+	r.launch(m)
+	m.AwaitReady()
 }
 
 // changeMembership removes m, or adds a member.

@@ -1,0 +1,107 @@
+package simulation
+
+import (
+	"context"
+	"regexp"
+
+	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+)
+
+// cutPower lets a member lose its power in the middle of a sync, while it does something that writes files.
+func (r *run) cutPower(m *cluster.Member) {
+	r.t.Helper()
+	if r.off[m] {
+		r.cutPowerAtStart(m)
+		return
+	}
+	s := m.Server()
+	if s == nil || r.paused[m] {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
+	defer cancel()
+	var cut *powerCut
+	switch client, url := m.Client(), m.ClientURL(); r.rng.IntN(5) {
+	case 0:
+		cut = r.planCut(m, "any work", "", 20)
+	case 1:
+		cut = r.planCut(m, "a commit", "/db$", 4)
+	case 2, 3:
+		cut = r.planCut(m, "a defragmentation", `/db\.tmp|/snap/$`, 5)
+		cut.meanwhile(func() { _, _ = client.Defragment(ctx, url) }) // fails if the power does
+	case 4:
+		cut = r.planCut(m, "a rebuild", "/snap/($|[^d])", 5)
+		cut.meanwhile(func() { _, _ = s.Rebuild(ctx, server.RebuildOptions{}) }) // fails if the power does
+	}
+	cut.await(ctx)
+	cancel()
+	<-cut.ended
+}
+
+// cutPowerAtStart starts a member, and cuts its power while it starts or catches up, possibly by a state transfer.
+func (r *run) cutPowerAtStart(m *cluster.Member) {
+	r.t.Helper()
+	cut := r.planCut(m, "its start", []string{"", "/snap/"}[r.rng.IntN(2)], 10)
+	if r.machines != nil {
+		r.launch(m)
+	} else {
+		delete(r.off, m)
+		if err := m.TryStart(); err != nil && !cut.happened() {
+			r.t.Fatalf("starting %s: %v", m.Name, err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 20*r.pace.heartbeat)
+	defer cancel()
+	cut.await(ctx)
+}
+
+// powerCut is a planned loss of power.
+type powerCut struct {
+	r      *run
+	m      *cluster.Member
+	failed <-chan struct{}
+	ended  chan struct{} // closed unless the function that was passed to meanwhile is running
+	work   bool          // whether meanwhile was called
+}
+
+// planCut cuts the power of m at one of its next most syncs of files whose paths match a pattern. The caller must call await.
+func (r *run) planCut(m *cluster.Member, during, pattern string, most int) *powerCut {
+	left, counts := 1+r.rng.IntN(most), regexp.MustCompile(pattern)
+	r.note("%s will lose its power during %s, at sync %d of %q", m.Name, during, left, pattern)
+	cut := &powerCut{r: r, m: m, ended: make(chan struct{})}
+	close(cut.ended)
+	cut.failed = m.CutPowerAt(r.rng.Uint64(), func(path string) bool {
+		if counts.MatchString(path) {
+			left--
+		}
+		return left == 0
+	})
+	return cut
+}
+
+// meanwhile starts the work that the cut is meant to interrupt.
+func (c *powerCut) meanwhile(work func()) {
+	c.ended, c.work = make(chan struct{}), true
+	go func() {
+		defer close(c.ended)
+		work()
+	}()
+}
+
+func (c *powerCut) happened() bool { return closed(c.failed) }
+
+// await waits until the power has failed, the work has ended, or ctx ends. Then the member is off in any case.
+func (c *powerCut) await(ctx context.Context) {
+	var ended <-chan struct{}
+	if c.work {
+		ended = c.ended
+	}
+	select {
+	case <-c.failed:
+	case <-ended:
+	case <-ctx.Done():
+	}
+	c.r.note("%s loses its power; during that sync: %v", c.m.Name, c.happened())
+	c.r.kill(c.m)
+}

@@ -1,0 +1,154 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+)
+
+// restores is the state of the restores in a run.
+type restores struct {
+	// applied is the new revision of the last online restore that a member has applied. The caller of a restore may not learn it.
+	applied atomic.Int64
+	// unwatched contains the ranges of revisions, both ends exclusive, that a restore may have kept from the watchers.
+	unwatched [][2]int64
+	// foundFrom and bump are the values of --found-from and --found-from-bump-revision.
+	foundFrom string
+	bump      uint64
+}
+
+// logger returns a logger for the members, which sets applied.
+func (s *restores) logger() *zap.Logger { return zap.New(restoreLog{zapcore.WarnLevel, s}) }
+
+type restoreLog struct {
+	zapcore.LevelEnabler
+	of *restores
+}
+
+func (l restoreLog) With([]zapcore.Field) zapcore.Core { return l }
+func (l restoreLog) Sync() error                       { return nil }
+
+func (l restoreLog) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+	if e.Message == "restored a snapshot" {
+		return checked.AddCore(e, l)
+	}
+	return checked
+}
+
+func (l restoreLog) Write(_ zapcore.Entry, fields []zapcore.Field) error {
+	for _, f := range fields {
+		if f.Key == "revision" && f.Integer > l.of.applied.Load() {
+			l.of.applied.Store(f.Integer)
+		}
+	}
+	return nil
+}
+
+// inHistory reports whether the history certainly has the state at a revision.
+func (r *run) inHistory(rev int64) bool {
+	return rev <= r.load.Watched() && !slices.ContainsFunc(r.backups.unwatched, func(u [2]int64) bool { return u[0] < rev && rev < u[1] })
+}
+
+// beginRestore is like Recorder.BeginRestore.
+func (r *run) beginRestore(to int64) (restored func(rev int64)) {
+	watched, record := r.load.Watched(), r.load.rec.BeginRestore(to)
+	return func(rev int64) {
+		record(rev)
+		r.backups.unwatched = append(r.backups.unwatched, [2]int64{watched, rev})
+		r.note("the cluster continues at revision %d, with the keys of revision %d", rev, to)
+	}
+}
+
+// restoreOnline lets m restore the running cluster to a full backup, or to an earlier revision, while the clients
+// continue. Unless victim is nil, that member loses its power meanwhile.
+func (r *run) restoreOnline(m, victim *cluster.Member) {
+	r.t.Helper()
+	b, s := r.backups, m.Server()
+	to := max(r.load.Watched()-r.rng.Int64N(50), s.CompactRevision(), 1)
+	options := server.RestoreOnlineOptions{ToRevision: to}
+	if fromBackup, n := r.rng.IntN(2) == 0, r.rng.Int(); fromBackup && len(b.fulls) > 0 {
+		full := b.fulls[n%len(b.fulls)]
+		file, remove, err := snapshot.Unpack(context.Background(), full.file)
+		r.must(err)
+		defer func() { r.must(remove()) }()
+		info, err := snapshot.Status(context.Background(), file, snapshot.FileOptions{})
+		r.must(err)
+		to, options = full.revision, server.RestoreOnlineOptions{Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash)}
+	}
+	if !r.inHistory(to) {
+		return
+	}
+	r.note("%s restores revision %d online; from a backup: %v", m.Name, to, options.Snapshot != "")
+	ctx, cancel := context.WithTimeout(context.Background(), 4*r.pace.patience)
+	defer cancel()
+	before, restored := b.applied.Load(), r.beginRestore(to)
+	var result server.RestoreOnlineResult
+	var err error
+	restore := func() { result, err = s.RestoreOnline(ctx, options) }
+	if victim == nil {
+		restore()
+	} else {
+		cut := r.planCut(victim, "the restore", "restore|/snap/($|[^d])", 9)
+		cut.meanwhile(restore)
+		cut.await(ctx)
+		r.revive(victim)
+		<-cut.ended
+	}
+	if err == nil {
+		restored(result.Revision)
+		return
+	}
+	r.note("the restore returns an error") // its text may contain paths
+	r.t.Logf("the restore of revision %d: %v", to, err)
+	r.quiet()
+	if rev := b.applied.Load(); rev > before {
+		restored(rev)
+	}
+}
+
+// loseAllDisks replaces the disks of all machines. They found a new cluster from the newest backup, while the clients continue.
+func (r *run) loseAllDisks() {
+	r.t.Helper()
+	b, all := r.backups, r.c.Members()
+	r.note("all machines lose their power")
+	highest := r.c.Leader().Server().Revision()
+	for _, m := range all {
+		r.kill(m)
+	}
+	r.checkBackups()
+	plan, err := b.repository.PlanRestore(context.Background(), backup.Target{})
+	if err != nil || !r.inHistory(plan.Revision) {
+		return // there is no backup yet, or the result could not be checked
+	}
+	// The default would skip more revisions than the check of the history can hold.
+	rev := highest + 100
+	b.foundFrom, b.bump = b.location, uint64(rev-plan.Revision)
+	if plan.Revision == 1 {
+		b.bump++ // the bump is added to the revision of the last change, which is 0 if there was none
+	}
+	r.nextRepository()
+	r.machines.hasPolicy, r.seen.leaders = false, map[uint64]uint64{}
+	restored := r.beginRestore(plan.Revision)
+	for _, m := range all {
+		r.wipe(m)
+	}
+	for _, i := range r.rng.Perm(len(all)) {
+		time.Sleep(r.upTo(5 * r.pace.heartbeat))
+		if r.rng.IntN(3) == 0 {
+			r.cutPowerAtStart(all[i])
+		}
+		r.revive(all[i])
+	}
+	r.quiet()
+	restored(rev)
+}
