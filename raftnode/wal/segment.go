@@ -83,6 +83,9 @@ func listSegments(fsys vfs.FS, dir string) ([]segment, error) {
 // is a multiple of 8.
 const readBytes = 256 << 10
 
+// dataEnd is a variable, so that a test can simulate a file system that gives wrong answers.
+var dataEnd = vfs.DataEnd
+
 // readSegment reads a segment into buf, or into a new buffer if that is too small. To save time and memory, the zeroes at the end are only
 // counted. They can be most of a segment.
 func readSegment(fsys vfs.FS, path string, buf []byte) (seg []byte, zeroes int64, err error) {
@@ -103,6 +106,17 @@ func readSegment(fsys vfs.FS, path string, buf []byte) (seg []byte, zeroes int64
 		return nil
 	}
 	used := info.Size()
+	// Reading 64 MB that were only allocated would take a third of the processor time of a start. Some file systems have reported new
+	// data as a hole, so make sure that the hole begins with zeroes.
+	if end, ok := dataEnd(f); ok && end+2*readBytes < used {
+		end = (end + readBytes - 1) / readBytes * readBytes
+		if err := read(end, end+readBytes); err != nil {
+			return nil, 0, err
+		}
+		if allZero(buf) {
+			used = end
+		}
+	}
 	for used > 0 {
 		from := (used - 1) / readBytes * readBytes
 		if err := read(from, used); err != nil {

@@ -2,7 +2,9 @@ package wal
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"path/filepath"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -92,4 +94,39 @@ func TestValueOfZeroesAtTheEndOfAFullSegment(t *testing.T) {
 		t.Errorf("%d bytes were read from %d segments, want %d from 2", read, w.Segments(), len(value))
 	}
 	must(t, w.Close())
+}
+
+// readSegment skips the part of a real file that was only allocated. It still finds data after a hole, and data that the file system
+// reports as a hole.
+func TestReadSegmentWithHoles(t *testing.T) {
+	const size = 32 * readBytes
+	for name, test := range map[string]struct {
+		from, to int64 // of the data
+		wrongEnd bool
+	}{
+		"data at the start":       {from: 0, to: 100},
+		"data after a hole":       {from: 20 * readBytes, to: 20*readBytes + 1},
+		"data reported as a hole": {from: 0, to: 3*readBytes + 100, wrongEnd: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if test.wrongEnd {
+				dataEnd = func(vfs.File) (int64, bool) { return 4096, true }
+				defer func() { dataEnd = vfs.DataEnd }()
+			}
+			path := filepath.Join(t.TempDir(), "segment")
+			f, err := vfs.OS{}.Create(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			data := bytes.Repeat([]byte{1}, int(test.to-test.from))
+			_, err = f.WriteAt(data, test.from)
+			if err := errors.Join(err, f.Preallocate(size), f.Close()); err != nil {
+				t.Fatal(err)
+			}
+			seg, zeroes, err := readSegment(vfs.OS{}, path, nil)
+			if err != nil || int64(len(seg))+zeroes != size || int64(len(seg)) < test.to || !bytes.Equal(seg[test.from:test.to], data) {
+				t.Errorf("read %d bytes and counted %d zeroes, but the data ends at %d: %v", len(seg), zeroes, test.to, err)
+			}
+		})
+	}
 }

@@ -70,6 +70,12 @@ func logMutations() []mutation {
 		mutated: "w.off >= 0",
 		tests:   []suite{{"raftnode/wal", "TestIdleLogFillsNothing"}},
 	}, {
+		what:    "a log is cut off where the file system wrongly reports a hole",
+		file:    "raftnode/wal/segment.go",
+		old:     "if allZero(buf) {",
+		mutated: "if true {",
+		tests:   []suite{{"raftnode/wal", "TestReadSegmentWithHoles"}},
+	}, {
 		what:    "a log on a small disk has segments of 64 MB",
 		file:    "raftnode/wal/wal.go",
 		old:     "max(share-share%pageBytes, leastSegmentBytes)",
