@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -170,7 +171,10 @@ func unknown(word string) *Error {
 	return &Error{http.StatusBadRequest, message}
 }
 
-var clientName = regexp.MustCompile(`^[\pL\pN._-]{0,40}$`)
+// clientName has no limit of the length, because compiling a repetition of all letters would slow down the start of both programs.
+var clientName = regexp.MustCompile(`^[\pL\pN._-]*$`)
+
+const longestClientName = 40
 
 // command returns the verb as a command with the given arguments.
 func (v *Verb) command(values map[Field]string) (Command, error) {
@@ -208,7 +212,7 @@ func (v *Verb) command(values map[Field]string) (Command, error) {
 	if c.What == LostAnswer && c.Only == "reads" || c.What == Compacted && c.Only == "writes" {
 		return c, bad("fail: %s never applies to %s", c.What, c.Only)
 	}
-	if v.Name == "client" && !clientName.MatchString(c.Name) {
+	if v.Name == "client" && (!clientName.MatchString(c.Name) || utf8.RuneCountInString(c.Name) > longestClientName) {
 		return c, bad("client: the name %q must have at most 40 letters, digits, dots, dashes and underscores", c.Name)
 	}
 	if c.Until == "key-gone" && c.Key == "" {
