@@ -17,16 +17,21 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
+
+// lateCommits makes members commit their databases only after a second. A log becomes plain after such a commit. By default, this
+// takes about as long as the questions to the members, so an answer that comes too early would often be right by chance.
+var lateCommits = cluster.Configure(func(c *config.Config) { c.BackendBatchInterval = time.Second })
 
 // A client requests a plain log. When the call returns, no member's log contains entries that etcd does not understand,
 // and even a power failure does not bring them back. The log stays plain across restarts until a client cancels the
 // request. The response names the members that did not answer.
 func TestPlainLogSwitch(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t)
+		c := cluster.Start(t, lateCommits)
 		share := func() {
 			var writing sync.WaitGroup
 			for n := range 20 {

@@ -18,7 +18,7 @@ import (
 func TestPlainLogFitsModel(t *testing.T) {
 	var recording models.Recorder
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, members.Recorded(&recording)...)
+		c := cluster.Start(t, append(members.Recorded(&recording), lateCommits)...)
 		var writing sync.WaitGroup
 		write := func() {
 			client := c.Leader().NewClient()
@@ -41,11 +41,15 @@ func TestPlainLogFitsModel(t *testing.T) {
 		recording.Step(models.Step{Kind: models.Switched, Member: asked.Server().ID()})
 		write()
 		writing.Wait()
+		// All members restart together. One at a time, they could need three elections, and with a few split votes more terms than
+		// the model has.
 		for _, m := range c.Members() {
 			id := m.Server().ID()
 			m.Kill()
 			recording.Step(models.Step{Kind: models.Adopted, Member: id})
-			m.Restart()
+		}
+		for _, m := range c.Members() {
+			m.Launch()
 		}
 		write()
 		writing.Wait()
