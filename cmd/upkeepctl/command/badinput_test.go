@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"log"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -90,23 +91,23 @@ func TestGroupHelp(t *testing.T) {
 // TestClientCertificateIsMissing checks that the error says so if the server requires a client certificate. The server
 // may close the connection without naming this cause.
 func TestClientCertificateIsMissing(t *testing.T) {
-	server := httptest.NewUnstartedServer(nil)
-	server.EnableHTTP2 = true
-	server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
-	server.Config.ErrorLog = log.New(io.Discard, "", 0)
-	server.StartTLS()
-	defer server.Close()
-	for args, want := range map[string]string{
-		"get k":              "Error: context deadline exceeded: " + wantsCertificate + "\n",
-		"maintenance status": "Error: no connection: " + wantsCertificate + "\n",
-	} {
-		var errOut bytes.Buffer
-		flags := []string{"--insecure-skip-tls-verify", "--command-timeout=500ms", "--endpoints=" + server.URL}
-		code := Run(append(strings.Fields(args), flags...), strings.NewReader(""), io.Discard, &errOut)
-		if code != exitError || errOut.String() != want {
-			t.Errorf("%s: exit %d, stderr %q, want %q", args, code, &errOut, want)
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		server := &httptest.Server{Listener: n.listen(), Config: &http.Server{}}
+		server.EnableHTTP2 = true
+		server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
+		server.Config.ErrorLog = log.New(io.Discard, "", 0)
+		server.StartTLS()
+		defer server.Close()
+		for args, want := range map[string]string{
+			"get k":              "Error: context deadline exceeded: " + wantsCertificate + "\n",
+			"maintenance status": "Error: no connection: " + wantsCertificate + "\n",
+		} {
+			code, _, errOut := n.run(args, "--insecure-skip-tls-verify", "--endpoints="+server.URL)
+			if code != exitError || errOut != want {
+				t.Errorf("%s: exit %d, stderr %q, want %q", args, code, errOut, want)
+			}
 		}
-	}
+	})
 }
 
 func TestReasonOfConnectionError(t *testing.T) {

@@ -51,21 +51,22 @@ func TestServerErrorIsPrintedOnce(t *testing.T) {
 // TestUnreachableEndpointIsPrintedOnce checks that the error for an unreachable endpoint is printed once, with the reason
 // from the client library's log.
 func TestUnreachableEndpointIsPrintedOnce(t *testing.T) {
-	const reason = "dial tcp 127.0.0.1:1: connect: connection refused"
-	for command, want := range map[string]string{
-		"get k":              "Error: context deadline exceeded: " + reason + "\n",
-		"lease list":         "Error: context deadline exceeded: " + reason + "\n",
-		"snapshot save x":    "Error: context deadline exceeded: " + reason + "\n",
-		"lock k":             "Error: context deadline exceeded: " + reason + "\n",
-		"lease keep-alive 1": "Error: context deadline exceeded: " + reason + "\n",
-		"endpoint status":    "Failed to get the status of endpoint 127.0.0.1:1 (context deadline exceeded: " + reason + ")\n",
-		"endpoint health":    "127.0.0.1:1 is unhealthy: failed to commit proposal: context deadline exceeded: " + reason + "\nError: unhealthy cluster\n",
-		"maintenance status": "Error: no connection: " + reason + "\n",
-	} {
-		var out, errOut bytes.Buffer
-		args := append(strings.Fields(command), "--endpoints=127.0.0.1:1", "--command-timeout=300ms", "--dial-timeout=300ms")
-		if code := Run(args, strings.NewReader(""), &out, &errOut); code == exitOK || errOut.String() != want {
-			t.Errorf("%s: exit %d, stderr is %q, want %q", command, code, errOut.String(), want)
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		_, refused := n.host.Dial(t.Context(), "127.0.0.1:1")
+		reason := refused.Error()
+		for command, want := range map[string]string{
+			"get k":              "Error: context deadline exceeded: " + reason + "\n",
+			"lease list":         "Error: context deadline exceeded: " + reason + "\n",
+			"snapshot save x":    "Error: context deadline exceeded: " + reason + "\n",
+			"lock k":             "Error: context deadline exceeded: " + reason + "\n",
+			"lease keep-alive 1": "Error: context deadline exceeded: " + reason + "\n",
+			"endpoint status":    "Failed to get the status of endpoint 127.0.0.1:1 (context deadline exceeded: " + reason + ")\n",
+			"endpoint health":    "127.0.0.1:1 is unhealthy: failed to commit proposal: context deadline exceeded: " + reason + "\nError: unhealthy cluster\n",
+			"maintenance status": "Error: no connection: " + reason + "\n",
+		} {
+			if code, _, errOut := n.run(command, "--endpoints=127.0.0.1:1"); code == exitOK || errOut != want {
+				t.Errorf("%s: exit %d, stderr is %q, want %q", command, code, errOut, want)
+			}
 		}
-	}
+	})
 }

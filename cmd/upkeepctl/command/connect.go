@@ -35,6 +35,8 @@ type connector struct {
 	environmentApplied bool
 	// hasClient is set once a client was created. Commands for files do not create one.
 	hasClient bool
+	// dial replaces the network if it is not nil. Tests use it to run commands in virtual time.
+	dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // connect reads the settings, and returns a client for the endpoints and a printer for responses. It does not wait for
@@ -134,6 +136,9 @@ func (c *connector) clientFor(cmd *cobra.Command, endpoints []string) (*clientv3
 		c.noteCertificateRequests(cfg)
 	}
 	cfg.DialOptions = append(cfg.DialOptions, grpc.WithNoProxy()) // like the members, connect directly
+	if c.dial != nil {
+		cfg.DialOptions = append(cfg.DialOptions, grpc.WithContextDialer(c.dial))
+	}
 	client, err := clientv3.New(*cfg)
 	if err != nil {
 		return nil, fail(exitConnection, err)

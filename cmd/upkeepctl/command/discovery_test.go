@@ -16,6 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
 )
 
 // clusterCommands has a command line for each command that connects to the cluster. $DESTINATION is a member that the
@@ -138,11 +140,18 @@ func TestDiscoveredEndpoints(t *testing.T) {
 func checkDiscovered(t *testing.T, line string) {
 	discovered, given, destination := startAnswering(t), startAnswering(t), startAnswering(t)
 	line = strings.ReplaceAll(strings.ReplaceAll(line, "$DESTINATION", destination.address), "$DIR", t.TempDir())
-	args := append(strings.Fields(line), "--discovery-srv=cluster.test", "--endpoints="+given.address, "--command-timeout=500ms")
+	args := append(strings.Fields(line), "--discovery-srv=cluster.test", "--endpoints="+given.address, "--command-timeout=1m", "--dial-timeout=1m")
 
-	// Some commands run until they are interrupted. Those that write load connect again before they do so.
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	// Some commands run until they are interrupted. Those that write load connect again before they do so. So the
+	// interruption comes a second after the first connection.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+	go func() {
+		for discovered.connections.Load()+given.connections.Load()+destination.connections.Load() == 0 && pace.Sleep(ctx, 10*time.Millisecond) == nil {
+		}
+		_ = pace.Sleep(ctx, time.Second) // ends early if the command has ended
+		cancel()
+	}()
 	a := newApp(strings.NewReader("\n\n\n"), io.Discard, io.Discard)
 	a.opts.endpoints.LookupSRV = func(_ context.Context, service, _, domain string) (string, []*net.SRV, error) {
 		if service != "etcd-client" || domain != "cluster.test" {

@@ -4,7 +4,9 @@ package command
 
 import (
 	"bufio"
+	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"strconv"
 	"strings"
@@ -42,7 +44,7 @@ func TestJobEndsCompletely(t *testing.T) {
 			go func() { ended <- run.Wait() }()
 			j.end(300 * time.Millisecond)
 			<-ended
-			for deadline := time.Now().Add(10 * time.Second); syscall.Kill(started, 0) == nil; time.Sleep(10 * time.Millisecond) {
+			for deadline := time.Now().Add(time.Minute); syscall.Kill(started, 0) == nil; time.Sleep(10 * time.Millisecond) {
 				if time.Now().After(deadline) {
 					t.Errorf("own group %v, %q: process %d still runs", group, trap, started)
 					_ = syscall.Kill(started, syscall.SIGKILL)
@@ -56,6 +58,10 @@ func TestJobEndsCompletely(t *testing.T) {
 // TestJobReceivesSignalsOnce checks that a command receives the signals that reach only this process. In the foreground of a
 // terminal, Ctrl-C reaches the command directly.
 func TestJobReceivesSignalsOnce(t *testing.T) {
+	// A test in the background of a script ignores SIGINT. The command would inherit this, unless the test handles the signal.
+	handled := make(chan os.Signal, 1)
+	signal.Notify(handled, os.Interrupt)
+	defer signal.Stop(handled)
 	for _, c := range []struct {
 		group  bool
 		signal syscall.Signal

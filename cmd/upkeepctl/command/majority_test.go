@@ -1,11 +1,9 @@
 package command
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net"
-	"strings"
 	"testing"
 	"time"
 
@@ -73,15 +71,17 @@ func (e electing) LeaseGrant(ctx context.Context, _ *pb.LeaseGrantRequest) (*pb.
 
 // startLonely starts a lonely member that knows no leader, and returns its address. Tests of commands that must not reach
 // any member use it as the endpoint, so that a command that does so by mistake cannot reach a real one.
-func startLonely(t *testing.T) (address string) { return startMember(t, 0) }
-
-// startMember starts a member that knows the leader with the given ID. Its own ID is 1.
-func startMember(t *testing.T, leader uint64) (address string) {
+func startLonely(t *testing.T) (address string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+	return startMember(t, l, 0)
+}
+
+// startMember starts a member that knows the leader with the given ID, or none if this is 0. Its own ID is 1.
+func startMember(t *testing.T, l net.Listener, leader uint64) (address string) {
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		<-stream.Context().Done()
 		return stream.Context().Err()
@@ -106,84 +106,78 @@ func startMember(t *testing.T, leader uint64) (address string) {
 
 // TestMissingMajorityIsNamed checks that commands end in time if a majority is missing, and name this cause.
 func TestMissingMajorityIsNamed(t *testing.T) {
-	address := startLonely(t)
-	for args, want := range map[string]string{
-		"put k v":           "context deadline exceeded: " + missingMajority,
-		"lease grant 10":    "failed to grant lease (context deadline exceeded): " + missingMajority,
-		"member remove m3":  "context deadline exceeded: " + missingMajority,
-		"check perf":        "context deadline exceeded: " + missingMajority,
-		"limit":             "no response in time: " + missingMajority,
-		"maintenance pause": "etcdserver: request timed out: " + missingMajority,
-	} {
-		var out, errOut bytes.Buffer
-		flags := []string{"--endpoints=" + address, "--command-timeout=300ms"}
-		code := Run(append(strings.Fields(args), flags...), strings.NewReader(""), &out, &errOut)
-		if got := errOut.String(); code != exitError || got != "Error: "+want+"\n" {
-			t.Errorf("%s: exit %d, stderr is %q, want %q", args, code, got, want)
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		address := startMember(t, n.listen(), 0)
+		for args, want := range map[string]string{
+			"put k v":           "context deadline exceeded: " + missingMajority,
+			"lease grant 10":    "failed to grant lease (context deadline exceeded): " + missingMajority,
+			"member remove m3":  "context deadline exceeded: " + missingMajority,
+			"check perf":        "context deadline exceeded: " + missingMajority,
+			"limit":             "no response in time: " + missingMajority,
+			"maintenance pause": "etcdserver: request timed out: " + missingMajority,
+		} {
+			code, _, got := n.run(args, "--endpoints="+address)
+			if code != exitError || got != "Error: "+want+"\n" {
+				t.Errorf("%s: exit %d, stderr is %q, want %q", args, code, got, want)
+			}
 		}
-	}
+	})
 }
 
 func TestHealthNamesMissingMajority(t *testing.T) {
-	address := startLonely(t)
-	var out, errOut bytes.Buffer
-	Run([]string{"endpoint", "health", "--endpoints=" + address, "--command-timeout=300ms"}, strings.NewReader(""), &out, &errOut)
-	if want := address + " is unhealthy: failed to commit proposal: context deadline exceeded: " + missingMajority + "\nError: unhealthy cluster\n"; errOut.String() != want {
-		t.Errorf("%q, want %q", &errOut, want)
-	}
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		address := startMember(t, n.listen(), 0)
+		_, _, errOut := n.run("endpoint health", "--endpoints="+address)
+		if want := address + " is unhealthy: failed to commit proposal: context deadline exceeded: " + missingMajority + "\nError: unhealthy cluster\n"; errOut != want {
+			t.Errorf("%q, want %q", errOut, want)
+		}
+	})
 }
 
 // TestSilentMember checks the errors if a member accepts connections but never answers, such as a suspended one. Asking it
 // for the cause as well would only delay the error.
 func TestSilentMember(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	address := l.Addr().String()
-	for args, want := range map[string]string{
-		"get k":           "Error: context deadline exceeded: " + noAnswer + "\n",
-		"lease grant 10":  "Error: failed to grant lease (context deadline exceeded: " + noAnswer + ")\n",
-		"lock l":          "Error: context deadline exceeded: " + noAnswer + "\n",
-		"endpoint health": address + " is unhealthy: failed to commit proposal: context deadline exceeded: " + noAnswer + "\nError: unhealthy cluster\n",
-		"limit":           "Error: no response from " + address + " in time; increase --command-timeout to wait longer\n",
-	} {
-		var out, errOut bytes.Buffer
-		start := time.Now()
-		Run(append(strings.Fields(args), "--endpoints="+address, "--command-timeout=100ms", "--dial-timeout=100ms"), strings.NewReader(""), &out, &errOut)
-		if took := time.Since(start); errOut.String() != want || took >= explainPatience {
-			t.Errorf("%s: %q after %v, want %q", args, &errOut, took, want)
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		address := n.listen().Addr().String()
+		for args, want := range map[string]string{
+			"get k":           "Error: context deadline exceeded: " + noAnswer + "\n",
+			"lease grant 10":  "Error: failed to grant lease (context deadline exceeded: " + noAnswer + ")\n",
+			"lock l":          "Error: context deadline exceeded: " + noAnswer + "\n",
+			"endpoint health": address + " is unhealthy: failed to commit proposal: context deadline exceeded: " + noAnswer + "\nError: unhealthy cluster\n",
+			"limit":           "Error: no response from " + address + " in time; increase --command-timeout to wait longer\n",
+		} {
+			start := time.Now()
+			_, _, errOut := n.run(args, "--endpoints="+address, "--command-timeout=100ms", "--dial-timeout=100ms")
+			if took := time.Since(start); errOut != want || took >= explainPatience {
+				t.Errorf("%s: %q after %v, want %q", args, errOut, took, want)
+			}
 		}
-	}
+	})
 }
 
 // TestLockWaitsForMajority checks that lock and elect wait for the lease of their session longer than the command timeout,
 // and say why. A majority may be missing for a short time only.
 func TestLockWaitsForMajority(t *testing.T) {
-	address := startMember(t, 1)
-	for _, args := range []string{"lock l", "elect e p"} {
-		var out, errOut bytes.Buffer
-		Run(append(strings.Fields(args), "--endpoints="+address, "--command-timeout=10ms"), strings.NewReader(""), &out, &errOut)
-		if want := "Waiting: " + missingMajority + "\nError: etcdserver: lease already exists\n"; errOut.String() != want {
-			t.Errorf("%s: %q, want %q", args, &errOut, want)
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		address := startMember(t, n.listen(), 1)
+		for _, args := range []string{"lock l", "elect e p"} {
+			_, _, errOut := n.run(args, "--endpoints="+address)
+			if want := "Waiting: " + missingMajority + "\nError: etcdserver: lease already exists\n"; errOut != want {
+				t.Errorf("%s: %q, want %q", args, errOut, want)
+			}
 		}
-	}
+	})
 }
 
 // TestMoveLeaderWithoutFirstEndpoint checks that leadership can be transferred although the first endpoint does not answer.
 func TestMoveLeaderWithoutFirstEndpoint(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections, but never answers
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	endpoints := "--endpoints=" + l.Addr().String() + "," + startMember(t, 1)
-	var out, errOut bytes.Buffer
-	code := Run([]string{"move-leader", "2", endpoints, "--command-timeout=2s", "--dial-timeout=1s"}, strings.NewReader(""), &out, &errOut)
-	if code != exitOK || out.String() != "Leadership transferred from 1 to 2\n" {
-		t.Errorf("exit %d, %q, %q", code, &out, &errOut)
-	}
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		endpoints := "--endpoints=" + n.listen().Addr().String() + "," + startMember(t, n.listen(), 1)
+		code, out, errOut := n.run("move-leader 2", endpoints, "--command-timeout=2s", "--dial-timeout=1s")
+		if code != exitOK || out != "Leadership transferred from 1 to 2\n" {
+			t.Errorf("exit %d, %q, %q", code, out, errOut)
+		}
+	})
 }
 
 // TestFileCommandsAskNoMember checks that the error of a command for files, such as a timeout of a bucket, is not
@@ -203,25 +197,21 @@ func TestFileCommandsAskNoMember(t *testing.T) {
 // TestMoveLeaderWithoutLeader checks that the exit codes are those of etcdctl, which tell scripts whether another endpoint
 // may help.
 func TestMoveLeaderWithoutLeader(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections, but never answers
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	lonely, follower, silent := startLonely(t), startMember(t, 2), l.Addr().String()
-	for _, c := range []struct {
-		endpoints string
-		code      int
-		want      string
-	}{
-		{lonely, exitBadArgs, "no leader endpoint given at [" + lonely + "]: etcdserver: no leader: " + missingMajority},
-		{follower, exitBadArgs, "no leader endpoint given at [" + follower + "]"},
-		{follower + "," + silent, exitError, "the leader is not among the endpoints that answer: " + noAnswer},
-	} {
-		var out, errOut bytes.Buffer
-		code := Run([]string{"move-leader", "2", "--endpoints=" + c.endpoints, "--dial-timeout=1s"}, strings.NewReader(""), &out, &errOut)
-		if code != c.code || errOut.String() != "Error: "+c.want+"\n" {
-			t.Errorf("%s: exit %d, %q, want %q", c.endpoints, code, &errOut, c.want)
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		lonely, follower, silent := startMember(t, n.listen(), 0), startMember(t, n.listen(), 2), n.listen().Addr().String()
+		for _, c := range []struct {
+			endpoints string
+			code      int
+			want      string
+		}{
+			{lonely, exitBadArgs, "no leader endpoint given at [" + lonely + "]: etcdserver: no leader: " + missingMajority},
+			{follower, exitBadArgs, "no leader endpoint given at [" + follower + "]"},
+			{follower + "," + silent, exitError, "the leader is not among the endpoints that answer: " + noAnswer},
+		} {
+			code, _, errOut := n.run("move-leader 2", "--endpoints="+c.endpoints, "--dial-timeout=1s")
+			if code != c.code || errOut != "Error: "+c.want+"\n" {
+				t.Errorf("%s: exit %d, %q, want %q", c.endpoints, code, errOut, c.want)
+			}
 		}
-	}
+	})
 }

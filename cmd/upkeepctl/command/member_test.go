@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"strings"
@@ -25,15 +24,15 @@ func (roster) MemberRemove(_ context.Context, r *pb.MemberRemoveRequest) (*pb.Me
 
 // TestNamesLikeIDs checks that a member can be named by its name, although the name can be read as an ID.
 func TestNamesLikeIDs(t *testing.T) {
-	address := startMember(t, 1)
-	for arg, want := range map[string]string{
-		"a": "asked to remove a1\n", "a1": "asked to remove a1\n", "b": "asked to remove b\n", "c": "asked to remove c\n", "m": `"m" is not a number`,
-		"vm": `2 members have the name "vm"`, "e": "asked to remove e\n",
-	} {
-		var out, errOut bytes.Buffer
-		Run([]string{"member", "remove", arg, "--endpoints=" + address}, strings.NewReader(""), &out, &errOut)
-		if !strings.Contains(errOut.String(), want) {
-			t.Errorf("%s: %s, want %q", arg, &errOut, want)
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		address := startMember(t, n.listen(), 1)
+		for arg, want := range map[string]string{
+			"a": "asked to remove a1\n", "a1": "asked to remove a1\n", "b": "asked to remove b\n", "c": "asked to remove c\n", "m": `"m" is not a number`,
+			"vm": `2 members have the name "vm"`, "e": "asked to remove e\n",
+		} {
+			if _, _, errOut := n.run("member remove "+arg, "--endpoints="+address); !strings.Contains(errOut, want) {
+				t.Errorf("%s: %s, want %q", arg, errOut, want)
+			}
 		}
-	}
+	})
 }
