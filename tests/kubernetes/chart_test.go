@@ -67,6 +67,7 @@ func helm(t *testing.T, values string, args ...string) (string, error) {
 	cmd := exec.Command(tool(t, "helm"), append(args, "--values", "-")...)
 	var failure bytes.Buffer
 	cmd.Dir, cmd.Stdin, cmd.Stderr = proc.Root(t), strings.NewReader(values), &failure
+	cmd.Env = append(cmd.Environ(), "GOGC=off")
 	out, err := cmd.Output()
 	if err != nil {
 		return failure.String(), err

@@ -125,7 +125,7 @@ func (p *plane) daemon(program string, args ...string) (kill func()) {
 	must(p.t, err)
 	defer log.Close()
 	cmd := exec.Command(program, args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = p.dir, []string{}, log, log
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = p.dir, []string{"GOGC=400"}, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	p.space.Inside(func() { err = cmd.Start() })
 	must(p.t, err)

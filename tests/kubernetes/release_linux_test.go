@@ -73,7 +73,7 @@ func (r *release) try(program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, tool(r.t, program), args...)
-	cmd.Dir, cmd.Env = proc.Root(r.t), []string{"KUBECONFIG=" + r.config, "HOME=" + r.dir, "GOGC=400"}
+	cmd.Dir, cmd.Env = proc.Root(r.t), []string{"KUBECONFIG=" + r.config, "HOME=" + r.dir, "GOGC=off"}
 	var out []byte
 	var err error
 	r.space.Inside(func() { out, err = cmd.CombinedOutput() })

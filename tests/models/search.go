@@ -37,6 +37,15 @@ func needSpin(t testing.TB) {
 	}
 }
 
+// compiler returns the C compiler for the given options. Searches without optimization are so short that compiling takes most of their
+// time. tcc compiles twenty times as fast as gcc.
+func compiler(options []string) string {
+	if _, err := exec.LookPath("tcc"); err == nil && slices.Contains(options, "-O0") {
+		return "tcc"
+	}
+	return "cc"
+}
+
 // read returns the texts of the given files, which are models or are included by models.
 func read(t testing.TB, names ...string) sources {
 	t.Helper()
@@ -97,7 +106,7 @@ func (s sources) explore(t testing.TB, file string, constants []string, options 
 		return string(out)
 	}
 	said := run(spin("-a")...)
-	said += run(append([]string{"cc", "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=" + memoryMB, "-o", "pan", "pan.c"}, options...)...)
+	said += run(append([]string{compiler(options), "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=" + memoryMB, "-o", "pan", "pan.c"}, options...)...)
 	if _, err := os.Stat(filepath.Join(dir, "pan")); err != nil {
 		t.Fatalf("the model does not compile:\n%s", said)
 	}

@@ -101,10 +101,11 @@ func (e *exercise) overlay(root, dir, solution string) (string, error) {
 	return overlay, os.WriteFile(overlay, list, 0o600)
 }
 
-// build compiles the tests of a package with an overlay, and returns the path of the program, which is in dir.
+// build compiles the tests of a package with an overlay, and returns the path of the program, which is in dir. Without
+// optimization, this takes less time.
 func build(root, dir, overlay, pkg string) (program string, err error) {
 	program = filepath.Join(dir, path.Base(pkg)+".test.exe")
-	cmd := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags=exercise", "-overlay="+overlay, "-o", program, "./"+pkg)
+	cmd := exec.Command("go", "test", "-c", "-vet=off", "-gcflags=-N -l", "-ldflags=-s -w", "-tags=exercise", "-overlay="+overlay, "-o", program, "./"+pkg)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", buildError(out)
