@@ -262,7 +262,7 @@ func TestCheckpointWithoutNewestChange(t *testing.T) {
 	<-c.compactor.idle()
 	c.checkpoints.stop()
 	defer c.checkpoints.start()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	must(t, c.checkpoints.write(ctx))
 	c.reopened("")

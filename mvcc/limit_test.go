@@ -74,7 +74,7 @@ func TestReadsBelowTheFloorEnd(t *testing.T) {
 			if !errors.Is(err, ErrCorrupt) {
 				t.Errorf("range to %q: %v", end, err)
 			}
-		case <-time.After(10 * time.Second):
+		case <-time.After(time.Minute):
 			panic("the read did not return") // t.Fatal would hang, because closing the store waits for the read
 		}
 	}

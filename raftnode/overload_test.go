@@ -86,7 +86,7 @@ func (m *member) inFlight() (bytes int) {
 }
 
 // TestSlowLeaderServesItsClients: the leader's disk is slow. Writes that followers forward must neither starve the leader's own clients nor
-// accumulate in its memory.
+// accumulate in its memory, and must not delay its heartbeats.
 func TestSlowLeaderServesItsClients(t *testing.T) {
 	for _, test := range []struct{ bytesPerSecond, writers, valueBytes int }{
 		{2 << 20, 1200, 2 << 10},
@@ -98,6 +98,7 @@ func TestSlowLeaderServesItsClients(t *testing.T) {
 				lead := c.leader()
 				lead.mustPut("a")
 				lead.bytesPerSecond.Store(int64(test.bytesPerSecond))
+				term := lead.node.Term()
 				own := startLoad(lead, 4, test.valueBytes, 0)
 				var forwarded []*load
 				for _, id := range c.ids() {
@@ -113,6 +114,9 @@ func TestSlowLeaderServesItsClients(t *testing.T) {
 				own.stop(t, "the leader", 4*time.Second)
 				for _, l := range forwarded {
 					l.stop(t, "a follower", 4*time.Second)
+				}
+				if lead.node.Term() != term {
+					t.Error("leadership was lost")
 				}
 				// Up to four full windows may be in flight: the leader's own commands, the forwarded commands, and the commands that each
 				// of the two followers has just sent.

@@ -96,7 +96,7 @@ func TestFilter(t *testing.T) {
 		t.Fatal("the unit uses a different filter than this test")
 	}
 	repository := filepath.Join(t.TempDir(), "backups")
-	c := proc.Start(t, filteredUpkeep(t), 3, append(proc.Steady(), "--upkeep-backup-to", repository, "--upkeep-settle=0s")...)
+	c := proc.Start(t, filteredUpkeep(t), 3, "--upkeep-backup-to", repository, "--upkeep-settle=0s")
 	ctl := proc.Build(t, "upkeepctl")
 	run := func(args ...string) {
 		t.Helper()

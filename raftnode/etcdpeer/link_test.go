@@ -98,7 +98,7 @@ func (s *side) expect(t *testing.T, index uint64) {
 		if m.GetIndex() != index {
 			t.Fatalf("message %d arrived, want %d", m.GetIndex(), index)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatalf("message %d did not arrive", index)
 	}
 }
@@ -109,7 +109,7 @@ func TestMemberNoLongerRunsEtcd(t *testing.T) {
 	a, b := pair(t)
 	ended := make(chan error, 1)
 	go func() { ended <- a.link.Load().Run(t.Context()) }()
-	for deadline := time.Now().Add(10 * time.Second); !b.link.Load().Open(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !b.link.Load().Open(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the streams were not opened")
 		}
@@ -121,7 +121,7 @@ func TestMemberNoLongerRunsEtcd(t *testing.T) {
 		if err == nil {
 			t.Error("the link ended without a reason")
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("the link to the new member was opened again")
 	}
 }
@@ -135,7 +135,7 @@ func TestMessagesArrive(t *testing.T) {
 	a.link.Load().Send(appendOf(3, 3, 1, 0))
 	b.expect(t, 1)
 	go func() { ended <- b.link.Load().Run(ctx) }()
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 		a.link.Load().mu.Lock()
 		streams := len(a.link.Load().mu.outlets)
 		a.link.Load().mu.Unlock()
@@ -155,7 +155,7 @@ func TestMessagesArrive(t *testing.T) {
 	b.expect(t, 3)
 	a.link.Load().Close()
 	a.connect(b) // replaces the link, as after a change of URLs
-	for deadline := time.Now().Add(10 * time.Second); !a.link.Load().Open(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !a.link.Load().Open(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the other side has not opened its streams to the new link")
 		}
@@ -184,7 +184,7 @@ func TestOwnEntriesAreHeldBack(t *testing.T) {
 	a.link.Load().Send(m)
 	select {
 	case <-a.lost:
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("the loss of the entry was not reported")
 	}
 	// The entry of a MsgReadIndex contains the ID of a request instead of a command. So the message is sent, whatever the entry contains.

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -32,6 +31,8 @@ type fakeMember struct {
 	// silent makes reads block until the caller gives up. etcd does the same during a
 	// defragmentation.
 	silent bool
+	// giveUp ends the context of the caller. A silent member calls it, so that the test needs no timeout.
+	giveUp func()
 }
 
 func (f *fakeMember) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
@@ -55,9 +56,10 @@ func (f *fakeMember) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*
 
 func (f *fakeMember) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	f.mu.Lock()
-	silent := f.silent
+	silent, giveUp := f.silent, f.giveUp
 	f.mu.Unlock()
 	if silent {
+		giveUp()
 		<-ctx.Done()
 	}
 	return &pb.RangeResponse{}, ctx.Err()
@@ -99,8 +101,11 @@ func TestFigures(t *testing.T) {
 	m := serve(t, f)
 	free := int64(0)
 	ask := func() string {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
+		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
+		f.mu.Lock()
+		f.giveUp = cancel
+		f.mu.Unlock()
 		got := caller().Figures(ctx, m)
 		if got.Unhealthy == "" && (got.File != 100 || got.Applied != 9 || got.Revision != 12 || got.DiskFree >= 0) {
 			t.Errorf("figures: %v", got)

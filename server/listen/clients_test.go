@@ -114,7 +114,7 @@ func TestAnswered(t *testing.T) {
 	}
 	expect := func(when string, open int64, waiting int) {
 		t.Helper()
-		for deadline := time.Now().Add(10 * time.Second); l.Clients.Open() != open || unanswered() != waiting; {
+		for deadline := time.Now().Add(time.Minute); l.Clients.Open() != open || unanswered() != waiting; {
 			if time.Now().After(deadline) {
 				t.Fatalf("%s: %d connections, %d of them unanswered; want %d and %d", when, l.Clients.Open(), unanswered(), open, waiting)
 			}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/ports"
 )
 
 // openURLs opens the ports for client URLs, and returns the error.
@@ -30,12 +31,7 @@ func openURLs(t *testing.T, texts ...string) error {
 
 // An address that includes all others is not the same as one of them, so the error must not say that the URL occurs twice.
 func TestOverlappingAddresses(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := ":" + strconv.Itoa(free.Addr().(*net.TCPAddr).Port)
-	free.Close()
+	port := ":" + strconv.Itoa(ports.Free(t, 1)[0])
 	for _, c := range []struct{ first, second, want string }{
 		{"http://0.0.0.0" + port, "https://[::]" + port, "for http://0.0.0.0" + port + ": 0.0.0.0 and [::] each include all addresses"},
 		{"http://127.0.0.1" + port, "https://0.0.0.0" + port, "for http://127.0.0.1" + port + ": 0.0.0.0 and [::] each include all addresses"},

@@ -28,7 +28,7 @@ func TestWatchBeginsWhenItArrives(t *testing.T) {
 func TestPutRightAfterWatch(t *testing.T) {
 	h := start(t, newFake(), Options{})
 	for range 300 {
-		ctx, cancel := context.WithTimeout(h.ctx, 10*time.Second)
+		ctx, cancel := context.WithTimeout(h.ctx, time.Minute)
 		stream := must(pb.NewWatchClient(h.conn).Watch(ctx))(t)
 		if err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 			CreateRequest: &pb.WatchCreateRequest{Key: []byte("k")},

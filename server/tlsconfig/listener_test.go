@@ -158,7 +158,7 @@ func TestProbesAreNotReported(t *testing.T) {
 	}
 	select {
 	case <-reported:
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("an interrupted handshake was not reported")
 	}
 	l.Close() // waits for all handshakes

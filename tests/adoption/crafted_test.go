@@ -16,6 +16,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -53,7 +54,7 @@ func TestAdoptRareEntries(t *testing.T) {
 			}
 			own := m.DataDir
 			copied := filepath.Join(t.TempDir(), "copy")
-			copyDir(t, own, copied)
+			datadir.Copy(t, own, copied)
 			var hashes []uint32
 			for _, run := range []*proc.Member{
 				proc.Prepare(t, proc.Peer(t, program), "m0", copied, m.PeerURL, flags...),

@@ -1,6 +1,7 @@
 package adoption
 
 import (
+	"bytes"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
@@ -20,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -52,7 +54,7 @@ func TestRefuse(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
-			copyDir(t, plain.Members[0].DataDir, dir)
+			datadir.Copy(t, plain.Members[0].DataDir, dir)
 			c.change(t, dir)
 			refuses(t, plain.Members[0], dir, c.want)
 		})
@@ -125,13 +127,9 @@ func treeHash(t *testing.T, dir string) string {
 		}
 		var sum uint32
 		if !d.IsDir() {
-			content, err := os.ReadFile(path)
-			if err != nil {
-				return err
-			}
-			sum = crc32.Checksum(content, crc32.MakeTable(crc32.Castagnoli))
+			sum = crc32.Checksum(bytes.TrimRight(datadir.Read(t, path), "\x00"), crc32.MakeTable(crc32.Castagnoli))
 		}
-		fmt.Fprintf(&list, "%s %v %s %x\n", path, info.Mode(), info.ModTime().Format("15:04:05.000000000"), sum)
+		fmt.Fprintf(&list, "%s %v %d %s %x\n", path, info.Mode(), info.Size(), info.ModTime().Format("15:04:05.000000000"), sum)
 		return nil
 	})
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -166,18 +166,12 @@ func clientAs(t *testing.T, m *proc.Member, auth ...string) *clientv3.Client {
 	return client
 }
 
-// copyDir copies a data directory. The unused parts of its files take no space in the copy.
-func copyDir(t *testing.T, from, to string) {
-	t.Helper()
-	proc.Run(t, exec.Command("cp", "-a", "--sparse=always", from, to))
-}
-
 // clone copies the directories of stopped members and makes the members use the copies.
 func clone(t *testing.T, c *proc.Cluster, program string) {
 	t.Helper()
 	for _, m := range c.Members {
 		to := m.DataDir + "-copy"
-		copyDir(t, m.DataDir, to)
+		datadir.Copy(t, m.DataDir, to)
 		m.Replace(program, to)
 	}
 }

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -12,6 +13,42 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
+
+// A leader that is stopped transfers its leadership, so that clients need not wait for an election. Members that are all stopped at
+// once do not wait for each other.
+func TestStopNeedsNoElection(t *testing.T) {
+	const heartbeat = time.Second // the election timeout is ten times as long
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Heartbeat(heartbeat))
+		lead, follower := c.Leader(), c.Follower()
+		c.Put("k", "v")
+		c.WaitApplied()
+		start := time.Now()
+		lead.Stop()
+		_, err := follower.Client().Put(ctx, "k", "w")
+		if took := time.Since(start); err != nil || took > 2*heartbeat {
+			t.Errorf("the next write ended %v after the leader was stopped: %v", took, err)
+		}
+		for range 3 {
+			for _, m := range c.Members() {
+				if !m.Running() {
+					m.Launch()
+				}
+			}
+			c.Put("k", "x")
+			c.WaitApplied()
+			var all sync.WaitGroup
+			start := time.Now()
+			for _, m := range c.Members() {
+				all.Go(m.Stop)
+			}
+			all.Wait()
+			if took := time.Since(start); took > 5*heartbeat {
+				t.Errorf("stopping all members took %v", took)
+			}
+		}
+	})
+}
 
 // While a member shuts down, it still answers the requests that it has received, even if it is a follower with a slow
 // connection to the leader. Requests that never end on their own, such as watches, receive an error. Without the error,

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -159,7 +158,6 @@ func TestMemberChild(t *testing.T) {
 		t.Skip("runs only as a child process")
 	}
 	k := open(t, dir)
-	fmt.Println("opened")
 	go func() {
 		for {
 			// A state transfer cancels a running defragmentation. That is not a failure.
@@ -185,17 +183,13 @@ func TestMemberChild(t *testing.T) {
 func TestKilledMember(t *testing.T) {
 	var dir string
 	counts := map[string]int{}
-	end := time.Now().Add(longrun.Length(t, 5*time.Second))
-	rounds := 0
-	wanted := []string{"installed", "swapped"}
-	unseen := func(step string) bool { return counts[step] == 0 }
-	// Continue until each wanted step has happened at least once. On a busy machine, this takes more rounds, because a
-	// process completes fewer steps before it is killed.
-	for ; rounds < 8 || time.Now().Before(end) || rounds < 200 && slices.ContainsFunc(wanted, unseen); rounds++ {
+	end := time.Now().Add(longrun.Length(t, 0))
+	steps, rounds := []string{"acknowledged", "received", "swapped", "installed"}, 0
+	for ; rounds < 4*len(steps) || time.Now().Before(end); rounds++ {
 		if rounds%8 == 0 {
 			dir = t.TempDir() // starts over before the database is large enough to slow down the test
 		}
-		acknowledged := runAndKill(t, dir, counts)
+		acknowledged := runAndKill(t, dir, steps[rounds%len(steps)], counts)
 		must(t, checkFiles(databaseOf(dir)))
 		k := open(t, dir)
 		if k.next <= acknowledged {
@@ -213,11 +207,6 @@ func TestKilledMember(t *testing.T) {
 		must(t, k.db.Close())
 	}
 	t.Logf("killed %d processes; steps seen: %v", rounds, counts)
-	for _, step := range wanted {
-		if unseen(step) {
-			t.Errorf("no process completed the step %q", step)
-		}
-	}
 }
 
 func databaseOf(dir string) string { return filepath.Join(dir, "snap", "db") }
@@ -231,28 +220,22 @@ func checkFiles(path string) error {
 	return err
 }
 
-// runAndKill starts the child process and kills it shortly after a random step. It returns the last entry that the
-// child acknowledged.
-func runAndKill(t *testing.T, dir string, counts map[string]int) (acknowledged uint64) {
+// runAndKill starts the child process and kills it shortly after it has completed one to three steps of the kind
+// last. It returns the last entry that the child acknowledged.
+func runAndKill(t *testing.T, dir, last string, counts map[string]int) (acknowledged uint64) {
 	child := exec.Command(os.Args[0], "-test.run=^TestMemberChild$")
 	child.Env = append(os.Environ(), childEnv+"="+dir)
 	child.Stderr = os.Stderr
 	out, err := child.StdoutPipe()
 	must(t, err)
 	must(t, child.Start())
-	// The child may take long to reach the step after which it is to be killed. Kill it at the latest one second after
-	// it has opened its files, or one minute after its start if it does not open them.
-	latest := time.AfterFunc(time.Minute, func() { _ = child.Process.Kill() })
-	defer latest.Stop()
-	// Select a random kind of step. The child is killed when it has completed one to three steps of this kind.
-	last := []string{"acknowledged", "received", "swapped", "installed"}[rand.IntN(4)]
+	stuck := time.AfterFunc(2*time.Minute, func() { _ = child.Process.Kill() })
+	defer stuck.Stop()
 	left, dying := 1+rand.IntN(3), false
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		word, number, _ := strings.Cut(lines.Text(), " ")
 		counts[word]++
 		switch word {
-		case "opened":
-			latest.Reset(time.Second)
 		case "received", "installed", "swapped":
 		case "acknowledged":
 			fmt.Sscan(number, &acknowledged)
@@ -268,5 +251,8 @@ func runAndKill(t *testing.T, dir string, counts map[string]int) (acknowledged u
 		}
 	}
 	_ = child.Wait()
+	if !dying {
+		t.Fatalf("the process did not complete the step %q often enough", last)
+	}
 	return acknowledged
 }

@@ -329,7 +329,7 @@ func (w *walRun) appendAndRead(disk vfs.FS, log *wal.WAL, rec *wal.Recovered) er
 // while the log recovers from the first one.
 func TestLog(t *testing.T) {
 	disks, repeated := newTally(), 0
-	end := time.Now().Add(longrun.Length(t, 3*time.Second))
+	end := time.Now().Add(longrun.Length(t, 0))
 	const wanted = 4500
 	for seed := firstSeed(t); len(disks.seen) < wanted || time.Now().Before(end); seed++ {
 		w := newWALRun(t, seed)

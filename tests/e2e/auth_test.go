@@ -18,7 +18,7 @@ const (
 
 // TestUsers creates users, roles and permissions with the real etcdctl, and checks that they are enforced.
 func TestUsers(t *testing.T) {
-	c := proc.Start(t, proc.Build(t, "upkeep"), 3, append(proc.Steady(), "--bcrypt-cost=4")...)
+	c := proc.Start(t, proc.Build(t, "upkeep"), 3, "--bcrypt-cost=4")
 	setUpUsers(t, tool{t, proc.Peer(t, "etcdctl"), c.Endpoints()})
 	useUsers(t, c.Members[0].ClientURL)
 	checkUsers(t, c.Members[1].ClientURL)

@@ -53,10 +53,14 @@ func TestFewDescriptors(t *testing.T) {
 
 	address := strings.TrimPrefix(m.ClientURL, "http://")
 	idle := connect(t, address, 500)
+	// The member decides about connections in the order of their arrival, and must refuse the last one.
+	_ = idle[len(idle)-1].SetReadDeadline(time.Now().Add(time.Minute))
+	if _, err := idle[len(idle)-1].Read(make([]byte, 1)); os.IsTimeout(err) {
+		t.Fatal("the last connection was not refused")
+	}
 	refused := 0
 	for _, conn := range idle {
-		_ = conn.SetReadDeadline(time.Now().Add(time.Millisecond))
-		if _, err := conn.Read(make([]byte, 1)); !os.IsTimeout(err) {
+		if isClosed(t, conn) {
 			refused++
 		}
 	}
@@ -105,7 +109,8 @@ func TestFewDescriptors(t *testing.T) {
 	// takeDescriptors sets the limit to the first free descriptor number. The member has closed files, which has left
 	// gaps in these numbers, so fill the gaps with connections first. It deletes the old database in steps, and closes it last.
 	awaitDeletions(t, m.Pid())
-	connect(t, strings.TrimPrefix(metricsURL, "http://"), 16)
+	fillers := connect(t, strings.TrimPrefix(metricsURL, "http://"), 16)
+	awaitAccepted(t, fillers[len(fillers)-1])
 	restore := takeDescriptors(t, m.Pid())
 	write()
 	write()
@@ -128,8 +133,7 @@ func TestFewDescriptors(t *testing.T) {
 	}
 }
 
-// connect opens n connections that send nothing, and gives the server time to accept them. They are closed when the
-// test ends.
+// connect opens n connections that send nothing. They are closed when the test ends.
 func connect(t *testing.T, address string, n int) []net.Conn {
 	t.Helper()
 	var all []net.Conn
@@ -141,8 +145,35 @@ func connect(t *testing.T, address string, n int) []net.Conn {
 		t.Cleanup(func() { conn.Close() })
 		all = append(all, conn)
 	}
-	time.Sleep(time.Second)
 	return all
+}
+
+// isClosed reports whether the other side has closed a connection on which it sends nothing. It does not wait.
+func isClosed(t *testing.T, conn net.Conn) (closed bool) {
+	t.Helper()
+	raw, err := conn.(*net.TCPConn).SyscallConn()
+	if err == nil {
+		err = raw.Control(func(fd uintptr) {
+			_, _, err := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_DONTWAIT)
+			closed = err != unix.EAGAIN
+		})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return closed
+}
+
+// awaitAccepted waits until an HTTP server has accepted a connection, and with it all earlier ones. The connection stays open.
+func awaitAccepted(t *testing.T, conn net.Conn) {
+	t.Helper()
+	_, err := io.WriteString(conn, "GET /livez HTTP/1.1\r\nHost: member\r\n\r\n")
+	if err == nil {
+		_, err = conn.Read(make([]byte, 1))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // awaitDeletions waits until a process has no deleted files open.

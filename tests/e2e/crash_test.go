@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -19,10 +20,11 @@ import (
 // TestKillNine kills members at random moments, under load and during defragmentations and compactions. After the last
 // restart, every member must have all acknowledged writes.
 func TestKillNine(t *testing.T) {
-	length := longrun.Length(t, 10*time.Second) / 2
+	length := longrun.Length(t, 0) / 2
 	for _, members := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d members", members), func(t *testing.T) {
-			c := proc.Start(t, proc.Build(t, "upkeep"), members, "--snapshot-count=500", "--snapshot-catchup-entries=200")
+			// Elections are short, because many kills cause one. The clients expect errors anyway.
+			c := proc.Start(t, proc.Build(t, "upkeep"), members, "--snapshot-count=500", "--snapshot-catchup-entries=200", "--election-timeout=1000")
 			load := writes.StartCounters(t, 8, 0, c.Client())
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -35,9 +37,10 @@ func TestKillNine(t *testing.T) {
 			deadline := time.Now().Add(length)
 			random := rand.New(rand.NewPCG(uint64(members), 7))
 			kills := 0
-			for time.Now().Before(deadline) {
+			for kills < 6 || time.Now().Before(deadline) {
 				m := c.Members[random.IntN(members)]
-				time.Sleep(time.Duration(random.IntN(800)) * time.Millisecond) // the moment of the kill must be random, so this is not a wait for a condition
+				enough := load.Count() + 1 + random.Int64N(500)
+				wait.Until(t, "further writes", func() bool { return load.Count() >= enough })
 				m.Kill()
 				kills++
 				m.Restart()
@@ -45,10 +48,13 @@ func TestKillNine(t *testing.T) {
 			load.Stop()
 			cancel()
 			maintenance.Wait()
-			if load.Count() == 0 {
-				t.Fatal("nothing was written")
-			}
 			t.Logf("%d kills, %d acknowledged writes, %d defragmentations", kills, load.Count(), defrags.Load())
+			// The checks do not expect an election.
+			c.Kill()
+			for _, m := range c.Members {
+				m.Append(proc.Steady()...)
+			}
+			c.Restart()
 			load.CheckAll(c)
 			writes.CheckHashes(t, c)
 		})

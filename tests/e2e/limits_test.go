@@ -3,10 +3,13 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -16,7 +19,7 @@ import (
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	upkeep, path := proc.Build(t, "upkeep"), proc.Build(t, "upkeepctl")
-	c := proc.Start(t, upkeep, 3, proc.Steady()...)
+	c := proc.Start(t, upkeep, 3)
 	ctl, other := tool{t, path, c.Members[0].ClientURL}, tool{t, path, c.Members[1].ClientURL}
 	shows := func(texts ...string) {
 		t.Helper()
@@ -60,11 +63,16 @@ func TestLimits(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	client := c.Members[0].Client()
 	var waiting sync.WaitGroup
-	// These puts form a queue of half a minute. The next put must time out, even if upkeepctl takes a while to start.
-	for range 30 {
+	// These puts form a queue of five minutes. The next put must time out, even if upkeepctl takes a while to start. The member
+	// refuses it a second before its timeout.
+	for range 300 {
 		waiting.Go(func() { _, _ = client.Put(ctx, "/slow/a", "1") }) // cancelled below, except for the first puts
 	}
-	ctl.fails(`prefix "/slow/" is limited to 1 write per second`, "put", "/slow/a", "1", "--command-timeout=300ms")
+	wait.Until(t, "the queue has formed", func() bool {
+		r, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).Limits(ctx, &upkeeppb.LimitsRequest{})
+		return err == nil && slices.ContainsFunc(r.Limits, func(use *schedulepb.LimitUse) bool { return use.Waiting >= 100 })
+	})
+	ctl.fails(`prefix "/slow/" is limited to 1 write per second`, "put", "/slow/a", "1", "--command-timeout=5s")
 	cancel()
 	waiting.Wait()
 	ctl.run("limit", "set", "--for-user", "ci", "--reads", "2000/s")

@@ -67,7 +67,7 @@ func TestStatusNamesProblems(t *testing.T) {
 		cause := "there is no leader and writes fail, because m0 reaches 1 of 2 voters and 2 are needed: start the new member at " + peerURL
 		expect(t, c.Members[0], cause)
 		c.Members[0].WaitOutput(regexp.QuoteMeta(cause))
-		out, err := exec.Command(upkeepctl, "--endpoints", c.Members[0].ClientURL, "--command-timeout=1s", "maintenance", "pause").CombinedOutput()
+		out, err := exec.Command(upkeepctl, "--endpoints", c.Members[0].ClientURL, "maintenance", "pause").CombinedOutput()
 		if err == nil || !strings.Contains(string(out), cause) {
 			t.Errorf("a pause without a leader: %v:\n%s", err, out)
 		}

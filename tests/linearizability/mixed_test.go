@@ -4,7 +4,6 @@ package linearizability_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -12,7 +11,7 @@ import (
 // TestMixedProcesses is like TestProcesses, but one or two of the three members are members of etcd. Their version
 // changes with the seed.
 func TestMixedProcesses(t *testing.T) {
-	workWithSeeds(t, 4*time.Second, mixed)
+	workWithSeeds(t, mixed)
 }
 
 // mixed returns the programs of the three members. The first member always runs Upkeep, because the test sometimes

@@ -25,16 +25,16 @@ import (
 // TestProcesses runs clusters of three real processes and injects faults that the seed determines. The first member has
 // a small disk of its own, which the test sometimes fills. The disks of all members are sometimes slow.
 func TestProcesses(t *testing.T) {
-	workWithSeeds(t, 5*time.Second, upkeeps)
+	workWithSeeds(t, upkeeps)
 }
 
-// workWithSeeds tests one cluster after another, each with the next seed. length is the duration of an ordinary test run.
-func workWithSeeds(t *testing.T, length time.Duration, programs func(*testing.T, uint64) []program) {
+// workWithSeeds tests one cluster after another, each with the next seed.
+func workWithSeeds(t *testing.T, programs func(*testing.T, uint64) []program) {
 	if testing.Short() {
 		t.Skip("starts many processes")
 	}
 	first, given := longrun.Seed(t)
-	total := longrun.Length(t, length)
+	total := longrun.Length(t, 0)
 	end := time.Now().Add(total)
 	for seed := first; seed == first || (!given && time.Now().Before(end) && !t.Failed()); seed++ {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -64,7 +64,10 @@ func upkeeps(t *testing.T, seed uint64) []program {
 	return []program{ours, ours, ours}
 }
 
-// work injects faults for the given time while a load runs, and checks the history.
+// fewestSteps is the number of steps in a test that is not a long one.
+const fewestSteps = 3
+
+// work injects faults for the given time while a load runs, but at least for fewestSteps. Then it checks the history.
 func (n *processes) work(seed uint64, length time.Duration) {
 	t := n.t
 	var endpoints []linearizability.Endpoint
@@ -79,7 +82,7 @@ func (n *processes) work(seed uint64, length time.Duration) {
 		t.Fatal(err)
 	}
 	n.run = run
-	for end := time.Now().Add(length); time.Now().Before(end); {
+	for steps, end := 0, time.Now().Add(length); steps < fewestSteps || time.Now().Before(end); steps++ {
 		n.step()
 	}
 	n.network.Heal()

@@ -28,14 +28,10 @@ func gateLeader(ctx context.Context, t testing.TB, c *Cluster) error {
 	if err := c.slowDisk.Err(); err != nil {
 		t.Skipf("the disk cannot be slowed down: %v", err)
 	}
-	state, err := statusOfMember(ctx, next)
-	if err != nil {
-		return err
-	}
-	leader := c.Members[c.leader].Client()
-	defer leader.Close()
-	_, err = leader.MoveLeader(ctx, state.Header.MemberId)
-	return err
+	client := c.Client()
+	defer client.Close()
+	c.MoveLeader(client, next)
+	return nil
 }
 
 // writeToSlowDisk writes through the followers, faster than the leader's disk can write.

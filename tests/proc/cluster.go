@@ -29,13 +29,16 @@ func PeerURLs(t testing.TB, scheme string, n int) (urls []string) {
 }
 
 // PrepareCluster returns a new cluster without starting it. It has a member for each peer URL, with the names m0, m1
-// and so on. The flags apply to all members.
+// and so on. The flags apply to all members. If there are several, the flags override those of Steady.
 func PrepareCluster(t testing.TB, program string, peerURLs []string, flags ...string) *Cluster {
 	t.Helper()
 	c, dir := &Cluster{t: t}, t.TempDir()
 	for i, url := range peerURLs {
 		name := fmt.Sprintf("m%d", i)
 		c.Members = append(c.Members, Prepare(t, program, name, filepath.Join(dir, name), url))
+	}
+	if len(peerURLs) > 1 {
+		flags = append(Steady(), flags...)
 	}
 	for _, m := range c.Members {
 		m.args = append(m.arguments(c.InitialCluster()), flags...)
@@ -86,6 +89,7 @@ func (c *Cluster) Without(m *Member) *Cluster {
 func (c *Cluster) Leader() (leader *Member) {
 	c.t.Helper()
 	client := c.Client()
+	defer client.Close()
 	wait.Until(c.t, "a leader", func() bool {
 		leader = c.findLeader(client)
 		return leader != nil
@@ -136,7 +140,9 @@ func (m *Member) Status() *clientv3.StatusResponse {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	status, err := m.Client().Status(ctx, m.ClientURL)
+	client := m.Client()
+	defer client.Close()
+	status, err := client.Status(ctx, m.ClientURL)
 	if err != nil {
 		m.t.Fatalf("the status of %s: %v", m.Name, err)
 	}

@@ -154,9 +154,8 @@ type Member struct {
 	gate       *gate // nil unless system calls are intercepted
 }
 
-// Steady returns flags that keep the leader in place even on a slow and busy machine. They are for tests that compare
-// the answers of two programs, and for tests that fail when the leader changes. With these flags, an election takes
-// several seconds.
+// Steady returns flags that keep the leader in place even on a slow and busy machine. With these flags, an election takes
+// several seconds. They are the default in a cluster that starts with several members. A member that joins later needs them, too.
 func Steady() []string { return []string{"--heartbeat-interval=100", "--election-timeout=5000"} }
 
 // Start runs a cluster of n members with the given program and waits until each of them serves clients. The flags apply
@@ -257,7 +256,8 @@ func (c *Cluster) Client() *clientv3.Client {
 	return newClient(c.t, strings.Split(c.Endpoints(), ","))
 }
 
-// Client returns a client of this member only. It is closed when the test ends.
+// Client returns a new client of this member only. It is closed when the test ends. Close it earlier if the test needs many: each
+// one tries to connect five times per second while the member is down.
 func (m *Member) Client() *clientv3.Client {
 	m.t.Helper()
 	return newClient(m.t, []string{m.ClientURL})
@@ -277,7 +277,7 @@ func newClient(t testing.TB, endpoints []string) *clientv3.Client {
 func clientConfig(endpoints []string) clientv3.Config {
 	pauses := grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond},
-		MinConnectTimeout: 2 * time.Second,
+		MinConnectTimeout: patience,
 	}
 	return clientv3.Config{
 		Endpoints: endpoints, Logger: zap.NewNop(), DialTimeout: patience,
@@ -320,6 +320,14 @@ func (m *Member) Launch() {
 // WaitReady waits until the member answers a linearizable read. With authentication enabled, a refusal is enough.
 func (m *Member) WaitReady() {
 	m.t.Helper()
+	if !m.ReadyOrEnded() {
+		m.t.Fatalf("%s has ended before it became ready\n%s", m.Name, m.output.String())
+	}
+}
+
+// ReadyOrEnded waits like WaitReady, or until the process has ended. It reports whether the member is ready.
+func (m *Member) ReadyOrEnded() (ready bool) {
+	m.t.Helper()
 	client, err := clientv3.New(clientConfig([]string{m.ClientURL}))
 	if err != nil {
 		m.t.Fatal(err)
@@ -340,7 +348,10 @@ func (m *Member) WaitReady() {
 		_, err := client.Get(once, "ready?")
 		done()
 		if err == nil || errors.Is(err, rpctypes.ErrUserEmpty) {
-			return
+			return true
+		}
+		if errors.Is(ctx.Err(), context.Canceled) {
+			return false
 		}
 		if ctx.Err() != nil {
 			m.t.Fatalf("%s did not become ready: %v\n%s", m.Name, err, m.output.String())

@@ -27,7 +27,7 @@ func TestSoak(t *testing.T) {
 	warmUp(t, c)
 	idle := measureAll(t, c, 0)
 
-	start, length := time.Now(), longrun.Length(t, 6*time.Second)
+	start, length := time.Now(), longrun.Length(t, 0)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	l := startLoad(ctx, c)
@@ -35,7 +35,7 @@ func TestSoak(t *testing.T) {
 	every := max(length/100, 250*time.Millisecond)
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
-	// On a busy machine, it takes longer until there are enough samples and requests.
+	// A test that is not a long one ends as soon as there are enough samples and requests.
 	for time.Since(start) < length || len(samples[0]) < fewestSamples || l.requests.Load() < fewestRequests {
 		if time.Since(start) > length+patience {
 			t.Fatalf("only %d requests and %d samples in %v", l.requests.Load(), len(samples[0]), length+patience)

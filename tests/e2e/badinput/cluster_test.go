@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -59,7 +60,7 @@ func TestForeignDirectory(t *testing.T) {
 			running = c.Members[1]
 		}
 		copied := filepath.Join(t.TempDir(), "data")
-		copyDir(t, running.DataDir, copied)
+		datadir.Copy(t, running.DataDir, copied)
 		other := proc.Prepare(t, upkeep(t), m.Name, copied, m.PeerURL, "--initial-cluster", c.InitialCluster())
 		fails(t, other, `--data-dir .* belongs to member [0-9a-f]+ \(`+running.Name+`\), but .* are those of member [0-9a-f]+ \(`+m.Name+`\)`)
 	})
@@ -67,7 +68,7 @@ func TestForeignDirectory(t *testing.T) {
 		stranger := proc.Single(t, upkeep(t), filepath.Join(t.TempDir(), "data"), peerURL(t))
 		stranger.Stop()
 		mixed := filepath.Join(t.TempDir(), "data")
-		copyDir(t, m.DataDir, mixed)
+		datadir.Copy(t, m.DataDir, mixed)
 		text, err := os.ReadFile(database(stranger))
 		check(t, err)
 		check(t, os.WriteFile(filepath.Join(mixed, "member", "snap", "db"), text, 0o600))

@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -149,9 +150,7 @@ func (p killedMember) checkKeys(t *testing.T, m *proc.Member) {
 // endOfLog returns the offset after the last record.
 func endOfLog(t *testing.T, path string) int64 {
 	t.Helper()
-	data, err := os.ReadFile(path)
-	check(t, err)
-	end := int64(len(bytes.TrimRight(data, "\x00")))
+	end := int64(len(bytes.TrimRight(datadir.Read(t, path), "\x00")))
 	return (end + 7) &^ 7
 }
 

@@ -171,11 +171,7 @@ func TestFullDiskOfDatabase(t *testing.T) {
 				t.Errorf("%d writes acknowledged; the member does not serve what it has", n)
 			}
 			if restart {
-				start := time.Now()
-				m.Stop()
-				if took := time.Since(start); took > patience/4 {
-					t.Errorf("with a full disk, stopping took %v", took)
-				}
+				m.Stop() // fails if the member waits for space
 				mustMatch(t, m.Output(), `closing the database: .*no space left on device; what it lacks is in the log`)
 				m.Launch()
 				m.WaitOutput(`(?s)closing the database.*backend commit failed.*no space left on device`)

@@ -102,9 +102,6 @@ func startCluster(t *testing.T, program string, a addresses) *proc.Cluster {
 	for i, m := range c.Members {
 		m.ClientURL = "http://" + a.client[i]
 		m.Append("--listen-client-urls", m.ClientURL, "--advertise-client-urls", m.ClientURL, "--listen-peer-urls", "http://"+a.peer[i])
-		if len(c.Members) > 1 {
-			m.Append(proc.Steady()...)
-		}
 	}
 	c.Restart()
 	return c

@@ -19,7 +19,7 @@ func TestMaintenance(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
 	}
-	c := proc.Start(t, proc.Build(t, "upkeep"), 3, append(proc.Steady(), "--upkeep-settle=10ms", "--upkeep-check-interval=0")...)
+	c := proc.Start(t, proc.Build(t, "upkeep"), 3, "--upkeep-settle=10ms", "--upkeep-check-interval=0")
 	awaitIdle(t, c)
 	datadriven.RunTest(t, "testdata/maintenance", func(t *testing.T, d *datadriven.TestData) string {
 		if d.Cmd != "maintenance" {

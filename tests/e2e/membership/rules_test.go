@@ -84,7 +84,7 @@ func (s *script) idOf(client *clientv3.Client, name string) uint64 {
 const unhealthy = "unhealthy cluster"
 
 func play(t *testing.T, program string) []string {
-	s := &script{t: t, c: proc.Start(t, program, 3, proc.Steady()...), program: program}
+	s := &script{t: t, c: proc.Start(t, program, 3), program: program}
 	leader := s.c.Leader()
 	followers := s.c.Without(leader).Members
 	client := leader.Client()

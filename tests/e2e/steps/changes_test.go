@@ -160,11 +160,11 @@ func (v *victim) dieAt(at moment, operation func() ongoing) (o ongoing, hit bool
 	v.t.Helper()
 	dying := v.arm(at)
 	o = operation()
-	for over := false; !over; {
+	for over, pause := false, 10*time.Millisecond; !over; pause = min(2*pause, longestPause) {
 		select {
 		case <-dying:
 			over = true
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(pause):
 			if over = o.over(); over {
 				v.tidy()
 			}
@@ -207,7 +207,7 @@ func (v *victim) disarm(dying chan struct{}) (dead bool) {
 // tidy waits until there are no temporary files.
 func (v *victim) tidy() {
 	v.t.Helper()
-	for end := time.Now().Add(patience); ; {
+	for end, pause := time.Now().Add(patience), 5*time.Millisecond; ; pause = min(2*pause, longestPause) {
 		left := leftovers(v.m)
 		if len(left) == 0 {
 			return
@@ -219,7 +219,7 @@ func (v *victim) tidy() {
 		select {
 		case <-v.m.Exited():
 			return // the member has ended, so its next start must remove the files
-		case <-time.After(5 * time.Millisecond):
+		case <-time.After(pause):
 		}
 	}
 }

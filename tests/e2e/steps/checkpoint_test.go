@@ -2,13 +2,13 @@ package steps
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -43,9 +43,7 @@ func killAtCheckpoint(t *testing.T) {
 	}
 	for i, step := range steps {
 		dir := filepath.Join(root, fmt.Sprint(i))
-		if err := os.CopyFS(dir, os.DirFS(original.DataDir)); err != nil {
-			t.Fatal(err)
-		}
+		datadir.Copy(t, original.DataDir, dir)
 		m := proc.Prepare(t, program, "m0", dir, original.PeerURL, flags...)
 		v := &victim{t: t, c: &proc.Cluster{Members: []*proc.Member{m}}}
 		v.intercept(m)
@@ -84,6 +82,7 @@ func killAtCheckpoint(t *testing.T) {
 func historyOf(t *testing.T, m *proc.Member) string {
 	t.Helper()
 	client := m.Client()
+	defer client.Close()
 	keys, err := client.Get(t.Context(), "many/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil {
 		t.Fatal(err)

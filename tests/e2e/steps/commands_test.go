@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -118,7 +119,7 @@ func (w *world) inPlace(verb string) command {
 	dir := filepath.Join(w.root, verb)
 	return command{
 		dir: dir, args: []string{verb, "--data-dir", dir},
-		prepare: func() { w.must(os.CopyFS(dir, os.DirFS(w.original))) },
+		prepare: func() { datadir.Copy(w.t, w.original, dir) },
 		killed:  func() { w.starts(dir) },
 		after: func() {
 			if left, _ := filepath.Glob(dir + "/member/snap/db.*"); len(left) > 0 {

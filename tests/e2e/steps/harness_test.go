@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/tests/internal/writes"
@@ -24,6 +26,9 @@ import (
 // patience is the timeout of a wait. It allows for a slow, busy machine.
 const patience = 2 * time.Minute
 
+// longestPause limits the time between two checks of a wait. It doubles up to this limit, because most waits are short.
+const longestPause = 200 * time.Millisecond
+
 // victim is a cluster with one member that is killed repeatedly.
 type victim struct {
 	t     *testing.T
@@ -31,6 +36,8 @@ type victim struct {
 	m     *proc.Member
 	watch *proc.Changes // pauses m before each change of a file
 	load  *writes.Counters
+	// clients contains the client of each member that has been asked for one.
+	clients sync.Map
 	// names replaces directories by short names.
 	names *strings.Replacer
 }
@@ -56,7 +63,7 @@ func start(t *testing.T, members, megabytes int, flags ...string) *victim {
 	if _, err := client.Delete(t.Context(), "big/", clientv3.WithRange(fmt.Sprintf("big/%04d", 8*megabytes))); err != nil {
 		t.Fatal(err)
 	}
-	v.load = writes.StartCounters(t, 4, 40*time.Millisecond, c.Client())
+	v.load = writes.StartCounters(t, 4, 100*time.Millisecond, c.Client())
 	return v
 }
 
@@ -82,8 +89,17 @@ func (v *victim) intercept(m *proc.Member) {
 	v.names = strings.NewReplacer(m.DataDir, "data", root+"/", "")
 }
 
+// client returns the same client of a member each time, because every client keeps trying to connect to a killed member.
+func (v *victim) client(m *proc.Member) *clientv3.Client {
+	client, ok := v.clients.Load(m)
+	if !ok {
+		client, _ = v.clients.LoadOrStore(m, m.Client())
+	}
+	return client.(*clientv3.Client)
+}
+
 func (v *victim) upkeep() upkeeppb.UpkeepClient {
-	return upkeeppb.NewUpkeepClient(v.m.Client().ActiveConnection())
+	return upkeeppb.NewUpkeepClient(v.client(v.m).ActiveConnection())
 }
 
 // whileAlive returns a context that ends when the member ends.
@@ -105,8 +121,7 @@ func (v *victim) whileAlive() (context.Context, context.CancelFunc) {
 func (v *victim) requestRun(kind schedulepb.Kind, parameters map[string]string) (run, before uint64, err error) {
 	ctx, cancel := v.whileAlive()
 	defer cancel()
-	client := v.m.Client()
-	member, err := client.Status(ctx, v.m.ClientURL)
+	member, err := v.client(v.m).Status(ctx, v.m.ClientURL)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -186,14 +201,13 @@ func (v *victim) waitRun(id uint64) {
 	ctx, cancel := context.WithTimeout(v.t.Context(), patience)
 	defer cancel()
 	client := v.upkeep()
-	for ctx.Err() == nil {
+	for pause := 10 * time.Millisecond; pace.Sleep(ctx, pause) == nil; pause = min(2*pause, longestPause) {
 		if run := v.endedRun(ctx, client, id); run != nil {
 			if run.State != schedulepb.Run_SUCCEEDED {
 				v.t.Fatalf("run %d did not succeed: %s\n%v", id, run.Message, run.Outcomes)
 			}
 			return
 		}
-		time.Sleep(20 * time.Millisecond)
 	}
 	v.t.Fatalf("run %d did not end within %v", id, patience)
 }
@@ -228,6 +242,9 @@ func (v *victim) checkFiles(m *proc.Member) {
 	}
 }
 
+// permanent matches the names of files that are not temporary.
+var permanent = regexp.MustCompile(`^(member/snap/(db|log\.id|lineage\.json|index\.checkpoint|[0-9a-f-]+\.snap|[0-9a-f]{64}\.restore\.db)|member/wal/([0-9a-f-]+\.wal|[01]\.tmp)|safety/.*)$`)
+
 // leftovers returns the temporary files of a member. There must be none when no operation is in progress. The staged
 // file of an abandoned online restore does not count: the member keeps it for an hour, in case the command that uses it
 // still arrives.
@@ -237,7 +254,7 @@ func leftovers(m *proc.Member) (left []string) {
 			return nil
 		}
 		name := strings.TrimPrefix(path, m.DataDir+"/")
-		if known, _ := regexp.MatchString(`^(member/snap/(db|log\.id|lineage\.json|index\.checkpoint|[0-9a-f-]+\.snap|[0-9a-f]{64}\.restore\.db)|member/wal/([0-9a-f-]+\.wal|[01]\.tmp)|safety/.*)$`, name); !known && !d.IsDir() {
+		if !permanent.MatchString(name) && !d.IsDir() {
 			left = append(left, name)
 		}
 		return nil

@@ -2,12 +2,12 @@ package steps
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -26,9 +26,7 @@ func killAtStart(t *testing.T) {
 		t.Fatal("the defragmentation ended before the kill")
 	}
 	killStarts(t, "a start after a crash", func(dir string) {
-		if err := os.CopyFS(dir, os.DirFS(v.m.DataDir)); err != nil {
-			t.Fatal(err)
-		}
+		datadir.Copy(t, v.m.DataDir, dir)
 	}, want, "--initial-advertise-peer-urls="+v.m.PeerURL, "--initial-cluster=m0="+v.m.PeerURL)
 }
 
@@ -60,12 +58,10 @@ func killStarts(t *testing.T, name string, prepare func(dir string), want map[st
 		v := fresh(1 + i)
 		dying := v.arm(at)
 		v.m.Launch()
-		select {
-		case <-dying:
+		v.m.ReadyOrEnded() // some steps do not occur in every run
+		if v.disarm(dying) {
 			hits++
-		case <-time.After(30 * time.Second): // some steps do not occur in every run
-		}
-		if !v.disarm(dying) {
+		} else {
 			v.m.Kill()
 		}
 		v.m.Restart()

@@ -215,7 +215,7 @@ func (v *victim) restoreOnline() ongoing {
 func (v *victim) restoreMarker() error {
 	ctx, cancel := context.WithTimeout(v.t.Context(), patience)
 	defer cancel()
-	client := v.c.Members[0].Client()
+	client := v.client(v.c.Members[0])
 	before, err := client.Put(ctx, "marker", "before")
 	if err == nil {
 		_, err = client.Put(ctx, "marker", "after")
@@ -242,7 +242,7 @@ func (v *victim) marker(m *proc.Member) string {
 	v.t.Helper()
 	ctx, cancel := context.WithTimeout(v.t.Context(), patience)
 	defer cancel()
-	resp, err := m.Client().Get(ctx, "marker")
+	resp, err := v.client(m).Get(ctx, "marker")
 	if err != nil || len(resp.Kvs) != 1 {
 		v.t.Fatalf("%s: %v, %v", m.Name, resp, err)
 	}
@@ -253,9 +253,11 @@ func contents(t *testing.T, m *proc.Member) map[string]string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
+	client := m.Client()
+	defer client.Close()
 	keys := map[string]string{}
 	for from := "\x00"; ; {
-		resp, err := m.Client().Get(ctx, from, clientv3.WithFromKey(), clientv3.WithLimit(16))
+		resp, err := client.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithLimit(16))
 		if err != nil {
 			t.Fatal(err)
 		}

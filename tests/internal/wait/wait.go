@@ -10,7 +10,8 @@ import (
 const (
 	// patience allows for a slow, busy machine.
 	patience = 4 * time.Minute
-	// The pause after a check grows with the time that the check took, because some checks start processes.
+	// The pause after a check grows with the time that the check took, because some checks start processes. It also grows with the
+	// time that has been waited, so that a long wait needs few checks.
 	shortestPause, longestPause = 10 * time.Millisecond, 500 * time.Millisecond
 )
 
@@ -28,15 +29,15 @@ func Until(t testing.TB, goal string, condition func() bool) {
 // ForSuccess is like Until, but waits until check returns nil. The message of a failure contains the last error.
 func ForSuccess(t testing.TB, goal string, check func() error) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; {
+	for begin := time.Now(); ; {
 		start := time.Now()
 		err := check()
 		if err == nil {
 			return
 		}
-		if time.Now().After(end) {
+		if time.Since(begin) > patience {
 			t.Fatalf("timed out after %v: %s: %v", patience, goal, err)
 		}
-		time.Sleep(min(shortestPause+4*time.Since(start), longestPause))
+		time.Sleep(min(shortestPause+4*time.Since(start)+time.Since(begin)/10, longestPause))
 	}
 }

@@ -100,6 +100,8 @@ func (c *Counters) Check(member string, client *clientv3.Client) {
 func (c *Counters) CheckAll(cluster *proc.Cluster) {
 	c.t.Helper()
 	for _, m := range cluster.Members {
-		c.Check(m.Name, m.Client())
+		client := m.Client()
+		c.Check(m.Name, client)
+		client.Close()
 	}
 }

@@ -18,14 +18,17 @@ func CheckHashes(t testing.TB, c *proc.Cluster) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	hashes := map[string]bool{}
+	all := c.Client()
+	defer all.Close()
 	for range 5 {
-		last, err := c.Client().Put(ctx, "last", "")
+		last, err := all.Put(ctx, "last", "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		clear(hashes)
 		for _, m := range c.Members {
 			client := m.Client()
+			defer client.Close()
 			if _, err := client.Get(ctx, "last"); err != nil {
 				t.Fatal(err)
 			}

@@ -14,7 +14,12 @@ func TestWipedMemberOfEtcd(t *testing.T) {
 		t.Skip("starts many processes")
 	}
 	t.Parallel()
-	c := acknowledgedByTwo(t, proc.Peer(t, "etcd"))
+	c := proc.Start(t, proc.Peer(t, "etcd"), 3)
+	put(t, c.Client(), "before", "1")
+	c.Members[0].Stop()
+	put(t, c.Members[2].Client(), "acknowledged", "1")
+	c.Members[1].Stop()
+	c.Members[2].Stop()
 	for _, m := range c.Members {
 		m.Replace(proc.Build(t, "upkeep"), m.DataDir)
 	}

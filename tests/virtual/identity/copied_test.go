@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -33,7 +34,7 @@ func TestCopiedMember(t *testing.T) {
 	m := c.Members[1]
 	m.Stop()
 	dir := filepath.Join(t.TempDir(), "copy")
-	copyDir(t, m.DataDir, dir)
+	datadir.Copy(t, m.DataDir, dir)
 	m.Restart()
 	for name, advertised := range map[string]string{"same": m.PeerURL, "own": ""} {
 		clone := elsewhere(t, m, dir, advertised)

@@ -1,12 +1,15 @@
 package identity
 
 import (
+	"context"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -23,19 +26,11 @@ func TestFirstStart(t *testing.T) {
 		t.Skip("starts many processes")
 	}
 	t.Parallel()
-	c := proc.PrepareCluster(t, proc.Build(t, "upkeep"), proc.PeerURLs(t, "http", 3))
+	// Each start needs an election, and put expects errors.
+	c := proc.PrepareCluster(t, proc.Build(t, "upkeep"), proc.PeerURLs(t, "http", 3), "--election-timeout=1000")
 	early, late := c.Members[:2], c.Members[2]
-	for range 12 {
-		for _, m := range early {
-			m.Launch()
-		}
-		time.Sleep(rand.N(600 * time.Millisecond))
-		one := early[rand.IntN(2)]
-		one.Kill()
-		time.Sleep(rand.N(100 * time.Millisecond))
-		one.Launch()
-		time.Sleep(rand.N(600 * time.Millisecond))
-		c.Without(late).Kill()
+	for at := 1; at <= 32; at += 3 {
+		killDuringStart(t, early[at%2], early[1-at%2], at)
 	}
 	c.Without(late).Restart()
 	put(t, early[0].Client(), "early", "1")
@@ -44,6 +39,48 @@ func TestFirstStart(t *testing.T) {
 	put(t, late.Client(), "late", "1")
 	early[0].Restart()
 	checkValue(t, early[0], "late", "1")
+}
+
+// killDuringStart starts two members. It kills the victim just before the change to its files with the given number, and then the
+// other member.
+func killDuringStart(t *testing.T, victim, other *proc.Member, at int) {
+	t.Helper()
+	changes := victim.WatchChanges(victim.DataDir)
+	var seen atomic.Int64
+	changes.Ask(func(proc.Change) bool { return seen.Add(1) == int64(at) })
+	defer changes.Ask(nil)
+	other.Launch()
+	victim.Launch()
+	if err := changes.Err(); err != nil {
+		t.Skipf("system calls cannot be intercepted: %v", err)
+	}
+	writeUntilEnded(t, victim)
+	if seen.Load() != int64(at) {
+		t.Fatalf("%s has ended by itself", victim.Name)
+	}
+	select {
+	case <-other.Exited():
+		t.Fatalf("%s has ended by itself", other.Name)
+	default:
+	}
+	other.Kill()
+}
+
+// writeUntilEnded waits until a member has ended. It writes meanwhile, so that the member does not run out of changes to its files.
+func writeUntilEnded(t *testing.T, m *proc.Member) {
+	t.Helper()
+	client := m.Client()
+	defer client.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer cancel()
+	writing.Go(func() {
+		for pace.Sleep(ctx, 10*time.Millisecond) == nil {
+			_, _ = client.Put(ctx, "change", "") // fails while there is no leader
+		}
+	})
+	m.WaitExit()
 }
 
 // TestAddedMemberDiesAtOnce: a new member dies before it has heard from the leader. It must be able to start again even

@@ -1,15 +1,13 @@
 package identity
 
 import (
-	"math/rand/v2"
 	"testing"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestKilledWhileReadmitted empties the directory of a member, and kills the member during its readmission, just before
-// a random change to the directory. The next start must complete the readmission.
+// one of its changes to the directory. The next start must complete the readmission.
 func TestKilledWhileReadmitted(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
@@ -24,25 +22,17 @@ func TestKilledWhileReadmitted(t *testing.T) {
 	// until it is ready. If killAt is not 0, the member is killed before the change with this number, and starts again.
 	comeBack := func(killAt int) (seen int) {
 		wipe(t, m)
-		died := make(chan struct{})
 		changes.Ask(func(change proc.Change) bool {
 			switch change.Call {
 			case "write", "sync", "size", "allocate":
 				return false
 			}
-			if seen++; seen == killAt {
-				close(died)
-				return true
-			}
-			return false
+			seen++
+			return seen == killAt
 		})
 		m.Launch()
 		if killAt > 0 {
-			select {
-			case <-died:
-				<-m.Exited()
-			case <-time.After(20 * time.Second): // the member was not killed, because it made fewer changes than in the first run
-			}
+			m.ReadyOrEnded() // it is not killed if it makes fewer changes than in the first run
 			changes.Ask(nil)
 			m.Kill()
 			m.Launch()
@@ -57,8 +47,9 @@ func TestKilledWhileReadmitted(t *testing.T) {
 	if err := changes.Err(); err != nil {
 		t.Skipf("system calls cannot be intercepted: %v", err)
 	}
-	for range 8 {
-		at := 1 + rand.IntN(steps)
+	const kills = 8
+	for i := range kills {
+		at := 1 + i*(steps-1)/(kills-1)
 		t.Logf("killed before change %d of %d", at, steps)
 		comeBack(at)
 	}

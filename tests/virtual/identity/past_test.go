@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -30,7 +31,7 @@ func TestMemberFromThePast(t *testing.T) {
 	c.MoveLeader(c.Client(), c.Members[2])
 	old := filepath.Join(t.TempDir(), "old")
 	c.Members[1].Stop()
-	copyDir(t, c.Members[1].DataDir, old)
+	datadir.Copy(t, c.Members[1].DataDir, old)
 	before := c.Members[0].Status().RaftAppliedIndex
 	c.Members[1].Restart()
 	// After its start, member 1 publishes how far its log reaches. This adds an entry to the log, so member 1 publishes
@@ -43,7 +44,7 @@ func TestMemberFromThePast(t *testing.T) {
 	c.Members[2].Stop()
 
 	wipe(t, c.Members[1])
-	copyDir(t, old, c.Members[1].DataDir)
+	datadir.Copy(t, old, c.Members[1].DataDir)
 	c.Members[1].Launch()
 	c.Members[0].Launch()
 	refuses(t, c.Members[1])

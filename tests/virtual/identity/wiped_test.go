@@ -2,34 +2,24 @@ package identity
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/proc"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 const patience = 90 * time.Second
 
 // lost matches the last message of a member that has lost its log.
 var lost = regexp.MustCompile(`has lost log entries that it had acknowledged: .*--rebuild-from-peers`)
-
-// acknowledgedByTwo starts three members and stops the first one. It then writes a key, which the other two
-// acknowledge, and stops them too.
-func acknowledgedByTwo(t *testing.T, program string) *proc.Cluster {
-	t.Helper()
-	c := proc.Start(t, program, 3)
-	put(t, c.Client(), "before", "1")
-	c.Members[0].Stop()
-	put(t, c.Members[2].Client(), "acknowledged", "1")
-	c.Members[1].Stop()
-	c.Members[2].Stop()
-	return c
-}
 
 func put(t *testing.T, client *clientv3.Client, key, value string) {
 	t.Helper()
@@ -81,37 +71,58 @@ func wipe(t *testing.T, m *proc.Member) {
 // must not form a majority, whichever member starts first and whatever --initial-cluster-state says. With
 // --rebuild-from-peers, the member with the emptied directory is readmitted.
 func TestWipedMemberDoesNotVote(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many processes")
-	}
-	for _, state := range []string{"new", "existing"} {
-		for _, order := range []string{"0 1 2", "1 0 2", "0 2 1", "2 0 1", "1 2 0", "2 1 0"} {
-			t.Run(state+" "+order, func(t *testing.T) {
-				t.Parallel()
-				c := acknowledgedByTwo(t, proc.Build(t, "upkeep"))
-				wiped := c.Members[1]
-				wipe(t, wiped)
-				for _, m := range c.Members {
-					m.Append("--initial-cluster-state", state)
-				}
-				for i, digit := range strings.Fields(order) {
-					if i == 2 {
-						time.Sleep(3 * time.Second) // enough time for two members to elect a leader
-					}
-					c.Members[digit[0]-'0'].Launch()
-				}
-				refuses(t, wiped)
-				for _, m := range []*proc.Member{c.Members[0], c.Members[2]} {
-					m.WaitReady()
-					checkValue(t, m, "acknowledged", "1")
-				}
-				wiped.Append("--rebuild-from-peers")
-				wiped.Restart()
-				checkValue(t, wiped, "acknowledged", "1")
-				checkSecondVotes(t, c)
+	for _, state := range []config.ClusterState{config.ClusterNew, config.ClusterExisting} {
+		for _, order := range [][]int{{0, 1, 2}, {1, 0, 2}, {0, 2, 1}, {2, 0, 1}, {1, 2, 0}, {2, 1, 0}} {
+			t.Run(fmt.Sprint(state, order), func(t *testing.T) {
+				virtual.Test(t, func(t *testing.T) { startWiped(t, state, order) })
 			})
 		}
 	}
+}
+
+// startWiped is one case of TestWipedMemberDoesNotVote. Member 0 lacks the write, and member 1 has the emptied directory.
+func startWiped(t *testing.T, state config.ClusterState, order []int) {
+	const heartbeat = time.Second
+	c := cluster.Start(t, cluster.Heartbeat(heartbeat))
+	m := c.Members()
+	c.Put("before", "1")
+	m[0].Stop()
+	c.Put("acknowledged", "1")
+	m[1].Stop()
+	m[2].Stop()
+	wiped := m[1]
+	wiped.Wipe()
+	var refusal error
+	for i, number := range order {
+		if i == 2 {
+			time.Sleep(30 * heartbeat) // enough time for two members to elect a leader
+		}
+		m[number].Reconfigure(func(cfg *config.Config) { cfg.InitialClusterState = state })
+		m[number].Run()
+	}
+	c.Wait("the end of the member with the emptied directory", func() bool {
+		refusal = wiped.Ended()
+		return refusal != nil
+	})
+	if !lost.MatchString(refusal.Error()) {
+		t.Fatal(refusal)
+	}
+	hasWrite := func(m *cluster.Member) {
+		t.Helper()
+		m.AwaitReady()
+		if resp, err := m.Client().Get(t.Context(), "acknowledged"); err != nil || resp.Count != 1 {
+			t.Fatalf("%s lacks the acknowledged write: %v, %v", m.Name, resp, err)
+		}
+	}
+	hasWrite(m[0])
+	hasWrite(m[2])
+	wiped.Stop()
+	wiped.Reconfigure(func(cfg *config.Config) { cfg.RebuildFromPeers = true })
+	wiped.Run()
+	hasWrite(wiped)
+	c.Wait("the promotion of the readmitted member", wiped.IsVoter)
+	m[2].Stop()
+	c.Put("after", "1") // needs the readmitted member for a majority
 }
 
 // checkSecondVotes checks that the second member can vote. It waits until the cluster has three voters, and stops the

@@ -17,7 +17,7 @@ func TestNpmClient(t *testing.T) {
 	t.Parallel()
 	proc.Needs(t, "node")
 	dir := install(t)
-	c := proc.Start(t, proc.Build(t, "upkeep"), 3, proc.Steady()...)
+	c := proc.Start(t, proc.Build(t, "upkeep"), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "node", "client.js", c.Members[0].ClientURL)

@@ -53,7 +53,7 @@ func countEvents(responses clientv3.WatchChan, enough int) (n int) {
 		select {
 		case r := <-responses:
 			n += len(r.Events)
-		case <-time.After(10 * time.Second):
+		case <-time.After(time.Minute):
 			return n
 		}
 	}

@@ -36,7 +36,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"golang.org/x/crypto/bcrypt"
 
@@ -64,7 +63,7 @@ var small = []string{fmt.Sprint("--quota-backend-bytes=", quotaBytes), fmt.Sprin
 // TestSameAnswersAsEtcd compares the answers to requests of all kinds, including invalid ones.
 func TestSameAnswersAsEtcd(t *testing.T) {
 	proc.Peer(t, "etcd")
-	length := longrun.Length(t, 4*time.Second)
+	length := longrun.Length(t, 0)
 	for _, c := range []struct {
 		name  string
 		least int
@@ -117,7 +116,7 @@ func TestSameUsersAsEtcd(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("between the members"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	length := longrun.Length(t, 4*time.Second)
+	length := longrun.Length(t, 0)
 	for _, c := range []struct {
 		name    string
 		members int

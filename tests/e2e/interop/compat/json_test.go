@@ -293,7 +293,7 @@ func (s *side) postRaw(ctx context.Context, st step) answer {
 		return answer{err: err, form: form.String()}
 	}
 	err = s.refusal(form.refusal(body))
-	for _, decoder := range []string{"proto:", "invalid character", "unexpected", "json:"} {
+	for _, decoder := range []string{"proto:", "invalid character", "unexpected", "json:", "exceeded max depth"} {
 		if before, _, found := strings.Cut(status.Convert(err).Message(), decoder); found {
 			err = status.Error(status.Code(err), before+"…")
 		}

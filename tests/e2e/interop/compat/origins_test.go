@@ -72,8 +72,8 @@ func TestSameAnswersFromFiles(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := round{setting: setting{members: 1, flags: patient, from: from}, steps: leastSteps, lanes: 1, next: (*generator).anything}
-			r.run(t, 0, 0) // one round of leastSteps
+			r := round{setting: setting{members: 1, flags: patient, from: from}, steps: 200, lanes: 1, next: (*generator).anything}
+			r.run(t, 0, 0) // one round
 		})
 	}
 }

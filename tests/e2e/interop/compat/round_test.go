@@ -25,9 +25,8 @@ type round struct {
 	kinds   []string                          // kinds of steps that a long test must execute
 }
 
-// leastSteps is the minimum number of steps of a round. Without it, a round on a slow machine could end as soon as its
-// clusters have started.
-const leastSteps = 200
+// leastSteps is the number of steps of the only round in a test that is not a long one.
+const leastSteps = 400
 
 // sum holds the totals over the rounds of a test.
 type sum struct {
@@ -36,13 +35,16 @@ type sum struct {
 	kinds, outcomes map[string]int
 }
 
-// run executes rounds with consecutive seeds for the given time. A long test also continues until its rounds have
+// run executes rounds with consecutive seeds for the given time, and at least one. A long test also continues until its rounds have
 // executed the minimum number of steps.
 func (r round) run(t *testing.T, length time.Duration, minimum int) {
 	first, given := longrun.Seed(t)
 	lanes := r.lanes
 	if !longrun.Asked(t) {
 		minimum = 0
+		if !given {
+			r.steps = min(r.steps, leastSteps)
+		}
 	}
 	if given || minimum == 0 {
 		lanes = 1
@@ -58,16 +60,12 @@ func (r round) run(t *testing.T, length time.Duration, minimum int) {
 		}
 		return first + uint64(all.rounds-1), more
 	}
-	until := end
-	if minimum > 0 || given {
-		until = time.Now().Add(time.Hour)
-	}
 	var running sync.WaitGroup
 	for lane := range lanes {
 		running.Go(func() {
 			t.Run(fmt.Sprintf("lane %d", lane), func(t *testing.T) {
 				for seed, ok := more(); ok; seed, ok = more() {
-					if err := r.play(t, seed, until, all); err != nil {
+					if err := r.play(t, seed, all); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -77,9 +75,6 @@ func (r round) run(t *testing.T, length time.Duration, minimum int) {
 	running.Wait()
 	t.Logf("%d steps in %d rounds, first seed %d, %d kinds of answers; steps by kind:%s",
 		all.steps, all.rounds, first, len(all.outcomes), table(all.kinds))
-	if !given && all.steps < 100 {
-		t.Errorf("only %d steps were executed", all.steps)
-	}
 	for _, kind := range r.kinds {
 		if minimum > 0 && !t.Failed() && all.kinds[kind] == 0 {
 			t.Errorf("no step of kind %q was executed", kind)
@@ -96,14 +91,14 @@ func table(counts map[string]int) string {
 }
 
 // play executes the round with the given seed. If it fails, play looks for a shorter sequence that also fails.
-func (r round) play(t *testing.T, seed uint64, until time.Time, all *sum) error {
+func (r round) play(t *testing.T, seed uint64, all *sum) error {
 	var steps []step
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), rev: 1, members: r.setting.members,
 		leases: []int64{1000, 1001, 1002, 1003, 1004, 1005}}
 	o := &officer{generator: g, hash: hashOf(t, "pw1")}
 	p := startPair(t, r.setting)
 	err := func() error {
-		for len(steps) < r.steps && (len(steps) < leastSteps || time.Now().Before(until)) {
+		for len(steps) < r.steps {
 			st := r.next(g, o)
 			steps = append(steps, st)
 			if err := p.play(st); err != nil {

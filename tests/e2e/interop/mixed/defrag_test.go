@@ -25,7 +25,7 @@ func TestDefragOfMixedCluster(t *testing.T) {
 		}
 	}
 	c.Members[0].Stop()
-	out, err := exec.Command(ctl, "--endpoints", c.Members[2].ClientURL, "--command-timeout=1s", "defrag", "--cluster").CombinedOutput()
+	out, err := exec.Command(ctl, "--endpoints", c.Members[2].ClientURL, "defrag", "--cluster").CombinedOutput()
 	if err == nil || strings.Contains(string(out), "Finished") || !strings.Contains(string(out), "m0 does not answer") {
 		t.Errorf("while m0 is down: %v\n%s", err, out)
 	}

@@ -21,7 +21,8 @@ func TestMixedCluster(t *testing.T) {
 		m.Setenv("UPKEEP_PLAIN_LOG", "true")
 	}
 	w := startWriter(t, c)
-	for end := time.Now().Add(longrun.Length(t, 5*time.Second)); time.Now().Before(end); {
+	end := time.Now().Add(longrun.Length(t, 0))
+	for round := 0; round < 4 || time.Now().Before(end); round++ {
 		m := c.Members[random.IntN(len(c.Members))]
 		program, name := etcd, "etcd"
 		if random.IntN(2) == 0 {

@@ -18,7 +18,7 @@ import (
 func TestJoin(t *testing.T) {
 	t.Parallel()
 	etcd, upkeep := proc.Peer(t, "etcd"), ourProgram(t, "etcd")
-	c := proc.Start(t, etcd, 1, "--strict-reconfig-check=false")
+	c := proc.Start(t, etcd, 1, append(proc.Steady(), "--strict-reconfig-check=false")...)
 	w := startWriter(t, c)
 	first := c.Members[0]
 	ours := join(t, c, upkeep, "ours", false)
@@ -50,6 +50,7 @@ func join(t *testing.T, c *proc.Cluster, program, name string, learner bool) *pr
 	}
 	m := proc.Prepare(t, program, name, filepath.Join(t.TempDir(), name), peerURL, "--strict-reconfig-check=false",
 		"--initial-cluster", name+"="+peerURL+","+c.InitialCluster(), "--initial-cluster-state=existing")
+	m.Append(proc.Steady()...)
 	m.Launch()
 	if learner { // a learner serves no linearizable reads
 		wait.Until(t, name+" is promoted", func() bool {

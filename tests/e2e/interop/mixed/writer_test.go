@@ -24,7 +24,7 @@ const (
 	writerKeys = 4
 	// writerPause is the average time between two writes. enoughWrites is the number of further writes that must succeed to
 	// show that the cluster works.
-	writerPause, enoughWrites = 20 * time.Millisecond, 5
+	writerPause, enoughWrites = 80 * time.Millisecond, 3
 )
 
 // writer puts increasing numbers until the test ends, through any member that answers.
@@ -71,6 +71,7 @@ func (w *writer) check(step string) {
 	hashes, lists := map[string]uint32{}, map[string]bool{}
 	for _, m := range w.cluster.Members {
 		client := m.Client()
+		defer client.Close()
 		w.Check(step+": "+m.Name, client)
 		resp, err := client.Get(ctx, writes.Key(0))
 		if err != nil {

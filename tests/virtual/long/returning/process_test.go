@@ -44,6 +44,7 @@ func TestProcessReturns(t *testing.T) {
 		_, peerURL, _ := strings.Cut(initial[i], "=")
 		members[i] = proc.Prepare(t, program, nameOf(i), filepath.Join(dir, nameOf(i)), peerURL,
 			"--listen-peer-urls=http://"+listens[i], "--initial-cluster="+strings.Join(initial, ","), "--upkeep-defrag=false")
+		members[i].Append(proc.Steady()...)
 		members[i].Launch()
 		pids[i].Store(int64(members[i].Pid()))
 	}
@@ -56,8 +57,9 @@ func TestProcessReturns(t *testing.T) {
 	back.Stop()
 	pids[last].Store(0)
 	text := strings.Repeat("v", value)
+	client := members[0].Client()
 	put := func(key string) {
-		if _, err := members[0].Client().Put(t.Context(), key, text); err != nil {
+		if _, err := client.Put(t.Context(), key, text); err != nil {
 			t.Error(err)
 		}
 	}

@@ -38,7 +38,7 @@ const (
 func TestYear(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // saves a quarter of the time
 	seed, only := longrun.Seed(t)
-	for end := time.Now().Add(longrun.Length(t, 10*time.Second)); !t.Failed(); seed++ {
+	for end := time.Now().Add(longrun.Length(t, 0)); !t.Failed(); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) { live(t, seed) })
 		})
