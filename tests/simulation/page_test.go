@@ -65,8 +65,8 @@ func (p *page) names() (names []string) {
 	return names
 }
 
-// keptEvents is enough for most runs. The page of a longer run begins later.
-const keptEvents = 200_000
+// keptEvents is the number of events that the console keeps. The page of a longer run begins later.
+const keptEvents = 100_000
 
 func (p *page) save() error {
 	if len(p.events) == 0 {
