@@ -129,7 +129,6 @@ func (c *conn) onHeaders(f *http2.HeadersFrame) error {
 	}
 	if err == nil {
 		k.openLocked(isLast)
-		c.widenLocked()
 		c.starting = append(c.starting, k)
 		return nil
 	}

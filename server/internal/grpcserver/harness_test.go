@@ -327,7 +327,11 @@ func (w *wire) headers(stream uint32, fields []string) {
 // call sends a whole call whose request has the given size.
 func (w *wire) call(stream uint32, method string, size int) {
 	w.headers(stream, fieldsOf(method))
-	w.WriteData(stream, true, append(prefixOf(size), make([]byte, size)...))
+	data := append(prefixOf(size), make([]byte, size)...)
+	for ; len(data) > frameBytes; data = data[frameBytes:] {
+		w.WriteData(stream, false, data[:frameBytes])
+	}
+	w.WriteData(stream, true, data)
 }
 
 func prefixOf(size int) []byte { return binary.BigEndian.AppendUint32([]byte{0}, uint32(size)) }

@@ -212,6 +212,9 @@ func (k *call) awaitLargeLocked(n int, compressed bool) error {
 		if err := k.reserveLocked(need, len(in.data) >= n, func() { patience.Reset(0) }); err != nil {
 			return asStatus(err)
 		}
+		if n > firstWindow {
+			c.widenLocked()
+		}
 	}
 	in.data = slices.Grow(in.data, max(n+spareWindow-len(in.data), 0))
 	patience.Reset(requestPatience + time.Duration(n/leastRate)*time.Second)

@@ -104,6 +104,9 @@ func (k *call) enqueue(message mem.BufferSlice, size int, compressed bool) error
 	if err := k.ctx.Err(); err != nil { // always the case if the stream is closed, or the handler has returned
 		return asStatus(err)
 	}
+	if size > firstWindow/2 {
+		k.conn.widenLocked()
+	}
 	prefix := out.nextPrefix(size, compressed)
 	out.queue = append(append(out.queue, prefix), message...)
 	if cap(out.queue) > len(out.firstQueue) {

@@ -86,9 +86,20 @@ var littleRoom = Config{MaxCallBytes: func() int64 { return earlyShare * minEarl
 // wideWire returns a connection with wide windows. Its next stream is 3.
 func (h *harness) wideWire() *wire {
 	w := h.wire()
-	w.call(1, "Echo", 1)
+	w.call(1, "Echo", firstWindow*3/4)
 	w.expectAmong(h.t, "settings")
 	return w
+}
+
+// Small messages leave the windows narrow, and a large request makes them wide as soon as it has memory.
+func TestLargeRequestWidensWindows(t *testing.T) {
+	withServer(t, littleRoom, func(t *testing.T, h *harness) {
+		w := h.wire()
+		w.call(1, "Echo", 1)
+		w.expect(t, "headers 1, data 1 6, status 1 0")
+		w.begin(3, "Wait", largeSize)
+		w.expectAmong(t, "settings")
+	})
 }
 
 // sendWhole sends the largest request without waiting for permission, and returns what the client has received.
@@ -110,8 +121,6 @@ func TestWideWindows(t *testing.T) {
 			}
 		}
 		close(h.release)
-		w.take()
-		w.call(23, "Echo", 1)
 		w.expectAmong(t, "settings")
 	})
 }
@@ -129,8 +138,10 @@ func TestWideWindowsOfManyConnections(t *testing.T) {
 			}
 		}
 		late := h.wire()
-		late.call(1, "Echo", 1)
-		late.expect(t, "headers 1, data 1 6, status 1 0")
+		late.call(1, "Echo", firstWindow*3/4)
+		if got := late.take(); strings.Contains(got, "settings") || !strings.Contains(got, "status 1 0") {
+			t.Errorf("while memory is short: %s", got)
+		}
 	})
 }
 

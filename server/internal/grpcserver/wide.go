@@ -10,8 +10,9 @@ import (
 // strictly in order. The permission is queued after a large response. This response waits for a WINDOW_UPDATE frame of the client, which
 // is queued after the rest of the request.
 //
-// So the windows are wide while memory is plentiful: streams start with room for a whole message. The server still gives the same
-// permissions as without them. The bytes that arrive before their permission are called early:
+// So a connection with large requests or responses gets wide windows while memory is plentiful: its streams start with room for a whole
+// message. Other connections do not, because a stream of small messages would only build up a long queue. The server still gives the same
+// permissions as with narrow windows. The bytes that arrive before their permission are called early:
 //
 //	the window that the client sees = incoming.window + wideness, as long as the windows are wide
 //	the early bytes of a call       = -incoming.window, if that is positive
@@ -19,7 +20,7 @@ import (
 // A wide window costs nothing until calls wait for memory. Their early bytes then add up. The limit for all connections together is
 // 1/earlyShare of the memory for calls:
 //
-//	below a quarter of the limit   a connection gets wide windows with its next call, unless requests wait for memory
+//	below a quarter of the limit   a connection gets wide windows with its next large message, unless requests wait for memory
 //	above half of the limit        a connection that sends early bytes gets narrow windows
 //	above the limit                a call that sends early bytes is refused
 //
