@@ -71,21 +71,21 @@ func (n noSpace) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
 }
 
 func (n noSpace) raiseForQuota(ctx context.Context, due func() bool) (ok bool) {
-	return n.raise(ctx, due, "message exceeded backend quota; raising alarm",
+	return n.raise(ctx, due, n.outgrown, "message exceeded backend quota; raising alarm",
 		zap.Int64("quota-size-bytes", n.limit.Bytes()), zap.Int64("size-bytes", n.limit.Size()))
 }
 
 func (n noSpace) raiseForDisk(ctx context.Context) {
 	if full := n.disk.Full(); full != nil {
-		n.raise(ctx, n.disk.Measure, "the disk is nearly full; raising alarm", full.Fields()...)
+		n.raise(ctx, n.disk.Measure, n.disk.Measure, "the disk is nearly full; raising alarm", full.Fields()...)
 	}
 }
 
 // raise raises the alarm, unless it is raised already or due returns false. It reports whether the attempt has ended without a failure.
 //
 // An operator may disarm the alarm of another member while the proposal is in flight. Apply cannot refuse the proposal then, because etcd
-// and earlier releases would accept it. So raise lowers such an alarm again.
-func (n noSpace) raise(caller context.Context, due func() bool, reason string, fields ...zap.Field) (ok bool) {
+// and earlier releases would accept it. So raise lowers such an alarm again, unless dueAgain returns true.
+func (n noSpace) raise(caller context.Context, due, dueAgain func() bool, reason string, fields ...zap.Field) (ok bool) {
 	ctx, cancel := context.WithTimeout(caller, raiseTimeout)
 	defer cancel()
 	defer time.AfterFunc(leaderlessTimeout, func() {
@@ -99,7 +99,7 @@ func (n noSpace) raise(caller context.Context, due func() bool, reason string, f
 		return false
 	}
 	disarms := n.log.Alarms.Disarms()
-	outdated := func() bool { return n.log.Alarms.Disarms() != disarms && !n.outgrown() }
+	outdated := func() bool { return n.log.Alarms.Disarms() != disarms && !dueAgain() }
 	select {
 	case n.raising <- struct{}{}:
 		defer func() { <-n.raising }()

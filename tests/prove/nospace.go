@@ -21,6 +21,12 @@ func noSpaceMutations() []mutation {
 		mutated: "false",
 		tests:   []suite{{"tests/virtual/maintenance", "TestDisarmOvertakesAnAlarm"}},
 	}, {
+		what:    "nospace: a disarm of another alarm lowers that of a full disk",
+		file:    "server/quota_alarm.go",
+		old:     "n.disk.Measure, n.disk.Measure",
+		mutated: "n.disk.Measure, n.outgrown",
+		tests:   []suite{{"tests/virtual/maintenance", "TestDisarmOvertakesTheAlarmOfADisk"}},
+	}, {
 		what:    "nospace: an idle member reports the size in use from before a compaction",
 		file:    "server/maintainer/service.go",
 		old:     "sizes.Live()",

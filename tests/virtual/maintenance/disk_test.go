@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -176,6 +178,31 @@ func TestEveryFullDiskIsLogged(t *testing.T) {
 					t.Errorf("logged %q, want %q", got, want)
 				}
 			}
+		}
+	})
+}
+
+// The leader's alarm is disarmed while the alarm of a follower is on its way to the leader. The follower's disk is still nearly full, so its
+// alarm stays.
+func TestDisarmOvertakesTheAlarmOfADisk(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		core, logs := observer.New(zap.InfoLevel)
+		c := cluster.Start(t, cluster.Members(2), cluster.Quota(tightQuota), withoutRecovery(), cluster.Logger(zap.New(core)))
+		leader, m := c.Leader(), c.Follower()
+		if _, err := leader.Client().Put(t.Context(), "k", strings.Repeat("x", tightQuota)); err == nil {
+			t.Fatal("the put has exceeded the quota")
+		}
+		c.SlowLink(m, leader, 200*time.Millisecond, 0)
+		m.LeaveOnDisk(10 << 20)
+		for end := time.Now().Add(time.Minute); logs.FilterMessageSnippet("nearly full; raising").Len() == 0 && time.Now().Before(end); {
+			time.Sleep(50 * time.Millisecond)
+		}
+		if _, err := leader.Client().AlarmDisarm(t.Context(), &clientv3.AlarmMember{MemberID: leader.Server().ID(), Alarm: pb.AlarmType_NOSPACE}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Second)
+		if alarms := c.Alarms(); len(alarms) != 1 || logs.FilterMessageSnippet("lowering it").Len() > 0 {
+			t.Errorf("the follower has lowered its alarm: %v", alarms)
 		}
 	})
 }
