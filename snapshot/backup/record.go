@@ -23,6 +23,8 @@ import (
 //
 // The process may be killed between its two steps. So an object next to the manifest, the intent, exists during both.
 // A manifest that has an intent but no data belongs to a removed backup: List omits it, and Sweep deletes it.
+//
+// If Remove is killed between steps b and c, a manifest from step 1 may remain. Its backup looks damaged until the next pruning.
 func (r *Repository) Record(ctx context.Context, m *Manifest, v *Verification) error {
 	// Look for the data first. If the manifest exists after that, missing data was lost, and not removed by Remove.
 	_, dataErr := r.store.Stat(ctx, m.Object.Name)
@@ -56,6 +58,9 @@ func (r *Repository) Record(ctx context.Context, m *Manifest, v *Verification) e
 
 // The name of an intent consists of the ID of its backup, intentInfix, and a random text. An empty intent has ended.
 const intentInfix, intentText = ".verifying-", "A verification is writing the manifest of this backup.\n"
+
+// intentAge is the age at which Sweep deletes an intent. While one is left over, a loss of the data would look like a removal.
+const intentAge = time.Hour
 
 // hasIntent reports whether objects contains an intent for the backup with the given ID.
 func hasIntent(objects map[string]ObjectInfo, id string) bool {

@@ -147,6 +147,10 @@ func TestKilledVerification(t *testing.T) {
 			if _, err := store.Stat(ctx, m.ID+".json"); !errors.Is(err, backup.ErrNotExist) {
 				t.Fatalf("removed at %d, killed at %d: the manifest was not swept: %v", removeAt, killAt, err)
 			}
+			must(t, r.Sweep(ctx, inventory, time.Now().Add(2*time.Hour)))
+			if inventory, err = r.List(ctx); err != nil || len(inventory.Strays) > 0 {
+				t.Fatalf("removed at %d, killed at %d: after two hours: %+v, %v", removeAt, killAt, inventory, err)
+			}
 		}
 	}
 }

@@ -391,7 +391,7 @@ func (r *Repository) Sweep(ctx context.Context, inventory *Inventory, now time.T
 	}
 	before := now.Add(-strayAge)
 	for _, o := range inventory.Strays {
-		if o.Modified.Before(before) {
+		if o.Modified.Before(before) || strings.Contains(o.Name, intentInfix) && o.Modified.Before(now.Add(-intentAge)) {
 			if err := r.store.Delete(ctx, o.Name); err != nil {
 				return err
 			}
