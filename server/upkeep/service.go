@@ -111,7 +111,10 @@ func (s Service) waiting(in maintenance.PlanInput, next []*upkeeppb.PlanStep) (w
 	steps = append(steps, next...)
 	for _, w := range in.State.Waiting {
 		at := slices.IndexFunc(steps, func(p *upkeeppb.PlanStep) bool { return p.Kind == w.Kind && p.Member == w.Member })
-		if at >= 0 && steps[at].Blocked != "" {
+		switch {
+		case at < 0 && s.Node.Lead() != s.MemberID: // the leader may have other flags, which require the task
+			waiting = append(waiting, w)
+		case at >= 0 && steps[at].Blocked != "":
 			waiting = append(waiting, &schedulepb.Waiting{Kind: w.Kind, Member: w.Member, Reason: steps[at].Blocked, Since: w.Since})
 		}
 	}
