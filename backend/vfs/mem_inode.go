@@ -3,6 +3,7 @@ package vfs
 import (
 	"io"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -22,14 +23,29 @@ type chunk [chunkBytes]byte
 type sparse struct {
 	size   int64
 	chunks map[int64]*chunk
+	// own contains the chunks that may be changed in place. The others may be shared with clones.
+	own map[int64]bool
 }
 
+// clone returns a copy that shares all chunks with s, until either of them changes a chunk. Tests of power failures clone a disk for each cut.
 func (s *sparse) clone() sparse {
-	chunks := make(map[int64]*chunk, len(s.chunks))
-	for i, c := range s.chunks {
-		chunks[i] = new(*c)
+	s.own = nil
+	return sparse{size: s.size, chunks: maps.Clone(s.chunks)}
+}
+
+// writable returns chunk i for a change. It creates the chunk if it is missing, and copies it if it may be shared.
+func (s *sparse) writable(i int64) *chunk {
+	if !s.own[i] {
+		c := new(chunk)
+		if shared := s.chunks[i]; shared != nil {
+			*c = *shared
+		}
+		if s.own == nil {
+			s.own = map[int64]bool{}
+		}
+		s.chunks[i], s.own[i] = c, true
 	}
-	return sparse{s.size, chunks}
+	return s.chunks[i]
 }
 
 // fileOp is a change of a file. It writes data at off. If there is no data, it sets the size of the file to off.
@@ -51,23 +67,19 @@ func (s *sparse) apply(ops ...fileOp) {
 func (s *sparse) write(p []byte, off int64) {
 	for done := 0; done < len(p); {
 		at := off + int64(done)
-		c := s.chunks[at/chunkBytes]
-		if c == nil {
-			c = new(chunk)
-			s.chunks[at/chunkBytes] = c
-		}
-		done += copy(c[at%chunkBytes:], p[done:])
+		done += copy(s.writable(at / chunkBytes)[at%chunkBytes:], p[done:])
 	}
 	s.size = max(s.size, off+int64(len(p)))
 }
 
 func (s *sparse) resize(size int64) {
-	for i, c := range s.chunks {
+	for i := range s.chunks {
 		switch start := i * chunkBytes; {
 		case start >= size:
 			delete(s.chunks, i)
+			delete(s.own, i)
 		case start+chunkBytes > size:
-			clear(c[size-start:])
+			clear(s.writable(i)[size-start:])
 		}
 	}
 	s.size = size

@@ -286,3 +286,26 @@ func TestFailedDirectorySync(t *testing.T) {
 		})
 	}
 }
+
+// A disk and its clone share memory, but neither may see the changes of the other.
+func TestClonesAreIndependent(t *testing.T) {
+	disk := NewMem()
+	f := writeFile(t, disk, "f", "original")
+	must(t, f.Sync())
+	overwritten, shortened := disk.Clone(), disk.Clone()
+	_, err := f.WriteAt([]byte("O"), 0)
+	must(t, err)
+	g, err := overwritten.OpenFile("f", os.O_RDWR, 0)
+	must(t, err)
+	_, err = g.WriteAt([]byte("L"), 7)
+	must(t, err)
+	unchanged := shortened.Clone()
+	g, err = shortened.OpenFile("f", os.O_RDWR, 0)
+	must(t, err)
+	must(t, g.Truncate(4))
+	for want, disk := range map[string]*Mem{"Original": disk, "originaL": overwritten, "orig": shortened, "original": unchanged} {
+		if got := content(t, disk, "f"); got != want {
+			t.Errorf("the file contains %q, want %q", got, want)
+		}
+	}
+}

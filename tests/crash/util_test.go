@@ -46,8 +46,9 @@ func TestMain(m *testing.M) {
 
 // tally counts the disks of one test.
 type tally struct {
-	built int
-	seen  map[tried]bool
+	built  int
+	seen   map[tried]bool
+	buffer [32 << 10]byte // for writeTree
 }
 
 // tried identifies a disk and the acknowledged steps that must be found on it.
@@ -63,7 +64,7 @@ func newTally() *tally { return &tally{seen: map[tried]bool{}} }
 // contents was already checked for the same acknowledged steps, disk returns nil.
 func (y *tally) disk(c *Cuts, choice, run uint64, acknowledged int) *vfs.Mem {
 	disk, hash := c.Disk(choice), sha256.New()
-	writeTree(hash, disk, ".")
+	writeTree(hash, disk, ".", y.buffer[:])
 	y.built++
 	key := tried{[sha256.Size]byte(hash.Sum(nil)), run, acknowledged}
 	if y.seen[key] {
@@ -74,18 +75,20 @@ func (y *tally) disk(c *Cuts, choice, run uint64, acknowledged int) *vfs.Mem {
 }
 
 // writeTree writes the names and the contents of everything in a directory. A disk in memory never fails to read them.
-func writeTree(w io.Writer, disk *vfs.Mem, dir string) {
+func writeTree(w io.Writer, disk *vfs.Mem, dir string, buffer []byte) {
 	entries, _ := disk.ReadDir(dir)
 	for _, e := range entries {
 		path := dir + "/" + e.Name()
 		if e.IsDir() {
 			fmt.Fprintln(w, path)
-			writeTree(w, disk, path)
+			writeTree(w, disk, path, buffer)
 			continue
 		}
-		content, _ := vfs.ReadFile(disk, path)
-		fmt.Fprintln(w, path, len(content))
-		w.Write(content)
+		info, _ := e.Info()
+		fmt.Fprintln(w, path, info.Size())
+		f, _ := disk.Open(path)
+		_, _ = io.CopyBuffer(w, f, buffer)
+		f.Close()
 	}
 }
 
