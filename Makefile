@@ -33,6 +33,9 @@ CONFORMANCE := server/internal/grpcserver/conformance
 TESTED_BY_LINT := ./tests/internal/systems
 LEFT_OUT = $(TESTED_BY_LINT:.%=%)$$$(if $(ALL),,|$(ONLY_WITH_ALL))
 TEST_ARGS = -vet=off -timeout 20m $(if $(ALL),,-short) $(TESTFLAGS)
+# Sets the shell variable race to RACE, if this machine can use the race detector.
+CHOOSE_RACE = race="$(RACE)"; if [ "$$race" ] && ! command -v "$$($(GO) env CC)" >/dev/null; then \
+	race=; echo "no C compiler: without the race detector" >&2; fi; [ -z "$$race" ] || export CGO_ENABLED=1
 
 # CGO_ENABLED keeps Go's default, so that make and a plain `go test` share the compiled packages. Only the programs that are released or
 # measured are built without cgo.
@@ -106,9 +109,7 @@ test: build $(if $(ALL),peer) ## run most tests (ALL=1 RACE=-race: all tests wit
 	@export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"; \
 	$(MAKE) --no-print-directory --keep-going --jobs=$(if $(RACE),1,2) test-with-race test-without-race $(if $(ALL),test-conformance)
 test-with-race:
-	@race="$(RACE)"; if [ "$$race" ] && ! command -v "$$($(GO) env CC)" >/dev/null; then \
-		race=; echo "no C compiler: without the race detector" >&2; fi; \
-	[ -z "$$race" ] || export CGO_ENABLED=1; \
+	@$(CHOOSE_RACE); \
 	$(GO) test $$race $(TEST_ARGS) $$($(GO) list ./... | grep -vE '$(WITHOUT_RACE)|$(LEFT_OUT)')
 test-without-race:
 	@$(GO) test $(TEST_ARGS) $$($(GO) list ./... | grep -E '$(WITHOUT_RACE)' | grep -vE '$(LEFT_OUT)') $(if $(ALL),,$(EVEN_WITHOUT_ALL))
@@ -166,11 +167,12 @@ proto: ## generate the code in proto/ again
 	$(GO) tool $(TOOLS) buf generate --config proto/buf.yaml --template proto/buf.gen.fast.yaml
 	$(GO) tool $(TOOLS) buf generate --config proto/buf.yaml --template proto/buf.gen.fastest.yaml
 
+# staticcheck needs all tests compiled. With RACE=-race, `make test RACE=-race` can reuse most of this work.
 lint: ## gofmt, vet, staticcheck, the types of all code on every system, and the exported names of releases
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
-	$(GO) vet ./...
-	cd $(CONFORMANCE) && $(GO) vet .
-	$(GO) tool $(TOOLS) staticcheck ./...
+	$(GO) build $(TOOLS) -ldflags='-s -w' -o $(BIN)/ honnef.co/go/tools/cmd/staticcheck
+	$(CHOOSE_RACE); export GOFLAGS="$$GOFLAGS $$race"; \
+		$(GO) vet ./... && $(GO) -C $(CONFORMANCE) vet . && $(BIN)/staticcheck ./...
 	$(GO) test $(TESTED_BY_LINT)
 
 record-api: ## after a release: let `make lint` keep the exported names of REV=HEAD
