@@ -104,7 +104,8 @@ func ask(t *testing.T, queries ...query) []answer {
 		dir, err := os.MkdirTemp("", "promql")
 		check(t, err)
 		built.program = filepath.Join(dir, "promql.exe") // Windows needs the suffix
-		const plain = "-N -l -dwarf=false" // without optimization, compiling takes a third less time
+		// Without optimization, compiling takes a third less time.
+		const plain = "-N -l -dwarf=false"
 		build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w",
 			"-gcflags=k8s.io/...="+plain, "-gcflags=github.com/prometheus/prometheus/...="+plain, "-o", built.program, ".")
 		build.Dir = "promql"
