@@ -2,6 +2,7 @@ package netns
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -14,7 +15,7 @@ import (
 )
 
 // Namespace is a network namespace. It exists as long as a process or an open file uses it.
-type Namespace struct{ own, home *os.File }
+type Namespace struct{ own *os.File }
 
 // Bridge returns a namespace with a bridge that has the given address, such as 10.0.0.254/24. It is released when the test ends. Bridge skips
 // the test if this machine does not permit it.
@@ -54,50 +55,62 @@ func (n *Namespace) Attach(link string) (*Namespace, error) {
 
 const ownNamespace = "/proc/thread-self/ns/net"
 
-func create() (*Namespace, error) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	home, err := os.Open(ownNamespace)
-	if err != nil {
-		return nil, err
-	}
-	var own *os.File
-	if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
-		own, err = os.Open(ownNamespace)
-		enter(home)
-	}
-	if err != nil {
-		home.Close()
-		return nil, err
-	}
-	return &Namespace{own: own, home: home}, nil
+func create() (n *Namespace, err error) {
+	unshare := func() error { return unix.Unshare(unix.CLONE_NEWNET) }
+	n = &Namespace{}
+	failed := visit(unshare, func() { n.own, err = os.Open(ownNamespace) })
+	return n, errors.Join(failed, err)
 }
 
-// Close releases the namespace.
-func (n *Namespace) Close() {
-	n.own.Close()
-	n.home.Close()
-}
+// Close releases the namespace. Calls that are inside may continue.
+func (n *Namespace) Close() { n.own.Close() }
 
-// Inside calls f on a thread that is inside the namespace. Sockets and processes that f creates belong to the namespace.
+// Inside calls f on a thread that is inside the namespace. Sockets and processes that f creates belong to the namespace, which must not
+// be closed.
 func (n *Namespace) Inside(f func()) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	enter(n.own)
-	defer enter(n.home)
-	f()
-}
-
-// enter moves the current thread, which must be locked, into a namespace.
-func enter(space *os.File) {
-	if err := unix.Setns(int(space.Fd()), unix.CLONE_NEWNET); err != nil {
-		panic(err) // otherwise, other goroutines would continue in the wrong namespace
+	if err := visit(n.enter, f); err != nil {
+		panic(err)
 	}
 }
 
-// Dial opens a TCP connection from inside the namespace. The address must not be a name, which would be looked up outside.
+// enter moves the current thread, which must be locked, into the namespace.
+func (n *Namespace) enter() error {
+	file, err := n.own.SyscallConn()
+	if err != nil {
+		return err
+	}
+	closed := file.Control(func(fd uintptr) { err = unix.Setns(int(fd), unix.CLONE_NEWNET) })
+	return errors.Join(closed, err)
+}
+
+// visit calls f on a thread that leave has moved into another namespace, and then moves the thread back.
+func visit(leave func() error, f func()) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	own, err := os.Open(ownNamespace)
+	if err != nil {
+		return err
+	}
+	home := &Namespace{own}
+	defer home.Close()
+	if err := leave(); err != nil {
+		return err
+	}
+	defer func() {
+		if err := home.enter(); err != nil {
+			panic(err) // otherwise, other goroutines would continue in the wrong namespace
+		}
+	}()
+	f()
+	return nil
+}
+
+// Dial opens a TCP connection from inside the namespace. The address must not be a name, which would be looked up outside. Dial may
+// outlive the namespace, because HTTP and gRPC clients dial in the background.
 func (n *Namespace) Dial(ctx context.Context, address string) (conn net.Conn, err error) {
-	n.Inside(func() { conn, err = new(net.Dialer).DialContext(ctx, "tcp", address) })
+	if failed := visit(n.enter, func() { conn, err = new(net.Dialer).DialContext(ctx, "tcp", address) }); failed != nil {
+		return nil, failed
+	}
 	return conn, err
 }
 
