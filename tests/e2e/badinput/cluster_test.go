@@ -110,10 +110,12 @@ func idOf(t *testing.T, client *clientv3.Client, name string) uint64 {
 // waitLevel waits until all members have the same revision.
 func waitLevel(t *testing.T, c *proc.Cluster) {
 	t.Helper()
+	client := c.Client()
+	defer client.Close()
 	wait.Until(t, "all members to have the same revision", func() bool {
 		revisions := map[int64]bool{}
 		for _, m := range c.Members {
-			status, err := m.Client().Status(t.Context(), m.ClientURL)
+			status, err := client.Status(t.Context(), m.ClientURL)
 			if err != nil {
 				return false
 			}

@@ -3,9 +3,12 @@
 package badinput
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -20,39 +23,50 @@ import (
 // have the same history.
 func TestKillDuringTransfer(t *testing.T) {
 	t.Parallel()
-	const keys = 64
+	const keys, valueBytes = 64, 256 << 10
 	c := proc.Start(t, upkeep(t), 3, "--snapshot-count=20", "--snapshot-catchup-entries=5", "--upkeep-keep-log-bytes=-1")
 	lagging := c.Follower()
 	lagging.Kill()
-	fillKeys(t, c.Without(lagging).Leader().Client(), keys, 1<<20)
+	fillKeys(t, c.Without(lagging).Leader().Client(), keys, valueBytes)
 	incoming := filepath.Join(lagging.DataDir, "member", "snap", "*.snap.db*")
-	interrupted := 0
-	arriving := func(from int64) {
-		wait.Until(t, "the transfer", func() bool {
-			found, _ := filepath.Glob(incoming)
-			for _, path := range found {
-				if info, err := os.Stat(path); err == nil && info.Size() >= from {
-					interrupted++
-					return true
-				}
-			}
-			// On a busy machine, the transfer may end before the test notices it. Then the database has its full size.
-			info, err := os.Stat(database(lagging))
-			return err == nil && info.Size() >= keys<<20
-		})
+	changes := lagging.WatchChanges(lagging.DataDir)
+	// arriving reports whether a change adds to a transfer of which at least the given number of bytes have arrived.
+	arriving := func(change proc.Change, from int64) bool {
+		if change.Call != "write" || !strings.HasSuffix(change.Path, ".snap.db.part") {
+			return false
+		}
+		info, err := os.Stat(change.Path)
+		return err == nil && info.Size() >= from
 	}
-	for i := range 3 {
+	for i := range int64(3) {
+		var killed atomic.Bool
+		changes.Ask(func(change proc.Change) bool {
+			killed.Store(arriving(change, i*keys*valueBytes/3))
+			return killed.Load()
+		})
 		lagging.Launch()
-		arriving(int64(i) * (keys << 20) / 3)
+		if err := changes.Err(); err != nil {
+			t.Skipf("system calls cannot be intercepted: %v", err)
+		}
+		wait.Until(t, "the transfer", killed.Load)
 		lagging.Kill()
 	}
+	// The receiver pauses in the middle of the transfer until the sender is dead.
+	var paused atomic.Bool
+	resume, resumed := context.WithCancel(t.Context())
+	defer resumed()
+	changes.Ask(func(change proc.Change) bool {
+		if arriving(change, keys*valueBytes/4) {
+			paused.Store(true)
+			<-resume.Done()
+		}
+		return false
+	})
 	lagging.Launch()
-	arriving(keys << 20 / 4)
-	if interrupted == 0 {
-		t.Error("no transfer was interrupted")
-	}
+	wait.Until(t, "the transfer", paused.Load)
 	sender := c.Without(lagging).Leader()
 	sender.Kill()
+	resumed()
 	sender.Launch()
 	for _, m := range c.Members {
 		m.WaitReady()

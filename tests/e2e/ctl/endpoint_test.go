@@ -38,7 +38,7 @@ func TestEndpoint(t *testing.T) {
 	at, theirs, ours, stop := bothTools(t)
 	all := `--endpoints=` + at.endpoints()
 	one := `--endpoints=` + at.client[0]
-	dead := ` --endpoints=` + at.client[0] + `,127.0.0.1:1 --command-timeout 300ms `
+	dead := ` --endpoints=` + at.client[0] + `,127.0.0.1:1 --command-timeout 2s ` // the first endpoint must answer in this time
 	var steps []step
 	for _, command := range []string{`endpoint status`, `endpoint hashkv`} {
 		steps = append(steps, formats(all+` `+command)...)
@@ -114,7 +114,7 @@ func TestGlobalOptions(t *testing.T) {
 		`--endpoints=http:// --command-timeout 300ms get a`, `--endpoints=127.0.0.1:1,`+at.client[0]+` get a`)
 	for _, env := range []string{
 		"ETCDCTL_WRITE_OUT=json", "ETCDCTL_FOO=x", "ETCDCTL_API=3", "ETCDCTL_HEX=maybe", "ETCDCTL_HEX=true", "ETCDCTL_PREFIX=true",
-		"ETCDCTL_COMMAND_TIMEOUT=1s", "ETCDCTL_COMMAND_TIMEOUT=nonsense", "ETCDCTL_WRITE_OUT=bogus", "ETCDCTL_CERT=x",
+		"ETCDCTL_COMMAND_TIMEOUT=1m", "ETCDCTL_COMMAND_TIMEOUT=nonsense", "ETCDCTL_WRITE_OUT=bogus", "ETCDCTL_CERT=x",
 	} {
 		steps = append(steps, step{args: `get a`, env: []string{endpoints, env}})
 	}
