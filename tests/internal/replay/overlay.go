@@ -14,7 +14,8 @@ import (
 // edit replaces every occurrence of a text in a file of Go's standard library.
 //
 // An edit adds no lines, and all new names are marked with go:linkname, which keeps them out of the numbering of symbols. The packages then export
-// exactly what they did before, so Go takes most other packages from its build cache. This saves two minutes.
+// exactly what they did before, so Go takes most other packages from its build cache. This saves two minutes. Inlining a method of another package
+// for the first time also changes the exports; `go list -export -f '{{.BuildID}}' fmt` shows the same ID with the overlay if all is well.
 type edit struct{ file, old, edited string }
 
 var edits = []edit{

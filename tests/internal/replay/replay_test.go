@@ -40,7 +40,7 @@ func TestReplay(t *testing.T) {
 	// The two runs compete for the processors, and only one of them records a page.
 	t.Run("a seed determines every event", func(t *testing.T) {
 		hashes := map[string]bool{}
-		for seed := range uint64(4) {
+		for _, seed := range []uint64{1, 3, 34} { // with and without backups, and a calm run with --join
 			dir := t.TempDir()
 			options := []Options{{Events: filepath.Join(dir, "1")}, {Events: filepath.Join(dir, "2"), Page: filepath.Join(dir, "page")}}
 			events := make([]Events, len(options))

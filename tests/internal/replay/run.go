@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 )
 
 // Options selects the files that a run writes. They do not change the run.
@@ -69,10 +71,13 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 	return Result{Plan: plan, Failed: err != nil, Output: string(bytes.TrimSpace(out)), Used: used}, nil
 }
 
-// workDir creates a directory for a run, in memory if the system has a file system there.
+// workDir creates a directory for a run, in memory if there is plenty of room. Members would react to a disk that is nearly full.
 func workDir() (string, error) {
-	if dir, err := os.MkdirTemp("/dev/shm", "upkeep-run-"); err == nil {
-		return dir, nil
+	const memory = "/dev/shm"
+	if free, err := vfs.FreeBytes(memory); err == nil && free > 4<<30 {
+		if dir, err := os.MkdirTemp(memory, "upkeep-run-"); err == nil {
+			return dir, nil
+		}
 	}
 	return os.MkdirTemp("", "upkeep-run-")
 }
