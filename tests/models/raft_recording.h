@@ -42,7 +42,7 @@
 		fi
 	:: next < EVENTS && what[next] == VOTE ->
 		if
-		:: voted || lead[to[next]] == to[next] -> next++ /* the candidate may have won without this vote */
+		:: voted || leader[t] == to[next] -> next++ /* the candidate may have won without this vote, and may have stopped since */
 		:: !voted -> grant(m, to[next])
 		fi
 	:: next < EVENTS && what[next] == LEAD ->
