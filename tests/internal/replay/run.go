@@ -85,7 +85,7 @@ func workDir() (string, error) {
 // Cause returns the first line that describes a failure.
 func (r Result) Cause() string {
 	for line := range strings.Lines(r.Output) {
-		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "--- ") {
+		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "--- ") && !strings.HasPrefix(line, "simulation: ") {
 			return line
 		}
 	}
