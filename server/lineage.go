@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
@@ -65,7 +66,13 @@ func (s *Server) openLineage(o *boot.Opened, spent lineage.Spent) (lineage.Recor
 	if reflect.DeepEqual(r, before) {
 		return r, nil
 	}
-	return r, r.Write(s.disk.Files(), s.dir.Snap)
+	err = r.Write(s.disk.Files(), s.dir.Snap)
+	// A member must start on a full disk, so that an operator can make room. Only a new lineage, or the use of a flag, must never be forgotten.
+	if vfs.IsFull(err) && r.Lineage == before.Lineage && r.Spent == before.Spent {
+		s.logger.Warn("the disk is full, so the settings of this start were not recorded; the next start tries again", zap.Error(err))
+		return r, nil
+	}
+	return r, err
 }
 
 // learnLineage completes the record of a member that does not know its lineage, once the member is ready.

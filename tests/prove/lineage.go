@@ -46,6 +46,12 @@ func lineageMutations() []mutation {
 		mutated: "options...",
 		tests:   []suite{{"raftnode/transport", "TestCallsNameTheirReceiver"}},
 	}, {
+		what:    "members: a member cannot start on a full disk if its list has changed",
+		file:    "server/lineage.go",
+		old:     "vfs.IsFull(err) &&",
+		mutated: "vfs.IsFull(nil) &&",
+		tests:   []suite{{"tests/simulation", "TestStartOnFullDiskAfterChange"}},
+	}, {
 		what:    "members: a restored cluster has the lineage of the old one",
 		file:    "server/internal/lineage/start.go",
 		old:     "return restored(s.Cluster, s.Revision)",

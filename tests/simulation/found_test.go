@@ -1,0 +1,43 @@
+package simulation
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+)
+
+// The tests in this file take the steps of seeds that have failed.
+
+// A member starts on a full disk, although it cannot record that its list in --join has changed, or has no such record yet after an upgrade.
+func TestStartOnFullDiskAfterChange(t *testing.T) {
+	for name, change := range map[string]func(*testing.T, *cluster.Member){
+		"list": func(_ *testing.T, m *cluster.Member) {
+			m.Reconfigure(func(cfg *config.Config) { cfg.Join = append(cfg.Join, "127.0.9.1") })
+		},
+		"upgrade": func(t *testing.T, m *cluster.Member) {
+			if err := os.Remove(filepath.Join(m.DataDir(), "member", "snap", "lineage.json")); err != nil {
+				t.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				c := cluster.Start(t, cluster.Joined())
+				m := c.Follower()
+				time.Sleep(time.Second) // until it knows its lineage
+				m.Stop()
+				change(t, m)
+				m.FillDisk()
+				m.Run()
+				time.Sleep(10 * time.Second)
+				m.EmptyDisk()
+				m.AwaitReady()
+			})
+		})
+	}
+}
