@@ -3,9 +3,11 @@ package server
 import (
 	"context"
 	"reflect"
+	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -68,19 +70,29 @@ func (s *Server) openLineage(o *boot.Opened, spent lineage.Spent) (lineage.Recor
 	}
 	err = r.Write(s.disk.Files(), s.dir.Snap)
 	// A member must start on a full disk, so that an operator can make room. Only a new lineage, or the use of a flag, must never be forgotten.
-	if vfs.IsFull(err) && r.Lineage == before.Lineage && r.Spent == before.Spent {
-		s.logger.Warn("the disk is full, so the settings of this start were not recorded; the next start tries again", zap.Error(err))
+	usesFlag := r.Forced && !before.Forced || r.ForcedOn && !before.ForcedOn
+	if vfs.IsFull(err) && r.Lineage == before.Lineage && !usesFlag {
+		s.logger.Warn("the disk is full; the settings of this start are recorded when there is space", zap.Error(err))
+		s.lineageOwed = true
 		return r, nil
 	}
 	return r, err
 }
 
-// learnLineage completes the record of a member that does not know its lineage, once the member is ready.
+// owedRecordInterval is the pause between two attempts to store the record of a start on a full disk.
+const owedRecordInterval = 5 * time.Second
+
+// learnLineage completes the record once the member is ready: if the disk was full at the start, or if the member does not know its lineage.
 func (s *Server) learnLineage(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 		return
 	case <-s.life.ready:
+	}
+	for s.lineageOwed && s.lineage.Write(s.disk.Files(), s.dir.Snap) != nil {
+		if pace.Sleep(ctx, owedRecordInterval) != nil {
+			return
+		}
 	}
 	s.selfCheck.LearnLineage(ctx, func(learned uint64) error {
 		r := s.lineage

@@ -123,6 +123,7 @@ type Server struct {
 	// The member's identity, from the data directory or from the flags, and the checks that this process may use it.
 	id, clusterID uint64
 	lineage       lineage.Record // as of the start
+	lineageOwed   bool           // the disk had no room for this record
 	selfCheck     *selfcheck.Checker
 
 	// The replicated state, and the log through which it changes.

@@ -3,6 +3,7 @@ package simulation
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,7 +21,7 @@ func TestStartOnFullDiskAfterChange(t *testing.T) {
 			m.Reconfigure(func(cfg *config.Config) { cfg.Join = append(cfg.Join, "127.0.9.1") })
 		},
 		"upgrade": func(t *testing.T, m *cluster.Member) {
-			if err := os.Remove(filepath.Join(m.DataDir(), "member", "snap", "lineage.json")); err != nil {
+			if err := os.Remove(recordOf(m)); err != nil {
 				t.Fatal(err)
 			}
 		},
@@ -37,7 +38,16 @@ func TestStartOnFullDiskAfterChange(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				m.EmptyDisk()
 				m.AwaitReady()
+				time.Sleep(10 * time.Second)
+				record, err := os.ReadFile(recordOf(m))
+				if err != nil || name == "list" && !strings.Contains(string(record), "127.0.9.1") {
+					t.Errorf("the record is %s, %v", record, err)
+				}
 			})
 		})
 	}
+}
+
+func recordOf(m *cluster.Member) string {
+	return filepath.Join(m.DataDir(), "member", "snap", "lineage.json")
 }
