@@ -111,7 +111,8 @@ type inode struct {
 
 // newInode returns a file whose content is durable. It takes ownership of the content.
 func newInode(perm fs.FileMode, content sparse) *inode {
-	return &inode{perm: perm, current: content, durable: content.clone()}
+	durable := content.clone() // changes content, so it comes first
+	return &inode{perm: perm, current: content, durable: durable}
 }
 
 func (n *inode) clone() *inode {
