@@ -108,8 +108,7 @@ func (r *run) restoreOnline(m, victim *cluster.Member) {
 		restored(result.Revision)
 		return
 	}
-	r.note("the restore returns an error") // its text may contain paths
-	r.t.Logf("the restore of revision %d: %v", to, err)
+	r.note("the restore of revision %d fails: %v", to, err)
 	r.quiet()
 	if rev := b.applied.Load(); rev > before {
 		restored(rev)

@@ -1,7 +1,7 @@
 package replay
 
 import (
-	"embed"
+	_ "embed"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -42,12 +42,15 @@ var edits = []edit{
 	{"internal/runtime/maps/runtime_fast64.go", "typ.Hasher(", "replayHash(typ, "},
 }
 
-// additions contains the functions that the edits call. Each file is added to the package in the list below.
-//
-//go:embed additions
-var additions embed.FS
+var (
+	//go:embed additions/runtime.txt
+	runtimeAddition string
+	//go:embed additions/maps.txt
+	mapsAddition string
+)
 
-var additionsTo = map[string]string{"runtime.txt": "runtime", "maps.txt": "internal/runtime/maps"}
+// additions contains the functions that the edits call, by the package to which they are added.
+var additions = map[string]string{"runtime": runtimeAddition, "internal/runtime/maps": mapsAddition}
 
 // writeOverlay writes the edited files of the Go installation at goroot into dir. It returns their paths, by the path of the original.
 func writeOverlay(goroot, dir string) (map[string]string, error) {
@@ -65,12 +68,8 @@ func writeOverlay(goroot, dir string) (map[string]string, error) {
 		}
 		texts[e.file] = strings.ReplaceAll(texts[e.file], e.old, e.edited)
 	}
-	for name, pkg := range additionsTo {
-		text, err := additions.ReadFile("additions/" + name)
-		if err != nil {
-			return nil, err
-		}
-		texts[pkg+"/zz_replay.go"] = string(text)
+	for pkg, text := range additions {
+		texts[pkg+"/zz_replay.go"] = text
 	}
 	replaced := map[string]string{}
 	for file, text := range texts {
@@ -98,8 +97,8 @@ func update(path, text string) error {
 // overlayFlags returns the flags of the build for an overlay in dir. A package exports the names of its files, so the edited files must appear under
 // the same names as their originals.
 func overlayFlags(dir string) (flags []string) {
-	for _, pkg := range slices.Sorted(maps.Values(additionsTo)) {
-		flags = append(flags, fmt.Sprintf("-gcflags=%s='-trimpath=%s=>$GOROOT'", pkg, dir))
+	for _, pkg := range slices.Sorted(maps.Keys(additions)) {
+		flags = append(flags, fmt.Sprintf(`-gcflags=%s="-trimpath=%s=>$GOROOT"`, pkg, dir))
 	}
 	return flags
 }

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -64,24 +65,25 @@ func (p *Program) build(replaced map[string]string) error {
 	return fmt.Errorf("building the simulation: %w\n%s", err, out)
 }
 
-// directories returns the directory of Go, and one for the edited files. The second one is always the same, because Go compiles the runtime again if
-// it changes.
+// directories returns the directory of Go, and one for the edited files. The second one is in Go's build cache, and stays the same as long as Go and
+// the edits do, because Go compiles the runtime again if it changes.
 //
 // If Go has downloaded itself into the module cache, where it allows no overlay, goroot is a link to it.
 func directories() (goroot, edited string, err error) {
-	out, err := exec.Command("go", "env", "-json", "GOROOT", "GOMODCACHE", "GOMOD").Output()
+	out, err := exec.Command("go", "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE", "GOCACHE").Output()
 	if err != nil {
 		return "", "", fmt.Errorf("go env: %w", err)
 	}
-	var env struct{ GOROOT, GOMODCACHE, GOMOD string }
+	var env struct{ GOROOT, GOMODCACHE, GOCACHE string }
 	if err := json.Unmarshal(out, &env); err != nil {
 		return "", "", fmt.Errorf("go env: %w", err)
 	}
-	edited = filepath.Join(filepath.Dir(env.GOMOD), "bin", "_replay") // Go ignores directories that start with an underscore
+	key := sha256.Sum256(fmt.Append(out, edits, additions))
+	edited = filepath.Join(env.GOCACHE, fmt.Sprintf("upkeep-replay-%x", key[:8]))
 	if err := os.MkdirAll(edited, 0o750); err != nil || !strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
 		return env.GOROOT, edited, err
 	}
-	link := filepath.Join(edited, filepath.Base(env.GOROOT))
+	link := filepath.Join(edited, "go")
 	if err := os.Symlink(env.GOROOT, link); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", "", err
 	}

@@ -68,20 +68,17 @@ func TestReplay(t *testing.T) {
 	})
 
 	t.Run("a failure is found, made smaller, and recorded", func(t *testing.T) {
-		var failed Result
-		succeed(t, p.Search(t.Context(), brokenSeed, func(r Result) bool {
-			failed = r
-			return !r.Failed
-		}))
-		if failed.Plan.Seed != brokenSeed || !failed.Crashed() || failed.Cause() != "panic: a bug" {
-			t.Fatalf("seed %d:\n%s", failed.Plan.Seed, failed.Output)
+		failed, err := p.Search(t.Context(), brokenSeed, func() bool { return false })
+		succeed(t, err)
+		if failed == nil || failed.Plan.Seed != brokenSeed || !failed.Crashed() || failed.Cause() != "panic: a bug" {
+			t.Fatalf("the search has found %+v", failed)
 		}
 		o := Options{Events: filepath.Join(t.TempDir(), "events"), Page: filepath.Join(t.TempDir(), "page")}
-		_, err := p.Run(t.Context(), failed.Plan, o)
+		_, err = p.Run(t.Context(), failed.Plan, o)
 		succeed(t, err)
 		events, err := ReadEvents(o.Events)
 		succeed(t, err)
-		smallest, err := p.Shrink(t.Context(), failed, events.Parts())
+		smallest, err := p.Shrink(t.Context(), *failed, events.Parts())
 		succeed(t, err)
 		if got := formatParts(smallest.Plan.Only); got != brokenBy {
 			t.Errorf("the parts %s remain of %v, want %s", got, events.Parts(), brokenBy)

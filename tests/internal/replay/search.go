@@ -2,42 +2,44 @@ package replay
 
 import (
 	"context"
-	"errors"
 	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 )
 
-// Search runs the seeds from first on, one on each processor, and passes each result to the function visit. When visit returns false or ctx ends,
-// Search stops the other runs.
-func (p *Program) Search(ctx context.Context, first uint64, visit func(Result) (more bool)) error {
+// Search runs the seeds from first on, one on each processor, and returns the result of the first run that fails. It calls the function passed after
+// each other run. If that returns false, no further seed starts. The runs in progress are completed, because one of them may be stuck.
+func (p *Program) Search(ctx context.Context, first uint64, passed func() (more bool)) (failed *Result, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var (
-		taken    atomic.Uint64
-		visiting sync.Mutex
-		workers  sync.WaitGroup
+		taken   atomic.Uint64
+		mu      sync.Mutex // guards the results and the calls of passed
+		workers sync.WaitGroup
 	)
-	errs := make([]error, runtime.GOMAXPROCS(0))
-	for i := range errs {
+	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
-			defer stop()
 			for more := true; more; {
-				result, err := p.Run(ctx, Plan{Seed: first + taken.Add(1) - 1}, Options{})
-				visiting.Lock()
-				if ctx.Err() == nil {
-					errs[i] = err
-				}
-				if more = ctx.Err() == nil && err == nil && visit(result); !more {
+				result, runErr := p.Run(ctx, Plan{Seed: first + taken.Add(1) - 1}, Options{})
+				mu.Lock()
+				switch more = false; {
+				case failed != nil || err != nil:
+				case runErr != nil:
+					err = runErr
 					stop()
+				case result.Failed:
+					failed = &result
+					stop()
+				default:
+					more = passed()
 				}
-				visiting.Unlock()
+				mu.Unlock()
 			}
 		})
 	}
 	workers.Wait()
-	return errors.Join(errs...)
+	return failed, err
 }
 
 // Shrink leaves out parts of a failed run for as long as it fails in the same way. Each part that remains is needed: without it, the run does not

@@ -74,40 +74,34 @@ type session struct {
 // search ends at the first failure.
 func (s session) search(ctx context.Context, first uint64, length time.Duration) error {
 	fmt.Printf("searching for %v, from seed %d\n", length, first)
-	limited, cancel := context.WithTimeout(ctx, length)
-	defer cancel()
-	var last replay.Result
 	passed, start, reported := 0, time.Now(), time.Now()
 	report := func() {
 		fmt.Printf("%d seeds have passed, %.0f per minute\n", passed, float64(passed)/time.Since(start).Minutes())
 		reported = time.Now()
 	}
-	err := s.program.Search(limited, first, func(result replay.Result) bool {
-		if last = result; result.Failed {
-			return false
-		}
+	failed, err := s.program.Search(ctx, first, func() bool {
 		if passed++; time.Since(reported) >= time.Minute {
 			report()
 		}
-		return true
+		return time.Since(start) < length
 	})
 	report()
-	if err != nil || !last.Failed {
+	if err != nil || failed == nil {
 		return err
 	}
-	fmt.Printf("\nseed %d fails: %s\nleaving out the steps and clients that it does not need\n\n", last.Plan.Seed, last.Cause())
-	_, events, err := s.record(ctx, last.Plan)
+	fmt.Printf("\nseed %d fails: %s\nleaving out the steps and clients that it does not need\n\n", failed.Plan.Seed, failed.Cause())
+	_, events, err := s.record(ctx, failed.Plan)
 	if err != nil {
 		return err
 	}
-	smallest, err := s.program.Shrink(ctx, last, events.Parts())
+	smallest, err := s.program.Shrink(ctx, *failed, events.Parts())
 	if err != nil {
 		return err
 	}
 	if err := s.show(ctx, smallest.Plan); err != nil {
 		return err
 	}
-	return fmt.Errorf("seed %d has failed only once, so something other than the seed determines its run:\n%s", last.Plan.Seed, last.Output)
+	return fmt.Errorf("seed %d has failed only once, so something other than the seed determines its run:\n%s", failed.Plan.Seed, failed.Output)
 }
 
 func (s session) files(plan replay.Plan) replay.Options {
