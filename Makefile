@@ -50,7 +50,7 @@ lint: export GOGC := 400
 lint: export GOMEMLIMIT := 3GiB
 
 .DEFAULT_GOAL := help
-.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-conformance test-long test-suites fuzz replay simulate prove bench proto lint record-api cover peer clean
+.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-e2e test-conformance test-long test-suites fuzz replay simulate prove bench proto lint record-api cover peer clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -103,16 +103,18 @@ test: export GORACE := atexit_sleep_ms=50
 # times as much processor time.
 #
 # UPKEEP_TEST_PROGRAMS tells tests/proc that the programs are already built, and identifies them. Tests with processes mostly wait for these,
-# and tests in virtual time never wait. So both groups run at the same time, which keeps all processors busy. With the race detector, they run one
-# after the other, because the first group would take the processors from the clusters in real time for many minutes.
+# and tests in virtual time never wait. So the groups run at the same time, which keeps all processors busy. One after the other, they would take
+# ten minutes longer in CI. No test may depend on the load that this causes.
 test: build $(if $(ALL),peer) ## run most tests (ALL=1 RACE=-race: all tests with the race detector, as in CI)
 	@export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"; \
-	$(MAKE) --no-print-directory --keep-going --jobs=$(if $(RACE),1,2) test-with-race test-without-race $(if $(ALL),test-conformance)
+	$(MAKE) --no-print-directory --keep-going --jobs=3 test-with-race test-without-race $(if $(ALL),test-e2e test-conformance)
 test-with-race:
 	@$(CHOOSE_RACE); \
 	$(GO) test $$race $(TEST_ARGS) $$($(GO) list ./... | grep -vE '$(WITHOUT_RACE)|$(LEFT_OUT)')
 test-without-race:
-	@$(GO) test $(TEST_ARGS) $$($(GO) list ./... | grep -E '$(WITHOUT_RACE)' | grep -vE '$(LEFT_OUT)') $(if $(ALL),,$(EVEN_WITHOUT_ALL))
+	@$(GO) test $(TEST_ARGS) $$($(GO) list ./... | grep -E '$(WITHOUT_RACE)' | grep -vE '$(LEFT_OUT)|/tests/e2e') $(if $(ALL),,$(EVEN_WITHOUT_ALL))
+test-e2e:
+	@$(GO) test $(TEST_ARGS) ./tests/e2e/...
 test-conformance:
 	@cd $(CONFORMANCE) && $(GO) test $(TEST_ARGS) .
 

@@ -24,8 +24,11 @@ func TestSimulation(t *testing.T) {
 		t.Fatalf("%s: %v", replay.OnlyVariable, err)
 	}
 	seeds, long := uint64(6), longrun.Asked(t)
-	if single {
+	switch {
+	case single:
 		seeds = 1
+	case virtual.RaceDetector:
+		seeds = 2 // a busy run with backups, and a calm one with --join
 	}
 	var sum totals
 	end := virtual.RealTime() + longrun.Length(t, 0)
