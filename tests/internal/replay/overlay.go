@@ -25,9 +25,12 @@ var edits = []edit{
 	{"runtime/rand.go", "func rand() uint64 {", "func rand() uint64 { if true { return replayRand() }"},
 	{"runtime/rand.go", "mp.cheaprand = rand()", "mp.cheaprand = seed[0]"},
 	{"runtime/synctest.go", "func synctestRun(f func()) {", "func synctestRun(f func()) { replayBegin()"},
-	// The sequence chooses among the ready cases of a select, among timers with the same time, and among ready goroutines.
+	// Each timer draws its rank among timers with the same time only once. Go would draw it whenever a select waits for the timer, in the order of
+	// the addresses of the channels.
+	{"runtime/time.go", "t.rand = cheaprand()", ""},
+	{"runtime/time.go", "arg any, seq uintptr) bool {", "arg any, seq uintptr) bool { if t.rand == 0 { t.rand = rand32() | 1 }"},
+	// The sequence also chooses among the ready cases of a select, and among ready goroutines.
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "randn(uint32(norder + 1))"},
-	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = rand32()"},
 	{"runtime/proc.go", "if randomizeScheduler && next &&", "if next &&"},
 	{"runtime/proc.go", "func runqget(pp *p) (gp *g, inheritTime bool) {", "func runqget(pp *p) (gp *g, inheritTime bool) { replayShuffle(pp)"},
 	// A goroutine keeps the processor until it blocks, even during a system call.
