@@ -32,7 +32,7 @@ type Result struct {
 	Used   time.Duration // processor time
 }
 
-// longestRun is the real time after which a run counts as stuck. Most runs take about a second.
+// longestRun is the real time after which a run counts as stuck. Most runs take about two seconds.
 const longestRun = 5 * time.Minute
 
 // Run executes a plan in a new process. A failure of the simulation is a result, and not an error.
