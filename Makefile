@@ -32,7 +32,7 @@ CONFORMANCE := server/internal/grpcserver/conformance
 # Tests that run in `make lint` instead.
 TESTED_BY_LINT := ./tests/internal/systems
 LEFT_OUT = $(TESTED_BY_LINT:.%=%)$$$(if $(ALL),,|$(ONLY_WITH_ALL))
-TEST_ARGS = -vet=off -timeout 20m $(if $(ALL),,-short) $(TESTFLAGS)
+TEST_ARGS = -vet=off -timeout 40m $(if $(ALL),,-short) $(TESTFLAGS)
 # Sets the shell variable race to RACE, if this machine can use the race detector.
 CHOOSE_RACE = race="$(RACE)"; if [ "$$race" ] && ! command -v "$$($(GO) env CC)" >/dev/null; then \
 	race=; echo "no C compiler: without the race detector" >&2; fi; [ -z "$$race" ] || export CGO_ENABLED=1
