@@ -105,8 +105,9 @@ const maxSkew = time.Minute
 // it instead of a newer one, and retention would remove the backups taken after it.
 //
 // The positions in the log show the true order of the backups. A backup with a future date gets the date of the backup
-// that follows it in this order, or the current time if it is the last.
-func correctDates(backups []*Manifest, now time.Time) {
+// that follows it in this order. The last one gets the current time if ownClock is set, which means that now is the time
+// of the cluster. Otherwise it keeps its date: a cluster in virtual time is ahead of the machine that reads its backups.
+func correctDates(backups []*Manifest, now time.Time, ownClock bool) {
 	order := make([]int, len(backups)) // indexes of the backups by position in the log, latest first
 	for i := range order {
 		order[i] = i
@@ -117,7 +118,9 @@ func correctDates(backups []*Manifest, now time.Time) {
 		m := backups[i]
 		latest, ok := next[m.ClusterID]
 		if !ok {
-			latest = now
+			if latest = now; !ownClock {
+				latest = later(m.TakenAt, m.FinishedAt)
+			}
 		}
 		if m.TakenAt.Sub(now) > maxSkew {
 			m = m.takenUntil(latest)

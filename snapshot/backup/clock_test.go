@@ -85,3 +85,32 @@ func TestStoreWithAClockThatIsAhead(t *testing.T) {
 		}
 	}
 }
+
+// TestBackupsFromVirtualTime reads backups whose dates are all in the future of this machine.
+func TestBackupsFromVirtualTime(t *testing.T) {
+	m, r := newMember(t), repository(t)
+	var taken []*backup.Manifest
+	for i, kind := range []backup.Kind{backup.Full, backup.Incremental, backup.Full, backup.Incremental} {
+		m.write(fmt.Sprintf("a=%d", i))
+		at := time.Now().Add(time.Duration(i+1) * time.Hour)
+		b, err := backup.Run(backup.WithClock(t.Context(), func() time.Time { return at }), m.options(r, kind))
+		must(t, err)
+		taken = append(taken, b)
+	}
+	inventory, err := r.List(t.Context())
+	must(t, err)
+	for _, b := range taken {
+		if listed := inventory.Find(b.ID).TakenAt; !listed.Equal(b.TakenAt) {
+			t.Errorf("%s is listed with the date %v", b.ID, listed)
+		}
+		if plan, err := r.PlanRestore(t.Context(), backup.Target{At: b.TakenAt}); err != nil || plan.Revision != b.ToRevision {
+			t.Errorf("at %v: %+v, %v; want revision %d", b.TakenAt, plan, err, b.ToRevision)
+		}
+	}
+	// If the cluster's own clock has returned to the present, all backups get the same date.
+	for _, ctx := range []context.Context{t.Context(), backup.WithClock(t.Context(), time.Now)} {
+		if plan, err := r.PlanRestore(ctx, backup.Target{}); err != nil || plan.Revision != taken[3].ToRevision {
+			t.Errorf("the newest backup: %+v, %v; want revision %d", plan, err, taken[3].ToRevision)
+		}
+	}
+}

@@ -102,7 +102,7 @@ func (r *Repository) List(ctx context.Context) (*Inventory, error) {
 	if err := r.confirmMissingData(ctx, inventory, byName); err != nil {
 		return nil, err
 	}
-	correctDates(inventory.Backups, inventory.currentTime(ctx))
+	correctDates(inventory.Backups, inventory.currentTime(ctx), ctx.Value(clockKey{}) != nil)
 	for _, m := range inventory.Backups {
 		data, ok := byName[m.Object.Name]
 		switch {

@@ -72,7 +72,9 @@ func planRestore(inventory *Inventory, target Target, r *Repository) (*RestorePl
 	case !target.At.IsZero():
 		best = h.routeAt(target.At, plan)
 	case len(h.routes) > 0:
-		best = slices.MaxFunc(h.routes, func(a, b *route) int { return a.last().TakenAt.Compare(b.last().TakenAt) })
+		best = slices.MaxFunc(h.routes, func(a, b *route) int { // corrected dates can be equal
+			return cmp.Or(a.last().TakenAt.Compare(b.last().TakenAt), cmp.Compare(a.last().ToRevision, b.last().ToRevision))
+		})
 		plan.Revision, plan.Known = best.last().ToRevision, best.last().TakenAt
 	}
 	if best == nil {

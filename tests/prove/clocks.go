@@ -21,6 +21,12 @@ func clockMutations() []mutation {
 		mutated: "if false {",
 		tests:   []suite{{"tests/virtual/backups", "TestClockThatWasAhead"}},
 	}, {
+		what:    "clocks: backups from virtual time lose their dates",
+		file:    "snapshot/backup/clock.go",
+		old:     "if latest = now; !ownClock {",
+		mutated: "if latest = now; false {",
+		tests:   []suite{{"snapshot/backup", "TestBackupsFromVirtualTime"}},
+	}, {
 		what:    "clocks: a leader whose clock is ahead deletes backups too early",
 		file:    "snapshot/backup/clock.go",
 		old:     "if ctx.Value(clockKey{}) != nil && i.written.Before(now) {",
