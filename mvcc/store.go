@@ -57,7 +57,7 @@ type Store struct {
 
 	// gate is held shared during each read. It is held exclusively while the content of the backend is replaced and the
 	// fields below are rebuilt from it.
-	gate     sync.RWMutex
+	gate     gate
 	index    *index.Index
 	content  int64        // incremented whenever the store is rebuilt from the database
 	revision atomic.Int64 // of the newest complete transaction; written by the apply goroutine

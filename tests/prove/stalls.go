@@ -4,6 +4,12 @@ package main
 func stallMutations() []mutation {
 	const server = "server/internal/grpcserver"
 	return []mutation{{
+		what:    "stalls: a read that waits for an online restore stops virtual time",
+		file:    "mvcc/gate.go",
+		old:     "<-*g.unlocked.Load()",
+		mutated: "g.rw.RLock(); return",
+		tests:   []suite{{"tests/simulation", "TestReadDuringOnlineRestore"}},
+	}, {
 		what:    "stalls: a transaction of any depth is decoded",
 		file:    "server/rpc/codec.go",
 		old:     "c.limits.Check(data, r);",

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -46,6 +49,33 @@ func TestStartOnFullDiskAfterChange(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An online restore pauses while it blocks reads. Virtual time must advance although a read is waiting.
+func TestReadDuringOnlineRestore(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		m := cluster.Start(t, cluster.Members(1)).Leader()
+		client := m.Client()
+		for range 20 { // only the check of a large file has pauses
+			if _, err := client.Put(t.Context(), "large", strings.Repeat("x", 1<<20)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		restored := make(chan error, 1)
+		go func() {
+			_, err := m.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: m.Server().Revision() - 1})
+			restored <- err
+		}()
+		for len(restored) == 0 {
+			if _, err := client.Get(t.Context(), "small", clientv3.WithSerializable()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Millisecond / 2)
+		}
+		if err := <-restored; err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 func recordOf(m *cluster.Member) string {
