@@ -25,11 +25,8 @@ var edits = []edit{
 	{"runtime/rand.go", "func rand() uint64 {", "func rand() uint64 { if true { return replayRand() }"},
 	{"runtime/rand.go", "mp.cheaprand = rand()", "mp.cheaprand = seed[0]"},
 	{"runtime/synctest.go", "func synctestRun(f func()) {", "func synctestRun(f func()) { replayBegin()"},
-	// Each timer draws its rank among timers with the same time only once. Go would draw it whenever a select waits for the timer, in the order of
-	// the addresses of the channels.
-	{"runtime/time.go", "t.rand = cheaprand()", ""},
-	{"runtime/time.go", "arg any, seq uintptr) bool {", "arg any, seq uintptr) bool { if t.rand == 0 { t.rand = rand32() | 1 }"},
-	// The sequence also chooses among the ready cases of a select, and among ready goroutines.
+	// The sequence also chooses among timers with the same time, among the ready cases of a select, and among ready goroutines.
+	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = rand32()"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "randn(uint32(norder + 1))"},
 	{"runtime/proc.go", "if randomizeScheduler && next &&", "if next &&"},
 	{"runtime/proc.go", "func runqget(pp *p) (gp *g, inheritTime bool) {", "func runqget(pp *p) (gp *g, inheritTime bool) { replayShuffle(pp)"},
@@ -37,6 +34,10 @@ var edits = []edit{
 	{"runtime/proc.go", "func retake(now int64) uint32 {", "func retake(now int64) uint32 { if true { return 0 }"},
 	// A mutex does not change its order when a goroutine has waited for long in real time.
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "func internal_sync_nanotime() int64 { if true { return 1 }"},
+	// The order in which a select waits for its channels does not depend on their addresses.
+	{"runtime/select.go", "// lock all the channels involved in the select", "replayOrder(scases, pollorder, lockorder)"},
+	// A run in which all goroutines are blocked ends at once. Go would wait for calls from C, which never come.
+	{"runtime/proc.go", "if !iscgo && cgoHasExtraM && ", "if "},
 	// The order of a map does not depend on the addresses in its keys.
 	{"internal/runtime/maps/map.go", "typ.Hasher(", "replayHash(typ, "},
 	{"internal/runtime/maps/table.go", "typ.Hasher(", "replayHash(typ, "},

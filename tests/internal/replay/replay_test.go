@@ -10,14 +10,19 @@ import (
 	"testing"
 )
 
-// brokenSeed is a seed for which the program of the test crashes, if the run has the parts in brokenBy.
+// The program of the test crashes with brokenSeed, if the run has the parts in brokenBy. With stuckSeed, it waits for a mutex forever.
 const (
 	brokenSeed = 1_000_000
+	stuckSeed  = 2_000_001
 	brokenBy   = "c2,s1,s3"
 	crash      = `
 		if plan.Seed == 1_000_000 && n == 3 && plan.Has(replay.Part{Kind: 'c', Number: 2}) && plan.Has(replay.Part{Kind: 's', Number: 1}) {
 			go func() { panic("a bug") }()
 			select {}
+		}
+		if plan.Seed == 2_000_001 {
+			r.journal.mu.Lock()
+			r.journal.endSteps()
 		}`
 )
 
@@ -64,6 +69,15 @@ func TestReplay(t *testing.T) {
 				t.Fatalf("seed %d has only %d events, or the same ones as another seed", seed, len(events[0]))
 			}
 			hashes[events[0].Hash()] = true
+		}
+	})
+
+	t.Run("a run that is stuck ends, and names the cause", func(t *testing.T) {
+		result, err := p.Run(t.Context(), Plan{Seed: stuckSeed}, Options{})
+		succeed(t, err)
+		if !result.Crashed() || !strings.HasPrefix(result.Cause(), "virtual time stands still") || !strings.Contains(result.Output, "endSteps") ||
+			strings.Contains(result.Output, "durable") {
+			t.Errorf("got %s", result.Output)
 		}
 	})
 

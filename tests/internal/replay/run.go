@@ -64,11 +64,28 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 	case limited.Err() != nil:
 		out = append(fmt.Appendf(nil, "the run has not ended after %v\n", longestRun), out...)
 	case errors.As(err, &exit) && exit.Exited():
+		out = explainDeadlock(out)
 	case err != nil:
 		return Result{}, fmt.Errorf("running seed %d: %w\n%s", plan.Seed, err, out)
 	}
 	used := run.ProcessState.UserTime() + run.ProcessState.SystemTime()
 	return Result{Plan: plan, Failed: err != nil, Output: string(bytes.TrimSpace(out)), Used: used}, nil
+}
+
+// explainDeadlock shortens the output of a run in which all goroutines are blocked. Virtual time advances only if they all wait for something in the
+// bubble, which Go calls durable. So the other goroutines are the cause, and only their stacks remain.
+func explainDeadlock(out []byte) []byte {
+	_, stacks, found := bytes.Cut(out, []byte("fatal error: all goroutines are asleep - deadlock!"))
+	if !found {
+		return out
+	}
+	out = []byte("virtual time stands still, because these goroutines wait for a mutex or for something outside of the bubble:")
+	for stack := range bytes.SplitSeq(stacks, []byte("\n\n")) {
+		if header, _, _ := bytes.Cut(stack, []byte("\n")); bytes.Contains(header, []byte("bubble")) && !bytes.Contains(header, []byte("durable")) {
+			out = append(append(out, "\n\n"...), stack...)
+		}
+	}
+	return out
 }
 
 // workDir creates a directory for a run, in memory if there is plenty of room. Members would react to a disk that is nearly full.
