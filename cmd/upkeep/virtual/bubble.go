@@ -12,6 +12,8 @@ import (
 const (
 	// tickInterval is the interval, in real time, at which virtual time is advanced to match the clock.
 	tickInterval = 10 * time.Millisecond
+	// After a call has begun, the next quickTicks ticks have the interval quickTick, because the call may be waiting for a short timer.
+	quickTick, quickTicks = time.Millisecond, 20
 	// longestStep is the longest time that the driver sleeps at once, in virtual time. After each sleep, it executes the functions that
 	// have arrived from outside of the bubble.
 	longestStep = 10 * time.Second
@@ -29,6 +31,7 @@ type bubble struct {
 	held    atomic.Bool // set while virtual time is stopped; it then passes only for commands
 	holders holders
 	ticking sync.WaitGroup
+	hurry   chan struct{} // asks for quick ticks; goroutines of the bubble may send on it, too
 
 	clock clock
 	// tasks counts the commands in progress. Time passes as fast as possible while there are any.
@@ -42,7 +45,7 @@ type bubble struct {
 // startBubble starts a bubble whose virtual time begins at the current real time. The driver first calls initialize, and then executes
 // other functions.
 func startBubble(speed float64, initialize func(b *bubble)) *bubble {
-	b := &bubble{inside: make(chan func(), insideBuffer), ended: make(chan struct{})}
+	b := &bubble{inside: make(chan func(), insideBuffer), ended: make(chan struct{}), hurry: make(chan struct{}, 1)}
 	b.speed.Store(uint64(speed * speedUnit))
 	now := time.Now().Round(0)
 	go func() {
@@ -68,6 +71,9 @@ func (b *bubble) drive() {
 	for !b.stopped {
 		var f func()
 		if settled && !b.mustPass() {
+			if b.clock.speed > 0 && b.calls.takeNew() {
+				signal(b.hurry)
+			}
 			// Virtual time stands still while the driver waits for a function from outside of the bubble.
 			f = <-b.inside
 		} else {
@@ -88,15 +94,10 @@ func (b *bubble) drive() {
 	}
 }
 
-// mustPass reports whether virtual time has to advance now. Real time never stops, so virtual time is always a little behind. If no command
-// or call needs time, mustPass ignores a lag of less than a millisecond, so that the driver can rest.
+// mustPass reports whether virtual time has to advance now. Real time never stops, so virtual time is always a little behind. Unless a
+// command runs, mustPass ignores a lag of less than a millisecond, so that the driver can rest.
 func (b *bubble) mustPass() bool {
-	now := time.Now()
-	due := b.due(now)
-	if b.tasks.Load() > 0 || b.calls.need(now) > 0 {
-		return due > 0
-	}
-	return due > time.Duration(b.clock.speed*float64(time.Millisecond))
+	return b.tasks.Load() > 0 || b.due(time.Now()) > min(time.Duration(b.clock.speed*float64(time.Millisecond)), longestStep-1)
 }
 
 // due returns how much time may pass now, at most longestStep.
@@ -126,9 +127,12 @@ func (b *bubble) pass() bool {
 }
 
 // wakeUp ends the driver's sleep. Only goroutines of the bubble may call it.
-func (b *bubble) wakeUp() {
+func (b *bubble) wakeUp() { signal(b.wake) }
+
+// signal sends on a channel, unless its buffer is full.
+func signal(c chan<- struct{}) {
 	select {
-	case b.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -184,9 +188,17 @@ func (b *bubble) follow() { b.do(func() { b.clock.set(b.clock.speed) }) }
 func (b *bubble) tick() {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
-	for {
+	for quick := 0; ; {
 		select {
+		case <-b.hurry:
+			if quick <= 0 {
+				ticker.Reset(quickTick)
+			}
+			quick = quickTicks
 		case <-ticker.C:
+			if quick--; quick == 0 {
+				ticker.Reset(tickInterval)
+			}
 			if b.speed.Load() > 0 && len(b.inside) == 0 {
 				b.do(func() {})
 			}

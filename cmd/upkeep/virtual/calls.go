@@ -40,6 +40,7 @@ type calls struct {
 		sync.Mutex
 		// deadlines has an element for each open call: the virtual time after which a frozen clock no longer runs for it.
 		deadlines []time.Time
+		begun     bool // a call has begun since the last call of takeNew
 	}
 }
 
@@ -49,7 +50,7 @@ func (c *calls) begin(atMost time.Duration) (end func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	deadline := time.Now().Add(atMost)
-	c.mu.deadlines = append(c.mu.deadlines, deadline)
+	c.mu.deadlines, c.mu.begun = append(c.mu.deadlines, deadline), true
 	return sync.OnceFunc(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -57,6 +58,15 @@ func (c *calls) begin(atMost time.Duration) (end func()) {
 		c.mu.deadlines = slices.Delete(c.mu.deadlines, i, i+1)
 		c.done()
 	})
+}
+
+// takeNew reports whether a call is open, and one has begun since takeNew was last called.
+func (c *calls) takeNew() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	begun := c.mu.begun
+	c.mu.begun = false
+	return begun && len(c.mu.deadlines) > 0
 }
 
 // need returns how much time the open calls may need.

@@ -133,3 +133,21 @@ func TestLostRenewalsTakeNoTime(t *testing.T) {
 		t.Errorf("%v passed", passed)
 	}
 }
+
+// TestDriverRestsDuringACall checks that the driver does not chase a running clock while a call is open.
+func TestDriverRestsDuringACall(t *testing.T) {
+	c, _ := start(t, func(s *Settings) { s.Members = 1 })
+	rests := make(chan bool)
+	c.bubble.do(func() {
+		defer c.bubble.calls.begin(callTime)()
+		rested := false
+		for i := 0; i < 1000 && !rested; i++ { // a busy machine can delay a single attempt
+			c.bubble.clock.set(1)
+			rested = !c.bubble.mustPass()
+		}
+		rests <- rested
+	})
+	if !<-rests {
+		t.Error("the driver never rests")
+	}
+}
