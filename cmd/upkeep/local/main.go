@@ -83,7 +83,7 @@ func runLocal(args []string) error {
 	}
 	defer screen.restore()
 	p, ctl := palette{o.useColor(screen.color)}, findCtl(program)
-	c := newCluster(o, program, environ, screen.out, client)
+	c := newCluster(o, program, environ, o.quiet(screen.out), client)
 	c.palette, c.saveLayout = p, func() error { return writeLayout(held, o.layout()) }
 	if o.consolePort >= 0 {
 		if c.console, err = openConsoleServer(o.consolePort, ctl, console); err != nil {
@@ -97,7 +97,7 @@ func runLocal(args []string) error {
 		}
 	}
 	if last != nil && !o.fresh {
-		c.say("continuing with the data in %s", o.dataDir)
+		fmt.Fprintf(screen.out, "continuing with the data in %s\n", o.dataDir)
 	}
 	return c.run(ctx, screen.commands)
 }

@@ -117,7 +117,7 @@ func (o *options) flags() *helptext.Flags {
 		"cluster serves clients, and stop when standard input is closed. The data is deleted at the end.")
 	f.Add("end-with-parent", &o.endWithParent, "With --json, also stop when the parent process ends, although its children keep standard "+
 		"input open. On Linux, this is the default if the parent has the other end of the pipe.")
-	f.Add("logs", &o.logs, "With --json, write the members' logs to standard error.")
+	f.Add("logs", &o.logs, "Show the members' logs of a healthy start, too. With --json, write all logs to standard error.")
 	f.Add("virtual", &o.virtual, "Run the members in virtual time.")
 	f.Add("clock", &o.speed, "Speed of virtual time: 0 freezes it, except for requests that need time to pass; 1 is real time; 60 makes a "+
 		"minute of every second.")
@@ -228,8 +228,8 @@ func (o *options) checkVirtual() error {
 		return errors.New("--runs needs --explore")
 	case o.runs < 1:
 		return fmt.Errorf("--runs must be at least 1 (set to %d)", o.runs)
-	case o.logs && !o.json:
-		return errors.New("--logs needs --json; without it, the logs are always shown")
+	case o.logs && o.explore:
+		return errors.New("--logs cannot be combined with --explore")
 	case !(o.speed >= 0 && o.speed <= 1e6): // also refuses NaN
 		return fmt.Errorf("--clock must be 0 to 1000000 (set to %g)", o.speed)
 	case o.instances < 1 || o.instances > maxInstances:

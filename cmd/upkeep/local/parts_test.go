@@ -35,7 +35,7 @@ func TestParseOptions(t *testing.T) {
 		{"--virtual --instances 2", "--instances needs --json"},
 		{"--virtual --json --instances 65", "--instances must be 1 to 64 (set to 65)"},
 		{"--json --data-dir x", "--data-dir cannot be combined with --virtual or --json: the data is temporary"},
-		{"--logs", "--logs needs --json; without it, the logs are always shown"},
+		{"--logs --virtual --explore -- true", "--logs cannot be combined with --explore"},
 		{"--etcd m2=go --etcd 3=go", ""},
 		{"--etcd go", `invalid value "go" for flag --etcd: write the number of a member and the path of its program, such as 2=/usr/bin/etcd (put flags for the members after --)`},
 		{"--etcd 4=go", "--etcd names a member that does not exist: there are 3"},

@@ -205,12 +205,14 @@ func (o *options) playVirtual(settings virtual.Settings) error {
 	}
 	defer screen.restore()
 	p := palette{o.useColor(screen.color)}
-	settings.Logger, settings.DataDir = virtualLogger(screen.out, p), o.dataDir
+	out := o.quiet(screen.out)
+	defer out.giveUp()
+	settings.Logger, settings.DataDir = virtualLogger(out, p), o.dataDir
 	c, err := virtual.Start(settings)
 	if err != nil {
 		return err
 	}
-	player := virtualPlayer{c, screen.out}
+	player := virtualPlayer{c, out}
 	program, err := os.Executable()
 	if err != nil {
 		return errors.Join(err, c.Close())
@@ -232,6 +234,7 @@ func (o *options) playVirtual(settings virtual.Settings) error {
 	}
 	player.say("%s", bannerText(p, o, o.specs(), findCtl(program), page.address()))
 	player.play(ctx, screen.commands)
+	out.mute() // each member warns that it has lost the others
 	return c.Close()
 }
 

@@ -1,0 +1,100 @@
+package local
+
+import (
+	"io"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+)
+
+// slowStart is how long a start may take before its log lines are shown.
+const slowStart = 15 * time.Second
+
+var (
+	colorCode = regexp.MustCompile("\x1b\\[[0-9;]*m")
+	// startLine matches the lines that members cause. All others come from a command, or report that a member has exited.
+	startLine = regexp.MustCompile(`^m\d+ (│|serves clients on) `)
+	warning   = regexp.MustCompile(`^m\d+ │ \S+ (WARN|ERROR|D?PANIC|FATAL) `)
+	// routineLine matches what members log in each start, in part after the banner. They warn because they do not start at the same moment.
+	routineLine = regexp.MustCompile(`peer became (in)?active|cannot found or join a cluster yet|established TCP streaming|elected leader|` +
+		`set cluster version|published local member|serving client traffic|ready to serve|task started kind=CHECK|task ended kind=CHECK.* result=DONE`)
+)
+
+// quietOutput hides the log lines of a healthy start, so that the user sees only the banner and unusual warnings. If anything else happens
+// first, or the start is slow, it shows all lines. Each call of Write must pass whole lines.
+type quietOutput struct {
+	out io.Writer
+
+	mu    sync.Mutex
+	phase outputPhase
+	held  []string
+}
+
+type outputPhase int
+
+const (
+	beforeBanner outputPhase = iota // log lines are held back
+	afterBanner                     // routine lines are dropped, until another line arrives
+	showingAll
+	showingNothing
+)
+
+// bannerStart is the beginning of every banner.
+const bannerStart = "\nA cluster of "
+
+// quiet returns the output for a cluster that is about to start. With --logs, it hides nothing.
+func (o *options) quiet(out io.Writer) *quietOutput {
+	q := &quietOutput{out: out}
+	if o.logs {
+		q.phase = showingAll
+	}
+	time.AfterFunc(slowStart, q.giveUp)
+	return q
+}
+
+func (q *quietOutput) Write(text []byte) (int, error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch plain := colorCode.ReplaceAllString(string(text), ""); {
+	case q.phase == showingNothing:
+		return len(text), nil
+	case q.phase == showingAll:
+	case q.phase == beforeBanner && strings.HasPrefix(plain, bannerStart):
+		q.releaseLocked(afterBanner, func(line string) bool { return warning.MatchString(line) && !routineLine.MatchString(line) })
+	case q.phase == beforeBanner && startLine.MatchString(plain):
+		q.held = append(q.held, string(text))
+		return len(text), nil
+	case startLine.MatchString(plain) && routineLine.MatchString(plain):
+		return len(text), nil
+	default:
+		q.releaseLocked(showingAll, func(string) bool { return true })
+	}
+	return q.out.Write(text)
+}
+
+// releaseLocked prints those of the held lines for which show returns true, and begins the next phase.
+func (q *quietOutput) releaseLocked(next outputPhase, show func(plain string) bool) {
+	for _, line := range q.held {
+		if show(colorCode.ReplaceAllString(line, "")) {
+			_, _ = io.WriteString(q.out, line) // an error of the terminal cannot be reported anywhere
+		}
+	}
+	q.phase, q.held = next, nil
+}
+
+// giveUp shows all lines, unless the banner has appeared.
+func (q *quietOutput) giveUp() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.phase == beforeBanner {
+		q.releaseLocked(showingAll, func(string) bool { return true })
+	}
+}
+
+// mute drops all further lines.
+func (q *quietOutput) mute() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.phase = showingNothing
+}

@@ -1,0 +1,37 @@
+package local
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestQuietStart(t *testing.T) {
+	o, p := defaultOptions(), palette{true}
+	var (
+		banner  = bannerText(p, o, o.specs(), "upkeepctl", "")
+		log     = p.member(1, "m1") + " 10:04:05.123 "
+		info    = log + "starting a new cluster"
+		routine = log + p.paint(styleYellow, "WARN ") + "peer became inactive"
+		unusual = log + p.paint(styleYellow, "WARN ") + "the disk is slow"
+		serves  = p.paint(styleBold, "m1") + " serves clients on http://127.0.0.1:2379"
+		checked = log + "maintenance task ended kind=CHECK task=1 result=DONE"
+		exited  = "m2 exited on its own"
+	)
+	for name, c := range map[string]struct{ written, shown []string }{
+		"healthy":         {[]string{info, routine, serves, banner, checked}, []string{banner}},
+		"unusual warning": {[]string{info, unusual, banner}, []string{unusual, banner}},
+		"later lines":     {[]string{banner, exited, routine}, []string{banner, exited, routine}},
+		"exit":            {[]string{info, routine, exited, banner}, []string{info, routine, exited, banner}},
+		"slow":            {[]string{info, routine}, []string{info, routine}},
+	} {
+		var out strings.Builder
+		q := &quietOutput{out: &out}
+		for _, line := range c.written {
+			fmt.Fprintln(q, line)
+		}
+		if q.giveUp(); out.String() != strings.Join(c.shown, "\n")+"\n" {
+			t.Errorf("%s:\n%s", name, &out)
+		}
+	}
+}
