@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -36,15 +35,10 @@ func (c *Cluster) NewClient() *clientv3.Client {
 func (c *Cluster) ClientConfig() clientv3.Config { return c.clientConfig(c.members) }
 
 func (c *Cluster) clientConfig(members []*Member) clientv3.Config {
-	return clientv3.Config{
-		Endpoints: endpoints(members),
-		TLS:       c.options.tls,
-		DialOptions: []grpc.DialOption{
-			grpc.WithContextDialer(c.network.Host(ClientHost).Dial),
-			grpc.WithChainUnaryInterceptor(c.checkUnary), grpc.WithChainStreamInterceptor(c.checkStream),
-		},
-		Logger: zap.NewNop(),
-	}
+	cfg := c.created[0].ClientConfig()
+	cfg.Endpoints = endpoints(members)
+	cfg.DialOptions = append(cfg.DialOptions, grpc.WithChainUnaryInterceptor(c.checkUnary), grpc.WithChainStreamInterceptor(c.checkStream))
+	return cfg
 }
 
 func (c *Cluster) newClient(members ...*Member) (client *clientv3.Client) {

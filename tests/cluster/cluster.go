@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/engine/machine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 	"github.com/upkeep-kv/upkeep/server"
@@ -40,8 +42,7 @@ type Cluster struct {
 	// listed is a copy of members for the watchdog of virtual.Test, which reads it in another goroutine while the test
 	// may change members.
 	listed  atomic.Pointer[[]*Member]
-	founded int     // number of members created so far, including removed ones
-	disks   []*disk // of all members, including removed ones
+	created []*machine.Machine // of all members, including removed ones
 	cuts    cuts
 	events  events
 	// virtual is true if the cluster was started in a synctest bubble. The cluster can then be used only in that
@@ -193,7 +194,7 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	for i := range o.members {
 		m := c.newMember(config.ClusterNew)
 		if o.dataDirs != nil {
-			m.dir = o.dataDirs[i]
+			m.machine.Dir = o.dataDirs[i]
 		}
 		c.setMembers(append(c.members, m))
 	}
@@ -242,7 +243,7 @@ func (c *Cluster) startAll() {
 func Founders(n int) []config.Member {
 	var out []config.Member
 	for i := range n {
-		m := &Member{Name: nameOf(i), Host: hostOf(i)}
+		m := machine.New(nil, nameOf(i), i, "", machine.Options{})
 		out = append(out, config.Member{Name: m.Name, PeerURLs: []string{m.PeerURL()}})
 	}
 	return out
@@ -285,7 +286,7 @@ func (c *Cluster) running() []*Member {
 func (c *Cluster) Network() *memnet.Network { return c.network }
 
 // ClientHost is the address of all clients on the network.
-const ClientHost = "client"
+const ClientHost = machine.ClientHost
 
 // Client returns a client of a member that is running and not paused. It prefers a member that Partition and Mute have
 // not cut off from the majority.
@@ -296,7 +297,7 @@ func (c *Cluster) Client() *clientv3.Client {
 		return connected[0].Client()
 	}
 	for _, m := range c.members {
-		if m.Running() && !m.paused.Load() {
+		if m.Running() && !m.machine.Paused() {
 			return m.Client()
 		}
 	}
@@ -349,11 +350,17 @@ func (c *Cluster) Get(key string) (value string, ok bool) {
 }
 
 func (c *Cluster) newMember(state config.ClusterState) *Member {
-	i := c.founded
-	c.founded++
+	i := len(c.created)
 	name := nameOf(c.options.program.firstNumber + i)
-	return &Member{Name: name, Host: hostOf(i), cluster: c, state: state, dir: filepath.Join(c.dir, name), disk: c.addDisk()}
+	o := machine.Options{TLS: c.options.tls, ClientListener: c.options.program.clientListener}
+	if c.options.losePages {
+		o.LosePages = rand.NewPCG(c.options.seed, uint64(i))
+	}
+	m := machine.New(c.network, name, i, filepath.Join(c.dir, name), o)
+	c.created = append(c.created, m)
+	member := &Member{Name: name, Host: *m.Host, cluster: c, state: state, machine: m}
+	m.Host = &member.Host // a test may move the member to another address
+	return member
 }
 
 func nameOf(i int) string { return fmt.Sprintf("m%d", i) }
-func hostOf(i int) string { return fmt.Sprintf("127.0.%d.%d", 1+i/250, 1+i%250) }

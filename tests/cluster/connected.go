@@ -40,7 +40,7 @@ func (c *cuts) between(a, b *Member) bool {
 // connected returns the reachable members that can exchange messages with a majority of the voters and with the leader.
 // Maintenance waits for these members only, since the others cannot catch up.
 func (c *Cluster) connected() []*Member {
-	reachable := slices.DeleteFunc(c.reachable(), (*Member).ended)
+	reachable := slices.DeleteFunc(c.reachable(), func(m *Member) bool { return m.machine.Ended() })
 	voters := slices.DeleteFunc(c.Members(), func(m *Member) bool { return m.learner })
 	inMajority := func(m *Member) bool {
 		linked := 0
@@ -58,20 +58,6 @@ func (c *Cluster) connected() []*Member {
 		out = slices.DeleteFunc(out, func(m *Member) bool { return c.cuts.between(m, leader) })
 	}
 	return out
-}
-
-// ended reports whether the member has stopped on its own.
-func (m *Member) ended() bool {
-	s := m.Server()
-	if s == nil {
-		return false
-	}
-	select {
-	case <-s.Done():
-		return true
-	default:
-		return false
-	}
 }
 
 // describeCuts lists the members that m is cut off from. The result is empty if there are none.

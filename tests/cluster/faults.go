@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/engine/machine"
 )
 
 // Partition cuts the given members off from all other members. Members on the same side can still talk to each other,
@@ -37,7 +39,7 @@ func (c *Cluster) Heal() {
 	c.network.HealAll()
 	c.cuts.clear()
 	for _, m := range c.members {
-		if m.paused.Load() {
+		if m.machine.Paused() {
 			c.network.Isolate(m.Host)
 		}
 	}
@@ -82,46 +84,38 @@ func (m *Member) SlowClients(delay, jitter time.Duration) {
 func (m *Member) Pause() {
 	m.cluster.t.Helper()
 	m.mustRun("Pause")
-	m.paused.Store(true)
-	m.cluster.network.Isolate(m.Host)
-	m.disk.stall()
+	m.machine.Pause()
 }
 
 // Resume ends Pause. Messages that were delayed arrive now.
 func (m *Member) Resume() {
 	m.cluster.t.Helper()
-	if !m.paused.Load() {
+	if !m.machine.Paused() {
 		m.cluster.t.Fatalf("cluster: Resume of %s: it is not paused", m.Name)
 	}
-	m.resume()
-}
-
-func (m *Member) resume() {
-	m.paused.Store(false)
-	m.disk.resume()
-	m.cluster.network.Rejoin(m.Host)
+	m.machine.Resume()
 }
 
 // SlowDisk adds delay to every sync of the log and every commit of the database. Zero removes the delay.
-func (m *Member) SlowDisk(delay time.Duration) { m.disk.setDelay(delay) }
+func (m *Member) SlowDisk(delay time.Duration) { m.machine.SlowDisk(delay) }
 
 // FillDisk makes the member's disk full until EmptyDisk. No file can be created or grow, and the database cannot
 // commit. The log can still write into its preallocated segment.
-func (m *Member) FillDisk() { m.disk.setFull(true) }
+func (m *Member) FillDisk() { m.machine.FillDisk() }
 
 // LeaveOnDisk makes the member's disk report the given number of free bytes until EmptyDisk. Writes still succeed,
 // unlike those after FillDisk.
-func (m *Member) LeaveOnDisk(bytes int64) { m.disk.setFree(bytes) }
+func (m *Member) LeaveOnDisk(bytes int64) { m.machine.LeaveOnDisk(bytes) }
 
 // EmptyDisk ends FillDisk and LeaveOnDisk.
-func (m *Member) EmptyDisk() { m.disk.setFull(false) }
+func (m *Member) EmptyDisk() { m.machine.EmptyDisk() }
 
 // DatabaseFile returns the path of the member's database.
-func (m *Member) DatabaseFile() string { return filepath.Join(m.dir, "member", "snap", "db") }
+func (m *Member) DatabaseFile() string { return m.machine.DatabaseFile() }
 
 // LogFiles returns the paths of the segments of the member's log, oldest first.
 func (m *Member) LogFiles() []string {
-	files, _ := filepath.Glob(filepath.Join(m.dir, "member", "wal", "*.wal")) // the pattern is well-formed
+	files, _ := filepath.Glob(filepath.Join(m.machine.Dir, "member", "wal", "*.wal")) // the pattern is well-formed
 	return files
 }
 
@@ -132,8 +126,40 @@ func (m *Member) Wipe() {
 	if m.Running() {
 		m.cluster.t.Fatalf("cluster: Wipe of %s: it is running; Stop or Kill it first", m.Name)
 	}
-	if err := os.RemoveAll(m.dir); err != nil {
-		m.cluster.t.Fatalf("cluster: Wipe of %s: %v", m.Name, err)
+	m.harmed("Wipe", os.RemoveAll(m.machine.Dir))
+}
+
+// FlipBit inverts the lowest bit of the byte at offset in one of the member's files. The member may be running. The
+// checks at the end of the test skip this member, unless the test calls Repaired.
+func (m *Member) FlipBit(file string, offset int64) {
+	m.cluster.t.Helper()
+	m.harmed("FlipBit", machine.FlipBit(file, offset))
+}
+
+// DamageAnyValue inverts a bit of a value from the middle of the member's history, and returns its offset in the database
+// file. If the database contains no value, it inverts a bit in the middle of the file.
+func (m *Member) DamageAnyValue() int64 {
+	m.cluster.t.Helper()
+	offset, err := m.machine.DamageAnyValue()
+	m.harmed("DamageAnyValue", err)
+	return offset
+}
+
+// DamageValue inverts a bit in every copy of a value in the member's database file.
+func (m *Member) DamageValue(value string) {
+	m.cluster.t.Helper()
+	m.harmed("DamageValue", m.machine.DamageValue(value))
+}
+
+// harmed records that a method has damaged the member's files, or fails the test with the error of that method.
+func (m *Member) harmed(method string, err error) {
+	m.cluster.t.Helper()
+	if err != nil {
+		m.cluster.t.Fatalf("cluster: %s of %s: %v", method, m.Name, err)
 	}
 	m.damaged = true
 }
+
+// Repaired tells the cluster that the member has a sound database again after FlipBit or Wipe. The checks at the end of
+// the test then include the member.
+func (m *Member) Repaired() { m.damaged = false }

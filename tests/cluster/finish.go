@@ -30,10 +30,10 @@ func (c *Cluster) finish() {
 		}
 	}()
 	for _, m := range c.members {
-		m.disk.setFull(false)
-		m.disk.setDelay(0)
-		if m.paused.Load() {
-			m.resume()
+		m.EmptyDisk()
+		m.SlowDisk(0)
+		if m.machine.Paused() {
+			m.machine.Resume()
 		}
 	}
 	c.Heal()
@@ -47,8 +47,7 @@ func (c *Cluster) finish() {
 		if s == nil {
 			continue
 		}
-		m.detach()
-		if err := s.Close(); err != nil {
+		if err := m.stop(); err != nil {
 			c.t.Errorf("cluster: stopping %s: %v", m.Name, err)
 		}
 		if err := s.Err(); err != nil && !m.damaged && !c.t.Failed() {
@@ -76,14 +75,8 @@ func (c *Cluster) CheckHashes() {
 		if !m.learner {
 			voters++
 		}
-		s := m.Server()
-		if s == nil || m.damaged {
+		if !m.Running() || m.damaged || m.machine.Ended() {
 			continue
-		}
-		select {
-		case <-s.Done():
-			continue
-		default:
 		}
 		if !m.learner {
 			up++
@@ -142,7 +135,7 @@ func (c *Cluster) compare(members []*Member) (report string, comparable bool) {
 // checkFiles checks the database and the log of a stopped member.
 func (m *Member) checkFiles() {
 	m.cluster.t.Helper()
-	if _, err := os.Stat(m.dir); m.damaged || errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(m.machine.Dir); m.damaged || errors.Is(err, fs.ErrNotExist) {
 		return // damaged by the test, or never started
 	}
 	problems, err := backend.Check(context.Background(), m.DatabaseFile())
@@ -152,7 +145,7 @@ func (m *Member) checkFiles() {
 	for _, p := range problems {
 		m.cluster.t.Errorf("cluster: database of %s: %s", m.Name, p)
 	}
-	if _, err := wal.Load(vfs.OS{}, filepath.Join(m.dir, "member", "wal")); err != nil {
+	if _, err := wal.Load(vfs.OS{}, filepath.Join(m.machine.Dir, "member", "wal")); err != nil {
 		m.cluster.t.Errorf("cluster: log of %s: %v", m.Name, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/upkeep-kv/upkeep/internal/engine/machine"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -20,7 +21,7 @@ func Joined() Option {
 // machines returns the value of --join.
 func (c *Cluster) machines() (list []string) {
 	for i := range c.options.members {
-		list = append(list, net.JoinHostPort(hostOf(i), fmt.Sprint(peerPort)))
+		list = append(list, net.JoinHostPort(machine.HostOf(i), fmt.Sprint(machine.PeerPort)))
 	}
 	return list
 }
@@ -81,9 +82,6 @@ func (m *Member) runAs(ctx context.Context, p *process) {
 			p.err = err
 			return
 		}
-		m.mu.Lock()
-		m.mu.server = s
-		m.mu.Unlock()
 		m.cluster.events.happened()
 		select {
 		case <-ctx.Done():
@@ -94,8 +92,7 @@ func (m *Member) runAs(ctx context.Context, p *process) {
 			p.err = err
 			return
 		}
-		m.detach()
-		_ = s.Close() // it has already ended with an error
+		_ = m.stop() // it has already ended with an error
 	}
 }
 
@@ -143,16 +140,7 @@ func (m *Member) AwaitReady() {
 		if err := m.Ended(); err != nil {
 			c.t.Fatalf("cluster: %s has ended: %v", m.Name, err)
 		}
-		s := m.Server()
-		if s == nil {
-			return false
-		}
-		select {
-		case <-s.Ready():
-			return true
-		default:
-			return false
-		}
+		return m.machine.Ready()
 	})
 }
 

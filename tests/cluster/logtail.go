@@ -48,7 +48,7 @@ func (m *Member) logger() *zap.Logger {
 		EncodeDuration: zapcore.StringDurationEncoder, ConsoleSeparator: " ",
 	})
 	tail := zapcore.NewCore(encoder, &m.log, zapcore.InfoLevel)
-	return m.cluster.options.logger.Named(m.Name).WithOptions(zap.WithClock(wallClock{m}), zap.WrapCore(func(core zapcore.Core) zapcore.Core {
+	return m.cluster.options.logger.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
 		return zapcore.NewTee(core, tail)
 	}))
 }

@@ -2,26 +2,15 @@ package cluster
 
 import (
 	"context"
-	"net"
-	"net/url"
-	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/engine/machine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
-)
-
-const (
-	clientPort = 2379
-	peerPort   = 2380
-	// logSegmentBytes is small to keep tests fast: a member creates each segment ahead of its use, and every start and
-	// every final check reads whole segments.
-	logSegmentBytes = 4 << 20
 )
 
 // Member is one member of a cluster. It may be running, paused or stopped.
@@ -30,70 +19,46 @@ type Member struct {
 	// Host is the member's address on the cluster's network.
 	Host    string
 	cluster *Cluster
-	dir     string
+	machine *machine.Machine
 	state   config.ClusterState
 	initial []config.Member
 	// changes apply to the configuration of this member only.
 	changes []func(*config.Config)
-	disk    *disk
 	log     logTail
-	paused  atomic.Bool
 	learner bool
-	ahead   atomic.Int64 // offset of the member's clock in nanoseconds; see SetClock
 	// damaged is set when the test has changed the member's files, so that the final checks skip them.
 	damaged bool
 
 	mu struct {
 		sync.Mutex
-		server  *server.Server // nil while the member is stopped
 		client  *clientv3.Client
 		process *process // nil unless the member was started with Run
 	}
 }
 
 // PeerURL returns the URL at which other members reach this one.
-func (m *Member) PeerURL() string { return m.urlOf(peerPort).String() }
+func (m *Member) PeerURL() string { return m.machine.PeerURL() }
 
 // ClientURL returns the URL at which clients reach this member.
-func (m *Member) ClientURL() string { return m.urlOf(clientPort).String() }
-
-func (m *Member) urlOf(port int) *url.URL {
-	scheme := "http"
-	if m.cluster != nil && m.cluster.options.tls != nil {
-		scheme = "https"
-	}
-	return &url.URL{Scheme: scheme, Host: net.JoinHostPort(m.Host, strconv.Itoa(port))}
-}
+func (m *Member) ClientURL() string { return m.machine.ClientURL() }
 
 // Server returns the running server, or nil while the member is stopped.
-func (m *Member) Server() *server.Server {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.mu.server
-}
+func (m *Member) Server() *server.Server { return m.machine.Server() }
 
 // Running reports whether the member is started. A paused member counts as running.
 func (m *Member) Running() bool { return m.Server() != nil }
 
 // DataDir returns the member's data directory.
-func (m *Member) DataDir() string { return m.dir }
+func (m *Member) DataDir() string { return m.machine.Dir }
 
 // SetClock shifts the member's wall clock. It is ahead of the test's clock by the given duration, or behind it if the
 // duration is negative. Restarts keep the shift. The member uses this clock to schedule and date maintenance and
 // backups, to check whether certificates and JWTs are still valid, and in its logs.
-func (m *Member) SetClock(ahead time.Duration) { m.ahead.Store(int64(ahead)) }
+func (m *Member) SetClock(ahead time.Duration) { m.machine.SetClock(ahead) }
 
 // JumpClock moves the member's wall clock forward by the given duration, or backward if it is negative. Leases,
 // elections and timeouts do not change, because members measure them with the monotonic clock. See also SetClock.
-func (m *Member) JumpClock(by time.Duration) { m.ahead.Add(int64(by)) }
-
-func (m *Member) now() time.Time { return time.Now().Add(time.Duration(m.ahead.Load())) }
-
-// wallClock is the clock that dates the log lines of a member.
-type wallClock struct{ of *Member }
-
-func (c wallClock) Now() time.Time                         { return c.of.now() }
-func (c wallClock) NewTicker(d time.Duration) *time.Ticker { return time.NewTicker(d) }
+func (m *Member) JumpClock(by time.Duration) { m.machine.JumpClock(by) }
 
 // mustRun fails the test if the member is stopped or paused. verb is the name of the method that needs a running
 // member.
@@ -104,19 +69,15 @@ func (m *Member) mustRun(verb string) *server.Server {
 	switch {
 	case s == nil:
 		m.cluster.t.Fatalf("cluster: %s of %s: it is stopped; Restart it first", verb, m.Name)
-	case m.paused.Load():
+	case m.machine.Paused():
 		m.cluster.t.Fatalf("cluster: %s of %s: it is paused; Resume it first", verb, m.Name)
 	}
 	return s
 }
 
 func (m *Member) config() *config.Config {
-	cfg := config.Default()
-	cfg.Name, cfg.DataDir = m.Name, m.dir
-	cfg.ListenPeerURLs = []url.URL{*m.urlOf(peerPort)}
-	cfg.ListenClientURLs = []url.URL{*m.urlOf(clientPort)}
-	cfg.AdvertisePeerURLs, cfg.AdvertiseClientURLs = cfg.ListenPeerURLs, cfg.ListenClientURLs
-	cfg.InitialCluster, cfg.InitialClusterState = m.initial, m.state
+	cfg := m.machine.Config(m.initial, m.state)
+	cfg.Name = m.Name
 	if m.cluster.options.joined {
 		m.cluster.joinSettings(cfg)
 	}
@@ -142,14 +103,8 @@ func (m *Member) tryStart() (err error) {
 		m.cluster.t.Fatalf("cluster: %s is already running", m.Name)
 	}
 	m.mountDisk()
-	s, err := m.open(context.Background())
-	if err != nil {
-		return err
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.mu.server = s
-	return nil
+	_, err = m.open(context.Background())
+	return err
 }
 
 // open starts a server for the member.
@@ -164,16 +119,8 @@ func (m *Member) open(ctx context.Context) (s *server.Server, err error) {
 		transport = func(t raftnode.Transport) raftnode.Transport { return c.options.transport(m, t) }
 	}
 	c.labelled(func() {
-		s, err = server.Start(ctx, m.config(), server.Options{
-			Logger: m.logger(),
-			Listen: m.listen, NewTicker: c.options.program.newTicker,
-			Dial: c.network.Host(m.Host).Dial,
-			Disk: server.Disk{
-				FS: m.disk, BeforeCommit: m.disk.beforeCommit, FreeBytes: m.disk.freeBytes, NoSync: m.disk.cache == nil,
-				LogSegmentBytes: logSegmentBytes,
-			},
-			Changed: c.events.happened,
-			Clock:   m.now,
+		s, err = m.machine.Start(ctx, m.config(), server.Options{
+			Logger: m.logger(), NewTicker: c.options.program.newTicker, Changed: c.events.happened,
 			Clients: c.options.clients,
 			Sent:    c.options.sent, Event: event, Transport: transport,
 			Working: func(kind string, working bool) {
@@ -229,14 +176,19 @@ func (m *Member) newClient() *clientv3.Client {
 	return m.cluster.newClient(m)
 }
 
-// detach closes the client and drops the references to the client and the server.
-func (m *Member) detach() {
+// closeClient closes the shared client.
+func (m *Member) closeClient() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.client != nil {
 		m.mu.client.Close()
 	}
-	m.mu.client, m.mu.server = nil, nil
+	m.mu.client = nil
+}
+
+func (m *Member) stop() error {
+	m.closeClient()
+	return m.machine.Stop()
 }
 
 // Stop shuts the member down cleanly.
@@ -245,9 +197,8 @@ func (m *Member) Stop() {
 	if m.endProcess() {
 		return
 	}
-	s := m.mustRun("Stop")
-	m.detach()
-	if err := s.Close(); err != nil {
+	m.mustRun("Stop")
+	if err := m.stop(); err != nil {
 		m.cluster.t.Errorf("cluster: stopping %s: %v", m.Name, err)
 	}
 }
@@ -257,21 +208,10 @@ func (m *Member) Stop() {
 // LosePages, every file loses a random part of the changes that were not synced.
 func (m *Member) Kill() {
 	m.cluster.t.Helper()
-	if m.Server() == nil && m.process() == nil && !m.powerFailed() {
+	if m.Server() == nil && m.process() == nil && !m.machine.PowerFailed() {
 		m.cluster.t.Fatalf("cluster: Kill of %s: it is stopped", m.Name)
 	}
-	m.paused.Store(false)
-	m.cluster.network.Isolate(m.Host)
-	m.disk.powerOff()
-	m.cluster.network.Crash(m.Host)
-	m.endProcess()
-	s := m.Server()
-	m.detach()
-	if s != nil {
-		s.Kill()
-	}
-	m.cluster.network.Rejoin(m.Host)
-	if err := m.disk.powerOn(); err != nil {
+	if err := m.machine.Kill(func() { m.endProcess(); m.closeClient() }); err != nil {
 		m.cluster.t.Fatalf("cluster: killing %s: %v", m.Name, err)
 	}
 	m.checkAfterCut()

@@ -51,19 +51,10 @@ func (c *Cluster) Prepare() *Member {
 func (c *Cluster) Forget(m *Member) {
 	c.t.Helper()
 	c.drop(m)
-	s := m.Server()
-	if s == nil {
-		return
+	if m.Running() {
+		c.Wait(m.Name+" to stop after its removal", m.machine.Ended)
+		_ = m.stop() // it has already ended, because it was removed
 	}
-	c.Wait(m.Name+" to stop after its removal", func() bool {
-		select {
-		case <-s.Done():
-			return true
-		default:
-			return false
-		}
-	})
-	m.detach()
 }
 
 // Refresh updates the list of members after the cluster has changed its members by itself, as the policy with the wanted

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"math/rand/v2"
 
 	"github.com/upkeep-kv/upkeep/backend"
 )
@@ -26,25 +25,17 @@ func LosePages() Option { return func(o *options) { o.losePages = true } }
 // CutPowerAt before TryStart or Run.
 func (m *Member) CutPowerAt(seed uint64, at func(path string) bool) <-chan struct{} {
 	m.cluster.t.Helper()
-	if m.disk.cache == nil {
+	if !m.cluster.options.losePages {
 		m.cluster.t.Fatalf("cluster: CutPowerAt of %s: the cluster needs the option LosePages", m.Name)
 	}
-	failed, host := make(chan struct{}), m.Host
-	m.disk.cache.arm(seed, at, func() {
-		m.cluster.network.Isolate(host)
-		close(failed)
-	})
-	return failed
+	return m.machine.CutPowerAt(seed, at)
 }
-
-// powerFailed reports whether the power has failed, and Kill has not been called yet.
-func (m *Member) powerFailed() bool { return m.disk.cache != nil && m.disk.cache.off.Load() }
 
 // checkAfterCut checks that lost pages have not damaged the database. The next start might hide that, because a member
 // can rebuild its database from the log.
 func (m *Member) checkAfterCut() {
 	m.cluster.t.Helper()
-	if m.disk.cache == nil || m.damaged {
+	if !m.cluster.options.losePages || m.damaged {
 		return
 	}
 	problems, err := backend.Check(context.Background(), m.DatabaseFile())
@@ -53,31 +44,16 @@ func (m *Member) checkAfterCut() {
 	}
 }
 
-// addDisk returns the disk for a new member.
-func (c *Cluster) addDisk() *disk {
-	d := newDisk()
-	if c.options.losePages {
-		d.cache = newPageCache(rand.NewPCG(c.options.seed, uint64(len(c.disks))))
-	}
-	c.disks = append(c.disks, d)
-	return d
-}
-
 // mountDisk is called before a member starts. The test may have changed its files, so all of them count as synced.
 func (m *Member) mountDisk() {
 	m.cluster.t.Helper()
-	if m.disk.cache == nil {
-		return
-	}
-	if err := m.disk.cache.mount(m.dir); err != nil {
+	if err := m.machine.Mount(); err != nil {
 		m.cluster.t.Errorf("cluster: reading the files of %s: %v", m.Name, err)
 	}
 }
 
 func (c *Cluster) unmountDisks() {
-	for _, d := range c.disks {
-		if d.cache != nil {
-			d.cache.unmount()
-		}
+	for _, m := range c.created {
+		m.Unmount()
 	}
 }

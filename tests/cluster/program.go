@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// forProgram contains the options for programs such as `upkeep local --virtual`, which start a cluster and serve it to
-// clients in other processes.
+// forProgram contains the options for programs that serve a cluster to clients in other processes.
 type forProgram struct {
 	firstNumber    int
 	clientListener func(net.Listener) net.Listener
@@ -27,14 +26,5 @@ func Ticker(newTicker func(interval time.Duration) (ticks <-chan time.Time, stop
 	return func(o *options) { o.program.newTicker = newTicker }
 }
 
-// listen opens a listener of the member on the cluster's network.
-func (m *Member) listen(_, address string) (net.Listener, error) {
-	l, err := m.cluster.network.Listen(address)
-	if wrap := m.cluster.options.program.clientListener; err == nil && wrap != nil && address == m.urlOf(clientPort).Host {
-		return wrap(l), nil
-	}
-	return l, err
-}
-
 // Founded returns the number of members that were created so far, including removed ones.
-func (c *Cluster) Founded() int { return c.founded }
+func (c *Cluster) Founded() int { return len(c.created) }

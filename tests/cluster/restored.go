@@ -21,7 +21,7 @@ func (c *Cluster) restore(file string) {
 	defer cancel()
 	for _, m := range c.members {
 		if _, err := snapshot.Restore(ctx, snapshot.RestoreOptions{
-			SnapshotPath: file, Name: m.Name, DataDir: m.dir,
+			SnapshotPath: file, Name: m.Name, DataDir: m.machine.Dir,
 			InitialCluster: config.FormatInitialCluster(c.initialCluster()), InitialAdvertisePeerURLs: []string{m.PeerURL()},
 		}); err != nil {
 			c.t.Fatalf("cluster: restoring %s for %s: %v", file, m.Name, err)

@@ -93,7 +93,7 @@ func (c *Cluster) settle() {
 func (c *Cluster) describe() string {
 	var b strings.Builder
 	for _, m := range c.members {
-		if m.ended() {
+		if m.machine.Ended() {
 			fmt.Fprintf(&b, "  %s has stopped unexpectedly: %v\n", m.Name, m.Server().Err())
 			continue
 		}
@@ -138,7 +138,7 @@ func (c *Cluster) describeMember(b *strings.Builder, m *Member, members []*Membe
 		leader = lead.Name
 	}
 	state := "is running"
-	if m.paused.Load() {
+	if m.machine.Paused() {
 		state = "is paused"
 	}
 	fmt.Fprintf(b, "  %s %s with leader %s%s: applied index %d, revision %d, compacted %d, %s\n", m.Name, state, leader,
@@ -158,7 +158,7 @@ func memberByID(members []*Member, id uint64) *Member {
 
 // reachable returns the members that are running and not paused.
 func (c *Cluster) reachable() []*Member {
-	return slices.DeleteFunc(c.running(), func(m *Member) bool { return m.paused.Load() })
+	return slices.DeleteFunc(c.running(), func(m *Member) bool { return m.machine.Paused() })
 }
 
 // mustHaveQuorum fails the test if too few voters are running for a majority. The caller would otherwise wait in vain
@@ -171,7 +171,7 @@ func (c *Cluster) mustHaveQuorum(what string) {
 			continue
 		}
 		voters++
-		if m.Running() && !m.paused.Load() {
+		if m.Running() && !m.machine.Paused() {
 			up++
 		}
 	}
@@ -190,7 +190,7 @@ func (c *Cluster) Leader() *Member {
 		leader = nil
 		for i, m := range c.reachable() {
 			lead := c.byID(m.Server().Leader())
-			if lead == nil || lead.paused.Load() || i > 0 && lead != leader {
+			if lead == nil || lead.machine.Paused() || i > 0 && lead != leader {
 				return false
 			}
 			leader = lead

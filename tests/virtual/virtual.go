@@ -5,10 +5,11 @@
 package virtual
 
 import (
-	"runtime"
-	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 )
 
 // Test is like [synctest.Test], but a stuck test fails early. With the race detector, Test also limits the process to
@@ -20,18 +21,11 @@ import (
 // wait. When a test is stuck, the process prints the virtual time, the state of the members and the stacks of the test's
 // own goroutines, and ends. With -timeout 0, which is useful in a debugger, no test is considered stuck.
 //
-// The limit to one processor avoids a bug in Go: all timers of a synctest bubble share one context of the race detector.
-// If two of them fire at the same time on two processors, they corrupt that context, and the process ends with a SIGSEGV
-// in __tsan::SlotLock. See https://github.com/golang/go/issues/78156.
-//
-// The race detector still finds data races on one processor, because it compares the synchronization between accesses,
-// not their timing.
+// The limit to one processor avoids a crash in Go; see https://github.com/golang/go/issues/78156. The race detector still
+// finds data races on one processor, because it compares the synchronization between accesses, not their timing.
 func Test(t *testing.T, f func(*testing.T)) {
 	t.Helper()
-	if RaceDetector {
-		bubbles.enter()
-		defer bubbles.leave()
-	}
+	defer virtualtime.GuardRaceDetector()()
 	w := newWatchdog(t, defaultLimits)
 	defer w.leave()
 	synctest.Test(t, func(t *testing.T) {
@@ -40,28 +34,9 @@ func Test(t *testing.T, f func(*testing.T)) {
 	})
 }
 
-var bubbles processors
+// RaceDetector reports whether the program was built with the race detector, which multiplies its use of memory and time.
+const RaceDetector = virtualtime.RaceDetector
 
-// processors counts the running bubbles. It also remembers the previous value of GOMAXPROCS, and restores it after the
-// last bubble.
-type processors struct {
-	mu      sync.Mutex
-	bubbles int
-	before  int
-}
-
-func (p *processors) enter() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.bubbles++; p.bubbles == 1 {
-		p.before = runtime.GOMAXPROCS(1)
-	}
-}
-
-func (p *processors) leave() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.bubbles--; p.bubbles == 0 {
-		runtime.GOMAXPROCS(p.before)
-	}
-}
+// RealTime returns the machine's monotonic clock, even within a test in virtual time. Only differences between two
+// values are meaningful.
+func RealTime() time.Duration { return virtualtime.Real() }

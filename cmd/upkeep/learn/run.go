@@ -22,9 +22,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/statustable"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/statustable"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 

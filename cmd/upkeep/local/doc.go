@@ -12,7 +12,7 @@
 // all state. The other goroutines read the members' output and the typed commands, wait for processes to exit and probe
 // their health. They only send events to that goroutine.
 //
-// With --virtual, the members run in this process and in virtual time, see package virtual. With --json, another program
+// With --virtual, the members run in this process and in virtual time, see package engine. With --json, another program
 // controls the cluster instead of a user (json.go):
 //
 //	$ upkeep local --virtual --json

@@ -18,7 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 )
 
 // A test command usually starts its clusters itself. They inherit these environment variables from --explore.
@@ -33,8 +33,8 @@ const (
 const controlVariable = "UPKEEP_CONTROL"
 
 // followExplorer applies the environment variables of --explore to the settings of a cluster.
-func followExplorer(s *virtual.Settings) (err error) {
-	if s.Schedule, err = virtual.ParseSchedule(os.Getenv(faultsVariable)); err != nil {
+func followExplorer(s *engine.Settings) (err error) {
+	if s.Schedule, err = engine.ParseSchedule(os.Getenv(faultsVariable)); err != nil {
 		return fmt.Errorf("%s: %w", faultsVariable, err)
 	}
 	if path := os.Getenv(requestsVariable); path != "" {
@@ -70,7 +70,7 @@ func readRequests(path string) (writes []bool, err error) {
 // explorer runs the command of --explore.
 type explorer struct {
 	*options
-	settings virtual.Settings
+	settings engine.Settings
 	runs     int
 	// limit is how long a run may take. It is 0 until the run without faults has ended.
 	limit time.Duration
@@ -80,7 +80,7 @@ type explorer struct {
 const slowdown, shortestLimit = 10, 30 * time.Second
 
 // runExplorer searches for a schedule of faults under which the command fails. If the environment has a schedule, it runs only this one.
-func (o *options) runExplorer(settings virtual.Settings) error {
+func (o *options) runExplorer(settings engine.Settings) error {
 	ctx, cancel := untilSignal()
 	defer cancel()
 	e := &explorer{options: o, settings: settings}
@@ -91,7 +91,7 @@ func (o *options) runExplorer(settings virtual.Settings) error {
 		}
 		return err
 	}
-	result, err := explore.Search{Runs: o.runs, Seed: o.seed, Run: func(s virtual.Schedule) (explore.Outcome, error) { return e.run(ctx, s) }}.Do()
+	result, err := explore.Search{Runs: o.runs, Seed: o.seed, Run: func(s engine.Schedule) (explore.Outcome, error) { return e.run(ctx, s) }}.Do()
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (o *options) runExplorer(settings virtual.Settings) error {
 }
 
 // run runs the command once. It offers the command a new cluster, and adds its timeline to the output if the command has used it and fails.
-func (e *explorer) run(ctx context.Context, schedule virtual.Schedule) (outcome explore.Outcome, err error) {
+func (e *explorer) run(ctx context.Context, schedule engine.Schedule) (outcome explore.Outcome, err error) {
 	e.runs++
 	dir := filepath.Join(e.dataDir, fmt.Sprint(e.runs))
 	requests := dir + ".requests"

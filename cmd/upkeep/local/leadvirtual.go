@@ -6,7 +6,7 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -28,7 +28,7 @@ func (c *Cluster) leadVirtual(ctx context.Context, s Settings, specs []spec) err
 		return err
 	}
 	o, out := s.options(specs[0].clientPort), &lineWriter{to: &c.output}
-	members, err := virtual.Start(virtual.Settings{
+	members, err := engine.Start(engine.Settings{
 		Members: s.Founders, Speed: 1, DataDir: s.DataDir, Logger: virtualLogger(out, palette{}),
 		Listen: func(number int) (net.Listener, error) { return net.Listen("tcp", o.spec(number).clientAddress()) },
 		Configure: func(cfg *config.Config) {

@@ -22,7 +22,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
@@ -57,8 +57,8 @@ func runVirtual(o *options) (err error) {
 }
 
 // virtualSettings returns the settings of a cluster, without its logger.
-func (o *options) virtualSettings() (s virtual.Settings, err error) {
-	s = virtual.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases, Seed: o.seed}
+func (o *options) virtualSettings() (s engine.Settings, err error) {
+	s = engine.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases, Seed: o.seed}
 	forProgram := o.json || o.explore
 	if forProgram {
 		if dir := os.Getenv(recordVariable); dir != "" {
@@ -100,7 +100,7 @@ func (o *options) virtualSettings() (s virtual.Settings, err error) {
 	return s, nil
 }
 
-// configureVirtual applies the user's flags to the configuration of a member in virtual time. It keeps the settings that package virtual
+// configureVirtual applies the user's flags to the configuration of a member in virtual time. It keeps the settings that package engine
 // has made in c: the name, the directories, the addresses, the initial cluster, TLS and, unless the user has changed them, the heartbeats.
 func configureVirtual(c, flags *config.Config) {
 	own := *c
@@ -118,7 +118,7 @@ func configureVirtual(c, flags *config.Config) {
 const longestStop = 5 * time.Second
 
 // serveInstances runs clusters until standard input is closed.
-func (o *options) serveInstances(settings virtual.Settings) error {
+func (o *options) serveInstances(settings engine.Settings) error {
 	ctx, cancel := untilSignal()
 	defer cancel()
 	o.untilUnneeded(func() {
@@ -169,16 +169,16 @@ func (o *options) printInstances(all []instance) error {
 
 // instance is a cluster with its control port.
 type instance struct {
-	cluster *virtual.Cluster
+	cluster *engine.Cluster
 	api     *httpServer
 }
 
-func (i *instance) start(settings virtual.Settings, dir string) (err error) {
+func (i *instance) start(settings engine.Settings, dir string) (err error) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
 	settings.DataDir = dir
-	if i.cluster, err = virtual.Start(settings); err != nil {
+	if i.cluster, err = engine.Start(settings); err != nil {
 		return err
 	}
 	i.api, err = serveControl(i.cluster)
@@ -196,10 +196,10 @@ func (i *instance) stop() (err error) {
 }
 
 // playVirtual runs a cluster for a user at a terminal.
-func (o *options) playVirtual(settings virtual.Settings) error {
+func (o *options) playVirtual(settings engine.Settings) error {
 	ctx, cancel := untilSignal()
 	defer cancel()
-	screen, err := openConsole(os.Stdin, os.Stdout, words((*virtual.Cluster)(nil).Supports), cancel)
+	screen, err := openConsole(os.Stdin, os.Stdout, words((*engine.Cluster)(nil).Supports), cancel)
 	if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (o *options) playVirtual(settings virtual.Settings) error {
 	out := o.quiet(screen.out)
 	defer out.giveUp()
 	settings.Logger, settings.DataDir = virtualLogger(out, p), o.dataDir
-	c, err := virtual.Start(settings)
+	c, err := engine.Start(settings)
 	if err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func (o *options) playVirtual(settings virtual.Settings) error {
 
 // virtualPlayer executes typed commands on a cluster in virtual time.
 type virtualPlayer struct {
-	cluster *virtual.Cluster
+	cluster *engine.Cluster
 	out     io.Writer
 }
 
@@ -317,7 +317,7 @@ func (v virtualPlayer) Hold(ctx context.Context, say func(string)) error {
 
 var (
 	_ control.Cluster = virtualPlayer{}
-	_ verbs.Cluster   = (*virtual.Cluster)(nil)
+	_ verbs.Cluster   = (*engine.Cluster)(nil)
 )
 
 // virtualLogger returns the logger of all members. It writes lines as `upkeep local` shows them, with the name of the member first.
@@ -338,7 +338,7 @@ type memberLines struct {
 func (m memberLines) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	if strings.Contains(text, `"msg":"distributed tracing enabled"`) {
-		// Omit this line, because it would confuse the user. Package virtual has enabled tracing for its own purposes.
+		// Omit this line, because it would confuse the user. Package engine has enabled tracing for its own purposes.
 		return len(line), nil
 	}
 	prefix := ""

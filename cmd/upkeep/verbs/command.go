@@ -61,6 +61,11 @@ func Conflict(format string, args ...any) error {
 	return &Error{http.StatusConflict, fmt.Sprintf(format, args...)}
 }
 
+// Impossible returns the error for a command that this kind of cluster cannot execute. The packages for tests then skip the test.
+func Impossible(format string, args ...any) error {
+	return &Error{http.StatusNotImplemented, fmt.Sprintf(format, args...)}
+}
+
 // MissingMajority returns the error for a command that needs a majority of the members. missing describes each missing
 // member, such as "m1 is stopped".
 func MissingMajority(missing []string) error {

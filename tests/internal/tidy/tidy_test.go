@@ -26,6 +26,10 @@ const (
 // its subdirectories, except for those that are listed as parts themselves. Every package must belong to a part.
 var mayImport = map[string][]string{
 	"proto":                       {"proto"},
+	"internal/engine":             {"proto", "internal/engine/machine", "internal/recording", "internal/statustable", "internal/virtualtime", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
+	"internal/engine/machine":     {"proto", "internal/simdisk", "backend", "raftnode/memnet", "server"},
+	"internal/statustable":        {"cmd/upkeep/verbs"},
+	"internal/virtualtime":        {},
 	"internal/helptext":           {},
 	"internal/keyrange":           {},
 	"internal/recording":          {"raftnode", "server/inspect"},
@@ -89,8 +93,7 @@ var mayImport = map[string][]string{
 	"server/selfcheck":            {"proto", "backend/pace", "raftnode", "server/boot", "server/config", "server/internal/joining", "server/member", "server/peers"},
 	"server/maintainer":           {"proto", "backend", "mvcc", "quota", "raftnode", "server", "snapshot/backup"},
 	"server":                      {"proto", "backend", "mvcc", "quota", "raftnode", "snapshot", "server"},
-	"cmd/upkeep":                  {"proto", "internal/helptext", "backend/vfs", "server", "snapshot/backup/s3", "cmd/upkeep"},
-	"cmd/upkeep/virtual":          {"proto", "internal/recording", "raftnode", "server", "cmd/upkeep/verbs", "cmd/upkeep/internal/statustable", "tests/cluster", "tests/virtual"},
+	"cmd/upkeep":                  {"proto", "internal/engine", "internal/helptext", "internal/statustable", "backend/vfs", "server", "snapshot/backup/s3", "cmd/upkeep"},
 	"cmd/upkeepctl":               {"proto", "snapshot", "backend", "quota/limits", "raftnode", "server", "cmd/upkeep/child", "cmd/upkeepctl"},
 	"packaging":                   {"cmd", "server"},
 	"tests":                       {""},
@@ -146,7 +149,7 @@ func checkFile(t *testing.T, path, rel string) {
 		checkImports(t, file, rel)
 		checkProcessors(t, file, rel)
 	}
-	if filepath.Dir(rel) != "tests/virtual" {
+	if dir := filepath.Dir(rel); dir != "tests/virtual" && dir != "internal/virtualtime" {
 		checkBubbles(t, file, rel)
 	}
 	if !strings.HasPrefix(rel, "backend/schema/") {
@@ -185,10 +188,10 @@ func checkBubbles(t *testing.T, file *ast.File, rel string) {
 
 // checkProcessors ensures that code reads the number of processors only from runtime.GOMAXPROCS(0). Unlike
 // runtime.NumCPU, this value respects the CPU limit of a container. Go updates the value when the limit changes, unless
-// the program has set it. Therefore, code must not set it either. The only exception is one file, which restores the
-// default afterwards.
+// the program has set it. Therefore, code must not set it either. The only exceptions are two files, which restore the
+// value afterwards.
 func checkProcessors(t *testing.T, file *ast.File, rel string) {
-	if rel == "backend/pace/processors.go" {
+	if rel == "backend/pace/processors.go" || rel == "internal/virtualtime/bubble.go" {
 		return
 	}
 	ast.Inspect(file, func(n ast.Node) bool {

@@ -15,7 +15,7 @@ import (
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 )
 
 // Outcome is the outcome of one run of the test.
@@ -33,14 +33,14 @@ type Search struct {
 	Runs int
 	Seed uint64
 	// Run runs the test under a schedule. An error ends the search.
-	Run func(virtual.Schedule) (Outcome, error)
+	Run func(engine.Schedule) (Outcome, error)
 }
 
 // Result is the result of a search.
 type Result struct {
 	Tried int
 	// Schedule is a schedule under which the test has failed, and from which no fault can be removed. It is nil if there is none.
-	Schedule virtual.Schedule
+	Schedule engine.Schedule
 	// Outcome is that of the schedule. Repeats is set if the test has also failed in a second run with this schedule.
 	Outcome Outcome
 	Repeats bool
@@ -83,14 +83,14 @@ func (s Search) Do() (r Result, err error) {
 }
 
 // draw returns a random schedule.
-func draw(random *rand.Rand, writes []bool) (s virtual.Schedule) {
+func draw(random *rand.Rand, writes []bool) (s engine.Schedule) {
 	for n := min(1+random.IntN(mostFaults), len(writes)); len(s) < n; {
-		at, kind := random.IntN(len(writes)), virtual.Schedulable[random.IntN(len(virtual.Schedulable))]
+		at, kind := random.IntN(len(writes)), engine.Schedulable[random.IntN(len(engine.Schedulable))]
 		if !s.Has(at+1) && (kind != verbs.LostAnswer || writes[at]) {
-			s = append(s, virtual.ScheduledFault{Request: at + 1, Fault: kind})
+			s = append(s, engine.ScheduledFault{Request: at + 1, Fault: kind})
 		}
 	}
-	slices.SortFunc(s, func(a, b virtual.ScheduledFault) int { return a.Request - b.Request })
+	slices.SortFunc(s, func(a, b engine.ScheduledFault) int { return a.Request - b.Request })
 	return s
 }
 

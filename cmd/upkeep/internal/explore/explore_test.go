@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 )
 
 // search explores a test with the given requests, which fails if the text of the schedule contains all causes.
 func search(seed uint64, writes []bool, causes ...string) (r Result, schedules []string, err error) {
-	r, err = Search{Runs: 1000, Seed: seed, Run: func(s virtual.Schedule) (Outcome, error) {
+	r, err = Search{Runs: 1000, Seed: seed, Run: func(s engine.Schedule) (Outcome, error) {
 		schedules = append(schedules, s.String())
 		if slices.ContainsFunc(causes, func(cause string) bool { return !strings.Contains(s.String(), cause) }) {
 			return Outcome{Writes: writes}, nil

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -32,9 +32,9 @@ type step struct {
 
 // footage contains the pictures of a scene: either a recording of raft, or frames.
 type footage struct {
-	Recording *virtual.Recording `json:"recording,omitempty"`
-	Frames    []frame            `json:"frames,omitempty"`
-	Cues      []cue              `json:"cues"` // one for each step
+	Recording *engine.Recording `json:"recording,omitempty"`
+	Frames    []frame           `json:"frames,omitempty"`
+	Cues      []cue             `json:"cues"` // one for each step
 }
 
 // cue is the place of a step in the footage. The sentence appears at From, and the picture then moves on until Until. In a recording, both

@@ -12,7 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/virtual"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 )
 
 // take is one attempt to record a script. Its methods return no errors, so that a script reads like its story. Instead, they end the take
@@ -20,7 +20,7 @@ import (
 type take struct {
 	Scene
 	ctx     context.Context
-	cluster *virtual.Cluster
+	cluster *engine.Cluster
 	conns   []*grpc.ClientConn // to m1, m2, …
 	// next is the cue of the next sentence.
 	next cue
@@ -41,7 +41,7 @@ func (s script) take(ctx context.Context, parent string) (scene Scene, err error
 		return Scene{}, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	cluster, err := virtual.Start(virtual.Settings{
+	cluster, err := engine.Start(engine.Settings{
 		Members: s.members, DataDir: dir, Configure: s.configure,
 		Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") },
 	})

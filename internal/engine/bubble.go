@@ -1,0 +1,237 @@
+package engine
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/virtualtime"
+)
+
+const (
+	// tickInterval is the interval, in real time, at which virtual time is advanced to match the clock.
+	tickInterval = 10 * time.Millisecond
+	// After a call has begun, the next quickTicks ticks have the interval quickTick, because the call may be waiting for a short timer.
+	quickTick, quickTicks = time.Millisecond, 20
+	// longestStep is the longest time that the driver sleeps at once, in virtual time. After each sleep, it executes the functions that
+	// have arrived from outside of the bubble.
+	longestStep = 10 * time.Second
+	// insideBuffer is the maximum number of functions that wait for the driver.
+	insideBuffer = 1024
+)
+
+// bubble runs functions in virtual time. The driver, a goroutine inside the bubble, executes them. The first group of fields is for
+// goroutines outside of the bubble, and the second group is for the driver.
+type bubble struct {
+	inside chan func() // executed by the driver, in order
+	ended  chan struct{}
+	// speed is a copy of the clock's speed for use outside of the bubble, in units of 1/speedUnit.
+	speed   atomic.Uint64
+	held    atomic.Bool // set while virtual time is stopped; it then passes only for commands
+	holders holders
+	ticking sync.WaitGroup
+	hurry   chan struct{} // asks for quick ticks; goroutines of the bubble may send on it, too
+
+	clock clock
+	// tasks counts the commands in progress. Time passes as fast as possible while there are any.
+	tasks atomic.Int64
+	// wake interrupts the driver's sleep, so that time stops as soon as a command or a call has completed.
+	wake chan struct{}
+	calls
+	stopped bool
+}
+
+// startBubble starts a bubble whose virtual time begins at the current real time. The driver first calls initialize, and then executes
+// other functions.
+func startBubble(speed float64, initialize func(b *bubble)) *bubble {
+	b := &bubble{inside: make(chan func(), insideBuffer), ended: make(chan struct{}), hurry: make(chan struct{}, 1)}
+	b.speed.Store(uint64(speed * speedUnit))
+	now := time.Now().Round(0)
+	go func() {
+		defer close(b.ended)
+		virtualtime.Run(func() {
+			// A bubble starts in the year 2000. Move it to the present, because certificates and tokens have real dates.
+			time.Sleep(time.Until(now))
+			b.wake = make(chan struct{}, 1)
+			b.calls.done = b.wakeUp
+			b.clock.set(speed)
+			initialize(b)
+			b.drive()
+		})
+	}()
+	b.ticking.Go(b.tick)
+	return b
+}
+
+// drive executes the functions that arrive from outside of the bubble, and lets time pass, until stopped is set.
+func (b *bubble) drive() {
+	settled := false
+	for !b.stopped {
+		var f func()
+		if settled && !b.mustPass() {
+			if b.clock.speed > 0 && b.calls.takeNew() {
+				signal(b.hurry)
+			}
+			// Virtual time stands still while the driver waits for a function from outside of the bubble.
+			f = <-b.inside
+		} else {
+			select {
+			case f = <-b.inside:
+			default:
+			}
+		}
+		for f != nil && !b.stopped {
+			f()
+			select {
+			case f = <-b.inside:
+			default:
+				f = nil
+			}
+		}
+		settled = b.pass()
+	}
+}
+
+// mustPass reports whether virtual time has to advance now. Real time never stops, so virtual time is always a little behind. Unless a
+// command runs, mustPass ignores a lag of less than a millisecond, so that the driver can rest.
+func (b *bubble) mustPass() bool {
+	return b.tasks.Load() > 0 || b.due(time.Now()) > min(time.Duration(b.clock.speed*float64(time.Millisecond)), longestStep-1)
+}
+
+// due returns how much time may pass now, at most longestStep.
+func (b *bubble) due(now time.Time) time.Duration {
+	switch {
+	case b.tasks.Load() > 0:
+		return longestStep
+	case b.held.Load():
+		return 0
+	case b.clock.speed == 0:
+		return min(b.calls.need(now), longestStep)
+	}
+	return min(b.clock.behind(now), longestStep)
+}
+
+// pass sleeps for the time that may pass now, but at least for a nanosecond. If it returns true, all other goroutines are blocked until
+// more time passes or something happens outside of the bubble.
+func (b *bubble) pass() bool {
+	timer := time.NewTimer(max(b.due(time.Now()), time.Nanosecond))
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-b.wake:
+		return false
+	}
+}
+
+// wakeUp ends the driver's sleep. Only goroutines of the bubble may call it.
+func (b *bubble) wakeUp() { signal(b.wake) }
+
+// signal sends on a channel, unless its buffer is full.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// do makes the driver execute f, and does not wait for the result. The function f must not block. do returns false if the bubble has ended.
+func (b *bubble) do(f func()) bool {
+	select {
+	case b.inside <- f:
+		return true
+	case <-b.ended:
+		return false
+	}
+}
+
+// run executes f on a new goroutine in the bubble, and blocks until f returns. Meanwhile, virtual time passes as fast as possible.
+func (b *bubble) run(f func()) {
+	done := make(chan struct{})
+	if b.do(func() {
+		b.tasks.Add(1)
+		go func() {
+			defer close(done)
+			defer b.wakeUp()
+			defer b.tasks.Add(-1)
+			f()
+		}()
+	}) {
+		select {
+		case <-done:
+		case <-b.ended:
+		}
+	}
+}
+
+const speedUnit = 1 << 20
+
+// setSpeed changes the speed of the clock, and lets time run if it was held.
+func (b *bubble) setSpeed(speed float64) {
+	b.free()
+	b.speed.Store(uint64(speed * speedUnit))
+	b.do(func() { b.clock.set(speed) })
+}
+
+// release ends all holds, so that virtual time follows the clock again.
+func (b *bubble) release() {
+	b.free()
+	b.follow()
+}
+
+// follow makes virtual time follow the clock again, starting from the current virtual time.
+func (b *bubble) follow() { b.do(func() { b.clock.set(b.clock.speed) }) }
+
+// tick wakes the driver regularly, unless the clock is frozen.
+func (b *bubble) tick() {
+	ticker := time.NewTicker(tickInterval)
+	defer ticker.Stop()
+	for quick := 0; ; {
+		select {
+		case <-b.hurry:
+			if quick <= 0 {
+				ticker.Reset(quickTick)
+			}
+			quick = quickTicks
+		case <-ticker.C:
+			if quick--; quick == 0 {
+				ticker.Reset(tickInterval)
+			}
+			if b.speed.Load() > 0 && len(b.inside) == 0 {
+				b.do(func() {})
+			}
+		case <-b.ended:
+			return
+		}
+	}
+}
+
+// stop ends the bubble once all of its goroutines have ended.
+func (b *bubble) stop() {
+	b.do(func() { b.stopped = true })
+	<-b.ended
+	b.ticking.Wait()
+}
+
+// clock converts real time to virtual time. The driver owns it.
+type clock struct {
+	speed float64
+	// The clock counts from this moment, given in virtual time and in real time.
+	virtual time.Time
+	real    time.Duration
+}
+
+// set changes the speed. The clock continues from the current virtual time.
+func (c *clock) set(speed float64) { *c = clock{speed, time.Now(), virtualtime.Real()} }
+
+// behind returns how far virtual time is behind the clock. If a command has moved virtual time ahead of the clock, behind sets the clock to
+// virtual time and returns 0.
+func (c *clock) behind(now time.Time) time.Duration {
+	real := virtualtime.Real()
+	behind := c.virtual.Add(time.Duration(float64(real-c.real) * c.speed)).Sub(now)
+	if behind < 0 {
+		c.virtual, c.real = now, real
+		return 0
+	}
+	return behind
+}

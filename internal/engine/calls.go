@@ -1,0 +1,255 @@
+package engine
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/stats"
+
+	"github.com/upkeep-kv/upkeep/internal/engine/machine"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/rpc"
+	"github.com/upkeep-kv/upkeep/server/tracing"
+)
+
+const (
+	// While the clock is frozen, virtual time passes only for open calls. callTime is the most that passes for one
+	// call.
+	callTime = 10 * time.Minute
+	// waitingCallTime is the same limit for calls that wait for other clients, such as Lock, and for each message on a
+	// long-lived stream. A call of Lock or Campaign may get more; see contend.
+	waitingCallTime = 100 * time.Millisecond
+)
+
+// calls counts the open calls of clients. Virtual time may have to pass for them even while the clock is frozen.
+type calls struct {
+	// done is called when a call has completed.
+	done func()
+	mu   struct {
+		sync.Mutex
+		// deadlines has an element for each open call: the virtual time after which a frozen clock no longer runs for it.
+		deadlines []time.Time
+		begun     bool // a call has begun since the last call of takeNew
+	}
+}
+
+// begin counts a call as open until the returned function is called. That function may be called more than once. atMost
+// limits the virtual time that may pass for the call.
+func (c *calls) begin(atMost time.Duration) (end func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	deadline := time.Now().Add(atMost)
+	c.mu.deadlines, c.mu.begun = append(c.mu.deadlines, deadline), true
+	return sync.OnceFunc(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		i := slices.IndexFunc(c.mu.deadlines, deadline.Equal)
+		c.mu.deadlines = slices.Delete(c.mu.deadlines, i, i+1)
+		c.done()
+	})
+}
+
+// takeNew reports whether a call is open, and one has begun since takeNew was last called.
+func (c *calls) takeNew() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	begun := c.mu.begun
+	c.mu.begun = false
+	return begun && len(c.mu.deadlines) > 0
+}
+
+// need returns how much time the open calls may need.
+func (c *calls) need(now time.Time) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.mu.deadlines) == 0 {
+		return 0
+	}
+	return max(0, slices.MaxFunc(c.mu.deadlines, time.Time.Compare).Sub(now))
+}
+
+// observer observes the calls that a member receives. It is installed as the member's tracer.
+type observer struct {
+	*Cluster
+	member string
+}
+
+var _ tracing.Interceptor = observer{}
+
+// ServerOption implements tracing.Tracer.
+func (o observer) ServerOption() grpc.ServerOption { return grpc.StatsHandler(o) }
+
+// StatsHandler is the form of ServerOption for the member's own gRPC server.
+func (o observer) StatsHandler() stats.Handler { return o }
+
+// Interceptors implements tracing.Interceptor.
+func (o observer) Interceptors() (grpc.UnaryServerInterceptor, grpc.StreamServerInterceptor) {
+	return o.unary, o.stream
+}
+
+// Close implements tracing.Tracer.
+func (observer) Close() {}
+
+type (
+	ownKey  struct{}
+	connKey struct{}
+	callKey struct{}
+)
+
+// call is one call of a client.
+type call struct {
+	stays  bool // the call is a stream that stays open until the client ends it
+	keeps  bool // the call is a stream on which the client renews leases
+	atMost time.Duration
+	from   *program
+	conn   *conn // nil for calls through the gateway
+
+	// A stream is read and written on different goroutines, and may still be read when its handler has returned.
+	mu struct {
+		sync.Mutex
+		end      func() // ends the time for the latest message
+		over     bool   // the handler has returned
+		received bool   // a message has arrived
+	}
+}
+
+// TagConn implements stats.Handler.
+func (o observer) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.Context {
+	address := info.RemoteAddr.String()
+	if host, _, _ := net.SplitHostPort(address); host == machine.ClientHost {
+		return context.WithValue(ctx, ownKey{}, true)
+	}
+	if from := o.programAt(address); from != nil {
+		return context.WithValue(ctx, connKey{}, o.leases.connected(from, o.member, address))
+	}
+	// This connection belongs to the gateway. All HTTP clients share it.
+	return ctx
+}
+
+// TagRPC implements stats.Handler. When a command of package verbs calls a member, TagRPC makes the call appear to come from the
+// user root, so that commands also work while authentication is enabled.
+func (o observer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
+	if own, _ := ctx.Value(ownKey{}).(bool); own {
+		return peer.NewContext(ctx, &peer.Peer{AuthInfo: root})
+	}
+	c := &call{atMost: callTime}
+	if c.conn, _ = ctx.Value(connKey{}).(*conn); c.conn != nil {
+		c.from = c.conn.from
+	} else if passed := metadata.ValueFromIncomingContext(ctx, rpc.GatewayClient); len(passed) > 0 {
+		c.from = o.programAt(passed[len(passed)-1])
+	}
+	if c.from == nil {
+		c.from = o.shared
+	}
+	switch method := info.FullMethodName[strings.LastIndexByte(info.FullMethodName, '/')+1:]; method {
+	case "Watch", "LeaseKeepAlive", "Observe", "ServerReflectionInfo":
+		c.stays, c.keeps, c.atMost = true, method == "LeaseKeepAlive", waitingCallTime
+	case "Lock", "Campaign":
+		c.atMost = waitingCallTime
+	}
+	return context.WithValue(ctx, callKey{}, c)
+}
+
+var root = credentials.TLSInfo{
+	State:          tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{Subject: pkix.Name{CommonName: "root"}}}}},
+	CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
+}
+
+// HandleRPC implements stats.Handler.
+func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
+	c, _ := ctx.Value(callKey{}).(*call)
+	if c == nil {
+		return
+	}
+	if c.conn != nil {
+		o.observeLeases(c.conn, c, event)
+	}
+	switch event := event.(type) {
+	case *stats.InPayload: // not at Begin: a busy client may send the request much later
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.mu.over {
+			return
+		}
+		c.answeredLocked()
+		c.mu.end = o.bubble.calls.begin(c.timeForLocked(event.Payload))
+		c.mu.received = true
+		if request, ok := event.Payload.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
+			o.timeline.ask(c.from.name, requestText(request.GetCreateRequest()))("")
+		}
+		if request, ok := event.Payload.(*pb.LeaseKeepAliveRequest); ok && c.keeps {
+			o.leases.renewed(c, o.member, request.ID)
+			o.ledger.renewed(request.ID, c.from)
+		}
+	case *stats.OutPayload:
+		if c.stays {
+			c.answered()
+		}
+		if response, ok := event.Payload.(*pb.LeaseKeepAliveResponse); ok && c.keeps {
+			o.leases.answered(c, response.ID, response.TTL)
+		}
+	case *stats.End:
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.mu.over = true
+		c.answeredLocked()
+		o.leases.ended(c, event.Error)
+	}
+}
+
+// timeForLocked returns how much time may pass for a message while the clock is frozen.
+//
+// A client usually waits for the first renewal on a stream, so that renewal may take as long as an election. Later ones arrive in the
+// background, and must not move the clock that far.
+func (c *call) timeForLocked(message any) time.Duration {
+	if _, ok := message.(*pb.LeaseKeepAliveRequest); ok && !c.mu.received {
+		return quorumTimeout
+	}
+	return c.atMost
+}
+
+// observeLeases records which leases a client uses through a connection.
+func (o observer) observeLeases(conn *conn, c *call, event stats.RPCStats) {
+	switch event := event.(type) {
+	case *stats.Begin:
+		if c.keeps {
+			o.leases.opened(conn)
+		}
+	case *stats.InPayload:
+		o.leases.uses(conn, event.Payload)
+	case *stats.OutPayload:
+		o.leases.uses(conn, event.Payload)
+	}
+}
+
+// answered ends the time that may pass for the latest message.
+func (c *call) answered() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.answeredLocked()
+}
+
+func (c *call) answeredLocked() {
+	if c.mu.end != nil {
+		c.mu.end()
+	}
+}
+
+// HandleConn implements stats.Handler.
+func (o observer) HandleConn(ctx context.Context, event stats.ConnStats) {
+	conn, _ := ctx.Value(connKey{}).(*conn)
+	if _, ended := event.(*stats.ConnEnd); ended && conn != nil {
+		o.leases.closed(conn.address)
+	}
+}

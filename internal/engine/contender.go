@@ -1,0 +1,62 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// contend lets a frozen clock run for a call of Lock or Campaign, except while another client is the holder. Like any other call, it may need
+// time for an election, a slow link or a slow disk. But if time passed while it waits for the holder, leases would expire without the command
+// "advance".
+//
+// The caller must call the returned function when the member has handled the request.
+func (o observer) contend(name []byte, lease int64) (done func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	end := o.bubble.calls.begin(quorumTimeout)
+	go func() {
+		defer func() { end() }()
+		// Most calls complete before this sleep ends, and cost no further request.
+		if !sleep(ctx, waitingCallTime) {
+			return
+		}
+		client := o.ownClient()
+		defer client.Close()
+		prefix := string(name) + "/"
+		deleted, stop := o.changes.deletions(prefix)
+		defer stop()
+		for ctx.Err() == nil {
+			first, err := client.Get(ctx, prefix, clientv3.WithFirstCreate()...)
+			if err != nil || len(first.Kvs) == 0 || string(first.Kvs[0].Key) == contenderKey(name, lease) {
+				sleep(ctx, waitingCallTime)
+				continue
+			}
+			end()
+			select {
+			case <-deleted:
+				end = o.bubble.calls.begin(quorumTimeout)
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return cancel
+}
+
+// ownClient returns a new client of the member. Its calls are not observed.
+func (o observer) ownClient() *clientv3.Client {
+	o.ports.Lock()
+	m := o.ports.byName[o.member].member
+	o.ports.Unlock()
+	return m.newClient()
+}
+
+// sleep blocks for a duration. It returns false if ctx ends earlier.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

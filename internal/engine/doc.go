@@ -1,0 +1,44 @@
+// Package engine executes the commands of package verbs on a cluster, and serves this cluster to programs in any language:
+//
+//	c, err := engine.Start(engine.Settings{Members: 3, Listen: listen, DataDir: dir, Speed: 1})
+//	said, err := c.Do(ctx, verbs.Command{Verb: "advance", By: 2 * time.Hour}) // returns within seconds
+//
+// Commands (commands.go) are written against the interfaces [Member] and [Runner], and etcd's API. The engine itself starts no process.
+// Virtual members (virtual.go) run in this process, inside a bubble of package testing/synctest, on the machines of package machine.
+//
+//	client ── TCP ── link ──┐ bytes                           ┌── link ── network in memory ── member
+//	                        ├──► inside (channel) ──► driver ─┤
+//	Do ─────────────────────┘ functions                       └── command
+//
+// # Time
+//
+// Time in a bubble advances only while all of its goroutines wait for each other or for a timer. One goroutine, the driver, waits for
+// something else: for functions that arrive from outside on a channel. While it waits, time stands still. To let time pass, the driver
+// sleeps. It does so
+//
+//   - to follow the clock, which runs at a multiple of real time,
+//   - while a command runs, so that waiting for an election or for two hours takes almost no real time,
+//   - while the clock is frozen, if a client's call cannot complete until time has passed.
+//
+// A goroutine outside must not use a channel, a timer or a condition variable of the bubble: Go would end the process. Instead, it sends
+// the driver a function to execute, which must not block. In the other direction, goroutines of the bubble send on channels that were made
+// outside, and whose buffers always have room.
+//
+// # Messages and the recording
+//
+// All raft messages pass through the post (post.go), which can delay and drop them. These messages and the events that members report are
+// recorded from the first call of [Cluster.Recording], or from the first time that virtual time is held (recording.go). When the recording
+// is full, its oldest events are replaced with a few events that lead to the same state (state.go).
+//
+// # Leases
+//
+// Clients renew their leases in real time, so they would lose them when two virtual hours pass in a second. The engine therefore
+// renews the leases of connected clients while virtual time is ahead (leases.go). Before time jumps, it waits until the requests and
+// the disconnects of clients have arrived (await.go).
+//
+// # Clients
+//
+// A client may get ports of its own, and then has its own host in the network of the bubble (clients.go). Its calls pass through
+// interceptors on the members (intercept.go), which cause faults (inject.go, watches.go, schedule.go) and write the timeline (timeline.go).
+// Elections and expired leases reach the timeline from the events of the members (chronicle.go).
+package engine

@@ -1,0 +1,135 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/inspectpb"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
+	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	"github.com/upkeep-kv/upkeep/server/rpc"
+)
+
+// polled are the services that the console calls all the time.
+var polled = []string{inspectpb.Inspect_ServiceDesc.ServiceName, upkeeppb.Upkeep_ServiceDesc.ServiceName}
+
+// unary intercepts the calls with one request and one response.
+func (o observer) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	c, _ := ctx.Value(callKey{}).(*call)
+	if c == nil || slices.Contains(polled, path.Dir(info.FullMethod)[1:]) {
+		return handler(ctx, request)
+	}
+	answered := o.timeline.ask(c.from.name, cmp.Or(requestText(request), path.Base(info.FullMethod)))
+	f, applied := o.faultOf(c, request), false
+	response, err := f.suffer(ctx, c, &o.bubble.calls, func() (any, error) {
+		response, err := o.execute(ctx, c, request, info, handler)
+		applied = err == nil
+		return response, err
+	})
+	answer := answerText(response, rpc.Status(err))
+	switch {
+	case f.kind != "" && applied && err != nil:
+		answer += " [fault: " + f.kind + "; it was applied]"
+	case f.kind != "":
+		answer += " [fault: " + f.kind + "]"
+	}
+	answered(answer)
+	return response, err
+}
+
+// faultOf returns the fault that a request suffers.
+func (o observer) faultOf(c *call, request any) fault {
+	a, ok := accessOf(request)
+	if !ok {
+		return fault{}
+	}
+	a.from, a.member = c.from, o.member
+	scheduled := o.scheduled(a)
+	return cmp.Or(o.injector.next(a, false), scheduled) // the test's own fault goes first
+}
+
+// execute lets the member handle a request, and records its effects.
+func (o observer) execute(ctx context.Context, c *call, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (response any, err error) {
+	switch r := request.(type) {
+	case *pb.RangeRequest:
+		// The usual handler returns the pairs already encoded, so the timeline could not show them.
+		if kv, ok := info.Server.(pb.KVServer); ok {
+			return kv.Range(ctx, r)
+		}
+	case *pb.LeaseRevokeRequest:
+		o.ledger.revoking(r.ID, c.from)
+		defer o.ledger.revoking(r.ID, nil)
+	case *v3lockpb.LockRequest:
+		defer o.contend(r.Name, r.Lease)()
+	case *v3electionpb.CampaignRequest:
+		defer o.contend(r.Name, r.Lease)()
+	}
+	if response, err = handler(ctx, request); err != nil {
+		return nil, err
+	}
+	o.changes.succeeded(c.from.name, request, response)
+	if revoke, ok := request.(*pb.LeaseRevokeRequest); ok {
+		o.revoked(revoke.ID) // the member may report the entry as applied only after it has answered
+	}
+	if granted, ok := response.(*pb.LeaseGrantResponse); ok {
+		o.ledger.granted(granted.ID, c.from, o.firstRenewalDelay(ctx, c))
+		if c.from.keep == verbs.KeepGranted {
+			o.leases.renewed(c, o.member, granted.ID)
+			o.leases.answered(c, granted.ID, granted.TTL)
+		}
+	}
+	return response, nil
+}
+
+// firstRenewalDelay returns how long the command "advance" waits for the first renewal of a lease that was granted in a call.
+func (o observer) firstRenewalDelay(ctx context.Context, c *call) time.Duration {
+	agent := strings.Join(metadata.ValueFromIncomingContext(ctx, "user-agent"), " ")
+	switch {
+	case c.conn == nil || c.from.isShared() || c.from.keep == verbs.KeepGranted || o.settings.StrictLeases:
+		return 0
+	case c.from.streams.Load() > 0 || strings.Contains(agent, "grpc-go") || strings.Contains(agent, "grpc-node"):
+		return slowRenewal
+	}
+	return promptRenewal
+}
+
+// stream intercepts the calls with streams.
+func (o observer) stream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	switch c, _ := stream.Context().Value(callKey{}).(*call); {
+	case c == nil:
+	case strings.HasSuffix(info.FullMethod, ".Watch/Watch"):
+		return o.serveWatches(c.from, stream, func(w grpc.ServerStream) error { return handler(service, w) })
+	case c.keeps:
+		c.from.streams.Add(1)
+		defer c.from.streams.Add(-1)
+		stream = renewalStream{stream, c, &o.leases}
+	}
+	return handler(service, stream)
+}
+
+// renewalStream is a stream of renewals. It loses those of the leases that the command "crash" has abandoned.
+type renewalStream struct {
+	grpc.ServerStream
+	call   *call
+	leases *leases
+}
+
+func (s renewalStream) RecvMsg(message any) error {
+	for {
+		err := s.ServerStream.RecvMsg(message)
+		if request, ok := message.(*pb.LeaseKeepAliveRequest); err != nil || !ok || !s.leases.isAbandoned(request.ID) {
+			return err
+		}
+		s.call.answered() // a frozen clock must not run for this renewal
+	}
+}

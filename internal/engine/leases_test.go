@@ -1,0 +1,202 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+)
+
+// keepAlive writes a key with a lease that the client keeps alive, and returns once the first renewal has been answered.
+func keepAlive(t *testing.T, client *clientv3.Client, key string) clientv3.LeaseID {
+	t.Helper()
+	lease, err := client.Grant(request(t), 10)
+	if err != nil {
+		t.Fatal(err)
+	}
+	put(t, client, key, clientv3.WithLease(lease.ID))
+	kept, err := client.KeepAlive(t.Context(), lease.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if <-kept == nil {
+		t.Fatal("the lease was not renewed")
+	}
+	return lease.ID
+}
+
+// connections returns the number of connections through which a lease was used.
+func (l *leases) connections(id clientv3.LeaseID) (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.mu.conns {
+		if c.used[int64(id)] {
+			n++
+		}
+	}
+	return n
+}
+
+// TestClientEndsAfterKill kills a member and then ends one of its clients, before the client has renewed its lease through another member.
+// This lease must expire. The leases of the member's other clients must survive.
+func TestClientEndsAfterKill(t *testing.T) {
+	c, _ := start(t, nil)
+	for round := range 12 {
+		stays, ends := connect(t, c), connect(t, c)
+		for key, client := range map[string]*clientv3.Client{"stays": stays, "ends": ends} {
+			for lease := keepAlive(t, client, key); c.leases.connections(lease) < 3; {
+				put(t, client, key, clientv3.WithLease(lease)) // each put goes to another member
+			}
+		}
+		victim := round%3 + 1
+		do(t, c, fmt.Sprint("kill ", victim))
+		ends.Close()
+		do(t, c, "advance 1m")
+		if n := count(t, stays, "stays"); n != 1 {
+			t.Errorf("round %d: the lease of a connected client has expired", round)
+		}
+		if n := count(t, stays, "ends"); n != 0 {
+			t.Errorf("round %d: the lease of a client that has ended was renewed", round)
+		}
+		do(t, c, fmt.Sprint("start ", victim))
+		stays.Close()
+	}
+}
+
+// TestClientMovesAfterKill kills the only member to which a client was connected. The client must keep its lease through another member.
+// When the client ends, the lease must expire.
+func TestClientMovesAfterKill(t *testing.T) {
+	c, _ := start(t, nil)
+	client := connectTo(t, c, 1)
+	keepAlive(t, client, "a")
+	client.SetEndpoints(c.Endpoints()...)
+	do(t, c, "kill 1")
+	do(t, c, "advance 1m")
+	if n := count(t, client, "a"); n != 1 {
+		t.Error("the lease of a connected client has expired")
+	}
+	client.Close()
+	do(t, c, "advance 1m")
+	if n := count(t, connectTo(t, c, 2), "a"); n != 0 {
+		t.Error("the lease of a client that has ended was renewed")
+	}
+}
+
+// TestLeaseSurvivesAbsentMember makes one member unreachable for the others. A client must keep its lease, whichever member it renews it with.
+func TestLeaseSurvivesAbsentMember(t *testing.T) {
+	c, _ := start(t, frozen)
+	for _, fault := range [][]string{
+		{"cut 1"}, {"pause 1"}, {"cut 2"}, {"pause 2"}, {"slow-link 1 2 400ms", "slow-link 1 3 400ms"},
+	} {
+		for member := 1; member <= 3; member++ {
+			do(t, c, "reset")
+			do(t, c, "lead 1")
+			client := connectTo(t, c, member)
+			keepAlive(t, client, "kept")
+			for _, line := range fault {
+				do(t, c, line)
+			}
+			do(t, c, "advance 40s")
+			do(t, c, "heal")
+			if count(t, connectTo(t, c, 3), "kept") != 1 {
+				t.Errorf("%s: a client of m%d has lost its lease", fault, member)
+			}
+			client.Close()
+		}
+	}
+}
+
+func TestRenewerIsReachable(t *testing.T) {
+	c, _ := start(t, frozen)
+	for _, step := range [][2]string{{"lead 1", "m1"}, {"cut 1", "m2 m3"}, {"pause 2", "m3"}, {"kill 3", "m1"}} {
+		do(t, c, step[0])
+		for range 20 {
+			var name string
+			c.bubble.run(func() { name = c.renewer().name })
+			if !strings.Contains(step[1], name) {
+				t.Fatalf("after %s, leases are renewed through %s", step[0], name)
+			}
+		}
+	}
+}
+
+// TestClientOfPausedMemberEnds closes a connection as the end of a process does. Client.Close would announce the end with a GOAWAY frame.
+func TestClientOfPausedMemberEnds(t *testing.T) {
+	c, _ := start(t, frozen)
+	conn := must(net.Dial("tcp", c.Endpoints()[0]))
+	client := must(clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialOptions: []grpc.DialOption{
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return conn, nil }),
+	}}))
+	defer client.Close()
+	keepAlive(t, client, "a")
+	do(t, c, "pause 1")
+	conn.Close()
+	do(t, c, "advance 30s")
+	if count(t, connectTo(t, c, 2), "a") != 0 {
+		t.Error("the lease of a client that has ended was renewed")
+	}
+}
+
+// lateConn is a connection whose writes and whose end arrive late, but in order, like those of a client that writes in the background.
+type lateConn struct {
+	net.Conn
+	queue chan func()
+}
+
+func (c lateConn) Write(p []byte) (int, error) {
+	data := slices.Clone(p)
+	c.queue <- func() { _, _ = c.Conn.Write(data) }
+	return len(p), nil
+}
+
+func (c lateConn) Close() error {
+	c.queue <- func() { c.Conn.Close() }
+	return c.SetReadDeadline(time.Now())
+}
+
+// TestLateEndOfRenewals checks that the command "advance" does not overtake the end of a stream or of a connection.
+func TestLateEndOfRenewals(t *testing.T) {
+	c, other := start(t, frozen)
+	for name, end := range map[string]func(*clientv3.Client) error{
+		"stream":     func(client *clientv3.Client) error { return client.Lease.Close() },
+		"connection": (*clientv3.Client).Close,
+	} {
+		queue := make(chan func(), 1000)
+		go func() {
+			for {
+				select {
+				case f := <-queue:
+					f()
+				case <-t.Context().Done():
+					return
+				}
+			}
+		}()
+		client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialOptions: []grpc.DialOption{
+			grpc.WithContextDialer(func(_ context.Context, address string) (net.Conn, error) {
+				conn, err := net.Dial("tcp", address)
+				return lateConn{conn, queue}, err
+			}),
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		keepAlive(t, client, name)
+		queue <- func() { time.Sleep(200 * time.Millisecond) }
+		if err := end(client); err != nil && !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		do(t, c, "advance 12s")
+		if count(t, other, name) != 0 {
+			t.Errorf("the lease was renewed after the end of the %s", name)
+		}
+	}
+}

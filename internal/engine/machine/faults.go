@@ -1,0 +1,73 @@
+package machine
+
+import "time"
+
+// Pause freezes the member until Resume. Nothing reaches or leaves it, and its disk does not respond. Its timers continue.
+func (m *Machine) Pause() {
+	m.paused.Store(true)
+	m.network.Isolate(*m.Host)
+	m.disk.stall()
+}
+
+// Resume ends Pause.
+func (m *Machine) Resume() {
+	m.paused.Store(false)
+	m.disk.resume()
+	m.network.Rejoin(*m.Host)
+}
+
+// Paused reports whether the member is paused.
+func (m *Machine) Paused() bool { return m.paused.Load() }
+
+// SlowDisk adds delay to every sync of the log and every commit of the database.
+func (m *Machine) SlowDisk(delay time.Duration) { m.disk.setDelay(delay) }
+
+// FillDisk makes the disk full until EmptyDisk.
+func (m *Machine) FillDisk() { m.disk.setFull(true) }
+
+// LeaveOnDisk makes the disk report the given number of free bytes until EmptyDisk. Writes still succeed.
+func (m *Machine) LeaveOnDisk(bytes int64) { m.disk.setFree(bytes) }
+
+// EmptyDisk ends FillDisk and LeaveOnDisk.
+func (m *Machine) EmptyDisk() { m.disk.setFull(false) }
+
+// SetClock sets the wall clock ahead of that of the caller, or behind it if the duration is negative.
+func (m *Machine) SetClock(ahead time.Duration) { m.ahead.Store(int64(ahead)) }
+
+// JumpClock moves the wall clock forward, or backward if the duration is negative.
+func (m *Machine) JumpClock(by time.Duration) { m.ahead.Add(int64(by)) }
+
+// wallClock is the clock by which a member schedules its work and dates its log lines.
+type wallClock struct{ of *Machine }
+
+func (c wallClock) Now() time.Time                         { return time.Now().Add(time.Duration(c.of.ahead.Load())) }
+func (c wallClock) NewTicker(d time.Duration) *time.Ticker { return time.NewTicker(d) }
+
+// CutPowerAt makes the power fail during the first sync for which at returns true. The machine is then cut off from the network, and the
+// returned channel is closed. The seed determines what is lost. The machine needs Options.LosePages.
+func (m *Machine) CutPowerAt(seed uint64, at func(path string) bool) <-chan struct{} {
+	failed, host := make(chan struct{}), *m.Host
+	m.disk.cache.arm(seed, at, func() {
+		m.network.Isolate(host)
+		close(failed)
+	})
+	return failed
+}
+
+// PowerFailed reports whether the power has failed, and Kill has not been called yet.
+func (m *Machine) PowerFailed() bool { return m.disk.cache != nil && m.disk.cache.off.Load() }
+
+// Mount must be called before each start of a machine with Options.LosePages. All files then count as synced.
+func (m *Machine) Mount() error {
+	if m.disk.cache == nil {
+		return nil
+	}
+	return m.disk.cache.mount(m.Dir)
+}
+
+// Unmount undoes Mount.
+func (m *Machine) Unmount() {
+	if m.disk.cache != nil {
+		m.disk.cache.unmount()
+	}
+}

@@ -1,0 +1,194 @@
+// Package machine runs a member inside this process, on a simulated machine: it has an address in a network in memory, a disk that can lose
+// power, fill up and stall, and a wall clock of its own.
+//
+//	m := machine.New(network, "m1", 0, dir, machine.Options{})
+//	s, err := m.Start(ctx, m.Config(founders, config.ClusterNew), server.Options{Logger: logger})
+//	m.SlowDisk(time.Second)
+//	err = m.Kill(nil) // loses the writes that were not synced
+//
+// Machines work in virtual and in real time. The virtual members of package engine and those of package tests/cluster are machines.
+package machine
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/url"
+	"path/filepath"
+	"strconv"
+	"sync/atomic"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"github.com/upkeep-kv/upkeep/raftnode/memnet"
+	"github.com/upkeep-kv/upkeep/server"
+	"github.com/upkeep-kv/upkeep/server/config"
+)
+
+// The ports of every machine.
+const (
+	ClientPort = 2379
+	PeerPort   = 2380
+)
+
+// ClientHost is the address of the clients that [Machine.ClientConfig] configures.
+const ClientHost = "client"
+
+// logSegmentBytes is small to keep tests fast: a member creates each segment ahead of its use, and every start reads whole segments.
+const logSegmentBytes = 4 << 20
+
+// Options configures a machine.
+type Options struct {
+	// TLS is the configuration of clients. It is nil if the member does not use TLS.
+	TLS *tls.Config
+	// ClientListener wraps the listener of the client port. It may be nil.
+	ClientListener func(net.Listener) net.Listener
+	// LosePages makes power cuts affect all files, including the database, and determines what they lose. It may be nil.
+	LosePages rand.Source
+}
+
+// Machine runs one member. Only one goroutine at a time may start, stop, pause or resume it.
+type Machine struct {
+	Name string
+	Host *string // the address in the network; the owner may point to its own variable, and change it while the member is stopped
+	Dir  string  // the data directory; it may be changed before the first start
+
+	network *memnet.Network
+	options Options
+	disk    *disk
+	server  atomic.Pointer[server.Server] // nil while the member is stopped
+	paused  atomic.Bool
+	ahead   atomic.Int64 // the offset of the wall clock, in nanoseconds
+}
+
+// New returns a machine whose member is stopped. index determines its address; see HostOf.
+func New(network *memnet.Network, name string, index int, dir string, o Options) *Machine {
+	m := &Machine{Name: name, Host: new(HostOf(index)), Dir: dir, network: network, options: o, disk: newDisk()}
+	if o.LosePages != nil {
+		m.disk.cache = newPageCache(o.LosePages)
+	}
+	return m
+}
+
+// HostOf returns the address of the machine with the given index: 127.0.1.1 for 0, 127.0.1.2 for 1, and so on.
+func HostOf(index int) string { return fmt.Sprintf("127.0.%d.%d", 1+index/250, 1+index%250) }
+
+// PeerURL returns the URL at which other members reach this one.
+func (m *Machine) PeerURL() string { return m.urlOf(PeerPort).String() }
+
+// ClientURL returns the URL at which clients in the network reach this member.
+func (m *Machine) ClientURL() string { return m.urlOf(ClientPort).String() }
+
+func (m *Machine) urlOf(port int) *url.URL {
+	scheme := "http"
+	if m.options.TLS != nil {
+		scheme = "https"
+	}
+	return &url.URL{Scheme: scheme, Host: net.JoinHostPort(*m.Host, strconv.Itoa(port))}
+}
+
+// DatabaseFile returns the path of the member's database.
+func (m *Machine) DatabaseFile() string { return filepath.Join(m.Dir, "member", "snap", "db") }
+
+// Config returns the default configuration, with the name, the directory and the addresses of this machine.
+func (m *Machine) Config(initial []config.Member, state config.ClusterState) *config.Config {
+	cfg := config.Default()
+	cfg.Name, cfg.DataDir = m.Name, m.Dir
+	cfg.ListenPeerURLs = []url.URL{*m.urlOf(PeerPort)}
+	cfg.ListenClientURLs = []url.URL{*m.urlOf(ClientPort)}
+	cfg.AdvertisePeerURLs, cfg.AdvertiseClientURLs = cfg.ListenPeerURLs, cfg.ListenClientURLs
+	cfg.InitialCluster, cfg.InitialClusterState = initial, state
+	return cfg
+}
+
+// ClientConfig returns the configuration for a client of this member.
+func (m *Machine) ClientConfig() clientv3.Config {
+	return clientv3.Config{
+		Endpoints: []string{m.ClientURL()}, TLS: m.options.TLS, Logger: zap.NewNop(),
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(m.network.Host(ClientHost).Dial)},
+	}
+}
+
+// Start starts a stopped member, and does not wait until it serves clients. It sets the network, the disk and the clock in o, which must have
+// a logger.
+func (m *Machine) Start(ctx context.Context, cfg *config.Config, o server.Options) (*server.Server, error) {
+	o.Logger = o.Logger.Named(m.Name).WithOptions(zap.WithClock(wallClock{m}))
+	o.Listen, o.Dial, o.Clock = m.listen, m.network.Host(*m.Host).Dial, wallClock{m}.Now
+	o.Disk = server.Disk{
+		FS: m.disk, BeforeCommit: m.disk.beforeCommit, FreeBytes: m.disk.freeBytes, NoSync: m.disk.cache == nil, LogSegmentBytes: logSegmentBytes,
+	}
+	s, err := server.Start(ctx, cfg, o)
+	if err != nil {
+		return nil, err
+	}
+	m.server.Store(s)
+	return s, nil
+}
+
+func (m *Machine) listen(_, address string) (net.Listener, error) {
+	l, err := m.network.Listen(address)
+	if wrap := m.options.ClientListener; err == nil && wrap != nil && address == m.urlOf(ClientPort).Host {
+		return wrap(l), nil
+	}
+	return l, err
+}
+
+// Server returns the server of the member, or nil before Start and after Stop or Kill.
+func (m *Machine) Server() *server.Server { return m.server.Load() }
+
+// Ended reports whether the member has stopped by itself.
+func (m *Machine) Ended() bool {
+	s := m.Server()
+	if s == nil {
+		return false
+	}
+	select {
+	case <-s.Done():
+		return true
+	default:
+		return false
+	}
+}
+
+// Ready reports whether the member has begun to serve clients.
+func (m *Machine) Ready() bool {
+	s := m.Server()
+	if s == nil {
+		return false
+	}
+	select {
+	case <-s.Ready():
+		return true
+	default:
+		return false
+	}
+}
+
+// Stop shuts the member down cleanly, unless it is stopped.
+func (m *Machine) Stop() error {
+	if s := m.server.Swap(nil); s != nil {
+		return s.Close()
+	}
+	return nil
+}
+
+// Kill ends the member as a power failure would. The log loses everything that was not synced, the database returns to its last commit, and
+// all connections break without notice. whileOff may be nil. It is called when the power has failed, and must end a Start that is in progress.
+func (m *Machine) Kill(whileOff func()) error {
+	m.paused.Store(false)
+	m.network.Isolate(*m.Host)
+	m.disk.powerOff()
+	m.network.Crash(*m.Host)
+	if whileOff != nil {
+		whileOff()
+	}
+	if s := m.server.Swap(nil); s != nil {
+		s.Kill()
+	}
+	m.network.Rejoin(*m.Host)
+	return m.disk.powerOn()
+}

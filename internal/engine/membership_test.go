@@ -1,0 +1,66 @@
+package engine
+
+import "testing"
+
+// TestReplacedByClient checks that a member can be added after a client has removed another one, even if the removed member is slow to
+// stop.
+func TestReplacedByClient(t *testing.T) {
+	c, client := start(t, nil)
+	client.SetEndpoints(c.Endpoints()[:2]...) // not m3, which may stop before it confirms its removal
+	do(t, c, "advance 10s")                   // members refuse membership changes until they have been connected for some time
+	do(t, c, "slow-disk 3 1m")
+	members, err := client.MemberList(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range members.Members {
+		if m.Name != "m3" {
+			continue
+		}
+		if _, err := client.MemberRemove(t.Context(), m.ID); err != nil {
+			t.Fatal(err)
+		}
+	}
+	do(t, c, "add")
+	status, err := c.Status(t.Context())
+	if err != nil || len(status.Members) != 3 || status.Members[2].Name != "m4" {
+		t.Errorf("%+v, %v", status.Members, err)
+	}
+}
+
+// TestMajorityAfterChangesByClient checks that members that a client has removed no longer count as missing, and that
+// those that it has promoted count as voters.
+func TestMajorityAfterChangesByClient(t *testing.T) {
+	c, _ := start(t, nil)
+	do(t, c, "lead 1")
+	do(t, c, "advance 10s") // members refuse membership changes until they have been connected for some time
+	client := connectTo(t, c, 1)
+	change := func(name string, do func(id uint64) error) {
+		t.Helper()
+		members, err := client.MemberList(request(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range members.Members {
+			if m.Name == name {
+				if err := do(m.ID); err != nil {
+					t.Fatal(name, err)
+				}
+			}
+		}
+	}
+	for _, name := range []string{"m3", "m2"} {
+		change(name, func(id uint64) error { _, err := client.MemberRemove(request(t), id); return err })
+	}
+	for _, line := range []string{"kill 2", "kill 3"} {
+		_, _ = try(t, c, line) // an error means that the removed member has already stopped by itself
+	}
+	do(t, c, "advance until=leader")
+	for _, name := range []string{"m4", "m5"} {
+		do(t, c, "add learner")
+		do(t, c, "advance 10s")
+		change(name, func(id uint64) error { _, err := client.MemberPromote(request(t), id); return err })
+	}
+	do(t, c, "kill 1")
+	do(t, c, "advance until=leader")
+}

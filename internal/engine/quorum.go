@@ -1,0 +1,139 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+)
+
+// quorumTimeout is how long commands wait, in virtual time, for something that needs a quorum, such as the election of a leader.
+const quorumTimeout = 10 * time.Second
+
+// running returns the members that are running and not paused.
+func (c *Cluster) running() (out []*member) {
+	for _, m := range c.members() {
+		if c.mustRun(m) == nil {
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
+// connected returns the members that are running and not cut off.
+func (c *Cluster) connected() []*member {
+	return slices.DeleteFunc(c.running(), func(m *member) bool { return m.cut.Load() })
+}
+
+// missing describes those of the given members that are stopped, paused or cut off.
+func missing(members []*member) (out []string) {
+	for _, m := range members {
+		switch {
+		case !m.runs():
+			out = append(out, m.name+" is stopped")
+		case m.paused.Load():
+			out = append(out, m.name+" is paused")
+		case m.cut.Load():
+			out = append(out, m.name+" is cut off")
+		}
+	}
+	return out
+}
+
+// majority returns an error that names the missing voters if the others are no majority.
+func (c *Cluster) majority(ctx context.Context) error {
+	voters := c.members()
+	if len(missing(voters)) == 0 {
+		return nil
+	}
+	// Clients can remove and promote members, too. So the member that has applied the most entries says who votes.
+	var latest view
+	for _, m := range c.running() {
+		if v := m.glance(ctx); v.Applied > latest.Applied {
+			latest = v
+		}
+	}
+	if latest.Voters != nil {
+		voters = slices.DeleteFunc(voters, func(m *member) bool { return !slices.Contains(latest.Voters, m.PeerURL()) })
+	}
+	if missing := missing(voters); len(voters)-len(missing) <= len(voters)/2 {
+		return verbs.MissingMajority(missing)
+	}
+	return nil
+}
+
+// client returns the client of the member that is most likely to answer.
+func (c *Cluster) client() *clientv3.Client { return c.clientBesides(nil) }
+
+// clientBesides is like client, but avoids one member if another one is connected.
+func (c *Cluster) clientBesides(avoided *member) *clientv3.Client {
+	others := slices.DeleteFunc(c.connected(), func(m *member) bool { return m == avoided })
+	return slices.Concat(others, c.running(), c.members())[0].Client()
+}
+
+// wait blocks until condition returns true. If that takes longer than c.patience, it returns an error that describes the problem.
+func (c *Cluster) wait(ctx context.Context, problem string, condition func() bool) error {
+	return c.waitFor(ctx, c.patience, problem, condition)
+}
+
+func (c *Cluster) waitFor(ctx context.Context, limit time.Duration, problem string, condition func() bool) error {
+	for begin := time.Now(); !condition(); {
+		if time.Since(begin) > limit {
+			return verbs.Conflict("%s after %v", problem, limit)
+		}
+		if !sleep(ctx, firstLook+min(time.Since(begin)/20, longestLook/10)) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// agreedLeader returns the connected member that all connected members follow, or nil. Without a majority, a leader does not count: it has
+// only not noticed yet that it must resign.
+func (c *Cluster) agreedLeader(ctx context.Context) (leader *member) {
+	if c.majority(ctx) != nil {
+		return nil
+	}
+	var id uint64
+	for _, m := range c.connected() {
+		v := m.glance(ctx)
+		if v.Leader == 0 || id != 0 && v.Leader != id {
+			return nil
+		}
+		if id = v.Leader; id == v.ID {
+			leader = m
+		}
+	}
+	return leader
+}
+
+func (c *Cluster) hasLeader(ctx context.Context) bool { return c.agreedLeader(ctx) != nil }
+
+// leader waits for a leader and returns it.
+func (c *Cluster) leader(ctx context.Context) (leader *member, err error) {
+	err = c.wait(ctx, "there is still no leader", func() bool { leader = c.agreedLeader(ctx); return leader != nil })
+	return leader, err
+}
+
+// leaderOfMajority is like leader, but returns an error at once if a majority is missing.
+func (c *Cluster) leaderOfMajority(ctx context.Context) (*member, error) {
+	if err := c.majority(ctx); err != nil {
+		return nil, err
+	}
+	return c.leader(ctx)
+}
+
+// settle waits until all connected members have applied the same entries, so that clients see the effect of a command on every member.
+func (c *Cluster) settle(ctx context.Context) error {
+	var last uint64
+	members := c.connected()
+	for _, m := range members {
+		last = max(last, m.glance(ctx).Applied)
+	}
+	return c.wait(ctx, "some members have still not applied the command", func() bool {
+		return !slices.ContainsFunc(members, func(m *member) bool { return m.runs() && m.glance(ctx).Applied < last })
+	})
+}

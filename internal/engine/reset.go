@@ -1,0 +1,199 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+)
+
+// reset prepares the cluster for the next test. Usually, it only empties the running members, because starting new ones
+// takes longer. It starts a new cluster if members have lost data, if the membership has changed, if a database has
+// become too large, or if emptying the members fails.
+func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, error) {
+	c.bubble.setSpeed(c.settings.Speed)
+	// Only a user looks at the messages. For a program, delayed messages would hold up watch events while the clock is frozen.
+	c.post.reset(!command.FromProgram)
+	c.removePrograms()
+	c.injector.heal()
+	c.ledger.clear()
+	c.leases.forget()
+	c.roles.Forget()
+	if c.spoiled || c.tooLarge(ctx) || c.empty(ctx) != nil {
+		if err := c.replace(ctx, nil); err != nil {
+			return "", err
+		}
+	}
+	c.beginTest(ctx)
+	return "the cluster is empty", nil
+}
+
+// tooLarge reports whether a database has grown so much that the next test might exceed the quota.
+func (c *Cluster) tooLarge(ctx context.Context) bool {
+	const largest = 64 << 20
+	for _, m := range c.running() {
+		if v := m.view(ctx); v.Size > largest || v.Quota > 0 && v.Size > v.Quota/2 {
+			return true
+		}
+	}
+	return false
+}
+
+// empty removes all faults and deletes everything in the store.
+func (c *Cluster) empty(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, longestChange)
+	defer cancel()
+	for _, m := range c.members() {
+		if c.virtual {
+			m.machine.EmptyDisk()
+			m.machine.SlowDisk(0)
+			m.machine.SetClock(0)
+		}
+		if m.paused.Swap(false) {
+			if err := m.Resume(); err != nil {
+				return err
+			}
+		}
+	}
+	c.healNetwork()
+	if err := c.launchAll(ctx); err != nil {
+		return err
+	}
+	client := c.client()
+	if _, err := client.AlarmDisarm(ctx, &clientv3.AlarmMember{}); err != nil {
+		return err
+	}
+	if err := removeUsers(ctx, client); err != nil {
+		return err
+	}
+	if err := revokeLeases(ctx, client); err != nil {
+		return err
+	}
+	deleted, err := client.Delete(ctx, "\x00", clientv3.WithFromKey())
+	if err != nil {
+		return err
+	}
+	if _, err := client.Compact(ctx, deleted.Header.Revision); err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
+		return err
+	}
+	return c.settle(ctx)
+}
+
+// launchAll starts the members that are stopped, and waits until all members serve clients and follow a leader.
+func (c *Cluster) launchAll(ctx context.Context) error {
+	members := c.members()
+	errs := make([]error, len(members))
+	// A member that started first would ask for votes before the others listen, and then wait for another election timeout.
+	var starts sync.WaitGroup
+	for i, m := range members {
+		if !m.runs() {
+			starts.Go(func() {
+				if err := c.launch(m); err != nil {
+					errs[i] = fmt.Errorf("starting %s: %w", m.name, err)
+				}
+			})
+		}
+	}
+	starts.Wait()
+	if err := cmp.Or(errs...); err != nil {
+		return err
+	}
+	for _, m := range members {
+		if err := cmp.Or(c.waitFor(ctx, longestChange, m.name+" does not serve clients", m.hasStarted), m.exitError()); err != nil {
+			return err
+		}
+	}
+	_, err := c.leader(ctx)
+	return err
+}
+
+func removeUsers(ctx context.Context, client *clientv3.Client) error {
+	status, err := client.AuthStatus(ctx)
+	if err != nil {
+		return err
+	}
+	if status.Enabled {
+		if _, err := client.AuthDisable(ctx); err != nil {
+			return err
+		}
+	}
+	users, err := client.UserList(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range users.Users {
+		if _, err := client.UserDelete(ctx, name); err != nil {
+			return err
+		}
+	}
+	roles, err := client.RoleList(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range roles.Roles {
+		if _, err := client.RoleDelete(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func revokeLeases(ctx context.Context, client *clientv3.Client) error {
+	leases, err := client.Leases(ctx)
+	if err != nil {
+		return err
+	}
+	var revoked sync.WaitGroup
+	for _, lease := range leases.Leases {
+		revoked.Go(func() { _, _ = client.Revoke(ctx, lease.ID) }) // fails if the lease has just expired
+	}
+	revoked.Wait()
+	return nil
+}
+
+// replace ends all members, and starts a new cluster on the same ports. If prepare is not nil, it is called before the start, and may fill the
+// data directories of the founders. If replace fails, the next reset tries again.
+func (c *Cluster) replace(ctx context.Context, prepare func(founders []*member) error) error {
+	c.spoiled = true
+	defer c.holdArrivals()()
+	_ = c.killAll() // an error concerns files that are about to be deleted
+	founders, err := c.runner.Found()
+	if err != nil {
+		return err
+	}
+	for number := len(founders) + 1; number <= c.lastNumber; number++ {
+		c.closePort(nameOf(number))
+	}
+	c.lastNumber = 0
+	c.current.Store(new([]*member))
+	for _, founder := range founders {
+		if _, err := c.adopt(founder); err != nil {
+			return err
+		}
+	}
+	c.healNetwork()
+	if prepare != nil {
+		err = prepare(c.members())
+	}
+	if err == nil {
+		err = c.launchAll(ctx)
+	}
+	c.spoiled = err != nil
+	return err
+}
+
+// removeOldData deletes the data of replaced members in the background, because this can take longer than the rest of the reset on a busy disk.
+// It is called outside the bubble. It ignores errors, because the caller of Start deletes the whole directory in the end.
+func (c *Cluster) removeOldData() {
+	for _, dir := range c.oldData {
+		c.serving.Go(func() { _ = os.RemoveAll(dir) })
+	}
+	c.oldData = nil
+}

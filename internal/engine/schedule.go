@@ -1,0 +1,81 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+)
+
+// Schedule lists faults that each test suffers, although it has not asked for them. As text, it looks like "3:lost-answer,7:late".
+type Schedule []ScheduledFault
+
+// ScheduledFault is a fault of one request.
+type ScheduledFault struct {
+	// Request is the number of the request. The first one after a reset has number 1.
+	Request int
+	Fault   string
+}
+
+// Schedulable are the faults that a schedule may contain. A request that hangs is not among them, because it would take real time.
+var Schedulable = []string{verbs.LostAnswer, verbs.Unavailable, verbs.TooManyRequests, verbs.Late, verbs.Compacted}
+
+const (
+	// scheduledDelay is how late an answer is in a schedule.
+	scheduledDelay = 3 * time.Second
+	// sparedClient is the name of the client whose requests a schedule ignores. A test checks its results with this client.
+	sparedClient = "observer"
+)
+
+// ParseSchedule parses the text of a schedule.
+func ParseSchedule(text string) (s Schedule, err error) {
+	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
+		number, kind, _ := strings.Cut(part, ":")
+		n, err := strconv.Atoi(number)
+		if err != nil || n < 1 || !slices.Contains(Schedulable, kind) {
+			return nil, fmt.Errorf("%q must be the number of a request, a colon, and one of %s", part, strings.Join(Schedulable, ", "))
+		}
+		if s.Has(n) {
+			return nil, fmt.Errorf("request %d has two faults; remove one", n)
+		}
+		s = append(s, ScheduledFault{n, kind})
+	}
+	return s, nil
+}
+
+// Has reports whether the request with the given number has a fault.
+func (s Schedule) Has(request int) bool {
+	return slices.ContainsFunc(s, func(f ScheduledFault) bool { return f.Request == request })
+}
+
+func (s Schedule) String() string {
+	var parts []string
+	for _, f := range s {
+		parts = append(parts, fmt.Sprintf("%d:%s", f.Request, f.Fault))
+	}
+	return strings.Join(parts, ",")
+}
+
+// scheduled counts a request, and returns the fault that the schedule has for it.
+func (c *Cluster) scheduled(a access) fault {
+	if a.from.name == sparedClient {
+		return fault{}
+	}
+	number := int(c.requests.Add(1))
+	if c.settings.Requested != nil {
+		c.settings.Requested(number, a.write)
+	}
+	for _, f := range c.settings.Schedule {
+		switch {
+		case f.Request != number, f.Fault == verbs.LostAnswer && !a.write:
+		case f.Fault == verbs.Compacted:
+			c.injector.cancelWatchers(func(access) bool { return true })
+		default:
+			return fault{kind: f.Fault, by: scheduledDelay}
+		}
+	}
+	return fault{}
+}

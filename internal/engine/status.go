@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/statustable"
+)
+
+// Status implements verbs.Cluster.
+func (c *Cluster) Status(ctx context.Context) (s verbs.Status, err error) {
+	_, err = c.command(ctx, func(ctx context.Context) (string, error) {
+		s = c.status(ctx)
+		return "", nil
+	})
+	return s, err
+}
+
+func (c *Cluster) status(ctx context.Context) verbs.Status {
+	now, speed := time.Now(), float64(c.bubble.speed.Load())/speedUnit
+	s := verbs.Status{Time: &now, Speed: &speed, Held: c.bubble.held.Load()}
+	for _, m := range c.members() {
+		row := verbs.MemberStatus{
+			Number: m.number, Name: m.name, State: "serving", Cut: m.cut.Load(), ClientURL: c.clientURL(m.name).String(), PeerURL: m.PeerURL(), DataDir: m.DataDir(),
+		}
+		switch {
+		case !m.runs():
+			row.State = "exited"
+		case m.paused.Load():
+			row.State = "paused"
+		default:
+			describe(&row, m.view(ctx))
+		}
+		s.Members = append(s.Members, row)
+	}
+	return s
+}
+
+// describe fills in the fields of a member that serves clients.
+func describe(row *verbs.MemberStatus, v view) {
+	if v.ID == 0 {
+		return
+	}
+	row.Revision, row.DBSize, row.DBSizeInUse = v.Revision, v.Size, v.SizeInUse
+	row.Role = statustable.Role(v.ID, v.Leader, v.Learner)
+	row.Alarms = slices.Compact(slices.Sorted(slices.Values(v.Alarms)))
+}
+
+// table formats the status for a terminal of 80 columns.
+func table(s verbs.Status) string {
+	rows := []string{"member\tstate\tclients\trole\trevision\tdb size\tin use\talarms"}
+	for _, m := range s.Members {
+		if m.Cut {
+			m.State += ", cut"
+		}
+		cells := []string{m.Name, m.State, statustable.Port(m.ClientURL), cmp.Or(m.Role, "-"), statustable.Figures(m), strings.Join(m.Alarms, ",")}
+		rows = append(rows, strings.Join(cells, "\t"))
+	}
+	clock := "time stands still"
+	if s.Held {
+		clock = "time is held"
+	} else if *s.Speed > 0 {
+		clock = fmt.Sprintf("speed %g", *s.Speed)
+	}
+	return statustable.Format(rows) + "\nvirtual time " + stamp(*s.Time) + ", " + clock
+}

@@ -1,0 +1,119 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+)
+
+// timeline lists what has happened since the last reset, for the reader of a failed test. Only goroutines of the bubble may use it.
+type timeline struct {
+	mu      sync.Mutex
+	begin   time.Time
+	moments []*moment
+	omitted int
+}
+
+// moment is one line of the timeline.
+type moment struct {
+	at        time.Time
+	who, what string
+	// routine is set for the requests of clients. If the timeline is full, they are omitted first.
+	routine bool
+	// open is set while a request or a command waits for its answer.
+	open   bool
+	answer string
+	took   time.Duration
+	times  int // how often the same request has got the same answer in a row
+}
+
+// keptMoments is the maximum number of lines in the timeline.
+const keptMoments = 300
+
+// Authors of moments, besides members and clients.
+const (
+	byTest    = "test"
+	byCluster = "cluster"
+)
+
+func (t *timeline) clear() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.begin, t.moments, t.omitted = time.Now(), nil, 0
+}
+
+// note adds an event.
+func (t *timeline) note(who, format string, args ...any) {
+	t.add(&moment{who: who, what: fmt.Sprintf(format, args...)})
+}
+
+// ask adds a request or a command, and returns the function that adds its answer.
+func (t *timeline) ask(who, what string) (answered func(answer string)) {
+	m := &moment{who: who, what: what, routine: who != byTest, open: true}
+	t.add(m)
+	return func(answer string) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		m.open, m.answer, m.took = false, answer, time.Since(m.at)
+		if n := len(t.moments); n > 1 && t.moments[n-1] == m {
+			if before := t.moments[n-2]; m.routine && !before.open && before.who == who && before.what == what && before.answer == answer {
+				before.times++
+				t.moments = t.moments[:n-1]
+			}
+		}
+	}
+}
+
+func (t *timeline) add(m *moment) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m.at, m.times = time.Now(), 1
+	if len(t.moments) == keptMoments {
+		oldest := max(0, slices.IndexFunc(t.moments[:keptMoments/2], func(m *moment) bool { return m.routine }))
+		t.moments = slices.Delete(t.moments, oldest, oldest+1)
+		t.omitted++
+	}
+	t.moments = append(t.moments, m)
+}
+
+// elapsed returns the virtual time since the timeline began.
+func (t *timeline) elapsed() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Since(t.begin)
+}
+
+// text returns the timeline, with one line for each moment.
+func (t *timeline) text() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var b strings.Builder
+	b.WriteString("Timeline of the cluster, in virtual time:")
+	if t.omitted > 0 {
+		fmt.Fprintf(&b, "\n(%d of the older lines are omitted)", t.omitted)
+	}
+	width := 0
+	for _, m := range t.moments {
+		width = max(width, utf8.RuneCountInString(m.who))
+	}
+	for _, m := range t.moments {
+		fmt.Fprintf(&b, "\n%10s  %-*s  %s", seconds(m.at.Sub(t.begin)), width, m.who, m.what)
+		if m.open {
+			b.WriteString(" -> no answer yet")
+		} else if m.answer != "" {
+			b.WriteString(" -> " + m.answer)
+			if m.routine && m.took >= time.Millisecond {
+				b.WriteString(", after " + seconds(m.took))
+			}
+		}
+		if m.times > 1 {
+			fmt.Fprintf(&b, " (%d times)", m.times)
+		}
+	}
+	return b.String()
+}
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%.3fs", d.Seconds()) }

@@ -1,0 +1,157 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc"
+	grpcstatus "google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/inspect"
+)
+
+// watchStream is a client's stream of watches, on which a watcher can be canceled as if its revisions had been compacted. It asks the member to
+// cancel the watcher, and adds the compacted revision to the member's response. So the response follows the last event of the watcher.
+type watchStream struct {
+	grpc.ServerStream
+	observer observer
+	from     *program
+	requests chan watchRequest // those of the client, and those that cancel adds
+
+	mu struct {
+		sync.Mutex
+		creating  []*pb.WatchCreateRequest // the member answers them in this order
+		watchers  map[int64]*pb.WatchCreateRequest
+		compacted map[int64]bool
+	}
+}
+
+type watchRequest struct {
+	message *pb.WatchRequest
+	err     error
+}
+
+// serveWatches lets a handler serve a stream of watches.
+func (o observer) serveWatches(from *program, stream grpc.ServerStream, handler func(grpc.ServerStream) error) error {
+	w := &watchStream{ServerStream: stream, observer: o, from: from, requests: make(chan watchRequest)}
+	w.mu.watchers, w.mu.compacted = map[int64]*pb.WatchCreateRequest{}, map[int64]bool{}
+	o.injector.setOpen(w, true)
+	defer o.injector.setOpen(w, false)
+	go w.receive() // ends when gRPC closes the stream, after the handler has returned
+	return handler(w)
+}
+
+func (i *injector) setOpen(w *watchStream, open bool) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if open {
+		i.watches[w] = true
+	} else {
+		delete(i.watches, w)
+	}
+}
+
+// receive passes on the requests of the client. If the client closes its side of the stream, the member must continue to read requests, so
+// receive does not pass on that event.
+func (w *watchStream) receive() {
+	for {
+		message := &pb.WatchRequest{}
+		err := w.ServerStream.RecvMsg(message)
+		if errors.Is(err, io.EOF) || !w.pass(watchRequest{message, err}) || err != nil {
+			return
+		}
+	}
+}
+
+func (w *watchStream) pass(r watchRequest) bool {
+	select {
+	case w.requests <- r:
+		return true
+	case <-w.Context().Done():
+		return false
+	}
+}
+
+func (w *watchStream) RecvMsg(message any) error {
+	select {
+	case <-w.Context().Done():
+		return grpcstatus.FromContextError(w.Context().Err()).Err()
+	case r := <-w.requests:
+		if r.err != nil {
+			return r.err
+		}
+		if create := r.message.GetCreateRequest(); create != nil {
+			w.mu.Lock()
+			w.mu.creating = append(w.mu.creating, create)
+			w.mu.Unlock()
+		}
+		proto.Merge(message.(*pb.WatchRequest), r.message)
+		return nil
+	}
+}
+
+func (w *watchStream) SendMsg(message any) error {
+	if response, ok := message.(*pb.WatchResponse); ok {
+		w.responds(response)
+	}
+	return w.ServerStream.SendMsg(message)
+}
+
+// responds is called for each response without events, and may change it.
+func (w *watchStream) responds(r *pb.WatchResponse) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch id := r.WatchId; {
+	case r.Created && len(w.mu.creating) > 0:
+		create := w.mu.creating[0]
+		if w.mu.creating = w.mu.creating[1:]; r.Canceled {
+			return
+		}
+		if w.mu.watchers[id] = create; w.observer.injector.next(w.access(create), true).kind != "" {
+			w.cancelLocked(id)
+		}
+	case r.Canceled && w.mu.watchers[id] != nil:
+		note := ""
+		if w.mu.compacted[id] {
+			r.CompactRevision, note = cmp.Or(r.CompactRevision, r.GetHeader().GetRevision()), " [fault: compacted]"
+		}
+		if create := w.mu.watchers[id]; r.CompactRevision != 0 {
+			w.observer.timeline.note(w.from.name, "the watch of %s was canceled: revision %d is compacted%s",
+				inspect.RangeText(create.Key, create.RangeEnd), r.CompactRevision, note)
+		}
+		delete(w.mu.watchers, id)
+		delete(w.mu.compacted, id)
+	}
+}
+
+func (w *watchStream) access(create *pb.WatchCreateRequest) access {
+	return access{from: w.from, member: w.observer.member, keys: []string{string(create.Key)}}
+}
+
+func (w *watchStream) cancelLocked(id int64) {
+	w.mu.compacted[id] = true
+	cancel := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}
+	go w.pass(watchRequest{message: &pb.WatchRequest{RequestUnion: cancel}})
+}
+
+// cancelWatchers cancels the open watchers for which strikes returns true, as if their revisions had been compacted.
+func (i *injector) cancelWatchers(strikes func(access) bool) {
+	i.mu.Lock()
+	streams := slices.SortedFunc(maps.Keys(i.watches), func(a, b *watchStream) int { return cmp.Compare(a.from.name, b.from.name) })
+	i.mu.Unlock()
+	for _, w := range streams {
+		w.mu.Lock()
+		for _, id := range slices.Sorted(maps.Keys(w.mu.watchers)) {
+			if !w.mu.compacted[id] && strikes(w.access(w.mu.watchers[id])) {
+				w.cancelLocked(id)
+			}
+		}
+		w.mu.Unlock()
+	}
+}

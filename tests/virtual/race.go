@@ -1,6 +1,0 @@
-//go:build race
-
-package virtual
-
-// RaceDetector reports whether the program was built with the race detector, which multiplies its use of memory and time.
-const RaceDetector = true
