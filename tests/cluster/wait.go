@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// pollInterval is the interval at which a wait checks its condition, even if nothing has happened on any member. A
+// pollInterval is the interval at which a wait first checks its condition, even if nothing has happened on any member. A
 // condition may also depend on something outside the members.
 const pollInterval = 50 * time.Millisecond
 
@@ -66,9 +66,9 @@ func (c *Cluster) eventually(patience time.Duration, condition func() bool) bool
 	c.mustBeInBubble()
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
-	look := time.NewTicker(pollInterval)
+	look := time.NewTimer(pollInterval)
 	defer look.Stop()
-	for {
+	for start := time.Now(); ; {
 		changed := c.events.next()
 		if condition() {
 			return true
@@ -76,6 +76,8 @@ func (c *Cluster) eventually(patience time.Duration, condition func() bool) bool
 		select {
 		case <-changed:
 		case <-look.C:
+			// A condition may call a member. During a wait of minutes, this would cost more than everything that the members do.
+			look.Reset(min(max(pollInterval, time.Since(start)/100), 20*pollInterval))
 		case <-deadline.C:
 			return condition()
 		}
