@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/gateway"
 	"github.com/upkeep-kv/upkeep/server/httpapi"
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
+	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/listen"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/rpc"
@@ -30,6 +31,7 @@ type endpoints struct {
 	node      *raftnode.Node
 	life      *lifetime
 	logger    *zap.Logger
+	like      *like.Etcd // nil without --like=etcd
 
 	http    httpapi.Config
 	version http.Handler   // serves /version to peers
@@ -56,6 +58,9 @@ func (e *endpoints) open(services rpc.Deps, peers *grpc.Server, m *metrics.Metri
 	options.Ready = e.life.ready
 	options.GatewayRequest = func(id string) (context.Context, func()) { return e.gateway.Request(id) }
 	options.GatewayProgress = func(id string) time.Time { return e.gateway.Progress(id) }
+	if e.like != nil {
+		services, options = e.like.Services(services), e.like.Options(options)
+	}
 	if e.tracer, err = e.openTracer(); err != nil {
 		return err
 	}
@@ -156,6 +161,9 @@ func (e *endpoints) disconnect() <-chan struct{} {
 		e.clients.GracefulStop()
 	}()
 	e.awaitAnswers(callsEnded)
+	if e.like != nil {
+		e.clients.Stop() // as in etcd, the connections break, and no error tells the clients why
+	}
 	return callsEnded
 }
 

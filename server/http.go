@@ -110,6 +110,9 @@ func (s *Server) httpConfig() httpapi.Config {
 		},
 		Logger: s.logger,
 	}
+	if s.like != nil {
+		c.State = s.like.Health(c.State)
+	}
 	if s.cfg.EnableConsole {
 		c.Console = console.Page(console.Settings{Version: Version})
 	}

@@ -33,6 +33,8 @@ type observers struct {
 	event    func(raftnode.Event)  // Options.Event; may be nil
 	grown    func(fileBytes int64) // called after each commit that enlarged the database file
 	logger   *zap.Logger
+	// everyCommit calls grown after all commits. As in etcd, each write then raises NOSPACE while the file exceeds the quota.
+	everyCommit bool
 
 	committedBytes atomic.Int64 // size of the database file at the last commit
 	// leaderlessSince is the start of the current period without a leader, in Unix nanoseconds. It is 0 while this member
@@ -76,7 +78,7 @@ func (o *observers) committed(info backend.CommitInfo) {
 		Took: info.Duration, Write: info.Write, Rebalance: info.Rebalance, Spill: info.Spill,
 		Operations: info.Ops, Bytes: info.Bytes,
 	})
-	if grew := info.Sizes.File > o.committedBytes.Swap(info.Sizes.File); grew {
+	if grew := info.Sizes.File > o.committedBytes.Swap(info.Sizes.File); grew || o.everyCommit {
 		o.grown(info.Sizes.File)
 	}
 	if o.event != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/apply"
+	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/membership"
@@ -33,6 +34,7 @@ type peerService struct {
 	leadership *membership.Leadership
 	leases     leases
 	members    membership.Changer
+	like       *like.Etcd // nil without --like=etcd
 }
 
 // Members returns the membership as this member has applied it.
@@ -48,6 +50,11 @@ func (p peerService) Members(context.Context, *peerpb.MembersRequest) (*peerpb.M
 
 // LeaseKeepAlive renews a lease. It fails unless this member is the leader.
 func (p peerService) LeaseKeepAlive(ctx context.Context, req *pb.LeaseKeepAliveRequest) (*pb.LeaseKeepAliveResponse, error) {
+	if p.like != nil {
+		if err := p.like.AwaitRenewal(ctx); err != nil {
+			return nil, rpc.Status(err)
+		}
+	}
 	return membership.LeaderOnly(ctx, p.leadership, req.ID, p.leases.renewHere)
 }
 

@@ -29,6 +29,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/inspect"
 	"github.com/upkeep-kv/upkeep/server/internal/intake"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
 	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
@@ -146,6 +147,7 @@ type Server struct {
 	maintainer  *maintainer.Maintainer
 	joining     *joining.Member
 	pods        pods
+	like        *like.Etcd // nil without --like=etcd
 }
 
 // newServer returns a server whose parts are not open yet.
@@ -167,6 +169,7 @@ func newServer(cfg *config.Config, opts Options) *Server {
 		exceed: make(chan struct{}, 1), full: make(chan struct{}, 1), raising: make(chan struct{}, 1),
 	}
 	s.observers = newObservers(s.metrics, pace.New(cfg.OwnProcess), s.logger, opts, s.admission.grown)
+	s.observers.everyCommit = s.cfg.likeEtcd()
 	s.writers = writers.New(inspect.FirstPart)
 	s.budget, s.requests = budget.New(budget.OfProcess()), budget.New(budget.OfProcess()/requestShare)
 	s.replica.Changed = replica.NewChanges()
@@ -232,6 +235,7 @@ func (s *Server) open(ctx context.Context, opts Options) error {
 		return err
 	}
 	s.openServices()
+	s.openLike(o)
 	if err := s.openJoining(); err != nil {
 		return err
 	}
@@ -273,7 +277,7 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 			CatchUp: func(ctx context.Context) error { return s.node.LinearizableRead(ctx) },
 			Logger:  s.logger,
 		},
-		Watches: watch.Config{Logger: s.logger, ProgressInterval: s.cfg.WatchProgressNotifyInterval, Memory: s.budget, TotalBytes: s.watchBytes()},
+		Watches: s.watches(),
 		Apply: apply.Config{
 			Logger: s.logger, MembershipChanged: s.membershipChanged, Staged: s.images.Staged, AppliedElsewhere: s.appliedElsewhere,
 		},
@@ -288,6 +292,14 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 		schedule: s.replica.Schedule, ready: s.life.ready, metrics: s.metrics, logger: s.logger,
 	}
 	return nil
+}
+
+func (s *Server) watches() watch.Config {
+	c := watch.Config{Logger: s.logger, ProgressInterval: s.cfg.WatchProgressNotifyInterval, Memory: s.budget, TotalBytes: s.watchBytes()}
+	if s.cfg.likeEtcd() {
+		return like.Watches(c)
+	}
+	return c
 }
 
 // newSelfCheck returns the Checker that determines whether this process may act under the member's ID. Call it after the log has been read.
@@ -344,7 +356,7 @@ func (s *Server) maintained() maintainer.Member {
 		ID: s.id, ClusterID: s.clusterID, Config: s.cfg.Config, Dir: s.dir, Disk: s.disk, Clock: s.clock,
 		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images,
 		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.admission.limit, Space: s.admission.disk,
-		Writers: s.writers, WantedVoters: s.pods.wantedVoters(), Rival: s.rival,
+		Writers: s.writers, WantedVoters: s.pods.wantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
 		UntilStopping: s.life.untilStopping, Stopping: s.life.stopping,
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
 		Observer: maintainer.Observer{Tasks: o.tasks(), TasksOfOthers: o.tasksOfOthers(), Backups: o.backups()},
@@ -356,7 +368,7 @@ func (s *Server) maintained() maintainer.Member {
 func (s *Server) serve() error {
 	s.transport.Attach(s.node, s.peerService())
 	s.endpoints = endpoints{
-		cfg: s.cfg, listeners: &s.listeners, node: s.node, life: s.life, logger: s.logger, http: s.httpConfig(),
+		cfg: s.cfg, listeners: &s.listeners, node: s.node, life: s.life, logger: s.logger, http: s.httpConfig(), like: s.like,
 		requests: intake.From(largeRequests{s.requests}), version: httpapi.PeerHandler(httpapi.Config{State: peerState{s.httpState()}}), etcd: s.transport.EtcdHandler(),
 	}
 	forPeers := s.transport.NewServer()
@@ -386,10 +398,13 @@ func (s *Server) startLoops() {
 		s.join, s.publication.Renew, s.selfCheck.FindDuplicate, version.Follow,
 		s.leases.followLeadership, s.leases.revokeExpired, s.leases.checkpointLeases,
 		full.run, full.watchDisk, s.followMemory, s.snapFiles.purge, failures.watchNode, failures.watchBackend, s.logLostLeader,
-		s.tokenUses().announce, s.learnLineage, func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
-		s.serveStatusAlone,
-		s.cancelDeniedWatchers,
+		s.learnLineage, func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
 	)
+	if s.like != nil {
+		s.life.run(s.like.Defragmentations)
+	} else {
+		s.life.run(s.tokenUses().announce, s.serveStatusAlone, s.cancelDeniedWatchers)
+	}
 	if s.cfg.Joins() {
 		s.life.run(s.joining.FollowAddresses, s.joining.CallStrangers, s.pods.follow, s.makeRoom)
 	}

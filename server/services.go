@@ -38,6 +38,7 @@ func (s *Server) peerService() peerService {
 	return peerService{
 		Images: s.images, imageSender: imageSender{s.node, r.Machine, s.transport, s.life, s.logger}, PeerService: s.maintainer.PeerService(),
 		clusterID: s.clusterID, lineage: s.selfCheck.Lineage, cluster: r.Cluster, leadership: s.leadership, leases: s.leases, members: s.members,
+		like: s.like,
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/httpapi"
+	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
 	"github.com/upkeep-kv/upkeep/server/listen"
 	"github.com/upkeep-kv/upkeep/server/selfcheck"
@@ -34,6 +35,9 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Server, erro
 	cfg.Complete()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
+	}
+	if cfg.Like == config.LikeEtcd {
+		cfg = like.Settings(cfg)
 	}
 	// A member with data starts despite a mistake in the file. Otherwise, one mistake that nobody has noticed could stop all members later.
 	if started, _ := boot.NewDir(cfg).Started(); cfg.UsersFile != "" && !started { // the start reports an error of the directory

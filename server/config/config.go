@@ -170,6 +170,7 @@ type Config struct {
 	WarningUnaryRequestDuration time.Duration
 
 	Gates FeatureGates
+	Like  string // LikeEtcd, or "" for the behavior of Upkeep
 
 	// --- http ---
 

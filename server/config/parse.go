@@ -235,6 +235,8 @@ func (p *parser) environment(environ []string) error {
 		case name == "ETCD_UNSUPPORTED_ARCH", name == "UPKEEP_GRPC_SERVER": // package server reads the second one
 		case name == "ETCD_VERSION":
 			p.warn("cannot set special environment variable", "key", name, "value", value)
+		case o == nil && byEnv[strings.Replace(name, "UPKEEP_", "ETCD_", 1)] != nil:
+			p.warn("unrecognized environment variable", "environment-variable", name, "did-you-mean", strings.Replace(name, "UPKEEP_", "ETCD_", 1))
 		case o == nil:
 			p.warnUnknown("unrecognized environment variable", "environment-variable", name, slices.Collect(maps.Keys(byEnv)))
 		case value == "":

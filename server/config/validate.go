@@ -13,7 +13,7 @@ const maxElectionTimeout = 50 * time.Second
 
 // Validate returns all errors in the settings. They name the flags. Complete must be called first.
 func (c *Config) Validate() error {
-	return errors.Join(c.checkRaft(), c.checkURLs(), c.checkSecurity(), c.checkCluster(), c.checkDiscovery(), c.checkJoin(), c.Tracing.check(), c.checkLimits(), c.checkUpkeep(), c.Log.validate())
+	return errors.Join(c.checkRaft(), c.checkURLs(), c.checkSecurity(), c.checkCluster(), c.checkDiscovery(), c.checkJoin(), c.Tracing.check(), c.checkLimits(), c.checkUpkeep(), c.checkLike(), c.Log.validate())
 }
 
 func (c *Config) checkRaft() error {

@@ -34,7 +34,8 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
-// Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups, WantedVoters and Rival.
+// Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups, WantedVoters, Rival
+// and Compactor.
 type Member struct {
 	ID, ClusterID uint64
 	Config        *config.Config
@@ -68,6 +69,8 @@ type Member struct {
 	WantedVoters func() int
 	// Rival returns an error while there is another cluster beside this one.
 	Rival func() error
+	// Compactor replaces the automatic compaction. It runs until ctx ends.
+	Compactor func(ctx context.Context, cluster maintenance.Cluster)
 
 	Observer Observer
 	Jobs     *Jobs
@@ -151,9 +154,11 @@ func Open(of Member) *Maintainer {
 // Plan starts the coordinator, the compactor and the integrity checker. They act whenever this member leads.
 func (m *Maintainer) Plan() {
 	of := m.member
-	m.compactor = maintenance.StartCompactor(retention{m.host, m.view.samples}, maintenance.Retention{
-		Window: of.Config.AutoCompaction.Period, Revisions: of.Config.AutoCompaction.Revisions,
-	}, of.Logger)
+	var keep maintenance.Retention
+	if of.Compactor == nil {
+		keep = maintenance.Retention{Window: of.Config.AutoCompaction.Period, Revisions: of.Config.AutoCompaction.Revisions}
+	}
+	m.compactor = maintenance.StartCompactor(retention{m.host, m.view.samples}, keep, of.Logger)
 	checks := integrity.Config{Interval: of.Config.CorruptCheckTime, Logger: of.Logger}
 	if of.Config.Gates.CompactHashCheck {
 		checks.CompactionInterval = of.Config.CompactHashCheckTime
@@ -168,7 +173,11 @@ func (m *Maintainer) Plan() {
 
 // Loops returns functions that the caller must run in the background. They return when their context ends.
 func (m *Maintainer) Loops() []func(context.Context) {
-	return []func(context.Context){m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders}
+	loops := []func(context.Context){m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders}
+	if compact := m.member.Compactor; compact != nil {
+		loops = append(loops, func(ctx context.Context) { compact(ctx, retention{m.host, m.view.samples}) })
+	}
+	return loops
 }
 
 // Close stops all tasks and planning. It does nothing if m is nil.

@@ -116,9 +116,9 @@ func (a access) read(key, end []byte) error {
 }
 
 // stillReads returns the function for watch.CreateOptions.Allowed, which reports whether the user may read all keys in [key, end). It
-// returns nil if everything is allowed.
+// returns nil if everything is allowed, or if the Auth has the method KeepsWatchers.
 func (a access) stillReads(key, end []byte) func() bool {
-	if a.auth == nil {
+	if _, keeps := a.auth.(interface{ KeepsWatchers() }); keeps || a.auth == nil {
 		return nil
 	}
 	a.id.Revision = math.MaxUint64 // a watcher outlives its token, and only the permissions of the user count

@@ -24,7 +24,8 @@ func NewNativeServer(deps Deps, opts Options, extra grpcserver.Config) *grpcserv
 	guard, cfg := newInterceptors(s.Deps, s.callers, s.opts), extra
 	cfg.Codec, cfg.MaxMessageBytes, cfg.MaxStreams = s.codec, MaxMessageBytes(s.opts.MaxRequestBytes), s.opts.MaxConcurrentStreams
 	cfg.MinPingInterval, cfg.IdleTime, cfg.PingTimeout = s.opts.KeepAliveMinTime, s.opts.KeepAliveInterval, s.opts.KeepAliveTimeout
-	cfg.Arrived, cfg.Unary, cfg.Stream = s.noteArrival, chainUnary(guard.unary, extra.Unary), chainStream(guard.stream, extra.Stream)
+	unary, stream := chainUnary(guard.unary, opts.Unary), chainStream(guard.stream, opts.Stream)
+	cfg.Arrived, cfg.Unary, cfg.Stream = s.noteArrival, chainUnary(unary, extra.Unary), chainStream(stream, extra.Stream)
 	if deps.Budget != nil {
 		cfg.MaxCallBytes, cfg.Crowded = deps.Budget.Largest, Status(budget.ErrCrowded)
 		cfg.Spare = s.reserveSpare
@@ -76,8 +77,8 @@ func NewServer(deps Deps, opts Options) (*grpc.Server, error) {
 		grpc.InTapHandle(func(ctx context.Context, info *tap.Info) (context.Context, error) {
 			return s.noteArrival(ctx, info.FullMethodName), nil
 		}),
-		grpc.UnaryInterceptor(guard.unary),
-		grpc.StreamInterceptor(guard.stream),
+		grpc.UnaryInterceptor(chainUnary(guard.unary, opts.Unary)),
+		grpc.StreamInterceptor(chainStream(guard.stream, opts.Stream)),
 	}, opts.ServerOptions...)...)
 	s.register(server)
 	return server, nil

@@ -181,6 +181,7 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	if virtual.InBubble() {
 		o.patience = time.Minute
 	}
+	likeFromEnvironment()(&o)
 	for _, opt := range opts {
 		opt(&o)
 	}

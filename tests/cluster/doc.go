@@ -18,14 +18,14 @@
 //
 // The methods and options by purpose:
 //
-//	start        options of Start, such as Members, Quota, Retention, LongRun, Restored, DataDirs
+//	start        options of Start, such as Members, Quota, Retention, LongRun, LikeEtcd, Restored, DataDirs
 //	clients      NewClient, ClientConfig, Endpoints, Client, Put, Get, Watch
 //	processes    Start, Stop, Kill, Launch, Restart, TryStart, Pause, Resume
 //	network      Partition, Mute, Heal, SlowLink, NarrowLink, LoseMessages, SlowClients
 //	disk         FillDisk, LeaveOnDisk, EmptyDisk, SlowDisk, FlipBit, Wipe
 //	clock        JumpClock, SetClock
 //	membership   AddMember, Promote, RemoveMember, MoveLeader, Refresh
-//	maintenance  Compact, Defrag, Snapshot, Restore, Alarms, RaiseAlarm, Disarm, SetQuota, SetRetention, Reconfigure
+//	maintenance  Compact, Defrag, DefragFor, Snapshot, Restore, Alarms, RaiseAlarm, Disarm, SetQuota, SetRetention, Reconfigure
 //	waiting      Leader, NewLeader, Follower, WaitApplied, WaitRevision, WaitAlarm, Wait
 //
 // # Testing a service

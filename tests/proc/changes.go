@@ -3,6 +3,7 @@ package proc
 import (
 	"os/exec"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -31,6 +32,14 @@ type Changes struct {
 		fn   func(Change) (kill bool)
 		dead <-chan struct{} // closed when the last killed process has ended
 	}
+	hold atomic.Pointer[hold] // the last call of Hold
+}
+
+// hold keeps the changes that match waiting until released is closed.
+type hold struct {
+	match    func(Change) bool
+	reach    func()
+	released chan struct{}
 }
 
 // WatchChanges intercepts the changes that the member makes below the given directory, from its next start on. The
@@ -58,6 +67,14 @@ func (c *Changes) Ask(fn func(Change) (kill bool)) {
 	c.watch.Lock()
 	defer c.watch.Unlock()
 	c.watch.fn = fn
+}
+
+// Hold keeps the changes that match waiting until release is called. Unlike with Ask, the rest of the process continues. reached is closed
+// when the first change waits. match may be called concurrently.
+func (c *Changes) Hold(match func(Change) bool) (reached <-chan struct{}, release func()) {
+	first, released := make(chan struct{}), make(chan struct{})
+	c.hold.Store(&hold{match, sync.OnceFunc(func() { close(first) }), released})
+	return first, sync.OnceFunc(func() { c.hold.Store(nil); close(released) })
 }
 
 // WatchRun runs a command, and calls fn before each change that the command makes below a directory. If fn returns

@@ -13,8 +13,17 @@ import (
 )
 
 // decide asks the function that was passed to Ask about a system call. It then lets the kernel execute the call, or
-// kills the process. It handles one call at a time.
+// kills the process. It handles one call at a time, apart from those that wait because of Hold.
 func (c *Changes) decide(call *pendingCall) {
+	if h := c.hold.Load(); h != nil {
+		if change, ok := c.change(call); ok && h.match(change) {
+			h.reach()
+			select {
+			case <-h.released:
+			case <-call.exited:
+			}
+		}
+	}
 	c.watch.Lock()
 	defer c.watch.Unlock()
 	if c.watch.dead == call.exited {

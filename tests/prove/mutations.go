@@ -28,7 +28,7 @@ func mutations() []mutation {
 		chartMutations(),
 		mixedMutations(),
 		platformMutations(),
-		speedMutations(), grpcServerMutations(),
+		speedMutations(), grpcServerMutations(), likeMutations(),
 		checkpointMutations(),
 		watcherMutations(),
 		commandLineMutations(),

@@ -76,6 +76,7 @@ var mayImport = map[string][]string{
 	"server/internal/intake":      {},
 	"server/internal/founding":    {},
 	"server/internal/joining":     {"proto", "backend/pace", "raftnode", "server/config", "server/internal/founding", "server/internal/lineage", "server/member"},
+	"server/internal/like":        {"proto", "internal/keyrange", "backend/pace", "mvcc", "quota", "raftnode", "server/auth", "server/config", "server/httpapi", "server/maintenance", "server/member", "server/replica", "server/rpc"},
 	"server/internal/statefulset": {"backend/pace", "server/member"},
 	"server/internal/usersfile":   {"proto", "internal/keyrange", "backend/pace", "backend/vfs", "server/auth", "server/internal/textfile"},
 	"server/internal/textfile":    {},

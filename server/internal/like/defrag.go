@@ -1,0 +1,206 @@
+package like
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/httpapi"
+	"github.com/upkeep-kv/upkeep/server/rpc"
+)
+
+// A defragmentation takes leastDefrag, plus defragPerByte for the data in use. etcd 3.7 took about a second for 100 MB.
+const (
+	leastDefrag   = 20 * time.Millisecond
+	defragPerByte = 10 * time.Nanosecond
+)
+
+// block makes calls wait during a defragmentation.
+type block struct {
+	lifted atomic.Pointer[chan struct{}] // closed at the end of the current defragmentation; nil if there is none
+	index  atomic.Uint64                 // the applied index at its start
+}
+
+// impose blocks the member until lift is called. Only one goroutine may call it.
+func (b *block) impose(applied uint64) (lift func()) {
+	b.index.Store(applied)
+	lifted := make(chan struct{})
+	b.lifted.Store(&lifted)
+	return func() {
+		b.lifted.Store(nil)
+		close(lifted)
+	}
+}
+
+// await returns when the current defragmentation, if any, has ended.
+func (b *block) await(ctx context.Context) error {
+	lifted := b.lifted.Load()
+	if lifted == nil {
+		return nil
+	}
+	select {
+	case <-*lifted:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// awaitApply blocks a request that etcd answers only after it has applied the log. Such a request fails if the defragmentation lasts until a
+// request timeout after start.
+func (e *Etcd) awaitApply(ctx context.Context, start time.Time) error {
+	ctx, cancel := context.WithDeadlineCause(ctx, start.Add(e.member.Config.RequestTimeout()), raftnode.ErrTimeout)
+	defer cancel()
+	return e.block.await(ctx)
+}
+
+// AwaitRenewal blocks a renewal that another member has forwarded, if the log has grown during a defragmentation. etcd would first have to
+// apply the new entries.
+func (e *Etcd) AwaitRenewal(ctx context.Context) error {
+	if e.member.Node.CommittedIndex() <= e.block.index.Load() {
+		return nil
+	}
+	return e.awaitApply(ctx, time.Now())
+}
+
+// awaitBefore blocks a unary call during a defragmentation, unless etcd would execute it.
+func (e *Etcd) awaitBefore(ctx context.Context, req any) error {
+	switch r := req.(type) {
+	case *pb.MemberListRequest, *pb.MoveLeaderRequest, *healthpb.HealthCheckRequest, *healthpb.HealthListRequest:
+		return nil // these do not use the database
+	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.CompactionRequest, *pb.LeaseGrantRequest, *pb.LeaseRevokeRequest:
+		return nil // proposer delays the response
+	case *pb.TxnRequest:
+		if slices.ContainsFunc(slices.Concat(r.Success, r.Failure), func(op *pb.RequestOp) bool { return op.GetRequestRange() == nil }) {
+			return nil
+		}
+	case *pb.AlarmRequest:
+		if r.Action != pb.AlarmRequest_GET {
+			return nil
+		}
+		return e.awaitApply(ctx, time.Now())
+	}
+	return e.block.await(ctx)
+}
+
+// blockedStream passes no message in either direction during a defragmentation.
+type blockedStream struct {
+	grpc.ServerStream
+	block *block
+}
+
+func (s blockedStream) RecvMsg(m any) error {
+	if err := s.ServerStream.RecvMsg(m); err != nil {
+		return err
+	}
+	return s.block.await(s.Context())
+}
+
+func (s blockedStream) SendMsg(m any) error {
+	if err := s.block.await(s.Context()); err != nil {
+		return err
+	}
+	return s.ServerStream.SendMsg(m)
+}
+
+// Health returns a State whose health checks over HTTP wait during a defragmentation.
+func (e *Etcd) Health(s httpapi.State) httpapi.State { return blockedHealth{s, &e.block} }
+
+type blockedHealth struct {
+	httpapi.State
+	block *block
+}
+
+func (h blockedHealth) Read(ctx context.Context, linearizable bool) error {
+	if err := h.block.await(ctx); err != nil {
+		return err
+	}
+	return h.State.Read(ctx, linearizable)
+}
+
+// defragmenter passes the calls of Defragment to Defragmentations. They do not wait for other members.
+type defragmenter struct {
+	rpc.Maintenance
+	etcd *Etcd
+}
+
+// defragCall is a call of Defragment.
+type defragCall struct {
+	// length is the length of the block, if the client has chosen it. The call then returns without waiting for the end of the block, so
+	// that a test can act in the meantime.
+	length time.Duration
+	result chan defragResult // capacity 1
+}
+
+type defragResult struct {
+	response *pb.DefragmentResponse
+	err      error
+}
+
+func (d defragmenter) Defragment(ctx context.Context) (*pb.DefragmentResponse, error) {
+	call := defragCall{result: make(chan defragResult, 1)}
+	if values := metadata.ValueFromIncomingContext(ctx, config.DefragTimeKey); len(values) > 0 {
+		var err error
+		if call.length, err = time.ParseDuration(values[0]); err != nil || call.length <= 0 {
+			return nil, status.Errorf(codes.InvalidArgument, "%s is %q, but must be a positive duration such as 30s", config.DefragTimeKey, values[0])
+		}
+	}
+	select {
+	case d.etcd.defrags <- call:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	select {
+	case r := <-call.result:
+		return r.response, r.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// Defragmentations executes the defragmentations that clients request, until ctx ends. They continue if the client disconnects.
+func (e *Etcd) Defragmentations(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case call := <-e.defrags:
+			e.defragment(ctx, call)
+		}
+	}
+}
+
+// defragment defragments the database, and blocks the member until the copy is complete and the length of the block has passed.
+func (e *Etcd) defragment(ctx context.Context, call defragCall) {
+	sizes := e.member.State.Backend.Sizes()
+	start, length := time.Now(), cmp.Or(call.length, leastDefrag+time.Duration(sizes.Live()+sizes.Pending)*defragPerByte)
+	lift := e.block.impose(e.member.Node.AppliedIndex())
+	response, err := e.member.Defragment(pace.Until(ctx, start.Add(length)), &pb.DefragmentRequest{})
+	if err != nil {
+		lift()
+		call.result <- defragResult{nil, err}
+		return
+	}
+	response.DurationNanos = int64(max(length, time.Since(start)))
+	response.LongestPauseNanos = response.DurationNanos
+	if call.length > 0 {
+		call.result <- defragResult{response, nil}
+	}
+	_ = pace.Sleep(ctx, length-time.Since(start)) // if the member stops, the copy is complete anyway
+	lift()
+	if call.length == 0 {
+		call.result <- defragResult{response, nil}
+	}
+}

@@ -1,0 +1,115 @@
+package like
+
+import (
+	"context"
+	"math"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/upkeep-kv/upkeep/mvcc/watch"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/replica"
+	"github.com/upkeep-kv/upkeep/server/rpc"
+)
+
+// Member contains the parts of a member that an Etcd uses.
+type Member struct {
+	ID     uint64
+	Config *config.Config
+	State  *replica.State
+	Node   *raftnode.Node
+	Limit  quota.Limit
+	// LogEnd is the index of the last log entry at the start of the member.
+	LogEnd uint64
+	// ActiveSince returns the time since which another member has been reachable, or zero if it is unreachable.
+	ActiveSince func(id uint64) time.Time
+	// Defragment defragments the database at once, without regard to the schedule of maintenance.
+	Defragment func(context.Context, *pb.DefragmentRequest) (*pb.DefragmentResponse, error)
+}
+
+// Etcd makes one member behave like etcd. The member must run Defragmentations in the background.
+type Etcd struct {
+	member  Member
+	block   block
+	defrags chan defragCall
+}
+
+// New returns the Etcd for a member.
+func New(m Member) *Etcd { return &Etcd{member: m, defrags: make(chan defragCall)} }
+
+// Settings returns a copy of cfg without the maintenance that is on by default or that etcd lacks. Backups stay, because clients do not
+// notice them.
+func Settings(cfg *config.Config) *config.Config {
+	own := *cfg
+	own.Upkeep.Defrag, own.Upkeep.RecoverNoSpace, own.Upkeep.CheckInterval = false, false, 0
+	return &own
+}
+
+// Watches returns cfg with etcd's limits for a client that reads its events too slowly. They count responses and revisions, and not bytes.
+func Watches(cfg watch.Config) watch.Config {
+	cfg.QueueEntries, cfg.QueueBytes = queuedResponses, math.MaxInt32
+	cfg.CatchUpRevisions, cfg.CatchUpBytes = batchRevisions, math.MaxInt32
+	return cfg
+}
+
+// Services returns the dependencies of the gRPC services, wrapped where etcd behaves differently.
+func (e *Etcd) Services(d rpc.Deps) rpc.Deps {
+	d.Proposer = proposer{d.Proposer, d.Admission, e}
+	d.Maintenance = defragmenter{d.Maintenance, e}
+	d.Leases = leases{d.Leases, e}
+	d.Auth = users{d.Auth, e}
+	d.Cluster = members{d.Cluster, e}
+	return d
+}
+
+// Options returns the options of the gRPC server with the interceptors of e. Watches and other long calls stay open while the member stops.
+func (e *Etcd) Options(o rpc.Options) rpc.Options {
+	o.Unary, o.Stream, o.Leaving = e.unary, e.stream, nil
+	return o
+}
+
+func (e *Etcd) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if !ofEtcd(info.FullMethod) {
+		return handler(ctx, req)
+	}
+	if e.member.State.Learner.Load() && !learnerServes(req) {
+		return nil, rpc.ErrLearner
+	}
+	if err := e.awaitBefore(ctx, req); err != nil {
+		return nil, err
+	}
+	if strings.HasSuffix(info.FullMethod, "/Lock") || strings.HasSuffix(info.FullMethod, "/Campaign") {
+		return e.queue(ctx, req, handler)
+	}
+	return handler(ctx, req)
+}
+
+func (e *Etcd) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	method := info.FullMethod
+	switch {
+	case !ofEtcd(method):
+		return handler(srv, stream)
+	case e.member.State.Learner.Load() && !strings.HasSuffix(method, "/Snapshot"):
+		return rpc.ErrLearner
+	case strings.HasPrefix(method, healthService):
+		return handler(srv, stream)
+	}
+	stream = blockedStream{stream, &e.block}
+	if strings.HasSuffix(method, "/Watch") {
+		stream = newWatchStream(stream, &e.member)
+	}
+	return handler(srv, stream)
+}
+
+const healthService = "/grpc.health."
+
+// ofEtcd reports whether etcd has the method. The services that only Upkeep has keep their behavior.
+func ofEtcd(method string) bool {
+	return strings.HasPrefix(method, healthService) || strings.Contains(method, "etcdserverpb.") ||
+		strings.Contains(method, "v3lockpb.") || strings.Contains(method, "v3electionpb.")
+}

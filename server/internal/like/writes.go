@@ -1,0 +1,54 @@
+package like
+
+import (
+	"context"
+	"time"
+
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/server/rpc"
+)
+
+// proposer returns errors for commands that were applied, in the cases in which etcd does.
+type proposer struct {
+	log       rpc.Proposer
+	admission rpc.Admission
+	etcd      *Etcd
+}
+
+func (p proposer) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any, error) {
+	caller := placeOf(ctx)
+	caller.proposing(req)
+	start := time.Now()
+	value, err := p.log.Propose(ctx, req)
+	caller.applied(req, value)
+	if err == nil && quota.Cost(req) > 0 && p.full() {
+		// Concurrent writes have used up the room since this one was admitted. Admit raises the alarm.
+		err = p.admission.Admit(ctx, req)
+	}
+	if err := p.etcd.awaitApply(ctx, start); err != nil {
+		return nil, err
+	}
+	return value, err
+}
+
+// full reports whether the database has reached its quota.
+func (p proposer) full() bool {
+	limit := p.etcd.member.Limit
+	return limit.Bytes() >= 0 && limit.Size() >= limit.Bytes()
+}
+
+// leases answers renewals with the revision of this member, even if it lags.
+type leases struct {
+	rpc.Leases
+	etcd *Etcd
+}
+
+func (l leases) Renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
+	rev := l.etcd.member.State.Store.Revision()
+	response, err := l.Leases.Renew(ctx, id)
+	if err == nil {
+		response.Header.Revision = rev
+	}
+	return response, err
+}

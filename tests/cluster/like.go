@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"os"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/upkeep-kv/upkeep/server/config"
+)
+
+// LikeEtcd makes the members behave like etcd where etcd is harder on its clients: for example, a defragmentation blocks its member, and a put
+// can be stored although it fails with NOSPACE. Use it to test a service that runs on etcd in production. docs/compatibility.md lists the
+// behaviors. With UPKEEP_LIKE=etcd in the environment, every cluster has this option.
+func LikeEtcd() Option { return like(config.LikeEtcd) }
+
+func like(what string) Option { return Configure(func(c *config.Config) { c.Like = what }) }
+
+func likeFromEnvironment() Option { return like(os.Getenv("UPKEEP_LIKE")) }
+
+// DefragFor begins a defragmentation that blocks this member for the time d, and returns while the member is still blocked. The cluster
+// must have the option LikeEtcd.
+func (m *Member) DefragFor(d time.Duration) {
+	m.cluster.t.Helper()
+	m.mustRun("DefragFor")
+	if m.config().Like == "" {
+		m.cluster.t.Fatal("cluster: DefragFor needs the option LikeEtcd, because a defragmentation of Upkeep does not block")
+	}
+	m.cluster.catchUp()
+	ctx, cancel := m.cluster.context()
+	defer cancel()
+	if _, err := m.Client().Defragment(metadata.AppendToOutgoingContext(ctx, config.DefragTimeKey, d.String()), m.ClientURL()); err != nil {
+		m.cluster.t.Fatalf("cluster: defragmenting %s: %v", m.Name, err)
+	}
+}
