@@ -33,6 +33,8 @@ type Settings struct {
 	// StrictLeases turns off the automatic renewal of leases. If virtual time passes faster than real time, leases then expire although
 	// their clients are connected.
 	StrictLeases bool
+	// LikeEtcd means that the members have --like=etcd. Start adds this flag to virtual members.
+	LikeEtcd bool
 	// Configure changes the configuration of every member. It may be nil.
 	Configure func(*config.Config)
 	// MemberTLS and ClientTLS enable TLS. The certificate of the members must contain their addresses in the bubble: 127.0.1.1,

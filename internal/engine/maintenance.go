@@ -72,10 +72,13 @@ func (c *Cluster) defrag(ctx context.Context, command verbs.Command) (string, er
 	}
 	var names []string
 	for _, m := range members {
-		if _, err := m.Client().Defragment(ctx, m.Place().ClientURL); err != nil {
-			return "", verbs.Conflict("defragmenting %s: %v", m.name, err)
+		if err := c.defragment(ctx, m, command.By); err != nil {
+			return "", err
 		}
 		names = append(names, m.name)
+	}
+	if command.By > 0 {
+		return fmt.Sprintf("a defragmentation blocks %s for %v", strings.Join(names, ", "), command.By), nil
 	}
 	return "defragmented " + strings.Join(names, ", "), nil
 }

@@ -87,7 +87,8 @@ type member struct {
 	look   func(ctx context.Context, complete bool) view
 	config clientv3.Config // for the clients of commands
 
-	cut, paused atomic.Bool
+	cut, paused  atomic.Bool
+	blockedUntil atomic.Int64 // in Unix nanoseconds; see blocked
 	// launched is set from the start of the member until a command notices its end.
 	launched bool
 

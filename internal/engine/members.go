@@ -54,6 +54,7 @@ func (c *Cluster) end(m *member, how func() error) error {
 		return nil
 	}
 	m.launched = false
+	m.blockedUntil.Store(0)
 	defer m.paused.Store(false)
 	return how()
 }

@@ -70,7 +70,7 @@ func (c *Cluster) client() *clientv3.Client { return c.clientBesides(nil) }
 
 // clientBesides is like client, but avoids one member if another one is connected.
 func (c *Cluster) clientBesides(avoided *member) *clientv3.Client {
-	others := slices.DeleteFunc(c.connected(), func(m *member) bool { return m == avoided })
+	others := slices.DeleteFunc(c.connected(), func(m *member) bool { return m == avoided || m.blocked() })
 	return slices.Concat(others, c.running(), c.members())[0].Client()
 }
 

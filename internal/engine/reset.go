@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -16,7 +17,7 @@ import (
 
 // reset prepares the cluster for the next test. Usually, it only empties the running members, because starting new ones
 // takes longer. It starts a new cluster if members have lost data, if the membership has changed, if a database has
-// become too large, or if emptying the members fails.
+// become too large, if a defragmentation blocks a member, or if emptying the members fails.
 func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, error) {
 	c.bubble.setSpeed(c.settings.Speed)
 	// Only a user looks at the messages. For a program, delayed messages would hold up watch events while the clock is frozen.
@@ -26,7 +27,7 @@ func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, err
 	c.ledger.clear()
 	c.leases.forget()
 	c.roles.Forget()
-	if c.spoiled || c.tooLarge(ctx) || c.empty(ctx) != nil {
+	if c.spoiled || slices.ContainsFunc(c.members(), (*member).blocked) || c.tooLarge(ctx) || c.empty(ctx) != nil {
 		if err := c.replace(ctx, nil); err != nil {
 			return "", err
 		}

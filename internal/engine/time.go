@@ -115,7 +115,7 @@ func (c *Cluster) condition(command verbs.Command) func(context.Context) (bool, 
 		}
 	case "idle":
 		return func(ctx context.Context) (bool, error) {
-			return !slices.ContainsFunc(c.running(), func(m *member) bool { return m.view(ctx).Busy }), nil
+			return !slices.ContainsFunc(c.running(), func(m *member) bool { return m.blocked() || m.view(ctx).Busy }), nil
 		}
 	}
 	return c.keyGone(command.Key)

@@ -160,6 +160,9 @@ func (c *Cluster) configure(cfg *config.Config) {
 	if c.settings.Configure != nil {
 		c.settings.Configure(cfg)
 	}
+	if c.settings.LikeEtcd {
+		cfg.Like = config.LikeEtcd
+	}
 	if c.settings.ClientTLS != nil {
 		cfg.ClientTLS, cfg.PeerTLS = c.settings.MemberTLS, c.settings.MemberTLS
 	}

@@ -83,7 +83,7 @@ type Options struct {
 	// GatewayProgress returns the time at which the gateway began to write the latest part of the response to such a request, or zero
 	// before the first part. Without this function, the budget does not include the memory that the gateway uses for responses.
 	GatewayProgress func(id string) time.Time
-	// Unary and Stream intercept the calls that have passed the checks of this package. Both may be nil.
+	// Unary and Stream intercept the calls after all other interceptors. Both may be nil.
 	Unary  grpc.UnaryServerInterceptor
 	Stream grpc.StreamServerInterceptor
 	// ServerOptions contains additional options for NewServer, such as credentials and stats handlers.

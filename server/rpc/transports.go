@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"math"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/experimental"
@@ -24,8 +25,8 @@ func NewNativeServer(deps Deps, opts Options, extra grpcserver.Config) *grpcserv
 	guard, cfg := newInterceptors(s.Deps, s.callers, s.opts), extra
 	cfg.Codec, cfg.MaxMessageBytes, cfg.MaxStreams = s.codec, MaxMessageBytes(s.opts.MaxRequestBytes), s.opts.MaxConcurrentStreams
 	cfg.MinPingInterval, cfg.IdleTime, cfg.PingTimeout = s.opts.KeepAliveMinTime, s.opts.KeepAliveInterval, s.opts.KeepAliveTimeout
-	unary, stream := chainUnary(guard.unary, opts.Unary), chainStream(guard.stream, opts.Stream)
-	cfg.Arrived, cfg.Unary, cfg.Stream = s.noteArrival, chainUnary(unary, extra.Unary), chainStream(stream, extra.Stream)
+	unary, stream := chainUnary(guard.unary, extra.Unary), chainStream(guard.stream, extra.Stream)
+	cfg.Arrived, cfg.Unary, cfg.Stream = s.noteArrival, chainUnary(unary, opts.Unary), chainStream(stream, opts.Stream)
 	if deps.Budget != nil {
 		cfg.MaxCallBytes, cfg.Crowded = deps.Budget.Largest, Status(budget.ErrCrowded)
 		cfg.Spare = s.reserveSpare
@@ -60,6 +61,12 @@ func chainStream(outer, inner grpc.StreamServerInterceptor) grpc.StreamServerInt
 func NewServer(deps Deps, opts Options) (*grpc.Server, error) {
 	s := newService(deps, opts)
 	guard := newInterceptors(s.Deps, s.callers, s.opts)
+	if opts.Unary != nil {
+		opts.ServerOptions = append(slices.Clip(opts.ServerOptions), grpc.ChainUnaryInterceptor(opts.Unary))
+	}
+	if opts.Stream != nil {
+		opts.ServerOptions = append(slices.Clip(opts.ServerOptions), grpc.ChainStreamInterceptor(opts.Stream))
+	}
 	server := grpc.NewServer(append([]grpc.ServerOption{
 		grpc.ForceServerCodecV2(s.codec),
 		experimental.BufferPool(s.codec.buffers),
@@ -77,8 +84,8 @@ func NewServer(deps Deps, opts Options) (*grpc.Server, error) {
 		grpc.InTapHandle(func(ctx context.Context, info *tap.Info) (context.Context, error) {
 			return s.noteArrival(ctx, info.FullMethodName), nil
 		}),
-		grpc.UnaryInterceptor(chainUnary(guard.unary, opts.Unary)),
-		grpc.StreamInterceptor(chainStream(guard.stream, opts.Stream)),
+		grpc.UnaryInterceptor(guard.unary),
+		grpc.StreamInterceptor(guard.stream),
 	}, opts.ServerOptions...)...)
 	s.register(server)
 	return server, nil

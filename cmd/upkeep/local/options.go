@@ -47,6 +47,9 @@ Examples: run every member with a small quota; run a cluster for a test
   upkeep local --virtual --json
 `
 
+// likeVariable has the default of --like.
+const likeVariable = "UPKEEP_LIKE"
+
 const (
 	maxMembers    = 9 // commands name a member by one digit
 	portStep      = 10
@@ -63,6 +66,7 @@ type options struct {
 	fresh    bool
 	tls      bool
 	color    string
+	like     string // config.LikeEtcd or ""
 	// consolePort is the port of the console; 0 selects a free port, and a negative value means no console.
 	consolePort int
 	noConsole   bool
@@ -109,6 +113,8 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("data-dir ./upkeep-local", &o.dataDir, "Directory for the data of all members.")
 	f.Add("fresh", &o.fresh, "Delete the data of the last run and start a new cluster.")
 	f.Add("etcd", o.addProgram, "Run etcd as one member, such as '2=/usr/bin/etcd'. The flag can be repeated.")
+	f.Add("like", &o.like, "With 'etcd', the members behave like etcd where it is harder on clients: a defragmentation blocks, a put can be "+
+		"stored and still fail, and nothing maintains itself. The default is $"+likeVariable+".")
 	f.Add("tls", &o.tls, "Use TLS. Certificates for members and clients are created in the data directory, and members accept only "+
 		"connections that present one.")
 	f.Add("console-port", &o.consolePort, "Port of the console, a web page for browsers on this machine. 0 selects a free port.")
@@ -151,7 +157,7 @@ func (o *options) addProgram(text string) error {
 // parseOptions parses the arguments after "upkeep local".
 func parseOptions(args []string) (*options, error) {
 	o := defaultOptions()
-	o.args = args
+	o.args, o.like = args, os.Getenv(likeVariable)
 	if at := slices.Index(args, "--"); at >= 0 {
 		args, o.extra = args[:at], args[at+1:]
 	}
@@ -192,6 +198,8 @@ func (o *options) check(rest []string) error {
 		return fmt.Errorf("--etcd names a member that does not exist: there are %d", o.members)
 	case !slices.Contains([]string{"auto", "always", "never"}, o.color):
 		return fmt.Errorf("--color %q must be auto, always or never", o.color)
+	case o.like != "" && o.like != config.LikeEtcd:
+		return fmt.Errorf("--like and %s must be %s or empty (set to %q)", likeVariable, config.LikeEtcd, o.like)
 	case o.consolePort < 0 || o.consolePort > 65535:
 		return fmt.Errorf("--console-port must be 0 to 65535 (set to %d)", o.consolePort)
 	case o.dataDir == "":
@@ -293,8 +301,11 @@ func (o *options) specs() []spec {
 }
 
 // formsItself reports whether the members are started with --join. Otherwise, they have a fixed list of founders. If one of them runs etcd, this
-// is necessary, because etcd has no --join, and cannot answer the questions of the others.
-func (o *options) formsItself() bool { return !o.manual && !o.virtual && len(o.programs) == 0 }
+// is necessary, because etcd has no --join, and cannot answer the questions of the others. With --like etcd, the cluster must not promote
+// or replace members by itself.
+func (o *options) formsItself() bool {
+	return !o.manual && !o.virtual && len(o.programs) == 0 && o.like == ""
+}
 
 func initialCluster(entries []string) []string {
 	return []string{"--initial-cluster=" + strings.Join(entries, ","), "--initial-cluster-token=upkeep-local"}
@@ -331,6 +342,9 @@ func (o *options) arguments(s *spec, others ...string) {
 	s.args = append(s.args, others...)
 	if o.tls {
 		s.args = append(s.args, certificatesIn(o.dataDir).memberFlags()...)
+	}
+	if o.like != "" && s.program == "" {
+		s.args = append(s.args, "--like="+o.like)
 	}
 	s.args = append(s.args, o.extra...)
 }
@@ -401,6 +415,7 @@ func memberEnv(environ []string, members int) []string {
 		return func(pair string) bool { return strings.HasPrefix(pair, name+"=") }
 	}
 	environ = slices.DeleteFunc(slices.Clone(environ), named("ETCD_CONFIG_FILE"))
+	environ = slices.DeleteFunc(environ, named(likeVariable)) // the members get the flag
 	for _, own := range []string{recordVariable, faultsVariable, requestsVariable, controlVariable} {
 		environ = slices.DeleteFunc(environ, named(own)) // a member would report it as an unknown setting
 	}

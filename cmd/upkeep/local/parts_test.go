@@ -282,3 +282,28 @@ func TestTempDir(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// Only members that run Upkeep get --like, and they do not form the cluster by themselves.
+func TestLike(t *testing.T) {
+	t.Setenv(likeVariable, "etcd")
+	o, err := parseOptions(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if args := strings.Join(o.specs()[0].args, " "); !strings.Contains(args, "--like=etcd") || strings.Contains(args, "--join") {
+		t.Errorf("the flags of a member are %s", args)
+	}
+	if err := checkExtra(o.specs(), memberEnv(os.Environ(), o.members)); err != nil {
+		t.Error(err)
+	}
+	o.programs = map[int]string{1: "etcd"}
+	if args := o.specs()[0].args; slices.Contains(args, "--like=etcd") {
+		t.Errorf("the flags of etcd are %s", args)
+	}
+	if o, err := parseOptions([]string{"--like="}); err != nil || o.like != "" {
+		t.Errorf("the flag does not override the variable: %q, %v", o.like, err)
+	}
+	if _, err := parseOptions([]string{"--like", "consul"}); err == nil {
+		t.Error("--like consul was accepted")
+	}
+}

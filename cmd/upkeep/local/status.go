@@ -145,6 +145,9 @@ func bannerText(p palette, o *options, specs []spec, ctl, console string) string
 	if o.virtual {
 		title = fmt.Sprintf("A cluster of %d in virtual time", len(specs))
 	}
+	if o.like != "" {
+		title += ", like " + o.like
+	}
 	fmt.Fprintf(&b, "\n%s\n\n", p.paint(styleBold, title))
 	for i, s := range specs {
 		if addresses[i] = s.clientAddress(); o.tls {

@@ -79,6 +79,7 @@ func (o *options) virtualSettings() (s engine.Settings, err error) {
 	if flags.Tracing.Enabled {
 		return s, errors.New("--enable-distributed-tracing is not possible in virtual time")
 	}
+	s.LikeEtcd = flags.Like == config.LikeEtcd
 	s.Configure = func(c *config.Config) { configureVirtual(c, flags) }
 	if o.tls {
 		if s.ClientTLS, err = certificatesIn(o.dataDir).client(); err != nil {

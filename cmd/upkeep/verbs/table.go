@@ -140,7 +140,8 @@ var Table = []Verb{
 		Help: "Raise an alarm, as a full or damaged member would."},
 	{Name: "disarm", Virtual: true, Help: "Lower all alarms."},
 	{Name: "compact", Virtual: true, Help: "Compact the history up to the current revision."},
-	{Name: "defrag", Takes: []Argument{{Field: Member, Optional: true}}, Virtual: true, Help: "Defragment one member, or all of them."},
+	{Name: "defrag", Takes: []Argument{{Field: Member, Optional: true}, {Field: By, Optional: true}}, Virtual: true,
+		Help: "Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd."},
 }
 
 // HelpText lists the verbs for which supported returns true, for a terminal of 80 columns.

@@ -83,6 +83,6 @@ export class Verbs {
   disarm(): Promise<string>;
   /** Compact the history up to the current revision. */
   compact(): Promise<string>;
-  /** Defragment one member, or all of them. */
-  defrag(options?: Member | { member?: Member }): Promise<string>;
+  /** Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd. */
+  defrag(options?: Member | { member?: Member; by?: Duration }): Promise<string>;
 }

@@ -115,6 +115,19 @@ func (s blockedStream) SendMsg(m any) error {
 	return s.ServerStream.SendMsg(m)
 }
 
+// blockedReads blocks the ranges that do not pass the interceptor: those of other services, and of interceptors that call KV themselves.
+type blockedReads struct {
+	rpc.LimitedKV
+	block *block
+}
+
+func (b blockedReads) RangeWithin(ctx context.Context, req *pb.RangeRequest, maxBytes int64) (*pb.RangeResponse, error) {
+	if err := b.block.await(ctx); err != nil {
+		return nil, err
+	}
+	return b.LimitedKV.RangeWithin(ctx, req, maxBytes)
+}
+
 // Health returns a State whose health checks over HTTP wait during a defragmentation.
 func (e *Etcd) Health(s httpapi.State) httpapi.State { return blockedHealth{s, &e.block} }
 

@@ -61,6 +61,7 @@ func Watches(cfg watch.Config) watch.Config {
 func (e *Etcd) Services(d rpc.Deps) rpc.Deps {
 	d.Proposer = proposer{d.Proposer, d.Admission, e}
 	d.Maintenance = defragmenter{d.Maintenance, e}
+	d.LimitedKV = blockedReads{d.LimitedKV, &e.block}
 	d.Leases = leases{d.Leases, e}
 	d.Auth = users{d.Auth, e}
 	d.Cluster = members{d.Cluster, e}

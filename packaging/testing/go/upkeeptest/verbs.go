@@ -236,9 +236,9 @@ func (c *Cluster) Compact() string {
 	return c.send("compact", nil)
 }
 
-// Defrag sends the command defrag. Defragment one member, or all of them.
+// Defrag sends the command defrag. Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd.
 //
-// Options: [Member].
+// Options: [Member], [By].
 func (c *Cluster) Defrag(options ...Option) string {
 	c.t.Helper()
 	return c.send("defrag", options)

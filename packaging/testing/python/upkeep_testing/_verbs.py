@@ -165,6 +165,6 @@ class Verbs(ABC):
         """Compact the history up to the current revision."""
         return self._send("compact")
 
-    def defrag(self, member: int | str | None = None) -> str:
-        """Defragment one member, or all of them."""
-        return self._send("defrag", member=member)
+    def defrag(self, member: int | str | None = None, *, by: str | timedelta | None = None) -> str:
+        """Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd."""
+        return self._send("defrag", member=member, by=by)

@@ -197,7 +197,7 @@ public abstract class Verbs {
     return send("compact", NONE);
   }
 
-  /** Defragment one member, or all of them. Options: {@link Option#member}. */
+  /** Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd. Options: {@link Option#member}, {@link Option#by}. */
   public String defrag(Option... options) {
     return send("defrag", options);
   }
