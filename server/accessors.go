@@ -49,6 +49,9 @@ func (s *Server) Alarms() []*pb.AlarmMember { return maintainer.AlarmMembers(s.r
 // Figures returns the sizes, progress and health of this member, which the leader uses to plan maintenance.
 func (s *Server) Figures() *schedulepb.Figures { return s.maintainer.Figures() }
 
+// Commit writes the changes that this member has applied to its database file now, instead of at the end of the batch interval.
+func (s *Server) Commit(ctx context.Context) error { return s.replica.Backend.Flush(ctx) }
+
 // Maintenance returns the maintenance schedule as this member has applied it. The caller must not modify it.
 func (s *Server) Maintenance() *schedulepb.State { return s.replica.Schedule.Now() }
 

@@ -240,6 +240,16 @@ func (c *call) answered() {
 	c.answeredLocked()
 }
 
+// resume lets time pass for the call again, after answered.
+func (c *call) resume(open *calls) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.mu.over {
+		c.answeredLocked()
+		c.mu.end = open.begin(c.atMost)
+	}
+}
+
 func (c *call) answeredLocked() {
 	if c.mu.end != nil {
 		c.mu.end()

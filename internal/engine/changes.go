@@ -3,8 +3,10 @@ package engine
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -33,6 +35,7 @@ type changes struct {
 
 // expectation describes a key that the test expects to stay.
 type expectation struct {
+	named  string // the key or the lock that the test has named
 	value  []byte
 	holder string // the name of the client that has the lease of the key, or ""
 }
@@ -221,7 +224,7 @@ func (c *Cluster) expect(ctx context.Context, command verbs.Command) (string, er
 	if err != nil {
 		return "", err
 	}
-	expected := expectation{value: pair.Value}
+	expected := expectation{named: command.Key, value: pair.Value}
 	if pair.Lease != 0 {
 		expected.holder = c.ledger.ownerOf(pair.Lease, c.shared).name
 	}
@@ -230,6 +233,34 @@ func (c *Cluster) expect(ctx context.Context, command verbs.Command) (string, er
 	c.changes.mu.expected[string(pair.Key)] = expected
 	c.changes.attachLocked(string(pair.Key), pair.Lease)
 	return pairText(pair.Key, pair.Value) + " is expected to stay", nil
+}
+
+// compareExpected compares the expected keys with the store. It is called after a restore, which changes keys without a request for them.
+func (c *Cluster) compareExpected(ctx context.Context) {
+	c.changes.mu.Lock()
+	expected := maps.Clone(c.changes.mu.expected)
+	c.changes.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(expected)) {
+		pair, err := c.holder(ctx, expected[key].named)
+		reason := ""
+		switch refusal, _ := errors.AsType[*verbs.Error](err); {
+		case refusal != nil && refusal.Code == http.StatusNotFound:
+			reason = "a restore has removed it"
+		case err != nil:
+			reason = "it cannot be read after a restore: " + err.Error()
+		case string(pair.Key) != key:
+			reason = "a restore has replaced it with " + pairText(pair.Key, pair.Value)
+		case !bytes.Equal(pair.Value, expected[key].value):
+			reason = "a restore has changed it to " + valueText(pair.Value)
+		}
+		c.changes.mu.Lock()
+		if reason == "" {
+			c.changes.attachLocked(key, pair.Lease)
+		} else {
+			c.changes.divergedLocked(key, "", reason)
+		}
+		c.changes.mu.Unlock()
+	}
 }
 
 func (c *Cluster) check(_ context.Context, command verbs.Command) (string, error) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -15,6 +17,11 @@ import (
 type chronicle struct {
 	mu      sync.Mutex
 	members map[int]*memberChronicle
+
+	// emptied is the revision at which the last reset has compacted the history.
+	emptied atomic.Int64
+	// membersTouched is set once a command of the test has named a member. Only the holder of the cluster's turn may use it.
+	membersTouched bool
 }
 
 type memberChronicle struct {
@@ -91,6 +98,8 @@ func (c *Cluster) revoked(lease int64) {
 	switch {
 	case g.owner.crashed.Load() || c.leases.isAbandoned(lease):
 		reason = name + " crashed"
+	case g.owner.disconnected.Load():
+		reason = name + " was disconnected"
 	case g.owner.isolated.Load():
 		reason = name + " was isolated"
 	case !g.renewed:
@@ -109,6 +118,7 @@ func (c *Cluster) chronicleCommand(command verbs.Command, run func() (string, er
 	if slices.Contains(unlisted, command.Verb) {
 		return run()
 	}
+	c.chronicle.membersTouched = c.chronicle.membersTouched || command.Member != 0
 	answered := c.timeline.ask(byTest, command.String())
 	said, err := run()
 	c.changes.testContinues()
@@ -126,9 +136,15 @@ func (c *Cluster) chronicleCommand(command verbs.Command, run func() (string, er
 
 // beginTest begins a new timeline, and a new recording if failures are recorded.
 func (c *Cluster) beginTest(ctx context.Context) {
+	if c.virtual {
+		// A test begins with a heartbeat, so that an election takes at least the election timeout.
+		time.Sleep(heartbeat - time.Since(c.founded)%heartbeat)
+	}
 	c.timeline.clear()
 	c.changes.clear()
+	c.injector.heal()
 	c.requests.Store(0)
+	c.chronicle.membersTouched = false
 	if len(c.settings.Schedule) > 0 {
 		c.timeline.note(byCluster, "the schedule of faults is %s", c.settings.Schedule)
 	}

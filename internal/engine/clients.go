@@ -25,7 +25,8 @@ type program struct {
 	keep      string
 	entrances []*entrance
 
-	crashed, isolated atomic.Bool
+	// A program that is disconnected is also isolated.
+	crashed, isolated, disconnected atomic.Bool
 	// streams counts the open streams of renewals.
 	streams atomic.Int64
 }
@@ -173,15 +174,15 @@ func (c *Cluster) crash(ctx context.Context, command verbs.Command) (string, err
 		c.leases.abandon(lease)
 		return fmt.Sprintf("lease %x is no longer renewed; its client has no endpoints of its own, so its connections stay open", lease), nil
 	}
-	c.disconnect(p)
+	c.lockOut(p, &p.crashed)
 	return fmt.Sprintf("the client %s has crashed: its connections have ended, and its leases are no longer renewed", p.name), nil
 }
 
-// disconnect ends the connections of a program, and refuses further ones.
-func (c *Cluster) disconnect(p *program) {
+// lockOut ends the connections of a program, and sets the flag that refuses further ones.
+func (c *Cluster) lockOut(p *program, flag *atomic.Bool) {
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	p.crashed.Store(true)
+	flag.Store(true)
 	for l, e := range c.ports.links {
 		if e.from == p {
 			l.reset()
@@ -189,13 +190,33 @@ func (c *Cluster) disconnect(p *program) {
 	}
 }
 
-func (c *Cluster) isolate(ctx context.Context, command verbs.Command) (string, error) {
+// ownTarget is like target, for commands that need a program with endpoints of its own.
+func (c *Cluster) ownTarget(ctx context.Context, command verbs.Command) (*program, error) {
 	p, _, err := c.target(ctx, command)
+	if err == nil && p.isShared() {
+		err = verbs.Conflict("the owner of %q shares its endpoints with other clients; get endpoints for it with the command client", command.Owner)
+	}
+	return p, err
+}
+
+func (c *Cluster) disconnect(ctx context.Context, command verbs.Command) (string, error) {
+	p, err := c.ownTarget(ctx, command)
 	switch {
 	case err != nil:
 		return "", err
-	case p.isShared():
-		return "", verbs.Conflict("the owner of %q shares its endpoints with other clients; get endpoints for it with the command client", command.Owner)
+	case p.disconnected.Load():
+		return "", verbs.Conflict("the client %s is already disconnected", p.name)
+	}
+	p.isolated.Store(true)
+	c.lockOut(p, &p.disconnected)
+	return fmt.Sprintf("the connections of the client %s have ended, and new ones are refused until heal", p.name), nil
+}
+
+func (c *Cluster) isolate(ctx context.Context, command verbs.Command) (string, error) {
+	p, err := c.ownTarget(ctx, command)
+	switch {
+	case err != nil:
+		return "", err
 	case p.isolated.Swap(true):
 		return "", verbs.Conflict("the client %s is already isolated", p.name)
 	}
@@ -214,7 +235,7 @@ func (c *Cluster) programs() []*program {
 // can then not disturb the next test.
 func (c *Cluster) removePrograms() {
 	for _, p := range c.programs() {
-		c.disconnect(p)
+		c.lockOut(p, &p.crashed)
 		p.closeEntrances()
 	}
 	c.ports.Lock()

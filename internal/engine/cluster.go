@@ -53,6 +53,10 @@ type Settings struct {
 	Schedule Schedule
 	// Requested is called for each request that a schedule can affect, with its number in the test. It may be nil.
 	Requested func(number int, write bool)
+	// Deleting is called after Requested if the request may delete keys. It may be nil.
+	Deleting func(number int)
+	// From is the path of a database, from CopySource. If it is set, the cluster has these data at its start and after each reset.
+	From string
 }
 
 // Cluster executes commands on virtual members or on processes. Its methods may be called concurrently.
@@ -95,6 +99,9 @@ type Cluster struct {
 	roles      verbs.Roles
 	oldData    []string // the directories of replaced members, until they are deleted
 	beats      heartbeats
+	snapshots  map[string]string // the paths of the snapshots of this test, by their names
+	founded    time.Time
+	gate       gate
 
 	timeline  timeline
 	chronicle chronicle
@@ -158,6 +165,7 @@ func newCluster(s Settings) (*Cluster, error) {
 	c.ports.byName, c.ports.links, c.ports.programs = map[string]*port{}, map[*link]*entrance{}, map[string]*program{}
 	c.shared = &program{name: "client", host: outsideHost, keep: verbs.KeepStreamed}
 	c.ledger.clear()
+	c.forgetSnapshots()
 	c.injector.watches = map[*watchStream]bool{}
 	c.changes.timeline, c.chronicle.members = &c.timeline, map[int]*memberChronicle{}
 	for number := 1; number <= s.Members; number++ {

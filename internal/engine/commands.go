@@ -114,6 +114,8 @@ var commands = map[string]commandFunc{
 	"isolate": (*Cluster).isolate,
 	"fail":    (*Cluster).fail,
 
+	"disconnect": (*Cluster).disconnect,
+
 	"cut":  onMember((*Cluster).cut),
 	"join": onMember((*Cluster).join),
 	"heal": (*Cluster).heal,
@@ -176,6 +178,9 @@ var commands = map[string]commandFunc{
 	"disarm":  withMajority((*Cluster).disarm),
 	"compact": withMajority((*Cluster).compact),
 	"defrag":  (*Cluster).defrag,
+
+	"snapshot": withMajority((*Cluster).snapshot),
+	"restore":  (*Cluster).restore,
 }
 
 type memberFunc func(*Cluster, context.Context, *member, verbs.Command) (string, error)

@@ -40,5 +40,6 @@
 //
 // A client may get ports of its own, and then has its own host in the network of the bubble (clients.go). Its calls pass through
 // interceptors on the members (intercept.go), which cause faults (inject.go, watches.go, schedule.go) and write the timeline (timeline.go).
-// Elections and expired leases reach the timeline from the events of the members (chronicle.go).
+// Elections and expired leases reach the timeline from the events of the members (chronicle.go), and maintenance from their logs (logged.go).
+// A schedule can also do maintenance around a request (disturb.go).
 package engine

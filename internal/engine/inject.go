@@ -25,6 +25,7 @@ type injector struct {
 	// healed is closed, and replaced, when all faults end.
 	healed  chan struct{}
 	watches map[*watchStream]bool
+	blocked map[string]blockage // by the name of the member
 }
 
 // rule is a command "fail" that is in force.
@@ -41,6 +42,10 @@ type access struct {
 	member string
 	keys   []string
 	write  bool
+	// grows is set if NOSPACE refuses the request, deletes if it may delete keys, and waits if it may wait for other clients.
+	grows, deletes, waits bool
+	// call is the value of the argument "only" that names this call. It is empty except for maintenance.
+	call string
 }
 
 // accessOf describes a request. It returns false for requests that never suffer a fault, such as those about members and users.
@@ -53,8 +58,18 @@ func accessOf(request any) (a access, ok bool) {
 		return access{keys: []string{string(r.Name)}}, true
 	case *pb.LeaseTimeToLiveRequest:
 		return access{}, true
-	case *pb.LeaseGrantRequest, *pb.LeaseRevokeRequest:
-		return access{write: true}, true
+	case *pb.LeaseGrantRequest:
+		return access{write: true, grows: true}, true
+	case *pb.LeaseRevokeRequest:
+		return access{write: true, deletes: true}, true
+	case *pb.CompactionRequest:
+		return access{write: true, call: "compact"}, true
+	case *pb.DefragmentRequest:
+		return access{write: true, call: "defragment"}, true
+	case *pb.AlarmRequest:
+		return access{write: r.Action != pb.AlarmRequest_GET, call: "alarm"}, true
+	case *pb.SnapshotRequest:
+		return access{call: "snapshot"}, true
 	case *pb.TxnRequest:
 		for _, c := range r.Compare {
 			a.keys = append(a.keys, string(c.Key))
@@ -62,26 +77,28 @@ func accessOf(request any) (a access, ok bool) {
 		for _, op := range slices.Concat(r.Success, r.Failure) {
 			part, _ := accessOf(operation(op))
 			a.keys, a.write = append(a.keys, part.keys...), a.write || part.write
+			a.grows, a.deletes = a.grows || part.grows, a.deletes || part.deletes
 		}
 		return a, true
 	case *pb.PutRequest:
-		key = r.Key
+		key, a.grows = r.Key, true
 	case *pb.DeleteRangeRequest:
-		key = r.Key
+		key, a.deletes = r.Key, true
 	case *v3lockpb.LockRequest:
-		key = r.Name
+		key, a.grows, a.waits = r.Name, true, true
 	case *v3lockpb.UnlockRequest:
-		key = r.Key
+		key, a.deletes = r.Key, true
 	case *v3electionpb.CampaignRequest:
-		key = r.Name
+		key, a.grows, a.waits = r.Name, true, true
 	case *v3electionpb.ProclaimRequest:
-		key = r.GetLeader().GetKey()
+		key, a.grows = r.GetLeader().GetKey(), true
 	case *v3electionpb.ResignRequest:
-		key = r.GetLeader().GetKey()
+		key, a.deletes = r.GetLeader().GetKey(), true
 	default:
 		return a, false
 	}
-	return access{keys: []string{string(key)}, write: true}, true
+	a.keys, a.write = []string{string(key)}, true
+	return a, true
 }
 
 // strikes reports whether the rule causes a fault for an access, and counts that fault.
@@ -91,8 +108,8 @@ func (r *rule) strikes(a access) bool {
 		r.from != nil && r.from != a.from,
 		r.Member != 0 && nameOf(r.Member) != a.member,
 		r.Prefix != "" && !slices.ContainsFunc(a.keys, func(key string) bool { return strings.HasPrefix(key, r.Prefix) }),
-		a.write && r.Only == "reads",
-		!a.write && (r.Only == "writes" || r.What == verbs.LostAnswer),
+		r.Only != "" && r.Only != a.call && r.Only != map[bool]string{false: "reads", true: "writes"}[a.write],
+		!a.write && r.What == verbs.LostAnswer && r.Only != "snapshot",
 		r.Share != 0 && r.random.Float64() >= r.Share:
 		return false
 	}
@@ -104,6 +121,7 @@ func (r *rule) strikes(a access) bool {
 type fault struct {
 	kind   string
 	by     time.Duration
+	limit  time.Duration // the time after which a late request fails; 0 if only the client sets one
 	healed <-chan struct{}
 }
 
@@ -113,7 +131,7 @@ func (i *injector) next(a access, watcher bool) fault {
 	defer i.mu.Unlock()
 	for _, r := range i.rules {
 		if (r.What == verbs.Compacted) == watcher && r.strikes(a) {
-			return fault{r.What, r.By, i.healed}
+			return fault{kind: r.What, by: r.By, healed: i.healed}
 		}
 	}
 	return fault{}
@@ -126,7 +144,50 @@ func (i *injector) heal() {
 	if i.healed != nil {
 		close(i.healed)
 	}
-	i.rules, i.healed = nil, make(chan struct{})
+	i.rules, i.healed, i.blocked = nil, make(chan struct{}), map[string]blockage{}
+}
+
+// blockage is a time in which a member does not answer, as during a defragmentation of etcd.
+type blockage struct {
+	until time.Time
+	// scheduled is set if the test does not know of the blockage, and so does not let time pass. Events and the spared client are not delayed.
+	scheduled bool
+}
+
+// requestTimeout is how long etcd waits for a write to be applied.
+const requestTimeout = 7 * time.Second
+
+func (i *injector) block(member string, b blockage) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if b.until.After(i.blocked[member].until) {
+		i.blocked[member] = b
+	}
+}
+
+// blocking returns the fault that a request, or an event if event is set, suffers because its member is blocked.
+func (i *injector) blocking(a access, event bool) fault {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	b := i.blocked[a.member]
+	left := time.Until(b.until)
+	if left <= 0 || b.scheduled && (event || a.from.name == sparedClient) {
+		return fault{}
+	}
+	f := fault{kind: Blocked, by: left, healed: i.healed}
+	if a.write && a.call != "defragment" {
+		f.limit = requestTimeout
+	}
+	return f
+}
+
+// wait blocks for the given time, or until the faults are healed.
+func (f fault) wait(ctx context.Context, delay time.Duration) {
+	select {
+	case <-time.After(delay):
+	case <-ctx.Done():
+	case <-f.healed:
+	}
 }
 
 // suffer executes a request of a call under the fault.
@@ -149,19 +210,18 @@ func (f fault) suffer(ctx context.Context, c *call, open *calls, execute func() 
 	switch {
 	case f.kind == verbs.LostAnswer && err == nil:
 		return nil, raftnode.ErrTimeout
-	case f.kind == verbs.Late:
+	case f.kind == verbs.Late, f.kind == Blocked:
 		delay := f.by
+		if f.limit > 0 && delay > f.limit {
+			delay, response, err = f.limit, nil, raftnode.ErrTimeout
+		}
 		// At the deadline, gRPC would cancel the call. etcd's client, whose own clock has hardly moved, would then repeat even a write.
 		deadline, limited := ctx.Deadline()
 		if limited && time.Until(deadline) <= delay {
 			delay, response, err = time.Until(deadline)-time.Millisecond, nil, raftnode.ErrTimeout
 		}
 		defer open.begin(callTime)() // the call may have no time left, or less than the delay
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-		case <-f.healed:
-		}
+		f.wait(ctx, delay)
 	}
 	return response, err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
@@ -26,15 +27,35 @@ var polled = []string{inspectpb.Inspect_ServiceDesc.ServiceName, upkeeppb.Upkeep
 // unary intercepts the calls with one request and one response.
 func (o observer) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	c, _ := ctx.Value(callKey{}).(*call)
+	if c != nil && path.Base(info.FullMethod) == "Status" { // of etcd's service and of Upkeep's
+		o.showSizes(ctx, o.member)
+	}
 	if c == nil || slices.Contains(polled, path.Dir(info.FullMethod)[1:]) {
 		return handler(ctx, request)
 	}
-	answered := o.timeline.ask(c.from.name, cmp.Or(requestText(request), path.Base(info.FullMethod)))
-	f, applied := o.faultOf(c, request), false
+	return o.answer(ctx, c, request, info.FullMethod, func(fault) (any, error) { return o.execute(ctx, c, request, info, handler) })
+}
+
+// answer executes a request under its fault, and adds it to the timeline.
+func (o observer) answer(ctx context.Context, c *call, request any, method string, execute func(fault) (any, error)) (any, error) {
+	text := cmp.Or(requestText(request), path.Base(method))
+	a, affected := accessOf(request)
+	a.from, a.member = c.from, o.member
+	if a.call == "defragment" || a.call == "snapshot" {
+		text += " " + o.member
+	}
+	answered := o.timeline.ask(c.from.name, text)
+	f, applied := fault{}, false
+	if affected {
+		scheduled := o.scheduled(a)
+		f = cmp.Or(o.injector.next(a, false), scheduled, o.injector.blocking(a, false)) // the test's own fault goes first
+	}
 	response, err := f.suffer(ctx, c, &o.bubble.calls, func() (any, error) {
-		response, err := o.execute(ctx, c, request, info, handler)
-		applied = err == nil
-		return response, err
+		return o.disturb(ctx, f.kind, a, func() (any, error) {
+			response, err := execute(f)
+			applied = err == nil
+			return response, err
+		})
 	})
 	answer := answerText(response, rpc.Status(err))
 	switch {
@@ -45,17 +66,6 @@ func (o observer) unary(ctx context.Context, request any, info *grpc.UnaryServer
 	}
 	answered(answer)
 	return response, err
-}
-
-// faultOf returns the fault that a request suffers.
-func (o observer) faultOf(c *call, request any) fault {
-	a, ok := accessOf(request)
-	if !ok {
-		return fault{}
-	}
-	a.from, a.member = c.from, o.member
-	scheduled := o.scheduled(a)
-	return cmp.Or(o.injector.next(a, false), scheduled) // the test's own fault goes first
 }
 
 // execute lets the member handle a request, and records its effects.
@@ -109,12 +119,44 @@ func (o observer) stream(service any, stream grpc.ServerStream, info *grpc.Strea
 	case c == nil:
 	case strings.HasSuffix(info.FullMethod, ".Watch/Watch"):
 		return o.serveWatches(c.from, stream, func(w grpc.ServerStream) error { return handler(service, w) })
+	case strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot"):
+		_, err := o.answer(stream.Context(), c, &pb.SnapshotRequest{}, info.FullMethod, func(f fault) (any, error) {
+			return nil, handler(service, &download{ServerStream: stream, call: c, open: &o.bubble.calls, breaks: f.kind == verbs.LostAnswer})
+		})
+		return err
+	case strings.HasSuffix(info.FullMethod, ".KV/RangeStream"):
+		stream = &download{ServerStream: stream, call: c, open: &o.bubble.calls}
+	case strings.HasSuffix(info.FullMethod, ".Upkeep/Restore"):
+		answered := o.timeline.ask(c.from.name, "restore online")
+		err := handler(service, stream)
+		answered(answerText(nil, rpc.Status(err)))
+		o.compareExpected(context.WithoutCancel(stream.Context())) // the restore may have happened despite an error
+		return err
 	case c.keeps:
 		c.from.streams.Add(1)
 		defer c.from.streams.Add(-1)
 		stream = renewalStream{stream, c, &o.leases}
 	}
 	return handler(service, stream)
+}
+
+// download is a stream of large responses. A frozen clock does not run while the member waits for the client to read them.
+type download struct {
+	grpc.ServerStream
+	call *call
+	open *calls
+	// breaks is set if the stream ends with an error after its first message.
+	breaks, sent bool
+}
+
+func (d *download) SendMsg(message any) error {
+	if d.breaks && d.sent {
+		return raftnode.ErrTimeout
+	}
+	d.sent = true
+	d.call.answered()
+	defer d.call.resume(d.open)
+	return d.ServerStream.SendMsg(message)
 }
 
 // renewalStream is a stream of renewals. It loses those of the leases that the command "crash" has abandoned.

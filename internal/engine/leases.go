@@ -204,7 +204,7 @@ func (l *leases) reconnecting() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, k := range l.mu.byID {
-		if k.owner == nil && !k.from.crashed.Load() && !l.hasClientLocked(id) && virtualtime.Real()-k.lost < reconnectTime {
+		if k.owner == nil && !k.from.crashed.Load() && !k.from.disconnected.Load() && !l.hasClientLocked(id) && virtualtime.Real()-k.lost < reconnectTime {
 			return true
 		}
 	}

@@ -27,6 +27,8 @@ type link struct {
 	bubble *bubble
 	leases *leases
 	tcp    net.Conn
+	// requested is called in the bubble before an HTTP/1 request is passed on.
+	requested func(context.Context)
 	// notices is set for gRPC clients, which notice at once that a connection has ended. HTTP/1 clients notice it only with their next
 	// request.
 	notices bool
@@ -215,6 +217,9 @@ func (l *link) join(ctx context.Context, dial func(context.Context) (net.Conn, e
 		go l.receive(conn)
 	}
 	for data := range l.toMember {
+		if isRequest(data) {
+			l.requested(ctx)
+		}
 		if err == nil {
 			_, err = conn.Write(data)
 		}

@@ -1,11 +1,13 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -43,12 +45,16 @@ func (c *Cluster) disarm(ctx context.Context, _ verbs.Command) (string, error) {
 	return "no alarm is raised", c.settle(ctx)
 }
 
-func (c *Cluster) compact(ctx context.Context, _ verbs.Command) (string, error) {
+func (c *Cluster) compact(ctx context.Context, command verbs.Command) (string, error) {
 	leader, err := c.leader(ctx)
 	if err != nil {
 		return "", err
 	}
-	revision := leader.glance(ctx).Revision
+	current := leader.glance(ctx).Revision
+	revision := cmp.Or(command.Revision, current)
+	if revision > current {
+		return "", verbs.Conflict("revision %d is in the future; the current one is %d", revision, current)
+	}
 	if _, err := c.client().Compact(ctx, revision, clientv3.WithCompactPhysical()); err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
 		return "", err
 	}
@@ -81,4 +87,19 @@ func (c *Cluster) defrag(ctx context.Context, command verbs.Command) (string, er
 		return fmt.Sprintf("a defragmentation blocks %s for %v", strings.Join(names, ", "), command.By), nil
 	}
 	return "defragmented " + strings.Join(names, ", "), nil
+}
+
+// showSizes commits the latest writes of a virtual member, so that its sizes include them. A member does that within 100 ms by itself, but
+// they may never pass if the clock is frozen.
+func (c *Cluster) showSizes(ctx context.Context, name string) {
+	if !c.leases.frozen() || c.bubble.held.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Microsecond) // a commit takes no virtual time, unless the disk has a fault
+	defer cancel()
+	for _, m := range c.running() {
+		if s := m.machine.Server(); s != nil && m.name == name {
+			_ = s.Commit(ctx) // after an error, the sizes are those of the last commit
+		}
+	}
 }

@@ -147,8 +147,14 @@ func (c *Cluster) healNetwork() {
 	c.injector.heal()
 	for _, p := range c.programs() {
 		p.isolated.Store(false)
+		p.disconnected.Store(false)
 		c.network.Load().Rejoin(p.host)
 	}
+	c.healMembers()
+}
+
+// healMembers ends the faults of the network between the members.
+func (c *Cluster) healMembers() {
 	members := c.members()
 	for i, m := range members {
 		m.cut.Store(false)

@@ -14,6 +14,7 @@ import (
 // port is the port of a member for clients outside of the bubble.
 type port struct {
 	entrance
+	name   string
 	member *member
 	// down is set while the member is stopped. Connections of clients are then refused.
 	down bool
@@ -54,7 +55,7 @@ func (c *Cluster) listen(number int) error {
 	}
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	p := &port{}
+	p := &port{name: nameOf(number)}
 	p.entrance = entrance{Listener: l, to: p, from: c.shared}
 	c.ports.byName[nameOf(number)] = p
 	return nil
@@ -90,6 +91,7 @@ func (c *Cluster) accept(e *entrance) {
 		if l := newLink(c.bubble, &c.leases, tcp); c.enter(e, l) {
 			c.serving.Go(func() {
 				defer c.leave(l)
+				l.requested = func(ctx context.Context) { c.showSizes(ctx, e.to.name) } // for /metrics
 				l.carry(func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, e) })
 			})
 		}
@@ -102,11 +104,11 @@ func (c *Cluster) holdArrivals() (release func()) {
 	return func() { c.replacing.Store(false) }
 }
 
-// enter registers a connection, or closes it if the member is stopped or the client has crashed.
+// enter registers a connection, or closes it if the member is stopped or the client is locked out.
 func (c *Cluster) enter(e *entrance, l *link) bool {
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	if c.ports.closed || e.to.down || e.from.crashed.Load() {
+	if c.ports.closed || e.to.down || e.from.crashed.Load() || e.from.disconnected.Load() {
 		l.reset()
 		return false
 	}

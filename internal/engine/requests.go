@@ -57,6 +57,15 @@ func requestText(request any) string {
 		return "if " + listText(r.Compare, compareText) + ": " + operations
 	case *pb.CompactionRequest:
 		return fmt.Sprint("compact at revision ", r.Revision)
+	case *pb.DefragmentRequest:
+		return "defragment"
+	case *pb.SnapshotRequest:
+		return "get a snapshot of"
+	case *pb.AlarmRequest:
+		if r.Action == pb.AlarmRequest_GET {
+			return "list the alarms"
+		}
+		return fmt.Sprintf("%s alarm %v", map[bool]string{true: "raise", false: "lower"}[r.Action == pb.AlarmRequest_ACTIVATE], r.Alarm)
 	case *pb.LeaseGrantRequest:
 		return fmt.Sprintf("grant a lease of %d s", r.TTL)
 	case *pb.LeaseRevokeRequest:

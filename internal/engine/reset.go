@@ -16,8 +16,8 @@ import (
 )
 
 // reset prepares the cluster for the next test. Usually, it only empties the running members, because starting new ones
-// takes longer. It starts a new cluster if members have lost data, if the membership has changed, if a database has
-// become too large, if a defragmentation blocks a member, or if emptying the members fails.
+// takes longer. It starts a new cluster if it has a source of data, if members have lost data, if the membership has changed, if a
+// database has become too large, if a defragmentation blocks a member, or if emptying the members fails.
 func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, error) {
 	c.bubble.setSpeed(c.settings.Speed)
 	// Only a user looks at the messages. For a program, delayed messages would hold up watch events while the clock is frozen.
@@ -27,19 +27,25 @@ func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, err
 	c.ledger.clear()
 	c.leases.forget()
 	c.roles.Forget()
-	if c.spoiled || slices.ContainsFunc(c.members(), (*member).blocked) || c.tooLarge(ctx) || c.empty(ctx) != nil {
-		if err := c.replace(ctx, nil); err != nil {
+	c.forgetSnapshots()
+	unfit := c.settings.From != "" || c.spoiled || slices.ContainsFunc(c.members(), (*member).blocked)
+	if unfit || c.tooLarge(ctx) || c.empty(ctx) != nil || c.tooLarge(ctx) {
+		if err := c.found(ctx); err != nil {
 			return "", err
 		}
 	}
-	c.beginTest(ctx)
+	if c.beginTest(ctx); c.settings.From != "" {
+		return "the cluster has the data of its source again", nil
+	}
 	return "the cluster is empty", nil
 }
 
-// tooLarge reports whether a database has grown so much that the next test might exceed the quota.
+// tooLarge reports whether a database has grown so much that the next test might exceed the quota. The size lacks the latest writes until
+// they are committed.
 func (c *Cluster) tooLarge(ctx context.Context) bool {
 	const largest = 64 << 20
 	for _, m := range c.running() {
+		c.showSizes(ctx, m.name)
 		if v := m.view(ctx); v.Size > largest || v.Quota > 0 && v.Size > v.Quota/2 {
 			return true
 		}
@@ -81,7 +87,10 @@ func (c *Cluster) empty(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := client.Compact(ctx, deleted.Header.Revision); err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
+	c.chronicle.emptied.Store(deleted.Header.Revision)
+	// Until the compaction is complete, the sizes lack the latest writes, and the next test cannot use their pages.
+	_, err = client.Compact(ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
+	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
 		return err
 	}
 	return c.settle(ctx)
@@ -160,7 +169,7 @@ func revokeLeases(ctx context.Context, client *clientv3.Client) error {
 }
 
 // replace ends all members, and starts a new cluster on the same ports. If prepare is not nil, it is called before the start, and may fill the
-// data directories of the founders. If replace fails, the next reset tries again.
+// data directories of the founders. The faults of clients remain. If replace fails, the next reset tries again.
 func (c *Cluster) replace(ctx context.Context, prepare func(founders []*member) error) error {
 	c.spoiled = true
 	defer c.holdArrivals()()
@@ -179,7 +188,12 @@ func (c *Cluster) replace(ctx context.Context, prepare func(founders []*member) 
 			return err
 		}
 	}
-	c.healNetwork()
+	c.healMembers()
+	for _, p := range c.programs() {
+		if p.isolated.Load() {
+			c.network.Load().Isolate(p.host) // the network may be new
+		}
+	}
 	if prepare != nil {
 		err = prepare(c.members())
 	}

@@ -20,12 +20,26 @@ type ScheduledFault struct {
 	Fault   string
 }
 
+// Kinds of maintenance that a schedule can do around a request.
+const (
+	Gap           = "gap"            // the watchers are disconnected, and the history is compacted beyond the request
+	Blocked       = "blocked"        // the member is blocked, as etcd is by a defragmentation
+	NoSpace       = "nospace"        // NOSPACE is raised
+	NoSpaceStored = "nospace-stored" // the write is stored, but answered with NOSPACE; the same as NoSpace unless the cluster is like etcd
+	Restored      = "restore"        // the write is undone by a restore that takes the revision back
+)
+
+// Maintenance lists the kinds of maintenance.
+var Maintenance = []string{Gap, NoSpace, Blocked, NoSpaceStored, Restored}
+
 // Schedulable are the faults that a schedule may contain. A request that hangs is not among them, because it would take real time.
-var Schedulable = []string{verbs.LostAnswer, verbs.Unavailable, verbs.TooManyRequests, verbs.Late, verbs.Compacted}
+var Schedulable = append([]string{verbs.LostAnswer, verbs.Unavailable, verbs.TooManyRequests, verbs.Late, verbs.Compacted}, Maintenance...)
 
 const (
 	// scheduledDelay is how late an answer is in a schedule.
 	scheduledDelay = 3 * time.Second
+	// scheduledBlock is how long a member is blocked in a schedule.
+	scheduledBlock = 30 * time.Second
 	// sparedClient is the name of the client whose requests a schedule ignores. A test checks its results with this client.
 	sparedClient = "observer"
 )
@@ -51,6 +65,11 @@ func (s Schedule) Has(request int) bool {
 	return slices.ContainsFunc(s, func(f ScheduledFault) bool { return f.Request == request })
 }
 
+// maintains reports whether the schedule does maintenance.
+func (s Schedule) maintains() bool {
+	return slices.ContainsFunc(s, func(f ScheduledFault) bool { return slices.Contains(Maintenance, f.Fault) })
+}
+
 func (s Schedule) String() string {
 	var parts []string
 	for _, f := range s {
@@ -68,11 +87,17 @@ func (c *Cluster) scheduled(a access) fault {
 	if c.settings.Requested != nil {
 		c.settings.Requested(number, a.write)
 	}
+	if c.settings.Deleting != nil && a.deletes {
+		c.settings.Deleting(number)
+	}
 	for _, f := range c.settings.Schedule {
 		switch {
 		case f.Request != number, f.Fault == verbs.LostAnswer && !a.write:
 		case f.Fault == verbs.Compacted:
 			c.injector.cancelWatchers(func(access) bool { return true })
+		case f.Fault == Blocked:
+			c.timeline.note(a.member, "is blocked for %v, as etcd is by a defragmentation", scheduledBlock)
+			c.injector.block(a.member, blockage{until: time.Now().Add(scheduledBlock), scheduled: true})
 		default:
 			return fault{kind: f.Fault, by: scheduledDelay}
 		}

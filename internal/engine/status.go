@@ -34,6 +34,7 @@ func (c *Cluster) status(ctx context.Context) verbs.Status {
 		case m.paused.Load():
 			row.State = "paused"
 		default:
+			c.showSizes(ctx, m.name)
 			describe(&row, m.view(ctx))
 		}
 		s.Members = append(s.Members, row)

@@ -21,7 +21,9 @@ type timeline struct {
 type moment struct {
 	at        time.Time
 	who, what string
-	// routine is set for the requests of clients. If the timeline is full, they are omitted first.
+	// members lists the members that have reported this moment.
+	members []string
+	// routine is set for the requests of clients, and for the reports of members. If the timeline is full, they are omitted first.
 	routine bool
 	// open is set while a request or a command waits for its answer.
 	open   bool
@@ -50,6 +52,25 @@ func (t *timeline) note(who, format string, args ...any) {
 	t.add(&moment{who: who, what: fmt.Sprintf(format, args...)})
 }
 
+// report adds an event of a member. If other members have just reported the same, the event remains one line.
+func (t *timeline) report(member, what string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range slices.Backward(t.moments) {
+		if m.what != what || m.members == nil {
+			continue
+		}
+		if slices.Contains(m.members, member) || time.Since(m.at) > time.Second {
+			break
+		}
+		m.members = append(m.members, member)
+		slices.Sort(m.members)
+		m.who = strings.Join(m.members, ",")
+		return
+	}
+	t.addLocked(&moment{who: member, what: what, members: []string{member}, routine: true})
+}
+
 // ask adds a request or a command, and returns the function that adds its answer.
 func (t *timeline) ask(who, what string) (answered func(answer string)) {
 	m := &moment{who: who, what: what, routine: who != byTest, open: true}
@@ -70,6 +91,10 @@ func (t *timeline) ask(who, what string) (answered func(answer string)) {
 func (t *timeline) add(m *moment) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.addLocked(m)
+}
+
+func (t *timeline) addLocked(m *moment) {
 	m.at, m.times = time.Now(), 1
 	if len(t.moments) == keptMoments {
 		oldest := max(0, slices.IndexFunc(t.moments[:keptMoments/2], func(m *moment) bool { return m.routine }))

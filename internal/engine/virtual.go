@@ -43,7 +43,7 @@ func Start(s Settings) (*Cluster, error) {
 	c.virtual, c.patience, c.runner = true, quorumTimeout, &machines{c: c}
 	c.bubble = startBubble(s.Speed, func(*bubble) { c.beats.init(); c.openLeases() })
 	c.bubble.run(func() {
-		if err = c.replace(context.Background(), nil); err == nil {
+		if err = c.found(context.Background()); err == nil {
 			c.beginTest(context.Background())
 		}
 	})
@@ -142,7 +142,7 @@ func (m *virtualMember) Start() error {
 	cfg := m.machine.Config(m.initial, m.state)
 	c.configure(cfg)
 	_, err := m.machine.Start(context.Background(), cfg, server.Options{
-		Logger: c.settings.Logger, NewTicker: c.beats.ticker,
+		Logger: c.loggerOf(cfg.Name), NewTicker: c.beats.ticker,
 		Event: func(e raftnode.Event) {
 			c.post.observe(m.number, e)
 			c.chronicleEvent(m.number, e)

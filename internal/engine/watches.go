@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -23,6 +25,8 @@ type watchStream struct {
 	observer observer
 	from     *program
 	requests chan watchRequest // those of the client, and those that cancel adds
+	ctx      context.Context
+	end      context.CancelCauseFunc
 
 	mu struct {
 		sync.Mutex
@@ -41,10 +45,45 @@ type watchRequest struct {
 func (o observer) serveWatches(from *program, stream grpc.ServerStream, handler func(grpc.ServerStream) error) error {
 	w := &watchStream{ServerStream: stream, observer: o, from: from, requests: make(chan watchRequest)}
 	w.mu.watchers, w.mu.compacted = map[int64]*pb.WatchCreateRequest{}, map[int64]bool{}
-	o.injector.setOpen(w, true)
+	w.ctx, w.end = context.WithCancelCause(stream.Context())
+	defer w.end(nil)
+	if err := o.gate.pass(w.ctx, func() { o.injector.setOpen(w, true) }); err != nil {
+		return err
+	}
 	defer o.injector.setOpen(w, false)
 	go w.receive() // ends when gRPC closes the stream, after the handler has returned
-	return handler(w)
+	err := handler(w)
+	if context.Cause(w.ctx) == errBroken {
+		return errBroken
+	}
+	return err
+}
+
+// errBroken is what a client sees if its connection breaks.
+var errBroken = grpcstatus.Error(codes.Unavailable, "the connection has broken")
+
+func (w *watchStream) Context() context.Context { return w.ctx }
+
+// breakWatches ends the streams of watches, except those of the spared client, and waits until they send no more events.
+func (c *Cluster) breakWatches(ctx context.Context) {
+	noted := map[*program]bool{}
+	_ = c.wait(ctx, "", func() bool { // if a client does not read, its stream may take longer
+		open := slices.DeleteFunc(c.injector.streams(), func(w *watchStream) bool { return w.from.name == sparedClient })
+		for _, w := range open {
+			if w.end(errBroken); !noted[w.from] {
+				noted[w.from] = true
+				c.timeline.note(w.from.name, "its watches are disconnected [fault: %s]", Gap)
+			}
+		}
+		return len(open) == 0
+	})
+}
+
+// streams returns the open streams of watches, in the order of the names of their clients.
+func (i *injector) streams() []*watchStream {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(i.watches), func(a, b *watchStream) int { return cmp.Compare(a.from.name, b.from.name) })
 }
 
 func (i *injector) setOpen(w *watchStream, open bool) {
@@ -97,6 +136,9 @@ func (w *watchStream) RecvMsg(message any) error {
 }
 
 func (w *watchStream) SendMsg(message any) error {
+	if f := w.observer.injector.blocking(access{from: w.from, member: w.observer.member}, true); f.kind != "" {
+		f.wait(w.ctx, f.by)
+	}
 	if response, ok := message.(*pb.WatchResponse); ok {
 		w.responds(response)
 	}
@@ -142,10 +184,7 @@ func (w *watchStream) cancelLocked(id int64) {
 
 // cancelWatchers cancels the open watchers for which strikes returns true, as if their revisions had been compacted.
 func (i *injector) cancelWatchers(strikes func(access) bool) {
-	i.mu.Lock()
-	streams := slices.SortedFunc(maps.Keys(i.watches), func(a, b *watchStream) int { return cmp.Compare(a.from.name, b.from.name) })
-	i.mu.Unlock()
-	for _, w := range streams {
+	for _, w := range i.streams() {
 		w.mu.Lock()
 		for _, id := range slices.Sorted(maps.Keys(w.mu.watchers)) {
 			if !w.mu.compacted[id] && strikes(w.access(w.mu.watchers[id])) {

@@ -31,7 +31,7 @@ func TestExplore(t *testing.T) {
 	proc.Needs(t, "sh", "curl")
 	for name, prepare := range map[string]string{"offered cluster": "", "own cluster": ownCluster} {
 		script := strings.Replace(counter, "PREPARE", prepare, 1)
-		out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--", "sh", "-c", script, t.TempDir()).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--faults=late,lost-answer,unavailable", "--", "sh", "-c", script, t.TempDir()).CombinedOutput()
 		repeat := regexp.MustCompile(`(?s)it's written twice.*To repeat it:\s+(UPKEEP_FAULTS=1:lost-answer upkeep .*?)\n\nupkeep local: `).FindSubmatch(out)
 		if err == nil || repeat == nil || prepare == "" && !strings.Contains(string(out), "[fault: lost-answer; it was applied]") {
 			t.Fatalf("%s: %v\n%s", name, err, out)
@@ -47,8 +47,9 @@ func TestExploreWithoutFinding(t *testing.T) {
 	t.Parallel()
 	proc.Needs(t, "sh", "curl")
 	for want, args := range map[string][]string{
-		"has passed under 2 schedules": {"--runs=2", "--", "sh", "-c", `curl -s "http://$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"aw=="}'`},
+		"has passed under 2 schedules": {"--runs=2", "--", "sh", "-c", `until curl -s "http://$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"aw=="}'; do :; done`},
 		"fails without any fault":      {"--", "sh", "-c", "exit 1"},
+		`"slow" is not one of`:         {"--faults=late,slow", "--", "true"},
 		"does not start":               {"--", "./missing"},
 		"needs a test command":         nil,
 	} {

@@ -67,7 +67,7 @@ func TestVersions(t *testing.T) {
 // byHand are the verbs whose methods take or return more than text. Go and Java have no keyword arguments, so they also need two methods
 // for "advance".
 var (
-	byHand                = []string{"status", "client", "crash", "isolate"}
+	byHand                = []string{"status", "client", "crash", "isolate", "disconnect"}
 	byHandWithoutKeywords = append([]string{"advance"}, byHand...)
 )
 
@@ -96,7 +96,7 @@ func methods(except []string) (out []method) {
 
 // options returns the optional arguments for which Go and Java have a function.
 func options() (out []verbs.Argument) {
-	for _, m := range methods([]string{"crash", "isolate"}) {
+	for _, m := range methods([]string{"crash", "isolate", "disconnect"}) {
 		for _, a := range m.optional {
 			if i := slices.IndexFunc(out, func(b verbs.Argument) bool { return a.Field == b.Field }); i >= 0 {
 				out[i].Values = slices.Concat(out[i].Values, a.Values)
@@ -110,8 +110,8 @@ func options() (out []verbs.Argument) {
 
 // types names the types of arguments in one language. choice formats a list of allowed words; if it is nil, they have the type text.
 type types struct {
-	text, member, duration, integer, fraction string
-	choice                                    func(words []string) string
+	text, member, duration, integer, revision, fraction string
+	choice                                              func(words []string) string
 }
 
 func (t types) of(a verbs.Argument) string {
@@ -122,6 +122,8 @@ func (t types) of(a verbs.Argument) string {
 		return t.duration
 	case verbs.Message, verbs.Rate, verbs.Count:
 		return t.integer
+	case verbs.Revision, verbs.Bump:
+		return t.revision
 	case verbs.Speed, verbs.Share:
 		return t.fraction
 	}
@@ -161,7 +163,7 @@ func allowed(arguments ...verbs.Argument) (out string) {
 }
 
 func pythonMethods() string {
-	python := types{"str", "int | str", "str | timedelta", "int", "float", func(words []string) string {
+	python := types{"str", "int | str", "str | timedelta", "int", "int", "float", func(words []string) string {
 		return `Literal["` + strings.Join(words, `", "`) + `"]`
 	}}
 	out := "# " + generated + `
@@ -191,7 +193,7 @@ class Verbs(ABC):
 	return out
 }
 
-var typeScript = types{"string", "Member", "Duration", "number", "number", func(words []string) string { return "'" + strings.Join(words, "' | '") + "'" }}
+var typeScript = types{"string", "Member", "Duration", "number", "number", "number", func(words []string) string { return "'" + strings.Join(words, "' | '") + "'" }}
 
 func nodeMethods() string {
 	out := "// " + generated + `
@@ -240,7 +242,7 @@ export class Verbs {
 }
 
 func goMethods() string {
-	golang := types{"string", "string", "time.Duration", "int", "float64", nil}
+	golang := types{"string", "string", "time.Duration", "int", "int64", "float64", nil}
 	out := "// " + generated + "\n\npackage upkeeptest\n\nimport \"time\"\n"
 	for _, m := range methods(byHandWithoutKeywords) {
 		parameters, optional, help := golang.each(m.required, "NAME TYPE"), "nil", m.Help+allowed(m.required...)
@@ -258,7 +260,7 @@ func goMethods() string {
 	return out
 }
 
-var java = types{"String", "String", "Duration", "long", "double", nil}
+var java = types{"String", "String", "Duration", "long", "long", "double", nil}
 
 const javaHead = "// " + generated + "\n\npackage io.github.upkeepkv.testing;\n\nimport java.time.Duration;\n\n"
 

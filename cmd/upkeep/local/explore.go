@@ -26,6 +26,7 @@ const (
 	// faultsVariable contains the schedule of faults.
 	faultsVariable = "UPKEEP_FAULTS"
 	// requestsVariable names a file to which the clusters add a line for each request: its number, and whether it is a write.
+	// A second line marks a deletion.
 	requestsVariable = "UPKEEP_EXPLORE_REQUESTS"
 )
 
@@ -38,33 +39,47 @@ func followExplorer(s *engine.Settings) (err error) {
 		return fmt.Errorf("%s: %w", faultsVariable, err)
 	}
 	if path := os.Getenv(requestsVariable); path != "" {
-		s.Requested = logRequests(path)
+		s.Requested, s.Deleting = logRequests(path)
 	}
 	return nil
 }
 
-// logRequests returns a function that adds a request to a file. It ignores errors: the file is gone if a cluster has outlived its run.
-func logRequests(path string) func(number int, write bool) {
-	return func(number int, write bool) {
+// logRequests returns the functions that add a request to a file. They ignore errors: the file is gone if a cluster has outlived its run.
+func logRequests(path string) (requested func(number int, write bool), deleting func(number int)) {
+	add := func(number int, kind any) {
 		if file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0); err == nil {
-			fmt.Fprintln(file, number, write)
+			fmt.Fprintln(file, number, kind)
 			file.Close()
 		}
 	}
+	return func(number int, write bool) { add(number, write) }, func(number int) { add(number, "deletes") }
 }
 
-// readRequests returns, for each number of a request in the file, whether it was a write in any test.
-func readRequests(path string) (writes []bool, err error) {
+// readRequests returns, for each number of a request in the file, whether it was a write or a deletion in any test.
+func readRequests(path string) (writes []bool, deletes map[int]bool, err error) {
 	text, err := os.ReadFile(path)
+	deletes = map[int]bool{}
 	for line := range strings.Lines(string(text)) {
 		var number int
-		var write bool
-		if _, err := fmt.Sscan(line, &number, &write); err == nil && number > 0 {
+		var kind string
+		if _, err := fmt.Sscan(line, &number, &kind); err == nil && number > 0 {
 			writes = append(writes, make([]bool, max(0, number-len(writes)))...)
-			writes[number-1] = writes[number-1] || write
+			writes[number-1] = writes[number-1] || kind == "true"
+			deletes[number] = deletes[number] || kind == "deletes"
 		}
 	}
-	return writes, err
+	return writes, deletes, err
+}
+
+// setFaults parses the value of --faults.
+func (o *options) setFaults(list string) error {
+	o.faults = strings.Split(list, ",")
+	for _, kind := range o.faults {
+		if !slices.Contains(engine.Schedulable, kind) {
+			return fmt.Errorf("%q is not one of %s", kind, strings.Join(engine.Schedulable, ", "))
+		}
+	}
+	return nil
 }
 
 // explorer runs the command of --explore.
@@ -91,7 +106,9 @@ func (o *options) runExplorer(settings engine.Settings) error {
 		}
 		return err
 	}
-	result, err := explore.Search{Runs: o.runs, Seed: o.seed, Run: func(s engine.Schedule) (explore.Outcome, error) { return e.run(ctx, s) }}.Do()
+	result, err := explore.Search{
+		Runs: o.runs, Seed: o.seed, Faults: o.faults, Run: func(s engine.Schedule) (explore.Outcome, error) { return e.run(ctx, s) },
+	}.Do()
 	if err != nil {
 		return err
 	}
@@ -116,7 +133,9 @@ func (e *explorer) run(ctx context.Context, schedule engine.Schedule) (outcome e
 		return outcome, err
 	}
 	var used atomic.Bool
-	settings, log := e.settings, logRequests(requests)
+	settings := e.settings
+	log, deleting := logRequests(requests)
+	settings.Deleting = deleting
 	settings.Schedule, settings.Requested = schedule, func(number int, write bool) { used.Store(true); log(number, write) }
 	var offered instance
 	defer func() { err = errors.Join(err, offered.stop(), os.RemoveAll(dir), os.Remove(requests)) }()
@@ -141,7 +160,7 @@ func (e *explorer) run(ctx context.Context, schedule engine.Schedule) (outcome e
 		}
 		outcome.Output += timeline + "\n"
 	}
-	outcome.Writes, err = readRequests(requests)
+	outcome.Writes, outcome.Deletes, err = readRequests(requests)
 	return outcome, err
 }
 

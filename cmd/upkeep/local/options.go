@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -30,8 +31,8 @@ const usageFormat = `Usage:
     advance 2h takes about a second. The data is deleted at the end.
 
   upkeep local --virtual --explore [flags] -- command
-    Run a test command again and again, with faults between its clients and
-    the members, and report the smallest schedule of faults that breaks it.
+    Run a test command again and again, with faults and maintenance at its
+    requests, and report the smallest schedule of faults that breaks it.
 
 Flags:
 %s
@@ -85,6 +86,7 @@ type options struct {
 
 	explore bool
 	runs    int
+	faults  []string
 	command []string // the test command of --explore
 	args    []string // the whole command line
 
@@ -101,7 +103,7 @@ func Flags() (*flag.FlagSet, string) {
 }
 
 func defaultOptions() *options {
-	return &options{members: defaultMember, basePort: defaultPort, dataDir: "upkeep-local", color: "auto", speed: 1, seed: 1, runs: 50, instances: 1}
+	return &options{members: defaultMember, basePort: defaultPort, dataDir: "upkeep-local", color: "auto", speed: 1, seed: 1, runs: 50, faults: engine.Schedulable, instances: 1}
 }
 
 // flags returns the flags that write to o.
@@ -132,6 +134,7 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("seed", &o.seed, "With --virtual, determines the random faults. The same seed repeats them.")
 	f.Add("explore", &o.explore, "With --virtual, search for faults under which the command after -- fails. The default of --clock is then 0.")
 	f.Add("runs", &o.runs, "With --explore, number of schedules to try.")
+	f.Add("faults", o.setFaults, "With --explore, the faults to try, separated by commas. The default is all: "+strings.Join(engine.Schedulable, ", ")+".")
 	f.Add("instances", &o.instances, "With --virtual and --json, number of separate clusters, for parallel tests.")
 	f.Add("color", &o.color, "When to use colors: 'always', 'never', or 'auto' for terminals only.")
 	return f
@@ -234,6 +237,8 @@ func (o *options) checkVirtual() error {
 		return errors.New("--explore cannot be combined with --json or --tls")
 	case o.given["runs"] && !o.explore:
 		return errors.New("--runs needs --explore")
+	case o.given["faults"] && !o.explore:
+		return errors.New("--faults needs --explore")
 	case o.runs < 1:
 		return fmt.Errorf("--runs must be at least 1 (set to %d)", o.runs)
 	case o.logs && o.explore:

@@ -32,6 +32,7 @@ type Command struct {
 	Prefix, Only              string
 	Count                     int
 	Share                     float64
+	Revision, Bump            int64
 
 	// FromProgram is set for a command that arrived over HTTP. Unlike a user, a program does not read the message in the answer.
 	FromProgram bool
@@ -208,14 +209,17 @@ func (v *Verb) command(values map[Field]string) (Command, error) {
 	if v.Name == "advance" && (c.By == 0) == (c.Until == "") {
 		return c, bad("advance needs either a duration or a condition, such as by=2h or until=leader")
 	}
-	if (v.Name == "crash" || v.Name == "isolate") && (c.Client == "") == (c.Owner == "") {
+	if (v.Name == "crash" || v.Name == "isolate" || v.Name == "disconnect") && (c.Client == "") == (c.Owner == "") {
 		return c, bad("%s needs either a client or the key that it owns, such as client=a or owner=locks/a", v.Name)
 	}
 	if v.Name == "fail" && (c.What == Late) != (c.By > 0) {
 		return c, bad("fail: late needs a duration, such as by=2s, and the other faults take none")
 	}
-	if c.What == LostAnswer && c.Only == "reads" || c.What == Compacted && c.Only == "writes" {
+	if c.What == LostAnswer && c.Only == "reads" || c.What == Compacted && c.Only != "" && c.Only != "reads" {
 		return c, bad("fail: %s never applies to %s", c.What, c.Only)
+	}
+	if c.Prefix != "" && c.Only != "" && c.Only != "reads" && c.Only != "writes" {
+		return c, bad("fail: calls of %s have no keys, so remove prefix", c.Only)
 	}
 	if v.Name == "client" && (!clientName.MatchString(c.Name) || utf8.RuneCountInString(c.Name) > longestClientName) {
 		return c, bad("client: the name %q must have at most 40 letters, digits, dots, dashes and underscores", c.Name)
@@ -262,7 +266,10 @@ func (c *Command) get(field Field) (text string, isZero bool) {
 		}
 		return *text, *text == ""
 	}
-	value := map[Field]any{Member: c.Member, To: c.To, Message: c.Message, By: c.By, Speed: c.Speed, Rate: c.Rate, Count: c.Count, Share: c.Share}[field]
+	value := map[Field]any{
+		Member: c.Member, To: c.To, Message: c.Message, By: c.By, Speed: c.Speed, Rate: c.Rate, Count: c.Count, Share: c.Share,
+		Revision: c.Revision, Bump: c.Bump,
+	}[field]
 	if number, ok := value.(int); ok && number < 0 && field != Message {
 		return roleNames[number], false
 	}
@@ -297,12 +304,25 @@ func (c *Command) set(field Field, text string) (err error) {
 		if c.Share, err = strconv.ParseFloat(text, 64); err != nil || !(c.Share > 0 && c.Share <= 1) {
 			err = errors.New("the share must be above 0 and at most 1, such as 0.2")
 		}
+	case Revision:
+		c.Revision, err = revisions(text)
+	case Bump:
+		c.Bump, err = revisions(text)
 	case Rate:
 		if c.Rate, err = strconv.ParseInt(text, 10, 64); err == nil && c.Rate < 0 {
 			err = errors.New("the rate must not be negative")
 		}
 	}
 	return err
+}
+
+// revisions parses a revision, or a number of revisions. The limit leaves room for many restores with a bump.
+func revisions(text string) (int64, error) {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || n < 1 || n > 1e15 {
+		return 0, errors.New("it must be a whole number from 1 to 1000000000000000")
+	}
+	return n, nil
 }
 
 // member parses the number, the name or the role of a member: 2, m2 or leader.

@@ -48,6 +48,9 @@ const (
 	Count   Field = "count"  // a number of requests
 	Share   Field = "share"  // a share of requests, from 0 to 1
 	Keep    Field = "keep"   // see Keeps
+
+	Revision Field = "revision"
+	Bump     Field = "bump" // a number of revisions
 )
 
 // Conditions are the values of Until.
@@ -75,6 +78,9 @@ const (
 
 // Faults lists the faults between clients and members.
 var Faults = []string{LostAnswer, Unavailable, TooManyRequests, Hang, Late, Compacted}
+
+// kindsOfRequests are the values of Only. The last four name the calls for maintenance.
+var kindsOfRequests = []string{"reads", "writes", "compact", "defragment", "alarm", "snapshot"}
 
 // Table lists all verbs, in the order of the documentation.
 var Table = []Verb{
@@ -108,9 +114,11 @@ var Table = []Verb{
 		Help: "End the connections of a client and the renewal of its leases."},
 	{Name: "isolate", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}}, Virtual: true,
 		Help: "Let the connections of a client hang until heal. Its leases are not renewed."},
+	{Name: "disconnect", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}}, Virtual: true,
+		Help: "End the connections of a client, and refuse new ones until heal. Its leases are not renewed."},
 	{Name: "fail", Virtual: true, Takes: []Argument{
 		{Field: What, Values: Faults}, {Field: By, Optional: true}, {Field: Count, Optional: true}, {Field: Share, Optional: true},
-		{Field: Prefix, Optional: true}, {Field: Only, Optional: true, Values: []string{"reads", "writes"}},
+		{Field: Prefix, Optional: true}, {Field: Only, Optional: true, Values: kindsOfRequests},
 		{Field: Client, Optional: true}, {Field: Member, Optional: true},
 	}, Help: "Cause a fault for the next request of a client, for several, or for a share of them."},
 
@@ -139,9 +147,12 @@ var Table = []Verb{
 	{Name: "alarm", Takes: []Argument{{Field: What, Values: []string{"nospace", "corrupt"}}, {Field: Member, Optional: true}}, Virtual: true,
 		Help: "Raise an alarm, as a full or damaged member would."},
 	{Name: "disarm", Virtual: true, Help: "Lower all alarms."},
-	{Name: "compact", Virtual: true, Help: "Compact the history up to the current revision."},
+	{Name: "compact", Takes: []Argument{{Field: Revision, Optional: true}}, Virtual: true, Help: "Compact the history up to a revision, or up to the current one."},
 	{Name: "defrag", Takes: []Argument{{Field: Member, Optional: true}, {Field: By, Optional: true}}, Virtual: true,
 		Help: "Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd."},
+	{Name: "snapshot", Takes: []Argument{{Field: Name, Optional: true}}, Virtual: true, Help: "Save a snapshot for restore. It is kept until reset."},
+	{Name: "restore", Takes: []Argument{{Field: Name, Optional: true}, {Field: Bump, Optional: true}}, Virtual: true,
+		Help: "End all members, and start them from a snapshot. The revision goes back, unless bump raises it and compacts the history."},
 }
 
 // HelpText lists the verbs for which supported returns true, for a terminal of 80 columns.

@@ -142,10 +142,11 @@ func TestHandler(t *testing.T) {
 // TestUsageIsValid checks that each verb can be typed as its Usage says, and requested as its Path says.
 func TestUsageIsValid(t *testing.T) {
 	sample := strings.NewReplacer("MEMBER", "1", "TO", "2", "BY", "1s", "SPEED", "2", "MESSAGE", "17", "RATE", "3", "KEY", "k", "nospace|corrupt", "nospace",
-		strings.Join(Keeps, "|"), KeepRenewed, strings.Join(Faults, "|"), Late, "COUNT", "2", "SHARE", "0.5", "reads|writes", "reads")
+		strings.Join(Keeps, "|"), KeepRenewed, strings.Join(Faults, "|"), Late, "COUNT", "2", "SHARE", "0.5",
+		strings.Join(kindsOfRequests, "|"), "reads", "REVISION", "7", "BUMP", "100")
 	for i := range Table {
 		v := &Table[i]
-		if v.Name == "advance" || v.Name == "crash" || v.Name == "isolate" {
+		if v.Name == "advance" || v.Name == "crash" || v.Name == "isolate" || v.Name == "disconnect" {
 			continue // it takes one of two arguments, not both
 		}
 		path, _ := url.Parse(sample.Replace(v.Path()))

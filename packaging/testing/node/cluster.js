@@ -68,6 +68,7 @@ class Cluster extends Verbs {
   async client(name, options) { return (await this.send('client', { ...options, name })).split(','); }
   async crash(client) { return this.send('crash', target(client)); }
   async isolate(client) { return this.send('isolate', target(client)); }
+  async disconnect(client) { return this.send('disconnect', target(client)); }
   status() { return this.#request('GET', '/status'); }
 
   async send(verb, values = {}) {

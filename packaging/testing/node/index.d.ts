@@ -49,6 +49,8 @@ export class Cluster extends Verbs {
   crash(client: Client): Promise<string>;
   /** Lets the connections of a client hang until heal. */
   isolate(client: Client): Promise<string>;
+  /** Ends the connections of a client, and refuses new ones until heal. */
+  disconnect(client: Client): Promise<string>;
   /** Returns the virtual time and the state of each member. */
   status(): Promise<Status>;
 }

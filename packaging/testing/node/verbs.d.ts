@@ -40,7 +40,7 @@ export class Verbs {
   /** Delete the data of a stopped member. */
   wipe(member: Member): Promise<string>;
   /** Cause a fault for the next request of a client, for several, or for a share of them. */
-  fail(what: 'lost-answer' | 'unavailable' | 'too-many-requests' | 'hang' | 'late' | 'compacted', options?: Duration | { by?: Duration; count?: number; share?: number; prefix?: string; only?: 'reads' | 'writes'; client?: string; member?: Member }): Promise<string>;
+  fail(what: 'lost-answer' | 'unavailable' | 'too-many-requests' | 'hang' | 'late' | 'compacted', options?: Duration | { by?: Duration; count?: number; share?: number; prefix?: string; only?: 'reads' | 'writes' | 'compact' | 'defragment' | 'alarm' | 'snapshot'; client?: string; member?: Member }): Promise<string>;
   /** Cut a member off from the others. Clients still reach it. */
   cut(member: Member): Promise<string>;
   /** End the cut of one member. */
@@ -81,8 +81,12 @@ export class Verbs {
   alarm(what: 'nospace' | 'corrupt', options?: Member | { member?: Member }): Promise<string>;
   /** Lower all alarms. */
   disarm(): Promise<string>;
-  /** Compact the history up to the current revision. */
-  compact(): Promise<string>;
+  /** Compact the history up to a revision, or up to the current one. */
+  compact(options?: number | { revision?: number }): Promise<string>;
   /** Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd. */
   defrag(options?: Member | { member?: Member; by?: Duration }): Promise<string>;
+  /** Save a snapshot for restore. It is kept until reset. */
+  snapshot(options?: string | { name?: string }): Promise<string>;
+  /** End all members, and start them from a snapshot. The revision goes back, unless bump raises it and compacts the history. */
+  restore(options?: string | { name?: string; bump?: number }): Promise<string>;
 }

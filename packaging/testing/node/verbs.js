@@ -42,8 +42,10 @@ class Verbs {
   lead(member) { return this.send('lead', { member }); }
   alarm(what, options) { return this.send('alarm', { what, ...named('member', options) }); }
   disarm() { return this.send('disarm'); }
-  compact() { return this.send('compact'); }
+  compact(options) { return this.send('compact', { ...named('revision', options) }); }
   defrag(options) { return this.send('defrag', { ...named('member', options) }); }
+  snapshot(options) { return this.send('snapshot', { ...named('name', options) }); }
+  restore(options) { return this.send('restore', { ...named('name', options) }); }
 }
 
 module.exports = { Verbs };

@@ -26,7 +26,7 @@ const (
 // its subdirectories, except for those that are listed as parts themselves. Every package must belong to a part.
 var mayImport = map[string][]string{
 	"proto":                       {"proto"},
-	"internal/engine":             {"proto", "internal/engine/machine", "internal/recording", "internal/statustable", "internal/virtualtime", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
+	"internal/engine":             {"proto", "internal/engine/machine", "internal/recording", "internal/statustable", "internal/virtualtime", "backend", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
 	"internal/engine/machine":     {"proto", "internal/simdisk", "backend", "raftnode/memnet", "server"},
 	"internal/statustable":        {"cmd/upkeep/verbs"},
 	"internal/virtualtime":        {},

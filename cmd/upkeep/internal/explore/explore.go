@@ -6,6 +6,8 @@
 //	5:lost-answer,8:late                 fails, so the first fault is not needed
 //	8:late                               passes, so the second one is needed
 //	5:lost-answer                        fails: this is the result
+//
+// Such random schedules alternate with those that do one kind of maintenance at one of its worst moments.
 package explore
 
 import (
@@ -25,6 +27,8 @@ type Outcome struct {
 	Output  string
 	// Writes has an element for each number of a request, which is true if that request was a write.
 	Writes []bool
+	// Deletes contains the numbers of the requests that may have deleted keys.
+	Deletes map[int]bool
 }
 
 // Search configures a search.
@@ -32,6 +36,8 @@ type Search struct {
 	// Runs is the maximum number of schedules to try. Making a schedule smaller takes further runs.
 	Runs int
 	Seed uint64
+	// Faults are the faults that schedules may contain.
+	Faults []string
 	// Run runs the test under a schedule. An error ends the search.
 	Run func(engine.Schedule) (Outcome, error)
 }
@@ -61,10 +67,17 @@ func (s Search) Do() (r Result, err error) {
 		return r, errors.New("the command has sent no request; it must use the endpoints in ETCDCTL_ENDPOINTS, or start upkeep local --virtual --json")
 	}
 	random := rand.New(rand.NewPCG(s.Seed, 0)) //nolint:gosec // the seed must repeat the search
-	tried := map[string]bool{}
+	possible := s.possible(plain)
+	if len(possible) == 0 {
+		return r, errors.New("the command has sent no write, but the chosen faults apply only to writes")
+	}
+	tried, worst := map[string]bool{}, worstMoments(random, possible, plain)
 	// A short test has fewer schedules than there are runs, so the number of draws is limited, too.
 	for draws := 0; r.Tried < s.Runs && draws/100 < s.Runs; draws++ {
-		schedule := draw(random, plain.Writes)
+		schedule := draw(random, possible)
+		if r.Tried%2 == 1 && len(worst) > 0 {
+			schedule, worst = engine.Schedule{worst[0]}, worst[1:]
+		}
 		if tried[schedule.String()] {
 			continue
 		}
@@ -82,12 +95,49 @@ func (s Search) Do() (r Result, err error) {
 	return r, nil
 }
 
+// needWrites are the faults that have no effect on a read.
+var needWrites = []string{verbs.LostAnswer, engine.NoSpace, engine.NoSpaceStored, engine.Restored}
+
+// possible returns every fault of every request of a run.
+func (s Search) possible(plain Outcome) (all []engine.ScheduledFault) {
+	for i, write := range plain.Writes {
+		for _, kind := range s.Faults {
+			if write || !slices.Contains(needWrites, kind) {
+				all = append(all, engine.ScheduledFault{Request: i + 1, Fault: kind})
+			}
+		}
+	}
+	return all
+}
+
+// worstMoments returns the maintenance among the possible faults, in the order in which it is worth trying. The kinds take turns. Gaps begin
+// with the deletions, because a program that has missed one keeps the key forever. The other kinds end with them.
+func worstMoments(random *rand.Rand, possible []engine.ScheduledFault, plain Outcome) (order []engine.ScheduledFault) {
+	turn := map[engine.ScheduledFault]int{}
+	for _, kind := range engine.Maintenance {
+		var first, last []engine.ScheduledFault
+		for _, i := range random.Perm(len(possible)) {
+			switch f := possible[i]; {
+			case f.Fault != kind:
+			case plain.Deletes[f.Request] == (kind == engine.Gap):
+				first = append(first, f)
+			default:
+				last = append(last, f)
+			}
+		}
+		for i, f := range append(first, last...) {
+			order, turn[f] = append(order, f), i
+		}
+	}
+	slices.SortStableFunc(order, func(a, b engine.ScheduledFault) int { return turn[a] - turn[b] })
+	return order
+}
+
 // draw returns a random schedule.
-func draw(random *rand.Rand, writes []bool) (s engine.Schedule) {
-	for n := min(1+random.IntN(mostFaults), len(writes)); len(s) < n; {
-		at, kind := random.IntN(len(writes)), engine.Schedulable[random.IntN(len(engine.Schedulable))]
-		if !s.Has(at+1) && (kind != verbs.LostAnswer || writes[at]) {
-			s = append(s, engine.ScheduledFault{Request: at + 1, Fault: kind})
+func draw(random *rand.Rand, possible []engine.ScheduledFault) (s engine.Schedule) {
+	for range 1 + random.IntN(mostFaults) {
+		if f := possible[random.IntN(len(possible))]; !s.Has(f.Request) {
+			s = append(s, f)
 		}
 	}
 	slices.SortFunc(s, func(a, b engine.ScheduledFault) int { return a.Request - b.Request })

@@ -10,7 +10,7 @@ import (
 
 // search explores a test with the given requests, which fails if the text of the schedule contains all causes.
 func search(seed uint64, writes []bool, causes ...string) (r Result, schedules []string, err error) {
-	r, err = Search{Runs: 1000, Seed: seed, Run: func(s engine.Schedule) (Outcome, error) {
+	r, err = Search{Runs: 1000, Seed: seed, Faults: engine.Schedulable[:5], Run: func(s engine.Schedule) (Outcome, error) {
 		schedules = append(schedules, s.String())
 		if slices.ContainsFunc(causes, func(cause string) bool { return !strings.Contains(s.String(), cause) }) {
 			return Outcome{Writes: writes}, nil
@@ -51,5 +51,23 @@ func TestUnsuitableCommands(t *testing.T) {
 	}
 	if _, _, err := search(1, nil, "1:late"); err == nil || !strings.Contains(err.Error(), "has sent no request") {
 		t.Error(err)
+	}
+}
+
+// TestWorstMoments checks that a long test gets a gap at its only deletion first, and soon every other kind of maintenance.
+func TestWorstMoments(t *testing.T) {
+	plain := Outcome{Writes: slices.Repeat([]bool{false, true}, 100), Deletes: map[int]bool{72: true}}
+	var tried []engine.Schedule
+	_, err := Search{Runs: 10, Faults: engine.Schedulable, Run: func(s engine.Schedule) (Outcome, error) {
+		tried = append(tried, s)
+		return plain, nil
+	}}.Do()
+	if err != nil || tried[2].String() != "72:gap" {
+		t.Fatal(tried, err)
+	}
+	for i, kind := range engine.Maintenance {
+		if s := tried[2+2*i]; len(s) != 1 || s[0].Fault != kind {
+			t.Errorf("%s instead of %s", s, kind)
+		}
 	}
 }

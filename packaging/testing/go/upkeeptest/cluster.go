@@ -94,6 +94,18 @@ func (c *Cluster) IsolateOwner(key string) string {
 	return c.send("isolate", nil, Option{"owner", key})
 }
 
+// Disconnect ends the connections of the client with the given name, and refuses new ones until Heal. Its leases are not renewed.
+func (c *Cluster) Disconnect(client string) string {
+	c.t.Helper()
+	return c.send("disconnect", nil, Client(client))
+}
+
+// DisconnectOwner is like Disconnect, for the client that owns a key, holds a lock, or has won an election.
+func (c *Cluster) DisconnectOwner(key string) string {
+	c.t.Helper()
+	return c.send("disconnect", nil, Option{"owner", key})
+}
+
 // Advance lets virtual time pass.
 func (c *Cluster) Advance(by time.Duration) string {
 	c.t.Helper()

@@ -230,10 +230,12 @@ func (c *Cluster) Disarm() string {
 	return c.send("disarm", nil)
 }
 
-// Compact sends the command compact. Compact the history up to the current revision.
-func (c *Cluster) Compact() string {
+// Compact sends the command compact. Compact the history up to a revision, or up to the current one.
+//
+// Options: [Revision].
+func (c *Cluster) Compact(options ...Option) string {
 	c.t.Helper()
-	return c.send("compact", nil)
+	return c.send("compact", options)
 }
 
 // Defrag sends the command defrag. Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd.
@@ -242,6 +244,22 @@ func (c *Cluster) Compact() string {
 func (c *Cluster) Defrag(options ...Option) string {
 	c.t.Helper()
 	return c.send("defrag", options)
+}
+
+// Snapshot sends the command snapshot. Save a snapshot for restore. It is kept until reset.
+//
+// Options: [Name].
+func (c *Cluster) Snapshot(options ...Option) string {
+	c.t.Helper()
+	return c.send("snapshot", options)
+}
+
+// Restore sends the command restore. End all members, and start them from a snapshot. The revision goes back, unless bump raises it and compacts the history.
+//
+// Options: [Name], [Bump].
+func (c *Cluster) Restore(options ...Option) string {
+	c.t.Helper()
+	return c.send("restore", options)
 }
 
 // By sets the argument by of a command.
@@ -268,7 +286,7 @@ func Share(share float64) Option { return Option{"share", share} }
 // Prefix sets the argument prefix of a command.
 func Prefix(prefix string) Option { return Option{"prefix", prefix} }
 
-// Only sets the argument only of a command. Values of only: "reads", "writes".
+// Only sets the argument only of a command. Values of only: "reads", "writes", "compact", "defragment", "alarm", "snapshot".
 func Only(only string) Option { return Option{"only", only} }
 
 // Client sets the argument client of a command.
@@ -276,3 +294,9 @@ func Client(client string) Option { return Option{"client", client} }
 
 // Member sets the argument member of a command.
 func Member(member string) Option { return Option{"member", member} }
+
+// Revision sets the argument revision of a command.
+func Revision(revision int64) Option { return Option{"revision", revision} }
+
+// Bump sets the argument bump of a command.
+func Bump(bump int64) Option { return Option{"bump", bump} }

@@ -95,6 +95,10 @@ class Cluster(Verbs):
         """Let the connections of a client hang until heal. The arguments are those of crash."""
         return self._send("isolate", client=_client_name(client), owner=owner)
 
+    def disconnect(self, client: object = None, *, owner: str | None = None) -> str:
+        """End the connections of a client, and refuse new ones until heal. The arguments are those of crash."""
+        return self._send("disconnect", client=_client_name(client), owner=owner)
+
     def status(self) -> dict[str, Any]:
         """Return the virtual time and the state of each member."""
         return self._request("GET", "/status")

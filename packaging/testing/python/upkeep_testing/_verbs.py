@@ -77,7 +77,7 @@ class Verbs(ABC):
         """Delete the data of a stopped member."""
         return self._send("wipe", member=member)
 
-    def fail(self, what: Literal["lost-answer", "unavailable", "too-many-requests", "hang", "late", "compacted"], by: str | timedelta | None = None, *, count: int | None = None, share: float | None = None, prefix: str | None = None, only: Literal["reads", "writes"] | None = None, client: str | None = None, member: int | str | None = None) -> str:
+    def fail(self, what: Literal["lost-answer", "unavailable", "too-many-requests", "hang", "late", "compacted"], by: str | timedelta | None = None, *, count: int | None = None, share: float | None = None, prefix: str | None = None, only: Literal["reads", "writes", "compact", "defragment", "alarm", "snapshot"] | None = None, client: str | None = None, member: int | str | None = None) -> str:
         """Cause a fault for the next request of a client, for several, or for a share of them."""
         return self._send("fail", what=what, by=by, count=count, share=share, prefix=prefix, only=only, client=client, member=member)
 
@@ -161,10 +161,18 @@ class Verbs(ABC):
         """Lower all alarms."""
         return self._send("disarm")
 
-    def compact(self) -> str:
-        """Compact the history up to the current revision."""
-        return self._send("compact")
+    def compact(self, revision: int | None = None) -> str:
+        """Compact the history up to a revision, or up to the current one."""
+        return self._send("compact", revision=revision)
 
     def defrag(self, member: int | str | None = None, *, by: str | timedelta | None = None) -> str:
         """Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd."""
         return self._send("defrag", member=member, by=by)
+
+    def snapshot(self, name: str | None = None) -> str:
+        """Save a snapshot for restore. It is kept until reset."""
+        return self._send("snapshot", name=name)
+
+    def restore(self, name: str | None = None, *, bump: int | None = None) -> str:
+        """End all members, and start them from a snapshot. The revision goes back, unless bump raises it and compacts the history."""
+        return self._send("restore", name=name, bump=bump)

@@ -111,6 +111,16 @@ public final class Cluster extends Verbs implements AutoCloseable {
     return send("isolate", NONE, new Option("owner", key));
   }
 
+  /** Ends the connections of the client with the given name, and refuses new ones until {@link #heal}. Its leases are not renewed. */
+  public String disconnect(String client) {
+    return send("disconnect", NONE, Option.client(client));
+  }
+
+  /** Is like {@link #disconnect}, for the client that owns a key, holds a lock, or has won an election. */
+  public String disconnectOwner(String key) {
+    return send("disconnect", NONE, new Option("owner", key));
+  }
+
   /** Lets virtual time pass. */
   public String advance(Duration by) {
     return send("advance", NONE, Option.by(by));

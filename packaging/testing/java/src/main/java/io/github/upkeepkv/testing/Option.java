@@ -54,7 +54,7 @@ public final class Option {
     return new Option("prefix", prefix);
   }
 
-  /** Sets the argument only. Values of only: "reads", "writes". */
+  /** Sets the argument only. Values of only: "reads", "writes", "compact", "defragment", "alarm", "snapshot". */
   public static Option only(String only) {
     return new Option("only", only);
   }
@@ -67,5 +67,15 @@ public final class Option {
   /** Sets the argument member. */
   public static Option member(String member) {
     return new Option("member", member);
+  }
+
+  /** Sets the argument revision. */
+  public static Option revision(long revision) {
+    return new Option("revision", revision);
+  }
+
+  /** Sets the argument bump. */
+  public static Option bump(long bump) {
+    return new Option("bump", bump);
   }
 }

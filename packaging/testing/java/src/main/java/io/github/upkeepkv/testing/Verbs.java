@@ -192,13 +192,23 @@ public abstract class Verbs {
     return send("disarm", NONE);
   }
 
-  /** Compact the history up to the current revision. */
-  public String compact() {
-    return send("compact", NONE);
+  /** Compact the history up to a revision, or up to the current one. Options: {@link Option#revision}. */
+  public String compact(Option... options) {
+    return send("compact", options);
   }
 
   /** Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd. Options: {@link Option#member}, {@link Option#by}. */
   public String defrag(Option... options) {
     return send("defrag", options);
+  }
+
+  /** Save a snapshot for restore. It is kept until reset. Options: {@link Option#name}. */
+  public String snapshot(Option... options) {
+    return send("snapshot", options);
+  }
+
+  /** End all members, and start them from a snapshot. The revision goes back, unless bump raises it and compacts the history. Options: {@link Option#name}, {@link Option#bump}. */
+  public String restore(Option... options) {
+    return send("restore", options);
   }
 }

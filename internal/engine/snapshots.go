@@ -1,0 +1,147 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot"
+)
+
+// defaultSnapshot is the name of a snapshot for which the test has chosen none.
+const defaultSnapshot = "snapshot"
+
+func (c *Cluster) snapshot(ctx context.Context, command verbs.Command) (string, error) {
+	leader, err := c.leader(ctx)
+	if err != nil {
+		return "", err
+	}
+	path, err := c.save(ctx, leader)
+	if err != nil {
+		return "", verbs.Conflict("saving a snapshot of %s: %v", leader.name, err)
+	}
+	name := cmp.Or(command.Name, defaultSnapshot)
+	if old := c.snapshots[name]; old != "" {
+		c.oldData = append(c.oldData, old)
+	}
+	c.snapshots[name] = path
+	return fmt.Sprintf("%s has saved the snapshot %q", leader.name, name), nil
+}
+
+// save saves a snapshot of a member, with all acknowledged writes, and returns the path of the file.
+func (c *Cluster) save(ctx context.Context, m *member) (string, error) {
+	if err := c.settle(ctx); err != nil {
+		return "", err
+	}
+	stream, err := m.Client().Snapshot(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer stream.Close()
+	file, err := os.CreateTemp(c.settings.DataDir, "snapshot-*.db")
+	if err != nil {
+		return "", err
+	}
+	_, err = snapshot.Copy(ctx, snapshot.FromReader(stream), file, snapshot.SaveOptions{})
+	if err = cmp.Or(err, file.Close()); err != nil {
+		os.Remove(file.Name())
+	}
+	return file.Name(), err
+}
+
+// forgetSnapshots deletes the snapshots of a test.
+func (c *Cluster) forgetSnapshots() {
+	c.oldData = slices.AppendSeq(c.oldData, maps.Values(c.snapshots))
+	c.snapshots = map[string]string{}
+}
+
+func (c *Cluster) restore(ctx context.Context, command verbs.Command) (string, error) {
+	name := cmp.Or(command.Name, defaultSnapshot)
+	path := c.snapshots[name]
+	if path == "" {
+		hint := "the command snapshot saves one"
+		if len(c.snapshots) > 0 {
+			hint = "the snapshots are " + strings.Join(slices.Sorted(maps.Keys(c.snapshots)), ", ")
+		}
+		return "", &verbs.Error{Code: http.StatusNotFound, Message: fmt.Sprintf("there is no snapshot %q; %s", name, hint)}
+	}
+	return c.restoreAll(ctx, path, command.Bump)
+}
+
+// restoreAll does what an operator does after a disaster: it ends all members, restores a snapshot for each founder, and starts them.
+func (c *Cluster) restoreAll(ctx context.Context, path string, bump int64) (string, error) {
+	var before, after int64
+	for _, m := range c.running() {
+		before = max(before, m.glance(ctx).Revision)
+	}
+	c.roles.Forget()
+	c.chronicle.emptied.Store(0)
+	var names []string
+	err := c.replace(ctx, func(founders []*member) (err error) {
+		for _, m := range founders {
+			names = append(names, m.name)
+		}
+		after, err = Restore(ctx, path, bump, placesOf(founders))
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	c.compareExpected(ctx)
+	said := fmt.Sprintf("%s continue from revision %d", strings.Join(names, ", "), after)
+	if len(names) == 1 {
+		said = fmt.Sprintf("%s continues from revision %d", names[0], after)
+	}
+	if before != 0 {
+		said += fmt.Sprintf("; it was %d before the restore", before)
+	}
+	return said, nil
+}
+
+// found starts a new cluster, with the data of Settings.From if there are any.
+func (c *Cluster) found(ctx context.Context) error {
+	c.chronicle.emptied.Store(0)
+	c.founded = time.Now()
+	if c.settings.From == "" {
+		return c.replace(ctx, nil)
+	}
+	return c.replace(ctx, func(founders []*member) error {
+		_, err := Restore(ctx, c.settings.From, 0, placesOf(founders))
+		return err
+	})
+}
+
+func placesOf(members []*member) (places []Place) {
+	for _, m := range members {
+		places = append(places, m.Place())
+	}
+	return places
+}
+
+// Restore creates the data directories of the founders of a cluster from a snapshot or a database, and returns their revision. Unless bump
+// is 0, it adds that number to the revision, and marks all earlier revisions as compacted.
+func Restore(ctx context.Context, path string, bump int64, founders []Place) (revision int64, err error) {
+	var initial []config.Member
+	for _, p := range founders {
+		initial = append(initial, config.Member{Name: nameOf(p.Number), PeerURLs: []string{p.PeerURL}})
+	}
+	for i, p := range founders {
+		result, err := snapshot.Restore(ctx, snapshot.RestoreOptions{
+			SnapshotPath: path, SkipHashCheck: true, BumpRevision: uint64(bump), MarkCompacted: bump > 0, //nolint:gosec // bump is not negative
+			Name: initial[i].Name, DataDir: p.DataDir, InitialCluster: config.FormatInitialCluster(initial), InitialAdvertisePeerURLs: initial[i].PeerURLs,
+		})
+		if err != nil {
+			return 0, fmt.Errorf("restoring %s: %w", initial[i].Name, err)
+		}
+		revision = result.Revision
+	}
+	return revision, nil
+}
