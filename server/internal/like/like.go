@@ -99,12 +99,10 @@ func (e *Etcd) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServer
 		return rpc.ErrLearner
 	case strings.HasPrefix(method, healthService):
 		return handler(srv, stream)
+	case strings.HasSuffix(method, "/Watch"):
+		return handler(srv, newWatchStream(stream, e))
 	}
-	stream = blockedStream{stream, &e.block}
-	if strings.HasSuffix(method, "/Watch") {
-		stream = newWatchStream(stream, &e.member)
-	}
-	return handler(srv, stream)
+	return handler(srv, blockedStream{stream, &e.block})
 }
 
 const healthService = "/grpc.health."

@@ -17,6 +17,7 @@ import (
 type watchStream struct {
 	grpc.ServerStream
 	member *Member
+	block  *block
 
 	// Only RecvMsg uses these fields.
 	begun    bool             // whether rpc has received a request
@@ -34,10 +35,27 @@ type watchStream struct {
 // reply returns the responses that the client gets instead of one with the flag Created.
 type reply func(created *pb.WatchResponse) ([]*pb.WatchResponse, error)
 
-func newWatchStream(stream grpc.ServerStream, m *Member) *watchStream {
-	s := &watchStream{ServerStream: stream, member: m}
+func newWatchStream(stream grpc.ServerStream, e *Etcd) *watchStream {
+	s := &watchStream{ServerStream: stream, member: &e.member, block: &e.block}
 	s.mu.compacted = map[int64]bool{}
 	return s
+}
+
+// lockUnblocked waits during a defragmentation, and then locks s.mu unless it returns an error.
+//
+// A response does not wait while a request to create a watcher is unanswered. rpc holds a mutex while it sends, and needs the same mutex to
+// refuse that request. Virtual time would stand still while it waits for the mutex, so the defragmentation would never end.
+func (s *watchStream) lockUnblocked(response bool) error {
+	for {
+		s.mu.Lock()
+		if s.block.lifted.Load() == nil || response && len(s.mu.replies) > 0 {
+			return nil
+		}
+		s.mu.Unlock()
+		if err := s.block.await(s.Context()); err != nil {
+			return err
+		}
+	}
 }
 
 func (s *watchStream) RecvMsg(m any) error {
@@ -49,7 +67,9 @@ func (s *watchStream) RecvMsg(m any) error {
 	if err := s.ServerStream.RecvMsg(request); err != nil {
 		return err
 	}
-	s.mu.Lock()
+	if err := s.lockUnblocked(false); err != nil {
+		return err
+	}
 	defer s.mu.Unlock()
 	if r := s.changeLocked(request); request.GetCreateRequest() != nil {
 		s.mu.replies = append(s.mu.replies, r)
@@ -96,7 +116,11 @@ func answer(request *pb.WatchRequest, response *pb.WatchResponse) reply {
 
 func (s *watchStream) SendMsg(m any) error {
 	response, _ := m.(*pb.WatchResponse) // messages with events have other types
-	replace := s.sending(response)
+	if err := s.lockUnblocked(true); err != nil {
+		return err
+	}
+	replace := s.sendingLocked(response)
+	s.mu.Unlock()
 	if replace == nil {
 		return s.ServerStream.SendMsg(m)
 	}
@@ -107,10 +131,8 @@ func (s *watchStream) SendMsg(m any) error {
 	return err
 }
 
-// sending notes a response, which may be nil. It returns the reply that replaces the response, if any.
-func (s *watchStream) sending(response *pb.WatchResponse) (r reply) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// sendingLocked notes a response, which may be nil. It returns the reply that replaces the response, if any.
+func (s *watchStream) sendingLocked(response *pb.WatchResponse) (r reply) {
 	switch {
 	case response.GetCreated():
 		r, s.mu.replies = s.mu.replies[0], s.mu.replies[1:]
