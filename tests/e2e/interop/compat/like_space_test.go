@@ -196,17 +196,19 @@ func concurrentPutsAtQuota(tr *trial) string {
 
 // alarmAfterDisarm writes through a member with room, while the file of the other one exceeds its quota but need not grow.
 func alarmAfterDisarm(tr *trial) string {
-	roomy, full := tr.nodes[0], tr.nodes[1]
+	roomy := tr.nodes[0]
 	tr.until("NOSPACE is raised", func() bool { return putOf("big", 400_000)(tr, tr.ctx, roomy) != nil })
 	tr.erase(roomy, "big")
-	tr.onlyUpkeep(0, func() bool { s := tr.status(full); return s.DbSizeInUse < s.DbSize/2 })
-	tr.until("the write succeeds", func() bool {
+	return tr.settled("alarm", func() string { // the file may still grow until its pages are free
 		for _, a := range tr.alarms(roomy) {
 			must(roomy.maintenance.Alarm(tr.ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm}))
 		}
-		return putOf("small", 1)(tr, tr.ctx, roomy) == nil
+		err := putOf("small", 1)(tr, tr.ctx, roomy)
+		if err == nil && tr.onlyEtcd(func() bool { return len(tr.alarms(roomy)) > 0 }) {
+			return "alarm"
+		}
+		return outcome(err)
 	})
-	return fmt.Sprint("alarm: ", tr.onlyEtcd(func() bool { return len(tr.alarms(roomy)) > 0 }))
 }
 
 func (tr *trial) compacted(n *node) int64 {

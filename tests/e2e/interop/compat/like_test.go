@@ -46,7 +46,7 @@ const (
 )
 
 var stages = []stage{
-	{name: "defragmentation", holds: true, flags: []string{"--quota-backend-bytes=1000000", "--backend-batch-limit=1"}, scenarios: []scenario{
+	{name: "defragmentation", holds: true, scenarios: []scenario{
 		{rowDefrag, "range", duringDefrag((*trial).get), "waits"},
 		{rowDefrag, "serializable range", duringDefrag((*trial).getLocally), "waits"},
 		{rowDefrag, "transaction that only reads", duringDefrag((*trial).readInTxn), "waits"},
@@ -57,6 +57,8 @@ var stages = []stage{
 		{"", "member list and health check of gRPC", servedDuringDefrag, "OK, OK"},
 		{"", "range that outlasts it", rangeAfterDefrag, "OK"},
 		{rowDefrag, "put", putDuringDefrag, "Unavailable: etcdserver: request timed out; stored: true"},
+	}},
+	{name: "quota", holds: true, flags: append(proc.Steady(), "--quota-backend-bytes=1000000", "--backend-batch-limit=1"), scenarios: []scenario{
 		{"full database", "concurrent puts", concurrentPutsAtQuota, "a stored put got " + noSpace + "; alarm: true"},
 	}},
 	{name: "watches", scenarios: []scenario{
@@ -91,7 +93,7 @@ var stages = []stage{
 		{rowToken, "restart", tokenAfterRestart, badToken + "; after a new login: OK"},
 	}},
 	{name: "two", flags: []string{"--auth-token-ttl=2"}, members: [][]string{nil, {"--quota-backend-bytes=1000000"}}, scenarios: []scenario{
-		{"an alarm that is disarmed while the file exceeds the quota", "write through another member", alarmAfterDisarm, "alarm: true"},
+		{"an alarm that is disarmed while the file exceeds the quota", "write through another member", alarmAfterDisarm, "alarm"},
 		{rowToken, "another member", tokenOnIdleMember, badToken},
 	}},
 	{name: "three", holds: true, members: make([][]string, 3), scenarios: []scenario{
