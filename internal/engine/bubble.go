@@ -63,6 +63,19 @@ func startBubble(speed float64, initialize func(b *bubble)) *bubble {
 	return b
 }
 
+// startInRealTime returns a substitute for a bubble, whose driver only executes functions.
+func startInRealTime() *bubble {
+	b := &bubble{inside: make(chan func(), insideBuffer), ended: make(chan struct{})}
+	b.calls.done = b.wakeUp
+	go func() {
+		defer close(b.ended)
+		for !b.stopped {
+			(<-b.inside)()
+		}
+	}()
+	return b
+}
+
 // drive executes the functions that arrive from outside of the bubble, and lets time pass, until stopped is set.
 func (b *bubble) drive() {
 	settled := false

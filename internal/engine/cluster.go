@@ -26,10 +26,13 @@ import (
 // Settings configures a cluster.
 type Settings struct {
 	Members int
-	// Listen opens the port at which clients reach the member with the given number. The first member has number 1.
+	// Listen opens the port at which clients reach the member with the given number. The first member has number 1. For
+	// processes, it may be nil.
 	Listen func(number int) (net.Listener, error)
 	// Speed is the number of virtual seconds per second.
 	Speed float64
+	// LongestAdvance is how long the command "advance" may sleep if the members are processes.
+	LongestAdvance time.Duration
 	// StrictLeases turns off the automatic renewal of leases. If virtual time passes faster than real time, leases then expire although
 	// their clients are connected.
 	StrictLeases bool
@@ -63,7 +66,9 @@ type Settings struct {
 type Cluster struct {
 	settings Settings
 	runner   Runner
-	virtual  bool // the members are virtual; otherwise, they are processes
+	// attach sets those fields of a new member that differ between virtual members and processes.
+	attach  func(*member) error
+	virtual bool // the members are virtual; otherwise, they are processes
 	// patience is how long commands wait for something that needs a quorum.
 	patience time.Duration
 	bubble   *bubble
@@ -102,6 +107,10 @@ type Cluster struct {
 	snapshots  map[string]string // the paths of the snapshots of this test, by their names
 	founded    time.Time
 	gate       gate
+
+	// These fields are for processes.
+	relays map[int]*relay // by the number of the member
+	root   rootUser
 
 	timeline  timeline
 	chronicle chronicle
@@ -183,8 +192,8 @@ func (c *Cluster) members() []*member { return slices.Clone(*c.current.Load()) }
 func (c *Cluster) adopt(control Member) (*member, error) {
 	number := control.Place().Number
 	m := &member{Member: control, number: number, name: nameOf(number), host: machine.HostOf(number - 1)}
-	if v, ok := control.(*virtualMember); ok {
-		m.machine, m.look, m.config = v.machine, v.look, v.machine.ClientConfig()
+	if err := c.attach(m); err != nil {
+		return nil, err
 	}
 	c.lastNumber = max(c.lastNumber, number)
 	c.current.Store(new(append(c.members(), m)))
@@ -201,16 +210,21 @@ func (c *Cluster) drop(m *member) {
 
 func nameOf(number int) string { return fmt.Sprint("m", number) }
 
-// Close disconnects all clients and ends all members at once.
+// Close disconnects all clients and ends virtual members at once.
 func (c *Cluster) Close() error {
 	// Wait for the running command. Close never releases this lock, so no other command can start.
 	c.turn <- struct{}{}
 	err := c.closePorts()
 	c.serving.Wait()
 	c.bubble.run(func() {
-		err = errors.Join(err, c.killAll())
+		if c.virtual {
+			err = errors.Join(err, c.killAll())
+		}
 		c.endLeases()
 	})
 	c.bubble.stop()
+	if !c.virtual {
+		c.closeProcesses()
+	}
 	return err
 }

@@ -12,15 +12,21 @@ import (
 )
 
 // Supports implements verbs.Cluster.
-func (c *Cluster) Supports(v verbs.Verb) bool { return commands[v.Name] != nil }
+func (c *Cluster) Supports(v verbs.Verb) bool {
+	return commands[v.Name] != nil && (!v.Virtual || c == nil || c.virtual)
+}
 
 // Do implements verbs.Cluster. Commands run one after the other.
 func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, err error) {
 	do := commands[command.Verb]
-	if do == nil {
-		return "", &verbs.Error{Code: http.StatusNotImplemented, Message: command.Verb + " is not possible in virtual time"}
+	if err := verbs.Supported(c, command); err != nil {
+		return "", err
 	}
 	switch {
+	case !c.virtual:
+		if command.Verb == "check" || command.Verb == "timeline" {
+			c.noticeExpiries(ctx)
+		}
 	case command.Verb == "advance":
 		c.awaitClients(ctx)
 	case command.Verb == "step" && command.FromProgram:

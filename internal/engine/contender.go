@@ -13,6 +13,9 @@ import (
 //
 // The caller must call the returned function when the member has handled the request.
 func (o observer) contend(name []byte, lease int64) (done func()) {
+	if !o.virtual {
+		return func() {}
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	end := o.bubble.calls.begin(quorumTimeout)
 	go func() {

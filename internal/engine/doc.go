@@ -10,6 +10,9 @@
 //	                        ├──► inside (channel) ──► driver ─┤
 //	Do ─────────────────────┘ functions                       └── command
 //
+// Processes of Upkeep or etcd (processes.go) run in real time. Their bubble is a substitute that only executes functions. The engine cannot
+// look into a process, so each has a relay in the network in memory (relay.go), which takes the place of the member in the diagram.
+//
 // # Time
 //
 // Time in a bubble advances only while all of its goroutines wait for each other or for a timer. One goroutine, the driver, waits for

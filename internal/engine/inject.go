@@ -238,6 +238,9 @@ func (c *Cluster) fail(_ context.Context, command verbs.Command) (string, error)
 	if err != nil {
 		return "", err
 	}
+	if c.settings.Listen == nil && len(c.programs()) == 0 {
+		return "", verbs.Conflict("clients reach these processes directly, so they cannot suffer faults; get endpoints with the command client")
+	}
 	if command.By >= callTime {
 		return "", verbs.Conflict("an answer must be less than %v late; use fail hang instead", callTime)
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -87,6 +88,13 @@ func (l *ledger) remove(id int64) *grant {
 	g := l.leases[id]
 	delete(l.leases, id)
 	return g
+}
+
+// all returns a copy of the ledger's map.
+func (l *ledger) all() map[int64]*grant {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return maps.Clone(l.leases)
 }
 
 func (l *ledger) clear() {

@@ -19,6 +19,7 @@ func (c *Cluster) defragment(ctx context.Context, m *member, length time.Duratio
 		if m.blocked() {
 			return verbs.Conflict("%s is still being defragmented; let the time pass first", m.name)
 		}
+		m.glance(ctx) // see lastView
 		ctx = metadata.AppendToOutgoingContext(ctx, config.DefragTimeKey, length.String())
 	}
 	start := time.Now()

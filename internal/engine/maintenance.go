@@ -28,9 +28,13 @@ func (c *Cluster) alarm(ctx context.Context, command verbs.Command) (string, err
 	if err != nil {
 		return "", err
 	}
+	v, err := c.answer(ctx, about)
+	if err != nil {
+		return "", err
+	}
 	kind := alarmTypes[command.What]
 	_, err = pb.NewMaintenanceClient(c.client().ActiveConnection()).Alarm(ctx, &pb.AlarmRequest{
-		Action: pb.AlarmRequest_ACTIVATE, MemberID: about.glance(ctx).ID, Alarm: kind,
+		Action: pb.AlarmRequest_ACTIVATE, MemberID: v.ID, Alarm: kind,
 	})
 	if err != nil {
 		return "", err
@@ -50,7 +54,11 @@ func (c *Cluster) compact(ctx context.Context, command verbs.Command) (string, e
 	if err != nil {
 		return "", err
 	}
-	current := leader.glance(ctx).Revision
+	v, err := c.answer(ctx, leader)
+	if err != nil {
+		return "", err
+	}
+	current := v.Revision
 	revision := cmp.Or(command.Revision, current)
 	if revision > current {
 		return "", verbs.Conflict("revision %d is in the future; the current one is %d", revision, current)

@@ -89,6 +89,8 @@ type member struct {
 
 	cut, paused  atomic.Bool
 	blockedUntil atomic.Int64 // in Unix nanoseconds; see blocked
+	// lastView is the latest view of a process. It stands in while the member is blocked.
+	lastView atomic.Pointer[view]
 	// launched is set from the start of the member until a command notices its end.
 	launched bool
 

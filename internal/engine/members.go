@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
@@ -16,7 +17,11 @@ func (c *Cluster) start(ctx context.Context, m *member, _ verbs.Command) (string
 	if err := c.launch(m); err != nil {
 		return "", verbs.Conflict("%s does not start: %v", m.name, err)
 	}
-	if err := c.wait(ctx, "", m.hasStarted); err != nil {
+	limit := c.patience
+	if !c.virtual && (m.cut.Load() || c.majority(ctx) != nil) {
+		limit = 5 * time.Second // only to report a process that exits at once
+	}
+	if err := c.waitFor(ctx, limit, "", m.hasStarted); err != nil {
 		return m.name + " is running, but does not serve clients because it has no quorum", ctx.Err()
 	}
 	return m.name + " serves clients", m.exitError()
@@ -27,6 +32,7 @@ func (c *Cluster) launch(m *member) error {
 	if err := m.Start(); err != nil {
 		return err
 	}
+	m.closeClient() // it may have tried to connect while the member was stopped
 	m.launched = true
 	c.setDown(m, false)
 	return nil

@@ -108,8 +108,11 @@ func (c *Cluster) forgetRemoved(ctx context.Context, _ verbs.Command) (string, e
 }
 
 func (c *Cluster) promote(ctx context.Context, m *member, _ verbs.Command) (string, error) {
-	id := m.glance(ctx).ID
-	if err := c.change(ctx, func() error { _, err := c.clientBesides(m).MemberPromote(ctx, id); return err }); err != nil {
+	v, err := c.answer(ctx, m)
+	if err != nil {
+		return "", err
+	}
+	if err := c.change(ctx, func() error { _, err := c.clientBesides(m).MemberPromote(ctx, v.ID); return err }); err != nil {
 		return "", verbs.Conflict("promoting %s: %v", m.name, err)
 	}
 	return m.name + " is a voter", c.settle(ctx)
@@ -145,9 +148,12 @@ func (c *Cluster) lead(ctx context.Context, m *member, _ verbs.Command) (string,
 	if err != nil {
 		return "", err
 	}
-	id := m.glance(ctx).ID
+	v, err := c.answer(ctx, m)
+	if err != nil {
+		return "", err
+	}
 	if leader != m {
-		if _, err := leader.Client().MoveLeader(ctx, id); err != nil {
+		if _, err := leader.Client().MoveLeader(ctx, v.ID); err != nil {
 			return "", verbs.Conflict("moving leadership from %s to %s: %v", leader.name, m.name, err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/engine/machine"
@@ -18,6 +19,14 @@ type port struct {
 	member *member
 	// down is set while the member is stopped. Connections of clients are then refused.
 	down bool
+}
+
+// Close closes the port, unless clients reach the member directly.
+func (p *port) Close() error {
+	if p.Listener == nil {
+		return nil
+	}
+	return p.Listener.Close()
 }
 
 // dial connects to a member on behalf of a client outside of the bubble.
@@ -35,7 +44,15 @@ func (c *Cluster) clientURL(name string) *url.URL {
 	if c.settings.ClientTLS != nil {
 		scheme = "https"
 	}
-	return &url.URL{Scheme: scheme, Host: c.ports.byName[name].Addr().String()}
+	p := c.ports.byName[name]
+	switch {
+	case p == nil: // a reset has just removed the member
+		return &url.URL{}
+	case p.Listener == nil:
+		_, address, _ := strings.Cut(p.member.Place().ClientURL, "://")
+		return &url.URL{Scheme: scheme, Host: address}
+	}
+	return &url.URL{Scheme: scheme, Host: p.Addr().String()}
 }
 
 // Endpoints returns the addresses of the founding members.
@@ -49,9 +66,12 @@ func (c *Cluster) Endpoints() []string {
 
 // listen opens the port of a member.
 func (c *Cluster) listen(number int) error {
-	l, err := c.settings.Listen(number)
-	if err != nil {
-		return err
+	var l net.Listener
+	if c.settings.Listen != nil {
+		var err error
+		if l, err = c.settings.Listen(number); err != nil {
+			return err
+		}
 	}
 	c.ports.Lock()
 	defer c.ports.Unlock()
@@ -73,7 +93,7 @@ func (c *Cluster) serve() {
 		all = append(all, p.entrances...)
 	}
 	for _, e := range all {
-		if e.to.member != nil && !e.served {
+		if e.Listener != nil && e.to.member != nil && !e.served {
 			e.served = true
 			c.serving.Go(func() { c.accept(e) })
 		}
@@ -108,7 +128,7 @@ func (c *Cluster) holdArrivals() (release func()) {
 func (c *Cluster) enter(e *entrance, l *link) bool {
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	if c.ports.closed || e.to.down || e.from.crashed.Load() || e.from.disconnected.Load() {
+	if c.ports.closed || e.to.down || !c.virtual && !e.to.member.runs() || e.from.crashed.Load() || e.from.disconnected.Load() {
 		l.reset()
 		return false
 	}

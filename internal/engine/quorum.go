@@ -52,7 +52,7 @@ func (c *Cluster) majority(ctx context.Context) error {
 	// Clients can remove and promote members, too. So the member that has applied the most entries says who votes.
 	var latest view
 	for _, m := range c.running() {
-		if v := m.glance(ctx); v.Applied > latest.Applied {
+		if v := m.glance(ctx); v.Applied > latest.Applied && v.Voters != nil {
 			latest = v
 		}
 	}
@@ -65,12 +65,21 @@ func (c *Cluster) majority(ctx context.Context) error {
 	return nil
 }
 
+// answer waits until a running member describes itself.
+func (c *Cluster) answer(ctx context.Context, m *member) (v view, err error) {
+	err = c.wait(ctx, m.name+" does not answer", func() bool { v = m.glance(ctx); return v.ID != 0 })
+	return v, err
+}
+
 // client returns the client of the member that is most likely to answer.
 func (c *Cluster) client() *clientv3.Client { return c.clientBesides(nil) }
 
 // clientBesides is like client, but avoids one member if another one is connected.
 func (c *Cluster) clientBesides(avoided *member) *clientv3.Client {
 	others := slices.DeleteFunc(c.connected(), func(m *member) bool { return m == avoided || m.blocked() })
+	if i := slices.IndexFunc(others, (*member).hasStarted); i >= 0 {
+		return others[i].Client()
+	}
 	return slices.Concat(others, c.running(), c.members())[0].Client()
 }
 
@@ -134,6 +143,6 @@ func (c *Cluster) settle(ctx context.Context) error {
 		last = max(last, m.glance(ctx).Applied)
 	}
 	return c.wait(ctx, "some members have still not applied the command", func() bool {
-		return !slices.ContainsFunc(members, func(m *member) bool { return m.runs() && m.glance(ctx).Applied < last })
+		return !slices.ContainsFunc(members, func(m *member) bool { return m.runs() && !m.blocked() && m.glance(ctx).Applied < last })
 	})
 }

@@ -29,7 +29,7 @@ func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, err
 	c.roles.Forget()
 	c.forgetSnapshots()
 	unfit := c.settings.From != "" || c.spoiled || slices.ContainsFunc(c.members(), (*member).blocked)
-	if unfit || c.tooLarge(ctx) || c.empty(ctx) != nil || c.tooLarge(ctx) {
+	if unfit || c.tooLarge(ctx) || c.corrupt(ctx) || c.empty(ctx) != nil || c.tooLarge(ctx) {
 		if err := c.found(ctx); err != nil {
 			return "", err
 		}
@@ -51,6 +51,11 @@ func (c *Cluster) tooLarge(ctx context.Context) bool {
 		}
 	}
 	return false
+}
+
+// corrupt reports whether processes have the alarm CORRUPT. They would not count as healthy after their next start.
+func (c *Cluster) corrupt(ctx context.Context) bool {
+	return !c.virtual && slices.ContainsFunc(c.running(), func(m *member) bool { return slices.Contains(m.glance(ctx).Alarms, "CORRUPT") })
 }
 
 // empty removes all faults and deletes everything in the store.

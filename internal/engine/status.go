@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -14,6 +15,9 @@ import (
 
 // Status implements verbs.Cluster.
 func (c *Cluster) Status(ctx context.Context) (s verbs.Status, err error) {
+	if !c.virtual {
+		return c.status(ctx), nil // does not wait for a command, which may sleep
+	}
 	_, err = c.command(ctx, func(ctx context.Context) (string, error) {
 		s = c.status(ctx)
 		return "", nil
@@ -22,23 +26,32 @@ func (c *Cluster) Status(ctx context.Context) (s verbs.Status, err error) {
 }
 
 func (c *Cluster) status(ctx context.Context) verbs.Status {
-	now, speed := time.Now(), float64(c.bubble.speed.Load())/speedUnit
-	s := verbs.Status{Time: &now, Speed: &speed, Held: c.bubble.held.Load()}
-	for _, m := range c.members() {
-		row := verbs.MemberStatus{
-			Number: m.number, Name: m.name, State: "serving", Cut: m.cut.Load(), ClientURL: c.clientURL(m.name).String(), PeerURL: m.PeerURL(), DataDir: m.DataDir(),
+	members := c.members()
+	s := verbs.Status{Members: make([]verbs.MemberStatus, len(members))}
+	if c.virtual {
+		s.Time, s.Speed, s.Held = new(time.Now()), new(float64(c.bubble.speed.Load())/speedUnit), c.bubble.held.Load()
+	}
+	var asked sync.WaitGroup
+	for i, m := range members {
+		state, _ := m.State()
+		if c.virtual && state == Starting {
+			state = Serving // it answers requests that need no quorum
+		}
+		row := &s.Members[i]
+		*row = verbs.MemberStatus{
+			Number: m.number, Name: m.name, State: string(state), Cut: m.cut.Load(), ClientURL: c.clientURL(m.name).String(),
+			PeerURL: m.PeerURL(), DataDir: m.DataDir(),
 		}
 		switch {
-		case !m.runs():
-			row.State = "exited"
+		case state == Exited:
 		case m.paused.Load():
 			row.State = "paused"
 		default:
 			c.showSizes(ctx, m.name)
-			describe(&row, m.view(ctx))
+			asked.Go(func() { describe(row, m.view(ctx)) })
 		}
-		s.Members = append(s.Members, row)
 	}
+	asked.Wait()
 	return s
 }
 
@@ -61,6 +74,9 @@ func table(s verbs.Status) string {
 		}
 		cells := []string{m.Name, m.State, statustable.Port(m.ClientURL), cmp.Or(m.Role, "-"), statustable.Figures(m), strings.Join(m.Alarms, ",")}
 		rows = append(rows, strings.Join(cells, "\t"))
+	}
+	if s.Time == nil {
+		return statustable.Format(rows)
 	}
 	clock := "time stands still"
 	if s.Held {

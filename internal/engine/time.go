@@ -55,10 +55,16 @@ func (c *Cluster) step(ctx context.Context, command verbs.Command) (string, erro
 	}
 }
 
-// advance lets virtual time pass.
+// advance lets virtual time pass. With processes, it sleeps.
 func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, error) {
 	begin := time.Now()
-	if c.healthy(ctx) {
+	longest, interval := longestWait, longestLook
+	if !c.virtual {
+		longest, interval = c.settings.LongestAdvance, longestLook/10
+		if command.By > longest {
+			return "", tooLong(command, longest)
+		}
+	} else if c.healthy(ctx) {
 		c.beats.setRare(true)
 		defer c.beats.setRare(false)
 	}
@@ -71,7 +77,7 @@ func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, e
 		return fmt.Sprintf("%v passed; it is %s", command.By, stamp(time.Now())), nil
 	}
 	holds, lastLed := c.condition(command), begin
-	for wait := firstLook; ; wait = min(2*wait, longestLook) {
+	for wait := firstLook; ; wait = min(2*wait, interval) {
 		held, err := holds(ctx)
 		if err != nil {
 			return "", err
@@ -79,7 +85,10 @@ func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, e
 		if held {
 			return fmt.Sprintf("%v passed; it is %s", time.Since(begin).Round(time.Millisecond), stamp(time.Now())), nil
 		}
-		if c.hasLeader(ctx) {
+		if !c.virtual && time.Since(begin) > longest {
+			return "", cmp.Or(c.majority(ctx), tooLong(command, longest))
+		}
+		if !c.virtual || c.hasLeader(ctx) {
 			lastLed = time.Now()
 		} else if time.Since(lastLed) > longestElection {
 			return "", cmp.Or(c.majority(ctx), verbs.Conflict("there has been no leader for %v, although enough members are running; "+
@@ -94,6 +103,11 @@ func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, e
 			return "", ctx.Err()
 		}
 	}
+}
+
+func tooLong(command verbs.Command, longest time.Duration) error {
+	return verbs.Impossible("%s would sleep for more than %v, because processes run in real time; raise UPKEEP_LONGEST_ADVANCE, "+
+		"or use `upkeep local --virtual`", command, longest)
 }
 
 // healthy reports whether all members are running, none is cut off, and all follow the same leader.
@@ -115,7 +129,7 @@ func (c *Cluster) condition(command verbs.Command) func(context.Context) (bool, 
 		}
 	case "idle":
 		return func(ctx context.Context) (bool, error) {
-			return !slices.ContainsFunc(c.running(), func(m *member) bool { return m.blocked() || m.view(ctx).Busy }), nil
+			return !slices.ContainsFunc(c.running(), func(m *member) bool { return m.blocked() || m.busy(ctx) }), nil
 		}
 	}
 	return c.keyGone(command.Key)

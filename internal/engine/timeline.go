@@ -11,6 +11,8 @@ import (
 
 // timeline lists what has happened since the last reset, for the reader of a failed test. Only goroutines of the bubble may use it.
 type timeline struct {
+	realTime bool // the members are processes
+
 	mu      sync.Mutex
 	begin   time.Time
 	moments []*moment
@@ -116,7 +118,11 @@ func (t *timeline) text() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var b strings.Builder
-	b.WriteString("Timeline of the cluster, in virtual time:")
+	if t.realTime {
+		b.WriteString("Timeline of the cluster, in real time:")
+	} else {
+		b.WriteString("Timeline of the cluster, in virtual time:")
+	}
 	if t.omitted > 0 {
 		fmt.Fprintf(&b, "\n(%d of the older lines are omitted)", t.omitted)
 	}

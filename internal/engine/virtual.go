@@ -40,7 +40,7 @@ func Start(s Settings) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.virtual, c.patience, c.runner = true, quorumTimeout, &machines{c: c}
+	c.virtual, c.patience, c.runner, c.attach = true, quorumTimeout, &machines{c: c}, attachVirtual
 	c.bubble = startBubble(s.Speed, func(*bubble) { c.beats.init(); c.openLeases() })
 	c.bubble.run(func() {
 		if err = c.found(context.Background()); err == nil {
@@ -135,6 +135,12 @@ type virtualMember struct {
 	initial []config.Member
 	state   config.ClusterState
 	working atomic.Bool // set while the member executes a maintenance task
+}
+
+func attachVirtual(m *member) error {
+	v := m.Member.(*virtualMember)
+	m.machine, m.look, m.config = v.machine, v.look, v.machine.ClientConfig()
+	return nil
 }
 
 func (m *virtualMember) Start() error {

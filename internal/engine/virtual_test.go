@@ -294,6 +294,8 @@ func TestRefusedRemoval(t *testing.T) {
 	do(t, c, "kill 2")
 	if said, err := try(t, c, "remove 3"); err == nil {
 		t.Fatalf("m1 alone would have no majority, but %s", said)
+	} else if !strings.HasSuffix(err.Error(), ": m2 is stopped") {
+		t.Errorf("the missing member is not named: %v", err)
 	}
 	put(t, connectTo(t, c, 3), "k")
 }
@@ -368,8 +370,9 @@ func TestRequestsAfterKill(t *testing.T) {
 }
 
 func TestClockFollowsRealTime(t *testing.T) {
+	real := time.Now() // before the start: on a busy machine, virtual time may lag at first, and then catch up
 	c, _ := start(t, func(s *Settings) { s.Speed = 100 })
-	begin, real := *status(t, c).Time, time.Now()
+	begin := *status(t, c).Time
 	const minute = time.Minute
 	for status(t, c).Time.Sub(begin) < minute {
 		if time.Since(real) > minute {

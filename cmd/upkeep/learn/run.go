@@ -171,9 +171,6 @@ func (c *cluster) verb(ctx context.Context, words []string, out io.Writer) error
 	if err != nil {
 		return err
 	}
-	if command.Verb == "wipe" && !c.virtual {
-		return c.wipe(ctx, command.Member, out)
-	}
 	if err := verbs.Supported(c.members, command); err != nil {
 		return err
 	}
@@ -185,25 +182,6 @@ func (c *cluster) verb(ctx context.Context, words []string, out io.Writer) error
 		fmt.Fprintln(out, said)
 	}
 	return err
-}
-
-// wipe deletes the data of a member that is a process.
-func (c *cluster) wipe(ctx context.Context, number int, out io.Writer) error {
-	status, err := c.members.Status(ctx)
-	if err != nil {
-		return err
-	}
-	for _, m := range status.Members {
-		switch {
-		case m.Number != number:
-		case m.State != "exited":
-			return fmt.Errorf("%s is running; stop or kill it first", m.Name)
-		default:
-			fmt.Fprintf(out, "the data of %s was deleted\n", m.Name)
-			return os.RemoveAll(m.DataDir)
-		}
-	}
-	return fmt.Errorf("there is no member %d", number)
 }
 
 // status prints a table of the members that is narrow enough for the lab's part of the console.

@@ -9,6 +9,7 @@ package links
 
 import (
 	"errors"
+	"maps"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -128,6 +129,7 @@ func (n *Network) Slow(a, b string, delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.delay[direction{a, b}], n.mu.delay[direction{b, a}] = delay, delay
+	maps.DeleteFunc(n.mu.delay, func(_ direction, d time.Duration) bool { return d == 0 })
 }
 
 // Limit limits the bandwidth of a member's link in each direction. 0 removes the limit.

@@ -8,12 +8,13 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 
@@ -34,7 +35,7 @@ func (s state) String() string {
 	return [...]string{"exited", "starting", "serving", "paused", "stopping"}[s]
 }
 
-// member is one member and its current process. Only the goroutine of cluster.run uses it, except for pid and lastLine.
+// member is one member and its current process. Only the goroutine of cluster.run uses it, except for spec and the atomic fields.
 type member struct {
 	spec
 	state state
@@ -42,12 +43,10 @@ type member struct {
 	beforePause state
 	process     *process
 	// run counts the processes of this member. Events of earlier processes are ignored.
-	run           int
-	stopProbe     context.CancelFunc
-	hasServed     bool // set once the member has served clients during this run of the program
-	restartOnExit bool // set to start the member again once its process has ended
-	// cut is set while the member is cut off from all others.
-	cut bool
+	run       int
+	stopProbe context.CancelFunc
+	hasServed bool        // set once the member has served clients during this run of the program
+	healthy   atomic.Bool // set once the current process has served clients
 	// pid is the process ID, or 0 without a process. The links read it from other goroutines.
 	pid atomic.Int64
 	// lastLine is the last line that the process has printed, or the reason why no process could be started. When a member
@@ -60,7 +59,14 @@ type cluster struct {
 	program string // path of the program for members without their own
 	environ []string
 	members []*member
-	roles   verbs.Roles
+	// unused contains the members that were added before the cluster was replaced, by number. Their links are still open.
+	unused map[int]*member
+	// engine executes the commands. The method run creates it.
+	engine engine.Processes
+	// life ends when the cluster begins to stop.
+	life context.Context
+	// moreFlags returns further flags for the next start of a member. It may be nil.
+	moreFlags func(name string) []string
 	// options are the command-line options, except that the member count includes members added later. saveLayout saves
 	// this count for the next run.
 	options    *options
@@ -96,7 +102,7 @@ type cluster struct {
 func newCluster(o *options, program string, environ []string, out io.Writer, client *tls.Config) *cluster {
 	return &cluster{
 		program: program, environ: environ, options: o, saveLayout: func() error { return nil }, out: out, probe: probeHealth(client), tls: client,
-		network: links.New(), events: make(chan func()), ended: make(chan struct{}),
+		unused: map[int]*member{}, network: links.New(), events: make(chan func()), ended: make(chan struct{}),
 	}
 }
 
@@ -109,18 +115,37 @@ var (
 // run starts every member and handles events until ctx ends, the user enters "quit", or endReason returns an error. It
 // then stops all members and waits for their goroutines.
 func (c *cluster) run(ctx context.Context, commands <-chan string) error {
-	c.spawner = newSpawner()
+	defer c.network.Close()
+	if err := c.drive(); err != nil {
+		close(c.ended)
+		return err
+	}
+	ctx, quit := context.WithCancel(ctx)
+	c.life, c.spawner = ctx, newSpawner()
 	c.acceptsCommands = true
 	if c.console != nil {
 		c.console.start(processes{c})
 		defer c.console.stop()
 	}
+	var err error
 	for _, m := range c.members {
 		c.start(m)
+		err = cmp.Or(err, c.engine.Adopt(controlled{c, m}))
 	}
-	err := c.loop(ctx, commands)
+	c.tasks.Go(func() {
+		if (prompt{processes{c}, processes{c}, c.say, c.show}).play(ctx, commands) {
+			quit()
+		} else { // without input, the cluster runs until a signal arrives
+			c.send(func() { c.acceptsCommands = c.acceptsCommands && c.console != nil })
+		}
+	})
+	if err == nil {
+		err = c.loop(ctx)
+	}
+	quit()
 	c.stopAll()
 	close(c.ended)
+	err = errors.Join(err, c.engine.Close())
 	for _, m := range c.members {
 		if m.process != nil {
 			m.process.joined.Wait()
@@ -128,24 +153,14 @@ func (c *cluster) run(ctx context.Context, commands <-chan string) error {
 	}
 	c.tasks.Wait()
 	c.spawner.close()
-	c.network.Close()
 	return err
 }
 
-func (c *cluster) loop(ctx context.Context, commands <-chan string) error {
+func (c *cluster) loop(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case line, open := <-commands:
-			if !open {
-				// The input has ended. Do not read it again; the cluster keeps running until a signal arrives.
-				commands = nil
-				c.acceptsCommands = c.console != nil
-			}
-			if quit := open && c.command(ctx, line); quit {
-				return nil
-			}
 		case event := <-c.events:
 			event()
 		}
@@ -214,10 +229,15 @@ func (c *cluster) start(m *member) {
 	m.run++
 	run := m.run
 	m.lastLine.Store(nil)
-	prefix := c.palette.member(m.number, m.name)
-	p, err := startProcess(c.spawner, cmp.Or(m.program, c.program), m.args, c.environ,
+	m.healthy.Store(false)
+	prefix, args := c.palette.member(m.number, m.name), m.args
+	if c.moreFlags != nil {
+		args = slices.Concat(args, c.moreFlags(m.name))
+	}
+	p, err := startProcess(c.spawner, cmp.Or(m.program, c.program), args, c.environ,
 		func(line string) {
 			m.lastLine.Store(&line)
+			c.engine.Printed(m.number, line)
 			// While all members are stopping, each of them warns that it has lost the others. Do not print these
 			// warnings.
 			if !c.stopping.Load() || logtext.Level(line) != "warn" {
@@ -253,6 +273,7 @@ func (c *cluster) onServing(m *member, run int) {
 		m.state = serving
 	}
 	m.hasServed = true
+	m.healthy.Store(true)
 	c.say("%s serves clients on %s", c.palette.paint(styleBold, m.name), m.clientURL())
 	c.showBanner()
 }
@@ -297,16 +318,11 @@ func (c *cluster) onExit(m *member, run int, err error) {
 		}
 	}
 	text := fmt.Sprintf("%s %s.", m.name, how)
-	restart := m.restartOnExit && !c.stopping.Load()
-	switch m.restartOnExit = false; {
-	case restart:
-		text += " Starting it again."
-	case c.acceptsCommands:
+	if c.acceptsCommands {
 		text += fmt.Sprintf(" Type %d to start it again.", m.number)
 	}
-	c.say("%s", c.palette.paint(styleBold, text))
-	if restart {
-		c.start(m)
+	if !wasStopping || c.stopping.Load() { // otherwise, a command reports the end
+		c.say("%s", c.palette.paint(styleBold, text))
 	}
 	c.showBanner()
 }

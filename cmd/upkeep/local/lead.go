@@ -90,7 +90,7 @@ func (c *Cluster) leadProcesses(ctx context.Context, s Settings, specs []spec) e
 	}
 	running, cancel := context.WithCancel(context.Background())
 	members := newCluster(s.options(specs[0].clientPort), program, withoutSettings(memberEnv(os.Environ(), len(specs))), &lineWriter{to: &c.output}, nil)
-	members.options.members, members.options.added = s.Founders, 0 // addMember and addUpTo update these counts
+	members.options.members, members.options.added, members.moreFlags = s.Founders, 0, c.flagsFor // runner.Add updates these counts
 	abandon := func(err error) error {
 		cancel()
 		members.network.Close()
@@ -103,9 +103,11 @@ func (c *Cluster) leadProcesses(ctx context.Context, s Settings, specs []spec) e
 		return abandon(err)
 	}
 	members.console = c.console
-	led := spared{processes{members}, specs, c}
-	if err := led.addUpTo(s.Founders); err != nil {
-		return abandon(err)
+	led := spared{processes{members}, specs}
+	for _, founder := range specs[:s.Founders] {
+		if err := members.add(founder); err != nil {
+			return abandon(err)
+		}
 	}
 	done := make(chan struct{})
 	var ended error // why the cluster ended by itself; valid once done is closed
@@ -204,7 +206,8 @@ func (c *Cluster) refresh(ctx context.Context) error {
 	for _, m := range status.Members {
 		now = append(now, Member{m.Number, m.Name, m.ClientURL, m.PeerURL, m.DataDir})
 	}
-	c.members = append(now, c.members[min(len(now), len(c.members)):]...)
+	spare := slices.DeleteFunc(c.members, func(m Member) bool { return len(now) > 0 && m.Number <= now[len(now)-1].Number })
+	c.members = append(now, spare...)
 	return err
 }
 
@@ -226,35 +229,29 @@ func (c *Cluster) flagsFor(name string) []string {
 type spared struct {
 	processes
 	specs []spec
-	led   *Cluster
 }
 
-// Do implements verbs.Cluster.
+// Do implements verbs.Cluster. Before it starts a spare member, it passes this member and the spare ones before it to the engine.
 func (s spared) Do(ctx context.Context, command verbs.Command) (said string, err error) {
-	if command, err = s.resolve(ctx, command); err != nil {
+	if command.Verb != "start" {
+		return s.processes.Do(ctx, command)
+	}
+	var added []*member
+	err = s.try(func() (err error) {
+		known := len(s.members)
+		for err == nil && len(s.members) < min(command.Member, len(s.specs)) {
+			err = s.add(s.specs[len(s.members)])
+		}
+		added = slices.Clone(s.members[known:])
+		return err
+	})
+	for _, m := range added {
+		err = errors.Join(err, s.engine.Adopt(controlled{s.cluster, m}))
+	}
+	if err != nil {
 		return "", err
 	}
-	if command.Verb == "start" {
-		if stopped := s.do(ctx, func() {
-			if err = s.addUpTo(command.Member); err == nil && command.Member <= len(s.members) {
-				m := s.members[command.Member-1]
-				m.args = append(m.args, s.led.flagsFor(m.name)...)
-			}
-		}); stopped != nil || err != nil {
-			return "", errors.Join(stopped, err)
-		}
-	}
 	return s.processes.Do(ctx, command)
-}
-
-// addUpTo adds the members up to the given number to the cluster, so that commands can control them.
-func (s spared) addUpTo(number int) error {
-	for len(s.members) < min(number, len(s.specs)) {
-		if err := s.add(s.specs[len(s.members)]); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // Dial connects to a member's API.

@@ -6,12 +6,16 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
+
+	"google.golang.org/grpc/grpclog"
 
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/portuse"
@@ -34,6 +38,7 @@ func Main(args []string) int {
 }
 
 func runLocal(args []string) error {
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	o, err := parseOptions(args)
 	switch {
 	case err != nil:
@@ -109,6 +114,11 @@ func untilSignal() (context.Context, context.CancelFunc) {
 
 // add opens the link of a member, and adds the member to the list of members that can be started.
 func (c *cluster) add(s spec) error {
+	if m := c.unused[s.number]; m != nil {
+		delete(c.unused, s.number)
+		m.args, c.members = s.args, append(c.members, m)
+		return nil
+	}
 	m := &member{spec: s}
 	if _, err := c.network.JoinAt(s.peerAddress(), s.name, s.linkedAddress(), func() int { return int(m.pid.Load()) }); err != nil {
 		return fmt.Errorf("member %s: %w", s.name, err)
@@ -121,7 +131,7 @@ func (c *cluster) add(s spec) error {
 func checkPorts(specs []spec) error {
 	var errs []error
 	for _, s := range specs {
-		for _, address := range []string{s.clientAddress(), s.peerAddress(), s.linkedAddress()} {
+		for _, address := range slices.Compact([]string{s.clientAddress(), s.servedAddress(), s.peerAddress(), s.linkedAddress()}) {
 			l, err := net.Listen("tcp", address)
 			if err != nil {
 				errs = append(errs, portError(s.name, err, address))

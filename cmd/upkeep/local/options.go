@@ -41,6 +41,10 @@ Environment, with --virtual and --json:
     Directory in which the command timeline saves the recording as a web page.
   UPKEEP_FAULTS
     Schedule of faults that each test suffers, as --explore reports it.
+  UPKEEP_ETCD
+    Path of etcd. The members are then processes of it, in real time.
+  UPKEEP_LONGEST_ADVANCE
+    How long the command advance may sleep with processes (default 1m).
 
 Examples: run every member with a small quota; run a cluster for a test
 
@@ -157,6 +161,30 @@ func (o *options) addProgram(text string) error {
 	return nil
 }
 
+// etcdVariable names a program that replaces all members of a cluster for tests.
+const etcdVariable = "UPKEEP_ETCD"
+
+// followEtcdVariable turns a cluster with --json into processes of etcd, if the environment asks for that.
+func (o *options) followEtcdVariable() error {
+	program := os.Getenv(etcdVariable)
+	if program == "" || !o.json {
+		return nil
+	}
+	if o.given["instances"] {
+		return fmt.Errorf("--instances cannot be combined with %s; start one upkeep local for each cluster", etcdVariable)
+	}
+	o.virtual = false
+	for number := 1; number <= maxMembers; number++ {
+		if o.programs[number] != "" {
+			continue
+		}
+		if err := o.addProgram(fmt.Sprint(number, "=", program)); err != nil {
+			return fmt.Errorf("%s: %w", etcdVariable, err)
+		}
+	}
+	return nil
+}
+
 // parseOptions parses the arguments after "upkeep local".
 func parseOptions(args []string) (*options, error) {
 	o := defaultOptions()
@@ -183,6 +211,9 @@ func parseOptions(args []string) (*options, error) {
 	if err := errors.Join(o.check(fs.Args()), o.checkVirtual()); err != nil {
 		return o, err
 	}
+	if err := o.followEtcdVariable(); err != nil {
+		return o, err
+	}
 	if o.noConsole {
 		o.consolePort = -1
 	}
@@ -195,7 +226,7 @@ func (o *options) check(rest []string) error {
 		return fmt.Errorf("%q is not a flag of upkeep local; put flags for the members after --", rest[0])
 	case o.members < 1 || o.members > maxMembers:
 		return fmt.Errorf("--members must be 1 to %d (set to %d)", maxMembers, o.members)
-	case o.basePort < 1 || o.basePort+portStep*(o.members-1)+2 > 65535:
+	case o.basePort < 1 || o.spec(o.members).servedPort > 65535 || o.spec(o.members).linkedPort > 65535:
 		return fmt.Errorf("--base-port %d is too high for the ports of %d members", o.basePort, o.members)
 	case len(o.programs) > 0 && slices.Max(slices.Collect(maps.Keys(o.programs))) > o.members:
 		return fmt.Errorf("--etcd names a member that does not exist: there are %d", o.members)
@@ -261,6 +292,7 @@ type spec struct {
 	name       string
 	dataDir    string
 	clientPort int
+	servedPort int // the member listens on it for clients; with --json, the engine listens on clientPort and forwards to it
 	peerPort   int // advertised to the other members; a link of package links listens on it
 	linkedPort int // the member listens on this port, and the link forwards to it
 	tls        bool
@@ -270,6 +302,8 @@ type spec struct {
 
 func (s spec) clientAddress() string { return "127.0.0.1:" + strconv.Itoa(s.clientPort) }
 func (s spec) clientURL() string     { return s.scheme() + s.clientAddress() }
+func (s spec) servedAddress() string { return "127.0.0.1:" + strconv.Itoa(s.servedPort) }
+func (s spec) servedURL() string     { return s.scheme() + s.servedAddress() }
 func (s spec) peerAddress() string   { return "127.0.0.1:" + strconv.Itoa(s.peerPort) }
 func (s spec) peerURL() string       { return s.scheme() + s.peerAddress() }
 func (s spec) linkedAddress() string { return "127.0.0.1:" + strconv.Itoa(s.linkedPort) }
@@ -326,7 +360,10 @@ func (o *options) spec(number int) spec {
 	s := spec{number: number, name: nameOfMember(number), tls: o.tls, program: o.programs[number]}
 	s.dataDir = filepath.Join(o.dataDir, s.name)
 	s.clientPort = o.basePort + portStep*(number-1)
-	s.peerPort, s.linkedPort = s.clientPort+1, s.clientPort+2
+	s.servedPort, s.peerPort, s.linkedPort = s.clientPort, s.clientPort+1, s.clientPort+2
+	if o.json && !o.virtual {
+		s.servedPort = s.clientPort + 3
+	}
 	return s
 }
 
@@ -340,7 +377,7 @@ func (s spec) initialClusterEntry() string { return s.name + "=" + s.peerURL() }
 func (o *options) arguments(s *spec, others ...string) {
 	s.args = []string{
 		"--name=" + s.name, "--data-dir=" + s.dataDir,
-		"--listen-client-urls=" + s.clientURL(), "--advertise-client-urls=" + s.clientURL(),
+		"--listen-client-urls=" + s.servedURL(), "--advertise-client-urls=" + s.clientURL(),
 		"--listen-peer-urls=" + s.linkedURL(), "--initial-advertise-peer-urls=" + s.peerURL(),
 		"--log-format=json", "--log-outputs=stderr",
 	}
@@ -376,7 +413,7 @@ func checkExtra(specs []spec, environ []string) error {
 		}
 		err = errors.Join(
 			unchanged("name", cfg.Name, s.name), unchanged("data-dir", cfg.DataDir, s.dataDir), unchanged("wal-dir", cfg.WALDir, ""),
-			unchanged("listen-client-urls", strings.Join(config.URLStrings(cfg.ListenClientURLs), ","), s.clientURL()),
+			unchanged("listen-client-urls", strings.Join(config.URLStrings(cfg.ListenClientURLs), ","), s.servedURL()),
 			unchanged("listen-peer-urls", strings.Join(config.URLStrings(cfg.ListenPeerURLs), ","), s.linkedURL()),
 			unchanged("advertise-client-urls", strings.Join(config.URLStrings(cfg.AdvertiseClientURLs), ","), s.clientURL()),
 			unchanged("initial-advertise-peer-urls", strings.Join(config.URLStrings(cfg.AdvertisePeerURLs), ","), s.peerURL()),
@@ -421,7 +458,7 @@ func memberEnv(environ []string, members int) []string {
 	}
 	environ = slices.DeleteFunc(slices.Clone(environ), named("ETCD_CONFIG_FILE"))
 	environ = slices.DeleteFunc(environ, named(likeVariable)) // the members get the flag
-	for _, own := range []string{recordVariable, faultsVariable, requestsVariable, controlVariable} {
+	for _, own := range []string{recordVariable, faultsVariable, requestsVariable, controlVariable, etcdVariable, longestAdvanceVariable} {
 		environ = slices.DeleteFunc(environ, named(own)) // a member would report it as an unknown setting
 	}
 	for _, shared := range []string{

@@ -13,7 +13,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
 func TestParseOptions(t *testing.T) {
@@ -173,15 +172,12 @@ func TestStatusAndHelpFitATerminal(t *testing.T) {
 	var status []verbs.MemberStatus
 	for i, s := range o.specs() {
 		s.clientPort, s.peerPort = 2379+10*i, 2380+10*i
-		reply := &pb.StatusResponse{
-			Header: &pb.ResponseHeader{MemberId: uint64(i), Revision: 12345678}, Leader: 1, DbSize: 123e6, DbSizeInUse: 12e6,
-			Errors: []string{"memberID:4863378578554584953 alarm:NOSPACE ", "memberID:4863378578554584954 alarm:NOSPACE "},
+		row := verbs.MemberStatus{Number: s.number, Name: s.name, State: "paused", ClientURL: s.clientURL(), PeerURL: s.peerURL()}
+		if i < 2 {
+			row.State, row.Role, row.Alarms = "serving", []string{"follower", "leader"}[i], []string{"NOSPACE"}
+			row.Revision, row.DBSize, row.DBSizeInUse = 12345678, 123e6, 12e6
 		}
-		m := control.Member{Name: s.name, State: "serving", ClientURL: s.clientURL(), PeerURL: s.peerURL(), PID: 12345}
-		if i == 2 {
-			m.State, reply = "paused", nil
-		}
-		members, status = append(members, m), append(status, statusOf(m, reply))
+		members, status = append(members, control.Member{Number: s.number, PID: 12345}), append(status, row)
 	}
 	table := statusTable(members, status)
 	if !strings.Contains(table, "2389,2390  leader    12345678  123 MB   12 MB   NOSPACE\n") {
@@ -199,30 +195,9 @@ func TestStatusAndHelpFitATerminal(t *testing.T) {
 	}
 }
 
-// TestMissingMembersAreNamed checks the reason why a cluster has not added a member.
-func TestMissingMembersAreNamed(t *testing.T) {
-	c := &cluster{}
-	for _, s := range testOptions(t, 3).specs() {
-		c.members = append(c.members, &member{spec: s, state: serving})
-	}
-	expect := func(want string) {
-		t.Helper()
-		if got := c.withMissing("unhealthy cluster"); got != want {
-			t.Errorf("%q, want %q", got, want)
-		}
-	}
-	expect("unhealthy cluster")
-	c.members[0].state = exited
-	expect("unhealthy cluster: m1 is stopped")
-	c.members[1].cut = true
-	expect("a majority of the members is missing: m1 is stopped, m2 is cut off; bring them back with start, resume or join")
-	c.members[1].state = paused
-	expect("a majority of the members is missing: m1 is stopped, m2 is paused; bring them back with start, resume or join")
-}
-
 func TestTabCompletes(t *testing.T) {
 	for typed, want := range map[string]string{
-		"st": "st", "sta": "sta", "stat": "status ", "sto": "stop ", "K": "kill ", "re": "res", "resu": "resume ", "kil 2": "", "x": "", "": "",
+		"st": "st", "sta": "sta", "stat": "status ", "sto": "stop ", "K": "kill ", "re": "re", "resta": "restart ", "resu": "resume ", "kil 2": "", "x": "", "": "",
 	} {
 		if got, at, _ := completer(words(processes{}.Supports))(typed, len(typed), '\t'); got != want || at != len(want) {
 			t.Errorf("%q and Tab give %q at %d, want %q", typed, got, at, want)

@@ -2,13 +2,58 @@ package local
 
 import (
 	"context"
+	"fmt"
+	"net"
+	"os"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/server/logtext"
+	"github.com/upkeep-kv/upkeep/internal/engine"
+	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
+
+// longestAdvanceVariable limits how long the command "advance" sleeps with processes.
+const longestAdvanceVariable = "UPKEEP_LONGEST_ADVANCE"
+
+// drive creates the engine that executes the commands. With --json, it opens the client ports, so that all clients can suffer faults.
+func (c *cluster) drive() (err error) {
+	o := c.options
+	s := engine.Settings{
+		Members: len(c.members), DataDir: o.dataDir, ClientTLS: c.tls, Seed: o.seed, StrictLeases: o.strictLeases, LongestAdvance: time.Minute,
+	}
+	if text := os.Getenv(longestAdvanceVariable); text != "" {
+		if s.LongestAdvance, err = time.ParseDuration(text); err != nil || s.LongestAdvance <= 0 {
+			return fmt.Errorf("%s must be a positive duration, such as 90s or 5m (set to %q)", longestAdvanceVariable, text)
+		}
+	}
+	s.LikeEtcd = o.like != "" && len(o.programs) == 0
+	if o.tls {
+		files := certificatesIn(o.dataDir)
+		s.MemberTLS = tlsconfig.Settings{CertFile: files.memberCert, KeyFile: files.memberKey, TrustedCAFile: files.authority, ClientCertAuth: true}
+	}
+	if o.json {
+		s.Listen = o.listenForClients
+		if err := followExplorer(&s); err != nil {
+			return err
+		}
+	}
+	c.engine, err = engine.Drive(s, runner{c.network, c})
+	return err
+}
+
+// listenForClients opens the client port of a member, for the engine.
+func (o *options) listenForClients(number int) (net.Listener, error) {
+	address := o.spec(number).clientAddress()
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, portError(nameOfMember(number), err, address)
+	}
+	return l, nil
+}
 
 // processes implements verbs.Cluster for programs, and control.Cluster for the console, for a cluster whose members are processes.
 type processes struct{ *cluster }
@@ -16,117 +61,92 @@ type processes struct{ *cluster }
 // Supports implements verbs.Cluster.
 func (processes) Supports(v verbs.Verb) bool { return !v.Virtual }
 
-// servingTimeout is how long Do waits for a started member to serve clients. Without a quorum, a member does not
-// serve.
-const servingTimeout = 5 * time.Second
-
-// begin executes the commands of one line, which all have the same verb. It does not wait until processes have started or ended. The
-// goroutine of cluster.run must not call it.
-func (p processes) begin(ctx context.Context, commands []verbs.Command) (said string, err error) {
-	switch commands[0].Verb {
-	case "status":
-		members, err := p.Members(ctx)
-		if err != nil {
-			return "", err
-		}
-		return statusTable(members, p.ask(ctx, members)), nil
-	case "add":
-		return p.addMember(ctx, commands[0])
+// whileRunning returns a context that also ends when the cluster stops. It blocks until the engine knows the members.
+func (c *cluster) whileRunning(ctx context.Context) (_ context.Context, cancel func(), err error) {
+	if err := c.do(ctx, func() {}); err != nil {
+		return nil, nil, err
 	}
-	for i := range commands {
-		if commands[i], err = p.resolve(ctx, commands[i]); err != nil {
-			return "", err
-		}
-	}
-	if stopped := p.do(ctx, func() { said, err = p.control(commands) }); stopped != nil {
-		return "", stopped
-	}
-	return said, err
+	ctx, end := context.WithCancel(ctx)
+	stop := context.AfterFunc(c.life, end)
+	return ctx, func() { stop(); end() }, nil
 }
 
-// Command implements control.Cluster. It also prints the output in the terminal, unless the command only shows the status.
-func (p processes) Command(ctx context.Context, line string) (said string, err error) {
-	commands, err := parse(line, p)
+// Do implements verbs.Cluster.
+func (p processes) Do(ctx context.Context, command verbs.Command) (said string, err error) {
+	ctx, cancel, err := p.whileRunning(ctx)
 	if err != nil {
 		return "", err
 	}
-	if said, err = p.begin(ctx, commands); said != "" && commands[0].Verb != "status" {
-		p.say("%s", said)
-	}
-	return said, err
-}
-
-// Do implements verbs.Cluster. Unlike Command, it waits until processes have started or ended.
-func (p processes) Do(ctx context.Context, command verbs.Command) (said string, err error) {
-	if command, err = p.resolve(ctx, command); err != nil {
-		return "", err
-	}
-	if command.Verb == "restart" {
+	defer cancel()
+	switch {
+	case command.Verb == "status":
 		members, err := p.Members(ctx)
-		if err == nil && command.Member <= len(members) && members[command.Member-1].State != exited.String() {
-			_, err = p.Do(ctx, verbs.Command{Verb: "stop", Member: command.Member})
-		}
 		if err != nil {
 			return "", err
 		}
-		command.Verb = "start"
+		status, err := p.Status(ctx)
+		return statusTable(members, status.Members), err
+	case slices.Contains([]string{"add", "promote", "remove"}, command.Verb) && p.options.formsItself():
+		return p.changeVoters(ctx, command)
 	}
-	if said, err = p.begin(ctx, []verbs.Command{command}); err != nil {
-		if command.Verb == "add" {
-			err = verbs.Conflict("%v", err)
-		}
-		return said, err
-	}
-	name := nameOfMember(command.Member)
-	switch command.Verb {
-	case "add":
-		members, err := p.Members(ctx)
-		if err == nil {
-			_, err = p.untilServing(ctx, len(members))
-		}
-		return said, err
-	case "kill":
-		return name + " was killed", p.await(ctx, command.Member, exited)
-	case "stop":
-		return name + " has stopped", p.await(ctx, command.Member, exited)
-	case "start":
-		return p.untilServing(ctx, command.Member)
-	}
-	return said, nil
+	return p.engine.Do(ctx, command)
 }
 
-// electionTime is how long a command that names a role waits for a leader.
-const electionTime = 15 * time.Second
+// Status implements verbs.Cluster.
+func (p processes) Status(ctx context.Context) (verbs.Status, error) {
+	ctx, cancel, err := p.whileRunning(ctx)
+	if err != nil {
+		return verbs.Status{}, err
+	}
+	defer cancel()
+	return p.engine.Status(ctx)
+}
 
-// resolve replaces the roles in a command with the numbers of members.
-func (p processes) resolve(ctx context.Context, command verbs.Command) (verbs.Command, error) {
-	return p.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
-		for begin := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-			s, err := p.Status(ctx)
-			led := slices.ContainsFunc(s.Members, func(m verbs.MemberStatus) bool { return m.Role == "leader" && !m.Cut })
-			if err != nil || led || time.Since(begin) > electionTime {
-				return s.Members, err
+// Members implements control.Cluster. Unlike Status, it does not wait for answers of the members.
+func (p processes) Members(ctx context.Context) (members []control.Member, err error) {
+	err = p.do(ctx, func() {
+		for _, m := range p.members {
+			if known, cut := p.engine.Has(m.number); known {
+				members = append(members, control.Member{
+					Number: m.number, Name: m.name, State: m.state.String(), Cut: cut, ClientURL: m.clientURL(), PeerURL: m.peerURL(),
+					DataDir: m.dataDir, PID: int(m.pid.Load()),
+				})
 			}
+		}
+	})
+	return members, err
+}
+
+// Command implements control.Cluster. It also prints the output in the terminal, unless the command only shows the status.
+func (p processes) Command(ctx context.Context, line string) (string, error) {
+	return execute(ctx, line, p, p, func(command verbs.Command, said string) {
+		if command.Verb != "status" {
+			p.show(command, said)
 		}
 	})
 }
 
-// untilServing blocks until a started member serves clients, and returns a message for the user. If this takes longer
-// than servingTimeout, the message says that there is no quorum.
-func (p processes) untilServing(ctx context.Context, number int) (said string, err error) {
-	name := nameOfMember(number)
-	waiting, cancel := context.WithTimeout(ctx, servingTimeout)
-	defer cancel()
-	err = p.await(waiting, number, serving)
-	if err != nil && ctx.Err() == nil && waiting.Err() != nil {
-		return name + " is running, but does not serve clients because it has no quorum", nil
+var (
+	fault = regexp.MustCompile(`^m(\d+) (was killed|has stopped|is paused|is cut off from the others)$`)
+	hints = map[string]string{
+		"kill": "Type $1 to start it again.", "stop": "Type $1 to start it again.",
+		"pause": "Type resume $1 to let it continue.", "cut": "Type join $1 to reconnect it.",
 	}
-	return name + " serves clients", err
+)
+
+// show prints the answer to a command, and how to undo a fault.
+func (c *cluster) show(command verbs.Command, said string) {
+	switch {
+	case fault.MatchString(said):
+		c.say("%s", c.palette.paint(styleBold, fault.ReplaceAllString(said, "$0. "+hints[command.Verb])))
+	case !strings.HasSuffix(said, " serves clients"): // onServing prints this, with the address
+		c.say("%s", said)
+	}
 }
 
 // await blocks until the member is in the wanted state.
 func (c *cluster) await(ctx context.Context, number int, want state) error {
-	const pause = 20 * time.Millisecond
+	const pause = 10 * time.Millisecond
 	for {
 		var m *member
 		var now state
@@ -137,11 +157,7 @@ func (c *cluster) await(ctx context.Context, number int, want state) error {
 		case now == want:
 			return nil
 		case now == exited:
-			why := "it has printed nothing"
-			if line := m.lastLine.Load(); line != nil {
-				why = logtext.Short(false, *line)
-			}
-			return verbs.Conflict("%s has exited: %s", m.name, why)
+			return verbs.Conflict("%s has exited: %v", m.name, m.exitReason())
 		}
 		select {
 		case <-ctx.Done():
@@ -149,19 +165,4 @@ func (c *cluster) await(ctx context.Context, number int, want state) error {
 		case <-time.After(pause):
 		}
 	}
-}
-
-// Members implements control.Cluster.
-func (p processes) Members(ctx context.Context) (members []control.Member, err error) {
-	err = p.do(ctx, func() { members = p.list() })
-	return members, err
-}
-
-// Status implements verbs.Cluster.
-func (p processes) Status(ctx context.Context) (verbs.Status, error) {
-	members, err := p.Members(ctx)
-	if err != nil {
-		return verbs.Status{}, err
-	}
-	return verbs.Status{Members: p.ask(ctx, members)}, nil
 }

@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -20,7 +18,6 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/statustable"
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/etcdmembers"
 )
 
@@ -31,9 +28,9 @@ func probeHealth(config *tls.Config) func(ctx context.Context, s spec) error {
 }
 
 func awaitHealth(ctx context.Context, client *http.Client, s spec) error {
-	const pause = 200 * time.Millisecond
+	const pause = 50 * time.Millisecond
 	for {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.clientURL()+"/health?exclude=NOSPACE", nil)
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.servedURL()+"/health?exclude=NOSPACE", nil)
 		if err != nil {
 			return err
 		}
@@ -51,61 +48,12 @@ func awaitHealth(ctx context.Context, client *http.Client, s spec) error {
 	}
 }
 
-// list returns the members with the states of their processes. Only the goroutine of cluster.run may call it.
-func (c *cluster) list() (members []control.Member) {
-	for _, m := range c.members {
-		members = append(members, control.Member{
-			Number: m.number, Name: m.name, State: m.state.String(), Cut: m.cut, ClientURL: m.clientURL(), PeerURL: m.peerURL(),
-			DataDir: m.dataDir, PID: int(m.pid.Load()),
-		})
-	}
-	return members
-}
-
-// ask queries the members that serve clients, and returns the status of all members. It blocks for up to a second.
-func (c *cluster) ask(ctx context.Context, members []control.Member) []verbs.MemberStatus {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	all := make([]verbs.MemberStatus, len(members))
-	var asked sync.WaitGroup
-	for i, m := range members {
-		asked.Go(func() {
-			var reply *pb.StatusResponse
-			if _, address, _ := strings.Cut(m.ClientURL, "://"); m.State == serving.String() {
-				reply = askStatus(ctx, address, c.tls)
-			}
-			all[i] = statusOf(m, reply)
-		})
-	}
-	asked.Wait()
-	return all
-}
-
-var alarmKind = regexp.MustCompile(`alarm:\s*(\w+)`)
-
-// statusOf returns the status of a member. reply is nil if the member did not answer.
-func statusOf(m control.Member, reply *pb.StatusResponse) verbs.MemberStatus {
-	s := verbs.MemberStatus{Number: m.Number, Name: m.Name, State: m.State, Cut: m.Cut, ClientURL: m.ClientURL, PeerURL: m.PeerURL, DataDir: m.DataDir}
-	if reply == nil {
-		return s
-	}
-	s.Role = statustable.Role(reply.GetHeader().GetMemberId(), reply.Leader, reply.IsLearner)
-	s.Revision, s.DBSize, s.DBSizeInUse = reply.GetHeader().GetRevision(), reply.DbSize, reply.DbSizeInUse
-	// The errors list the alarms of all members, with their long IDs. Keep each type of alarm once.
-	for _, text := range reply.Errors {
-		if found := alarmKind.FindStringSubmatch(text); found != nil && !slices.Contains(s.Alarms, found[1]) {
-			s.Alarms = append(s.Alarms, found[1])
-		}
-	}
-	return s
-}
-
 // statusTable formats the members and their status for a terminal of 80 columns. It shows only ports; the banner has the full URLs.
 func statusTable(members []control.Member, status []verbs.MemberStatus) string {
 	rows := []string{"member\tstate\tpid\tports\trole\trevision\tdb size\tin use\talarms"}
-	for i, m := range status {
+	for _, m := range status {
 		pid, ports := "-", statustable.Port(m.ClientURL)+","+statustable.Port(m.PeerURL)
-		if members[i].PID > 0 {
+		if i := slices.IndexFunc(members, func(p control.Member) bool { return p.Number == m.Number }); i >= 0 && members[i].PID > 0 {
 			pid = fmt.Sprint(members[i].PID)
 		}
 		cells := []string{m.Name, m.State, pid, ports, cmp.Or(m.Role, "-"), statustable.Figures(m), strings.Join(m.Alarms, ",")}
@@ -121,19 +69,6 @@ func dial(address string, config *tls.Config) (*grpc.ClientConn, error) {
 		security = credentials.NewTLS(config)
 	}
 	return grpc.NewClient(address, grpc.WithTransportCredentials(security), grpc.WithNoProxy(), grpc.WithUnaryInterceptor(etcdmembers.ByEtcdsName))
-}
-
-func askStatus(ctx context.Context, address string, config *tls.Config) *pb.StatusResponse {
-	conn, err := dial(address, config)
-	if err != nil {
-		return nil
-	}
-	defer conn.Close()
-	reply, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
-	if err != nil {
-		return nil
-	}
-	return reply
 }
 
 // bannerText returns the banner, which lists the members and shows how to connect to them. console is the URL of the

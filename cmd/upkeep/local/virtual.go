@@ -18,7 +18,6 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
-	"google.golang.org/grpc/grpclog"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -37,7 +36,6 @@ const recordVariable = "UPKEEP_RECORD"
 // runVirtual runs a cluster in virtual time, for a user or for the program that started this one.
 func runVirtual(o *options) (err error) {
 	debug.SetGCPercent(gcPercent)
-	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	var remove func() error
 	if o.dataDir, remove, err = virtualTempDir(); err != nil {
 		return err
@@ -91,12 +89,7 @@ func (o *options) virtualSettings() (s engine.Settings, err error) {
 		if forProgram && !o.given["base-port"] {
 			return net.Listen("tcp", "127.0.0.1:0")
 		}
-		address := o.spec(number).clientAddress()
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			return nil, portError(nameOfMember(number), err, address)
-		}
-		return l, nil
+		return o.listenForClients(number)
 	}
 	return s, nil
 }
@@ -234,7 +227,9 @@ func (o *options) playVirtual(settings engine.Settings) error {
 		defer page.stop()
 	}
 	player.say("%s", bannerText(p, o, o.specs(), findCtl(program), page.address()))
-	player.play(ctx, screen.commands)
+	if quit := (prompt{c, player, player.say, player.show}).play(ctx, screen.commands); !quit {
+		<-ctx.Done() // without input, the cluster runs until a signal arrives
+	}
 	out.mute() // each member warns that it has lost the others
 	return c.Close()
 }
@@ -247,50 +242,12 @@ type virtualPlayer struct {
 
 func (v virtualPlayer) say(format string, args ...any) { fmt.Fprintf(v.out, format+"\n", args...) }
 
-// play executes commands until quit is entered or ctx ends.
-func (v virtualPlayer) play(ctx context.Context, commands <-chan string) {
-	for {
-		var line string
-		select {
-		case <-ctx.Done():
-			return
-		case typed, open := <-commands:
-			if !open {
-				// The input has ended. Do not read it again; the cluster keeps running until a signal arrives.
-				commands = nil
-			}
-			line = typed
-		}
-		done, quit := promptOnly(line, v.cluster.Supports, v.say)
-		if quit {
-			return
-		}
-		if done {
-			continue
-		}
-		if _, err := v.Command(ctx, line); err != nil && ctx.Err() == nil {
-			v.say("%v", err)
-		}
-	}
-}
-
 // Command implements control.Cluster. It also prints the output in the terminal.
 func (v virtualPlayer) Command(ctx context.Context, line string) (string, error) {
-	commands, err := parse(line, v.cluster)
-	if err != nil {
-		return "", err
-	}
-	var texts []string
-	for _, command := range commands {
-		said, err := v.cluster.Do(ctx, command)
-		if err != nil {
-			return strings.Join(texts, "\n"), err
-		}
-		v.say("%s", said)
-		texts = append(texts, said)
-	}
-	return strings.Join(texts, "\n"), nil
+	return execute(ctx, line, v.cluster, v, v.show)
 }
+
+func (v virtualPlayer) show(_ verbs.Command, said string) { v.say("%s", said) }
 
 // Members implements control.Cluster.
 func (v virtualPlayer) Members(ctx context.Context) (out []control.Member, err error) {

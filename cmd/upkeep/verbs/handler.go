@@ -47,7 +47,7 @@ func Handler(c Cluster) http.Handler {
 // Supported returns an error if a cluster does not know a command.
 func Supported(c Cluster, command Command) error {
 	if v := find(command.Verb); v == nil || !c.Supports(*v) {
-		return &Error{http.StatusNotImplemented, command.Verb + " is not possible with this cluster; it may need `upkeep local --virtual`"}
+		return Impossible("%s is not possible with processes; it needs the clock, the disks or the network of `upkeep local --virtual`", command.Verb)
 	}
 	return nil
 }

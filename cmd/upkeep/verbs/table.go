@@ -14,7 +14,7 @@ type Verb struct {
 	Takes []Argument
 	// Help says in one line what the verb does.
 	Help string
-	// Virtual is set if the verb needs virtual time.
+	// Virtual is set if the verb needs a virtual clock, disk or network. All other verbs also work on processes.
 	Virtual bool
 }
 
@@ -85,19 +85,19 @@ var kindsOfRequests = []string{"reads", "writes", "compact", "defragment", "alar
 // Table lists all verbs, in the order of the documentation.
 var Table = []Verb{
 	{Name: "status", Help: "Show every member."},
-	{Name: "advance", Takes: []Argument{{Field: By, Optional: true}, {Field: Until, Optional: true, Values: Conditions}, {Field: Key, Optional: true}}, Virtual: true,
-		Help: "Let virtual time pass: by a duration, or until a condition holds."},
+	{Name: "advance", Takes: []Argument{{Field: By, Optional: true}, {Field: Until, Optional: true, Values: Conditions}, {Field: Key, Optional: true}},
+		Help: "Let time pass: by a duration, or until a condition holds."},
 	{Name: "clock", Takes: []Argument{{Field: Speed}}, Virtual: true,
 		Help: "Set the speed of virtual time: 0 freezes it, 1 is real time, 60 makes a minute of every second."},
 	{Name: "hold", Virtual: true, Help: "Stop virtual time, even for requests that need it. Commands still let it pass."},
 	{Name: "release", Virtual: true, Help: "Let virtual time run again after hold."},
 	{Name: "step", Virtual: true, Help: "Let virtual time pass until the next message between members arrives, apart from heartbeats, and hold it there."},
-	{Name: "reset", Virtual: true, Help: "End all faults, start all members, remove all data, and set the clock to its first speed."},
+	{Name: "reset", Help: "End all faults, start all members, remove all data, and set the clock to its first speed."},
 
-	{Name: "timeline", Takes: []Argument{{Field: Name, Optional: true}}, Virtual: true,
+	{Name: "timeline", Takes: []Argument{{Field: Name, Optional: true}},
 		Help: "List what has happened since the last reset. With UPKEEP_RECORD, also save the recording under the name."},
-	{Name: "expect", Takes: []Argument{{Field: Key}}, Virtual: true, Help: "Expect that a key keeps its value, or a lock its holder, until check."},
-	{Name: "check", Takes: []Argument{{Field: What, Optional: true, Values: []string{"after-cleanup"}}}, Virtual: true,
+	{Name: "expect", Takes: []Argument{{Field: Key}}, Help: "Expect that a key keeps its value, or a lock its holder, until check."},
+	{Name: "check", Takes: []Argument{{Field: What, Optional: true, Values: []string{"after-cleanup"}}},
 		Help: "End all expectations, and fail if one of them was not met."},
 
 	{Name: "start", Takes: []Argument{{Field: Member}}, Help: "Start a member that has ended."},
@@ -106,17 +106,17 @@ var Table = []Verb{
 	{Name: "kill", Takes: []Argument{{Field: Member}}, Help: "End a member at once, as a crash would. In virtual time this is a power cut: it loses what was not synced."},
 	{Name: "pause", Takes: []Argument{{Field: Member}}, Help: "Suspend a member."},
 	{Name: "resume", Takes: []Argument{{Field: Member}}, Help: "Let a paused member continue."},
-	{Name: "wipe", Takes: []Argument{{Field: Member}}, Virtual: true, Help: "Delete the data of a stopped member."},
+	{Name: "wipe", Takes: []Argument{{Field: Member}}, Help: "Delete the data of a stopped member."},
 
-	{Name: "client", Takes: []Argument{{Field: Name, Optional: true}, {Field: Keep, Optional: true, Values: Keeps}}, Virtual: true,
+	{Name: "client", Takes: []Argument{{Field: Name, Optional: true}, {Field: Keep, Optional: true, Values: Keeps}},
 		Help: "Open endpoints for one client, so that commands can tell it from the others."},
-	{Name: "crash", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}}, Virtual: true,
+	{Name: "crash", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}},
 		Help: "End the connections of a client and the renewal of its leases."},
-	{Name: "isolate", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}}, Virtual: true,
+	{Name: "isolate", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}},
 		Help: "Let the connections of a client hang until heal. Its leases are not renewed."},
-	{Name: "disconnect", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}}, Virtual: true,
+	{Name: "disconnect", Takes: []Argument{{Field: Client, Optional: true}, {Field: Owner, Optional: true}},
 		Help: "End the connections of a client, and refuse new ones until heal. Its leases are not renewed."},
-	{Name: "fail", Virtual: true, Takes: []Argument{
+	{Name: "fail", Takes: []Argument{
 		{Field: What, Values: Faults}, {Field: By, Optional: true}, {Field: Count, Optional: true}, {Field: Share, Optional: true},
 		{Field: Prefix, Optional: true}, {Field: Only, Optional: true, Values: kindsOfRequests},
 		{Field: Client, Optional: true}, {Field: Member, Optional: true},
@@ -125,8 +125,8 @@ var Table = []Verb{
 	{Name: "cut", Takes: []Argument{{Field: Member}}, Help: "Cut a member off from the others. Clients still reach it."},
 	{Name: "join", Takes: []Argument{{Field: Member}}, Help: "End the cut of one member."},
 	{Name: "heal", Help: "End all faults of the network, also those between clients and members."},
-	{Name: "slow-link", Takes: []Argument{{Field: Member}, {Field: To}, {Field: By}}, Virtual: true, Help: "Delay all messages between two members; 0s ends it."},
-	{Name: "narrow-link", Takes: []Argument{{Field: Member}, {Field: Rate}}, Virtual: true, Help: "Limit the bytes per second between a member and each of the others; 0 ends it."},
+	{Name: "slow-link", Takes: []Argument{{Field: Member}, {Field: To}, {Field: By}}, Help: "Delay all messages between two members; 0s ends it."},
+	{Name: "narrow-link", Takes: []Argument{{Field: Member}, {Field: Rate}}, Help: "Limit the bytes per second between a member and each of the others; 0 ends it."},
 	{Name: "lose-messages", Takes: []Argument{{Field: Member}, {Field: To}}, Virtual: true, Help: "Break the connections between two members. They connect again."},
 	{Name: "message-delay", Takes: []Argument{{Field: By}}, Virtual: true, Help: "Set how long each message of raft is under way."},
 	{Name: "delay", Takes: []Argument{{Field: Message}, {Field: By}}, Virtual: true, Help: "Let a message that is under way take longer."},
@@ -140,18 +140,18 @@ var Table = []Verb{
 		Help: "Set a member's wall clock ahead, or back with a negative duration. Maintenance, backups, certificates, JWTs and logs follow it; leases and elections do not."},
 
 	{Name: "add", Takes: []Argument{{Field: What, Optional: true, Values: []string{"learner"}}}, Help: "Add a member to the cluster and start it; with \"learner\", one without a vote."},
-	{Name: "promote", Takes: []Argument{{Field: Member}}, Virtual: true, Help: "Make a learner a voter."},
-	{Name: "remove", Takes: []Argument{{Field: Member}}, Virtual: true, Help: "Remove a member from the cluster."},
-	{Name: "lead", Takes: []Argument{{Field: Member}}, Virtual: true, Help: "Transfer leadership to a member."},
+	{Name: "promote", Takes: []Argument{{Field: Member}}, Help: "Make a learner a voter."},
+	{Name: "remove", Takes: []Argument{{Field: Member}}, Help: "Remove a member from the cluster."},
+	{Name: "lead", Takes: []Argument{{Field: Member}}, Help: "Transfer leadership to a member."},
 
-	{Name: "alarm", Takes: []Argument{{Field: What, Values: []string{"nospace", "corrupt"}}, {Field: Member, Optional: true}}, Virtual: true,
+	{Name: "alarm", Takes: []Argument{{Field: What, Values: []string{"nospace", "corrupt"}}, {Field: Member, Optional: true}},
 		Help: "Raise an alarm, as a full or damaged member would."},
-	{Name: "disarm", Virtual: true, Help: "Lower all alarms."},
-	{Name: "compact", Takes: []Argument{{Field: Revision, Optional: true}}, Virtual: true, Help: "Compact the history up to a revision, or up to the current one."},
-	{Name: "defrag", Takes: []Argument{{Field: Member, Optional: true}, {Field: By, Optional: true}}, Virtual: true,
+	{Name: "disarm", Help: "Lower all alarms."},
+	{Name: "compact", Takes: []Argument{{Field: Revision, Optional: true}}, Help: "Compact the history up to a revision, or up to the current one."},
+	{Name: "defrag", Takes: []Argument{{Field: Member, Optional: true}, {Field: By, Optional: true}},
 		Help: "Defragment one member, or all of them. With a duration, return at once and leave them blocked for that long, as in etcd."},
-	{Name: "snapshot", Takes: []Argument{{Field: Name, Optional: true}}, Virtual: true, Help: "Save a snapshot for restore. It is kept until reset."},
-	{Name: "restore", Takes: []Argument{{Field: Name, Optional: true}, {Field: Bump, Optional: true}}, Virtual: true,
+	{Name: "snapshot", Takes: []Argument{{Field: Name, Optional: true}}, Help: "Save a snapshot for restore. It is kept until reset."},
+	{Name: "restore", Takes: []Argument{{Field: Name, Optional: true}, {Field: Bump, Optional: true}},
 		Help: "End all members, and start them from a snapshot. The revision goes back, unless bump raises it and compacts the history."},
 }
 

@@ -129,7 +129,7 @@ func TestHandler(t *testing.T) {
 		{http.MethodPost, "/kill/9", 409, "1 to 3"},
 		{http.MethodPost, "/kil/2", 404, "did you mean kill"},
 		{http.MethodPost, "/kill/2?by=1s", 400, `no parameter`},
-		{http.MethodPost, "/advance?by=1s", 501, "--virtual"},
+		{http.MethodPost, "/hold", 501, "--virtual"},
 	} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(c.method, c.path, nil))

@@ -7,7 +7,7 @@ export type Duration = string | number;
 
 /** The commands of a cluster. Each returns a sentence that describes its effect. */
 export class Verbs {
-  /** Let virtual time pass: by a duration, or until a condition holds. */
+  /** Let time pass: by a duration, or until a condition holds. */
   advance(options?: Duration | { by?: Duration; until?: 'leader' | 'alarm' | 'no-alarm' | 'key-gone' | 'idle'; key?: string }): Promise<string>;
   /** Set the speed of virtual time: 0 freezes it, 1 is real time, 60 makes a minute of every second. */
   clock(speed: number): Promise<string>;

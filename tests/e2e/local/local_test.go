@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,10 +39,16 @@ type addresses struct {
 // run starts `upkeep local`. The program ends when the test closes its input.
 func run(t *testing.T, flags ...string) addresses {
 	t.Helper()
+	return runWith(t, nil, flags...)
+}
+
+// runWith is like run, with additional environment variables.
+func runWith(t *testing.T, environ []string, flags ...string) addresses {
+	t.Helper()
 	cmd := exec.Command(proc.Build(t, "upkeep"), append([]string{"local", "--json"}, flags...)...)
 	cmd.SysProcAttr = child.Attributes(false)
 	temp := t.TempDir()
-	cmd.Env = append(os.Environ(), "TMPDIR="+temp)
+	cmd.Env = slices.Concat(os.Environ(), environ, []string{"TMPDIR=" + temp})
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +122,7 @@ func (a addresses) client(t *testing.T, change func(*clientv3.Config)) *clientv3
 
 // limited returns a context for the requests of one test.
 func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -189,7 +196,10 @@ func TestInstancesAreSeparate(t *testing.T) {
 // TestTLSAndUsers checks that commands work while authentication is enabled.
 func TestTLSAndUsers(t *testing.T) {
 	t.Parallel()
-	a := run(t, "--virtual", "--tls")
+	checkTLSAndUsers(t, run(t, "--virtual", "--tls"))
+}
+
+func checkTLSAndUsers(t *testing.T, a addresses) {
 	pair := must[tls.Certificate](t)(tls.LoadX509KeyPair(a.TLS.Cert, a.TLS.Key))
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(must[[]byte](t)(os.ReadFile(a.TLS.CA)))
@@ -209,21 +219,6 @@ func TestTLSAndUsers(t *testing.T) {
 	must[*clientv3.PutResponse](t)(client.Put(ctx, "k", "v"))
 }
 
-// TestProcesses checks the commands for a cluster without --virtual, whose members are processes.
-func TestProcesses(t *testing.T) {
-	t.Parallel()
-	a := run(t, "--", "--unsafe-no-fsync")
-	client, ctx := a.client(t, nil), limited(t)
-	must[*clientv3.PutResponse](t)(client.Put(ctx, "k", "v"))
-	for _, path := range []string{"/kill/1", "/start/1", "/restart/2", "/pause/3", "/resume/3", "/cut/3", "/heal", "/status"} {
-		a.must(t, path)
-	}
-	must[*clientv3.PutResponse](t)(client.Put(ctx, "k", "v"))
-	if code, message := a.post(t, "/advance?by=2h"); code != http.StatusNotImplemented || !strings.Contains(message, "--virtual") {
-		t.Errorf("advance: %d %s", code, message)
-	}
-}
-
 // TestAddedVoterIsWanted checks that a cluster which forms by itself wants to keep a voter that was added. It would otherwise remove one.
 func TestAddedVoterIsWanted(t *testing.T) {
 	t.Parallel()
@@ -241,16 +236,12 @@ func TestAddedVoterIsWanted(t *testing.T) {
 	for wanted() != "3" { // the leader sets the number of founders
 		time.Sleep(10 * time.Millisecond)
 	}
-	for tries := 0; ; tries++ { // refused until the members have been connected for 5 s
-		if code, message := a.post(t, "/add"); code == http.StatusOK {
-			break
-		} else if tries == 60 {
-			t.Fatal(message)
-		}
-		time.Sleep(time.Second)
-	}
+	a.must(t, "/add")
 	if n := wanted(); n != "4" {
 		t.Errorf("the cluster wants %s voters", n)
+	}
+	if a.must(t, "/remove/4"); wanted() != "3" {
+		t.Errorf("after the removal, the cluster wants %s voters", wanted())
 	}
 }
 

@@ -198,9 +198,7 @@ func (l *Lab) checkVerb(words []string) error {
 		l.added++
 	}
 	for _, v := range verbs.Table {
-		// The command wipe does not need virtual time in a lab: package learn can also delete the data of a member that
-		// is a process.
-		if v.Name == command.Verb && v.Virtual && v.Name != "wipe" {
+		if v.Name == command.Verb && v.Virtual {
 			l.Virtual = true
 		}
 	}

@@ -14,7 +14,7 @@ class Verbs(ABC):
     def _send(self, verb: str, /, **arguments: object) -> str: ...
 
     def advance(self, by: str | timedelta | None = None, *, until: Literal["leader", "alarm", "no-alarm", "key-gone", "idle"] | None = None, key: str | None = None) -> str:
-        """Let virtual time pass: by a duration, or until a condition holds."""
+        """Let time pass: by a duration, or until a condition holds."""
         return self._send("advance", by=by, until=until, key=key)
 
     def clock(self, speed: float) -> str:

@@ -1,0 +1,247 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
+
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/raftnode/memnet"
+)
+
+const (
+	// processPatience is how long commands wait for processes that need a quorum. The machine may be busy.
+	processPatience = 30 * time.Second
+	// lookTimeout is how long a process may take to describe itself.
+	lookTimeout = 2 * time.Second
+	// followInterval is the interval at which the engine looks for expired leases and for processes that have exited.
+	followInterval = 200 * time.Millisecond
+)
+
+// Processes is a Cluster whose members are processes of Upkeep or etcd, in real time. Its Close leaves them running.
+type Processes struct{ *Cluster }
+
+// Drive returns a cluster without members, whose runner creates processes. Pass those that exist to Adopt. If s.Listen is nil, clients
+// reach the members directly, and only those with endpoints of their own suffer faults and appear in the timeline.
+func Drive(s Settings, r Runner) (Processes, error) {
+	c, err := newCluster(s)
+	if err != nil {
+		return Processes{}, err
+	}
+	c.patience, c.runner, c.attach, c.timeline.realTime = processPatience, r, c.attachProcess, true
+	c.network.Store(memnet.New(1))
+	c.relays = map[int]*relay{}
+	c.bubble = startInRealTime()
+	c.openLeases()
+	c.injector.heal()
+	c.beginTest(context.Background())
+	c.bubble.ticking.Go(c.follow)
+	return Processes{c}, nil
+}
+
+// Adopt lets commands control a member that the caller has created, and that may be running.
+func (p Processes) Adopt(control Member) error {
+	p.turn <- struct{}{}
+	defer func() { <-p.turn }()
+	defer p.serve()
+	if number := control.Place().Number; number > p.settings.Members {
+		if err := p.listen(number); err != nil {
+			return err
+		}
+	}
+	m, err := p.adopt(control)
+	if err == nil {
+		m.launched = true
+	}
+	return err
+}
+
+// Has reports whether a member belongs to the cluster, and whether it is cut off. It does not block.
+func (p Processes) Has(number int) (has, cut bool) {
+	m, err := p.member(number)
+	return err == nil, err == nil && m.cut.Load()
+}
+
+// leaderChange matches the lines in which raft names its own ID, the ID of the new leader if there is one, and the term.
+var leaderChange = regexp.MustCompile(`raft\.node: (\w+) (?:(?:elected leader|changed leader from \w+ to) (\w+)|lost leader \w+) at term (\d+)`)
+
+// Printed takes a line of a member's log, and adds it to the timeline if it matters to a test.
+func (p Processes) Printed(number int, line string) {
+	p.Logged(number, line)
+	found := leaderChange.FindStringSubmatch(line)
+	if found == nil {
+		return
+	}
+	p.chronicle.mu.Lock()
+	defer p.chronicle.mu.Unlock()
+	m := &memberChronicle{}
+	if last := p.chronicle.members[number]; found[1] == found[2] {
+		m.role = "leader"
+		p.timeline.note(nameOf(number), "leads, in term %s", found[3])
+	} else if last != nil && last.role == "leader" {
+		p.timeline.note(nameOf(number), "no longer leads")
+	}
+	p.chronicle.members[number] = m
+}
+
+// attachProcess puts a relay in front of a member that is a process, and prepares the clients of commands.
+func (c *Cluster) attachProcess(m *member) (err error) {
+	if c.relays[m.number] == nil {
+		r, err := c.openRelay(m)
+		if err != nil {
+			return err
+		}
+		c.relays[m.number] = r
+	}
+	m.Member, m.look = relayed{m.Member, c, m}, m.ask
+	m.config = clientv3.Config{
+		Endpoints: []string{m.Place().ClientURL}, TLS: c.settings.ClientTLS, Logger: zap.NewNop(),
+		DialOptions: append(c.root.dialOptions(), nearby...),
+	}
+	return nil
+}
+
+// nearby are the options for connections to a process on this machine. It is cheap to try again soon.
+var nearby = []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{
+	Backoff: backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond}, MinConnectTimeout: 20 * time.Second,
+})}
+
+func (c *Cluster) closeProcesses() {
+	for _, m := range c.members() {
+		m.closeClient()
+	}
+	c.forgetSnapshots()
+	c.removeOldData()
+	c.serving.Wait()
+	for _, r := range c.relays {
+		r.close()
+	}
+}
+
+// relayed is a process whose relay shares its fate: clients lose their connections when the process ends, and hang while it is paused.
+type relayed struct {
+	Member
+	c *Cluster
+	m *member
+}
+
+func (r relayed) Stop() error {
+	defer r.c.network.Load().Crash(r.m.host)
+	return r.Member.Stop()
+}
+
+func (r relayed) Kill() error {
+	network := r.c.network.Load()
+	network.Crash(r.m.host)
+	network.Rejoin(r.m.host)
+	r.c.chronicle.mu.Lock()
+	delete(r.c.chronicle.members, r.m.number)
+	r.c.chronicle.mu.Unlock()
+	return r.Member.Kill()
+}
+
+func (r relayed) Pause() error {
+	r.c.network.Load().Isolate(r.m.host)
+	return r.Member.Pause()
+}
+
+func (r relayed) Resume() error {
+	r.c.network.Load().Rejoin(r.m.host)
+	return r.Member.Resume()
+}
+
+var alarmKind = regexp.MustCompile(`alarm:\s*(\w+)`)
+
+// ask returns the view of a process. It does not use the methods of etcd's client, which would wait for a process that is not listening.
+func (m *member) ask(ctx context.Context, _ bool) view {
+	if last := m.lastView.Load(); last != nil && m.blocked() {
+		return *last
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	conn := m.Client().ActiveConnection()
+	if conn.GetState() == connectivity.TransientFailure { // the process may have begun to listen since the last attempt
+		conn.ResetConnectBackoff()
+		brief, cancel := context.WithTimeout(ctx, followInterval)
+		conn.WaitForStateChange(brief, connectivity.TransientFailure)
+		cancel()
+	}
+	s, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
+	if err != nil {
+		return view{}
+	}
+	v := view{
+		ID: s.GetHeader().GetMemberId(), Leader: s.Leader, Applied: s.RaftAppliedIndex, Revision: s.GetHeader().GetRevision(),
+		Size: s.DbSize, SizeInUse: s.DbSizeInUse, Quota: s.DbSizeQuota, Learner: s.IsLearner,
+	}
+	for _, text := range s.Errors {
+		if found := alarmKind.FindStringSubmatch(text); found != nil {
+			v.Alarms = append(v.Alarms, found[1])
+		}
+	}
+	list, _ := pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{}) // a learner of etcd refuses; the others know the voters
+	for _, listed := range list.GetMembers() {
+		if !listed.IsLearner {
+			v.Voters = append(v.Voters, listed.PeerURLs...)
+		}
+	}
+	m.lastView.Store(&v)
+	return v
+}
+
+// busy reports whether a member has a maintenance task that is open or in progress.
+func (m *member) busy(ctx context.Context) bool {
+	if m.machine != nil {
+		return m.view(ctx).Busy
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	s, _ := upkeeppb.NewUpkeepClient(m.Client().ActiveConnection()).Status(ctx, &upkeeppb.StatusRequest{}) // etcd has no such tasks
+	return s.GetOpen() != nil || errors.Is(ctx.Err(), context.DeadlineExceeded)
+}
+
+// follow notices what processes do by themselves, until the cluster is closed. Virtual members report such events.
+func (c *Cluster) follow() {
+	for sleep(c.leases.ctx, followInterval) {
+		for _, m := range c.members() {
+			if !m.runs() {
+				c.network.Load().Crash(m.host)
+			}
+		}
+		c.noticeExpiries(c.leases.ctx)
+	}
+}
+
+// noticeExpiries adds the leases of clients that have expired on processes to the timeline.
+func (c *Cluster) noticeExpiries(ctx context.Context) {
+	known := c.ledger.all()
+	if len(known) == 0 || len(c.connected()) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	client := c.client()
+	listed, err := client.Leases(ctx)
+	if err != nil {
+		return
+	}
+	for _, lease := range listed.Leases {
+		delete(known, int64(lease.ID))
+	}
+	for _, id := range slices.Sorted(maps.Keys(known)) {
+		// This member may not have applied the grant yet. The leader answers the following request.
+		if left, err := client.TimeToLive(ctx, clientv3.LeaseID(id)); err == nil && left.TTL < 0 {
+			c.revoked(id)
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log"
+	"math"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/upkeep-kv/upkeep/internal/engine/machine"
+	"github.com/upkeep-kv/upkeep/server/gateway"
+	"github.com/upkeep-kv/upkeep/server/httpapi"
+	"github.com/upkeep-kv/upkeep/server/rpc"
+	"github.com/upkeep-kv/upkeep/server/tlsconfig"
+)
+
+// relay stands in front of a process. To links, it looks like a virtual member: it listens in the network in memory, and its calls pass the
+// same observer. It then forwards them to the process, which alone decides about limits and permissions.
+//
+// Requests with JSON become gRPC calls first, so that they can suffer faults, too. Other HTTP requests are forwarded as they are.
+type relay struct {
+	observer observer
+	process  *grpc.ClientConn
+	calls    *grpc.Server
+	gateway  *gateway.Gateway
+	web      *http.Server
+	serving  sync.WaitGroup
+}
+
+const (
+	// windowBytes limits the data that a relay reads ahead on a stream, so that the process notices a slow client.
+	windowBytes = 256 << 10
+	// largestJSONMessage is the limit for a request with JSON, after decoding. It is far above the usual limit of a member.
+	largestJSONMessage = 64 << 20
+)
+
+func (c *Cluster) openRelay(m *member) (*relay, error) {
+	target, err := url.Parse(m.Place().ClientURL)
+	if err != nil {
+		return nil, err
+	}
+	l, err := c.network.Load().Listen(net.JoinHostPort(m.host, strconv.Itoa(machine.ClientPort)))
+	if err != nil {
+		return nil, err
+	}
+	l, security := net.Listener(patient{l}), insecure.NewCredentials()
+	if c.settings.ClientTLS != nil {
+		keys, err := tlsconfig.Open(tlsconfig.Client, c.settings.MemberTLS, tlsconfig.Protocol{}, zap.NewNop())
+		if err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+		l, security = tlsconfig.NewListener(l, keys.Server(), func(net.Addr, string, error) {}), credentials.NewTLS(c.settings.ClientTLS)
+	}
+	r := &relay{observer: observer{c, m.name}}
+	r.process, err = grpc.NewClient(target.Host, append([]grpc.DialOption{
+		grpc.WithTransportCredentials(security), grpc.WithStaticStreamWindowSize(windowBytes), grpc.WithStaticConnWindowSize(16 * windowBytes),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.WaitForReady(true)),
+	}, nearby...)...)
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	r.calls = grpc.NewServer(
+		grpc.UnknownServiceHandler(r.serve), r.observer.ServerOption(), grpc.Creds(tlsconfig.Terminated()), grpc.MaxRecvMsgSize(math.MaxInt32),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Millisecond, PermitWithoutStream: true}),
+	)
+	loopback := bufconn.Listen(chunkBytes)
+	r.gateway = gateway.New(gateway.Config{
+		Dial: loopback.DialContext, ClientKey: rpc.GatewayClient, MaxMessageBytes: largestJSONMessage, MaxTxnOps: math.MaxInt16,
+	})
+	silent, proxy := log.New(io.Discard, "", 0), httputil.NewSingleHostReverseProxy(target)
+	proxy.Transport, proxy.ErrorLog = &http.Transport{TLSClientConfig: c.settings.ClientTLS, DisableKeepAlives: true}, silent
+	routes := http.NewServeMux()
+	routes.Handle("/", proxy)
+	routes.Handle("/v3/", r.gateway)
+	r.web = &http.Server{Handler: routes, ErrorLog: silent, ReadHeaderTimeout: time.Minute}
+	if c.settings.ClientTLS != nil {
+		httpapi.PrepareTLS(r.web, true)
+	}
+	forCalls, forWeb := httpapi.Split(l)
+	// The servers return when close stops them.
+	r.serving.Go(func() { _ = r.calls.Serve(forCalls) })
+	r.serving.Go(func() { _ = r.calls.Serve(loopback) })
+	r.serving.Go(func() { _ = r.web.Serve(forWeb) })
+	return r, nil
+}
+
+func (r *relay) close() {
+	r.web.Close()
+	r.gateway.Close()
+	r.calls.Stop()
+	r.process.Close()
+	r.serving.Wait()
+}
+
+// method describes the messages of a call.
+type method struct {
+	name              string // as the process knows it
+	request, response protoreflect.MessageType
+	unary             bool
+}
+
+// ownPrefix distinguishes the names of our generated code from those of etcd's.
+const ownPrefix = "upkeep."
+
+// methodNamed describes a method. The messages of an unknown one pass through as the unknown fields of an empty message.
+func methodNamed(name string) method {
+	empty := new(emptypb.Empty).ProtoReflect().Type()
+	m := method{name: name, request: empty, response: empty}
+	plain := strings.TrimPrefix(strings.TrimPrefix(name, "/"), ownPrefix)
+	found, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(ownPrefix + strings.Replace(plain, "/", ".", 1)))
+	d, ok := found.(protoreflect.MethodDescriptor)
+	if !ok {
+		return m
+	}
+	if service, _, _ := strings.Cut(plain, "."); service == "etcdserverpb" || service == "v3lockpb" || service == "v3electionpb" {
+		m.name = "/" + plain
+	}
+	// The generated code registers the messages together with their services.
+	m.request, _ = protoregistry.GlobalTypes.FindMessageByName(d.Input().FullName())
+	m.response, _ = protoregistry.GlobalTypes.FindMessageByName(d.Output().FullName())
+	m.unary = !d.IsStreamingClient() && !d.IsStreamingServer()
+	return m
+}
+
+// serve handles every call.
+func (r *relay) serve(_ any, client grpc.ServerStream) error {
+	name, _ := grpc.MethodFromServerStream(client)
+	m := methodNamed(name)
+	if !m.unary {
+		return rpc.Status(r.observer.stream(nil, client, &grpc.StreamServerInfo{FullMethod: name}, func(_ any, client grpc.ServerStream) error {
+			return r.forwardStream(m, client)
+		}))
+	}
+	request := m.request.New().Interface()
+	if err := client.RecvMsg(request); err != nil {
+		return err
+	}
+	response, err := r.observer.unary(client.Context(), request, &grpc.UnaryServerInfo{FullMethod: name}, func(ctx context.Context, request any) (any, error) {
+		response := m.response.New().Interface()
+		if err := r.process.Invoke(onward(ctx), m.name, request, response); err != nil {
+			return nil, err
+		}
+		r.observer.root.learn(request)
+		return response, nil
+	})
+	if err != nil {
+		return rpc.Status(err)
+	}
+	return client.SendMsg(response)
+}
+
+// onward returns the context for a forwarded call, with the metadata of the client.
+func onward(ctx context.Context) context.Context {
+	passed, _ := metadata.FromIncomingContext(ctx)
+	delete(passed, rpc.GatewayClient)
+	delete(passed, "grpc-accept-encoding") // the relay decodes the responses
+	return metadata.NewOutgoingContext(ctx, passed)
+}
+
+// forwardStream passes messages in both directions until the process ends the stream.
+func (r *relay) forwardStream(m method, client grpc.ServerStream) error {
+	ctx, cancel := context.WithCancel(onward(client.Context()))
+	defer cancel()
+	process, err := r.process.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, m.name)
+	if err != nil {
+		return err
+	}
+	go func() { // ends when gRPC closes the client's stream, after the handler has returned
+		if copyMessages(m.request, client.RecvMsg, process.SendMsg) == nil {
+			_ = process.CloseSend() // an error also ends the other direction
+		} else {
+			cancel()
+		}
+	}()
+	return copyMessages(m.response, process.RecvMsg, client.SendMsg)
+}
+
+// copyMessages passes on messages until one of the two streams ends. It returns nil if that is its regular end.
+func copyMessages(kind protoreflect.MessageType, receive, send func(any) error) error {
+	for {
+		message := kind.New().Interface()
+		err := receive(message)
+		if err == nil {
+			err = send(message)
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}

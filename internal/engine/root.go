@@ -1,0 +1,73 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	etcdpb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+)
+
+// rootUser lets commands work on processes while a test has enabled authentication. They use the password that the test has given to the
+// user root through a relay. It is kept only in memory.
+type rootUser struct{ password atomic.Pointer[string] }
+
+// learn is called for each request that has succeeded.
+func (u *rootUser) learn(request any) {
+	switch request.(type) {
+	case *pb.AuthUserAddRequest, *pb.AuthUserChangePasswordRequest, *pb.AuthenticateRequest:
+		r := request.(interface {
+			GetName() string
+			GetPassword() string
+		})
+		if r.GetName() == "root" {
+			u.password.Store(new(r.GetPassword()))
+		}
+	}
+}
+
+// needsLogin are the errors of calls that lack a valid token of root. With TLS, the user is the name in the certificate.
+var needsLogin = []error{
+	rpctypes.ErrUserEmpty, rpctypes.ErrUserNotFound, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthOldRevision, rpctypes.ErrPermissionDenied,
+}
+
+var errNoPassword = verbs.Impossible("authentication is enabled, and no client has sent the password of root through the endpoints of a test")
+
+// dialOptions returns the options for the connections to one member. They log in when the member refuses a call.
+func (u *rootUser) dialOptions() []grpc.DialOption {
+	var token atomic.Pointer[string]
+	withToken := func(ctx context.Context) context.Context {
+		if t := token.Load(); t != nil {
+			return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, *t)
+		}
+		return ctx
+	}
+	unary := func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, o ...grpc.CallOption) error {
+		err := invoke(withToken(ctx), method, request, reply, conn, o...)
+		if err == nil || !slices.ContainsFunc(needsLogin, func(refusal error) bool { return errors.Is(rpctypes.Error(err), refusal) }) {
+			return err
+		}
+		password := u.password.Load()
+		if password == nil {
+			return errNoPassword
+		}
+		var login etcdpb.AuthenticateResponse
+		credentials := &etcdpb.AuthenticateRequest{Name: "root", Password: *password}
+		if err := invoke(ctx, etcdpb.Auth_Authenticate_FullMethodName, credentials, &login, conn, o...); err != nil {
+			return err
+		}
+		token.Store(&login.Token)
+		return invoke(withToken(ctx), method, request, reply, conn, o...)
+	}
+	stream := func(ctx context.Context, d *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
+		return open(withToken(ctx), d, conn, method, o...)
+	}
+	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream)}
+}
