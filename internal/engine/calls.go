@@ -183,7 +183,7 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 			return
 		}
 		c.answeredLocked()
-		c.mu.end = o.bubble.calls.begin(c.timeForLocked(event.Payload))
+		c.mu.end = o.bubble.calls.begin(min(c.timeForLocked(event.Payload), o.timeWhileBlocked(ctx)))
 		c.mu.received = true
 		if request, ok := event.Payload.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
 			o.timeline.ask(c.from.name, requestText(request.GetCreateRequest()))("")

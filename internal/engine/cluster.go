@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -56,8 +57,8 @@ type Settings struct {
 	Schedule Schedule
 	// Requested is called for each request that a schedule can affect, with its number in the test. It may be nil.
 	Requested func(number int, write bool)
-	// Deleting is called after Requested if the request may delete keys. It may be nil.
-	Deleting func(number int)
+	// Noted is called after Requested, for each trait of the request: Grows, Deletes or Watched. It may be nil.
+	Noted func(number int, trait string)
 	// From is the path of a database, from CopySource. If it is set, the cluster has these data at its start and after each reset.
 	From string
 }
@@ -109,13 +110,8 @@ type Cluster struct {
 	gate       gate
 
 	// These fields are for processes.
-	relays struct {
-		sync.Mutex // a reset starts the members concurrently
-		byNumber   map[int]*relay
-	}
-	root rootUser
-	// noticing is held by noticeExpiries, so that the command "check" does not overtake an expiry that is being recorded.
-	noticing sync.Mutex
+	relays map[int]*relay // by the number of the member
+	root   rootUser
 
 	timeline  timeline
 	chronicle chronicle
@@ -180,7 +176,7 @@ func newCluster(s Settings) (*Cluster, error) {
 	c.shared = &program{name: "client", host: outsideHost, keep: verbs.KeepStreamed}
 	c.ledger.clear()
 	c.forgetSnapshots()
-	c.injector.watches = map[*watchStream]bool{}
+	c.injector.watches, c.injector.blocked = map[*watchStream]bool{}, map[string]blockage{}
 	c.changes.timeline, c.chronicle.members = &c.timeline, map[int]*memberChronicle{}
 	for number := 1; number <= s.Members; number++ {
 		if err := c.listen(number); err != nil {
@@ -228,6 +224,9 @@ func (c *Cluster) Close() error {
 		c.endLeases()
 	})
 	c.bubble.stop()
+	for _, path := range c.snapshots { // the data directory of processes may stay
+		err = errors.Join(err, os.Remove(path))
+	}
 	if !c.virtual {
 		c.closeProcesses()
 	}

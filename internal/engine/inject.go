@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -144,7 +145,15 @@ func (i *injector) heal() {
 	if i.healed != nil {
 		close(i.healed)
 	}
-	i.rules, i.healed, i.blocked = nil, make(chan struct{}), map[string]blockage{}
+	i.rules, i.healed = nil, make(chan struct{})
+	maps.DeleteFunc(i.blocked, func(_ string, b blockage) bool { return b.scheduled })
+}
+
+// unblock ends all blockages, because their members have ended.
+func (i *injector) unblock() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	clear(i.blocked)
 }
 
 // blockage is a time in which a member does not answer, as during a defragmentation of etcd.
@@ -174,7 +183,10 @@ func (i *injector) blocking(a access, event bool) fault {
 	if left <= 0 || b.scheduled && (event || a.from.name == sparedClient) {
 		return fault{}
 	}
-	f := fault{kind: Blocked, by: left, healed: i.healed}
+	f := fault{kind: Blocked, by: left}
+	if b.scheduled {
+		f.healed = i.healed
+	}
 	if a.write && a.call != "defragment" {
 		f.limit = requestTimeout
 	}

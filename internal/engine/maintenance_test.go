@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
 // mustShow checks that lines of the timeline match the patterns, in this order.
@@ -200,5 +202,40 @@ func TestTimelineShowsARecovery(t *testing.T) {
 	do(t, c, "advance 1s")
 	if text := do(t, c, "timeline"); strings.Contains(text, "compacted") {
 		t.Error("the next test sees the compaction of the reset")
+	}
+}
+
+// TestClientTimesOutDuringADefragmentation checks that a frozen clock does not skip the defragmentation for a client that would give up on etcd.
+func TestClientTimesOutDuringADefragmentation(t *testing.T) {
+	c, _ := start(t, func(s *Settings) { s.Members, s.Speed, s.LikeEtcd = 1, 0, true })
+	client := connect(t, c)
+	put(t, client, "k")
+	do(t, c, "defrag by=2s")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if _, err := client.Get(ctx, "k"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
+	}
+}
+
+// TestSourceIsNotChanged starts a cluster from the backups of one whose policy takes backups.
+func TestSourceIsNotChanged(t *testing.T) {
+	repository := t.TempDir()
+	original, client := start(t, func(s *Settings) { s.Members, s.Speed = 1, 0 })
+	put(t, client, "k")
+	must(upkeeppb.NewUpkeepClient(client.ActiveConnection()).SetPolicy(request(t), &upkeeppb.SetPolicyRequest{Policy: &schedulepb.Policy{
+		Backup: &schedulepb.BackupPolicy{Enabled: true, Destination: repository, FullInterval: int64(time.Minute)},
+	}}))
+	do(t, original, "advance 30s")
+	before := fmt.Sprint(must(os.ReadDir(repository)))
+	from := must(CopySource(t.Context(), repository, t.TempDir(), backup.OpenStore))
+	c, client := start(t, func(s *Settings) { s.Members, s.Speed, s.From = 1, 0, from })
+	put(t, client, "k2")
+	do(t, c, "advance 10m")
+	if after := fmt.Sprint(must(os.ReadDir(repository))); after != before || strings.Contains(do(t, c, "timeline"), "backup") {
+		t.Errorf("the copy takes backups; the repository had %s, and has %s", before, after)
+	}
+	if do(t, c, "reset"); count(t, connect(t, c), "k") != 1 {
+		t.Error("the reset has not returned to the source")
 	}
 }

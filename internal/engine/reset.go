@@ -194,6 +194,7 @@ func (c *Cluster) replace(ctx context.Context, prepare func(founders []*member) 
 		}
 	}
 	c.healMembers()
+	c.injector.unblock()
 	for _, p := range c.programs() {
 		if p.isolated.Load() {
 			c.network.Load().Isolate(p.host) // the network may be new

@@ -29,6 +29,13 @@ const (
 	Restored      = "restore"        // the write is undone by a restore that takes the revision back
 )
 
+// Traits of a request, which say what maintenance can do to it.
+const (
+	Grows   = "grows"   // NOSPACE refuses it
+	Deletes = "deletes" // it may delete keys
+	Watched = "watched" // a client is watching when it arrives
+)
+
 // Maintenance lists the kinds of maintenance.
 var Maintenance = []string{Gap, NoSpace, Blocked, NoSpaceStored, Restored}
 
@@ -87,8 +94,12 @@ func (c *Cluster) scheduled(a access) fault {
 	if c.settings.Requested != nil {
 		c.settings.Requested(number, a.write)
 	}
-	if c.settings.Deleting != nil && a.deletes {
-		c.settings.Deleting(number)
+	if c.settings.Noted != nil {
+		for trait, has := range map[string]bool{Grows: a.grows, Deletes: a.deletes, Watched: len(c.injector.streams()) > 0} {
+			if has {
+				c.settings.Noted(number, trait)
+			}
+		}
 	}
 	for _, f := range c.settings.Schedule {
 		switch {

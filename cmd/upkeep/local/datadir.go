@@ -30,6 +30,9 @@ func planDir(o *options) (last *layout, err error) {
 	if err != nil || last == nil || o.fresh {
 		return last, err
 	}
+	if o.from != "" {
+		return nil, fmt.Errorf("%s holds a cluster; to replace it, add --fresh to --from", o.dataDir)
+	}
 	if o.given["members"] && o.members != last.Members {
 		return nil, fmt.Errorf("%s holds a cluster of %d members; to replace it, add --fresh to --members=%d", o.dataDir, last.Members, o.members)
 	}

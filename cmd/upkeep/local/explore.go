@@ -26,7 +26,7 @@ const (
 	// faultsVariable contains the schedule of faults.
 	faultsVariable = "UPKEEP_FAULTS"
 	// requestsVariable names a file to which the clusters add a line for each request: its number, and whether it is a write.
-	// A second line marks a deletion.
+	// Further lines have the number and a trait.
 	requestsVariable = "UPKEEP_EXPLORE_REQUESTS"
 )
 
@@ -39,36 +39,36 @@ func followExplorer(s *engine.Settings) (err error) {
 		return fmt.Errorf("%s: %w", faultsVariable, err)
 	}
 	if path := os.Getenv(requestsVariable); path != "" {
-		s.Requested, s.Deleting = logRequests(path)
+		s.Requested, s.Noted = logRequests(path)
 	}
 	return nil
 }
 
 // logRequests returns the functions that add a request to a file. They ignore errors: the file is gone if a cluster has outlived its run.
-func logRequests(path string) (requested func(number int, write bool), deleting func(number int)) {
+func logRequests(path string) (requested func(number int, write bool), noted func(number int, trait string)) {
 	add := func(number int, kind any) {
 		if file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0); err == nil {
 			fmt.Fprintln(file, number, kind)
 			file.Close()
 		}
 	}
-	return func(number int, write bool) { add(number, write) }, func(number int) { add(number, "deletes") }
+	return func(number int, write bool) { add(number, write) }, func(number int, trait string) { add(number, trait) }
 }
 
-// readRequests returns, for each number of a request in the file, whether it was a write or a deletion in any test.
-func readRequests(path string) (writes []bool, deletes map[int]bool, err error) {
+// readRequests returns, for each number of a request in the file, whether it was a write in any test, and its traits in all tests.
+func readRequests(path string) (writes []bool, traits map[explore.Trait]bool, err error) {
 	text, err := os.ReadFile(path)
-	deletes = map[int]bool{}
+	traits = map[explore.Trait]bool{}
 	for line := range strings.Lines(string(text)) {
 		var number int
 		var kind string
 		if _, err := fmt.Sscan(line, &number, &kind); err == nil && number > 0 {
 			writes = append(writes, make([]bool, max(0, number-len(writes)))...)
 			writes[number-1] = writes[number-1] || kind == "true"
-			deletes[number] = deletes[number] || kind == "deletes"
+			traits[explore.Trait{Request: number, Name: kind}] = true
 		}
 	}
-	return writes, deletes, err
+	return writes, traits, err
 }
 
 // setFaults parses the value of --faults.
@@ -134,8 +134,8 @@ func (e *explorer) run(ctx context.Context, schedule engine.Schedule) (outcome e
 	}
 	var used atomic.Bool
 	settings := e.settings
-	log, deleting := logRequests(requests)
-	settings.Deleting = deleting
+	log, noted := logRequests(requests)
+	settings.Noted = noted
 	settings.Schedule, settings.Requested = schedule, func(number int, write bool) { used.Store(true); log(number, write) }
 	var offered instance
 	defer func() { err = errors.Join(err, offered.stop(), os.RemoveAll(dir), os.Remove(requests)) }()
@@ -160,7 +160,7 @@ func (e *explorer) run(ctx context.Context, schedule engine.Schedule) (outcome e
 		}
 		outcome.Output += timeline + "\n"
 	}
-	outcome.Writes, outcome.Deletes, err = readRequests(requests)
+	outcome.Writes, outcome.Traits, err = readRequests(requests)
 	return outcome, err
 }
 

@@ -81,6 +81,9 @@ func runForProgram(o *options) (err error) {
 	if err == nil {
 		err = checkExtra(specs, environ)
 	}
+	if err == nil {
+		err = o.restoreSource(specs)
+	}
 	if err != nil {
 		return err
 	}

@@ -40,9 +40,17 @@ func Main(args []string) int {
 func runLocal(args []string) error {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	o, err := parseOptions(args)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	if o.from != "" {
+		remove, err := o.copySource(memberEnv(os.Environ(), o.members))
+		if err != nil {
+			return err
+		}
+		defer func() { _ = remove() }() // a later run deletes what remains
+	}
+	switch {
 	case o.virtual:
 		return runVirtual(o)
 	case o.json:
@@ -66,6 +74,9 @@ func runLocal(args []string) error {
 		return err
 	}
 	defer held.Close()
+	if err := o.restoreSource(specs); err != nil {
+		return err
+	}
 	var client, console *tls.Config
 	if o.tls {
 		certificates := certificatesIn(o.dataDir)

@@ -69,6 +69,8 @@ type options struct {
 	basePort int
 	dataDir  string
 	fresh    bool
+	from     string // the value of --from
+	source   string // the path of its copy
 	tls      bool
 	color    string
 	like     string // config.LikeEtcd or ""
@@ -118,6 +120,8 @@ func (o *options) flags() *helptext.Flags {
 		"10 higher.")
 	f.Add("data-dir ./upkeep-local", &o.dataDir, "Directory for the data of all members.")
 	f.Add("fresh", &o.fresh, "Delete the data of the last run and start a new cluster.")
+	f.Add("from", &o.from, "Start with a copy of the data in a snapshot file, or in the newest backup of a repository. The source is only read. "+
+		"The command reset returns to these data.")
 	f.Add("etcd", o.addProgram, "Run etcd as one member, such as '2=/usr/bin/etcd'. The flag can be repeated.")
 	f.Add("like", &o.like, "With 'etcd', the members behave like etcd where it is harder on clients: a defragmentation blocks, a put can be "+
 		"stored and still fail, and nothing maintains itself. The default is $"+likeVariable+".")
@@ -207,7 +211,7 @@ func parseOptions(args []string) (*options, error) {
 			o.speed = 0
 		}
 	}
-	o.dataDir = config.ExpandHome(o.dataDir)
+	o.dataDir, o.from = config.ExpandHome(o.dataDir), config.ExpandHome(o.from)
 	if err := errors.Join(o.check(fs.Args()), o.checkVirtual()); err != nil {
 		return o, err
 	}
@@ -236,6 +240,8 @@ func (o *options) check(rest []string) error {
 		return fmt.Errorf("--like and %s must be %s or empty (set to %q)", likeVariable, config.LikeEtcd, o.like)
 	case o.consolePort < 0 || o.consolePort > 65535:
 		return fmt.Errorf("--console-port must be 0 to 65535 (set to %d)", o.consolePort)
+	case o.given["from"] && o.from == "":
+		return errors.New("--from must not be empty")
 	case o.dataDir == "":
 		return errors.New("--data-dir must not be empty")
 	}

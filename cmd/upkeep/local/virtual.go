@@ -56,7 +56,7 @@ func runVirtual(o *options) (err error) {
 
 // virtualSettings returns the settings of a cluster, without its logger.
 func (o *options) virtualSettings() (s engine.Settings, err error) {
-	s = engine.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases, Seed: o.seed}
+	s = engine.Settings{Members: o.members, Speed: o.speed, StrictLeases: o.strictLeases, Seed: o.seed, From: o.source}
 	forProgram := o.json || o.explore
 	if forProgram {
 		if dir := os.Getenv(recordVariable); dir != "" {

@@ -27,8 +27,14 @@ type Outcome struct {
 	Output  string
 	// Writes has an element for each number of a request, which is true if that request was a write.
 	Writes []bool
-	// Deletes contains the numbers of the requests that may have deleted keys.
-	Deletes map[int]bool
+	// Traits contains the traits of the requests.
+	Traits map[Trait]bool
+}
+
+// Trait says that the request with a number has a trait, such as engine.Deletes.
+type Trait struct {
+	Request int
+	Name    string
 }
 
 // Search configures a search.
@@ -69,7 +75,7 @@ func (s Search) Do() (r Result, err error) {
 	random := rand.New(rand.NewPCG(s.Seed, 0)) //nolint:gosec // the seed must repeat the search
 	possible := s.possible(plain)
 	if len(possible) == 0 {
-		return r, errors.New("the command has sent no write, but the chosen faults apply only to writes")
+		return r, errors.New("none of the chosen faults applies to a request of the command")
 	}
 	tried, worst := map[string]bool{}, worstMoments(random, possible, plain)
 	// A short test has fewer schedules than there are runs, so the number of draws is limited, too.
@@ -95,14 +101,14 @@ func (s Search) Do() (r Result, err error) {
 	return r, nil
 }
 
-// needWrites are the faults that have no effect on a read.
-var needWrites = []string{verbs.LostAnswer, engine.NoSpace, engine.NoSpaceStored, engine.Restored}
-
-// possible returns every fault of every request of a run.
+// possible returns every fault that can have an effect on a request of a run.
 func (s Search) possible(plain Outcome) (all []engine.ScheduledFault) {
 	for i, write := range plain.Writes {
 		for _, kind := range s.Faults {
-			if write || !slices.Contains(needWrites, kind) {
+			switch {
+			case (kind == verbs.LostAnswer || kind == engine.Restored) && !write:
+			case (kind == engine.NoSpace || kind == engine.NoSpaceStored) && !plain.Traits[Trait{i + 1, engine.Grows}]:
+			default:
 				all = append(all, engine.ScheduledFault{Request: i + 1, Fault: kind})
 			}
 		}
@@ -110,24 +116,27 @@ func (s Search) possible(plain Outcome) (all []engine.ScheduledFault) {
 	return all
 }
 
-// worstMoments returns the maintenance among the possible faults, in the order in which it is worth trying. The kinds take turns. Gaps begin
-// with the deletions, because a program that has missed one keeps the key forever. The other kinds end with them.
-func worstMoments(random *rand.Rand, possible []engine.ScheduledFault, plain Outcome) (order []engine.ScheduledFault) {
-	turn := map[engine.ScheduledFault]int{}
-	for _, kind := range engine.Maintenance {
-		var first, last []engine.ScheduledFault
-		for _, i := range random.Perm(len(possible)) {
-			switch f := possible[i]; {
-			case f.Fault != kind:
-			case plain.Deletes[f.Request] == (kind == engine.Gap):
-				first = append(first, f)
-			default:
-				last = append(last, f)
+// worseWith lists the traits that make a moment worse for a kind of maintenance. Watchers suffer most, and one that has missed a deletion keeps
+// the key forever.
+var worseWith = map[string][]string{engine.Gap: {engine.Watched, engine.Deletes}, engine.Restored: {engine.Watched}}
+
+// worstMoments returns the maintenance among the possible faults, with the worst moments first. The kinds take turns.
+func worstMoments(random *rand.Rand, possible []engine.ScheduledFault, plain Outcome) []engine.ScheduledFault {
+	badness := func(f engine.ScheduledFault) (n int) {
+		for _, trait := range worseWith[f.Fault] {
+			if plain.Traits[Trait{f.Request, trait}] {
+				n++
 			}
 		}
-		for i, f := range append(first, last...) {
-			order, turn[f] = append(order, f), i
-		}
+		return n
+	}
+	order := slices.DeleteFunc(slices.Clone(possible), func(f engine.ScheduledFault) bool { return !slices.Contains(engine.Maintenance, f.Fault) })
+	random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	slices.SortStableFunc(order, func(a, b engine.ScheduledFault) int { return badness(b) - badness(a) })
+	turn, turns := map[engine.ScheduledFault]int{}, map[string]int{}
+	for _, f := range order {
+		turn[f] = turns[f.Fault]
+		turns[f.Fault]++
 	}
 	slices.SortStableFunc(order, func(a, b engine.ScheduledFault) int { return turn[a] - turn[b] })
 	return order

@@ -54,20 +54,19 @@ func TestUnsuitableCommands(t *testing.T) {
 	}
 }
 
-// TestWorstMoments checks that a long test gets a gap at its only deletion first, and soon every other kind of maintenance.
+// TestWorstMoments checks that a long test soon gets each kind of maintenance where it matters.
 func TestWorstMoments(t *testing.T) {
-	plain := Outcome{Writes: slices.Repeat([]bool{false, true}, 100), Deletes: map[int]bool{72: true}}
-	var tried []engine.Schedule
+	plain := Outcome{Writes: slices.Repeat([]bool{true}, 200), Traits: map[Trait]bool{
+		{30, engine.Deletes}: true, {72, engine.Deletes}: true, {72, engine.Watched}: true, {90, engine.Grows}: true,
+	}}
+	var tried []string
 	_, err := Search{Runs: 10, Faults: engine.Schedulable, Run: func(s engine.Schedule) (Outcome, error) {
-		tried = append(tried, s)
+		tried = append(tried, s.String())
 		return plain, nil
 	}}.Do()
-	if err != nil || tried[2].String() != "72:gap" {
-		t.Fatal(tried, err)
-	}
-	for i, kind := range engine.Maintenance {
-		if s := tried[2+2*i]; len(s) != 1 || s[0].Fault != kind {
-			t.Errorf("%s instead of %s", s, kind)
+	for _, want := range []string{"72:gap", "72:restore", "90:nospace", "90:nospace-stored"} {
+		if err != nil || !slices.Contains(tried, want) {
+			t.Errorf("no %s in %q: %v", want, tried, err)
 		}
 	}
 }

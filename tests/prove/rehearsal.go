@@ -1,0 +1,30 @@
+package main
+
+// rehearsalMutations break the means with which users test how their programs cope with maintenance.
+func rehearsalMutations() []mutation {
+	return []mutation{{
+		what:    "rehearsal: with a frozen clock, sizes lack the latest writes",
+		file:    "internal/engine/maintenance.go",
+		old:     `_ = s.Commit(ctx)`,
+		mutated: `_ = ctx`,
+		tests:   []suite{{"internal/engine", "TestSizesWithAFrozenClock"}},
+	}, {
+		what:    "rehearsal: expect misses a restore",
+		file:    "internal/engine/snapshots.go",
+		old:     `c.compareExpected(ctx)`,
+		mutated: ``,
+		tests:   []suite{{"internal/engine", "TestRestore"}},
+	}, {
+		what:    "rehearsal: a gap leaves the watchers connected",
+		file:    "internal/engine/disturb.go",
+		old:     `o.breakWatches(ctx)`,
+		mutated: ``,
+		tests:   []suite{{"internal/engine", "TestScheduledGap"}},
+	}, {
+		what:    "rehearsal: a copy keeps the policy for backups",
+		file:    "internal/engine/source.go",
+		old:     `state.Policy.Backup, state.Policy.Members = nil, nil`,
+		mutated: ``,
+		tests:   []suite{{"internal/engine", "TestSourceIsNotChanged"}},
+	}}
+}
