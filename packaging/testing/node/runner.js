@@ -1,6 +1,6 @@
 'use strict';
 const { clearTimeout, setTimeout } = require('node:timers');
-const { Cluster, UnsupportedError, withLike } = require('./cluster');
+const { Cluster } = require('./cluster');
 
 // idle contains the clusters that no test uses: { flags, cluster, timer }. They end after idleTime, because Jest loads this module anew for each
 // file of tests, and would otherwise collect a cluster for each.
@@ -44,14 +44,7 @@ function withTimeline(thrown, timeline) {
   return error;
 }
 
-// skip skips the running test. Jest cannot do that, so the test passes with a warning.
-function skip(context, name, reason) {
-  if (typeof context?.skip === 'function') context.skip(reason);
-  else console.warn(`SKIPPED ${name}: ${reason}`);
-}
-
-function withCluster(body, { flags: further = [], like } = {}) {
-  const flags = withLike(further, like);
+function withCluster(body, { flags = [] } = {}) {
   // The function declares no parameter, because Jest would then wait for a callback.
   return async (...args) => {
     const name = testName(args[0]);
@@ -60,7 +53,6 @@ function withCluster(body, { flags: further = [], like } = {}) {
       await body(cluster, ...args);
       await cluster.check();
     } catch (thrown) {
-      if (thrown instanceof UnsupportedError) return skip(args[0], name, thrown.message);
       if (thrown?.code === 'VITEST_PENDING') throw thrown; // the test has skipped itself
       throw withTimeline(thrown, await cluster.timeline(name).catch(err => `There is no timeline: ${err.message}`));
     } finally {
