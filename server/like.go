@@ -25,9 +25,9 @@ func (s *Server) openLike(o *boot.Opened) {
 	if !s.cfg.likeEtcd() {
 		return
 	}
-	s.logger.Info("--like=etcd: this member reproduces the weaknesses of etcd and does not maintain itself; use it only for tests")
+	s.logger.Warn("--like=etcd: this member reproduces the weaknesses of etcd and does not maintain itself; use it only for tests")
 	s.like = like.New(like.Member{
-		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Limit: s.admission.limit, LogEnd: o.End().Index,
+		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Limit: s.admission.limit, Recovered: o.Recovered,
 		ActiveSince: s.transport.ActiveSince, Defragment: s.maintainer.PeerService().Defragment,
 	})
 }

@@ -129,11 +129,15 @@ func (c *Cluster) holder(ctx context.Context, key string) (*mvccpb.KeyValue, err
 	if err != nil {
 		return nil, err
 	}
+	client := leader.Client()
+	if leader.blocked() {
+		client = c.client()
+	}
 	ctx, cancel := context.WithTimeout(ctx, longestChange)
 	defer cancel()
 	below := strings.TrimSuffix(key, "/") + "/"
 	for _, get := range []clientv3.Op{clientv3.OpGet(key), clientv3.OpGet(below, clientv3.WithFirstCreate()...)} {
-		response, err := leader.Client().Do(ctx, get)
+		response, err := client.Do(ctx, get)
 		if err != nil {
 			return nil, verbs.Conflict("reading %q: %v", key, err)
 		}

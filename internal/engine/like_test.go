@@ -68,6 +68,17 @@ func TestLikeEtcdIsBehindTheFaults(t *testing.T) {
 	if r := <-events; !errors.Is(r.Err(), rpctypes.ErrCompacted) {
 		t.Errorf("got %v, want the error for a compaction", r)
 	}
+	do(t, c, "fail compacted")
+	if r := <-client.Watch(request(t), "a", clientv3.WithRev(rev)); !errors.Is(r.Err(), rpctypes.ErrCompacted) {
+		t.Errorf("got %v, want the error for a compaction instead of the history", r)
+	}
+	do(t, c, "defrag leader by=1s")
+	begin := *status(t, c).Time
+	do(t, c, "expect a")
+	if passed := status(t, c).Time.Sub(begin); passed > time.Second/2 {
+		t.Errorf("expect has waited %v for the leader", passed)
+	}
+	do(t, c, "advance until=idle")
 	do(t, c, "defrag by=30s")
 	_, _ = client.Put(request(t), "b", "") // the timeline has the error
 	if said := do(t, c, "timeline"); !strings.Contains(said, "request timed out") {

@@ -140,9 +140,19 @@ func (w *watchStream) SendMsg(message any) error {
 		f.wait(w.ctx, f.by)
 	}
 	if response, ok := message.(*pb.WatchResponse); ok {
+		if len(response.Events) > 0 && w.isCanceled(response.WatchId) {
+			return nil // with --like etcd, the history follows the creation at once, before the member sees the request to cancel
+		}
 		w.responds(response)
 	}
 	return w.ServerStream.SendMsg(message)
+}
+
+// isCanceled reports whether a watcher is being canceled as if its revisions had been compacted.
+func (w *watchStream) isCanceled(id int64) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.compacted[id]
 }
 
 // responds is called for each response without events, and may change it.

@@ -138,7 +138,7 @@ func (p *page) flag(f *pflag.Flag) {
 	if f.DefValue != "" && f.DefValue != "[]" && f.DefValue != "false" && f.DefValue != "0" {
 		usage += " Default: " + f.DefValue + "."
 	}
-	if variable := f.Annotations[commandline.Environment]; variable != nil {
+	if variable := f.Annotations[commandline.Environment]; variable != nil && variable[0] != "" {
 		usage += " Environment: " + variable[0] + "."
 	}
 	p.line(escape(usage))

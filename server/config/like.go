@@ -12,7 +12,7 @@ const (
 
 func likeOption(c *Config) *option {
 	o := word("like", unsafeSection, "", "Only for tests of clients: 'etcd' reproduces the weaknesses of etcd, such as defragmentations that block the member. It turns off --upkeep-defrag, --auto-recover-nospace and --upkeep-check-interval.", &c.Like)
-	o.upkeepOnly = true
+	o.upkeepOnly, o.noEnv = true, true // UPKEEP_LIKE is for upkeep local, and must not change a server that is started from the same shell
 	return o
 }
 

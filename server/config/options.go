@@ -42,6 +42,7 @@ type option struct {
 	number     bool
 	nanos      bool // a duration, which is in nanoseconds if the config file contains an integer
 	upkeepOnly bool // etcd does not have this option; its variable begins with UPKEEP_
+	noEnv      bool // the option has no variable
 	hidden     bool // neither listed in the usage text nor read from the environment
 	secret     bool // used verbatim, including quotes and spaces, and never printed
 	given      bool // whether a flag, a variable or the config file has set the option
@@ -77,8 +78,11 @@ func (o *option) value() string {
 	return o.preset
 }
 
-// env returns the name of the option's environment variable.
+// env returns the name of the option's environment variable, or "" if it has none.
 func (o *option) env() string {
+	if o.noEnv {
+		return ""
+	}
 	prefix, name := "ETCD_", o.name
 	if o.upkeepOnly {
 		prefix, name = "UPKEEP_", strings.TrimPrefix(o.name, "upkeep-")

@@ -194,7 +194,7 @@ func (p *parser) givenBeside(environ []string) []string {
 	var given []string
 	byEnv := map[string]bool{}
 	for _, o := range p.options {
-		if o.hidden || notInFile(o.name) {
+		if o.hidden || o.noEnv || notInFile(o.name) {
 			continue
 		}
 		byEnv[o.env()] = true
@@ -218,7 +218,7 @@ func conflict(o *option) error {
 func (p *parser) environment(environ []string) error {
 	byEnv := map[string]*option{}
 	for _, o := range p.options {
-		if !o.hidden {
+		if !o.hidden && !o.noEnv {
 			byEnv[o.env()] = o
 		}
 	}
@@ -235,8 +235,6 @@ func (p *parser) environment(environ []string) error {
 		case name == "ETCD_UNSUPPORTED_ARCH", name == "UPKEEP_GRPC_SERVER": // package server reads the second one
 		case name == "ETCD_VERSION":
 			p.warn("cannot set special environment variable", "key", name, "value", value)
-		case o == nil && byEnv[strings.Replace(name, "UPKEEP_", "ETCD_", 1)] != nil:
-			p.warn("unrecognized environment variable", "environment-variable", name, "did-you-mean", strings.Replace(name, "UPKEEP_", "ETCD_", 1))
 		case o == nil:
 			p.warnUnknown("unrecognized environment variable", "environment-variable", name, slices.Collect(maps.Keys(byEnv)))
 		case value == "":

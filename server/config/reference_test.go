@@ -66,7 +66,11 @@ func reference() string {
 		if o.preset != "" {
 			preset = "`" + o.preset + "`"
 		}
-		fmt.Fprintf(&b, "| `--%s` | %s | `%s` | %s |\n", o.name, preset, o.env(), strings.ReplaceAll(o.usage, "|", "\\|"))
+		env := ""
+		if !o.noEnv {
+			env = "`" + o.env() + "`"
+		}
+		fmt.Fprintf(&b, "| `--%s` | %s | %s | %s |\n", o.name, preset, env, strings.ReplaceAll(o.usage, "|", "\\|"))
 	}
 	return b.String()
 }

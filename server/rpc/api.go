@@ -73,6 +73,8 @@ type Options struct {
 	// Canceling Leaving ends long-lived calls, such as watches. Otherwise, GracefulStop would wait until the clients
 	// end these calls. If Leaving is nil, they last until Stop.
 	Leaving context.Context
+	// OutlastsLeaving, if not nil, reports whether the calls of a method last until Stop despite Leaving.
+	OutlastsLeaving func(method string) bool
 	// Ready is closed when the member serves clients. Until then, it answers only requests for its status. If Ready is nil, the member is
 	// ready from the start.
 	Ready <-chan struct{}

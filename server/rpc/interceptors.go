@@ -33,7 +33,8 @@ type interceptors struct {
 	logger   *zap.Logger
 	warn     time.Duration // unary calls that take longer are logged; a negative value disables this
 	leader   *leaderWatch
-	leaving  context.Context // Options.Leaving
+	leaving  context.Context          // Options.Leaving
+	outlasts func(method string) bool // Options.OutlastsLeaving
 	callers  callers
 	start    startGate
 }
@@ -46,6 +47,7 @@ func newInterceptors(deps Deps, who callers, opts Options) *interceptors {
 		warn:     opts.WarnUnaryDuration,
 		leader:   newLeaderWatch(deps.State.HasLeader, opts.ElectionTimeout),
 		leaving:  opts.Leaving,
+		outlasts: opts.OutlastsLeaving,
 		callers:  who,
 		start:    startGate{ready: opts.Ready, patience: opts.ElectionTimeout},
 	}
@@ -143,7 +145,7 @@ func (i *interceptors) checkOperator(ctx context.Context, method string) error {
 // untilLeaving returns the context for a call, and a function that must be called when the call has ended. If calls of the
 // method may last for a long time (see isLongLived), the context is also canceled when the server is about to stop.
 func (i *interceptors) untilLeaving(ctx context.Context, method string) (context.Context, func()) {
-	if i.leaving == nil || !isLongLived(method) {
+	if i.leaving == nil || !isLongLived(method) || i.outlasts != nil && i.outlasts(method) {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)

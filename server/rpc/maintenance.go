@@ -134,9 +134,23 @@ func (s *maintenanceService) Defragment(ctx context.Context, _ *pb.DefragmentReq
 	}
 	if s.opts.NotServingOnDefrag {
 		s.defragmenting(1)
-		defer s.defragmenting(-1)
+		defer s.afterDefrag(func() { s.defragmenting(-1) })
 	}
 	return s.Maintenance.Defragment(ctx)
+}
+
+// lingering is implemented by a Maintenance whose defragmentations can block the member after their call has returned.
+type lingering interface {
+	// AfterDefrag calls f as soon as no defragmentation blocks the member. It does not wait for this.
+	AfterDefrag(f func())
+}
+
+func (s *maintenanceService) afterDefrag(f func()) {
+	if l, ok := s.Maintenance.(lingering); ok {
+		l.AfterDefrag(f)
+		return
+	}
+	f()
 }
 
 func (s *maintenanceService) Hash(ctx context.Context, _ *pb.HashRequest) (*pb.HashResponse, error) {

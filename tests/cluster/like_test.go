@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -9,9 +10,14 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -54,6 +60,69 @@ func TestLikeEtcdDefragFollowsSize(t *testing.T) {
 		c.Member(0).Defrag()
 		if took := time.Since(start); took < 120*time.Millisecond || took > 150*time.Millisecond {
 			t.Errorf("10 MB took %v, want 120 ms", took)
+		}
+	})
+}
+
+func TestLikeEtcdIsNotServingWhileBlocked(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.LikeEtcd(), cluster.Members(1), cluster.Configure(func(c *config.Config) { c.Gates.StopGRPCServiceOnDefrag = true }))
+		health := healthpb.NewHealthClient(c.Client().ActiveConnection())
+		c.Member(0).DefragFor(time.Minute)
+		for _, want := range []healthpb.HealthCheckResponse_ServingStatus{healthpb.HealthCheckResponse_NOT_SERVING, healthpb.HealthCheckResponse_SERVING} {
+			time.Sleep(40 * time.Second)
+			if got, err := health.Check(t.Context(), &healthpb.HealthCheckRequest{}); got.GetStatus() != want {
+				t.Errorf("the health is %v, %v; want %v", got, err, want)
+			}
+		}
+	})
+}
+
+// A crash ends the tokens, even those of the last log entries. Tokens whose entries replace such entries are valid.
+func TestLikeEtcdTokensAfterCrash(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.LikeEtcd(), cluster.Configure(func(c *config.Config) { c.BcryptCost = 4 }))
+		old, ctx := c.Leader(), t.Context()
+		done := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		login := func(m *cluster.Member) string {
+			r, err := m.Client().Authenticate(ctx, "root", "secret")
+			done(r, err)
+			return r.Token
+		}
+		read := func(token string) error {
+			kv := pb.NewKVClient(old.Client().ActiveConnection())
+			_, err := kv.Range(metadata.AppendToOutgoingContext(ctx, "token", token), &pb.RangeRequest{Key: []byte("k")}, grpc.WaitForReady(true))
+			return rpctypes.Error(err)
+		}
+		done(old.Client().UserAdd(ctx, "root", "secret"))
+		done(old.Client().UserGrantRole(ctx, "root", "root"))
+		done(old.Client().AuthEnable(ctx))
+		token := login(old)
+		old.Kill()
+		old.Restart()
+		if err := read(token); !errors.Is(err, rpctypes.ErrInvalidAuthToken) {
+			t.Errorf("the token from before the crash: %v", err)
+		}
+
+		old = c.Leader()
+		other := c.Follower()
+		c.Partition(old)
+		for range 10 {
+			brief, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+			_, _ = old.Client().Delete(brief, "never committed") // stays in the log of this member
+			cancel()
+		}
+		old.Kill()
+		c.Heal()
+		c.NewLeader(old)
+		old.Restart()
+		if err := read(login(other)); err != nil {
+			t.Errorf("a new token: %v", err)
 		}
 	})
 }

@@ -183,6 +183,15 @@ func (d defragmenter) Defragment(ctx context.Context) (*pb.DefragmentResponse, e
 	}
 }
 
+// AfterDefrag calls f when the block is lifted. This happens at the latest when the member stops.
+func (d defragmenter) AfterDefrag(f func()) {
+	if lifted := d.etcd.block.lifted.Load(); lifted != nil {
+		go func() { <-*lifted; f() }()
+		return
+	}
+	f()
+}
+
 // Defragmentations executes the defragmentations that clients request, until ctx ends. They continue if the client disconnects.
 func (e *Etcd) Defragmentations(ctx context.Context) {
 	for {

@@ -12,6 +12,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/rpc"
@@ -24,8 +25,8 @@ type Member struct {
 	State  *replica.State
 	Node   *raftnode.Node
 	Limit  quota.Limit
-	// LogEnd is the index of the last log entry at the start of the member.
-	LogEnd uint64
+	// Recovered is the log at the start of the member. Only New reads it.
+	Recovered *wal.Recovered
 	// ActiveSince returns the time since which another member has been reachable, or zero if it is unreachable.
 	ActiveSince func(id uint64) time.Time
 	// Defragment defragments the database at once, without regard to the schedule of maintenance.
@@ -35,12 +36,17 @@ type Member struct {
 // Etcd makes one member behave like etcd. The member must run Defragmentations in the background.
 type Etcd struct {
 	member  Member
+	earlier earlierLog
 	block   block
 	defrags chan defragCall
 }
 
 // New returns the Etcd for a member.
-func New(m Member) *Etcd { return &Etcd{member: m, defrags: make(chan defragCall)} }
+func New(m Member) *Etcd {
+	earlier := newEarlierLog(m.Recovered)
+	m.Recovered = nil // frees its entries
+	return &Etcd{member: m, earlier: earlier, defrags: make(chan defragCall)}
+}
 
 // Settings returns a copy of cfg without the maintenance that is on by default or that etcd lacks. Backups stay, because clients do not
 // notice them.
@@ -70,7 +76,7 @@ func (e *Etcd) Services(d rpc.Deps) rpc.Deps {
 
 // Options returns the options of the gRPC server with the interceptors of e. Watches and other long calls stay open while the member stops.
 func (e *Etcd) Options(o rpc.Options) rpc.Options {
-	o.Unary, o.Stream, o.Leaving = e.unary, e.stream, nil
+	o.Unary, o.Stream, o.OutlastsLeaving = e.unary, e.stream, ofEtcd
 	return o
 }
 

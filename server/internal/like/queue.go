@@ -58,15 +58,20 @@ func (p *place) applied(req *pb.InternalRaftRequest, value any) {
 func (e *Etcd) queue(ctx context.Context, req any, handler grpc.UnaryHandler) (any, error) {
 	p := &place{}
 	response, err := handler(context.WithValue(ctx, placeKey{}, p), req)
-	if !errors.Is(err, rpc.ErrLockExpired) && !errors.Is(err, rpc.ErrNotElected) {
-		return response, err
+	lost := errors.Is(err, rpc.ErrLockExpired) || errors.Is(err, rpc.ErrNotElected)
+	if lost {
+		if err := e.awaitTurn(ctx, p); err != nil {
+			return nil, err
+		}
 	}
-	if err := e.awaitTurn(ctx, p); err != nil {
-		return nil, err
+	if lost || err == nil { // the turn may have come during a defragmentation
+		if err := e.block.await(ctx); err != nil {
+			return nil, err
+		}
 	}
 	campaign, ok := req.(*v3electionpb.CampaignRequest)
-	if !ok {
-		return nil, err
+	if !lost || !ok {
+		return response, err
 	}
 	leader := &v3electionpb.LeaderKey{Name: campaign.Name, Key: p.key, Rev: p.rev, Lease: p.lease}
 	return &v3electionpb.CampaignResponse{Header: p.entered, Leader: leader}, nil
@@ -87,7 +92,7 @@ func (e *Etcd) awaitTurn(ctx context.Context, p *place) error {
 			return err
 		}
 		if !slices.ContainsFunc(queued.KVs, func(kv *mvccpb.KeyValue) bool { return kv.CreateRevision < p.rev }) {
-			return e.block.await(ctx)
+			return nil
 		}
 		if _, err := deletions.Next(ctx); err != nil {
 			return err

@@ -144,3 +144,16 @@ func TestClientsOfProcesses(t *testing.T) {
 func TestTLSAndUsersOfProcesses(t *testing.T) {
 	onProcesses(t, checkTLSAndUsers, "--tls", "--members=2")
 }
+
+// TestProcessesLikeEtcd checks that UPKEEP_LIKE reaches the processes, and that commands work while one of them is blocked.
+func TestProcessesLikeEtcd(t *testing.T) {
+	t.Parallel()
+	a := runWith(t, []string{"UPKEEP_LIKE=etcd"}, "--members=1", "--", "--unsafe-no-fsync", "--election-timeout=2000")
+	client, ctx := a.client(t, nil), limited(t)
+	a.says(t, "/defrag?by=1h", "blocks m1", "/status", "m1")
+	brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+	defer cancel()
+	wantError(t, context.DeadlineExceeded)(client.Get(brief, "k"))
+	a.says(t, "/reset", "empty")
+	wantError(t, nil)(client.Get(ctx, "k"))
+}

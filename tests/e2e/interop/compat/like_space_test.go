@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -162,6 +163,15 @@ func renewalAtBlockedLeader(tr *trial) string {
 	return orTimeout(tr.waits(tr.send(func(_ *trial, ctx context.Context, n *node) error { return errorOf(renewal(ctx, n, lease)) }, followers[0])))
 }
 
+func lockDuringDefrag(tr *trial) string {
+	c := tr.contend(tr.ctx, (*trial).lock) // on the first member
+	finish := tr.defragmenting(tr.nodes[0])
+	must(tr.nodes[1].leases.LeaseRevoke(tr.ctx, &pb.LeaseRevokeRequest{ID: c.first}))
+	during := tr.waits(c.waiting)
+	finish()
+	return during + ", then " + c.waiting.await()
+}
+
 func othersDuringDefrag(tr *trial) string {
 	leader, followers := tr.roles()
 	defer tr.defragmenting(leader)()
@@ -178,10 +188,10 @@ func concurrentPutsAtQuota(tr *trial) string {
 	for i := range puts {
 		calls = append(calls, tr.send(putOf(fmt.Sprintf("full/%02d", i), 200_000), n))
 	}
-	admitted := regexp.MustCompile(fmt.Sprintf(`(?m)^etcd_server_proposals_pending %d$`, puts))
+	admitted := regexp.MustCompile(`(?m)^etcd_server_proposals_pending (\d+)$`)
 	tr.until("all puts are admitted", func() bool {
 		_, metrics := proc.Get(tr.t, n.ClientURL+"/metrics")
-		return admitted.MatchString(metrics)
+		return must(strconv.Atoi(admitted.FindStringSubmatch(metrics)[1])) >= puts
 	})
 	release()
 	got := "OK"
@@ -243,15 +253,16 @@ const retention = 2 * time.Second
 // periodicCompactions writes and counts the compactions. The load can only reduce their number.
 func periodicCompactions(tr *trial) string {
 	n, seen := tr.nodes[0], map[int64]bool{}
-	tooMany := func() bool { return len(seen) > int(time.Since(tr.started)/retention) }
+	tooMany := false
 	tr.until("the history is compacted several times", func() bool {
 		tr.put(n, "k", 1)
 		if rev := tr.compacted(n); rev > 0 {
 			seen[rev] = true
 		}
-		return tooMany() || !tr.plain && len(seen) == 3
+		tooMany = len(seen) > int(time.Since(tr.started)/retention)
+		return tooMany || !tr.plain && len(seen) == 3
 	})
-	if tooMany() {
+	if tooMany {
 		return "several compactions per period"
 	}
 	return "at most one compaction per period"

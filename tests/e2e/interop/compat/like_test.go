@@ -101,6 +101,7 @@ var stages = []stage{
 		{rowDefrag, "events", eventsDuringDefrag, "waits, then PUT e"},
 		{rowDefrag, "put that other members show", putSeenElsewhere, "waits"},
 		{rowDefrag, "renewal through a follower", renewalAtBlockedLeader, "waits"},
+		{rowDefrag, "lock that is released elsewhere", lockDuringDefrag, "waits, then OK"},
 		{"", "other members", othersDuringDefrag, "OK"},
 		{"the revision in the response to a lease renewal", "member that lags", renewalOnLaggingMember, "older than the leader's: true"},
 		{"`MemberAdd` for a learner while a voter is down", "learner", learnerWhileVoterIsDown, "Unavailable: etcdserver: unhealthy cluster"},
