@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -224,9 +223,6 @@ func (c *Cluster) Close() error {
 		c.endLeases()
 	})
 	c.bubble.stop()
-	for _, path := range c.snapshots { // the data directory of processes may stay
-		err = errors.Join(err, os.Remove(path))
-	}
 	if !c.virtual {
 		c.closeProcesses()
 	}

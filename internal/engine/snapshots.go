@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,9 @@ import (
 
 // defaultSnapshot is the name of a snapshot for which the test has chosen none.
 const defaultSnapshot = "snapshot"
+
+// SnapshotFiles is the pattern of the names of the snapshots in Settings.DataDir. They remain if the program is killed.
+const SnapshotFiles = "temporary-snapshot-*.db"
 
 func (c *Cluster) snapshot(ctx context.Context, command verbs.Command) (string, error) {
 	leader, err := c.leader(ctx)
@@ -46,7 +50,7 @@ func (c *Cluster) save(ctx context.Context, m *member) (string, error) {
 		return "", err
 	}
 	defer stream.Close()
-	file, err := os.CreateTemp(c.settings.DataDir, "snapshot-*.db")
+	file, err := os.CreateTemp(c.settings.DataDir, SnapshotFiles)
 	if err != nil {
 		return "", err
 	}
@@ -73,7 +77,12 @@ func (c *Cluster) restore(ctx context.Context, command verbs.Command) (string, e
 		}
 		return "", &verbs.Error{Code: http.StatusNotFound, Message: fmt.Sprintf("there is no snapshot %q; %s", name, hint)}
 	}
-	return c.restoreAll(ctx, path, command.Bump)
+	said, err := c.restoreAll(ctx, path, command.Bump)
+	if kept := filepath.Join(c.settings.DataDir, "failed-restore.db"); err != nil && os.Rename(path, kept) == nil {
+		delete(c.snapshots, name)
+		return "", verbs.Conflict("%v; the members may have no data, so the snapshot is kept as %s", err, kept)
+	}
+	return said, err
 }
 
 // restoreAll does what an operator does after a disaster: it ends all members, restores a snapshot for each founder, and starts them.
@@ -89,7 +98,8 @@ func (c *Cluster) restoreAll(ctx context.Context, path string, bump int64) (stri
 		for _, m := range founders {
 			names = append(names, m.name)
 		}
-		after, err = Restore(ctx, path, bump, placesOf(founders))
+		// The members have no data at this point, so an interruption must not end the restore.
+		after, err = Restore(context.WithoutCancel(ctx), path, bump, placesOf(founders))
 		return err
 	})
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 )
 
 // layoutFile is the name of the layout file in the data directory. Its presence also shows that upkeep local created
@@ -60,6 +61,10 @@ func prepareDir(o *options, last *layout) (held *os.File, err error) {
 	}
 	if err := vfs.LockFile(file, true); err != nil {
 		return nil, errors.Join(fmt.Errorf("--data-dir: %s is in use by another upkeep local", o.dataDir), file.Close())
+	}
+	left, _ := vfs.Find(o.dataDir, engine.SnapshotFiles)
+	for _, path := range left {
+		_ = os.Remove(path) // it only takes space
 	}
 	if last != nil && o.fresh {
 		err = removeMembers(o.dataDir, last)

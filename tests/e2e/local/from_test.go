@@ -65,7 +65,7 @@ func TestFrom(t *testing.T) {
 				t.Fatal(got)
 			}
 			must[*clientv3.PutResponse](t)(client.Put(ctx, "k", "changed"))
-			a.post(t, "/advance?by=1h") // processes refuse this
+			a.post(t, "/advance?by=15m") // processes refuse this
 			a.says(t, "/reset", "the data of its source")
 		}
 	}
