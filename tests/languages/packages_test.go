@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -85,7 +86,8 @@ var suites = map[string]func(t *testing.T, dir string) suite{
 	},
 }
 
-// TestPackages checks the methods of each package, and its report of a failed test.
+// TestPackages checks the methods of each package, and its report of a failed test. It then runs the same tests on etcd, where
+// those that need virtual time must be skipped.
 func TestPackages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts four test runners")
@@ -98,9 +100,30 @@ func TestPackages(t *testing.T) {
 		"java":   `2 tests successful.*\n.* 2 tests failed`,
 	} {
 		t.Run(language, func(t *testing.T) {
-			runners.CheckFailures(t, suites[language](t, "testdata/"+language).cmd(t), summary)
+			s := suites[language](t, "testdata/"+language)
+			runners.CheckFailures(t, s.cmd(t), summary)
+			t.Run("etcd", func(t *testing.T) {
+				s.environ = append(s.environ, "UPKEEP_ETCD="+proc.Peer(t, "etcd"), "NO_COLOR=1", "PYTEST_ADDOPTS=-rs")
+				out, _ := s.cmd(t).CombinedOutput() // some tests fail on purpose
+				for _, pattern := range []string{
+					onEtcd[language], `advance 2m0s would sleep for more than 1m0s`, `Timeline of the cluster, in real time`,
+					`>>> +the test expects a&b=1 to stay, but a has changed it to 2`,
+				} {
+					if !regexp.MustCompile(pattern).Match(out) {
+						t.Fatalf("nothing matches %s in\n%s", pattern, out)
+					}
+				}
+			})
 		})
 	}
+}
+
+// onEtcd are the summaries of the runners in TestPackages, on etcd.
+var onEtcd = map[string]string{
+	"python": `2 failed, 1 passed, 1 skipped`,
+	"node":   `# pass 1\n# fail 2\n# cancelled 0\n# skipped 1`,
+	"go":     `(?s)SKIP: TestFailsOnItsOwn.*FAIL: TestFailsByExpectation.*SKIP: TestPasses .*PASS: TestPassesWithDeferredRevoke.*PASS: TestPassesWithFlags`,
+	"java":   `1 tests aborted.*\n.* 1 tests successful.*\n.* 2 tests failed`,
 }
 
 // TestServices runs the suites of the example services. With -repeat and -workers, it looks for failures that depend on timing.
@@ -136,14 +159,14 @@ func TestComparison(t *testing.T) {
 	if !*compare {
 		t.Skip("needs -compare")
 	}
-	for _, flags := range [][]string{nil, {"--etcd=" + proc.Peer(t, "etcd")}} {
+	for _, variable := range []string{"UPKEEP_ETCD=", "UPKEEP_ETCD=" + proc.Peer(t, "etcd")} {
 		s := suites["python"](t, "services/python")
-		s.command = slices.Concat(s.command, []string{"-k", "crash or failover"}, flags)
+		s.command, s.environ = append(s.command, "-k", "crash or failover"), append(s.environ, variable)
 		out, err := s.cmd(t).CombinedOutput()
 		if err != nil || !bytes.Contains(out, []byte("3 passed")) {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		t.Logf("flags %q:\n%s", flags, out)
+		t.Logf("%s:\n%s", variable, out)
 	}
 }
 

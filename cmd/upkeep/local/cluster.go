@@ -337,7 +337,11 @@ func (c *cluster) stopAll() {
 		}
 		running++
 		m.stopProbe()
-		_ = m.process.terminate() // if this fails, the process is killed after stopTimeout
+		if c.options.json {
+			_ = m.process.kill() // the data is about to be deleted, and etcd would wait for its clients
+		} else {
+			_ = m.process.terminate() // if this fails, the process is killed after stopTimeout
+		}
 		m.state = stopping
 	}
 	if running == 0 {

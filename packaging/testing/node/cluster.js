@@ -10,6 +10,13 @@ class UpkeepError extends Error {
   name = 'UpkeepError';
 }
 
+class UnsupportedError extends UpkeepError {
+  name = 'UnsupportedError';
+}
+
+// withLike adds the flag for the option like.
+const withLike = (flags, like) => (like ? [`--like=${like}`, ...flags] : flags);
+
 // program returns the path of upkeep, or its name if it has to be in PATH.
 function program() {
   if (process.env.UPKEEP) return process.env.UPKEEP;
@@ -34,9 +41,11 @@ class Cluster extends Verbs {
   #child;
   #control;
 
-  static async start(flags = []) {
+  static async start(flags = [], { like } = {}) {
     const command = program();
-    const child = spawn(command, ['local', '--virtual', '--json', '--clock=0', '--end-with-parent', ...flags], { stdio: ['pipe', 'pipe', 'inherit'] });
+    const child = spawn(command, ['local', '--virtual', '--json', '--clock=0', '--end-with-parent', ...withLike(flags, like)], {
+      stdio: ['pipe', 'pipe', 'inherit'],
+    });
     const line = await new Promise((resolve, reject) => {
       readline.createInterface({ input: child.stdout }).once('line', resolve);
       child.once('error', err => reject(new UpkeepError(`${command} does not start (${err.code}); `
@@ -69,7 +78,7 @@ class Cluster extends Verbs {
   async crash(client) { return this.send('crash', target(client)); }
   async isolate(client) { return this.send('isolate', target(client)); }
   async disconnect(client) { return this.send('disconnect', target(client)); }
-  status() { return this.#request('GET', '/status'); }
+  async status() { return { time: new Date().toISOString(), speed: 1, ...await this.#request('GET', '/status') }; } // processes have no clock
 
   async send(verb, values = {}) {
     const query = new URLSearchParams();
@@ -81,16 +90,17 @@ class Cluster extends Verbs {
 
   // Tests often replace fetch, so this method uses the module http.
   async #request(method, path) {
-    let answer;
+    let response, answer;
     try {
-      const [response] = await once(http.request(this.#control + path, { method, agent: false }).end(), 'response');
+      [response] = await once(http.request(this.#control + path, { method, agent: false }).end(), 'response');
       answer = await json(response);
     } catch (err) {
       throw new UpkeepError(`the cluster does not answer: ${err.message}`);
     }
+    if (response.statusCode === 501) throw new UnsupportedError(answer.error);
     if (answer.error) throw new UpkeepError(answer.error);
     return answer;
   }
 }
 
-module.exports = { Cluster, UpkeepError };
+module.exports = { Cluster, UnsupportedError, UpkeepError, withLike };

@@ -5,13 +5,21 @@ export type { Duration, Member } from './verbs';
 /** The cluster has not started, or has refused a command. */
 export class UpkeepError extends Error {}
 
+/** The command is not possible with this cluster, for example on processes of etcd. withCluster then skips the test. */
+export class UnsupportedError extends UpkeepError {}
+
+export interface LikeOption {
+  /** With 'etcd', the members behave like etcd where it is harder on clients. */
+  like?: 'etcd';
+}
+
 /** A client: its name, its endpoints, an object that has them, or the owner of a key, a lock or an election. */
 export type Client = string | readonly string[] | { endpoints: readonly string[] } | { owner: string };
 
 export interface MemberStatus {
   number: number;
   name: string;
-  state: 'serving' | 'paused' | 'exited';
+  state: 'starting' | 'serving' | 'paused' | 'exited';
   cut: boolean;
   client_url: string;
   role?: 'leader' | 'follower' | 'learner' | 'no leader';
@@ -22,7 +30,7 @@ export interface MemberStatus {
 }
 
 export interface Status {
-  /** The virtual time, in the format of RFC 3339. */
+  /** The time of the cluster, in the format of RFC 3339. */
   time: string;
   speed: number;
   held?: boolean;
@@ -33,7 +41,7 @@ export interface Status {
 export class Cluster extends Verbs {
   private constructor();
   /** Starts a cluster. flags are further flags of `upkeep local`, such as '--members=5'. */
-  static start(flags?: readonly string[]): Promise<Cluster>;
+  static start(flags?: readonly string[], options?: LikeOption): Promise<Cluster>;
   /** The addresses of the members themselves. They stay the same after reset. */
   readonly sharedEndpoints: string[];
   /** With --tls, the paths of the files for clients. */
@@ -51,7 +59,7 @@ export class Cluster extends Verbs {
   isolate(client: Client): Promise<string>;
   /** Ends the connections of a client, and refuses new ones until heal. */
   disconnect(client: Client): Promise<string>;
-  /** Returns the virtual time and the state of each member. */
+  /** Returns the time of the cluster and the state of each member. */
   status(): Promise<Status>;
 }
 
@@ -61,5 +69,5 @@ export class Cluster extends Verbs {
  */
 export function withCluster<Args extends unknown[] = []>(
   body: (etcd: Cluster, ...args: Args) => unknown,
-  options?: { flags?: readonly string[] },
+  options?: LikeOption & { flags?: readonly string[] },
 ): (...args: Args) => Promise<void>;

@@ -1,5 +1,5 @@
 'use strict';
-const { Cluster, UpkeepError } = require('./cluster');
+const { Cluster, UnsupportedError, UpkeepError } = require('./cluster');
 const { withCluster } = require('./runner');
 
-module.exports = { Cluster, UpkeepError, withCluster };
+module.exports = { Cluster, UnsupportedError, UpkeepError, withCluster };

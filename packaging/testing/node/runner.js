@@ -1,6 +1,6 @@
 'use strict';
 const { clearTimeout, setTimeout } = require('node:timers');
-const { Cluster } = require('./cluster');
+const { Cluster, UnsupportedError, withLike } = require('./cluster');
 
 // idle contains the clusters that no test uses: { flags, cluster, timer }. They end after idleTime, because Jest loads this module anew for each
 // file of tests, and would otherwise collect a cluster for each.
@@ -44,7 +44,14 @@ function withTimeline(thrown, timeline) {
   return error;
 }
 
-function withCluster(body, { flags = [] } = {}) {
+// skip skips the running test. Jest cannot do that, so the test passes with a warning.
+function skip(context, name, reason) {
+  if (typeof context?.skip === 'function') context.skip(reason);
+  else console.warn(`SKIPPED ${name}: ${reason}`);
+}
+
+function withCluster(body, { flags: further = [], like } = {}) {
+  const flags = withLike(further, like);
   // The function declares no parameter, because Jest would then wait for a callback.
   return async (...args) => {
     const name = testName(args[0]);
@@ -53,6 +60,7 @@ function withCluster(body, { flags = [] } = {}) {
       await body(cluster, ...args);
       await cluster.check();
     } catch (thrown) {
+      if (thrown instanceof UnsupportedError) return skip(args[0], name, thrown.message);
       if (thrown?.code === 'VITEST_PENDING') throw thrown; // the test has skipped itself
       throw withTimeline(thrown, await cluster.timeline(name).catch(err => `There is no timeline: ${err.message}`));
     } finally {

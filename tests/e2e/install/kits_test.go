@@ -92,7 +92,7 @@ const test: () => Promise<void> = withCluster(async (etcd: Cluster) => {
   await etcd.fail('late', { by: 100, member: 'leader' }).catch((err: UpkeepError) => err.message);
   // @ts-expect-error
   await etcd.kill('boss');
-});
+}, { like: 'etcd' });
 `
 
 func TestNodeKit(t *testing.T) {
@@ -132,7 +132,7 @@ func TestJavaKit(t *testing.T) {
 	p.write("FailoverTest.java", `import io.github.upkeepkv.testing.*;
 import java.time.Duration;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.extension.RegisterExtension;
 `+quickStart(t, "java"))
 	p.run("", "javac", "-cp", path, "FailoverTest.java")
 	p.run("1 tests successful", runners.RunJUnit(path, "FailoverTest")...)

@@ -1,18 +1,20 @@
 // Package upkeeptest gives each test an empty etcd-compatible cluster. The test controls its clock and its faults:
 //
-//	etcd := upkeeptest.Start(t)
+//	etcd := upkeeptest.Start(t, upkeeptest.LikeEtcd)
 //	a, b := NewWorker(etcd.Client("a")), NewWorker(etcd.Client("b"))
 //	etcd.Kill("leader")
 //	etcd.Crash("a")
 //	etcd.Advance(time.Minute) // returns within milliseconds
 //
-// The cluster runs in the program upkeep, which must be in PATH or be named by the environment variable UPKEEP.
+// The cluster runs in the program upkeep, which must be in PATH or be named by the environment variable UPKEEP. If UPKEEP_ETCD names a
+// program, the members are processes of it, and run in real time. A command that is not possible with them skips the test.
 //
 // A member is named by its number, its name or its role: "2", "m2", "leader" or "follower". If the cluster refuses a command, the method ends
 // the test, so only the goroutine of the test may call methods. Most of them return a sentence that describes the effect.
 package upkeeptest
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -32,6 +34,9 @@ type Cluster struct {
 	process *process
 }
 
+// LikeEtcd is a flag for Start. The members then behave like etcd where it is harder on clients.
+const LikeEtcd = "--like=etcd"
+
 // Start returns an empty cluster for a test. If the test fails, its log shows the timeline of the cluster. flags are further flags of
 // `upkeep local`, such as "--members=5".
 //
@@ -45,6 +50,9 @@ func Start(t testing.TB, flags ...string) *Cluster {
 	t.Cleanup(func() {
 		t.Helper()
 		defer p.giveBack()
+		if t.Skipped() && !t.Failed() {
+			return
+		}
 		// The deferred calls of the test have already run, and may have released its locks.
 		if _, err := p.send("check/after-cleanup", nil); err != nil {
 			t.Errorf("upkeeptest: %v", err)
@@ -120,7 +128,7 @@ func (c *Cluster) AdvanceUntil(condition string, options ...Option) string {
 
 // Status describes a cluster.
 type Status struct {
-	Time    time.Time // virtual
+	Time    time.Time // virtual, unless the members are processes
 	Members []MemberStatus
 }
 
@@ -128,7 +136,7 @@ type Status struct {
 type MemberStatus struct {
 	Number int
 	Name   string
-	// State is "serving", "paused" or "exited".
+	// State is "starting", "serving", "paused" or "exited".
 	State string
 	Cut   bool
 	// Role is "leader", "follower", "learner" or "no leader". It is empty unless the member serves clients.
@@ -137,9 +145,10 @@ type MemberStatus struct {
 	Alarms   []string
 }
 
-// Status returns the virtual time and the state of each member.
+// Status returns the time of the cluster and the state of each member.
 func (c *Cluster) Status() (s Status) {
 	c.t.Helper()
+	s.Time = time.Now() // processes have no clock
 	if err := c.process.request(http.MethodGet, "/status", &s); err != nil {
 		c.t.Fatalf("upkeeptest: status: %v", err)
 	}
@@ -153,6 +162,9 @@ func (c *Cluster) send(verb string, options []Option, required ...Option) string
 		query.Set(o.name, fmt.Sprint(o.value))
 	}
 	said, err := c.process.send(verb, query)
+	if errors.As(err, new(unsupported)) {
+		c.t.Skipf("upkeeptest: %v", err)
+	}
 	if err != nil {
 		c.t.Fatalf("upkeeptest: %s: %v", verb, err)
 	}

@@ -100,5 +100,13 @@ func (p *process) request(method, path string, answer any) error {
 	}
 	refusal := struct{ Error string }{response.Status}
 	_ = json.NewDecoder(response.Body).Decode(&refusal) // on an error, the status has to do
+	if response.StatusCode == http.StatusNotImplemented {
+		return unsupported(refusal.Error)
+	}
 	return errors.New(refusal.Error)
 }
+
+// unsupported is the error for a command that is not possible with this kind of cluster.
+type unsupported string
+
+func (u unsupported) Error() string { return string(u) }

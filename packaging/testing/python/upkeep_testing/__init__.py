@@ -1,5 +1,5 @@
 """An etcd-compatible cluster for tests, with a clock and faults that the test controls."""
 
-from ._cluster import Cluster, UpkeepError
+from ._cluster import Cluster, UnsupportedError, UpkeepError
 
-__all__ = ["Cluster", "UpkeepError"]
+__all__ = ["Cluster", "UnsupportedError", "UpkeepError"]

@@ -6,8 +6,9 @@ import json
 import os
 import shutil
 import subprocess
+import unittest
 import urllib.parse
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any, Literal
 
@@ -16,6 +17,10 @@ from ._verbs import Verbs
 
 class UpkeepError(Exception):
     """The cluster has not started, or has refused a command."""
+
+
+class UnsupportedError(UpkeepError, unittest.SkipTest):
+    """The command is not possible with this cluster, for example on processes of etcd. pytest and unittest skip the test."""
 
 
 def _program() -> str:
@@ -35,10 +40,13 @@ def _program() -> str:
 class Cluster(Verbs):
     """A cluster of three members whose clock stands still. It ends with close, or with this process.
 
-    flags are further flags of `upkeep local`, such as "--members=5".
+    flags are further flags of `upkeep local`, such as "--members=5". With like="etcd", the members behave like etcd where it is harder on
+    clients. If the environment variable UPKEEP_ETCD names a program, the members are processes of it, and run in real time.
     """
 
-    def __init__(self, *flags: str) -> None:
+    def __init__(self, *flags: str, like: Literal["etcd"] | None = None) -> None:
+        if like:
+            flags = (f"--like={like}", *flags)
         command = [_program(), "local", "--virtual", "--json", "--clock=0", "--end-with-parent", *flags]
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert self._process.stdout
@@ -100,8 +108,8 @@ class Cluster(Verbs):
         return self._send("disconnect", client=_client_name(client), owner=owner)
 
     def status(self) -> dict[str, Any]:
-        """Return the virtual time and the state of each member."""
-        return self._request("GET", "/status")
+        """Return the time of the cluster and the state of each member."""
+        return {"time": datetime.now(timezone.utc).isoformat(), "speed": 1, **self._request("GET", "/status")}  # processes have no clock
 
     def _send(self, verb: str, /, **arguments: object) -> str:
         query = {
@@ -116,11 +124,14 @@ class Cluster(Verbs):
         connection = http.client.HTTPConnection(self._control)  # unlike urllib, it ignores the settings for proxies
         try:
             connection.request(method, path)
-            answer: dict[str, Any] = json.load(connection.getresponse())
+            response = connection.getresponse()
+            answer: dict[str, Any] = json.load(response)
         except (OSError, http.client.HTTPException) as err:
             raise UpkeepError(f"the cluster does not answer: {err}") from None
         finally:
             connection.close()
+        if response.status == http.client.NOT_IMPLEMENTED:
+            raise UnsupportedError(answer["error"])
         if "error" in answer:
             raise UpkeepError(answer["error"])
         return answer

@@ -16,6 +16,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini("upkeep_flags", "further flags of `upkeep local` for the fixture etcd, such as --members=5")
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "like_etcd: the members of the fixture etcd behave like etcd where it is harder on clients")
+
+
 @pytest.fixture(scope="session")
 def upkeep_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     """The cluster of this process. Tests use the fixture etcd, which empties it."""
@@ -23,12 +27,21 @@ def upkeep_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
         yield cluster
 
 
+@pytest.fixture(scope="session")
+def upkeep_cluster_like_etcd(pytestconfig: pytest.Config) -> Iterator[Cluster]:
+    """The cluster for the tests with the marker like_etcd."""
+    with Cluster(*shlex.split(pytestconfig.getini("upkeep_flags")), like="etcd") as cluster:
+        yield cluster
+
+
 @pytest.fixture
-def etcd(upkeep_cluster: Cluster, request: pytest.FixtureRequest) -> Cluster:
+def etcd(request: pytest.FixtureRequest) -> Cluster:
     """An empty etcd-compatible cluster whose clock stands still. If the test fails, its report shows the timeline."""
-    upkeep_cluster.reset()
-    request.node.stash[_CLUSTER] = upkeep_cluster
-    return upkeep_cluster
+    like_etcd = request.node.get_closest_marker("like_etcd")
+    cluster: Cluster = request.getfixturevalue("upkeep_cluster_like_etcd" if like_etcd else "upkeep_cluster")
+    cluster.reset()
+    request.node.stash[_CLUSTER] = cluster
+    return cluster
 
 
 @pytest.hookimpl(hookwrapper=True, trylast=True)  # the innermost wrapper, so that xfail sees a failure of check

@@ -13,11 +13,12 @@ import java.nio.file.Files;
 import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.extension.RegisterExtension;
 
 /** The tests whose names contain "fails" fail on purpose. */
-@ExtendWith(UpkeepExtension.class)
 class PackageTest {
+  @RegisterExtension static UpkeepExtension upkeep = new UpkeepExtension(Cluster.LIKE_ETCD);
+
   static void put(List<URI> endpoints, String value) throws IOException {
     URLConnection connection = endpoints.get(0).resolve("/v3/kv/put").toURL().openConnection();
     connection.setDoOutput(true);
@@ -47,6 +48,7 @@ class PackageTest {
     var refusal = assertThrows(UpkeepException.class, () -> etcd.crashOwner("é\\"));
     assertTrue(refusal.getMessage().startsWith("there is no key \"é\\\\\""), refusal.getMessage());
     assertTrue(etcd.fail("late", Option.by(Duration.ofSeconds(1)), Option.share(0.5)).contains("50%"));
+    etcd.defrag(Option.by(Duration.ofSeconds(1))); // needs LIKE_ETCD
   }
 
   @Test

@@ -25,7 +25,8 @@ test('passes', withCluster(async etcd => {
   await assert.rejects(etcd.slowDisk(7, '1s'), /UpkeepError: there is no member 7/);
   await assert.rejects(etcd.crash({}), /needs either a client or the key/);
   assert.match(await etcd.crash(await etcd.client()), /#1 has crashed/);
-}));
+  await etcd.defrag({ by: 1000 }); // needs the option like
+}, { like: 'etcd' }));
 
 test('passes without a cluster', async () => {
   await assert.rejects(Cluster.start(['--members=0']), /has ended with status 1/);

@@ -23,6 +23,7 @@ def test_fails_by_expectation(etcd):
     put(etcd.client("a"), b"Mg==")
 
 
+@pytest.mark.like_etcd
 def test_passes(etcd):
     def now():
         return datetime.strptime(etcd.status()["time"][:19], "%Y-%m-%dT%H:%M:%S")
@@ -31,6 +32,7 @@ def test_passes(etcd):
     before = now()
     etcd.advance(timedelta(minutes=2))
     assert (now() - before).seconds in (120, 121)
+    etcd.defrag(1, by="1s")  # needs like_etcd
     with pytest.raises(UpkeepError, match="there is no member 7"):
         etcd.slow_disk(7, "1s")
     with pytest.raises(TypeError, match="a client is a name"):

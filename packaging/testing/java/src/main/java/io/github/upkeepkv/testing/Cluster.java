@@ -25,7 +25,10 @@ import java.util.stream.Stream;
  * their effect.
  */
 public final class Cluster extends Verbs implements AutoCloseable {
-  /** The virtual time and the state of each member. */
+  /** A flag for {@link #launch} and {@link UpkeepExtension}. The members then behave like etcd where it is harder on clients. */
+  public static final String LIKE_ETCD = "--like=etcd";
+
+  /** The time of the cluster and the state of each member. */
   public record Status(OffsetDateTime time, List<Member> members) {}
 
   /** A member. Its state is "serving", "paused" or "exited". Its role is "leader", "follower", "learner", "no leader", or empty. */
@@ -131,14 +134,14 @@ public final class Cluster extends Verbs implements AutoCloseable {
     return send("advance", options, new Option("until", condition));
   }
 
-  /** Returns the virtual time and the state of each member. */
+  /** Returns the time of the cluster and the state of each member. */
   public Status status() {
     Map<?, ?> status = request("GET", "/status");
     List<Member> members = ((List<?>) status.get("members")).stream()
         .map(m -> (Map<?, ?>) m)
         .map(m -> new Member(text(m, "name"), text(m, "state"), Boolean.parseBoolean(text(m, "cut")), text(m, "role")))
         .toList();
-    return new Status(OffsetDateTime.parse(text(status, "time")), members);
+    return new Status(status.containsKey("time") ? OffsetDateTime.parse(text(status, "time")) : OffsetDateTime.now(), members);
   }
 
   @Override
@@ -157,7 +160,7 @@ public final class Cluster extends Verbs implements AutoCloseable {
       try (InputStream body = refused ? connection.getErrorStream() : connection.getInputStream()) {
         Map<?, ?> answer = Json.parse(new String(body.readAllBytes(), UTF_8));
         if (refused) {
-          throw new UpkeepException(text(answer, "error"), null);
+          throw new UpkeepException(text(answer, "error"), connection.getResponseCode() == HttpURLConnection.HTTP_NOT_IMPLEMENTED);
         }
         return answer;
       }

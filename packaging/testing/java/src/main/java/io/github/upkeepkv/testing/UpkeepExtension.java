@@ -8,13 +8,16 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.LifecycleMethodExecutionExceptionHandler;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolutionException;
 import org.junit.jupiter.api.extension.ParameterResolver;
+import org.junit.jupiter.api.extension.TestExecutionExceptionHandler;
 import org.opentest4j.TestAbortedException;
 
 /** Passes an empty {@link Cluster} to each test that has such a parameter. If the test fails, the timeline is attached to its exception. */
-public final class UpkeepExtension implements ParameterResolver, AfterTestExecutionCallback, AfterEachCallback {
+public final class UpkeepExtension
+    implements ParameterResolver, AfterTestExecutionCallback, AfterEachCallback, TestExecutionExceptionHandler, LifecycleMethodExecutionExceptionHandler {
   /** The clusters that no test uses, by their flags. They end with this process. */
   private static final Map<List<String>, Queue<Cluster>> IDLE = new ConcurrentHashMap<>();
 
@@ -55,6 +58,16 @@ public final class UpkeepExtension implements ParameterResolver, AfterTestExecut
       throw new ParameterResolutionException("a Cluster belongs to one test; make it a parameter of the test or of a @BeforeEach method");
     }
     return context.getStore(NAMESPACE).getOrComputeIfAbsent(Lent.class, key -> new Lent(take()), Lent.class).cluster();
+  }
+
+  @Override
+  public void handleTestExecutionException(ExtensionContext context, Throwable thrown) throws Throwable {
+    throw thrown instanceof UpkeepException e && e.isUnsupported() ? new TestAbortedException(e.getMessage(), e) : thrown;
+  }
+
+  @Override
+  public void handleBeforeEachMethodExecutionException(ExtensionContext context, Throwable thrown) throws Throwable {
+    handleTestExecutionException(context, thrown);
   }
 
   @Override
