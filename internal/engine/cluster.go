@@ -109,8 +109,13 @@ type Cluster struct {
 	gate       gate
 
 	// These fields are for processes.
-	relays map[int]*relay // by the number of the member
-	root   rootUser
+	relays struct {
+		sync.Mutex // a reset starts the members concurrently
+		byNumber   map[int]*relay
+	}
+	root rootUser
+	// noticing is held by noticeExpiries, so that the command "check" does not overtake an expiry that is being recorded.
+	noticing sync.Mutex
 
 	timeline  timeline
 	chronicle chronicle

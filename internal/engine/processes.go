@@ -40,7 +40,7 @@ func Drive(s Settings, r Runner) (Processes, error) {
 	}
 	c.patience, c.runner, c.attach, c.timeline.realTime = processPatience, r, c.attachProcess, true
 	c.network.Store(memnet.New(1))
-	c.relays = map[int]*relay{}
+	c.relays.byNumber = map[int]*relay{}
 	c.bubble = startInRealTime()
 	c.openLeases()
 	c.injector.heal()
@@ -95,20 +95,26 @@ func (p Processes) Printed(number int, line string) {
 }
 
 // attachProcess puts a relay in front of a member that is a process, and prepares the clients of commands.
-func (c *Cluster) attachProcess(m *member) (err error) {
-	if c.relays[m.number] == nil {
-		r, err := c.openRelay(m)
-		if err != nil {
-			return err
-		}
-		c.relays[m.number] = r
-	}
+func (c *Cluster) attachProcess(m *member) error {
 	m.Member, m.look = relayed{m.Member, c, m}, m.ask
 	m.config = clientv3.Config{
 		Endpoints: []string{m.Place().ClientURL}, TLS: c.settings.ClientTLS, Logger: zap.NewNop(),
 		DialOptions: append(c.root.dialOptions(), nearby...),
 	}
-	return nil
+	return c.ensureRelay(m)
+}
+
+func (c *Cluster) ensureRelay(m *member) error {
+	c.relays.Lock()
+	defer c.relays.Unlock()
+	if c.relays.byNumber[m.number] != nil {
+		return nil
+	}
+	r, err := c.openRelay(m)
+	if err == nil {
+		c.relays.byNumber[m.number] = r
+	}
+	return err
 }
 
 // nearby are the options for connections to a process on this machine. It is cheap to try again soon.
@@ -123,7 +129,7 @@ func (c *Cluster) closeProcesses() {
 	c.forgetSnapshots()
 	c.removeOldData()
 	c.serving.Wait()
-	for _, r := range c.relays {
+	for _, r := range c.relays.byNumber {
 		r.close()
 	}
 }
@@ -135,7 +141,22 @@ type relayed struct {
 	m *member
 }
 
+func (r relayed) Start() error {
+	if err := r.c.ensureRelay(r.m); err != nil {
+		return err
+	}
+	return r.Member.Start()
+}
+
+// Stop also stops the relay gracefully, so that clients send their next requests to other members, as they would without a relay.
 func (r relayed) Stop() error {
+	relays := &r.c.relays
+	relays.Lock()
+	front := relays.byNumber[r.m.number]
+	delete(relays.byNumber, r.m.number)
+	relays.Unlock()
+	front.serving.Go(front.calls.GracefulStop)
+	defer front.close()
 	defer r.c.network.Load().Crash(r.m.host)
 	return r.Member.Stop()
 }
@@ -224,6 +245,8 @@ func (c *Cluster) follow() {
 
 // noticeExpiries adds the leases of clients that have expired on processes to the timeline.
 func (c *Cluster) noticeExpiries(ctx context.Context) {
+	c.noticing.Lock()
+	defer c.noticing.Unlock()
 	known := c.ledger.all()
 	if len(known) == 0 || len(c.connected()) == 0 {
 		return

@@ -28,7 +28,7 @@ func mutations() []mutation {
 		chartMutations(),
 		mixedMutations(),
 		platformMutations(),
-		speedMutations(), grpcServerMutations(), likeMutations(),
+		speedMutations(), grpcServerMutations(), likeMutations(), engineMutations(),
 		checkpointMutations(),
 		watcherMutations(),
 		commandLineMutations(),

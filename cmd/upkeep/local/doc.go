@@ -9,8 +9,8 @@
 //	upkeep> 2
 //
 // The members are processes of this same program. They form the cluster by themselves, with --join. The goroutine of cluster.run owns
-// all state. The other goroutines read the members' output and the typed commands, wait for processes to exit and probe
-// their health. They only send events to that goroutine.
+// all state. The other goroutines read the members' output, wait for processes to exit and probe their health. They only send events to
+// that goroutine. Package engine executes the commands, and asks this package to start and signal processes (runner.go).
 //
 // With --virtual, the members run in this process and in virtual time, see package engine. With --json, another program
 // controls the cluster instead of a user (json.go):

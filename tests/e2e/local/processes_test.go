@@ -70,7 +70,7 @@ func TestMembersOfProcesses(t *testing.T) {
 			"/add/learner", "m4 was added", "/promote/4", "voter", "/remove/4", "removed",
 			"/timeline", "m2 leads", "/timeline", "defragmented to",
 		)
-		ok(client.Put(ctx, "k", "after the snapshot"))
+		ok(a.client(t, func(c *clientv3.Config) { c.Endpoints = a.Endpoints[:1] }).Put(ctx, "k", "through the restarted member"))
 		a.says(t, "/kill/3", "killed", "/wipe/3", "deleted", "/restore", "continue from revision 3")
 		if got := must[*clientv3.GetResponse](t)(client.Get(ctx, "k")); string(got.Kvs[0].Value) != "new" {
 			t.Errorf("after the restore: %v", got.Kvs)
