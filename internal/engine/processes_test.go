@@ -7,6 +7,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // served is a process that always runs. tests/e2e/local has the tests with real ones.
@@ -20,7 +22,9 @@ func (s served) Place() Place          { return Place{Number: 1, ClientURL: s.ur
 
 // drive returns a cluster whose only process is really the member of a virtual cluster, so that a test can let its time pass.
 func drive(t *testing.T) (c, process *Cluster, client *clientv3.Client) {
-	process, _ = start(t, func(s *Settings) { s.Members, s.Speed = 1, 0 })
+	process, _ = start(t, func(s *Settings) {
+		s.Members, s.Speed, s.Configure = 1, 0, func(c *config.Config) { c.BcryptCost = 4 }
+	})
 	p, err := Drive(Settings{Members: 1, LongestAdvance: time.Minute, Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }}, nil)
 	if err != nil {
 		t.Fatal(err)

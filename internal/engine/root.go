@@ -60,7 +60,10 @@ func (u *rootUser) dialOptions() []grpc.DialOption {
 		}
 		var login etcdpb.AuthenticateResponse
 		credentials := &etcdpb.AuthenticateRequest{Name: "root", Password: *password}
-		if err := invoke(ctx, etcdpb.Auth_Authenticate_FullMethodName, credentials, &login, conn, o...); err != nil {
+		// On a busy machine, checking the password may take longer than the call has. The token then serves the next call.
+		patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), quorumTimeout)
+		defer cancel()
+		if err := invoke(patient, etcdpb.Auth_Authenticate_FullMethodName, credentials, &login, conn, o...); err != nil {
 			return err
 		}
 		token.Store(&login.Token)
