@@ -59,7 +59,7 @@ func expectVoters(t *testing.T, c *cluster.Cluster, patience time.Duration, want
 // After one command, a cluster that was started with --initial-cluster replaces a voter that is lost.
 func TestLostVoterIsReplaced(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.LongRun())
+		c := cluster.Start(t)
 		c.AddMember(true)
 		setMembersPolicy(t, c, &schedulepb.MembersPolicy{Voters: 3, All: true})
 		c.Member(2).Kill()
@@ -78,7 +78,7 @@ func TestLostVoterIsReplaced(t *testing.T) {
 // One of three machines is lost, and there is no standby. A new machine, started with the same command, takes its place.
 func TestNewMachineReplacesLostOne(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.LongRun(), cluster.Joined())
+		c := cluster.Start(t, cluster.Joined())
 		c.Put("k", "v")
 		lost := c.Member(1)
 		lost.Kill()
@@ -153,7 +153,7 @@ func TestStandbyDiesDuringReplacement(t *testing.T) {
 // Voters that return in time are not replaced, however often they are down. The clock of the leader makes no difference.
 func TestVoterReturnsInTime(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.LongRun())
+		c := cluster.Start(t)
 		c.AddMember(true)
 		wantVoters(t, c, 3)
 		away := c.Member(2)
@@ -203,7 +203,7 @@ func TestOneStartsLate(t *testing.T) {
 // The wanted number of voters changes, while leaders die again and again.
 func TestWantedVotersChange(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.LongRun(), cluster.Configure(func(cfg *config.Config) { cfg.MaxLearners = 2 }))
+		c := cluster.Start(t, cluster.Configure(func(cfg *config.Config) { cfg.MaxLearners = 2 }))
 		c.AddMember(true)
 		c.AddMember(true)
 		for _, step := range []struct {
@@ -235,7 +235,7 @@ func TestWantedVotersChange(t *testing.T) {
 // An operator replaces a voter by hand. The cluster must not remove another one in between.
 func TestOperatorReplacesVoter(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.LongRun())
+		c := cluster.Start(t)
 		wantVoters(t, c, 3)
 		time.Sleep(2 * replaceAfter)
 		c.AddMember(false)

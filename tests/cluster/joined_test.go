@@ -83,7 +83,7 @@ func TestEmptiedDiskJoinsAgain(t *testing.T) {
 // A machine that starts with an old copy of its disk joins again, too.
 func TestOldDiskJoinsAgain(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.LongRun(), cluster.Joined())
+		c := cluster.Start(t, cluster.Joined())
 		c.Put("k", "v")
 		m := c.Member(1)
 		before := m.Server().ID()
@@ -140,7 +140,7 @@ func TestMoreMachinesJoin(t *testing.T) {
 // The machines are started one after the other, with long pauses. None of them founds a cluster alone.
 func TestMachinesStartLate(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.LongRun(), cluster.Joined())
+		c := cluster.Start(t, cluster.Joined())
 		for _, m := range c.Members() {
 			m.Stop()
 			m.Wipe()
@@ -164,7 +164,7 @@ func TestMachinesStartLate(t *testing.T) {
 // While a machine was off, it was replaced, and so were all members that it knows. It learns this from a member that it does not know.
 func TestMachineMeetsOnlyStrangers(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.LongRun(), cluster.Joined())
+		c := cluster.Start(t, cluster.Joined())
 		wantVoters(t, c, 3)
 		c.Put("k", "v")
 		away := c.Member(0)
