@@ -48,6 +48,8 @@ type Settings struct {
 	Logger *zap.Logger
 	// DataDir is an existing directory. Close does not delete it.
 	DataDir string
+	// KeepsData means that DataDir has data of the user from earlier runs. The command "reset" then has to be repeated to take effect.
+	KeepsData bool
 	// RecordDir is the directory in which the command "timeline" saves the recording as a page. If it is empty, no page is saved.
 	RecordDir string
 	// Seed determines which requests are among the share that the command "fail" affects.
@@ -106,6 +108,7 @@ type Cluster struct {
 	beats      heartbeats
 	snapshots  map[string]string // the paths of the snapshots of this test, by their names
 	founded    time.Time
+	resetAsked time.Time // see Settings.KeepsData
 	gate       gate
 
 	// These fields are for processes.

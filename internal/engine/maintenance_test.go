@@ -255,3 +255,18 @@ func TestSourceIsNotChanged(t *testing.T) {
 		t.Error("the reset has not returned to the source")
 	}
 }
+
+func TestResetOfKeptDataMustBeRepeated(t *testing.T) {
+	c, client := start(t, func(s *Settings) { s.Speed, s.KeepsData = 0, true })
+	for range 2 {
+		put(t, client, "k")
+		_, refusal := try(t, c, "reset")
+		if got, err := client.Get(request(t), "k"); refusal == nil || err != nil || got.Count != 1 {
+			t.Fatalf("the first reset returns %v, and then the key is %v, %v", refusal, got, err)
+		}
+		do(t, c, "reset")
+		if got, err := client.Get(request(t), "k"); err != nil || got.Count != 0 {
+			t.Fatalf("after the second reset, the key is %v, %v", got, err)
+		}
+	}
+}

@@ -73,7 +73,12 @@ func (c *Cluster) killAll() (err error) {
 	return err
 }
 
-func (c *Cluster) stop(_ context.Context, m *member, _ verbs.Command) (string, error) {
+func (c *Cluster) stop(ctx context.Context, m *member, command verbs.Command) (string, error) {
+	if !c.virtual && m.paused.Load() { // a process must run to handle the signal
+		if _, err := c.resume(ctx, m, command); err != nil {
+			return "", err
+		}
+	}
 	if err := c.mustRun(m); err != nil {
 		return "", err
 	}
@@ -127,7 +132,7 @@ func (c *Cluster) cut(_ context.Context, m *member, _ verbs.Command) (string, er
 	switch {
 	case m.cut.Load():
 		return "", verbs.Conflict("%s is already cut off", m.name)
-	case len(c.members()) == 1:
+	case c.virtual && len(c.members()) == 1:
 		return "", verbs.Conflict("%s is the only member", m.name)
 	}
 	m.cut.Store(true)

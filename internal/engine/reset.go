@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -19,6 +20,11 @@ import (
 // takes longer. It starts a new cluster if it has a source of data, if members have lost data, if the membership has changed, if a
 // database has become too large, if a defragmentation blocks a member, or if emptying the members fails.
 func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, error) {
+	if c.settings.KeepsData && time.Since(c.resetAsked) > time.Minute {
+		c.resetAsked = time.Now()
+		return "", verbs.Conflict("reset deletes all data of the cluster in %s; to confirm, enter it again within a minute", c.settings.DataDir)
+	}
+	c.resetAsked = time.Time{}
 	c.bubble.setSpeed(c.settings.Speed)
 	// Only a user looks at the messages. For a program, delayed messages would hold up watch events while the clock is frozen.
 	c.post.reset(!command.FromProgram)

@@ -24,7 +24,7 @@ func (c *cluster) drive() (err error) {
 	o := c.options
 	s := engine.Settings{
 		Members: len(c.members), DataDir: o.dataDir, ClientTLS: c.tls, Seed: o.seed, StrictLeases: o.strictLeases, LongestAdvance: time.Minute,
-		From: o.source,
+		From: o.source, KeepsData: !o.json,
 	}
 	if text := os.Getenv(longestAdvanceVariable); text != "" {
 		if s.LongestAdvance, err = time.ParseDuration(text); err != nil || s.LongestAdvance <= 0 {

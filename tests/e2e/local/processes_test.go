@@ -66,6 +66,7 @@ func TestMembersOfProcesses(t *testing.T) {
 		a.says(t,
 			"/status", "NOSPACE", "/disarm", "no alarm", "/advance?by=10ms", "passed", "/lead/2", "m2 is the leader", "/snapshot", "saved",
 			"/kill/1", "killed", "/start/1", "m1 serves", "/restart/1", "m1 serves", "/pause/3", "paused", "/resume/3", "continues",
+			"/pause/3", "paused", "/restart/3", "m3 serves",
 			"/cut/3", "cut off", "/slow-link/1?to=2&by=1ms", "take 1ms", "/heal", "no faults",
 			"/add/learner", "m4 was added", "/promote/4", "voter", "/remove/4", "removed",
 			"/timeline", "m2 leads", "/timeline", "defragmented to",

@@ -198,7 +198,7 @@ func (l *Lab) checkVerb(words []string) error {
 		l.added++
 	}
 	for _, v := range verbs.Table {
-		if v.Name == command.Verb && v.Virtual {
+		if v.Name == command.Verb && (v.Virtual || v.Name == "advance" && command.By > maxWait) {
 			l.Virtual = true
 		}
 	}

@@ -29,7 +29,8 @@ func TestFull(t *testing.T) {
 		page.Click(".steps .next button", step[0])
 		command(page, step[1])
 	}
-	page.Wait("a shorter bar for the smaller file", `[...[...document.querySelectorAll(".sizes .bar")].at(-1).children].reduce((sum, part) => sum + parseFloat(part.style.width), 0) < 60`)
+	page.Wait("a shorter bar for the smaller file", `document.querySelector(".sizes .bar") &&
+		[...[...document.querySelectorAll(".sizes .bar")].at(-1).children].reduce((sum, part) => sum + parseFloat(part.style.width), 0) < 60`)
 	page.Click(".block button", "Put 1 MB")
 	command(page, "put fill")
 
