@@ -136,7 +136,7 @@ func (c *Cluster) chronicleCommand(command verbs.Command, run func() (string, er
 
 // beginTest begins a new timeline, and a new recording if failures are recorded.
 func (c *Cluster) beginTest(ctx context.Context) {
-	if c.virtual {
+	if c.virtual && !c.settings.BeginAtOnce {
 		// A test begins with a heartbeat, so that an election takes at least the election timeout.
 		time.Sleep(heartbeat - time.Since(c.founded)%heartbeat)
 	}

@@ -48,6 +48,8 @@ type Settings struct {
 	Logger *zap.Logger
 	// DataDir is an existing directory. Close does not delete it.
 	DataDir string
+	// BeginAtOnce makes Start and "reset" return without waiting for the next heartbeat of virtual members.
+	BeginAtOnce bool
 	// KeepsData means that DataDir has data of the user from earlier runs. The command "reset" then has to be repeated to take effect.
 	KeepsData bool
 	// RecordDir is the directory in which the command "timeline" saves the recording as a page. If it is empty, no page is saved.

@@ -43,7 +43,9 @@ func (s script) take(ctx context.Context, parent string) (scene Scene, err error
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	cluster, err := engine.Start(engine.Settings{
 		Members: s.members, DataDir: dir, Configure: s.configure,
-		Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") },
+		// After one more heartbeat, the leader in lostWrite would check its quorum only after a follower has campaigned.
+		BeginAtOnce: true,
+		Listen:      func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") },
 	})
 	if err != nil {
 		return Scene{}, err
