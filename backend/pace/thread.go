@@ -15,36 +15,46 @@ import (
 // of Go's processors. It can also delay the garbage collector, which has to stop all goroutines for
 // a moment. Such threads are therefore only for machines with time to spare. If a piece has to wait
 // for a processor for more than 20 ms (starved), the machine has no time to spare.
+//
+// Between pieces, the thread has normal priority if the system allows this. A process ends only when
+// all of its threads have ended, and the last one frees the memory and closes the files. With the
+// lowest priority, this would take seconds on a busy machine. A killed member would keep its ports
+// and its locks during that time.
 type thread struct {
 	pieces chan func()
-	ready  chan error // receives one value: nil, or the reason why the thread could not be created
-	ended  chan struct{}
 	os     osThread
+	// raisable is set if the thread can return to normal priority. Otherwise, it always has the lowest.
+	raisable bool
 }
 
 // startThread returns nil if threads of low priority are not available.
 func startThread() *thread {
-	t := &thread{pieces: make(chan func()), ready: make(chan error, 1), ended: make(chan struct{})}
-	go t.run()
-	if err := <-t.ready; err != nil {
-		<-t.ended
+	// The buffer lets do start its timer even if the thread has to wait for a processor.
+	t, ready := &thread{pieces: make(chan func(), 1)}, make(chan error, 1)
+	go t.run(ready)
+	if <-ready != nil {
 		return nil
 	}
+	if t.os.lower() != nil {
+		t.close()
+		return nil
+	}
+	t.raisable = t.os.raise() == nil
 	return t
 }
 
-func (t *thread) run() {
+// run sends one value to ready: nil, or the reason why the thread cannot be used.
+func (t *thread) run(ready chan<- error) {
 	runtime.LockOSThread()
 	if onMainThread() { // the main thread would continue to exist after its goroutine
 		locked := make(chan struct{})
-		go func() { runtime.LockOSThread(); close(locked); t.run() }()
+		go func() { runtime.LockOSThread(); close(locked); t.run(ready) }()
 		<-locked
 		runtime.UnlockOSThread()
 		return
 	}
-	defer close(t.ended)
-	err := t.os.lower()
-	t.ready <- err
+	err := t.os.open()
+	ready <- err
 	if err != nil {
 		return // this also ends the thread, so it does not matter if its priority was changed
 	}
@@ -60,10 +70,11 @@ func (t *thread) run() {
 const starved = 20 * time.Millisecond
 
 // do runs a piece and reports whether it was starved. If the piece takes long, a request may be
-// waiting for it. The thread then gets normal priority until the piece ends, if the system allows
+// waiting for it. The thread then gets normal priority before the piece ends, if the system allows
 // this.
 func (t *thread) do(piece func() error) (wasStarved bool, err error) {
 	done := make(chan struct{})
+	t.change(t.os.lower)
 	t.pieces <- func() {
 		defer close(done)
 		before := t.os.total()
@@ -75,21 +86,29 @@ func (t *thread) do(piece func() error) (wasStarved bool, err error) {
 	select {
 	case <-done:
 	case <-timer.C:
-		t.os.raised(func() { <-done })
 	}
+	t.change(t.os.raise)
+	<-done
 	return wasStarved, err
 }
 
-func (t *thread) close() {
-	close(t.pieces)
-	<-t.ended
+// change lowers or raises the priority, unless the thread always has the lowest.
+func (t *thread) change(priority func() error) {
+	if t.raisable {
+		_ = priority() // cannot fail, because the same call in startThread succeeded
+	}
 }
+
+// close lets the thread end. It does not wait, because the thread may not get a processor for a long time.
+func (t *thread) close() { close(t.pieces) }
 
 // Lowered runs work on a thread of the lowest priority, if one is available. It belongs to one goroutine.
 type Lowered struct {
 	g *Governor
 	// thread is created for the first piece that needs it.
 	thread *thread
+	// unraisable is set once a thread has turned out not to be raisable.
+	unraisable bool
 }
 
 // Lowered returns a new Lowered. It uses no resources until it runs a piece. The caller must close it.
@@ -106,7 +125,7 @@ func (l *Lowered) Do(piece func() error) error { return l.do(piece, false) }
 func (l *Lowered) DoAwaited(piece func() error) error { return l.do(piece, true) }
 
 func (l *Lowered) do(piece func() error, awaited bool) error {
-	if l.g == nil || !l.g.threadsAllowed() {
+	if l.g == nil || !l.g.threadsAllowed() || awaited && l.unraisable {
 		return piece()
 	}
 	if l.thread == nil {
@@ -115,7 +134,9 @@ func (l *Lowered) do(piece func() error, awaited bool) error {
 			return piece()
 		}
 	}
-	if awaited && !l.thread.os.raisable {
+	if awaited && !l.thread.raisable {
+		l.unraisable = true
+		l.Close() // an unused thread would only delay the end of the process
 		return piece()
 	}
 	l.g.needProcessor()
@@ -131,5 +152,6 @@ func (l *Lowered) do(piece func() error, awaited bool) error {
 func (l *Lowered) Close() {
 	if l.thread != nil {
 		l.thread.close()
+		l.thread = nil
 	}
 }

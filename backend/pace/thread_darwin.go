@@ -1,6 +1,7 @@
 package pace
 
 import (
+	"errors"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,14 +23,15 @@ func onMainThread() bool { return false }
 // osThread is a thread in the background state of setpriority(2). It gets only the time and the
 // disk bandwidth that others leave unused. Only the thread itself could leave that state, so its
 // priority is never raised.
-type osThread struct{ raisable bool }
+type osThread struct{}
 
-func (*osThread) lower() error {
+func (*osThread) open() error {
 	const thisThread, background = 3, 0x1000 // PRIO_DARWIN_THREAD, PRIO_DARWIN_BG
 	return unix.Setpriority(thisThread, 0, background)
 }
 
-func (*osThread) raised(wait func()) { wait() }
+func (*osThread) lower() error { return nil }
+func (*osThread) raise() error { return errors.ErrUnsupported }
 
 // total always returns 0, because macOS does not report how long a thread has waited for a processor.
 func (*osThread) total() time.Duration { return 0 }

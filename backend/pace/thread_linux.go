@@ -29,17 +29,15 @@ func processorTime() time.Duration {
 
 // osThread controls the priority of a thread and measures how long it has waited for a processor.
 type osThread struct {
-	id       int
-	nice     int32
-	raisable bool
-	waited   *os.File
+	id     int
+	nice   int32
+	waited *os.File
 }
 
 func onMainThread() bool { return unix.Gettid() == os.Getpid() }
 
-// lower gives the calling thread the lowest priority. It also determines whether the priority could
-// be raised again, which requires a permission (RLIMIT_NICE).
-func (t *osThread) lower() (err error) {
+// open lets t control the calling thread. Any thread may call the other methods.
+func (t *osThread) open() (err error) {
 	t.id = unix.Gettid()
 	if t.waited, err = os.Open(fmt.Sprintf("/proc/self/task/%d/schedstat", t.id)); err != nil {
 		return err
@@ -50,30 +48,17 @@ func (t *osThread) lower() (err error) {
 	// This call sets the slice of the thread. Kernels before 6.12 ignore the slice, and use the same one
 	// for all threads.
 	_ = t.set(policyNormal)
-	if err = t.set(policyIdle); err != nil {
-		t.close()
-		return err
-	}
-	if t.raisable = t.set(policyNormal) == nil; t.raisable {
-		err = t.set(policyIdle)
-	}
-	return err
+	return nil
 }
 
-// set may be called by any thread.
+// lower gives the thread the lowest priority.
+func (t *osThread) lower() error { return t.set(policyIdle) }
+
+// raise gives the thread normal priority again. This requires a permission (RLIMIT_NICE).
+func (t *osThread) raise() error { return t.set(policyNormal) }
+
 func (t *osThread) set(policy uint32) error {
 	return unix.SchedSetAttr(t.id, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: policy, Nice: t.nice, Runtime: slice}, 0)
-}
-
-// raised calls the function wait, and gives the thread normal priority until wait returns.
-func (t *osThread) raised(wait func()) {
-	if !t.raisable {
-		wait()
-		return
-	}
-	_ = t.set(policyNormal) // cannot fail, because the same call in lower succeeded
-	wait()
-	_ = t.set(policyIdle)
 }
 
 // total returns the time that the thread has waited for a processor since it was created.

@@ -128,7 +128,7 @@ func TestStarved(t *testing.T) {
 // TestRaised checks that a long piece gets normal priority, and that the next one starts at low priority again.
 func TestRaised(t *testing.T) {
 	th := startThread()
-	if th == nil || !th.os.raisable {
+	if th == nil || !th.raisable {
 		t.Skip("this process may not raise its threads")
 	}
 	defer th.close()
@@ -164,6 +164,36 @@ func TestRaised(t *testing.T) {
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("new pieces start with policy %d, want %d", policy, policyIdle)
+		}
+	}
+}
+
+// TestPriorityBetweenPieces checks that no thread of low priority remains after a piece that requests may wait for. On a busy machine, such
+// a thread would delay the end of the process.
+func TestPriorityBetweenPieces(t *testing.T) {
+	for _, raisable := range []bool{true, false} {
+		l := New(true).Lowered()
+		defer l.Close()
+		if l.thread = startThread(); l.thread == nil {
+			t.Skip("this system has no threads of low priority")
+		}
+		th := l.thread
+		if th.raisable = th.raisable && raisable; !th.raisable {
+			if err := th.os.lower(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range 2 {
+			if err := l.DoAwaited(func() error { return nil }); err != nil {
+				t.Fatal(err)
+			}
+			if !th.raisable {
+				if l.thread != nil {
+					t.Error("a thread that cannot be raised was kept")
+				}
+			} else if now, err := unix.SchedGetAttr(th.os.id, 0); err != nil || now.Policy != policyNormal {
+				t.Errorf("after a piece, the thread has the attributes %+v (%v), want policy %d", now, err, policyNormal)
+			}
 		}
 	}
 }

@@ -15,9 +15,10 @@ func processorTime() time.Duration { return time.Since(started) }
 
 func onMainThread() bool { return false }
 
-type osThread struct{ raisable bool }
+type osThread struct{}
 
+func (*osThread) open() error          { return errors.ErrUnsupported }
 func (*osThread) lower() error         { return errors.ErrUnsupported }
-func (*osThread) raised(wait func())   { wait() }
+func (*osThread) raise() error         { return errors.ErrUnsupported }
 func (*osThread) total() time.Duration { return 0 }
 func (*osThread) close()               {}

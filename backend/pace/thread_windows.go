@@ -22,36 +22,21 @@ const priorityNormal, priorityIdle = 0, -15
 var setThreadPriority = windows.NewLazySystemDLL("kernel32.dll").NewProc("SetThreadPriority")
 
 // osThread is a thread whose priority can be changed by any other thread.
-type osThread struct {
-	thread   windows.Handle
-	raisable bool
+type osThread struct{ thread windows.Handle }
+
+func (t *osThread) open() error {
+	current, process := windows.CurrentThread(), windows.CurrentProcess()
+	return windows.DuplicateHandle(process, current, process, &t.thread, 0, false, windows.DUPLICATE_SAME_ACCESS)
 }
 
-func (t *osThread) lower() error {
-	current, process := windows.CurrentThread(), windows.CurrentProcess()
-	if err := windows.DuplicateHandle(process, current, process, &t.thread, 0, false, windows.DUPLICATE_SAME_ACCESS); err != nil {
-		return err
-	}
-	if err := t.set(priorityIdle); err != nil {
-		t.close()
-		return err
-	}
-	t.raisable = true
-	return nil
-}
+func (t *osThread) lower() error { return t.set(priorityIdle) }
+func (t *osThread) raise() error { return t.set(priorityNormal) }
 
 func (t *osThread) set(priority int) error {
 	if ok, _, err := setThreadPriority.Call(uintptr(t.thread), uintptr(priority)); ok == 0 {
 		return err
 	}
 	return nil
-}
-
-// raised calls the function wait, and gives the thread normal priority until wait returns.
-func (t *osThread) raised(wait func()) {
-	_ = t.set(priorityNormal) // cannot fail, because lower was able to set the priority
-	wait()
-	_ = t.set(priorityIdle)
 }
 
 // total always returns 0, because Windows does not report how long a thread has waited for a processor.
