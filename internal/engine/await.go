@@ -29,7 +29,7 @@ func (c *Cluster) links() []*link {
 // awaitHangUps waits, for at most hangUpTime, until the clients of stopped members have closed their connections. A request that a client
 // sent over such a connection would fail.
 func (c *Cluster) awaitHangUps() {
-	await(context.Background(), hangUpTime, func() bool {
+	await(context.Background(), c.settings.hangUpTime, func() bool {
 		c.ports.Lock()
 		defer c.ports.Unlock()
 		for _, e := range c.ports.links {

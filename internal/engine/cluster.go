@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -64,6 +65,8 @@ type Settings struct {
 	Noted func(number int, trait string)
 	// From is the path of a database, from CopySource. If it is set, the cluster has these data at its start and after each reset.
 	From string
+
+	hangUpTime time.Duration // replaces the constant, for tests
 }
 
 // Cluster executes commands on virtual members or on processes. Its methods may be called concurrently.
@@ -177,6 +180,7 @@ var _ verbs.Cluster = (*Cluster)(nil)
 
 // newCluster returns a cluster without members, whose ports are open but not served yet.
 func newCluster(s Settings) (*Cluster, error) {
+	s.hangUpTime = cmp.Or(s.hangUpTime, hangUpTime)
 	c := &Cluster{settings: s, turn: make(chan struct{}, 1)}
 	c.current.Store(new([]*member))
 	c.recording = recording.New()
@@ -206,10 +210,10 @@ func (c *Cluster) adopt(control Member) (*member, error) {
 		return nil, err
 	}
 	c.lastNumber = max(c.lastNumber, number)
-	c.current.Store(new(append(c.members(), m)))
 	c.ports.Lock()
 	defer c.ports.Unlock()
 	c.ports.byName[m.name].member = m
+	c.current.Store(new(append(c.members(), m)))
 	return m, nil
 }
 

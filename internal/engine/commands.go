@@ -219,7 +219,7 @@ func onRunning(do memberFunc) commandFunc {
 		if err := c.mustRun(m); err != nil {
 			return "", err
 		}
-		if m.cut.Load() {
+		if c.cutOff(m) {
 			return "", verbs.Conflict("%s is cut off; join it first", m.name)
 		}
 		return do(c, ctx, m, command)

@@ -2,9 +2,10 @@ package engine
 
 import (
 	"context"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
 )
 
 // contend lets a frozen clock run for a call of Lock or Campaign, except while another client is the holder. Like any other call, it may need
@@ -21,7 +22,7 @@ func (o observer) contend(name []byte, lease int64) (done func()) {
 	go func() {
 		defer func() { end() }()
 		// Most calls complete before this sleep ends, and cost no further request.
-		if !sleep(ctx, waitingCallTime) {
+		if pace.Sleep(ctx, waitingCallTime) != nil {
 			return
 		}
 		client := o.ownClient()
@@ -32,7 +33,7 @@ func (o observer) contend(name []byte, lease int64) (done func()) {
 		for ctx.Err() == nil {
 			first, err := client.Get(ctx, prefix, clientv3.WithFirstCreate()...)
 			if err != nil || len(first.Kvs) == 0 || string(first.Kvs[0].Key) == contenderKey(name, lease) {
-				sleep(ctx, waitingCallTime)
+				_ = pace.Sleep(ctx, waitingCallTime) // the loop checks ctx
 				continue
 			}
 			end()
@@ -52,14 +53,4 @@ func (o observer) ownClient() *clientv3.Client {
 	m := o.ports.byName[o.member].member
 	o.ports.Unlock()
 	return m.newClient()
-}
-
-// sleep blocks for a duration. It returns false if ctx ends earlier.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

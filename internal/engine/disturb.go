@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
@@ -34,7 +35,7 @@ func (g *gate) lock(ctx context.Context) error {
 		return ctx.Err()
 	}
 	for g.shut.Load() {
-		if !sleep(ctx, firstLook) {
+		if pace.Sleep(ctx, firstLook) != nil {
 			g.open()
 			return ctx.Err()
 		}
@@ -60,7 +61,7 @@ func (g *gate) close(ctx context.Context) error {
 		return err
 	}
 	for g.inside.Load() > 0 {
-		if !sleep(ctx, time.Millisecond) {
+		if pace.Sleep(ctx, time.Millisecond) != nil {
 			g.open()
 			return ctx.Err()
 		}

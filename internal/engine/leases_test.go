@@ -200,3 +200,51 @@ func TestLateEndOfRenewals(t *testing.T) {
 		}
 	}
 }
+
+// TestLeases checks which leases survive the command "advance".
+func TestLeases(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
+			c, client := start(t, func(s *Settings) { s.StrictLeases = strict })
+			other := connect(t, c)
+			keep := func(client *clientv3.Client, key string, keeps bool) {
+				lease, err := client.Grant(request(t), 10)
+				if err != nil {
+					t.Fatal(err)
+				}
+				put(t, client, key, clientv3.WithLease(lease.ID))
+				if !keeps {
+					return
+				}
+				kept, err := client.KeepAlive(t.Context(), lease.ID)
+				if err != nil {
+					t.Fatal(err)
+				}
+				<-kept
+			}
+			keep(client, "kept", true)
+			keep(client, "left", false)
+			keep(other, "disconnected", true)
+			do(t, c, "advance 1m")
+			want := map[string]int64{"kept": 1, "left": 0, "disconnected": 1}
+			if strict {
+				want = map[string]int64{}
+			}
+			for _, key := range []string{"kept", "left", "disconnected"} {
+				if got := count(t, client, key); got != want[key] {
+					t.Errorf("%s: %d keys, want %d", key, got, want[key])
+				}
+			}
+			if strict {
+				return
+			}
+			other.Close()
+			do(t, c, "advance until=key-gone key=disconnected")
+			do(t, c, "kill 1")
+			do(t, c, "advance 1m")
+			if count(t, client, "kept") != 1 {
+				t.Error("the lease of a connected client has expired after a member was killed")
+			}
+		})
+	}
+}

@@ -5,11 +5,26 @@ import (
 	"slices"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	grpcstatus "google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
+
+// likeEtcd reports whether the member of a client runs etcd, or has --like=etcd.
+func (c *Cluster) likeEtcd(ctx context.Context, client *clientv3.Client) bool {
+	if c.virtual || c.settings.LikeEtcd {
+		return c.settings.LikeEtcd
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	_, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).GetPolicy(ctx, &upkeeppb.GetPolicyRequest{})
+	return grpcstatus.Code(err) == codes.Unimplemented
+}
 
 // defragment defragments a member. If length is not 0, it returns at once, and the member stays blocked for this time.
 func (c *Cluster) defragment(ctx context.Context, m *member, length time.Duration) error {

@@ -31,7 +31,8 @@ type link struct {
 	requested func(context.Context)
 	// notices is set for gRPC clients, which notice at once that a connection has ended. HTTP/1 clients notice it only with their next
 	// request.
-	notices bool
+	notices    bool
+	hangUpTime time.Duration
 	// plainHTTP2 is set while the client is connected and speaks HTTP/2 without TLS. Only then can the link send pings.
 	plainHTTP2 atomic.Bool
 	pinged     atomic.Bool  // set until the client has answered
@@ -51,9 +52,10 @@ type link struct {
 	endCall atomic.Pointer[func()]
 }
 
-func newLink(b *bubble, leases *leases, tcp net.Conn) *link {
+func newLink(b *bubble, leases *leases, tcp net.Conn, hangUpTime time.Duration) *link {
 	return &link{
-		bubble: b, leases: leases, tcp: tcp, room: make(chan struct{}, chunks), toClient: make(chan []byte, chunks), pings: make(chan struct{}, 1),
+		bubble: b, leases: leases, tcp: tcp, hangUpTime: hangUpTime,
+		room: make(chan struct{}, chunks), toClient: make(chan []byte, chunks), pings: make(chan struct{}, 1),
 	}
 }
 
@@ -181,7 +183,7 @@ func (l *link) write() {
 // hangUp tells the client that the member has closed the connection. A gRPC client then has hangUpTime to close its side.
 func (l *link) hangUp() {
 	tcp, ok := l.tcp.(*net.TCPConn)
-	if !ok || !l.notices || tcp.CloseWrite() != nil || tcp.SetReadDeadline(time.Now().Add(hangUpTime)) != nil {
+	if !ok || !l.notices || tcp.CloseWrite() != nil || tcp.SetReadDeadline(time.Now().Add(l.hangUpTime)) != nil {
 		l.tcp.Close()
 	}
 }

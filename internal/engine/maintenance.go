@@ -70,7 +70,7 @@ func (c *Cluster) compact(ctx context.Context, command verbs.Command) (string, e
 }
 
 func (c *Cluster) defrag(ctx context.Context, command verbs.Command) (string, error) {
-	members := slices.DeleteFunc(c.members(), func(m *member) bool { return c.mustRun(m) != nil })
+	members := slices.DeleteFunc(c.running(), func(m *member) bool { return m.view(ctx).Learner }) // a learner refuses the call
 	if command.Member != 0 {
 		m, err := c.member(command.Member)
 		if err == nil {
@@ -84,6 +84,11 @@ func (c *Cluster) defrag(ctx context.Context, command verbs.Command) (string, er
 	if len(members) == 0 {
 		return "", verbs.Conflict("every member is stopped or paused; start or resume one first")
 	}
+	if command.Typed && !c.virtual {
+		if err := c.canSchedule(ctx, members); err != nil {
+			return "", err
+		}
+	}
 	var names []string
 	for _, m := range members {
 		if err := c.defragment(ctx, m, command.By); err != nil {
@@ -95,6 +100,21 @@ func (c *Cluster) defrag(ctx context.Context, command verbs.Command) (string, er
 		return fmt.Sprintf("a defragmentation blocks %s for %v", strings.Join(names, ", "), command.By), nil
 	}
 	return "defragmented " + strings.Join(names, ", "), nil
+}
+
+// canSchedule returns an error if one of the members cannot reach a majority, and is not like etcd. It would try for a minute to schedule its
+// defragmentation.
+func (c *Cluster) canSchedule(ctx context.Context, members []*member) error {
+	for _, m := range members {
+		err := c.majority(ctx)
+		if err == nil && c.cutOff(m) {
+			err = verbs.Conflict("%s is cut off; join it first", m.name)
+		}
+		if err != nil && !c.likeEtcd(ctx, m.Client()) {
+			return err
+		}
+	}
+	return nil
 }
 
 // showSizes commits the latest writes of a virtual member, so that its sizes include them. A member does that within 100 ms by itself, but

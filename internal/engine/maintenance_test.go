@@ -18,7 +18,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -113,21 +112,6 @@ func TestRestore(t *testing.T) {
 	do(t, c, "reset")
 	if _, err := try(t, c, "restore early"); err == nil {
 		t.Error("the snapshot has outlasted its test")
-	}
-}
-
-// TestInterruptedRestore checks that the members get their data although the caller has given up.
-func TestInterruptedRestore(t *testing.T) {
-	c, client := start(t, func(s *Settings) { s.Members, s.Speed = 1, 0 })
-	put(t, client, "k")
-	do(t, c, "snapshot")
-	_, err := c.command(t.Context(), func(ctx context.Context) (string, error) {
-		ctx, cancel := context.WithCancel(ctx)
-		cancel()
-		return c.restore(ctx, verbs.Command{Verb: "restore"})
-	})
-	if do(t, c, "restart 1"); count(t, connect(t, c), "k") != 1 {
-		t.Errorf("the key is lost: %v", err)
 	}
 }
 

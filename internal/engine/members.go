@@ -10,15 +10,18 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
-func (c *Cluster) start(ctx context.Context, m *member, _ verbs.Command) (string, error) {
+func (c *Cluster) start(ctx context.Context, m *member, command verbs.Command) (string, error) {
 	if m.runs() {
 		return "", verbs.Conflict("%s is already running", m.name)
 	}
 	if err := c.launch(m); err != nil {
 		return "", verbs.Conflict("%s does not start: %v", m.name, err)
 	}
+	if command.Typed && !c.virtual {
+		return "starting " + m.name, m.exitError()
+	}
 	limit := c.patience
-	if !c.virtual && (m.cut.Load() || c.majority(ctx) != nil) {
+	if !c.virtual && (c.cutOff(m) || c.majority(ctx) != nil) {
 		limit = 5 * time.Second // only to report a process that exits at once
 	}
 	if err := c.waitFor(ctx, limit, "", m.hasStarted); err != nil {

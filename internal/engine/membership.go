@@ -33,7 +33,11 @@ func (c *Cluster) addMember(ctx context.Context, command verbs.Command) (string,
 		if learner {
 			add = c.client().MemberAddAsLearner
 		}
-		err = c.change(ctx, func() error {
+		grown := 1 // etcd adds a learner only if it could also add a voter
+		if learner && !c.likeEtcd(ctx, c.client()) {
+			grown = 0
+		}
+		err = c.change(ctx, grown, nil, func() error {
 			response, err := add(ctx, []string{peerURL})
 			if err != nil {
 				return err
@@ -61,22 +65,29 @@ func (c *Cluster) addMember(ctx context.Context, command verbs.Command) (string,
 		return "", err
 	}
 	c.applyCuts()
-	if said, err := c.start(ctx, m, command); err != nil || !m.hasStarted() {
+	if said, err := c.start(ctx, m, verbs.Command{}); err != nil || !m.hasStarted() {
 		return name + " was added; " + said, err
 	}
 	return name + " was added and serves clients on " + c.clientURL(name).Host, nil
 }
 
-// change makes a change of the membership, and repeats it while the cluster is not ready for one.
-func (c *Cluster) change(ctx context.Context, do func() error) (err error) {
+// change makes a change of the membership, and repeats it while the cluster is not ready for one. The change adds grown voters, or removes the
+// member leaving, which may be nil.
+//
+// A cluster refuses a change unless the connected voters are a majority afterwards. Voters count only some seconds after they have connected,
+// so waiting can help, but not if too many are missing.
+func (c *Cluster) change(ctx context.Context, grown int, leaving *member, do func() error) (err error) {
 	if _, err := c.leader(ctx); err != nil {
 		return err
 	}
+	staying := slices.DeleteFunc(c.voters(ctx), func(m *member) bool { return m == leaving })
+	absent := len(c.missing(staying))
+	hopeless := absent > 0 && len(staying)-absent <= (len(staying)+grown)/2
 	_ = c.waitFor(ctx, longestChange/2, "", func() bool { // err has the reason
 		err = do()
-		return !errors.Is(err, rpctypes.ErrUnhealthy) && !errors.Is(err, rpctypes.ErrMemberLearnerNotReady)
+		return (hopeless || !errors.Is(err, rpctypes.ErrUnhealthy)) && !errors.Is(err, rpctypes.ErrMemberLearnerNotReady)
 	})
-	if missing := missing(c.members()); err != nil && len(missing) > 0 {
+	if missing := c.missing(c.members()); err != nil && len(missing) > 0 {
 		return fmt.Errorf("%w: %s", err, strings.Join(missing, ", "))
 	}
 	return err
@@ -112,7 +123,7 @@ func (c *Cluster) promote(ctx context.Context, m *member, _ verbs.Command) (stri
 	if err != nil {
 		return "", err
 	}
-	if err := c.change(ctx, func() error { _, err := c.clientBesides(m).MemberPromote(ctx, v.ID); return err }); err != nil {
+	if err := c.change(ctx, 0, nil, func() error { _, err := c.clientBesides(m).MemberPromote(ctx, v.ID); return err }); err != nil {
 		return "", verbs.Conflict("promoting %s: %v", m.name, err)
 	}
 	return m.name + " is a voter", c.settle(ctx)
@@ -123,7 +134,7 @@ func (c *Cluster) remove(ctx context.Context, m *member, _ verbs.Command) (strin
 		return "", verbs.Conflict("%s is the only member", m.name)
 	}
 	c.setDown(m, true)
-	err := c.change(ctx, func() error {
+	err := c.change(ctx, 0, m, func() error {
 		client := c.clientBesides(m) // m may stop before it confirms its removal
 		list, err := client.MemberList(ctx)
 		if err == nil {

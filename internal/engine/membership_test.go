@@ -1,6 +1,9 @@
 package engine
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestReplacedByClient checks that a member can be added after a client has removed another one, even if the removed member is slow to
 // stop.
@@ -63,4 +66,45 @@ func TestMajorityAfterChangesByClient(t *testing.T) {
 	}
 	do(t, c, "kill 1")
 	do(t, c, "advance until=leader")
+}
+
+// TestRefusedRemoval checks that clients can still reach a member that the cluster has refused to remove.
+func TestRefusedRemoval(t *testing.T) {
+	c, _ := start(t, nil)
+	do(t, c, "kill 2")
+	if said, err := try(t, c, "remove 3"); err == nil {
+		t.Fatalf("m1 alone would have no majority, but %s", said)
+	} else if !strings.HasSuffix(err.Error(), ": m2 is stopped") {
+		t.Errorf("the missing member is not named: %v", err)
+	}
+	put(t, connectTo(t, c, 3), "k")
+}
+
+// TestHopelessChange checks that a change fails at once if it needs a member that is stopped, and still waits for members that have just connected.
+func TestHopelessChange(t *testing.T) {
+	for _, like := range []bool{false, true} {
+		c, _ := start(t, func(s *Settings) { s.Speed, s.LikeEtcd = 0, like })
+		do(t, c, "lead 1")
+		do(t, c, "kill 3")
+		hopeless := []string{"add", "remove 2"}
+		if like {
+			hopeless = append(hopeless, "add learner")
+		}
+		for _, line := range hopeless {
+			before := *status(t, c).Time
+			if said, err := try(t, c, line); err == nil || !strings.HasSuffix(err.Error(), "unhealthy cluster: m3 is stopped") {
+				t.Errorf("%s: %q, %v", line, said, err)
+			}
+			if passed := status(t, c).Time.Sub(before); passed > election {
+				t.Errorf("%s took %v", line, passed)
+			}
+		}
+		if like {
+			do(t, c, "start 3")
+		}
+		do(t, c, "add learner")
+		if said := do(t, c, "defrag"); strings.Contains(said, "m4") {
+			t.Error(said)
+		}
+	}
 }

@@ -108,7 +108,7 @@ func (c *Cluster) accept(e *entrance) {
 			return
 		}
 		await(context.Background(), time.Hour, func() bool { return !c.replacing.Load() })
-		if l := newLink(c.bubble, &c.leases, tcp); c.enter(e, l) {
+		if l := newLink(c.bubble, &c.leases, tcp, c.settings.hangUpTime); c.enter(e, l) {
 			c.serving.Go(func() {
 				defer c.leave(l)
 				l.requested = func(ctx context.Context) { c.showSizes(ctx, e.to.name) } // for /metrics

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 )
@@ -69,8 +70,14 @@ func (p Processes) Adopt(control Member) error {
 // Has reports whether a member belongs to the cluster, and whether it is cut off. It does not block.
 func (p Processes) Has(number int) (has, cut bool) {
 	m, err := p.member(number)
-	return err == nil, err == nil && m.cut.Load()
+	return err == nil, err == nil && p.cutOff(m)
 }
+
+// WatchLogins returns a function that returns an error if a member has refused a call since then, because the password of root is unknown.
+func (p Processes) WatchLogins() (refusal func() error) { return p.root.watch() }
+
+// AsRoot returns the options with which a connection to a member logs in as commands do.
+func (p Processes) AsRoot() []grpc.DialOption { return p.root.dialOptions() }
 
 // leaderChange matches the lines in which raft names its own ID, the ID of the new leader if there is one, and the term.
 var leaderChange = regexp.MustCompile(`raft\.node: (\w+) (?:(?:elected leader|changed leader from \w+ to) (\w+)|lost leader \w+) at term (\d+)`)
@@ -233,7 +240,7 @@ func (m *member) busy(ctx context.Context) bool {
 
 // follow notices what processes do by themselves, until the cluster is closed. Virtual members report such events.
 func (c *Cluster) follow() {
-	for sleep(c.leases.ctx, followInterval) {
+	for pace.Sleep(c.leases.ctx, followInterval) == nil {
 		for _, m := range c.members() {
 			if !m.runs() {
 				c.network.Load().Crash(m.host)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"net"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -20,12 +22,17 @@ type served struct {
 func (s served) State() (State, error) { return Serving, nil }
 func (s served) Place() Place          { return Place{Number: 1, ClientURL: s.url} }
 
+// unlinked is the runner of a process without peers.
+type unlinked struct{ Runner }
+
+func (unlinked) Isolate(...string) {}
+
 // drive returns a cluster whose only process is really the member of a virtual cluster, so that a test can let its time pass.
 func drive(t *testing.T) (c, process *Cluster, client *clientv3.Client) {
 	process, _ = start(t, func(s *Settings) {
 		s.Members, s.Speed, s.Configure = 1, 0, func(c *config.Config) { c.BcryptCost = 4 }
 	})
-	p, err := Drive(Settings{Members: 1, LongestAdvance: time.Minute, Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }}, nil)
+	p, err := Drive(Settings{Members: 1, LongestAdvance: time.Minute, Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }}, unlinked{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +62,7 @@ func TestLeaseExpiresOnProcess(t *testing.T) {
 }
 
 func TestCommandsLogInOnProcess(t *testing.T) {
-	c, _, client := drive(t)
+	c, process, client := drive(t)
 	ctx := request(t)
 	must := func(_ any, err error) {
 		t.Helper()
@@ -68,4 +75,42 @@ func TestCommandsLogInOnProcess(t *testing.T) {
 	must(client.UserGrantRole(ctx, "root", "root"))
 	must(client.AuthEnable(ctx))
 	do(t, c, "expect k")
+
+	// The password is changed past the relay.
+	direct, err := clientv3.New(clientv3.Config{Endpoints: process.Endpoints(), Username: "root", Password: "secret", Context: ctx})
+	must(direct, err)
+	defer direct.Close()
+	must(direct.UserChangePassword(ctx, "root", "other"))
+	refused := func() {
+		t.Helper()
+		for _, line := range []string{"compact", "lead 1", "kill leader", "snapshot", "advance until=no-alarm", "advance until=key-gone key=k"} {
+			if said, err := try(t, c, line); !errors.Is(err, errNoPassword) {
+				t.Errorf("%s: %q, %v", line, said, err)
+			}
+		}
+	}
+	refused()
+	c.root.password.Store(nil)
+	refused()
+	must(client.Authenticate(ctx, "root", "other"))
+	do(t, c, "compact")
+}
+
+// TestOnlyProcessIsCut checks that commands work after a cut that separates nothing.
+func TestOnlyProcessIsCut(t *testing.T) {
+	c, _, _ := drive(t)
+	for _, line := range []string{"cut 1", "compact", "lead leader", "advance until=leader", "join 1"} {
+		do(t, c, line)
+	}
+}
+
+// TestAdvanceWithoutMajority checks that the command does not sleep until its limit for something that cannot happen.
+func TestAdvanceWithoutMajority(t *testing.T) {
+	c, _, _ := drive(t)
+	c.settings.LongestAdvance = time.Hour
+	c.members()[0].paused.Store(true)
+	_, err := c.Do(request(t), verbs.Command{Verb: "advance", Until: "leader"})
+	if err == nil || !strings.Contains(err.Error(), "m1 is paused") {
+		t.Error(err)
+	}
 }

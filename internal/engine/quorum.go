@@ -1,12 +1,14 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -25,18 +27,21 @@ func (c *Cluster) running() (out []*member) {
 
 // connected returns the members that are running and not cut off.
 func (c *Cluster) connected() []*member {
-	return slices.DeleteFunc(c.running(), func(m *member) bool { return m.cut.Load() })
+	return slices.DeleteFunc(c.running(), c.cutOff)
 }
 
+// cutOff reports whether a cut separates a member from others. It has no effect on the only member.
+func (c *Cluster) cutOff(m *member) bool { return m.cut.Load() && len(c.members()) > 1 }
+
 // missing describes those of the given members that are stopped, paused or cut off.
-func missing(members []*member) (out []string) {
+func (c *Cluster) missing(members []*member) (out []string) {
 	for _, m := range members {
 		switch {
 		case !m.runs():
 			out = append(out, m.name+" is stopped")
 		case m.paused.Load():
 			out = append(out, m.name+" is paused")
-		case m.cut.Load():
+		case c.cutOff(m):
 			out = append(out, m.name+" is cut off")
 		}
 	}
@@ -45,10 +50,18 @@ func missing(members []*member) (out []string) {
 
 // majority returns an error that names the missing voters if the others are no majority.
 func (c *Cluster) majority(ctx context.Context) error {
-	voters := c.members()
-	if len(missing(voters)) == 0 {
+	if len(c.missing(c.members())) == 0 {
 		return nil
 	}
+	voters := c.voters(ctx)
+	if missing := c.missing(voters); len(voters)-len(missing) <= len(voters)/2 {
+		return verbs.MissingMajority(missing)
+	}
+	return nil
+}
+
+// voters returns the members that vote, or all members if none of them answers.
+func (c *Cluster) voters(ctx context.Context) []*member {
 	// Clients can remove and promote members, too. So the member that has applied the most entries says who votes.
 	var latest view
 	for _, m := range c.running() {
@@ -56,13 +69,7 @@ func (c *Cluster) majority(ctx context.Context) error {
 			latest = v
 		}
 	}
-	if latest.Voters != nil {
-		voters = slices.DeleteFunc(voters, func(m *member) bool { return !slices.Contains(latest.Voters, m.PeerURL()) })
-	}
-	if missing := missing(voters); len(voters)-len(missing) <= len(voters)/2 {
-		return verbs.MissingMajority(missing)
-	}
-	return nil
+	return slices.DeleteFunc(c.members(), func(m *member) bool { return latest.Voters != nil && !slices.Contains(latest.Voters, m.PeerURL()) })
 }
 
 // answer waits until a running member describes itself.
@@ -83,9 +90,12 @@ func (c *Cluster) clientBesides(avoided *member) *clientv3.Client {
 	return slices.Concat(others, c.running(), c.members())[0].Client()
 }
 
-// wait blocks until condition returns true. If that takes longer than c.patience, it returns an error that describes the problem.
+// wait blocks until condition returns true. If that takes longer than c.patience, it returns an error that describes the problem. It
+// returns errNoPassword at once if the members refuse the calls of condition.
 func (c *Cluster) wait(ctx context.Context, problem string, condition func() bool) error {
-	return c.waitFor(ctx, c.patience, problem, condition)
+	refusal := c.root.watch()
+	err := c.waitFor(ctx, c.patience, problem, func() bool { return condition() || refusal() != nil })
+	return cmp.Or(refusal(), err)
 }
 
 func (c *Cluster) waitFor(ctx context.Context, limit time.Duration, problem string, condition func() bool) error {
@@ -93,7 +103,7 @@ func (c *Cluster) waitFor(ctx context.Context, limit time.Duration, problem stri
 		if time.Since(begin) > limit {
 			return verbs.Conflict("%s after %v", problem, limit)
 		}
-		if !sleep(ctx, firstLook+min(time.Since(begin)/20, longestLook/10)) {
+		if pace.Sleep(ctx, firstLook+min(time.Since(begin)/20, longestLook/10)) != nil {
 			return ctx.Err()
 		}
 	}

@@ -131,8 +131,10 @@ func (c *Cluster) launchAll(ctx context.Context) error {
 			return err
 		}
 	}
-	_, err := c.leader(ctx)
-	return err
+	if _, err := c.leader(ctx); !errors.Is(err, errNoPassword) {
+		return err
+	}
+	return nil // a process serves clients only once it has a leader
 }
 
 func removeUsers(ctx context.Context, client *clientv3.Client) error {
@@ -192,12 +194,8 @@ func (c *Cluster) replace(ctx context.Context, prepare func(founders []*member) 
 	for number := len(founders) + 1; number <= c.lastNumber; number++ {
 		c.closePort(nameOf(number))
 	}
-	c.lastNumber = 0
-	c.current.Store(new([]*member))
-	for _, founder := range founders {
-		if _, err := c.adopt(founder); err != nil {
-			return err
-		}
+	if err := c.adoptOnly(founders); err != nil {
+		return err
 	}
 	c.healMembers()
 	c.injector.unblock()
@@ -214,6 +212,20 @@ func (c *Cluster) replace(ctx context.Context, prepare func(founders []*member) 
 	}
 	c.spoiled = err != nil
 	return err
+}
+
+// adoptOnly replaces the list of members.
+func (c *Cluster) adoptOnly(founders []Member) error {
+	c.noticing.Lock() // noticeExpiries needs a member
+	defer c.noticing.Unlock()
+	c.lastNumber = 0
+	c.current.Store(new([]*member))
+	for _, founder := range founders {
+		if _, err := c.adopt(founder); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // removeOldData deletes the data of replaced members in the background, because this can take longer than the rest of the reset on a busy disk.

@@ -17,7 +17,26 @@ import (
 
 // rootUser lets commands work on processes while a test has enabled authentication. They use the password that the test has given to the
 // user root through a relay. It is kept only in memory.
-type rootUser struct{ password atomic.Pointer[string] }
+type rootUser struct {
+	password atomic.Pointer[string]
+	refusals atomic.Int64 // counts the calls that have failed with errNoPassword
+}
+
+// watch returns a function that returns errNoPassword if a call has failed with it since then. A view does not say why it is empty.
+func (u *rootUser) watch() (refusal func() error) {
+	before := u.refusals.Load()
+	return func() error {
+		if u.refusals.Load() > before {
+			return errNoPassword
+		}
+		return nil
+	}
+}
+
+func (u *rootUser) refuse() error {
+	u.refusals.Add(1)
+	return errNoPassword
+}
 
 // learn is called for each request that has succeeded.
 func (u *rootUser) learn(request any) {
@@ -38,7 +57,8 @@ var needsLogin = []error{
 	rpctypes.ErrUserEmpty, rpctypes.ErrUserNotFound, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthOldRevision, rpctypes.ErrPermissionDenied,
 }
 
-var errNoPassword = verbs.Impossible("authentication is enabled, and no client has sent the password of root through the endpoints of a test")
+var errNoPassword = verbs.Impossible("authentication is enabled, and this command needs the current password of root; " +
+	"get endpoints with the command client, and log in through them once, as in: upkeepctl --endpoints=ENDPOINTS --user=root user list")
 
 // dialOptions returns the options for the connections to one member. They log in when the member refuses a call.
 func (u *rootUser) dialOptions() []grpc.DialOption {
@@ -56,14 +76,17 @@ func (u *rootUser) dialOptions() []grpc.DialOption {
 		}
 		password := u.password.Load()
 		if password == nil {
-			return errNoPassword
+			return u.refuse()
 		}
 		var login etcdpb.AuthenticateResponse
 		credentials := &etcdpb.AuthenticateRequest{Name: "root", Password: *password}
 		// On a busy machine, checking the password may take longer than the call has. The token then serves the next call.
 		patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), quorumTimeout)
 		defer cancel()
-		if err := invoke(patient, etcdpb.Auth_Authenticate_FullMethodName, credentials, &login, conn, o...); err != nil {
+		switch err := invoke(patient, etcdpb.Auth_Authenticate_FullMethodName, credentials, &login, conn, o...); {
+		case errors.Is(rpctypes.Error(err), rpctypes.ErrAuthFailed): // the password was changed past the relays, or by a restore
+			return u.refuse()
+		case err != nil:
 			return err
 		}
 		token.Store(&login.Token)

@@ -21,7 +21,13 @@ import (
 const defaultSnapshot = "snapshot"
 
 // SnapshotFiles is the pattern of the names of the snapshots in Settings.DataDir. They remain if the program is killed.
-const SnapshotFiles = "temporary-snapshot-*.db"
+const SnapshotFiles = temporaryPrefix + "*.db"
+
+// RescuedFiles is the pattern of the names of the snapshots whose restore has not completed. They may be the only copy of the data, so they are
+// never deleted.
+const RescuedFiles = rescuedPrefix + "*.db"
+
+const temporaryPrefix, rescuedPrefix = "temporary-snapshot-", "unfinished-restore-"
 
 func (c *Cluster) snapshot(ctx context.Context, command verbs.Command) (string, error) {
 	leader, err := c.leader(ctx)
@@ -33,9 +39,7 @@ func (c *Cluster) snapshot(ctx context.Context, command verbs.Command) (string, 
 		return "", verbs.Conflict("saving a snapshot of %s: %v", leader.name, err)
 	}
 	name := cmp.Or(command.Name, defaultSnapshot)
-	if old := c.snapshots[name]; old != "" {
-		c.oldData = append(c.oldData, old)
-	}
+	c.discard(c.snapshots[name])
 	c.snapshots[name] = path
 	return fmt.Sprintf("%s has saved the snapshot %q", leader.name, name), nil
 }
@@ -55,6 +59,9 @@ func (c *Cluster) save(ctx context.Context, m *member) (string, error) {
 		return "", err
 	}
 	_, err = snapshot.Copy(ctx, snapshot.FromReader(stream), file, snapshot.SaveOptions{})
+	if err == nil && c.settings.KeepsData {
+		err = file.Sync()
+	}
 	if err = cmp.Or(err, file.Close()); err != nil {
 		os.Remove(file.Name())
 	}
@@ -63,8 +70,28 @@ func (c *Cluster) save(ctx context.Context, m *member) (string, error) {
 
 // forgetSnapshots deletes the snapshots of a test.
 func (c *Cluster) forgetSnapshots() {
-	c.oldData = slices.AppendSeq(c.oldData, maps.Values(c.snapshots))
+	for _, path := range c.snapshots {
+		c.discard(path)
+	}
 	c.snapshots = map[string]string{}
+}
+
+// discard deletes a snapshot, unless its restore has not completed.
+func (c *Cluster) discard(path string) {
+	if strings.HasPrefix(filepath.Base(path), temporaryPrefix) {
+		c.oldData = append(c.oldData, path)
+	}
+}
+
+// renameSnapshot changes the prefix of a snapshot's file, and returns the new path.
+func (c *Cluster) renameSnapshot(name, prefix string) (string, error) {
+	old := c.snapshots[name]
+	path := filepath.Join(filepath.Dir(old), prefix+old[strings.LastIndex(old, "-")+1:])
+	if err := os.Rename(old, path); err != nil {
+		return "", err
+	}
+	c.snapshots[name] = path
+	return path, nil
 }
 
 func (c *Cluster) restore(ctx context.Context, command verbs.Command) (string, error) {
@@ -77,11 +104,21 @@ func (c *Cluster) restore(ctx context.Context, command verbs.Command) (string, e
 		}
 		return "", &verbs.Error{Code: http.StatusNotFound, Message: fmt.Sprintf("there is no snapshot %q; %s", name, hint)}
 	}
-	said, err := c.restoreAll(ctx, path, command.Bump)
-	if kept := filepath.Join(c.settings.DataDir, "failed-restore.db"); err != nil && os.Rename(path, kept) == nil {
-		delete(c.snapshots, name)
-		return "", verbs.Conflict("%v; the members may have no data, so the snapshot is kept as %s", err, kept)
+	// The members lose their data before the restore begins. So check the snapshot first, and keep it even if this program is killed.
+	_, err := snapshot.Plan(ctx, snapshot.RestoreOptions{
+		SnapshotPath: path, DataDir: path + ".unused", BumpRevision: uint64(command.Bump), MarkCompacted: command.Bump > 0, //nolint:gosec // not negative
+	})
+	if err == nil {
+		path, err = c.renameSnapshot(name, rescuedPrefix)
 	}
+	if err != nil {
+		return "", verbs.Conflict("the snapshot %q cannot be restored, and the cluster is unchanged: %v", name, err)
+	}
+	said, err := c.restoreAll(ctx, path, command.Bump)
+	if err != nil {
+		return "", verbs.Conflict("%v; the members may have no data, so the snapshot is kept as %s", err, path)
+	}
+	_, err = c.renameSnapshot(name, temporaryPrefix)
 	return said, err
 }
 

@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -69,21 +70,24 @@ func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, e
 		defer c.beats.setRare(false)
 	}
 	if command.Until == "" {
-		select {
-		case <-time.After(command.By):
-		case <-ctx.Done():
-			return "", ctx.Err()
+		if err := pace.Sleep(ctx, command.By); err != nil {
+			return "", err
 		}
 		return fmt.Sprintf("%v passed; it is %s", command.By, stamp(time.Now())), nil
 	}
-	holds, lastLed := c.condition(command), begin
+	holds, lastLed, refusal := c.condition(command), begin, c.root.watch()
 	for wait := firstLook; ; wait = min(2*wait, interval) {
 		held, err := holds(ctx)
-		if err != nil {
+		if err := cmp.Or(err, refusal()); err != nil {
 			return "", err
 		}
 		if held {
 			return fmt.Sprintf("%v passed; it is %s", time.Since(begin).Round(time.Millisecond), stamp(time.Now())), nil
+		}
+		if !c.virtual && command.Until != "idle" {
+			if err := c.majority(ctx); err != nil {
+				return "", err // only a command can bring the members back
+			}
 		}
 		if !c.virtual && time.Since(begin) > longest {
 			return "", cmp.Or(c.majority(ctx), tooLong(command, longest))
@@ -97,10 +101,8 @@ func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, e
 		if time.Since(begin) > longestWait {
 			return "", verbs.Conflict("the condition %s still does not hold after %v", command.Until, longestWait)
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return "", ctx.Err()
+		if err := pace.Sleep(ctx, wait); err != nil {
+			return "", err
 		}
 	}
 }

@@ -15,5 +15,23 @@ func engineMutations() []mutation {
 		old:     "\t\tr.observer.root.learn(request)\n",
 		mutated: "",
 		tests:   []suite{{"internal/engine", "TestCommandsLogInOnProcess"}},
+	}, {
+		what:    "processes: a command without the password of root names another cause",
+		file:    dir + "root.go",
+		old:     "\tu.refusals.Add(1)\n",
+		mutated: "",
+		tests:   []suite{{"internal/engine", "TestCommandsLogInOnProcess"}},
+	}, {
+		what:    "prompt: a change of the members waits for one that is stopped",
+		file:    dir + "membership.go",
+		old:     "hopeless := absent > 0 &&",
+		mutated: "hopeless := absent < 0 &&",
+		tests:   []suite{{"internal/engine", "TestHopelessChange"}},
+	}, {
+		what:    "prompt: restore deletes the data before it checks the snapshot",
+		file:    dir + "snapshots.go",
+		old:     "\tif err == nil {\n\t\tpath, err = c.renameSnapshot(",
+		mutated: "\tif err = nil; err == nil {\n\t\tpath, err = c.renameSnapshot(",
+		tests:   []suite{{"internal/engine", "TestDamagedSnapshotLeavesTheCluster"}},
 	}}
 }

@@ -85,6 +85,7 @@ func execute(ctx context.Context, line string, c verbs.Cluster, list control.Clu
 	var texts []string
 	var failures []error
 	for _, command := range commands {
+		command.Typed = true
 		if said, err := c.Do(ctx, command); err != nil {
 			failures = append(failures, err)
 		} else {

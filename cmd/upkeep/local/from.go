@@ -31,26 +31,35 @@ func (o *options) copySource(environ []string) (remove func() error, err error) 
 
 // protectSource returns an error if the cluster would change or delete the source of --from.
 func (o *options) protectSource(environ []string) error {
-	source := resolved(o.from)
-	if inside, err := filepath.Rel(resolved(o.dataDir), source); err == nil && filepath.IsLocal(inside) && !o.virtual && !o.json {
+	if contains(o.dataDir, o.from) && !o.virtual && !o.json {
 		return fmt.Errorf("--from %s is inside --data-dir, whose contents would be replaced; move it, or choose another directory", o.from)
 	}
 	flags, err := config.Parse(o.specs()[0].args, environ)
-	if err == nil && flags.Upkeep.BackupTo != "" && resolved(flags.Upkeep.BackupTo) == source {
+	if err == nil && flags.Upkeep.BackupTo != "" && contains(flags.Upkeep.BackupTo, o.from) {
 		return errors.New("--upkeep-backup-to names the repository of --from, and would remove backups from it; choose another location")
 	}
 	return nil // checkExtra reports invalid flags
 }
 
-// resolved returns the same text for all names of a file or of a repository.
+// contains reports whether a file or a repository is the same as outer, or inside it.
+func contains(outer, location string) bool {
+	inside, err := filepath.Rel(resolved(outer), resolved(location))
+	return err == nil && filepath.IsLocal(inside)
+}
+
+// resolved returns the same path for all names of a file or of a repository. It ignores the server of a bucket, which has many names.
 func resolved(location string) string {
+	if strings.HasPrefix(location, "s3://") {
+		bucket, _ := s3.Parse(location) // opening the repository reports the error
+		return filepath.Join("s3", bucket.Bucket, bucket.Prefix)
+	}
 	if store, err := s3.Open(location); err == nil {
 		location = store.Location()
 	}
 	if real, err := filepath.EvalSymlinks(location); err == nil {
 		return real
 	}
-	return strings.TrimSuffix(location, "/")
+	return location
 }
 
 // restoreSource creates the data directories of processes from the copy of --from, if there is one.

@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 }
 
 // fakeMember serves /health and records its starts in the data directory. It fails if that directory contains a file
-// named "broken".
+// named "broken", and never serves clients with one named "stuck".
 func fakeMember() int {
 	cfg, err := config.Parse(os.Args[1:], os.Environ())
 	if err != nil {
@@ -62,6 +62,10 @@ func fakeMember() int {
 	}
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
+	if _, err := os.Stat(filepath.Join(cfg.DataDir, "stuck")); err == nil {
+		<-stop
+		return 0
+	}
 	l, err := net.Listen("tcp", cfg.ListenClientURLs[0].Host)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -254,7 +258,7 @@ func TestCommands(t *testing.T) {
 		{"advance 2h", []string{"would sleep for more than 1m0s"}},
 		{"fill-disk 1", []string{"fill-disk is not possible with processes"}},
 		{"fail hang", []string{"get endpoints with the command client"}},
-		{"Restart  2 M3", []string{"m2 serves clients on", "m3 serves clients on"}},
+		{"Restart  2 M3", []string{"starting m2", "starting m3"}},
 		{"STATUS", []string{"m1      serving", "m2      serving"}},
 		{"restart", []string{"restart needs an argument; usage: restart MEMBER"}},
 		{"kill 2 7", []string{"there is no member 7; the members are m1, m2, m3"}},
@@ -270,6 +274,10 @@ func TestCommands(t *testing.T) {
 		s.out.skip()
 		s.commands <- step.typed
 		s.out.await(t, step.want...)
+		if strings.HasPrefix(step.typed, "Restart") { // in any order
+			s.out.await(t, "m2 serves clients on")
+			s.out.await(t, "m3 serves clients on")
+		}
 	}
 	if first, again := len(startsOf(t, o, 1)), len(startsOf(t, o, 2)); first != 1 || again != 3 {
 		t.Errorf("m1 was started %d times and m2 %d times, want 1 and 3", first, again)

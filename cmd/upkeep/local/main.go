@@ -17,6 +17,8 @@ import (
 
 	"google.golang.org/grpc/grpclog"
 
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/engine"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
@@ -114,6 +116,10 @@ func runLocal(args []string) error {
 	}
 	if last != nil && !o.fresh {
 		fmt.Fprintf(screen.out, "continuing with the data in %s\n", o.dataDir)
+	}
+	rescued, _ := vfs.Find(o.dataDir, engine.RescuedFiles)
+	for _, path := range rescued {
+		fmt.Fprintf(screen.out, "the restore of %s has not completed; if data is missing, move this file to another directory, and use it with --fresh --from\n", path)
 	}
 	return c.run(ctx, screen.commands)
 }

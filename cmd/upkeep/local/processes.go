@@ -85,8 +85,13 @@ func (p processes) Do(ctx context.Context, command verbs.Command) (said string, 
 		if err != nil {
 			return "", err
 		}
+		refusal := p.engine.WatchLogins()
 		status, err := p.Status(ctx)
-		return statusTable(members, status.Members), err
+		said = statusTable(members, status.Members)
+		if why := refusal(); why != nil {
+			said += "\nRoles and sizes are missing: " + why.Error()
+		}
+		return said, err
 	case slices.Contains([]string{"add", "promote", "remove"}, command.Verb) && p.options.formsItself():
 		return p.changeVoters(ctx, command)
 	}

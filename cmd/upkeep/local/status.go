@@ -63,12 +63,13 @@ func statusTable(members []control.Member, status []verbs.MemberStatus) string {
 }
 
 // dial returns a connection to a member.
-func dial(address string, config *tls.Config) (*grpc.ClientConn, error) {
+func dial(address string, config *tls.Config, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	security := insecure.NewCredentials()
 	if config != nil {
 		security = credentials.NewTLS(config)
 	}
-	return grpc.NewClient(address, grpc.WithTransportCredentials(security), grpc.WithNoProxy(), grpc.WithUnaryInterceptor(etcdmembers.ByEtcdsName))
+	options = append(options, grpc.WithTransportCredentials(security), grpc.WithNoProxy(), grpc.WithUnaryInterceptor(etcdmembers.ByEtcdsName))
+	return grpc.NewClient(address, options...)
 }
 
 // bannerText returns the banner, which lists the members and shows how to connect to them. console is the URL of the

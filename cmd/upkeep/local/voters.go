@@ -58,7 +58,7 @@ func (p processes) withMember(ctx context.Context, f func(context.Context, *grpc
 	}
 	for _, m := range members {
 		if m.State == serving.String() && !m.Cut {
-			conn, err := dial(p.options.spec(m.Number).servedAddress(), p.tls)
+			conn, err := dial(p.options.spec(m.Number).servedAddress(), p.tls, p.engine.AsRoot()...)
 			if err != nil {
 				return err
 			}

@@ -36,6 +36,9 @@ type Command struct {
 
 	// FromProgram is set for a command that arrived over HTTP. Unlike a user, a program does not read the message in the answer.
 	FromProgram bool
+	// Typed is set for a command from the prompt or the console. Their user sees when a process serves clients, so "start" and "restart" do not
+	// wait for that.
+	Typed bool
 }
 
 // Cluster executes commands. Its methods may be called by any goroutine.

@@ -49,7 +49,7 @@ const headers = () => ({
 });
 
 async function request(path, method, body, { timeout = 5000, signal } = {}) {
-  const late = AbortSignal.timeout(timeout);
+  const late = timeout === Infinity ? new AbortController().signal : AbortSignal.timeout(timeout);
   try {
     return await fetch(path, { method, headers: headers(), body, signal: signal ? AbortSignal.any([signal, late]) : late });
   } catch (err) {
@@ -101,7 +101,8 @@ async function readLines(response, receive) {
   }
 }
 
-async function local(path, method, body, options = { timeout: 10000 }) {
+// local sets no time limit by default. A command can run for minutes, other requests may wait for it, and giving up would interrupt it.
+async function local(path, method, body, options = { timeout: Infinity }) {
   const response = await request(path, method, body && JSON.stringify(body), options);
   if (!response.ok) await fail(response);
   return response.json();

@@ -222,7 +222,7 @@ func checkTLSAndUsers(t *testing.T, a addresses) {
 // TestAddedVoterIsWanted checks that a cluster which forms by itself wants to keep a voter that was added. It would otherwise remove one.
 func TestAddedVoterIsWanted(t *testing.T) {
 	t.Parallel()
-	a := run(t, "--", "--unsafe-no-fsync")
+	a := run(t, steady...)
 	wanted := func() string {
 		_, text := proc.Post(t, "http://"+a.Endpoints[0]+"/v3/upkeep/policy/get", "", "{}")
 		var policy struct {
@@ -240,8 +240,16 @@ func TestAddedVoterIsWanted(t *testing.T) {
 	if n := wanted(); n != "4" {
 		t.Errorf("the cluster wants %s voters", n)
 	}
-	if a.must(t, "/remove/4"); wanted() != "3" {
-		t.Errorf("after the removal, the cluster wants %s voters", wanted())
+	// With authentication, only root may change the policy.
+	first := func(c *clientv3.Config) { c.Endpoints = a.Endpoints[:1] }
+	client, ctx, ok := a.client(t, first), limited(t), wantError(t, nil)
+	ok(client.UserAdd(ctx, "root", "secret"))
+	ok(client.UserGrantRole(ctx, "root", "root"))
+	ok(client.AuthEnable(ctx))
+	a.must(t, "/remove/4")
+	ok(a.client(t, func(c *clientv3.Config) { first(c); c.Username, c.Password = "root", "secret" }).AuthDisable(ctx))
+	if n := wanted(); n != "3" {
+		t.Errorf("after the removal, the cluster wants %s voters", n)
 	}
 }
 

@@ -14,10 +14,13 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
+// steady are the flags for processes on a busy machine.
+var steady = append([]string{"--", "--unsafe-no-fsync", "--bcrypt-cost=4"}, proc.Steady()...)
+
 // onProcesses runs a test on a cluster of Upkeep's processes, and on one of etcd's. The second is started as the packages for tests do it.
 func onProcesses(t *testing.T, test func(*testing.T, addresses), flags ...string) {
 	t.Parallel()
-	flags = append(flags, "--", "--unsafe-no-fsync", "--election-timeout=2000")
+	flags = append(flags, steady...)
 	t.Run("upkeep", func(t *testing.T) {
 		t.Parallel()
 		test(t, run(t, flags...))
@@ -149,7 +152,7 @@ func TestTLSAndUsersOfProcesses(t *testing.T) {
 // TestProcessesLikeEtcd checks that UPKEEP_LIKE reaches the processes, and that commands work while one of them is blocked.
 func TestProcessesLikeEtcd(t *testing.T) {
 	t.Parallel()
-	a := runWith(t, []string{"UPKEEP_LIKE=etcd"}, "--members=1", "--", "--unsafe-no-fsync", "--election-timeout=2000")
+	a := runWith(t, []string{"UPKEEP_LIKE=etcd"}, append([]string{"--members=1"}, steady...)...)
 	client, ctx := a.client(t, nil), limited(t)
 	a.says(t, "/defrag?by=1h", "blocks m1", "/status", "m1")
 	brief, cancel := context.WithTimeout(ctx, 200*time.Millisecond)

@@ -1,0 +1,23 @@
+package local
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// TestPromptDoesNotWait checks that typed commands do not wait for members that have no majority.
+func TestPromptDoesNotWait(t *testing.T) {
+	o := testOptions(t, 3)
+	s := startSession(t, o)
+	s.out.await(t, "the banner")
+	for _, spec := range o.specs() {
+		if err := os.Mkdir(filepath.Join(spec.dataDir, "stuck"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, line := range []string{"kill 1 2 3", "start 1", "defrag", "advance until=leader", "start 2 3"} {
+		s.commands <- line
+	}
+	s.out.await(t, "starting m1", "a majority of the members is missing", "a majority of the members is missing", "starting m2", "starting m3")
+}

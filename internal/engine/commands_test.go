@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+)
+
+// TestEveryVerb executes every verb of the table, in an order in which each of them has something to do.
+func TestEveryVerb(t *testing.T) {
+	c, client := start(t, nil)
+	put(t, client, "a")
+	done := map[string]bool{}
+	for _, step := range []struct{ line, want string }{
+		{"status", "leader"},
+		{"clock 0", "stands still"}, {"clock 60", "60 times"}, {"clock 1", ""},
+		{"hold", "held"}, {"status", "time is held"}, {"step", "no message arrived"}, {"release", "runs again"}, {"message-delay 5ms", "takes 5ms"},
+		{"advance 2h", "2h0m0s passed"}, {"advance until=idle", "passed"},
+		{"expect a", "a=value"}, {"check", "have stayed"}, {"timeline", "put a=value"},
+		{"client a", "127.0.0.1:"}, {"isolate a", "hang"}, {"disconnect a", "refused until heal"}, {"crash a", "has crashed"},
+		{"fail hang prefix=none", "next matching request"},
+		{"cut 2", "m2 is cut off"}, {"join 2", "connected"},
+		{"slow-link 1 2 20ms", "take 20ms"}, {"narrow-link 1 100000", "100000 bytes"}, {"lose-messages 1 2", "broken"}, {"heal", "no faults"},
+		{"fill-disk 1", "full"}, {"empty-disk 1", "free"}, {"slow-disk 1 5ms", "5ms longer"}, {"slow-disk 1 0s", ""}, {"set-clock 1 -2h", "2h0m0s behind"},
+		{"pause 3", "paused"}, {"resume 3", "continues"},
+		{"stop 1", "has stopped"}, {"advance until=leader", "passed"}, {"start 1", "serves clients"}, {"restart 1", "serves clients"},
+		{"lead 2", "m2 is the leader"},
+		{"alarm nospace", "NOSPACE"}, {"advance until=alarm", "passed"}, {"disarm", "no alarm"}, {"advance until=no-alarm", "passed"}, {"alarm corrupt 2", "CORRUPT of m2"}, {"disarm", ""},
+		{"compact", "compacted"}, {"defrag", "m1, m2, m3"}, {"defrag 1", "m1"},
+		{"snapshot", "has saved"}, {"restore bump=100", "m1, m2, m3 continue from revision 102"},
+		{"add learner", "m4 was added"}, {"promote 4", "voter"}, {"remove 4", "removed"},
+		{"kill 3", "killed"}, {"wipe 3", "deleted"}, {"damage 1", "flipped"},
+		{"reset", "empty"}, {"status", "m3"},
+	} {
+		done[strings.Fields(step.line)[0]] = true
+		if said := do(t, c, step.line); !strings.Contains(said, step.want) {
+			t.Errorf("%s: %q, want %q", step.line, said, step.want)
+		}
+	}
+	for _, v := range verbs.Table {
+		if !done[v.Name] && !slices.Contains(testedElsewhere, v.Name) || !c.Supports(v) {
+			t.Errorf("%s is not tested, or not supported", v.Name)
+		}
+	}
+	put(t, client, "b")
+}
+
+// testedElsewhere are the verbs that need a message under way; see TestMessagesAreLostAndLate.
+var testedElsewhere = []string{"drop", "delay"}
+
+func TestRefusals(t *testing.T) {
+	c, _ := start(t, nil)
+	for _, step := range []struct {
+		line string
+		code int
+		want string
+	}{
+		{"kill 7", http.StatusNotFound, "there is no member 7; the members are m1, m2, m3"},
+		{"start 1", http.StatusConflict, "already running"},
+		{"resume 1", http.StatusConflict, "not paused"},
+		{"wipe 1", http.StatusConflict, "stop or kill it first"},
+		{"restore old", http.StatusNotFound, `there is no snapshot "old"`},
+		{"compact 5", http.StatusConflict, "revision 5 is in the future"},
+		{"join 1", http.StatusConflict, "not cut off"},
+		{"slow-link 1 1 2s", http.StatusConflict, "name two members"},
+	} {
+		_, err := try(t, c, step.line)
+		if e := new(verbs.Error); !errors.As(err, &e) || e.Code != step.code || !strings.Contains(e.Message, step.want) {
+			t.Errorf("%s: %v, want %d %s", step.line, err, step.code, step.want)
+		}
+	}
+	do(t, c, "kill 1")
+	do(t, c, "kill 2")
+	_, err := try(t, c, "compact")
+	if e := new(verbs.Error); !errors.As(err, &e) || e.Code != http.StatusConflict {
+		t.Errorf("without a quorum: %v", err)
+	}
+	if said := do(t, c, "start 1"); !strings.Contains(said, "serves clients") {
+		t.Error(said)
+	}
+	// Commands still work while a member is cut off.
+	do(t, c, "cut 1")
+	do(t, c, "start 2")
+	do(t, c, "compact")
+	do(t, c, "alarm nospace")
+	do(t, c, "disarm")
+	do(t, c, "heal")
+	do(t, c, "kill 2")
+	do(t, c, "wipe 2")
+	if _, err := try(t, c, "start 2"); err == nil {
+		t.Error("a member without its data has started")
+	}
+	if state := status(t, c).Members[1].State; state != "exited" {
+		t.Errorf("the member without its data is %s", state)
+	}
+	do(t, c, "reset")
+}
+
+// TestMissingMajority checks that commands that need a majority name the missing members, and that they neither take
+// long nor change anything.
+func TestMissingMajority(t *testing.T) {
+	c, _ := start(t, nil)
+	for _, fault := range []string{"lead 3", "kill 1", "cut 2"} {
+		do(t, c, fault)
+	}
+	const missing = "a majority of the members is missing: m1 is stopped, m2 is cut off; bring them back with start, resume or join"
+	for _, line := range []string{
+		"add", "add learner", "promote 3", "remove 1", "remove 3", "lead 3", "alarm nospace", "disarm", "compact", "advance until=leader", "advance until=alarm",
+	} {
+		before := *status(t, c).Time
+		if said, err := try(t, c, line); err == nil || err.Error() != missing {
+			t.Errorf("%s: %q, %v", line, said, err)
+		}
+		if passed := status(t, c).Time.Sub(before); passed > 2*longestElection {
+			t.Errorf("%s took %v", line, passed)
+		}
+	}
+	do(t, c, "kill 2")
+	do(t, c, "kill 3")
+	if said, err := try(t, c, "defrag"); err == nil {
+		t.Errorf("defrag without a member: %q", said)
+	}
+	do(t, c, "reset")
+	// The election never ends, because messages take longer than the election timeout.
+	do(t, c, "lead 1")
+	do(t, c, "message-delay 10s")
+	do(t, c, "kill 1")
+	if _, err := try(t, c, "advance until=leader"); err == nil || !strings.Contains(err.Error(), "no leader for 5m0s") {
+		t.Errorf("messages that take 10 s: %v", err)
+	}
+}
+
+func TestMembersByRole(t *testing.T) {
+	c, _ := start(t, frozen)
+	for _, step := range [][2]string{
+		{"lead 2", ""}, {"pause follower", "m1 is paused"}, {"resume follower", "m1 continues"}, {"kill leader", "m2 was killed"},
+		{"slow-disk leader 0s", "the disk of m"}, // waits for the election
+		{"start 2", ""}, {"lead m3", ""}, {"cut leader", "m3 is cut off"}, {"join leader", "m3 is connected"},
+		{"reset", ""}, {"kill leader", ""}, {"kill leader", "was killed"},
+	} {
+		if said := do(t, c, step[0]); !strings.Contains(said, step[1]) {
+			t.Errorf("%s: %q, want %q", step[0], said, step[1])
+		}
+	}
+	if _, err := try(t, c, "kill leader"); err == nil || !strings.Contains(err.Error(), "a majority of the members is missing") {
+		t.Errorf("without a leader: %v", err)
+	}
+}
+
+// TestStoppedByItself checks that commands work after a member has stopped by itself, in this case because it has lost
+// its data.
+func TestStoppedByItself(t *testing.T) {
+	c, _ := start(t, nil)
+	for _, line := range []string{"kill 2", "wipe 2"} {
+		do(t, c, line)
+	}
+	if said, err := try(t, c, "start 2"); err == nil {
+		t.Fatalf("without its data, %s", said)
+	}
+	for _, line := range []string{"wipe 2", "lead 3", "remove 2", "add"} {
+		do(t, c, line)
+	}
+}
+
+// TestFullDisk checks that a command ends although a member can never complete it.
+func TestFullDisk(t *testing.T) {
+	c, client := start(t, nil)
+	put(t, client, "k")
+	do(t, c, "fill-disk 1")
+	if _, err := try(t, c, "compact"); err == nil || !strings.Contains(err.Error(), "compact has not finished within 1m0s") {
+		t.Error(err)
+	}
+	do(t, c, "cut 2")
+	if _, err := try(t, c, "lead 2"); err == nil || err.Error() != "m2 is cut off; join it first" {
+		t.Error(err)
+	}
+}

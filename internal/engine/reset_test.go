@@ -1,0 +1,75 @@
+package engine
+
+import (
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/virtualtime"
+)
+
+func TestReset(t *testing.T) {
+	c, client := start(t, nil)
+	ctx := request(t)
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, fault := range []string{"pause 2", "cut 1", "alarm nospace", "kill 3", "clock 0"} {
+		put(t, client, "a")
+		must(client.Grant(ctx, 1000))
+		must(client.UserAdd(ctx, "root", "x"))
+		must(client.UserGrantRole(ctx, "root", "root"))
+		must(client.RoleAdd(ctx, "reader"))
+		must(client.AuthEnable(ctx))
+		do(t, c, fault)
+		do(t, c, "reset")
+		begin := time.Now()
+		do(t, c, "reset")
+		t.Logf("the second reset took %v", time.Since(begin))
+		leases, err := client.Leases(ctx)
+		must(leases, err)
+		users, err := client.UserList(ctx)
+		must(users, err)
+		roles, err := client.RoleList(ctx)
+		must(roles, err)
+		if n := count(t, client, "") + int64(len(leases.Leases)+len(users.Users)+len(roles.Roles)); n > 0 {
+			t.Errorf("after %s and a reset, %d keys, leases, users and roles are left", fault, n)
+		}
+		s := status(t, c)
+		for _, m := range s.Members {
+			if m.State != "serving" || m.Cut || len(m.Alarms) > 0 || *s.Speed != 1 {
+				t.Errorf("after %s and a reset: %+v", fault, m)
+			}
+		}
+	}
+}
+
+// TestResetIsCheap checks that a reset does little work. It measures the allocated memory, because the duration depends on the load of the
+// machine.
+func TestResetIsCheap(t *testing.T) {
+	if virtualtime.RaceDetector {
+		t.Skip("the race detector allocates memory, too")
+	}
+	c, _ := start(t, nil)
+	// After "kill 1", the reset starts one member. After "remove 1", it replaces all members.
+	for harm, limit := range map[string]uint64{"kill 1": 4 << 20, "remove 1": 5 << 20} {
+		const resets = 5
+		var sum uint64
+		for range resets {
+			do(t, c, harm)
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			do(t, c, "reset")
+			runtime.ReadMemStats(&after)
+			sum += after.TotalAlloc - before.TotalAlloc
+		}
+		if bytes := sum / resets; bytes > limit {
+			t.Errorf("a reset after %s allocates %d bytes, want at most %d", harm, bytes, limit)
+		} else {
+			t.Logf("a reset after %s allocates %d bytes", harm, bytes)
+		}
+	}
+}
