@@ -1,0 +1,39 @@
+package systems
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/runners"
+)
+
+// checkKit runs a type checker in the directory of a package for tests.
+func checkKit(t *testing.T, language string, command ...string) {
+	t.Helper()
+	dir := filepath.Join(root, "packaging", "testing", language)
+	// Go caches the result of this test until a file changes that the test itself has opened.
+	if err := os.CopyFS(t.TempDir(), os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%s: %v\n%s", cmd, err, out)
+	}
+}
+
+func TestTypesOfPython(t *testing.T) {
+	// Older versions of pytest have decorators without types.
+	checkKit(t, "python", runners.Python(t, "pytest", "mypy"), "-m", "mypy", "--strict", "--allow-untyped-decorators", "--cache-dir="+os.DevNull, ".")
+}
+
+// TestTypesOfNode checks the declarations of the package. tests/e2e/install also compiles a program that uses them.
+func TestTypesOfNode(t *testing.T) {
+	tsc := []string{"npx", "--yes", "--prefer-offline", "--ignore-scripts", "--package=typescript@5.9.3", "--", "tsc"}
+	if out, err := exec.CommandContext(t.Context(), tsc[0], append(tsc[1:], "--version")...).CombinedOutput(); err != nil {
+		t.Skipf("the compiler of TypeScript is not available: %v\n%s", err, out)
+	}
+	checkKit(t, "node", append(tsc, "--noEmit", "--strict", "--skipDefaultLibCheck", "--module", "nodenext", "index.d.ts")...)
+}
