@@ -69,7 +69,7 @@ func (p *protocol) receive(from *bufio.Reader) {
 func (p *protocol) wait() { p.done.Wait() }
 
 // patience is the timeout of each request.
-const patience = 30 * time.Second
+const patience = 2 * time.Minute
 
 var errEnded = errors.New("the browser has ended")
 

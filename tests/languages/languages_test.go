@@ -23,6 +23,9 @@ const (
 	patience = 2 * time.Minute
 )
 
+// steady ends the command line of a cluster of processes.
+var steady = " -- " + strings.Join(proc.Steady(), " ")
+
 var rewrite = flag.Bool("rewrite", false, "update the methods of the packages, and the table of commands in "+page)
 
 // TestMain puts the programs into PATH, where the examples look for them.
@@ -64,7 +67,7 @@ func TestExamples(t *testing.T) {
 			if dir == "node" {
 				dir = install(t)
 			}
-			for name, cluster := range map[string]string{"virtual": "upkeep local --virtual --json", "processes": "upkeep local --json"} {
+			for name, cluster := range map[string]string{"virtual": "upkeep local --virtual --json", "processes": "upkeep local --json" + steady} {
 				t.Run(name, func(t *testing.T) { run(t, dir, cluster, example.command...) })
 			}
 		})
@@ -77,7 +80,7 @@ func TestWithEtcd(t *testing.T) {
 	proc.Needs(t, "python3")
 	etcd := proc.Peer(t, "etcd")
 	for _, cluster := range []string{"--etcd 2=" + etcd, "--etcd 1=" + etcd + " --etcd 2=" + etcd + " --etcd 3=" + etcd} {
-		run(t, "python", "upkeep local --json "+cluster, "python3", "-B", "-m", "unittest")
+		run(t, "python", "upkeep local --json "+cluster+steady, "python3", "-B", "-m", "unittest")
 	}
 }
 

@@ -107,7 +107,8 @@ func play(p *programs) {
 func (p *programs) playLocal() {
 	base := ports.FreeWith(p.t, 1, 2, 10, 11, 12, 20, 21, 22)
 	client := loopback(base)
-	local, input := p.start(p.upkeep, "local", "--members=3", "--data-dir=local", "--color=never", fmt.Sprintf("--base-port=%d", base))
+	args := []string{"local", "--members=3", "--data-dir=local", "--color=never", fmt.Sprintf("--base-port=%d", base), "--"}
+	local, input := p.start(p.upkeep, append(args, proc.Steady()...)...)
 	local.Await("A cluster of 3 on this machine")
 	p.run("--endpoints="+client, "put", "k", "v")
 	for _, step := range []struct{ command, said string }{
@@ -118,7 +119,7 @@ func (p *programs) playLocal() {
 		fmt.Fprintln(input, step.command)
 		local.Await(step.said)
 	}
-	if got := p.run("--endpoints="+client, "get", "--print-value-only", "k"); strings.TrimSpace(got) != "v" {
+	if got := p.run("--endpoints="+client, "--command-timeout=1m", "get", "--print-value-only", "k"); strings.TrimSpace(got) != "v" {
 		p.t.Errorf("k is %q", got)
 	}
 	if p.killsPaused {

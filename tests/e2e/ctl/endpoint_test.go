@@ -1,10 +1,14 @@
 package ctl
 
 import (
+	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -18,9 +22,27 @@ func withData(t *testing.T, at addresses, start starter) (stop func()) {
 	}
 	s := newSession(t, upkeepctl)
 	for _, key := range []string{"a", "b", "c"} {
-		s.run(step{args: `--endpoints=` + at.client[0] + ` put ` + key + ` value`})
+		s.run(step{args: patient + `--endpoints=` + at.client[0] + ` put ` + key + ` value`})
+	}
+	for _, address := range at.client {
+		s.run(step{args: patient + `--endpoints=` + address + ` get c`}) // waits until this member has applied the puts
 	}
 	return stop
+}
+
+// patient are the flags for a command whose endpoints all answer, however busy the machine is.
+const patient = `--dial-timeout 1m --command-timeout 1m `
+
+// refusing returns the address of a server that fails every call at once.
+func refusing(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer()
+	go func() { _ = server.Serve(l) }() // returns after Stop
+	t.Cleanup(server.Stop)
+	return l.Addr().String()
 }
 
 // bothTools returns sessions of both tools on a three-member etcd cluster with some data.
@@ -36,9 +58,10 @@ func TestEndpoint(t *testing.T) {
 	}
 	t.Parallel()
 	at, theirs, ours, stop := bothTools(t)
-	all := `--endpoints=` + at.endpoints()
-	one := `--endpoints=` + at.client[0]
-	dead := ` --endpoints=` + at.client[0] + `,127.0.0.1:1 --command-timeout 2s ` // the first endpoint must answer in this time
+	all := patient + `--endpoints=` + at.endpoints()
+	one := patient + `--endpoints=` + at.client[0]
+	// No command has both an endpoint that must answer in time and one that must time out.
+	partly, dead := one+`,`+refusing(t)+` `, `--endpoints=127.0.0.1:1 --command-timeout 300ms `
 	var steps []step
 	for _, command := range []string{`endpoint status`, `endpoint hashkv`} {
 		steps = append(steps, formats(all+` `+command)...)
@@ -49,15 +72,17 @@ func TestEndpoint(t *testing.T) {
 	steps = append(steps, formats(one+` endpoint health`)...)
 	for _, command := range []string{`health`, `status`, `hashkv`} {
 		for _, format := range []string{"simple", "json", "fields", "table"} {
-			steps = append(steps, step{args: dead + `endpoint ` + command + ` -w ` + format})
+			if command != `health` { // see TestEndpointHealthOfAll
+				steps = append(steps, step{args: partly + `endpoint ` + command + ` -w ` + format})
+			}
 		}
-		steps = append(steps, lines(one+` endpoint `+command+` x`, `--endpoints=127.0.0.1:1 --command-timeout 300ms endpoint `+command+` --cluster`)...)
+		steps = append(steps, lines(one+` endpoint `+command+` x`, dead+`endpoint `+command, dead+`endpoint `+command+` --cluster`)...)
 	}
 	steps = append(steps, lines(
 		one+` endpoint status --cluster`, one+` endpoint hashkv --cluster`, one+` endpoint hashkv --rev 2`, one+` endpoint hashkv --rev 3000 -w json`,
 		one+` endpoint hashkv --rev 3000 -w fields`, one+` endpoint hashkv --rev 3000 -w table`, one+` endpoint hashkv --rev 3000`,
 		one+` alarm list foo`, one+` alarm disarm foo`, one+` version foo -w bogus`, all+` defrag`, one+` defrag foo`, one+` defrag --cluster`,
-		dead+` defrag`, one+` defrag -w bogus`)...)
+		partly+`defrag`, dead+`defrag`, one+` defrag -w bogus`)...)
 	steps = append(steps, formats(one+` alarm disarm`)...)
 	onTheirs := compareReads(t, theirs, ours, steps)
 	stop()
@@ -66,17 +91,22 @@ func TestEndpoint(t *testing.T) {
 	compareReadsOfServers(t, theirs, onTheirs, steps)
 }
 
-// etcdctl prints healthy endpoints in random order.
+// etcdctl prints the health of endpoints in the order of their answers.
 func TestEndpointHealthOfAll(t *testing.T) {
 	t.Parallel()
 	at, theirs, ours, stop := bothTools(t)
 	sorted := func(s *session, args string) string {
 		st := step{args: args}
-		out := strings.Split(s.masked(st, s.run(st)).stdout, "\n")
+		r := s.masked(st, s.run(st))
+		out := strings.Split(strings.NewReplacer("{", "\n{", "}", "}\n").Replace(r.stdout), "\n") // JSON has all endpoints in one line
 		slices.Sort(out)
-		return strings.Join(out, "\n")
+		return fmt.Sprintf("%s\nstderr %q, exit %d", strings.Join(out, "\n"), r.stderr, r.code)
 	}
-	all := []string{`--endpoints=` + at.endpoints() + ` endpoint health`, `--endpoints=` + at.client[1] + ` endpoint health --cluster`}
+	all := []string{patient + `--endpoints=` + at.endpoints() + ` endpoint health`, patient + `--endpoints=` + at.client[1] + ` endpoint health --cluster`}
+	partly := patient + `--endpoints=` + at.client[0] + `,` + refusing(t)
+	for _, format := range []string{"simple", "json", "fields", "table"} {
+		all = append(all, partly+` endpoint health -w `+format)
+	}
 	want := map[string]string{}
 	for _, args := range all {
 		want[args] = sorted(theirs, args)

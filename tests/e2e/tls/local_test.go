@@ -57,6 +57,7 @@ func startLocal(t *testing.T, dir string) *proc.Process {
 	port := ports.FreeWith(t, 1, 2, 10, 11, 12) // the port layout of `upkeep local`
 	cmd := exec.Command(proc.Build(t, "upkeep"), "local", "--tls", "--members=2", fmt.Sprint("--base-port=", port), "--data-dir", dir,
 		"--color=never", "--", "--unsafe-no-fsync")
+	cmd.Args = append(cmd.Args, proc.Steady()...)
 	local := proc.Spawn(t, cmd)
 	local.Await("Ctrl-C stops all")
 	return local

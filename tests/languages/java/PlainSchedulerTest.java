@@ -77,7 +77,7 @@ class PlainSchedulerTest {
         anotherInstanceLeadsAfterACrash(store, control);
         control(control, "/reset");
       }
-      theLeaderKeepsLeadingDuringAFailover(store, control, virtual);
+      theLeaderKeepsLeadingDuringAFailover(store, control);
       aWatchReportsACompaction(store);
       System.out.println("passed");
     } finally {
@@ -95,13 +95,11 @@ class PlainSchedulerTest {
     check(b.lead(), "b leads after a crash of a");
   }
 
-  static void theLeaderKeepsLeadingDuringAFailover(Store store, String control, boolean virtual) throws Exception {
+  static void theLeaderKeepsLeadingDuringAFailover(Store store, String control) throws Exception {
     var c = new Scheduler(store, "c");
     check(c.lead(), "c leads");
     control(control, "/kill/1");
-    if (virtual) {
-      control(control, "/advance?until=leader");
-    }
+    control(control, "/advance?until=leader");
     check(!new Scheduler(store, "d").lead(), "d does not lead");
     check(c.lead(), "c still leads");
     control(control, "/start/1");

@@ -21,7 +21,7 @@ const post = async path => {
 // failOver kills the leader of the cluster. In virtual time, the next leader is elected at once.
 const failOver = async () => {
   await post('/kill/leader');
-  if (virtual) await post('/advance?until=leader');
+  await post('/advance?until=leader');
 };
 
 before(async () => {

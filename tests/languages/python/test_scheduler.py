@@ -30,8 +30,7 @@ class Cluster:
     def fail_over(self):
         """Kill the leader of the cluster. In virtual time, the next leader is elected at once."""
         self.post("/kill/leader")
-        if self.virtual:
-            self.post("/advance?until=leader")
+        self.post("/advance?until=leader")
 
     def close(self):
         self.process.stdin.close()

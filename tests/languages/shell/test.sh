@@ -28,7 +28,7 @@ fi
 
 lead c || fail "c does not lead"
 post /kill/1
-[ -z "$virtual" ] || post '/advance?until=leader'
+post '/advance?until=leader'
 ! lead d || fail "c and d lead after the failure of a member"
 lead c || fail "c does not lead after the failure of a member"
 post /start/1

@@ -10,7 +10,7 @@ import (
 // TestConsole tests all views, one after the other, on the same cluster. Each view starts with the state that the
 // previous ones have left.
 func TestConsole(t *testing.T) {
-	origin, path := startLocal(t, "--", "--unsafe-no-fsync", "--upkeep-settle=100ms")
+	origin, path := startLocal(t, "--unsafe-no-fsync", "--upkeep-settle=100ms")
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)

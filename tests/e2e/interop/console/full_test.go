@@ -17,7 +17,7 @@ func fill(page *browser.Page) {
 // TestFull fills the members up to their quota, and makes them accept writes again: first with the steps in the view File,
 // and then with the button in the view Maintenance.
 func TestFull(t *testing.T) {
-	origin, path := startLocal(t, "--", "--unsafe-no-fsync", "--upkeep-settle=100ms", "--quota-backend-bytes=12000000")
+	origin, path := startLocal(t, "--unsafe-no-fsync", "--upkeep-settle=100ms", "--quota-backend-bytes=12000000")
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)

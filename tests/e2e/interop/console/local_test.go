@@ -3,6 +3,7 @@ package console
 import (
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,12 +15,13 @@ import (
 // address matches the address of the console, and that of the scenes, which has no token.
 const address = `(http://127\.0\.0\.1:\d+)(/#token=\w+|/\n)`
 
-// startLocal runs `upkeep local` and waits until it prints the address of the console. It returns the origin and the
+// startLocal runs `upkeep local` with flags for the members, and waits until it prints the address of the console. It returns the origin and the
 // path with the token.
-func startLocal(t *testing.T, args ...string) (origin, path string) {
+func startLocal(t *testing.T, flags ...string) (origin, path string) {
 	t.Helper()
 	port := ports.FreeWith(t, 1, 2, 10, 11, 12, 20, 21, 22, 30, 31, 32) // for three members and one that is added later
-	return start(t, append([]string{"local", "--base-port", strconv.Itoa(port), "--data-dir", filepath.Join(t.TempDir(), "data")}, args...)...)
+	local := []string{"local", "--base-port", strconv.Itoa(port), "--data-dir", filepath.Join(t.TempDir(), "data"), "--"}
+	return start(t, slices.Concat(local, flags, proc.Steady())...)
 }
 
 // start runs upkeep with the given arguments until the test ends. It waits until upkeep prints the address of the

@@ -23,7 +23,7 @@ func TestPictures(t *testing.T) {
 	if !*rewrite {
 		t.Skip("run with -rewrite to take the screenshots")
 	}
-	origin, path := startLocal(t, "--", "--unsafe-no-fsync", "--upkeep-settle=100ms", "--quota-backend-bytes=24000000")
+	origin, path := startLocal(t, "--unsafe-no-fsync", "--upkeep-settle=100ms", "--quota-backend-bytes=24000000")
 	page := browser.Start(t, origin)
 	page.Size(1280, 640, false)
 	page.Open(path)

@@ -25,6 +25,7 @@ test('passes', withCluster(async etcd => {
   await assert.rejects(etcd.slowDisk(7, '1s'), /UpkeepError: there is no member 7/);
   await assert.rejects(etcd.crash({}), /needs either a client or the key/);
   assert.match(await etcd.crash(await etcd.client()), /#1 has crashed/);
+  assert.match(await etcd.disconnect(await etcd.client('d')), /refused until heal/);
   await etcd.defrag({ by: 1000 }); // needs the option like
 }, { like: 'etcd' }));
 

@@ -38,6 +38,7 @@ def test_passes(etcd):
     with pytest.raises(TypeError, match="a client is a name"):
         etcd.crash(object())
     assert "#1 has crashed" in etcd.crash(etcd.endpoints)
+    assert "refused until heal" in etcd.disconnect(etcd.client("d"))
     assert etcd.client("a", keep="granted") == etcd.client("a")
     assert etcd.client("b") == etcd.client("b", keep="renewed")
     with pytest.raises(UpkeepError, match="exists with keep=granted"):
