@@ -83,9 +83,9 @@ func TestCommandsLogInOnProcess(t *testing.T) {
 	must(direct.UserChangePassword(ctx, "root", "other"))
 	refused := func() {
 		t.Helper()
-		for _, line := range []string{"compact", "lead 1", "kill leader", "snapshot", "advance until=no-alarm", "advance until=key-gone key=k"} {
+		for _, line := range []string{"advance until=no-alarm", "compact", "lead 1", "kill leader", "snapshot", "advance until=key-gone key=k"} {
 			if said, err := try(t, c, line); !errors.Is(err, errNoPassword) {
-				t.Errorf("%s: %q, %v", line, said, err)
+				t.Fatalf("%s: %q, %v", line, said, err)
 			}
 		}
 	}
