@@ -69,6 +69,7 @@ type options struct {
 	program   forProgram
 	joined    bool // the members have --join
 	losePages bool
+	segment   int64 // bytes
 	sent      func([]*raftpb.Message)
 	event     func(*Member, raftnode.Event)
 	transport func(*Member, raftnode.Transport) raftnode.Transport
@@ -353,7 +354,7 @@ func (c *Cluster) Get(key string) (value string, ok bool) {
 func (c *Cluster) newMember(state config.ClusterState) *Member {
 	i := len(c.created)
 	name := nameOf(c.options.program.firstNumber + i)
-	o := machine.Options{TLS: c.options.tls, ClientListener: c.options.program.clientListener}
+	o := machine.Options{TLS: c.options.tls, ClientListener: c.options.program.clientListener, SegmentBytes: c.options.segment}
 	if c.options.losePages {
 		o.LosePages = rand.NewPCG(c.options.seed, uint64(i))
 	}

@@ -13,6 +13,9 @@ import (
 // choices. The test fails if a power cut damages a database.
 func LosePages() Option { return func(o *options) { o.losePages = true } }
 
+// LogSegments sets the size of the log's files, in bytes. With small files, a member creates new ones often, and so faults hit this work, too.
+func LogSegments(bytes int64) Option { return func(o *options) { o.segment = bytes } }
+
 // CutPowerAt makes the power fail in the middle of an operation: during the first sync for which the function at
 // returns true. The seed determines what is lost. The cluster must have the option LosePages.
 //

@@ -91,7 +91,7 @@ func (o *Op) String() string {
 		s += " " + o.Key
 	}
 	for _, w := range o.Writes {
-		s += fmt.Sprintf(" %s=%s", w.Key, w.Value)
+		s += fmt.Sprintf(" %s=%s", w.Key, unpadded(w.Value))
 	}
 	switch o.Kind {
 	case Swap:
@@ -104,7 +104,7 @@ func (o *Op) String() string {
 		s += fmt.Sprintf(" %x for %d s", o.Lease, o.TTL)
 	}
 	for _, kv := range o.KVs {
-		s += fmt.Sprintf(" -> %s=%s@%d", kv.Key, kv.Value, kv.Mod)
+		s += fmt.Sprintf(" -> %s=%s@%d", kv.Key, unpadded(kv.Value), kv.Mod)
 	}
 	if o.Outcome == Done {
 		return s + fmt.Sprintf(", revision %d [%d,%d]", o.Rev, o.Call, o.Return)

@@ -48,6 +48,8 @@ type Load struct {
 	LeaseTTL int64
 	// Omitted has a bit for each client that is left out. Clients are counted from 0, and the tasters follow them.
 	Omitted uint64
+	// Padding is the largest number of bytes that are added to one value in eight.
+	Padding int
 }
 
 func (l Load) omits(client int) bool { return l.Omitted>>client&1 == 1 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -95,7 +96,11 @@ func (w *worker) do(op *Op, write bool, request func(context.Context) error) *Op
 
 func (w *worker) value() string {
 	w.writes++
-	return fmt.Sprintf("v%d-%d", w.id, w.writes)
+	value := fmt.Sprintf("v%d-%d", w.id, w.writes)
+	if most := w.run.load.Padding; most > 0 && w.random != nil && w.random.IntN(8) == 0 {
+		value += strings.Repeat(".", w.random.IntN(most+1))
+	}
+	return value
 }
 
 func (w *worker) put(key string, lease int64) *Op {
@@ -252,3 +257,6 @@ func pair(kv *mvccpb.KeyValue) KV {
 		Version: kv.Version, Lease: kv.Lease,
 	}
 }
+
+// unpadded returns a value without the bytes that Load.Padding has added.
+func unpadded(value string) string { return strings.TrimRight(value, ".") }

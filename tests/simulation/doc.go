@@ -15,6 +15,8 @@
 //	maintenance  compact, defragment, defragment all members at once, save a snapshot, exceed the quota and recover
 //
 // Every loss of power takes a random subset of the pages that were not synced, from all files; see cluster.LosePages.
+// In two runs of three, syncs take time, some values span several pages, and the files of the log are small. A power cut
+// then often finds a record or a new file half written.
 //
 // In half of the calm runs, the members are three voters and a standby that were started with --join. Nobody adds or
 // removes members there. Instead, machines lose their disks, get other addresses, stay off until the standby replaces

@@ -38,7 +38,7 @@ type load struct {
 // target is the address of a member. A member that moves gets another one.
 type target struct{ host, url string }
 
-func startLoad(t *testing.T, c *cluster.Cluster, seed uint64, p pace, omitted uint64) *load {
+func startLoad(t *testing.T, c *cluster.Cluster, seed uint64, p pace, omitted uint64, padding int) *load {
 	l := &load{rec: linearizability.NewRecorder(seed), t: t, c: c, pace: p}
 	l.use(c.Members())
 	// Watchers must reconnect long before the retention of history ends.
@@ -55,7 +55,7 @@ func startLoad(t *testing.T, c *cluster.Cluster, seed uint64, p pace, omitted ui
 	}
 	var err error
 	l.Run, err = linearizability.StartLoad(l.rec, seed, endpoints, linearizability.Load{
-		Clients: clients, Tasters: tasters, Omitted: omitted,
+		Clients: clients, Tasters: tasters, Omitted: omitted, Padding: padding,
 		Keys: 8, Timeout: p.patience, Pause: p.pause, LeaseTTL: int64(50 * p.heartbeat / time.Second),
 	})
 	if err != nil {

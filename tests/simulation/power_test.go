@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"regexp"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -39,10 +40,62 @@ func (r *run) cutPower(m *cluster.Member) {
 	<-cut.ended
 }
 
+// cutPowerRepeatedly cuts the power of a member several times, each time soon after its start. A member that catches up writes many
+// entries at once, and so a cut often tears a record or hits a new file of the log.
+func (r *run) cutPowerRepeatedly(m *cluster.Member) {
+	r.t.Helper()
+	r.quiet()
+	r.note("%s loses its power", m.Name)
+	r.kill(m)
+	for range 6 {
+		time.Sleep(r.upTo(5 * r.pace.heartbeat))
+		if r.rng.IntN(3) == 0 {
+			r.startWithCut(m, "/wal/$", 2)
+		} else {
+			r.startWithCut(m, `\.wal$`, 5)
+		}
+	}
+}
+
+// cutPowerOfAll lets all members lose their power while clients write. One of them stays off, so the others alone must have all acknowledged writes.
+func (r *run) cutPowerOfAll(stays *cluster.Member) {
+	r.t.Helper()
+	r.quiet()
+	r.note("all members lose their power, and only %s stays off", stays.Name)
+	for _, m := range r.c.Members() {
+		r.kill(m)
+	}
+	for _, m := range r.without(stays) {
+		r.launch(m)
+	}
+	time.Sleep(20 * r.pace.heartbeat)
+}
+
+// cutPowerDuringTransfer cuts a member off until it has missed many entries, and cuts its power soon after it has received a state transfer.
+// If the others have kept the log for it, it gets no transfer.
+func (r *run) cutPowerDuringTransfer(m *cluster.Member) {
+	r.t.Helper()
+	r.quiet()
+	r.note("%s is cut off, and misses many entries", m.Name)
+	r.c.Partition(m)
+	time.Sleep(60 * r.pace.heartbeat)
+	cut := r.planCutAfter(m, "a state transfer", "/snap/($|[^d])", "", 5)
+	r.c.Heal()
+	ctx, cancel := context.WithTimeout(context.Background(), 30*r.pace.heartbeat)
+	defer cancel()
+	cut.await(ctx)
+}
+
 // cutPowerAtStart starts a member, and cuts its power while it starts or catches up, possibly by a state transfer.
 func (r *run) cutPowerAtStart(m *cluster.Member) {
 	r.t.Helper()
-	cut := r.planCut(m, "its start", []string{"", "/snap/"}[r.rng.IntN(2)], 10)
+	r.startWithCut(m, []string{"", "/snap/"}[r.rng.IntN(2)], 10)
+}
+
+// startWithCut starts a member, and cuts its power as planCut does.
+func (r *run) startWithCut(m *cluster.Member, pattern string, most int) {
+	r.t.Helper()
+	cut := r.planCut(m, "its start", pattern, most)
 	if r.machines != nil {
 		r.launch(m)
 	} else {
@@ -67,12 +120,17 @@ type powerCut struct {
 
 // planCut cuts the power of m at one of its next most syncs of files whose paths match a pattern. The caller must call await.
 func (r *run) planCut(m *cluster.Member, during, pattern string, most int) *powerCut {
-	left, counts := 1+r.rng.IntN(most), regexp.MustCompile(pattern)
+	return r.planCutAfter(m, during, "", pattern, most)
+}
+
+// planCutAfter is like planCut, but counts only from the first sync of a path that matches first.
+func (r *run) planCutAfter(m *cluster.Member, during, first, pattern string, most int) *powerCut {
+	left, begins, counts, begun := 1+r.rng.IntN(most), regexp.MustCompile(first), regexp.MustCompile(pattern), false
 	r.note("%s will lose its power during %s, at sync %d of %q", m.Name, during, left, pattern)
 	cut := &powerCut{r: r, m: m, ended: make(chan struct{})}
 	close(cut.ended)
 	cut.failed = m.CutPowerAt(r.rng.Uint64(), func(path string) bool {
-		if counts.MatchString(path) {
+		if begun = begun || begins.MatchString(path); begun && counts.MatchString(path) {
 			left--
 		}
 		return left == 0

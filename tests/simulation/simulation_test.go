@@ -134,7 +134,7 @@ func simulate(t *testing.T, plan replay.Plan, long bool, j *journal) *linearizab
 		options = append(options, cluster.Retention(r.pace.retention))
 	}
 	r.c = cluster.Start(t, append(options, j.options(r.pace)...)...)
-	r.load = startLoad(t, r.c, seed, r.pace, r.omittedClients(plan))
+	r.load = startLoad(t, r.c, seed, r.pace, r.omittedClients(plan), r.padding)
 	r.quiet()
 	r.takeSteps(plan)
 	r.quiet()

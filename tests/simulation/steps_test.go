@@ -20,17 +20,26 @@ func (r *run) step() {
 	members := r.c.Members()
 	order := r.rng.Perm(len(members))
 	m, other := members[order[0]], members[order[1]]
+	if r.rng.IntN(2) == 0 && leads(other) { // faults of the leader matter most
+		m, other = other, m
+	}
 	switch n := r.rng.IntN(100); {
 	case r.machines != nil && r.rng.IntN(3) == 0:
 		r.changeMachines()
 	case r.backups != nil && r.rng.IntN(4) == 0:
 		r.useBackups(m, other)
-	case n < 12:
+	case n < 8:
 		r.quiet()
-	case n < 45:
+	case n < 38:
 		r.fault(m, other)
-	case n < 58:
+	case n < 47:
 		r.cutPower(m)
+	case n < 53:
+		r.cutPowerRepeatedly(m)
+	case n < 57:
+		r.cutPowerOfAll(m)
+	case n < 62:
+		r.cutPowerDuringTransfer(m)
 	case n < 82:
 		r.maintain(m, other)
 	case n < 90:
@@ -47,6 +56,12 @@ func (r *run) step() {
 	}
 }
 
+// leads reports whether a member runs and considers itself the leader.
+func leads(m *cluster.Member) bool {
+	s := m.Server()
+	return s != nil && s.Leader() == s.ID()
+}
+
 // note adds a step to the history, which is saved after a failure.
 func (r *run) note(format string, args ...any) {
 	r.load.rec.Fault(format, args...)
@@ -59,7 +74,7 @@ func (r *run) quiet() {
 	members := r.c.Members()
 	for i, m := range members {
 		r.revive(m)
-		m.SlowDisk(0)
+		m.SlowDisk(r.upTo(r.syncTime + 1))
 		m.EmptyDisk()
 		for _, o := range members[:i] {
 			r.c.SlowLink(m, o, r.pace.delay/10, r.pace.delay)
@@ -146,6 +161,7 @@ func (r *run) fault(m, other *cluster.Member) {
 	case 6:
 		r.note("the disk of %s is full", m.Name)
 		m.FillDisk()
+		time.Sleep(r.upTo(60 * r.pace.heartbeat)) // the log may use up the space that it has allocated
 	case 7:
 		r.note("the disk of %s is full, and it loses its power and starts again", m.Name)
 		m.FillDisk()

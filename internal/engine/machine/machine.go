@@ -10,6 +10,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -49,6 +50,8 @@ type Options struct {
 	ClientListener func(net.Listener) net.Listener
 	// LosePages makes power cuts affect all files, including the database, and determines what they lose. It may be nil.
 	LosePages rand.Source
+	// SegmentBytes is the size of the log's segments. 0 means 4 MiB.
+	SegmentBytes int64
 }
 
 // Machine runs one member. Only one goroutine at a time may start, stop, pause or resume it.
@@ -119,7 +122,8 @@ func (m *Machine) Start(ctx context.Context, cfg *config.Config, o server.Option
 	o.Logger = o.Logger.Named(m.Name).WithOptions(zap.WithClock(wallClock{m}))
 	o.Listen, o.Dial, o.Clock = m.listen, m.network.Host(*m.Host).Dial, wallClock{m}.Now
 	o.Disk = server.Disk{
-		FS: m.disk, BeforeCommit: m.disk.beforeCommit, FreeBytes: m.disk.freeBytes, NoSync: m.disk.cache == nil, LogSegmentBytes: logSegmentBytes,
+		FS: m.disk, BeforeCommit: m.disk.beforeCommit, FreeBytes: m.disk.freeBytes, NoSync: m.disk.cache == nil,
+		LogSegmentBytes: cmp.Or(m.options.SegmentBytes, logSegmentBytes),
 	}
 	s, err := server.Start(ctx, cfg, o)
 	if err != nil {
