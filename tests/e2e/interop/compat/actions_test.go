@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
@@ -112,7 +113,7 @@ func (m moveLeader) play(p *pair, st step) error {
 			}
 			// This request can fail on a busy machine, because raft drops a transfer that takes longer than an election
 			// timeout.
-			ctx, cancel := context.WithTimeout(context.Background(), patience/4)
+			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 			defer cancel()
 			s.ask(ctx, step{user: st.user, member: int(leader) - 1, req: move})
 			return false

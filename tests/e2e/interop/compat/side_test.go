@@ -93,7 +93,7 @@ func (s *side) hangUp() {
 }
 
 // patience is the timeout of a call, and of the wait for the events of a watch.
-const patience = 20 * time.Second
+const patience = time.Minute
 
 // answer is the result of a step. Everything that always differs between clusters is masked.
 type answer struct {

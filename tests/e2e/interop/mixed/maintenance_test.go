@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -138,9 +139,22 @@ func TestMixedClusterRecoversFromNoSpace(t *testing.T) {
 		t.Fatalf("200 writes of 64 KiB ended with the error %v, want an exceeded quota", full)
 	}
 	wait.Until(t, "writes are accepted", func() bool { return put() == nil })
-	done := tasks(t, leader)
-	if len(done) != 5 || done[0].Kind != schedulepb.Kind_COMPACT || done[4].Kind != schedulepb.Kind_RECOVER {
-		t.Errorf("unexpected tasks: %v", done)
+	// The sizes of the files depend on when the members have committed. So a member may be far enough below its quota to be left out.
+	var kinds string
+	wait.Until(t, "the recovery is on record", func() bool {
+		kinds = ""
+		for _, done := range tasks(t, leader) {
+			kinds += done.Kind.String() + " "
+		}
+		return strings.Contains(kinds, "RECOVER")
+	})
+	if !regexp.MustCompile(`^COMPACT (DEFRAG ){1,3}RECOVER`).MatchString(kinds) {
+		t.Errorf("unexpected tasks: %v", tasks(t, leader))
+	}
+	for _, m := range c.Members {
+		if file := sizes(t, m).file; file >= 6000000*9/10 {
+			t.Errorf("writes are accepted, although the file of %s still has %d bytes", m.Name, file)
+		}
 	}
 }
 

@@ -17,7 +17,7 @@ func TestSecureCluster(t *testing.T) {
 	etcd, upkeep := proc.Peer(t, "etcd"), ourProgram(t, "etcd")
 	ca := certs.NewAuthority(t, "ca")
 	shown := ca.Issue(t, certs.Spec{CommonName: "member", IPs: []string{"127.0.0.1"}})
-	c := proc.PrepareCluster(t, etcd, proc.PeerURLs(t, "https", 3), "--strict-reconfig-check=false",
+	c := proc.PrepareCluster(t, etcd, proc.PeerURLs(t, "https", 3), "--strict-reconfig-check=false", "--bcrypt-cost=4",
 		"--peer-cert-file", shown.CertFile, "--peer-key-file", shown.KeyFile, "--peer-trusted-ca-file", ca.CertFile,
 		"--peer-client-cert-auth", "--peer-cert-allowed-cn", "member")
 	c.Restart()
