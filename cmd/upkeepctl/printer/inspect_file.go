@@ -86,6 +86,8 @@ func (p *Inspect) Page(r *inspectpb.PageResponse) error {
 	}
 	columns := []column{{name: "KEY", elastic: true}}
 	switch r.Kind {
+	case "meta":
+		columns[0].name = "CONTENTS"
 	case "branch":
 		columns = append(columns, column{name: "PAGE", right: true})
 	case "leaf":

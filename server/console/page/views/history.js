@@ -11,6 +11,7 @@ import { Failure } from "../parts.js";
 import { ahead, columnsOf, parse, place, removedAt } from "./timeline.js";
 import { Grid } from "./grid.js";
 import { Panel } from "./panel.js";
+import { problemOf } from "./space.js";
 
 const idle = 5000; // interval for a store with an unchanged revision: a compaction may still delete changes
 const recent = 100; // the number of revisions that are shown first, if there are too many keys to show them all
@@ -43,6 +44,9 @@ function MemberHistory() {
   }, [request]);
   useEffect(again, [revision, compacted]);
   const watchers = usePoll((signal) => member?.raft ? call("inspect/watchers", { limit: "200" }, { signal }).catch(() => ({})) : {}, [], 2000);
+  // Only root may read the status. Other users learn of an alarm when a put is refused.
+  const status = usePoll((signal) => member?.raft ? call("upkeep/status", {}, { signal, timeout: 8000 }).catch(() => null) : null, [], 2000);
+  const problem = status.value ? problemOf(status.value) : "";
 
   const rows = useMemo(() => value ? parse(value) : [], [value]);
   const current = Number(value?.revisions?.current || 0);
@@ -84,13 +88,14 @@ function MemberHistory() {
       ${upto > 0 && html`<button onClick=${() => move({ upto: 0 })}>Latest</button>`}
       <span class="legend" aria-hidden="true"><i class="k created">○</i> created <i class="k put">●</i> put <i class="k deleted">✕</i> deleted</span>
     </div>
+    ${problem && html`<div class="stale" role="alert"><p class="alarm">▲ ${problem}</p><button onClick=${() => go("maintenance")}>Show how to recover</button></div>`}
     <${Stale} /><${Failure} error=${error} what="the history of keys" />
     <div class="split">
       <div class="box" ref=${box}>
         ${rows.length > 0 && html`<${Grid} ...${{ rows, columns, axis, names, scale, change, select, reading, read, floor, line, compactAt, current }} watchers=${watching} />`}
         ${value && !rows.length && (prefix ? html`<p class="empty">The store contains no key that begins with “${prefix}”, and the history does not either.</p>` : html`<${Empty} />`)}
       </div>
-      <${Panel} ...${{ rows, change, select, reading, read, floor, line, compactAt, going, current, prefix }} />
+      <${Panel} ...${{ rows, change, select, reading, read, floor, line, compactAt, going, current, prefix, problem }} />
     </div>
   </section>`;
 }

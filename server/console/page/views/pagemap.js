@@ -111,7 +111,9 @@ function Page({ page, select, file, scroll }) {
     <p class="actions"><button disabled=${page <= 0} onClick=${() => select(page - 1)}>Previous</button><button disabled=${page >= Number(file.pages) - 1} onClick=${() => select(page + 1)}>Next</button>
       ${(p?.path || []).filter((n) => Number(n) !== page).map((n, i) => html`<button onClick=${() => select(Number(n))}>${i ? "" : "root "}${n}</button>`)}
       <button class="quiet" onClick=${() => select(null)}>Close</button></p>
-    ${p?.elements?.length > 0 && html`<div class="scroll" tabindex="0"><table><thead><tr><th>${p.kind === "branch" ? "first key" : "key"}</th><th class="number">${p.kind === "branch" ? "page" : "value"}</th></tr></thead>
+    ${p?.kind === "meta" ? html`<ul class="meta-facts">${p.elements?.map((e) => html`<li>${e.text}${" "}
+      ${e.child && html`<button class="quiet" onClick=${() => select(Number(e.child))}>Show it</button>`}</li>`)}</ul>`
+    : p?.elements?.length > 0 && html`<div class="scroll" tabindex="0"><table><thead><tr><th>${p.kind === "branch" ? "first key" : "key"}</th><th class="number">${p.kind === "branch" ? "page" : "value"}</th></tr></thead>
       <tbody>${p.elements.map((e) => html`<tr><th>${e.text || e.key}</th><td class="number">${p.kind === "branch" ? html`<button class="quiet" onClick=${() => select(Number(e.child))}>${e.child}</button>` : size(e.value_bytes)}</td></tr>`)}</tbody></table></div>`}
     ${Number(p?.count) > mostElements && html`<p class="muted">${count(mostElements)} of ${count(p.count)} keys.</p>`}
     <${Line}>${ctl} inspect file --page=${page} ${endpoint(member)}</${Line}></div>`;

@@ -108,7 +108,7 @@ function Selected({ change: c, select, current, floor }) {
     <p class="actions">${!c.deletion && c.removedBy > 0 && html`<button onClick=${restore}>Restore this value</button>`}<button onClick=${remove}>Delete key</button></p></section>`;
 }
 
-function Put({ change, current }) {
+function Put({ change, current, problem }) {
   const app = useApp(), { call, perform } = app;
   const [key, setKey] = useState("");
   const [value, setValue] = useState("");
@@ -130,5 +130,5 @@ function Put({ change, current }) {
     <label>Key <input name="key" required spellcheck="false" autocomplete="off" value=${key} onInput=${(e) => setKey(e.target.value)} /></label>
     <label>Value <textarea name="value" rows="2" spellcheck="false" value=${value} onInput=${(e) => setValue(e.target.value)}></textarea></label>
     ${key && html`<${Line}>${line}</${Line}>`}
-    <p class="actions"><button class="main">Put</button><span class="muted">creates revision ${count(current + 1)}</span></p></form>`;
+    <p class="actions"><button class="main">Put</button><span class="muted">${problem ? "is refused until the alarm is disarmed" : `creates revision ${count(current + 1)}`}</span></p></form>`;
 }

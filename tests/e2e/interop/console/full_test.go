@@ -35,7 +35,10 @@ func TestFull(t *testing.T) {
 	command(page, "put fill")
 
 	fill(page)
-	page.Click("nav a", "Maintenance")
+	page.Click("nav a", "History")
+	page.See("so all members refuse writes")
+	page.See("is refused until the alarm is disarmed")
+	page.Click(".history button", "Show how to recover")
 	page.See("so all members refuse writes")
 	page.Wait("the state of the full member", `[...document.querySelectorAll("td")].some((c) => c.textContent === "▲ full")`)
 	page.Focus(".problem button")

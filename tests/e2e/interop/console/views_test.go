@@ -23,7 +23,10 @@ func file(page *browser.Page) {
 	// Move through the map with the keyboard, down to the keys of a page.
 	page.Wait("a map", `document.querySelector("canvas.map")?.width > 0`)
 	page.Focus("canvas.map")
-	page.Press("End", "Home", "ArrowRight", "ArrowRight", "ArrowRight")
+	page.Press("End", "Home")
+	page.See("written by transaction")
+	page.Wait("a meta page without a table of keys", `!document.querySelector("canvas.map").parentElement.querySelector("table")`)
+	page.Press("ArrowRight", "ArrowRight", "ArrowRight")
 	page.See("inspect file --page=3")
 	page.Press("Escape")
 }
