@@ -31,6 +31,7 @@ type observers struct {
 	changed  func()                // Options.Changed; never nil
 	working  func(string, bool)    // Options.Working; never nil
 	event    func(raftnode.Event)  // Options.Event; may be nil
+	copied   func(int64, int64)    // Options.Copied; may be nil
 	grown    func(fileBytes int64) // called after each commit that enlarged the database file
 	logger   *zap.Logger
 	// everyCommit calls grown after all commits. As in etcd, each write then raises NOSPACE while the file exceeds the quota.
@@ -56,6 +57,7 @@ const (
 func newObservers(m *metrics.Metrics, governor *pace.Governor, logger *zap.Logger, opts Options, grown func(int64)) *observers {
 	o := &observers{
 		metrics: m, governor: governor, jobs: &maintainer.Jobs{}, changed: opts.Changed, working: opts.Working, event: opts.Event, grown: grown, logger: logger,
+		copied: opts.Copied,
 	}
 	o.leaderlessSince.Store(time.Now().UnixNano())
 	for kind := range schedulepb.Kind_name {

@@ -61,6 +61,9 @@ type Options struct {
 	// Working, if not nil, is called when a maintenance task starts on this member, with the kind of the task and true. When the task ends,
 	// it is called with "" and false.
 	Working func(kind string, working bool)
+	// Copied, if set, is called after each piece of a defragmentation, with the number of bytes that are done and their total. The
+	// defragmentation waits for it, so it can simulate the time that a copy takes.
+	Copied func(done, total int64)
 	// Sent, if set, is called with the messages of raft that this member is about to send. It must not change them or block.
 	Sent func(messages []*raftpb.Message)
 	// Event, if set, is called with each step of raft on this member, and with each commit of its database. It is called from several
@@ -359,7 +362,7 @@ func (s *Server) maintained() maintainer.Member {
 		Writers: s.writers, WantedVoters: s.pods.wantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
 		UntilStopping: s.life.untilStopping, Stopping: s.life.stopping,
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
-		Observer: maintainer.Observer{Tasks: o.tasks(), TasksOfOthers: o.tasksOfOthers(), Backups: o.backups()},
+		Observer: maintainer.Observer{Tasks: o.tasks(), TasksOfOthers: o.tasksOfOthers(), Backups: o.backups(), Copied: o.copied},
 		Jobs:     o.jobs, Pace: o.governor, Metrics: s.metrics, Logger: s.logger,
 	}
 }

@@ -39,6 +39,8 @@ type Settings struct {
 	StrictLeases bool
 	// LikeEtcd means that the members have --like=etcd. Start adds this flag to virtual members.
 	LikeEtcd bool
+	// Copied is the option of the same name of all virtual members. It runs in virtual time, and may be nil.
+	Copied func(done, total int64)
 	// Configure changes the configuration of every member. It may be nil.
 	Configure func(*config.Config)
 	// MemberTLS and ClientTLS enable TLS. The certificate of the members must contain their addresses in the bubble: 127.0.1.1,

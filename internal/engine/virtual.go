@@ -156,6 +156,7 @@ func (m *virtualMember) Start() error {
 		Transport: func(t raftnode.Transport) raftnode.Transport { return sender{t, c.post, m.number} },
 		Clients:   server.Clients{OpenTracer: func(tracing.Config) (tracing.Tracer, error) { return observer{c, cfg.Name}, nil }},
 		Working:   func(_ string, working bool) { m.working.Store(working) },
+		Copied:    c.settings.Copied,
 	})
 	return err
 }

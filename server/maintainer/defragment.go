@@ -37,6 +37,9 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 		d.Metrics.DefragProgress(phase, done, total)
 		job.Report(phase, done, total)
 		report(phase, done, total)
+		if d.Observer.Copied != nil && phase == "copy" {
+			d.Observer.Copied(done, total)
+		}
 	}})
 	d.Metrics.DefragDone(metrics.Defrag{
 		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter,

@@ -82,6 +82,8 @@ type Member struct {
 // Observer contains the callbacks for tasks and backups.
 type Observer struct {
 	Tasks maintenance.Observer
+	// Copied receives the progress of a defragmentation after each piece of the copy. It may be nil.
+	Copied func(done, total int64)
 	// TasksOfOthers observes the tasks that this member, as leader, executes by calling other members. There are such tasks only while the
 	// log must be plain; see plainSchedule.
 	TasksOfOthers maintenance.Observer
