@@ -6,7 +6,9 @@
 import { html } from "../ui.js";
 import { Files } from "./files.js";
 import { History, layoutOf } from "./history.js";
+import { Queues } from "./queues.js";
 import { raftFilm } from "./raft.js";
+import { Storage } from "./storage.js";
 
 const perFrame = 700; // ms
 
@@ -20,8 +22,9 @@ function storeFilm({ frames, cues }) {
     advance: (time, ms) => time + ms / perFrame,
     picture(time) {
       const frame = frames[Math.ceil(time)];
+      if (frame.queues) return html`<div class="store"><${Queues} frame=${frame} frames=${frames} /></div>`;
       return html`<div class="store">
-        ${layout ? html`<${History} frame=${frame} layout=${layout} />` : html`<${Files} frame=${frame} />`}
+        <${layout ? History : frame.storage ? Storage : Files} ...${{ frame, frames, layout }} />
         <div class="clients"><${Client} frame=${frame} />${frame.watcher && html`<${Watcher} watcher=${frame.watcher} />`}</div></div>`;
     },
   };

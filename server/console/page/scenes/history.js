@@ -21,7 +21,7 @@ export function History({ frame: { history: { current, compacted, changes }, rea
     ${compacted > 0 && html`<g class="compacted"><rect x=${left} y=${top} width=${edge(compacted) - left} height=${rowsHeight} />
       <text x=${left + 10} y=${top + rowsHeight - 12}>compacted</text></g>`}
     ${read && html`<rect class="reading" x=${edge(read.revision)} width=${column} height=${top + rowsHeight} />`}
-    ${revisions.map((r) => html`<g key=${r} class="tick"><line x1=${edge(r)} x2=${edge(r)} y1=${top} y2=${top + rowsHeight} />
+    ${revisions.map((r) => html`<g key=${r} class="tick">${r >= compacted && html`<line x1=${edge(r)} x2=${edge(r)} y1=${top} y2=${top + rowsHeight} />`}
       <text class=${r === current ? "current" : ""} x=${x(r)} y="28">${r}</text></g>`)}
     ${keys.map((key, i) => html`<${Key} key=${key} name=${key} changes=${changes.filter((c) => c.key === key)} x=${x} y=${top + (i + (versions ? 0.38 : 0.62)) * row}
       end=${edge(current + 1)} read=${read?.key === key ? read.revision : 0} versions=${versions} />`)}

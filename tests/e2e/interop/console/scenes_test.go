@@ -21,7 +21,7 @@ func TestScenes(t *testing.T) {
 	page.Size(1280, 720, false)
 	page.Open(path)
 	names := strings.Fields(page.Wait("the list", `[...document.querySelectorAll(".contents .alone")].map((a) => a.textContent).join(" ")`).(string))
-	if len(names) != 8 {
+	if len(names) != 10 {
 		t.Errorf("the scenes are %v", names)
 	}
 	t.Run("remote", func(t *testing.T) { remote(page.For(t)) })

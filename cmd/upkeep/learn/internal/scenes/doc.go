@@ -13,7 +13,8 @@
 // a story that the code does not follow.
 //
 // Scripts about raft (raftscripts.go) draw on the cluster's recording of messages and logs (events.go). Scripts about the store
-// (storescripts.go) take a frame of its state after each request (frames.go). The page is in server/console/page/scenes.
+// (storescripts.go) take a frame of its state after each request (frames.go). Scripts about the database file (filescripts.go) add its pages
+// (storage.go), or the requests that wait (queue.go). The page is in server/console/page/scenes.
 //
 // # Chance
 //

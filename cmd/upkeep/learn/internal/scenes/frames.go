@@ -14,7 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
 
-// frame is the state of the store and its clients after a request. It has either a history or files.
+// frame is the state of the store and its clients after a request. It has a history, files, pages or queues.
 type frame struct {
 	// Request is the latest request, and Answer is the response. Refused is set if the response is an error.
 	Sender  string `json:"sender,omitempty"`
@@ -29,6 +29,9 @@ type frame struct {
 
 	Files []file `json:"files,omitempty"`
 	Alarm bool   `json:"alarm,omitempty"`
+
+	Storage *storage `json:"storage,omitempty"`
+	Queues  []queue  `json:"queues,omitempty"`
 }
 
 type read struct {
@@ -88,6 +91,8 @@ func (t *take) tryPut(key, value string) error {
 	_, err := t.kv().Put(t.ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(value)})
 	if len(value) >= 1<<10 {
 		value = fmt.Sprintf("(%d KiB)", len(value)>>10)
+	} else if len(value) > 20 {
+		value = fmt.Sprintf("(%d bytes)", len(value))
 	}
 	t.responded("put "+key+" "+value, "OK", err)
 	return err

@@ -7,12 +7,16 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/engine"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
 // take is one attempt to record a script. Its methods return no errors, so that a script reads like its story. Instead, they end the take
@@ -20,8 +24,11 @@ import (
 type take struct {
 	Scene
 	ctx     context.Context
+	script  script
+	dir     string // contains the data of its clusters
 	cluster *engine.Cluster
 	conns   []*grpc.ClientConn // to m1, m2, …
+	further []*grpc.ClientConn // see dial
 	// next is the cue of the next sentence.
 	next cue
 	// seen is the time of the event that the story has reached, in milliseconds of the recording.
@@ -34,34 +41,22 @@ type take struct {
 
 type failure struct{ error }
 
+// longestTake ends a take that waits for a response that never comes.
+const longestTake = 5 * time.Minute
+
 // take plays the script on a new cluster, whose time passes only for commands and requests.
 func (s script) take(ctx context.Context, parent string) (scene Scene, err error) {
 	dir, err := os.MkdirTemp(parent, s.name)
 	if err != nil {
 		return Scene{}, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	cluster, err := engine.Start(engine.Settings{
-		Members: s.members, DataDir: dir, Configure: s.configure,
-		// After one more heartbeat, the leader in lostWrite would check its quorum only after a follower has campaigned.
-		BeginAtOnce: true,
-		Listen:      func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") },
-	})
-	if err != nil {
-		return Scene{}, err
-	}
-	defer func() { err = errors.Join(err, cluster.Close()) }()
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	t := &take{ctx: ctx, cluster: cluster, Scene: Scene{story: story{Name: s.name, Title: s.title, About: s.about}}}
-	for _, endpoint := range cluster.Endpoints() {
-		conn, err := local.Member{ClientURL: endpoint}.Dial()
-		if err != nil {
-			return Scene{}, err
-		}
-		defer conn.Close()
-		t.conns = append(t.conns, conn)
-	}
+	defer time.AfterFunc(longestTake, cancel).Stop() // a deadline would reach the members, and run out in their virtual time
+	t := &take{ctx: ctx, script: s, dir: dir, Scene: Scene{story: story{Name: s.name, Title: s.title, About: s.about}}}
+	defer func() {
+		cancel()
+		err = errors.Join(err, t.stop(), os.RemoveAll(dir))
+	}()
 	defer func() {
 		switch p := recover().(type) {
 		case nil:
@@ -74,8 +69,54 @@ func (s script) take(ctx context.Context, parent string) (scene Scene, err error
 			err = errors.Join(errChance, err)
 		}
 	}()
+	t.start(engine.Settings{})
 	s.play(t)
 	return t.Scene, nil
+}
+
+// start continues the take on a new cluster. It adds the settings of the script to the given ones.
+func (t *take) start(s engine.Settings) {
+	t.check(t.stop())
+	var err error
+	s.DataDir, err = os.MkdirTemp(t.dir, "cluster")
+	t.check(err)
+	s.Members, s.Configure = t.script.members, t.script.configure
+	s.BeginAtOnce = true // after one more heartbeat, the leader in lostWrite would check its quorum only after a follower has campaigned
+	s.Listen = func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }
+	t.cluster, err = engine.Start(s)
+	t.check(err)
+	for _, endpoint := range t.cluster.Endpoints() {
+		conn, err := local.Member{ClientURL: endpoint}.Dial()
+		t.check(err)
+		t.conns = append(t.conns, conn)
+	}
+}
+
+// dial returns a further connection to m1. It is closed with the cluster.
+func (t *take) dial(option grpc.DialOption) *grpc.ClientConn {
+	address := strings.TrimPrefix(t.cluster.Endpoints()[0], "http://")
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()), option)
+	t.check(err)
+	t.further = append(t.further, conn)
+	return conn
+}
+
+// roundTrip makes a call that a member always answers at once. Afterwards, both sides have received what the other one sent before.
+func (t *take) roundTrip(conn *grpc.ClientConn) {
+	_, err := pb.NewClusterClient(conn).MemberList(t.ctx, &pb.MemberListRequest{})
+	t.check(err)
+}
+
+// stop ends the cluster, if there is one.
+func (t *take) stop() (err error) {
+	for _, conn := range slices.Concat(t.conns, t.further) {
+		conn.Close()
+	}
+	if t.cluster != nil {
+		err = t.cluster.Close()
+	}
+	t.cluster, t.conns, t.further = nil, nil, nil
+	return err
 }
 
 // check ends the take if err is not nil.

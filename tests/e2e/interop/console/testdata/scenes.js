@@ -22,9 +22,17 @@
   const response = () => text(".client .response");
   const copy = () => text(".watcher .copy");
   const needs = (revision) => text(".needs").endsWith(` ${revision} ▲`);
+  const isClear = (selector) => all(".tick line").every((line) => line.getBoundingClientRect().left >= document.querySelector(selector).getBoundingClientRect().right);
   const share = (e) => parseFloat(e.style.width);
   const files = (holds) => all(".file").length === 3 && all(".file").every((f) => holds(share(f), share(f.querySelector(".used"))));
   const alarm = () => text(".alarm-state.raised") !== "";
+
+  // What the pictures of the database file show.
+  const strip = (state) => all(`.strip .${state} text`).map((e) => e.textContent).join();
+  const unused = () => parseFloat(text(".strip .aside").split(", ")[1]);
+  const requests = (member, state) => all(`.queues section:nth-child(${member}) li.${state}`).map((e) => e.textContent);
+  const copying = (member) => text(`.queues section:nth-child(${member}) .copying`).includes("copy");
+  const sizeOf = (member) => share(document.querySelector(`.queues section:nth-child(${member}) .file`));
 
   // What the picture must show when the words contain a phrase. Each sentence of a scene needs at least one rule.
   const rules = [
@@ -77,7 +85,7 @@
     [/needs revision 4 next/, () => record("size", 3) !== "" && copy().includes("size") && needs(4)],
     [/watcher is offline/, () => text(".watcher").includes("offline")],
     [/missed three changes/, () => record("size", 4).includes("deleted") && text(".tick .current") === "6" && needs(4)],
-    [/compaction at revision 6/, () => text(".compacted") !== "" && !record("color", 2) && !record("size", 4) && record("color", 5).includes("blue")],
+    [/compaction at revision 6/, () => text(".compacted") !== "" && isClear(".compacted text") && !record("color", 2) && !record("size", 4) && record("color", 5).includes("blue")],
     [/refuses the watch/, () => text(".watcher.refused").includes("compacted") && copy().includes("size")],
     [/replaced its copy/, () => copy().includes("blue") && !copy().includes("size") && needs(7)],
     [/received “green” at revision 7/, () => record("color", 7).includes("green") && copy().includes("green")],
@@ -87,6 +95,26 @@
     [/files are as large as before/, () => files((size, used) => size > 70 && used < 30)],
     [/files are small again/, () => files((size) => size < 30)],
     [/disarmed the alarm/, () => !alarm() && response().includes("OK")],
+
+    [/They form a tree/, () => text(".tree").includes("branch") && text(".tree").includes("revisions 2–")],
+    [/needs an index/, () => text(".on-index .index").includes("pear")],
+    [/latest revision is 12/, () => text(".index .wanted") === "12" && all(".tree .wanted").length === 3],
+    [/has copied the leaf/, () => all(".tree .written").length === 3 && all(".tree .used").length === 2],
+    [/overwritten the older meta page/, () => text(".on-meta .valid").endsWith(text(".tree .written").match(/page \d+/)[0])],
+    [/three replaced pages/, () => all(".strip .replaced").length === 3],
+    [/copies to free pages/, () => all(".strip .written").length >= 3 && text(".index").includes("16")],
+    [/one value of 1 MiB/, () => strip("written") === "1 MiB"],
+    [/copied the first value, too/, () => strip("written") === "2 MiB" && strip("replaced") === "1 MiB"],
+    [/more than half of the file is unused/, () => strip("written") === "4 MiB" && unused() > 50],
+    [/kept for the reader/, () => strip("kept") === "4 MiB"],
+    [/has released its pages/, () => !all(".strip .kept").length],
+    [/much of this file is free/, () => share(document.querySelector(".file .used")) < 50 && !copying(1)],
+    [/the copy grows/, () => copying(1)],
+    [/wait in a queue/, () => copying(1) && requests(1, "waits").length === 4],
+    [/only now are the clients answered/, () => sizeOf(1) < 50 && requests(1, "answered").filter((r) => r.includes("after")).length === 4],
+    [/Upkeep begins to copy/, () => copying(2)],
+    [/answered at once/, () => copying(2) && requests(2, "answered").filter((r) => r.includes("at once")).length === 3],
+    [/switched to the new file/, () => sizeOf(2) < 50 && !copying(2) && !requests(2, "waits").length],
   ];
 
   // The picture that answers the question of each scene. It must not be visible at the question, and must have been before the answer.
@@ -99,6 +127,8 @@
     "The life of a key": () => record("color", 2) !== "" && record("color", 4) !== "",
     "A compaction under a watcher": () => text(".watcher.refused") !== "",
     "A full database": () => text(".client.refused").includes("put note"),
+    "The pages of a file": () => all(".tree .written").length === 3,
+    "A defragmentation": () => requests(1, "waits").length > 1,
   }[text("h1")];
 
   const failures = new Set();
@@ -123,6 +153,7 @@
     }
     const box = (selector) => document.querySelector(selector).getBoundingClientRect();
     if (box(".words > :last-child").bottom > box(".controls").top || box(".controls").bottom > innerHeight) fail("the words do not fit");
+    if (document.documentElement.scrollWidth > innerWidth) fail("the picture is too wide");
     if (all(".pan button").length) fail("the logs do not fit");
   }
 
