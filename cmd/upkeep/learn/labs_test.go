@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/internal/upstream"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
@@ -24,7 +24,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-var rewrite = flag.Bool("rewrite", false, "note that all labs hold on etcd")
+var rewrite = flag.Bool("rewrite", false, "note that all labs hold on etcd, and correct the lines in links to its source")
 
 // TestLabsHold plays every lab in virtual time, and changed labs also with processes of Upkeep and of etcd. Each command
 // must behave as the lab says, each question must have one right answer, and every wrong answer must be refused.
@@ -204,18 +204,6 @@ func TestDocumentedLab(t *testing.T) {
 // TestSourceFiles checks that the source files and functions named in labs exist, in this repository and in etcd's, and
 // that the files contain the names that the lab mentions.
 func TestSourceFiles(t *testing.T) {
-	modules := map[string]string{
-		"server/": "go.etcd.io/etcd/server/v3", "etcdutl/": "go.etcd.io/etcd/etcdutl/v3", "go.etcd.io/raft/v3/": "go.etcd.io/raft/v3",
-	}
-	for prefix, module := range modules {
-		cmd := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module)
-		cmd.Dir = filepath.Join(proc.Root(t), "tests", "e2e", "interop", "peer", "v37")
-		dir, err := cmd.Output()
-		if err != nil {
-			t.Fatal(err)
-		}
-		modules[prefix] = strings.TrimSpace(string(dir)) // "" if the module was not downloaded
-	}
 	all := map[string]*lab.Lab{}
 	for i, name := range labs.Names() {
 		l, _, err := open(strconv.Itoa(i + 1))
@@ -245,13 +233,11 @@ func TestSourceFiles(t *testing.T) {
 			if !f.Etcd {
 				here++
 			} else {
-				path = ""
-				for prefix, dir := range modules {
-					if rest, ok := strings.CutPrefix(f.Path, prefix); ok && dir != "" {
-						path = filepath.Join(dir, rest)
-					}
+				file, known := upstream.Find(f.Path)
+				if !known {
+					t.Errorf("%s: %s belongs to no module of etcd", name, f.Path)
 				}
-				if path == "" {
+				if path = cached(file); !known || !isDownloaded(file) {
 					continue
 				}
 			}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
@@ -50,23 +48,6 @@ func (t *terminal) play(ctx context.Context, beforeAnswer func(step lab.StepStat
 	}
 }
 
-// code prints a function from the list of sources.
-func (t *terminal) code(number string) {
-	files := t.session.State().Files
-	n, err := strconv.Atoi(strings.TrimSpace(number))
-	switch {
-	case err != nil || n < 1 || n > len(files):
-		t.say("code needs a number from 1 to %d.", len(files))
-	case files[n-1].Source != "":
-		t.say("%s", files[n-1].Source)
-	case files[n-1].Etcd:
-		path, raft := strings.CutPrefix(files[n-1].Path, "go.etcd.io/raft/v3/")
-		t.say("https://github.com/etcd-io/%s/blob/main/%s", map[bool]string{true: "raft", false: "etcd"}[raft], path)
-	default:
-		t.say("https://github.com/upkeep-kv/upkeep/blob/main/%s", files[n-1].Path)
-	}
-}
-
 // conclude prints the misconception that the lab has disproved, and the source files that implement the behavior shown.
 func (t *terminal) conclude(state lab.State) {
 	if state.Believed != "" {
@@ -86,11 +67,7 @@ func (t *terminal) conclude(state lab.State) {
 				t.say("\n%s", t.style.bold(where))
 				said = true
 			}
-			name := f.Path
-			if f.Func != "" {
-				name = f.Func + " in " + name
-			}
-			t.say(" %d %s\n   %s", i+1, name, t.style.prose(f.Does, "   "))
+			t.say(" %d %s\n   %s", i+1, nameOf(f), t.style.prose(f.Does, "   "))
 		}
 	}
 }

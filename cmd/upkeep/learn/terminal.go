@@ -87,7 +87,7 @@ func (t *terminal) run(ctx context.Context) (finished bool, err error) {
 
 // explore runs the commands typed after the end of the lab, until an empty line.
 func (t *terminal) explore(ctx context.Context) {
-	t.say("\n%s", t.style.prose("The cluster is still running, so you can try more commands. Type `code 1` to read the first function of the list. Press Enter to remove the cluster.", ""))
+	t.say("\n%s", t.style.prose("The cluster is still running, so you can try more commands. Type `code 1` to read the first function of the list, and its counterpart in etcd. Press Enter to remove the cluster.", ""))
 	for {
 		fmt.Fprintf(t.out, "%s ", t.style.bold("$"))
 		select {
@@ -102,7 +102,7 @@ func (t *terminal) explore(ctx context.Context) {
 				return
 			}
 			if number, ok := strings.CutPrefix(line, "code "); ok {
-				t.code(number)
+				t.code(ctx, number)
 				continue
 			}
 			if !lab.IsCommand(line) {
@@ -194,7 +194,7 @@ You can also enter other commands at any time. Ctrl-C ends a running one.
   status               the members
   kill 2, start 2      also stop, pause, resume, cut and join
   write 20 k 500KB     20 puts to k, 500 KB each
-  code 1               at the end of a lab: print a function from its list
+  code 1               at the end of a lab: print a function, and that of etcd
   wait 1h              takes no time, unless the members are processes`
 
 // interrupt ends the typed command that is running, and reports whether there was one.

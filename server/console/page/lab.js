@@ -55,7 +55,7 @@ export function Lab() {
       ${i === state.step && s.done && html`<p class="actions"><button class="main" disabled=${busy} onClick=${() => quietly("/answer", { answer: "" })}>Next</button></p>`}</li>`)}</ol>
     ${failure && html`<p class="failure" role="alert">${failure}</p>`}
     ${state.finished && html`<div class="end"><h2>Done</h2>${state.believed && html`<p>This lab has disproved a common belief: ${state.believed}</p>`}${state.files?.length > 0 && html`<p>Where this happens in the code:</p>
-      <dl>${state.files.map((f) => html`<dt><code>${f.func ? f.func + " in " : ""}${f.etcd ? "etcd: " : ""}${f.path}</code></dt>
+      <dl>${state.files.map((f) => html`<dt><code>${f.func ? f.func + " in " : ""}${f.etcd ? "etcd: " : ""}<a href=${f.url} target="_blank" rel="noreferrer">${f.path}</a></code></dt>
         <dd>${f.does}${f.source && html`<details><summary>Show the function</summary><code class="output">${f.source}</code></details>`}</dd>`)}</dl>`}</div>`}
     ${(state.mission || state.finished) && html`<${Prompt} />`}
     ${state.virtual && html`<p class="actions"><span class="muted">Time</span>${times.map(([title, by]) => html`

@@ -1,5 +1,7 @@
 package lab
 
+import "github.com/upkeep-kv/upkeep/cmd/upkeep/learn/internal/upstream"
+
 // State is everything that a view shows of a session.
 type State struct {
 	Number   int    `json:"number"` // 0 for a lab that is not in the list
@@ -46,6 +48,8 @@ type FileState struct {
 	Does string `json:"does"`
 	// Source is the text of the function, or "" if it is not available.
 	Source string `json:"source,omitempty"`
+	// URL is the address of the file in its repository.
+	URL string `json:"url"`
 }
 
 // State returns the current state.
@@ -83,7 +87,7 @@ func (s *Session) State() State {
 	if state.Finished {
 		state.Believed = s.lab.Believed
 		for _, f := range s.lab.Files {
-			shown := FileState{Etcd: f.Etcd, Path: f.Path, Func: f.Func, Does: f.Does}
+			shown := FileState{Etcd: f.Etcd, Path: f.Path, Func: f.Func, Does: f.Does, URL: f.url()}
 			if s.Source != nil {
 				shown.Source = s.Source(f)
 			}
@@ -91,4 +95,12 @@ func (s *Session) State() State {
 		}
 	}
 	return state
+}
+
+func (f File) url() string {
+	if !f.Etcd {
+		return "https://github.com/upkeep-kv/upkeep/blob/main/" + f.Path
+	}
+	file, _ := upstream.Find(f.Path)
+	return file.URL()
 }
