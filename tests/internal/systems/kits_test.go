@@ -12,7 +12,11 @@ import (
 // checkKit runs a type checker in the directory of a package for tests.
 func checkKit(t *testing.T, language string, command ...string) {
 	t.Helper()
-	dir := filepath.Join(root, "packaging", "testing", language)
+	checkTypes(t, filepath.Join(root, "packaging", "testing", language), command...)
+}
+
+func checkTypes(t *testing.T, dir string, command ...string) {
+	t.Helper()
 	// Go caches the result of this test until a file changes that the test itself has opened.
 	if err := os.CopyFS(t.TempDir(), os.DirFS(dir)); err != nil {
 		t.Fatal(err)
@@ -29,11 +33,22 @@ func TestTypesOfPython(t *testing.T) {
 	checkKit(t, "python", runners.Python(t, "pytest", "mypy"), "-m", "mypy", "--strict", "--allow-untyped-decorators", "--cache-dir="+os.DevNull, ".")
 }
 
-// TestTypesOfNode checks the declarations of the package. tests/e2e/install also compiles a program that uses them.
-func TestTypesOfNode(t *testing.T) {
+// typeScript returns the command that checks types strictly, with further arguments.
+func typeScript(t *testing.T, args ...string) []string {
+	t.Helper()
 	tsc := []string{"npx", "--yes", "--prefer-offline", "--ignore-scripts", "--package=typescript@5.9.3", "--", "tsc"}
 	if out, err := exec.CommandContext(t.Context(), tsc[0], append(tsc[1:], "--version")...).CombinedOutput(); err != nil {
 		t.Skipf("the compiler of TypeScript is not available: %v\n%s", err, out)
 	}
-	checkKit(t, "node", append(tsc, "--noEmit", "--strict", "--skipDefaultLibCheck", "--module", "nodenext", "index.d.ts")...)
+	return append(append(tsc, "--noEmit", "--strict", "--skipDefaultLibCheck"), args...)
+}
+
+// TestTypesOfNode checks the declarations of the package. tests/e2e/install also compiles a program that uses them.
+func TestTypesOfNode(t *testing.T) {
+	checkKit(t, "node", typeScript(t, "--module", "nodenext", "index.d.ts")...)
+}
+
+// TestTypesOfScenes checks the modules of the scenes that are marked with @ts-check.
+func TestTypesOfScenes(t *testing.T) {
+	checkTypes(t, filepath.Join(root, "server", "console", "page"), typeScript(t, "--allowJs", "--target", "es2022", "--module", "preserve", "scenes/main.js")...)
 }
