@@ -36,7 +36,11 @@ func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, e
 		return c.chronicleCommand(command, func() (string, error) {
 			resolved, err := c.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
 				_, err := c.leaderOfMajority(ctx)
-				return c.status(ctx).Members, err
+				members := c.status(ctx).Members
+				if len(members) == 1 {
+					members[0].Cut = false // see cutOff
+				}
+				return members, err
 			})
 			if err != nil {
 				return "", err

@@ -15,6 +15,9 @@ import (
 )
 
 func (c *Cluster) add(ctx context.Context, command verbs.Command) (string, error) {
+	if all := c.members(); len(all) == 1 && all[0].cut.Load() { // the new member could not reach it
+		return "", verbs.Conflict("%s is cut off; join it first", all[0].name)
+	}
 	// Each step has its own time limit, because a member with a slow disk takes long to end.
 	if _, err := withMajority((*Cluster).forgetRemoved)(c, ctx, command); err != nil {
 		return "", err

@@ -70,7 +70,7 @@ func (p Processes) Adopt(control Member) error {
 // Has reports whether a member belongs to the cluster, and whether it is cut off. It does not block.
 func (p Processes) Has(number int) (has, cut bool) {
 	m, err := p.member(number)
-	return err == nil, err == nil && p.cutOff(m)
+	return err == nil, err == nil && m.cut.Load()
 }
 
 // WatchLogins returns a function that returns an error if a member has refused a call since then, because the password of root is unknown.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"net"
 	"strings"
@@ -99,8 +100,30 @@ func TestCommandsLogInOnProcess(t *testing.T) {
 // TestOnlyProcessIsCut checks that commands work after a cut that separates nothing.
 func TestOnlyProcessIsCut(t *testing.T) {
 	c, _, _ := drive(t)
-	for _, line := range []string{"cut 1", "compact", "lead leader", "advance until=leader", "join 1"} {
+	for _, line := range []string{"cut 1", "compact", "lead leader", "advance until=leader"} {
 		do(t, c, line)
+	}
+	if _, err := try(t, c, "add"); err == nil || !strings.Contains(err.Error(), "join it first") {
+		t.Errorf("adding a member that could not reach the first one: %v", err)
+	}
+	if _, cut := (Processes{c}).Has(1); !cut || !status(t, c).Members[0].Cut {
+		t.Error("the cut is not reported")
+	}
+	do(t, c, "join 1")
+}
+
+// TestProcessDoesNotAnswer checks that commands draw no conclusions from the silence of a process.
+func TestProcessDoesNotAnswer(t *testing.T) {
+	c, _, _ := drive(t)
+	do(t, c, "advance until=leader")
+	m := c.members()[0]
+	m.look = func(context.Context, bool) view { return view{} }
+	if holds, _ := c.condition(verbs.Command{Until: "no-alarm"})(t.Context()); holds {
+		t.Error("there is said to be no alarm, although no member has answered")
+	}
+	m.lastView.Store(&view{Applied: 1, Voters: []string{"http://another:2380"}})
+	if voters := c.voters(t.Context()); len(voters) != 0 {
+		t.Error("a learner counts as a voter while it does not answer")
 	}
 }
 

@@ -60,12 +60,16 @@ func (c *Cluster) majority(ctx context.Context) error {
 	return nil
 }
 
-// voters returns the members that vote, or all members if none of them answers.
+// voters returns the members that vote, or all members if none of them has answered yet.
 func (c *Cluster) voters(ctx context.Context) []*member {
 	// Clients can remove and promote members, too. So the member that has applied the most entries says who votes.
 	var latest view
 	for _, m := range c.running() {
-		if v := m.glance(ctx); v.Applied > latest.Applied && v.Voters != nil {
+		v := m.glance(ctx)
+		if last := m.lastView.Load(); v.ID == 0 && last != nil { // a process that is starting, or slow
+			v = *last
+		}
+		if v.Applied > latest.Applied && v.Voters != nil {
 			latest = v
 		}
 	}

@@ -39,7 +39,7 @@ func (c *Cluster) status(ctx context.Context) verbs.Status {
 		}
 		row := &s.Members[i]
 		*row = verbs.MemberStatus{
-			Number: m.number, Name: m.name, State: string(state), Cut: c.cutOff(m), ClientURL: c.clientURL(m.name).String(),
+			Number: m.number, Name: m.name, State: string(state), Cut: m.cut.Load(), ClientURL: c.clientURL(m.name).String(),
 			PeerURL: m.PeerURL(), DataDir: m.DataDir(),
 		}
 		switch {

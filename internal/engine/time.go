@@ -126,8 +126,15 @@ func (c *Cluster) condition(command verbs.Command) func(context.Context) (bool, 
 		return func(ctx context.Context) (bool, error) { return c.hasLeader(ctx), nil }
 	case "alarm", "no-alarm":
 		return func(ctx context.Context) (bool, error) {
-			raised := slices.ContainsFunc(c.running(), func(m *member) bool { return len(m.glance(ctx).Alarms) > 0 })
-			return raised == (command.Until == "alarm"), nil
+			answered := false
+			for _, m := range c.running() {
+				v := m.glance(ctx)
+				if len(v.Alarms) > 0 {
+					return command.Until == "alarm", nil
+				}
+				answered = answered || v.ID != 0
+			}
+			return answered && command.Until == "no-alarm", nil
 		}
 	case "idle":
 		return func(ctx context.Context) (bool, error) {

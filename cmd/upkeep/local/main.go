@@ -119,7 +119,8 @@ func runLocal(args []string) error {
 	}
 	rescued, _ := vfs.Find(o.dataDir, engine.RescuedFiles)
 	for _, path := range rescued {
-		fmt.Fprintf(screen.out, "the restore of %s has not completed; if data is missing, move this file to another directory, and use it with --fresh --from\n", path)
+		fmt.Fprintf(screen.out, "the restore of %s was interrupted; if data is missing, move this file to another directory, and use it with "+
+			"--fresh --from; otherwise, delete it\n", path)
 	}
 	return c.run(ctx, screen.commands)
 }

@@ -48,7 +48,7 @@ func countVoters(count *int) func(context.Context, *grpc.ClientConn) error {
 	}
 }
 
-// withMember calls f with a connection to a member that serves clients and is not cut off.
+// withMember calls f with a connection to a member that serves clients and is not cut off from others.
 func (p processes) withMember(ctx context.Context, f func(context.Context, *grpc.ClientConn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -57,7 +57,7 @@ func (p processes) withMember(ctx context.Context, f func(context.Context, *grpc
 		return err
 	}
 	for _, m := range members {
-		if m.State == serving.String() && !m.Cut {
+		if m.State == serving.String() && (!m.Cut || len(members) == 1) {
 			conn, err := dial(p.options.spec(m.Number).servedAddress(), p.tls, p.engine.AsRoot()...)
 			if err != nil {
 				return err

@@ -109,7 +109,7 @@ async function local(path, method, body, options = { timeout: Infinity }) {
 }
 
 // Requests that `upkeep local` answers itself.
-export const processes = () => local("cluster", "GET");
+export const processes = () => local("cluster", "GET", undefined, { timeout: 10000 });
 export const command = (line) => local("cluster/command", "POST", { command: line });
 // hold stops virtual time for as long as this page is open, and returns the output of the command that stops it. ended is called once the
 // page no longer holds time.
