@@ -131,7 +131,7 @@ func (c *copier) create() (err error) {
 	switch {
 	case err != nil:
 	case hasPages:
-		c.loader = newLoader(f, os.Getpagesize())
+		c.loader = newLoader(f, newPageBytes)
 	default:
 		err = c.open()
 	}

@@ -8,6 +8,9 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
+// newPageBytes is the size of the pages in a new file. bbolt chooses the same size.
+var newPageBytes = os.Getpagesize()
+
 // writeFileBytes is the number of bytes in keys and values after which WriteFile writes pages.
 const writeFileBytes = 4 << 20
 
@@ -15,7 +18,7 @@ const writeFileBytes = 4 << 20
 // ascending order. The iterator must not reuse the memory of keys and values. The other buckets are
 // created when the database is first opened.
 func WriteFile(file io.WriterAt, revisions iter.Seq2[[]byte, []byte]) error {
-	l, held := newLoader(file, os.Getpagesize()), 0
+	l, held := newLoader(file, newPageBytes), 0
 	for key, value := range revisions {
 		l.add(key, value)
 		if held += len(key) + len(value); held < writeFileBytes {

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/journal"
@@ -103,8 +101,7 @@ func (l *LogConfig) Build() (*zap.Logger, func() error, error) {
 		})
 		cores = append(cores, &queuedCore{LevelEnabler: level, encoder: l.encoder(), queue: queue})
 	}
-	// Ignore SIGPIPE. By default, a write to a closed pipe on standard output or standard error would end the program.
-	signal.Ignore(syscall.SIGPIPE)
+	surviveClosedPipes()
 	// In each second, the first 100 occurrences of a line are written, and after that only every hundredth occurrence.
 	core := zapcore.NewSamplerWithOptions(zapcore.NewTee(cores...), time.Second, 100, 100)
 	logger := zap.New(core, zap.AddCaller(), zap.ErrorOutput(zapcore.Lock(os.Stderr)))

@@ -1,4 +1,4 @@
-//go:build !386 && !arm
+//go:build !386 && !arm && !wasm
 
 package config
 

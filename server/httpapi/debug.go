@@ -5,29 +5,12 @@ import (
 	"expvar"
 	"fmt"
 	"net/http"
-	"net/http/pprof"
 	"slices"
-
-	"golang.org/x/net/trace"
 )
 
 func (c Config) handleDebug(mux *http.ServeMux) {
 	mux.HandleFunc("/debug/vars", c.vars)
-	if c.Requests {
-		mux.HandleFunc("/debug/requests", trace.Traces)
-		mux.HandleFunc("/debug/events", trace.Events)
-	}
-	if !c.Pprof {
-		return
-	}
-	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
-	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	for _, profile := range []string{"heap", "goroutine", "threadcreate", "block", "mutex"} {
-		mux.Handle("/debug/pprof/"+profile, pprof.Handler(profile))
-	}
+	c.handleProfiles(mux)
 }
 
 // vars writes the variables of the process (cmdline, memstats) and those of this member as one JSON object, sorted by name.

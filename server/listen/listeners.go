@@ -158,9 +158,6 @@ func isUnspecified(u url.URL) bool {
 	return u.Hostname() == "" || err == nil && ip.IsUnspecified()
 }
 
-// maxSocketPath is the maximum length of the path of a Unix socket in bytes. The system stores the path with a zero at its end.
-const maxSocketPath = len(syscall.RawSockaddrUnix{}.Path) - 1
-
 // explainSocket improves the error of a failed Listen on a Unix socket.
 func explainSocket(err error, path string) error {
 	switch {

@@ -47,7 +47,7 @@ func recoveryMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestLoneMemberMoves"}},
 	}, {
 		what:    "recovery: a member ends when the process that reads its log output exits",
-		file:    "server/config/log.go",
+		file:    "server/config/pipes.go",
 		old:     "signal.Ignore(syscall.SIGPIPE)",
 		mutated: "_, _ = signal.Ignore, syscall.SIGPIPE",
 		tests:   []suite{{"server/config", "TestLogReaderExits"}},

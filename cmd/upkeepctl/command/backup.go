@@ -17,7 +17,6 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
-	"github.com/upkeep-kv/upkeep/snapshot/backup/s3"
 )
 
 func newBackup(a *app) *cobra.Command {
@@ -61,7 +60,7 @@ func repositoryFlag(cmd *cobra.Command, name string) func() (*backup.Repository,
 // openRepository opens a repository. It returns an error if the directory does not exist, because the location is then
 // most likely misspelled.
 func openRepository(location string) (*backup.Repository, error) {
-	store, err := s3.Open(location)
+	store, err := openStore(location)
 	if errors.Is(err, backup.ErrLocation) {
 		return nil, fail(exitBadArgs, err)
 	}

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"regexp"
 	"strings"
@@ -20,6 +21,8 @@ func foldHelp(root *cobra.Command, out io.Writer) {
 		var wide bytes.Buffer
 		cmd.SetOut(&wide)
 		write(cmd, args)
+		// A help template could add this line, too. But with text/template, the linker keeps all exported methods of the program.
+		fmt.Fprintf(&wide, "\nUse \"%s options\" for a list of global command-line options (applies to all commands).\n", programName)
 		cmd.SetOut(nil)                                 // otherwise, usage errors would also go to standard output
 		_, _ = io.WriteString(out, fold(wide.String())) // fails only if the terminal was closed
 	})

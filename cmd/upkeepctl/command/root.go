@@ -27,7 +27,12 @@ type app struct {
 
 // Run executes one command line and returns the exit status of the process.
 func Run(args []string, in io.Reader, out, errOut io.Writer) int {
-	return newApp(in, out, errOut).run(context.Background(), args)
+	return RunContext(context.Background(), args, in, out, errOut)
+}
+
+// RunContext is like Run, but interrupts the command when ctx ends.
+func RunContext(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
+	return newApp(in, out, errOut).run(ctx, args)
 }
 
 func newApp(in io.Reader, out, errOut io.Writer) *app {
@@ -176,8 +181,6 @@ func newRoot(a *app) *cobra.Command {
 	if help := root.Flags().Lookup("help"); help != nil {
 		help.Hidden = true
 	}
-	root.SetHelpTemplate(root.HelpTemplate() + fmt.Sprintf(
-		"\nUse \"%s options\" for a list of global command-line options (applies to all commands).\n", programName))
 	foldHelp(root, a.out)
 	return root
 }
