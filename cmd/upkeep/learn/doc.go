@@ -6,6 +6,6 @@
 //
 // With --scenes, it shows the short stories of package scenes in a browser instead.
 //
-// Package lab parses the files and tracks the learner's progress. Package local runs the members. This package runs the
-// commands of a lab on the members and shows the lab in the terminal. docs/labs.md explains how to write a lab.
+// Package lab parses the files and tracks the learner's progress. Package local runs the members, and package labrun the
+// commands of a lab. This package connects them and shows the lab in the terminal. docs/labs.md explains how to write a lab.
 package learn

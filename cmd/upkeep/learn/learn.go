@@ -103,13 +103,13 @@ func (o *options) start(ctx context.Context, t *terminal, l *lab.Lab, number int
 		return nil, nil, err
 	}
 	session := lab.NewSession(l, number, c, set.etcd)
-	session.Virtual, session.Source = c.virtual, sourceOf
+	session.Virtual, session.Source = c.Virtual, sourceOf
 	hint := "Press Enter to continue, or type help. "
 	if l.Mission() {
 		hint = ""
 	}
 	t.say("%s", t.style.prose("The cluster is running. "+hint+"To use it from another terminal:", ""))
-	t.say("export ETCDCTL_ENDPOINTS=%s", c.endpoints())
+	t.say("export ETCDCTL_ENDPOINTS=%s", c.Endpoints())
 	if !o.yes {
 		page.serve(lab.Handler(session))
 		t.say("%s", t.style.prose("To see the cluster next to this text, open this page in a browser on this machine:", ""))

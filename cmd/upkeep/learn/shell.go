@@ -37,7 +37,7 @@ func (t *terminal) shell(ctx context.Context) error {
 	server := &http.Server{Handler: http.HandlerFunc(t.serveMember), ReadHeaderTimeout: 10 * time.Second}
 	defer server.Close()
 	go func() { _ = server.Serve(listener) }() // returns when the server is closed
-	programs := filepath.Join(t.cluster.dir, "bin")
+	programs := filepath.Join(t.cluster.Dir, "bin")
 	if err := t.cluster.linkPrograms(programs); err != nil {
 		return err
 	}
@@ -47,10 +47,10 @@ func (t *terminal) shell(ctx context.Context) error {
 		name, args = "sh", nil
 	}
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = t.cluster.dir, os.Stdin, os.Stdout, os.Stderr
+	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = t.cluster.Dir, os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = child.Attributes(false)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(pair string) bool { return strings.HasPrefix(pair, "ETCDCTL_") }),
-		"ETCDCTL_ENDPOINTS="+t.cluster.endpoints(), memberAddress+"=http://"+listener.Addr().String(),
+		"ETCDCTL_ENDPOINTS="+t.cluster.Endpoints(), memberAddress+"=http://"+listener.Addr().String(),
 		"PATH="+programs+string(filepath.ListSeparator)+os.Getenv("PATH"), "PS1=rescue$ ")
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

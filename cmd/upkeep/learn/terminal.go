@@ -278,6 +278,6 @@ func (t *terminal) command(ctx context.Context, line string) error {
 	defer cancel()
 	t.typing.Store(&cancel)
 	defer t.typing.Store(nil)
-	_ = t.cluster.runTo(ctx, t.session.Expand(line), t.out) // the output already explains the error
+	_ = t.cluster.RunTo(ctx, t.session.Expand(line), t.out) // the output already explains the error
 	return nil
 }

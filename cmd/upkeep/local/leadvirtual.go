@@ -37,7 +37,7 @@ func (c *Cluster) leadVirtual(ctx context.Context, s Settings, specs []spec) err
 				its = specs[0].args
 			}
 			if flags, err := config.Parse(append(its[:len(its):len(its)], c.flagsFor(cfg.Name)...), environ); err == nil {
-				configureVirtual(cfg, flags)
+				engine.UseFlags(cfg, flags)
 			}
 		},
 	})

@@ -78,7 +78,7 @@ func (o *options) virtualSettings() (s engine.Settings, err error) {
 		return s, errors.New("--enable-distributed-tracing is not possible in virtual time")
 	}
 	s.LikeEtcd = flags.Like == config.LikeEtcd
-	s.Configure = func(c *config.Config) { configureVirtual(c, flags) }
+	s.Configure = func(c *config.Config) { engine.UseFlags(c, flags) }
 	if o.tls {
 		if s.ClientTLS, err = certificatesIn(o.dataDir).client(); err != nil {
 			return s, err
@@ -92,20 +92,6 @@ func (o *options) virtualSettings() (s engine.Settings, err error) {
 		return o.listenForClients(number)
 	}
 	return s, nil
-}
-
-// configureVirtual applies the user's flags to the configuration of a member in virtual time. It keeps the settings that package engine
-// has made in c: the name, the directories, the addresses, the initial cluster, TLS and, unless the user has changed them, the heartbeats.
-func configureVirtual(c, flags *config.Config) {
-	own := *c
-	*c = *flags
-	c.Name, c.DataDir, c.WALDir, c.OwnProcess = own.Name, own.DataDir, own.WALDir, own.OwnProcess
-	c.ListenPeerURLs, c.ListenClientURLs, c.AdvertisePeerURLs = own.ListenPeerURLs, own.ListenClientURLs, own.AdvertisePeerURLs
-	c.InitialCluster, c.InitialClusterState = own.InitialCluster, own.InitialClusterState
-	c.ClientTLS, c.PeerTLS = own.ClientTLS, own.PeerTLS
-	if normal := config.Default(); flags.HeartbeatInterval == normal.HeartbeatInterval && flags.ElectionTimeout == normal.ElectionTimeout {
-		c.HeartbeatInterval, c.ElectionTimeout, c.ShortestLease = own.HeartbeatInterval, own.ElectionTimeout, own.ShortestLease
-	}
 }
 
 // longestStop is how long the clusters may take to stop once standard input is closed.

@@ -1,0 +1,81 @@
+package learn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+)
+
+// programs maps the names of programs to their paths. It contains each program of lab.Programs that was found.
+type programs map[string]string
+
+// findPrograms searches the directory of this program, and then PATH. It returns an error if it finds neither upkeepctl
+// nor etcdctl.
+func findPrograms() (programs, error) {
+	found := programs{}
+	self, err := os.Executable()
+	for _, name := range lab.Programs {
+		if err == nil {
+			if beside := filepath.Join(filepath.Dir(self), name); isProgram(beside) {
+				found[name] = beside
+				continue
+			}
+		}
+		if path, err := exec.LookPath(name); err == nil {
+			found[name] = path
+		}
+	}
+	if found["upkeepctl"] == "" && found["etcdctl"] == "" {
+		return nil, errors.New("upkeepctl was found neither next to upkeep nor in PATH; `make build` builds both programs")
+	}
+	return found, nil
+}
+
+func isProgram(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
+}
+
+// program runs upkeepctl, etcdctl or etcdutl in the directory of the cluster, with the cluster's endpoints and with input
+// as its standard input.
+func (c *cluster) program(ctx context.Context, name string, args []string, input string, out io.Writer) error {
+	path := c.programs[name]
+	if path == "" && name == "upkeepctl" {
+		path = c.programs["etcdctl"]
+	}
+	if path == "" {
+		return fmt.Errorf("%s was found neither next to upkeep nor in PATH", name)
+	}
+	cmd := exec.CommandContext(ctx, path, args...)
+	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Dir, strings.NewReader(input), out, out
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(pair string) bool { return strings.HasPrefix(pair, "ETCDCTL_") })
+	// A compaction or defragmentation may take longer than etcdctl's default timeout.
+	for flag, variable := range map[string]string{
+		"--endpoints": "ETCDCTL_ENDPOINTS=" + c.Endpoints(), "--command-timeout": "ETCDCTL_COMMAND_TIMEOUT=1m",
+	} {
+		// etcdctl refuses to run if a setting has both a flag and an environment variable.
+		if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, flag) }) {
+			cmd.Env = append(cmd.Env, variable)
+		}
+	}
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
+	cmd.WaitDelay = 2 * time.Second
+	// On Linux, these attributes make the kernel kill the command when the thread that started it ends, and thus also
+	// when this program ends. Keep the thread until the command has ended.
+	cmd.SysProcAttr = child.Attributes(false)
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	return cmd.Run()
+}
