@@ -50,7 +50,7 @@ lint: export GOGC := 400
 lint: export GOMEMLIMIT := 3GiB
 
 .DEFAULT_GOAL := help
-.PHONY: help build cross scenes dist test-dist local exercise test test-with-race test-without-race test-e2e test-conformance test-long test-suites fuzz replay simulate prove bench proto lint record-api cover peer clean
+.PHONY: help build cross scenes playground dist test-dist local exercise test test-with-race test-without-race test-e2e test-conformance test-long test-suites fuzz replay simulate prove bench proto lint record-api cover peer clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -63,6 +63,10 @@ build: ## build bin/upkeep and bin/upkeepctl
 
 scenes: ## record the scenes, and update their pages in docs/scenes
 	CGO_ENABLED=0 $(GO) run -trimpath ./cmd/upkeep learn --scenes --save docs/scenes
+
+playground: ## write the cluster that runs in a browser tab to bin/playground, for any web server
+	rm -rf $(BIN)/playground
+	$(GO) run ./internal/playground/site $(BIN)/playground
 
 # Pairs of GOOS/GOARCH.
 PLATFORMS ?= linux/amd64 linux/arm64 linux/arm linux/386 darwin/amd64 darwin/arm64 windows/amd64
@@ -130,6 +134,7 @@ test-long: build peer ## run the random tests for SECONDS=600 in total
 	$(GO) test -count=1 $(TESTFLAGS) $(LESS_WITH_RACE)
 	UPKEEP_TEST_SECONDS=0 $(GO) test -count=1 -run '^TestRecordings$$' $(TESTFLAGS) ./tests/simulation
 	UPKEEP_TEST_SECONDS=0 $(GO) test -count=1 -timeout 30m -skip '^TestCheckPerf$$' $(TESTFLAGS) ./tests/e2e/interop/console ./tests/e2e/ctl ./cmd/upkeep/learn ./tests/internal/exercises ./tests/e2e/interop/mixed ./tests/models
+	$(GO) test -count=1 -timeout 30m -run '^TestPlayground$$' $(TESTFLAGS) ./tests/e2e/interop/console -every-lesson
 	$(MAKE) --no-print-directory test-suites
 
 # The suites are compiled from their own modules, which no other target needs. Their tests mostly wait for servers, so several run at a time.

@@ -5,7 +5,8 @@
 // For each platform, it creates an archive with both programs, their manual pages and completion
 // scripts. For each Linux platform, it also creates a .deb and an .rpm package, and adds the
 // programs to image/, the directory from which a container image is built. It also packs the
-// Helm chart, and the packages for tests in testing/. The file SHA256SUMS contains the checksums.
+// Helm chart, the playground, and the packages for tests in testing/. The file SHA256SUMS contains
+// the checksums.
 //
 // Builds are reproducible: the same commit produces the same bytes on any machine with the same
 // version of Go, from a checkout or from an archive of the commit. All files have the time of the
@@ -67,6 +68,9 @@ func run(out string, names []string) error {
 		}
 	}
 	if err := r.addChart(); err != nil {
+		return err
+	}
+	if err := r.addPlayground(); err != nil {
 		return err
 	}
 	if err := r.kits(platforms); err != nil {

@@ -223,6 +223,14 @@ func (p *Page) Fill(selector, text string) {
 	p.Type(text)
 }
 
+// SaveDownloads makes the browser save the files that the page downloads in dir.
+func (p *Page) SaveDownloads(dir string) {
+	p.t.Helper()
+	if err := p.protocol.call("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": dir}, nil); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
 // Picture returns a screenshot of the window as PNG.
 func (p *Page) Picture() []byte {
 	p.t.Helper()

@@ -52,3 +52,8 @@ func TestTypesOfNode(t *testing.T) {
 func TestTypesOfScenes(t *testing.T) {
 	checkTypes(t, filepath.Join(root, "server", "console", "page"), typeScript(t, "--allowJs", "--target", "es2022", "--module", "preserve", "scenes/main.js")...)
 }
+
+// TestTypesOfPlayground checks all modules of the playground's page, as its tsconfig.json says.
+func TestTypesOfPlayground(t *testing.T) {
+	checkTypes(t, filepath.Join(root, "internal", "playground", "site"), typeScript(t)...)
+}

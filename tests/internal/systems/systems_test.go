@@ -35,17 +35,31 @@ func TestEverySystem(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := newChecker(goarch)
-			found := map[string]bool{} // avoids duplicates: go list returns a package several times if tests use variants of it
-			for _, p := range packages {
-				for _, err := range c.check(p) {
-					if !found[err.Error()] {
-						t.Error(err)
-					}
-					found[err.Error()] = true
-				}
-			}
+			checkAll(t, goarch, packages)
 		})
+	}
+}
+
+// TestPlayground checks that the program of the playground compiles for js/wasm. No other packages have to.
+func TestPlayground(t *testing.T) {
+	t.Parallel()
+	packages, err := listed(filepath.Join(root, "internal", "playground", "tab"), "js", "wasm")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkAll(t, "wasm", packages)
+}
+
+func checkAll(t *testing.T, goarch string, packages []source) {
+	c := newChecker(goarch)
+	found := map[string]bool{} // avoids duplicates: go list returns a package several times if tests use variants of it
+	for _, p := range packages {
+		for _, err := range c.check(p) {
+			if !found[err.Error()] {
+				t.Error(err)
+			}
+			found[err.Error()] = true
+		}
 	}
 }
 

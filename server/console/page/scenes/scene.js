@@ -1,9 +1,12 @@
 // One scene on the screen: its title, the picture, the words of the current step, and the buttons.
 import { html } from "../ui.js";
 
+// The playground adds this element to its copies of the scenes. It has the address of the playground.
+const playground = () => document.querySelector("meta[name=playground]")?.content;
+
 // Scene draws a Show. act returns the handler for an action of main.js. several is set if the page has other scenes.
 export function Scene({ show, scale, act, several, isLast }) {
-  const { story: { title, steps }, step, question } = show;
+  const { story: { name, title, steps }, step, question } = show;
   return html`<main class="scene">
     <div class="top"><h1>${title}</h1>${step > question && html`<p class="asked">Question: ${steps[question].text}</p>`}</div>
     <div class="screen">${show.film.picture(show.time, scale)}</div>
@@ -14,6 +17,7 @@ export function Scene({ show, scale, act, several, isLast }) {
       <button onClick=${act("next")} disabled=${show.hasEnded && !several} title="Right arrow">${show.hasEnded && several && !isLast ? "Next scene" : "Next"} ▸</button>
       <ol>${steps.map((s, i) => html`<li><button class=${i <= step ? "seen" : ""} tabindex="-1" aria-label=${`Step ${i + 1}`} onClick=${() => act("jump")(i)}></button></li>`)}</ol>
       <output>${step + 1} / ${steps.length}</output>
+      ${show.hasEnded && playground() && html`<a class="button" href=${`${playground()}#lesson=scenes/${name}`}>Try it yourself</a>`}
       ${several && html`<a class="button" href="#">All scenes</a>`}
       <button onClick=${act("fill")} title="F">Full screen</button>
     </div>

@@ -1,0 +1,64 @@
+package playground
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
+)
+
+// complete writes the words that can replace the last, unfinished word of a command line, one in each line.
+func (t *Tab) complete(_ context.Context, line string, out io.Writer) error {
+	commands := lab.Commands(line)
+	words := strings.Split(strings.TrimLeft(commands[len(commands)-1], " "), " ")
+	before, begun := words[:len(words)-1], words[len(words)-1]
+	for _, word := range slices.Compact(slices.Sorted(slices.Values(t.candidates(before, begun)))) {
+		if strings.HasPrefix(word, begun) {
+			fmt.Fprintln(out, word)
+		}
+	}
+	return nil
+}
+
+// candidates returns the words that may follow the given ones.
+func (t *Tab) candidates(before []string, begun string) (words []string) {
+	if at := slices.IndexFunc(before, func(word string) bool { return slices.Contains(lab.Programs, word) }); at >= 0 {
+		cmd, _, _ := command.Root().Find(before[at+1:]) // for an unknown word, cmd is the last known command
+		if strings.HasPrefix(begun, "-") {
+			add := func(flag *pflag.Flag) { words = append(words, "--"+flag.Name) }
+			cmd.LocalFlags().VisitAll(add)
+			cmd.InheritedFlags().VisitAll(add)
+		}
+		for _, sub := range cmd.Commands() {
+			if sub.IsAvailableCommand() {
+				words = append(words, sub.Name())
+			}
+		}
+		return words
+	}
+	if len(before) == 0 {
+		words = slices.Concat(lab.Programs, []string{"help", "fill", "write", "wait", "timeout", "printf"})
+	}
+	for _, v := range verbs.Table {
+		if len(before) == 0 {
+			words = append(words, v.Name)
+		} else if v.Name == before[0] && len(before) <= len(v.Takes) {
+			argument := v.Takes[len(before)-1]
+			words = append(words, argument.Values...)
+			if argument.Field == verbs.Member || argument.Field == verbs.To {
+				words = append(words, "leader", "follower")
+				for _, m := range t.cluster.list() {
+					words = append(words, m.Name)
+				}
+			}
+		}
+	}
+	return words
+}

@@ -1,0 +1,160 @@
+// The terminal: the command line with its history and completion, and the list of steps with their output.
+import { byID, element } from "./dom.js";
+import { nextStop } from "./tour.js";
+
+/** @typedef {import("./link.js").Step} Step */
+
+const mostOutputCharacters = 100_000; // of one step; older output is removed
+const log = byID("log", HTMLOListElement), input = byID("line", HTMLInputElement);
+const words = byID("words", HTMLElement), tour = byID("tour", HTMLElement);
+
+/** @type {(call: { path: string, body: string }) => string} describes a request of the console */
+function describe({ path, body }) {
+  const [, member, method] = /^members\/(\d+)\/v3\/(.*)/.exec(path) ?? [];
+  if (member) return `console: ${method} on m${member}`;
+  const [, argument = ""] = /^\{"\w+":"(.{0,80}?)"\}$/.exec(body) ?? [];
+  if (path === "lab/answer" && !argument) return "lab: next";
+  return `${path.startsWith("lab/") ? path.replace("/", ": ") : "console: " + path.replace(/^cluster\/(command)?|\/.*/, "")} ${argument}`;
+}
+
+export class Terminal {
+  /** @type {string[]} */ #history = [];
+  #recalled = 0; // the position in the history, counted from its end; 0 is the line that is being typed
+  #typed = "";
+  /** @type {number[]} the positions of the commands that are running */ #running = [];
+  /** @type {string[]} */ #downloads = [];
+  #cluster;
+  #goBack;
+
+  /**
+   * @param {import("./cluster.js").Cluster} cluster
+   * @param {(position: number) => void} goBack returns to the moment before a step
+   */
+  constructor(cluster, goBack) {
+    this.#cluster = cluster;
+    this.#goBack = goBack;
+    log.replaceChildren();
+    byID("prompt", HTMLFormElement).onsubmit = (event) => {
+      event.preventDefault();
+      this.#run(input.value);
+      input.value = "";
+    };
+    input.onkeydown = (event) => this.#press(event);
+  }
+
+  enable() {
+    input.disabled = false;
+    if (matchMedia("(hover: hover)").matches) input.focus(); // on a phone, the keyboard would cover the page
+  }
+
+  close() {
+    input.disabled = tour.hidden = words.hidden = true;
+    this.#downloads.forEach((url) => URL.revokeObjectURL(url));
+  }
+
+  /** showTour suggests the next command of the tour. */
+  showTour() {
+    const stop = nextStop(this.#cluster.steps, () => log.innerText);
+    const [text, button] = /** @type {HTMLElement[]} */ ([...tour.children]);
+    tour.hidden = !stop;
+    if (!stop) return;
+    button.onclick = () => this.#run(stop.line);
+    if (text.textContent === stop.text && button.textContent === stop.line) return;
+    text.textContent = stop.text;
+    button.textContent = stop.line;
+    log.scrollTop = log.scrollHeight;
+  }
+
+  /** @param {string} line */
+  #run(line) {
+    this.#recalled = 0;
+    words.hidden = true;
+    // A link cannot hold half of a surrogate pair, so replace it before the cluster sees it.
+    if (line.trim()) this.#cluster.take({ run: new TextDecoder().decode(new TextEncoder().encode(line.trim())) });
+  }
+
+  /** @param {KeyboardEvent} event */
+  #press(event) {
+    const newest = this.#running.at(-1);
+    if (event.key === "ArrowUp" || event.key === "ArrowDown") {
+      if (this.#recalled === 0) this.#typed = input.value;
+      this.#recalled = Math.max(0, Math.min(this.#history.length, this.#recalled + (event.key === "ArrowUp" ? 1 : -1)));
+      input.value = this.#recalled ? this.#history[this.#history.length - this.#recalled] : this.#typed;
+    } else if (event.key === "Tab" && !event.shiftKey && input.value) { // in an empty line, Tab moves the focus
+      this.#complete(input.value);
+    } else if (event.key === "c" && event.ctrlKey && input.selectionStart === input.selectionEnd) {
+      if (newest === undefined) input.value = "";
+      else this.#cluster.interrupt(newest);
+    } else {
+      return;
+    }
+    event.preventDefault();
+  }
+
+  /** @param {string} line */
+  async #complete(line) {
+    let text = "";
+    await this.#cluster.view({ method: "POST", path: "complete", body: line }, ({ chunk }) => { text += new TextDecoder().decode(chunk); });
+    const found = text.split("\n").filter(Boolean);
+    if (input.value !== line) return;
+    words.hidden = found.length < 2;
+    words.textContent = found.join(" ");
+    if (!found.length) return;
+    let common = found[0];
+    while (!found.every((word) => word.startsWith(common))) common = common.slice(0, -1);
+    input.value = line.replace(/\S*$/, () => found.length === 1 ? common + " " : common);
+  }
+
+  /** @type {(position: number, step: Step) => import("./cluster.js").Receiver | undefined} adds a step to the list */
+  add(position, step) {
+    const back = element("button", { className: "quiet", title: "Go back to the moment before this step", onclick: () => this.#goBack(position) }, "↶");
+    back.ariaLabel = back.title;
+    if ("call" in step) this.#append(element("li", { className: "call" }, element("p", {}, element("code", {}, describe(step.call)), back)));
+    if (!("run" in step)) return undefined;
+
+    if (this.#history.at(-1) !== step.run) this.#history.push(step.run);
+    this.#running.push(position);
+    const stop = element("button", { className: "quiet stop", title: "Ctrl-C", onclick: () => this.#cluster.interrupt(position) }, "running… stop");
+    const output = element("pre", {}), decoder = new TextDecoder();
+    this.#append(element("li", { className: "run" }, element("p", {}, element("code", {}, step.run), stop, back), output));
+    log.scrollTop = log.scrollHeight;
+    let text = "", frame = 0;
+    const draw = () => {
+      cancelAnimationFrame(frame);
+      frame = 0;
+      this.#follow(() => { output.textContent = text; });
+    };
+    return ({ chunk, ended }) => {
+      text = (text + decoder.decode(chunk, { stream: !ended })).slice(-mostOutputCharacters);
+      if (!ended) {
+        frame ||= requestAnimationFrame(draw);
+        return;
+      }
+      draw();
+      stop.remove();
+      if (!tour.hidden) this.showTour(); // the next command may depend on this output
+      this.#running = this.#running.filter((other) => other !== position);
+    };
+  }
+
+  /** @type {(name: string, content: Uint8Array, atOnce: boolean) => void} offers a file for download, and starts the download if atOnce is set */
+  offer(name, content, atOnce) {
+    const href = URL.createObjectURL(new Blob([/** @type {ArrayBuffer} */ (content.buffer)], { type: "application/octet-stream" }));
+    this.#downloads.push(href);
+    // Names come from links, too. With this ending, no system executes the file.
+    const download = name.endsWith(".db") ? name : name + ".db";
+    const link = element("a", { className: "button", href, download }, `Download ${download}`);
+    this.#append(element("li", {}, link));
+    if (atOnce) link.click();
+  }
+
+  /** @param {Element} item */
+  #append(item) { this.#follow(() => log.append(item)); }
+
+  /** @param {() => void} change a change of the list, whose end stays visible unless the user has scrolled up */
+  #follow(change) {
+    const atEnd = log.scrollHeight - log.scrollTop - log.clientHeight < 40;
+    change();
+    if (atEnd) log.scrollTop = log.scrollHeight;
+  }
+}

@@ -1,0 +1,15 @@
+// The parts of Go's wasm_exec.js that machine.js uses.
+declare class Go {
+  importObject: { gojs: WebAssembly.ModuleImports };
+  mem: DataView;
+  exit: (code: number) => void;
+  run(instance: WebAssembly.Instance): Promise<void>;
+  _pendingEvent: object | null;
+  _values: unknown[];
+  _goRefCounts: number[];
+  _ids: Map<unknown, number>;
+  _idPool: number[];
+  _resume(): void;
+  _makeFuncWrapper(id: number): Function;
+}
+declare const process: object;

@@ -1,0 +1,88 @@
+package playground
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/internal/labrun"
+	"github.com/upkeep-kv/upkeep/internal/playground/lessons"
+)
+
+// Tab serves the requests of the page. The first one must be /start, and must have ended before the next one begins.
+type Tab struct {
+	// Dir is the working directory. It is empty, apart from an uploaded snapshot.
+	Dir string
+
+	cluster *cluster
+	runner  labrun.Runner
+	lab     *lab.Lab
+	session *lab.Session
+	console http.Handler
+}
+
+func (t *Tab) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	own := map[string]func(context.Context, string, io.Writer) error{
+		"/start": t.start, "/terminal": t.terminal, "/complete": t.complete, "/freeze": t.freeze,
+	}[r.URL.Path]
+	if own == nil {
+		t.console.ServeHTTP(w, r)
+		return
+	}
+	body, err := io.ReadAll(r.Body)
+	if err == nil {
+		err = own(r.Context(), string(body), w)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusConflict)
+	}
+}
+
+// start starts the cluster of a lesson, and prepares it.
+func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
+	if t.cluster != nil {
+		return errors.New("the cluster is already running")
+	}
+	lesson, err := lessons.Find(name)
+	if err != nil {
+		return err
+	}
+	t.lab = lesson.Lab
+	source := ""
+	if name == lessons.FromSnapshot {
+		if source, err = copyUpload(ctx, t.Dir); err != nil {
+			return err
+		}
+	}
+	if err := os.Chdir(t.Dir); err != nil {
+		return err
+	}
+	if t.cluster, err = startCluster(ctx, t.Dir, t.lab, slices.Concat(labrun.Quiet, t.lab.Flags), source); err != nil {
+		return fmt.Errorf("starting the cluster: %w", err)
+	}
+	t.runner = labrun.Runner{Cluster: t.cluster, Members: t.cluster.list, Founders: t.lab.Members, Dir: t.Dir, Virtual: true, Program: t.program}
+	t.session = lab.NewSession(t.lab, lesson.Number, &t.runner, false)
+	t.session.Virtual = true
+	config := control.Config{Cluster: t.cluster} // only the page can send requests, so there is no token
+	if len(t.lab.Steps) > 0 {
+		if err := t.runner.MakeFirstLead(ctx); err != nil {
+			return err
+		}
+		if err := t.runner.Prepare(ctx, t.lab, false); err != nil {
+			return err
+		}
+		config.Lab = lab.Handler(t.session)
+		go t.session.Watch(context.Background()) // ends with the tab
+	}
+	t.console = config.Handler()
+	_, err = t.cluster.Recording(ctx, 0) // starts the recording
+	return err
+}
+
+func (t *Tab) freeze(ctx context.Context, _ string, _ io.Writer) error { return t.cluster.freeze(ctx) }

@@ -1,0 +1,257 @@
+package console
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/base64"
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/proc"
+)
+
+var everyLesson = flag.Bool("every-lesson", false, "play all labs, missions and scenes in the playground")
+
+// TestPlayground builds the static files of the playground, and uses them from a plain web server. Each subtest continues where the previous
+// one has ended.
+func TestPlayground(t *testing.T) {
+	site, downloads := t.TempDir(), t.TempDir()
+	server := httptest.NewServer(http.StripPrefix("/some/path", http.FileServer(http.Dir(site))))
+	t.Cleanup(server.Close)               // after the browser has ended
+	first := browser.Start(t, server.URL) // skips the test before the build
+	build := exec.Command("go", "run", "./internal/playground/site", site)
+	build.Dir = proc.Root(t)
+	proc.Run(t, build)
+	// Go caches the result of this test until a file changes that the test itself has opened.
+	if err := os.CopyFS(t.TempDir(), os.DirFS(filepath.Join(build.Dir, "internal", "playground"))); err != nil {
+		t.Fatal(err)
+	}
+	first.SaveDownloads(downloads)
+	first.Size(1280, 900, false)
+	backup := filepath.Join(downloads, "backup.db")
+
+	for _, part := range []struct {
+		name string
+		play func(tab)
+	}{
+		{"size", func(p tab) { checkSize(p.t, site) }},
+		{"tour", tour},
+		{"download", func(p tab) { checkDownload(p.t, backup) }},
+		{"link", func(p tab) { sharedLink(p, server.URL) }},
+		{"upload", func(p tab) { upload(p, backup) }},
+		{"untrusted links", untrustedLinks},
+		{"lab", finishLab},
+		{"scene", func(p tab) { tryScene(p, site) }},
+		{"every lesson", playLessons},
+	} {
+		if !t.Run(part.name, func(t *testing.T) { part.play(tab{first.For(t), t}) }) {
+			return
+		}
+	}
+}
+
+// checkSize adds up the files that the first page needs, as a web server sends them that compresses text.
+func checkSize(t *testing.T, site string) {
+	const mostBytes = 8_000_000
+	var text bytes.Buffer
+	compressed, size := gzip.NewWriter(&text), 0
+	err := fs.WalkDir(os.DirFS(site), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || strings.Contains(name, "scenes/") || name == "console/saved.html" {
+			return err
+		}
+		content, err := os.ReadFile(filepath.Join(site, name))
+		if strings.HasSuffix(name, ".gz") {
+			size += len(content)
+		} else if err == nil {
+			_, err = compressed.Write(content)
+		}
+		return err
+	})
+	if err = errors.Join(err, compressed.Close()); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%d bytes of program, and %d bytes of text", size, text.Len())
+	if size += text.Len(); size > mostBytes {
+		t.Errorf("the download has %d bytes, and must have at most %d", size, mostBytes)
+	}
+}
+
+// tour follows the suggestions of the page.
+func tour(p tab) {
+	p.open("#seed=7")
+	for _, want := range []string{
+		"OK", "hello", "Snapshot saved", "database space exceeded", "NOSPACE", "compacted revision", "Finished defragmenting", "NOSPACE", "OK",
+		"", "database space exceeded", "passed", "begun recover", "1", ", ", "", "hello",
+	} {
+		line := p.Eval(`document.querySelector("#tour:not([hidden]) button").textContent`).(string)
+		p.run(line, want)
+	}
+	p.until("the end of the tour", `document.querySelector("#tour").hidden`)
+	p.run("upkeepctl get newkey --count-only -w fields", `"Count" : 0`)
+	for _, view := range [][2]string{
+		{"History", "greeting"}, {"Replication", "Stop time"}, {"File", "pages of 4"}, {"Watchers", "Leases"}, {"Maintenance", "Past events"},
+	} {
+		p.press("nav a", view[0])
+		p.until(view[1]+" in the view "+view[0], fmt.Sprintf(`%s.querySelector("main").textContent.includes(%q)`, inner, view[1]))
+		p.picture(strings.ToLower(view[0]))
+	}
+
+	p.Fill("#line", "etcdctl endp")
+	p.Press("Tab")
+	p.until("the completion", `document.querySelector("#line").value === "etcdctl endpoint "`)
+	p.Press("ArrowUp", "ArrowUp")
+	p.until("an earlier line", `document.querySelector("#line").value === "upkeepctl get greeting"`)
+}
+
+func checkDownload(t *testing.T, backup string) {
+	wait.ForSuccess(t, "the download", func() error { _, err := os.Stat(backup); return err })
+	// Unlike the command status, restore checks the hash at the end of the file.
+	proc.Run(t, exec.Command(proc.Peer(t, "etcdutl"), "snapshot", "restore", backup, "--data-dir", filepath.Join(t.TempDir(), "data")))
+}
+
+// sharedLink adds steps of each kind, and compares the cluster with its replay in another browser. The views have sent many requests to the
+// first cluster, and send others to the second.
+func sharedLink(p tab, origin string) {
+	p.enter("upkeepctl watch greeting")
+	p.press("nav a", "Replication")
+	p.press("main form button", "Put")
+	p.until("the event of the watch", lastOutput+`.includes("PUT")`)
+	p.Click("#log .stop", "")
+	p.run("kill leader", "was killed")
+	p.run("advance until=leader", "passed")
+	p.run("upkeepctl lease grant 100", "granted") // has a random ID
+	p.until("a second on the clock", `/&wait=\d+$/.test(location.hash)`)
+	p.Eval(`document.querySelector("#clock").textContent === "Freeze" && document.querySelector("#clock").click()`)
+	want, link := p.state(), p.Eval("location.hash").(string)
+
+	other := tab{browser.Start(p.t, origin), p.t}
+	other.Size(400, 800, true)
+	other.open(link)
+	if got := other.state(); got != want {
+		p.t.Fatalf("the link %s leads to\n%s\ninstead of\n%s", link, got, want)
+	}
+	other.run("upkeepctl put later 1", "OK")
+	other.until("a page that fits", "document.documentElement.scrollWidth <= 400")
+
+	other.Click("#log li:nth-child(2) button", "↶")
+	other.until("the moment after the first step", ready+` && document.querySelectorAll("#log li").length === 1`)
+	other.run("upkeepctl get greeting -w fields", `"Revision" : 2`)
+}
+
+func upload(p tab, backup string) {
+	content, err := os.ReadFile(backup)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	drop := func(content string) {
+		p.Eval(`(() => {
+			const dataTransfer = new DataTransfer();
+			dataTransfer.items.add(new File([` + content + `], "dropped.db"));
+			document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true }));
+		})()`)
+	}
+	drop("new Uint8Array(33 << 20)")
+	p.see("is too large")
+	drop(`"no snapshot"`)
+	p.see("reading the snapshot")
+	drop(fmt.Sprintf("Uint8Array.from(atob(%q), (c) => c.charCodeAt(0))", base64.StdEncoding.EncodeToString(content)))
+	p.see("which no link can hold")
+	p.run("upkeepctl get greeting", "hello")
+}
+
+// untrustedLinks opens links that must be refused, or whose text must stay text. The browser fails the test on a request to another origin.
+func untrustedLinks(p tab) {
+	for _, link := range [][2]string{
+		{strings.Repeat("&run=status", 1001), "more than 1000 steps"},
+		{"run=" + strings.Repeat("x", 4001), "more than 4000 characters"},
+		{"wait=3600&wait=1", "more than an hour"},
+		{"call=" + url.QueryEscape("../elsewhere   {}"), "not a command for the cluster"},
+		{"seed=-1", "not a number"},
+	} {
+		p.Eval(fmt.Sprintf("location.hash = %q", link[0]))
+		p.see(link[1])
+	}
+	const markup = `<img src=x onerror=document.title=1>`
+	p.Eval(fmt.Sprintf("location.hash = %q", "lesson=lab/1&run="+url.QueryEscape("upkeepctl put '"+markup+"' 1 && upkeepctl get --prefix '<'")))
+	p.until("the text of the link", ready+" && "+lastOutput+fmt.Sprintf(".includes(%q)", markup))
+	p.until("the key in the console", inner+`?.body?.textContent.includes("<img")`)
+	if p.Eval(`document.querySelector("img") ?? `+inner+`.querySelector("img")`) != nil {
+		p.t.Error("the text of a link has become an element")
+	}
+}
+
+func finishLab(p tab) {
+	p.Click("#again", "")
+	p.until("a new cluster", ready+` && !document.querySelector("#log li")`)
+	for _, step := range [][2]string{
+		{"The store has one counter", "Next"}, {"You will put", "2"}, {"Run the three puts", "Run"}, {"with all its metadata", "Run"},
+		{"Next, another program", "=3"}, {"And what will its", "=10"}, {"Check it", "Run"},
+	} {
+		p.until(step[0], fmt.Sprintf(`%s?.querySelector("li.open")?.textContent.includes(%q)`, inner, step[0]))
+		if answer, typed := strings.CutPrefix(step[1], "="); typed {
+			p.focus("li.open input", "")
+			p.Type(answer)
+			p.Press("Enter")
+		} else {
+			p.press("li.open button", step[1])
+		}
+	}
+	p.until("the end of the lab", inner+`.body.textContent.includes("disproved a common belief")`)
+	p.picture("lab")
+}
+
+func tryScene(p tab, site string) {
+	pages, _ := filepath.Glob(filepath.Join(site, "scenes", "*.html")) // cannot fail: the pattern is valid
+	for _, page := range pages {
+		name := strings.TrimSuffix(filepath.Base(page), ".html")
+		if name != "index" && p.Eval(fmt.Sprintf(`document.querySelector("option[value='scenes/%s']") !== null`, name)) != true {
+			p.t.Errorf("the scene %s has no file in internal/playground/lessons/scenes", name)
+		}
+	}
+	p.Open(sitePath + "scenes/index.html#revisions")
+	p.see("The life of a key")
+	p.Press("End")
+	p.picture("scene")
+	link := p.Wait("the link to the playground", `[...document.links].find((a) => a.textContent === "Try it yourself")?.href.replace(origin, "")`)
+	p.open(strings.TrimPrefix(link.(string), sitePath))
+	p.run("upkeepctl get color --rev=4", "blue")
+	p.picture("tried")
+}
+
+// playLessons runs the commands of each lesson, and takes the answers from the cluster.
+func playLessons(p tab) {
+	if !*everyLesson {
+		p.t.Skip("run with -every-lesson")
+	}
+	p.open("#seed=1")
+	for _, name := range p.Eval(`[...document.querySelectorAll("optgroup option")].map((o) => o.value)`).([]any) {
+		p.open(fmt.Sprint("#seed=1&lesson=", name))
+		for last := -1.0; ; {
+			state := p.fetch(`"lab"`, "r.json()").(map[string]any)
+			step := state["step"].(float64)
+			if state["finished"] == true {
+				break
+			} else if step == last {
+				p.t.Fatalf("%s does not get past step %v: %v", name, step, state["steps"].([]any)[int(step)])
+			}
+			last = step
+			action := "skip"
+			if kind := state["steps"].([]any)[int(step)].(map[string]any)["kind"]; kind == "do" || kind == "see" {
+				action = "run"
+			}
+			p.fetch(`"lab/`+action+`", { method: "POST", body: "{}" }`, "r.text()")
+		}
+	}
+}
