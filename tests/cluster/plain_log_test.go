@@ -56,6 +56,7 @@ func TestPlainLogSwitch(t *testing.T) {
 			return err
 		}
 		share()
+		must(t, pause()) // unlike the puts, this is certain to be an entry that etcd does not understand
 		if r := set(c.Follower(), true); len(r.NotReady) != 0 || !r.Log.Plain {
 			t.Errorf("with all members: %v", r)
 		}

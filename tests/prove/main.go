@@ -130,6 +130,9 @@ func (p *prover) export(chosen []mutation, dir string) error {
 	if len(chosen) != 1 {
 		return fmt.Errorf("-only matches %d mutations, but -overlay needs exactly one", len(chosen))
 	}
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
 	path, err := p.overlay(0, chosen[0])
 	if err == nil {
 		fmt.Println(path)
