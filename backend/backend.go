@@ -126,12 +126,12 @@ type Backend struct {
 	// The next group of fields belongs to the committer goroutine.
 
 	current *handle // the file that transactions are written to
-	// next is a generation that contains the latest transaction. It is nil again once readers use
-	// that generation.
-	next *generation
-	// retired is the generation that readers used before. It is nil again once that generation has
+	// next is a sharedTx that contains the latest transaction. It is nil again once readers use
+	// that sharedTx.
+	next *sharedTx
+	// retired is the sharedTx that readers used before. It is nil again once that sharedTx has
 	// been released.
-	retired     *generation
+	retired     *sharedTx
 	info        CommitInfo // describes the latest transaction
 	accounts    pageAccounts
 	failing     bool // the last commit failed and will be retried
@@ -166,50 +166,50 @@ func Open(cfg Config) (*Backend, error) {
 	if b.current, err = newHandle(db, b.reaper); err != nil {
 		return nil, err
 	}
-	gen, err := b.prepare(b.current)
+	shared, err := b.prepare(b.current)
 	if err != nil {
 		return nil, errors.Join(err, db.Close(), b.current.file.Close())
 	}
 	b.pipeline = newPipeline(environment{
 		write: b.write, frozen: b.frozen, committed: b.committed, finished: b.finished, failed: b.commitFailed,
 	}, cfg.BatchInterval, cfg.BatchLimit, int64(cfg.BatchBytes))
-	b.install(gen)
-	b.durable.Store(&applied{gen.index, gen.term})
-	b.pipeline.lastAppended.main, b.pipeline.lastAppended.sub = gen.lastRevision()
+	b.install(shared)
+	b.durable.Store(&applied{shared.index, shared.term})
+	b.pipeline.lastAppended.main, b.pipeline.lastAppended.sub = shared.lastRevision()
 	b.jobs.init()
 	go b.pipeline.run()
 	go b.reaper.run()
 	return b, nil
 }
 
-// install publishes gen as the state that readers see. gen must be a generation of the current
+// install publishes shared as the state that readers see. shared must be a sharedTx of the current
 // handle. install must be called either before the pipeline runs, or on the committer goroutine
 // with the pipeline's lock held.
-func (b *Backend) install(gen *generation) {
+func (b *Backend) install(shared *sharedTx) {
 	old := b.state.Load()
-	s := &readState{gen: gen, open: b.pipeline.mu.open.run}
+	s := &readState{shared: shared, open: b.pipeline.mu.open.run}
 	if b.pipeline.mu.frozen != nil {
 		s.committing = b.pipeline.mu.frozen.run
 	}
 	b.state.Store(s)
-	b.accounts = accountsOf(gen)
-	b.sizes.set(gen, b.accounts, 0)
+	b.accounts = accountsOf(shared)
+	b.sizes.set(shared, b.accounts, 0)
 	if old != nil {
-		old.gen.unref()
+		old.shared.unref()
 	}
 }
 
 // frozen implements environment.frozen. It publishes to readers a state that contains the frozen
 // batch and a new open batch.
 func (b *Backend) frozen(committing, open *run) {
-	b.state.Store(&readState{gen: b.state.Load().gen, committing: committing, open: open})
+	b.state.Store(&readState{shared: b.state.Load().shared, committing: committing, open: open})
 }
 
 // committed implements environment.committed. It makes readers find the changes of the latest
 // transaction in the file instead of in memory.
 func (b *Backend) committed() {
 	old := b.state.Load()
-	next := &readState{gen: b.next, open: b.pipeline.mu.open.run}
+	next := &readState{shared: b.next, open: b.pipeline.mu.open.run}
 	// If the transaction contained only background writes, a batch may have been frozen meanwhile.
 	// This batch is not in the file yet, so readers must still find it in memory.
 	if frozen := b.pipeline.mu.frozen; frozen != nil {
@@ -217,7 +217,7 @@ func (b *Backend) committed() {
 	}
 	b.state.Store(next)
 	b.durable.Store(&applied{b.next.index, b.next.term})
-	b.next, b.retired = nil, old.gen
+	b.next, b.retired = nil, old.shared
 }
 
 func (b *Backend) finished(*job) {
@@ -332,7 +332,7 @@ func (b *Backend) Close() error {
 	b.pipeline.mu.Lock()
 	s := b.state.Swap(nil)
 	b.pipeline.mu.Unlock()
-	s.gen.unref()
+	s.shared.unref()
 	b.current.unref()
 	b.reaper.close()
 	b.awaitViews()

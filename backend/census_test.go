@@ -10,6 +10,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -50,11 +51,11 @@ func TestCensus(t *testing.T) {
 	if c.Pages*int64(c.PageSize) != b.Sizes().File || c.Meta+c.Branch+c.Leaf+c.Overflow+c.Free+c.Pending != c.Pages || c.Free < 100 {
 		t.Errorf("unexpected counts: %+v", c)
 	}
-	g, err := b.pin()
+	shared, err := b.pin()
 	must(t, err)
-	defer g.unref()
+	defer shared.unref()
 	at := 0
-	must(t, g.tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
+	must(t, shared.tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
 		s, got := bucket.Stats(), c.Buckets[at]
 		want := BucketCensus{
 			Name: string(name), Keys: int64(s.KeyN), Branch: int64(s.BranchPageN), Leaf: int64(s.LeafPageN),
@@ -72,12 +73,12 @@ func TestCensus(t *testing.T) {
 		t.Errorf("unexpected counts for the bucket key: %+v", key)
 	}
 	for _, budget := range []int{1, 7, 100} {
-		pieces := newPageCount(100)
+		pieces := boltfile.NewCounter(100)
 		for whole := false; !whole; {
-			whole, err = pieces.piece(newPages(g.tx, g.file), budget)
+			whole, err = pieces.Piece(shared.tx, shared.file, budget)
 			must(t, err)
 		}
-		if other := pieces.census(c.Free); !reflect.DeepEqual(other, c) {
+		if other := pieces.Census(c.Free); !reflect.DeepEqual(other, c) {
 			t.Errorf("in pieces of %d pages: %+v, want %+v", budget, other, c)
 		}
 	}

@@ -10,13 +10,10 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
-
-// keyFill is the fraction of a page of bucket Key that is filled before the next page is started.
-// New revisions are always the largest keys, so nothing is ever inserted into an older page.
-const keyFill = 0.9
 
 // maxGrowthBytes is the largest result of growthBytes. It is the default of bbolt's DB.AllocSize.
 const maxGrowthBytes = 16 << 20
@@ -36,7 +33,7 @@ func (b *Backend) write(j *job) error {
 
 // writeNow commits a job in one transaction: the revisions of the batch in ascending order, the
 // operations on other buckets in key order, the background operations, and the applied index and
-// term. On success, b.next is a generation that contains these changes.
+// term. On success, b.next is a sharedTx that contains these changes.
 func (b *Backend) writeNow(j *job) (err error) {
 	started := time.Now()
 	if b.cfg.BeforeCommit != nil {
@@ -55,7 +52,7 @@ func (b *Backend) writeNow(j *job) (err error) {
 	committed := false
 	defer func() {
 		if r := recover(); r != nil { // bbolt panics on a damaged page
-			err = corruptf("%s: %v", b.cfg.Path, r)
+			err = boltfile.Corruptf("%s: %v", b.cfg.Path, r)
 		}
 		if !committed {
 			_ = tx.Rollback() // if Commit has failed, this returns ErrTxClosed, which does not matter
@@ -72,7 +69,7 @@ func (b *Backend) writeNow(j *job) (err error) {
 		return b.afterFailedCommit(id, err)
 	}
 	committed = true
-	if b.next, err = newGeneration(b.current); err != nil {
+	if b.next, err = newSharedTx(b.current); err != nil {
 		return err
 	}
 	b.journals.each(func(jr *journal) { jr.record(small, j) })
@@ -134,7 +131,7 @@ func compareOps(a, b Op) int {
 
 func writeJob(tx *bolt.Tx, j *job, small []Op) error {
 	keys := tx.Bucket(schema.Key.Bytes())
-	keys.FillPercent = keyFill
+	keys.FillPercent = boltfile.KeyFill
 	if j.batch != nil {
 		run := j.batch.run.rows()
 		for i := range j.batch.sealedRows {

@@ -12,6 +12,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
@@ -59,7 +60,7 @@ type copier struct {
 	file *os.File
 	// loader writes the revisions of bucket Key to the new file. It is nil when all revisions have been
 	// written. If bucket Key is too small to have pages of its own, no loader is used.
-	loader *loader
+	loader *boltfile.Loader
 	// newDB is the new file, opened as a bbolt database. It is nil while the loader is in use. It
 	// receives everything that the loader does not write: the other buckets, later revisions, and
 	// changed keys.
@@ -131,7 +132,7 @@ func (c *copier) create() (err error) {
 	switch {
 	case err != nil:
 	case hasPages:
-		c.loader = newLoader(f, newPageBytes)
+		c.loader = boltfile.NewLoader(f, newPageBytes)
 	default:
 		err = c.open()
 	}
@@ -143,7 +144,7 @@ func (c *copier) create() (err error) {
 
 // finishLoading completes the file that the loader has written, and opens it as a bbolt database.
 func (c *copier) finishLoading() error {
-	if err := c.loader.finish(schema.Key.Name()); err != nil {
+	if err := c.loader.Finish(schema.Key.Name()); err != nil {
 		return err
 	}
 	c.loader = nil
@@ -200,12 +201,12 @@ func (c *copier) discard() {
 // listBuckets lists all buckets except schema.Key. It also reports whether schema.Key is large enough to
 // have pages of its own.
 func (c *copier) listBuckets() (hasPages bool, err error) {
-	g, err := c.b.pin()
+	shared, err := c.b.pin()
 	if err != nil {
 		return false, err
 	}
-	defer g.unref()
-	return g.buckets[schema.Key].Root() != 0, g.tx.ForEach(func(name []byte, _ *bolt.Bucket) error {
+	defer shared.unref()
+	return shared.buckets[schema.Key].Root() != 0, shared.tx.ForEach(func(name []byte, _ *bolt.Bucket) error {
 		if string(name) != schema.Key.Name() {
 			c.buckets = append(c.buckets, string(name))
 		}
@@ -262,7 +263,7 @@ func (c *copier) piece() (moved int, atEnd bool, err error) {
 
 // begin starts a piece: it moves the changed keys from the journal to the backlog, and returns a
 // transaction to copy from. The order of the calls matters; see journal.
-func (c *copier) begin() (source *generation, err error) {
+func (c *copier) begin() (source *sharedTx, err error) {
 	c.journal.reading()
 	touched := c.journal.take()
 	if len(c.backlog) == 0 {
@@ -275,7 +276,7 @@ func (c *copier) begin() (source *generation, err error) {
 
 // cut is like begin, but runs between two commits. The journal and the returned transaction then
 // describe exactly the same state.
-func (c *copier) cut(onCommitter bool) (source *generation, err error) {
+func (c *copier) cut(onCommitter bool) (source *sharedTx, err error) {
 	if onCommitter {
 		return c.begin()
 	}
@@ -289,7 +290,7 @@ func (c *copier) cut(onCommitter bool) (source *generation, err error) {
 // catchUpWith makes the content of the copy equal to source, which must be a transaction returned by
 // cut. Until all of source has been copied, the journal records every change. If a key changes
 // meanwhile, the copy may receive its old value from source, so the key must be copied again later.
-func (c *copier) catchUpWith(source *generation) error {
+func (c *copier) catchUpWith(source *sharedTx) error {
 	for atEnd := false; !atEnd; {
 		var err error
 		if _, atEnd, err = c.write(source); err != nil {
@@ -302,7 +303,7 @@ func (c *copier) catchUpWith(source *generation) error {
 
 // write copies one piece from source. bbolt panics on a damaged page. If that happens, write
 // returns an error, because a damaged copy must not end the process.
-func (c *copier) write(source *generation) (moved int, atEnd bool, err error) {
+func (c *copier) write(source *sharedTx) (moved int, atEnd bool, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("%w: %v", ErrCopyDiffers, r)
@@ -329,7 +330,7 @@ func (c *copier) write(source *generation) (moved int, atEnd bool, err error) {
 }
 
 // loadFrom passes the next revisions to the loader. After the last one, it completes the file.
-func (c *copier) loadFrom(source *generation) (moved int, err error) {
+func (c *copier) loadFrom(source *sharedTx) (moved int, err error) {
 	budget := c.job.Size()
 	cursor := source.buckets[schema.Key].Cursor()
 	k, v := seekAfter(cursor, c.lastRevision)
@@ -337,10 +338,10 @@ func (c *copier) loadFrom(source *generation) (moved int, err error) {
 	var last []byte
 	for ; k != nil && budget > 0; k, v = cursor.Next() {
 		if v == nil {
-			return 0, corruptf("unexpected bucket %q in bucket %s", k, schema.Key.Name())
+			return 0, boltfile.Corruptf("unexpected bucket %q in bucket %s", k, schema.Key.Name())
 		}
 		warm.pass(k, v)
-		c.loader.add(k, v)
+		c.loader.Add(k, v)
 		last = k
 		moved++
 		budget -= len(k) + len(v) + keyOverhead
@@ -349,7 +350,7 @@ func (c *copier) loadFrom(source *generation) (moved int, err error) {
 	if last != nil {
 		c.lastRevision = append(c.lastRevision[:0], last...)
 	}
-	if err := c.loader.flush(); err != nil {
+	if err := c.loader.Flush(); err != nil {
 		return 0, err
 	}
 	if k == nil {
@@ -360,7 +361,7 @@ func (c *copier) loadFrom(source *generation) (moved int, err error) {
 
 // update first copies the changed keys in the backlog again, and then continues with the keys that
 // were not copied yet. It stops when the piece is full.
-func (c *copier) update(source *generation, tx *bolt.Tx) (moved int, atEnd bool, err error) {
+func (c *copier) update(source *sharedTx, tx *bolt.Tx) (moved int, atEnd bool, err error) {
 	budget := c.job.Size()
 	for t := range c.backlog {
 		if budget <= 0 {
@@ -377,7 +378,7 @@ func (c *copier) update(source *generation, tx *bolt.Tx) (moved int, atEnd bool,
 	return moved + copied, atEnd, err
 }
 
-func (c *copier) copyFrom(source *generation, tx *bolt.Tx, budget int) (moved int, atEnd bool, err error) {
+func (c *copier) copyFrom(source *sharedTx, tx *bolt.Tx, budget int) (moved int, atEnd bool, err error) {
 	for {
 		name, last := c.bucketAt(c.bucketIndex), &c.lastKey
 		if c.bucketIndex == len(c.buckets) {
@@ -387,14 +388,14 @@ func (c *copier) copyFrom(source *generation, tx *bolt.Tx, budget int) (moved in
 		if err != nil {
 			return moved, false, err
 		}
-		to.FillPercent = keyFill
+		to.FillPercent = boltfile.KeyFill
 		cursor := source.tx.Bucket([]byte(name)).Cursor()
 		for k, v := seekAfter(cursor, *last); k != nil; k, v = cursor.Next() {
 			if budget <= 0 {
 				return moved, false, nil
 			}
 			if v == nil {
-				return moved, false, corruptf("unexpected bucket %q in bucket %s", k, name)
+				return moved, false, boltfile.Corruptf("unexpected bucket %q in bucket %s", k, name)
 			}
 			if err := to.Put(k, v); err != nil {
 				return moved, false, err
@@ -433,7 +434,7 @@ func seekAfter(c *bolt.Cursor, last []byte) (k, v []byte) {
 
 // replay copies a changed key from source to tx. If source does not have the key, replay deletes it from
 // tx.
-func replay(source *generation, tx *bolt.Tx, t touch) error {
+func replay(source *sharedTx, tx *bolt.Tx, t touch) error {
 	o := Op{Bucket: t.bucket, Key: []byte(t.key)}
 	if from := source.tx.Bucket(t.bucket.Bytes()); from != nil {
 		o.Value = from.Get(o.Key)

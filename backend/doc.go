@@ -36,11 +36,11 @@
 //
 // # Readers
 //
-// A View holds a reference to a generation, which is a bbolt read transaction that all views
+// A View holds a reference to a sharedTx, the bbolt read transaction that all views
 // between two commits share. It also records how many revisions the runs of the two batches contain
 // at that moment, and ignores later ones. Taking a View costs a compare-and-swap and an allocation,
-// and shares no lock with the committer. Closing the last View of an old generation does not close
-// the transaction, because that takes bbolt's locks; a separate goroutine, the reaper, does it.
+// and shares no lock with the committer. Closing the last View of an old transaction does not close
+// the transaction itself, because that takes bbolt's locks; a separate goroutine, the reaper, does it.
 //
 // The file may be larger than memory. Scans therefore read ahead through the file descriptor
 // (warmer.go). The memory map would load one page per page fault, and Go cannot run another
@@ -50,7 +50,7 @@
 //
 // Defrag copies the file in pieces, each in a short read transaction of its own. Meanwhile a
 // journal records the keys that change in the part that is already copied. Almost all of the data
-// is revisions, which the loader writes as finished pages (load.go). Changed keys and new revisions
+// is revisions, which the loader writes as finished pages (boltfile.Loader). Changed keys and new revisions
 // are then copied through bbolt transactions, until the copy has almost caught up.
 //
 // Next, the copy is verified. Its pages are walked, and every key and value is compared with the

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 )
 
@@ -21,9 +22,9 @@ var (
 	// ErrCopyDiffers is returned if the copy of a database differs from the original. The original stays in use.
 	ErrCopyDiffers = errors.New("backend: the new file differs from the old one, which stays in use; check the disk and the memory")
 	// ErrCorrupt matches every error about damage to the file.
-	ErrCorrupt = errors.New("backend: file is corrupt")
+	ErrCorrupt = boltfile.ErrCorrupt
 	// ErrNoPage is returned for a page number beyond the end of the file.
-	ErrNoPage = errors.New("backend: the file has no such page")
+	ErrNoPage = boltfile.ErrNoPage
 	// ErrLocked matches every LockedError.
 	ErrLocked = errors.New("backend: file is locked by another process")
 )
@@ -67,10 +68,6 @@ func (e *LockedError) Is(target error) bool { return target == ErrLocked }
 // errInDoubt marks a commit that failed so late that, after a crash, the file may contain either
 // the new or the previous state.
 var errInDoubt = errors.New("backend: the file may or may not hold the last transaction")
-
-func corruptf(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
-}
 
 // isPermanent reports whether retrying a failed commit is pointless. After all other errors, such
 // as a full disk or an I/O error, the batch is kept and the commit is retried. Nothing is lost,

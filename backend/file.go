@@ -3,11 +3,13 @@ package backend
 import (
 	"context"
 	"errors"
+	"math"
 	"os"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -27,7 +29,7 @@ func OpenFile(ctx context.Context, path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	walk, err := checkStructure(ctx, f)
+	walk, err := boltfile.Check(ctx, f)
 	if err != nil {
 		return nil, errors.Join(err, closeLocked(f))
 	}
@@ -110,10 +112,18 @@ func (f *File) Hash(ctx context.Context) (uint32, error) {
 // Census counts the pages; see Backend.Census. No server is using the file, so every page is either
 // in use or free.
 func (f *File) Census(ctx context.Context, cells int) (Census, error) {
-	return censusOf(ctx, newPages(f.tx, f.file), cells)
+	c := boltfile.NewCounter(cells)
+	for {
+		if whole, err := c.Piece(f.tx, f.file, censusSizes.Most); whole || err != nil {
+			return c.Census(math.MaxInt64), err
+		}
+		if err := context.Cause(ctx); err != nil {
+			return Census{}, err
+		}
+	}
 }
 
 // Page returns one page; see Backend.Page.
 func (f *File) Page(ctx context.Context, id uint64, skip, limit int) (Page, error) {
-	return newPages(f.tx, f.file).show(ctx, id, skip, limit)
+	return boltfile.Show(ctx, f.tx, f.file, id, skip, limit)
 }

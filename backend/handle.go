@@ -14,7 +14,7 @@ import (
 )
 
 // handle is an open bbolt file with a reference count. The backend holds a reference to its current
-// handle, and every generation holds one to the handle that it reads from. When the last reference
+// handle, and every sharedTx holds one to the handle that it reads from. When the last reference
 // is released, the reaper closes the file. The old file of a defragmentation thus stays open,
 // without a name, until its last view is closed.
 type handle struct {
@@ -77,11 +77,11 @@ func (h *handle) closeFile() error {
 	return err
 }
 
-// generation is a read transaction that all views between two commits share.
+// sharedTx is a read transaction that all views between two commits share.
 //
-// Invariants: refs is at least 1 while the generation is the current one. Once refs has dropped to
+// Invariants: refs is at least 1 while the sharedTx is the current one. Once refs has dropped to
 // 0, it never rises again.
-type generation struct {
+type sharedTx struct {
 	refs    atomic.Int64
 	handle  *handle
 	tx      *bolt.Tx
@@ -92,35 +92,35 @@ type generation struct {
 	index, term uint64 // index and term of the last log entry that tx contains
 }
 
-// newGeneration opens a read transaction on the committed state. The caller must hold a reference to the handle.
-func newGeneration(h *handle) (*generation, error) {
-	g, err := generationOf(h.db, h.file)
+// newSharedTx opens a read transaction on the committed state. The caller must hold a reference to the handle.
+func newSharedTx(h *handle) (*sharedTx, error) {
+	shared, err := sharedTxOf(h.db, h.file)
 	if err != nil {
 		return nil, err
 	}
-	g.handle = h
+	shared.handle = h
 	h.refs.Add(1)
-	return g, nil
+	return shared, nil
 }
 
-// generationOf returns a generation without a handle. The caller must keep the file open, and must
+// sharedTxOf returns a sharedTx without a handle. The caller must keep the file open, and must
 // roll back the transaction itself.
-func generationOf(db *bolt.DB, file *os.File) (*generation, error) {
+func sharedTxOf(db *bolt.DB, file *os.File) (*sharedTx, error) {
 	tx, err := db.Begin(false)
 	if err != nil {
 		return nil, err
 	}
-	g := &generation{tx: tx, file: file}
-	g.refs.Store(1)
+	shared := &sharedTx{tx: tx, file: file}
+	shared.refs.Store(1)
 	// The buckets are looked up once, here. A lookup writes to a cache in the transaction, so
 	// concurrent readers must not do it. Reading from a bucket changes nothing.
 	for b := range schema.BucketCount {
-		g.buckets[b] = tx.Bucket(b.Bytes())
+		shared.buckets[b] = tx.Bucket(b.Bytes())
 	}
-	g.cursors.New = func() any { return g.buckets[schema.Key].Cursor() }
-	g.index = uint64Of(g.buckets[schema.Meta], schema.MetaConsistentIndex)
-	g.term = uint64Of(g.buckets[schema.Meta], schema.MetaTerm)
-	return g, nil
+	shared.cursors.New = func() any { return shared.buckets[schema.Key].Cursor() }
+	shared.index = uint64Of(shared.buckets[schema.Meta], schema.MetaConsistentIndex)
+	shared.term = uint64Of(shared.buckets[schema.Meta], schema.MetaTerm)
+	return shared, nil
 }
 
 func uint64Of(b *bolt.Bucket, key string) uint64 {
@@ -132,63 +132,63 @@ func uint64Of(b *bolt.Bucket, key string) uint64 {
 }
 
 // lastRevision returns the last revision in bucket Key, or 0 if the bucket is empty.
-func (g *generation) lastRevision() (main, sub uint64) {
-	k, _ := g.buckets[schema.Key].Cursor().Last()
+func (s *sharedTx) lastRevision() (main, sub uint64) {
+	k, _ := s.buckets[schema.Key].Cursor().Last()
 	main, sub, _, _ = schema.ParseRevision(k)
 	return main, sub
 }
 
-// tryRef takes a reference, unless the generation has already been released.
-func (g *generation) tryRef() bool {
+// tryRef takes a reference, unless the sharedTx has already been released.
+func (s *sharedTx) tryRef() bool {
 	for {
-		n := g.refs.Load()
+		n := s.refs.Load()
 		if n <= 0 {
 			return false
 		}
-		if g.refs.CompareAndSwap(n, n+1) {
+		if s.refs.CompareAndSwap(n, n+1) {
 			return true
 		}
 	}
 }
 
-func (g *generation) unref() {
-	if g.refs.Add(-1) == 0 {
-		g.handle.reaper.add(g.end)
+func (s *sharedTx) unref() {
+	if s.refs.Add(-1) == 0 {
+		s.handle.reaper.add(s.end)
 	}
 }
 
 // unrefHere is like unref, but closes the transaction on the calling goroutine, so that the next
 // transaction can reuse its pages. Only the committer may call it, because it takes bbolt's locks.
-func (g *generation) unrefHere() error {
-	if g.refs.Add(-1) == 0 {
-		return g.end()
+func (s *sharedTx) unrefHere() error {
+	if s.refs.Add(-1) == 0 {
+		return s.end()
 	}
 	return nil
 }
 
-func (g *generation) end() error {
-	err := g.tx.Rollback()
-	g.handle.unref()
+func (s *sharedTx) end() error {
+	err := s.tx.Rollback()
+	s.handle.unref()
 	return err
 }
 
 // get returns the value of a key in bucket Key, or nil if the key does not exist. The bytes are
-// part of the memory map, so they are valid only until the generation is released.
-func (g *generation) get(key []byte) []byte {
-	c := g.cursors.Get().(*bolt.Cursor)
+// part of the memory map, so they are valid only until the sharedTx is released.
+func (s *sharedTx) get(key []byte) []byte {
+	c := s.cursors.Get().(*bolt.Cursor)
 	k, v := c.Seek(key)
-	g.cursors.Put(c)
+	s.cursors.Put(c)
 	if string(k) != string(key) {
 		return nil
 	}
 	return v
 }
 
-func (g *generation) scan(bucket schema.Bucket, start, end []byte, fn func(k, v []byte) error) error {
-	return scanBolt(g.buckets[bucket], g.warmer(false), start, end, fn)
+func (s *sharedTx) scan(bucket schema.Bucket, start, end []byte, fn func(k, v []byte) error) error {
+	return scanBolt(s.buckets[bucket], s.warmer(false), start, end, fn)
 }
 
-func (g *generation) warmer(values bool) *warmer { return newWarmer(g.tx, g.file, values) }
+func (s *sharedTx) warmer(values bool) *warmer { return newWarmer(s.tx, s.file, values) }
 
 func scanBolt(b *bolt.Bucket, warm *warmer, start, end []byte, fn func(k, v []byte) error) error {
 	if b == nil {

@@ -78,14 +78,14 @@ func (b *Backend) hashFile(ctx context.Context, until deriveContext) (uint32, er
 	if err := b.Flush(ctx); err != nil {
 		return 0, err
 	}
-	g, err := b.pin()
+	shared, err := b.pin()
 	if err != nil {
 		return 0, err
 	}
-	defer g.unref()
+	defer shared.unref()
 	ctx, stop := until(ctx)
 	defer stop()
-	return hashBuckets(ctx, b.cfg.Pace, g.tx, g.warmer(true), schema.NotCompared)
+	return hashBuckets(ctx, b.cfg.Pace, shared.tx, shared.warmer(true), schema.NotCompared)
 }
 
 func (b *Backend) hashCopy(ctx context.Context) (uint32, error) {
@@ -94,7 +94,7 @@ func (b *Backend) hashCopy(ctx context.Context) (uint32, error) {
 		return 0, err
 	}
 	b.cfg.step("hash copy", b.cfg.Path)
-	copied := s.source.gen
+	copied := s.source.shared
 	sum, err := hashBuckets(ctx, b.cfg.Pace, copied.tx, copied.warmer(true), schema.NotCompared)
 	return sum, errors.Join(err, s.Close())
 }

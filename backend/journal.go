@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // touch identifies a key that was changed.
@@ -136,7 +136,7 @@ func (j *journal) full() bool {
 // ends, AwaitCopies returns context.Cause(ctx).
 func (b *Backend) AwaitCopies(ctx context.Context) error {
 	for b.journals.full() {
-		if err := pace.Sleep(ctx, 50*time.Millisecond); err != nil {
+		if err := routine.Sleep(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +11,7 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/simdisk"
@@ -51,12 +51,12 @@ func openBolt(path string, cfg *Config) (*bolt.DB, error) {
 		if !foreign {
 			return nil
 		}
-		return prepareForeign(f, walked, cfg.NoSync)
+		return boltfile.ListFree(f, walked, cfg.NoSync)
 	})
 	// If the address space of the process is limited, a smaller map may still fit.
 	for _, bytes := range append(sizes[1:], max(cfg.InitialMmapBytes, 2*size)) {
 		if errors.Is(err, syscall.ENOMEM) && bytes < sizes[0] {
-			db, err = openMapped(path, opts, bytes, forgetFreeList)
+			db, err = openMapped(path, opts, bytes, boltfile.ForgetFreeList)
 		}
 	}
 	return db, err
@@ -140,24 +140,6 @@ func openMapped(path string, opts *bolt.Options, mapBytes int64, prepare func(*o
 	return openWritable(path, opts, prepare)
 }
 
-// prepareForeign prepares a file that another program may have written. It checks the pages, unless
-// walked is the result of an earlier check and the file has not changed since. If the file contains a
-// free list, prepareForeign replaces it.
-func prepareForeign(f *os.File, walked *Walk, noSync bool) error {
-	known := false
-	var err error
-	if walked != nil {
-		known, err = walked.holds(f)
-	}
-	if err == nil && !known {
-		walked, err = checkStructure(context.Background(), f)
-	}
-	if err != nil {
-		return err
-	}
-	return walked.listFree(f, noSync)
-}
-
 // openWritable opens and locks a file for writing. It calls the function prepare with the locked file
 // before bbolt opens it.
 func openWritable(path string, opts *bolt.Options, prepare func(*os.File) error) (*bolt.DB, error) {
@@ -183,7 +165,7 @@ func openOpened(f *os.File, opts *bolt.Options) (*bolt.DB, error) {
 	case err == nil:
 		return db, nil
 	case errors.Is(err, berrors.ErrInvalid), errors.Is(err, berrors.ErrChecksum), errors.Is(err, berrors.ErrVersionMismatch):
-		return nil, corruptf("%s: %v", f.Name(), err)
+		return nil, boltfile.Corruptf("%s: %v", f.Name(), err)
 	default:
 		return nil, fmt.Errorf("backend: open %s: %w", f.Name(), err)
 	}
@@ -208,11 +190,11 @@ func boltOpen(path string, opts *bolt.Options) (*bolt.DB, error) {
 func OpenCopy(path string, mapBytes int64, walked *Walk) (*bolt.DB, error) {
 	return openWritable(path, &bolt.Options{
 		NoFreelistSync: true, FreelistType: bolt.FreelistMapType, InitialMmapSize: int(min(mapBytes, MostBytes)), NoSync: true,
-	}, func(f *os.File) error { return prepareForeign(f, walked, true) })
+	}, func(f *os.File) error { return boltfile.ListFree(f, walked, true) })
 }
 
-// prepare creates missing buckets and returns a generation with the state of the file.
-func (b *Backend) prepare(h *handle) (*generation, error) {
+// prepare creates missing buckets and returns a sharedTx with the state of the file.
+func (b *Backend) prepare(h *handle) (*sharedTx, error) {
 	missing := 0
 	if err := h.db.View(func(tx *bolt.Tx) error {
 		for bucket := range schema.Upkeep {
@@ -229,7 +211,7 @@ func (b *Backend) prepare(h *handle) (*generation, error) {
 			return nil, err
 		}
 	}
-	return newGeneration(h)
+	return newSharedTx(h)
 }
 
 func createBuckets(db *bolt.DB) error {

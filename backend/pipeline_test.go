@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -295,7 +296,7 @@ func TestRetries(t *testing.T) {
 func TestPermanentFailure(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFake(100*time.Millisecond, 4)
-		f.set(nil, corruptf("broken"))
+		f.set(nil, boltfile.Corruptf("broken"))
 		f.entry(1, 1)
 		if err := f.p.flush(context.Background()); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("flush: %v", err)

@@ -20,18 +20,18 @@ func (b *Backend) PrepareReplacement(ctx context.Context, file string, keep []sc
 	if err := b.Flush(ctx); err != nil {
 		return err
 	}
-	g, err := b.pin()
+	shared, err := b.pin()
 	if err != nil {
 		return err
 	}
-	defer g.unref()
+	defer shared.unref()
 	db, err := openBolt(file, &b.cfg)
 	if err != nil {
 		return fmt.Errorf("prepare %s: %w", file, err)
 	}
 	err = db.Update(func(tx *bolt.Tx) error {
 		for _, bucket := range keep {
-			if err := replaceBucket(tx, g, bucket); err != nil {
+			if err := replaceBucket(tx, shared, bucket); err != nil {
 				return err
 			}
 		}
@@ -55,14 +55,14 @@ func (b *Backend) PrepareReplacement(ctx context.Context, file string, keep []sc
 	return nil
 }
 
-// replaceBucket replaces a bucket with the one in g. If g has no such bucket, the bucket is removed.
-func replaceBucket(tx *bolt.Tx, g *generation, bucket schema.Bucket) error {
+// replaceBucket replaces a bucket with the one in shared. If shared has no such bucket, the bucket is removed.
+func replaceBucket(tx *bolt.Tx, shared *sharedTx, bucket schema.Bucket) error {
 	if tx.Bucket(bucket.Bytes()) != nil {
 		if err := tx.DeleteBucket(bucket.Bytes()); err != nil {
 			return err
 		}
 	}
-	from := g.buckets[bucket]
+	from := shared.buckets[bucket]
 	if from == nil {
 		return nil
 	}

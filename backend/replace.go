@@ -24,10 +24,10 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 	if err != nil {
 		return err
 	}
-	gen, err := b.prepare(h)
+	shared, err := b.prepare(h)
 	if err == nil {
 		if err = b.takePlace(from); err != nil {
-			gen.unref()
+			shared.unref()
 		}
 	}
 	if err != nil {
@@ -39,13 +39,13 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 	if drop != nil {
 		b.journals.each(func(j *journal) { j.drop(drop) })
 		b.pipeline.dropLocked(drop)
-		b.pipeline.lastAppended.main, b.pipeline.lastAppended.sub = gen.lastRevision()
+		b.pipeline.lastAppended.main, b.pipeline.lastAppended.sub = shared.lastRevision()
 	}
 	old := b.current
 	b.current, b.lastFailure = h, failedCommit{}
-	b.install(gen)
+	b.install(shared)
 	if syncErr == nil {
-		b.durable.Store(&applied{gen.index, gen.term})
+		b.durable.Store(&applied{shared.index, shared.term})
 	} else {
 		// A power failure could leave either file. So the old one must stay complete, the log must keep the entries that only
 		// the new one contains, and no further commit may be reported as durable.

@@ -1,6 +1,10 @@
 package backend
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+)
 
 // Sizes contains the sizes of a database in bytes.
 type Sizes struct {
@@ -32,7 +36,7 @@ type sizeGauges struct {
 // pageAccounts counts the pages of a file by their use. The reachable pages belong to the trees of the
 // current state. Other pages are free, unless an open view of an older state still needs them.
 //
-// Invariant: total = metaPages + reachable + free + pages that only such a view needs
+// Invariant: total = meta pages + reachable + free + pages that only such a view needs
 type pageAccounts struct {
 	pageSize  int64
 	total     int64
@@ -40,25 +44,23 @@ type pageAccounts struct {
 	free      int64
 }
 
-const metaPages = 2
-
-func accountsOf(g *generation) pageAccounts {
-	stats := g.handle.db.Stats()
-	a := pageAccounts{pageSize: int64(g.handle.db.Info().PageSize), free: int64(stats.FreePageN)}
-	a.total = g.tx.Size() / a.pageSize
-	a.reachable = a.total - metaPages - a.free - int64(stats.PendingPageN)
+func accountsOf(shared *sharedTx) pageAccounts {
+	stats := shared.handle.db.Stats()
+	a := pageAccounts{pageSize: int64(shared.handle.db.Info().PageSize), free: int64(stats.FreePageN)}
+	a.total = shared.tx.Size() / a.pageSize
+	a.reachable = a.total - boltfile.MetaPages - a.free - int64(stats.PendingPageN)
 	return a
 }
 
 // set publishes the sizes after a transaction that has freed the given number of pages. These pages
 // count as in use until the next transaction, as in etcd, because the previous state must survive
 // until the new one is durable.
-func (s *sizeGauges) set(g *generation, a pageAccounts, freed int64) {
-	s.file.Store(g.tx.Size())
-	s.inUse.Store((metaPages + a.reachable + freed) * a.pageSize)
+func (s *sizeGauges) set(shared *sharedTx, a pageAccounts, freed int64) {
+	s.file.Store(shared.tx.Size())
+	s.inUse.Store((boltfile.MetaPages + a.reachable + freed) * a.pageSize)
 	s.free.Store(a.free * a.pageSize)
 	s.freed.Store(freed * a.pageSize)
-	s.held.Store((a.total - metaPages - a.reachable - a.free) * a.pageSize)
+	s.held.Store((a.total - boltfile.MetaPages - a.reachable - a.free) * a.pageSize)
 }
 
 // Sizes returns the sizes as of the last commit. It only reads atomic variables.

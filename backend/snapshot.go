@@ -12,9 +12,11 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Snapshot is the database at one moment, as a consistent bbolt file.
@@ -39,7 +41,7 @@ type Snapshot struct {
 		sync.RWMutex
 		from    io.ReaderAt
 		release func()
-		gen     *generation // transaction on that file; nil if the snapshot was moved to a copy
+		shared  *sharedTx // transaction on that file; nil if the snapshot was moved to a copy
 	}
 	once   sync.Once
 	cancel context.CancelCauseFunc // ends the copying
@@ -64,7 +66,7 @@ const (
 // from reusing too many pages. size is the size of the state that it reads, in bytes.
 func (b *Backend) awaitHeld(ctx context.Context, size int64) error {
 	for {
-		if err := pace.Sleep(ctx, pinLimit); err != nil {
+		if err := routine.Sleep(ctx, pinLimit); err != nil {
 			return err
 		}
 		if b.sizes.held.Load() >= size/heldShare {
@@ -87,39 +89,39 @@ func (b *Backend) Snapshot(ctx context.Context) (*Snapshot, error) {
 	if err := b.Flush(ctx); err != nil {
 		return nil, err
 	}
-	g, err := b.pin()
+	shared, err := b.pin()
 	if err != nil {
 		return nil, err
 	}
-	s, err := newSnapshot(b, g)
+	s, err := newSnapshot(b, shared)
 	if err != nil {
-		g.unref()
+		shared.unref()
 		return nil, err
 	}
-	s.source.release = g.unref
+	s.source.release = shared.unref
 	copying, cancel := context.WithCancelCause(context.Background())
 	s.cancel = cancel
 	go s.copyLater(copying)
 	return s, nil
 }
 
-func newSnapshot(b *Backend, g *generation) (*Snapshot, error) {
+func newSnapshot(b *Backend, shared *sharedTx) (*Snapshot, error) {
 	s := &Snapshot{
-		b: b, size: g.tx.Size(), index: g.index, term: g.term,
+		b: b, size: shared.tx.Size(), index: shared.index, term: shared.term,
 		cancel: func(error) {}, joined: make(chan struct{}),
 	}
 	var err error
-	if s.head, err = headOf(g.tx); err != nil {
+	if s.head, err = headOf(shared.tx); err != nil {
 		return nil, err
 	}
-	s.source.from, s.source.gen = g.file, g
+	s.source.from, s.source.shared = shared.file, shared
 	b.views.Add(1)
 	return s, nil
 }
 
 // headOf returns the meta pages of a transaction.
 func headOf(tx *bolt.Tx) ([]byte, error) {
-	w := headWriter{want: metaPages * tx.DB().Info().PageSize}
+	w := headWriter{want: boltfile.MetaPages * tx.DB().Info().PageSize}
 	if _, err := tx.WriteTo(&w); err != nil && !errors.Is(err, errHead) {
 		return nil, err
 	}
@@ -198,18 +200,18 @@ func (c *copier) snapshot() (*Snapshot, error) {
 	if os.Remove(c.path) == nil {
 		c.path = ""
 	}
-	g, err := generationOf(c.newDB, c.file)
+	shared, err := sharedTxOf(c.newDB, c.file)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newSnapshot(c.b, g)
+	s, err := newSnapshot(c.b, shared)
 	if err != nil {
-		_ = g.tx.Rollback() // an error does not matter, because the caller discards the copy
+		_ = shared.tx.Rollback() // an error does not matter, because the caller discards the copy
 		return nil, err
 	}
 	s.compact = true
 	s.source.release = func() {
-		_ = g.tx.Rollback() // an error loses nothing, because the file is only temporary
+		_ = shared.tx.Rollback() // an error loses nothing, because the file is only temporary
 		c.discard()
 	}
 	close(s.joined)
@@ -278,10 +280,10 @@ func (s *Snapshot) readAt(p []byte, offset int64) error {
 func (s *Snapshot) Scan(bucket schema.Bucket, start, end []byte, fn func(k, v []byte) error) error {
 	s.source.RLock()
 	defer s.source.RUnlock()
-	if s.source.gen == nil {
+	if s.source.shared == nil {
 		return errors.New("backend: the snapshot was moved to a copy and can no longer be scanned")
 	}
-	return s.source.gen.scan(bucket, start, end, fn)
+	return s.source.shared.scan(bucket, start, end, fn)
 }
 
 // Close releases the snapshot. Closing it more than once has no effect.
@@ -292,7 +294,7 @@ func (s *Snapshot) Close() error {
 		s.b.views.Add(-1)
 		s.source.Lock()
 		defer s.source.Unlock()
-		s.source.gen = nil
+		s.source.shared = nil
 		s.source.release()
 	})
 	return nil
@@ -319,7 +321,7 @@ func (s *Snapshot) copyLater(ctx context.Context) {
 	s.source.Lock()
 	defer s.source.Unlock()
 	s.source.release()
-	s.source.from, s.source.gen = file, nil
+	s.source.from, s.source.shared = file, nil
 	s.source.release = func() {
 		s.b.reaper.opened()
 		s.b.reaper.release(file)
@@ -359,7 +361,7 @@ func (s *Snapshot) copyImage(ctx context.Context) (_ *os.File, err error) {
 			break
 		}
 		if !s.b.cfg.NoSync {
-			if err = vfs.WriteCache(s.source.gen.file); err != nil {
+			if err = vfs.WriteCache(s.source.shared.file); err != nil {
 				break
 			}
 		}

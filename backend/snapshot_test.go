@@ -111,10 +111,10 @@ func TestSlowSnapshot(t *testing.T) {
 		var early, late bytes.Buffer
 		_, err = s.WriteTo(&early)
 		must(t, err)
-		pinned := s.source.gen
+		pinned := s.source.shared
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		if s.source.gen != pinned {
+		if s.source.shared != pinned {
 			t.Error("the snapshot was copied although it pins no pages that the file could reuse")
 		}
 		var ops []Op
@@ -124,7 +124,7 @@ func TestSlowSnapshot(t *testing.T) {
 		background(t, b, ops)
 		time.Sleep(pinLimit + time.Minute)
 		synctest.Wait()
-		if s.source.gen != nil || pinned.refs.Load() != 0 {
+		if s.source.shared != nil || pinned.refs.Load() != 0 {
 			t.Error("the snapshot still pins its pages")
 		}
 		_, err = s.WriteTo(&late)
@@ -197,7 +197,7 @@ func TestSlowSnapshotNoSpace(t *testing.T) {
 		b := open(t, Config{FreeBytes: func(string) (int64, error) { asked = true; return 1 << 20, nil }})
 		defer closeAndCheck(t, b)
 		s := slowSnapshot(t, b)
-		if s.source.gen == nil || !asked {
+		if s.source.shared == nil || !asked {
 			t.Error("the pages were released although there is no copy")
 		}
 		_, err := s.WriteTo(io.Discard)
@@ -220,7 +220,7 @@ func TestSlowSnapshotIsGivenUp(t *testing.T) {
 		})
 		defer closeAndCheck(t, b)
 		s := slowSnapshot(t, b)
-		if s.source.gen == nil || !copying {
+		if s.source.shared == nil || !copying {
 			t.Error("the copy was completed although the disk is nearly full")
 		}
 		n, err := s.WriteTo(io.Discard)

@@ -36,8 +36,3 @@ func closeMapped(db *bolt.DB, size int64, pause func(time.Duration)) error {
 	vfs.Forget(unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), size), pause)
 	return db.Close()
 }
-
-func munmap(data []byte) error {
-	vfs.Forget(data, time.Sleep)
-	return vfs.Unmap(data)
-}

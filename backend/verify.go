@@ -5,18 +5,13 @@ import (
 	"fmt"
 
 	bolt "go.etcd.io/bbolt"
+
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 )
 
-// walkPages is the number of pages in one piece of the structure check. A piece takes a few
-// milliseconds. Jobs that count their work in copied bytes count each checked page as walkCost
-// bytes, because checking a page takes about as long as copying that many bytes.
-const (
-	walkPages = 2048
-	walkCost  = 1024
-	// comparedPerCopied is the number of bytes that may be compared in a piece for each byte that may be copied. The
-	// limit for copies is low because they write to the disk. Comparing only reads.
-	comparedPerCopied = 2
-)
+// comparedPerCopied is the number of bytes that may be compared in a piece for each byte that may be copied. The
+// limit for copies is low because they write to the disk. Comparing only reads.
+const comparedPerCopied = 2
 
 // verify proves that the copy is correct: first that the structure of its pages is sound, and then
 // that it has the same keys and values as the original.
@@ -47,21 +42,21 @@ func (c *copier) verify() error {
 // verifyStructure checks the pages of the copy as they are in the file, not as bbolt has them in
 // memory. Nothing writes to the copy meanwhile.
 func (c *copier) verifyStructure() error {
-	data, err := mapFile(c.file)
+	w, err := boltfile.NewWalker(c.file, 1)
 	if err != nil {
 		return err
 	}
-	w := newWalker(data, 1)
 	for more := true; more && err == nil; {
-		_ = c.job.Do(func() error { more = w.step(walkPages); return nil })
-		c.report("verify structure", int64(w.visited*w.pageSize), int64(w.pages*w.pageSize))
+		_ = c.job.Do(func() error { more = w.Step(boltfile.WalkPages); return nil })
+		done, total := w.Progress()
+		c.report("verify structure", done, total)
 		err = c.job.Rest(c.ctx)
 	}
-	if unmapErr := munmap(data); err == nil {
+	if unmapErr := w.Close(); err == nil {
 		err = unmapErr
 	}
-	if err == nil && len(w.problems) > 0 {
-		err = fmt.Errorf("%w: %s", ErrCopyDiffers, w.problems[0])
+	if err == nil && len(w.Problems()) > 0 {
+		err = fmt.Errorf("%w: %s", ErrCopyDiffers, w.Problems()[0])
 	}
 	return err
 }
@@ -97,7 +92,7 @@ func (v *verifier) piece() (done bool, err error) {
 	return done, err
 }
 
-func (v *verifier) compare(source *generation, target *bolt.Tx) (done bool, err error) {
+func (v *verifier) compare(source *sharedTx, target *bolt.Tx) (done bool, err error) {
 	budget := comparedPerCopied * v.job.Size()
 	warm, warmCopy := source.warmer(true), newWarmer(target, v.file, true)
 	for {

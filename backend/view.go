@@ -10,7 +10,7 @@ import (
 // batch that is being committed, and those of the open batch. A readState never changes; it is
 // replaced by a new one.
 type readState struct {
-	gen        *generation
+	shared     *sharedTx
 	committing *run // nil if no batch is frozen
 	open       *run
 }
@@ -22,7 +22,7 @@ type readState struct {
 // A view must be closed. While it is open, the pages that it can see are not reused, so the file may grow.
 type View struct {
 	b          *Backend
-	gen        *generation // nil if the backend is closed
+	shared     *sharedTx // nil if the backend is closed
 	committing rows
 	open       rows
 	closed     atomic.Bool
@@ -36,17 +36,17 @@ func (b *Backend) View() *View {
 		if s == nil {
 			return &View{b: b}
 		}
-		// This fails if the generation was released meanwhile. b.state has then been replaced, so try again.
-		if s.gen.tryRef() {
+		// This fails if the sharedTx was released meanwhile. b.state has then been replaced, so try again.
+		if s.shared.tryRef() {
 			b.views.Add(1)
-			return &View{b: b, gen: s.gen, committing: s.committing.rows(), open: s.open.rows()}
+			return &View{b: b, shared: s.shared, committing: s.committing.rows(), open: s.open.rows()}
 		}
 	}
 }
 
 // Err returns ErrClosed if the view was taken after the backend was closed.
 func (v *View) Err() error {
-	if v.gen == nil {
+	if v.shared == nil {
 		return ErrClosed
 	}
 	return nil
@@ -57,9 +57,9 @@ func (v *View) Close() {
 	if v.closed.Swap(true) {
 		panic("backend: View closed twice")
 	}
-	if v.gen != nil {
+	if v.shared != nil {
 		v.b.views.Add(-1)
-		v.gen.unref()
+		v.shared.unref()
 	}
 }
 
@@ -73,7 +73,7 @@ func (v *View) mustBeOpen() {
 // bytes are valid until Close and must not be changed.
 func (v *View) Get(key []byte) []byte {
 	v.mustBeOpen()
-	if v.gen == nil {
+	if v.shared == nil {
 		return nil
 	}
 	if main, sub, _, ok := schema.ParseRevision(key); ok {
@@ -84,7 +84,7 @@ func (v *View) Get(key []byte) []byte {
 			return value
 		}
 	}
-	return v.gen.get(key)
+	return v.shared.get(key)
 }
 
 // Scan calls fn for the keys of bucket Key in [start,end), in ascending order. If end is nil, there
@@ -102,10 +102,10 @@ func (v *View) ScanValues(start, end []byte, fn func(k, v []byte) error) error {
 
 func (v *View) scan(values bool, start, end []byte, fn func(k, v []byte) error) error {
 	v.mustBeOpen()
-	if v.gen == nil {
+	if v.shared == nil {
 		return ErrClosed
 	}
-	if err := scanBolt(v.gen.buckets[schema.Key], v.gen.warmer(values), start, end, fn); err != nil {
+	if err := scanBolt(v.shared.buckets[schema.Key], v.shared.warmer(values), start, end, fn); err != nil {
 		return err
 	}
 	if err := v.committing.scan(start, end, fn); err != nil {
@@ -118,33 +118,33 @@ func (v *View) scan(values bool, start, end []byte, fn func(k, v []byte) error) 
 // file. To include the latest changes, call Flush before taking the view.
 func (v *View) ScanBucket(bucket schema.Bucket, start, end []byte, fn func(k, v []byte) error) error {
 	v.mustBeOpen()
-	if v.gen == nil {
+	if v.shared == nil {
 		return ErrClosed
 	}
-	return v.gen.scan(bucket, start, end, fn)
+	return v.shared.scan(bucket, start, end, fn)
 }
 
 // Applied returns the applied index and term of the file, as of this view. The runs in memory may
 // contain later entries.
 func (v *View) Applied() (index, term uint64) {
-	if v.gen == nil {
+	if v.shared == nil {
 		return 0, 0
 	}
-	return v.gen.index, v.gen.term
+	return v.shared.index, v.shared.term
 }
 
 // pin opens a private read transaction on the committed state, for long reads. The caller must
 // release it with unref.
-func (b *Backend) pin() (*generation, error) {
+func (b *Backend) pin() (*sharedTx, error) {
 	for {
 		s := b.state.Load()
 		if s == nil {
 			return nil, ErrClosed
 		}
-		if s.gen.tryRef() {
-			g, err := newGeneration(s.gen.handle)
-			s.gen.unref()
-			return g, err
+		if s.shared.tryRef() {
+			shared, err := newSharedTx(s.shared.handle)
+			s.shared.unref()
+			return shared, err
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"os"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -18,16 +19,16 @@ const writeFileBytes = 4 << 20
 // ascending order. The iterator must not reuse the memory of keys and values. The other buckets are
 // created when the database is first opened.
 func WriteFile(file io.WriterAt, revisions iter.Seq2[[]byte, []byte]) error {
-	l, held := newLoader(file, newPageBytes), 0
+	l, held := boltfile.NewLoader(file, newPageBytes), 0
 	for key, value := range revisions {
-		l.add(key, value)
+		l.Add(key, value)
 		if held += len(key) + len(value); held < writeFileBytes {
 			continue
 		}
-		if err := l.flush(); err != nil {
+		if err := l.Flush(); err != nil {
 			return err
 		}
 		held = 0
 	}
-	return l.finish(schema.Key.Name())
+	return l.Finish(schema.Key.Name())
 }

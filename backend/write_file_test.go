@@ -34,7 +34,7 @@ func TestWriteFile(t *testing.T) {
 		n++
 		return nil
 	}))
-	if n != revisions+1 || b.state.Load().gen.buckets[schema.Lease] == nil {
+	if n != revisions+1 || b.state.Load().shared.buckets[schema.Lease] == nil {
 		t.Errorf("the scan ended at entry %d, or a bucket is missing", n)
 	}
 }

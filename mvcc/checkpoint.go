@@ -18,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
@@ -84,7 +85,7 @@ type checkpointer struct {
 	revision int64    // revision of the checkpoint file
 	failing  bool     // the last attempt failed
 
-	loop pace.Loop
+	loop routine.Loop
 }
 
 func (c *checkpointer) init(s *Store, cfg Checkpoints) {
@@ -109,7 +110,7 @@ func (c *checkpointer) start() {
 func (c *checkpointer) stop() { c.loop.Stop() }
 
 func (c *checkpointer) run(ctx context.Context) {
-	for pace.Sleep(ctx, checkpointInterval) == nil {
+	for routine.Sleep(ctx, checkpointInterval) == nil {
 		if c.pack(ctx) != nil {
 			return
 		}
@@ -222,7 +223,7 @@ func (c *checkpointer) storeIDWhenDurable(ctx context.Context, id [16]byte, newe
 		if durable {
 			break
 		}
-		if err := pace.Sleep(ctx, scheduleRetry); err != nil { // the transaction with this revision has not ended yet
+		if err := routine.Sleep(ctx, scheduleRetry); err != nil { // the transaction with this revision has not ended yet
 			return err
 		}
 	}

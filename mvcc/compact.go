@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
@@ -75,7 +76,7 @@ type compaction struct {
 type compactor struct {
 	store *Store
 	wake  chan struct{} // capacity 1; signals that queue is not empty
-	loop  pace.Loop
+	loop  routine.Loop
 
 	mu    sync.Mutex
 	queue []*compaction // the first one is running
@@ -152,7 +153,7 @@ func (c *compactor) run(ctx context.Context) {
 				return
 			}
 			c.store.logger.Error("compaction failed, will try again", zap.Int64("revision", job.rev), zap.Error(err))
-			if pace.Sleep(ctx, 100*scheduleRetry) != nil {
+			if routine.Sleep(ctx, 100*scheduleRetry) != nil {
 				return
 			}
 			continue
@@ -280,7 +281,7 @@ func (s *Store) deletePieces(
 			return nil
 		}
 		if s.cfg.CompactionSleep > 0 && deleted > 0 {
-			err = pace.Sleep(ctx, s.cfg.CompactionSleep)
+			err = routine.Sleep(ctx, s.cfg.CompactionSleep)
 		} else {
 			// The length of the pause depends on the time worked, not on the time spent waiting.
 			err = job.RestAfter(ctx, worked)
@@ -304,7 +305,7 @@ func (s *Store) awaitScheduled(ctx context.Context, rev int64) error {
 		if err != nil || scheduled >= rev {
 			return err
 		}
-		if err := pace.Sleep(ctx, scheduleRetry); err != nil {
+		if err := routine.Sleep(ctx, scheduleRetry); err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // DiskSpace measures the free space on the disks of one member, so that writes can be refused before a disk is full. The result only
@@ -51,7 +51,7 @@ func (s *DiskSpace) Watch(ctx context.Context, onFull func()) {
 		if s.Measure() {
 			onFull()
 		}
-		if pace.Sleep(ctx, measureInterval) != nil {
+		if routine.Sleep(ctx, measureInterval) != nil {
 			return
 		}
 	}

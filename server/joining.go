@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
@@ -131,7 +131,7 @@ const roomInterval = 5 * time.Second
 // makeRoom deletes old data when the member needs its space. It ends when there is none.
 func (s *Server) makeRoom(ctx context.Context) {
 	isInCluster := func() bool { return s.life.isReady() && s.node.LinearizableRead(ctx) == nil }
-	for left := true; left && pace.Sleep(ctx, roomInterval) == nil; {
+	for left := true; left && routine.Sleep(ctx, roomInterval) == nil; {
 		var err error
 		if left, err = boot.MakeRoom(s.boot.Options, s.replica.Backend.Sizes().File, isInCluster); err != nil {
 			s.logger.Warn("cannot delete old data that was set aside", zap.Error(err))

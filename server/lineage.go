@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
@@ -90,7 +90,7 @@ func (s *Server) learnLineage(ctx context.Context) {
 	case <-s.life.ready:
 	}
 	for s.lineageOwed && s.lineage.Write(s.disk.Files(), s.dir.Snap) != nil {
-		if pace.Sleep(ctx, owedRecordInterval) != nil {
+		if routine.Sleep(ctx, owedRecordInterval) != nil {
 			return
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/budget"
 )
 
@@ -17,7 +17,7 @@ const (
 
 // followMemory keeps the budgets in proportion to Go's memory limit and to the number of its processors. Both can change at run time.
 func (s *Server) followMemory(ctx context.Context) {
-	for pace.Sleep(ctx, memoryInterval) == nil {
+	for routine.Sleep(ctx, memoryInterval) == nil {
 		s.budget.Resize(budget.OfProcess())
 		s.requests.Resize(budget.OfProcess() / requestShare)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
@@ -66,7 +66,7 @@ func (p *pods) follow(ctx context.Context) {
 		case p.members.Node.Lead() == 0:
 			p.set.UnblockRollout(ctx)
 		}
-		if pace.Sleep(ctx, statefulset.Interval) != nil {
+		if routine.Sleep(ctx, statefulset.Interval) != nil {
 			return
 		}
 	}
@@ -133,7 +133,7 @@ func (p *pods) askOnceMore() {
 	defer cancel()
 	for {
 		_, err := p.set.Ask(ctx)
-		if err == nil || errors.Is(err, statefulset.ErrRefused) || pace.Sleep(ctx, proposal.RetryInterval) != nil {
+		if err == nil || errors.Is(err, statefulset.ErrRefused) || routine.Sleep(ctx, proposal.RetryInterval) != nil {
 			return
 		}
 	}

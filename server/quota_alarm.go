@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/proposal"
@@ -90,7 +90,7 @@ func (n noSpace) raise(caller context.Context, due, dueAgain func() bool, reason
 	defer cancel()
 	defer time.AfterFunc(leaderlessTimeout, func() {
 		for n.log.Node.Lead() != 0 && ctx.Err() == nil {
-			_ = pace.Sleep(ctx, proposal.RetryInterval) // the loop checks ctx
+			_ = routine.Sleep(ctx, proposal.RetryInterval) // the loop checks ctx
 		}
 		cancel()
 	}).Stop()
@@ -167,7 +167,7 @@ func (q quotaAlarm) run(ctx context.Context) {
 		case <-q.exceed:
 			if !q.raiseForQuota(ctx, q.outgrown) {
 				replica.Signal(q.exceed)
-				_ = pace.Sleep(ctx, proposal.RetryInterval) // the loop checks ctx
+				_ = routine.Sleep(ctx, proposal.RetryInterval) // the loop checks ctx
 			}
 			continue
 		case <-q.full:

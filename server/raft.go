@@ -5,15 +5,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/proposal"
-
-	"go.etcd.io/raft/v3/raftpb"
 )
 
 // The round trip to a peer is measured once per heartbeatsPerProbe heartbeats, but at most once per minProbeInterval. With the default
@@ -145,7 +145,7 @@ func (s *Server) appliedElsewhere(index uint64) {
 			continue
 		}
 		asking.Go(func() {
-			for maintainer.AskFigures(ctx, s.transport, m).Applied < index && pace.Sleep(ctx, proposal.RetryInterval) == nil {
+			for maintainer.AskFigures(ctx, s.transport, m).Applied < index && routine.Sleep(ctx, proposal.RetryInterval) == nil {
 			}
 			cancel() // one member has applied the entry, so stop asking the others
 		})

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -51,7 +51,7 @@ func (f snapFiles) write(index, term uint64, confState *raftpb.ConfState, versio
 
 // purge removes superseded files: those of failed online restores, and snapshot files beyond --max-snapshots.
 func (f snapFiles) purge(ctx context.Context) {
-	for pace.Sleep(ctx, purgeInterval) == nil {
+	for routine.Sleep(ctx, purgeInterval) == nil {
 		select {
 		case <-f.ready:
 			// During a restore, a staged file must not be removed, however old it seems. Sending the file to all members may take hours, and

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
@@ -30,7 +30,7 @@ func view(ctx context.Context, path string, options FileOptions, fn func(f *back
 	for {
 		f, err := backend.OpenFile(ctx, path)
 		if errors.Is(err, backend.ErrLocked) && (options.LockTimeout == 0 || time.Since(waited) < options.LockTimeout) {
-			if err := pace.Sleep(ctx, lockRetry); err != nil {
+			if err := routine.Sleep(ctx, lockRetry); err != nil {
 				return err
 			}
 			continue

@@ -5,6 +5,8 @@ import (
 	"io"
 	"runtime"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Sizes limits the size of a job's pieces, in a unit that the job chooses.
@@ -159,7 +161,7 @@ func (j *Job) pause(ctx context.Context, longest time.Duration) error {
 			rest = min(rest, settleTime-rested)
 		}
 		j.owed -= rest
-		if err := Sleep(ctx, rest); err != nil {
+		if err := routine.Sleep(ctx, rest); err != nil {
 			return err
 		}
 		if rested += rest; rested >= settleTime && !settled {
@@ -288,16 +290,7 @@ func (r *spendingReader) Read(p []byte) (int, error) {
 }
 
 // Sleep waits for d. If ctx ends earlier, Sleep returns context.Cause(ctx).
-func Sleep(ctx context.Context, d time.Duration) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
+func Sleep(ctx context.Context, d time.Duration) error { return routine.Sleep(ctx, d) }
+
+// Loop runs functions in the background, from Start until Stop.
+type Loop = routine.Loop

@@ -5,7 +5,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // contend lets a frozen clock run for a call of Lock or Campaign, except while another client is the holder. Like any other call, it may need
@@ -22,7 +22,7 @@ func (o observer) contend(name []byte, lease int64) (done func()) {
 	go func() {
 		defer func() { end() }()
 		// Most calls complete before this sleep ends, and cost no further request.
-		if pace.Sleep(ctx, waitingCallTime) != nil {
+		if routine.Sleep(ctx, waitingCallTime) != nil {
 			return
 		}
 		client := o.ownClient()
@@ -33,7 +33,7 @@ func (o observer) contend(name []byte, lease int64) (done func()) {
 		for ctx.Err() == nil {
 			first, err := client.Get(ctx, prefix, clientv3.WithFirstCreate()...)
 			if err != nil || len(first.Kvs) == 0 || string(first.Kvs[0].Key) == contenderKey(name, lease) {
-				_ = pace.Sleep(ctx, waitingCallTime) // the loop checks ctx
+				_ = routine.Sleep(ctx, waitingCallTime) // the loop checks ctx
 				continue
 			}
 			end()

@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
@@ -35,7 +35,7 @@ func (g *gate) lock(ctx context.Context) error {
 		return ctx.Err()
 	}
 	for g.shut.Load() {
-		if pace.Sleep(ctx, firstLook) != nil {
+		if routine.Sleep(ctx, firstLook) != nil {
 			g.open()
 			return ctx.Err()
 		}
@@ -61,7 +61,7 @@ func (g *gate) close(ctx context.Context) error {
 		return err
 	}
 	for g.inside.Load() > 0 {
-		if pace.Sleep(ctx, time.Millisecond) != nil {
+		if routine.Sleep(ctx, time.Millisecond) != nil {
 			g.open()
 			return ctx.Err()
 		}

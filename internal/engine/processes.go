@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 )
@@ -240,7 +240,7 @@ func (m *member) busy(ctx context.Context) bool {
 
 // follow notices what processes do by themselves, until the cluster is closed. Virtual members report such events.
 func (c *Cluster) follow() {
-	for pace.Sleep(c.leases.ctx, followInterval) == nil {
+	for routine.Sleep(c.leases.ctx, followInterval) == nil {
 		for _, m := range c.members() {
 			if !m.runs() {
 				c.network.Load().Crash(m.host)

@@ -8,8 +8,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // quorumTimeout is how long commands wait, in virtual time, for something that needs a quorum, such as the election of a leader.
@@ -107,7 +107,7 @@ func (c *Cluster) waitFor(ctx context.Context, limit time.Duration, problem stri
 		if time.Since(begin) > limit {
 			return verbs.Conflict("%s after %v", problem, limit)
 		}
-		if pace.Sleep(ctx, firstLook+min(time.Since(begin)/20, longestLook/10)) != nil {
+		if routine.Sleep(ctx, firstLook+min(time.Since(begin)/20, longestLook/10)) != nil {
 			return ctx.Err()
 		}
 	}

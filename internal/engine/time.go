@@ -9,8 +9,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -70,7 +70,7 @@ func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, e
 		defer c.beats.setRare(false)
 	}
 	if command.Until == "" {
-		if err := pace.Sleep(ctx, command.By); err != nil {
+		if err := routine.Sleep(ctx, command.By); err != nil {
 			return "", err
 		}
 		return fmt.Sprintf("%v passed; it is %s", command.By, stamp(time.Now())), nil
@@ -101,7 +101,7 @@ func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, e
 		if time.Since(begin) > longestWait {
 			return "", verbs.Conflict("the condition %s still does not hold after %v", command.Until, longestWait)
 		}
-		if err := pace.Sleep(ctx, wait); err != nil {
+		if err := routine.Sleep(ctx, wait); err != nil {
 			return "", err
 		}
 	}

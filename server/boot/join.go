@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -80,7 +80,7 @@ func (b *Boot) askCluster(ctx context.Context) (*peerpb.MembersResponse, error) 
 			return resp, nil
 		}
 		b.Logger.Warn("cannot reach the cluster to join", zap.Error(err))
-		if pace.Sleep(ctx, askInterval) != nil {
+		if routine.Sleep(ctx, askInterval) != nil {
 			return nil, fmt.Errorf("cannot fetch cluster info from peer urls of --initial-cluster: %w", err)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
@@ -60,7 +60,7 @@ func MajorityIsLost(ctx context.Context, o Options, listen Listen) (lost bool, e
 					zap.Int("voters", c.voters), zap.Int("without-data", c.lost))
 				return nil
 			}
-			if err := pace.Sleep(ctx, askInterval); err != nil {
+			if err := routine.Sleep(ctx, askInterval); err != nil {
 				return err
 			}
 		}

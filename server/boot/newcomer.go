@@ -16,7 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -125,7 +125,7 @@ func Join(ctx context.Context, o Options, listen Listen, mayFound func(context.C
 		case <-time.After(interval):
 		case <-n.arrived:
 			interval = shortestAskInterval / 2
-			if err := pace.Sleep(ctx, shortestAskInterval); err != nil { // the new machine has to ask all others first
+			if err := routine.Sleep(ctx, shortestAskInterval); err != nil { // the new machine has to ask all others first
 				return err
 			}
 		}

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -38,7 +38,7 @@ func (r *rebuild) readmit(ctx context.Context, contacts [][]string) error {
 		}
 		err := errors.Join(errs...)
 		r.Logger.Warn("this member is not readmitted yet", zap.Error(err))
-		if pace.Sleep(ctx, askInterval) != nil {
+		if routine.Sleep(ctx, askInterval) != nil {
 			return fmt.Errorf("no other member could remove this one and add it anew, for which they need a majority without it; "+
 				"where that is lost for good, start one of them with --force-new-cluster: %w", err)
 		}

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -121,7 +121,7 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 			reason = err
 		}
 		r.Logger.Warn("cannot take the database of another member yet", zap.Error(err))
-		if pace.Sleep(patience, wait) != nil {
+		if routine.Sleep(patience, wait) != nil {
 			return reason
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
@@ -240,7 +240,7 @@ func (r *resting) wait(ctx context.Context, reason string) error {
 		r.reported = time.Now()
 		r.Logger.Warn("this member cannot start yet", zap.String("reason", reason))
 	}
-	return pace.Sleep(ctx, restInterval)
+	return routine.Sleep(ctx, restInterval)
 }
 
 // isFellow reports whether another process of the same cluster and lineage has answered.

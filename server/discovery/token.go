@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // These errors prevent a member from founding a cluster with its token. Retrying does not help. The texts are those of etcd.
@@ -68,7 +68,7 @@ func (s *Service) ByToken(ctx context.Context, id uint64, self Founder) ([]Found
 			return nil, fmt.Errorf("%w (--discovery-token %q)", err, s.Token)
 		}
 		s.Logger.Warn("the discovery service does not answer, will try again", zap.Strings("discovery-endpoints", s.Endpoints), zap.Error(err))
-		if pace.Sleep(ctx, retryPause) != nil {
+		if routine.Sleep(ctx, retryPause) != nil {
 			return nil, errors.Join(ctx.Err(), err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // ErrNotComparable means that the members have different compacted revisions, or that some did not answer.
@@ -54,7 +54,7 @@ type Config struct {
 type Checker struct {
 	cluster Cluster
 	config  Config
-	loops   pace.Loop
+	loops   routine.Loop
 	// checkedUpTo is the revision of the latest compaction whose hashes were compared. Only compareCompactions uses it.
 	checkedUpTo int64
 }
@@ -156,7 +156,7 @@ func Compare(ctx context.Context, cluster Cluster) (Verdict, error) {
 		case try == compareTries:
 			return v, fmt.Errorf("%w: %s", ErrNotComparable, v.Detail())
 		}
-		if pace.Sleep(ctx, compareRetry) != nil {
+		if routine.Sleep(ctx, compareRetry) != nil {
 			return v, ctx.Err()
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
@@ -118,7 +118,7 @@ func (p plainLogSwitch) awaitLeader(ctx context.Context, index uint64) error {
 				return nil
 			}
 		}
-		if pace.Sleep(ctx, plainLogLook) != nil {
+		if routine.Sleep(ctx, plainLogLook) != nil {
 			return ctx.Err()
 		}
 	}
@@ -177,7 +177,7 @@ func (p plainLogSwitch) await(ctx context.Context) ([]*upkeeppb.MemberNotReady, 
 		default:
 			level = applied
 		}
-		_ = pace.Sleep(ctx, plainLogLook)
+		_ = routine.Sleep(ctx, plainLogLook)
 	}
 }
 
@@ -219,7 +219,7 @@ func (p plainLogSwitch) noteOwnLog(ctx context.Context) {
 				break
 			}
 			p.view.Logger.Warn("failed to record in the maintenance history that the log need no longer be plain; retrying", zap.Error(err))
-			_ = pace.Sleep(ctx, proposal.RetryInterval)
+			_ = routine.Sleep(ctx, proposal.RetryInterval)
 		}
 	}
 }

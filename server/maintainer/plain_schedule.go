@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -42,7 +43,7 @@ type plainSchedule struct {
 
 	// memory is the schedule that this member keeps as leader while the log must be plain. At other times, it is nil.
 	memory atomic.Pointer[schedule.Memory]
-	loop   pace.Loop
+	loop   routine.Loop
 }
 
 // plainLook is how often the leader looks at the members without being notified of a change. Members that run etcd do not notify it.
@@ -178,7 +179,7 @@ func (p *plainSchedule) showDeletion(ctx context.Context) error {
 		if err := p.Publication.Propose(ctx); err != nil {
 			return err
 		}
-		if pace.Sleep(ctx, deletionLook) != nil {
+		if routine.Sleep(ctx, deletionLook) != nil {
 			return ctx.Err()
 		}
 	}
@@ -210,7 +211,7 @@ func (p *plainSchedule) awaitDeletion(ctx context.Context) error {
 		if !deleting {
 			return nil
 		}
-		if pace.Sleep(ctx, deletionLook) != nil {
+		if routine.Sleep(ctx, deletionLook) != nil {
 			return ctx.Err()
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/status"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/schedule"
 )
@@ -274,10 +274,10 @@ func (a *Agent) finish(ctx context.Context, task *schedulepb.Task, outcome *sche
 		switch {
 		case ctx.Err() != nil:
 		case errors.Is(err, schedule.ErrPlainLog):
-			_ = pace.Sleep(ctx, a.cfg.Timing.Report)
+			_ = routine.Sleep(ctx, a.cfg.Timing.Report)
 		default:
 			a.cfg.Logger.Warn("failed to close a maintenance task; retrying", zap.Uint64("task", task.Sequence), zap.Error(err))
-			_ = pace.Sleep(ctx, retryPropose)
+			_ = routine.Sleep(ctx, retryPropose)
 		}
 	}
 	last, cancel := context.WithTimeout(context.Background(), closeTimeout)

@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -49,7 +50,7 @@ type Compactor struct {
 	cluster   Cluster
 	retention Retention
 	logger    *zap.Logger
-	loop      pace.Loop
+	loop      routine.Loop
 }
 
 // StartCompactor returns a running Compactor. Close stops it.

@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/schedule"
@@ -73,7 +73,7 @@ type CoordinatorConfig struct {
 // when the leader changes, the new leader continues where the old one stopped.
 type Coordinator struct {
 	cfg  CoordinatorConfig
-	loop pace.Loop
+	loop routine.Loop
 
 	// The fields below are owned by the coordinator's goroutine.
 

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/schedule"
@@ -52,7 +53,7 @@ func TestKindsTakeTurns(t *testing.T) {
 					if last, before := ended[task.Kind]; before {
 						longest[task.Kind] = max(longest[task.Kind], time.Since(last))
 					}
-					if err := pace.Sleep(ctx, takes); err != nil {
+					if err := routine.Sleep(ctx, takes); err != nil {
 						return nil, err
 					}
 					ended[task.Kind] = time.Now()
@@ -139,7 +140,7 @@ func TestRecoveryIsNotInterrupted(t *testing.T) {
 			case schedulepb.Kind_RECOVER:
 				done.Store(uint64(0), true)
 			}
-			return nil, pace.Sleep(ctx, 30*time.Minute)
+			return nil, routine.Sleep(ctx, 30*time.Minute)
 		})
 		a := StartAgent(AgentConfig{
 			Incarnation: 5, Schedule: s, Timing: DefaultTiming(time.Second), Logger: zap.NewNop(), Workers: map[schedulepb.Kind]Worker{

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/schedule"
 )
@@ -84,7 +84,7 @@ func (w *watch) firstReport(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		}
-		_ = pace.Sleep(ctx, retryPropose)
+		_ = routine.Sleep(ctx, retryPropose)
 	}
 }
 

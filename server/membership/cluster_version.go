@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
@@ -52,7 +52,7 @@ func (v Version) Follow(ctx context.Context) {
 		if step := v.step(version, want, job); step != nil && v.Node.IsLeader() {
 			if err := v.Log.ProposeOwn(ctx, step); err != nil {
 				v.Logger.Warn("failed to set the cluster version", zap.String("from", version), zap.String("to", want), zap.Error(err))
-				if pace.Sleep(ctx, proposal.RetryInterval) != nil {
+				if routine.Sleep(ctx, proposal.RetryInterval) != nil {
 					return
 				}
 			}

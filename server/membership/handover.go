@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
@@ -80,7 +80,7 @@ func (l *Leadership) handOverTo(ctx context.Context, id uint64) error {
 	go func() {
 		defer close(watched)
 		for l.reachable(id) {
-			if pace.Sleep(ctx, l.Heartbeat/4) != nil {
+			if routine.Sleep(ctx, l.Heartbeat/4) != nil {
 				return
 			}
 		}

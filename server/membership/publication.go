@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -54,7 +54,7 @@ func (p Publication) Publish(ctx context.Context) bool {
 			continue
 		}
 		p.Logger.Warn("failed to publish local member to cluster through raft", zap.Error(err))
-		if pace.Sleep(ctx, proposal.RetryInterval) != nil {
+		if routine.Sleep(ctx, proposal.RetryInterval) != nil {
 			return false
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/proposal"
 )
@@ -77,7 +77,7 @@ func (m Changer) RegainVote(ctx context.Context, mayStay func() bool, logger *za
 			break
 		}
 		logger.Info("this member cannot be promoted yet", zap.Error(err))
-		if pace.Sleep(ctx, proposal.RetryInterval) != nil {
+		if routine.Sleep(ctx, proposal.RetryInterval) != nil {
 			return false
 		}
 	}

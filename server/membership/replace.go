@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/proposal"
@@ -74,7 +74,7 @@ func retry(ctx context.Context, change func() error) error {
 	for end := time.Now().Add(notReadyTimeout); ; {
 		err := change()
 		notReady := errors.Is(err, member.ErrUnhealthy) || errors.Is(err, member.ErrLearnerNotReady)
-		if !notReady || time.Now().After(end) || pace.Sleep(ctx, proposal.RetryInterval) != nil {
+		if !notReady || time.Now().After(end) || routine.Sleep(ctx, proposal.RetryInterval) != nil {
 			return err
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -278,7 +279,7 @@ func (r *Restorer) commit(ctx context.Context, members []uint64, prepared snapsh
 		return 0, err
 	}
 	lastTerm := r.Node.Term() // of the last leader that can have added the command to the log
-	for end := time.Now().Add(outcomeTimeout); time.Now().Before(end) && pace.Sleep(ctx, outcomeLook) == nil; {
+	for end := time.Now().Add(outcomeTimeout); time.Now().Before(end) && routine.Sleep(ctx, outcomeLook) == nil; {
 		passed := r.Node.Reached().Term > lastTerm
 		// When a member applies the command, it renames the staged file. So if the file is gone here, the restore was applied.
 		if _, gone := os.Stat(r.Images.Staged(prepared.SHA256)); errors.Is(gone, os.ErrNotExist) {

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/peers"
@@ -21,7 +21,7 @@ const duplicateInterval = 5 * time.Second
 // runs on a copy of the other's data directory. The other members send their messages only to the peer URLs that the replicated state
 // contains for this member. If the second process answers there, this process never receives a message, so it stops.
 func (c *Checker) FindDuplicate(ctx context.Context) {
-	for warned := false; pace.Sleep(ctx, duplicateInterval) == nil; {
+	for warned := false; routine.Sleep(ctx, duplicateInterval) == nil; {
 		if c.IsReady() {
 			return
 		}

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/peers"
@@ -35,7 +35,7 @@ func (c *Checker) LearnLineage(ctx context.Context, keep func(lineage uint64) er
 			}
 			c.Logger.Warn("failed to store the lineage of the cluster; retrying", zap.Error(err))
 		}
-		if pace.Sleep(ctx, pause) != nil {
+		if routine.Sleep(ctx, pause) != nil {
 			return
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 )
@@ -63,7 +63,7 @@ func (c *Checker) WatchRemoval(ctx context.Context, inquire func(context.Context
 					"members are gone for good, move its data directory away, and add it as a new member",
 					zap.String("peer", identity.Hex(accusers[0].ID)), zap.String("data-dir", c.Dir.Root))
 			}
-			if pace.Sleep(ctx, inquiryInterval) != nil {
+			if routine.Sleep(ctx, inquiryInterval) != nil {
 				return
 			}
 		}

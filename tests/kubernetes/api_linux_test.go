@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // The types below contain the fields of Kubernetes' objects that the test needs.
@@ -163,7 +163,7 @@ func follow[T any](p *plane, path string) *mirror[T] {
 	p.running.Go(func() {
 		// The API server ends a watch after half an hour at the earliest, so no test has to continue one.
 		err := m.watch(p, path)
-		if pace.Sleep(p.ctx, time.Second) == nil {
+		if routine.Sleep(p.ctx, time.Second) == nil {
 			p.t.Errorf("the watch of %s has ended: %v", path, err)
 		}
 	})

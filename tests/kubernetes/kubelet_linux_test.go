@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/tests/internal/netns"
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -44,7 +44,7 @@ func startKubelet(p *plane) *kubelet {
 	}}
 	k.mu.off = map[string]bool{}
 	p.running.Go(func() {
-		for started := map[string]bool{}; pace.Sleep(p.ctx, tick) == nil; {
+		for started := map[string]bool{}; routine.Sleep(p.ctx, tick) == nil; {
 			for _, object := range p.pods.all() {
 				if uid := object.Metadata.UID; object.Spec.NodeName != "" && !started[uid] {
 					started[uid] = true
@@ -115,7 +115,7 @@ func (p *pod) mayRun() bool {
 
 // run runs the pod until it is deleted.
 func (p *pod) run() {
-	for ctx := p.plane.ctx; pace.Sleep(ctx, tick) == nil; {
+	for ctx := p.plane.ctx; routine.Sleep(ctx, tick) == nil; {
 		switch exists, grace := p.state(); {
 		case !exists:
 			return
@@ -157,7 +157,7 @@ func (p *pod) runSandbox(volumes map[string]string) error {
 		if err = p.runContainer(s); err == nil && p.mayRun() {
 			p.crashes.Add(1)
 			p.report(s, false)
-			_ = pace.Sleep(p.plane.ctx, time.Second) // mayRun checks the context
+			_ = routine.Sleep(p.plane.ctx, time.Second) // mayRun checks the context
 		}
 	}
 	return err
@@ -184,13 +184,13 @@ func (p *pod) runContainer(s *sandbox) error {
 	parts.Go(func() { _ = cmd.Wait(); ended() }) // the log says why
 	p.report(s, false)
 	parts.Go(func() { p.probe(alive, s, cmd) })
-	for p.mayRun() && pace.Sleep(alive, tick) == nil {
+	for p.mayRun() && routine.Sleep(alive, tick) == nil {
 		_ = p.refreshVolumes() // the files stay if their Secret is deleted
 	}
 	if exists, grace := p.state(); exists && grace != nil && !p.plane.kubelet.isOff(p.Spec.NodeName) {
-		_ = pace.Sleep(alive, time.Duration(p.Spec.Containers[0].Lifecycle.PreStop.Sleep.Seconds)*time.Second) // ends early with the process
-		_ = cmd.Process.Signal(syscall.SIGTERM)                                                                // fails if the process has ended
-		if pace.Sleep(alive, time.Duration(*grace)*time.Second) == nil {
+		_ = routine.Sleep(alive, time.Duration(p.Spec.Containers[0].Lifecycle.PreStop.Sleep.Seconds)*time.Second) // ends early with the process
+		_ = cmd.Process.Signal(syscall.SIGTERM)                                                                   // fails if the process has ended
+		if routine.Sleep(alive, time.Duration(*grace)*time.Second) == nil {
 			p.crashes.Add(1)
 		}
 	} else if p.plane.kubelet.isOff(p.Spec.NodeName) {
@@ -228,7 +228,7 @@ func (p *pod) probe(ctx context.Context, s *sandbox, cmd *exec.Cmd) {
 
 // repeat runs a probe, and calls result after each success, and after too many failures in a row. It ends when result returns false.
 func (p *pod) repeat(ctx context.Context, s *sandbox, probe *probeSpec, result func(ok bool) bool) {
-	for failures := 0; ctx.Err() == nil; _ = pace.Sleep(ctx, time.Duration(probe.PeriodSeconds)*time.Second) {
+	for failures := 0; ctx.Err() == nil; _ = routine.Sleep(ctx, time.Duration(probe.PeriodSeconds)*time.Second) {
 		if failures++; p.passes(s, probe) {
 			failures = 0
 		}

@@ -14,12 +14,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // provision creates a PersistentVolume for each claim, until the test ends.
 func (p *plane) provision() {
-	for done := map[string]bool{}; pace.Sleep(p.ctx, 100*time.Millisecond) == nil; {
+	for done := map[string]bool{}; routine.Sleep(p.ctx, 100*time.Millisecond) == nil; {
 		for _, c := range p.claims.all() {
 			m := c.Metadata
 			if done[m.UID] {

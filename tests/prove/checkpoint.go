@@ -29,9 +29,9 @@ func checkpointMutations() []mutation {
 		tests:   []suite{{"mvcc", "TestDamagedCheckpoint"}},
 	}, {
 		what:    "start: the free list contains pages in use",
-		file:    "backend/walk.go",
+		file:    "backend/internal/boltfile/walk.go",
 		old:     "		if w.seen[id] {",
 		mutated: "		if w.seen[id] && id%97 > 0 {",
-		tests:   []suite{{"backend", "TestFreeListOfLargeFile"}},
+		tests:   []suite{{"backend/internal/boltfile", "TestFreeListOfLargeFile"}},
 	}}
 }

@@ -46,13 +46,13 @@ func inspectMutations() []mutation {
 		tests:   []suite{{"server/inspect", "TestText"}},
 	}, {
 		what:    "census: a page on the path to the next piece is counted twice",
-		file:    "backend/census.go",
+		file:    "backend/internal/boltfile/census.go",
 		old:     "if c.kinds[pg.id] == kind|owner {",
 		mutated: "if c.kinds[pg.id] == kind|owner && kind == kindLeaf {",
 		tests:   []suite{{"backend", "TestCensus"}},
 	}, {
 		what:    "page view: a free page is shown with its former content",
-		file:    "backend/page.go",
+		file:    "backend/internal/boltfile/page.go",
 		old:     "if err != nil || pg.flags == flagLeaf || pg.count == 0 {\n			return nil",
 		mutated: "if err != nil || pg.flags == flagLeaf || pg.count == 0 {\n			return path",
 		tests:   []suite{{"backend", "TestPage"}},

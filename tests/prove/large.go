@@ -65,8 +65,8 @@ func largeMutations() []mutation {
 	}, {
 		what:    "memory: a restore builds the free list from a map of all pages",
 		file:    "backend/open.go",
-		old:     "func(f *os.File) error { return prepareForeign(f, walked, true) }",
-		mutated: "forgetFreeList",
-		tests:   []suite{{"backend", "TestOpenCopyTakesLittleMemory"}},
+		old:     "func(f *os.File) error { return boltfile.ListFree(f, walked, true) }",
+		mutated: "boltfile.ForgetFreeList",
+		tests:   []suite{{"backend/internal/boltfile", "TestOpenCopyTakesLittleMemory"}},
 	}}
 }

@@ -239,8 +239,8 @@ func storeMutations() []mutation {
 	}, {
 		what:    "defragmentation: the last keys of a piece are dropped",
 		file:    "backend/copy.go",
-		old:     "		c.loader.add(k, v)\n",
-		mutated: "		if moved%97 != 96 {\n			c.loader.add(k, v)\n		}\n",
+		old:     "		c.loader.Add(k, v)\n",
+		mutated: "		if moved%97 != 96 {\n			c.loader.Add(k, v)\n		}\n",
 		tests:   []suite{{"backend", "TestMaintenanceUnderLoad|TestDefragShrinks"}, {"tests/crash", "TestKilledMember"}},
 	}, {
 		what:    "compaction: a live revision is deleted",

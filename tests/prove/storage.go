@@ -10,16 +10,16 @@ func storageMutations() []mutation {
 		tests:   []suite{{"backend", "TestChildKeepsNoLockOfFile"}},
 	}, {
 		what:    "database: a stored free list is trusted",
-		file:    "backend/freelist.go",
+		file:    "backend/internal/boltfile/freelist.go",
 		old:     "return renewMeta(f, func(m *boltMeta) { m.freeList = noFreeList })",
 		mutated: "return nil",
-		tests:   []suite{{"backend", "TestFreeListIsVerified"}},
+		tests:   []suite{{"backend/internal/boltfile", "TestFreeListIsVerified"}},
 	}, {
 		what:    "database: the checker ignores the free list",
-		file:    "backend/structure.go",
+		file:    "backend/internal/boltfile/structure.go",
 		old:     "if err == nil && len(w.problems) == 0 {",
 		mutated: "if err == nil && len(w.problems) < 0 {",
-		tests:   []suite{{"backend", "TestFreeListIsVerified|TestLongFreeList"}},
+		tests:   []suite{{"backend/internal/boltfile", "TestFreeListIsVerified|TestLongFreeList"}},
 	}, {
 		what:    "defragmentation: keys that are deleted between two pieces stay in the copy",
 		file:    "backend/copy.go",

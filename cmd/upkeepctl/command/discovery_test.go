@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // clusterCommands has a command line for each command that connects to the cluster. $DESTINATION is a member that the
@@ -147,9 +147,9 @@ func checkDiscovered(t *testing.T, line string) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	go func() {
-		for discovered.connections.Load()+given.connections.Load()+destination.connections.Load() == 0 && pace.Sleep(ctx, 10*time.Millisecond) == nil {
+		for discovered.connections.Load()+given.connections.Load()+destination.connections.Load() == 0 && routine.Sleep(ctx, 10*time.Millisecond) == nil {
 		}
-		_ = pace.Sleep(ctx, time.Second) // ends early if the command has ended
+		_ = routine.Sleep(ctx, time.Second) // ends early if the command has ended
 		cancel()
 	}()
 	a := newApp(strings.NewReader("\n\n\n"), io.Discard, io.Discard)

@@ -15,7 +15,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -239,7 +239,7 @@ func (m *Member) FollowAddresses(ctx context.Context) {
 		} else {
 			pause, search = search, min(2*search, checkInterval)
 		}
-		if pace.Sleep(ctx, pause) != nil {
+		if routine.Sleep(ctx, pause) != nil {
 			return
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -22,7 +22,7 @@ import (
 func (m *Member) CallStrangers(ctx context.Context) {
 	last := map[string]*peerpb.JoiningAnswer{} // of the strangers
 	quiet := map[string]time.Time{}            // the time of the last call, by URL
-	for pace.Sleep(ctx, m.Settings.ElectionTimeout/2) == nil {
+	for routine.Sleep(ctx, m.Settings.ElectionTimeout/2) == nil {
 		follows := m.HasLeader() && !m.IsLeader() && m.Settings.JoinStatefulSet == "" // a pod is not ready while it has a Competitor
 		strangers := m.strangers()
 		maps.DeleteFunc(last, func(u string, _ *peerpb.JoiningAnswer) bool { return !slices.Contains(strangers, u) })

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
@@ -30,7 +30,7 @@ func Compact(ctx context.Context, cluster maintenance.Cluster, keep config.Reten
 	case keep.Period > 0:
 		keepPeriod(ctx, keep.Period, cluster.Revision, compact)
 	case keep.Revisions > 0:
-		for pace.Sleep(ctx, revisionCycle) == nil {
+		for routine.Sleep(ctx, revisionCycle) == nil {
 			if rev := cluster.Revision() - keep.Revisions; rev > 0 {
 				compact(rev)
 			}
@@ -43,7 +43,7 @@ func keepPeriod(ctx context.Context, period time.Duration, revision func() int64
 	cycle := min(period, longestCycle)
 	step := max(cycle/samplesPerCycle, time.Millisecond)
 	samples, compacted := []int64{revision()}, int64(0)
-	for due := time.Now().Add(period); pace.Sleep(ctx, step) == nil; {
+	for due := time.Now().Add(period); routine.Sleep(ctx, step) == nil; {
 		if oldest := samples[0]; !time.Now().Before(due) && oldest != compacted && compact(oldest) {
 			compacted, due = oldest, time.Now().Add(cycle)
 		}

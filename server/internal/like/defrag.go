@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -220,7 +221,7 @@ func (e *Etcd) defragment(ctx context.Context, call defragCall) {
 	if call.length > 0 {
 		call.result <- defragResult{response, nil}
 	}
-	_ = pace.Sleep(ctx, length-time.Since(start)) // if the member stops, the copy is complete anyway
+	_ = routine.Sleep(ctx, length-time.Since(start)) // if the member stops, the copy is complete anyway
 	lift()
 	if call.length == 0 {
 		call.result <- defragResult{response, nil}

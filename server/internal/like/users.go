@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/auth"
 	"github.com/upkeep-kv/upkeep/server/rpc"
@@ -68,7 +68,7 @@ func (u users) Identify(ctx context.Context, token string) (auth.Identity, error
 		_ = node.LinearizableRead(ctx) // usually, this member only lags; the loop handles all other cases
 	}
 	for node.AppliedIndex() < before {
-		if err := pace.Sleep(ctx, appliedLook); err != nil {
+		if err := routine.Sleep(ctx, appliedLook); err != nil {
 			return auth.Identity{}, err
 		}
 	}

@@ -27,7 +27,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
@@ -96,7 +96,7 @@ func (s *Set) Ask(ctx context.Context) (int, error) {
 
 // Follow asks regularly, until ctx ends. It is for a member that has not started yet, so it also calls UnblockRollout.
 func (s *Set) Follow(ctx context.Context) {
-	for pace.Sleep(ctx, Interval) == nil {
+	for routine.Sleep(ctx, Interval) == nil {
 		if _, err := s.Ask(ctx); err == nil { // it logs the error
 			s.UnblockRollout(ctx)
 		}

@@ -12,8 +12,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/authpb"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/auth"
@@ -83,7 +83,7 @@ func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) {
 			close(ready)
 			ready = nil
 		}
-		if pace.Sleep(ctx, pause) != nil {
+		if routine.Sleep(ctx, pause) != nil {
 			return
 		}
 	}

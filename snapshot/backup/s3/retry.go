@@ -11,7 +11,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -45,7 +45,7 @@ func (s *store) try(ctx context.Context, fn func() error) (failed bool, err erro
 			return failed || err != nil, err
 		}
 		failed = true
-		if err := pace.Sleep(ctx, pause); err != nil {
+		if err := routine.Sleep(ctx, pause); err != nil {
 			return true, err
 		}
 		pause = min(2*pause, maxPause)

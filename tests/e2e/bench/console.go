@@ -20,7 +20,7 @@ import (
 	"github.com/dustin/go-humanize"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // consoleViews lists the views of the console. Each of them sends requests to its member repeatedly.
@@ -100,7 +100,7 @@ func (b *bench) listen(ctx context.Context, c *cluster, view string) (*session, 
 		"--disable-background-networking", "--user-data-dir="+filepath.Clean(profile), front.URL+"/console/#/"+view)
 	err = browser.Start()
 	if err == nil {
-		pace.Sleep(ctx, b.duration)
+		routine.Sleep(ctx, b.duration)
 	}
 	closeBrowser()
 	if err != nil {
@@ -135,7 +135,7 @@ func (s *session) replay(ctx context.Context, c *cluster, _ *clientv3.Client) er
 	var answers sync.WaitGroup
 	defer answers.Wait()
 	for _, one := range s.asked {
-		if pace.Sleep(ctx, one.after-time.Since(start)) != nil {
+		if routine.Sleep(ctx, one.after-time.Since(start)) != nil {
 			break
 		}
 		r, err := http.NewRequestWithContext(ctx, one.method, c.endpoints[0]+one.path, bytes.NewReader(one.body))

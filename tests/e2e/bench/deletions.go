@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // awaitDeletions waits until the members have freed the space of all files that they have deleted. After a
@@ -16,7 +16,7 @@ import (
 // requests, although the call has already returned. Only Linux shows such files.
 func (c *cluster) awaitDeletions(ctx context.Context) {
 	for _, process := range c.processes {
-		for hasDeleted(process.Process.Pid, c.dir) && pace.Sleep(ctx, 10*time.Millisecond) == nil {
+		for hasDeleted(process.Process.Pid, c.dir) && routine.Sleep(ctx, 10*time.Millisecond) == nil {
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/dustin/go-humanize"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -51,7 +51,7 @@ func storeSteps(s synthetic) []storeStep {
 		{"second member", addAndRemove},
 		{"compaction of nine tenths", compactShare(int64(float64(s.revisions) * compactedShare))},
 		{"defragmentation", defragment},
-		{"nothing, for a while", func(ctx context.Context, _ *cluster, _ *clientv3.Client) error { return pace.Sleep(ctx, idleTime) }},
+		{"nothing, for a while", func(ctx context.Context, _ *cluster, _ *clientv3.Client) error { return routine.Sleep(ctx, idleTime) }},
 	}
 }
 
@@ -141,7 +141,7 @@ func (b *bench) measureStep(ctx context.Context, c *cluster, step storeStep) (st
 	if err != nil {
 		return "", err
 	}
-	pace.Sleep(ctx, b.warmup)
+	routine.Sleep(ctx, b.warmup)
 	peak, start := c.watchMemory(), time.Now()
 	limited, cancel := context.WithTimeout(ctx, b.limit)
 	err = step.do(limited, c, operator)
@@ -149,7 +149,7 @@ func (b *bench) measureStep(ctx context.Context, c *cluster, step storeStep) (st
 	cancel()
 	end := time.Now()
 	// A short step may end before the next put is due. The puts of one more second are therefore measured, too.
-	pace.Sleep(ctx, time.Second)
+	routine.Sleep(ctx, time.Second)
 	load.stop()
 	most := peak() >> 20
 	if errors.Is(err, errNoCall) {
@@ -177,7 +177,7 @@ func (c *cluster) watchMemory() (peak func() int64) {
 			if _, anonymous, err := c.memory(); err == nil {
 				most.Store(max(most.Load(), anonymous))
 			}
-			if pace.Sleep(ctx, 50*time.Millisecond) != nil {
+			if routine.Sleep(ctx, 50*time.Millisecond) != nil {
 				return
 			}
 		}

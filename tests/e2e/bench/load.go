@@ -13,7 +13,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // request is one operation of a workload. Each caller has its own source of random numbers.
@@ -102,11 +102,11 @@ func (l closedLoop) run(ctx context.Context, c *cluster) (*loopResult, error) {
 			}
 		})
 	}
-	pace.Sleep(ctx, l.warmup)
+	routine.Sleep(ctx, l.warmup)
 	before, err := c.cpuTime()
 	start := time.Now()
 	phase.Store(1)
-	pace.Sleep(ctx, l.duration)
+	routine.Sleep(ctx, l.duration)
 	phase.Store(2)
 	lasted := time.Since(start)
 	after, cpuErr := c.cpuTime()
@@ -190,7 +190,7 @@ func (l *openLoop) run(ctx context.Context) {
 	due := time.Now()
 	for n := 0; ; n++ {
 		if wait := time.Until(due); wait > 0 {
-			pace.Sleep(ctx, wait)
+			routine.Sleep(ctx, wait)
 		}
 		if ctx.Err() != nil {
 			break
@@ -207,7 +207,7 @@ func (l *openLoop) run(ctx context.Context) {
 			one.err = l.request(timeout, client, random)
 			for wait := shortestRetry; one.err != nil && timeout.Err() == nil; wait = min(2*wait, longestRetry) {
 				one.refused++
-				pace.Sleep(timeout, wait)
+				routine.Sleep(timeout, wait)
 				one.err = l.request(timeout, client, random)
 			}
 			one.took = time.Since(one.due)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // mixedMembers is the size of the clusters in the mixed row.
@@ -79,7 +79,7 @@ func (c *cluster) lead(ctx context.Context, member int) error {
 		return err
 	}
 	defer to.Close()
-	for ; ctx.Err() == nil; pace.Sleep(ctx, 50*time.Millisecond) {
+	for ; ctx.Err() == nil; routine.Sleep(ctx, 50*time.Millisecond) {
 		status, err := to.Status(ctx, c.endpoints[member])
 		if err != nil {
 			continue

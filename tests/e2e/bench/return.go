@@ -17,8 +17,8 @@ import (
 	"github.com/dustin/go-humanize"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // The returning member is connected over a link of linkBytesPerSecond. While it catches up, the cluster receives
@@ -139,7 +139,7 @@ func waitReadable(ctx context.Context, endpoint string) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		pace.Sleep(ctx, 50*time.Millisecond)
+		routine.Sleep(ctx, 50*time.Millisecond)
 	}
 }
 

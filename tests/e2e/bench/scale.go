@@ -10,7 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -153,7 +153,7 @@ func (c *cluster) addMember(ctx context.Context, operator *clientv3.Client) erro
 		if _, err := operator.Put(ctx, "latest", ""); err != nil {
 			return err
 		}
-		pace.Sleep(ctx, 10*time.Millisecond)
+		routine.Sleep(ctx, 10*time.Millisecond)
 	}
 }
 

@@ -18,8 +18,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // cluster is one or more server processes on loopback ports.
@@ -155,7 +155,7 @@ func (c *cluster) firstRead(ctx context.Context) (time.Time, error) {
 			if ctx.Err() != nil {
 				return time.Time{}, fmt.Errorf("no read from %s: %w\n%s", endpoint, err, c.logTail())
 			}
-			pace.Sleep(ctx, 2*time.Millisecond)
+			routine.Sleep(ctx, 2*time.Millisecond)
 		}
 	}
 	return time.Now(), nil

@@ -15,9 +15,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -103,7 +103,7 @@ func untilWritten(ctx context.Context, client *clientv3.Client) error {
 		if err == nil {
 			return nil
 		}
-		if pace.Sleep(ctx, 10*time.Millisecond) != nil {
+		if routine.Sleep(ctx, 10*time.Millisecond) != nil {
 			return err
 		}
 	}
@@ -190,7 +190,7 @@ func (realForTests) untilGone(ctx context.Context, client *clientv3.Client, key 
 		if err != nil || response.Count == 0 {
 			return err
 		}
-		if err := pace.Sleep(ctx, 10*time.Millisecond); err != nil {
+		if err := routine.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // dueKey is the context key for the time at which a request was due.
@@ -81,9 +81,9 @@ func (b *bench) under(ctx context.Context, c *cluster, keys int, row string, do 
 	if err != nil {
 		return err
 	}
-	pace.Sleep(ctx, b.warmup)
+	routine.Sleep(ctx, b.warmup)
 	quiet := time.Now()
-	pace.Sleep(ctx, b.duration)
+	routine.Sleep(ctx, b.duration)
 	status, err := operator.Status(ctx, c.endpoints[0])
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -149,7 +149,7 @@ func (b *bench) settle(ctx context.Context, c *cluster, client *clientv3.Client)
 				quiet = 0
 			}
 			last = status.DbSizeInUse
-			pace.Sleep(ctx, time.Second)
+			routine.Sleep(ctx, time.Second)
 		}
 	}
 	return ctx.Err()

@@ -15,7 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Metrics of the watch row.
@@ -168,14 +168,14 @@ func (b *bench) deliver(ctx context.Context, c *cluster, a *audience) error {
 	for i := range a.puts {
 		writers.Go(func() { failed <- d.put(putting, client, uint64(i)) })
 	}
-	pace.Sleep(ctx, b.warmup)
+	routine.Sleep(ctx, b.warmup)
 	cpuBefore, err := c.cpuTime()
 	if err != nil {
 		return err
 	}
 	before, start := d.received.Load(), time.Now()
 	d.measured.Store(true)
-	pace.Sleep(ctx, b.duration)
+	routine.Sleep(ctx, b.duration)
 	d.measured.Store(false)
 	events, lasted := float64(d.received.Load()-before), time.Since(start)
 	cpuAfter, err := c.cpuTime()

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/tests/internal/writes"
@@ -201,7 +201,7 @@ func (v *victim) waitRun(id uint64) {
 	ctx, cancel := context.WithTimeout(v.t.Context(), patience)
 	defer cancel()
 	client := v.upkeep()
-	for pause := 10 * time.Millisecond; pace.Sleep(ctx, pause) == nil; pause = min(2*pause, longestPause) {
+	for pause := 10 * time.Millisecond; routine.Sleep(ctx, pause) == nil; pause = min(2*pause, longestPause) {
 		if run := v.endedRun(ctx, client, id); run != nil {
 			if run.State != schedulepb.Run_SUCCEEDED {
 				v.t.Fatalf("run %d did not succeed: %s\n%v", id, run.Message, run.Outcomes)

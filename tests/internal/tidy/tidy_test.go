@@ -35,6 +35,7 @@ var mayImport = map[string][]string{
 	"internal/helptext":           {},
 	"internal/keyrange":           {},
 	"internal/recording":          {"raftnode", "server/inspect"},
+	"internal/routine":            {}, // every part may import it
 	"internal/shape":              {},
 	"internal/simdisk":            {},
 	"backend/vfs":                 {"internal/simdisk"},
@@ -230,7 +231,7 @@ func checkImports(t *testing.T, file *ast.File, rel string) {
 	}
 	for _, spec := range file.Imports {
 		imported, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module)
-		if !ours || partOf(imported) == part {
+		if !ours || partOf(imported) == part || imported == "internal/routine" {
 			continue
 		}
 		if !allowed(mayImport[part], imported) {

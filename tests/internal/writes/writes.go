@@ -11,7 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 )
 
@@ -37,7 +37,7 @@ func Start(t testing.TB, prefix string, timeout time.Duration, connect func() *c
 	w := &Writer{t: t, prefix: prefix, timeout: timeout, connect: connect, cancel: cancel}
 	t.Cleanup(w.running.Wait)
 	w.running.Go(func() {
-		for pace.Sleep(ctx, interval) == nil {
+		for routine.Sleep(ctx, interval) == nil {
 			w.writeMany(ctx)
 		}
 	})
@@ -51,7 +51,7 @@ func (w *Writer) key(i int64) string { return fmt.Sprintf("%s%06d", w.prefix, i)
 func (w *Writer) writeMany(ctx context.Context) {
 	client := w.connect()
 	defer client.Close()
-	for pace.Sleep(ctx, interval) == nil {
+	for routine.Sleep(ctx, interval) == nil {
 		once, cancel := context.WithTimeout(ctx, w.timeout)
 		_, err := client.Put(once, w.key(w.written.Load()), "")
 		cancel()

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -76,7 +76,7 @@ func writeUntilEnded(t *testing.T, m *proc.Member) {
 	defer writing.Wait()
 	defer cancel()
 	writing.Go(func() {
-		for pace.Sleep(ctx, 10*time.Millisecond) == nil {
+		for routine.Sleep(ctx, 10*time.Millisecond) == nil {
 			_, _ = client.Put(ctx, "change", "") // fails while there is no leader
 		}
 	})

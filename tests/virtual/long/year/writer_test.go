@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -44,7 +44,7 @@ func (w *writer) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.cancel = cancel
 	w.ended.Go(func() {
-		for turn := 0; pace.Sleep(ctx, heartbeat/10) == nil; turn++ {
+		for turn := 0; routine.Sleep(ctx, heartbeat/10) == nil; turn++ {
 			w.mu.Lock()
 			host := w.mu.hosts[turn%len(w.mu.hosts)]
 			w.mu.Unlock()
@@ -73,7 +73,7 @@ func (w *writer) writeTo(ctx context.Context, host string) {
 			return
 		}
 		w.succeed()
-		_ = pace.Sleep(ctx, writeInterval) // if ctx has ended, the next write fails
+		_ = routine.Sleep(ctx, writeInterval) // if ctx has ended, the next write fails
 	}
 }
 

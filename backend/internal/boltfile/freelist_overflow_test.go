@@ -1,4 +1,4 @@
-package backend
+package boltfile_test
 
 import (
 	"os"

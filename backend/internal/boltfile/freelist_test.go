@@ -1,4 +1,4 @@
-package backend
+package boltfile_test
 
 import (
 	"bytes"
@@ -14,6 +14,8 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -25,8 +27,11 @@ func listedFile(t testing.TB, pageSize, free int) string {
 	path := filepath.Join(t.TempDir(), "db")
 	db, err := bolt.Open(path, 0o600, &bolt.Options{PageSize: pageSize, NoSync: true})
 	must(t, err)
-	must(t, createBuckets(db))
 	must(t, db.Update(func(tx *bolt.Tx) error {
+		for bucket := range schema.BucketCount {
+			_, err := tx.CreateBucket(bucket.Bytes())
+			must(t, err)
+		}
 		b := tx.Bucket(schema.Key.Bytes())
 		for i := 2; i < 200; i++ {
 			must(t, b.Put(revKey(i), listedValue(i)))
@@ -49,7 +54,7 @@ func listedValue(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 500) }
 // storedList is a file with a stored free list that a test will damage.
 type storedList struct {
 	data []byte
-	meta *boltMeta
+	meta *boltfile.Meta
 	page []byte // starting at the header of the list
 }
 
@@ -57,25 +62,25 @@ func readList(t testing.TB, path string) *storedList {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	must(t, err)
-	m := newestMeta(data)
-	if m.freeList == noFreeList {
+	m := boltfile.NewestMeta(data)
+	if m.FreeList == boltfile.NoFreeList {
 		t.Fatal("there is no free list in the file")
 	}
-	return &storedList{data: data, meta: m, page: data[m.freeList*m.pageSize:]}
+	return &storedList{data: data, meta: m, page: data[m.FreeList*m.PageSize:]}
 }
 
 func (l *storedList) count() uint16     { return binary.LittleEndian.Uint16(l.page[10:]) }
 func (l *storedList) setCount(n uint16) { binary.LittleEndian.PutUint16(l.page[10:], n) }
 func (l *storedList) entry(i int) []byte {
-	return l.page[pageHeaderBytes+8*i:][:8]
+	return l.page[boltfile.PageHeaderBytes+8*i:][:8]
 }
 func (l *storedList) set(i int, id uint64) { binary.LittleEndian.PutUint64(l.entry(i), id) }
 
 // move makes the newest meta page refer to another page as the free list.
 func (l *storedList) move(id uint64) {
 	m := *l.meta
-	m.freeList = id
-	m.put(l.data[m.offset:])
+	m.FreeList = id
+	m.Put(l.data[m.Offset:])
 }
 
 var listDamage = []struct {
@@ -89,24 +94,24 @@ var listDamage = []struct {
 		copy(l.entry(0), l.entry(last))
 		l.set(last, first)
 	}},
-	{"the root of the tree", "listed, but in use, the first is page", func(l *storedList) { l.set(0, l.meta.root) }},
+	{"the root of the tree", "listed, but in use, the first is page", func(l *storedList) { l.set(0, l.meta.Root) }},
 	{"every page", "listed, but in use, the first is page", func(l *storedList) {
 		for i := range int(l.count()) {
-			l.set(i, uint64(i+metaPages))
+			l.set(i, uint64(i+boltfile.MetaPages))
 		}
 	}},
-	{"the list itself", "listed, but in use, the first is page", func(l *storedList) { l.set(0, l.meta.freeList) }},
+	{"the list itself", "listed, but in use, the first is page", func(l *storedList) { l.set(0, l.meta.FreeList) }},
 	{"a meta page", "listed, but not among the", func(l *storedList) { l.set(0, 1) }},
 	{"beyond the end", "listed, but not among the", func(l *storedList) { l.set(int(l.count())-1, 1<<40) }},
 	{"twice", "1 pages are listed twice", func(l *storedList) { copy(l.entry(1), l.entry(0)) }},
 	{"missing", "1 pages are neither listed nor in use", func(l *storedList) { l.setCount(l.count() - 1) }},
 	{"none listed", "neither listed nor in use", func(l *storedList) { l.setCount(0) }},
 	{"a count beyond the page", "which do not fit into its pages", func(l *storedList) { l.setCount(60000) }},
-	{"a long count of nonsense", "which do not fit into its pages", func(l *storedList) { l.setCount(longFreeList); l.set(0, 1<<62) }},
+	{"a long count of nonsense", "which do not fit into its pages", func(l *storedList) { l.setCount(boltfile.LongFreeList); l.set(0, 1<<62) }},
 	{"the page says it is another", "holds something else", func(l *storedList) { l.page[0]++ }},
-	{"the page is of another kind", "holds something else", func(l *storedList) { l.page[8] = flagLeaf }},
+	{"the page is of another kind", "holds something else", func(l *storedList) { l.page[8] = boltfile.FlagLeaf }},
 	{"the page has no end", "holds something else", func(l *storedList) { l.page[15] = 0x7f }},
-	{"the list is in a tree", "holds something else", func(l *storedList) { l.move(l.meta.root) }},
+	{"the list is in a tree", "holds something else", func(l *storedList) { l.move(l.meta.Root) }},
 	{"the list is nowhere", "it should be on page 1099511627776", func(l *storedList) { l.move(1 << 40) }},
 }
 
@@ -116,7 +121,7 @@ func TestFreeListIsVerified(t *testing.T) {
 	sound := listedFile(t, os.Getpagesize(), 30)
 	for _, c := range listDamage {
 		t.Run(c.name, func(t *testing.T) {
-			l := readList(t, copyOf(t, sound))
+			l := readList(t, sound)
 			c.damage(l)
 			examineList(t, write(t, l.data), c.want)
 			for name, change := range writers {
@@ -137,7 +142,7 @@ func write(t testing.TB, data []byte) string {
 
 func examineList(t *testing.T, path, want string) {
 	t.Helper()
-	problems, freeList, err := Examine(context.Background(), path)
+	problems, freeList, err := backend.Examine(context.Background(), path)
 	must(t, err)
 	if len(problems) > 0 {
 		t.Errorf("no data is damaged, but got problems %v", problems)
@@ -149,22 +154,22 @@ func examineList(t *testing.T, path, want string) {
 
 // writers contains all ways to open a file for writing. Each allocates more pages than are free.
 var writers = map[string]func(path string) error{
-	"server": func(path string) error { return writeMuch(Config{Path: path, NoSync: true}) },
+	"server": func(path string) error { return writeMuch(backend.Config{Path: path, NoSync: true}) },
 	"server that has walked the file": func(path string) error {
-		f, err := OpenFile(context.Background(), path)
+		f, err := backend.OpenFile(context.Background(), path)
 		if err != nil {
 			return err
 		}
 		if err := f.Close(); err != nil {
 			return err
 		}
-		return writeMuch(Config{Path: path, NoSync: true, Walked: f.Walk(), FreelistArray: true})
+		return writeMuch(backend.Config{Path: path, NoSync: true, Walked: f.Walk(), FreelistArray: true})
 	},
 	"edit": func(path string) error {
-		return Edit(path, []Op{{Bucket: schema.Meta, Key: []byte("k"), Value: make([]byte, 1<<20)}})
+		return backend.Edit(path, []backend.Op{{Bucket: schema.Meta, Key: []byte("k"), Value: make([]byte, 1<<20)}})
 	},
 	"restore": func(path string) error {
-		db, err := OpenCopy(path, 1<<30, nil)
+		db, err := backend.OpenCopy(path, 1<<30, nil)
 		if err != nil {
 			return err
 		}
@@ -173,20 +178,20 @@ var writers = map[string]func(path string) error{
 				return err
 			}
 		}
-		return CloseBolt(db)
+		return backend.CloseBolt(db)
 	},
 	"defrag": func(path string) error {
-		b, err := Open(Config{Path: path})
+		b, err := backend.Open(backend.Config{Path: path})
 		if err != nil {
 			return err
 		}
-		_, err = b.Defrag(context.Background(), DefragOptions{})
+		_, err = b.Defrag(context.Background(), backend.DefragOptions{})
 		return errors.Join(err, b.Close())
 	},
 }
 
-func writeMuch(cfg Config) error {
-	b, err := Open(cfg)
+func writeMuch(cfg backend.Config) error {
+	b, err := backend.Open(cfg)
 	if err != nil {
 		return err
 	}
@@ -208,10 +213,10 @@ func checkEven(t *testing.T, name, path string) {
 	examineList(t, path, "")
 	data, err := os.ReadFile(path)
 	must(t, err)
-	if m := newestMeta(data); m.freeList != noFreeList {
-		t.Errorf("%s: there is a free list on page %d", name, m.freeList)
+	if m := boltfile.NewestMeta(data); m.FreeList != boltfile.NoFreeList {
+		t.Errorf("%s: there is a free list on page %d", name, m.FreeList)
 	}
-	f, err := OpenFile(context.Background(), path)
+	f, err := backend.OpenFile(context.Background(), path)
 	must(t, err)
 	defer f.Close()
 	next := 2
@@ -231,14 +236,14 @@ func checkEven(t *testing.T, name, path string) {
 func TestLongFreeList(t *testing.T) {
 	const free = 70000
 	l := readList(t, listedFile(t, 1024, free))
-	if l.count() != longFreeList || binary.LittleEndian.Uint64(l.entry(0)) < free {
+	if l.count() != boltfile.LongFreeList || binary.LittleEndian.Uint64(l.entry(0)) < free {
 		t.Fatalf("the list has %d entries", l.count())
 	}
 	examineList(t, write(t, l.data), "")
-	l.set(free, l.meta.root)
+	l.set(free, l.meta.Root)
 	path := write(t, l.data)
 	examineList(t, path, "1 pages are listed, but in use")
-	must(t, writeMuch(Config{Path: path, NoSync: true}))
+	must(t, writeMuch(backend.Config{Path: path, NoSync: true}))
 	checkEven(t, "server", path)
 }
 
@@ -253,43 +258,43 @@ func TestOlderStateWithAnotherFreeList(t *testing.T) {
 	}
 	must(t, db.Close())
 	l := readList(t, path)
-	newest := l.meta.freeList
-	l.data[l.meta.offset+pageHeaderBytes+40]++
+	newest := l.meta.FreeList
+	l.data[l.meta.Offset+boltfile.PageHeaderBytes+40]++
 	path = write(t, l.data)
 	l = readList(t, path)
-	if l.meta.freeList == newest {
+	if l.meta.FreeList == newest {
 		t.Fatal("both states have the same list")
 	}
-	l.set(0, l.meta.root)
+	l.set(0, l.meta.Root)
 	path = write(t, l.data)
 	examineList(t, path, "1 pages are listed, but in use")
-	must(t, writeMuch(Config{Path: path, NoSync: true}))
+	must(t, writeMuch(backend.Config{Path: path, NoSync: true}))
 	checkEven(t, "server", path)
 }
 
-// TestForgottenFreeListLeavesTheState checks that forgetFreeList does not overwrite the newest
+// TestForgottenFreeListLeavesTheState checks that ForgetFreeList does not overwrite the newest
 // state. In a snapshot, either of the two meta pages may contain this state, whatever its
 // transaction ID.
 func TestForgottenFreeListLeavesTheState(t *testing.T) {
 	sound := readList(t, listedFile(t, os.Getpagesize(), 30))
-	for page := range uint64(metaPages) {
+	for page := range uint64(boltfile.MetaPages) {
 		data := bytes.Clone(sound.data)
-		meta := bytes.Clone(data[sound.meta.offset:][:pageHeaderBytes+metaBytes])
-		copy(data[page*sound.meta.pageSize:], meta)
-		data[(1-page)*sound.meta.pageSize+pageHeaderBytes]++ // invalidate the other meta page
+		meta := bytes.Clone(data[sound.meta.Offset:][:boltfile.PageHeaderBytes+boltfile.MetaBytes])
+		copy(data[page*sound.meta.PageSize:], meta)
+		data[(1-page)*sound.meta.PageSize+boltfile.PageHeaderBytes]++ // invalidate the other meta page
 		path := write(t, data)
-		f, err := openLocked(path, os.O_RDWR)
+		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		must(t, err)
-		must(t, forgetFreeList(f))
+		must(t, boltfile.ForgetFreeList(f))
 		must(t, f.Close())
 		changed, err := os.ReadFile(path)
 		must(t, err)
-		if !bytes.Equal(changed[page*sound.meta.pageSize:][:len(meta)], meta) {
+		if !bytes.Equal(changed[page*sound.meta.PageSize:][:len(meta)], meta) {
 			t.Errorf("the state in meta page %d was overwritten", page)
 		}
-		m := newestMeta(changed)
-		if m.freeList != noFreeList || m.root != sound.meta.root || m.pages != sound.meta.pages || m.txid <= sound.meta.txid ||
-			m.txid%metaPages != m.offset/m.pageSize {
+		m := boltfile.NewestMeta(changed)
+		if m.FreeList != boltfile.NoFreeList || m.Root != sound.meta.Root || m.Pages != sound.meta.Pages || m.Txid <= sound.meta.Txid ||
+			m.Txid%boltfile.MetaPages != m.Offset/m.PageSize {
 			t.Errorf("meta page %d: %+v became %+v", page, sound.meta, m)
 		}
 	}
@@ -299,20 +304,22 @@ func TestForgottenFreeListLeavesTheState(t *testing.T) {
 // bbolt would otherwise have to build. The list is stored in free pages, or after the last page if
 // not enough free pages are adjacent.
 func TestFreeListOfLargeFile(t *testing.T) {
-	for name, free := range map[string]int{"much is free": 2 * listedPages, "little is free": 1} {
+	for name, free := range map[string]int{"much is free": 2 * boltfile.ListedPages, "little is free": 1} {
 		t.Run(name, func(t *testing.T) {
 			path := listedFile(t, 1024, free)
 			db, err := bolt.Open(path, 0o600, &bolt.Options{NoFreelistSync: true, NoSync: true})
 			must(t, err)
 			must(t, db.Update(func(tx *bolt.Tx) error {
-				value := make([]byte, 1024*listedPages/2)
+				value := make([]byte, 1024*boltfile.ListedPages/2)
 				return errors.Join(tx.Bucket(schema.Meta.Bytes()).Put([]byte("a"), value), tx.Bucket(schema.Meta.Bytes()).Put([]byte("b"), value))
 			}))
 			must(t, db.Close())
 			for range 2 { // the second time, the file already has a list
-				b, err := Open(Config{Path: path, NoSync: true})
+				b, err := backend.Open(backend.Config{Path: path, NoSync: true})
 				must(t, err)
-				listed := b.current.db.Stats().FreePageN
+				census, err := b.Census(t.Context(), 0)
+				must(t, err)
+				listed := int(census.Free)
 				must(t, b.Close())
 				l := readList(t, path)
 				if int(l.count()) != listed || listed == 0 {
@@ -320,7 +327,7 @@ func TestFreeListOfLargeFile(t *testing.T) {
 				}
 				examineList(t, path, "")
 			}
-			must(t, writeMuch(Config{Path: path, NoSync: true}))
+			must(t, writeMuch(backend.Config{Path: path, NoSync: true}))
 			checkEven(t, "server", path)
 		})
 	}
@@ -331,20 +338,20 @@ func TestFreeListOfLargeFile(t *testing.T) {
 func TestOpenCopyTakesLittleMemory(t *testing.T) {
 	const pages = 16 << 10
 	path := filepath.Join(t.TempDir(), "db")
-	must(t, Edit(createEmpty(t, path), []Op{{Bucket: schema.Meta, Key: []byte("k"), Value: make([]byte, pages*4096)}}))
+	must(t, backend.Edit(createEmpty(t, path), []backend.Op{{Bucket: schema.Meta, Key: []byte("k"), Value: make([]byte, pages*4096)}}))
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	db, err := OpenCopy(path, 1<<30, nil)
+	db, err := backend.OpenCopy(path, 1<<30, nil)
 	runtime.ReadMemStats(&after)
 	must(t, err)
-	must(t, CloseBolt(db))
+	must(t, backend.CloseBolt(db))
 	if perPage := (after.TotalAlloc - before.TotalAlloc) / pages; perPage > 24 {
 		t.Errorf("OpenCopy allocated %d bytes per page", perPage)
 	}
 }
 
 func createEmpty(t *testing.T, path string) string {
-	b, err := Open(Config{Path: path})
+	b, err := backend.Open(backend.Config{Path: path})
 	must(t, err)
 	must(t, b.Close())
 	return path

@@ -1,4 +1,4 @@
-package backend
+package boltfile
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ const noFreeList = math.MaxUint64
 // the first element of the list is the real count.
 const longFreeList = math.MaxUint16
 
-// forgetFreeList removes the reference to the stored free list, if there is one, from the newest
+// ForgetFreeList removes the reference to the stored free list, if there is one, from the newest
 // state of a file. Otherwise bbolt would read that list regardless of its options, and without
 // checking it. A wrong list can make bbolt panic, even during a later commit, or overwrite pages
 // that are in use. The caller must hold the lock of the file.
@@ -24,7 +24,7 @@ const longFreeList = math.MaxUint16
 // The change need not be synced. If a crash undoes it, the next start repeats it. The next commit
 // syncs the file before it overwrites the old meta page, which still refers to the list. The disk
 // therefore always has a valid meta page.
-func forgetFreeList(f *os.File) error {
+func ForgetFreeList(f *os.File) error {
 	return renewMeta(f, func(m *boltMeta) { m.freeList = noFreeList })
 }
 
@@ -49,9 +49,9 @@ func renewMeta(f *os.File, change func(*boltMeta)) error {
 	if err := munmap(data); err != nil {
 		return err
 	}
-	other := metaPages - 1 - m.offset/m.pageSize
+	other := MetaPages - 1 - m.offset/m.pageSize
 	// The transaction ID must fit the page; see boltMeta.put.
-	if m.txid++; m.txid%metaPages != other {
+	if m.txid++; m.txid%MetaPages != other {
 		m.txid++
 	}
 	m.put(page)
@@ -62,7 +62,7 @@ func renewMeta(f *os.File, change func(*boltMeta)) error {
 // freeListProblems compares the stored free list with the pages that a complete check has reached.
 // Every page must either belong to a tree, or be in the list exactly once, or contain the list
 // itself. The order does not matter, because bbolt sorts the list.
-func (w *walker) freeListProblems() (problems []string) {
+func (w *Walker) freeListProblems() (problems []string) {
 	if w.freeList == noFreeList {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (w *walker) freeListProblems() (problems []string) {
 	listed := make([]bool, w.pages)
 	for ; len(ids) > 0; ids = ids[8:] {
 		switch id := le.Uint64(ids); {
-		case id < metaPages || id >= w.pages:
+		case id < MetaPages || id >= w.pages:
 			beyond.add(id)
 		case w.seen[id] || own.has(id):
 			used.add(id)
@@ -84,7 +84,7 @@ func (w *walker) freeListProblems() (problems []string) {
 			listed[id] = true
 		}
 	}
-	for id := uint64(metaPages); id < w.pages; id++ {
+	for id := uint64(MetaPages); id < w.pages; id++ {
 		if !w.seen[id] && !listed[id] && !own.has(id) {
 			missing.add(id)
 		}
@@ -106,9 +106,9 @@ func (w *walker) freeListProblems() (problems []string) {
 }
 
 // storedFreeList returns the pages that contain the free list, and the IDs in it, 8 bytes each.
-func (w *walker) storedFreeList() (own pageRange, ids []byte, problem string) {
+func (w *Walker) storedFreeList() (own pageRange, ids []byte, problem string) {
 	at := w.freeList
-	if at < metaPages || at >= w.pages {
+	if at < MetaPages || at >= w.pages {
 		return own, nil, fmt.Sprintf("it should be on page %d, which is not among the %d pages of the file", at, w.pages)
 	}
 	list := parsePage(w.data[at*w.pageSize:])

@@ -1,4 +1,4 @@
-package backend
+package boltfile
 
 import (
 	"encoding/binary"
@@ -17,6 +17,9 @@ import (
 //	        an inline page with the content of the bucket
 //	free    count x id u64                                      if count is 65535, the first id is the real count
 const (
+	// MetaPages is the number of meta pages. They are the first pages of the file.
+	MetaPages = 2
+
 	pageHeaderBytes = 16
 	elementBytes    = 16
 	bucketBytes     = 16
@@ -151,7 +154,7 @@ func newestMeta(file []byte) *boltMeta {
 // put encodes m as the meta page at the start of data. It does not change the fields that boltMeta lacks. bbolt
 // expects states with even transaction IDs in meta page 0, and the others in meta page 1.
 func (m *boltMeta) put(data []byte) {
-	page{id: m.txid % metaPages, flags: flagMeta, data: data}.putHeader()
+	page{id: m.txid % MetaPages, flags: flagMeta, data: data}.putHeader()
 	meta := data[pageHeaderBytes:][:metaBytes]
 	le.PutUint32(meta, boltMagic)
 	le.PutUint32(meta[4:], boltVersion)

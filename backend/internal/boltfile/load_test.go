@@ -1,4 +1,4 @@
-package backend
+package boltfile_test
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -48,17 +49,16 @@ func testLoader(t *testing.T, random *rand.Rand, keys, longest, flushEvery int) 
 	path := filepath.Join(t.TempDir(), "db")
 	file, err := os.Create(path)
 	must(t, err)
-	l := newLoader(file, os.Getpagesize())
+	l := boltfile.NewLoader(file, os.Getpagesize())
 	value := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, i*7919%(longest+1)) }
 	for i := range keys {
-		l.add(revKey(i+2), value(i))
+		l.Add(revKey(i+2), value(i))
 		if i%flushEvery == flushEvery-1 {
-			must(t, l.flush())
+			must(t, l.Flush())
 		}
 	}
-	must(t, l.finish(schema.Key.Name()))
-	var freeList []string
-	problems, err := walkFile(context.Background(), file, 3, func(w *walker) { freeList = w.freeListProblems() })
+	must(t, l.Finish(schema.Key.Name()))
+	problems, freeList, err := boltfile.Examine(context.Background(), file, 3)
 	must(t, err)
 	must(t, file.Close())
 	if len(problems)+len(freeList) > 0 {
@@ -99,16 +99,16 @@ func TestLoaderFill(t *testing.T) {
 		path := filepath.Join(t.TempDir(), fmt.Sprint(length))
 		file, err := os.Create(path)
 		must(t, err)
-		l := newLoader(file, os.Getpagesize())
+		l := boltfile.NewLoader(file, os.Getpagesize())
 		value, keys := make([]byte, length), 4<<20/length
 		for i := range keys {
-			l.add(revKey(i+2), value)
+			l.Add(revKey(i+2), value)
 		}
-		must(t, l.finish(schema.Key.Name()))
+		must(t, l.Finish(schema.Key.Name()))
 		info, err := file.Stat()
 		must(t, err)
 		must(t, file.Close())
-		if content := keys * (length + elementBytes + schema.RevisionBytes); float64(content) < 0.84*float64(info.Size()) {
+		if content := keys * (length + boltfile.ElementBytes + schema.RevisionBytes); float64(content) < 0.84*float64(info.Size()) {
 			t.Errorf("%d bytes of content, in values of %d bytes, produced a file of %d bytes", content, length, info.Size())
 		}
 	}

@@ -1,8 +1,8 @@
-package backend
+package boltfile
 
 import "io"
 
-// loader writes a new bbolt file that contains one bucket. It receives the keys in ascending order
+// Loader writes a new bbolt file that contains one bucket. It receives the keys in ascending order
 // and builds the tree from the leaves up. Every page is written once, in the order of the file, and
 // only the right edge of the tree stays in memory:
 //
@@ -12,7 +12,7 @@ import "io"
 // With bbolt transactions, this would take three times as long. It would also allocate more bytes than
 // it copies, and garbage collection would slow down all requests. The formats are documented in
 // format.go.
-type loader struct {
+type Loader struct {
 	file     io.WriterAt
 	pageSize int
 	next     uint64 // number of the next new page
@@ -40,11 +40,15 @@ type branch struct {
 	size  int
 }
 
+// KeyFill is the fraction of a page of bucket Key that is filled before the next page is started.
+// New revisions are always the largest keys, so nothing is ever inserted into an older page.
+const KeyFill = 0.9
+
 const (
 	freelistPage, rootPage, firstPage = 2, 3, 4
 	// leafFill is the fill level at which a leaf is complete. A leaf may use several pages. With a
 	// single page per leaf, values of about the size of a page would waste a third of the space.
-	leafFill = keyFill
+	leafFill = KeyFill
 	// nearlyFull is the fill level at which a leaf is complete if the next key would need another page.
 	nearlyFull = 0.85
 	// mostLeafPages limits the size of a leaf, because bbolt rewrites the whole leaf when one of
@@ -52,12 +56,13 @@ const (
 	mostLeafPages = 8
 )
 
-func newLoader(file io.WriterAt, pageSize int) *loader {
-	return &loader{file: file, pageSize: pageSize, next: firstPage, leafSize: pageHeaderBytes}
+// NewLoader returns a loader that writes to an empty file.
+func NewLoader(file io.WriterAt, pageSize int) *Loader {
+	return &Loader{file: file, pageSize: pageSize, next: firstPage, leafSize: pageHeaderBytes}
 }
 
-// add adds a key. The key and its value must not change until the next flush.
-func (l *loader) add(key, value []byte) {
+// Add adds a key. The key and its value must not change until the next Flush.
+func (l *Loader) Add(key, value []byte) {
 	size := elementBytes + len(key) + len(value)
 	if l.leafIsFull(size) {
 		l.closeLeaf()
@@ -67,7 +72,7 @@ func (l *loader) add(key, value []byte) {
 }
 
 // leafIsFull reports whether a key of the given size should start a new leaf.
-func (l *loader) leafIsFull(size int) bool {
+func (l *Loader) leafIsFull(size int) bool {
 	if len(l.leaf) == 0 {
 		return false
 	}
@@ -76,23 +81,23 @@ func (l *loader) leafIsFull(size int) bool {
 	return fill >= leafFill || fill >= nearlyFull && l.pagesOf(l.leafSize+size) > pages || pages >= mostLeafPages
 }
 
-func (l *loader) pagesOf(size int) int { return (size + l.pageSize - 1) / l.pageSize }
+func (l *Loader) pagesOf(size int) int { return (size + l.pageSize - 1) / l.pageSize }
 
-// flush writes all pages, including the current leaf, even if that has room for more keys. After
-// flush, the loader no longer refers to the keys and values passed to add.
-func (l *loader) flush() error {
+// Flush writes all pages, including the current leaf, even if that has room for more keys. After
+// Flush, the loader no longer refers to the keys and values passed to Add.
+func (l *Loader) Flush() error {
 	l.closeLeaf()
 	return l.write()
 }
 
-func (l *loader) write() error {
+func (l *Loader) write() error {
 	first := l.next - uint64(len(l.buffer)/l.pageSize)
 	_, err := l.file.WriteAt(l.buffer, int64(first)*int64(l.pageSize))
 	l.buffer = l.buffer[:0]
 	return err
 }
 
-func (l *loader) closeLeaf() {
+func (l *Loader) closeLeaf() {
 	if len(l.leaf) == 0 {
 		return
 	}
@@ -104,13 +109,13 @@ func (l *loader) closeLeaf() {
 }
 
 // grow adds a child to the last branch of a level.
-func (l *loader) grow(height int, key []byte, child uint64) {
+func (l *Loader) grow(height int, key []byte, child uint64) {
 	if height == len(l.levels) {
 		l.levels = append(l.levels, &level{previous: newBranch(), last: newBranch()})
 	}
 	level := l.levels[height]
 	size := elementBytes + len(key)
-	if level.last.size+size > int(keyFill*float64(l.pageSize)) && len(level.last.items) > 1 {
+	if level.last.size+size > int(KeyFill*float64(l.pageSize)) && len(level.last.items) > 1 {
 		l.closeBranch(height, &level.previous)
 		level.previous, level.last = level.last, level.previous
 	}
@@ -121,7 +126,7 @@ func (l *loader) grow(height int, key []byte, child uint64) {
 func newBranch() branch { return branch{size: pageHeaderBytes} }
 
 // closeBranch writes a branch, unless it is empty, and adds it to the level above.
-func (l *loader) closeBranch(height int, b *branch) {
+func (l *Loader) closeBranch(height int, b *branch) {
 	if len(b.items) == 0 {
 		return
 	}
@@ -130,8 +135,8 @@ func (l *loader) closeBranch(height int, b *branch) {
 	b.items, b.size = b.items[:0], pageHeaderBytes
 }
 
-// finish completes the file with the rest of the tree, the root page that names the bucket, and the meta pages.
-func (l *loader) finish(bucket string) error {
+// Finish completes the file with the rest of the tree, the root page that names the bucket, and the meta pages.
+func (l *Loader) Finish(bucket string) error {
 	l.closeLeaf()
 	root := l.root()
 	if err := l.write(); err != nil {
@@ -140,7 +145,7 @@ func (l *loader) finish(bucket string) error {
 	value := le.AppendUint64(le.AppendUint64(nil, root), 0) // the sequence is 0
 	pages := l.next
 	l.next = 0
-	for txid := range uint64(metaPages) {
+	for txid := range uint64(MetaPages) {
 		p := l.extend(1)
 		clear(p)
 		m := boltMeta{pageSize: uint64(l.pageSize), root: rootPage, freeList: freelistPage, pages: pages, txid: txid}
@@ -154,11 +159,11 @@ func (l *loader) finish(bucket string) error {
 
 // root completes the branches from the lowest level up and returns the ID of the page at the top. A
 // tree without keys consists of an empty leaf.
-func (l *loader) root() uint64 {
+func (l *Loader) root() uint64 {
 	for height := 0; height < len(l.levels); height++ {
 		level := l.levels[height]
 		// Move a single child to the branch before it. That branch has room, because branches are filled
-		// only up to keyFill.
+		// only up to KeyFill.
 		if len(level.previous.items) > 0 && len(level.last.items) == 1 {
 			level.previous.items = append(level.previous.items, level.last.items[0])
 			level.previous.size += elementBytes + len(level.last.items[0].key)
@@ -175,7 +180,7 @@ func (l *loader) root() uint64 {
 
 // page appends an encoded page to the buffer and returns its ID. size is the number of bytes that the
 // page needs for its header and items.
-func (l *loader) page(flags uint16, items []item, size int) uint64 {
+func (l *Loader) page(flags uint16, items []item, size int) uint64 {
 	id, pages := l.next, l.pagesOf(size)
 	p := l.extend(pages)
 	page{id: id, flags: flags, count: uint64(len(items)), overflow: uint64(pages - 1), data: p}.putHeader()
@@ -201,7 +206,7 @@ func (l *loader) page(flags uint16, items []item, size int) uint64 {
 }
 
 // extend appends new pages to the buffer and returns them. They may contain old bytes.
-func (l *loader) extend(pages int) []byte {
+func (l *Loader) extend(pages int) []byte {
 	from := len(l.buffer)
 	n := pages * l.pageSize
 	if cap(l.buffer)-from < n {

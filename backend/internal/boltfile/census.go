@@ -1,10 +1,10 @@
-package backend
+package boltfile
 
 import (
-	"context"
+	"io"
 	"slices"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	bolt "go.etcd.io/bbolt"
 )
 
 // Census counts the pages of the file by their use.
@@ -42,52 +42,8 @@ type CellCensus struct {
 	Bucket int
 }
 
-// censusSizes limits the number of pages in one piece of a census.
-var censusSizes = pace.Sizes{First: 1000, Least: 100, Most: 20000}
-
-// Census visits every page and counts it. It also divides the file into about the given number of parts,
-// the cells, and counts the pages in each. If cells is 0, this is omitted.
-//
-// The pages are visited in pieces, each in a short transaction, so that the file can reuse its pages
-// meanwhile. Pages that change during the census may be counted as they were before the change.
-func (b *Backend) Census(ctx context.Context, cells int) (Census, error) {
-	ctx, done, err := b.jobs.start(ctx)
-	if err != nil {
-		return Census{}, err
-	}
-	defer done()
-	job := b.cfg.Pace.Start(censusSizes)
-	defer job.Close()
-	var counted *pageCount
-	for of := (*handle)(nil); ; {
-		g, err := b.pin()
-		if err != nil {
-			return Census{}, err
-		}
-		if g.handle != of { // a defragmentation has replaced the file, so start again
-			of, counted = g.handle, newPageCount(cells)
-		}
-		whole := false
-		err = job.Do(func() error {
-			whole, err = counted.piece(newPages(g.tx, g.file), job.Size())
-			return err
-		})
-		free := int64(g.handle.db.Stats().FreePageN)
-		g.unref()
-		if err != nil {
-			return Census{}, err
-		}
-		if whole {
-			return counted.census(free), nil
-		}
-		if err := job.Rest(ctx); err != nil {
-			return Census{}, err
-		}
-	}
-}
-
-// The kinds of pages, in the low bits of pageCount.kinds. The high bits contain the index of the
-// bucket in pageCount.buckets, plus one, or 0 if the page belongs to no bucket.
+// The kinds of pages, in the low bits of Counter.kinds. The high bits contain the index of the
+// bucket in Counter.buckets, plus one, or 0 if the page belongs to no bucket.
 const (
 	kindFree = iota
 	kindMeta
@@ -99,8 +55,8 @@ const (
 	mostBuckets = 1<<(8-kindBits) - 2 // pages of further buckets are counted without a bucket
 )
 
-// pageCount is the state of a census. It needs one byte for each page of the file.
-type pageCount struct {
+// Counter is the state of a census. It needs one byte for each page of the file.
+type Counter struct {
 	cells     int
 	cellPages uint64
 	size      uint64
@@ -115,10 +71,13 @@ type pageCount struct {
 	left   int // number of pages left in the current piece
 }
 
-func newPageCount(cells int) *pageCount { return &pageCount{cells: cells} }
+// NewCounter starts a census that divides the file into about the given number of cells.
+func NewCounter(cells int) *Counter { return &Counter{cells: cells} }
 
-// piece visits about the number of pages given by budget, and reports whether the census is complete.
-func (c *pageCount) piece(p *pages, budget int) (whole bool, err error) {
+// Piece visits about the number of pages given by budget, and reports whether the census is complete. file is the
+// file of tx.
+func (c *Counter) Piece(tx *bolt.Tx, file io.ReaderAt, budget int) (whole bool, err error) {
+	p := newPages(tx, file)
 	if c.kinds == nil {
 		c.size, c.cellPages = p.size, p.count
 		if c.cells > 0 {
@@ -162,7 +121,7 @@ func (c *pageCount) piece(p *pages, budget int) (whole bool, err error) {
 }
 
 // position returns the index of a bucket, or -1 for the tree that names all buckets.
-func (c *pageCount) position(name string) int {
+func (c *Counter) position(name string) int {
 	if name == "" {
 		return -1
 	}
@@ -176,9 +135,9 @@ func (c *pageCount) position(name string) int {
 
 // visit counts the pages of a subtree, starting at the key c.next. If the piece ends before the end
 // of the subtree, visit returns true and sets c.next to the key at which to continue.
-func (c *pageCount) visit(p *pages, id uint64, bucket, depth int) (more bool, err error) {
+func (c *Counter) visit(p *pages, id uint64, bucket, depth int) (more bool, err error) {
 	if depth > maxDepth {
-		return false, corruptf("page %d: the tree is deeper than %d pages", id, maxDepth)
+		return false, Corruptf("page %d: the tree is deeper than %d pages", id, maxDepth)
 	}
 	pg, err := p.read(id)
 	if err != nil {
@@ -212,7 +171,7 @@ func (c *pageCount) visit(p *pages, id uint64, bucket, depth int) (more bool, er
 
 // count records the use of a page. It ignores pages that were already counted: each piece starts again
 // at the root of a tree, and so visits the pages on the way to the key c.next once more.
-func (c *pageCount) count(pg *page, bucket int) {
+func (c *Counter) count(pg *page, bucket int) {
 	owner := byte(0)
 	if bucket >= 0 && bucket < mostBuckets {
 		owner = byte(bucket+1) << kindBits
@@ -248,9 +207,9 @@ func (c *pageCount) count(pg *page, bucket int) {
 	}
 }
 
-// census returns the result. free is the number of free pages. All other pages that belong to no
+// Census returns the result. free is the number of free pages. All other pages that belong to no
 // tree are pending.
-func (c *pageCount) census(free int64) Census {
+func (c *Counter) Census(free int64) Census {
 	all := Census{PageSize: int(c.size), Pages: int64(len(c.kinds)), Buckets: c.buckets}
 	var cell *CellCensus
 	var owned [mostBuckets + 1]int64 // number of pages in the cell, by index of the bucket plus one
@@ -306,17 +265,4 @@ func (c *pageCount) census(free int64) Census {
 		}
 	}
 	return all
-}
-
-// censusOf counts the pages of a file that does not change. Such a file has no pending pages.
-func censusOf(ctx context.Context, p *pages, cells int) (Census, error) {
-	c := newPageCount(cells)
-	for {
-		if whole, err := c.piece(p, censusSizes.Most); whole || err != nil {
-			return c.census(int64(p.count)), err
-		}
-		if err := context.Cause(ctx); err != nil {
-			return Census{}, err
-		}
-	}
 }

@@ -1,6 +1,7 @@
-package backend
+package boltfile
 
 import (
+	"context"
 	"os"
 
 	"github.com/upkeep-kv/upkeep/internal/simdisk"
@@ -18,9 +19,9 @@ type Walk struct {
 const listedPages = 4096
 
 // result returns the Walk. It may be called only after a complete check that found no problems.
-func (w *walker) result() *Walk {
+func (w *Walker) result() *Walk {
 	found := &Walk{state: w.boltMeta}
-	for id := uint64(metaPages); id < w.pages; id++ {
+	for id := uint64(MetaPages); id < w.pages; id++ {
 		if w.seen[id] {
 			continue
 		}
@@ -31,6 +32,24 @@ func (w *walker) result() *Walk {
 		found.free = append(found.free, pageRange{from, id})
 	}
 	return found
+}
+
+// ListFree prepares a file that another program may have written. It checks the pages, unless
+// walked is the result of an earlier check and the file has not changed since. If the file contains a
+// free list, ListFree replaces it.
+func ListFree(f *os.File, walked *Walk, noSync bool) error {
+	known := false
+	var err error
+	if walked != nil {
+		known, err = walked.holds(f)
+	}
+	if err == nil && !known {
+		walked, err = Check(context.Background(), f)
+	}
+	if err != nil {
+		return err
+	}
+	return walked.listFree(f, noSync)
 }
 
 // holds reports whether the file is still in the state that was checked.
@@ -49,7 +68,7 @@ func (w *Walk) holds(f *os.File) (bool, error) {
 // full, the file has no free list, and bbolt builds one.
 func (w *Walk) listFree(f *os.File, noSync bool) error {
 	// The Walk counts the pages of an existing free list as free, so nothing may refer to that list any more.
-	if err := forgetFreeList(f); err != nil || w.state.pages < listedPages {
+	if err := ForgetFreeList(f); err != nil || w.state.pages < listedPages {
 		return err
 	}
 	sync := func() error { return simdisk.Sync(f, (*os.File).Sync) }

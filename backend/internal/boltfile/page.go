@@ -1,6 +1,11 @@
-package backend
+package boltfile
 
-import "context"
+import (
+	"context"
+	"io"
+
+	bolt "go.etcd.io/bbolt"
+)
 
 // The kinds of pages, for display.
 const (
@@ -42,28 +47,15 @@ type PageElement struct {
 // shownBytes is the maximum length of Key and Value in a PageElement.
 const shownBytes = 512
 
-// Page returns the page with the given ID and up to limit of its elements, starting at index skip.
-// If the file has no such page, the error is ErrNoPage.
-func (b *Backend) Page(ctx context.Context, id uint64, skip, limit int) (Page, error) {
-	ctx, done, err := b.jobs.start(ctx)
-	if err != nil {
-		return Page{}, err
-	}
-	defer done()
-	g, err := b.pin()
-	if err != nil {
-		return Page{}, err
-	}
-	defer g.unref()
-	return newPages(g.tx, g.file).show(ctx, id, skip, limit)
-}
-
-func (p *pages) show(ctx context.Context, id uint64, skip, limit int) (Page, error) {
+// Show returns the page with the given ID and up to limit of its elements, starting at index skip. file is the file
+// of tx. If it has no such page, the error is ErrNoPage.
+func Show(ctx context.Context, tx *bolt.Tx, file io.ReaderAt, id uint64, skip, limit int) (Page, error) {
+	p := newPages(tx, file)
 	if id >= p.count {
 		return Page{}, ErrNoPage
 	}
 	shown := Page{ID: id, Kind: PageFree, PageSize: int(p.size)}
-	if id < metaPages {
+	if id < MetaPages {
 		shown.Kind, shown.Used = PageMeta, pageHeaderBytes+metaBytes
 		if _, err := p.head(id); err != nil {
 			return Page{}, err
@@ -100,7 +92,7 @@ const mostOverflow = 32768
 // findHead determines whether a page is an overflow page, by searching for the page that it continues.
 // If there is one, findHead sets the kind, the bucket and the path of the overflow page.
 func (p *pages) findHead(ctx context.Context, trees []tree, shown *Page) error {
-	for id := shown.ID - 1; id >= metaPages && shown.ID-id <= mostOverflow; id-- {
+	for id := shown.ID - 1; id >= MetaPages && shown.ID-id <= mostOverflow; id-- {
 		if id%1000 == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -149,7 +141,7 @@ func (p *pages) owner(trees []tree, id uint64) (bucket string, path []uint64) {
 // bytesOf reads the bytes at [from,to) of a page and its overflow pages.
 func (p *pages) bytesOf(pg *page, from, to uint64) ([]byte, error) {
 	if to > (pg.overflow+1)*p.size {
-		return nil, corruptf("page %d: a key lies outside of the page", pg.id)
+		return nil, Corruptf("page %d: a key lies outside of the page", pg.id)
 	}
 	b := make([]byte, to-from)
 	_, err := p.file.ReadAt(b, int64(pg.id*p.size+from))
@@ -191,7 +183,7 @@ func (p *pages) fill(shown *Page, skip, limit int) error {
 	for i := uint64(skip); i < pg.count && len(shown.Elements) < limit; i++ {
 		e := pg.element(i)
 		if e.end > (pg.overflow+1)*p.size {
-			return corruptf("page %d: key %d lies outside of the page", shown.ID, i)
+			return Corruptf("page %d: key %d lies outside of the page", shown.ID, i)
 		}
 		key, err := p.bytesOf(&pg, e.key, min(e.value, e.key+shownBytes))
 		if err != nil {
@@ -211,7 +203,7 @@ func (p *pages) fill(shown *Page, skip, limit int) error {
 // freeList returns the pages that contain the stored free list. The second result is false if no list
 // is stored. The backend stores a list only when it opens a file, and the first commit drops it.
 func (p *pages) freeList() (pageRange, bool) {
-	metas := make([]byte, metaPages*p.size)
+	metas := make([]byte, MetaPages*p.size)
 	if _, err := p.file.ReadAt(metas, 0); err != nil {
 		return pageRange{}, false
 	}

@@ -1,4 +1,4 @@
-package backend
+package boltfile_test
 
 import (
 	"context"
@@ -10,19 +10,24 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // soundFile creates a file with branch pages, overflow pages and inline buckets.
 func soundFile(t *testing.T) string {
 	t.Helper()
-	b := open(t, Config{NoSync: true})
+	path := filepath.Join(t.TempDir(), "db")
+	b, err := backend.Open(backend.Config{Path: path, NoSync: true})
+	must(t, err)
 	for i := 2; i < 4000; i++ {
 		put(b, i, strings.Repeat("x", i%300))
 	}
 	put(b, 4000, strings.Repeat("large", 4000))
-	closeAndCheck(t, b)
-	return b.cfg.Path
+	must(t, b.Close())
+	examineList(t, path, "")
+	return path
 }
 
 // TestCheckFindsDamage flips bytes in page headers, elements and keys. If the checker finds
@@ -31,7 +36,7 @@ func soundFile(t *testing.T) string {
 func TestCheckFindsDamage(t *testing.T) {
 	sound, err := os.ReadFile(soundFile(t))
 	must(t, err)
-	pages := int(newestMeta(sound).pages)
+	pages := int(boltfile.NewestMeta(sound).Pages)
 	sound = sound[:pages*4096] // without the reserve by which the file was extended
 	rng := rand.New(rand.NewSource(1))
 	path := filepath.Join(t.TempDir(), "db")
@@ -44,9 +49,9 @@ func TestCheckFindsDamage(t *testing.T) {
 		at := (2+rng.Intn(pages-2))*4096 + rng.Intn(64)
 		data[at] ^= byte(1 + rng.Intn(255))
 		must(t, os.WriteFile(path, data, 0o600))
-		problems, err := Check(context.Background(), path)
+		problems, err := backend.Check(context.Background(), path)
 		if err == nil && len(problems) == 0 {
-			b, err := Open(Config{Path: path})
+			b, err := backend.Open(backend.Config{Path: path})
 			if err != nil {
 				t.Fatalf("damage %d at %d: the check found no problem, but Open returned %v", i, at, err)
 			}
@@ -56,10 +61,10 @@ func TestCheckFindsDamage(t *testing.T) {
 			continue
 		}
 		found++
-		switch b, err := Open(Config{Path: path}); {
+		switch b, err := backend.Open(backend.Config{Path: path}); {
 		case err == nil: // a key is wrong, but the structure is not
 			must(t, b.Close())
-		case !errors.Is(err, ErrCorrupt):
+		case !errors.Is(err, backend.ErrCorrupt):
 			t.Fatalf("damage %d at %d: Open returned %v, want ErrCorrupt", i, at, err)
 		}
 	}
@@ -72,7 +77,7 @@ func TestCheckFindsDamage(t *testing.T) {
 func TestCheckNamesTheProblem(t *testing.T) {
 	sound, err := os.ReadFile(soundFile(t))
 	must(t, err)
-	root := newestMeta(sound).root
+	root := boltfile.NewestMeta(sound).Root
 	for _, c := range []struct {
 		want   string
 		damage func(data []byte) []byte
@@ -90,15 +95,15 @@ func TestCheckNamesTheProblem(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "db")
 		must(t, os.WriteFile(path, c.damage(append([]byte(nil), sound...)), 0o600))
-		problems, err := Check(context.Background(), path)
+		problems, err := backend.Check(context.Background(), path)
 		must(t, err)
 		if len(problems) == 0 || !strings.Contains(strings.Join(problems, "\n"), c.want) {
 			t.Errorf("want a problem containing %q, got %q", c.want, problems)
 		}
-		if _, err := Open(Config{Path: path}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), c.want) {
+		if _, err := backend.Open(backend.Config{Path: path}); !errors.Is(err, backend.ErrCorrupt) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("Open returned %v, want an error containing %q", err, c.want)
 		}
-		if _, err := OpenFile(t.Context(), path); !errors.Is(err, ErrCorrupt) {
+		if _, err := backend.OpenFile(t.Context(), path); !errors.Is(err, backend.ErrCorrupt) {
 			t.Errorf("OpenFile returned %v, want ErrCorrupt", err)
 		}
 	}
@@ -113,7 +118,8 @@ func TestOneMetaPageIsEnough(t *testing.T) {
 		data[page*4096+60]++
 		path := filepath.Join(t.TempDir(), "db")
 		must(t, os.WriteFile(path, data, 0o600))
-		b := open(t, Config{Path: path})
+		b, err := backend.Open(backend.Config{Path: path})
+		must(t, err)
 		must(t, b.Close())
 	}
 }

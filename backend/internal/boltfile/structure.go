@@ -1,4 +1,4 @@
-package backend
+package boltfile
 
 import (
 	"bytes"
@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
-	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 )
 
@@ -18,24 +18,35 @@ import (
 // opens it.
 
 const (
-	maxDepth    = 64
-	maxProblems = 100
+	maxDepth = 64
+	// WalkPages is the number of pages in one piece of a check. A piece takes a few milliseconds.
+	WalkPages = 2048
+	// Jobs that count their work in copied bytes count each checked page as walkCost bytes, because checking a page
+	// takes about as long as copying that many bytes.
+	walkCost = 1024
 )
 
-// checkStructure checks all pages of an open file. If it finds a problem, it returns an error that
+// Check checks all pages of an open file. If it finds a problem, it returns an error that
 // matches ErrCorrupt and describes the first one. The caller must hold the lock of the file.
-func checkStructure(ctx context.Context, f *os.File) (found *Walk, err error) {
-	problems, err := walkFile(ctx, f, 1, func(w *walker) { found = w.result() })
+func Check(ctx context.Context, f *os.File) (found *Walk, err error) {
+	problems, err := walkFile(ctx, f, 1, func(w *Walker) { found = w.result() })
 	if err == nil && len(problems) > 0 {
-		err = corruptf("%s: %s", f.Name(), problems[0])
+		err = Corruptf("%s: %s", f.Name(), problems[0])
 	}
 	return found, err
 }
 
+// Examine returns up to limit problems of the pages of an open file. If there are none, it returns the problems of the
+// stored free list. The caller must hold the lock of the file.
+func Examine(ctx context.Context, f *os.File, limit int) (problems, freeList []string, err error) {
+	problems, err = walkFile(ctx, f, limit, func(w *Walker) { freeList = w.freeListProblems() })
+	return problems, freeList, err
+}
+
 // walkFile checks the pages of a file and returns the problems that it finds, up to the given
 // limit. If there are none, it calls the function ifSound with the walker, which has visited all
-// pages by then. The caller must hold the lock of the file.
-func walkFile(ctx context.Context, f *os.File, limit int, ifSound func(*walker)) (problems []string, err error) {
+// pages by then.
+func walkFile(ctx context.Context, f *os.File, limit int, ifSound func(*Walker)) (problems []string, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -43,19 +54,18 @@ func walkFile(ctx context.Context, f *os.File, limit int, ifSound func(*walker))
 	if info.Size() < 2*1024 {
 		return []string{fmt.Sprintf("the file has only %d bytes", info.Size())}, nil
 	}
-	data, err := mapFile(f)
+	w, err := NewWalker(f, limit)
 	if err != nil {
 		return nil, err
 	}
-	w := newWalker(data, limit)
 	w.ahead.file = f
-	for w.step(walkPages) && err == nil {
-		err = pace.Spent(ctx, walkPages*walkCost)
+	for w.Step(WalkPages) && err == nil {
+		err = pace.Spent(ctx, WalkPages*walkCost)
 	}
 	if err == nil && len(w.problems) == 0 {
 		ifSound(w)
 	}
-	return w.problems, errors.Join(err, munmap(data))
+	return w.problems, errors.Join(err, w.Close())
 }
 
 // mapFile maps a whole file for reading. The caller must release the map with munmap.
@@ -71,8 +81,13 @@ func mapFile(f *os.File) ([]byte, error) {
 	return data, nil
 }
 
-// walker visits all reachable pages and checks every field before using it.
-type walker struct {
+func munmap(data []byte) error {
+	vfs.Forget(data, time.Sleep)
+	return vfs.Unmap(data)
+}
+
+// Walker visits all reachable pages and checks every field before using it.
+type Walker struct {
 	data     []byte
 	ahead    readAhead
 	boltMeta // the meta page of the state that is being checked
@@ -91,21 +106,20 @@ type subtree struct {
 	depth     int
 }
 
-func (w *walker) report(format string, args ...any) {
+func (w *Walker) report(format string, args ...any) {
 	if len(w.problems) < w.limit {
 		w.problems = append(w.problems, fmt.Sprintf(format, args...))
 	}
 }
 
-func (w *walker) full() bool { return len(w.problems) >= w.limit }
+func (w *Walker) full() bool { return len(w.problems) >= w.limit }
 
 // cutOff returns the message for a file that is shorter than its meta page says.
 func (m *boltMeta) cutOff(bytes int64) string {
 	return fmt.Sprintf("the file has %d bytes, but %d pages of %d bytes are in use: it was cut off", bytes, m.pages, m.pageSize)
 }
 
-// CheckSize returns the reason why a file of the given size cannot be a complete database, or "" if
-// it may be one. head is the start of the file, including both meta pages.
+// CheckSize compares the size of a file with the meta pages in head; see backend.CheckSize.
 func CheckSize(head []byte, bytes int64) string {
 	switch m := newestMeta(head); {
 	case m == nil:
@@ -118,14 +132,29 @@ func CheckSize(head []byte, bytes int64) string {
 
 const noMeta = "neither meta page is valid"
 
-// newWalker starts a check. limit is the maximum number of problems that it reports.
-func newWalker(data []byte, limit int) *walker {
-	w := &walker{data: data, limit: limit}
+// NewWalker starts a check of f, which must not change until Close. limit is the maximum number of problems to report.
+func NewWalker(f *os.File, limit int) (*Walker, error) {
+	data, err := mapFile(f)
+	if err != nil {
+		return nil, err
+	}
+	w := &Walker{data: data, limit: limit}
 	w.begin()
-	return w
+	return w, nil
 }
 
-func (w *walker) begin() {
+// Close unmaps the file.
+func (w *Walker) Close() error { return munmap(w.data) }
+
+// Problems returns the problems found so far.
+func (w *Walker) Problems() []string { return w.problems }
+
+// Progress returns the size of the pages visited so far, and that of all pages, in bytes.
+func (w *Walker) Progress() (done, total int64) {
+	return int64(w.visited * w.pageSize), int64(w.pages * w.pageSize)
+}
+
+func (w *Walker) begin() {
 	m := newestMeta(w.data)
 	switch {
 	case m == nil:
@@ -143,8 +172,8 @@ func (w *walker) begin() {
 	w.subtrees = append(w.subtrees, subtree{id: m.root})
 }
 
-// step visits up to the given number of pages and reports whether there are more.
-func (w *walker) step(pages int) (more bool) {
+// Step visits up to the given number of pages and reports whether there are more.
+func (w *Walker) Step(pages int) (more bool) {
 	for ; pages > 0 && len(w.subtrees) > 0 && !w.full(); pages-- {
 		last := len(w.subtrees) - 1
 		t := w.subtrees[last]
@@ -156,8 +185,8 @@ func (w *walker) step(pages int) (more bool) {
 
 // page returns a page with its overflow pages. ok is false if its header is invalid or the page was
 // visited before. The bytes of a leaf are valid until the next call.
-func (w *walker) page(id uint64) (pg page, ok bool) {
-	if id < metaPages || id >= w.pages {
+func (w *Walker) page(id uint64) (pg page, ok bool) {
+	if id < MetaPages || id >= w.pages {
 		w.report("page %d: beyond the %d pages of the file", id, w.pages)
 		return pg, false
 	}
@@ -183,7 +212,7 @@ func (w *walker) page(id uint64) (pg page, ok bool) {
 }
 
 // visit checks a page and adds its children to subtrees.
-func (w *walker) visit(t subtree) {
+func (w *Walker) visit(t subtree) {
 	if t.depth > maxDepth {
 		w.report("page %d: the tree is deeper than %d pages", t.id, maxDepth)
 		return
@@ -202,7 +231,7 @@ func (w *walker) visit(t subtree) {
 	slices.Reverse(w.subtrees[from:]) // so that the first child is visited first
 }
 
-func (w *walker) branch(t subtree, pg *page) {
+func (w *Walker) branch(t subtree, pg *page) {
 	if pg.count == 0 || pg.elementsEnd() > uint64(len(pg.data)) {
 		w.report("page %d: impossible number of children %d", t.id, pg.count)
 		return
@@ -235,7 +264,7 @@ func (w *walker) branch(t subtree, pg *page) {
 }
 
 // leaf checks a leaf, which may be an inline page, and the buckets in it.
-func (w *walker) leaf(where string, pg *page, low, high []byte, depth int) {
+func (w *Walker) leaf(where string, pg *page, low, high []byte, depth int) {
 	if pg.elementsEnd() > uint64(len(pg.data)) {
 		w.report("%s: impossible number of keys %d", where, pg.count)
 		return
@@ -259,7 +288,7 @@ func (w *walker) leaf(where string, pg *page, low, high []byte, depth int) {
 	}
 }
 
-func (w *walker) bucket(name string, value []byte, depth int) {
+func (w *Walker) bucket(name string, value []byte, depth int) {
 	if len(value) < bucketBytes {
 		w.report("bucket %q: header is too short", name)
 		return
@@ -274,59 +303,4 @@ func (w *walker) bucket(name string, value []byte, depth int) {
 		return
 	}
 	w.leaf(fmt.Sprintf("bucket %q", name), new(parsePage(inline)), nil, nil, depth+1)
-}
-
-// Check checks a file that no server has open: the structure of its pages, the order of its keys,
-// the presence of etcd's buckets, and that bucket Key contains revisions. It returns up to 100
-// problems, or none if the file is sound. The error is not nil if the file could not be read.
-func Check(ctx context.Context, path string) ([]string, error) {
-	problems, _, err := Examine(ctx, path)
-	return problems, err
-}
-
-// Examine makes the same checks as Check, and also returns the problems of the stored free list, if
-// there is one. A damaged list does not mean that data is damaged. This package discards the list
-// before it changes a file; see forgetFreeList. But other programs may rely on the list and
-// overwrite pages that are in use.
-func Examine(ctx context.Context, path string) (problems, freeList []string, err error) {
-	f, err := openLocked(path, os.O_RDONLY)
-	if err != nil {
-		return nil, nil, err
-	}
-	problems, err = walkFile(ctx, f, maxProblems, func(w *walker) { freeList = w.freeListProblems() })
-	if err != nil || len(problems) > 0 {
-		return problems, freeList, errors.Join(err, closeLocked(f))
-	}
-	store, err := openRead(f)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer store.Close()
-	problems, err = store.checkRecords(ctx)
-	return problems, freeList, err
-}
-
-// checkRecords returns up to 100 problems with the buckets and keys.
-func (f *File) checkRecords(ctx context.Context) (problems []string, err error) {
-	report := func(format string, args ...any) {
-		if len(problems) < maxProblems {
-			problems = append(problems, fmt.Sprintf(format, args...))
-		}
-	}
-	for b := range schema.Upkeep {
-		if !f.Has(b) {
-			report("bucket %q is missing", b.Name())
-		}
-	}
-	n := 0
-	err = f.Scan(schema.Key, nil, nil, func(k, _ []byte) error {
-		if n++; n%hashCheckEvery == 0 && ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if _, _, _, ok := schema.ParseRevision(k); !ok {
-			report("bucket %q: key %x is not a revision", schema.Key.Name(), k)
-		}
-		return nil
-	})
-	return problems, err
 }

@@ -1,4 +1,4 @@
-package backend
+package boltfile
 
 import (
 	"bytes"
@@ -32,7 +32,7 @@ func (p *pages) head(id uint64) (page, error) {
 	}
 	p.data = p.data[:p.size]
 	if id >= p.count {
-		return page{}, corruptf("page %d is beyond the %d pages of the file", id, p.count)
+		return page{}, Corruptf("page %d is beyond the %d pages of the file", id, p.count)
 	}
 	if _, err := p.file.ReadAt(p.data, int64(id*p.size)); err != nil {
 		return page{}, err
@@ -54,7 +54,7 @@ func (p *pages) read(id uint64) (page, error) {
 		return page{}, err
 	}
 	if !p.isTree(&pg, id) {
-		return page{}, corruptf("page %d does not belong to a tree", id)
+		return page{}, Corruptf("page %d does not belong to a tree", id)
 	}
 	if pg.overflow > 0 && (pg.flags == flagBranch || pg.elementsEnd() > p.size) {
 		p.data = make([]byte, (pg.overflow+1)*p.size)
@@ -78,7 +78,7 @@ func (pg *page) used() uint64 {
 func (pg *page) keyOf(i uint64) ([]byte, error) {
 	key, _, ok := pg.pair(i)
 	if !ok {
-		return nil, corruptf("page %d: key %d lies outside of the page", pg.id, i)
+		return nil, Corruptf("page %d: key %d lies outside of the page", pg.id, i)
 	}
 	return key, nil
 }

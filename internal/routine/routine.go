@@ -1,8 +1,11 @@
-package pace
+// Package routine has the two things that every background goroutine needs: an owner that stops and joins it, and a
+// sleep that ends with its context.
+package routine
 
 import (
 	"context"
 	"sync"
+	"time"
 )
 
 // Loop runs functions in the background. The zero value is ready to start.
@@ -25,5 +28,20 @@ func (l *Loop) Stop() {
 	if l.cancel != nil {
 		l.cancel()
 		l.running.Wait()
+	}
+}
+
+// Sleep waits for d. If ctx ends earlier, Sleep returns context.Cause(ctx).
+func Sleep(ctx context.Context, d time.Duration) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
