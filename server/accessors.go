@@ -13,14 +13,14 @@ import (
 // The methods in this file are for code in the same process: package main and tests. Clients and peers use the gRPC services.
 
 // Ready returns a channel that is closed once the member has joined a quorum, published itself and begun to serve clients.
-func (s *Server) Ready() <-chan struct{} { return s.life.ready }
+func (s *Server) Ready() <-chan struct{} { return s.life.Ready }
 
 // Done returns a channel that is closed once the server has stopped, whether through Close or because of an error. Err returns that
 // error.
-func (s *Server) Done() <-chan struct{} { return s.life.done }
+func (s *Server) Done() <-chan struct{} { return s.life.Done }
 
 // Err returns the error that stopped the server, or nil if Close or Kill stopped it. Call it only after Done is closed.
-func (s *Server) Err() error { return s.life.err }
+func (s *Server) Err() error { return s.life.Err }
 
 // ID returns the member's ID.
 func (s *Server) ID() uint64 { return s.id }
@@ -69,4 +69,4 @@ func (s *Server) HashKV(ctx context.Context, rev int64) (mvcc.HashKVResult, erro
 type JobProgress = maintainer.JobProgress
 
 // MaintenanceProgress returns the maintenance jobs that are running on this member, oldest first.
-func (s *Server) MaintenanceProgress() []JobProgress { return s.observers.jobs.List() }
+func (s *Server) MaintenanceProgress() []JobProgress { return s.observers.Jobs.List() }

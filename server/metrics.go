@@ -1,6 +1,8 @@
 package server
 
-import "github.com/upkeep-kv/upkeep/server/metrics"
+import (
+	"github.com/upkeep-kv/upkeep/server/metrics"
+)
 
 // observeLevels registers functions that read the current state of the parts at each scrape.
 func (s *Server) observeLevels() {
@@ -10,7 +12,7 @@ func (s *Server) observeLevels() {
 		IsLearner:       s.replica.Learner.Load,
 		Committed:       s.node.CommittedIndex,
 		Applied:         s.node.AppliedIndex,
-		QuotaBytes:      s.admission.limit.Bytes,
+		QuotaBytes:      s.space.Limit.Bytes,
 		DBSize:          func() int64 { return s.replica.Backend.Sizes().File },
 		DBInUse:         func() int64 { return s.replica.Backend.Sizes().Live() },
 		DBPending:       func() int64 { return s.replica.Backend.Sizes().Pending },
@@ -43,8 +45,8 @@ func (s *Server) observeLevels() {
 		BackupTime:         s.maintainer.Backups().Newest,
 		BackupAge:          s.maintainer.Backups().Age,
 		Limits:             s.maintainer.LimitLevels,
-		PaceShare:          func() float64 { return s.observers.governor.Stats().Share },
-		PacePiece:          func() float64 { return s.observers.governor.Stats().Piece.Seconds() },
+		PaceShare:          func() float64 { return s.observers.Governor.Stats().Share },
+		PacePiece:          func() float64 { return s.observers.Governor.Stats().Piece.Seconds() },
 		Budget: func() metrics.Budget {
 			b, requests := s.budget.Stats(), s.requests.Stats()
 			return metrics.Budget{

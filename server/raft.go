@@ -2,18 +2,16 @@ package server
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/boot"
+	"github.com/upkeep-kv/upkeep/server/internal/peercalls"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
-	"github.com/upkeep-kv/upkeep/server/proposal"
 )
 
 // The round trip to a peer is measured once per heartbeatsPerProbe heartbeats, but at most once per minProbeInterval. With the default
@@ -34,8 +32,8 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		Dial:        s.boot.Dial, Secure: s.certificates.SecurePeer, FS: s.disk.Files(), SnapDir: s.dir.Snap, FreeBytes: s.disk.Free,
 		ProbeInterval: max(minProbeInterval, heartbeatsPerProbe*s.cfg.HeartbeatInterval),
 		Admit:         s.selfCheck.Admit, Refused: s.selfCheck.Refused,
-		Known: s.selfCheck.Known, Recognize: s.selfCheck.Recognize, Spare: s.observers.governor.Spare,
-		Logger: s.logger, Observer: s.observers.transport(),
+		Known: s.selfCheck.Known, Recognize: s.selfCheck.Recognize, Spare: s.observers.Governor.Spare,
+		Logger: s.logger, Observer: s.observers.Transport(),
 	})
 	if err != nil {
 		return err
@@ -84,9 +82,9 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		CatchUpEntries:  s.cfg.SnapshotCatchUpEntries,
 		SnapshotEntries: s.cfg.SnapshotCount,
 		RequestTimeout:  s.cfg.RequestTimeout(),
-		SaveSnap:        s.snapFiles.save,
+		SaveSnap:        s.snapFiles.Save,
 		Logger:          s.logger,
-		Observer:        s.observers.node(&s.replica),
+		Observer:        s.observers.Node(&s.replica),
 	})
 	return err
 }
@@ -135,20 +133,28 @@ func (s *Server) appliedElsewhere(index uint64) {
 	if s.transport == nil {
 		return // Migrate runs without connections to other members
 	}
-	ctx, done := s.life.untilStopping(context.Background())
+	ctx, done := s.life.UntilStopping(context.Background())
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout())
 	defer cancel()
-	var asking sync.WaitGroup
-	for _, m := range s.replica.Cluster.Members() {
-		if m.ID == s.id {
-			continue
-		}
-		asking.Go(func() {
-			for maintainer.AskFigures(ctx, s.transport, m).Applied < index && routine.Sleep(ctx, proposal.RetryInterval) == nil {
-			}
-			cancel() // one member has applied the entry, so stop asking the others
-		})
+	peercalls.AwaitApplied(ctx, s.transport, s.replica.Cluster, s.id, index)
+}
+
+// reached is called with the position of the last entry in this member's log, before the member publishes this position.
+func (s *Server) reached(p raftnode.Position) {
+	s.selfCheck.Reached(p)
+	if event := s.observers.Event; event != nil {
+		event(raftnode.Event{Kind: raftnode.Published, Index: p.Index, Term: p.Term})
 	}
-	asking.Wait()
+}
+
+// removedByOthers tells the raft node that the other members have removed this one. Then the watchdog stops the server. It is called by the
+// transport, which may run before the node.
+func (s *Server) removedByOthers() {
+	s.life.Background.Go(func() {
+		<-s.life.Started
+		if s.node != nil {
+			s.node.Removed()
+		}
+	})
 }

@@ -1,20 +1,155 @@
 package server
 
 import (
+	"cmp"
+	"context"
+	"sync/atomic"
+
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/server/boot"
+	"github.com/upkeep-kv/upkeep/server/console"
+	"github.com/upkeep-kv/upkeep/server/httpapi"
+	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
+	"github.com/upkeep-kv/upkeep/server/internal/intake"
+	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/leases"
+	"github.com/upkeep-kv/upkeep/server/internal/like"
+	"github.com/upkeep-kv/upkeep/server/internal/logins"
+	"github.com/upkeep-kv/upkeep/server/internal/peercalls"
+	"github.com/upkeep-kv/upkeep/server/internal/reader"
+	"github.com/upkeep-kv/upkeep/server/maintainer"
+	"github.com/upkeep-kv/upkeep/server/membership"
+	"github.com/upkeep-kv/upkeep/server/proposal"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
-// This file selects the implementation of each gRPC service. For each service, server/rpc declares a small interface, and checks requests
-// and permissions before it calls the implementation.
+// This file opens the services on top of the log, and connects them to the ports.
 
+// openServices opens the services on top of the log: leadership, leases, membership and maintenance.
+func (s *Server) openServices() {
+	r := &s.replica
+	s.log = proposal.Log{Node: s.node, Auth: r.Auth, Cluster: r.Cluster, Alarms: r.Alarms, Metrics: s.metrics}
+	s.space.ID, s.space.Log = s.id, s.log
+	s.tokenUses = logins.Tokens{ID: s.id, Auth: r.Auth, Cluster: r.Cluster, Peers: s.transport}
+	s.leadership = &membership.Leadership{
+		ID: s.id, Node: s.node, Transport: s.transport, Cluster: r.Cluster, Stopping: s.life.Stopping, Logger: s.logger,
+		Heartbeat: s.cfg.HeartbeatInterval, ElectionTimeout: s.cfg.ElectionTimeout, RequestTimeout: s.cfg.RequestTimeout(),
+	}
+	s.leases = leases.Service{
+		Lessor: r.Lessor, Store: r.Store, Node: s.node, Log: s.log, Leadership: s.leadership, Metrics: s.metrics, Logger: s.logger,
+	}
+	s.members = membership.Changer{
+		ID: s.id, Cluster: r.Cluster, Node: s.node, Transport: s.transport, Leadership: s.leadership,
+		Strict: s.cfg.StrictReconfigCheck, Metrics: s.metrics,
+	}
+	s.pods.Members = s.members
+	s.publication = membership.Publication{
+		ID: s.id, Name: s.cfg.Name, ClientURLs: s.cfg.ClientURLs(), PlainLog: s.cfg.PlainLog, Joined: s.cfg.Joins(),
+		Node: s.node, Store: r.Store, Cluster: r.Cluster, Log: s.log, Reached: s.reached,
+		Replaced: r.Changed.State, PlainMembers: r.Changed.PlainMembers, Ready: s.life.Ready, Logger: s.logger,
+		Moved: &atomic.Pointer[[]string]{},
+	}
+	s.maintainer = maintainer.Open(s.maintained())
+}
+
+// maintained returns the parts of this member that package maintainer needs.
+func (s *Server) maintained() maintainer.Member {
+	o := s.observers
+	return maintainer.Member{
+		ID: s.id, ClusterID: s.clusterID, Config: s.cfg.Config, Dir: s.dir, Disk: s.disk, Clock: s.clock,
+		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images,
+		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.space.Limit, Space: s.space.Disk,
+		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
+		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping,
+		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
+		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
+		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger,
+	}
+}
+
+// openLike opens the part that makes this member behave like etcd, if it has --like=etcd.
+func (s *Server) openLike(o *boot.Opened) {
+	if !s.cfg.likeEtcd() {
+		return
+	}
+	s.logger.Warn("--like=etcd: this member reproduces the weaknesses of etcd and does not maintain itself; use it only for tests")
+	s.like = like.New(like.Member{
+		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Limit: s.space.Limit, Recovered: o.Recovered,
+		ActiveSince: s.transport.ActiveSince, Defragment: s.maintainer.PeerService().Defragment,
+	})
+}
+
+// openJoining opens the service for machines that were started with --join, and for members that have moved.
+func (s *Server) openJoining() error {
+	state, err := s.dir.ReadFounding(s.disk.Files())
+	if err != nil {
+		return err
+	}
+	secret, err := joining.ReadSecret(s.cfg.JoinTokenFile)
+	if err != nil {
+		return err
+	}
+	s.joining = joining.NewMember(joining.MemberConfig{
+		ID: s.id, ClusterID: s.clusterID, Settings: s.cfg.Config, Founding: state, Secret: secret,
+		Cluster: s.replica.Cluster, Transport: s.transport, Logger: s.logger,
+		HasLeader: func() bool { return s.node.Lead() != 0 }, IsLeader: s.node.IsLeader, IsReady: s.life.IsReady,
+		HasMajority: func(ctx context.Context) bool { return s.node.LinearizableRead(ctx) == nil },
+		WantsVoters: func() bool { return s.replica.Schedule.Now().Policy.GetMembers().GetVoters() > 0 },
+		Lineage:     s.selfCheck.Lineage, SuspectRemoval: s.selfCheck.SuspectRemoval, Add: s.members.AdmitJoining, Move: s.move,
+	})
+	return nil
+}
+
+// rival returns an error while there is another cluster beside this one.
+func (s *Server) rival() error { return cmp.Or(s.joining.Rival(), s.selfCheck.Rival()) }
+
+// move changes the addresses of this member in the member list.
+func (s *Server) move(ctx context.Context, peerURLs, clientURLs []string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout())
+	defer cancel()
+	if _, err := s.members.Update(ctx, s.id, peerURLs); err != nil {
+		return err
+	}
+	s.publication.Moved.Store(&clientURLs)
+	return s.publication.Propose(ctx)
+}
+
+// serve creates all servers, and starts to serve peers.
+func (s *Server) serve() error {
+	s.transport.Attach(s.node, peercalls.Service{
+		Images: s.images, PeerService: s.maintainer.PeerService(), ClusterID: s.clusterID, Lineage: s.selfCheck.Lineage, State: &s.replica,
+		Node: s.node, Transport: s.transport, Leadership: s.leadership, Leases: s.leases, Changer: s.members, Like: s.like,
+		Life: s.life, Logger: s.logger,
+	})
+	health := endpoints.Health{
+		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Life: s.life, Competitor: s.joining.Competitor,
+		API: APIVersion, Program: Version,
+	}
+	s.endpoints = endpoints.Servers{
+		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,
+		HTTP: s.httpConfig(health), Etcd: s.transport.EtcdHandler(), Requests: intake.From(largeRequests{s.requests}), OpenTracer: s.cfg.OpenTracer,
+	}
+	forPeers := s.transport.NewServer()
+	peerpb.RegisterTokensServer(forPeers, s.tokenUses)
+	peerpb.RegisterJoiningServer(forPeers, s.joining.Service())
+	if err := s.endpoints.Open(s.rpcDeps(), s.cfg.rpcOptions(), forPeers, s.metrics); err != nil {
+		return err
+	}
+	s.endpoints.ServePeers()
+	return nil
+}
+
+// rpcDeps selects the implementation of each gRPC service. For each service, server/rpc declares a small interface, and checks requests
+// and permissions before it calls the implementation.
 func (s *Server) rpcDeps() rpc.Deps {
 	r := &s.replica
-	read := reader{s.id, s.clusterID, r, s.node, s.metrics, s.cfg.Joins()}
+	read := reader.New(s.id, s.clusterID, r, s.node, s.metrics, s.cfg.Joins())
 	return rpc.Deps{
 		Headers:     read,
 		State:       read,
 		Proposer:    s.log,
-		Admission:   noSpace{s.admission, s.id, s.log, s.logger},
+		Admission:   s.space,
 		KV:          read,
 		LimitedKV:   read,
 		Budget:      s.budget,
@@ -27,21 +162,42 @@ func (s *Server) rpcDeps() rpc.Deps {
 		Limits:      r.Limits,
 		Writers:     s.writers,
 		Inspect:     s.inspect(),
-		Observer:    s.observers.rpc(),
+		Observer:    s.observers.RPC(),
 		Logger:      s.logger,
 	}
 }
 
-// peerService returns the service for other members.
-func (s *Server) peerService() peerService {
+func (s *Server) inspect() inspect.Member {
 	r := &s.replica
-	return peerService{
-		Images: s.images, imageSender: imageSender{s.node, r.Machine, s.transport, s.life, s.logger}, PeerService: s.maintainer.PeerService(),
-		clusterID: s.clusterID, lineage: s.selfCheck.Lineage, cluster: r.Cluster, leadership: s.leadership, leases: s.leases, members: s.members,
-		like: s.like,
-	}
+	return inspect.New(inspect.Parts{
+		ClusterID: s.clusterID, MemberID: s.id, Name: s.cfg.Name, Version: Version, QuotaBytes: max(0, s.space.Limit.Bytes()),
+		Backend: r.Backend, Store: r.Store, Hub: r.Hub, Lessor: r.Lessor, Node: s.node, Cluster: r.Cluster,
+		Revisions: &r.Machine.Revisions, Writers: s.maintainer.Writers, LeaderlessSince: s.observers.LeaderlessSince.Load,
+		ActiveSince: s.transport.ActiveSince, Files: s.disk.Files(), LogDir: s.dir.WAL, SnapDir: s.dir.Snap, Pace: s.observers.Governor,
+	})
 }
 
-func (s *Server) tokenUses() tokenUses {
-	return tokenUses{id: s.id, auth: s.replica.Auth, cluster: s.replica.Cluster, peers: s.transport}
+func (s *Server) httpConfig(health endpoints.Health) httpapi.Config {
+	c := httpapi.Config{
+		State:    health,
+		Metrics:  s.metrics.Handler(),
+		Vars:     func() map[string]any { return endpoints.DebugVars(s.node) },
+		Origins:  s.cfg.CORSOrigins,
+		Hosts:    s.cfg.HostWhitelist,
+		Pprof:    s.cfg.EnablePprof || s.cfg.Log.Level == "debug",
+		Requests: s.cfg.Log.Level == "debug",
+		Timeout:  s.cfg.RequestTimeout(),
+		Observer: httpapi.Observer{
+			HealthChecked: s.metrics.HealthChecked,
+			CheckDone:     s.metrics.CheckDone,
+		},
+		Logger: s.logger,
+	}
+	if s.like != nil {
+		c.State = s.like.Health(c.State)
+	}
+	if s.cfg.EnableConsole {
+		c.Console = console.Page(console.Settings{Version: Version})
+	}
+	return c
 }

@@ -10,9 +10,13 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
+	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	"github.com/upkeep-kv/upkeep/server/auth"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/like"
+	"github.com/upkeep-kv/upkeep/server/internal/observers"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 )
@@ -36,30 +40,30 @@ func (c settings) gates() []metrics.Gate {
 	return gates
 }
 
-func (c settings) store(o *observers, disk Disk, dir boot.Dir) mvcc.Config {
+func (c settings) store(o *observers.Set, disk Disk, dir boot.Dir) mvcc.Config {
 	return mvcc.Config{
-		Logger:               o.logger,
+		Logger:               o.Logger,
 		CompactionBatchLimit: c.CompactionBatchLimit,
 		CompactionSleep:      c.CompactionSleepInterval,
-		Pace:                 o.governor,
+		Pace:                 o.Governor,
 		Checkpoints:          mvcc.Checkpoints{Path: dir.IndexCheckpoint(), Files: disk.Files(), FreeBytes: disk.Free},
-		OnCompactionPiece:    o.compactionPiece,
+		OnCompactionPiece:    o.CompactionPiece,
 		OnCompaction: func(info mvcc.CompactionInfo) {
-			o.metrics.IndexCompacted(info.IndexHold)
-			o.metrics.Compacted(info.Duration)
+			o.Metrics.IndexCompacted(info.IndexHold)
+			o.Metrics.Compacted(info.Duration)
 		},
 	}
 }
 
-func (c settings) leases(o *observers) lease.Config {
+func (c settings) leases(o *observers.Set) lease.Config {
 	return lease.Config{
 		MinTTL:            c.minLeaseSeconds(),
 		CheckpointEnabled: c.Gates.LeaseCheckpoint,
 		CheckpointPersist: c.Gates.LeaseCheckpointPersist,
-		Logger:            o.logger,
-		Granted:           o.metrics.LeaseGranted,
-		Revoked:           o.metrics.LeaseRevoked,
-		Renewed:           o.metrics.LeaseRenewed,
+		Logger:            o.Logger,
+		Granted:           o.Metrics.LeaseGranted,
+		Revoked:           o.Metrics.LeaseRevoked,
+		Renewed:           o.Metrics.LeaseRenewed,
 	}
 }
 
@@ -72,17 +76,17 @@ func (c settings) parseTokens() (auth.Tokens, error) {
 	return tokens, nil
 }
 
-func (c settings) database(disk Disk, o *observers) backend.Config {
+func (c settings) database(disk Disk, o *observers.Set) backend.Config {
 	return backend.Config{
-		Logger:           o.logger,
+		Logger:           o.Logger,
 		BatchInterval:    c.BackendBatchInterval,
 		BatchLimit:       c.BackendBatchLimit,
 		InitialMmapBytes: initialMmapBytes(c.QuotaBackendBytes),
 		FreelistArray:    c.BackendFreelistArray,
 		NoSync:           c.UnsafeNoFsync || disk.NoSync,
 		Mlock:            c.MemoryMlock,
-		OnCommit:         o.committed,
-		Pace:             o.governor,
+		OnCommit:         o.Committed,
+		Pace:             o.Governor,
 		BeforeCommit:     disk.BeforeCommit,
 		FreeBytes:        disk.FreeBytes,
 	}
@@ -104,7 +108,7 @@ func orNever(d time.Duration) time.Duration {
 	return d
 }
 
-func (c settings) rpcOptions(leaving context.Context) rpc.Options {
+func (c settings) rpcOptions() rpc.Options {
 	return rpc.Options{
 		MaxRequestBytes:      int(c.MaxRequestBytes),
 		MaxTxnOps:            int(c.MaxTxnOps),
@@ -116,6 +120,24 @@ func (c settings) rpcOptions(leaving context.Context) rpc.Options {
 		WarnUnaryDuration:    c.WarningUnaryRequestDuration,
 		CertificateUsers:     c.ClientTLS.ClientCertAuth,
 		NotServingOnDefrag:   c.Gates.StopGRPCServiceOnDefrag,
-		Leaving:              leaving,
 	}
+}
+
+func (s *Server) watches() watch.Config {
+	c := watch.Config{Logger: s.logger, ProgressInterval: s.cfg.WatchProgressNotifyInterval, Memory: s.budget, TotalBytes: s.watchBytes()}
+	if s.cfg.likeEtcd() {
+		return like.Watches(c)
+	}
+	return c
+}
+
+// likeEtcd reports whether the member was started with --like=etcd.
+func (c settings) likeEtcd() bool { return c.Like == config.LikeEtcd }
+
+// compactor returns the loop that replaces Upkeep's automatic compaction, or nil.
+func (c settings) compactor() func(context.Context, maintenance.Cluster) {
+	if !c.likeEtcd() {
+		return nil
+	}
+	return func(ctx context.Context, cluster maintenance.Cluster) { like.Compact(ctx, cluster, c.AutoCompaction) }
 }

@@ -1,23 +1,24 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"io/fs"
 	"net"
-	"net/http"
-	"os"
-	"sync"
+	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/httpapi"
+	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
-	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
-	"github.com/upkeep-kv/upkeep/server/listen"
+	"github.com/upkeep-kv/upkeep/server/internal/startup"
 	"github.com/upkeep-kv/upkeep/server/selfcheck"
+	"github.com/upkeep-kv/upkeep/server/tracing"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
 // ErrStartAgain means that the member must be started again, in this process or in another one. The next Start then fetches the
@@ -27,6 +28,53 @@ var ErrStartAgain = selfcheck.ErrStartAgain
 // ErrLeft means that a member has stopped because an operator has taken it out of the cluster. Server.Err returns an error that wraps
 // ErrLeft.
 var ErrLeft = boot.ErrLeft
+
+// Options are the options of Start that are not part of the configuration. The zero value uses the real network and the real disk.
+type Options struct {
+	Logger *zap.Logger
+	// Listen opens a listener for one of the configured URLs. If nil, the member listens on the network.
+	Listen func(network, address string) (net.Listener, error)
+	// Dial connects to a peer's address, which is host:port or unix:path. If nil, the member dials the network.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	Disk Disk
+	// Resolver looks up SRV records and addresses for --discovery-srv. If nil, the system's resolver is used.
+	Resolver *net.Resolver
+	// Changed, if not nil, is called after the applied index, the committed database or the leader has changed. It is called from several
+	// goroutines, possibly concurrently, and must not block.
+	Changed func()
+	// Working, if not nil, is called when a maintenance task starts on this member, with the kind of the task and true. When the task ends,
+	// it is called with "" and false.
+	Working func(kind string, working bool)
+	// Copied, if set, is called after each piece of a defragmentation, with the number of bytes that are done and their total. The
+	// defragmentation waits for it, so it can simulate the time that a copy takes.
+	Copied func(done, total int64)
+	// Sent, if set, is called with the messages of raft that this member is about to send. It must not change them or block.
+	Sent func(messages []*raftpb.Message)
+	// Event, if set, is called with each step of raft on this member, and with each commit of its database. It is called from several
+	// goroutines and must not block.
+	Event func(raftnode.Event)
+	// Transport, if set, wraps the transport t. Raft uses the returned transport, which can record, delay and drop messages.
+	Transport func(t raftnode.Transport) raftnode.Transport
+	// NewTicker, if not nil, returns a channel that delivers a tick once per interval. Raft counts these ticks to measure its heartbeat
+	// interval and its election timeout. If nil, the system's clock is used.
+	NewTicker func(interval time.Duration) (ticks <-chan time.Time, stop func())
+	// Clock returns the current time for maintenance, and for checking the validity of certificates and JWTs. Maintenance records this
+	// time, and compares it with the times that other members have recorded. If nil, the system's clock is used.
+	Clock   func() time.Time
+	Clients Clients
+}
+
+// Clients are constructors of clients for other services. They are passed as functions so that only programs that need them link the
+// client libraries, which together make up a seventh of the server's binary.
+type Clients struct {
+	// OpenBackups opens the backup store at a location. If nil, only directories are supported. See snapshot/backup/s3.
+	OpenBackups func(location string) (backup.Store, error)
+	// OpenTracer connects to a trace collector. If nil, --enable-distributed-tracing is refused. See server/tracing/otlp.
+	OpenTracer func(tracing.Config) (tracing.Tracer, error)
+}
+
+// Disk replaces disk functions in tests. The zero value uses the real disk.
+type Disk = boot.Disk
 
 // Start opens the member that cfg describes and begins to serve. It returns as soon as the member's own parts are running,
 // without waiting for a quorum. The channel that [Server.Ready] returns is closed when the member serves clients. ctx applies
@@ -39,125 +87,29 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Server, erro
 	if cfg.Like == config.LikeEtcd {
 		cfg = like.Settings(cfg)
 	}
-	// A member with data starts despite a mistake in the file. Otherwise, one mistake that nobody has noticed could stop all members later.
-	if started, _ := boot.NewDir(cfg).Started(); cfg.UsersFile != "" && !started { // the start reports an error of the directory
-		if _, err := usersfile.Read(cfg.UsersFile); err != nil {
-			return nil, err
-		}
+	var s *Server
+	starter := startup.Starter{
+		Options: bootOptions(cfg, opts),
+		Stopped: func(o boot.Options, do func(boot.Options, boot.Listen) error) error {
+			return endpoints.WhileStopped(o, opts.Listen, do)
+		},
+		Repository: func(location string) (*backup.Repository, error) {
+			return backups.Repository(location, opts.Clients.OpenBackups)
+		},
+		Open: func(ctx context.Context, a startup.Attempt) error {
+			s = newServer(a, opts)
+			return s.life.Start(func() error { return s.open(ctx, a, opts) })
+		},
 	}
-	if cfg.Joins() {
-		return startJoined(ctx, cfg, opts)
-	}
-	if cfg.ForceNewCluster {
-		cfg = new(*cfg)
-		if err := decideForcing(ctx, cfg, &opts); err != nil {
-			return nil, err
-		}
-	}
-	return startFromDirectory(ctx, cfg, opts)
-}
-
-// startFromDirectory starts the member from its data directory. If the database is damaged, it is replaced first.
-func startFromDirectory(ctx context.Context, cfg *config.Config, opts Options) (*Server, error) {
-	dir := boot.NewDir(cfg)
-	note, err := dir.ReadNote()
-	if err != nil {
+	if err := starter.Run(ctx); err != nil {
 		return nil, err
-	}
-	if note != nil && note.Reason != "" {
-		// The database may be damaged. Remove the checkpoint of the key index, so that the start reads every record and
-		// detects the damage.
-		if err := os.Remove(dir.IndexCheckpoint()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
-	}
-	if note != nil && note.Reason != "" && (note.Automatic || cfg.RebuildFromPeers) {
-		err := rebuildStopped(ctx, cfg, opts, *note)
-		if err == nil {
-			return startOnce(ctx, cfg, opts, nil)
-		}
-		if note.Automatic || !errors.Is(err, boot.ErrAlone) {
-			return nil, err
-		}
-		// There is no other member to copy the database from, so ignore --rebuild-from-peers.
-	} else if note != nil && note.Readmit != 0 {
-		// This member has lost its log, so do not start it. Otherwise, only the other members could stop it again, and they may be down.
-		return nil, &selfcheck.LostLogError{Reason: note.Reason}
-	}
-	s, err := startOnce(ctx, cfg, opts, nil)
-	damage := new(boot.DamagedError)
-	if !errors.As(err, &damage) {
-		if err == nil && cfg.RebuildFromPeers && !cfg.Joins() {
-			s.logger.Info("--rebuild-from-peers: the database can be used, and is; `upkeepctl maintenance rebuild` replaces one that can")
-		}
-		return s, err
-	}
-	// The database is damaged. Start again and tell package boot about the damage, so that it rebuilds the database from the log. This
-	// works only if the cluster has no other members.
-	s, err = startOnce(ctx, cfg, opts, damage.Reason)
-	if !cfg.RebuildFromPeers || !errors.As(err, &damage) {
-		return s, err
-	}
-	if err := rebuildStopped(ctx, cfg, opts, boot.Note{Reason: damage.Reason.Error()}); err != nil {
-		return nil, err
-	}
-	return startOnce(ctx, cfg, opts, nil)
-}
-
-// startOnce starts the member. damage is the reason why an earlier attempt could not use the database, or nil.
-func startOnce(ctx context.Context, cfg *config.Config, opts Options, damage error) (*Server, error) {
-	s := newServer(cfg, opts)
-	s.boot.Damage = damage
-	err := s.open(ctx, opts)
-	close(s.life.started)
-	if err != nil {
-		return nil, errors.Join(advise(err), s.life.stop(nil))
 	}
 	return s, nil
 }
 
-// rebuildStopped replaces the database of this member with that of another member. This member must not be running.
-func rebuildStopped(ctx context.Context, cfg *config.Config, opts Options, note boot.Note) error {
-	return stopped(cfg, opts, func(o boot.Options, listen boot.Listen) error { return boot.Rebuild(ctx, o, note, listen) })
-}
-
-// stopped calls the function do for a member that is not running. do can open the ports for peers. They are closed when it returns.
-// While they are open, --listen-metrics-urls tell probes that the process is alive, so that it is not killed for waiting.
-func stopped(cfg *config.Config, opts Options, do func(boot.Options, boot.Listen) error) error {
-	own := new(*cfg)
-	own.ListenClientURLs, own.ListenClientHTTPURLs = nil, nil // no clients are served meanwhile
-	var certificates listen.Certificates
-	var ports listen.Listeners
-	defer ports.Close()
-	probes := &http.Server{Handler: httpapi.WaitingHandler(), ReadHeaderTimeout: readHeaderTimeout}
-	var serving sync.WaitGroup
-	defer func() { probes.Close(); serving.Wait() }()
-	o := bootOptions(own, opts, &certificates)
-	return do(o, func() ([]net.Listener, error) {
-		err := errors.Join(certificates.Open(own, o.Logger), ports.Open(own, opts.Listen), certificates.SelfSign(own, o.Logger))
-		if err != nil {
-			return nil, err
-		}
-		ports.Secure(certificates, o.Logger)
-		for _, p := range ports.MetricsHTTP {
-			serving.Go(func() { _ = probes.Serve(p) }) // it returns an error when it is closed
-		}
-		var forPeers []net.Listener
-		for _, p := range ports.PeerGRPC {
-			forPeers = append(forPeers, p)
-		}
-		return forPeers, nil
-	})
-}
-
-// bootOptions returns the options of package boot that newServer and rebuildStopped have in common.
-func bootOptions(cfg *config.Config, opts Options, certificates *listen.Certificates) boot.Options {
-	o := boot.Options{
-		Config: cfg, Logger: opts.Logger, Disk: opts.Disk, Version: Version, ClusterVersion: ClusterVersion,
-		Resolver: opts.Resolver, Dial: opts.Dial, Secure: certificates.SecurePeer,
+func bootOptions(cfg *config.Config, opts Options) boot.Options {
+	return boot.Options{
+		Config: cfg, Logger: cmp.Or(opts.Logger, zap.NewNop()), Disk: opts.Disk, Version: Version, ClusterVersion: ClusterVersion,
+		Resolver: opts.Resolver, Dial: opts.Dial,
 	}
-	if o.Logger == nil {
-		o.Logger = zap.NewNop()
-	}
-	return o
 }

@@ -175,7 +175,7 @@ func (m *Maintainer) Plan() {
 
 // Loops returns functions that the caller must run in the background. They return when their context ends.
 func (m *Maintainer) Loops() []func(context.Context) {
-	loops := []func(context.Context){m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders}
+	loops := []func(context.Context){m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders, m.logLostLeader}
 	if compact := m.member.Compactor; compact != nil {
 		loops = append(loops, func(ctx context.Context) { compact(ctx, retention{m.host, m.view.samples}) })
 	}

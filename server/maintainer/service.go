@@ -11,8 +11,8 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
-	"github.com/upkeep-kv/upkeep/server/rpc"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
 )
 
@@ -80,7 +80,7 @@ func (m etcdService) Hash(ctx context.Context) (uint32, error) {
 	return hash, err
 }
 
-func (m etcdService) Snapshot(ctx context.Context, compact bool) (rpc.Snapshot, string, error) {
+func (m etcdService) Snapshot(ctx context.Context, compact bool) (contract.Snapshot, string, error) {
 	shown := m.Jobs.Start(JobSnapshot, "pin", m.Logger)
 	var image *backend.Snapshot
 	var err error

@@ -9,12 +9,12 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/rpc"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
 )
 
 // EtcdService returns the implementation of etcd's Maintenance service. apiVersion is the version that its Status call reports.
-func (m *Maintainer) EtcdService(apiVersion string) rpc.Maintenance {
+func (m *Maintainer) EtcdService(apiVersion string) contract.Maintenance {
 	return etcdService{m.host, apiVersion, m.agent, m.workers}
 }
 
@@ -40,12 +40,12 @@ func (p PeerService) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashK
 		// The caller has applied the requested revision, so it is committed. A linearizable read waits until this member has applied it as
 		// well.
 		if err := p.m.member.Node.LinearizableRead(ctx); err != nil {
-			return nil, rpc.Status(err)
+			return nil, contract.Status(err)
 		}
 	}
 	resp, err := p.m.host.hashForPeer(ctx, r.Revision)
 	if err != nil {
-		return nil, rpc.Status(err)
+		return nil, contract.Status(err)
 	}
 	resp.Header.ClusterId, resp.Header.MemberId, resp.Header.RaftTerm = p.m.member.ClusterID, p.m.member.ID, p.m.member.Node.Term()
 	return resp, nil
@@ -78,7 +78,7 @@ func (p PeerService) Schedule(ctx context.Context, _ *peerpb.ScheduleRequest) (*
 func (p PeerService) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	outcome, err := p.m.defrag.run(ctx, func(string, int64, int64) {})
 	if err != nil {
-		return nil, rpc.Status(err)
+		return nil, contract.Status(err)
 	}
 	return defragmentResponse(outcome), nil
 }

@@ -11,10 +11,10 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/rebuild"
-	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
 // workers has a method for each kind of maintenance. The agent calls these methods for the tasks of this member.
@@ -122,7 +122,7 @@ func (w workers) compactAndWait(ctx context.Context, rev int64) error {
 	if err != nil && !errors.Is(err, mvcc.ErrCompacted) {
 		return err
 	}
-	result, ok := value.(rpc.CompactResult)
+	result, ok := value.(apply.CompactResult)
 	if !ok || result.Done() == nil {
 		return nil
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/member"
-	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
 // Leadership executes calls on the leader, whichever member that is, and transfers leadership to another member.
@@ -85,7 +85,7 @@ func LeaderOnly[Q, R any](ctx context.Context, l *Leadership, req Q, call func(c
 	if err != nil && wrongLeader(err) {
 		return resp, status.Error(codes.Aborted, err.Error())
 	}
-	return resp, rpc.Status(err)
+	return resp, contract.Status(err)
 }
 
 // wrongLeader reports whether a call failed because the called member is not the leader, is unreachable, or was removed from the cluster.

@@ -4,10 +4,8 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server/schedule"
 )
 
 // Upkeep shows and controls maintenance. Its errors are gRPC statuses, or errors of package schedule, which the table in
@@ -108,15 +106,6 @@ func (s *upkeepService) VerifyBackup(ctx context.Context, r *upkeeppb.VerifyBack
 
 func (s *upkeepService) Progress(_ *upkeeppb.ProgressRequest, stream grpc.ServerStreamingServer[upkeeppb.ProgressResponse]) error {
 	return s.Upkeep.Progress(stream.Context(), stream.Send)
-}
-
-// scheduleErrors returns the errors of the maintenance schedule. etcd does not have them.
-func scheduleErrors() []wireError {
-	var out []wireError
-	for _, sentinel := range []error{schedule.ErrBusy, schedule.ErrPaused, schedule.ErrNotOpen, schedule.ErrTooManyRuns, schedule.ErrTooManyLimits} {
-		out = append(out, wireError{sentinel: sentinel, code: codes.FailedPrecondition, text: sentinel.Error(), raw: true})
-	}
-	return append(out, wireError{sentinel: schedule.ErrNoLimit, code: codes.NotFound, text: schedule.ErrNoLimit.Error(), raw: true})
 }
 
 func (s *upkeepService) Restore(stream grpc.BidiStreamingServer[upkeeppb.RestoreRequest, upkeeppb.RestoreResponse]) error {

@@ -22,8 +22,8 @@ func accessMutations() []mutation {
 		tests:   []suite{{"mvcc/watch", "TestDeniedWatcher"}},
 	}, {
 		what:    "access: an idle watcher is not cancelled when its user loses the permission",
-		file:    "server/tokens.go",
-		old:     "s.replica.Hub.CancelDenied()",
+		file:    "server/internal/logins/logins.go",
+		old:     "hub.CancelDenied()",
 		mutated: "",
 		tests:   []suite{{"tests/cluster", "TestRevocationCancelsWatchers"}},
 	}, {

@@ -41,9 +41,9 @@ func answerMutations() []mutation {
 		tests:   []suite{{"mvcc", "TestReadsBelowTheFloorEnd"}},
 	}, {
 		what:    "stop: a member that stops waits forever for a call that does not end",
-		file:    "server/endpoints.go",
-		old:     "	case <-time.After(e.cfg.RequestTimeout()):\n		e.logger.Error(",
-		mutated: "	case <-make(chan struct{}):\n		e.logger.Error(",
-		tests:   []suite{{"server", "TestStopDoesNotWaitForAnEndlessCall"}},
+		file:    "server/internal/endpoints/endpoints.go",
+		old:     "	case <-time.After(e.Config.RequestTimeout()):\n		e.Logger.Error(",
+		mutated: "	case <-make(chan struct{}):\n		e.Logger.Error(",
+		tests:   []suite{{"server/internal/endpoints", "TestStopDoesNotWaitForAnEndlessCall"}},
 	}}
 }

@@ -116,8 +116,8 @@ func authMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestTokenLife|TestTokenOutlivesItsMember"}},
 	}, {
 		what:    "auth: a token that is used on one member expires on the others",
-		file:    "server/tokens.go",
-		old:     "t.auth.Renew(used)",
+		file:    "server/internal/logins/logins.go",
+		old:     "t.Auth.Renew(used)",
 		mutated: "",
 		tests:   []suite{{"tests/cluster", "TestTokenOutlivesItsMember"}},
 	}, {

@@ -10,8 +10,8 @@ func bumpMutations() []mutation {
 		tests:   []suite{{"snapshot", "TestRevisionWithoutEntry"}},
 	}, {
 		what:    "bumps: --found-from lets revisions go backwards",
-		file:    "server/founding.go",
-		old:     "BumpRevision: c.FoundFromBumpRevision, MarkCompacted: c.FoundFromBumpRevision > 0,",
+		file:    "server/internal/startup/founding.go",
+		old:     "BumpRevision: s.Config.FoundFromBumpRevision, MarkCompacted: s.Config.FoundFromBumpRevision > 0,",
 		mutated: "",
 		tests:   []suite{{"tests/cluster", "TestFoundFromBumpsRevision"}},
 	}, {

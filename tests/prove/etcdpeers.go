@@ -28,9 +28,9 @@ func etcdPeerMutations() []mutation {
 		tests:   []suite{{"server/membership", "TestIsDowngraded"}},
 	}, {
 		what:    "etcd members: a member of Upkeep keeps a leader of etcd from completing a downgrade",
-		file:    "server/http.go",
+		file:    "server/internal/endpoints/health.go",
 		old:     "		v.Server = job.TargetVersion",
 		mutated: "",
-		tests:   []suite{{"server", "TestVersionForPeers"}},
+		tests:   []suite{{"server/internal/endpoints", "TestVersionForPeers"}},
 	}}
 }

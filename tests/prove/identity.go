@@ -47,7 +47,7 @@ func identityMutations() []mutation {
 		tests:   lost,
 	}, {
 		what:    "identity: a member that is known to have lost its log starts again",
-		file:    "server/start.go",
+		file:    "server/internal/startup/startup.go",
 		old:     "if note != nil && note.Readmit != 0 {",
 		mutated: "if false {",
 		tests:   lost,

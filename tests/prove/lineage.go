@@ -29,9 +29,9 @@ func lineageMutations() []mutation {
 		tests:   identity("TestDataIsKeptUntilMajorityRuns"),
 	}, {
 		what:    "members: a recent copy of a disk fails at every start",
-		file:    "server/watchdog.go",
-		old:     "&& w.cfg.RebuildFromPeers:",
-		mutated: "&& w.cfg == nil:",
+		file:    "server/internal/lifetime/watchdog.go",
+		old:     "&& w.Config.RebuildFromPeers:",
+		mutated: "&& w.Config == nil:",
 		tests:   identity("TestFilesAreRepaired"),
 	}, {
 		what:    "members: each start of a member that fails counts as a sign of life",
@@ -47,7 +47,7 @@ func lineageMutations() []mutation {
 		tests:   []suite{{"raftnode/transport", "TestCallsNameTheirReceiver"}},
 	}, {
 		what:    "members: a member cannot start on a full disk if its list has changed",
-		file:    "server/lineage.go",
+		file:    "server/internal/startup/lineage.go",
 		old:     "vfs.IsFull(err) &&",
 		mutated: "vfs.IsFull(nil) &&",
 		tests:   []suite{{"tests/simulation", "TestStartOnFullDiskAfterChange"}},
@@ -77,7 +77,7 @@ func lineageMutations() []mutation {
 		tests:   identity("TestForcingFlagIsForgotten"),
 	}, {
 		what:    "members: --force-new-cluster acts at every start",
-		file:    "server/lineage.go",
+		file:    "server/internal/startup/lineage.go",
 		old:     "cfg.ForceNewCluster && !record.Forced",
 		mutated: "cfg.ForceNewCluster",
 		tests:   identity("TestForcingTwice"),

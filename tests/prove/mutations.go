@@ -138,7 +138,7 @@ func logMutations() []mutation {
 		tests:   []suite{{"raftnode", "TestCoalescing|TestCommandsGatherDuringSync"}},
 	}, {
 		what:    "stale read: raft is not asked",
-		file:    "server/kv.go",
+		file:    "server/internal/reader/reader.go",
 		old:     "{ return r.node.LinearizableRead(ctx) }",
 		mutated: "{ return nil }",
 		tests:   []suite{{"tests/cluster", "TestNoStaleReads"}, {"tests/simulation", "TestSimulation"}},

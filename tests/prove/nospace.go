@@ -4,27 +4,27 @@ package main
 func noSpaceMutations() []mutation {
 	return []mutation{{
 		what:    "nospace: a request is refused before the alarm is raised",
-		file:    "server/quota_alarm.go",
-		old:     "n.raiseForQuota(ctx, func() bool { fits = n.limit.Admit(req) == nil; return !fits })",
-		mutated: "go n.raiseForQuota(context.WithoutCancel(ctx), func() bool { return true })",
+		file:    "server/internal/nospace/nospace.go",
+		old:     "g.raiseForQuota(ctx, func() bool { fits = g.Limit.Admit(req) == nil; return !fits })",
+		mutated: "go g.raiseForQuota(context.WithoutCancel(ctx), func() bool { return true })",
 		tests:   []suite{{"tests/virtual/maintenance", "TestAlarmComesBeforeTheRefusal"}},
 	}, {
 		what:    "nospace: growth from before a disarm raises the alarm again",
-		file:    "server/quota_alarm.go",
-		old:     "n.log.Alarms.Written() && ",
+		file:    "server/internal/nospace/nospace.go",
+		old:     "g.Log.Alarms.Written() && ",
 		mutated: "",
 		tests:   []suite{{"tests/virtual/maintenance", "TestEarlierGrowthRaisesNoAlarm"}},
 	}, {
 		what:    "nospace: an alarm that a disarm has overtaken remains",
-		file:    "server/quota_alarm.go",
+		file:    "server/internal/nospace/nospace.go",
 		old:     "err == nil && outdated()",
 		mutated: "false",
 		tests:   []suite{{"tests/virtual/maintenance", "TestDisarmOvertakesAnAlarm"}},
 	}, {
 		what:    "nospace: a disarm of another alarm lowers that of a full disk",
-		file:    "server/quota_alarm.go",
-		old:     "n.disk.Measure, n.disk.Measure",
-		mutated: "n.disk.Measure, n.outgrown",
+		file:    "server/internal/nospace/nospace.go",
+		old:     "g.Disk.Measure, g.Disk.Measure",
+		mutated: "g.Disk.Measure, g.outgrown",
 		tests:   []suite{{"tests/virtual/maintenance", "TestDisarmOvertakesTheAlarmOfADisk"}},
 	}, {
 		what:    "nospace: an idle member reports the size in use from before a compaction",

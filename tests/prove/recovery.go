@@ -17,8 +17,8 @@ func recoveryMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestLogOfRestoredMemberIsNoDatabase"}},
 	}, {
 		what:    "recovery: a database whose records cannot be loaded is not rebuilt from the log",
-		file:    "server/start.go",
-		old:     "s, err = startOnce(ctx, cfg, opts, damage.Reason)",
+		file:    "server/internal/startup/startup.go",
+		old:     "err = s.open(ctx, damage.Reason)",
 		mutated: "",
 		tests:   []suite{{"server/boot", "TestLoneMemberRebuildsDamagedDatabase"}},
 	}, {

@@ -4,7 +4,7 @@ package main
 func standbyMutations() []mutation {
 	return []mutation{{
 		what:    "standbys: a standby refuses requests like a learner of etcd",
-		file:    "server/kv.go",
+		file:    "server/internal/reader/reader.go",
 		old:     "!r.joins && r.state.Learner.Load()",
 		mutated: "r.state.Learner.Load()",
 		tests:   []suite{{"tests/cluster", "TestStandbyServesEverything"}},
@@ -22,14 +22,14 @@ func standbyMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestCrashingStandbyIsNotPromoted"}},
 	}, {
 		what:    "standbys: a survivor that restarts does not answer requests for its status",
-		file:    "server/survivor.go",
-		old:     "s.endpoints.serveCalls()",
+		file:    "server/internal/endpoints/survivor.go",
+		old:     "e.serveCalls()",
 		mutated: "",
 		tests:   []suite{{"tests/cluster", "TestRestartedSurvivorAnswersStatus"}},
 	}, {
 		what:    "standbys: a survivor that restarts serves its outdated data",
-		file:    "server/endpoints.go",
-		old:     "options.Ready = e.life.ready",
+		file:    "server/internal/endpoints/endpoints.go",
+		old:     "options.Ready = e.Life.Ready",
 		mutated: "",
 		tests:   []suite{{"tests/cluster", "TestRestartedSurvivorAnswersStatus"}},
 	}}

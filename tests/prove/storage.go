@@ -52,10 +52,10 @@ func storageMutations() []mutation {
 		tests:   []suite{{"backend", "TestCopyIsGivenUp"}},
 	}, {
 		what:    "disk: the error for a full disk has no figures",
-		file:    "server/rpc/errors.go",
+		file:    "server/internal/contract/errors.go",
 		old:     "if !errors.As(err, &measured) {",
 		mutated: "if errors.As(err, &measured) || true {",
-		tests:   []suite{{"server/rpc", "TestStatus"}},
+		tests:   []suite{{"server/internal/contract", "TestStatus"}},
 	}, {
 		what:    "directory sync fails: a new file keeps its name",
 		file:    "backend/vfs/durable.go",
@@ -90,7 +90,7 @@ func storageMutations() []mutation {
 		tests:   []suite{{"snapshot/backup", "TestManifestWithUnknownOutcome"}},
 	}, {
 		what:    "disk: only the first full disk is logged",
-		file:    "server/quota_alarm.go",
+		file:    "server/internal/nospace/nospace.go",
 		old:     "			spared, needed = false, time.Time{}\n",
 		mutated: "			needed = time.Time{}\n",
 		tests:   []suite{{"tests/virtual/maintenance", "TestEveryFullDiskIsLogged"}},

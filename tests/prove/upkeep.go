@@ -22,7 +22,7 @@ func upkeepMutations() []mutation {
 		tests:   []suite{{"tests/virtual/integrity", "TestRebuildAtStartRefusals"}},
 	}, {
 		what:    "restore: a member that has lost the staged file does not recover",
-		file:    "server/start.go",
+		file:    "server/internal/startup/startup.go",
 		old:     "(note.Automatic || cfg.RebuildFromPeers)",
 		mutated: "cfg.RebuildFromPeers",
 		tests:   []suite{{"tests/virtual/integrity", "TestOnlineRestoreWithoutTheFile$"}},

@@ -1,0 +1,106 @@
+package endpoints
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/grpc/status"
+
+	"github.com/upkeep-kv/upkeep/mvcc"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/httpapi"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
+	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
+	"github.com/upkeep-kv/upkeep/server/replica"
+)
+
+// Health implements httpapi.State, the data for /health and /version.
+type Health struct {
+	ID     uint64
+	Config *config.Config
+	State  *replica.State
+	Node   *raftnode.Node
+	Life   *lifetime.Tracker
+	// Competitor returns an error while another cluster runs in the same StatefulSet.
+	Competitor   func() error
+	API, Program string // the versions of etcd's API and of Upkeep
+}
+
+func (h Health) Alarms() []string {
+	var out []string
+	for _, a := range h.State.Alarms.List(pb.AlarmType_NONE) {
+		out = append(out, a.Type.String())
+	}
+	return out
+}
+
+func (h Health) HasLeader() bool { return h.Node.Lead() != 0 }
+
+func (h Health) Read(ctx context.Context, linearizable bool) error {
+	if linearizable {
+		if err := h.unfit(); err != nil {
+			return err
+		}
+		if err := h.Node.ReadInRound(ctx); err != nil {
+			if ctx.Err() != nil {
+				return err
+			}
+			return errors.New(status.Convert(contract.Status(err)).Message()) // the same text as for gRPC clients
+		}
+	}
+	_, err := h.State.Store.Range(ctx, []byte{0}, []byte{0}, mvcc.RangeOptions{Limit: 1, KeysOnly: true})
+	return err
+}
+
+func (h Health) Versions() httpapi.Versions {
+	version := h.State.Cluster.Version()
+	return httpapi.Versions{Server: h.API, Cluster: version, Storage: version, Program: h.Program}
+}
+
+// IsLearner reports whether this member is not ready because it is a learner. A standby is ready, except in a StatefulSet. Every pod is meant
+// to vote, and Kubernetes stops the next pod as soon as this one is ready, which could cost the cluster its majority.
+func (h Health) IsLearner() bool {
+	return h.State.Learner.Load() && (!h.Config.Joins() || h.Config.JoinStatefulSet != "")
+}
+
+// unfit returns the reason if clients should use other members, although this one can read.
+func (h Health) unfit() error {
+	switch {
+	case h.Config.UsersFile != "" && !h.Life.IsReady():
+		return errors.New("this member serves no clients until it has applied --users-file")
+	case h.Config.JoinStatefulSet != "": // one Service would lead clients to both clusters
+		return h.Competitor()
+	}
+	return nil
+}
+
+// peerHealth is the Health that other members see.
+type peerHealth struct{ Health }
+
+// Versions returns the versions that other members see. A leader that runs etcd ends a downgrade only when all members report the target
+// version as their server version. For an etcd server, this means that an older program has replaced it. Upkeep need not be replaced, so it
+// reports the target version as soon as the cluster version has reached it.
+func (p peerHealth) Versions() httpapi.Versions {
+	v := p.Health.Versions()
+	if job := p.State.Cluster.Downgrade(); job.Enabled && v.Cluster == job.TargetVersion {
+		v.Server = job.TargetVersion
+	}
+	return v
+}
+
+// DebugVars returns raft's state for /debug/vars, in the format of etcd.
+func DebugVars(node *raftnode.Node) map[string]any {
+	status := node.Status()
+	progress := map[string]any{}
+	for id, p := range status.Progress {
+		progress[identity.Hex(id)] = map[string]any{"match": p.Match, "next": p.Next, "state": p.State}
+	}
+	return map[string]any{"raft.status": map[string]any{
+		"id": identity.Hex(status.ID), "term": status.Term, "vote": identity.Hex(status.Vote), "commit": status.Commit,
+		"lead": identity.Hex(status.Lead), "raftState": status.State, "applied": status.Applied,
+		"progress": progress, "leadtransferee": identity.Hex(status.LeadTransferee),
+	}}
+}

@@ -1,0 +1,189 @@
+// Package leases renews and expires leases for the whole cluster. Only the leader tracks their remaining time, so calls go to the leader, and
+// it revokes expired leases through the log. The leases themselves are in mvcc/lease.
+package leases
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/mvcc/lease"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/membership"
+	"github.com/upkeep-kv/upkeep/server/metrics"
+	"github.com/upkeep-kv/upkeep/server/proposal"
+)
+
+// Service implements rpc.Leases.
+type Service struct {
+	Lessor     *lease.Lessor
+	Store      *mvcc.Store
+	Node       *raftnode.Node
+	Log        proposal.Log
+	Leadership *membership.Leadership
+	Metrics    *metrics.Metrics
+	Logger     *zap.Logger
+}
+
+func (l Service) Renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
+	before := l.Store.Revision()
+	resp, err := membership.OnLeader(ctx, l.Leadership, func() (*pb.LeaseKeepAliveResponse, error) {
+		return l.RenewHere(ctx, id)
+	}, func(ctx context.Context, peer peerpb.PeerClient) (*pb.LeaseKeepAliveResponse, error) {
+		return peer.LeaseKeepAlive(ctx, &pb.LeaseKeepAliveRequest{ID: id})
+	})
+	if err == nil && resp.Header == nil { // the leader runs an earlier release, which sends no header
+		resp.Header = &pb.ResponseHeader{Revision: before}
+	}
+	return resp, err
+}
+
+// RenewHere renews a lease. This member must be the leader.
+//
+// If the lease is missing, it may have been granted by an entry that this member has not applied yet. So RenewHere executes a linearizable
+// read, and tries again.
+//
+// If the lease exists, it is renewed without a linearizable read. Such a read waits until this member has applied its backlog of entries,
+// and the lease could expire in the meantime. However, the backlog may contain the revocation of the lease. Therefore the response header
+// contains the revision from before the renewal, at which the lease still existed.
+func (l Service) RenewHere(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
+	header := &pb.ResponseHeader{Revision: l.Store.Revision()}
+	ttl, err := l.Lessor.Renew(ctx, id)
+	if errors.Is(err, lease.ErrNotFound) {
+		if err := l.Node.LinearizableRead(ctx); err != nil {
+			return nil, err
+		}
+		header.Revision = l.Store.Revision()
+		ttl, err = l.Lessor.Renew(ctx, id)
+	}
+	if err != nil && !errors.Is(err, lease.ErrNotFound) {
+		return nil, err
+	}
+	// After a pause of this process, another member may be the leader, and may have let the lease expire or renewed it.
+	if err := l.Node.ConfirmLeadership(ctx); err != nil {
+		return nil, err
+	}
+	return &pb.LeaseKeepAliveResponse{Header: header, ID: id, TTL: ttl}, nil
+}
+
+func (l Service) TimeToLive(ctx context.Context, req *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
+	before := l.Store.Revision()
+	resp, err := membership.OnLeader(ctx, l.Leadership, func() (*pb.LeaseTimeToLiveResponse, error) {
+		return l.TimeToLiveHere(ctx, req)
+	}, func(ctx context.Context, peer peerpb.PeerClient) (*pb.LeaseTimeToLiveResponse, error) {
+		return peer.LeaseTimeToLive(ctx, req)
+	})
+	if err == nil && resp.Header == nil {
+		resp.Header = &pb.ResponseHeader{Revision: before}
+	}
+	return resp, err
+}
+
+// TimeToLiveHere returns the remaining time of a lease. This member must be the leader.
+func (l Service) TimeToLiveHere(ctx context.Context, req *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
+	if err := l.Node.LinearizableRead(ctx); err != nil {
+		return nil, err
+	}
+	header := &pb.ResponseHeader{Revision: l.Store.Revision()}
+	info, err := l.Lessor.TimeToLive(req.ID, req.Keys)
+	if errors.Is(err, lease.ErrNotFound) {
+		return &pb.LeaseTimeToLiveResponse{Header: header, ID: req.ID, TTL: -1}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp := &pb.LeaseTimeToLiveResponse{Header: header, ID: req.ID, TTL: info.Remaining, GrantedTTL: info.Granted}
+	for _, key := range info.Keys {
+		resp.Keys = append(resp.Keys, []byte(key))
+	}
+	return resp, nil
+}
+
+// List returns the leases that this member has applied. Like etcd, it does not start with a linearizable read, because it must work
+// during an outage, even before the loss of the leader is noticed. The result includes all leases that were granted through this member.
+func (l Service) List() []int64 { return l.Lessor.List() }
+
+func (l Service) Keys(id int64) []string {
+	keys, err := l.Lessor.Keys(id)
+	if err != nil {
+		return nil // the lease has ended, or this member has not applied its grant yet
+	}
+	return keys
+}
+
+// FollowLeadership makes the lessor expire leases, by this member's clock, while this member leads.
+func (l Service) FollowLeadership(ctx context.Context) {
+	leading := uint64(0) // the term in which this member leads, or 0
+	for {
+		changed := l.Node.LeaderChanged()
+		if now := l.Node.LeadingTerm(); now != leading {
+			leading = now
+			if leading != 0 {
+				l.Lessor.Promote(leading, l.Leadership.ElectionTimeout)
+			} else {
+				l.Lessor.Demote()
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}
+
+// maxRevokesInFlight limits how many revocations of expired leases are proposed at a time, so that they do not delay the proposals of
+// clients.
+const maxRevokesInFlight = 16
+
+// RevokeExpired revokes expired leases through the log. The lessor returns a lease again if its revocation fails.
+func (l Service) RevokeExpired(ctx context.Context) {
+	var inFlight sync.WaitGroup
+	defer inFlight.Wait()
+	slots := make(chan struct{}, maxRevokesInFlight)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case expired := <-l.Lessor.Expired():
+			for _, id := range expired.Items {
+				slots <- struct{}{}
+				inFlight.Go(func() {
+					defer func() { <-slots }()
+					err := l.Log.ProposeAsLeader(ctx, expired.Term, &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}})
+					switch {
+					case err == nil:
+						l.Metrics.LeaseExpired(1)
+					case errors.Is(err, lease.ErrNotFound), proposal.Deposed(err), ctx.Err() != nil:
+					default:
+						l.Logger.Warn("failed to revoke an expired lease", zap.Int64("lease", id), zap.Error(err))
+					}
+				})
+			}
+		}
+	}
+}
+
+// Checkpoint replicates the remaining time of long leases, so that a new leader does not start them from the full TTL.
+func (l Service) Checkpoint(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case due := <-l.Lessor.DueCheckpoints():
+			req := &pb.LeaseCheckpointRequest{}
+			for _, c := range due.Items {
+				req.Checkpoints = append(req.Checkpoints, &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.RemainingTTL})
+			}
+			err := l.Log.ProposeAsLeader(ctx, due.Term, &pb.InternalRaftRequest{LeaseCheckpoint: req})
+			if err != nil && !proposal.Deposed(err) && ctx.Err() == nil {
+				l.Logger.Warn("failed to checkpoint leases", zap.Int("leases", len(due.Items)), zap.Error(err))
+			}
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package lifetime
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/apply"
+	"github.com/upkeep-kv/upkeep/server/boot"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/selfcheck"
+)
+
+// Watchdog stops the member when its raft node or its database has failed.
+type Watchdog struct {
+	ID        uint64
+	Notes     Notes
+	Node      *raftnode.Node
+	Backend   *backend.Backend
+	Life      *Tracker
+	Config    *config.Config
+	SelfCheck *selfcheck.Checker
+	// Leaves reports whether an operator has taken this member out of the cluster.
+	Leaves func() bool
+}
+
+// remedyLog is the advice for a log that contradicts the leader's log. Only an operator can decide which of the two is right.
+const remedyLog = "if the other members are healthy, remove this member from the cluster, move its data directory away and add it " +
+	"again; otherwise restore a snapshot into a new directory, with `upkeepctl restore --from` or `upkeepctl snapshot restore`"
+
+// WatchNode stops the server when its raft node has stopped, either because of an error or because the member was removed from the
+// cluster.
+func (w Watchdog) WatchNode(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-w.Node.Done():
+		lost := new(apply.StagedLostError)
+		switch err := w.Node.Err(); {
+		case errors.Is(err, raftnode.ErrRemoved) && w.Leaves():
+			w.Life.Fail(fmt.Errorf("%w: an operator has removed member %s", boot.ErrLeft, identity.Hex(w.ID)))
+		case errors.Is(err, raftnode.ErrRemoved) && w.SelfCheck.HasLeft():
+			w.Notes.Leave(boot.Note{Left: true})
+			w.Life.Fail(fmt.Errorf("%w: an operator has removed member %s", boot.ErrLeft, identity.Hex(w.ID)))
+		case errors.Is(err, raftnode.ErrRemoved):
+			w.Life.Fail(w.joinsAnew(w.Notes.Dir.Removed(w.ID)))
+		case errors.As(err, &lost):
+			w.Notes.Leave(boot.Note{Reason: err.Error(), Index: lost.Index, Automatic: true})
+			w.Life.Fail(fmt.Errorf("%w: %w", err, selfcheck.ErrStartAgain))
+		case errors.As(err, new(*raftnode.FatalError)):
+			w.Notes.Leave(boot.Note{Reason: err.Error()})
+			w.Life.Fail(&boot.DamagedError{Reason: err})
+		case errors.Is(err, raftnode.ErrLogLost) && w.Config.RebuildFromPeers:
+			_ = w.SelfCheck.LoseLog(err.Error()) // the directory is a copy that is more recent than the last published position
+		case errors.Is(err, raftnode.ErrLogLost):
+			w.Life.Fail(fmt.Errorf("%w; %s", err, remedyLog))
+		case err != nil:
+			w.Life.Fail(err)
+		}
+	}
+}
+
+// WatchBackend stops the server when its database can no longer be written and a retry would not help.
+func (w Watchdog) WatchBackend(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-w.Backend.Failed():
+		w.Life.Fail(fmt.Errorf("the database %s can no longer be written: %w; no acknowledged write is lost: they are all in the log "+
+			"and will be applied at the next start", w.Notes.Dir.DB, w.Backend.Err()))
+	}
+}
+
+// joinsAnew ends a member that was removed from its cluster. With --join, the next start joins the cluster as a new member.
+func (w Watchdog) joinsAnew(removed *boot.RemovedError) error {
+	if !w.Config.Joins() {
+		return removed
+	}
+	if err := w.Notes.Dir.WriteNote(w.Notes.Files, boot.Note{Reason: removed.Reason(), Rejoin: true}); err != nil {
+		return errors.Join(removed, err)
+	}
+	return fmt.Errorf("%s, and joins it as a new member: %w", removed.Reason(), selfcheck.ErrStartAgain)
+}

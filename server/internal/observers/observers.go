@@ -1,0 +1,277 @@
+// Package observers passes the events that the parts of a member report on to the metrics, to the governor that paces background work, to the
+// list of jobs, and to the callbacks in the options of package server.
+package observers
+
+import (
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/server/backups"
+	"github.com/upkeep-kv/upkeep/server/maintainer"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/metrics"
+	"github.com/upkeep-kv/upkeep/server/replica"
+	"github.com/upkeep-kv/upkeep/server/rpc"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+)
+
+// Config contains the receivers of the events.
+type Config struct {
+	Metrics  *metrics.Metrics
+	Governor *pace.Governor
+	Logger   *zap.Logger
+	// These are the options of package server with the same names. They may be nil.
+	Changed func()
+	Working func(kind string, working bool)
+	Event   func(raftnode.Event)
+	Grown   func(fileBytes int64) // called after each commit that enlarged the database file
+	// EveryCommit calls Grown after all commits. As in etcd, each write then raises NOSPACE while the file exceeds the quota.
+	EveryCommit bool
+}
+
+// Set contains the callbacks for all parts of one member.
+type Set struct {
+	Config
+	Jobs maintainer.Jobs
+
+	committedBytes atomic.Int64 // size of the database file at the last commit
+	// LeaderlessSince is the start of the current period without a leader, in Unix nanoseconds. It is 0 while this member
+	// has a leader.
+	LeaderlessSince atomic.Int64
+	syncWarned      atomic.Int64 // time of the last log line about a slow sync, in Unix nanoseconds
+	// compacting is the job of the running compaction, or nil. It needs no lock, because only CompactionPiece uses it, which is never
+	// called concurrently.
+	compacting *maintainer.Job
+}
+
+const (
+	// slowSync is the minimum duration of a sync of the log that is logged as slow. Source: etcd.
+	slowSync = time.Second
+	// slowSyncPause is the minimum time between two log lines about slow syncs.
+	slowSyncPause = 10 * time.Minute
+)
+
+// New returns the callbacks for a member that has no leader yet.
+func New(c Config) *Set {
+	o := &Set{Config: c}
+	o.LeaderlessSince.Store(time.Now().UnixNano())
+	for kind := range schedulepb.Kind_name {
+		if kind := schedulepb.Kind(kind); kind != schedulepb.Kind_ANY {
+			c.Metrics.TaskKind(maintenance.KindName(kind))
+		}
+	}
+	if o.Changed == nil {
+		o.Changed = func() {}
+	}
+	if o.Working == nil {
+		o.Working = func(string, bool) {}
+	}
+	return o
+}
+
+// Committed is called after every commit of the backend, on the committing goroutine.
+func (o *Set) Committed(info backend.CommitInfo) {
+	o.Metrics.Committed(metrics.Commit{
+		Took: info.Duration, Write: info.Write, Rebalance: info.Rebalance, Spill: info.Spill,
+		Operations: info.Ops, Bytes: info.Bytes,
+	})
+	if grew := info.Sizes.File > o.committedBytes.Swap(info.Sizes.File); grew || o.EveryCommit {
+		o.Grown(info.Sizes.File)
+	}
+	if o.Event != nil {
+		o.Event(raftnode.Event{Kind: raftnode.Saved, Index: info.Applied})
+	}
+	o.Changed()
+}
+
+func (o *Set) Node(r *replica.State) raftnode.Observer {
+	m := o.Metrics
+	return raftnode.Observer{
+		Event:            o.events(r),
+		LeaderChanged:    o.leaderChanged,
+		Applied:          func(uint64) { o.Changed() },
+		ProposalsPending: m.ProposalsPending,
+		ProposalFailed:   m.ProposalFailed,
+		EntryCoalesced:   m.EntryProposed,
+		ReadIndexSlow:    m.ReadIndexSlow,
+		ReadIndexFail:    m.ReadIndexFailed,
+		HeartbeatLate:    func(time.Duration) { m.HeartbeatSent(true) },
+	}
+}
+
+func (o *Set) leaderChanged(from, to uint64) {
+	since := int64(0)
+	if to == 0 {
+		since = time.Now().UnixNano()
+	}
+	o.LeaderlessSince.Store(since)
+	o.Metrics.LeaderChanged(from, to)
+	o.Changed()
+}
+
+// events returns the function that receives the events of the raft node. It adds the revision to each event for an applied entry, and
+// passes the events to Options.Event. If that option is not set, events returns nil.
+func (o *Set) events(r *replica.State) func(raftnode.Event) {
+	if o.Event == nil {
+		return nil
+	}
+	return func(e raftnode.Event) {
+		if e.Kind == raftnode.Applied {
+			e.Revision = r.Store.Revision()
+		}
+		o.Event(e)
+		// After a start or a state transfer, the entry may already be in the database file. No later commit will report it as saved, so do
+		// it now.
+		if durable, _ := r.Backend.Durable(); e.Kind == raftnode.Applied && durable == e.Index {
+			o.Event(raftnode.Event{Kind: raftnode.Saved, Index: durable})
+		}
+	}
+}
+
+func (o *Set) Transport() transport.Observer {
+	m := o.Metrics
+	return transport.Observer{
+		Sent: m.PeerSent, SendFailed: m.PeerSendFailed,
+		Received: m.PeerReceived, ReceiveFailed: m.PeerReceiveFailed,
+		RoundTrip: m.PeerRoundTrip, PeerKnown: m.PeerKnown, PeerActive: m.PeerActive,
+		SnapshotSending: m.SnapshotSending, SnapshotSent: m.SnapshotSent,
+		SnapshotSynced:    m.DBSynced,
+		SnapshotReceiving: m.SnapshotReceiving, SnapshotReceived: func(from uint64, ok bool, took time.Duration) {
+			m.SnapshotReceived(from, ok, took)
+			if ok {
+				m.DBReceived(took)
+			}
+		},
+	}
+}
+
+func (o *Set) RPC() rpc.Observer {
+	m := o.Metrics
+	return rpc.Observer{
+		Started:       o.callStarted,
+		Handled:       o.callHandled,
+		Received:      m.MessageReceived,
+		Sent:          m.MessageSent,
+		ReceivedBytes: m.ClientReceivedBytes,
+		SentBytes:     m.ClientSentBytes,
+		ClientRequest: m.ClientRequest,
+		StreamFailed:  m.StreamFailed,
+		WatchSent:     o.watchSent,
+	}
+}
+
+func (o *Set) Backups() backups.Observer {
+	m := o.Metrics
+	return backups.Observer{
+		Taken: func(b *backup.Manifest, took time.Duration) {
+			m.BackupTaken(string(b.Kind), b.Object.SizeBytes, took, b.Good())
+		},
+		Failed:  m.BackupFailed,
+		Removed: m.BackupsRemoved,
+		Held:    func(t backup.Totals) { m.BackupsHeld(t.Backups, t.Bytes, t.Newest, t.NewestGood) },
+	}
+}
+
+func (o *Set) Tasks() maintenance.Observer {
+	m := o.Metrics
+	return maintenance.Observer{
+		TaskStarted:  func(kind string) { m.TaskStarted(kind); o.Working(kind, true) },
+		TaskProgress: m.TaskProgress,
+		TaskEnded: func(kind, result string, took time.Duration) {
+			m.TaskEnded(kind, result, took)
+			o.Working("", false)
+		},
+	}
+}
+
+// While the log may contain only entries that etcd understands, it cannot contain the commands of the maintenance schedule. The leader then
+// calls the member that has to execute a task. TasksOfOthers reports such tasks in the leader's metrics, but not to Options.Working, which
+// is only for work on this member.
+func (o *Set) TasksOfOthers() maintenance.Observer {
+	m := o.Metrics
+	return maintenance.Observer{TaskStarted: m.TaskStarted, TaskProgress: m.TaskProgress, TaskEnded: m.TaskEnded}
+}
+
+// watchSent is called after every message to a watching client.
+func (o *Set) watchSent(kind rpc.WatchMessage, events int, took time.Duration) {
+	switch kind {
+	case rpc.WatchEvents:
+		o.Metrics.WatchSent(events, took)
+	case rpc.WatchProgress:
+		o.Metrics.WatchProgressSent(took)
+	default:
+		o.Metrics.WatchControlSent(took)
+	}
+}
+
+// feltKind returns whether the governor counts a call as a read or as a write. ok is false for calls that the governor must ignore. Their
+// latency does not show how busy this member is, because they wait for something else or are maintenance themselves.
+func feltKind(kind, method string) (_ pace.Kind, ok bool) {
+	if kind != "unary" {
+		return 0, false
+	}
+	switch method {
+	case "Range":
+		return pace.Read, true
+	case "Put", "DeleteRange", "Txn":
+		return pace.Write, true
+	}
+	return 0, false
+}
+
+// callStarted reports the start of a call to the governor and to the metrics.
+func (o *Set) callStarted(kind, service, method string) {
+	if _, felt := feltKind(kind, method); felt {
+		o.Governor.Begin()
+	}
+	o.Metrics.CallStarted(kind, service, method)
+}
+
+// callHandled reports the end of a call to the governor and to the metrics.
+func (o *Set) callHandled(kind, service, method string, code codes.Code, took time.Duration) {
+	if felt, ok := feltKind(kind, method); ok {
+		o.Governor.End(felt, took)
+	}
+	o.Metrics.CallHandled(kind, service, method, code, took)
+}
+
+// LogWritten is called after every write to the log file.
+func (o *Set) LogWritten(bytes int, took time.Duration) {
+	o.Metrics.WALWritten(bytes)
+	o.Metrics.WALWriteTook(took)
+}
+
+// LogSynced is called after every sync of the log file.
+func (o *Set) LogSynced(took time.Duration) {
+	o.Governor.Synced(took)
+	o.Metrics.WALSynced(took)
+	now := time.Now()
+	if last := o.syncWarned.Load(); took > slowSync && now.UnixNano()-last > int64(slowSyncPause) && o.syncWarned.CompareAndSwap(last, now.UnixNano()) {
+		o.Logger.Warn("slow fdatasync", zap.Duration("took", took), zap.Duration("expected-duration", slowSync))
+	}
+}
+
+// CompactionPiece is called by the store after each piece of a compaction, never concurrently.
+func (o *Set) CompactionPiece(p mvcc.CompactionProgress) {
+	if p.Total > 0 {
+		o.Metrics.CompactionPiece(p.PieceDeleted, p.PieceTook)
+		o.Metrics.CompactionProgress(p.Done, p.Total)
+	}
+	if o.compacting == nil {
+		o.compacting = o.Jobs.Start(maintainer.JobCompaction, "delete", o.Logger)
+	}
+	o.compacting.Report("delete", p.Done, p.Total)
+	if p.Done == p.Total {
+		o.compacting.End()
+		o.compacting = nil
+	}
+}

@@ -1,0 +1,94 @@
+package server
+
+import (
+	"context"
+	"runtime/debug"
+
+	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
+	"github.com/upkeep-kv/upkeep/server/internal/logins"
+	"github.com/upkeep-kv/upkeep/server/internal/startup"
+	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
+	"github.com/upkeep-kv/upkeep/server/membership"
+)
+
+// startLoops starts the member's background goroutines. They end when the member stops, and Close joins them.
+func (s *Server) startLoops() {
+	version := membership.Version{
+		ID: s.id, Node: s.node, Cluster: s.replica.Cluster, Log: s.log, Transport: s.transport, API: APIVersion, Newest: ClusterVersion,
+		Changed: s.replica.Changed.Version, CheckTime: s.cfg.DowngradeCheckTime, Logger: s.logger,
+	}
+	failures := lifetime.Watchdog{
+		ID: s.id, Notes: s.notes, Node: s.node, Backend: s.replica.Backend, Life: s.life, Config: s.cfg.Config, SelfCheck: s.selfCheck,
+		Leaves: func() bool { return s.replica.Cluster.HasLeft(s.id) || s.pods.Leaving.Load() },
+	}
+	s.life.Run(
+		s.join, s.publication.Renew, s.selfCheck.FindDuplicate, version.Follow,
+		s.leases.FollowLeadership, s.leases.RevokeExpired, s.leases.Checkpoint,
+		func(ctx context.Context) { s.space.Run(ctx, s.maintainer.SparesDisk, s.leadership.HandOver) }, s.space.WatchDisk,
+		s.followMemory, s.snapFiles.Purge, failures.WatchNode, failures.WatchBackend,
+		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
+		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
+	)
+	if s.like != nil {
+		s.life.Run(s.like.Defragmentations)
+	} else {
+		s.life.Run(s.tokenUses.Announce, s.endpoints.ServeStatusAlone, func(ctx context.Context) {
+			logins.CancelDeniedWatchers(ctx, s.replica.Auth, s.replica.Hub)
+		})
+	}
+	if s.cfg.Joins() {
+		s.life.Run(s.joining.FollowAddresses, s.joining.CallStrangers, s.pods.Follow, func(ctx context.Context) {
+			startup.MakeRoom(ctx, s.boot.Options, s.replica.Backend, func() bool { return s.life.IsReady() && s.node.LinearizableRead(ctx) == nil })
+		})
+	}
+	s.life.Run(s.maintainer.Loops()...)
+	s.maintainer.Plan()
+}
+
+// manyKeys is the number of keys above which a member returns unused memory to the operating system after its start. This takes 0.1 s,
+// which is not worthwhile for fewer keys.
+const manyKeys = 100_000
+
+// join publishes this member's name and URLs through the log, which requires a quorum. Then it starts to serve clients.
+func (s *Server) join(ctx context.Context) {
+	before, _ := s.replica.Cluster.Member(s.id) // has client URLs only if an earlier start has published them
+	if !s.publication.Publish(ctx) {
+		return
+	}
+	readmitted := s.notes.Readmitted()
+	if !readmitted {
+		s.notes.DropWanted()
+	}
+	if s.replica.Store.Stats().Keys > manyKeys {
+		// Loading the keys has left about as much garbage as live memory. Return the memory of the garbage to the operating system.
+		debug.FreeOSMemory()
+	}
+	if !s.keepUsers(ctx, len(before.ClientURLs) > 0) {
+		return
+	}
+	s.endpoints.ServeClients()
+	close(s.life.Ready)
+	if readmitted && s.members.RegainVote(ctx, s.maintainer.MayStayLearner, s.logger) {
+		s.notes.DropReadmitted()
+	}
+}
+
+// keepUsers applies --users-file in the background. It returns true once the member may serve clients, and false if ctx ends first.
+func (s *Server) keepUsers(ctx context.Context, restarted bool) bool {
+	if s.cfg.UsersFile == "" {
+		s.pods.WarnOfPasswords(s.replica.Auth.Enabled())
+		return true
+	}
+	keeper := usersfile.Keeper{
+		Path: s.cfg.UsersFile, Auth: s.replica.Auth, CatchUp: s.node.LinearizableRead, Propose: s.log.ProposeOwn,
+		Dir: s.dir.Snap, Files: s.disk.Files(), Restarted: restarted, Logger: s.logger,
+	}
+	ready := make(chan struct{})
+	s.life.Background.Go(func() { keeper.Run(ctx, ready) })
+	select {
+	case <-ready:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
