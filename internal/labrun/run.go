@@ -203,7 +203,8 @@ func cut(text string) string {
 // start them.
 func (r *Runner) Endpoints() string {
 	var urls []string
-	for _, m := range r.Members()[:r.Founders] {
+	members := r.Members()
+	for _, m := range members[:min(r.Founders, len(members))] { // the command remove shortens the list
 		urls = append(urls, strings.TrimPrefix(m.ClientURL, "http://"))
 	}
 	return strings.Join(urls, ",")

@@ -14,6 +14,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/internal/playground/lessons"
@@ -120,7 +121,9 @@ func (s site) addProgram() error {
 	if s["wasm_exec.js"], err = os.ReadFile(filepath.Join(strings.TrimSpace(string(root)), "lib", "wasm", "wasm_exec.js")); err != nil {
 		return err
 	}
-	c := contents{Build: fmt.Sprintf("%.4x", sha256.Sum256(program)), Layout: layout}
+	// These scripts are the clock and the disk of the program, so the events depend on them, too.
+	build := sha256.Sum256(slices.Concat(program, s["machine.js"], s["session.js"], s["disk.js"]))
+	c := contents{Build: fmt.Sprintf("%.4x", build), Layout: layout}
 	for _, name := range lessons.Names() {
 		l, err := lessons.Find(name)
 		if err != nil {

@@ -80,7 +80,7 @@ async function open(link, snapshot) {
     step: (position, step) => terminal.add(position, step),
     // After a slow answer, a view rests for a long time. This event makes it ask at once.
     end: () => stage.querySelector("iframe")?.contentDocument?.dispatchEvent(new Event("visibilitychange")),
-    file: (name, content) => terminal.offer(name, content, isLive && cluster.steps.some((step) => "run" in step && step.run.includes(name))),
+    file: (name, content) => terminal.offer(name, content),
     change() {
       if (!isLive) return;
       clock.textContent = cluster.isClockRunning ? "Freeze" : "Unfreeze";

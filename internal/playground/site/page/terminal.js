@@ -5,6 +5,7 @@ import { nextStop } from "./tour.js";
 /** @typedef {import("./link.js").Step} Step */
 
 const mostOutputCharacters = 100_000; // of one step; older output is removed
+const mostDownloads = 3; // each one keeps its file in memory
 const log = byID("log", HTMLOListElement), input = byID("line", HTMLInputElement);
 const words = byID("words", HTMLElement), tour = byID("tour", HTMLElement);
 
@@ -17,12 +18,19 @@ function describe({ path, body }) {
   return `${path.startsWith("lab/") ? path.replace("/", ": ") : "console: " + path.replace(/^cluster\/(command)?|\/.*/, "")} ${argument}`;
 }
 
+/** @param {HTMLAnchorElement} link a download, whose memory is freed */
+function withdraw(link) {
+  URL.revokeObjectURL(link.href);
+  link.parentElement?.remove();
+}
+
 export class Terminal {
   /** @type {string[]} */ #history = [];
   #recalled = 0; // the position in the history, counted from its end; 0 is the line that is being typed
   #typed = "";
   /** @type {number[]} the positions of the commands that are running */ #running = [];
-  /** @type {string[]} */ #downloads = [];
+  /** @type {HTMLAnchorElement[]} */ #downloads = [];
+  #entered = ""; // the last line that the user has entered in this tab, until it has started a download
   #cluster;
   #goBack;
 
@@ -49,7 +57,7 @@ export class Terminal {
 
   close() {
     input.disabled = tour.hidden = words.hidden = true;
-    this.#downloads.forEach((url) => URL.revokeObjectURL(url));
+    this.#downloads.forEach(withdraw);
   }
 
   /** showTour suggests the next command of the tour. */
@@ -68,6 +76,7 @@ export class Terminal {
   /** @param {string} line */
   #run(line) {
     this.#recalled = 0;
+    this.#entered = line;
     words.hidden = true;
     // A link cannot hold half of a surrogate pair, so replace it before the cluster sees it.
     if (line.trim()) this.#cluster.take({ run: new TextDecoder().decode(new TextEncoder().encode(line.trim())) });
@@ -137,15 +146,22 @@ export class Terminal {
     };
   }
 
-  /** @type {(name: string, content: Uint8Array, atOnce: boolean) => void} offers a file for download, and starts the download if atOnce is set */
-  offer(name, content, atOnce) {
+  /**
+   * offer shows a link to a file. The download starts at once only if the user has just typed the name of the file, so that the steps of a link
+   * cannot start one.
+   * @param {string} name
+   * @param {Uint8Array} content
+   */
+  offer(name, content) {
     const href = URL.createObjectURL(new Blob([/** @type {ArrayBuffer} */ (content.buffer)], { type: "application/octet-stream" }));
-    this.#downloads.push(href);
     // Names come from links, too. With this ending, no system executes the file.
     const download = name.endsWith(".db") ? name : name + ".db";
     const link = element("a", { className: "button", href, download }, `Download ${download}`);
     this.#append(element("li", {}, link));
-    if (atOnce) link.click();
+    if (this.#downloads.push(link) > mostDownloads) this.#downloads.splice(0, 1).forEach(withdraw);
+    if (!this.#entered.includes("save") || !this.#entered.includes(name)) return;
+    this.#entered = "";
+    link.click();
   }
 
   /** @param {Element} item */

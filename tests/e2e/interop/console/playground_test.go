@@ -51,12 +51,13 @@ func TestPlayground(t *testing.T) {
 		{"download", func(p tab) { checkDownload(p.t, backup) }},
 		{"link", func(p tab) { sharedLink(p, server.URL) }},
 		{"upload", func(p tab) { upload(p, backup) }},
-		{"untrusted links", untrustedLinks},
+		{"untrusted links", func(p tab) { untrustedLinks(p, downloads) }},
 		{"lab", finishLab},
 		{"scene", func(p tab) { tryScene(p, site) }},
 		{"every lesson", playLessons},
 	} {
 		if !t.Run(part.name, func(t *testing.T) { part.play(tab{first.For(t), t}) }) {
+			t.Log("to repeat the steps, open the playground with", first.Eval("location.hash"))
 			return
 		}
 	}
@@ -172,7 +173,7 @@ func upload(p tab, backup string) {
 }
 
 // untrustedLinks opens links that must be refused, or whose text must stay text. The browser fails the test on a request to another origin.
-func untrustedLinks(p tab) {
+func untrustedLinks(p tab, downloads string) {
 	for _, link := range [][2]string{
 		{strings.Repeat("&run=status", 1001), "more than 1000 steps"},
 		{"run=" + strings.Repeat("x", 4001), "more than 4000 characters"},
@@ -183,8 +184,20 @@ func untrustedLinks(p tab) {
 		p.Eval(fmt.Sprintf("location.hash = %q", link[0]))
 		p.see(link[1])
 	}
+
+	// A link starts no download, and keeps few files. The typed command comes last, so a download of the link would have begun before it.
+	p.open("#seed=1&run=remove+3" + strings.Repeat("&run=upkeepctl+snapshot+save+link.db+--endpoints+$url1", 5))
+	p.run("upkeepctl snapshot save typed.db --endpoints $url1", "Snapshot saved")
+	wait.ForSuccess(p.t, "the download", func() error { _, err := os.Stat(filepath.Join(downloads, "typed.db")); return err })
+	if files, _ := filepath.Glob(filepath.Join(downloads, "link*")); len(files) > 0 {
+		p.t.Errorf("a link has downloaded %v", files)
+	}
+	if offers := p.Eval(`document.querySelectorAll("a[download]").length`).(float64); offers > 3 {
+		p.t.Errorf("the page keeps %v files", offers)
+	}
+
 	const markup = `<img src=x onerror=document.title=1>`
-	p.Eval(fmt.Sprintf("location.hash = %q", "lesson=lab/1&run="+url.QueryEscape("upkeepctl put '"+markup+"' 1 && upkeepctl get --prefix '<'")))
+	p.Eval(fmt.Sprintf("location.hash = %q", "seed=1&lesson=lab/1&run="+url.QueryEscape("upkeepctl put '"+markup+"' 1 && upkeepctl get --prefix '<'")))
 	p.until("the text of the link", ready+" && "+lastOutput+fmt.Sprintf(".includes(%q)", markup))
 	p.until("the key in the console", inner+`?.body?.textContent.includes("<img")`)
 	if p.Eval(`document.querySelector("img") ?? `+inner+`.querySelector("img")`) != nil {
@@ -192,6 +205,7 @@ func untrustedLinks(p tab) {
 	}
 }
 
+// finishLab begins again with the lab that the last link has opened.
 func finishLab(p tab) {
 	p.Click("#again", "")
 	p.until("a new cluster", ready+` && !document.querySelector("#log li")`)

@@ -102,7 +102,7 @@ func (p tab) fetch(arguments, result string) any {
 // state returns the text of the terminal, and all recorded events with their times.
 func (p tab) state() string {
 	p.t.Helper()
-	state := fmt.Sprint(p.Eval(`[...document.querySelectorAll("#log li")].map((li) => li.textContent).join("\n")`))
+	state := fmt.Sprint(p.Eval(`[...document.querySelectorAll("#log li.run, #log li.call")].map((li) => li.textContent).join("\n")`))
 	for after := 0.0; ; {
 		answer := p.fetch(fmt.Sprintf(`"recording?after=%d"`, int(after)), `r.json().then(async (a) => ({ last: a.events.at(-1)?.n ?? 0, time: a.time,
 			hash: new Uint32Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify(a.events)))).join() }))`).(map[string]any)
