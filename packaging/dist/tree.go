@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 
 	"github.com/spf13/cobra"
 
@@ -47,12 +48,25 @@ func (r *release) fill(tree string, p platform) error {
 			return err
 		}
 	}
+	texts["README.md"] = linkToRepository(texts["README.md"], r.version)
 	for name, text := range texts {
 		if err := write(filepath.Join(tree, name), text, 0o644); err != nil {
 			return err
 		}
 	}
 	return r.dateAll(tree)
+}
+
+var (
+	pictureOfManual = regexp.MustCompile(`\]\((docs/[^)]+\.(?:png|svg))\)`)
+	pageOfManual    = regexp.MustCompile(`\]\(((?:docs/|ARCHITECTURE\.md)[^)]*)\)`)
+)
+
+// linkToRepository points the links of the README to the manual of this version in the repository, because the archives do not contain the manual.
+func linkToRepository(readme []byte, version string) []byte {
+	const repository = "https://github.com/upkeep-kv/upkeep/"
+	readme = pictureOfManual.ReplaceAll(readme, []byte("]("+repository+"raw/v"+version+"/$1)"))
+	return pageOfManual.ReplaceAll(readme, []byte("]("+repository+"blob/v"+version+"/$1)"))
 }
 
 // build compiles one of the programs. It is linked statically, so that it runs in an empty
