@@ -1,4 +1,5 @@
-// Package labrun runs the commands of labs, such as "write 20 k 500KB" or "upkeepctl get k", on a cluster. docs/labs.md lists the commands.
+// Package labrun runs the commands of labs, such as "write 20 k 500KB" or "upkeepctl get k", on a cluster.
+// cmd/upkeep/learn/lab/FORMAT.md lists the commands.
 //
 // It starts neither members nor programs. In `upkeep learn`, the programs are processes. In the playground, they are function calls.
 package labrun

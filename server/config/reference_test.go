@@ -53,14 +53,10 @@ func TestDocument(t *testing.T) {
 
 func reference() string {
 	var b strings.Builder
-	var in section
+	b.WriteString("\n| flag | default | environment | meaning |\n|---|---|---|---|\n")
 	for _, o := range newParser().options {
-		if o.hidden {
+		if o.hidden || !o.upkeepOnly && !o.noEnv {
 			continue
-		}
-		if o.section != in {
-			in = o.section
-			fmt.Fprintf(&b, "\n### %s\n\n| flag | default | environment | meaning |\n|---|---|---|---|\n", in)
 		}
 		preset := ""
 		if o.preset != "" {

@@ -6,6 +6,30 @@
 // Each .pml file is one model. Its heading names the code, the invariants, and what is simplified. The test checks the model in a small
 // configuration, and in a larger one in `make test-long`. Then it makes one deliberate mistake for each invariant, which Spin has to find.
 //
-// A Recorder records what real members do. The tests of several packages replay such recordings on the models, so that the code and the
-// models cannot drift apart. See docs/models.md.
+// # Recordings
+//
+// A [Recorder] records the steps of real members. The tests of several packages replay such recordings on the models, so that the code and the
+// models cannot drift apart. NAME_recording.pml includes a model, and connects the recorded events to its steps.
+//
+//   - read_index must allow the votes, appends, acknowledgements and read indexes, and who leads, writes, commits and applies which entries. In
+//     TestRecordings in tests/simulation, links fail and members lose power. In TestRecordingFitsModel in raftnode, the leader is lost while reads
+//     wait, and the next leader crashes.
+//   - log_dropped must allow the entries that each member drops from memory and from its files, those that the leader considers needed, and
+//     whether the leader sends entries from memory, entries from files, or its state. In TestDroppedLogFitsModel in raftnode, a member is away,
+//     and meanwhile the leader changes or all members stop.
+//   - lost_log must allow the steps of raft, the positions that members publish, the peers with which a member that lost its log exchanges
+//     messages, and the moment at which it stops. In TestLostLog in tests/virtual/identity, a directory is emptied or replaced by an old copy.
+//   - replaced_database must allow the entries in the member's log, in its database on disk and in memory, and those that are applied twice.
+//     TestReplacedDatabaseFitsModel in tests/virtual/integrity has rebuilds, one with a power cut after the replacement, and an online restore.
+//   - plain_log must allow the steps of raft, the entries that only Upkeep understands, their removal from each log, and the answer to the
+//     client. In TestPlainLogFitsModel in tests/cluster, a client requests a plain log while others write. Then etcd takes over each directory,
+//     but only in the model, because no etcd runs in virtual time.
+//
+// The models that include raft contain no disks, so their replays also check four rules. A member that starts again has all entries that were
+// durable. A member acknowledges only durable entries. A leader commits an entry only if it is durable on a majority. A member applies only entries
+// that are committed, and durable on itself.
+//
+// Pre-votes, changes of the voters, the readmission of a member that lost its log, and the contents of entries are not checked. The models have no
+// terms after 7 and no entries after 60, so only the first part of a simulation is replayed. No recordings are replayed on members and founding;
+// the tests of server/internal/founding run that code with random orders of events. See also docs/models.md.
 package models

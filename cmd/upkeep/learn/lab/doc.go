@@ -7,5 +7,5 @@
 //	s.State()                                 // everything that a terminal or a page shows
 //
 // A session may have several views, such as a terminal and a browser. Each of them can act on the session. The channel
-// from Changed tells the other views to show the new State. docs/labs.md describes the file format.
+// from Changed tells the other views to show the new State. FORMAT.md describes the file format.
 package lab

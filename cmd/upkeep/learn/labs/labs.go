@@ -1,5 +1,5 @@
 // Package labs contains the labs that are built into the program, one per file. The directory rescue contains the
-// missions. docs/labs.md describes the format.
+// missions. ../lab/FORMAT.md describes the format.
 package labs
 
 import (

@@ -20,4 +20,11 @@
 //
 // Raft chooses its election timeouts at random, and a script does not interfere with that. If another member wins than the story needs, the
 // take is discarded, and the script starts again on a new cluster. Only the times differ between two recordings of a scene.
+//
+// # Tests
+//
+// TestScenesAreCurrent in cmd/upkeep/learn checks that the clusters behave as the stories say, and that docs/scenes has the current words and
+// program. `go test ./tests/e2e/interop/console -run Scenes` plays new and stored recordings in Chromium, frame by frame, and checks that no sentence
+// appears before the picture shows it; `-steps DIR` saves a screenshot of each step. A new sentence needs a rule in testdata/scenes.js of that
+// package, which says what the picture must show.
 package scenes
