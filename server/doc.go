@@ -1,6 +1,24 @@
-// Package server assembles a member from its parts, and shuts it down.
+// Package server assembles a member from its parts, and shuts it down. All behavior is in the packages below it.
 //
-// As an example, m1 is one of three members and restarts after a power failure. [Start] opens the parts in this order (server.go):
+// # Wings
+//
+// Each of these packages belongs to one wing. It may import the packages of its own wing and of the wings below, and never those above.
+// tests/internal/tidy reads this table, and enforces it. Some of the packages are in the directory internal.
+//
+//	api           listen endpoints grpcserver grpcconn intake rpc reader gateway httpapi console like peercalls observers
+//	maintenance   maintenance maintainer upkeep backups restore rebuild etcdmembers
+//	cluster       startup boot discovery founding joining lineage statefulset selfcheck lifetime membership peers integrity leases
+//	              logins snapdir migrate
+//	state         proposal apply replica auth usersfile member schedule nospace inspect contract
+//	base          config textfile policy rule window tlsconfig portuse budget metrics logtext tracing otlp
+//
+// The base knows nothing about the data. The state is what the log changes, as one member has applied it. The cluster wing determines who the
+// members are, and maintenance keeps their databases healthy. The api wing faces clients, peers and monitoring.
+//
+// # A start
+//
+// As an example, m1 is one of three members and restarts after a power failure. Package startup finds nothing to repair, so [Start] opens
+// the parts in this order (server.go):
 //
 //	boot         reads the identity of m1 from the data directory, and opens its log and its database
 //	replica      loads the replicated state from the database
@@ -10,11 +28,11 @@
 //	maintainer   executes the maintenance tasks of m1
 //	endpoints    serve the peers m2 and m3
 //
-// Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log. After that it
-// serves clients, and the channel that [Server.Ready] returns is closed.
+// Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log (loops.go).
+// After that it serves clients, and the channel that [Server.Ready] returns is closed.
 //
-// A client's put arrives in server/rpc, which calls the parts that services.go names: noSpace checks the quota, and log proposes the
-// command and blocks until the command has been applied to replica.
+// A client's put arrives in server/rpc, which calls the parts that services.go names: nospace checks the quota, and proposal blocks
+// until the command has been applied to replica.
 //
 // [Server.Close] transfers leadership, makes clients reconnect to m2 or m3, and closes the parts in roughly the reverse order.
 package server

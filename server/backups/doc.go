@@ -1,7 +1,5 @@
-// Package backups takes backups of a running member.
-//
-// Package snapshot/backup has the format of backups and restores them, and server/maintenance decides when to back up which member. This
-// package reads the member while it serves requests, and implements the worker for backup tasks.
+// Package backups executes the backup tasks of a running member; package snapshot/backup stores and restores the backups. It reads the member
+// while it serves requests. Package maintenance decides when to back up which member.
 //
 // As an example, the policy is a full backup every 24 h and an incremental one every 5 min, into s3://backups/prod. On the leader,
 // maintenance.BackupPlanner reads the replicated outcomes of the last backups, and proposes these maintenance tasks:

@@ -1,5 +1,4 @@
-// Package maintainer runs the maintenance of one member. It connects the planning in package maintenance with the parts of the member that
-// do the work.
+// Package maintainer executes on one member the tasks that package maintenance plans, and collects the figures for the plans.
 //
 // As an example, m1 leads, and the database of m2 is half empty:
 //

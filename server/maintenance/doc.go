@@ -1,4 +1,4 @@
-// Package maintenance plans the maintenance of the cluster, and executes it on one member at a time.
+// Package maintenance decides which task is due on which member, and lets one task run at a time; package maintainer connects it to a member.
 //
 // It contains policy and coordination only. Its decisions are commands in the log (package schedule), and the packages mvcc and backend
 // do the work. It has four parts.

@@ -1,4 +1,4 @@
-// Package member keeps the replicated membership of the cluster, which is its voters and learners with their URLs, and the cluster version.
+// Package member stores the replicated list of members and the cluster version; package membership proposes changes to them.
 //
 // A membership change is a raft configuration change whose context contains the member as JSON. When it is applied,
 // [Cluster.Check] decides whether it is valid, based on replicated state only. Then raft switches its configuration, and

@@ -1,5 +1,5 @@
-// Package membership changes which members belong to the cluster and which one leads it. It also publishes the information that members
-// need about each other.
+// Package membership proposes changes to the list that package member stores, and transfers leadership. It also publishes the information
+// that members need about each other.
 //
 // An operator adds the member m4 as a learner, and later promotes it:
 //
@@ -9,6 +9,4 @@
 //	Changer.Promote    the leader checks that m4 has enough of the log, and makes it a voter
 //
 // When the leader stops, [Leadership.HandOver] transfers leadership first, so that clients need not wait for an election.
-//
-// The membership itself is in package member.
 package membership
