@@ -27,17 +27,8 @@ var everyLesson = flag.Bool("every-lesson", false, "play all labs, missions and 
 // TestPlayground builds the static files of the playground, and uses them from a plain web server. Each subtest continues where the previous
 // one has ended.
 func TestPlayground(t *testing.T) {
-	site, downloads := t.TempDir(), t.TempDir()
-	server := httptest.NewServer(http.StripPrefix("/some/path", http.FileServer(http.Dir(site))))
-	t.Cleanup(server.Close)               // after the browser has ended
-	first := browser.Start(t, server.URL) // skips the test before the build
-	build := exec.Command("go", "run", "./internal/playground/site", site)
-	build.Dir = proc.Root(t)
-	proc.Run(t, build)
-	// Go caches the result of this test until a file changes that the test itself has opened.
-	if err := os.CopyFS(t.TempDir(), os.DirFS(filepath.Join(build.Dir, "internal", "playground"))); err != nil {
-		t.Fatal(err)
-	}
+	first, site, origin := servePlayground(t)
+	downloads := t.TempDir()
 	first.SaveDownloads(downloads)
 	first.Size(1280, 900, false)
 	backup := filepath.Join(downloads, "backup.db")
@@ -49,7 +40,7 @@ func TestPlayground(t *testing.T) {
 		{"size", func(p tab) { checkSize(p.t, site) }},
 		{"tour", tour},
 		{"download", func(p tab) { checkDownload(p.t, backup) }},
-		{"link", func(p tab) { sharedLink(p, server.URL) }},
+		{"link", func(p tab) { sharedLink(p, origin) }},
 		{"upload", func(p tab) { upload(p, backup) }},
 		{"untrusted links", func(p tab) { untrustedLinks(p, downloads) }},
 		{"lab", finishLab},
@@ -61,6 +52,38 @@ func TestPlayground(t *testing.T) {
 			return
 		}
 	}
+}
+
+// servePlayground builds the files into the directory site, serves them at origin, and starts a browser.
+func servePlayground(t testing.TB) (page *browser.Page, site, origin string) {
+	site = t.TempDir()
+	server := httptest.NewServer(http.StripPrefix("/some/path", http.FileServer(http.Dir(site))))
+	t.Cleanup(server.Close)             // after the browser has ended
+	page = browser.Start(t, server.URL) // skips the test before the build
+	build := exec.Command("go", "run", "./internal/playground/site", site)
+	build.Dir = proc.Root(t)
+	proc.Run(t, build)
+	// Go caches the result of this test until a file changes that the test itself has opened.
+	if err := os.CopyFS(t.TempDir(), os.DirFS(filepath.Join(build.Dir, "internal", "playground"))); err != nil {
+		t.Fatal(err)
+	}
+	return page, site, server.URL
+}
+
+// BenchmarkPlayground measures the time from opening a link to the result of its first put: at the first visit, and at later ones.
+func BenchmarkPlayground(b *testing.B) {
+	page, _, _ := servePlayground(b)
+	visits := 0
+	visit := func() float64 {
+		visits++
+		page.Open(fmt.Sprintf("%s?visit=%d#seed=7&run=upkeepctl+put+a+1", sitePath, visits))
+		return page.Wait("the put", fmt.Sprintf(`location.search === "?visit=%d" && %s.includes("OK") && performance.now()`, visits, lastOutput)).(float64)
+	}
+	first := visit()
+	for b.Loop() {
+		visit()
+	}
+	b.ReportMetric(first, "ms/first-visit")
 }
 
 // checkSize adds up the files that the first page needs, as a web server sends them that compresses text.
