@@ -251,10 +251,10 @@ func (b *Backend) commitFailed(err error, retryIn time.Duration) {
 // batch whose effects are discarded.
 func (b *Backend) Begin() *Batch { return b.pipeline.begin() }
 
-// Unbind makes Begin return even if both batches are full, so that the apply goroutine can finish
-// while the disk is full. Memory use is unbounded from then on. Call it only just before Close, to
-// let the current entry complete.
-func (b *Backend) Unbind() { b.pipeline.unbind() }
+// Unbind removes the upper bounds on the size of a batch (Config.BatchLimit and BatchBytes). Begin then
+// returns even if both batches are full, so that the apply goroutine can finish while the disk is full.
+// Memory use is unbounded from then on. Call it only just before Close, to let the current entry complete.
+func (b *Backend) Unbind() { b.pipeline.removeBounds() }
 
 // Flush waits until the file durably contains the effects of every log entry for which Batch.Commit
 // was called before Flush. The apply goroutine must not call Flush between Begin and Commit.

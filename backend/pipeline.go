@@ -140,8 +140,8 @@ func (p *pipeline) begin() *Batch {
 	return &Batch{p: p, target: p.mu.open}
 }
 
-// unbind lets the open batch grow beyond its limits from now on.
-func (p *pipeline) unbind() {
+// removeBounds lets the open batch grow beyond its limits from now on.
+func (p *pipeline) removeBounds() {
 	p.mu.Lock()
 	p.mu.unbounded = true
 	p.mu.room.Broadcast()

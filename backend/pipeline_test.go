@@ -227,7 +227,7 @@ func TestBeginWaitsOnlyWhenBothAreFull(t *testing.T) {
 	})
 }
 
-// TestUnbind checks that unbind releases an apply goroutine that is blocked by a full disk. If the
+// TestUnbind checks that removeBounds releases an apply goroutine that is blocked by a full disk. If the
 // disk has room again before the pipeline is closed, the open batch must be committed in a single
 // transaction, although it has grown beyond its limit.
 func TestUnbind(t *testing.T) {
@@ -246,10 +246,10 @@ func TestUnbind(t *testing.T) {
 			if applied != 8 {
 				t.Fatalf("applied %d entries while commits fail, want 8", applied)
 			}
-			f.p.unbind()
+			f.p.removeBounds()
 			synctest.Wait()
 			if applied != 12 {
-				t.Fatalf("applied %d entries after unbind, want 12", applied)
+				t.Fatalf("applied %d entries after removeBounds, want 12", applied)
 			}
 			if !room {
 				if err := f.p.close(); !errors.Is(err, syscall.ENOSPC) || len(f.log) != 0 {

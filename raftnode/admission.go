@@ -16,9 +16,9 @@ type Memory interface {
 	Give(n int64)
 }
 
-// isClients reports whether a command is a client's write: a Put, Txn or DeleteRange. The server itself never proposes these. All other
+// isClientWrite reports whether a command is a client's write: a Put, Txn or DeleteRange. The server itself never proposes these. All other
 // commands, such as those for leases, alarms, maintenance and members, are small. They are admitted immediately and proposed first.
-func isClients(r *pb.InternalRaftRequest) bool {
+func isClientWrite(r *pb.InternalRaftRequest) bool {
 	return r.Put != nil || r.Txn != nil || r.DeleteRange != nil
 }
 

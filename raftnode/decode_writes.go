@@ -77,5 +77,5 @@ func (w *decodedWrite) decode(data []byte) bool {
 	if len(data) > 0 && data[0] == putTag {
 		c.Put = &w.put
 	}
-	return c.UnmarshalVTUnsafe(data) == nil && isClients(c) && c.Batch == nil && w.header.ID != 0
+	return c.UnmarshalVTUnsafe(data) == nil && isClientWrite(c) && c.Batch == nil && w.header.ID != 0
 }

@@ -18,7 +18,7 @@ type proposal struct {
 	data      []byte
 	confEntry bool
 	alone     bool // must not share its entry with other commands
-	clients   bool // a client's write; see isClients
+	clients   bool // a client's write; see isClientWrite
 	// leading is the only term in which the command may be proposed, with this member as leader. 0 allows any term and leader.
 	leading  uint64
 	start    time.Time
@@ -66,7 +66,7 @@ func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.Interna
 	if err != nil {
 		return Result{}, err
 	}
-	start, clients := time.Now(), isClients(req)
+	start, clients := time.Now(), isClientWrite(req)
 	if clients {
 		if err := n.admission.enter(ctx, size); err != nil {
 			return Result{}, err
@@ -96,7 +96,7 @@ func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.Interna
 // it has. Therefore a call that finds the queue empty lets the waiting goroutines run before it wakes the loop. With 10 to 1000 clients,
 // this saves about a tenth of the processor time of a put. The loop itself must not yield, because that would delay heartbeats.
 func (n *Node) submit(p *proposal) {
-	if !p.clients || n.loop.crowd.isGone() {
+	if !p.clients || n.loop.crowd.arrivesAlone() {
 		n.loop.proposals.put(p)
 	} else if first := n.loop.proposals.add(p); first {
 		runtime.Gosched()
@@ -113,7 +113,8 @@ type crowd struct {
 // loneHandovers is the number of consecutive handovers with a single command, after which calls stop yielding.
 const loneHandovers = 8
 
-func (c *crowd) isGone() bool { return c.lone.Load() >= loneHandovers }
+// arrivesAlone reports whether the latest commands have all arrived alone, so that the next one probably does, too.
+func (c *crowd) arrivesAlone() bool { return c.lone.Load() >= loneHandovers }
 
 func (c *crowd) noteHandover(commands int) {
 	if commands == 1 {

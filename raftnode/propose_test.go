@@ -276,7 +276,7 @@ func TestCrowd(t *testing.T) {
 		for range loneHandovers {
 			only.mustPut("a")
 		}
-		if !only.node.loop.crowd.isGone() {
+		if !only.node.loop.crowd.arrivesAlone() {
 			t.Error("the calls of a single client still yield")
 		}
 		only.bytesPerSecond.Store(1 << 10) // the first command keeps the log busy until the others have arrived
@@ -285,7 +285,7 @@ func TestCrowd(t *testing.T) {
 			calls.Go(func() { only.mustPut("b") })
 		}
 		calls.Wait()
-		if only.node.loop.crowd.isGone() {
+		if only.node.loop.crowd.arrivesAlone() {
 			t.Error("the calls of concurrent clients do not yield")
 		}
 	})
