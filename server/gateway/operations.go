@@ -61,12 +61,7 @@ func (o operations) save(w http.ResponseWriter, r *http.Request, _ map[string]st
 	ctx, err := runtime.AnnotateContext(r.Context(), o.mux, r, gatewaypb.Operations_SaveSnapshot_FullMethodName,
 		runtime.WithHTTPPathPattern(savePath))
 	if err == nil {
-		err = marshaler.NewDecoder(r.Body).Decode(&gatewaypb.SaveSnapshotRequest{})
-		if errors.Is(err, io.EOF) {
-			err = nil // an empty body is valid: all fields are optional
-		} else if err != nil {
-			err = status.Error(codes.InvalidArgument, err.Error())
-		}
+		err = decodeOne(marshaler, r.Body, &gatewaypb.SaveSnapshotRequest{})
 	}
 	var stream grpc.ServerStreamingClient[pb.SnapshotResponse]
 	var first *pb.SnapshotResponse

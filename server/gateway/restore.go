@@ -39,11 +39,10 @@ func (h restorer) before(next http.Handler) http.Handler {
 		}
 		_, marshaler := runtime.MarshalerForRequest(h.mux, r)
 		resp, err := h.restore(r)
-		if err != nil {
-			runtime.HTTPError(r.Context(), h.mux, marshaler, w, r, err)
-			return
+		var out []byte
+		if err == nil {
+			out, err = marshaler.Marshal(resp)
 		}
-		out, err := marshaler.Marshal(resp)
 		if err != nil {
 			runtime.HTTPError(r.Context(), h.mux, marshaler, w, r, err)
 			return

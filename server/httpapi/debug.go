@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"expvar"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 )
@@ -27,13 +28,8 @@ func (c Config) vars(w http.ResponseWriter, _ *http.Request) {
 			texts[name] = string(text)
 		}
 	}
-	names := make([]string, 0, len(texts))
-	for name := range texts {
-		names = append(names, name)
-	}
-	slices.Sort(names)
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
-	for i, name := range names {
+	for i, name := range slices.Sorted(maps.Keys(texts)) {
 		open := ",\n"
 		if i == 0 {
 			open = "{\n"

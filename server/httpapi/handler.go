@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -56,9 +57,7 @@ type Config struct {
 }
 
 func (c *Config) fill() {
-	if c.Timeout == 0 {
-		c.Timeout = 5 * time.Second
-	}
+	c.Timeout = cmp.Or(c.Timeout, 5*time.Second)
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
@@ -120,17 +119,8 @@ func (c Config) handleVersion(mux *http.ServeMux) {
 			return
 		}
 		v := c.State.Versions()
-		if v.Cluster == "" {
-			v.Cluster = "not_decided"
-		}
-		if v.Storage == "" {
-			v.Storage = "unknown"
-		}
-		body, err := json.Marshal(v)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
+		v.Cluster, v.Storage = cmp.Or(v.Cluster, "not_decided"), cmp.Or(v.Storage, "unknown")
+		body, _ := json.Marshal(v) // strings can always be encoded
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(body) // an error means that the client has disconnected
 	})

@@ -61,20 +61,17 @@ func (c Config) health(w http.ResponseWriter, r *http.Request) {
 	}
 	reason := c.unhealthy(r)
 	c.Observer.HealthChecked(reason == "")
-	body, err := json.Marshal(struct {
+	body, _ := json.Marshal(struct { // strings can always be encoded
 		Health string `json:"health"`
 		Reason string `json:"reason"`
 	}{fmt.Sprint(reason == ""), reason})
-	switch {
-	case err != nil:
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-	case reason != "":
+	if reason != "" {
 		c.Logger.Warn("serving /health false", zap.String("reason", reason))
 		http.Error(w, string(body), http.StatusServiceUnavailable)
-	default:
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		_, _ = w.Write(body)
+		return
 	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	_, _ = w.Write(body)
 }
 
 // unhealthy returns the reason why the member is unhealthy, or "" if it is healthy.

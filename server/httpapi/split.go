@@ -1,10 +1,12 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
@@ -25,8 +27,8 @@ const prefaceTimeout = 2 * time.Minute
 // the original listener. If the original listener fails or is closed, Accept of both listeners returns the original listener's error, but
 // only after all goroutines started by Split have ended.
 func Split(from net.Listener) (grpcListener, httpListener net.Listener) {
-	s := &splitter{from: from, stopping: make(chan struct{}), ended: make(chan struct{})}
-	s.mu.undecided = map[net.Conn]struct{}{}
+	s := &splitter{from: from, ended: make(chan struct{})}
+	s.accepting, s.stop = context.WithCancel(context.Background())
 	s.grpc, s.http = s.side(), s.side()
 	go s.accept()
 	return s.grpc, s.http
@@ -35,20 +37,17 @@ func Split(from net.Listener) (grpcListener, httpListener net.Listener) {
 type splitter struct {
 	from       net.Listener // the original listener
 	grpc, http *side
-	stopping   chan struct{} // closed once the original listener accepts no more connections; mu must be held to close it
+	accepting  context.Context // canceled by stop, once the original listener accepts no more connections
+	stop       context.CancelFunc
 	ended      chan struct{} // closed once all goroutines in sniffers have returned
 	err        error         // the error that ended the split; written before ended is closed, and read after that
 
 	sniffers sync.WaitGroup // goroutines that run sniff, one for each connection that was not passed to a listener yet
-	mu       struct {
-		sync.Mutex
-		open      int                   // number of open sides
-		undecided map[net.Conn]struct{} // connections whose protocol is not known yet
-	}
+	open     atomic.Int32   // number of open sides
 }
 
 func (s *splitter) side() *side {
-	s.mu.open++
+	s.open.Add(1)
 	return &side{splitter: s, conns: make(chan net.Conn), closed: make(chan struct{})}
 }
 
@@ -77,44 +76,11 @@ func (s *splitter) accept() {
 	}
 }
 
-// stop closes the connections whose protocol is not known yet. This ends the goroutines that read from them.
-func (s *splitter) stop() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	close(s.stopping)
-	for conn := range s.mu.undecided {
-		conn.Close()
-	}
-}
-
-// watch registers a connection, so that stop closes it. It returns false if stop has already been called.
-func (s *splitter) watch(conn net.Conn) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	select {
-	case <-s.stopping:
-		return false
-	default:
-		s.mu.undecided[conn] = struct{}{}
-		return true
-	}
-}
-
-func (s *splitter) unwatch(conn net.Conn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.mu.undecided, conn)
-}
-
 // sniff determines the protocol of a connection, and passes it to the listener for this protocol.
 func (s *splitter) sniff(conn net.Conn) {
-	if !s.watch(conn) {
-		conn.Close()
-		return
-	}
+	keepOpen := context.AfterFunc(s.accepting, func() { conn.Close() }) // interrupts decide
 	begun, isGRPC, err := decide(conn)
-	s.unwatch(conn)
-	if err != nil {
+	if !keepOpen() || err != nil {
 		conn.Close()
 		return
 	}
@@ -172,7 +138,7 @@ func (l *side) hand(conn net.Conn) {
 	case l.conns <- conn:
 	case <-l.closed:
 		conn.Close()
-	case <-l.splitter.stopping:
+	case <-l.splitter.accepting.Done():
 		conn.Close()
 	}
 }
@@ -198,11 +164,7 @@ func (l *side) Close() error {
 	var err error
 	l.once.Do(func() {
 		close(l.closed)
-		l.splitter.mu.Lock()
-		l.splitter.mu.open--
-		last := l.splitter.mu.open == 0
-		l.splitter.mu.Unlock()
-		if last {
+		if l.splitter.open.Add(-1) == 0 {
 			err = l.splitter.from.Close()
 			<-l.splitter.ended
 		}
