@@ -232,7 +232,9 @@ func (p *parser) environment(environ []string) error {
 			value = clean(value)
 		}
 		switch {
-		case name == "ETCD_UNSUPPORTED_ARCH", name == "UPKEEP_GRPC_SERVER": // package server reads the second one
+		case name == "ETCD_UNSUPPORTED_ARCH":
+		case name == "UPKEEP_GRPC_SERVER":
+			p.warn("ignored an environment variable of release 0.3; members have only one gRPC server", "environment-variable", name)
 		case name == "ETCD_VERSION":
 			p.warn("cannot set special environment variable", "key", name, "value", value)
 		case o == nil:

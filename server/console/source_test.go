@@ -16,7 +16,7 @@ var rewrite = flag.Bool("rewrite", false, "update source.json")
 
 // steps are the functions that process a put, from the client's call to the commit to the database file.
 var steps = []struct{ step, file, function string }{
-	{"admit", "server/rpc/kv.go", "answerPut"},
+	{"admit", "server/rpc/kv.go", "Put"},
 	{"propose", "raftnode/propose.go", "ProposeAsLeader"},
 	{"batch", "raftnode/handover.go", "gather"},
 	{"append", "raftnode/loop.go", "handleReady"},

@@ -153,7 +153,7 @@ func TestPermissionAfterTheEnd(t *testing.T) {
 	}{
 		{"open", func(*conn) {}, 1},
 		{"reset by the client", func(c *conn) {
-			c.incoming.read([]byte(frame(func(f *http2.Framer) error { return f.WriteRSTStream(1, http2.ErrCodeCancel) })))
+			c.received.add([]byte(frame(func(f *http2.Framer) error { return f.WriteRSTStream(1, http2.ErrCodeCancel) })), c.noteReceived)
 		}, 0},
 		{"connection closed", func(c *conn) { c.Close() }, 0},
 	} {
@@ -164,7 +164,7 @@ func TestPermissionAfterTheEnd(t *testing.T) {
 				requests := &plenty{}
 				c := newConn(server, requests)
 				defer c.Close()
-				c.incoming.read([]byte(opening))
+				c.received.add([]byte(opening), c.noteReceived)
 				test.end(c)
 				_, _ = c.Write([]byte(update)) // fails if the connection is closed
 				synctest.Wait()
@@ -185,7 +185,7 @@ func TestPermissionBetweenFrames(t *testing.T) {
 		client, server := net.Pipe()
 		requests := &oneRequest{room: make(chan struct{}, 1)}
 		c := newConn(server, requests)
-		c.incoming.read([]byte(opening))
+		c.received.add([]byte(opening), c.noteReceived)
 		got := make(chan string)
 		go func() {
 			buf := make([]byte, len(frames))
@@ -205,8 +205,7 @@ func TestPermissionBetweenFrames(t *testing.T) {
 			}
 		}
 		all := <-got
-		// Only a frame that is itself split between the writes cannot wait for memory.
-		if isSplit := cut > len(data(50)) && cut < len(data(50)+update); !isSplit && requests.size.Load() == 0 {
+		if requests.size.Load() == 0 {
 			t.Errorf("cut after %d bytes: the client may send a large request without memory", cut)
 		}
 		if strings.Count(all, update) != 1 || strings.Count(all, data(50)) != 1 || strings.Count(all, data(60)) != 1 {

@@ -19,6 +19,8 @@ type (
 )
 
 // Secure is like PrepareTLS. It forwards gRPC calls unless calls is nil.
+//
+// Deprecated: Use PrepareTLS.
 func Secure(server *http.Server, calls *grpc.Server) { PrepareTLS(server, calls != nil) }
 
 // PrepareTLS prepares an HTTP server for connections whose TLS was terminated by their listener. It sets Request.TLS for handlers and

@@ -13,12 +13,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/grpcconn"
 	"github.com/upkeep-kv/upkeep/server/httpapi"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -94,14 +95,14 @@ func TestAnswered(t *testing.T) {
 	}
 	l.Secure(certificates, zap.NewNop())
 
-	calls := grpc.NewServer(grpc.Creds(tlsconfig.Terminated()))
+	calls := grpcserver.New(grpcserver.Config{Codec: encoding.GetCodecV2("proto"), MaxMessageBytes: 1 << 20, Credentials: tlsconfig.Terminated()})
 	healthpb.RegisterHealthServer(calls, health.NewServer())
 	defer calls.Stop()
 	for _, p := range l.ClientGRPC {
-		go calls.Serve(grpcconn.NewListener(p))
+		go calls.Serve(p, nil)
 	}
 	pages := &http.Server{Handler: http.NotFoundHandler(), ConnState: ConnState}
-	httpapi.Secure(pages, nil)
+	httpapi.PrepareTLS(pages, false)
 	defer pages.Close()
 	for _, p := range append(l.ClientHTTP, l.MetricsHTTP...) {
 		go pages.Serve(p)

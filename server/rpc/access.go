@@ -107,6 +107,15 @@ func (c callers) requireUser(ctx context.Context) error {
 	return a.auth.CheckUser(a.id)
 }
 
+// reader returns the permissions of a call, or an error unless the caller may read all keys in [key, end).
+func (c callers) reader(ctx context.Context, key, end []byte) (access, error) {
+	a, err := c.access(ctx)
+	if err != nil {
+		return a, err
+	}
+	return a, a.read(key, end)
+}
+
 // read returns an error unless the caller may read all keys in [key, end).
 func (a access) read(key, end []byte) error {
 	if a.auth == nil {

@@ -89,6 +89,8 @@ type Options struct {
 	Unary  grpc.UnaryServerInterceptor
 	Stream grpc.StreamServerInterceptor
 	// ServerOptions contains additional options for NewServer, such as credentials and stats handlers.
+	//
+	// Deprecated: Only NewServer uses them.
 	ServerOptions []grpc.ServerOption
 }
 

@@ -26,11 +26,9 @@ import (
 type codec struct {
 	fallback encoding.CodecV2
 	limits   shape.Limits    // for requests
-	buffers  *buffers.Pool   // grpc-go's server also uses it for its connections
+	buffers  *buffers.Pool   // for responses
 	received func(bytes int) // may be nil
 	sent     func(bytes int) // may be nil
-	// lendsLists allows Marshal to return a list of buffers that is reused after SendMsg. grpc-go's server would keep the list.
-	lendsLists bool
 }
 
 func newCodec(o Observer) codec {
@@ -58,10 +56,7 @@ type aliasing interface {
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
 	case *watchMessage:
-		if c.lendsLists {
-			return c.count(m.buffers, m.bytes), nil
-		}
-		return c.count(slices.Clone(m.buffers), m.bytes), nil
+		return c.count(m.buffers, m.bytes), nil // the server does not keep the list, so the stream can reuse it
 	case *encodedRange:
 		return c.count(m.buffers, m.bytes), nil
 	case unshared:

@@ -18,7 +18,7 @@
 //
 // The order of the checks is the same as in etcd. So if a request has several errors, clients get the same one as from etcd.
 //
-// The services run on Upkeep's own gRPC server, or on that of grpc-go (transports.go). In this package, "gRPC" means either of them.
+// In this package, "gRPC" means the server on which the services run, server/internal/grpcserver.
 //
 // # Dependencies and errors
 //
@@ -33,7 +33,7 @@
 // New services embed the type service (server.go), which has the following functions to check permissions. Methods call them before they do
 // anything else:
 //
-//	requireRoot(ctx)   for methods that only operators may call; for those of the service Upkeep, the interceptors call it
+//	requireRoot(ctx)   for methods that only operators may call; the interceptors call it for Upkeep and most of Inspect
 //	requireUser(ctx)   for calls that every authenticated user may make
 //	access(ctx)        for calls that read or write keys: returns a value of type access (access.go). Call its method read() or
 //	                   write() for each range of keys. When the response is complete, call fresh(), which returns an error

@@ -3,7 +3,6 @@ package rpc
 import (
 	"bytes"
 	"context"
-	"errors"
 
 	"google.golang.org/grpc"
 
@@ -41,14 +40,9 @@ func (s *electionService) Campaign(
 		}
 	}
 	if first.CreateRevision != p.rev {
-		_, err = s.wait(ctx, p)
-	}
-	switch {
-	case errors.Is(err, errLost):
-		return nil, ErrNotElected
-	case err != nil:
-		s.leave(ctx, p)
-		return nil, err
+		if _, err := s.wait(ctx, p, ErrNotElected); err != nil {
+			return nil, err
+		}
 	}
 	return &v3electionpb.CampaignResponse{
 		Header: header, Leader: &v3electionpb.LeaderKey{Name: r.Name, Key: p.key, Rev: p.rev, Lease: lease},
@@ -162,11 +156,10 @@ func (s *electionService) Observe(
 func (s *electionService) awaitCandidate(
 	ctx context.Context, prefix []byte, startRev int64, allowed func() bool,
 ) (first *mvccpb.KeyValue, err error) {
-	err = s.events(ctx, watch.CreateOptions{Key: prefix, End: keyrange.PrefixEnd(prefix), StartRev: startRev, NoDelete: true, Allowed: allowed},
-		func(r *watch.Response) (bool, error) {
-			first = r.Events[0].Kv
-			return false, nil
-		})
+	err = s.events(ctx, func(r *watch.Response) (bool, error) {
+		first = r.Events[0].Kv
+		return false, nil
+	}, watch.CreateOptions{Key: prefix, End: keyrange.PrefixEnd(prefix), StartRev: startRev, NoDelete: true, Allowed: allowed})
 	return first, err
 }
 
@@ -174,7 +167,7 @@ func (s *electionService) awaitCandidate(
 func (s *electionService) follow(
 	ctx context.Context, key []byte, startRev int64, allowed func() bool, onPut func(int64, *mvccpb.KeyValue) error,
 ) error {
-	return s.events(ctx, watch.CreateOptions{Key: key, StartRev: startRev, Allowed: allowed}, func(r *watch.Response) (bool, error) {
+	return s.events(ctx, func(r *watch.Response) (bool, error) {
 		for _, event := range r.Events {
 			if event.Type == mvccpb.Event_DELETE {
 				return false, nil
@@ -184,27 +177,5 @@ func (s *electionService) follow(
 			}
 		}
 		return true, nil
-	})
-}
-
-// events creates a watcher, and calls fn with each of its responses that contains events. It returns when fn returns false
-// or the watcher is canceled, for example because its history is compacted.
-func (s *electionService) events(ctx context.Context, opt watch.CreateOptions, fn func(*watch.Response) (bool, error)) error {
-	stream := s.watches.NewStream()
-	defer stream.Close()
-	if _, _, err := stream.Create(opt); err != nil {
-		return err
-	}
-	for {
-		r, err := stream.Next(ctx)
-		if err != nil || r.Canceled {
-			return err
-		}
-		if len(r.Events) == 0 {
-			continue
-		}
-		if more, err := fn(&r); !more {
-			return err
-		}
-	}
+	}, watch.CreateOptions{Key: key, StartRev: startRev, Allowed: allowed})
 }

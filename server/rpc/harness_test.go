@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"net"
-	"os"
 	"testing"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
+	//lint:ignore SA1019 NewServer needs it
 	"github.com/upkeep-kv/upkeep/server/grpcconn"
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 )
@@ -38,7 +38,7 @@ func startWith(t *testing.T, f *fake, deps Deps, opts Options) *harness {
 	served := make(chan error, 1)
 	var stop func()
 	// Only the server of grpc-go takes ServerOptions.
-	if os.Getenv("UPKEEP_GRPC_SERVER") == "grpc-go" || len(opts.ServerOptions) > 0 {
+	if len(opts.ServerOptions) > 0 {
 		server := must(NewServer(deps, opts))(t)
 		stop = server.Stop
 		go func() { served <- server.Serve(grpcconn.NewListener(h.lis)) }()

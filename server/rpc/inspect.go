@@ -25,11 +25,17 @@ type Inspect interface {
 	Leases(ctx context.Context, r *inspectpb.LeasesRequest) (*inspectpb.LeasesResponse, error)
 }
 
-// inspectService serves the internal state of this member. Calls that return the keys of a range require the permission to
-// read that range. All others require the role root.
+// inspectService serves the internal state of this member. The methods below return the keys of a range, and require the permission to
+// read that range. All others are promoted from Inspect, and the interceptors require the role root for them.
 type inspectService struct {
+	Inspect
+	inspectDefaults
+	callers
+}
+
+// inspectDefaults is like upkeepDefaults.
+type inspectDefaults struct {
 	inspectpb.UnimplementedInspectServer
-	service
 }
 
 // allKeys is both the key and the end of the range of all keys, in the form that etcd's clients use.
@@ -40,11 +46,8 @@ var allKeys = []byte{0}
 func readable[Q, R any](
 	ctx context.Context, s *inspectService, key, end []byte, r Q, call func(context.Context, Q) (*R, error),
 ) (*R, error) {
-	allowed, err := s.access(ctx)
+	allowed, err := s.reader(ctx, key, end)
 	if err != nil {
-		return nil, err
-	}
-	if err := allowed.read(key, end); err != nil {
 		return nil, err
 	}
 	resp, err := call(ctx, r)
@@ -52,14 +55,6 @@ func readable[Q, R any](
 		return nil, err
 	}
 	return resp, allowed.fresh()
-}
-
-// forRoot serves a request if the caller has the role root.
-func forRoot[Q, R any](ctx context.Context, s *inspectService, r Q, call func(context.Context, Q) (*R, error)) (*R, error) {
-	if err := s.requireRoot(ctx); err != nil {
-		return nil, err
-	}
-	return call(ctx, r)
 }
 
 func (s *inspectService) Key(ctx context.Context, r *inspectpb.KeyRequest) (*inspectpb.KeyResponse, error) {
@@ -77,11 +72,8 @@ func (s *inspectService) Usage(r *inspectpb.UsageRequest, stream grpc.ServerStre
 	if len(r.Key) == 0 && len(r.RangeEnd) == 0 {
 		r.Key, r.RangeEnd = allKeys, allKeys
 	}
-	allowed, err := s.access(stream.Context())
+	allowed, err := s.reader(stream.Context(), r.Key, r.RangeEnd)
 	if err != nil {
-		return err
-	}
-	if err := allowed.read(r.Key, r.RangeEnd); err != nil {
 		return err
 	}
 	return s.Inspect.Usage(stream.Context(), r, func(resp *inspectpb.UsageResponse) error {
@@ -90,32 +82,4 @@ func (s *inspectService) Usage(r *inspectpb.UsageRequest, stream grpc.ServerStre
 		}
 		return stream.Send(resp)
 	})
-}
-
-func (s *inspectService) Writers(ctx context.Context, r *inspectpb.WritersRequest) (*inspectpb.WritersResponse, error) {
-	return forRoot(ctx, s, r, s.Inspect.Writers)
-}
-
-func (s *inspectService) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.FileResponse, error) {
-	return forRoot(ctx, s, r, s.Inspect.File)
-}
-
-func (s *inspectService) Page(ctx context.Context, r *inspectpb.PageRequest) (*inspectpb.PageResponse, error) {
-	return forRoot(ctx, s, r, s.Inspect.Page)
-}
-
-func (s *inspectService) Log(ctx context.Context, r *inspectpb.LogRequest) (*inspectpb.LogResponse, error) {
-	return forRoot(ctx, s, r, s.Inspect.Log)
-}
-
-func (s *inspectService) Raft(ctx context.Context, r *inspectpb.RaftRequest) (*inspectpb.RaftResponse, error) {
-	return forRoot(ctx, s, r, s.Inspect.Raft)
-}
-
-func (s *inspectService) Watchers(ctx context.Context, r *inspectpb.WatchersRequest) (*inspectpb.WatchersResponse, error) {
-	return forRoot(ctx, s, r, s.Inspect.Watchers)
-}
-
-func (s *inspectService) Leases(ctx context.Context, r *inspectpb.LeasesRequest) (*inspectpb.LeasesResponse, error) {
-	return forRoot(ctx, s, r, s.Inspect.Leases)
 }

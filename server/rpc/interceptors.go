@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
@@ -28,29 +29,12 @@ const (
 
 // interceptors process every call. They notify the observer, check the metadata, and convert errors to statuses.
 type interceptors struct {
-	state    State
-	observer Observer
-	logger   *zap.Logger
-	warn     time.Duration // unary calls that take longer are logged; a negative value disables this
-	leader   *leaderWatch
-	leaving  context.Context          // Options.Leaving
-	outlasts func(method string) bool // Options.OutlastsLeaving
-	callers  callers
-	start    startGate
+	*service
+	leader *leaderWatch
 }
 
-func newInterceptors(deps Deps, who callers, opts Options) *interceptors {
-	return &interceptors{
-		state:    deps.State,
-		observer: deps.Observer,
-		logger:   deps.Logger,
-		warn:     opts.WarnUnaryDuration,
-		leader:   newLeaderWatch(deps.State.HasLeader, opts.ElectionTimeout),
-		leaving:  opts.Leaving,
-		outlasts: opts.OutlastsLeaving,
-		callers:  who,
-		start:    startGate{ready: opts.Ready, patience: opts.ElectionTimeout},
-	}
+func newInterceptors(s *service) *interceptors {
+	return &interceptors{s, newLeaderWatch(s.State.HasLeader, s.opts.ElectionTimeout)}
 }
 
 func (i *interceptors) unary(
@@ -69,7 +53,7 @@ func (i *interceptors) unary(
 		call.sent()
 	}
 	took := call.end(err)
-	if i.warn >= 0 && took > i.warn {
+	if i.opts.WarnUnaryDuration >= 0 && took > i.opts.WarnUnaryDuration {
 		i.reportSlow(ctx, &call, took, req, resp)
 	}
 	if err != nil {
@@ -79,16 +63,7 @@ func (i *interceptors) unary(
 }
 
 func (i *interceptors) guardedUnary(ctx context.Context, req any, name string, handler grpc.UnaryHandler) (any, error) {
-	if err := i.start.await(ctx, name); err != nil {
-		return nil, err
-	}
-	if i.state.IsLearner() && !learnerServes(req) && !isOfMember(name) {
-		return nil, ErrLearner
-	}
-	if err := i.checkMetadata(ctx, "unary"); err != nil {
-		return nil, err
-	}
-	if err := i.checkOperator(ctx, name); err != nil {
+	if err := i.check(ctx, "unary", name, learnerServes(req)); err != nil {
 		return nil, err
 	}
 	ctx, leave := i.untilLeaving(ctx, name)
@@ -108,16 +83,7 @@ func (i *interceptors) guardedStream(
 	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, call *call, handler grpc.StreamHandler,
 ) error {
 	ctx := stream.Context()
-	if err := i.start.await(ctx, info.FullMethod); err != nil {
-		return err
-	}
-	if i.state.IsLearner() && !strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot") && !isOfMember(info.FullMethod) {
-		return ErrLearner
-	}
-	if err := i.checkMetadata(ctx, "stream"); err != nil {
-		return err
-	}
-	if err := i.checkOperator(ctx, info.FullMethod); err != nil {
+	if err := i.check(ctx, "stream", info.FullMethod, strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot")); err != nil {
 		return err
 	}
 	ctx, leave := i.untilLeaving(ctx, info.FullMethod)
@@ -130,26 +96,43 @@ func (i *interceptors) guardedStream(
 	return cutShort(ctx, handler(srv, &framedStream{ServerStream: stream, ctx: ctx, call: call}))
 }
 
-// operatorMethods is the prefix of the methods of the service Upkeep.
-var operatorMethods = "/" + upkeeppb.Upkeep_ServiceDesc.ServiceName + "/"
-
-// checkOperator returns an error if the method belongs to the service Upkeep, which is for
-// operators, and the caller does not have the role root.
-func (i *interceptors) checkOperator(ctx context.Context, method string) error {
-	if !strings.HasPrefix(method, operatorMethods) {
-		return nil
+// check returns an error if this member does not serve a call. forLearners says whether a learner would serve it.
+func (i *interceptors) check(ctx context.Context, kind, method string, forLearners bool) error {
+	if err := i.awaitReady(ctx, method); err != nil {
+		return err
 	}
-	return i.callers.requireRoot(ctx)
+	if i.State.IsLearner() && !forLearners && !isOfMember(method) {
+		return ErrLearner
+	}
+	if err := i.checkMetadata(ctx, kind); err != nil || !isForOperators(method) {
+		return err
+	}
+	return i.requireRoot(ctx)
+}
+
+// The prefixes of the methods of the services Upkeep and Inspect.
+var (
+	upkeepMethods  = "/" + upkeeppb.Upkeep_ServiceDesc.ServiceName + "/"
+	inspectMethods = "/" + inspectpb.Inspect_ServiceDesc.ServiceName + "/"
+)
+
+// isForOperators reports whether a method of Upkeep or Inspect requires the role root. All do, except those that return the keys of a range,
+// and check the permissions for it themselves.
+func isForOperators(method string) bool {
+	if name, ok := strings.CutPrefix(method, inspectMethods); ok {
+		return name != "Key" && name != "History" && name != "Usage"
+	}
+	return strings.HasPrefix(method, upkeepMethods)
 }
 
 // untilLeaving returns the context for a call, and a function that must be called when the call has ended. If calls of the
 // method may last for a long time (see isLongLived), the context is also canceled when the server is about to stop.
 func (i *interceptors) untilLeaving(ctx context.Context, method string) (context.Context, func()) {
-	if i.leaving == nil || !isLongLived(method) || i.outlasts != nil && i.outlasts(method) {
+	if i.opts.Leaving == nil || !isLongLived(method) || i.opts.OutlastsLeaving != nil && i.opts.OutlastsLeaving(method) {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	forget := context.AfterFunc(i.leaving, func() { cancel(raftnode.ErrStopped) })
+	forget := context.AfterFunc(i.opts.Leaving, func() { cancel(raftnode.ErrStopped) })
 	return ctx, func() {
 		forget()
 		cancel(nil)
@@ -187,10 +170,10 @@ func (i *interceptors) checkMetadata(ctx context.Context, kind string) error {
 			return ErrInvalidClientAPIVersion
 		}
 	}
-	if i.observer.ClientRequest != nil {
-		i.observer.ClientRequest(kind, version)
+	if i.Observer.ClientRequest != nil {
+		i.Observer.ClientRequest(kind, version)
 	}
-	if requiresLeader(ctx) && !i.state.HasLeader() {
+	if requiresLeader(ctx) && !i.State.HasLeader() {
 		return raftnode.ErrNoLeader
 	}
 	return nil
@@ -216,7 +199,7 @@ func learnerServes(req any) bool {
 // isOfMember reports whether a method belongs to reflection or to health checks, or shows the internal state of this member.
 // These methods work in any state of the member.
 func isOfMember(name string) bool {
-	return strings.HasPrefix(name, "/grpc.reflection.") || strings.HasPrefix(name, "/grpc.health.") || strings.HasPrefix(name, "/upkeep.inspect.")
+	return strings.HasPrefix(name, "/grpc.reflection.") || strings.HasPrefix(name, "/grpc.health.") || strings.HasPrefix(name, inspectMethods)
 }
 
 func streamKind(info *grpc.StreamServerInfo) string {
@@ -232,10 +215,10 @@ func streamKind(info *grpc.StreamServerInfo) string {
 
 // reportSlow logs a slow unary call, without keys and values.
 func (i *interceptors) reportSlow(ctx context.Context, call *call, took time.Duration, req, resp any) {
-	if i.observer.SlowUnary != nil {
-		i.observer.SlowUnary(call.service, call.method, took)
+	if i.Observer.SlowUnary != nil {
+		i.Observer.SlowUnary(call.service, call.method, took)
 	}
-	i.logger.Warn("request stats",
+	i.Logger.Warn("request stats",
 		zap.Time("start time", call.start),
 		zap.Duration("time spent", took),
 		zap.String("remote", cmp.Or(addressOf(ctx), "unknown")),
@@ -264,7 +247,7 @@ type call struct {
 
 func (i *interceptors) begin(kind, fullMethod string) call {
 	service, method, _ := strings.Cut(strings.TrimPrefix(fullMethod, "/"), "/")
-	c := call{observer: &i.observer, kind: kind, service: service, method: method, start: time.Now()}
+	c := call{observer: &i.Observer, kind: kind, service: service, method: method, start: time.Now()}
 	if c.observer.Started != nil {
 		c.observer.Started(kind, service, method)
 	}

@@ -4,42 +4,26 @@ import (
 	"context"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/quota/limits"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/budget"
 )
 
 // kvService serves keys and values. The order of checks and all semantics are those of etcd.
-type kvService struct {
-	pb.UnimplementedKVServer
-	service
-}
+//
+// Handlers whose responses may be large return a value for the codec: the protobuf message, *encodedRange, or *reserved if memory is
+// reserved for it. The generated interface allows only the first, so methods.go registers the handlers itself.
+type kvService struct{ service }
 
-// Range serves the other services of this package, such as locks. answerRange serves the requests of clients.
-func (s *kvService) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
+func (s *kvService) Range(ctx context.Context, r *pb.RangeRequest) (any, error) {
 	allowed, err := s.beforeRange(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	resp, reserved, err := s.readRange(ctx, allowed, r)
-	reserved.Release()
-	return resp, err
-}
-
-// answerRange returns the response to a client, in one of the types that the codec supports: *encodedRange,
-// *pb.RangeResponse, or *reserved if memory is reserved for it.
-func (s *kvService) answerRange(ctx context.Context, r *pb.RangeRequest) (any, error) {
-	allowed, err := s.beforeRange(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	if s.LimitedKV != nil && apply.Encodable(r) {
+	if apply.Encodable(r) {
 		return s.encodeRange(ctx, allowed, r)
 	}
-	resp, reserved, err := s.readRange(ctx, allowed, r)
-	if err != nil {
-		return nil, err
-	}
-	return withReservation(resp, reserved), nil
+	return forCodec(s.readRange(ctx, allowed, r))
 }
 
 // beforeRange checks a range request, and blocks until this member can serve it.
@@ -52,11 +36,11 @@ func (s *kvService) beforeRange(ctx context.Context, r *pb.RangeRequest) (access
 			return access{}, err
 		}
 	}
-	allowed, err := s.access(ctx)
-	if err != nil {
-		return access{}, err
+	allowed, err := s.reader(ctx, r.Key, r.RangeEnd)
+	if err != nil || !s.Limits.Active() {
+		return allowed, err
 	}
-	return allowed, s.admitRead(ctx, allowed, r.Key, r.RangeEnd)
+	return allowed, s.awaitTurn(ctx, allowed, limits.Range{Key: r.Key, End: r.RangeEnd})
 }
 
 // readRange reads a range, and decodes the pairs. The caller must release the returned reservation.
@@ -65,11 +49,7 @@ func (s *kvService) readRange(ctx context.Context, allowed access, r *pb.RangeRe
 ) {
 	reserved, err = s.readWithin(ctx, allowed, 2, reading{
 		read: func(maxBytes int64) (bytes int64, err error) {
-			if s.LimitedKV == nil {
-				resp, err = s.KV.Range(ctx, r)
-			} else {
-				resp, err = s.LimitedKV.RangeWithin(ctx, r, maxBytes)
-			}
+			resp, err = s.LimitedKV.RangeWithin(ctx, r, maxBytes)
 			return int64(resp.SizeVT()), err
 		},
 		drop: func() { resp = nil },
@@ -102,7 +82,7 @@ func (s *kvService) encodeRange(ctx context.Context, allowed access, r *pb.Range
 	return pairs.message(resp, reserved)
 }
 
-func (s *kvService) answerPut(ctx context.Context, r *pb.PutRequest) (any, error) {
+func (s *kvService) Put(ctx context.Context, r *pb.PutRequest) (any, error) {
 	command := &pb.InternalRaftRequest{Put: r}
 	if err := s.Admission.Admit(ctx, command); err != nil {
 		return nil, err
@@ -113,26 +93,11 @@ func (s *kvService) answerPut(ctx context.Context, r *pb.PutRequest) (any, error
 	if !r.PrevKv {
 		return propose[*pb.PutResponse](ctx, s.Proposer, command)
 	}
-	resp, reserved, err := proposeReserved[*pb.PutResponse](ctx, &s.service, command)
-	if err != nil {
-		return nil, err
-	}
-	return withReservation(resp, reserved), nil
+	return forCodec(proposeReserved[*pb.PutResponse](ctx, &s.service, command))
 }
 
-// DeleteRange serves the other services of this package, such as locks. answerDeleteRange serves the requests of clients.
-func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
-	resp, reserved, err := s.deleteRange(ctx, r)
-	reserved.Release()
-	return resp, err
-}
-
-func (s *kvService) answerDeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (any, error) {
-	resp, reserved, err := s.deleteRange(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	return withReservation(resp, reserved), nil
+func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (any, error) {
+	return forCodec(s.deleteRange(ctx, r))
 }
 
 func (s *kvService) deleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, *budget.Reservation, error) {
@@ -142,19 +107,8 @@ func (s *kvService) deleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (
 	return proposeReserved[*pb.DeleteRangeResponse](ctx, &s.service, &pb.InternalRaftRequest{DeleteRange: r})
 }
 
-// Txn serves the other services of this package, such as locks. answerTxn serves the requests of clients.
-func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	resp, reserved, err := s.txn(ctx, r)
-	reserved.Release()
-	return resp, err
-}
-
-func (s *kvService) answerTxn(ctx context.Context, r *pb.TxnRequest) (any, error) {
-	resp, reserved, err := s.txn(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	return withReservation(resp, reserved), nil
+func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest) (any, error) {
+	return forCodec(s.txn(ctx, r))
 }
 
 // txn executes a transaction. It goes through the log, unless it is read-only.
@@ -197,11 +151,7 @@ func (s *kvService) readTxn(ctx context.Context, r *pb.TxnRequest) (resp *pb.Txn
 	}
 	reserved, err = s.readWithin(ctx, allowed, 2, reading{
 		read: func(maxBytes int64) (bytes int64, err error) {
-			if s.LimitedKV == nil {
-				resp, err = s.KV.ReadTxn(ctx, r)
-			} else {
-				resp, err = s.LimitedKV.ReadTxnWithin(ctx, r, maxBytes)
-			}
+			resp, err = s.LimitedKV.ReadTxnWithin(ctx, r, maxBytes)
 			return int64(resp.SizeVT()), err
 		},
 		drop: func() { resp = nil },
@@ -211,7 +161,7 @@ func (s *kvService) readTxn(ctx context.Context, r *pb.TxnRequest) (resp *pb.Txn
 
 // Compact compacts the history. If r.Physical is set, it blocks until the old revisions are deleted. If the revision was
 // already compacted, it also blocks before it returns the error, because the deletion may still be running.
-func (s *kvService) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {
+func (s *kvService) Compact(ctx context.Context, r *pb.CompactionRequest) (any, error) {
 	if err := s.requireRoot(ctx); err != nil {
 		return nil, err
 	}

@@ -206,6 +206,14 @@ func withReservation(resp vtMessage, r *budget.Reservation) any {
 	return &reserved{resp, r}
 }
 
+// forCodec converts the results of a read or a proposal to those of a handler.
+func forCodec(resp vtMessage, r *budget.Reservation, err error) (any, error) {
+	if err != nil {
+		return nil, err
+	}
+	return withReservation(resp, r), nil
+}
+
 // largeAnswer is the response to a command that may return many pairs.
 type largeAnswer interface {
 	answer
@@ -226,7 +234,7 @@ func proposeReserved[T largeAnswer](ctx context.Context, s *service, command *pb
 		return none, nil, err
 	}
 	defer done()
-	if keys, few := keysRead(command); few && s.Budget != nil && s.LimitedKV != nil {
+	if keys, few := keysRead(command); few && s.Budget != nil {
 		most := int64(keys * s.opts.MaxRequestBytes)
 		if s.Budget.TakeSpare(most) {
 			defer s.Budget.Give(most)
@@ -298,7 +306,7 @@ func (s *service) reserveApplied(ctx context.Context, bytes int64) (*budget.Rese
 }
 
 func (s *service) reserveAnswer(ctx context.Context, command *pb.InternalRaftRequest) (*budget.Reservation, error) {
-	if s.Budget == nil || s.LimitedKV == nil {
+	if s.Budget == nil {
 		return nil, nil
 	}
 	who, err := s.access(ctx)

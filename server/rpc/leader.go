@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
@@ -21,8 +22,7 @@ type leaderWatch struct {
 	mu struct {
 		sync.Mutex
 		streams map[*context.CancelCauseFunc]struct{}
-		stop    chan struct{} // closed to stop the goroutine; nil if none is running
-		done    chan struct{} // closed when the goroutine has stopped
+		checks  *routine.Loop // nil if there are no streams
 	}
 }
 
@@ -39,9 +39,9 @@ func (w *leaderWatch) join(ctx context.Context) (context.Context, func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.streams[&cancel] = struct{}{}
-	if w.mu.stop == nil {
-		w.mu.stop, w.mu.done = make(chan struct{}), make(chan struct{})
-		go w.run(w.mu.stop, w.mu.done)
+	if w.mu.checks == nil {
+		w.mu.checks = new(routine.Loop)
+		w.mu.checks.Start(w.run)
 	}
 	return ctx, func() { w.leave(&cancel) }
 }
@@ -54,23 +54,14 @@ func (w *leaderWatch) leave(cancel *context.CancelCauseFunc) {
 		w.mu.Unlock()
 		return
 	}
-	stop, done := w.mu.stop, w.mu.done
-	w.mu.stop, w.mu.done = nil, nil
+	checks := w.mu.checks
+	w.mu.checks = nil
 	w.mu.Unlock()
-	close(stop)
-	<-done
+	checks.Stop()
 }
 
-func (w *leaderWatch) run(stop, done chan struct{}) {
-	defer close(done)
-	ticker := time.NewTicker(w.electionTimeout)
-	defer ticker.Stop()
-	for missed := 0; ; {
-		select {
-		case <-stop:
-			return
-		case <-ticker.C:
-		}
+func (w *leaderWatch) run(ctx context.Context) {
+	for missed := 0; routine.Sleep(ctx, w.electionTimeout) == nil; {
 		if w.hasLeader() {
 			missed = 0
 			continue

@@ -11,14 +11,6 @@ import (
 	"github.com/upkeep-kv/upkeep/quota/limits"
 )
 
-// admitRead returns an error unless the caller may read all keys in [key, end). Then it blocks until the limits allow the read.
-func (s *service) admitRead(ctx context.Context, allowed access, key, end []byte) error {
-	if err := allowed.read(key, end); err != nil || !s.Limits.Active() {
-		return err
-	}
-	return s.awaitTurn(ctx, allowed, limits.Range{Key: key, End: end})
-}
-
 // awaitTurn blocks until the limits allow a read whose permissions were already checked. This may take long, so call it before
 // reserving memory or pinning a revision.
 func (s *service) awaitTurn(ctx context.Context, allowed access, ranges ...limits.Range) error {

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"errors"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
@@ -25,21 +24,16 @@ func (s *lockService) Lock(ctx context.Context, r *v3lockpb.LockRequest) (*v3loc
 		return nil, err
 	}
 	if first.CreateRevision != p.rev {
-		header, err = s.wait(ctx, p)
-	}
-	switch {
-	case errors.Is(err, errLost):
-		return nil, ErrLockExpired
-	case err != nil:
-		s.leave(ctx, p)
-		return nil, err
+		if header, err = s.wait(ctx, p, ErrLockExpired); err != nil {
+			return nil, err
+		}
 	}
 	return &v3lockpb.LockResponse{Header: header, Key: p.key}, nil
 }
 
 // Unlock deletes a key of a lock. It does not check to whom the key belongs, and succeeds if the key does not exist.
 func (s *lockService) Unlock(ctx context.Context, r *v3lockpb.UnlockRequest) (*v3lockpb.UnlockResponse, error) {
-	resp, err := textOnly(s.kv.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: r.Key}))
+	resp, err := released(s.kv.deleteRange(ctx, &pb.DeleteRangeRequest{Key: r.Key}))
 	if err != nil {
 		return nil, err
 	}

@@ -1,15 +1,14 @@
 package rpc
 
 import (
-	"fmt"
+	"errors"
 	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/reflection"
 	reflectionv1 "google.golang.org/grpc/reflection/grpc_reflection_v1"
 	reflectionv1alpha "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
-
-	"google.golang.org/grpc/reflection"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -36,83 +35,62 @@ func registerBoth(s grpc.ServiceRegistrar, desc *grpc.ServiceDesc, impl any) {
 
 // registerReflection allows tools such as grpcurl to list and describe the services, under both names.
 func registerReflection(s reflection.GRPCServer) {
-	opts := reflection.ServerOptions{Services: s, DescriptorResolver: names{}}
+	opts := reflection.ServerOptions{Services: s, DescriptorResolver: theResolver}
 	reflectionv1.RegisterServerReflectionServer(s, reflection.NewServerV1(opts))
 	reflectionv1alpha.RegisterServerReflectionServer(s, reflection.NewServer(opts))
-}
-
-// names creates the resolver at the first request for reflection. Few clients use it, and creating it earlier would account
-// for a twentieth of the time that a server takes to start.
-type names struct{}
-
-var theResolver = sync.OnceValues(newResolver)
-
-func (names) FindFileByPath(path string) (protoreflect.FileDescriptor, error) {
-	r, err := theResolver()
-	if err != nil {
-		return nil, err
-	}
-	return r.FindFileByPath(path)
-}
-
-func (names) FindDescriptorByName(name protoreflect.FullName) (protoreflect.Descriptor, error) {
-	r, err := theResolver()
-	if err != nil {
-		return nil, err
-	}
-	return r.FindDescriptorByName(name)
 }
 
 // resolver resolves etcd's names to renamed copies of our descriptors. For other names, it uses the global registry.
 // The copies are not in that registry: if a program also links etcd's client, the registry already contains the
 // original files, and registering a file name twice is an error.
-type resolver struct {
-	etcd *protoregistry.Files
-}
+type resolver func() (*protoregistry.Files, error)
 
-func newResolver() (*resolver, error) {
-	r := &resolver{etcd: new(protoregistry.Files)}
-	for _, file := range []protoreflect.FileDescriptor{
-		pb.File_proto_etcdserverpb_rpc_proto, v3lockpb.File_proto_v3lockpb_v3lock_proto,
-		v3electionpb.File_proto_v3electionpb_v3election_proto,
-	} {
-		if err := r.add(file); err != nil {
-			return nil, fmt.Errorf("rpc: descriptors under etcd's names: %w", err)
-		}
-	}
-	return r, nil
-}
+// theResolver creates the copies at the first request for reflection. Few clients use it, and creating them earlier would account
+// for a twentieth of the time that a server takes to start.
+var theResolver resolver = sync.OnceValues(func() (*protoregistry.Files, error) {
+	copies := new(protoregistry.Files)
+	return copies, errors.Join(addRenamed(copies, pb.File_proto_etcdserverpb_rpc_proto),
+		addRenamed(copies, v3lockpb.File_proto_v3lockpb_v3lock_proto), addRenamed(copies, v3electionpb.File_proto_v3electionpb_v3election_proto))
+})
 
-// add adds a renamed copy of a file. If the file imports other files of ours, it adds copies of these first.
-func (r *resolver) add(file protoreflect.FileDescriptor) error {
+// addRenamed adds a renamed copy of a file. If the file imports other files of ours, it adds copies of these first.
+func addRenamed(copies *protoregistry.Files, file protoreflect.FileDescriptor) error {
 	if !strings.HasPrefix(string(file.Package()), ownPrefix) {
 		return nil
 	}
 	for i := range file.Imports().Len() {
-		if err := r.add(file.Imports().Get(i).FileDescriptor); err != nil {
+		if err := addRenamed(copies, file.Imports().Get(i).FileDescriptor); err != nil {
 			return err
 		}
 	}
 	renamed := renameFile(protodesc.ToFileDescriptorProto(file))
-	if _, err := r.etcd.FindFileByPath(renamed.GetName()); err == nil {
+	if _, err := copies.FindFileByPath(renamed.GetName()); err == nil {
 		return nil
 	}
-	made, err := protodesc.NewFile(renamed, r)
+	made, err := protodesc.NewFile(renamed, resolver(func() (*protoregistry.Files, error) { return copies, nil }))
 	if err != nil {
 		return err
 	}
-	return r.etcd.RegisterFile(made)
+	return copies.RegisterFile(made)
 }
 
-func (r *resolver) FindFileByPath(path string) (protoreflect.FileDescriptor, error) {
-	if file, err := r.etcd.FindFileByPath(path); err == nil {
+func (r resolver) FindFileByPath(path string) (protoreflect.FileDescriptor, error) {
+	copies, err := r()
+	if err != nil {
+		return nil, err
+	}
+	if file, err := copies.FindFileByPath(path); err == nil {
 		return file, nil
 	}
 	return protoregistry.GlobalFiles.FindFileByPath(path)
 }
 
-func (r *resolver) FindDescriptorByName(name protoreflect.FullName) (protoreflect.Descriptor, error) {
-	if desc, err := r.etcd.FindDescriptorByName(name); err == nil {
+func (r resolver) FindDescriptorByName(name protoreflect.FullName) (protoreflect.Descriptor, error) {
+	copies, err := r()
+	if err != nil {
+		return nil, err
+	}
+	if desc, err := copies.FindDescriptorByName(name); err == nil {
 		return desc, nil
 	}
 	return protoregistry.GlobalFiles.FindDescriptorByName(name)

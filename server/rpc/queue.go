@@ -12,6 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+	"github.com/upkeep-kv/upkeep/server/budget"
 )
 
 // sessionTTLSeconds is the TTL of the lease that is created for a caller who has sent none. It is the same as in etcd.
@@ -19,9 +20,6 @@ const sessionTTLSeconds = 60
 
 // leaveTimeout limits the time for creating and for deleting the key of a caller whose call has ended.
 const leaveTimeout = 10 * time.Second
-
-// errLost is returned if the caller's key was deleted, usually because its lease has ended.
-var errLost = errors.New("place in the queue is lost")
 
 // queue implements the common part of locks and elections. Each caller creates a key with the name as prefix. The key with
 // the lowest create revision holds the lock, or is the leader. Keys, values and leases are the same as in etcd's client
@@ -32,9 +30,8 @@ var errLost = errors.New("place in the queue is lost")
 //
 // The queue sends ordinary requests on behalf of the caller, with the usual checks of permissions.
 type queue struct {
-	kv      *kvService
-	leases  *leaseService
-	watches Watches
+	kv     *kvService
+	leases *leaseService
 }
 
 // place is a caller's key in a queue.
@@ -50,11 +47,8 @@ func (q *queue) session(ctx context.Context, lease int64) (int64, error) {
 	if lease != 0 {
 		return lease, nil
 	}
-	granted, err := textOnly(q.leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: sessionTTLSeconds}))
-	if err != nil {
-		return 0, err
-	}
-	return granted.ID, nil
+	granted, err := q.leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: sessionTTLSeconds})
+	return granted.GetID(), textOnly(err)
 }
 
 // enter adds the caller's key to the end of the queue, unless the key already exists. It returns the caller's place,
@@ -99,8 +93,14 @@ func outlive(ctx context.Context) (longer context.Context, release func()) {
 	return longer, func() { stop(); cancel() }
 }
 
-// wait blocks until p is first in its queue. It returns errLost if the key of p was deleted.
-func (q *queue) wait(ctx context.Context, p place) (*pb.ResponseHeader, error) {
+// wait blocks until p is first in its queue. It returns the error lost if the key of p was deleted, usually because its lease has
+// ended. After any other error, it removes p from the queue.
+func (q *queue) wait(ctx context.Context, p place, lost error) (_ *pb.ResponseHeader, err error) {
+	defer func() {
+		if err != nil && err != lost {
+			q.leave(ctx, p)
+		}
+	}()
 	before := &pb.RangeRequest{
 		Key: p.prefix, RangeEnd: keyrange.PrefixEnd(p.prefix), MaxCreateRevision: p.rev - 1, Limit: 1, KeysOnly: true,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
@@ -113,35 +113,41 @@ func (q *queue) wait(ctx context.Context, p place) (*pb.ResponseHeader, error) {
 		}
 		earlier, mine := resp.Responses[0].GetResponseRange().Kvs, resp.Responses[1].GetResponseRange().Kvs
 		if len(mine) == 0 || mine[0].CreateRevision != p.rev {
-			return nil, errLost
+			return nil, lost
 		}
 		if len(earlier) == 0 {
 			return resp.Header, nil
 		}
-		// Watch only the key before p, so that each deleted key wakes only one caller.
-		if err := q.awaitDelete(ctx, resp.Header.Revision+1, earlier[0].Key, p.key); err != nil {
+		// Wait for a deletion. Besides p, watch only the key before it, so that each deleted key wakes only one caller.
+		from := resp.Header.Revision + 1
+		err = q.events(ctx, func(*watch.Response) (bool, error) { return false, nil },
+			watch.CreateOptions{Key: earlier[0].Key, StartRev: from, NoPut: true}, watch.CreateOptions{Key: p.key, StartRev: from, NoPut: true})
+		if err != nil {
 			return nil, err
 		}
 	}
 }
 
-// awaitDelete blocks until one of the keys is deleted, at startRev or a later revision. It also returns if the history since
-// startRev is compacted.
-func (q *queue) awaitDelete(ctx context.Context, startRev int64, keys ...[]byte) error {
-	stream := q.watches.NewStream()
+// events creates watchers, and calls fn with each of their responses that contains events. It returns when fn returns false
+// or a watcher is canceled, for example because its history is compacted.
+func (q *queue) events(ctx context.Context, fn func(*watch.Response) (bool, error), watchers ...watch.CreateOptions) error {
+	stream := q.kv.Watches.NewStream()
 	defer stream.Close()
-	for _, key := range keys {
-		if _, _, err := stream.Create(watch.CreateOptions{Key: key, StartRev: startRev, NoPut: true}); err != nil {
+	for _, opt := range watchers {
+		if _, _, err := stream.Create(opt); err != nil {
 			return err
 		}
 	}
 	for {
 		r, err := stream.Next(ctx)
-		if err != nil {
+		if err != nil || r.Canceled {
 			return err
 		}
-		if len(r.Events) > 0 || r.Canceled {
-			return nil
+		if len(r.Events) == 0 {
+			continue
+		}
+		if more, err := fn(&r); !more {
+			return err
 		}
 	}
 }
@@ -166,19 +172,30 @@ func (q *queue) resign(ctx context.Context, key []byte, rev int64) (*pb.TxnRespo
 
 // first returns the first pair in the queue, or no pair if the queue is empty.
 func (q *queue) first(ctx context.Context, prefix []byte) (*pb.RangeResponse, error) {
-	return textOnly(q.kv.Range(ctx, headOf(prefix)))
+	r := headOf(prefix)
+	allowed, err := q.kv.beforeRange(ctx, r)
+	if err != nil {
+		return nil, textOnly(err)
+	}
+	return released(q.kv.readRange(ctx, allowed, r))
 }
 
 func (q *queue) txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	return textOnly(q.kv.Txn(ctx, r))
+	return released(q.kv.txn(ctx, r))
+}
+
+// released releases the memory of a response that is not sent to the client, and converts the error with textOnly.
+func released[T any](resp T, reserved *budget.Reservation, err error) (T, error) {
+	reserved.Release()
+	return resp, textOnly(err)
 }
 
 // textOnly removes the gRPC code from an error, so that clients get the code Unknown, as from etcd.
-func textOnly[T any](resp T, err error) (T, error) {
+func textOnly(err error) error {
 	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return resp, err
+		return err
 	}
-	return resp, errors.New(status.Convert(Status(err)).Message())
+	return errors.New(status.Convert(Status(err)).Message())
 }
 
 func queuePrefix(name []byte) []byte { return append(append([]byte(nil), name...), '/') }

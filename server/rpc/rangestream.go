@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -20,24 +21,16 @@ const firstChunkKeys = 10
 
 // RangeStream sends a range in pieces. All pieces are read at the same revision: the requested one, or the current one at
 // the start. Only the last piece contains the header, the number of keys, and whether there are more keys than the limit.
-func (s *kvService) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingServer[pb.RangeStreamResponse]) error {
-	if err := checkRange(r); err != nil {
+func (s *kvService) RangeStream(_ any, stream grpc.ServerStream) error {
+	ctx, r := stream.Context(), new(pb.RangeRequest)
+	if err := stream.RecvMsg(r); err != nil {
 		return err
 	}
-	if err := checkStreamable(r); err != nil {
+	if err := cmp.Or(checkRange(r), checkStreamable(r)); err != nil {
 		return err
 	}
-	ctx := stream.Context()
-	if !r.Serializable {
-		if err := s.KV.LinearizableRead(ctx); err != nil {
-			return err
-		}
-	}
-	allowed, err := s.access(ctx)
+	allowed, err := s.beforeRange(ctx, r)
 	if err != nil {
-		return err
-	}
-	if err := s.admitRead(ctx, allowed, r.Key, r.RangeEnd); err != nil {
 		return err
 	}
 	answer, err := s.openPieces(ctx, allowed, r)

@@ -1,10 +1,13 @@
 package rpc
 
 import (
+	"cmp"
+	"context"
 	"math"
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/reflection"
@@ -15,6 +18,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	"github.com/upkeep-kv/upkeep/server/budget"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 )
 
 // grpcOverheadBytes is the maximum size of a gRPC message in addition to the command that it contains.
@@ -35,22 +40,15 @@ const (
 )
 
 func (o Options) withDefaults() Options {
-	setDefault(&o.MaxRequestBytes, defaultMaxRequestBytes)
-	setDefault(&o.MaxTxnOps, defaultMaxTxnOps)
-	setDefault(&o.MaxConcurrentStreams, math.MaxUint32)
-	setDefault(&o.KeepAliveMinTime, defaultKeepAliveMinTime)
-	setDefault(&o.KeepAliveInterval, defaultKeepAliveInterval)
-	setDefault(&o.KeepAliveTimeout, defaultKeepAliveTimeout)
-	setDefault(&o.ElectionTimeout, defaultElectionTimeout)
-	setDefault(&o.WarnUnaryDuration, defaultWarnUnaryDuration)
+	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, defaultMaxRequestBytes)
+	o.MaxTxnOps = cmp.Or(o.MaxTxnOps, defaultMaxTxnOps)
+	o.MaxConcurrentStreams = cmp.Or(o.MaxConcurrentStreams, math.MaxUint32)
+	o.KeepAliveMinTime = cmp.Or(o.KeepAliveMinTime, defaultKeepAliveMinTime)
+	o.KeepAliveInterval = cmp.Or(o.KeepAliveInterval, defaultKeepAliveInterval)
+	o.KeepAliveTimeout = cmp.Or(o.KeepAliveTimeout, defaultKeepAliveTimeout)
+	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, defaultElectionTimeout)
+	o.WarnUnaryDuration = cmp.Or(o.WarnUnaryDuration, defaultWarnUnaryDuration)
 	return o
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }
 
 // service contains the dependencies and options that all services use.
@@ -70,6 +68,9 @@ func newService(deps Deps, opts Options) service {
 	if deps.Auth == nil {
 		deps.Auth = openToAll{}
 	}
+	if deps.LimitedKV == nil {
+		deps.LimitedKV = unlimited{deps.KV}
+	}
 	who := callers{auth: deps.Auth, certificates: opts.CertificateUsers}
 	log := clientLog{log: deps.Proposer, limits: deps.Limits, writers: deps.Writers, callers: who, headers: deps.Headers}
 	deps.Proposer = log
@@ -78,13 +79,54 @@ func newService(deps Deps, opts Options) service {
 	return s
 }
 
+// NewNativeServer returns the gRPC server with all services. Stop closes all streams. GracefulStop waits until the clients have
+// closed them. To close open watches, cancel Options.Leaving.
+//
+// extra has the credentials, the handler for statistics, and interceptors that run after those of this package.
+// Its other fields are set from deps and opts.
+func NewNativeServer(deps Deps, opts Options, extra grpcserver.Config) *grpcserver.Server {
+	s := newService(deps, opts)
+	guard, cfg := newInterceptors(&s), extra
+	cfg.Codec, cfg.MaxMessageBytes, cfg.MaxStreams = s.codec, MaxMessageBytes(s.opts.MaxRequestBytes), s.opts.MaxConcurrentStreams
+	cfg.MinPingInterval, cfg.IdleTime, cfg.PingTimeout = s.opts.KeepAliveMinTime, s.opts.KeepAliveInterval, s.opts.KeepAliveTimeout
+	unary, stream := chainUnary(guard.unary, extra.Unary), chainStream(guard.stream, extra.Stream)
+	cfg.Arrived, cfg.Unary, cfg.Stream = s.noteArrival, chainUnary(unary, opts.Unary), chainStream(stream, opts.Stream)
+	if deps.Budget != nil {
+		cfg.MaxCallBytes, cfg.Crowded = deps.Budget.Largest, Status(budget.ErrCrowded)
+		cfg.Spare = s.reserveSpare
+	}
+	server := grpcserver.New(cfg)
+	s.register(server)
+	return server
+}
+
+// chainUnary returns an interceptor that runs inner within outer. inner may be nil.
+func chainUnary(outer, inner grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
+	if inner == nil {
+		return outer
+	}
+	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+		return outer(ctx, req, info, func(ctx context.Context, req any) (any, error) { return inner(ctx, req, info, handler) })
+	}
+}
+
+// chainStream is like chainUnary, for streams.
+func chainStream(outer, inner grpc.StreamServerInterceptor) grpc.StreamServerInterceptor {
+	if inner == nil {
+		return outer
+	}
+	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+		return outer(srv, stream, info, func(srv any, stream grpc.ServerStream) error { return inner(srv, stream, info, handler) })
+	}
+}
+
 // register adds all services to a server.
 func (s service) register(server reflection.GRPCServer) {
 	keys, leases := &kvService{service: s}, &leaseService{service: s}
-	registerBoth(server, kvDescription(keys), keys)
+	registerBoth(server, keys.description(), keys)
 	registerBoth(server, &pb.Watch_ServiceDesc, &watchService{service: s, ids: newWatchIDs()})
 	registerBoth(server, &pb.Lease_ServiceDesc, leases)
-	line := queue{kv: keys, leases: leases, watches: s.Watches}
+	line := queue{kv: keys, leases: leases}
 	registerBoth(server, &v3lockpb.Lock_ServiceDesc, &lockService{queue: line})
 	registerBoth(server, &v3electionpb.Election_ServiceDesc, &electionService{queue: line})
 	registerBoth(server, &pb.Cluster_ServiceDesc, &clusterService{service: s})
@@ -94,8 +136,8 @@ func (s service) register(server reflection.GRPCServer) {
 	alive := health.NewServer()
 	healthpb.RegisterHealthServer(server, alive)
 	registerBoth(server, &pb.Maintenance_ServiceDesc, &maintenanceService{service: s, setHealth: alive.SetServingStatus})
-	upkeeppb.RegisterUpkeepServer(server, &upkeepService{service: s})
-	inspectpb.RegisterInspectServer(server, &inspectService{service: s})
+	upkeeppb.RegisterUpkeepServer(server, &upkeepService{Upkeep: s.Upkeep})
+	inspectpb.RegisterInspectServer(server, &inspectService{Inspect: s.Inspect, callers: s.callers})
 	registerReflection(server)
 }
 

@@ -35,8 +35,7 @@ func TestShapeIsCheckedBeforeDecoding(t *testing.T) {
 		if err := decode(r, &decoded); err == nil || decoded.SizeVT() > 0 {
 			t.Errorf("%s: %d bytes were decoded, and the error is %v", name, decoded.SizeVT(), err)
 		}
-		// The server of grpc-go wraps the errors of the codec.
-		if _, err := pb.NewKVClient(h.conn).Txn(h.ctx, r); !strings.Contains(message(err), message(Status(ErrTooManyOps))) {
+		if _, err := pb.NewKVClient(h.conn).Txn(h.ctx, r); message(err) != message(Status(ErrTooManyOps)) {
 			t.Errorf("%s: the client got %v", name, err)
 		}
 	}

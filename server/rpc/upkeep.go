@@ -38,22 +38,20 @@ type Upkeep interface {
 		send func(*upkeeppb.RestoreResponse) error) error
 }
 
-// upkeepService serves the maintenance of the cluster. The interceptors require the role root for all its methods.
+// upkeepService serves the maintenance of the cluster. The interceptors require the role root for all its methods. Those that Upkeep has
+// with the same signature are promoted from it.
 type upkeepService struct {
+	Upkeep
+	upkeepDefaults
+}
+
+// upkeepDefaults embeds the generated methods one level deeper, so that those of Upkeep take precedence.
+type upkeepDefaults struct {
 	upkeeppb.UnimplementedUpkeepServer
-	service
 }
 
 func (s *upkeepService) Status(ctx context.Context, _ *upkeeppb.StatusRequest) (*upkeeppb.StatusResponse, error) {
 	return s.Upkeep.Status(ctx)
-}
-
-func (s *upkeepService) Plan(ctx context.Context, r *upkeeppb.PlanRequest) (*upkeeppb.PlanResponse, error) {
-	return s.Upkeep.Plan(ctx, r)
-}
-
-func (s *upkeepService) Run(ctx context.Context, r *upkeeppb.RunRequest) (*upkeeppb.RunResponse, error) {
-	return s.Upkeep.Run(ctx, r)
 }
 
 func (s *upkeepService) Follow(r *upkeeppb.FollowRequest, stream grpc.ServerStreamingServer[upkeeppb.FollowResponse]) error {
@@ -76,32 +74,8 @@ func (s *upkeepService) Limits(ctx context.Context, _ *upkeeppb.LimitsRequest) (
 	return s.Upkeep.Limits(ctx)
 }
 
-func (s *upkeepService) SetLimit(ctx context.Context, r *upkeeppb.SetLimitRequest) (*upkeeppb.SetLimitResponse, error) {
-	return s.Upkeep.SetLimit(ctx, r)
-}
-
-func (s *upkeepService) History(ctx context.Context, r *upkeeppb.HistoryRequest) (*upkeeppb.HistoryResponse, error) {
-	return s.Upkeep.History(ctx, r)
-}
-
 func (s *upkeepService) GetPolicy(ctx context.Context, _ *upkeeppb.GetPolicyRequest) (*upkeeppb.GetPolicyResponse, error) {
 	return s.Upkeep.Policy(ctx)
-}
-
-func (s *upkeepService) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*upkeeppb.SetPolicyResponse, error) {
-	return s.Upkeep.SetPolicy(ctx, r)
-}
-
-func (s *upkeepService) CancelRun(ctx context.Context, r *upkeeppb.CancelRunRequest) (*upkeeppb.CancelRunResponse, error) {
-	return s.Upkeep.CancelRun(ctx, r)
-}
-
-func (s *upkeepService) ListBackups(ctx context.Context, r *upkeeppb.ListBackupsRequest) (*upkeeppb.ListBackupsResponse, error) {
-	return s.Upkeep.ListBackups(ctx, r)
-}
-
-func (s *upkeepService) VerifyBackup(ctx context.Context, r *upkeeppb.VerifyBackupRequest) (*upkeeppb.VerifyBackupResponse, error) {
-	return s.Upkeep.VerifyBackup(ctx, r)
 }
 
 func (s *upkeepService) Progress(_ *upkeeppb.ProgressRequest, stream grpc.ServerStreamingServer[upkeeppb.ProgressResponse]) error {

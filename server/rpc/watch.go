@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -339,22 +340,12 @@ func (w *watchStream) reserveEvents(lacksPrev bool, bytes int64) (*budget.Reserv
 func fitting(events []*mvccpb.Event, limit int) int {
 	total := 0
 	for i, event := range events {
-		size := event.SizeVT()
-		total += 1 + varintLen(size) + size
+		total += 1 + protowire.SizeBytes(event.SizeVT()) // the tag, the length and the event
 		if total >= limit && i > 0 {
 			return i
 		}
 	}
 	return len(events)
-}
-
-// varintLen returns the number of bytes that protobuf uses to encode n as a varint.
-func varintLen(n int) int {
-	length := 1
-	for ; n >= 0x80; n >>= 7 {
-		length++
-	}
-	return length
 }
 
 // sendLocked sends a response without events.

@@ -33,7 +33,7 @@ func (s *sentMessages) SendMsg(m any) error {
 		return err
 	}
 	s.encoded = append(s.encoded, data.Materialize())
-	s.unread = append(s.unread, data)
+	s.unread = append(s.unread, slices.Clone(data)) // like the server, keep the buffers but not their list
 	return nil
 }
 

@@ -300,8 +300,7 @@ func (m *Member) Launch() {
 	output := io.MultiWriter(m.output, m.complaints[len(m.complaints)-1])
 	cmd.Stdout, cmd.Stderr = output, output
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
-		isForTest := strings.HasPrefix(v, "UPKEEP_") || strings.HasPrefix(v, "ETCD_")
-		return isForTest && !strings.HasPrefix(v, "UPKEEP_GRPC_SERVER=") // with this one, all tests can use the other server
+		return strings.HasPrefix(v, "UPKEEP_") || strings.HasPrefix(v, "ETCD_")
 	})
 	cmd.Env = append(cmd.Env, m.environ...)
 	cmd.SysProcAttr = child.Attributes(false)

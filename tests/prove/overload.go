@@ -94,15 +94,15 @@ func overloadMutations() []mutation {
 		tests:   []suite{{"raftnode", "TestFeedToAMemberThatIsBehind"}},
 	}, {
 		what:    "lost watch event: a watch starts when its handler runs instead of when its stream arrives",
-		file:    "server/rpc/transports.go",
+		file:    "server/rpc/server.go",
 		old:     "cfg.Stream = s.noteArrival, ",
 		mutated: "cfg.Stream = nil, ",
 		tests:   []suite{{"server/rpc", "TestPutRightAfterWatch"}},
 	}, {
 		what:    "overload: clients of grpc-go's server may send large requests without free memory",
 		file:    "server/grpcconn/conn.go",
-		old:     "		rest = c.incoming.holdWindowUpdates(rest, c.frames.next(rest))\n",
-		mutated: "",
+		old:     "size < largeBytes || !open",
+		mutated: "size < largeBytes || open",
 		tests:   []suite{{"server/grpcconn", "TestLargeRequestsWait"}},
 	}, {
 		what:    "overload: a slow leader counts as fast whenever it catches up for a moment",

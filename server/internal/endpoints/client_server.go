@@ -1,8 +1,9 @@
+//lint:file-ignore SA1019 tracers of earlier releases need the deprecated server
+
 package endpoints
 
 import (
 	"net"
-	"os"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
@@ -23,10 +24,10 @@ type clientServer interface {
 	Stop()
 }
 
-// newClientServer returns Upkeep's own gRPC server. tracer may be nil.
+// newClientServer returns the gRPC server for clients. tracer may be nil.
 //
-// It returns the server of grpc-go instead if the tracer works only with that, or if the environment has UPKEEP_GRPC_SERVER=grpc-go. This
-// switch is a way out in case a client does not work with our server. It exists only in version 0.3.
+// A program that embeds a member may have a tracer without the method StatsHandler, which release 0.3.0 has added. Such a tracer works only
+// with the server of grpc-go. No other member uses that server.
 func newClientServer(services rpc.Deps, options rpc.Options, tracer tracing.Tracer) (clientServer, error) {
 	extra := grpcserver.Config{Credentials: tlsconfig.Terminated()}
 	if i, ok := tracer.(tracing.Interceptor); ok {
@@ -35,22 +36,15 @@ func newClientServer(services rpc.Deps, options rpc.Options, tracer tracing.Trac
 	if t, ok := tracer.(interface{ StatsHandler() stats.Handler }); ok {
 		extra.Stats = t.StatsHandler()
 	}
-	if os.Getenv("UPKEEP_GRPC_SERVER") != "grpc-go" && (tracer == nil || extra.Stats != nil) {
+	if tracer == nil || extra.Stats != nil {
 		return rpc.NewNativeServer(services, options, extra), nil
 	}
-
-	options.ServerOptions = append(options.ServerOptions, grpc.Creds(extra.Credentials))
-	if tracer != nil {
-		options.ServerOptions = append(options.ServerOptions, tracer.ServerOption())
-	}
+	options.ServerOptions = []grpc.ServerOption{grpc.Creds(extra.Credentials), tracer.ServerOption()}
 	if extra.Unary != nil {
 		options.ServerOptions = append(options.ServerOptions, grpc.ChainUnaryInterceptor(extra.Unary), grpc.ChainStreamInterceptor(extra.Stream))
 	}
 	server, err := rpc.NewServer(services, options)
-	if err != nil {
-		return nil, err
-	}
-	return grpcGoServer{server}, nil
+	return grpcGoServer{server}, err
 }
 
 // grpcGoServer is the server of grpc-go as a clientServer.
