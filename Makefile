@@ -26,7 +26,7 @@ WITHOUT_RACE := $(ONLY_WITH_ALL)|/(packaging/.*|commandline|scenes|founding|test
 # tests/virtual/integrity and tests/simulation test nearly the same code with it. `make test-long` uses it for these packages, too.
 LONG_RACE := $(addprefix ./tests/virtual/,maintenance long/returning)
 # Packages whose random tests use less data with the race detector, which is several times slower. `make test-long` tests them without it, too.
-LESS_WITH_RACE := ./backend ./mvcc/... ./raftnode ./server/gateway
+LESS_WITH_RACE := ./backend ./backend/internal/boltfile ./mvcc/... ./raftnode ./server/gateway
 # A module of its own, with the test suites of HTTP/2 and gRPC.
 CONFORMANCE := server/internal/grpcserver/conformance
 # Tests that run in `make lint` instead.
