@@ -177,6 +177,17 @@ The targets are a p99 of at most 1.5 times that without maintenance, and no wait
 	}
 }
 
+// A late sync on another file system counts as a standstill, but only once if a processor stood still at the same time.
+func TestLateSyncsAreStandstills(t *testing.T) {
+	start := time.Now()
+	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
+	machine := &standstills{all: []standstill{{at(10), at(30)}, {at(80), at(90)}}}
+	syncs := []standstill{{at(0), at(2)}, {at(20), at(40)}, {at(42), at(45)}, {at(50), at(60)}}
+	if got := machine.with(syncs).within(at(0), at(100)); got != 50*time.Millisecond {
+		t.Errorf("the machine stood still for %v, want 50ms", got)
+	}
+}
+
 // Two processors can stand still at the same time, so the reported standstills overlap. Together, they cover the time
 // from 10 ms to 36 ms and from 50 ms to 60 ms. These times must not count as latency, but the time between them must.
 func TestStandstillsDoNotCount(t *testing.T) {

@@ -23,6 +23,8 @@
 //	inspect      requests at a fixed rate while the space is computed by prefix, which etcd does not support
 //	compaction   requests at a fixed rate while --revisions old revisions are compacted
 //	defrag       requests at a fixed rate during a defragmentation
+//	disk         snapshot save, snapshot restore and defragmentation on an idle member, beside a synced copy of as many bytes
+//	waits        the longest wait of a put during a defragmentation, with and without the standstills of the machine
 //	console      requests at a fixed rate while a view of the console is open in a browser, on a member with --keys keys
 //	cycle        three members are defragmented one after another; leadership moves before the leader's turn
 //	return       a member that was down while --missed of data was written catches up over a slow link

@@ -42,6 +42,9 @@ type options struct {
 	// inUseBytes is the part of sizeBytes that is in use. largeBytes is the size of the store for defrag-large.
 	inUseBytes int64
 	largeBytes int64
+	// fileBytes is the size of the file for the rows disk and waits. otherDir is on another file system than dir.
+	fileBytes int64
+	otherDir  string
 	// missedBytes is the total size of the writes that a member misses while it is down.
 	missedBytes int64
 	limit       time.Duration
@@ -64,7 +67,7 @@ type contender struct {
 }
 
 var (
-	allRows = []string{"put", "txn", "get", "range", "stages", "kubernetes", "watch", "crowd", "restart", "hash", "snapshot", "backup", "inspect", "compaction", "defrag", "console", "cycle", "return", "tests"}
+	allRows = []string{"put", "txn", "get", "range", "stages", "kubernetes", "watch", "crowd", "restart", "hash", "snapshot", "backup", "inspect", "compaction", "defrag", "disk", "waits", "console", "cycle", "return", "tests"}
 	// moreRows are measured only on request, because they take a long time.
 	moreRows = []string{"mixed", "defrag-large", "scale", "large", "overload"}
 )
@@ -86,6 +89,8 @@ round of a row takes about:
   inspect       25 s |
   compaction   100 s |
   defrag        30 s /
+  disk          20 s, after 15 s to prepare a file of --file-size once
+  waits         20 s, with the same file
   console       a minute to write --keys once, and six times --duration, twice
   cycle         3 minutes, at most --limit and what comes before
   return        3 minutes: a member that has missed --missed of writes catches up over a link of
@@ -121,12 +126,14 @@ func parseOptions(args []string) (*options, error) {
 		"0: ten clients share one connection to a single member")
 	size := f.String("size", "1GiB", "size of the store that is maintained")
 	inUse := f.String("in-use", "300MiB", "part of --size that is in use")
+	file := f.String("file-size", "1.1GB", "size of the database for the rows disk and waits, of which a quarter survives the compaction")
+	f.StringVar(&o.otherDir, "other-dir", "/dev/shm", "directory on another file system than --dir, in which the row waits syncs a file")
 	missed := f.String("missed", "1GiB", "size of the writes while a member is down")
 	large := f.String("large-size", "5.3GiB", "size of the store for defrag-large, with the same share in use")
 	memory := f.String("member-memory", "1GiB", "memory of each member in the row overload, which has 300,000 keys per GiB")
 	o.scenarios = regexp.MustCompile("")
 	f.Func("scenarios", "scenarios of the row overload, as a regular expression (default all)", scenarioFlag(&o.scenarios))
-	f.StringVar(&o.etcdutl, "etcdutl", "bin/peer/etcdutl", "program that restores the backups of the first server to verify them")
+	f.StringVar(&o.etcdutl, "etcdutl", "bin/peer/etcdutl", "program that restores the snapshots of etcd")
 	f.DurationVar(&o.limit, "limit", 5*time.Minute, "longest duration of one maintenance operation; longer ones are reported without results")
 	f.IntVar(&o.rounds, "rounds", 3, "number of rounds; the tables show medians")
 	f.DurationVar(&o.duration, "duration", 10*time.Second, "duration of each measurement")
@@ -162,7 +169,7 @@ func parseOptions(args []string) (*options, error) {
 		flag, text string
 		into       *int64
 	}{{"size", *size, &o.sizeBytes}, {"in-use", *inUse, &o.inUseBytes}, {"large-size", *large, &o.largeBytes}, {"missed", *missed, &o.missedBytes},
-		{"member-memory", *memory, &o.overloadBytes}} {
+		{"member-memory", *memory, &o.overloadBytes}, {"file-size", *file, &o.fileBytes}} {
 		bytes, err := humanize.ParseBytes(size.text)
 		if err != nil {
 			return nil, fmt.Errorf("--%s: %w", size.flag, err)
@@ -208,8 +215,8 @@ func (o *options) validate() error {
 	if o.rounds < 1 || o.rate < 1 || o.duration <= 0 || o.keys < 1 || o.revisions < 1 || o.limit <= 0 {
 		return errors.New("rounds, rate, duration, limit, keys and revisions must be positive")
 	}
-	if min(o.sizeBytes, o.largeBytes, o.missedBytes, o.overloadBytes) < 1<<20 || o.inUseBytes < 1 || o.inUseBytes > o.sizeBytes {
-		return errors.New("size, large-size, missed and member-memory must be at least 1MiB, and in-use at most size")
+	if min(o.sizeBytes, o.largeBytes, o.fileBytes, o.missedBytes, o.overloadBytes) < 1<<20 || o.inUseBytes < 1 || o.inUseBytes > o.sizeBytes {
+		return errors.New("size, large-size, file-size, missed and member-memory must be at least 1MiB, and in-use at most size")
 	}
 	return nil
 }
@@ -321,6 +328,7 @@ func (b *bench) all(ctx context.Context) error {
 		{[]string{"crowd"}, b.crowd},
 		{[]string{"restart"}, b.restart},
 		{[]string{"hash", "snapshot", "backup", "inspect", "compaction", "defrag"}, b.maintenance},
+		{[]string{"disk", "waits"}, b.disk},
 		{[]string{"console"}, b.console},
 		{[]string{"cycle"}, b.cycle},
 		{[]string{"return"}, b.comeBack},

@@ -92,7 +92,8 @@ func (o *options) compare(metric string, values map[string][]float64) string {
 	first, second := values[o.servers[0].name], values[o.servers[1].name]
 	ratio := medianRatio(first, second)
 	text := fmt.Sprintf("%s · %s · %s", number(median(first)), number(median(second)), number(ratio))
-	if ratio > 0 && max(ratio, 1/ratio) >= evenWithin && (ratio > 1) != higherIsBetter(metric) {
+	ofMachine := metric == metricCopy || metric == metricOtherSync || metric == metricIdleSync
+	if !ofMachine && ratio > 0 && max(ratio, 1/ratio) >= evenWithin && (ratio > 1) != higherIsBetter(metric) {
 		text += " worse"
 	}
 	return text

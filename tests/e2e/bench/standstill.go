@@ -85,6 +85,21 @@ func (s *standstills) add(one standstill) {
 	s.all = append(s.all, one)
 }
 
+// with returns the standstills so far, together with those of the intervals that are long enough to count as one.
+func (s *standstills) with(intervals []standstill) *standstills {
+	s.mu.Lock()
+	all := slices.Concat(s.all, intervals)
+	s.mu.Unlock()
+	slices.SortFunc(all, func(a, b standstill) int { return a.to.Compare(b.to) })
+	merged := &standstills{}
+	for _, one := range all {
+		if one.to.Sub(one.from) > shortestStandstill {
+			merged.add(one)
+		}
+	}
+	return merged
+}
+
 // stop ends the recording and returns a report.
 func (s *standstills) stop() string {
 	_ = s.process.Process.Kill()

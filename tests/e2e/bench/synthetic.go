@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -22,7 +23,8 @@ const makeStoreCommand = "make-store"
 // million revisions.
 type synthetic struct {
 	keys, revisions int
-	valueBytes      int // all bytes are zero
+	valueBytes      int
+	random          bool // all values consist of the same random bytes, instead of zeros
 }
 
 // Consecutive puts write keys that are syntheticStep apart. Because this number is a prime, the puts visit every key
@@ -33,6 +35,9 @@ const syntheticStep = 7_368_787
 func (s synthetic) changes(yield func(key, value []byte) bool) {
 	const first = 2 // revision of the first change to a store
 	name, value := []byte(keyName("many", 0)), make([]byte, s.valueBytes)
+	if s.random {
+		rand.Read(value)
+	}
 	digits := name[len(name)-10:]
 	for n := range s.revisions {
 		place, round := n%s.keys, n/s.keys

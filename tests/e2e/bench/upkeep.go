@@ -212,11 +212,7 @@ func (b *bench) verifiedBackup(ctx context.Context, c *cluster, operator *client
 	if err := receive(ctx, c.endpoints[0], file); err != nil {
 		return err
 	}
-	out, err := normalPriority(ctx, b.etcdutl, "snapshot", "restore", file, "--data-dir", filepath.Join(dir, "restored")).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%s: %w: %s", b.etcdutl, err, out)
-	}
-	return nil
+	return runTool(ctx, b.etcdutl, "snapshot", "restore", file, "--data-dir", filepath.Join(dir, "restored"))
 }
 
 // revise writes many revisions of a few keys, one per request.
