@@ -86,7 +86,7 @@ type Saved struct {
 func Save(ctx context.Context, source Source, path string, options SaveOptions) (saved Saved, err error) {
 	options.fill()
 	err = writeTo(options.FS, path, func(f io.Writer) error {
-		saved, err = Copy(ctx, source, f, options)
+		saved, err = Copy(ctx, source, vfs.WriteBehind(f), options)
 		return err
 	})
 	if err != nil {

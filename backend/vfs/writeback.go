@@ -27,16 +27,26 @@ const writeBackBytes = 256 << 10
 func NewWriteBackWriter(f io.Writer) io.Writer {
 	switch f := f.(type) {
 	case osFile:
-		return &writeBackWriter{file: f.File}
+		return &writeBackWriter{file: f.File, writeBack: WriteBack}
 	case *os.File:
-		return &writeBackWriter{file: f}
+		return &writeBackWriter{file: f, writeBack: WriteBack}
 	}
 	return f
 }
 
+// WriteBehind returns a writer like w that calls StartWriteBack instead of WriteBack, or w itself if it calls neither. It
+// is not for paced jobs, whose rests depend on how long the disk has taken.
+func WriteBehind(w io.Writer) io.Writer {
+	if w, ok := w.(*writeBackWriter); ok {
+		return &writeBackWriter{file: w.file, writeBack: StartWriteBack}
+	}
+	return w
+}
+
 type writeBackWriter struct {
-	file    *os.File
-	written int
+	writeBack func(*os.File) error
+	file      *os.File
+	written   int
 }
 
 func (w *writeBackWriter) Write(p []byte) (n int, err error) {
@@ -46,7 +56,7 @@ func (w *writeBackWriter) Write(p []byte) (n int, err error) {
 		n, p = n+now, p[now:]
 		if w.written += now; w.written >= writeBackBytes && err == nil {
 			w.written = 0
-			err = WriteBack(w.file)
+			err = w.writeBack(w.file)
 		}
 	}
 	return n, err

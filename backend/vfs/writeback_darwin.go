@@ -11,3 +11,6 @@ import (
 func WriteBack(f *os.File) error {
 	return retryInterrupted(func() error { return unix.Fsync(int(f.Fd())) })
 }
+
+// StartWriteBack is WriteBack. Only Linux can return before the data is written.
+func StartWriteBack(f *os.File) error { return WriteBack(f) }

@@ -17,11 +17,16 @@ func TestWriteBackWriter(t *testing.T) {
 	if w == f {
 		t.Fatal("NewWriteBackWriter returned a file on a real disk unchanged")
 	}
+	behind := WriteBehind(w)
 	var want bytes.Buffer
 	for size := 1; size <= 3*writeBackBytes; size = 3*size + 1 {
 		piece := bytes.Repeat([]byte{byte(size)}, size)
 		want.Write(piece)
-		if n, err := w.Write(piece); n != size || err != nil {
+		to := w
+		if size%2 == 0 {
+			to = behind
+		}
+		if n, err := to.Write(piece); n != size || err != nil {
 			t.Fatalf("wrote %d of %d bytes: %v", n, size, err)
 		}
 	}
@@ -34,7 +39,7 @@ func TestWriteBackWriter(t *testing.T) {
 	}
 	mem, err := NewMem().Create("/f")
 	must(t, err)
-	if NewWriteBackWriter(mem) != mem {
+	if WriteBehind(NewWriteBackWriter(mem)) != mem {
 		t.Error("NewWriteBackWriter did not return a file in memory unchanged")
 	}
 }

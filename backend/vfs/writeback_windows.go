@@ -21,3 +21,6 @@ func WriteBack(f *os.File) error {
 	}
 	return f.Sync()
 }
+
+// StartWriteBack is WriteBack. Only Linux can return before the data is written.
+func StartWriteBack(f *os.File) error { return WriteBack(f) }

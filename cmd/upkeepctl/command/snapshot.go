@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,9 +15,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/term"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -113,20 +117,20 @@ func (f snapshotForm) request() *pb.SnapshotRequest {
 // save writes a snapshot to a file and returns its storage version.
 func (a *app) save(ctx context.Context, client *clientv3.Client, path string, form snapshotForm) (version string, err error) {
 	var stream grpc.ServerStreamingClient[pb.SnapshotResponse]
+	var piece snapshotPiece
 	source := snapshot.SourceFunc(func() ([]byte, uint64, error) {
 		if stream == nil { // only now, so that the server does no work if the file cannot be written
 			stream, err = pb.NewMaintenanceClient(client.ActiveConnection()).Snapshot(ctx, form.request(),
-				grpc.WaitForReady(true), grpc.MaxCallRecvMsgSize(math.MaxInt32))
+				grpc.WaitForReady(true), grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.ForceCodecV2(pieceCodec{encoding.GetCodecV2("proto")}))
 			if err != nil {
 				return nil, 0, clientv3.ContextError(ctx, err)
 			}
 		}
-		piece, err := stream.Recv()
-		if err != nil {
+		if err := stream.RecvMsg(&piece); err != nil {
 			return nil, 0, plainIfOver(ctx, err)
 		}
 		if piece.Version != "" {
-			version = piece.Version
+			version = strings.Clone(piece.Version)
 		}
 		return piece.Blob, piece.RemainingBytes, nil
 	})
@@ -143,6 +147,24 @@ func (a *app) save(ctx context.Context, client *clientv3.Client, path string, fo
 		err = fmt.Errorf("could not open %s (%w)", pathErr.Path, err)
 	}
 	return version, err
+}
+
+// snapshotPiece is a message of a snapshot stream. Its blob points into encoded.
+type snapshotPiece struct {
+	etcdserverpb.SnapshotResponse
+	encoded []byte
+}
+
+// pieceCodec decodes each message of a snapshot stream into the memory of the previous one. The standard codec
+// allocates every blob, and collecting them takes as much processor time as hashing them.
+type pieceCodec struct{ encoding.CodecV2 }
+
+func (pieceCodec) Unmarshal(data mem.BufferSlice, v any) error {
+	piece := v.(*snapshotPiece)
+	piece.encoded = slices.Grow(piece.encoded[:0], data.Len())[:data.Len()]
+	data.CopyTo(piece.encoded)
+	piece.Reset()
+	return piece.UnmarshalVTUnsafe(piece.encoded)
 }
 
 // plainIfOver returns the error of ctx if ctx has ended. Otherwise, it returns err, which is the error of a stream, or
