@@ -12,16 +12,21 @@ import (
 const (
 	forgetBytes = 16 << 20
 	forgetPause = time.Millisecond
+	// A step that takes less than forgetNoticed has delayed no thread, and needs no pause. Usually it has found no pages.
+	forgetNoticed = 20 * time.Microsecond
 )
 
 // Forget prepares a mapped file for unmapping, which is then quick. It removes the pages of the file
-// from the address space in steps of forgetBytes, and calls the function pause after each step. The
+// from the address space in steps of forgetBytes, and calls the function pause between them. The
 // memory can still be read: the kernel then maps the pages again.
 func Forget(mapped []byte, pause func(time.Duration)) {
 	for ; len(mapped) > forgetBytes; mapped = mapped[forgetBytes:] {
+		began := time.Now()
 		if unix.Madvise(mapped[:forgetBytes], unix.MADV_DONTNEED) != nil {
 			return // for example because the memory is locked; unmapping it will then take longer
 		}
-		pause(forgetPause)
+		if time.Since(began) >= forgetNoticed {
+			pause(forgetPause)
+		}
 	}
 }
