@@ -20,7 +20,7 @@
 // Plan checks all preconditions and changes nothing. For revision 850 it would return an error, because the snapshot
 // has only revisions 900 to 1200. Run builds the member in /var/lib/m1/restore.part and, as its last step, renames it
 // to /var/lib/m1/member. After a crash, the member is therefore either missing or complete, and a second run starts
-// over.
+// over. Restore does the work of both, and is faster, because it checks only the copy of the snapshot.
 //
 // The file formats are those of etcd. This package can restore snapshots saved by etcdctl, and etcd and etcdutl can use
 // the snapshots and data directories that it creates.

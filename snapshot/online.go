@@ -47,15 +47,12 @@ func PrepareOnline(ctx context.Context, from, to string, toRevision int64) (o On
 		}
 		return o, err
 	}
-	if err := p.planRevision(ctx, from); err != nil {
-		return o, err
-	}
 	defer func() {
 		if err != nil {
 			os.Remove(to)
 		}
 	}()
-	if err := p.copyDatabase(ctx, to); err != nil {
+	if err := p.copyDatabase(ctx, to, true); err != nil {
 		return o, err
 	}
 	o.Newest, o.Restored = max(p.history.Newest, p.history.Current), p.history.Current

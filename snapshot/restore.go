@@ -145,35 +145,40 @@ type RestoreResult struct {
 // Plan checks all preconditions of a restore: the options, the directories, the file's trailer and its revisions. It
 // writes nothing.
 func Plan(ctx context.Context, options RestoreOptions) (*RestorePlan, error) {
-	options.fill()
-	p := &RestorePlan{options: options, files: vfs.OS{}}
-	if err := p.planTarget(); err != nil {
+	p, err := plan(options)
+	if err != nil {
 		return nil, err
 	}
-	if !options.SkipHashCheck {
-		if err := Verify(ctx, options.SnapshotPath); err != nil {
-			return nil, err
-		}
-	}
-	return p, p.planRevision(ctx, options.SnapshotPath)
+	return p, p.planSnapshot(ctx)
 }
 
 // Check does the part of Plan that needs no snapshot, for callers that have to fetch the snapshot first.
 func Check(options RestoreOptions) error {
-	options.fill()
-	p := &RestorePlan{options: options}
-	return p.planTarget()
+	_, err := plan(options)
+	return err
 }
 
-// planTarget checks the options and the directories.
-func (p *RestorePlan) planTarget() error {
-	if p.options.MarkCompacted != (p.options.BumpRevision > 0) {
-		return ErrMarkCompacted
+// plan checks the options and the directories.
+func plan(options RestoreOptions) (*RestorePlan, error) {
+	options.fill()
+	p := &RestorePlan{options: options, files: vfs.OS{}}
+	if options.MarkCompacted != (options.BumpRevision > 0) {
+		return nil, ErrMarkCompacted
 	}
 	if err := p.planIdentity(); err != nil {
-		return err
+		return nil, err
 	}
-	return p.planDirectories()
+	return p, p.planDirectories()
+}
+
+// planSnapshot checks the trailer, the pages and the revisions of the snapshot.
+func (p *RestorePlan) planSnapshot(ctx context.Context) error {
+	if !p.options.SkipHashCheck {
+		if err := Verify(ctx, p.options.SnapshotPath); err != nil {
+			return err
+		}
+	}
+	return p.planRevision(ctx, p.options.SnapshotPath)
 }
 
 func (p *RestorePlan) planIdentity() error {

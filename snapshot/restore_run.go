@@ -14,9 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/simdisk"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -85,9 +83,18 @@ func LockRestore(dir, dataDir string) (io.Closer, error) {
 	}
 }
 
-// Restore calls Plan and then Run.
+// Restore is like Plan and then Run, but reads the snapshot only once: it checks the copy while it is being written.
 func Restore(ctx context.Context, options RestoreOptions) (RestoreResult, error) {
-	p, err := Plan(ctx, options)
+	p, err := plan(options)
+	switch {
+	case err != nil:
+	case options.Move, options.SkipHashCheck:
+		// A file that is moved must not be lost if it is refused. A file without a hash may belong to a running member,
+		// which only its lock shows.
+		err = p.planSnapshot(ctx)
+	default:
+		err = checkFormat(options.SnapshotPath)
+	}
 	if err != nil {
 		return RestoreResult{}, err
 	}
@@ -139,15 +146,7 @@ func (p *RestorePlan) build(ctx context.Context, result *RestoreResult) error {
 		return err
 	}
 	database := filepath.Join(snapDir, "db")
-	if p.options.Move {
-		if err := os.Rename(p.options.SnapshotPath, database); err != nil {
-			return err
-		}
-	} else if err := p.copyDatabase(ctx, database); err != nil {
-		return err
-	}
-	// The file may have changed since Plan read it. Check the copy, because that is what gets restored.
-	if err := p.planRevision(ctx, database); err != nil {
+	if err := p.placeDatabase(ctx, database); err != nil {
 		return err
 	}
 	records, err := p.memberRecords()
@@ -172,37 +171,6 @@ func syncDirs(paths ...string) (err error) {
 		err = errors.Join(err, vfs.OS{}.SyncDir(path))
 	}
 	return err
-}
-
-// copyDatabase copies the file without its trailer. It compares the copied data with the trailer again, because the
-// file may have changed since Plan verified it.
-func (p *RestorePlan) copyDatabase(ctx context.Context, to string) error {
-	from, err := os.Open(p.options.SnapshotPath)
-	if err != nil {
-		return err
-	}
-	defer from.Close()
-	info, err := from.Stat()
-	if err != nil {
-		return err
-	}
-	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	var t trailerHash
-	t.init()
-	_, err = io.CopyBuffer(vfs.NewWriteBackWriter(target), io.TeeReader(pace.Reader(ctx, from), &t), make([]byte, 1<<20))
-	if err == nil && !p.options.SkipHashCheck {
-		err = t.check()
-	}
-	if err == nil && hasTrailer(info.Size()) {
-		err = target.Truncate(info.Size() - int64(len(t.tail)))
-	}
-	if err == nil {
-		err = simdisk.Sync(target, (*os.File).Sync)
-	}
-	return errors.Join(err, target.Close())
 }
 
 // memberRecord describes a member in the bucket `members` and in the log. The order of the fields is that of etcd.

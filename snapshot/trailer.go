@@ -38,6 +38,24 @@ func hasTrailer(size int64) bool { return size%sectorBytes == sha256.Size }
 // Verify reads a snapshot file and compares it with its trailer. Errors include ErrMissingHash, ErrHashMismatch, and
 // ErrNotDatabase for a file that has another format or is incomplete.
 func Verify(ctx context.Context, path string) error {
+	if err := checkFormat(path); err != nil {
+		return err
+	}
+	f, err := vfs.OS{}.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var t trailerHash
+	t.init()
+	if _, err := io.Copy(&t, pace.Reader(ctx, f)); err != nil {
+		return err
+	}
+	return t.check()
+}
+
+// checkFormat returns an error unless the start and the size of a file are those of a snapshot.
+func checkFormat(path string) error {
 	f, err := vfs.OS{}.Open(path)
 	if err != nil {
 		return err
@@ -63,12 +81,7 @@ func Verify(ctx context.Context, path string) error {
 		}
 		return ErrMissingHash
 	}
-	var t trailerHash
-	t.init()
-	if _, err := io.Copy(&t, pace.Reader(ctx, f)); err != nil {
-		return err
-	}
-	return t.check()
+	return nil
 }
 
 // trailerHash receives a snapshot file through Write. It hashes everything except the last 32 bytes, which it keeps in

@@ -27,6 +27,12 @@ func speedMutations() []mutation {
 		mutated: "Most: 16 << 20,",
 		tests:   []suite{{"backend", "TestPiecesAreSmall"}},
 	}, {
+		what:    "restore: the hash of the copy is ignored",
+		file:    "snapshot/restore_copy.go",
+		old:     "cmp.Or(err, verify(), contentErr)",
+		mutated: "cmp.Or(err, contentErr)",
+		tests:   []suite{{"snapshot", "TestRestoreChecksItsCopy"}},
+	}, {
 		what:    "pace: a few requests a second slow background work down as much as many do",
 		file:    "backend/pace/governor.go",
 		old:     "		share += (1 - g.mu.load) * (fewShare - share)\n",

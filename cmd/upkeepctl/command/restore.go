@@ -32,15 +32,13 @@ func newSnapshotRestore(a *app) *cobra.Command {
 		}
 		defer func() { err = plainJoin(err, remove()) }()
 		o.SnapshotPath, o.SkipHashCheck = path, *skipHashCheck
-		plan, err := snapshot.Plan(cmd.Context(), o)
-		err = naming(args[0], err)
-		if err != nil {
-			return err
-		}
 		shown := a.startProgress("restoring into "+o.DataDir, bytesUnit)
 		defer shown.end()
-		result, err := plan.Run(cmd.Context())
-		if err = plainJoin(err, keepOwner(o.DataDir, o.WALDir)); err != nil {
+		result, err := snapshot.Restore(cmd.Context(), o)
+		if err != nil {
+			return naming(args[0], err)
+		}
+		if err := keepOwner(o.DataDir, o.WALDir); err != nil {
 			return err
 		}
 		if result.LostLeases > 0 {

@@ -1,0 +1,110 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"os"
+	"sync"
+
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/simdisk"
+)
+
+// A copy is written in pieces, and the disk has one piece to write at a time. The pieces of an online restore are
+// smaller, because a sync of the member's log may have to wait for one.
+const offlinePieceBytes, onlinePieceBytes = 1 << 20, 256 << 10
+
+// placeDatabase moves or copies the snapshot to path, and checks it there, because that is the file that gets restored.
+func (p *RestorePlan) placeDatabase(ctx context.Context, path string) error {
+	if !p.options.Move {
+		return p.copyDatabase(ctx, path, false)
+	}
+	if err := os.Rename(p.options.SnapshotPath, path); err != nil {
+		return err
+	}
+	return p.planRevision(ctx, path)
+}
+
+// copyDatabase copies the snapshot to path, checks the copy, and removes its trailer.
+//
+// Hashing takes about as long as copying and checking the pages together. So a second goroutine hashes each piece as
+// soon as it is in the copy. An online restore hashes afterward, and leaves the second processor to requests.
+func (p *RestorePlan) copyDatabase(ctx context.Context, path string, online bool) (err error) {
+	source, err := os.Open(p.options.SnapshotPath)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	info, err := source.Stat()
+	if err != nil {
+		return err
+	}
+	target, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, target.Close()) }()
+	size, pieceBytes := info.Size(), int64(offlinePieceBytes)
+	if online {
+		pieceBytes = onlinePieceBytes
+	}
+	pieces := make(chan int64, size/pieceBytes+1) // the copy never waits for the hash
+	verify := sync.OnceValue(func() error {
+		if p.options.SkipHashCheck {
+			return nil
+		}
+		return verifyPieces(ctx, target, pieces)
+	})
+	if !online {
+		go verify() // the call below waits for it
+	}
+	var contentErr error
+	if err = copyPieces(ctx, target, source, size, pieceBytes, pieces); err == nil {
+		contentErr = p.planRevision(ctx, path)
+	}
+	// Each of these errors can be the cause of the following ones.
+	if err = cmp.Or(err, verify(), contentErr); err == nil && hasTrailer(size) {
+		err = target.Truncate(size - sha256.Size)
+	}
+	if err != nil {
+		return err
+	}
+	return simdisk.Sync(target, (*os.File).Sync)
+}
+
+// copyPieces copies size bytes. It sends the length of each copied piece to pieces, which it closes at the end.
+//
+// On Linux, io.CopyN leaves the copying to the kernel. File systems such as XFS and Btrfs then share the blocks between
+// both files, and write no data.
+func copyPieces(ctx context.Context, target, source *os.File, size, pieceBytes int64, pieces chan<- int64) error {
+	defer close(pieces)
+	for size > 0 {
+		n, err := io.CopyN(target, source, min(size, pieceBytes))
+		if err == io.EOF {
+			return ErrIncomplete // the source has become shorter
+		}
+		if err = cmp.Or(err, context.Cause(ctx), vfs.StartWriteBack(target)); err != nil {
+			return err
+		}
+		pieces <- n
+		size -= n
+	}
+	return nil
+}
+
+// verifyPieces compares a file that is being written with its trailer. It receives the length of each new piece.
+func verifyPieces(ctx context.Context, f io.ReaderAt, pieces <-chan int64) error {
+	var t trailerHash
+	t.init()
+	buffer := make([]byte, offlinePieceBytes)
+	for n := range pieces {
+		if _, err := f.ReadAt(buffer[:n], t.size); err != nil || ctx.Err() != nil {
+			return cmp.Or(err, context.Cause(ctx))
+		}
+		t.Write(buffer[:n])
+	}
+	return t.check()
+}
