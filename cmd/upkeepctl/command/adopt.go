@@ -65,52 +65,43 @@ type surveyed struct {
 }
 
 // surveyCluster gets the list of members from one of the endpoints, and then queries each member.
-func (a *app) surveyCluster(cmd *cobra.Command, endpoints []string) (survey, error) {
-	client, err := a.clientFor(cmd, endpoints)
-	if err != nil {
-		return survey{}, err
-	}
-	defer closeClient(client)
-	ctx, cancel := a.timeout(cmd)
-	defer cancel()
-	members, err := client.MemberList(ctx)
-	if err != nil {
-		return survey{}, err
-	}
-	alarms, err := client.AlarmList(ctx)
-	if err != nil {
-		return survey{}, err
-	}
-	found := survey{alarms: alarms.Alarms}
-	for _, m := range members.Members {
-		one := surveyed{name: cmp.Or(m.Name, fmt.Sprintf("%x", m.ID)), isLearner: m.IsLearner}
-		if len(m.ClientURLs) == 0 {
-			one.absent = "was added and has not been started yet"
-		} else if err := a.ask(cmd, m.ClientURLs, &one); err != nil {
-			one.absent = "does not answer: " + err.Error()
+func (a *app) surveyCluster(cmd *cobra.Command, endpoints []string) (found survey, err error) {
+	err = a.callAt(cmd, endpoints, func(ctx context.Context, client *clientv3.Client) error {
+		members, err := client.MemberList(ctx)
+		if err != nil {
+			return err
 		}
-		found.members = append(found.members, one)
-	}
-	return found, nil
+		alarms, err := client.AlarmList(ctx)
+		if err != nil {
+			return err
+		}
+		found.alarms = alarms.Alarms
+		for _, m := range members.Members {
+			one := surveyed{name: cmp.Or(m.Name, fmt.Sprintf("%x", m.ID)), isLearner: m.IsLearner}
+			if len(m.ClientURLs) == 0 {
+				one.absent = "was added and has not been started yet"
+			} else {
+				one.url = m.ClientURLs[0]
+				if err := a.callAt(cmd, m.ClientURLs[:1], one.ask); err != nil {
+					one.absent = "does not answer: " + err.Error()
+				}
+			}
+			found.members = append(found.members, one)
+		}
+		return nil
+	})
+	return found, err
 }
 
-// ask queries a member and stores the answers in result.
-func (a *app) ask(cmd *cobra.Command, urls []string, result *surveyed) error {
-	result.url = urls[0]
-	client, err := a.clientFor(cmd, urls[:1])
+// ask queries the member and stores the answers.
+func (m *surveyed) ask(ctx context.Context, client *clientv3.Client) error {
+	said, err := client.Status(ctx, m.url)
 	if err != nil {
 		return err
 	}
-	defer closeClient(client)
-	ctx, cancel := a.timeout(cmd)
-	defer cancel()
-	said, err := client.Status(ctx, result.url)
-	if err != nil {
-		return err
-	}
-	result.version, result.applied = said.Version, said.RaftAppliedIndex
-	result.isLeader, result.downgrading = said.Leader == said.Header.MemberId, said.DowngradeInfo.GetEnabled()
-	result.isUpkeep, err = runsUpkeep(ctx, client)
+	m.version, m.applied = said.Version, said.RaftAppliedIndex
+	m.isLeader, m.downgrading = said.Leader == said.Header.MemberId, said.DowngradeInfo.GetEnabled()
+	m.isUpkeep, err = runsUpkeep(ctx, client)
 	return err
 }
 

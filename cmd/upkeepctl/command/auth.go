@@ -44,12 +44,8 @@ func newAuth(a *app) *cobra.Command {
 }
 
 func newAuthCommand(a *app, name, short string, ask request) *cobra.Command {
-	return &cobra.Command{Use: name, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
-		if len(args) != 0 {
-			return badArgs("auth %s command does not accept any arguments", name)
-		}
-		return a.call(cmd, ask)
-	}}
+	return newNamed(a, 0, name, short, "auth "+name+" command does not accept any arguments",
+		func(ctx context.Context, client *clientv3.Client, _ []string) (any, error) { return ask(ctx, client) })
 }
 
 // enableAuth enables authentication. If the user root lacks the role root, it creates and grants the role first.

@@ -41,21 +41,9 @@ fails.`,
 		if repository != "" {
 			parameters = append(parameters, &schedulepb.Parameter{Name: maintenance.ParamDestination, Value: repository})
 		}
-		return a.maintainBy(cmd, func(ctx context.Context, c *maintenanceCall) error {
+		return a.openRun(cmd, !detach, func(ctx context.Context, c *maintenanceCall) (*upkeeppb.RunRequest, error) {
 			ids, err := c.members(ctx, members)
-			if err != nil {
-				return err
-			}
-			opened, err := c.Run(ctx, &upkeeppb.RunRequest{
-				Kind: schedulepb.Kind_BACKUP, Members: ids, Parameters: parameters, Timeout: int64(timeout),
-			})
-			if err != nil {
-				return err
-			}
-			if detach {
-				return c.out.Opened(opened)
-			}
-			return a.follow(cmd, c, opened.Run)
+			return &upkeeppb.RunRequest{Kind: schedulepb.Kind_BACKUP, Members: ids, Parameters: parameters, Timeout: int64(timeout)}, err
 		})
 	}
 	return cmd

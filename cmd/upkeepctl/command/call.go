@@ -5,6 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
 )
 
 // request calls the cluster and returns the response to print, or nil if there is nothing to print.
@@ -29,4 +31,29 @@ func (c *connector) call(cmd *cobra.Command, ask request) error {
 		return err
 	}
 	return out.Print(resp)
+}
+
+// whenConnected implements commands without a time limit. It calls do once a server answers.
+func (c *connector) whenConnected(cmd *cobra.Command, do func(*clientv3.Client, printer.Printer) error) error {
+	client, out, err := c.connect(cmd)
+	if err != nil {
+		return err
+	}
+	defer closeClient(client)
+	if err := c.awaitConnection(cmd, client); err != nil {
+		return err
+	}
+	return do(client, out)
+}
+
+// callAt calls ask with a client for the given endpoints, within the command timeout.
+func (c *connector) callAt(cmd *cobra.Command, endpoints []string, ask func(context.Context, *clientv3.Client) error) error {
+	client, err := c.clientFor(cmd, endpoints)
+	if err != nil {
+		return err
+	}
+	defer closeClient(client)
+	ctx, cancel := c.timeout(cmd)
+	defer cancel()
+	return ask(ctx, client)
 }

@@ -189,7 +189,7 @@ func (c *connector) clientSpec(cmd *cobra.Command, endpoints []string) (*clientv
 	name, password, found := strings.Cut(o.user, ":")
 	if !found {
 		var err error
-		if password, err = c.askPassword(); err != nil {
+		if password, err = c.secret("Password: "); err != nil {
 			return nil, fail(exitError, err)
 		}
 		o.password = password // ask only once for several endpoints

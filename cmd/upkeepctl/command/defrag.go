@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -138,10 +139,7 @@ func (a *app) followDefrag(ctx context.Context, cmd *cobra.Command, endpoint str
 			if status.Code(err) == codes.Unimplemented {
 				return
 			}
-			select {
-			case <-time.After(queryInterval):
-			case <-ctx.Done():
-			}
+			_ = routine.Sleep(ctx, queryInterval) // the loop checks ctx
 		}
 	}()
 	return func() {

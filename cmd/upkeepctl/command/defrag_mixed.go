@@ -1,12 +1,14 @@
 package command
 
 import (
+	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
@@ -50,20 +52,13 @@ func (a *app) mayDefrag(cmd *cobra.Command, endpoints []string) error {
 		return fmt.Errorf("%s %s", found.members[at].name, found.members[at].absent)
 	}
 	if at := slices.IndexFunc(found.members, func(m surveyed) bool { return m.isUpkeep }); at >= 0 {
-		return a.awaitTask(cmd, found.members[at].url)
+		return a.callAt(cmd, []string{found.members[at].url}, awaitTask)
 	}
 	return nil
 }
 
 // awaitTask blocks until the cluster has no open maintenance task, according to a member that runs Upkeep.
-func (a *app) awaitTask(cmd *cobra.Command, endpoint string) error {
-	client, err := a.clientFor(cmd, []string{endpoint})
-	if err != nil {
-		return err
-	}
-	defer closeClient(client)
-	ctx, cancel := a.timeout(cmd)
-	defer cancel()
+func awaitTask(ctx context.Context, client *clientv3.Client) error {
 	for {
 		s, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).Status(ctx, &upkeeppb.StatusRequest{})
 		if err != nil {
@@ -72,9 +67,7 @@ func (a *app) awaitTask(cmd *cobra.Command, endpoint string) error {
 		if s.Open == nil {
 			return nil
 		}
-		select {
-		case <-time.After(queryInterval):
-		case <-ctx.Done():
+		if routine.Sleep(ctx, queryInterval) != nil {
 			return fmt.Errorf("the cluster is still running its own maintenance task: %s of member %x", maintenance.KindName(s.Open.Kind), s.Open.Member)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 type delFlags struct{ prefix, fromKey, prevKV, withRange bool }
@@ -60,11 +62,7 @@ func (f *delFlags) operation(ctx context.Context, args []string, warnings io.Wri
 		if !f.withRange {
 			fmt.Fprintf(warnings, "Warning: Keys between %q and %q will be deleted. Please interrupt the command within "+
 				"next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.\n", key, args[1])
-			delay := time.NewTimer(rangeDelay)
-			defer delay.Stop()
-			select {
-			case <-delay.C:
-			case <-ctx.Done():
+			if routine.Sleep(ctx, rangeDelay) != nil {
 				return "", nil, ctx.Err()
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -31,28 +32,22 @@ func (c *connector) members(cmd *cobra.Command, wholeCluster bool) ([]string, er
 	if err != nil || !wholeCluster {
 		return endpoints, err
 	}
-	client, err := c.clientFor(cmd, endpoints)
-	if err != nil {
-		return nil, err
-	}
-	defer closeClient(client)
-	ctx, cancel := c.timeout(cmd)
-	defer cancel()
-	list, err := client.MemberList(ctx)
-	if err != nil {
-		return nil, fail(exitError, fmt.Errorf("failed to fetch endpoints from etcd cluster member list: %w", err))
-	}
-	seen := map[string]bool{}
 	var all []string
-	for _, m := range list.Members {
-		for _, u := range m.ClientURLs {
-			if !seen[u] {
-				seen[u] = true
-				all = append(all, u)
+	err = c.callAt(cmd, endpoints, func(ctx context.Context, client *clientv3.Client) error {
+		list, err := client.MemberList(ctx)
+		if err != nil {
+			return fail(exitError, fmt.Errorf("failed to fetch endpoints from etcd cluster member list: %w", err))
+		}
+		for _, m := range list.Members {
+			for _, u := range m.ClientURLs {
+				if !slices.Contains(all, u) {
+					all = append(all, u)
+				}
 			}
 		}
-	}
-	return all, nil
+		return nil
+	})
+	return all, err
 }
 
 func newEndpointHealth(a *app, cluster *bool) *cobra.Command {

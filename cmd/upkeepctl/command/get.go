@@ -143,28 +143,17 @@ func isSerializable(consistency string) (bool, error) {
 }
 
 func (f *getFlags) sortOption() (clientv3.OpOption, error) {
-	order := clientv3.SortNone
-	switch strings.ToUpper(f.order) {
-	case "":
-	case "ASCEND":
-		order = clientv3.SortAscend
-	case "DESCEND":
-		order = clientv3.SortDescend
-	default:
+	order, known := map[string]clientv3.SortOrder{
+		"": clientv3.SortNone, "ASCEND": clientv3.SortAscend, "DESCEND": clientv3.SortDescend,
+	}[strings.ToUpper(f.order)]
+	if !known {
 		return nil, fail(exitBadFeature, errors.New("bad sort order "+f.order))
 	}
-	target := clientv3.SortByKey
-	switch strings.ToUpper(f.sortBy) {
-	case "", "KEY":
-	case "CREATE":
-		target = clientv3.SortByCreateRevision
-	case "MODIFY":
-		target = clientv3.SortByModRevision
-	case "VALUE":
-		target = clientv3.SortByValue
-	case "VERSION":
-		target = clientv3.SortByVersion
-	default:
+	target, known := map[string]clientv3.SortTarget{
+		"": clientv3.SortByKey, "KEY": clientv3.SortByKey, "CREATE": clientv3.SortByCreateRevision, "MODIFY": clientv3.SortByModRevision,
+		"VALUE": clientv3.SortByValue, "VERSION": clientv3.SortByVersion,
+	}[strings.ToUpper(f.sortBy)]
+	if !known {
 		return nil, fail(exitBadFeature, errors.New("bad sort target "+f.sortBy))
 	}
 	if f.order == "" && f.sortBy == "" {

@@ -17,6 +17,9 @@ import (
 
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -70,22 +73,7 @@ func (f *loadFlags) command(name, short, prefix string) *cobra.Command {
 func newCheckPerf(a *app) *cobra.Command {
 	var f loadFlags
 	cmd := f.command("perf", "Writes for one minute and checks whether the cluster keeps up", perfPrefix)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		load, err := workloadOf(f.load)
-		if err != nil {
-			return err
-		}
-		client, _, err := a.connect(cmd)
-		if err != nil {
-			return err
-		}
-		defer closeClient(client)
-		if err := a.awaitConnection(cmd, client); err != nil {
-			return err
-		}
-		if err := f.unused(a, cmd, client, "'etcdctl del --prefix %[1]s'"); err != nil {
-			return err
-		}
+	cmd.RunE = f.run(a, "'etcdctl del --prefix %[1]s'", func(client *clientv3.Client, load workload) error {
 		ctx, stop := untilSignal(cmd.Context())
 		defer stop()
 		timed, cancel := context.WithTimeout(ctx, perfDuration)
@@ -106,7 +94,7 @@ func newCheckPerf(a *app) *cobra.Command {
 			return failed(exitError)
 		}
 		return nil
-	}
+	})
 	return cmd
 }
 
@@ -143,22 +131,7 @@ func (m *measured) judge(out io.Writer, rate int) bool {
 func newCheckDatascale(a *app) *cobra.Command {
 	var f loadFlags
 	cmd := f.command("datascale", "Writes many keys and measures how much memory a member needs for them", scalePrefix)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		load, err := workloadOf(f.load)
-		if err != nil {
-			return err
-		}
-		client, _, err := a.connect(cmd)
-		if err != nil {
-			return err
-		}
-		defer closeClient(client)
-		if err := a.awaitConnection(cmd, client); err != nil {
-			return err
-		}
-		if err := f.unused(a, cmd, client, "etcdctl del --prefix %[1]s"); err != nil {
-			return err
-		}
+	cmd.RunE = f.run(a, "etcdctl del --prefix %[1]s", func(client *clientv3.Client, load workload) error {
 		ctx, stop := untilSignal(cmd.Context())
 		defer stop()
 		before, err := a.residentBytes(ctx, cmd, client.Endpoints()[0])
@@ -190,22 +163,31 @@ func newCheckDatascale(a *app) *cobra.Command {
 		}
 		fmt.Fprintf(a.out, "PASS: Approximate system memory used : %v MB.\n", strconv.FormatFloat((after-before)/1024/1024, 'f', 2, 64))
 		return nil
-	}
+	})
 	return cmd
 }
 
-// unused returns an error if keys with the check's prefix exist, because the check would overwrite and delete them.
-func (f *loadFlags) unused(a *app, cmd *cobra.Command, client *clientv3.Client, remedy string) error {
-	ctx, cancel := a.timeout(cmd)
-	defer cancel()
-	resp, err := client.Get(ctx, f.prefix, clientv3.WithPrefix(), clientv3.WithLimit(1))
-	if err != nil {
-		return err
+// run returns the function of a command that connects and calls check. It refuses to do so if keys with the check's prefix exist,
+// because the check would overwrite and delete them.
+func (f *loadFlags) run(a *app, remedy string, check func(*clientv3.Client, workload) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		load, err := workloadOf(f.load)
+		if err != nil {
+			return err
+		}
+		return a.whenConnected(cmd, func(client *clientv3.Client, _ printer.Printer) error {
+			ctx, cancel := a.timeout(cmd)
+			defer cancel()
+			resp, err := client.Get(ctx, f.prefix, clientv3.WithPrefix(), clientv3.WithLimit(1))
+			if err != nil {
+				return err
+			}
+			if len(resp.Kvs) > 0 {
+				return fail(exitBadInput, fmt.Errorf("prefix %[1]q has keys. Delete with "+remedy+" first", f.prefix))
+			}
+			return check(client, load)
+		})
 	}
-	if len(resp.Kvs) > 0 {
-		return fail(exitBadInput, fmt.Errorf("prefix %[1]q has keys. Delete with "+remedy+" first", f.prefix))
-	}
-	return nil
 }
 
 // cleanUp deletes the keys that the check has written. With --auto-compact and --auto-defrag, it also compacts the
@@ -314,14 +296,8 @@ func (a *app) write(ctx context.Context, cmd *cobra.Command, endpoints []string,
 func offer(ctx context.Context, keys chan<- string, pairs, rate int, prefix string, start time.Time) {
 	random := make([]byte, loadKeyBytes)
 	for i := range pairs {
-		if rate > 0 {
-			due := time.NewTimer(time.Until(start.Add(time.Duration(i) * time.Second / time.Duration(rate))))
-			select {
-			case <-due.C:
-			case <-ctx.Done():
-				due.Stop()
-				return
-			}
+		if rate > 0 && routine.Sleep(ctx, time.Until(start.Add(time.Duration(i)*time.Second/time.Duration(rate)))) != nil {
+			return
 		}
 		_, _ = rand.Read(random) // never fails
 		select {

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // untilSignal returns a context that ends with ctx, and on SIGINT or SIGTERM. When it ends, the caller releases the lock or the
@@ -83,10 +84,7 @@ func watchKey(held context.Context, lose context.CancelCauseFunc, client *client
 				}
 			}
 		}
-		select {
-		case <-time.After(pause):
-		case <-held.Done():
-		}
+		_ = routine.Sleep(held, pause) // the loop checks held
 	}
 }
 
@@ -119,40 +117,34 @@ with SIGKILL. The exit code is 1.`,
 		if len(args) == 0 {
 			return badArgs("lock takes a lock name argument and an optional command to execute")
 		}
-		client, out, err := a.connect(cmd)
-		if err != nil {
-			return err
-		}
-		defer closeClient(client)
-		if err := a.awaitConnection(cmd, client); err != nil {
-			return err
-		}
-		session, err := a.newSession(client, concurrency.WithTTL(ttl))
-		if err != nil {
-			return err
-		}
-		defer endSession(session)
-		held, lose := untilLost(cmd.Context(), session)
-		defer lose(nil)
-		ctx, stop := untilSignal(held)
-		defer stop()
-		mutex := concurrency.NewMutex(session, args[0])
-		if err := mutex.Lock(ctx); err != nil {
-			return causeOf(held, err)
-		}
-		if len(args) == 1 {
-			return a.hold(ctx, held, lose, out, client, mutex.Key(), func() error { return mutex.Unlock(cmd.Context()) })
-		}
-		go watchKey(held, lose, client, mutex.Key())
-		err = a.runLocked(ctx, held, args[1:], mutex)
-		if held.Err() == nil {
-			released, releaseErr := client.Delete(cmd.Context(), mutex.Key())
-			if releaseErr != nil || released.Deleted > 0 {
-				return errors.Join(err, releaseErr)
+		return a.whenConnected(cmd, func(client *clientv3.Client, out printer.Printer) error {
+			session, err := a.newSession(client, concurrency.WithTTL(ttl))
+			if err != nil {
+				return err
 			}
-			lose(errKeyDeleted) // this process was suspended, and has not noticed it yet
-		}
-		return fmt.Errorf("the lock was lost while the command ran: %w", context.Cause(held))
+			defer endSession(session)
+			held, lose := untilLost(cmd.Context(), session)
+			defer lose(nil)
+			ctx, stop := untilSignal(held)
+			defer stop()
+			mutex := concurrency.NewMutex(session, args[0])
+			if err := mutex.Lock(ctx); err != nil {
+				return causeOf(held, err)
+			}
+			if len(args) == 1 {
+				return a.hold(ctx, held, lose, out, client, mutex.Key(), func() error { return mutex.Unlock(cmd.Context()) })
+			}
+			go watchKey(held, lose, client, mutex.Key())
+			err = a.runLocked(ctx, held, args[1:], mutex)
+			if held.Err() == nil {
+				released, releaseErr := client.Delete(cmd.Context(), mutex.Key())
+				if releaseErr != nil || released.Deleted > 0 {
+					return errors.Join(err, releaseErr)
+				}
+				lose(errKeyDeleted) // this process was suspended, and has not noticed it yet
+			}
+			return fmt.Errorf("the lock was lost while the command ran: %w", context.Cause(held))
+		})
 	}
 	return cmd
 }
@@ -236,35 +228,29 @@ func newElect(a *app) *cobra.Command {
 		case !listen && len(args) == 1:
 			return badArgs("no proposal argument but -l not set")
 		}
-		client, out, err := a.connect(cmd)
-		if err != nil {
-			return err
-		}
-		defer closeClient(client)
-		if err := a.awaitConnection(cmd, client); err != nil {
-			return err
-		}
-		// Handle signals only after this call. Until then, there is nothing to release, so a signal may simply end the
-		// program.
-		session, err := a.newSession(client)
-		if err != nil {
-			return err
-		}
-		defer endSession(session)
-		election := concurrency.NewElection(session, args[0])
-		if listen {
-			ctx, stop := untilSignal(cmd.Context())
+		return a.whenConnected(cmd, func(client *clientv3.Client, out printer.Printer) error {
+			// Handle signals only after this call. Until then, there is nothing to release, so a signal may simply end the
+			// program.
+			session, err := a.newSession(client)
+			if err != nil {
+				return err
+			}
+			defer endSession(session)
+			election := concurrency.NewElection(session, args[0])
+			if listen {
+				ctx, stop := untilSignal(cmd.Context())
+				defer stop()
+				return observe(ctx, out, election)
+			}
+			held, lose := untilLost(cmd.Context(), session)
+			defer lose(nil)
+			ctx, stop := untilSignal(held)
 			defer stop()
-			return observe(ctx, out, election)
-		}
-		held, lose := untilLost(cmd.Context(), session)
-		defer lose(nil)
-		ctx, stop := untilSignal(held)
-		defer stop()
-		if err := election.Campaign(ctx, args[1]); err != nil {
-			return causeOf(held, err)
-		}
-		return a.hold(ctx, held, lose, out, client, election.Key(), func() error { return election.Resign(cmd.Context()) })
+			if err := election.Campaign(ctx, args[1]); err != nil {
+				return causeOf(held, err)
+			}
+			return a.hold(ctx, held, lose, out, client, election.Key(), func() error { return election.Resign(cmd.Context()) })
+		})
 	}
 	return cmd
 }

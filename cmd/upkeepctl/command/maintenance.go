@@ -282,24 +282,30 @@ prints events until the run ends, and fails if the run fails.`,
 		if kind == schedulepb.Kind_DEFRAG && flags.cluster == (len(flags.members) > 0) {
 			return badArgs("select the members with either --cluster or --member")
 		}
-		return a.maintainBy(cmd, func(ctx context.Context, c *maintenanceCall) error {
+		return a.openRun(cmd, follow, func(ctx context.Context, c *maintenanceCall) (*upkeeppb.RunRequest, error) {
 			members, err := c.members(ctx, flags.members)
-			if err != nil {
-				return err
-			}
-			opened, err := c.Run(ctx, &upkeeppb.RunRequest{
-				Kind: kind, Members: members, Parameters: flags.parameters(), Timeout: int64(timeout),
-			})
-			if err != nil {
-				return err
-			}
-			if !follow {
-				return c.out.Opened(opened)
-			}
-			return a.follow(cmd, c, opened.Run)
+			return &upkeeppb.RunRequest{Kind: kind, Members: members, Parameters: flags.parameters(), Timeout: int64(timeout)}, err
 		})
 	}
 	return cmd
+}
+
+// openRun starts the run that newRequest describes. If follow is set, it prints the events of the run until it ends.
+func (a *app) openRun(cmd *cobra.Command, follow bool, newRequest func(context.Context, *maintenanceCall) (*upkeeppb.RunRequest, error)) error {
+	return a.maintainBy(cmd, func(ctx context.Context, c *maintenanceCall) error {
+		r, err := newRequest(ctx, c)
+		if err != nil {
+			return err
+		}
+		opened, err := c.Run(ctx, r)
+		switch {
+		case err != nil:
+			return err
+		case follow:
+			return a.follow(cmd, c, opened.Run)
+		}
+		return c.out.Opened(opened)
+	})
 }
 
 // follow prints the events of a run until it ends, and returns an error if the run fails.

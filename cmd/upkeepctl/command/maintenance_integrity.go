@@ -22,7 +22,7 @@ CORRUPT alarm is raised for it. "maintenance rebuild" repairs the member.`,
 	}
 	spanVar(cmd.Flags(), &timeout, "timeout", 0, "maximum duration, including waiting (default one hour)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.runAndFollow(cmd, func(ctx context.Context, c *maintenanceCall) (*upkeeppb.RunRequest, error) {
+		return a.openRun(cmd, true, func(ctx context.Context, c *maintenanceCall) (*upkeeppb.RunRequest, error) {
 			_, err := c.learn(ctx)
 			return &upkeeppb.RunRequest{Kind: schedulepb.Kind_CHECK, Timeout: int64(timeout)}, err
 		})
@@ -48,7 +48,7 @@ disarmed once its history matches the majority.`,
 	spanVar(cmd.Flags(), &timeout, "timeout", 0, "maximum duration, including waiting (default one hour)")
 	cmd.ValidArgsFunction = a.completeMembers
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.runAndFollow(cmd, func(ctx context.Context, c *maintenanceCall) (*upkeeppb.RunRequest, error) {
+		return a.openRun(cmd, true, func(ctx context.Context, c *maintenanceCall) (*upkeeppb.RunRequest, error) {
 			r := &upkeeppb.RunRequest{Kind: schedulepb.Kind_REBUILD, Timeout: int64(timeout)}
 			var err error
 			if r.Members, err = c.members(ctx, args); err != nil {
@@ -69,19 +69,4 @@ disarmed once its history matches the majority.`,
 		})
 	}
 	return cmd
-}
-
-// runAndFollow starts the run that newRequest describes, and prints its events until it ends.
-func (a *app) runAndFollow(cmd *cobra.Command, newRequest func(context.Context, *maintenanceCall) (*upkeeppb.RunRequest, error)) error {
-	return a.maintainBy(cmd, func(ctx context.Context, c *maintenanceCall) error {
-		r, err := newRequest(ctx, c)
-		if err != nil {
-			return err
-		}
-		opened, err := c.Run(ctx, r)
-		if err != nil {
-			return err
-		}
-		return a.follow(cmd, c, opened.Run)
-	})
 }

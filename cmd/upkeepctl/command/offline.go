@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -31,10 +32,8 @@ func unlocked(ctx context.Context, timeout time.Duration, fn func() error) error
 		if !errors.Is(err, backend.ErrLocked) || timeout > 0 && time.Since(start) >= timeout {
 			return err
 		}
-		select {
-		case <-time.After(lockRetry):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := routine.Sleep(ctx, lockRetry); err != nil {
+			return err
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestAskPassword(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		s := &streams{in: strings.NewReader(input), out: &out}
-		if got, err := s.askPassword(); got != want || err != nil || out.String() != "Password: \n" {
+		if got, err := s.secret("Password: "); got != want || err != nil || out.String() != "Password: \n" {
 			t.Errorf("%q: got %q, %v, printed %q", input, got, err, out.String())
 		}
 	}
@@ -46,7 +46,7 @@ func TestAskPasswordOnTerminal(t *testing.T) {
 	}
 	var out bytes.Buffer
 	s := &streams{in: tty, out: &out}
-	if got, err := s.askPassword(); got != "secret" || err != nil {
+	if got, err := s.secret("Password: "); got != "secret" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
 	if strings.Contains(out.String(), "secret") {

@@ -22,18 +22,11 @@ const (
 // so callers need not check for one.
 //
 //	saving snapshot  12 MB / 48 MB [=====>              ]  25 %  31 MB/s  2s left
-type progress struct{ line *progressLine }
-
-// unit formats the numbers of a progress line.
-type unit func(n int64) string
-
-func bytesUnit(n int64) string { return humanize.Bytes(uint64(max(n, 0))) }
-func plainUnit(n int64) string { return humanize.Comma(n) }
-
-// progressLine is a progress line on the terminal. Its own goroutine redraws it at regular intervals, so that the
-// elapsed time advances even if the operation reports no progress for a while.
-type progressLine struct {
-	terminal *os.File
+//
+// Its own goroutine redraws the line at regular intervals, so that the elapsed time advances even if the operation reports no
+// progress for a while.
+type progress struct {
+	terminal *os.File // nil if there is none
 	unit     unit
 	stop     chan struct{}
 	stopped  chan struct{}
@@ -44,38 +37,44 @@ type progressLine struct {
 	done, total int64     // total is 0 if it is unknown
 }
 
+// unit formats the numbers of a progress line.
+type unit func(n int64) string
+
+func bytesUnit(n int64) string { return humanize.Bytes(uint64(max(n, 0))) }
+func plainUnit(n int64) string { return humanize.Comma(n) }
+
 // startProgress starts a progress line that names the operation.
 func (s *streams) startProgress(operation string, of unit) *progress {
 	file, ok := s.err.(*os.File)
 	if !ok || !term.IsTerminal(int(file.Fd())) {
 		return &progress{}
 	}
-	l := &progressLine{terminal: file, unit: of, operation: operation, begun: time.Now(), stop: make(chan struct{}), stopped: make(chan struct{})}
-	go l.run()
-	return &progress{line: l}
+	p := &progress{terminal: file, unit: of, operation: operation, begun: time.Now(), stop: make(chan struct{}), stopped: make(chan struct{})}
+	go p.run()
+	return p
 }
 
-func (l *progressLine) run() {
-	defer close(l.stopped)
+func (p *progress) run() {
+	defer close(p.stopped)
 	tick := time.NewTicker(redraw)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			fmt.Fprint(l.terminal, "\r"+l.text()+clearLine)
-		case <-l.stop:
-			fmt.Fprint(l.terminal, "\r"+l.text()+clearLine+"\n")
+			fmt.Fprint(p.terminal, "\r"+p.text()+clearLine)
+		case <-p.stop:
+			fmt.Fprint(p.terminal, "\r"+p.text()+clearLine+"\n")
 			return
 		}
 	}
 }
 
 // text returns the current line, truncated to the width of the terminal. A line that wraps could not be overwritten.
-func (l *progressLine) text() string {
-	width, _, err := term.GetSize(int(l.terminal.Fd()))
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	text := drawProgress(l.operation, l.done, l.total, time.Since(l.begun), l.unit)
+func (p *progress) text() string {
+	width, _, err := term.GetSize(int(p.terminal.Fd()))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	text := drawProgress(p.operation, p.done, p.total, time.Since(p.begun), p.unit)
 	if err == nil && width > 0 && utf8.RuneCountInString(text) >= width {
 		text = string([]rune(text)[:width-1])
 	}
@@ -109,34 +108,28 @@ func drawProgress(operation string, done, total int64, since time.Duration, of u
 
 // set updates the progress.
 func (p *progress) set(done, total int64) {
-	if p.line == nil {
-		return
-	}
-	p.line.mu.Lock()
-	defer p.line.mu.Unlock()
-	p.line.done, p.line.total = done, total
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.done, p.total = done, total
 }
 
 // setPhase is like set, for operations with several phases. Each phase has its own numbers.
 func (p *progress) setPhase(phase string, done, total int64) {
-	if p.line == nil {
-		return
+	p.mu.Lock()
+	if p.operation != phase {
+		p.operation, p.begun = phase, time.Now()
 	}
-	p.line.mu.Lock()
-	if p.line.operation != phase {
-		p.line.operation, p.line.begun = phase, time.Now()
-	}
-	p.line.mu.Unlock()
+	p.mu.Unlock()
 	p.set(done, total)
 }
 
 // shows reports whether the progress is visible, which requires a terminal.
-func (p *progress) shows() bool { return p.line != nil }
+func (p *progress) shows() bool { return p.terminal != nil }
 
 // end stops updating the line and leaves it on the terminal. It must be called once.
 func (p *progress) end() {
-	if p.line != nil {
-		close(p.line.stop)
-		<-p.line.stopped
+	if p.terminal != nil {
+		close(p.stop)
+		<-p.stopped
 	}
 }

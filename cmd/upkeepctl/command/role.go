@@ -32,18 +32,12 @@ func newRole(a *app) *cobra.Command {
 		newNamed(a, 1, "get <role name>", "Shows what a role permits", "role get command requires role name as its argument",
 			func(ctx context.Context, client *clientv3.Client, args []string) (any, error) {
 				resp, err := client.RoleGet(ctx, args[0])
-				if err != nil {
-					return nil, err
-				}
-				return printer.Role{Name: args[0], Response: resp}, nil
+				return printer.Role{Name: args[0], Response: resp}, err
 			}),
 		newNamed(a, 0, "list", "Lists all roles", "role list command requires no arguments",
 			func(ctx context.Context, client *clientv3.Client, _ []string) (any, error) {
 				resp, err := client.RoleList(ctx)
-				if err != nil {
-					return nil, err
-				}
-				return printer.RoleList{Response: resp}, nil
+				return printer.RoleList{Response: resp}, err
 			}))
 	return cmd
 }

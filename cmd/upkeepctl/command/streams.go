@@ -37,14 +37,8 @@ func (s *streams) readLine() (string, error) {
 	return s.lines.ReadString('\n')
 }
 
-// askPassword reads a password from the terminal without displaying it. If standard input is not a terminal, it reads a
-// line.
-func (s *streams) askPassword() (string, error) {
-	return s.secret("Password: ")
-}
-
-// secret is like askPassword, but with the given prompt. If the prompt is empty, it reads a line from standard input
-// without asking.
+// secret reads a password from the terminal without displaying it. If standard input is not a terminal, or the prompt is
+// empty, it reads a line.
 func (s *streams) secret(prompt string) (string, error) {
 	if prompt != "" {
 		fmt.Fprint(s.out, prompt)

@@ -47,18 +47,9 @@ in double quotes, with \n for each line break: put key1 "first\nsecond"`,
 		if err != nil {
 			return err
 		}
-		client, out, err := a.connect(cmd)
-		if err != nil {
-			return err
-		}
-		defer closeClient(client)
-		ctx, cancel := a.timeout(cmd)
-		defer cancel()
-		resp, err := client.Txn(ctx).If(request.compares...).Then(request.success...).Else(request.failure...).Commit()
-		if err != nil {
-			return err
-		}
-		return out.Print(resp)
+		return a.call(cmd, func(ctx context.Context, client *clientv3.Client) (any, error) {
+			return client.Txn(ctx).If(request.compares...).Then(request.success...).Else(request.failure...).Commit()
+		})
 	}
 	return cmd
 }
@@ -138,36 +129,27 @@ func parseCompare(line string) (clientv3.Cmp, error) {
 	default:
 		return clientv3.Cmp{}, fmt.Errorf("malformed comparison: %s (unknown operator %s)", line, operator)
 	}
-	var number int64
-	var err error
 	var compared clientv3.Cmp
-	var with any
+	base := 10
 	switch target {
 	case "ver", "version":
 		compared = clientv3.Version(key)
-		number, err = strconv.ParseInt(value, 10, 64)
-		with = number
 	case "c", "create":
 		compared = clientv3.CreateRevision(key)
-		number, err = strconv.ParseInt(value, 10, 64)
-		with = number
 	case "m", "mod":
 		compared = clientv3.ModRevision(key)
-		number, err = strconv.ParseInt(value, 10, 64)
-		with = number
 	case "lease":
-		compared = clientv3.LeaseValue(key)
-		number, err = strconv.ParseInt(value, 16, 64) // lease IDs are always hexadecimal
-		with = number
+		compared, base = clientv3.LeaseValue(key), 16 // lease IDs are always hexadecimal
 	case "val", "value":
-		compared, with = clientv3.Value(key), value
+		return clientv3.Compare(clientv3.Value(key), operator, value), nil
 	default:
 		return clientv3.Cmp{}, fmt.Errorf("malformed comparison: %s (unknown target %s)", line, target)
 	}
+	number, err := strconv.ParseInt(value, base, 64)
 	if err != nil {
 		return clientv3.Cmp{}, fmt.Errorf("invalid txn compare request: %s", line)
 	}
-	return clientv3.Compare(compared, operator, with), nil
+	return clientv3.Compare(compared, operator, number), nil
 }
 
 var errNotRun = errors.New("asked for help instead")

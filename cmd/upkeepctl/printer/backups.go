@@ -1,6 +1,7 @@
 package printer
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -22,14 +23,10 @@ func backupRow(m *backup.Manifest) []string {
 	case m.Good():
 		verified = v.Method + " " + v.At.UTC().Format(time.RFC3339)
 	}
-	member := m.MemberName
-	if member == "" {
-		member = m.MemberID.String()
-	}
 	return []string{
 		m.TakenAt.UTC().Format(time.RFC3339), string(m.Kind), m.ID,
 		fmt.Sprintf("%d to %d", m.FirstRevision(), m.ToRevision),
-		humanize.IBytes(uint64(m.Object.SizeBytes)), member, verified,
+		humanize.IBytes(uint64(m.Object.SizeBytes)), cmp.Or(m.MemberName, m.MemberID.String()), verified,
 	}
 }
 

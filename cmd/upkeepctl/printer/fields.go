@@ -68,14 +68,6 @@ func (p *fieldsPrinter) Print(response any) error {
 			return notSupported("fields")
 		}
 		p.header(r.header())
-	default:
-		return p.printLeaseOrFile(response)
-	}
-	return nil
-}
-
-func (p *fieldsPrinter) printLeaseOrFile(response any) error {
-	switch r := response.(type) {
 	case *clientv3.LeaseGrantResponse:
 		p.header(r.ResponseHeader)
 		p.lease("ID", int64(r.ID))

@@ -1,6 +1,7 @@
 package printer
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -21,7 +22,7 @@ func (p *Inspect) Raft(r *inspectpb.RaftResponse) error {
 	var rows [][]string
 	leads, leader := r.Leader == r.Member.GetMemberId(), "no leader is known"
 	for _, peer := range r.Peers {
-		row := []string{inspect.MemberText(peer.Id, peer.Name), "follower", yes(peer.Connected), "-", "-", "-", strings.Join(peer.ClientUrls, ", ")}
+		row := []string{inspect.MemberText(peer.Id, peer.Name), "follower", yesNo(peer.Connected), "-", "-", "-", strings.Join(peer.ClientUrls, ", ")}
 		switch {
 		case peer.Id == r.Leader:
 			row[1] = "leader"
@@ -68,13 +69,6 @@ func sendingText(peer *inspectpb.Peer, leader uint64) string {
 	return "probe for the last common entry"
 }
 
-func yes(b bool) string {
-	if b {
-		return "yes"
-	}
-	return "no"
-}
-
 // Watchers prints the watchers of a member, and by how many revisions each of them lags.
 func (p *Inspect) Watchers(r *inspectpb.WatchersResponse) error {
 	if done, err := p.asJSON(r); done {
@@ -86,12 +80,8 @@ func (p *Inspect) Watchers(r *inspectpb.WatchersResponse) error {
 	}
 	var rows [][]string
 	for _, w := range r.Watchers {
-		client := w.Client
-		if client == "" {
-			client = "-"
-		}
 		rows = append(rows, []string{
-			client, fmt.Sprint(w.Stream), fmt.Sprint(w.Id), inspect.RangeText(w.Key, w.RangeEnd), w.State,
+			cmp.Or(w.Client, "-"), fmt.Sprint(w.Stream), fmt.Sprint(w.Id), inspect.RangeText(w.Key, w.RangeEnd), w.State,
 			fmt.Sprint(w.NextRevision), fmt.Sprint(max(0, r.Revisions.GetCurrent()+1-w.NextRevision)), fmt.Sprint(w.Queued),
 		})
 	}

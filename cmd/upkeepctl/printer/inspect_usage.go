@@ -2,6 +2,7 @@ package printer
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/dustin/go-humanize"
 
@@ -18,10 +19,7 @@ func (p *Inspect) Usage(r *inspectpb.UsageResponse, writers ...*inspectpb.Writer
 		p.line("The store has no keys and no history.")
 		return nil
 	}
-	labels := false
-	for _, g := range r.Groups {
-		labels = labels || g.Label != ""
-	}
+	labels := slices.ContainsFunc(r.Groups, func(g *inspectpb.Usage) bool { return g.Label != "" })
 	columns := []column{
 		{name: "PREFIX", elastic: true}, {name: "KEYS", right: true}, {name: "LIVE", right: true}, {name: "HISTORY", right: true},
 		{name: "CHANGES", right: true}, {name: "NEWEST", right: true},

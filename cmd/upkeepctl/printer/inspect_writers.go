@@ -3,6 +3,7 @@ package printer
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -16,10 +17,7 @@ func (p *Inspect) Writers(r *inspectpb.WritersResponse) error {
 	if done, err := p.asJSON(r); done {
 		return err
 	}
-	users := false
-	for _, w := range r.Writers {
-		users = users || w.User != ""
-	}
+	users := slices.ContainsFunc(r.Writers, func(w *schedulepb.Writer) bool { return w.User != "" })
 	columns := []column{{name: "CLIENT"}}
 	if users {
 		columns = append(columns, column{name: "USER", elastic: true})

@@ -33,11 +33,7 @@ func NewMaintenance(format string, out io.Writer) (*Maintenance, error) {
 	if format != "simple" && format != "json" {
 		return nil, notSupported(format)
 	}
-	m := &Maintenance{out: out, json: format == "json", names: map[uint64]string{}, width: defaultWidth}
-	if columns := terminalWidth(out); columns > 0 {
-		m.width = max(columns, defaultWidth)
-	}
-	return m, nil
+	return &Maintenance{out: out, json: format == "json", names: map[uint64]string{}, width: max(terminalWidth(out), defaultWidth)}, nil
 }
 
 // Learn stores the names of members for later output.
@@ -215,7 +211,7 @@ func (m *Maintenance) runs(all []*schedulepb.Run) {
 }
 
 func runText(run *schedulepb.Run) string {
-	done := 0
+	done := int64(0)
 	for _, o := range run.Outcomes {
 		if o.Result == schedulepb.Outcome_DONE {
 			done++
@@ -223,20 +219,13 @@ func runText(run *schedulepb.Run) string {
 	}
 	switch run.State {
 	case schedulepb.Run_SUCCEEDED:
-		return fmt.Sprintf("succeeded at %s (%s)", at(run.Ended), tasks(done))
+		return fmt.Sprintf("succeeded at %s (%s)", at(run.Ended), several(done, "task", "tasks"))
 	case schedulepb.Run_FAILED:
 		return fmt.Sprintf("failed at %s: %s", at(run.Ended), run.Message)
 	case schedulepb.Run_CANCELLED:
 		return fmt.Sprintf("was cancelled at %s: %s", at(run.Ended), run.Message)
 	}
-	return fmt.Sprintf("has been open since %s, %s done", at(run.Requested), tasks(done))
-}
-
-func tasks(n int) string {
-	if n == 1 {
-		return "1 task"
-	}
-	return fmt.Sprintf("%d tasks", n)
+	return fmt.Sprintf("has been open since %s, %s done", at(run.Requested), several(done, "task", "tasks"))
 }
 
 func (m *Maintenance) taskText(t *schedulepb.Task, now int64) string {
@@ -463,11 +452,7 @@ func (m *Maintenance) Follow(r *upkeeppb.FollowResponse) error {
 
 // Opened prints that a run was opened.
 func (m *Maintenance) Opened(r *upkeeppb.RunResponse) error {
-	if done, err := m.asJSON(r); done {
-		return err
-	}
-	_, err := fmt.Fprintf(m.out, "Run %d is open. To see its progress, run `upkeepctl maintenance status`.\n", r.Run)
-	return err
+	return m.Done(r, fmt.Sprintf("Run %d is open. To see its progress, run `upkeepctl maintenance status`.", r.Run))
 }
 
 // Remark prints a remark for people, if there is one.

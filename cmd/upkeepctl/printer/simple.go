@@ -3,7 +3,7 @@ package printer
 import (
 	"fmt"
 	"io"
-	"sort"
+	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -50,30 +50,6 @@ func (p *simplePrinter) Print(response any) error {
 				fmt.Fprintf(p.out, "%s is healthy: successfully committed proposal: took = %s\n", h.Endpoint, h.Took)
 			}
 		}
-	case Statuses:
-		for _, s := range r {
-			p.row(statusRow(s))
-		}
-	case EndpointHashes:
-		for _, h := range r {
-			p.row(endpointHashRow(h))
-		}
-	case SnapshotStatus:
-		p.row(snapshotRow(r))
-	case FileHash:
-		p.row(fileHashRow(r))
-	case Backups:
-		for _, m := range r {
-			p.row(backupRow(m))
-		}
-	default:
-		return p.printLeaseOrMember(response)
-	}
-	return nil
-}
-
-func (p *simplePrinter) printLeaseOrMember(response any) error {
-	switch r := response.(type) {
 	case *clientv3.LeaseGrantResponse:
 		fmt.Fprintf(p.out, "lease %016x granted with TTL(%ds)\n", r.ID, r.TTL)
 	case LeaseRevoked:
@@ -87,10 +63,6 @@ func (p *simplePrinter) printLeaseOrMember(response any) error {
 		for _, lease := range r.Leases {
 			fmt.Fprintf(p.out, "%016x\n", lease.ID)
 		}
-	case *clientv3.MemberListResponse:
-		for _, m := range r.Members {
-			p.row(memberRow(m))
-		}
 	case MemberAdded:
 		p.memberAdded(r.Name, r.Response)
 	case MemberRemoved:
@@ -100,12 +72,16 @@ func (p *simplePrinter) printLeaseOrMember(response any) error {
 	case MemberPromoted:
 		p.member(r.ID, "promoted in", r.Response.Header)
 	default:
-		return notSupported("simple")
+		header, rows := cellsOf(response)
+		if header == "" {
+			return notSupported("simple")
+		}
+		for _, cells := range rows {
+			fmt.Fprintln(p.out, strings.Join(cells, ", "))
+		}
 	}
 	return nil
 }
-
-func (p *simplePrinter) row(cells []string) { fmt.Fprintln(p.out, strings.Join(cells, ", ")) }
 
 // pair prints a line with the key and a line with the value. It prints nothing if kv is nil.
 func (p *simplePrinter) pair(kv *mvccpb.KeyValue, valueOnly bool) {
@@ -200,12 +176,6 @@ func (p *simplePrinter) memberAdded(newName string, r *clientv3.MemberAddRespons
 	}
 	fmt.Fprintf(p.out, "\nETCD_NAME=%q\n", newName)
 	fmt.Fprintf(p.out, "ETCD_INITIAL_CLUSTER=%q\n", strings.Join(peers, ","))
-	fmt.Fprintf(p.out, "ETCD_INITIAL_ADVERTISE_PEER_URLS=%q\n", strings.Join(sortedCopy(r.Member.PeerURLs), ","))
+	fmt.Fprintf(p.out, "ETCD_INITIAL_ADVERTISE_PEER_URLS=%q\n", strings.Join(slices.Sorted(slices.Values(r.Member.PeerURLs)), ","))
 	fmt.Fprint(p.out, "ETCD_INITIAL_CLUSTER_STATE=\"existing\"\n")
-}
-
-func sortedCopy(in []string) []string {
-	out := append([]string(nil), in...)
-	sort.Strings(out)
-	return out
 }

@@ -32,9 +32,8 @@ func terminalWidth(out io.Writer) int {
 	return width
 }
 
-func (p *tablePrinter) Print(response any) error {
-	var header string
-	var rows [][]string
+// cellsOf returns the names of the columns, separated by |, and the rows. header is empty if the response is not a table.
+func cellsOf(response any) (header string, rows [][]string) {
 	switch r := response.(type) {
 	case *clientv3.MemberListResponse:
 		header = "ID|STATUS|NAME|PEER ADDRS|CLIENT ADDRS|IS LEARNER"
@@ -68,7 +67,13 @@ func (p *tablePrinter) Print(response any) error {
 		for _, m := range r {
 			rows = append(rows, backupRow(m))
 		}
-	default:
+	}
+	return header, rows
+}
+
+func (p *tablePrinter) Print(response any) error {
+	header, rows := cellsOf(response)
+	if header == "" {
 		return notSupported("table")
 	}
 	names := strings.Split(header, "|")

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Cluster is the cluster that a lab runs on. Its methods may be called concurrently.
@@ -261,10 +263,8 @@ func (s *Session) solve(ctx context.Context, index int) error {
 		if err := s.check(ctx, index); !errors.Is(err, ErrSick) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if routine.Sleep(ctx, checkInterval) != nil {
 			return ctx.Err()
-		case <-time.After(checkInterval):
 		}
 	}
 }
@@ -316,11 +316,8 @@ func (s *Session) Command(ctx context.Context, line string) (printed string, err
 // all other labs, it returns at once.
 func (s *Session) Watch(ctx context.Context) {
 	for s.lab.Mission() && ctx.Err() == nil && s.State().Step == 0 {
-		_ = s.Run(ctx) // returns ErrSick until the cluster is healthy
-		select {
-		case <-ctx.Done():
-		case <-time.After(checkInterval):
-		}
+		_ = s.Run(ctx)                        // returns ErrSick until the cluster is healthy
+		_ = routine.Sleep(ctx, checkInterval) // the loop checks ctx
 	}
 }
 
