@@ -1,5 +1,5 @@
-// Package routine has the two things that every background goroutine needs: an owner that stops and joins it, and a
-// sleep that ends with its context.
+// Package routine has what background goroutines need: an owner that stops and joins them, a sleep that ends with
+// their context, and a signal that wakes them.
 package routine
 
 import (
@@ -43,5 +43,13 @@ func Sleep(ctx context.Context, d time.Duration) error {
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+}
+
+// Signal wakes the receiver of a channel with capacity 1. It does not block: a pending signal also covers this one.
+func Signal(to chan<- struct{}) {
+	select {
+	case to <- struct{}{}:
+	default:
 	}
 }

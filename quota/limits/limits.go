@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -81,7 +82,7 @@ func (l *Limits) Set(limits []*schedulepb.Limit) {
 	}
 	l.table.Store(next)
 	// Count reads the stored table, so wake it only after the new table is stored.
-	signal(l.uncounted)
+	routine.Signal(l.uncounted)
 }
 
 // Reset replaces the limits after the database was replaced. All keys are counted again.
@@ -337,10 +338,3 @@ func (l *Limits) pass(ctx context.Context, e *entry, r *rate, size int64, from s
 const answerMargin = 100 * time.Millisecond
 
 var errCrowded = errors.New("too many requests wait")
-
-func signal(to chan<- struct{}) {
-	select {
-	case to <- struct{}{}:
-	default:
-	}
-}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Batch collects the writes of one log entry. It takes ownership of the slices. *backend.Batch implements it.
@@ -201,10 +202,7 @@ func (s *Store) publish(b Batch, state *state) {
 // set makes a state current, and signals the change.
 func (s *Store) set(state *state) {
 	s.current.Store(state)
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	routine.Signal(s.changed)
 }
 
 // Changed returns a channel that receives a value after users, roles or the result of Enabled have changed. Several changes may share one

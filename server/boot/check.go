@@ -27,7 +27,7 @@ const oldestAdopted = "3.4.0"
 // CheckFlags returns an error if the member cannot found or join a cluster with its flags. A member that already has a log does not need
 // these flags, so they are not checked.
 func (b *Boot) CheckFlags() error {
-	started, err := b.dir.hasWAL()
+	started, err := b.dir.Started()
 	if err != nil || started || b.Config.Discovery.Wanted() {
 		return err
 	}
@@ -37,7 +37,7 @@ func (b *Boot) CheckFlags() error {
 // Lock locks the log if the member has started before. It waits shortly for a previous process that is just exiting. CheckDirectory also calls
 // it. Call it earlier if something must not happen while another process uses the directory.
 func (b *Boot) Lock() error {
-	started, err := b.dir.hasWAL()
+	started, err := b.dir.Started()
 	if err != nil || !started || b.lock != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (b *Boot) CheckDirectory() error {
 	if _, err := os.Stat(filepath.Join(b.dir.Root, "proxy")); err == nil {
 		return fmt.Errorf("--data-dir %q belongs to an etcd v2 proxy; choose another one", b.dir.Root)
 	}
-	started, err := b.dir.hasWAL()
+	started, err := b.dir.Started()
 	if err != nil {
 		return err
 	}

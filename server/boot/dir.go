@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -187,57 +188,38 @@ func (d Dir) Removed(id uint64) *RemovedError { return &RemovedError{ID: id, dir
 // removeLeftovers deletes the temporary files of earlier processes. It keeps the temporary files of package wal, which have other names.
 // The caller must hold the lock of the database, so that no other process uses the deleted files.
 func (d Dir) removeLeftovers() error {
-	var errs []error
-	for _, dir := range []string{d.Snap, d.WAL} {
-		entries, err := os.ReadDir(dir)
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), "tmp") {
-				errs = append(errs, os.Remove(filepath.Join(dir, e.Name())))
-			}
-		}
-	}
-	return errors.Join(errs...)
+	isTemporary := func(name string) bool { return strings.HasPrefix(name, "tmp") }
+	return errors.Join(removeFiles(d.Snap, isTemporary), removeFiles(d.WAL, isTemporary))
 }
 
 // removeTransfers deletes received databases. Call it only if the log does not need them: each of them must be older than the current
 // database, or must never have been recorded in the log.
 func (d Dir) removeTransfers() error {
-	entries, err := os.ReadDir(d.Snap)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, e := range entries {
-		digits, isTransfer := strings.CutSuffix(e.Name(), ".snap.db")
-		if _, err := strconv.ParseUint(digits, 16, 64); isTransfer && err == nil {
-			errs = append(errs, os.Remove(filepath.Join(d.Snap, e.Name())))
-		}
-	}
-	return errors.Join(errs...)
+	return removeFiles(d.Snap, func(name string) bool {
+		digits, isTransfer := strings.CutSuffix(name, ".snap.db")
+		_, err := strconv.ParseUint(digits, 16, 64)
+		return isTransfer && err == nil
+	})
 }
 
-// Started reports whether the directory has the log of a member.
-func (d Dir) Started() (bool, error) { return d.hasWAL() }
-
-// hasWAL reports whether the member has a log, which means that it has started before.
-func (d Dir) hasWAL() (bool, error) {
-	entries, err := os.ReadDir(d.WAL)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+func removeFiles(dir string, matches func(name string) bool) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if matches(e.Name()) {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
+		}
 	}
-	if errors.Is(err, syscall.ENOTDIR) {
-		return false, nil // part of the path is a file; Prepare returns an error for this
+	return err
+}
+
+// Started reports whether the member has a log, which means that it has started before.
+func (d Dir) Started() (bool, error) {
+	entries, err := os.ReadDir(d.WAL)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return false, nil // if a part of the path is a file, Prepare returns an error
 	}
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", d.walFlag(), err)
 	}
-	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), ".wal") {
-			return true, nil
-		}
-	}
-	return false, nil
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), ".wal") }), nil
 }

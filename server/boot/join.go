@@ -62,7 +62,21 @@ func (b *Boot) joinCluster(ctx context.Context) ([]member.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b.joinAs(resp)
+	b.clusterID, b.id = resp.ClusterId, b.ownID(resp)
+	if b.id == 0 {
+		return nil, fmt.Errorf("--initial-advertise-peer-urls %v: no member of cluster %s has these; add it first with "+
+			"`etcdctl member add`", b.Config.PeerURLs(), identity.Hex(resp.ClusterId))
+	}
+	if len(resp.Members) != len(b.Config.InitialCluster) {
+		return nil, fmt.Errorf("--initial-cluster names %d members, the cluster has %d: member count is unequal",
+			len(b.Config.InitialCluster), len(resp.Members))
+	}
+	b.Logger.Info("joining a cluster", zap.String("cluster-id", identity.Hex(b.clusterID)), b.logField())
+	var contacts []member.Member
+	for _, m := range resp.Members {
+		contacts = append(contacts, member.Member{ID: m.ID, PeerURLs: m.PeerURLs})
+	}
+	return contacts, b.createLog(nil)
 }
 
 // askCluster returns the membership of the cluster, from a member in --initial-cluster. It retries for joinTimeout.
@@ -142,26 +156,4 @@ func (b *Boot) ownID(resp *peerpb.MembersResponse) uint64 {
 		}
 	}
 	return 0
-}
-
-func (b *Boot) joinAs(resp *peerpb.MembersResponse) ([]member.Member, error) {
-	b.clusterID, b.id = resp.ClusterId, b.ownID(resp)
-	if b.id == 0 {
-		return nil, fmt.Errorf("--initial-advertise-peer-urls %v: no member of cluster %s has these; add it first with "+
-			"`etcdctl member add`", b.Config.PeerURLs(), identity.Hex(resp.ClusterId))
-	}
-	if len(resp.Members) != len(b.Config.InitialCluster) {
-		return nil, fmt.Errorf("--initial-cluster names %d members, the cluster has %d: member count is unequal",
-			len(b.Config.InitialCluster), len(resp.Members))
-	}
-	b.Logger.Info("joining a cluster", zap.String("cluster-id", identity.Hex(b.clusterID)), b.logField())
-	return contactsIn(resp), b.createLog(nil)
-}
-
-func contactsIn(resp *peerpb.MembersResponse) []member.Member {
-	var contacts []member.Member
-	for _, m := range resp.Members {
-		contacts = append(contacts, member.Member{ID: m.ID, PeerURLs: m.PeerURLs})
-	}
-	return contacts
 }

@@ -20,7 +20,7 @@ import (
 // Migrated reports whether the directory already has the format of the given version of etcd. If it returns false
 // without an error, call Open next.
 func (b *Boot) Migrated(version string) (bool, error) {
-	started, err := b.dir.hasWAL()
+	started, err := b.dir.Started()
 	if err != nil {
 		return false, err
 	}

@@ -137,12 +137,8 @@ func Join(ctx context.Context, o Options, listen Listen, mayFound func(context.C
 func (n *newcomer) meet(run string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.mu.reached[run] || run == n.run {
-		return
-	}
-	select {
-	case n.arrived <- struct{}{}:
-	default:
+	if !n.mu.reached[run] && run != n.run {
+		routine.Signal(n.arrived)
 	}
 }
 
@@ -255,10 +251,8 @@ func (n *newcomer) ask(ctx context.Context, to address) founding.Answer {
 	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
 	defer cancel()
 	a, err := n.asker.Ask(ctx, to.url, &peerpb.JoiningQuestion{From: n.describe()})
-	if err != nil {
-		if slices.Contains(n.Config.PeerURLs(), to.url) { // this machine, which cannot reach itself at its public address
-			a, err = &peerpb.JoiningAnswer{From: n.describe()}, nil
-		}
+	if err != nil && slices.Contains(n.Config.PeerURLs(), to.url) { // this machine, which cannot reach itself at its public address
+		a, err = &peerpb.JoiningAnswer{From: n.describe()}, nil
 	}
 	if err != nil {
 		result.Err, result.Stranger = err, errors.Is(err, joining.ErrOtherSecret) || errors.Is(err, joining.ErrForeign)

@@ -43,6 +43,11 @@ func (b *Boot) serveQuestions(ports []net.Listener, secret joining.Secret,
 			return answer(ctx, host, q)
 		},
 	})
+	return b.servePeers(server, ports)
+}
+
+// servePeers runs a server on the ports for peers, until stop is called.
+func (b *Boot) servePeers(server *grpc.Server, ports []net.Listener) (stop func()) {
 	var serving sync.WaitGroup
 	for _, l := range ports {
 		serving.Go(func() {

@@ -12,7 +12,6 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
-	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -100,8 +99,7 @@ func (r *rebuild) renewLog() error {
 			return err
 		}
 	}
-	metadata := &walpb.Metadata{NodeID: &r.id, ClusterID: &r.clusterID}
-	if err := wal.Bootstrap(r.Disk.Files(), r.dir.WAL, metadata, wal.BootstrapState{Database: r.dir.Snap}); err != nil {
+	if err := r.createLog(nil); err != nil {
 		return err
 	}
 	r.log, err = wal.Load(r.Disk.Files(), r.dir.WAL)

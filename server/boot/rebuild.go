@@ -9,12 +9,10 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
-	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
@@ -51,8 +49,6 @@ type rebuild struct {
 	peers  []member.Member // the other members, according to one of them
 
 	transport *transport.Transport
-	server    *grpc.Server
-	serving   sync.WaitGroup
 }
 
 // maxRebuildPause is the longest pause between two attempts.
@@ -106,10 +102,18 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 			return err
 		}
 	}
-	defer r.close()
-	if err := r.openTransport(ports); err != nil {
+	r.transport, err = transport.New(transport.Config{
+		ID: r.id, ClusterID: r.clusterID, Lineage: r.storedLineage(), Version: r.Version,
+		Dial: r.Dial, Secure: r.Secure, FS: r.Disk.Files(), SnapDir: r.dir.Snap, FreeBytes: r.Disk.Free,
+		Logger: r.Logger,
+	})
+	if err != nil {
 		return err
 	}
+	defer r.transport.Close()
+	r.transport.Attach(nil, absentService{r.images}) // peers can only send an image
+	defer r.servePeers(r.transport.NewServer(), ports)()
+
 	var reason error
 	for wait := askInterval; ; wait = min(2*wait, maxRebuildPause) {
 		got, err := r.fetch(ctx, patience, contacts)
@@ -140,39 +144,6 @@ func (r *rebuild) loadLog() (err error) {
 		return err
 	}
 	return nil
-}
-
-// openTransport starts to serve peers. They can only send an image; all other calls return an error.
-func (r *rebuild) openTransport(ports []net.Listener) error {
-	var err error
-	r.transport, err = transport.New(transport.Config{
-		ID: r.id, ClusterID: r.clusterID, Lineage: r.storedLineage(), Version: r.Version,
-		Dial: r.Dial, Secure: r.Secure, FS: r.Disk.Files(), SnapDir: r.dir.Snap, FreeBytes: r.Disk.Free,
-		Logger: r.Logger,
-	})
-	if err != nil {
-		return err
-	}
-	r.transport.Attach(nil, absentService{r.images})
-	r.server = r.transport.NewServer()
-	for _, l := range ports {
-		r.serving.Go(func() {
-			if err := r.server.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-				r.Logger.Error("a listener failed", zap.String("listener", "peer gRPC"), zap.Error(err))
-			}
-		})
-	}
-	return nil
-}
-
-func (r *rebuild) close() {
-	if r.server != nil {
-		r.server.Stop()
-	}
-	if r.transport != nil {
-		r.transport.Close()
-	}
-	r.serving.Wait()
 }
 
 // contactsOf returns the peer URLs of possible members, from the log, raft's last snapshot file and the flags.
@@ -271,9 +242,7 @@ func (r *rebuild) sources(ctx context.Context) ([]integrity.Member, error) {
 	lowest := int64(0)
 	answers := []integrity.Answer{{Member: integrity.Member{ID: r.id}, Err: errors.New("its database is to be replaced")}}
 	for _, m := range r.peers {
-		once, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
-		err := peers.Reach(once, r.transport, m.ID)
-		cancel()
+		err := peers.Reach(ctx, r.transport, m.ID)
 		var resp *pb.HashKVResponse
 		if err == nil {
 			resp, err = peers.HashKV(ctx, r.transport, m.ID, 0)

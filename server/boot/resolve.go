@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -68,13 +69,9 @@ func isOwnName(machine, own string) bool {
 // lookup returns the addresses at which other machines reach a host: those of IPv4, or if there are none, those of IPv6. The result is
 // empty if the host has only loopback addresses. On many systems, /etc/hosts contains one for the name of the machine itself.
 func (b *Boot) lookup(ctx context.Context, host string) ([]string, error) {
-	resolver := b.Resolver
-	if resolver == nil {
-		resolver = net.DefaultResolver
-	}
 	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
 	defer cancel()
-	found, err := resolver.LookupNetIP(ctx, "ip", host)
+	found, err := cmp.Or(b.Resolver, net.DefaultResolver).LookupNetIP(ctx, "ip", host)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/buffer"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -68,10 +70,7 @@ func (q *logQueue) add(line logLine) {
 }
 
 func (q *logQueue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	routine.Signal(q.wake)
 }
 
 // take removes all lines from the queue and returns them, with the number of lines that were dropped after them.

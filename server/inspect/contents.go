@@ -161,12 +161,5 @@ func (c *Contents) lookAtLog() (string, error) {
 	if err != nil || len(segments) == 0 {
 		return "", err
 	}
-	return fmt.Sprintf("entries from %d on, in %d %s", segments[0].First, len(segments), plural("segment", len(segments))), nil
-}
-
-func plural(word string, n int) string {
-	if n == 1 {
-		return word
-	}
-	return word + "s"
+	return fmt.Sprintf("entries from %d on, in %s", segments[0].First, counted(len(segments), "segment")), nil
 }

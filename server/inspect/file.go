@@ -25,18 +25,18 @@ func (m Member) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.
 	}
 	none := func(*inspectpb.FileResponse) error { return nil }
 	return m.censuses.ask(ctx, string(request), none, func(func(*inspectpb.FileResponse) error) (*inspectpb.FileResponse, error) {
-		resp, err := fileOf(ctx, m.Backend, r)
+		resp, err := fileOf(ctx, m.Backend, m.self, r)
 		if err != nil {
 			return nil, err
 		}
-		resp.Member, resp.QuotaBytes = m.self(), m.QuotaBytes
+		resp.QuotaBytes = m.QuotaBytes
 		return resp, nil
 	})
 }
 
 const mostCells = 16384
 
-func fileOf(ctx context.Context, db database, r *inspectpb.FileRequest) (*inspectpb.FileResponse, error) {
+func fileOf(ctx context.Context, db database, self func() *inspectpb.Member, r *inspectpb.FileRequest) (*inspectpb.FileResponse, error) {
 	cells, err := limit("cells", int64(r.Cells), 0, mostCells)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func fileOf(ctx context.Context, db database, r *inspectpb.FileRequest) (*inspec
 	}
 	size := int64(c.PageSize)
 	resp := &inspectpb.FileResponse{
-		Path: db.Path(), PageSize: int32(c.PageSize), Pages: c.Pages,
+		Member: self(), Path: db.Path(), PageSize: int32(c.PageSize), Pages: c.Pages,
 		Meta: c.Meta, Branch: c.Branch, Leaf: c.Leaf, Overflow: c.Overflow, Free: c.Free, Pending: c.Pending,
 		FileBytes: c.Pages * size, InUseBytes: (c.Pages - c.Free - c.Pending) * size, CellPages: c.CellPages,
 	}

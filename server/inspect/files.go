@@ -55,52 +55,27 @@ func (f *Files) self() *inspectpb.Member {
 
 // Key returns the history of a key, without compacted changes.
 func (f *Files) Key(ctx context.Context, r *inspectpb.KeyRequest) (*inspectpb.KeyResponse, error) {
-	resp, err := keys{f.store}.key(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	resp.Member = f.self()
-	return resp, nil
+	return keys{f.store, f.self}.key(ctx, r)
 }
 
 // History returns the changes of the keys in a range.
 func (f *Files) History(ctx context.Context, r *inspectpb.HistoryRequest) (*inspectpb.HistoryResponse, error) {
-	resp, err := keys{f.store}.historyOf(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	resp.Member = f.self()
-	return resp, nil
+	return keys{f.store, f.self}.historyOf(ctx, r)
 }
 
 // Usage sums up the space that keys take, by prefix. About once a second, it calls report with the partial sums.
 func (f *Files) Usage(
 	ctx context.Context, r *inspectpb.UsageRequest, report func(*inspectpb.UsageResponse) error,
 ) (*inspectpb.UsageResponse, error) {
-	resp, err := keys{f.store}.usage(ctx, r, f.db.Size(), report)
-	if err != nil {
-		return nil, err
-	}
-	resp.Member = f.self()
-	return resp, nil
+	return keys{f.store, f.self}.usage(ctx, r, f.db.Size(), report)
 }
 
 // File returns how the pages of the database file are used.
 func (f *Files) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.FileResponse, error) {
-	resp, err := fileOf(ctx, f.db, r)
-	if err != nil {
-		return nil, err
-	}
-	resp.Member = f.self()
-	return resp, nil
+	return fileOf(ctx, f.db, f.self, r)
 }
 
 // Page returns the contents of one page of the database file.
 func (f *Files) Page(ctx context.Context, r *inspectpb.PageRequest) (*inspectpb.PageResponse, error) {
-	resp, err := pageOf(ctx, f.db, r)
-	if err != nil {
-		return nil, err
-	}
-	resp.Member = f.self()
-	return resp, nil
+	return pageOf(ctx, f.db, f.self, r)
 }

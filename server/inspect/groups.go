@@ -3,6 +3,7 @@ package inspect
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -161,11 +162,7 @@ func (g *groups) siblingsOf(prefix string) (siblings, bool) {
 // merge moves groups into other groups. For each group, the function parent returns the prefix of its new group, or false if the group
 // stays as it is.
 func (g *groups) merge(parent func(prefix string) (string, bool)) {
-	prefixes := make([]string, 0, len(g.byPrefix))
-	for prefix := range g.byPrefix {
-		prefixes = append(prefixes, prefix)
-	}
-	for _, prefix := range prefixes {
+	for _, prefix := range slices.Collect(maps.Keys(g.byPrefix)) {
 		if to, ok := parent(prefix); ok {
 			u := g.byPrefix[prefix]
 			delete(g.byPrefix, prefix)
@@ -177,10 +174,7 @@ func (g *groups) merge(parent func(prefix string) (string, bool)) {
 
 // largest returns the largest groups, in descending order, and the sum of all others.
 func (g *groups) largest(limit int) (first []*inspectpb.Usage, rest *inspectpb.Usage) {
-	prefixes := make([]string, 0, len(g.byPrefix))
-	for prefix := range g.byPrefix {
-		prefixes = append(prefixes, prefix)
-	}
+	prefixes := slices.Collect(maps.Keys(g.byPrefix))
 	size := func(prefix string) int64 { return g.byPrefix[prefix].liveBytes + g.byPrefix[prefix].historyBytes }
 	slices.SortFunc(prefixes, func(a, b string) int { return cmp.Or(cmp.Compare(size(b), size(a)), strings.Compare(a, b)) })
 	var others group

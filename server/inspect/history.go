@@ -12,12 +12,7 @@ import (
 
 // History returns the changes of the keys in a range.
 func (m Member) History(ctx context.Context, r *inspectpb.HistoryRequest) (*inspectpb.HistoryResponse, error) {
-	resp, err := keys{m.Store}.historyOf(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	resp.Member = m.self()
-	return resp, nil
+	return keys{m.Store, m.self}.historyOf(ctx, r)
 }
 
 const (
@@ -26,7 +21,7 @@ const (
 )
 
 func (k keys) historyOf(ctx context.Context, r *inspectpb.HistoryRequest) (*inspectpb.HistoryResponse, error) {
-	resp := &inspectpb.HistoryResponse{Revisions: k.revisions()}
+	resp := &inspectpb.HistoryResponse{Member: k.self(), Revisions: k.revisions()}
 	q := mvcc.HistoryQuery{From: r.MinRevision, To: r.MaxRevision}
 	q.Key, q.End = orAll(r.Key, r.RangeEnd)
 	if q.To == 0 {

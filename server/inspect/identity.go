@@ -40,10 +40,6 @@ func nameOf(db *backend.File, id uint64) (string, error) {
 	if err := members.Load(db.Scan); err != nil {
 		return "", err
 	}
-	for _, m := range members.Members() {
-		if m.ID == id {
-			return m.Name, nil
-		}
-	}
-	return "", nil
+	m, _ := members.Member(id)
+	return m.Name, nil
 }

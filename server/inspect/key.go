@@ -12,12 +12,7 @@ import (
 
 // Key returns the history of a key, without compacted changes.
 func (m Member) Key(ctx context.Context, r *inspectpb.KeyRequest) (*inspectpb.KeyResponse, error) {
-	resp, err := keys{m.Store}.key(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	resp.Member = m.self()
-	return resp, nil
+	return keys{m.Store, m.self}.key(ctx, r)
 }
 
 const usualChangesOfKey, mostChanges = 1000, 10000
@@ -30,7 +25,7 @@ func (k keys) key(ctx context.Context, r *inspectpb.KeyRequest) (*inspectpb.KeyR
 	if err != nil {
 		return nil, err
 	}
-	resp := &inspectpb.KeyResponse{Revisions: k.revisions()}
+	resp := &inspectpb.KeyResponse{Member: k.self(), Revisions: k.revisions()}
 	values, err := k.values(r.ValueLimit, resp.Revisions)
 	if err != nil {
 		return nil, err

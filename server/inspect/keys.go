@@ -25,7 +25,10 @@ type history interface {
 }
 
 // keys implements the calls that return keys and their history.
-type keys struct{ history }
+type keys struct {
+	history
+	self func() *inspectpb.Member
+}
 
 func (k keys) revisions() *inspectpb.Revisions {
 	return &inspectpb.Revisions{Current: k.Revision(), Compacted: k.CompactRevision()}

@@ -22,11 +22,8 @@ func (m Member) Leases(_ context.Context, r *inspectpb.LeasesRequest) (*inspectp
 		return nil, err
 	}
 	resp := &inspectpb.LeasesResponse{Member: m.self(), Total: int64(m.Lessor.Len()), Leader: m.Node.Lead()}
-	for _, other := range m.Cluster.Members() {
-		if other.ID == resp.Leader {
-			resp.LeaderName = other.Name
-		}
-	}
+	leader, _ := m.Cluster.Member(resp.Leader)
+	resp.LeaderName = leader.Name
 	for _, l := range m.Lessor.Standing(most, keys) {
 		lease := &inspectpb.Lease{
 			Id: l.ID, Granted: l.TTL, Remaining: l.Left.Milliseconds(), KeyCount: int64(l.KeyCount),

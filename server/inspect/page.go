@@ -13,12 +13,7 @@ import (
 
 // Page returns the contents of one page of the database file.
 func (m Member) Page(ctx context.Context, r *inspectpb.PageRequest) (*inspectpb.PageResponse, error) {
-	resp, err := pageOf(ctx, m.Backend, r)
-	if err != nil {
-		return nil, err
-	}
-	resp.Member = m.self()
-	return resp, nil
+	return pageOf(ctx, m.Backend, m.self, r)
 }
 
 const (
@@ -26,7 +21,7 @@ const (
 	keyShown                    = 256 // bytes
 )
 
-func pageOf(ctx context.Context, db database, r *inspectpb.PageRequest) (*inspectpb.PageResponse, error) {
+func pageOf(ctx context.Context, db database, self func() *inspectpb.Member, r *inspectpb.PageRequest) (*inspectpb.PageResponse, error) {
 	elements, err := limit("limit", r.Limit, usualElements, mostElements)
 	if err != nil {
 		return nil, err
@@ -43,7 +38,7 @@ func pageOf(ctx context.Context, db database, r *inspectpb.PageRequest) (*inspec
 	}
 	resp := &inspectpb.PageResponse{
 		Page: r.Page, Kind: p.Kind, Bucket: p.Bucket, Overflow: int64(p.Overflow), UsedBytes: p.Used, PageSize: int64(p.PageSize),
-		Count: int64(p.Count),
+		Count: int64(p.Count), Member: self(),
 	}
 	for _, id := range p.Path {
 		resp.Path = append(resp.Path, int64(id))

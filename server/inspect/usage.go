@@ -20,15 +20,7 @@ func (m Member) Usage(ctx context.Context, r *inspectpb.UsageRequest, send func(
 		return err
 	}
 	whole, err := m.surveys.ask(ctx, string(request), send, func(report func(*inspectpb.UsageResponse) error) (*inspectpb.UsageResponse, error) {
-		resp, err := keys{m.Store}.usage(ctx, r, m.Backend.Sizes().Live(), func(part *inspectpb.UsageResponse) error {
-			part.Member = m.self()
-			return report(part)
-		})
-		if err != nil {
-			return nil, err
-		}
-		resp.Member = m.self()
-		return resp, nil
+		return keys{m.Store, m.self}.usage(ctx, r, m.Backend.Sizes().Live(), report)
 	})
 	if err != nil {
 		return err
@@ -58,7 +50,7 @@ func (k keys) usage(
 	key, end := orAll(r.Key, r.RangeEnd)
 	g := newGroups(commonPrefix(key, end), depth)
 	answer := func(read int64) *inspectpb.UsageResponse {
-		resp := &inspectpb.UsageResponse{Revisions: revisions, Total: g.all.usage(), ReadBytes: read, AllBytes: max(read, allBytes)}
+		resp := &inspectpb.UsageResponse{Member: k.self(), Revisions: revisions, Total: g.all.usage(), ReadBytes: read, AllBytes: max(read, allBytes)}
 		resp.Groups, resp.Rest = g.largest(listed)
 		return resp
 	}

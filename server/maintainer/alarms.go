@@ -14,6 +14,8 @@ func (h *host) raised(member uint64, kind pb.AlarmType) bool {
 	return h.State.Alarms.Raised(quota.Alarm{Member: member, Type: kind})
 }
 
+func (h *host) Alarms() []*pb.AlarmMember { return AlarmMembers(h.State.Alarms) }
+
 // lowerAlarms lowers alarms through the log.
 func (h *host) lowerAlarms(ctx context.Context, alarms []quota.Alarm) error {
 	for _, alarm := range alarms {
@@ -45,7 +47,7 @@ func (h *host) alarmsText() string {
 	for _, m := range h.State.Cluster.Members() {
 		members = append(members, &schedulepb.Figures{Member: m.ID, Name: m.Name})
 	}
-	return maintenance.AlarmsText(AlarmMembers(h.State.Alarms), members)
+	return maintenance.AlarmsText(h.Alarms(), members)
 }
 
 // AlarmMembers returns all raised alarms as API messages.

@@ -52,8 +52,6 @@ func (v clusterView) Members() []uint64 {
 	return ids
 }
 
-func (v clusterView) Alarms() []*pb.AlarmMember { return AlarmMembers(v.State.Alarms) }
-
 // SyncTime implements upkeep.View.
 func (v clusterView) SyncTime(ctx context.Context) time.Duration {
 	return v.own.syncs.read(ctx, cmp.Or(v.Config.WALDir, filepath.Dir(v.State.Backend.Path())))

@@ -17,8 +17,8 @@ import (
 // hashTimeout limits a HashKV call to one member. It is long because the member has to read its whole history.
 const hashTimeout = 10 * time.Minute
 
-// hashKV hashes this member's history, and returns the response for a client.
-func (h *host) hashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
+// HashKV hashes this member's history, and returns the response for a client.
+func (h *host) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
 	resp, err := h.hashForPeer(ctx, rev)
 	if resp.GetHashWithBump() != 0 {
 		resp.Hash, resp.HashWithBump = resp.HashWithBump, 0

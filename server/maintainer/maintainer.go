@@ -170,7 +170,7 @@ func (m *Maintainer) Plan() {
 		ClusterView: coordinated{m.view}, Schedule: m.schedule, Planners: m.workers.planners(false), Poked: of.State.Changed.Alarms,
 		Timing: maintenance.DefaultTiming(of.Config.ElectionTimeout), Logger: of.Logger,
 	})
-	m.plain.start()
+	m.plain.loop.Start(m.plain.run)
 }
 
 // Loops returns functions that the caller must run in the background. They return when their context ends.
@@ -191,7 +191,7 @@ func (m *Maintainer) Close() {
 		m.compactor.Close()
 		m.checker.Close()
 		m.coordinator.Close()
-		m.plain.close()
+		m.plain.loop.Stop()
 	}
 	m.agent.Close()
 }
@@ -206,7 +206,14 @@ func (m *Maintainer) Defragmenting() bool { return m.defrag.isRunning() }
 func (m *Maintainer) Schedule() *schedulepb.State { return m.plain.current() }
 
 // OpenRuns returns the number of open runs that users have requested.
-func (m *Maintainer) OpenRuns() int64 { return m.schedule.openRuns() }
+func (m *Maintainer) OpenRuns() (open int64) {
+	for _, run := range m.schedule.Now().Runs {
+		if run.State == schedulepb.Run_OPEN {
+			open++
+		}
+	}
+	return open
+}
 
 // Backups returns the worker that takes the backups of this member.
 func (m *Maintainer) Backups() *backups.Worker { return m.backups }
@@ -223,5 +230,5 @@ func (m *Maintainer) Restore(ctx context.Context, o restore.Options) (restore.Re
 
 // HashKV returns the hash of this member's history up to rev. If rev is 0, the hash includes the newest revision.
 func (m *Maintainer) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
-	return m.host.hashKV(ctx, rev)
+	return m.host.HashKV(ctx, rev)
 }

@@ -49,9 +49,6 @@ type plainSchedule struct {
 // plainLook is how often the leader looks at the members without being notified of a change. Members that run etcd do not notify it.
 const plainLook = 10 * time.Second
 
-func (p *plainSchedule) start() { p.loop.Start(p.run) }
-func (p *plainSchedule) close() { p.loop.Stop() }
-
 func (p *plainSchedule) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		deposed := p.LeaderChanged()

@@ -27,14 +27,3 @@ func (h *host) note(ctx context.Context, e *schedulepb.Event) error {
 	})
 	return err
 }
-
-// openRuns returns the number of open runs that users have requested.
-func (s replicatedSchedule) openRuns() int64 {
-	open := int64(0)
-	for _, run := range s.Now().Runs {
-		if run.State == schedulepb.Run_OPEN {
-			open++
-		}
-	}
-	return open
-}

@@ -24,12 +24,6 @@ type etcdService struct {
 	workers    workers
 }
 
-func (m etcdService) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
-	return m.hashKV(ctx, rev)
-}
-
-func (m etcdService) Alarms() []*pb.AlarmMember { return AlarmMembers(m.State.Alarms) }
-
 func (m etcdService) Status() *pb.StatusResponse {
 	raft, sizes := m.Node.Status(), m.State.Backend.Sizes()
 	return &pb.StatusResponse{

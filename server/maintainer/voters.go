@@ -37,12 +37,9 @@ func (m *Maintainer) ToleratedLosses() int64 {
 }
 
 func (m *Maintainer) voters() (all, running int64) {
-	for _, one := range m.member.State.Cluster.Members() {
-		if one.IsLearner {
-			continue
-		}
+	for _, id := range m.member.State.Cluster.ConfState().Voters {
 		all++
-		if one.ID == m.member.ID || !m.member.Transport.ActiveSince(one.ID).IsZero() {
+		if id == m.member.ID || !m.member.Transport.ActiveSince(id).IsZero() {
 			running++
 		}
 	}

@@ -50,10 +50,7 @@ func (w *watch) report(phase string, done, total int64) {
 	w.latest.phase, w.latest.done, w.latest.total = phase, done, total
 	w.latest.Unlock()
 	if entered {
-		select {
-		case w.entered <- struct{}{}:
-		default:
-		}
+		routine.Signal(w.entered)
 	}
 	w.agent.setProgress(Progress{Task: w.task, Phase: phase, Done: done, Total: total})
 	if observe := w.agent.cfg.Observer.TaskProgress; observe != nil {

@@ -269,13 +269,7 @@ func (c *Cluster) Check(change Change) error {
 
 // CheckLearners returns ErrTooManyLearners if one more learner would exceed --max-learners.
 func (c *Cluster) CheckLearners() error {
-	learners := 0
-	for _, m := range c.Members() {
-		if m.IsLearner {
-			learners++
-		}
-	}
-	if learners >= c.maxLearners {
+	if len(c.ConfState().Learners) >= c.maxLearners {
 		return ErrTooManyLearners
 	}
 	return nil

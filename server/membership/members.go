@@ -295,13 +295,10 @@ func (m Changer) answer(ctx context.Context, ids []uint64, n int) bool {
 // connected returns the voters that have been reachable for connectedLongEnough, including this member. excluded is the ID of a
 // voter that is not counted.
 func (m Changer) connected(excluded uint64) (ids []uint64) {
-	for _, one := range m.Cluster.Members() {
-		if one.IsLearner || one.ID == excluded {
-			continue
-		}
-		since := m.Transport.ActiveSince(one.ID)
-		if one.ID == m.ID || (!since.IsZero() && time.Since(since) >= connectedLongEnough) {
-			ids = append(ids, one.ID)
+	for _, id := range m.Cluster.ConfState().Voters {
+		since := m.Transport.ActiveSince(id)
+		if id != excluded && (id == m.ID || !since.IsZero() && time.Since(since) >= connectedLongEnough) {
+			ids = append(ids, id)
 		}
 	}
 	return ids

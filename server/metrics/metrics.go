@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 )
@@ -103,27 +104,19 @@ func registerProcess(r registrar) {
 type registrar struct{ registry *prometheus.Registry }
 
 func (r registrar) counter(name, help string) prometheus.Counter {
-	c := prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	r.registry.MustRegister(c)
-	return c
+	return promauto.With(r.registry).NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 }
 
 func (r registrar) counters(name, help string, labels ...string) *prometheus.CounterVec {
-	c := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
-	r.registry.MustRegister(c)
-	return c
+	return promauto.With(r.registry).NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 }
 
 func (r registrar) gauge(name, help string) prometheus.Gauge {
-	g := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
-	r.registry.MustRegister(g)
-	return g
+	return promauto.With(r.registry).NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 }
 
 func (r registrar) gauges(name, help string, labels ...string) *prometheus.GaugeVec {
-	g := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels)
-	r.registry.MustRegister(g)
-	return g
+	return promauto.With(r.registry).NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels)
 }
 
 func (r registrar) gaugeFunc(name, help string, value func() float64) {
@@ -135,15 +128,11 @@ func (r registrar) counterFunc(name, help string, value func() float64) {
 }
 
 func (r registrar) histogram(name, help string, buckets []float64) prometheus.Histogram {
-	h := prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets})
-	r.registry.MustRegister(h)
-	return h
+	return promauto.With(r.registry).NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets})
 }
 
 func (r registrar) histograms(name, help string, buckets []float64, labels ...string) *prometheus.HistogramVec {
-	h := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)
-	r.registry.MustRegister(h)
-	return h
+	return promauto.With(r.registry).NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)
 }
 
 // doubling returns the bounds of n buckets: start, 2*start, 4*start, ...

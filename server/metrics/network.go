@@ -28,7 +28,6 @@ type networkMetrics struct {
 
 // peerMetrics contains those metrics of a peer that are needed for every message.
 type peerMetrics struct {
-	label                                                string
 	sentBytes, sendFailures, receivedBytes, receiveFails prometheus.Counter
 	roundTrip                                            prometheus.Observer
 }
@@ -59,7 +58,6 @@ func (n *networkMetrics) peer(id uint64) *peerMetrics {
 	return n.peers.get(id, func(id uint64) *peerMetrics {
 		label := memberLabel(id)
 		return &peerMetrics{
-			label:         label,
 			sentBytes:     n.sentBytes.WithLabelValues(label),
 			sendFailures:  n.sendFailures.WithLabelValues(label),
 			receivedBytes: n.receivedBytes.WithLabelValues(label),

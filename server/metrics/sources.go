@@ -38,62 +38,54 @@ func (m *Metrics) Observe(s Sources) {
 			r.gaugeFunc(name, help, func() float64 { return oneIf(value()) })
 		}
 	}
-	index := func(name, help string, value func() uint64) {
-		if value != nil {
-			r.gaugeFunc(name, help, func() float64 { return float64(value()) })
-		}
-	}
-	level := func(name, help string, value func() int64) {
-		if value != nil {
-			r.gaugeFunc(name, help, func() float64 { return float64(value()) })
-		}
-	}
 	truth("etcd_server_has_leader", "Whether a leader is known.", s.HasLeader)
 	truth("etcd_server_is_leader", "Whether this member is the leader.", s.IsLeader)
 	truth("etcd_server_is_learner", "Whether this member is a learner.", s.IsLearner)
-	index("etcd_server_proposals_committed_total", "Index of the last committed log entry.", s.Committed)
-	index("etcd_server_proposals_applied_total", "Index of the last applied log entry.", s.Applied)
-	level("etcd_server_quota_backend_bytes", "Quota of the database in bytes.", s.QuotaBytes)
-	level("etcd_mvcc_db_total_size_in_bytes", "Allocated size of the database in bytes.", s.DBSize)
-	level("etcd_mvcc_db_total_size_in_use_in_bytes", "Size of the database in bytes without free pages.", s.DBInUse)
-	level("upkeep_backend_pending_bytes", "Bytes that are applied but not yet committed to the database.", s.DBPending)
-	level("etcd_mvcc_db_open_read_transactions", "Open read transactions of the database.", s.DBReadTxs)
-	level("etcd_debugging_mvcc_keys_total", "Keys.", s.Keys)
-	level("etcd_debugging_mvcc_current_revision", "Current revision.", s.CurrentRevision)
-	level("etcd_debugging_mvcc_compact_revision", "Revision of the last compaction.", s.CompactRevision)
-	level("etcd_debugging_mvcc_watch_stream_total", "Watch streams.", s.WatchStreams)
-	level("etcd_debugging_mvcc_watcher_total", "Watchers.", s.Watchers)
-	level("etcd_debugging_mvcc_slow_watcher_total", "Watchers that are catching up.", s.SlowWatchers)
-	level("etcd_debugging_mvcc_pending_events_total", "Events that wait to be sent.", s.PendingEvents)
-	level("upkeep_watch_stalled_watchers", "Watchers that get no events until their clients read.", s.StalledWatchers)
-	level("upkeep_watch_queue_bytes", "Memory of events that wait for their clients, or are being sent.", s.WatchQueueBytes)
-	fraction := func(name, help string, value func() float64) {
-		if value != nil {
-			r.gaugeFunc(name, help, value)
-		}
-	}
-	fraction("upkeep_pace_share", "Share of the time that maintenance may work in, by what requests feel.", s.PaceShare)
-	fraction("upkeep_pace_piece_seconds", "How long a piece of maintenance may last, by what requests feel.", s.PacePiece)
-	fraction("upkeep_backup_last_timestamp_seconds", "When the cluster's newest backup was taken, by whichever member; 0 if none is known.", s.BackupTime)
-	fraction("upkeep_backup_last_age_seconds", "How old that is; +Inf if there is none, 0 where no backups are to be taken.", s.BackupAge)
-	level("upkeep_lease_total", "Leases.", s.Leases)
-	level("upkeep_client_connections", "Open connections of clients, on all ports but those of peers.", s.ClientConnections)
-	level("upkeep_client_connections_limit", "Connections that clients may have, by the limit of file descriptors; 0 if there is none.", s.MaxClientConnections)
+	level(r, "etcd_server_proposals_committed_total", "Index of the last committed log entry.", s.Committed)
+	level(r, "etcd_server_proposals_applied_total", "Index of the last applied log entry.", s.Applied)
+	level(r, "etcd_server_quota_backend_bytes", "Quota of the database in bytes.", s.QuotaBytes)
+	level(r, "etcd_mvcc_db_total_size_in_bytes", "Allocated size of the database in bytes.", s.DBSize)
+	level(r, "etcd_mvcc_db_total_size_in_use_in_bytes", "Size of the database in bytes without free pages.", s.DBInUse)
+	level(r, "upkeep_backend_pending_bytes", "Bytes that are applied but not yet committed to the database.", s.DBPending)
+	level(r, "etcd_mvcc_db_open_read_transactions", "Open read transactions of the database.", s.DBReadTxs)
+	level(r, "etcd_debugging_mvcc_keys_total", "Keys.", s.Keys)
+	level(r, "etcd_debugging_mvcc_current_revision", "Current revision.", s.CurrentRevision)
+	level(r, "etcd_debugging_mvcc_compact_revision", "Revision of the last compaction.", s.CompactRevision)
+	level(r, "etcd_debugging_mvcc_watch_stream_total", "Watch streams.", s.WatchStreams)
+	level(r, "etcd_debugging_mvcc_watcher_total", "Watchers.", s.Watchers)
+	level(r, "etcd_debugging_mvcc_slow_watcher_total", "Watchers that are catching up.", s.SlowWatchers)
+	level(r, "etcd_debugging_mvcc_pending_events_total", "Events that wait to be sent.", s.PendingEvents)
+	level(r, "upkeep_watch_stalled_watchers", "Watchers that get no events until their clients read.", s.StalledWatchers)
+	level(r, "upkeep_watch_queue_bytes", "Memory of events that wait for their clients, or are being sent.", s.WatchQueueBytes)
+	level(r, "upkeep_pace_share", "Share of the time that maintenance may work in, by what requests feel.", s.PaceShare)
+	level(r, "upkeep_pace_piece_seconds", "How long a piece of maintenance may last, by what requests feel.", s.PacePiece)
+	level(r, "upkeep_backup_last_timestamp_seconds", "When the cluster's newest backup was taken, by whichever member; 0 if none is known.", s.BackupTime)
+	level(r, "upkeep_backup_last_age_seconds", "How old that is; +Inf if there is none, 0 where no backups are to be taken.", s.BackupAge)
+	level(r, "upkeep_lease_total", "Leases.", s.Leases)
+	level(r, "upkeep_client_connections", "Open connections of clients, on all ports but those of peers.", s.ClientConnections)
+	level(r, "upkeep_client_connections_limit", "Connections that clients may have, by the limit of file descriptors; 0 if there is none.", s.MaxClientConnections)
 	if s.RefusedClientConnections != nil {
 		r.counterFunc("upkeep_client_connections_refused_total", "Connections of clients that were closed without an answer, because of their limit.",
 			func() float64 { return float64(s.RefusedClientConnections()) })
 	}
-	index("etcd_debugging_auth_revision", "Revision of users and roles.", s.AuthRevision)
+	level(r, "etcd_debugging_auth_revision", "Revision of users and roles.", s.AuthRevision)
 	if s.Limits != nil {
 		m.registry.MustRegister(newLimitMetrics(s.Limits))
 	}
 	truth("upkeep_maintenance_paused", "Whether maintenance is paused.", s.MaintenancePaused)
-	level("upkeep_maintenance_waiting", "Pieces of maintenance that are due and cannot be done now.", s.MaintenanceWaiting)
-	level("upkeep_maintenance_runs", "Runs on demand that are not over.", s.MaintenanceRuns)
-	level("upkeep_maintenance_wanted_voters", "Wanted number of voters; 0 if only operators change the membership.", s.WantedVoters)
-	level("upkeep_maintenance_running_voters", "Voters that this member reaches, including itself.", s.RunningVoters)
-	level("upkeep_maintenance_tolerated_losses", "Voters that this member reaches beyond a majority; negative without a majority.", s.ToleratedLosses)
+	level(r, "upkeep_maintenance_waiting", "Pieces of maintenance that are due and cannot be done now.", s.MaintenanceWaiting)
+	level(r, "upkeep_maintenance_runs", "Runs on demand that are not over.", s.MaintenanceRuns)
+	level(r, "upkeep_maintenance_wanted_voters", "Wanted number of voters; 0 if only operators change the membership.", s.WantedVoters)
+	level(r, "upkeep_maintenance_running_voters", "Voters that this member reaches, including itself.", s.RunningVoters)
+	level(r, "upkeep_maintenance_tolerated_losses", "Voters that this member reaches beyond a majority; negative without a majority.", s.ToleratedLosses)
 	if s.Budget != nil {
 		r.observeBudget(s.Budget)
+	}
+}
+
+// level registers a gauge for value, unless it is nil.
+func level[T int64 | uint64 | float64](r registrar, name, help string, value func() T) {
+	if value != nil {
+		r.gaugeFunc(name, help, func() float64 { return float64(value()) })
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
@@ -68,12 +69,7 @@ func NewChanges() Changes {
 }
 
 // Signal sends a signal to a channel without blocking.
-func Signal(to chan<- struct{}) {
-	select {
-	case to <- struct{}{}:
-	default:
-	}
-}
+func Signal(to chan<- struct{}) { routine.Signal(to) }
 
 // Config contains the settings for the parts of a State.
 type Config struct {

@@ -134,12 +134,4 @@ func (c *Checker) peerURLsOf(id uint64) []string {
 
 // voterIDs returns the IDs of the voters according to the state that this member has applied. The result is empty on a new member that has
 // not applied any entry yet.
-func (c *Checker) voterIDs() []uint64 {
-	var ids []uint64
-	for _, m := range c.Cluster.Members() {
-		if !m.IsLearner {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
-}
+func (c *Checker) voterIDs() []uint64 { return c.Cluster.ConfState().Voters }

@@ -29,12 +29,7 @@ import (
 const inquiryInterval = 3 * time.Second
 
 // SuspectRemoval starts an inquiry, because a peer says that this member was removed. It does not block.
-func (c *Checker) SuspectRemoval() {
-	select {
-	case c.suspected <- struct{}{}:
-	default:
-	}
-}
+func (c *Checker) SuspectRemoval() { routine.Signal(c.suspected) }
 
 // HasLeft reports whether an inquiry has shown that an operator has taken this member out of service. It is false unless Config.StaysOut is set.
 func (c *Checker) HasLeft() bool { return c.left.Load() }

@@ -12,7 +12,6 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/proposal"
-	"github.com/upkeep-kv/upkeep/server/replica"
 )
 
 // Guard raises the NOSPACE alarm of one member. It implements rpc.Admission.
@@ -43,10 +42,10 @@ func (g *Guard) alone() bool { return len(g.Log.Cluster.ConfState().GetVoters())
 // Grown is called after the database file has grown. It wakes Run if the file exceeds the quota, or if a disk is nearly full.
 func (g *Guard) Grown(fileBytes int64) {
 	if limit := g.Limit.Bytes(); limit >= 0 && fileBytes >= limit {
-		replica.Signal(g.exceed)
+		routine.Signal(g.exceed)
 	}
 	if g.Disk.Measure() {
-		replica.Signal(g.full)
+		routine.Signal(g.full)
 	}
 }
 
@@ -146,7 +145,7 @@ const neededFor = 5 * time.Second
 
 // WatchDisk notices a nearly full disk even if no request arrives at this member.
 func (g *Guard) WatchDisk(ctx context.Context) {
-	g.Disk.Watch(ctx, func() { replica.Signal(g.full) })
+	g.Disk.Watch(ctx, func() { routine.Signal(g.full) })
 }
 
 // Run raises NOSPACE for this member without a request:
@@ -167,7 +166,7 @@ func (g *Guard) Run(ctx context.Context, spares func(context.Context) bool, step
 			return
 		case <-g.exceed:
 			if !g.raiseForQuota(ctx, g.outgrown) {
-				replica.Signal(g.exceed)
+				routine.Signal(g.exceed)
 				_ = routine.Sleep(ctx, proposal.RetryInterval) // the loop checks ctx
 			}
 			continue
