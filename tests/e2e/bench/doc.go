@@ -16,6 +16,7 @@
 //	kubernetes   the load of a Kubernetes control plane; see kubernetes.go
 //	watch        the delivery of events to --watchers, and its cost for the server
 //	crowd        the delivery of events over --crowd connections, with ten watchers and ten leases for each
+//	memory       memory of three members at rest, and the peak of one under Kubernetes and maintenance; see memory.go
 //	restart      memory, and time from the start to the first read, with --keys keys
 //	hash         requests at a fixed rate while HashKV is computed for a store of --size
 //	snapshot     requests at a fixed rate while a client saves a snapshot

@@ -41,17 +41,20 @@ type resource struct {
 }
 
 func resources() []*resource {
-	all := []*resource{
+	return withRevisions([]*resource{
 		{name: "leases", objects: 1000, bytes: 450, update: 50},
 		{name: "pods", objects: 10_000, bytes: 4096, update: 12, read: 10, list: 1},
 		{name: "nodes", objects: 1000, bytes: 8192, update: 3, read: 4},
 		{name: "endpointslices", objects: 2000, bytes: 1024, update: 3, read: 2, list: 1},
 		{name: "configmaps", objects: 2000, bytes: 2048, update: 1, read: 3},
-	}
+	}) // the remaining 10 % are events
+}
+
+func withRevisions(all []*resource) []*resource {
 	for _, r := range all {
 		r.revisions = make([]atomic.Int64, r.objects)
 	}
-	return all // the remaining 10 % are events
+	return all
 }
 
 func (r *resource) prefix() string { return "/registry/" + r.name + "/" }

@@ -67,7 +67,7 @@ type contender struct {
 }
 
 var (
-	allRows = []string{"put", "txn", "get", "range", "stages", "kubernetes", "watch", "crowd", "restart", "hash", "snapshot", "backup", "inspect", "compaction", "defrag", "disk", "waits", "console", "cycle", "return", "tests"}
+	allRows = []string{"put", "txn", "get", "range", "stages", "kubernetes", "watch", "crowd", "memory", "restart", "hash", "snapshot", "backup", "inspect", "compaction", "defrag", "disk", "waits", "console", "cycle", "return", "tests"}
 	// moreRows are measured only on request, because they take a long time.
 	moreRows = []string{"mixed", "defrag-large", "scale", "large", "overload"}
 )
@@ -82,6 +82,7 @@ round of a row takes about:
   kubernetes    --warmup and --duration, for each number of --members
   watch         --warmup and --duration, for each of --watch-connections twice and once for a mix
   crowd         a minute to connect --crowd clients, --warmup and --duration
+  memory        --duration at rest, and 15 s under Kubernetes
   restart       40 s, most of it to write --keys once
   hash          25 s \
   snapshot      25 s |  each at most --limit, after --duration and 11 s without maintenance;
@@ -326,6 +327,7 @@ func (b *bench) all(ctx context.Context) error {
 		{[]string{"kubernetes"}, b.kubernetes},
 		{[]string{"watch"}, b.watching},
 		{[]string{"crowd"}, b.crowd},
+		{[]string{"memory"}, b.memory},
 		{[]string{"restart"}, b.restart},
 		{[]string{"hash", "snapshot", "backup", "inspect", "compaction", "defrag"}, b.maintenance},
 		{[]string{"disk", "waits"}, b.disk},
