@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"math"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -40,14 +41,24 @@ type outgoing struct {
 // prefix is a buffer with the prefix of a message.
 type prefix struct {
 	mem.SliceBuffer
-	bytes [prefixBytes]byte
+	bytes  [prefixBytes]byte
+	pooled bool
+}
+
+// prefixes contains the prefixes for messages that wait after others. A watch stream needs one for nearly every event.
+var prefixes = sync.Pool{New: func() any { return &prefix{pooled: true} }}
+
+func (p *prefix) Free() {
+	if p.pooled {
+		prefixes.Put(p)
+	}
 }
 
 // nextPrefix returns the prefix for a new message.
 func (out *outgoing) nextPrefix(size int, compressed bool) *prefix {
 	p := &out.firstPrefix
 	if len(out.queue) > 0 {
-		p = new(prefix)
+		p = prefixes.Get().(*prefix)
 	}
 	if p.SliceBuffer == nil { // set only once, because the writer reads it without the lock when it frees the buffer
 		p.SliceBuffer = p.bytes[:]
