@@ -18,6 +18,8 @@ const (
 	// keepLogBytes limits the entries that are kept in memory for slow followers after they were applied. A limit on their number is not
 	// enough, because an entry may contain thousands of coalesced commands.
 	keepLogBytes = 32 << 20
+	// unneededLogBytes is the limit for entries that all members have. Only a new member could use them, and it can be sent the state.
+	unneededLogBytes = 1 << 20
 	// holdBytes limits the entries that are kept in memory for a rebuild of this member's state.
 	holdBytes = 256 << 20
 	// snapshotBytes is the size of the log after which another snapshot record is written, even if it has only few entries. This is the
@@ -105,9 +107,24 @@ func (c *trimmer) makePlain() {
 func (c *trimmer) tick() {
 	c.makePlain()
 	durable := c.limitByHold(min(c.cfg.StateMachine.Durable(), c.applied.Load()))
-	c.store.trim(min(durable, c.raft.applied), c.cfg.CatchUpEntries, min(keepLogBytes, c.cfg.LogMemoryBytes/4))
+	limit := min(durable, c.raft.applied)
+	c.store.trim(limit, c.cfg.CatchUpEntries, min(keepLogBytes, c.cfg.LogMemoryBytes/4))
+	if c.store.size() > unneededLogBytes {
+		c.store.trim(min(limit, c.onAllMembers()), c.cfg.CatchUpEntries, unneededLogBytes)
+	}
 	c.record(durable)
 	c.keepForOthers()
+}
+
+// onAllMembers returns an index up to which all other members are known to have the log.
+func (c *trimmer) onAllMembers() uint64 {
+	switch {
+	case c.raft.role == raft.StateLeader:
+		return c.neededByOthers()
+	case c.needed == math.MaxUint64: // the leader runs etcd, whose heartbeats do not have this index
+		return 0
+	}
+	return c.needed
 }
 
 // limitByHold returns the index up to which the log may be dropped. This is the given limit, or a lower index if a rebuild needs more of

@@ -41,6 +41,45 @@ func TestLogIsCompactedByBytes(t *testing.T) {
 	})
 }
 
+// Entries stay in memory while a member lacks them. Once all members have them, they are dropped.
+func TestEntriesThatAllMembersHaveLeaveMemory(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.SnapshotEntries, cfg.CatchUpEntries = 1<<40, 1<<40 })
+		leader, away := c.leader(), c.follower()
+		c.isolate(away.id)
+		const written = 4 * unneededLogBytes
+		for range 16 {
+			req := put("k")
+			req.Put.Value = make([]byte, written/16)
+			if _, err := leader.node.Propose(t.Context(), req); err != nil {
+				t.Fatal(err)
+			}
+		}
+		settle := func() {
+			for range 2 {
+				time.Sleep(3 * time.Second)
+				for _, id := range c.ids() {
+					c.members[id].sm.persist()
+				}
+			}
+		}
+		settle()
+		for _, id := range c.ids() {
+			if held := c.members[id].node.store.size(); id != away.id && held < written {
+				t.Errorf("member %d has %d bytes of the log in memory, but the absent member needs %d", id, held, written)
+			}
+		}
+		c.setDrop(nil)
+		settle()
+		time.Sleep(time.Second)
+		for _, id := range c.ids() {
+			if held := c.members[id].node.store.size(); held > 2*unneededLogBytes {
+				t.Errorf("member %d has %d bytes of the log in memory, want about %d", id, held, unneededLogBytes)
+			}
+		}
+	})
+}
+
 // When the disk is full, the node must not try to write the snapshot file at every tick. That would also flood its log output.
 func TestFailedSnapshotFileIsRetriedRarely(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

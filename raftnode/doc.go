@@ -60,7 +60,7 @@
 // The state machine applies entries before their effects are on disk. An entry may be removed from the log only once its effects are
 // durable, that is, once StateMachine.Durable returns its index or a higher one:
 //
-//   - In memory, the last CatchUpEntries of the durable entries are kept for slow followers.
+//   - In memory, the last CatchUpEntries of the durable entries are kept for slow followers. If all members have them, only a few are kept.
 //   - In the WAL, a snapshot record is written every SnapshotEntries entries, and the segments before it are removed. Segments with
 //     entries that another member lacks are kept, as long as they are not much larger than the state.
 //
