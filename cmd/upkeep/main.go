@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -41,13 +40,11 @@ func main() {
 	}
 	prepare := func() error {
 		timers.Relax()
+		memory.FollowLoad()
 		return memory.Limit()
 	}
 	p := program{prepare: prepare, start: startServer, notify: notifySystemd, watchdog: watchdogInterval(), stdout: os.Stdout, stderr: os.Stderr}
-	spare := make([]byte, spareHeapBytes)
-	code := p.run(args, child.Environ())
-	runtime.KeepAlive(spare)
-	os.Exit(code)
+	os.Exit(p.run(args, child.Environ()))
 }
 
 // wordsAsFlags replaces the commands help and version with the corresponding flags. Both `upkeep help local` and
@@ -68,11 +65,6 @@ func wordsAsFlags(args []string) []string {
 	}
 	return args
 }
-
-// spareHeapBytes is the size of an allocation that is never used, so it takes no real memory. It makes the garbage
-// collector run less often. A collection starts when the heap has doubled in size, which would happen several times a
-// second if the heap were small.
-const spareHeapBytes = 32 << 20
 
 // member is the part of a running server that this program uses.
 type member interface {

@@ -15,6 +15,18 @@ func speedMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"raftnode", "TestRepeatedAcknowledgement"}},
 	}, {
+		what:    "memory: entries that all members have stay in memory",
+		file:    "raftnode/compact.go",
+		old:     "min(limit, c.onAllMembers())",
+		mutated: "0",
+		tests:   []suite{{"raftnode", "TestEntriesThatAllMembersHaveLeaveMemory"}},
+	}, {
+		what:    "memory: the headroom of the collector does not shrink after a load",
+		file:    "cmd/upkeep/memory/headroom.go",
+		old:     " / (1 + float64(now.Sub(h.at))/float64(headroomTime))",
+		mutated: "",
+		tests:   []suite{{"cmd/upkeep/memory", "TestHeadroomFollowsTheLoad"}},
+	}, {
 		what:    "pace: background work continues while syncs of the log are slow",
 		file:    "backend/pace/governor.go",
 		old:     "g.slowness.Add(excess)",

@@ -1,4 +1,5 @@
-// Package memory derives the memory limit of Go's garbage collector from the memory that the process may use.
+// Package memory configures Go's garbage collector. Its limit follows the memory that the process may use, and its headroom follows
+// the load.
 package memory
 
 import (
