@@ -117,7 +117,7 @@ func (c *cluster) start(id uint64) *Node {
 	cfg := Config{
 		ID: id, ClusterID: testCluster, WAL: w, Recovered: rec, Applied: m.sm.durable, ConfState: m.sm.saved.Conf,
 		StateMachine: m.sm, Transport: m, TickInterval: 100 * time.Millisecond, ElectionTicks: 10, PreVote: true,
-		InitialElectionTickAdvance: true, Coalesce: true, Logger: zap.NewNop(),
+		InitialElectionTickAdvance: true, PollAtStart: true, Coalesce: true, Logger: zap.NewNop(),
 	}
 	if testing.Verbose() {
 		cfg.Logger = zaptest.NewLogger(c.t, zaptest.WrapOptions(zap.Fields(zap.Uint64("member", id))))

@@ -35,6 +35,9 @@ type Config struct {
 	// InitialElectionTickAdvance skips most of the first election timeout. The timeout lets a member notice that its leader has failed, but
 	// a member that has just started has no leader yet.
 	InitialElectionTickAdvance bool
+	// PollAtStart skips the rest of this timeout, if the other voters know no leader either (see opening.go). It requires PreVote and
+	// InitialElectionTickAdvance.
+	PollAtStart bool
 	// LearnerForgetsLeader makes a learner report that there is no leader when heartbeats stop, as a voter does. Raft's learners start no
 	// elections, so without it they keep their last leader for as long as they are cut off.
 	LearnerForgetsLeader bool

@@ -61,5 +61,19 @@ func (n *Node) ReportUnreachable(id uint64) {
 	})
 }
 
+// ReportReachable tells the node that a connection to a member was opened. A leader sends a heartbeat to this member now, and not at its next
+// tick. The answer makes raft send the missing entries.
+func (n *Node) ReportReachable(id uint64) {
+	n.loop.calls.put(func(l *loop) {
+		status := l.raft.raw.Status()
+		if progress, isMember := status.Progress[id]; isMember && l.raft.isCurrent() { // only a leader has Progress
+			l.cfg.Transport.Send([]*raftpb.Message{{
+				Type: raftpb.MsgHeartbeat.Enum(), From: new(l.cfg.ID), To: new(id), Term: new(l.raft.term), Index: new(l.trimmer.needed),
+				Commit: new(min(progress.Match, status.GetCommit())), // as in raft's heartbeats; it shows a member that it has lost entries
+			}})
+		}
+	})
+}
+
 // ReportSnapshot implements Handler.
 func (n *Node) ReportSnapshot(id uint64, ok bool) { n.loop.reportSnapshot(id, ok) }

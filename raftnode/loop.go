@@ -25,6 +25,7 @@ type loop struct {
 	installs    installs
 	trimmer     *trimmer
 	successor   *succession
+	opening     *opening
 	reporter    reporter
 
 	// The following fields are shared with other goroutines, or are queues to them.
@@ -38,10 +39,6 @@ type loop struct {
 	// until the transfer has ended, which takes at most one election timeout.
 	refused      []*raftpb.Message
 	refusedBytes int
-	// bootCommit is the commit index at Start.
-	bootCommit uint64
-	// replayed means that the log has been applied up to bootCommit.
-	replayed bool
 	// lastHeartbeat is the time at which this member last sent heartbeats as leader, or zero if it has not sent any since its role changed.
 	lastHeartbeat time.Time
 	// removedTicks is the number of ticks until the node stops with ErrRemoved, or 0 if this member was not removed.
@@ -87,8 +84,8 @@ func newLoop(n *Node, raw *raft.RawNode) *loop {
 			recorder:  &recorder{save: cfg.SaveSnap, appends: n.appends, senders: n.senders, loop: n.loop, log: cfg.Logger},
 			recorded:  cfg.Recovered.Snapshot.GetIndex(), barrier: cfg.Barrier,
 		},
-		successor:  &succession{cfg: cfg, raft: r, applied: &n.indexes.applied, others: make(map[uint64]heartbeatResponse)},
-		bootCommit: start.GetCommit(),
+		successor: &succession{cfg: cfg, raft: r, applied: &n.indexes.applied, others: make(map[uint64]heartbeatResponse)},
+		opening:   newOpening(r, n.store),
 	}
 	l.trimmer.noteEntries(cfg.Recovered.Entries)
 	l.reporter = reporter{cfg: cfg, raft: r}
@@ -169,7 +166,7 @@ func (l *loop) turn() {
 		l.acceptConfChanges()
 		l.proposals.accept()
 		l.readIndexer.accept()
-		l.campaignAlone()
+		l.opening.advance()
 		if !l.raft.raw.HasReady() {
 			break
 		}
@@ -221,6 +218,10 @@ func (l *loop) stepPeer(m *raftpb.Message) {
 	case raftpb.MsgApp:
 		if err := l.checkCommitted(m); err != nil {
 			l.life.fail(err)
+			return
+		}
+	case raftpb.MsgVote, raftpb.MsgPreVote, raftpb.MsgPreVoteResp:
+		if l.opening.withholds(m) {
 			return
 		}
 	case raftpb.MsgHeartbeatResp:
@@ -310,21 +311,6 @@ func (l *loop) stepRefused() {
 	l.refused, l.refusedBytes = nil, 0
 	for _, m := range refused {
 		l.stepForwarded(m)
-	}
-}
-
-// If this member is the only voter, campaignAlone starts an election as soon as the log is replayed, without waiting for the election
-// timeout.
-func (l *loop) campaignAlone() {
-	if l.replayed || l.raft.applied < l.bootCommit {
-		return
-	}
-	l.replayed = true
-	voters := l.raft.conf.inForce().GetVoters()
-	if l.cfg.InitialElectionTickAdvance && len(voters) == 1 && voters[0] == l.cfg.ID && l.raft.role == raft.StateFollower {
-		if err := l.raft.raw.Campaign(); err != nil {
-			l.cfg.Logger.Warn("cannot start an election", zap.Error(err))
-		}
 	}
 }
 

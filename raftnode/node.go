@@ -29,6 +29,7 @@ import (
 //	installs       snapshot.go    received states that raft has not accepted yet
 //	trimmer        compact.go     decides how much of the log is kept
 //	succession     succession.go  transfers leadership away from a leader that is slow or being removed
+//	opening        opening.go     starts the first election without waiting for the election timeout
 //	reporter       event.go       reports the steps of raft, for tests and for teaching
 //
 // A client's write first passes admission (admission.go), on the goroutine of its call.

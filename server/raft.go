@@ -71,6 +71,7 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		StateMachine: s.replica.Machine, Transport: s.raftTransport(s.transport), StateBytes: stateBytes, KeepLogBytes: s.cfg.Upkeep.KeepLogBytes,
 		TickInterval: s.cfg.HeartbeatInterval, ElectionTicks: s.cfg.ElectionTicks(), NewTicker: newTicker, PreVote: s.cfg.PreVote,
 		InitialElectionTickAdvance: s.cfg.InitialElectionTickAdvance,
+		PollAtStart:                !s.cfg.likeEtcd(),
 		LearnerForgetsLeader:       s.cfg.Joins(),
 		MaxRequestBytes:            int(s.cfg.MaxRequestBytes),
 		Memory:                     s.budget,

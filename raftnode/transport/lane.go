@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -39,10 +40,12 @@ type lane struct {
 	kind laneKind
 	// wake has capacity 1. A token means that the fields in mu have changed.
 	wake chan struct{}
+	// retry has capacity 1. A token ends the pause before the next attempt to connect.
+	retry chan struct{}
 
 	mu struct {
 		sync.Mutex
-		// connected means that the peer has accepted the stream. Messages are queued only then.
+		// connected means that the peer has accepted the stream, or is expected to. Messages are queued only then.
 		connected bool
 		queue     []*raftpb.Message
 		bytes     int
@@ -52,7 +55,7 @@ type lane struct {
 }
 
 func newLane(p *peer, kind laneKind) *lane {
-	return &lane{peer: p, kind: kind, wake: make(chan struct{}, 1)}
+	return &lane{peer: p, kind: kind, wake: make(chan struct{}, 1), retry: make(chan struct{}, 1)}
 }
 
 // enqueue queues a message without blocking. It drops the message if the queue is full or the lane is not connected. The lane's goroutine
@@ -71,8 +74,12 @@ func (l *lane) enqueue(m *raftpb.Message) {
 		l.mu.bytes += size
 	}
 	l.mu.Unlock()
+	signal(l.wake)
+}
+
+func signal(c chan struct{}) {
 	select {
-	case l.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -106,12 +113,24 @@ func (l *lane) take() (taken []*raftpb.Message, overflowed bool) {
 	return taken, overflowed
 }
 
-func (l *lane) setConnected(connected bool) {
+// setConnected returns the previous value. A lane that is not connected drops its queue.
+func (l *lane) setConnected(connected bool) (was bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.connected = connected
-	clear(l.mu.queue)
-	l.mu.queue, l.mu.bytes, l.mu.overflowed = l.mu.queue[:0], 0, false
+	was, l.mu.connected = l.mu.connected, connected
+	if !connected {
+		clear(l.mu.queue)
+		l.mu.queue, l.mu.bytes, l.mu.overflowed = l.mu.queue[:0], 0, false
+	}
+	return was
+}
+
+// expect is called when the peer is known to be up. If the lane is not connected, it tries at once, and keeps its messages until the attempt
+// has ended. Otherwise, the first answers to a member that has just started would be lost.
+func (l *lane) expect() {
+	if !l.setConnected(true) {
+		signal(l.retry)
+	}
 }
 
 // run keeps a stream open until the peer is closed or removed from the cluster.
@@ -154,6 +173,11 @@ func (l *lane) run() {
 		}
 		select {
 		case <-time.After(pause):
+		case <-l.retry:
+			l.setConnected(true)
+			if l.kind == controlLane && l.peer.connection().GetState() == connectivity.TransientFailure {
+				l.peer.resetConnection() // gRPC has a pause of its own
+			}
 		case <-l.peer.retired:
 		case <-l.peer.ctx.Done():
 		}
@@ -183,7 +207,12 @@ func (l *lane) stream() (accepted bool, err error) {
 		return false, endOf(stream, err)
 	}
 	l.setConnected(true)
+	select {
+	case <-l.retry: // it was meant for this attempt
+	default:
+	}
 	if l.kind == controlLane {
+		l.peer.bulk.expect()
 		l.peer.becomeActive()
 	}
 	done := make(chan struct{})

@@ -194,6 +194,9 @@ func (p *peer) becomeActive() {
 	p.log.Info("peer became active")
 	p.log.Info("established TCP streaming connection with remote peer") // the entry scripts of etcd images wait for this line
 	p.transport.config.Observer.PeerActive(p.id, true)
+	if node, ok := p.transport.handler().(interface{ ReportReachable(id uint64) }); ok {
+		node.ReportReachable(p.id)
+	}
 }
 
 // becomeInactive is called when the control stream has ended or could not be opened.

@@ -123,6 +123,9 @@ func (s *service) Raft(stream grpc.ClientStreamingServer[peerpb.RaftBatch, peerp
 	if err := stream.SendHeader(metadata.MD{}); err != nil {
 		return err
 	}
+	if p := s.transport.peer(from); p != nil {
+		p.control.expect()
+	}
 	for {
 		err := s.deliver(stream.Context(), target.handler, from, &batch)
 		if err == nil {

@@ -11,6 +11,7 @@ func mutations() []mutation {
 		queueMutations(),
 		upkeepMutations(),
 		returningMutations(),
+		startMutations(),
 		alarmMutations(),
 		bumpMutations(),
 		noSpaceMutations(),

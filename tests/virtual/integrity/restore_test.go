@@ -334,6 +334,7 @@ func TestOnlineRestoreRefusedByApply(t *testing.T) {
 		at := c.Put("k", "good")
 		c.Put("k", "bad")
 		c.WaitApplied()
+		time.Sleep(5 * time.Second) // until then, the cluster adds no member
 		m := c.Follower()
 		_, err := m.Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{ToRevision: at, Report: func(phase string, _, _ int64) {
 			if phase == "commit" {

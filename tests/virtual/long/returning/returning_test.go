@@ -130,6 +130,7 @@ func (s *scene) dropLogs(missed int) {
 			}
 		}
 	}
+	time.Sleep(200 * time.Millisecond) // members drop their logs at a tick
 }
 
 func TestReturn(t *testing.T) {

@@ -1,0 +1,24 @@
+package main
+
+// startMutations break the quick start of a cluster.
+func startMutations() []mutation {
+	return []mutation{{
+		what:    "start: voters campaign without the agreement of the leader",
+		file:    "raftnode/opening.go",
+		old:     "func(id uint64) bool { return !o.agreed[id] })",
+		mutated: "func(id uint64) bool { return false })",
+		tests:   []suite{{"raftnode", "TestReturningMembersDoNotCampaign"}},
+	}, {
+		what:    "start: a voter that is behind keeps the others from campaigning",
+		file:    "raftnode/opening.go",
+		old:     "o.last().Compare(Position{m.GetLogTerm(), m.GetIndex()}), ",
+		mutated: "",
+		tests:   []suite{{"raftnode", "TestFirstElection"}},
+	}, {
+		what:    "start: a member does not connect to a peer that has just connected to it",
+		file:    "raftnode/transport/service.go",
+		old:     "		p.control.expect()\n",
+		mutated: "",
+		tests:   []suite{{"tests/cluster", "TestStartNeedsNoElectionTimeout"}},
+	}}
+}
