@@ -31,6 +31,9 @@ const (
 // untilCalled returns the time within which the members that know this machine call it: if it does not answer, they try again after at most half an
 // election timeout. On the same machine, they notice at once that nobody listens.
 func (n *newcomer) untilCalled(list []string) time.Duration {
+	if n.Config.JoinIsComplete {
+		return 0
+	}
 	if config.AreLocal(list) {
 		return n.Config.ElectionTimeout * 6 / 10
 	}

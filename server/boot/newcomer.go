@@ -53,7 +53,7 @@ type newcomer struct {
 }
 
 // shortestAskInterval is the first pause between two rounds. Machines that start at the same time found their cluster after a few of them.
-const shortestAskInterval = 50 * time.Millisecond
+const shortestAskInterval = 4 * time.Millisecond
 
 // longestAskInterval is the longest pause between two rounds. A machine that has just started asks the others, which then begin their next
 // round at once.

@@ -59,6 +59,9 @@ type Config struct {
 	// OwnProcess is true if the process runs no other member. Maintenance may then use threads with another priority. There is no flag for
 	// this.
 	OwnProcess bool
+	// JoinIsComplete is true if no member can exist outside of --join. A cluster is then founded without waiting for such a member to call.
+	// Only upkeep local knows this, so there is no flag for it.
+	JoinIsComplete bool
 	// ShortestLease is the minimum TTL of a lease. It must be the same on all members. 0 means one and a half election timeouts, so that a
 	// lease outlasts an election. There is no flag for this.
 	ShortestLease time.Duration

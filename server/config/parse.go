@@ -235,6 +235,8 @@ func (p *parser) environment(environ []string) error {
 		case name == "ETCD_UNSUPPORTED_ARCH":
 		case name == "UPKEEP_GRPC_SERVER":
 			p.warn("ignored an environment variable of release 0.3; members have only one gRPC server", "environment-variable", name)
+		case name == "UPKEEP_JOIN_IS_COMPLETE":
+			p.cfg.JoinIsComplete = true
 		case name == "ETCD_VERSION":
 			p.warn("cannot set special environment variable", "key", name, "value", value)
 		case o == nil:

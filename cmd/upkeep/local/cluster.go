@@ -21,6 +21,9 @@ import (
 // stopTimeout is how long the members have to stop before they are killed.
 const stopTimeout = 15 * time.Second
 
+// completeVariable sets config.Config.JoinIsComplete in a member.
+const completeVariable = "UPKEEP_JOIN_IS_COMPLETE"
+
 type state int
 
 const (
@@ -234,7 +237,11 @@ func (c *cluster) start(m *member) {
 	if c.moreFlags != nil {
 		args = slices.Concat(args, c.moreFlags(m.name))
 	}
-	p, err := startProcess(c.spawner, cmp.Or(m.program, c.program), args, c.environ,
+	environ := c.environ
+	if c.options.formsItself() && c.options.added == 0 {
+		environ = append(slices.Clip(environ), completeVariable+"=1")
+	}
+	p, err := startProcess(c.spawner, cmp.Or(m.program, c.program), args, environ,
 		func(line string) {
 			m.lastLine.Store(&line)
 			c.engine.Printed(m.number, line)

@@ -3,12 +3,14 @@ package local
 import (
 	"bufio"
 	"io"
+	"os"
 	"os/exec"
 	"runtime"
 	"strings"
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/timers"
 )
 
 // spawner starts processes that the kernel kills when this process ends, for whatever reason.
@@ -27,11 +29,17 @@ type spawnRequest struct {
 
 func newSpawner() *spawner {
 	s := &spawner{requests: make(chan spawnRequest)}
+	self, _ := os.Executable() // if it is unknown, members only start more slowly
 	s.done.Go(func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		for r := range s.requests {
-			err := r.cmd.Start()
+			var err error
+			if r.cmd.Path == self {
+				err = timers.PassOn(r.cmd.Start)
+			} else {
+				err = r.cmd.Start()
+			}
 			if err == nil {
 				_ = child.Bind(r.cmd.Process) // on an error, the process still ends when its input closes, unless it is paused
 			}

@@ -7,6 +7,6 @@
 //
 // A process can only set the slack of its calling thread, and new threads inherit it. The monitoring thread starts
 // before main, so the program has to be executed again to change its slack. The systemd unit sets TimerSlackNSec=, so a
-// service is executed only once. Members that are started by hand, by `upkeep local` or in a container are executed
-// twice.
+// service is executed only once, like the members of `upkeep local`. Members that are started by hand or in a container
+// are executed twice.
 package timers

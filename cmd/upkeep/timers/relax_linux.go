@@ -35,6 +35,15 @@ func Relax() {
 	_ = syscall.Exec(self, os.Args, os.Environ()) // returns only if it fails
 }
 
+// PassOn calls start, which starts this program in a new process. That process inherits the relaxed slack, so it need not execute the program
+// twice. The caller must be locked to its thread.
+func PassOn(start func() error) error {
+	if slack() == usual && unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(relaxed), 0, 0, 0) == nil {
+		defer func() { _ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(usual), 0, 0, 0) }()
+	}
+	return start()
+}
+
 // slack returns the timer slack of this thread, or 0 if it cannot be read.
 func slack() time.Duration {
 	ns, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)

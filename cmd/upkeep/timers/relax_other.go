@@ -4,3 +4,6 @@ package timers
 
 // Relax does nothing on this system.
 func Relax() {}
+
+// PassOn calls start.
+func PassOn(start func() error) error { return start() }
