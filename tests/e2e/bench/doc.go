@@ -10,6 +10,7 @@
 //	txn          transactions of a compare, a put and a get, for each of --clients and --members
 //	get          linearizable and serializable reads of one key, for each of --clients and --members
 //	range        reads of 10,000 keys, for each of --clients and --members
+//	single       puts of one client of the leader and of a follower, with the wake-ups of the threads of all three members
 //	stages       the processor time of each stage of a put, from a CPU profile
 //	mixed        puts and gets on three members, one or two of which run the second server, compared with three members of
 //	             the first; only on request
@@ -18,6 +19,7 @@
 //	crowd        the delivery of events over --crowd connections, with ten watchers and ten leases for each
 //	memory       memory of three members at rest, and the peak of one under Kubernetes and maintenance; see memory.go
 //	restart      memory, and time from the start to the first read, with --keys keys
+//	local        time from the start of upkeep local with three processes to the first put, with new and with existing data
 //	hash         requests at a fixed rate while HashKV is computed for a store of --size
 //	snapshot     requests at a fixed rate while a client saves a snapshot
 //	backup       requests at a fixed rate during a backup and its verification by a restore

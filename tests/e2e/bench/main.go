@@ -67,7 +67,7 @@ type contender struct {
 }
 
 var (
-	allRows = []string{"put", "txn", "get", "range", "stages", "kubernetes", "watch", "crowd", "memory", "restart", "hash", "snapshot", "backup", "inspect", "compaction", "defrag", "disk", "waits", "console", "cycle", "return", "tests"}
+	allRows = []string{"put", "txn", "get", "range", "single", "stages", "kubernetes", "watch", "crowd", "memory", "restart", "local", "hash", "snapshot", "backup", "inspect", "compaction", "defrag", "disk", "waits", "console", "cycle", "return", "tests"}
 	// moreRows are measured only on request, because they take a long time.
 	moreRows = []string{"mixed", "defrag-large", "scale", "large", "overload"}
 )
@@ -78,12 +78,14 @@ round of a row takes about:
 
   put, txn,     --warmup and --duration, for each number of --members, --clients and
   get, range    --connections
+  single        --warmup and --duration, twice
   stages        --warmup and --duration, for the last of --clients and --connections
   kubernetes    --warmup and --duration, for each number of --members
   watch         --warmup and --duration, for each of --watch-connections twice and once for a mix
   crowd         a minute to connect --crowd clients, --warmup and --duration
   memory        --duration at rest, and 15 s under Kubernetes
   restart       40 s, most of it to write --keys once
+  local         4 s
   hash          25 s \
   snapshot      25 s |  each at most --limit, after --duration and 11 s without maintenance;
   backup        40 s |  before them 60 s to write a store of --size
@@ -323,12 +325,14 @@ func (b *bench) all(ctx context.Context) error {
 		run  func(context.Context) error
 	}{
 		{[]string{"put", "txn", "get", "range"}, b.steady},
+		{[]string{"single"}, b.single},
 		{[]string{"stages"}, b.stagesOfPut},
 		{[]string{"kubernetes"}, b.kubernetes},
 		{[]string{"watch"}, b.watching},
 		{[]string{"crowd"}, b.crowd},
 		{[]string{"memory"}, b.memory},
 		{[]string{"restart"}, b.restart},
+		{[]string{"local"}, b.local},
 		{[]string{"hash", "snapshot", "backup", "inspect", "compaction", "defrag"}, b.maintenance},
 		{[]string{"disk", "waits"}, b.disk},
 		{[]string{"console"}, b.console},
