@@ -326,6 +326,11 @@ func (c *copier) write(source *sharedTx) (moved int, atEnd bool, err error) {
 	if err := c.journal.dropped(); err != nil {
 		return 0, false, err
 	}
+	// Pieces are this large only while there are no requests. The loader then prepares the next piece while the disk
+	// writes this one. A request that arrives still finds at most one piece in the queue of the disk.
+	if c.loader != nil && c.job.Size() > copySizes.Busy {
+		return moved, atEnd, vfs.StartWriteBack(c.file)
+	}
 	return moved, atEnd, vfs.WriteBack(c.file)
 }
 
