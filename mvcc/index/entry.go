@@ -1,8 +1,6 @@
 package index
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"sort"
 
@@ -110,11 +108,8 @@ func (e *entry) find(main int64, f *Found) bool {
 
 // existsAt reports whether the key exists at revision main.
 func (e *entry) existsAt(main int64) bool {
-	if e.newest.Main <= main {
-		return e.version != 0
-	}
-	i := e.at(main)
-	return i >= 0 && !e.history()[i].deletion()
+	var f Found
+	return e.find(main, &f)
 }
 
 // compact drops the older changes that a compaction at revision main deletes. The method compaction describes the
@@ -155,26 +150,4 @@ func (e *entry) compaction(main int64) (kept revision.Revision, stays, gone bool
 		i++ // drop the deletion, too, and not only the changes before it
 	}
 	return kept, stays, false, i
-}
-
-// valid returns an error if an invariant is broken. Only tests call it.
-func (e *entry) valid() error {
-	last := revision.Revision{Main: -1}
-	for _, c := range e.history() {
-		if !c.revision().GreaterThan(last) {
-			return fmt.Errorf("%v follows %v", c.revision(), last)
-		}
-		last = c.revision()
-	}
-	switch {
-	case !e.newest.GreaterThan(last):
-		return fmt.Errorf("newest %v is not after %v", e.newest, last)
-	case e.older != nil && len(*e.older) == 0:
-		return errors.New("an empty list of older changes")
-	case e.deleted() && (e.created != 0 || e.lease != 0):
-		return fmt.Errorf("deleted, but created %d and lease %d", e.created, e.lease)
-	case !e.deleted() && (e.created <= 0 || e.created > e.newest.Main):
-		return fmt.Errorf("created %d, newest %v", e.created, e.newest)
-	}
-	return nil
 }

@@ -275,3 +275,25 @@ func TestLoadedKeysAreInOrder(t *testing.T) {
 		t.Errorf("%d keys are missing", len(want))
 	}
 }
+
+// valid returns an error if an invariant is broken.
+func (e *entry) valid() error {
+	last := revision.Revision{Main: -1}
+	for _, c := range e.history() {
+		if !c.revision().GreaterThan(last) {
+			return fmt.Errorf("%v follows %v", c.revision(), last)
+		}
+		last = c.revision()
+	}
+	switch {
+	case !e.newest.GreaterThan(last):
+		return fmt.Errorf("newest %v is not after %v", e.newest, last)
+	case e.older != nil && len(*e.older) == 0:
+		return errors.New("an empty list of older changes")
+	case e.deleted() && (e.created != 0 || e.lease != 0):
+		return fmt.Errorf("deleted, but created %d and lease %d", e.created, e.lease)
+	case !e.deleted() && (e.created <= 0 || e.created > e.newest.Main):
+		return fmt.Errorf("created %d, newest %v", e.created, e.newest)
+	}
+	return nil
+}

@@ -13,9 +13,6 @@ const (
 	builtItems = 112
 	// treeDegree is the degree of the btree that holds the leaves.
 	treeDegree = 32
-	// boundsBytes is the size of a block for the lower bounds of leaves (slot.from). It is small, because a single remaining leaf keeps its
-	// whole block in use.
-	boundsBytes = 2 << 10
 )
 
 // tree is a sorted map from keys to their entries. Neighbouring keys share a leaf, and a btree finds the leaf of a key.
@@ -25,8 +22,7 @@ const (
 // leaf may be empty.
 type tree struct {
 	leaves *btree.BTreeG[slot]
-	count  int              // number of keys
-	bounds *strings.Builder // the block to which add appends; may be nil
+	count  int // number of keys
 }
 
 // slot is a leaf in the btree, with the lowest key that belongs to the leaf.
@@ -98,17 +94,8 @@ func (t *tree) getOrAdd(key []byte) *entry {
 }
 
 // add adds a leaf, to which the keys at or above from belong. It does not retain from.
-//
-// A search compares its key with the lower bounds of about ten leaves. They are copied into shared blocks, so that they need few cache lines and
-// pages. With 100,000 keys, this shortens the search by more than a third.
 func (t *tree) add(from string, l *leaf) {
-	if t.bounds == nil || len(from) > t.bounds.Cap()-t.bounds.Len() {
-		t.bounds = new(strings.Builder)
-		t.bounds.Grow(max(len(from), boundsBytes))
-	}
-	start := t.bounds.Len()
-	t.bounds.WriteString(from)
-	t.leaves.ReplaceOrInsert(slot{from: t.bounds.String()[start:], leaf: l})
+	t.leaves.ReplaceOrInsert(slot{from: strings.Clone(from), leaf: l})
 }
 
 // ascend calls fn for the keys at or above key, in ascending order, until fn returns false. If keep is set, ascend
