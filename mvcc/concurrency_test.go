@@ -233,7 +233,7 @@ func TestPinHoldsCompaction(t *testing.T) {
 		if s := f.Stats(); s.OldestRead != 6 || s.PendingCompactions != 1 || !f.Compacting() {
 			t.Errorf("stats while a reader is pinned: %+v", s)
 		}
-		if _, err := f.tryGet([]byte("a"), 6, RangeOptions{}); !errors.Is(err, ErrCompacted) {
+		if _, err := f.tryGet([]byte("a"), 6, f.Revision(), RangeOptions{}); !errors.Is(err, ErrCompacted) {
 			t.Errorf("unpinned read at a compacted revision: %v", err)
 		}
 		r.Close()

@@ -13,8 +13,7 @@ import (
 func (s *Store) Encoded(ctx context.Context, key, end []byte, opt RangeOptions, add func(pair []byte)) (*RangeResult, error) {
 	s.gate.RLock()
 	defer s.gate.RUnlock()
-	current := s.Revision()
-	rev, err := s.pin(&current, opt)
+	rev, current, err := s.pin(opt)
 	if err != nil {
 		return nil, err
 	}

@@ -30,16 +30,15 @@ func (p *pins) init() {
 	p.cleared = make(chan struct{}, 1)
 }
 
-// pin pins rev until unpin is called, and returns the compacted revision.
-func (p *pins) pin(rev int64) (floor int64, err error) {
+// pin pins rev until unpin is called.
+func (p *pins) pin(rev int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	floor = p.floor.Load()
-	if rev < floor {
-		return floor, ErrCompacted
+	if rev < p.floor.Load() {
+		return ErrCompacted
 	}
 	p.readers[rev]++
-	return floor, nil
+	return nil
 }
 
 // pinFloor pins the compacted revision, or revision 1 if there is none. Later compactions then delete nothing, so the

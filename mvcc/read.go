@@ -71,37 +71,26 @@ func (s *Store) Range(ctx context.Context, key, end []byte, opt RangeOptions) (*
 	if len(end) == 0 {
 		return s.get(key, opt)
 	}
-	current := s.Revision()
-	rev, err := s.pin(&current, opt)
+	rev, current, err := s.pin(opt)
 	if err != nil {
 		return nil, err
 	}
 	defer s.pins.unpin(rev)
-	res, err := s.rangeAt(ctx, key, end, rev, opt)
-	if err != nil {
-		return nil, err
-	}
-	res.Rev = current
-	return res, nil
+	return s.readAt(ctx, key, end, rev, current, opt)
 }
 
-// pin pins the revision that opt selects, and returns it. The caller has set *current to the store's revision. If opt
-// selects the current revision, and this revision has been compacted in the meantime, pin sets *current to the new
-// revision of the store, and pins the new revision instead.
-func (s *Store) pin(current *int64, opt RangeOptions) (int64, error) {
-	for {
-		rev, err := opt.revision(*current, s.CompactRevision())
-		if err != nil {
-			return 0, err
+// pin pins the revision that opt selects, and returns it together with the store's revision. If opt selects the current
+// revision, and this revision is compacted in the meantime, pin tries again with the new revision of the store.
+func (s *Store) pin(opt RangeOptions) (rev, current int64, err error) {
+	for current = s.Revision(); ; {
+		if rev, err = opt.revision(current, s.CompactRevision()); err != nil {
+			return 0, 0, err
 		}
-		if _, err = s.pins.pin(rev); err == nil {
-			return rev, nil
+		if err = s.pins.pin(rev); err == nil || opt.Rev > 0 {
+			return rev, current, err
 		}
-		if opt.Rev > 0 {
-			return 0, err
-		}
-		if *current, err = s.newerThan(*current); err != nil {
-			return 0, err
+		if current, err = s.newerThan(current); err != nil {
+			return 0, 0, err
 		}
 	}
 }
@@ -126,25 +115,19 @@ func (s *Store) get(key []byte, opt RangeOptions) (*RangeResult, error) {
 		if err != nil {
 			return nil, err
 		}
-		res, err := s.tryGet(key, rev, opt)
-		switch {
-		case err == ErrCompacted && opt.Rev <= 0:
-			if current, err = s.newerThan(current); err != nil {
-				return nil, err
-			}
-			continue
-		case err != nil:
+		if res, err := s.tryGet(key, rev, current, opt); err != ErrCompacted || opt.Rev > 0 {
+			return res, err
+		}
+		if current, err = s.newerThan(current); err != nil {
 			return nil, err
 		}
-		res.Rev = current
-		return res, nil
 	}
 }
 
 // tryGet reads one key at rev. If rev is compacted before the read ends, the compaction may have deleted data that the
 // read needed. tryGet then discards the result, even if it is an error, and returns ErrCompacted.
-func (s *Store) tryGet(key []byte, rev int64, opt RangeOptions) (*RangeResult, error) {
-	res, err := s.getAt(key, rev, opt)
+func (s *Store) tryGet(key []byte, rev, current int64, opt RangeOptions) (*RangeResult, error) {
+	res, err := s.readAt(context.Background(), key, nil, rev, current, opt)
 	if s.CompactRevision() > rev {
 		return nil, ErrCompacted
 	}
@@ -190,8 +173,7 @@ type ReadTxn struct {
 func (s *Store) Read(rev int64) (*ReadTxn, error) {
 	s.gate.RLock()
 	defer s.gate.RUnlock()
-	current := s.Revision()
-	rev, err := s.pin(&current, RangeOptions{Rev: rev})
+	rev, _, err := s.pin(RangeOptions{Rev: rev})
 	if err != nil {
 		return nil, err
 	}
@@ -219,17 +201,12 @@ func (r *ReadTxn) Range(ctx context.Context, key, end []byte, opt RangeOptions) 
 			return nil, ErrCompacted
 		}
 	} else {
-		if _, err := s.pins.pin(rev); err != nil {
+		if err := s.pins.pin(rev); err != nil {
 			return nil, err
 		}
 		defer s.pins.unpin(rev)
 	}
-	res, err := s.readAt(ctx, key, end, rev, opt)
-	if err != nil {
-		return nil, err
-	}
-	res.Rev = r.rev
-	return res, nil
+	return s.readAt(ctx, key, end, rev, r.rev, opt)
 }
 
 // Close releases the pin. It may be called more than once.
@@ -239,27 +216,28 @@ func (r *ReadTxn) Close() {
 	}
 }
 
-// readAt reads one key or a range. The caller must hold gate and a pin of rev.
-func (s *Store) readAt(ctx context.Context, key, end []byte, rev int64, opt RangeOptions) (*RangeResult, error) {
+// readAt reads one key or a range at rev, and sets Rev in the result to current. The caller must ensure that rev is not
+// compacted. For one key, it may instead check this after the call.
+func (s *Store) readAt(ctx context.Context, key, end []byte, rev, current int64, opt RangeOptions) (res *RangeResult, err error) {
 	if len(end) == 0 {
-		return s.getAt(key, rev, opt)
+		res, err = s.getAt(key, rev, opt)
+	} else {
+		res, err = s.rangeAt(ctx, key, end, rev, opt)
 	}
-	return s.rangeAt(ctx, key, end, rev, opt)
-}
-
-// rangeAt reads a range. The caller must ensure that rev is not compacted, and must set Rev in the result.
-func (s *Store) rangeAt(ctx context.Context, key, end []byte, rev int64, opt RangeOptions) (*RangeResult, error) {
-	res := &RangeResult{}
-	err := s.walk(ctx, res, key, end, rev, opt, func(buf *buffer) error {
-		res.KVs = slices.Grow(res.KVs, len(buf.found))
-		var err error
-		res.KVs, err = s.load(res, buf, opt)
-		return err
-	})
 	if err != nil {
 		return nil, err
 	}
+	res.Rev = current
 	return res, nil
+}
+
+func (s *Store) rangeAt(ctx context.Context, key, end []byte, rev int64, opt RangeOptions) (*RangeResult, error) {
+	res := &RangeResult{}
+	return res, s.walk(ctx, res, key, end, rev, opt, func(buf *buffer) (err error) {
+		res.KVs = slices.Grow(res.KVs, len(buf.found))
+		res.KVs, err = s.load(res, buf, opt)
+		return err
+	})
 }
 
 // walk reads the keys in a range in chunks, calls visit for each chunk, and sets res.Count. The function visit must add

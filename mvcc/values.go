@@ -48,8 +48,7 @@ type single struct {
 	kvs [1]*mvccpb.KeyValue
 }
 
-// getAt reads one key. The caller must check, before or after the call, that rev is not compacted, and must set Rev in
-// the result.
+// getAt reads one key; see readAt.
 func (s *Store) getAt(key []byte, rev int64, opt RangeOptions) (*RangeResult, error) {
 	f, ok := s.index.Get(key, rev)
 	if !ok {

@@ -66,17 +66,7 @@ func (w *WriteTxn) Range(key, end []byte, opt RangeOptions) (*RangeResult, error
 	if err != nil {
 		return nil, err
 	}
-	var res *RangeResult
-	if len(end) == 0 {
-		res, err = w.store.getAt(key, rev, opt)
-	} else {
-		res, err = w.store.rangeAt(context.Background(), key, end, rev, opt)
-	}
-	if err != nil {
-		return nil, err
-	}
-	res.Rev = current
-	return res, nil
+	return w.store.readAt(context.Background(), key, end, rev, current, opt)
 }
 
 // Put sets key to value, and attaches the key to the given lease, or to none if lease is 0. It does not retain key
