@@ -150,8 +150,8 @@ func (c *conn) delay(id uint32, update []byte) bool {
 	s.release, update = cancel, slices.Clone(update)
 	go func() {
 		if release, err := c.requests.Reserve(ctx, c, size); err == nil {
-			context.AfterFunc(ctx, release)
-			_ = c.write(update) // the next Write also returns the error
+			context.AfterFunc(ctx, release) // runs on a goroutine of its own, possibly after Close has returned
+			_ = c.write(update)             // the next Write also returns the error
 		}
 	}()
 	return true

@@ -25,7 +25,7 @@ const prefaceTimeout = 2 * time.Minute
 //
 // If one of the two listeners is closed, its Accept returns net.ErrClosed, and new connections for it are closed. Closing both also closes
 // the original listener. If the original listener fails or is closed, Accept of both listeners returns the original listener's error, but
-// only after all goroutines started by Split have ended.
+// only after every connection has been passed on or is being closed.
 func Split(from net.Listener) (grpcListener, httpListener net.Listener) {
 	s := &splitter{from: from, ended: make(chan struct{})}
 	s.accepting, s.stop = context.WithCancel(context.Background())

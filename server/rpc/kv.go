@@ -97,38 +97,30 @@ func (s *kvService) Put(ctx context.Context, r *pb.PutRequest) (any, error) {
 }
 
 func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (any, error) {
-	return forCodec(s.deleteRange(ctx, r))
-}
-
-func (s *kvService) deleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, *budget.Reservation, error) {
 	if err := checkDeleteRange(r); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	return proposeReserved[*pb.DeleteRangeResponse](ctx, &s.service, &pb.InternalRaftRequest{DeleteRange: r})
+	return forCodec(proposeReserved[*pb.DeleteRangeResponse](ctx, &s.service, &pb.InternalRaftRequest{DeleteRange: r}))
 }
 
+// Txn executes a transaction. It goes through the log, unless it is read-only.
 func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest) (any, error) {
-	return forCodec(s.txn(ctx, r))
-}
-
-// txn executes a transaction. It goes through the log, unless it is read-only.
-func (s *kvService) txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, *budget.Reservation, error) {
 	command := &pb.InternalRaftRequest{Txn: r}
 	if err := s.Admission.Admit(ctx, command); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := checkTxn(r, s.opts.MaxTxnOps); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if !readOnly(r) {
-		return proposeReserved[*pb.TxnResponse](ctx, &s.service, command)
+		return forCodec(proposeReserved[*pb.TxnResponse](ctx, &s.service, command))
 	}
 	resp, reserved, err := s.readTxn(ctx, r)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	s.header(resp.Header)
-	return resp, reserved, nil
+	return withReservation(resp, reserved), nil
 }
 
 func (s *kvService) readTxn(ctx context.Context, r *pb.TxnRequest) (resp *pb.TxnResponse, reserved *budget.Reservation, err error) {
@@ -161,7 +153,7 @@ func (s *kvService) readTxn(ctx context.Context, r *pb.TxnRequest) (resp *pb.Txn
 
 // Compact compacts the history. If r.Physical is set, it blocks until the old revisions are deleted. If the revision was
 // already compacted, it also blocks before it returns the error, because the deletion may still be running.
-func (s *kvService) Compact(ctx context.Context, r *pb.CompactionRequest) (any, error) {
+func (s *kvService) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {
 	if err := s.requireRoot(ctx); err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func (s *lockService) Lock(ctx context.Context, r *v3lockpb.LockRequest) (*v3loc
 
 // Unlock deletes a key of a lock. It does not check to whom the key belongs, and succeeds if the key does not exist.
 func (s *lockService) Unlock(ctx context.Context, r *v3lockpb.UnlockRequest) (*v3lockpb.UnlockResponse, error) {
-	resp, err := released(s.kv.deleteRange(ctx, &pb.DeleteRangeRequest{Key: r.Key}))
+	resp, err := textOnly(s.kv.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: r.Key}))
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
-	"github.com/upkeep-kv/upkeep/server/budget"
 )
 
 // sessionTTLSeconds is the TTL of the lease that is created for a caller who has sent none. It is the same as in etcd.
@@ -30,7 +29,7 @@ const leaveTimeout = 10 * time.Second
 //
 // The queue sends ordinary requests on behalf of the caller, with the usual checks of permissions.
 type queue struct {
-	kv     *kvService
+	kv     kvServer
 	leases *leaseService
 }
 
@@ -47,8 +46,8 @@ func (q *queue) session(ctx context.Context, lease int64) (int64, error) {
 	if lease != 0 {
 		return lease, nil
 	}
-	granted, err := q.leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: sessionTTLSeconds})
-	return granted.GetID(), textOnly(err)
+	granted, err := textOnly(q.leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: sessionTTLSeconds}))
+	return granted.GetID(), err
 }
 
 // enter adds the caller's key to the end of the queue, unless the key already exists. It returns the caller's place,
@@ -172,30 +171,19 @@ func (q *queue) resign(ctx context.Context, key []byte, rev int64) (*pb.TxnRespo
 
 // first returns the first pair in the queue, or no pair if the queue is empty.
 func (q *queue) first(ctx context.Context, prefix []byte) (*pb.RangeResponse, error) {
-	r := headOf(prefix)
-	allowed, err := q.kv.beforeRange(ctx, r)
-	if err != nil {
-		return nil, textOnly(err)
-	}
-	return released(q.kv.readRange(ctx, allowed, r))
+	return textOnly(q.kv.Range(ctx, headOf(prefix)))
 }
 
 func (q *queue) txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	return released(q.kv.txn(ctx, r))
-}
-
-// released releases the memory of a response that is not sent to the client, and converts the error with textOnly.
-func released[T any](resp T, reserved *budget.Reservation, err error) (T, error) {
-	reserved.Release()
-	return resp, textOnly(err)
+	return textOnly(q.kv.Txn(ctx, r))
 }
 
 // textOnly removes the gRPC code from an error, so that clients get the code Unknown, as from etcd.
-func textOnly(err error) error {
+func textOnly[T any](resp T, err error) (T, error) {
 	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return err
+		return resp, err
 	}
-	return errors.New(status.Convert(Status(err)).Message())
+	return resp, errors.New(status.Convert(Status(err)).Message())
 }
 
 func queuePrefix(name []byte) []byte { return append(append([]byte(nil), name...), '/') }

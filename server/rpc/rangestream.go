@@ -21,11 +21,8 @@ const firstChunkKeys = 10
 
 // RangeStream sends a range in pieces. All pieces are read at the same revision: the requested one, or the current one at
 // the start. Only the last piece contains the header, the number of keys, and whether there are more keys than the limit.
-func (s *kvService) RangeStream(_ any, stream grpc.ServerStream) error {
-	ctx, r := stream.Context(), new(pb.RangeRequest)
-	if err := stream.RecvMsg(r); err != nil {
-		return err
-	}
+func (s *kvService) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingServer[pb.RangeStreamResponse]) error {
+	ctx := stream.Context()
 	if err := cmp.Or(checkRange(r), checkStreamable(r)); err != nil {
 		return err
 	}

@@ -122,7 +122,7 @@ func chainStream(outer, inner grpc.StreamServerInterceptor) grpc.StreamServerInt
 
 // register adds all services to a server.
 func (s service) register(server reflection.GRPCServer) {
-	keys, leases := &kvService{service: s}, &leaseService{service: s}
+	keys, leases := kvServer{kvService: &kvService{s}}, &leaseService{service: s}
 	registerBoth(server, keys.description(), keys)
 	registerBoth(server, &pb.Watch_ServiceDesc, &watchService{service: s, ids: newWatchIDs()})
 	registerBoth(server, &pb.Lease_ServiceDesc, leases)

@@ -9,7 +9,7 @@ import (
 )
 
 // Upkeep shows and controls maintenance. Its errors are gRPC statuses, or errors of package schedule, which the table in
-// errors.go converts.
+// package contract converts.
 type Upkeep interface {
 	Status(ctx context.Context) (*upkeeppb.StatusResponse, error)
 	Plan(ctx context.Context, r *upkeeppb.PlanRequest) (*upkeeppb.PlanResponse, error)

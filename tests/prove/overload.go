@@ -102,7 +102,7 @@ func overloadMutations() []mutation {
 		what:    "overload: clients of grpc-go's server may send large requests without free memory",
 		file:    "server/grpcconn/conn.go",
 		old:     "size < largeBytes || !open",
-		mutated: "size < largeBytes || open",
+		mutated: "size >= 0 || !open",
 		tests:   []suite{{"server/grpcconn", "TestLargeRequestsWait"}},
 	}, {
 		what:    "overload: a slow leader counts as fast whenever it catches up for a moment",
