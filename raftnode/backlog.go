@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// backlog limits the commands that were handed to the leader and are not applied yet. The limit is called the window. It follows the rate
+// backlog limits the commands that were shipped to the leader and are not applied yet. The limit is called the window. It follows the rate
 // at which this member applies entries, so that a command spends about windowTime in the log of a slow leader. All other commands wait on
 // the member that received them, where a call that times out can remove its command from the queue.
 //

@@ -157,8 +157,8 @@ func (l *loop) check(t *testing.T) {
 	if len(l.raft.conf) == 0 || !slices.IsSortedFunc(l.raft.conf, func(a, b confAt) int { return cmp.Compare(a.index, b.index) }) {
 		t.Errorf("the configurations are empty or not in order: %v", l.raft.conf)
 	}
-	if n := len(l.proposals.inFlight); l.cfg.Coalesce && n > maxHandovers {
-		t.Errorf("%d handovers are in flight, more than %d", n, maxHandovers)
+	if n := len(l.proposals.inFlight); l.cfg.Coalesce && n > maxShipments {
+		t.Errorf("%d shipments are in flight, more than %d", n, maxShipments)
 	}
 	forwarded := 0
 	for _, h := range l.proposals.inFlight {

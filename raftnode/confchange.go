@@ -125,7 +125,7 @@ func (c *confChanges) next() *raftpb.Entry {
 
 // propose passes the first waiting change, which next has returned, to the leader.
 func (c *confChanges) propose(change *raftpb.Entry) {
-	if _, err := c.raft.handOver([]*raftpb.Entry{change}, c.waiting[:1]); err == nil {
+	if _, err := c.raft.ship([]*raftpb.Entry{change}, c.waiting[:1]); err == nil {
 		c.waiting = c.waiting[1:]
 	}
 }

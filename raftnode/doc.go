@@ -43,7 +43,7 @@
 //
 // A window limits the bytes in flight to about the amount that the member applied in the last half second. When the leader's window for
 // forwarded commands is full, the leader stops reading them. The members that forwarded them receive no results, so their own windows fill
-// up, and their clients wait in admission. If a call times out before its command was handed to the leader, its error says that the
+// up, and their clients wait in admission. If a call times out before its command was shipped to the leader, its error says that the
 // command will not be applied. All limits are in limits.go.
 //
 // Heartbeats, votes and read index requests have queues of their own, so overload does not delay them. If another voter applies entries

@@ -52,8 +52,8 @@ func (n *Node) ReportUnreachable(id uint64) {
 	n.loop.calls.put(func(l *loop) {
 		l.raft.raw.ReportUnreachable(id)
 		if id == l.raft.lead {
-			// The lost messages may include commands that were handed over to the leader.
-			l.proposals.forgetHandovers()
+			// The lost messages may include commands that were shipped to the leader.
+			l.proposals.forgetShipments()
 		}
 		if f := l.feeds.to[id]; f != nil {
 			f.cancel(errFeedLost)

@@ -20,22 +20,22 @@ const (
 	copies = 2
 )
 
-// The handover to the leader (handover.go, backlog.go).
+// The shipment to the leader (shipment.go, backlog.go).
 const (
-	// windowTime is the time that a command should take under load, from being handed to the leader until it is applied.
+	// windowTime is the time that a command should take under load, from being shipped to the leader until it is applied.
 	windowTime = 500 * time.Millisecond
 	// minWindow and maxWindow are the limits of backlog.window, in bytes. A member that was idle starts with minWindow, which is enough for
 	// 50 MB/s if a command takes 5 ms. maxWindow limits the memory.
 	minWindow = 256 << 10
 	maxWindow = 8 << 20
-	// proposeBytes limits the size of a handover, and so of an entry with several commands. A single command may be larger.
+	// proposeBytes limits the size of a shipment, and so of an entry with several commands. A single command may be larger.
 	proposeBytes = 1 << 20
-	// maxHandovers is the number of handovers that a follower may have in flight. When it is reached, further commands wait and are
+	// maxShipments is the number of shipments that a follower may have in flight. When it is reached, further commands wait and are
 	// coalesced.
-	maxHandovers = 8
+	maxShipments = 8
 )
 
-// The queues of the member that receives a handover or an append (queues.go).
+// The queues of the member that receives a shipment or an append (queues.go).
 const (
 	// queuedMessages is the capacity of each of the two queues for messages from other members. To limit the memory, at most largeMessages
 	// of these messages may contain more than largeBytes of entries.

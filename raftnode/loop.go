@@ -404,7 +404,7 @@ func (l *loop) noteSoftState(ss *raft.SoftState) {
 	}
 	from := r.lead
 	r.lead = ss.Lead
-	l.proposals.forgetHandovers()
+	l.proposals.forgetShipments()
 	switch {
 	case ss.Lead == raft.None:
 		l.cfg.Logger.Sugar().Infof("raft.node: %x lost leader %x at term %d", l.cfg.ID, from, r.term)

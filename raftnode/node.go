@@ -22,7 +22,7 @@ import (
 //
 //	raftState      raft.go        raft, and the state that its last Ready reported
 //	backlog        backlog.go     limits the commands in flight on a leader or follower
-//	proposalQueue  handover.go    commands on their way to the leader
+//	proposalQueue  shipment.go    commands on their way to the leader
 //	confChanges    confchange.go  configuration changes, one at a time
 //	readIndexer    read.go        requests for a read index, each shared by many reads
 //	feeds          feed.go        members that are sent the log from its files

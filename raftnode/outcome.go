@@ -9,7 +9,7 @@ import (
 //
 //   - NeverApplied reports whether the error itself proves that the command has none.
 //   - After any other error, the command may be in the log. Term returns the last term in which it can have been added, because this member
-//     does not hand over a command after its call has returned. So once this member has applied an entry of a later term (see Reached), it
+//     does not ship a command after its call has returned. So once this member has applied an entry of a later term (see Reached), it
 //     has also applied the command, or the command is lost.
 
 // NeverApplied reports whether an error of Propose, ProposeAsLeader or ProposeConfChange proves that the command was not applied and never

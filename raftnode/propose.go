@@ -36,9 +36,9 @@ type proposal struct {
 	// forwarded is the term in which this member forwarded the proposal to another leader, or 0. Only the leader of that term can append
 	// the proposal to the log.
 	forwarded atomic.Uint64
-	// handedOver means that a leader may have received the proposal, so it may still be applied. Only the loop accesses it.
-	handedOver bool
-	// slot means that this proposal is the first one in a handover, so that the handover ends when the call of this proposal returns. The
+	// shipped means that a leader may have received the proposal, so it may still be applied. Only the loop accesses it.
+	shipped bool
+	// slot means that this proposal is the first one in a shipment, so that the shipment ends when the call of this proposal returns. The
 	// loop sets slot before raft receives the proposal.
 	slot bool
 }
@@ -107,16 +107,16 @@ func (n *Node) submit(p *proposal) {
 // crowd tells calls whether other commands are likely to arrive together with theirs. If a command arrives alone, yielding only wakes
 // another thread. That costs a single client about 3 % more processor time.
 type crowd struct {
-	lone atomic.Int64 // the number of consecutive handovers with a single command; written by the loop
+	lone atomic.Int64 // the number of consecutive shipments with a single command; written by the loop
 }
 
-// loneHandovers is the number of consecutive handovers with a single command, after which calls stop yielding.
-const loneHandovers = 8
+// loneShipments is the number of consecutive shipments with a single command, after which calls stop yielding.
+const loneShipments = 8
 
 // arrivesAlone reports whether the latest commands have all arrived alone, so that the next one probably does, too.
-func (c *crowd) arrivesAlone() bool { return c.lone.Load() >= loneHandovers }
+func (c *crowd) arrivesAlone() bool { return c.lone.Load() >= loneShipments }
 
-func (c *crowd) noteHandover(commands int) {
+func (c *crowd) noteShipment(commands int) {
 	if commands == 1 {
 		c.lone.Add(1)
 	} else {
@@ -200,7 +200,7 @@ func (n *Node) await(ctx context.Context, p *proposal, submit func(*proposal)) (
 // abandon ends the call of p with an error, unless p already has an outcome. It does not block.
 func (n *Node) abandon(p *proposal, err error) {
 	if n.waiters.fail(p, err) {
-		// The end of this call may end a handover. Wake the loop, because it can then hand over other commands.
+		// The end of this call may end a shipment. Wake the loop, because it can then ship other commands.
 		signal(n.loop.wake)
 	}
 }

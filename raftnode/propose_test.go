@@ -269,11 +269,11 @@ func TestCanceledCalls(t *testing.T) {
 	})
 }
 
-// TestCrowd: calls stop yielding when their commands have been arriving alone, and begin again as soon as two commands share a handover.
+// TestCrowd: calls stop yielding when their commands have been arriving alone, and begin again as soon as two commands share a shipment.
 func TestCrowd(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		only := newCluster(t, 1, nil).leader()
-		for range loneHandovers {
+		for range loneShipments {
 			only.mustPut("a")
 		}
 		if !only.node.loop.crowd.arrivesAlone() {
@@ -291,14 +291,14 @@ func TestCrowd(t *testing.T) {
 	})
 }
 
-// TestAbandonedHandoversFreeTheirPlace: a follower has at most maxHandovers handovers in flight. A handover whose call has returned must
+// TestAbandonedShipmentsFreeTheirPlace: a follower has at most maxShipments shipments in flight. A shipment whose call has returned must
 // free its place immediately. Otherwise the next command would wait for a tick.
-func TestAbandonedHandoversFreeTheirPlace(t *testing.T) {
+func TestAbandonedShipmentsFreeTheirPlace(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		f := c.follower()
 		f.mustPut("a")
-		for range maxHandovers {
+		for range maxShipments {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			if _, err := f.node.Propose(ctx, put("x")); err == nil {
 				t.Error("a command was applied within 1 ms")

@@ -76,15 +76,15 @@ func (r *raftState) isCurrent() bool {
 	return now.RaftState == r.role && now.GetTerm() == r.term
 }
 
-// handOver proposes entries to the leader of the current term, which may be this member. ps contains the proposals of these entries.
+// ship proposes entries to the leader of the current term, which may be this member. ps contains the proposals of these entries.
 //
 // Raft could forward the entries itself, but its messages contain no term, so any later leader could append them at any time. The messages
 // sent here contain the term, and raft ignores them when that term has ended. So when the first entry of the next term is applied, it is
 // certain whether the proposals are in the log.
 //
-// If another member is the leader, handOver also returns one of the proposals: the handover ends when the call of that proposal returns
-// (see handover). An error means that leadership is being transferred and that nothing was proposed.
-func (r *raftState) handOver(ents []*raftpb.Entry, ps []*proposal) (first *proposal, err error) {
+// If another member is the leader, ship also returns one of the proposals: the shipment ends when the call of that proposal returns
+// (see shipment). An error means that leadership is being transferred and that nothing was proposed.
+func (r *raftState) ship(ents []*raftpb.Entry, ps []*proposal) (first *proposal, err error) {
 	first = r.mark(ps)
 	m := &raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(r.cfg.ID), Entries: ents}
 	if r.role == raft.StateLeader {
@@ -98,7 +98,7 @@ func (r *raftState) handOver(ents []*raftpb.Entry, ps []*proposal) (first *propo
 		r.cfg.Transport.Send([]*raftpb.Message{m})
 	}
 	for _, p := range ps {
-		p.handedOver = true
+		p.shipped = true
 	}
 	return first, nil
 }

@@ -18,7 +18,7 @@ var rewrite = flag.Bool("rewrite", false, "update source.json")
 var steps = []struct{ step, file, function string }{
 	{"admit", "server/rpc/kv.go", "Put"},
 	{"propose", "raftnode/propose.go", "ProposeAsLeader"},
-	{"batch", "raftnode/handover.go", "gather"},
+	{"batch", "raftnode/shipment.go", "gather"},
 	{"append", "raftnode/loop.go", "handleReady"},
 	{"sync", "raftnode/append.go", "appendGroup"},
 	{"send", "raftnode/transport/lane.go", "feed"},

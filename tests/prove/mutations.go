@@ -133,7 +133,7 @@ func logMutations() []mutation {
 		tests:   []suite{{"raftnode", "TestPowerCutOfAll|TestRegister"}, {"tests/cluster", "TestAllAreKilled"}, {"tests/simulation", ".*"}},
 	}, {
 		what:    "log: the last command of a shared entry is dropped after its acknowledgement",
-		file:    "raftnode/handover.go",
+		file:    "raftnode/shipment.go",
 		old:     "	for _, p := range group {\n		b = binary",
 		mutated: "	for _, p := range group[:len(group)-1] {\n		b = binary",
 		tests:   []suite{{"raftnode", "TestCoalescing|TestCommandsGatherDuringSync"}},

@@ -10,12 +10,12 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// A handover is one message that passes commands of this member to the leader.
+// A shipment is one message that passes commands of this member to the leader.
 
 // batchTag precedes each command of a coalesced entry. It is the tag of field 20000 of InternalRaftRequest, length-delimited.
 const batchTag = 20000<<3 | 2
 
-// proposalQueue holds the commands of this member until they are handed to the leader. It is a part of the loop.
+// proposalQueue holds the commands of this member until they are shipped to the leader. It is a part of the loop.
 type proposalQueue struct {
 	cfg     *Config
 	raft    *raftState
@@ -23,31 +23,31 @@ type proposalQueue struct {
 	arrived *mailbox[*proposal]
 	crowd   *crowd
 
-	// waiting are the commands that have not been handed over, the next one first. New commands are inserted by rank. Commands that have to
+	// waiting are the commands that have not been shipped, the next one first. New commands are inserted by rank. Commands that have to
 	// be proposed again are put at the front.
 	waiting []*proposal
-	// inFlight are the handovers to another leader that have not ended.
+	// inFlight are the shipments to another leader that have not ended.
 	//
-	// Invariant: len(inFlight) <= maxHandovers. This does not count handovers that were sent while commands could not share an entry. They
+	// Invariant: len(inFlight) <= maxShipments. This does not count shipments that were sent while commands could not share an entry. They
 	// are not limited, because commands would gain nothing by waiting.
-	inFlight []handover
-	// inFlightBytes is the total size of the handovers in inFlight.
+	inFlight []shipment
+	// inFlightBytes is the total size of the shipments in inFlight.
 	inFlightBytes int
-	// progress is the last time at which a handover ended, or was sent while no other was in flight.
+	// progress is the last time at which a shipment ended, or was sent while no other was in flight.
 	progress time.Time
 
 	taken []*proposal // a buffer for new commands
 }
 
-// handover is a message with commands that was sent to another leader. The handover ends when its first proposal is applied, or when the
+// shipment is a message with commands that was sent to another leader. The shipment ends when its first proposal is applied, or when the
 // call that waits for this proposal returns.
-type handover struct {
-	// first is the first proposal in the handover whose call was still waiting when the handover was sent.
+type shipment struct {
+	// first is the first proposal in the shipment whose call was still waiting when the shipment was sent.
 	first *proposal
 	bytes int
 }
 
-// accept hands waiting commands to the leader, in at most one handover per call.
+// accept ships waiting commands to the leader, in at most one shipment per call.
 func (q *proposalQueue) accept() {
 	q.taken = q.arrived.take(q.taken)
 	for _, p := range q.taken {
@@ -56,7 +56,7 @@ func (q *proposalQueue) accept() {
 	if len(q.waiting) == 0 {
 		return
 	}
-	q.removeEndedHandovers(time.Now())
+	q.removeEndedShipments(time.Now())
 	if !q.mayPropose() || !q.raft.isCurrent() {
 		return
 	}
@@ -65,15 +65,15 @@ func (q *proposalQueue) accept() {
 		q.drop(used)
 		return
 	}
-	first, err := q.raft.handOver(ents, q.waiting[:used])
+	first, err := q.raft.ship(ents, q.waiting[:used])
 	if err != nil {
 		// Leadership is being transferred, and nothing was proposed. The commands stay in the queue until the next tick or the next leader.
 		return
 	}
 	q.drop(used)
-	q.crowd.noteHandover(used)
+	q.crowd.noteShipment(used)
 	if first != nil {
-		q.noteSent(handover{first, bytesOf(ents)})
+		q.noteSent(shipment{first, bytesOf(ents)})
 	}
 	if q.cfg.Observer.EntryCoalesced != nil {
 		for _, c := range commands {
@@ -104,7 +104,7 @@ func (p *proposal) rank() int {
 
 // mayPropose reports whether the waiting commands should be proposed now. If commands can share an entry, it is sometimes better to wait
 // for more of them. A leader waits while it syncs its previous commands, because it could not sync new ones earlier anyway. A follower
-// waits while maxHandovers handovers are in flight. So a command that arrives while no others are in progress is proposed immediately.
+// waits while maxShipments shipments are in flight. So a command that arrives while no others are in progress is proposed immediately.
 func (q *proposalQueue) mayPropose() bool {
 	switch r := q.raft; {
 	case r.lead == raft.None:
@@ -118,10 +118,10 @@ func (q *proposalQueue) mayPropose() bool {
 	case r.role == raft.StateLeader:
 		return r.appending == 0
 	}
-	return len(q.inFlight) < maxHandovers
+	return len(q.inFlight) < maxShipments
 }
 
-// room returns the number of bytes of clients' writes that may be handed over now. The last write may exceed this number. Otherwise, a very
+// room returns the number of bytes of clients' writes that may be shipped now. The last write may exceed this number. Otherwise, a very
 // large write would never fit.
 func (q *proposalQueue) room() int {
 	b := &q.raft.backlog
@@ -225,16 +225,16 @@ func (q *proposalQueue) drop(used int) {
 
 // tick answers the calls whose deadline has passed, and drops commands that no call waits for.
 func (q *proposalQueue) tick(now time.Time) {
-	q.removeEndedHandovers(now)
+	q.removeEndedShipments(now)
 	if now.Sub(q.progress) >= q.cfg.electionTimeout() {
-		q.forgetHandovers()
+		q.forgetShipments()
 	}
 	q.waiters.expire(now, q.expired)
 	// Without a leader, nothing else removes abandoned commands from the queue.
 	q.waiting = slices.DeleteFunc(q.waiting, func(p *proposal) bool { return p.gone.Load() })
 }
 
-func (q *proposalQueue) noteSent(h handover) {
+func (q *proposalQueue) noteSent(h shipment) {
 	if len(q.inFlight) == 0 {
 		q.progress = time.Now()
 	}
@@ -242,9 +242,9 @@ func (q *proposalQueue) noteSent(h handover) {
 	q.inFlightBytes += h.bytes
 }
 
-// removeEndedHandovers removes the handovers that have ended (see handover).
-func (q *proposalQueue) removeEndedHandovers(now time.Time) {
-	q.inFlight = slices.DeleteFunc(q.inFlight, func(h handover) bool {
+// removeEndedShipments removes the shipments that have ended (see shipment).
+func (q *proposalQueue) removeEndedShipments(now time.Time) {
+	q.inFlight = slices.DeleteFunc(q.inFlight, func(h shipment) bool {
 		if !h.first.gone.Load() {
 			return false
 		}
@@ -254,14 +254,14 @@ func (q *proposalQueue) removeEndedHandovers(now time.Time) {
 	})
 }
 
-// forgetHandovers stops waiting for the handovers in flight, because they may have been lost. It does not propose their commands again,
+// forgetShipments stops waiting for the shipments in flight, because they may have been lost. It does not propose their commands again,
 // because they may also be in the log.
-func (q *proposalQueue) forgetHandovers() { q.inFlight, q.inFlightBytes = nil, 0 }
+func (q *proposalQueue) forgetShipments() { q.inFlight, q.inFlightBytes = nil, 0 }
 
 // expired returns the error for a proposal whose deadline has passed. Etcd's client retries automatically after ErrNotProposed. If the
 // command may still be applied, the error must be another one, because the client must not retry.
 func (q *proposalQueue) expired(p *proposal) error {
-	if !p.handedOver {
+	if !p.shipped {
 		return ErrNotProposed
 	}
 	return q.raft.timeoutError(p.start)
@@ -272,7 +272,7 @@ func (l *loop) proposeAgain(lost []*proposal) {
 	slices.SortFunc(lost, func(a, b *proposal) int { return cmp.Compare(a.id, b.id) })
 	var commands, changes []*proposal
 	for _, p := range lost {
-		p.handedOver, p.slot = false, false
+		p.shipped, p.slot = false, false
 		if p.confEntry {
 			changes = append(changes, p)
 		} else {
