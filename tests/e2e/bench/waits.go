@@ -68,7 +68,6 @@ func (b *bench) waits(ctx context.Context, server contender, store diskStore) er
 	if all.errors > 0 {
 		return fmt.Errorf("%s: %d puts failed: %w", row, all.errors, all.last)
 	}
-	b.record(server, row, metricSeconds, end.Sub(start).Seconds())
 	b.record(server, row, metricLongestPut, all.longest())
 	b.record(server, row, metricRemainingPut, remaining.longest())
 	b.record(server, row, metricOtherSync, longestMs(other, nil))
