@@ -47,6 +47,11 @@ func PrepareOnline(ctx context.Context, from, to string, toRevision int64) (o On
 		}
 		return o, err
 	}
+	if toRevision != 0 {
+		if err := p.planRevision(ctx, from); err != nil {
+			return o, err // a mistyped revision costs no copy
+		}
+	}
 	defer func() {
 		if err != nil {
 			os.Remove(to)

@@ -64,6 +64,8 @@ func (p *RestorePlan) copyDatabase(ctx context.Context, path string, online bool
 	var contentErr error
 	if err = copyPieces(ctx, target, source, size, pieceBytes, pieces); err == nil {
 		contentErr = p.planRevision(ctx, path)
+	} else if online {
+		return err // the copy may have filled the member's disk, so it must be removed at once
 	}
 	// Each of these errors can be the cause of the following ones.
 	if err = cmp.Or(err, verify(), contentErr); err == nil && hasTrailer(size) {

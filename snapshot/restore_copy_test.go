@@ -43,8 +43,8 @@ func TestRestoreChecksItsCopy(t *testing.T) {
 			must(t, os.WriteFile(path, test.data, 0o600))
 			o := optionsFor(path, filepath.Join(t.TempDir(), "d"))
 			o.ToRevision = test.toRevision
-			if _, err := Restore(t.Context(), o); !errors.Is(err, test.want) {
-				t.Fatalf("%v, want %v", err, test.want)
+			if _, err := Restore(t.Context(), o); !errors.Is(err, test.want) || err != nil && strings.Contains(err.Error(), o.DataDir) {
+				t.Fatalf("%v, want %v, without the name of the copy", err, test.want)
 			}
 			if test.want == nil {
 				checkMember(t, o.DataDir, filepath.Join(o.DataDir, "member", "wal"))

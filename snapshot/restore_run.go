@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -93,12 +94,24 @@ func Restore(ctx context.Context, options RestoreOptions) (RestoreResult, error)
 		// which only its lock shows.
 		err = p.planSnapshot(ctx)
 	default:
-		err = checkFormat(options.SnapshotPath)
+		if err = checkFormat(options.SnapshotPath); err == nil {
+			return p.runUnchecked(ctx)
+		}
 	}
 	if err != nil {
 		return RestoreResult{}, err
 	}
 	return p.Run(ctx)
+}
+
+// runUnchecked runs a plan whose snapshot has not been checked. After an error, it checks the snapshot itself. A fault in it is the better error
+// to report: it names the user's file instead of the deleted copy, and a full disk does not hide it.
+func (p *RestorePlan) runUnchecked(ctx context.Context) (RestoreResult, error) {
+	result, err := p.Run(ctx)
+	if err != nil && ctx.Err() == nil {
+		err = cmp.Or(p.planSnapshot(ctx), err)
+	}
+	return result, err
 }
 
 // clear removes the remains of an interrupted restore.
