@@ -1,6 +1,9 @@
 package watch
 
-import "sync"
+import (
+	"math/bits"
+	"sync"
+)
 
 // ring is a queue of entries in a circular buffer that grows as needed.
 type ring struct {
@@ -9,26 +12,36 @@ type ring struct {
 	count int
 }
 
-// trimmed contains the buffers that rings have released, as *[]entry. The queue of a busy stream grows and is trimmed again with every
-// burst of events. New buffers for each burst would be most of a member's garbage.
-var trimmed sync.Pool
+// spare[i] contains empty buffers for 2^i entries, as *[]entry. The queue of a busy stream grows and is trimmed again with every burst of
+// events. New buffers for each burst would be most of a member's garbage. A ring takes only the size that it needs, because the ring of a stream
+// that does not read keeps its buffer.
+var spare [bits.UintSize]sync.Pool
+
+func spareOf(size int) *sync.Pool { return &spare[bits.TrailingZeros(uint(size))] }
 
 func (r *ring) len() int { return r.count }
 
 func (r *ring) push(e entry) {
-	if r.buf == nil {
-		if buf, ok := trimmed.Get().(*[]entry); ok {
-			r.buf = *buf
-		}
-	}
 	if r.count == len(r.buf) {
-		grown := make([]entry, max(4, 2*len(r.buf)))
-		n := copy(grown, r.buf[r.head:])
-		copy(grown[n:], r.buf[:r.head])
-		r.buf, r.head = grown, 0
+		r.grow()
 	}
 	r.buf[(r.head+r.count)&(len(r.buf)-1)] = e
 	r.count++
+}
+
+func (r *ring) grow() {
+	size := max(4, 2*len(r.buf))
+	grown, ok := spareOf(size).Get().(*[]entry)
+	if !ok {
+		grown = new(make([]entry, size))
+	}
+	n := copy(*grown, r.buf[r.head:])
+	copy((*grown)[n:], r.buf[:r.head])
+	r.buf, *grown, r.head = *grown, r.buf, 0
+	if old := *grown; old != nil {
+		clear(old)
+		spareOf(len(old)).Put(grown)
+	}
 }
 
 func (r *ring) pop() (e entry, ok bool) {
@@ -44,7 +57,7 @@ func (r *ring) pop() (e entry, ok bool) {
 // trim releases the buffer of an empty ring if the buffer has room for more than keep entries.
 func (r *ring) trim(keep int) {
 	if r.count == 0 && len(r.buf) > keep {
-		trimmed.Put(new(r.buf))
+		spareOf(len(r.buf)).Put(new(r.buf))
 		r.buf, r.head = nil, 0
 	}
 }

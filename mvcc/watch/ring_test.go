@@ -22,3 +22,19 @@ func TestRingReusesItsBuffer(t *testing.T) {
 		t.Errorf("%v allocations for each burst, want fewer than %d", allocations, growths)
 	}
 }
+
+// A stream that does not read keeps its buffer, so it must not get the large one of another stream.
+func TestRingTakesNoMoreThanItNeeds(t *testing.T) {
+	var busy, stalled ring
+	for range 1000 {
+		busy.push(entry{})
+	}
+	for busy.len() > 0 {
+		busy.pop()
+	}
+	busy.trim(0)
+	stalled.push(entry{})
+	if len(stalled.buf) > 4 {
+		t.Errorf("a ring with one entry has room for %d", len(stalled.buf))
+	}
+}
