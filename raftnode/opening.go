@@ -10,12 +10,15 @@ import (
 )
 
 // The election timeout lets followers notice that their leader has failed. A cluster that starts has no leader, so it need not wait. A voter
-// that has just started polls the other voters as soon as they are connected. If they are a majority and all agree, it campaigns.
+// that has just started polls the other voters as soon as all of them are connected. If all agree, it campaigns.
+//
+// A majority is not enough. The voter that is missing may be the leader. It may also be the only one that knows that another voter has lost
+// its log, and must get the time to say so before that voter votes.
 //
 // A poll is a request for a pre-vote, so members of etcd answer it, too. It changes no state on either side. A voter that knows a leader
 // does not agree, so a member that returns to a running cluster does not campaign.
 //
-// All voters poll, because any of them may be absent or behind. To avoid a split vote, a voter that has just started answers only polls from
+// All voters poll, because any of them may be behind, or run etcd. To avoid a split vote, a voter that has just started answers only polls from
 // voters with a newer log, or with the same log and a lower ID. If no poll succeeds, the election timeout applies as usual.
 
 // pollContext distinguishes a poll from raft's own requests for a pre-vote, which are always answered.
@@ -44,8 +47,8 @@ func newOpening(r *raftState, store *logStore) *opening {
 	}
 }
 
-// advance polls the voters that have connected since the last call, and campaigns once all connected voters have agreed. The only
-// voter of a cluster campaigns as soon as it has replayed its log.
+// advance polls the voters once all of them are connected, and campaigns once all have agreed. The only voter of a cluster campaigns as soon as
+// it has replayed its log.
 func (o *opening) advance() {
 	r := o.raft
 	if r.lead != raft.None {
@@ -56,7 +59,7 @@ func (o *opening) advance() {
 	}
 	voters := r.conf.inForce().GetVoters()
 	connected := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return id == o.cfg.ID || o.cfg.Transport.ActiveSince(id).IsZero() })
-	if !slices.Contains(voters, o.cfg.ID) || len(connected)+1 <= len(voters)/2 || len(voters) > 1 && !o.polling {
+	if !slices.Contains(voters, o.cfg.ID) || len(connected)+1 < len(voters) || len(voters) > 1 && !o.polling {
 		return
 	}
 	for _, id := range connected {

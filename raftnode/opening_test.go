@@ -62,15 +62,15 @@ func TestFirstElection(t *testing.T) {
 	}{
 		"all are there":             {voters: 3, start: ids{1, 2, 3}, want: 1},
 		"five voters":               {voters: 5, start: ids{5, 4, 3, 2, 1}, want: 1},
-		"the first is absent":       {voters: 3, start: ids{2, 3}, want: 2},
+		"the first is absent":       {voters: 3, start: ids{2, 3}},
 		"the first is behind":       {voters: 3, start: ids{1, 2, 3}, behind: ids{1}, want: 2},
 		"the first two are behind":  {voters: 5, start: ids{1, 2, 3, 4, 5}, behind: ids{1, 2}, want: 3},
 		"a minority":                {voters: 5, start: ids{1, 2}},
 		"the first runs etcd":       {voters: 3, start: ids{1, 2, 3}, etcd: ids{1}, want: 2},
-		"etcd has a newer log":      {voters: 3, start: ids{1, 2}, etcd: ids{2}, behind: ids{1}},
-		"a learner is absent":       {voters: 3, start: ids{1, 2}, learner: 4, want: 1},
+		"etcd has a newer log":      {voters: 3, start: ids{1, 2, 3}, etcd: ids{2, 3}, behind: ids{1}},
+		"a learner is absent":       {voters: 3, start: ids{1, 2, 3}, learner: 4, want: 1},
 		"a learner has a newer log": {voters: 3, start: ids{1, 2, 3, 4}, learner: 4, behind: ids{1}, want: 2},
-		"a learner does not count":  {voters: 3, start: ids{1, 4}, learner: 4},
+		"a learner does not count":  {voters: 3, start: ids{1, 2, 4}, learner: 4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {

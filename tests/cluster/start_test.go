@@ -34,14 +34,16 @@ func TestStartNeedsNoElectionTimeout(t *testing.T) {
 			time.Sleep(time.Minute + heartbeat/3) // its attempts to connect become rare
 			start = time.Now()
 			b.Launch()
-			quickly("the start of a majority", a, b)
+			last.Launch()
+			quickly("the start of the last two members", a, b, last)
 
-			lead := c.Leader()
+			lead, follower := c.Leader(), c.Follower()
+			follower.Kill()
 			time.Sleep(time.Minute + heartbeat/3)
 			term := termOf(t, lead)
 			start = time.Now()
-			last.Launch()
-			quickly("the return of a member", last)
+			follower.Launch()
+			quickly("the return of a member", follower)
 			if termOf(t, lead) != term {
 				t.Error("the return of a member has caused an election")
 			}

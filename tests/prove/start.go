@@ -9,6 +9,12 @@ func startMutations() []mutation {
 		mutated: "func(id uint64) bool { return false })",
 		tests:   []suite{{"raftnode", "TestReturningMembersDoNotCampaign"}},
 	}, {
+		what:    "start: a majority elects a leader before the last voter has connected",
+		file:    "raftnode/opening.go",
+		old:     "len(connected)+1 < len(voters)",
+		mutated: "len(connected)+1 <= len(voters)/2",
+		tests:   []suite{{"raftnode", "TestFirstElection"}},
+	}, {
 		what:    "start: a voter that is behind keeps the others from campaigning",
 		file:    "raftnode/opening.go",
 		old:     "o.last().Compare(Position{m.GetLogTerm(), m.GetIndex()}), ",
