@@ -236,7 +236,7 @@ func (p *parser) environment(environ []string) error {
 		case name == "UPKEEP_GRPC_SERVER":
 			p.warn("ignored an environment variable of release 0.3; members have only one gRPC server", "environment-variable", name)
 		case name == "UPKEEP_JOIN_IS_COMPLETE":
-			p.cfg.JoinIsComplete = true
+			p.cfg.JoinIsComplete = value == "1"
 		case name == "ETCD_VERSION":
 			p.warn("cannot set special environment variable", "key", name, "value", value)
 		case o == nil:

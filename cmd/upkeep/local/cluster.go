@@ -66,6 +66,8 @@ type cluster struct {
 	unused map[int]*member
 	// engine executes the commands. The method run creates it.
 	engine engine.Processes
+	// continues is set if the data directory has the cluster of an earlier run.
+	continues bool
 	// life ends when the cluster begins to stop.
 	life context.Context
 	// moreFlags returns further flags for the next start of a member. It may be nil.
@@ -238,7 +240,7 @@ func (c *cluster) start(m *member) {
 		args = slices.Concat(args, c.moreFlags(m.name))
 	}
 	environ := c.environ
-	if c.options.formsItself() && c.options.added == 0 {
+	if c.options.formsItself() && c.options.added == 0 && !c.continues && run == 1 { // later, other machines may have joined
 		environ = append(slices.Clip(environ), completeVariable+"=1")
 	}
 	p, err := startProcess(c.spawner, cmp.Or(m.program, c.program), args, environ,

@@ -114,7 +114,7 @@ func runLocal(args []string) error {
 			return err
 		}
 	}
-	if last != nil && !o.fresh {
+	if c.continues = last != nil && !o.fresh; c.continues {
 		fmt.Fprintf(screen.out, "continuing with the data in %s\n", o.dataDir)
 	}
 	rescued, _ := vfs.Find(o.dataDir, engine.RescuedFiles)
