@@ -56,7 +56,7 @@ type Config struct {
 	// entries that this member has applied. It is called on several goroutines and must not block. If PlainLog is nil, the log need not be
 	// plain.
 	PlainLog func() bool
-	// CatchUpEntries is the number of durably applied entries that are kept in memory for slow followers. 0 means 5000.
+	// CatchUpEntries is the maximum number of durably applied entries that are kept in memory for followers that lack them. 0 means 5000.
 	CatchUpEntries uint64
 	// SnapshotEntries is the number of durably applied entries between two snapshot records in the log. 0 means 10000.
 	SnapshotEntries uint64

@@ -73,7 +73,7 @@ type Config struct {
 	InitialElectionTickAdvance bool
 	PreVote                    bool
 	SnapshotCount              uint64 // number of applied entries between two raft snapshots, > 0
-	SnapshotCatchUpEntries     uint64 // number of log entries to keep in memory for slow followers
+	SnapshotCatchUpEntries     uint64 // maximum number of log entries to keep in memory for followers that lack them
 	MaxSnapshots               uint   // number of raft snapshot files to keep, 0 = all
 	MaxWALs                    uint   // number of log files to keep after they are no longer needed, 0 = all
 	UnsafeNoFsync              bool

@@ -168,7 +168,7 @@ func maintenanceOptions(c *Config, r *raw) []*option {
 		span("downgrade-check-time", upkeepSection, DefaultDowngradeCheckTime, "Time after which a member logs that it is ready for a downgrade, once the cluster version has reached the target. 0 disables the log line.", &c.DowngradeCheckTime),
 		whole("bootstrap-defrag-threshold-megabytes", upkeepSection, "0", "Defragment the database at the start if this frees at least this many MiB. 0 disables this.", &c.BootstrapDefragThresholdMBytes),
 		whole("snapshot-count", upkeepSection, strconv.Itoa(DefaultSnapshotCount), "Number of applied log entries between two raft snapshots.", &c.SnapshotCount),
-		whole("snapshot-catchup-entries", upkeepSection, strconv.Itoa(DefaultSnapshotCatchUpEntries), "Number of log entries to keep in memory for slow followers.", &c.SnapshotCatchUpEntries),
+		whole("snapshot-catchup-entries", upkeepSection, strconv.Itoa(DefaultSnapshotCatchUpEntries), "Maximum number of log entries to keep in memory for followers that lack them.", &c.SnapshotCatchUpEntries),
 		whole("max-snapshots", upkeepSection, "5", "Maximum number of raft snapshot files to keep. 0 keeps all.", &c.MaxSnapshots),
 		whole("max-wals", upkeepSection, "5", "Maximum number of log files to keep. 0 keeps all.", &c.MaxWALs),
 	}
