@@ -57,7 +57,7 @@ func (c Config) forward(held *streams) http.Handler {
 				http.Error(w, err.Error(), http.StatusBadGateway)
 				return
 			}
-			proxy.ServeHTTP(w, r.WithContext(withTarget(r.Context(), target)))
+			proxy.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), targetKey{}, target)))
 			return
 		}
 		http.Error(w, "There is no such member.", http.StatusNotFound)
@@ -77,7 +77,3 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 }
 
 type targetKey struct{}
-
-func withTarget(ctx context.Context, target *url.URL) context.Context {
-	return context.WithValue(ctx, targetKey{}, target)
-}

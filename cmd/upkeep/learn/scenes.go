@@ -1,6 +1,7 @@
 package learn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,10 +53,7 @@ func servePages(ctx context.Context, pages map[string][]byte) error {
 		return err
 	}
 	server := &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name := strings.TrimPrefix(r.URL.Path, "/")
-		if name == "" {
-			name = scenes.Index
-		}
+		name := cmp.Or(strings.TrimPrefix(r.URL.Path, "/"), scenes.Index)
 		if code, message := control.Refusal(r); code != 0 {
 			http.Error(w, message, code)
 		} else if page, ok := pages[name]; ok {

@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 
 // style formats text for a terminal or a pipe.
@@ -38,19 +40,9 @@ func styleOf(out *os.File) style {
 	return s
 }
 
-func (s style) bold(text string) string {
-	if !s.color {
-		return text
-	}
-	return "\x1b[1m" + text + "\x1b[0m"
-}
+func (s style) bold(text string) string { return logtext.Paint(s.color, logtext.Bold, text) }
 
-func (s style) dim(text string) string {
-	if !s.color {
-		return text
-	}
-	return "\x1b[2m" + text + "\x1b[0m"
-}
+func (s style) dim(text string) string { return logtext.Paint(s.color, logtext.Dim, text) }
 
 // code formats code in color, or keeps the backquotes if colors are off.
 func (s style) code(text string) string {

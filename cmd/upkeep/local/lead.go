@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,10 +120,7 @@ func (c *Cluster) leadProcesses(ctx context.Context, s Settings, specs []spec) e
 	for _, m := range c.members[:s.Founders] {
 		if err := members.await(ctx, m.Number, serving); err != nil {
 			c.Close()
-			if ended != nil {
-				err = ended
-			}
-			return fmt.Errorf("%s does not serve clients: %w\n%s", m.Name, err, c.output.String())
+			return fmt.Errorf("%s does not serve clients: %w\n%s", m.Name, cmp.Or(ended, err), c.output.String())
 		}
 	}
 	return nil

@@ -5,12 +5,7 @@ import "github.com/upkeep-kv/upkeep/server/logtext"
 // palette colors text, unless colors are turned off.
 type palette struct{ on bool }
 
-const (
-	styleDim    = logtext.Dim
-	styleBold   = logtext.Bold
-	styleRed    = logtext.Red
-	styleYellow = logtext.Yellow
-)
+const styleBold = logtext.Bold
 
 // memberStyles are colors that are readable on both dark and light backgrounds.
 var memberStyles = [...]string{"36", "35", "32", "34", "33", "96", "95", "92", "94"}

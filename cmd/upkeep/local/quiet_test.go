@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 
 func TestQuietStart(t *testing.T) {
@@ -12,8 +14,8 @@ func TestQuietStart(t *testing.T) {
 		banner  = bannerText(p, o, o.specs(), "upkeepctl", "")
 		log     = p.member(1, "m1") + " 10:04:05.123 "
 		info    = log + "starting a new cluster"
-		routine = log + p.paint(styleYellow, "WARN ") + "peer became inactive"
-		unusual = log + p.paint(styleYellow, "WARN ") + "the disk is slow"
+		routine = log + p.paint(logtext.Yellow, "WARN ") + "peer became inactive"
+		unusual = log + p.paint(logtext.Yellow, "WARN ") + "the disk is slow"
 		serves  = p.paint(styleBold, "m1") + " serves clients on http://127.0.0.1:2379"
 		checked = log + "maintenance task ended kind=CHECK task=1 result=DONE"
 		exited  = "m2 exited on its own"

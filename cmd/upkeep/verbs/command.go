@@ -366,10 +366,7 @@ func duration(text string) (time.Duration, error) {
 func (v *Verb) Usage() string {
 	out := v.Name
 	for _, a := range v.Takes {
-		text := strings.ToUpper(string(a.Field))
-		if len(a.Values) > 0 {
-			text = strings.Join(a.Values, "|")
-		}
+		text := cmp.Or(strings.Join(a.Values, "|"), strings.ToUpper(string(a.Field)))
 		if a.Optional {
 			text = "[" + text + "]"
 		}
@@ -382,10 +379,7 @@ func (v *Verb) Usage() string {
 func (v *Verb) Path() string {
 	path, query := "/"+v.Name, ""
 	for _, a := range v.Takes {
-		text := strings.ToUpper(string(a.Field))
-		if len(a.Values) > 0 {
-			text = strings.Join(a.Values, "|")
-		}
+		text := cmp.Or(strings.Join(a.Values, "|"), strings.ToUpper(string(a.Field)))
 		if a.Field == Member && query == "" && !a.Optional || a.Field == Message || a.Field == What {
 			path += "/" + text
 			continue

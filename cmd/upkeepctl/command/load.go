@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -78,7 +79,7 @@ func newCheckPerf(a *app) *cobra.Command {
 		defer stop()
 		timed, cancel := context.WithTimeout(ctx, perfDuration)
 		defer cancel()
-		shown := a.startProgress("writing for a minute, seconds", plainUnit)
+		shown := a.startProgress("writing for a minute, seconds", humanize.Comma)
 		m := a.write(timed, cmd, client.Endpoints(), load.perfClients, math.MaxInt, load.perfRate, f.prefix, func(_, elapsed int64) {
 			shown.set(elapsed, int64(perfDuration/time.Second))
 		})
@@ -140,7 +141,7 @@ func newCheckDatascale(a *app) *cobra.Command {
 		}
 		fmt.Fprintf(a.out, "Start data scale check for work load [%d key-value pairs, %d bytes per key-value, %d concurrent clients].\n",
 			load.scalePairs, loadValueBytes, load.scaleClients)
-		shown := a.startProgress("writing pairs", plainUnit)
+		shown := a.startProgress("writing pairs", humanize.Comma)
 		m := a.write(ctx, cmd, client.Endpoints(), load.scaleClients, load.scalePairs, 0, f.prefix, func(n, _ int64) { shown.set(n, int64(load.scalePairs)) })
 		shown.end()
 		if m.failed != nil {

@@ -87,21 +87,13 @@ func problemOf(client *clientv3.Client) string {
 
 // askMember calls fn with a client, within the command timeout.
 func (a *app) askMember(cmd *cobra.Command, fn func(context.Context, *clientv3.Client) error) error {
-	return a.askMemberWithin(cmd, a.timeout, fn)
-}
-
-// askMemberWithin is like askMember, but gets its context from newContext.
-func (a *app) askMemberWithin(
-	cmd *cobra.Command, newContext func(*cobra.Command) (context.Context, context.CancelFunc),
-	fn func(context.Context, *clientv3.Client) error,
-) error {
 	a.quiet = true
 	client, _, err := a.connect(cmd)
 	if err != nil {
 		return err
 	}
 	defer closeClient(client)
-	ctx, cancel := newContext(cmd)
+	ctx, cancel := a.timeout(cmd)
 	defer cancel()
 	return a.inWords(explain(client, fn(ctx, client)), client.Endpoints())
 }

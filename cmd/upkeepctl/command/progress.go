@@ -41,7 +41,6 @@ type progress struct {
 type unit func(n int64) string
 
 func bytesUnit(n int64) string { return humanize.Bytes(uint64(max(n, 0))) }
-func plainUnit(n int64) string { return humanize.Comma(n) }
 
 // startProgress starts a progress line that names the operation.
 func (s *streams) startProgress(operation string, of unit) *progress {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/creack/pty"
+	"github.com/dustin/go-humanize"
 )
 
 func TestProgressOnTerminal(t *testing.T) {
@@ -54,8 +55,8 @@ func TestDrawProgress(t *testing.T) {
 		{25e6, 100e6, 5 * time.Second, bytesUnit, "w  25 MB / 100 MB [=====>              ]  25 %  5.0 MB/s  15s left"},
 		{99e6, 100e6, time.Second, bytesUnit, "w  99 MB / 100 MB [===================>]  99 %  99 MB/s  0s left"},
 		{100e6, 100e6, 20 * time.Second, bytesUnit, "w  100 MB / 100 MB [====================] 100 %  in 20s"},
-		{120, 100, time.Second, plainUnit, "w  100 / 100 [====================] 100 %  in 1s"},
-		{1000, 10_000, 2 * time.Second, plainUnit, "w  1,000 / 10,000 [==>                 ]  10 %  500/s  18s left"},
+		{120, 100, time.Second, humanize.Comma, "w  100 / 100 [====================] 100 %  in 1s"},
+		{1000, 10_000, 2 * time.Second, humanize.Comma, "w  1,000 / 10,000 [==>                 ]  10 %  500/s  18s left"},
 	} {
 		if got := drawProgress("w", c.done, c.total, c.since, c.of); got != c.want {
 			t.Errorf("%d of %d after %v:\n got %q\nwant %q", c.done, c.total, c.since, got, c.want)

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -43,10 +44,7 @@ func (s *Session) Answer(ctx context.Context, text string) (right bool, err erro
 		return false, err
 	}
 	if !right {
-		if reason == "" {
-			reason = q.Else
-		}
-		s.change(func() { s.mu.steps[index].result = "No. " + reason; s.mu.score.Answers++ })
+		s.change(func() { s.mu.steps[index].result = "No. " + cmp.Or(reason, q.Else); s.mu.score.Answers++ })
 		return false, nil
 	}
 	s.change(func() {
