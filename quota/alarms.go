@@ -148,10 +148,7 @@ func writes(r *pb.InternalRaftRequest) bool {
 }
 
 func compareAlarms(a, b Alarm) int {
-	if c := cmp.Compare(a.Member, b.Member); c != 0 {
-		return c
-	}
-	return cmp.Compare(a.Type, b.Type)
+	return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Type, b.Type))
 }
 
 func encodeAlarm(alarm Alarm) []byte {

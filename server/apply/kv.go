@@ -3,6 +3,7 @@ package apply
 import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
@@ -28,7 +29,7 @@ func (m *Machine) put(batch *backend.Batch, r *pb.PutRequest) (any, error) {
 func (m *Machine) checkPut(w ranger, r *pb.PutRequest) (*mvccpb.KeyValue, error) {
 	switch {
 	case r.Lease != 0 && !m.Lessor.Exists(r.Lease):
-		return nil, errLeaseNotFound
+		return nil, lease.ErrNotFound
 	case r.IgnoreValue && len(r.Value) > 0:
 		return nil, ErrValueProvided
 	case r.IgnoreLease && r.Lease != 0:

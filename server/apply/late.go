@@ -101,7 +101,7 @@ func (l *lateReads) flush(w *mvcc.WriteTxn) error {
 		return nil
 	}
 	for _, r := range l.afterWrite {
-		found, err := rangeIn(w, r.request)
+		found, err := Range(context.Background(), writing{w}, r.request)
 		if err != nil {
 			return err
 		}

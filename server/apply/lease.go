@@ -2,11 +2,8 @@ package apply
 
 import (
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
-
-var errLeaseNotFound = lease.ErrNotFound
 
 func (m *Machine) leaseGrant(batch *backend.Batch, r *pb.LeaseGrantRequest) (any, error) {
 	granted, err := m.Lessor.Grant(batch, r.ID, r.TTL)

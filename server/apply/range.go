@@ -102,16 +102,6 @@ func storeOptions(req *pb.RangeRequest, maxBytes int64) mvcc.RangeOptions {
 	return opt
 }
 
-// rangeIn is like Range, but reads from a write transaction.
-func rangeIn(r ranger, req *pb.RangeRequest) (*pb.RangeResponse, error) {
-	opt := storeOptions(req, 0)
-	found, err := r.Range(req.Key, rangeEnd(req.RangeEnd), opt)
-	if err != nil {
-		return nil, err
-	}
-	return arrange(found, req, opt), nil
-}
-
 // arrange filters, sorts and truncates the pairs that the store has returned for opt. The semantics are
 // those of etcd, even where they are surprising.
 func arrange(found *mvcc.RangeResult, req *pb.RangeRequest, opt mvcc.RangeOptions) *pb.RangeResponse {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -77,11 +78,7 @@ func ParseTokens(spec string) (Tokens, error) {
 
 func onlyKnown(options map[string]string, known ...string) error {
 	for name := range options {
-		found := false
-		for _, k := range known {
-			found = found || k == name
-		}
-		if !found {
+		if !slices.Contains(known, name) {
 			return fmt.Errorf("unknown option %q", name)
 		}
 	}

@@ -91,8 +91,6 @@ func (s intervals) covers(key, end []byte) bool {
 // permissions is the union of the permissions of all roles of a user.
 type permissions struct{ read, write intervals }
 
-func newPermissions() *permissions { return &permissions{} }
-
 func (p *permissions) add(granted []*authpb.Permission) {
 	for _, g := range granted {
 		keys := intervalOf(g.Key, g.RangeEnd)

@@ -43,7 +43,7 @@ func (s *state) permissions(u *user) *permissions {
 	if p := u.cache.Load(); p != nil {
 		return p
 	}
-	p := newPermissions()
+	p := &permissions{}
 	for _, name := range u.Roles {
 		p.add(s.roles[name].GetKeyPermission())
 	}

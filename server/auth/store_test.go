@@ -202,7 +202,7 @@ func TestCoverage(t *testing.T) {
 	key := func() string { return letters[r.IntN(len(letters))] }
 	end := func() string { return append(letters, "", "", "\x00")[r.IntN(len(letters)+3)] }
 	for range 20_000 {
-		p := newPermissions()
+		p := &permissions{}
 		var granted []*authpb.Permission
 		for range r.IntN(6) {
 			if k, e := []byte(key()), []byte(end()); validRange(k, e) {
@@ -250,15 +250,15 @@ func inside(s, key, end string) bool {
 func TestStoredPassword(t *testing.T) {
 	s := &Store{cfg: Config{BcryptCost: bcrypt.MinCost}}
 	for _, plain := range []string{"secret", strings.Repeat("long", 30)} {
-		hashed, err := s.storedPassword(plain, "")
+		hashed, err := s.storedPassword(nil, plain, "")
 		if err != nil || bcrypt.CompareHashAndPassword(hashed, []byte(plain)) != nil {
 			t.Errorf("%s: %s, %v", plain, hashed, err)
 		}
 	}
-	if _, err := s.storedPassword("", "!"); err != ErrNoPasswordUser {
+	if _, err := s.storedPassword(nil, "", "!"); err != ErrNoPasswordUser {
 		t.Errorf("no base64: %v", err)
 	}
-	hashed, err := s.storedPassword("", base64.StdEncoding.EncodeToString([]byte("hash")))
+	hashed, err := s.storedPassword(nil, "", base64.StdEncoding.EncodeToString([]byte("hash")))
 	if err != nil || string(hashed) != "hash" {
 		t.Errorf("hash: %q, %v", hashed, err)
 	}

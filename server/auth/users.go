@@ -26,12 +26,9 @@ func (s *Store) UserAdd(b Batch, r *pb.AuthUserAddRequest) error {
 	if options == nil {
 		options = &authpb.UserAddOptions{} // etcd stores the options even if they are empty
 	}
-	var password []byte
-	if !options.NoPassword {
-		var err error
-		if password, err = s.storedPassword(r.Password, r.HashedPassword); err != nil {
-			return err
-		}
+	password, err := s.storedPassword(options, r.Password, r.HashedPassword)
+	if err != nil {
+		return err
 	}
 	s.putUser(b, &authpb.User{Name: []byte(r.Name), Password: password, Options: options})
 	return nil
@@ -61,12 +58,9 @@ func (s *Store) UserChangePassword(b Batch, r *pb.AuthUserChangePasswordRequest)
 	if u == nil {
 		return ErrUserNotFound
 	}
-	var password []byte
-	if !u.Options.GetNoPassword() {
-		var err error
-		if password, err = s.storedPassword(r.Password, r.HashedPassword); err != nil {
-			return err
-		}
+	password, err := s.storedPassword(u.Options, r.Password, r.HashedPassword)
+	if err != nil {
+		return err
 	}
 	s.simple.drop(b, func(t *simpleToken) bool { return t.username == r.Name })
 	s.putUser(b, &authpb.User{Name: u.Name, Password: password, Roles: u.Roles, Options: u.Options})
@@ -75,7 +69,10 @@ func (s *Store) UserChangePassword(b Batch, r *pb.AuthUserChangePasswordRequest)
 
 // storedPassword returns the bcrypt hash from a command. In the log of etcd 3.4, commands contain passwords in plain text instead. Each
 // member hashes such a password with a salt of its own, as etcd 3.4 does. A long password is truncated to the maximum length for bcrypt.
-func (s *Store) storedPassword(plain, hashed string) ([]byte, error) {
+func (s *Store) storedPassword(options *authpb.UserAddOptions, plain, hashed string) ([]byte, error) {
+	if options.GetNoPassword() {
+		return nil, nil
+	}
 	if plain != "" && hashed == "" {
 		return bcrypt.GenerateFromPassword([]byte(plain)[:min(len(plain), maxPasswordBytes)], s.cfg.BcryptCost)
 	}

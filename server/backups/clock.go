@@ -28,10 +28,6 @@ type clock struct {
 	samples []backup.Sample // ascending by time
 }
 
-func newClock(revision func() int64, now func() time.Time) *clock {
-	return &clock{revision: revision, now: now}
-}
-
 // run takes samples until ctx ends, but only while the function wanted returns true. The function changed returns a channel that is
 // closed when this result may have changed.
 func (c *clock) run(ctx context.Context, wanted func() bool, changed func() <-chan struct{}) {

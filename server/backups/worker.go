@@ -83,7 +83,7 @@ func NewWorker(cfg Config) *Worker {
 	if err := backup.Tidy(cfg.Scratch); err != nil {
 		cfg.Logger.Warn("failed to remove the remaining files of a backup verification", zap.String("dir", cfg.Scratch), zap.Error(err))
 	}
-	return &Worker{cfg: cfg, clock: newClock(cfg.Store.Revision, cfg.Now), repositories: make(map[string]*backup.Repository)}
+	return &Worker{cfg: cfg, clock: &clock{revision: cfg.Store.Revision, now: cfg.Now}, repositories: make(map[string]*backup.Repository)}
 }
 
 // SampleRevisions records which revision is current at which time, for restores to a point in time. It does so while backups are enabled,

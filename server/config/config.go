@@ -276,18 +276,10 @@ func Default() *Config {
 func (c *Config) RequestTimeout() time.Duration { return 5*time.Second + 2*c.ElectionTimeout }
 
 // ClientURLs returns the advertised client URLs as strings.
-func (c *Config) ClientURLs() []string { return texts(c.AdvertiseClientURLs) }
+func (c *Config) ClientURLs() []string { return URLStrings(c.AdvertiseClientURLs) }
 
 // PeerURLs returns the advertised peer URLs as strings.
-func (c *Config) PeerURLs() []string { return texts(c.AdvertisePeerURLs) }
-
-func texts(urls []url.URL) []string {
-	out := make([]string, len(urls))
-	for i, u := range urls {
-		out[i] = u.String()
-	}
-	return out
-}
+func (c *Config) PeerURLs() []string { return URLStrings(c.AdvertisePeerURLs) }
 
 // ElectionTicks returns the election timeout in units of the heartbeat interval, which is raft's tick.
 func (c *Config) ElectionTicks() int { return int(c.ElectionTimeout / c.HeartbeatInterval) }
@@ -302,7 +294,7 @@ func (c *Config) Complete() {
 		c.DataDir = cmp.Or(c.Name, DefaultName) + ".etcd"
 	}
 	if len(c.InitialCluster) == 0 && !c.Discovery.Wanted() && !c.Joins() {
-		c.InitialCluster = []Member{{Name: c.Name, PeerURLs: urlStrings(c.AdvertisePeerURLs)}}
+		c.InitialCluster = []Member{{Name: c.Name, PeerURLs: URLStrings(c.AdvertisePeerURLs)}}
 	}
 	orDefault(&c.AuthTokenTTLSeconds, DefaultAuthTokenTTLSeconds)
 	orDefault(&c.SnapshotCount, DefaultSnapshotCount)

@@ -122,11 +122,8 @@ func ParseSpan(text string) (time.Duration, error) {
 	return sum, nil
 }
 
-// ExpandHome replaces a leading ~ by the home directory. The server does the same with flags that contain the path of a file.
-func ExpandHome(path string) string { return expandHome(path) }
-
-// expandHome replaces a leading ~ by the home directory. Shells do not do this in --flag=~/dir, and nothing does it in config files.
-func expandHome(path string) string {
+// ExpandHome replaces a leading ~ by the home directory. Shells do not do this in --flag=~/dir, and nothing does it in config files.
+func ExpandHome(path string) string {
 	if path != "~" && !strings.HasPrefix(path, "~/") {
 		return path
 	}

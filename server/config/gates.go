@@ -30,34 +30,25 @@ type Gate struct {
 	Enabled bool
 }
 
-// gateKind determines whether one of etcd's gates has an effect in this server.
-type gateKind int
-
-const (
-	gateReal     gateKind = iota // has an effect, and a field in FeatureGates
-	gateNeedless                 // has no effect, because this server does not have the feature
-)
-
 type gateSpec struct {
 	name   string
 	stage  string
 	preset bool
-	kind   gateKind
-	reason string // why the gate has no effect
+	reason string // why the gate has no effect; "" if it has one, and a field in FeatureGates
 }
 
 // gateSpecs returns the gates of etcd 3.7, except AllAlpha and AllBeta.
 func gateSpecs() []gateSpec {
 	return []gateSpec{
 		{name: "CompactHashCheck", stage: "ALPHA"},
-		{name: "FastLeaseKeepAlive", stage: "BETA", preset: true, kind: gateNeedless, reason: "renewals already avoid waiting for the log"},
+		{name: "FastLeaseKeepAlive", stage: "BETA", preset: true, reason: "renewals already avoid waiting for the log"},
 		{name: "InitialCorruptCheck", stage: "ALPHA"},
 		{name: "LeaseCheckpoint", stage: "ALPHA"},
 		{name: "LeaseCheckpointPersist", stage: "ALPHA"},
-		{name: "PriorityRequest", stage: "ALPHA", kind: gateNeedless, reason: "requests of different types do not wait for each other"},
+		{name: "PriorityRequest", stage: "ALPHA", reason: "requests of different types do not wait for each other"},
 		{name: "SetMemberLocalAddr", stage: "ALPHA"},
 		{name: "StopGRPCServiceOnDefrag", stage: "ALPHA"},
-		{name: "TxnModeWriteWithSharedBuffer", stage: "BETA", preset: true, kind: gateNeedless, reason: "transactions never copy the write buffer"},
+		{name: "TxnModeWriteWithSharedBuffer", stage: "BETA", preset: true, reason: "transactions never copy the write buffer"},
 	}
 }
 
@@ -87,7 +78,7 @@ func ParseFeatureGates(text string) (FeatureGates, []Warning, error) {
 		case name == "AllAlpha" || name == "AllBeta":
 		case at < 0:
 			return gates, nil, fmt.Errorf("unrecognized feature gate: %s", name)
-		case specs[at].kind == gateNeedless:
+		case specs[at].reason != "":
 			warnings = append(warnings, warn("feature gate has no effect", "feature-gate", name, "reason", specs[at].reason))
 		}
 	}

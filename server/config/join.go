@@ -68,7 +68,7 @@ func (c *Config) Machines() ([]string, error) {
 // joinFile returns the path of the file with the list of machines, or "" if the flag itself contains the list.
 func (c *Config) joinFile() string {
 	if len(c.Join) == 1 && strings.Contains(c.Join[0], "/") && !strings.Contains(c.Join[0], "://") {
-		return expandHome(c.Join[0])
+		return ExpandHome(c.Join[0])
 	}
 	return ""
 }

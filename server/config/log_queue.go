@@ -66,10 +66,6 @@ func (q *logQueue) add(line logLine) {
 		q.mu.bytes += line.text.Len()
 	}
 	q.mu.Unlock()
-	q.signal()
-}
-
-func (q *logQueue) signal() {
 	routine.Signal(q.wake)
 }
 
@@ -143,7 +139,7 @@ func (q *logQueue) close() bool {
 	q.mu.Lock()
 	q.mu.closed = true
 	q.mu.Unlock()
-	q.signal()
+	routine.Signal(q.wake)
 	select {
 	case <-q.done:
 		return true

@@ -129,9 +129,13 @@ func memberOptions(c *Config, r *raw) []*option {
 	}
 }
 
+// upkeepOnly marks an option as one that etcd does not have.
+func upkeepOnly(o *option) *option {
+	o.upkeepOnly = true
+	return o
+}
+
 func clusterOptions(c *Config, r *raw) []*option {
-	rebuild := truth("rebuild-from-peers", clusterSection, false, "If this member's database is damaged or missing, copy it from another member before serving. The member keeps its log, its vote and its ID. A member that has lost its log is removed from the cluster and added again as a learner, which is promoted once it has caught up. No effect if both the database and the log are intact.", &c.RebuildFromPeers)
-	rebuild.upkeepOnly = true
 	return []*option{
 		urls("initial-advertise-peer-urls", clusterSection, DefaultListenPeerURL, "Peer URLs of this member to advertise to the other members.", &c.AdvertisePeerURLs),
 		urls("advertise-client-urls", clusterSection, DefaultListenClientURL, "Client URLs of this member to advertise to clients and other members.", &c.AdvertiseClientURLs),
@@ -148,7 +152,7 @@ func clusterOptions(c *Config, r *raw) []*option {
 		text("initial-cluster-token", clusterSection, DefaultInitialClusterToken, "Token that distinguishes clusters whose members have the same addresses.", &c.InitialClusterToken),
 		truth("strict-reconfig-check", clusterSection, true, "Reject membership changes that would cost the cluster its quorum.", &c.StrictReconfigCheck),
 		whole("max-learners", clusterSection, "1", "Maximum number of learners in the cluster.", &c.MaxLearners),
-		rebuild,
+		upkeepOnly(truth("rebuild-from-peers", clusterSection, false, "If this member's database is damaged or missing, copy it from another member before serving. The member keeps its log, its vote and its ID. A member that has lost its log is removed from the cluster and added again as a learner, which is promoted once it has caught up. No effect if both the database and the log are intact.", &c.RebuildFromPeers)),
 		truth("pre-vote", clusterSection, true, "Before a member starts an election, let it check whether it could win. This keeps members that were disconnected from disrupting the cluster.", &c.PreVote),
 		text("feature-gates", clusterSection, "", "Comma-separated Name=true|false pairs: InitialCorruptCheck, CompactHashCheck, LeaseCheckpoint, LeaseCheckpointPersist, SetMemberLocalAddr, StopGRPCServiceOnDefrag, AllAlpha, AllBeta. FastLeaseKeepAlive, PriorityRequest and TxnModeWriteWithSharedBuffer are accepted but have no effect.", &r.gates),
 	}
@@ -175,10 +179,8 @@ func maintenanceOptions(c *Config, r *raw) []*option {
 }
 
 func authOptions(c *Config) []*option {
-	users := file("users-file", authSection, "", "YAML file with users, the files of their passwords, and the prefixes that they may read and write. The member creates these users and enables authentication before it serves clients. It applies changes of the files while it runs.", &c.UsersFile)
-	users.upkeepOnly = true
 	return []*option{
-		users,
+		upkeepOnly(file("users-file", authSection, "", "YAML file with users, the files of their passwords, and the prefixes that they may read and write. The member creates these users and enables authentication before it serves clients. It applies changes of the files while it runs.", &c.UsersFile)),
 		text("auth-token", authSection, DefaultAuthToken,
 			"Type of authentication tokens: 'simple', or 'jwt,sign-method=M,priv-key=F,pub-key=F,ttl=5m' with M one of RS256 to ES512, PS256 to PS512, HS256 to HS512, EdDSA.", &c.AuthToken),
 		whole("auth-token-ttl", authSection, strconv.Itoa(DefaultAuthTokenTTLSeconds), "Seconds after its last use at which a simple token expires.", &c.AuthTokenTTLSeconds),
@@ -198,16 +200,12 @@ func limitOptions(c *Config) []*option {
 }
 
 func tuningOptions(c *Config, r *raw) []*option {
-	coalesce := truth("coalesce-proposals", tuningSection, true, "Let requests that wait at the same time share one log entry. If off, etcd's tools can read every entry.", &c.CoalesceProposals)
-	coalesce.upkeepOnly = true
-	plain := truth("plain-log", tuningSection, false, "Keep entries that etcd does not understand out of the cluster's log, so that members can be changed back to etcd at any time. It is enough to set this on one member. `upkeepctl maintenance plain-log on` does the same without a restart.", &c.PlainLog)
-	plain.upkeepOnly = true
 	return []*option{
 		milliseconds("heartbeat-interval", DefaultHeartbeatInterval, "Interval between the leader's heartbeats, in milliseconds.", &c.HeartbeatInterval),
 		milliseconds("election-timeout", DefaultElectionTimeout, "Time without a heartbeat after which a follower starts an election, in milliseconds. At least five times --heartbeat-interval.", &c.ElectionTimeout),
 		truth("initial-election-tick-advance", tuningSection, true, "After a restart, start the first election sooner.", &c.InitialElectionTickAdvance),
-		coalesce,
-		plain,
+		upkeepOnly(truth("coalesce-proposals", tuningSection, true, "Let requests that wait at the same time share one log entry. If off, etcd's tools can read every entry.", &c.CoalesceProposals)),
+		upkeepOnly(truth("plain-log", tuningSection, false, "Keep entries that etcd does not understand out of the cluster's log, so that members can be changed back to etcd at any time. It is enough to set this on one member. `upkeepctl maintenance plain-log on` does the same without a restart.", &c.PlainLog)),
 		span("backend-batch-interval", tuningSection, DefaultBackendBatchInterval, "Maximum time between two commits to the database file.", &c.BackendBatchInterval),
 		whole("backend-batch-limit", tuningSection, strconv.Itoa(DefaultBackendBatchLimit), "Number of operations after which the database file is committed.", &c.BackendBatchLimit),
 		{name: "backend-bbolt-freelist-type", section: tuningSection, preset: "map", usage: "Data structure of the database's free list: 'map' or 'array'.",
@@ -221,11 +219,9 @@ func tuningOptions(c *Config, r *raw) []*option {
 }
 
 func httpOptions(c *Config) []*option {
-	console := truth("enable-console", httpSection, false, "Serve the console under /console/ on the client URL: a web page that shows the internal state of this member. Each user can do only what their roles permit.", &c.EnableConsole)
-	console.upkeepOnly = true
 	return []*option{
 		truth("enable-grpc-gateway", httpSection, true, "Serve the API as JSON over HTTP, under /v3/ on the client URL.", &c.EnableGRPCGateway),
-		console,
+		upkeepOnly(truth("enable-console", httpSection, false, "Serve the console under /console/ on the client URL: a web page that shows the internal state of this member. Each user can do only what their roles permit.", &c.EnableConsole)),
 		{name: "cors", section: httpSection, preset: "*", usage: "Comma-separated origins (http://host:port) whose web pages may call the API, or '*' for all.",
 			set: func(text string) error {
 				c.CORSOrigins = nil
@@ -233,7 +229,7 @@ func httpOptions(c *Config) []*option {
 					return nil
 				}
 				origins, err := ParseURLs(text)
-				c.CORSOrigins = urlStrings(origins)
+				c.CORSOrigins = URLStrings(origins)
 				return err
 			}},
 		{name: "host-whitelist", section: httpSection, preset: "*", usage: "Comma-separated host names to accept in HTTP requests without TLS, or '*' for all.",
@@ -262,7 +258,7 @@ func observingOptions(c *Config, r *raw) []*option {
 			set: func(text string) error {
 				c.Log.Outputs = nil
 				for output := range strings.SplitSeq(text, ",") {
-					c.Log.Outputs = append(c.Log.Outputs, expandHome(strings.TrimSpace(output)))
+					c.Log.Outputs = append(c.Log.Outputs, ExpandHome(strings.TrimSpace(output)))
 				}
 				slices.Sort(c.Log.Outputs)
 				c.Log.Outputs = slices.Compact(c.Log.Outputs)
@@ -351,7 +347,7 @@ func word(name string, in section, preset, usage string, field *string) *option 
 // file returns an option whose value is the path of a file or directory.
 func file(name string, in section, preset, usage string, field *string) *option {
 	o := text(name, in, preset, usage, field)
-	o.set = func(text string) error { *field = expandHome(text); return nil }
+	o.set = func(text string) error { *field = ExpandHome(text); return nil }
 	return o
 }
 
@@ -443,7 +439,7 @@ func urls(name string, in section, preset, usage string, field *[]url.URL) *opti
 			*field, err = ParseURLs(text)
 		}
 		return err
-	}, get: func() string { return strings.Join(urlStrings(*field), ",") }}
+	}, get: func() string { return strings.Join(URLStrings(*field), ",") }}
 }
 
 // shortDuration formats a duration without trailing zero units: 2h instead of 2h0m0s.

@@ -183,7 +183,7 @@ func (p *parser) configFile(environ []string) (string, error) {
 			if o.given {
 				return "", conflict(o)
 			}
-			return expandHome(clean(value)), nil
+			return ExpandHome(clean(value)), nil
 		}
 	}
 	return p.raw.configFile, nil

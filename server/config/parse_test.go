@@ -78,7 +78,7 @@ func diff(b *strings.Builder, prefix string, old, new reflect.Value) {
 			diff(b, name+".", old.Field(i), new.Field(i))
 		default:
 			if list, ok := z.([]url.URL); ok {
-				z = urlStrings(list)
+				z = URLStrings(list)
 			}
 			fmt.Fprintf(b, "%s: %v\n", name, z)
 		}

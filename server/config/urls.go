@@ -93,13 +93,11 @@ func mustURLs(list string) []url.URL {
 	return urls
 }
 
-func urlStrings(urls []url.URL) []string {
+// URLStrings returns URLs as strings, in the form in which members advertise them.
+func URLStrings(urls []url.URL) []string {
 	texts := make([]string, len(urls))
 	for i := range urls {
 		texts[i] = urls[i].String()
 	}
 	return texts
 }
-
-// URLStrings returns URLs as strings, in the form in which members advertise them.
-func URLStrings(urls []url.URL) []string { return urlStrings(urls) }

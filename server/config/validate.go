@@ -124,7 +124,7 @@ func (c *Config) CheckBootstrap() error {
 	if at < 0 {
 		return fmt.Errorf("--initial-cluster %q does not contain --name %q", FormatInitialCluster(c.InitialCluster), c.Name)
 	}
-	advertised := urlStrings(c.AdvertisePeerURLs)
+	advertised := URLStrings(c.AdvertisePeerURLs)
 	slices.Sort(advertised)
 	if advertised = slices.Compact(advertised); sameAddresses(advertised, c.InitialCluster[at].PeerURLs) {
 		return nil

@@ -51,14 +51,10 @@ func BySRV(ctx context.Context, resolver *net.Resolver, domain, suffix string, s
 
 // name assigns names to the members: self keeps its own, and the others are numbered.
 func name(ctx context.Context, resolver *net.Resolver, found []string, self Founder) ([]Founder, error) {
-	own := map[string]bool{}
-	for _, u := range self.PeerURLs {
-		own[u] = true
-	}
 	addresses := addressesOf(ctx, resolver, self.PeerURLs)
 	founders := []Founder{{Name: self.Name}}
 	for _, u := range found {
-		if own[u] || sharesAddress(addresses, addressesOf(ctx, resolver, []string{u})) {
+		if slices.Contains(self.PeerURLs, u) || sharesAddress(addresses, addressesOf(ctx, resolver, []string{u})) {
 			founders[0].PeerURLs = append(founders[0].PeerURLs, u)
 			continue
 		}

@@ -152,14 +152,11 @@ func planBackupRun(in PlanInput) []Proposal {
 		}
 	}
 	policy := in.Policy.GetBackup()
-	if policy == nil {
-		policy = &schedulepb.BackupPolicy{}
-	}
 	settings := settingsOf(policy, false)
 	if err := settings.change(in.Run.Parameters); err != nil {
 		return fail("%s", err)
 	}
-	settings.Elsewhere = settings.Destination != policy.Destination
+	settings.Elsewhere = settings.Destination != policy.GetDestination()
 	if settings.Destination == "" {
 		return fail("there is no destination for backups: start the members with --upkeep-backup-to, set a policy, or name a " +
 			"destination")
@@ -201,7 +198,7 @@ func leaderIsAlone(members []*schedulepb.Figures) bool {
 func backupMember(in PlanInput, named []uint64) (chosen *schedulepb.Figures, why string, next time.Time) {
 	leader := leaderOf(in.Members)
 	if leader == nil {
-		return nil, "there is no leader", next
+		return nil, noLeader, next
 	}
 	alone := leaderIsAlone(in.Members)
 	blocked := "there is no follower; the leader is backed up only if it is the only member or is named in the request"

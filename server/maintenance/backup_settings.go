@@ -1,7 +1,6 @@
 package maintenance
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"time"
@@ -116,11 +115,11 @@ func (s BackupSettings) parameters() (out []*schedulepb.Parameter) {
 			out = append(out, &schedulepb.Parameter{Name: name, Value: value})
 		}
 	}
-	kind := ""
+	kind := BackupIncremental
 	if s.Full {
 		kind = BackupFull
 	}
-	add(ParamBackup, cmp.Or(kind, BackupIncremental))
+	add(ParamBackup, kind)
 	add(ParamDestination, s.Destination)
 	add(ParamElsewhere, strconv.FormatBool(s.Elsewhere))
 	add(ParamCompress, strconv.FormatBool(s.Compress))

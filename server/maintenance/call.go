@@ -77,17 +77,11 @@ func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.O
 			return nil, schedule.ErrPlainLog
 		case leaderless && (asked.Unscheduled == nil || time.Now().After(patience)):
 			return nil, ErrNoSchedule
-		case leaderless, open != nil:
+		case leaderless, open != nil, asked.Busy != nil && asked.Busy(ctx) != "":
 			if asked.Waiting != nil && open != nil && told != open.Sequence {
 				told = open.Sequence
 				asked.Waiting(open)
 			}
-			if err := a.await(ctx, changed); err != nil {
-				return nil, err
-			}
-			continue
-		}
-		if asked.Busy != nil && asked.Busy(ctx) != "" {
 			if err := a.await(ctx, changed); err != nil {
 				return nil, err
 			}

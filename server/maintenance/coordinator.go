@@ -144,14 +144,14 @@ func (c *Coordinator) step(ctx context.Context) time.Duration {
 	if s.Paused != nil {
 		return c.cfg.Timing.Look
 	}
-	if rest := Settling(s, c.policy(), c.cfg.ClusterView.Now()); rest > 0 {
+	if rest := Settling(s, InForce(c.cfg.Schedule.Now(), c.cfg.ClusterView.Flags()), c.cfg.ClusterView.Now()); rest > 0 {
 		c.endRuns(ctx, s)
 		return rest
 	}
 	if rest := c.last.Add(minStep).Sub(now); rest > 0 {
 		return rest
 	}
-	in := c.gather(ctx)
+	in := Gather(ctx, c.cfg.ClusterView, c.cfg.Schedule)
 	c.last = now
 	c.logClocks(in.Members)
 	c.logFewVoters(in)
@@ -212,10 +212,6 @@ func (c *Coordinator) timeLeft(run *schedulepb.Run) time.Duration {
 	return timeout - time.Since(seen)
 }
 
-func (c *Coordinator) policy() *schedulepb.Policy {
-	return InForce(c.cfg.Schedule.Now(), c.cfg.ClusterView.Flags())
-}
-
 // InForce returns the effective policy: the parts that are set in the schedule, and the flags for the other parts.
 func InForce(s *schedulepb.State, flags *schedulepb.Policy) *schedulepb.Policy {
 	return WithFlags(s.Policy, flags)
@@ -228,13 +224,10 @@ func WithFlags(fromOperators, flags *schedulepb.Policy) *schedulepb.Policy {
 		return flags
 	}
 	all := &schedulepb.Policy{
-		Defrag: fromOperators.Defrag, Backup: fromOperators.Backup, Integrity: fromOperators.Integrity, Recover: fromOperators.Recover,
+		Defrag: cmp.Or(fromOperators.Defrag, flags.GetDefrag()), Backup: cmp.Or(fromOperators.Backup, flags.GetBackup()),
+		Integrity: cmp.Or(fromOperators.Integrity, flags.GetIntegrity()), Recover: cmp.Or(fromOperators.Recover, flags.GetRecover()),
 		Settle: fromOperators.Settle, Members: fromOperators.Members,
 	}
-	all.Defrag = cmp.Or(all.Defrag, flags.GetDefrag())
-	all.Backup = cmp.Or(all.Backup, flags.GetBackup())
-	all.Integrity = cmp.Or(all.Integrity, flags.GetIntegrity())
-	all.Recover = cmp.Or(all.Recover, flags.GetRecover())
 	if fixed := flags.GetMembers(); fixed != nil { // in a StatefulSet, the replicas determine the number of voters
 		all.Members = &schedulepb.MembersPolicy{Voters: fixed.Voters, ReplaceAfter: all.Members.GetReplaceAfter(), All: all.Members.GetAll()}
 	}
@@ -251,11 +244,6 @@ func Settling(s *schedulepb.State, policy *schedulepb.Policy, now time.Time) tim
 	}
 	last := s.Outcomes[len(s.Outcomes)-1]
 	return time.Duration(policy.GetSettle()) - now.Sub(Passed(now, time.Unix(0, last.Ended)))
-}
-
-// gather returns the current input for planners.
-func (c *Coordinator) gather(ctx context.Context) PlanInput {
-	return Gather(ctx, c.cfg.ClusterView, c.cfg.Schedule)
 }
 
 // Gather collects the figures of all members and returns the input for planners.
@@ -369,9 +357,7 @@ func (c *Coordinator) planRun(ctx context.Context, in PlanInput, run *schedulepb
 			c.endRun(ctx, run, schedulepb.Run_FAILED, p.Fail)
 			return nil, true
 		}
-		if blocked == "" {
-			blocked = p.Blocked
-		}
+		blocked = cmp.Or(blocked, p.Blocked)
 	}
 	switch {
 	case len(steps) == 0:
@@ -394,7 +380,7 @@ func (c *Coordinator) endRuns(ctx context.Context, s *schedulepb.State) {
 	if !slices.ContainsFunc(s.Runs, func(r *schedulepb.Run) bool { return r.State == schedulepb.Run_OPEN }) {
 		return
 	}
-	in := c.gather(ctx)
+	in := Gather(ctx, c.cfg.ClusterView, c.cfg.Schedule)
 	for _, run := range in.State.Runs {
 		if run.State == schedulepb.Run_OPEN {
 			c.planRun(ctx, in, run)

@@ -1,7 +1,9 @@
 package maintenance
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -152,9 +154,7 @@ func (d *defragSteps) defrag(f *schedulepb.Figures, reason string, afterCompacti
 		p.Parameters = []*schedulepb.Parameter{{Name: ParamRevision, Value: strconv.FormatInt(d.in.Retention.Revision, 10)}}
 	}
 	p.NextAt, p.Blocked = backOff(d.in, schedulepb.Kind_DEFRAG, f.Member)
-	if p.Blocked == "" {
-		p.Blocked = room(f)
-	}
+	p.Blocked = cmp.Or(p.Blocked, room(f))
 	if p.Blocked == "" && d.in.Run == nil {
 		p.Blocked = deletingMuch(d.in.Now, f)
 	}
@@ -238,12 +238,7 @@ func planDefragRun(in PlanInput) []Proposal {
 
 // inRun reports whether a run contains a successful task of a kind.
 func inRun(run *schedulepb.Run, kind schedulepb.Kind) bool {
-	for _, o := range run.Outcomes {
-		if o.Kind == kind && o.Result == schedulepb.Outcome_DONE {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(run.Outcomes, func(o *schedulepb.Outcome) bool { return o.Kind == kind && o.Result == schedulepb.Outcome_DONE })
 }
 
 // runTargets returns the members on which a run still has to execute a task of a kind. If the run can no longer succeed, fail is the

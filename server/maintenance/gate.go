@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -42,7 +43,7 @@ func Gate(in PlanInput) string {
 			return fmt.Sprintf("%s is busy: %s", NameOf(f), f.Busy)
 		}
 	}
-	if !slices.ContainsFunc(in.Members, func(f *schedulepb.Figures) bool { return f.IsLeader }) {
+	if leaderOf(in.Members) == nil {
 		return noLeader
 	}
 	return ""
@@ -155,27 +156,11 @@ func inTurn(members []*schedulepb.Figures) []*schedulepb.Figures {
 		}
 		return 1
 	}
-	out := slices.Clone(members)
-	slices.SortStableFunc(out, func(a, b *schedulepb.Figures) int {
-		if d := rank(a) - rank(b); d != 0 {
-			return d
-		}
-		return compareShare(b, a)
-	})
-	return out
+	return slices.SortedStableFunc(slices.Values(members), func(a, b *schedulepb.Figures) int { return cmp.Or(rank(a)-rank(b), compareShare(b, a)) })
 }
 
 // compareShare compares two members by the free share of their files.
-func compareShare(a, b *schedulepb.Figures) int {
-	x, y := freeShare(a), freeShare(b)
-	switch {
-	case x < y:
-		return -1
-	case x > y:
-		return 1
-	}
-	return 0
-}
+func compareShare(a, b *schedulepb.Figures) int { return cmp.Compare(freeShare(a), freeShare(b)) }
 
 func freeShare(f *schedulepb.Figures) float64 {
 	if f.File <= 0 {

@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -94,15 +95,7 @@ func (RebuildPlanner) Plan(in PlanInput) []Proposal {
 	if slices.Contains(in.corrupt(), left[0]) {
 		p.Reason = "on demand; it has raised CORRUPT"
 	}
-	p.Blocked = rebuildGate(in)
-	if p.Blocked == "" {
-		p.Blocked = room(left[0])
-	}
+	in.Alarms = nil // CORRUPT does not block a rebuild, which repairs the members for which it was raised
+	p.Blocked = cmp.Or(Gate(in), room(left[0]))
 	return []Proposal{p}
-}
-
-// rebuildGate is like Gate, but ignores CORRUPT alarms, because a rebuild repairs the members for which they were raised.
-func rebuildGate(in PlanInput) string {
-	in.Alarms = nil
-	return Gate(in)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // find returns the process that listens on the TCP port.
-func find(address netip.AddrPort) use {
+func find(address netip.AddrPort) Error {
 	pid, command := vfs.Holder(fmt.Sprintf("-iTCP:%d", address.Port()), "-sTCP:LISTEN")
-	return use{pid: pid, command: cmp.Or(command, "?")}
+	return Error{PID: pid, Command: cmp.Or(command, "?")}
 }

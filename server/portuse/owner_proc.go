@@ -15,17 +15,17 @@ import (
 )
 
 // find finds the sockets at an address in /proc/net/tcp, and then the process that has a descriptor for one of them.
-func find(address netip.AddrPort) use {
+func find(address netip.AddrPort) Error {
 	sockets := socketsAt(address)
-	u := use{}
+	u := Error{}
 	switch {
 	case len(sockets.listening) > 0:
-		u.pid, u.command = owner(sockets.listening)
+		u.PID, u.Command = owner(sockets.listening)
 	case len(sockets.connected) > 0:
-		u.connection = true
-		u.pid, u.command = owner(sockets.connected)
+		u.Connection = true
+		u.PID, u.Command = owner(sockets.connected)
 	default:
-		u.ended = sockets.ended
+		u.Ended = sockets.ended
 	}
 	return u
 }

@@ -13,12 +13,12 @@ import (
 func InUse(err error) bool { return errors.Is(err, windows.WSAEADDRINUSE) }
 
 // find returns the process that listens on the TCP port.
-func find(address netip.AddrPort) use {
+func find(address netip.AddrPort) Error {
 	pid := Process(int(address.Port()), 0)
 	if pid == 0 {
-		return use{}
+		return Error{}
 	}
-	return use{pid: pid, command: programOf(pid)}
+	return Error{PID: pid, Command: programOf(pid)}
 }
 
 var getExtendedTCPTable = windows.NewLazySystemDLL("iphlpapi.dll").NewProc("GetExtendedTcpTable")

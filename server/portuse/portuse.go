@@ -40,13 +40,6 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// use is the use of a port, as far as the system reveals it. The fields are those of Error.
-type use struct {
-	pid               int
-	command           string
-	connection, ended bool
-}
-
 // Explain converts the error of a failed Listen on a TCP address to an *Error if the port is in use. It returns all other errors unchanged.
 func Explain(err error, address string) error {
 	if !InUse(err) {
@@ -56,6 +49,7 @@ func Explain(err error, address string) error {
 	if resolveErr != nil {
 		return err
 	}
-	u := find(resolved.AddrPort())
-	return &Error{Port: resolved.Port, PID: u.pid, Command: u.command, Connection: u.connection, Ended: u.ended, Err: err}
+	use := find(resolved.AddrPort())
+	use.Port, use.Err = resolved.Port, err
+	return &use
 }

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -199,12 +200,8 @@ func (r *Restorer) restore(ctx context.Context, o Options) (result Result, err e
 		}
 		result.SafetySnapshot = ""
 	}()
-	source := o.Snapshot
-	if source == "" {
-		source = result.SafetySnapshot
-	}
 	o.Report("prepare", 0, 0)
-	prepared, err := r.prepare(ctx, source, o.ToRevision)
+	prepared, err := r.prepare(ctx, cmp.Or(o.Snapshot, result.SafetySnapshot), o.ToRevision)
 	if err != nil {
 		return result, err
 	}

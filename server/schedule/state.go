@@ -137,8 +137,8 @@ func (s *State) Apply(batch Batch, c *schedulepb.Command) (any, error) {
 	}
 	events := s.mu.events
 	for _, e := range next.events {
-		if at := -1; next.renews {
-			if at = renew(events, e); at >= 0 {
+		if next.renews {
+			if at := renew(events, e); at >= 0 {
 				batch.Delete(schema.Upkeep, eventKey(events[at].Sequence))
 				events = slices.Delete(slices.Clone(events), at, at+1) // clone, because readers may use the old slice
 			}

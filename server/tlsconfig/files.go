@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/big"
 	"os"
+	"slices"
 	"sync"
 )
 
@@ -38,7 +39,7 @@ func (w *watched[T]) load() (T, error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.loaded && equal(contents, w.mu.contents) {
+	if w.mu.loaded && slices.EqualFunc(contents, w.mu.contents, bytes.Equal) {
 		return w.mu.value, nil
 	}
 	value, err := w.parse(contents)
@@ -54,15 +55,6 @@ func (w *watched[T]) last() (T, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.value, w.mu.loaded
-}
-
-func equal(a, b [][]byte) bool {
-	for i := range a {
-		if !bytes.Equal(a[i], b[i]) {
-			return false
-		}
-	}
-	return true
 }
 
 // pair is a certificate and its key.

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 )
 
@@ -29,10 +30,8 @@ func checkOrigin(ctx context.Context, cert *x509.Certificate, remote net.Addr, d
 	if ip == nil {
 		return nil
 	}
-	for _, allowed := range cert.IPAddresses {
-		if allowed.Equal(ip) {
-			return nil
-		}
+	if slices.ContainsFunc(cert.IPAddresses, ip.Equal) {
+		return nil
 	}
 	if len(cert.DNSNames) == 0 {
 		return fmt.Errorf("tls: %q does not match any of IPAddresses %v", ip, cert.IPAddresses)
@@ -78,10 +77,5 @@ func matchesWildcard(ctx context.Context, cert *x509.Certificate, ip net.IP, dns
 		return false
 	}
 	only := &x509.Certificate{DNSNames: wildcards}
-	for _, name := range names {
-		if only.VerifyHostname(strings.TrimSuffix(name, ".")) == nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(names, func(name string) bool { return only.VerifyHostname(strings.TrimSuffix(name, ".")) == nil })
 }

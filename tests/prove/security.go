@@ -30,7 +30,7 @@ func securityMutations() []mutation {
 	}, {
 		what:    "TLS: a renewed certificate is not loaded",
 		file:    "server/tlsconfig/files.go",
-		old:     "if w.mu.loaded && equal(contents, w.mu.contents) {",
+		old:     "if w.mu.loaded && slices.EqualFunc(contents, w.mu.contents, bytes.Equal) {",
 		mutated: "if w.mu.loaded {",
 		tests:   []suite{{"server/tlsconfig", "TestFilesMayChange"}, {"tests/cluster", "TestCertificatesExpireAndAreRenewed"}},
 	}, {

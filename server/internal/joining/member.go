@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -200,21 +199,15 @@ func (m *Member) admit(ctx context.Context, from *peerpb.JoiningMachine, a *peer
 	if err := m.Add(ctx, from.PeerUrls); err != nil {
 		return err
 	}
-	a.Members = protos(m.Cluster.Members())
-	for _, one := range a.Members {
+	a.Members = nil
+	for _, one := range m.Cluster.Members() {
+		a.Members = append(a.Members, one.Proto())
 		if identity.Match(one.PeerURLs, from.PeerUrls) {
 			a.YourId = one.ID
 		}
 	}
 	m.Logger.Info("added a machine to the cluster", zap.String("member-id", identity.Hex(a.YourId)), zap.Strings("peer-urls", from.PeerUrls))
 	return nil
-}
-
-func protos(members []member.Member) (out []*pb.Member) {
-	for _, one := range members {
-		out = append(out, one.Proto())
-	}
-	return out
 }
 
 const (
@@ -404,7 +397,7 @@ func (m *Member) search(ctx context.Context, listed []string) (own []string) {
 	if own != nil || host == "" {
 		return own
 	}
-	at, err := url.Parse(strings.Join(listed[:1], ""))
+	at, err := url.Parse(listed[0])
 	if err != nil {
 		return nil
 	}

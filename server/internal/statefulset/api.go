@@ -90,8 +90,6 @@ func newAPI(address, account string, dial Dial) (api, error) {
 	return api{address: address, account: account, client: &http.Client{Transport: &http.Transport{DialTLSContext: secure}, Timeout: askTimeout}}, nil
 }
 
-func (a api) close() { a.client.CloseIdleConnections() }
-
 // call sends a request for a resource in the namespace of this pod, and decodes the response into result. options is the body, unless it is nil.
 func (a api) call(ctx context.Context, method, group, resource string, options, result any) error {
 	token, err := os.ReadFile(filepath.Join(a.account, "token")) // each time, because Kubernetes replaces it before it expires

@@ -69,7 +69,7 @@ func newSet(name, service string, a api, logger *zap.Logger) *Set {
 }
 
 // Close closes the connection to the API server. The next call opens another one.
-func (s *Set) Close() { s.api.close() }
+func (s *Set) Close() { s.api.client.CloseIdleConnections() }
 
 // Ask returns the current number of replicas.
 func (s *Set) Ask(ctx context.Context) (int, error) {
