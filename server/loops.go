@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime/debug"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 	"github.com/upkeep-kv/upkeep/server/internal/logins"
 	"github.com/upkeep-kv/upkeep/server/internal/startup"
@@ -85,10 +86,5 @@ func (s *Server) keepUsers(ctx context.Context, restarted bool) bool {
 	}
 	ready := make(chan struct{})
 	s.life.Background.Go(func() { keeper.Run(ctx, ready) })
-	select {
-	case <-ready:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return routine.Await(ctx, ready) == nil
 }

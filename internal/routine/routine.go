@@ -1,9 +1,10 @@
-// Package routine has what background goroutines need: an owner that stops and joins them, a sleep that ends with
+// Package routine has what background goroutines need: an owner that stops and joins them, waits that end with
 // their context, and a signal that wakes them.
 package routine
 
 import (
 	"context"
+	"iter"
 	"sync"
 	"time"
 )
@@ -51,5 +52,31 @@ func Signal(to chan<- struct{}) {
 	select {
 	case to <- struct{}{}:
 	default:
+	}
+}
+
+// Await blocks until it has received from a channel. If ctx ends earlier, Await returns ctx.Err().
+func Await[T any](ctx context.Context, from <-chan T) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-from:
+		return nil
+	}
+}
+
+// Each yields the values that it receives from a channel, until ctx ends. The channel must not be closed.
+func Each[T any](ctx context.Context, from <-chan T) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case value := <-from:
+				if !yield(value) {
+					return
+				}
+			}
+		}
 	}
 }

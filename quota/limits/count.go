@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/keyrange"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
 
@@ -16,21 +17,11 @@ const retryInterval = time.Second
 
 // Count counts the keys that existed before a limit was set. It runs until ctx ends.
 func (l *Limits) Count(ctx context.Context, page Page) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-l.uncounted:
-		}
+	for routine.Await(ctx, l.uncounted) == nil {
 		for c := l.nextUncounted(); c != nil; c = l.nextUncounted() {
-			if err := l.count(ctx, c, page); err != nil {
-				select {
-				case <-ctx.Done():
-					return
-				// Count all keys again. Those that the census already contains are not counted
-				// twice.
-				case <-time.After(retryInterval):
-				}
+			// After an error, count all keys again. Those that the census already contains are not counted twice.
+			if l.count(ctx, c, page) != nil && routine.Sleep(ctx, retryInterval) != nil {
+				return
 			}
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // rate limits the number of requests per second. Capacity that was not used in the last second can
@@ -69,10 +71,8 @@ func (r *rate) pass(ctx context.Context, queued func() error) error {
 		if err := wait(); err != nil {
 			return err
 		}
-		select {
-		case <-time.After(left):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := routine.Await(ctx, time.After(left)); err != nil {
+			return err
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // hashers limits the number of passwords that are hashed concurrently. Waiting callers proceed in the order of their calls.
@@ -34,10 +36,8 @@ func (h *hashers) begin(ctx context.Context) error {
 	turn := make(chan struct{})
 	h.mu.waiting = append(h.mu.waiting, turn)
 	h.mu.Unlock()
-	select {
-	case <-turn:
+	if routine.Await(ctx, turn) == nil {
 		return nil
-	case <-ctx.Done():
 	}
 	h.mu.Lock()
 	at := slices.Index(h.mu.waiting, turn)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Simple tokens remain valid when a member restarts, and when a client continues on another member:
@@ -125,12 +126,7 @@ func (s *Store) sweep() {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	var late []backend.Op // deletions that may not be in the database yet
-	for {
-		select {
-		case <-s.open.Done():
-			return
-		case <-ticker.C:
-		}
+	for routine.Await(s.open, ticker.C) == nil {
 		ops, used := s.round()
 		if len(used) > 0 {
 			select {

@@ -85,12 +85,7 @@ func (c *Checker) every(ctx context.Context, interval time.Duration, step func(c
 	}
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for routine.Await(ctx, ticker.C) == nil {
 		if !c.cluster.IsLeader() {
 			continue
 		}

@@ -207,12 +207,7 @@ func (p plainLogSwitch) notReady(ctx context.Context, level uint64) (missing []*
 // noteOwnLog runs until ctx ends. Whenever the log no longer has to be plain, it records this in the maintenance history if this member is
 // the leader.
 func (p plainLogSwitch) noteOwnLog(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-p.view.State.Changed.OwnLog:
-		}
+	for routine.Await(ctx, p.view.State.Changed.OwnLog) == nil {
 		for p.view.IsLeader() && !p.view.PlainLog() {
 			err := p.view.note(ctx, &schedulepb.Event{Type: schedulepb.Event_LOG_OWN, Reason: "all members run Upkeep"})
 			if err == nil || ctx.Err() != nil {

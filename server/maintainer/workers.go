@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -126,12 +127,7 @@ func (w workers) compactAndWait(ctx context.Context, rev int64) error {
 	if !ok || result.Done() == nil {
 		return nil
 	}
-	select {
-	case <-result.Done():
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return routine.Await(ctx, result.Done())
 }
 
 // moveLeader transfers leadership to the member that the task names. It also succeeds if this member is no longer the leader.

@@ -140,10 +140,8 @@ func (a *Agent) run(ctx context.Context) {
 			a.take(ctx, task)
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if routine.Await(ctx, changed) != nil {
 			return
-		case <-changed:
 		}
 	}
 }
@@ -231,12 +229,8 @@ func (a *Agent) execute(ctx context.Context, task *schedulepb.Task, waiting *cal
 	watching.Go(func() { watch.run(ctx) })
 	if waiting != nil {
 		watching.Go(func() {
-			select {
-			case <-ctx.Done():
-			case <-waiting.ctx.Done():
-				if a.life.Err() == nil { // otherwise, the task is about to end with ErrStopping
-					cancel(fmt.Errorf("%w: %w", errCallerGone, waiting.ctx.Err()))
-				}
+			if routine.Await(ctx, waiting.ctx.Done()) == nil && a.life.Err() == nil { // a stopping agent ends the task with ErrStopping
+				cancel(fmt.Errorf("%w: %w", errCallerGone, waiting.ctx.Err()))
 			}
 		})
 	}

@@ -73,10 +73,8 @@ func (p Publication) try(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		select {
-		case <-p.Replaced:
+		if routine.Await(ctx, p.Replaced) == nil {
 			cancel(errStateReplaced)
-		case <-ctx.Done():
 		}
 	})
 	defer func() { cancel(nil); watcher.Wait() }()
@@ -122,10 +120,8 @@ func (p Publication) ProposeWish(ctx context.Context, wish member.PlainLogWish) 
 // Renew publishes for the first time as soon as the member serves clients. This position includes the entry that Publish has written. So if
 // the directory is later replaced with a copy from before this start, the other members detect it, even if nothing else was written.
 func (p Publication) Renew(ctx context.Context) {
-	select {
-	case <-ctx.Done():
+	if routine.Await(ctx, p.Ready) != nil {
 		return
-	case <-p.Ready:
 	}
 	published := int64(0) // the revision of the store at the last publication
 	publishedPlain := 0   // the number of members that needed a plain log at the last publication

@@ -36,12 +36,7 @@ func (c *Checker) HasLeft() bool { return c.left.Load() }
 
 // WatchRemoval conducts the inquiries until ctx ends, or until it has called Config.Removed. inquire must ask all members that can be found.
 func (c *Checker) WatchRemoval(ctx context.Context, inquire func(context.Context) []joining.Witness) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-c.suspected:
-		}
+	for routine.Await(ctx, c.suspected) == nil {
 		for round := 0; ; round++ {
 			accusers := c.accusers(inquire(ctx))
 			if len(accusers) == 0 {

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net/http"
 	"sync"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // StreamHeader is the header in which the page names a request, so that it can stall the response.
@@ -51,12 +53,7 @@ func (s *streams) pass(ctx context.Context, name string) error {
 	if open == nil {
 		return nil
 	}
-	select {
-	case <-open:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return routine.Await(ctx, open)
 }
 
 // hold wraps the body of a response from a member, so that reads from it block while the response is stalled.

@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/engine"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
 
@@ -165,10 +166,8 @@ func (c *cluster) await(ctx context.Context, number int, want state) error {
 		case now == exited:
 			return verbs.Conflict("%s has exited: %v", m.name, m.exitReason())
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
+		if err := routine.Await(ctx, time.After(pause)); err != nil {
+			return err
 		}
 	}
 }

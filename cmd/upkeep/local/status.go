@@ -17,6 +17,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/statustable"
 	"github.com/upkeep-kv/upkeep/server/etcdmembers"
 )
@@ -40,10 +41,8 @@ func awaitHealth(ctx context.Context, client *http.Client, s spec) error {
 				return nil
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
+		if err := routine.Await(ctx, time.After(pause)); err != nil {
+			return err
 		}
 	}
 }

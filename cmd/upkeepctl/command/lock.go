@@ -59,10 +59,8 @@ var errKeyDeleted = errors.New("its key was deleted")
 func untilLost(ctx context.Context, session *concurrency.Session) (held context.Context, lose context.CancelCauseFunc) {
 	held, lose = context.WithCancelCause(ctx)
 	go func() {
-		select {
-		case <-session.Done():
+		if routine.Await(held, session.Done()) == nil {
 			lose(errExpired)
-		case <-held.Done():
 		}
 	}()
 	return held, lose

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -129,10 +130,8 @@ func (l Service) FollowLeadership(ctx context.Context) {
 				l.Lessor.Demote()
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if routine.Await(ctx, changed) != nil {
 			return
-		case <-changed:
 		}
 	}
 }
@@ -146,44 +145,34 @@ func (l Service) RevokeExpired(ctx context.Context) {
 	var inFlight sync.WaitGroup
 	defer inFlight.Wait()
 	slots := make(chan struct{}, maxRevokesInFlight)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case expired := <-l.Lessor.Expired():
-			for _, id := range expired.Items {
-				slots <- struct{}{}
-				inFlight.Go(func() {
-					defer func() { <-slots }()
-					err := l.Log.ProposeAsLeader(ctx, expired.Term, &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}})
-					switch {
-					case err == nil:
-						l.Metrics.LeaseExpired(1)
-					case errors.Is(err, lease.ErrNotFound), proposal.Deposed(err), ctx.Err() != nil:
-					default:
-						l.Logger.Warn("failed to revoke an expired lease", zap.Int64("lease", id), zap.Error(err))
-					}
-				})
-			}
+	for expired := range routine.Each(ctx, l.Lessor.Expired()) {
+		for _, id := range expired.Items {
+			slots <- struct{}{}
+			inFlight.Go(func() {
+				defer func() { <-slots }()
+				err := l.Log.ProposeAsLeader(ctx, expired.Term, &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}})
+				switch {
+				case err == nil:
+					l.Metrics.LeaseExpired(1)
+				case errors.Is(err, lease.ErrNotFound), proposal.Deposed(err), ctx.Err() != nil:
+				default:
+					l.Logger.Warn("failed to revoke an expired lease", zap.Int64("lease", id), zap.Error(err))
+				}
+			})
 		}
 	}
 }
 
 // Checkpoint replicates the remaining time of long leases, so that a new leader does not start them from the full TTL.
 func (l Service) Checkpoint(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case due := <-l.Lessor.DueCheckpoints():
-			req := &pb.LeaseCheckpointRequest{}
-			for _, c := range due.Items {
-				req.Checkpoints = append(req.Checkpoints, &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.RemainingTTL})
-			}
-			err := l.Log.ProposeAsLeader(ctx, due.Term, &pb.InternalRaftRequest{LeaseCheckpoint: req})
-			if err != nil && !proposal.Deposed(err) && ctx.Err() == nil {
-				l.Logger.Warn("failed to checkpoint leases", zap.Int("leases", len(due.Items)), zap.Error(err))
-			}
+	for due := range routine.Each(ctx, l.Lessor.DueCheckpoints()) {
+		req := &pb.LeaseCheckpointRequest{}
+		for _, c := range due.Items {
+			req.Checkpoints = append(req.Checkpoints, &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.RemainingTTL})
+		}
+		err := l.Log.ProposeAsLeader(ctx, due.Term, &pb.InternalRaftRequest{LeaseCheckpoint: req})
+		if err != nil && !proposal.Deposed(err) && ctx.Err() == nil {
+			l.Logger.Warn("failed to checkpoint leases", zap.Int("leases", len(due.Items)), zap.Error(err))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/boot"
 )
 
@@ -103,10 +104,8 @@ func (l *Tracker) Run(loops ...func(context.Context)) {
 func (l *Tracker) UntilStopping(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	l.Background.Go(func() {
-		select {
-		case <-l.Stopping:
+		if routine.Await(ctx, l.Stopping) == nil {
 			cancel()
-		case <-ctx.Done():
 		}
 	})
 	return ctx, cancel

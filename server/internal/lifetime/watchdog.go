@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/apply"
@@ -34,9 +35,7 @@ const remedyLog = "if the other members are healthy, remove this member from the
 // WatchNode stops the server when its raft node has stopped, either because of an error or because the member was removed from the
 // cluster.
 func (w Watchdog) WatchNode(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-w.Node.Done():
+	if routine.Await(ctx, w.Node.Done()) == nil {
 		lost := new(apply.StagedLostError)
 		switch err := w.Node.Err(); {
 		case errors.Is(err, raftnode.ErrRemoved) && w.Leaves():
@@ -64,9 +63,7 @@ func (w Watchdog) WatchNode(ctx context.Context) {
 
 // WatchBackend stops the server when its database can no longer be written and a retry would not help.
 func (w Watchdog) WatchBackend(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-w.Backend.Failed():
+	if routine.Await(ctx, w.Backend.Failed()) == nil {
 		w.Life.Fail(fmt.Errorf("the database %s can no longer be written: %w; no acknowledged write is lost: they are all in the log "+
 			"and will be applied at the next start", w.Notes.Dir.DB, w.Backend.Err()))
 	}

@@ -195,13 +195,8 @@ func (d defragmenter) AfterDefrag(f func()) {
 
 // Defragmentations executes the defragmentations that clients request, until ctx ends. They continue if the client disconnects.
 func (e *Etcd) Defragmentations(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case call := <-e.defrags:
-			e.defragment(ctx, call)
-		}
+	for call := range routine.Each(ctx, e.defrags) {
+		e.defragment(ctx, call)
 	}
 }
 

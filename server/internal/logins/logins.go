@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/server/auth"
@@ -26,19 +27,14 @@ type Tokens struct {
 // Announce tells the other members which tokens were used on this one. It ignores errors: members that run etcd or an earlier release do not
 // have this call, and a member that is unreachable is told in the next round.
 func (t Tokens) Announce(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case used := <-t.Auth.Renewed():
-			r := &peerpb.UsedTokens{}
-			for _, u := range used {
-				r.Tokens = append(r.Tokens, &peerpb.UsedToken{Sha256: u.Hash[:], IdleNanos: int64(u.Idle)})
-			}
-			for _, m := range t.Cluster.Members() {
-				if m.ID != t.ID {
-					t.tell(ctx, m.ID, r)
-				}
+	for used := range routine.Each(ctx, t.Auth.Renewed()) {
+		r := &peerpb.UsedTokens{}
+		for _, u := range used {
+			r.Tokens = append(r.Tokens, &peerpb.UsedToken{Sha256: u.Hash[:], IdleNanos: int64(u.Idle)})
+		}
+		for _, m := range t.Cluster.Members() {
+			if m.ID != t.ID {
+				t.tell(ctx, m.ID, r)
 			}
 		}
 	}
@@ -67,12 +63,7 @@ func (t Tokens) Used(_ context.Context, r *peerpb.UsedTokens) (*peerpb.UsedToken
 
 // CancelDeniedWatchers cancels the watchers of users who are deleted or lose a permission, until ctx ends.
 func CancelDeniedWatchers(ctx context.Context, users *auth.Store, hub *watch.Hub) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-users.Changed():
-			hub.CancelDenied()
-		}
+	for routine.Await(ctx, users.Changed()) == nil {
+		hub.CancelDenied()
 	}
 }

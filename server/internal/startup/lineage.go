@@ -93,10 +93,8 @@ const owedRecordInterval = 5 * time.Second
 
 // Complete stores the record again once the member is ready: if the disk was full at the start, or if the member does not know its lineage.
 func (l Lineage) Complete(ctx context.Context, ready <-chan struct{}, check *selfcheck.Checker) {
-	select {
-	case <-ctx.Done():
+	if routine.Await(ctx, ready) != nil {
 		return
-	case <-ready:
 	}
 	for l.owed && l.Write(l.files, l.dir) != nil {
 		if routine.Sleep(ctx, owedRecordInterval) != nil {
