@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -237,10 +238,9 @@ func announce(cfg *config.Config, logger *zap.Logger) {
 	if absolute, err := filepath.Abs(dir); err == nil {
 		dir = absolute
 	}
-	v := versions()
 	logger.Info("starting an upkeep server",
-		zap.String("upkeep-version", v.program), zap.String("etcd-version", v.api), zap.String("git-sha", v.gitSHA), zap.String("go-version", v.goVersion),
-		zap.String("name", cfg.Name), zap.String("data-dir", dir), zap.String("wal-dir", cfg.WALDir),
+		zap.String("upkeep-version", server.Version), zap.String("etcd-version", server.APIVersion), zap.String("git-sha", gitSHA()),
+		zap.String("go-version", runtime.Version()), zap.String("name", cfg.Name), zap.String("data-dir", dir), zap.String("wal-dir", cfg.WALDir),
 		zap.Strings("listen-peer-urls", config.URLStrings(cfg.ListenPeerURLs)),
 		zap.Strings("listen-client-urls", config.URLStrings(cfg.ListenClientURLs)),
 		zap.Strings("initial-advertise-peer-urls", config.URLStrings(cfg.AdvertisePeerURLs)),

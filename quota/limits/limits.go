@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -125,11 +126,7 @@ func comparePrefix(e *entry, prefix []byte) int { return bytes.Compare(e.limit.P
 
 // all returns all entries: first users, then prefixes, each sorted by name.
 func (t *table) all() []*entry {
-	var out []*entry
-	for _, e := range t.byUser {
-		out = append(out, e)
-	}
-	slices.SortFunc(out, func(a, b *entry) int { return strings.Compare(a.limit.User, b.limit.User) })
+	out := slices.SortedFunc(maps.Values(t.byUser), func(a, b *entry) int { return strings.Compare(a.limit.User, b.limit.User) })
 	return append(out, t.prefixes...)
 }
 

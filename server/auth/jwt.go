@@ -3,10 +3,8 @@ package auth
 import (
 	"bytes"
 	"crypto"
-	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/fips140"
-	"crypto/rsa"
 	"errors"
 	"fmt"
 	"os"
@@ -201,22 +199,15 @@ func readKey(option, path string) ([]byte, error) {
 func parsePrivate(method jwt.SigningMethod, text []byte) (crypto.Signer, error) {
 	switch method.(type) {
 	case *jwt.SigningMethodRSA, *jwt.SigningMethodRSAPSS:
-		return signer[*rsa.PrivateKey](jwt.ParseRSAPrivateKeyFromPEM(text))
+		return jwt.ParseRSAPrivateKeyFromPEM(text)
 	case *jwt.SigningMethodECDSA:
-		return signer[*ecdsa.PrivateKey](jwt.ParseECPrivateKeyFromPEM(text))
+		return jwt.ParseECPrivateKeyFromPEM(text)
 	}
 	key, err := jwt.ParseEdPrivateKeyFromPEM(text)
 	if err != nil {
 		return nil, err
 	}
 	return key.(ed25519.PrivateKey), nil
-}
-
-func signer[K crypto.Signer](key K, err error) (crypto.Signer, error) {
-	if err != nil {
-		return nil, err
-	}
-	return key, nil
 }
 
 func parsePublic(method jwt.SigningMethod, text []byte) (any, error) {

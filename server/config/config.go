@@ -296,17 +296,10 @@ func (c *Config) Complete() {
 	if len(c.InitialCluster) == 0 && !c.Discovery.Wanted() && !c.Joins() {
 		c.InitialCluster = []Member{{Name: c.Name, PeerURLs: URLStrings(c.AdvertisePeerURLs)}}
 	}
-	orDefault(&c.AuthTokenTTLSeconds, DefaultAuthTokenTTLSeconds)
-	orDefault(&c.SnapshotCount, DefaultSnapshotCount)
-	orDefault(&c.BackendBatchInterval, DefaultBackendBatchInterval)
-	orDefault(&c.BackendBatchLimit, DefaultBackendBatchLimit)
-	orDefault(&c.WatchProgressNotifyInterval, DefaultWatchProgressInterval)
+	c.AuthTokenTTLSeconds = cmp.Or(c.AuthTokenTTLSeconds, DefaultAuthTokenTTLSeconds)
+	c.SnapshotCount = cmp.Or(c.SnapshotCount, DefaultSnapshotCount)
+	c.BackendBatchInterval = cmp.Or(c.BackendBatchInterval, DefaultBackendBatchInterval)
+	c.BackendBatchLimit = cmp.Or(c.BackendBatchLimit, DefaultBackendBatchLimit)
+	c.WatchProgressNotifyInterval = cmp.Or(c.WatchProgressNotifyInterval, DefaultWatchProgressInterval)
 	c.WatchProgressNotifyInterval = max(c.WatchProgressNotifyInterval, MinWatchProgressInterval)
-}
-
-func orDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -58,17 +59,14 @@ func ParseInitialCluster(text string) ([]Member, error) {
 	}
 	members := make([]Member, 0, len(byName))
 	owner := map[string]string{}
-	for name, urls := range byName {
-		slices.Sort(urls)
-		members = append(members, Member{Name: name, PeerURLs: slices.Compact(urls)})
-	}
-	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-	for _, m := range members {
-		for _, u := range m.PeerURLs {
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		urls := slices.Compact(slices.Sorted(slices.Values(byName[name])))
+		members = append(members, Member{Name: name, PeerURLs: urls})
+		for _, u := range urls {
 			if other, taken := owner[u]; taken {
-				return nil, fmt.Errorf("members %s and %s have the same peer URL %s", other, m.Name, u)
+				return nil, fmt.Errorf("members %s and %s have the same peer URL %s", other, name, u)
 			}
-			owner[u] = m.Name
+			owner[u] = name
 		}
 	}
 	return members, nil

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -99,9 +100,6 @@ func newFile(name string, content []byte) file {
 		".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8",
 		".mjs": "text/javascript; charset=utf-8", ".json": "application/json", ".svg": "image/svg+xml",
 	}[path.Ext(name)]
-	if kind == "" {
-		kind = "text/plain; charset=utf-8"
-	}
 	sum := sha256.Sum256(content)
-	return file{content: content, kind: kind, tag: `"` + hex.EncodeToString(sum[:8]) + `"`}
+	return file{content: content, kind: cmp.Or(kind, "text/plain; charset=utf-8"), tag: `"` + hex.EncodeToString(sum[:8]) + `"`}
 }

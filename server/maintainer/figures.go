@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
@@ -129,10 +130,8 @@ func (s *syncTimer) read(ctx context.Context, dir string) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, syncPatience)
 	defer cancel()
 	began, ended := s.measure(dir)
-	select {
-	case <-ctx.Done():
+	if routine.Await(ctx, ended) != nil {
 		return time.Since(began)
-	case <-ended:
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // electionsToWait is the number of election timeouts without a leader after which the probable cause is logged. A normal election takes one
@@ -29,9 +31,6 @@ func (m *Maintainer) logLostLeader(ctx context.Context) {
 				m.member.Logger.Warn("there is no leader", zap.Duration("for", wait), zap.String("problem", r.Problems[0]))
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		}
+		_ = routine.Await(ctx, changed) // the loop checks ctx
 	}
 }

@@ -133,9 +133,7 @@ func (p plainLogSwitch) announce(ctx context.Context) error {
 		if open == nil {
 			break
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if routine.Await(ctx, changed) != nil {
 			return status.Errorf(codes.FailedPrecondition, "%s is in progress and reports through the log: wait until it ends, or stop it "+
 				"with `upkeepctl maintenance pause`", maintenance.KindName(open.Kind))
 		}

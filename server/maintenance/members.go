@@ -375,26 +375,24 @@ func (m *memberSteps) tidy() {
 	}
 }
 
-func votersText(n int) string {
-	if n == 1 {
-		return "1 voter"
-	}
-	return fmt.Sprintf("%d voters", n)
-}
+func votersText(n int) string { return counted(int64(n), "voter") }
 
-// spanText returns a duration in words, such as "4 minutes". It rounds down to the unit.
-func spanText(d time.Duration) string {
-	n, unit := int64(d/time.Second), "second"
-	switch {
-	case d >= 48*time.Hour:
-		n, unit = int64(d/(24*time.Hour)), "day"
-	case d >= 2*time.Hour:
-		n, unit = int64(d/time.Hour), "hour"
-	case d >= time.Minute:
-		n, unit = int64(d/time.Minute), "minute"
-	}
+func counted(n int64, unit string) string {
 	if n == 1 {
 		return "1 " + unit
 	}
 	return fmt.Sprintf("%d %ss", n, unit)
+}
+
+// spanText returns a duration in words, such as "4 minutes". It rounds down to the unit.
+func spanText(d time.Duration) string {
+	switch {
+	case d >= 48*time.Hour:
+		return counted(int64(d/(24*time.Hour)), "day")
+	case d >= 2*time.Hour:
+		return counted(int64(d/time.Hour), "hour")
+	case d >= time.Minute:
+		return counted(int64(d/time.Minute), "minute")
+	}
+	return counted(int64(d/time.Second), "second")
 }

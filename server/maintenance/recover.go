@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -212,10 +213,8 @@ func (r *recoverSteps) defrag() {
 				Kind: schedulepb.Kind_DEFRAG, Member: f.Member, Reason: r.why + "; " + FreeText(f),
 				Parameters: []*schedulepb.Parameter{{Name: ParamRevision, Value: strconv.FormatInt(max(0, r.target()), 10)}},
 			}
-			if p.NextAt, p.Blocked = backOff(r.in, schedulepb.Kind_DEFRAG, f.Member); p.Blocked == "" {
-				p.Blocked = room(f)
-			}
-			if p.Blocked == "" {
+			p.NextAt, p.Blocked = backOff(r.in, schedulepb.Kind_DEFRAG, f.Member)
+			if p.Blocked = cmp.Or(p.Blocked, room(f)); p.Blocked == "" {
 				p.NextAt, p.Blocked = r.pointless(f)
 			}
 			if f.IsLeader && first != "" && p.Blocked == "" {

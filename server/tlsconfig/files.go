@@ -7,7 +7,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"os"
 	"slices"
 	"sync"
@@ -110,7 +109,7 @@ func newRevocations(path string) *watched[revoked] {
 		}
 		set := revoked{}
 		for _, entry := range list.RevokedCertificateEntries {
-			set[hexSerial(entry.SerialNumber)] = true
+			set[entry.SerialNumber.Text(16)] = true
 		}
 		return set, nil
 	}}
@@ -119,14 +118,12 @@ func newRevocations(path string) *watched[revoked] {
 // check returns an error if one of the certificates was revoked.
 func (r revoked) check(certs []*x509.Certificate) error {
 	for _, cert := range certs {
-		if serial := hexSerial(cert.SerialNumber); r[serial] {
+		if serial := cert.SerialNumber.Text(16); r[serial] {
 			return fmt.Errorf("certificate serial %s revoked", serial)
 		}
 	}
 	return nil
 }
-
-func hexSerial(n *big.Int) string { return n.Text(16) }
 
 // errNoPair is returned by handshakes if no certificate is configured.
 var errNoPair = errors.New("tlsconfig: no certificate and key are configured")

@@ -45,10 +45,8 @@ func checkOrigin(ctx context.Context, cert *x509.Certificate, remote net.Addr, d
 		if err != nil {
 			failures = append(failures, err.Error())
 		}
-		for _, address := range addresses {
-			if found := net.ParseIP(address); found != nil && found.Equal(ip) {
-				return nil
-			}
+		if slices.ContainsFunc(addresses, func(address string) bool { return ip.Equal(net.ParseIP(address)) }) {
+			return nil
 		}
 	}
 	if matchesWildcard(ctx, cert, ip, dns) {

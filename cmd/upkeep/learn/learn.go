@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // interrupted is the exit code after Ctrl-C, as in shells.
@@ -162,14 +163,9 @@ func untilSignal(t *terminal) (ctx context.Context, quit context.CancelFunc) {
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	go func() {
 		defer signal.Stop(signals)
-		for {
-			select {
-			case s := <-signals:
-				if s != syscall.SIGINT || !t.interrupt() {
-					quit()
-				}
-			case <-ctx.Done():
-				return
+		for s := range routine.Each(ctx, signals) {
+			if s != syscall.SIGINT || !t.interrupt() {
+				quit()
 			}
 		}
 	}()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/internal/engine"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 
@@ -162,17 +163,13 @@ func (c *cluster) run(ctx context.Context, commands <-chan string) error {
 }
 
 func (c *cluster) loop(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case event := <-c.events:
-			event()
-		}
+	for event := range routine.Each(ctx, c.events) {
+		event()
 		if err := c.endReason(); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // endReason returns an error if all members have exited and the run cannot continue, because no member ever served

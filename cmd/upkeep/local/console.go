@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync"
 
+	"go.uber.org/zap/zapcore"
 	"golang.org/x/term"
 )
 
@@ -35,7 +36,7 @@ func openConsole(in, out *os.File, words []string, interrupted context.CancelFun
 				commands <- lines.Text()
 			}
 		}()
-		return &console{out: &lineWriter{to: out}, commands: commands, color: term.IsTerminal(int(out.Fd())), restore: func() {}}, nil
+		return &console{out: lineWriter(out), commands: commands, color: term.IsTerminal(int(out.Fd())), restore: func() {}}, nil
 	}
 	before, err := term.MakeRaw(fd)
 	if err != nil {
@@ -62,20 +63,11 @@ func openConsole(in, out *os.File, words []string, interrupted context.CancelFun
 		}
 	}()
 	restored := sync.OnceFunc(func() { _ = term.Restore(fd, before) }) // fails only if the terminal was closed
-	return &console{out: &lineWriter{to: screen}, commands: commands, color: true, restore: func() {
+	return &console{out: lineWriter(screen), commands: commands, color: true, restore: func() {
 		_, _ = io.WriteString(out, "\r\x1b[K") // removes the prompt
 		restored()
 	}}, nil
 }
 
-// lineWriter serializes writes, so that lines from several goroutines do not mix.
-type lineWriter struct {
-	mu sync.Mutex
-	to io.Writer
-}
-
-func (w *lineWriter) Write(p []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.to.Write(p)
-}
+// lineWriter returns a writer that several goroutines may use. Each call of Write must contain whole lines.
+func lineWriter(to io.Writer) io.Writer { return zapcore.Lock(zapcore.AddSync(to)) }

@@ -98,9 +98,9 @@ func runForProgram(o *options) (err error) {
 		}
 	}
 	output := &tail{}
-	c := newCluster(o, program, environ, &lineWriter{to: output}, client)
+	c := newCluster(o, program, environ, lineWriter(output), client)
 	if o.logs {
-		c.out = &lineWriter{to: os.Stderr}
+		c.out = lineWriter(os.Stderr)
 	}
 	for _, s := range specs {
 		if err := c.add(s); err != nil {

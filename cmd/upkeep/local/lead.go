@@ -90,7 +90,7 @@ func (c *Cluster) leadProcesses(ctx context.Context, s Settings, specs []spec) e
 		program = self
 	}
 	running, cancel := context.WithCancel(context.Background())
-	members := newCluster(s.options(specs[0].clientPort), program, withoutSettings(memberEnv(os.Environ(), len(specs))), &lineWriter{to: &c.output}, nil)
+	members := newCluster(s.options(specs[0].clientPort), program, withoutSettings(memberEnv(os.Environ(), len(specs))), lineWriter(&c.output), nil)
 	members.options.members, members.options.added, members.moreFlags = s.Founders, 0, c.flagsFor // runner.Add updates these counts
 	abandon := func(err error) error {
 		cancel()

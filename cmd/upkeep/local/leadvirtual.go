@@ -27,7 +27,7 @@ func (c *Cluster) leadVirtual(ctx context.Context, s Settings, specs []spec) err
 	if err := c.openConsole(s.Console, findCtl(self)); err != nil {
 		return err
 	}
-	o, out := s.options(specs[0].clientPort), &lineWriter{to: &c.output}
+	o, out := s.options(specs[0].clientPort), lineWriter(&c.output)
 	members, err := engine.Start(engine.Settings{
 		Members: s.Founders, Speed: 1, DataDir: s.DataDir, Logger: virtualLogger(out, palette{}),
 		Listen: func(number int) (net.Listener, error) { return net.Listen("tcp", o.spec(number).clientAddress()) },

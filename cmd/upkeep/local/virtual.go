@@ -112,7 +112,7 @@ func (o *options) serveInstances(settings engine.Settings) error {
 	})
 	settings.Logger = zap.NewNop()
 	if o.logs {
-		settings.Logger = virtualLogger(&lineWriter{to: os.Stderr}, palette{})
+		settings.Logger = virtualLogger(lineWriter(os.Stderr), palette{})
 	}
 	all := make([]instance, o.instances)
 	errs := make([]error, o.instances)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 )
 
@@ -67,9 +68,7 @@ func followMember[Q, R any](a *app, cmd *cobra.Command, follow bool, r Q, call l
 				return err
 			}
 		}
-		select {
-		case <-tick.C:
-		case <-interrupted.Done():
+		if routine.Await(interrupted, tick.C) != nil {
 			return nil
 		}
 		if err == nil && leads(resp) {

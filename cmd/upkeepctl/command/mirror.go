@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/internal/endpoints"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // mirrorReport is how often make-mirror prints the number of keys it has written.
@@ -106,13 +107,8 @@ func (a *app) makeMirror(cmd *cobra.Command, destination string, f *mirrorFlags)
 		defer close(reported)
 		tick := time.NewTicker(mirrorReport)
 		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-				fmt.Fprintln(a.out, m.total.Load())
-			case <-ctx.Done():
-				return
-			}
+		for routine.Await(ctx, tick.C) == nil {
+			fmt.Fprintln(a.out, m.total.Load())
 		}
 	}()
 	err = m.run(ctx)

@@ -110,10 +110,7 @@ func (l Service) TimeToLiveHere(ctx context.Context, req *pb.LeaseTimeToLiveRequ
 func (l Service) List() []int64 { return l.Lessor.List() }
 
 func (l Service) Keys(id int64) []string {
-	keys, err := l.Lessor.Keys(id)
-	if err != nil {
-		return nil // the lease has ended, or this member has not applied its grant yet
-	}
+	keys, _ := l.Lessor.Keys(id) // none if the lease has ended, or if this member has not applied its grant yet
 	return keys
 }
 
