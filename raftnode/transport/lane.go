@@ -126,7 +126,8 @@ func (l *lane) setConnected(connected bool) (was bool) {
 }
 
 // expect is called when the peer is known to be up. If the lane is not connected, it tries at once, and keeps its messages until the attempt
-// has ended. Otherwise, the first answers to a member that has just started would be lost.
+// has ended. Otherwise, the first answers to a member that has just started would be lost. This is best effort: a lane whose stream is just
+// breaking still pauses.
 func (l *lane) expect() {
 	if !l.setConnected(true) {
 		signal(l.retry)
@@ -140,13 +141,16 @@ func (l *lane) run() {
 		if l.kind == bulkLane && l.peer.etcd.Open() {
 			// The peer runs etcd, so this lane is not needed. The control lane notices when the peer stops speaking etcd's protocol.
 			pause = reconnectMin
+			l.setConnected(false)
 			select {
 			case <-time.After(longest):
+			case <-l.retry:
 			case <-l.peer.retired:
 			case <-l.peer.ctx.Done():
 			}
 			continue
 		}
+		began := time.Now()
 		accepted, err := l.stream()
 		l.setConnected(false)
 		if l.kind == controlLane {
@@ -168,7 +172,7 @@ func (l *lane) run() {
 			l.peer.refused(err)
 			pause = longest
 		}
-		if accepted {
+		if accepted && time.Since(began) >= reconnectMin { // a member that is stopping accepts streams, and ends them at once
 			pause = reconnectMin
 		}
 		select {
