@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -108,8 +107,10 @@ func Restore(ctx context.Context, options RestoreOptions) (RestoreResult, error)
 // to report: it names the user's file instead of the deleted copy, and a full disk does not hide it.
 func (p *RestorePlan) runUnchecked(ctx context.Context) (RestoreResult, error) {
 	result, err := p.Run(ctx)
-	if err != nil && ctx.Err() == nil {
-		err = cmp.Or(p.planSnapshot(ctx), err)
+	if err != nil && !errors.Is(err, backend.ErrLocked) {
+		if refusal := p.planSnapshot(ctx); refusal != nil && ctx.Err() == nil {
+			err = refusal
+		}
 	}
 	return result, err
 }
