@@ -55,6 +55,16 @@ func Signal(to chan<- struct{}) {
 	}
 }
 
+// Closed reports whether a channel is closed. It does not block. Nothing may be sent on the channel.
+func Closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
 // Await blocks until it has received from a channel. If ctx ends earlier, Await returns ctx.Err().
 func Await[T any](ctx context.Context, from <-chan T) error {
 	select {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/stats"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/internal/intake"
 )
 
@@ -193,12 +194,7 @@ func (s *Server) end(unregister func()) {
 }
 
 func (s *Server) isStopping() bool {
-	select {
-	case <-s.stopping:
-		return true
-	default:
-		return false
-	}
+	return routine.Closed(s.stopping)
 }
 
 // Stop closes all listeners and connections, and cancels the open calls. It does not wait for their handlers.

@@ -42,17 +42,8 @@ func New(logger *zap.Logger, closeParts func() error) *Tracker {
 	}
 }
 
-func (l *Tracker) IsReady() bool    { return isClosed(l.Ready) }
-func (l *Tracker) IsStopping() bool { return isClosed(l.Stopping) }
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
+func (l *Tracker) IsReady() bool    { return routine.Closed(l.Ready) }
+func (l *Tracker) IsStopping() bool { return routine.Closed(l.Stopping) }
 
 // Start calls open, which opens the parts of the member. If that fails, Start closes them again.
 func (l *Tracker) Start(open func() error) error {
