@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -110,10 +111,7 @@ func (a *admission) await(ctx, limited context.Context, size int) error {
 }
 
 func (a *admission) gaveUp(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	return ErrTooManyRequests
+	return cmp.Or(ctx.Err(), ErrTooManyRequests)
 }
 
 // take reserves size bytes and reports whether there was room.

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 )
@@ -247,10 +248,7 @@ func (r *recorder) record(index, term uint64, conf *raftpb.ConfState) {
 		}
 		if err != nil {
 			r.log.Warn("cannot write the snapshot file; the log is kept until it can be written", zap.Error(err))
-			select {
-			case <-time.After(recordRetry):
-			case <-r.senders.ctx.Done():
-			}
+			_ = routine.Sleep(r.senders.ctx, recordRetry) // ends early if the node stops
 		} else {
 			r.log.Info("saved snapshot", zap.Uint64("snapshot-index", index))
 			r.appends.put(appendJob{record: &walpb.Snapshot{

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -99,27 +100,13 @@ type Observer struct {
 }
 
 func withDefaults(cfg Config) Config {
-	if cfg.MaxRequestBytes == 0 {
-		cfg.MaxRequestBytes = 1536 * 1024
-	}
-	if cfg.LogMemoryBytes == 0 {
-		cfg.LogMemoryBytes = math.MaxUint64
-	}
-	if cfg.CatchUpEntries == 0 {
-		cfg.CatchUpEntries = 5000
-	}
-	if cfg.SnapshotEntries == 0 {
-		cfg.SnapshotEntries = 10000
-	}
-	if cfg.TickInterval == 0 {
-		cfg.TickInterval = 100 * time.Millisecond
-	}
-	if cfg.ElectionTicks == 0 {
-		cfg.ElectionTicks = 10
-	}
-	if cfg.RequestTimeout == 0 {
-		cfg.RequestTimeout = 5*time.Second + 2*cfg.electionTimeout()
-	}
+	cfg.MaxRequestBytes = cmp.Or(cfg.MaxRequestBytes, 1536*1024)
+	cfg.LogMemoryBytes = cmp.Or(cfg.LogMemoryBytes, math.MaxUint64)
+	cfg.CatchUpEntries = cmp.Or(cfg.CatchUpEntries, 5000)
+	cfg.SnapshotEntries = cmp.Or(cfg.SnapshotEntries, 10000)
+	cfg.TickInterval = cmp.Or(cfg.TickInterval, 100*time.Millisecond)
+	cfg.ElectionTicks = cmp.Or(cfg.ElectionTicks, 10)
+	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 5*time.Second+2*cfg.electionTimeout())
 	if cfg.Logger == nil {
 		cfg.Logger = zap.NewNop()
 	}

@@ -93,14 +93,13 @@ func decodeV2(data []byte) (*pb.InternalRaftRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, method, key, value := r.id, r.method, r.key, r.value
-	req := &pb.InternalRaftRequest{Header: &pb.RequestHeader{ID: id}}
-	dir, last := path.Split(key)
+	req := &pb.InternalRaftRequest{Header: &pb.RequestHeader{ID: r.id}}
+	dir, last := path.Split(r.key)
 	switch {
-	case method != "PUT":
+	case r.method != "PUT":
 		return nil, nil
-	case key == "/0/version":
-		req.ClusterVersionSet = &pb.ClusterVersionSetRequest{Ver: value}
+	case r.key == "/0/version":
+		req.ClusterVersionSet = &pb.ClusterVersionSetRequest{Ver: r.value}
 		return req, nil
 	case last == "attributes" && path.Dir(path.Clean(dir)) == "/0/members":
 		member, err := strconv.ParseUint(path.Base(dir), 16, 64)
@@ -111,7 +110,7 @@ func decodeV2(data []byte) (*pb.InternalRaftRequest, error) {
 			Name       string   `json:"name"`
 			ClientURLs []string `json:"clientURLs"`
 		}
-		if err := json.Unmarshal([]byte(value), &attributes); err != nil {
+		if err := json.Unmarshal([]byte(r.value), &attributes); err != nil {
 			return nil, err
 		}
 		req.ClusterMemberAttrSet = &pb.ClusterMemberAttrSetRequest{

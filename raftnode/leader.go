@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -127,7 +128,7 @@ func (n *Node) TransferLeadership(ctx context.Context, to uint64) error {
 		term = l.raft.term
 	})
 	if err != nil || refusal != nil {
-		return firstError(err, refusal)
+		return cmp.Or(err, refusal)
 	}
 	// Raft gives up a transfer after one election timeout. The second election timeout leaves time for the new leader's first message to
 	// arrive.
@@ -151,13 +152,4 @@ func (n *Node) TransferLeadership(ctx context.Context, to uint64) error {
 			return n.life.stopped()
 		}
 	}
-}
-
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"sync"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // lifetime coordinates the stop of a node and records its cause.
@@ -45,12 +47,7 @@ func (l *lifetime) fail(cause error) {
 
 // isStopping reports whether the node has begun to stop.
 func (l *lifetime) isStopping() bool {
-	select {
-	case <-l.stopping:
-		return true
-	default:
-		return false
-	}
+	return routine.Closed(l.stopping)
 }
 
 // err returns the cause of the stop, or nil if Stop was called. It must not be called before the node begins to stop.

@@ -13,10 +13,6 @@ type raftLogger struct{ *zap.SugaredLogger }
 
 var _ raft.Logger = raftLogger{}
 
-func newRaftLogger(l *zap.Logger) raftLogger {
-	return raftLogger{l.WithOptions(zap.AddCallerSkip(1)).Sugar()}
-}
-
 // raftPanic is the value with which raft panics, through its logger, when its log or state is inconsistent.
 type raftPanic string
 

@@ -23,7 +23,7 @@ func raftConfig(cfg *Config, store *logStore) *raft.Config {
 		CheckQuorum:              true,
 		PreVote:                  cfg.PreVote,
 		StepDownOnRemoval:        true,
-		Logger:                   newRaftLogger(cfg.Logger),
+		Logger:                   raftLogger{cfg.Logger.WithOptions(zap.AddCallerSkip(1)).Sugar()},
 	}
 }
 

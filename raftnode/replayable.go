@@ -20,8 +20,7 @@ var (
 // Replayable returns an error if an entry cannot be applied. If the state machine has already applied the entry, only requests to the v2
 // store are errors, because the database does not contain their effects.
 func Replayable(e *raftpb.Entry, applied bool) error {
-	err := replayable(e, applied)
-	if err != nil {
+	if err := replayable(e, applied); err != nil {
 		return fmt.Errorf("entry %d of term %d cannot be applied: %w", e.GetIndex(), e.GetTerm(), err)
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
@@ -190,10 +191,8 @@ func (l *Link) follow(ctx context.Context, stream string) error {
 		if !opened {
 			return err
 		}
-		select {
-		case <-time.After(redialPause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := routine.Await(ctx, time.After(redialPause)); err != nil {
+			return err
 		}
 		// A member that runs this program would accept the stream, too, but the log would have to stay plain as long as the stream is open.
 		if err := (Conn{Self: l.self, URLs: l.urls()}).CheckEtcd(ctx); err != nil {
@@ -204,17 +203,8 @@ func (l *Link) follow(ctx context.Context, stream string) error {
 
 // read opens a stream, and delivers its messages until it breaks.
 func (l *Link) read(ctx context.Context, stream string) (opened bool, err error) {
-	response, err := l.self.do(ctx, l.urls(), idleTimeout, func(base string) (*http.Request, error) {
-		r, err := http.NewRequest(http.MethodGet, base+"/raft/stream/"+stream+"/"+identity.Hex(l.self.ID), nil)
-		if err == nil {
-			l.self.identify(r.Header, l.peer)
-		}
-		return r, err
-	})
+	response, err := l.request(ctx, idleTimeout, http.MethodGet, "/raft/stream/"+stream+"/"+identity.Hex(l.self.ID), "", nil)
 	if err != nil {
-		return false, err
-	}
-	if err := refusal(response); err != nil {
 		return false, err
 	}
 	defer response.Body.Close()
@@ -248,15 +238,10 @@ func (l *Link) read(ctx context.Context, stream string) (opened bool, err error)
 
 // post sends messages for which the member has not opened a stream, one at a time.
 func (l *Link) post(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case m := <-l.posts:
-			if err := l.postOne(ctx, m); err != nil {
-				l.log.Debug("failed to post a message", zap.Error(err))
-				l.events.Unreachable()
-			}
+	for m := range routine.Each(ctx, l.posts) {
+		if err := l.postOne(ctx, m); err != nil {
+			l.log.Debug("failed to post a message", zap.Error(err))
+			l.events.Unreachable()
 		}
 	}
 }
@@ -268,22 +253,30 @@ func (l *Link) postOne(ctx context.Context, m *raftpb.Message) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
-	response, err := l.self.do(ctx, l.urls(), postTimeout, func(base string) (*http.Request, error) {
-		r, err := http.NewRequest(http.MethodPost, base+"/raft", bytes.NewReader(data))
-		if err == nil {
-			l.self.identify(r.Header, l.peer)
-			r.Header.Set("Content-Type", "application/protobuf")
-		}
-		return r, err
-	})
+	response, err := l.request(ctx, postTimeout, http.MethodPost, "/raft", "application/protobuf", bytes.NewReader(data))
 	if err != nil {
-		return err
-	}
-	if err := refusal(response); err != nil {
 		return err
 	}
 	l.events.Sent(len(data))
 	return response.Body.Close()
+}
+
+// request sends a request to the member, and returns a refusal as an error. idle is that of Self.do.
+func (l *Link) request(ctx context.Context, idle time.Duration, method, path, contentType string, body io.Reader) (*http.Response, error) {
+	response, err := l.self.do(ctx, l.urls(), idle, func(base string) (*http.Request, error) {
+		r, err := http.NewRequest(method, base+path, body)
+		if err == nil {
+			l.self.identify(r.Header, l.peer)
+			if body != nil {
+				r.Header.Set("Content-Type", contentType)
+			}
+		}
+		return r, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return response, refusal(response)
 }
 
 // attach registers a stream that the member has opened, and ends the previous stream with the same name. From then on, Send queues messages

@@ -27,18 +27,8 @@ func (l *Link) SendSnapshot(ctx context.Context, m *raftpb.Message, writeDatabas
 		writer.CloseWithError(err)
 	})
 	defer func() { reader.Close(); writing.Wait() }()
-	response, err := l.self.do(ctx, l.urls(), 0, func(base string) (*http.Request, error) {
-		r, err := http.NewRequest(http.MethodPost, base+"/raft/snapshot", reader)
-		if err == nil {
-			l.self.identify(r.Header, l.peer)
-			r.Header.Set("Content-Type", "application/octet-stream")
-		}
-		return r, err
-	})
+	response, err := l.request(ctx, 0, http.MethodPost, "/raft/snapshot", "application/octet-stream", reader)
 	if err != nil {
-		return err
-	}
-	if err := refusal(response); err != nil {
 		return err
 	}
 	return response.Body.Close()

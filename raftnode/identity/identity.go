@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"crypto/fips140"
 	"crypto/sha1"
 	"encoding/binary"
@@ -21,8 +22,7 @@ func Hex(id uint64) string { return strconv.FormatUint(id, 16) }
 // token is the cluster token and unixSeconds is 0. For a member that is added to a running cluster, token is empty and
 // unixSeconds is the time of the request.
 func MemberID(peerURLs []string, token string, unixSeconds int64) uint64 {
-	sorted := slices.Clone(peerURLs)
-	slices.Sort(sorted)
+	sorted := slices.Sorted(slices.Values(peerURLs))
 	raw := []byte(strings.Join(sorted, "") + token)
 	if unixSeconds != 0 {
 		raw = strconv.AppendInt(raw, unixSeconds, 10)
@@ -39,8 +39,7 @@ func idOf(raw []byte) uint64 {
 
 // ClusterID derives the ID of a cluster from the IDs of its first members, in any order.
 func ClusterID(memberIDs []uint64) uint64 {
-	sorted := slices.Clone(memberIDs)
-	slices.Sort(sorted)
+	sorted := slices.Sorted(slices.Values(memberIDs))
 	raw := make([]byte, 0, 8*len(sorted))
 	for _, id := range sorted {
 		raw = binary.BigEndian.AppendUint64(raw, id)
@@ -93,12 +92,7 @@ func NewCluster(urls map[string][]string, token string) (members []Member, clust
 		}
 		members = append(members, Member{ID: id, Name: name, PeerURLs: parsed})
 	}
-	slices.SortFunc(members, func(a, b Member) int {
-		if a.ID < b.ID {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	ids := make([]uint64, len(members))
 	for i, m := range members {
 		if i > 0 && m.ID == ids[i-1] {

@@ -217,9 +217,8 @@ func (c *conn) endLocked() {
 	if c.in.reset || c.closed && c.peer.closed {
 		delete(c.network.conns, c)
 		delete(c.network.conns, c.peer)
-		for _, h := range []*half{c.in, c.out} {
-			h.stopLocked()
-		}
+		c.in.stopLocked()
+		c.out.stopLocked()
 	}
 	c.in.changed.Broadcast()
 	c.out.changed.Broadcast()

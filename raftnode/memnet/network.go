@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Network is a set of listeners and links between hosts. A single lock guards everything, so that a fault affects all
@@ -105,10 +107,8 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 		}
 		changed := n.changed
 		n.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, opError("dial", nil, Addr(address), ctx.Err())
+		if err := routine.Await(ctx, changed); err != nil {
+			return nil, opError("dial", nil, Addr(address), err)
 		}
 	}
 }
@@ -117,14 +117,7 @@ func wait(ctx context.Context, d time.Duration) error {
 	if d == 0 {
 		return ctx.Err()
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return routine.Await(ctx, time.After(d))
 }
 
 func (n *Network) connect(from, to, address string) (net.Conn, error) {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/etcdpeer"
@@ -54,10 +55,7 @@ func (p *peer) followEtcd() {
 	}
 	if p.ctx.Err() == nil {
 		p.log.Info("lost the connection to a member of etcd", zap.Error(err))
-		select { // pause before the next attempt with this program's protocol
-		case <-time.After(reconnectMin):
-		case <-p.ctx.Done():
-		}
+		_ = routine.Sleep(p.ctx, reconnectMin) // pause before the next attempt with this program's protocol
 	}
 }
 

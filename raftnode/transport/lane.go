@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 )
 
@@ -74,14 +75,7 @@ func (l *lane) enqueue(m *raftpb.Message) {
 		l.mu.bytes += size
 	}
 	l.mu.Unlock()
-	signal(l.wake)
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	routine.Signal(l.wake)
 }
 
 // sizeOf returns the approximate size of a message, in memory and on the wire.
@@ -130,7 +124,7 @@ func (l *lane) setConnected(connected bool) (was bool) {
 // breaking still pauses.
 func (l *lane) expect() {
 	if !l.setConnected(true) {
-		signal(l.retry)
+		routine.Signal(l.retry)
 	}
 }
 

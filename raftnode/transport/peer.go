@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/etcdpeer"
 )
@@ -121,12 +122,7 @@ func (p *peer) send(m *raftpb.Message) {
 }
 
 func (p *peer) isRetired() bool {
-	select {
-	case <-p.retired:
-		return true
-	default:
-		return false
-	}
+	return routine.Closed(p.retired)
 }
 
 // retire closes the peer when it has received the messages that are queued for it, or after retireTimeout.
@@ -235,12 +231,7 @@ func (p *peer) refused(reason error) {
 func (p *peer) probe() {
 	ticker := time.NewTicker(cmp.Or(p.transport.config.ProbeInterval, defaultProbeInterval))
 	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-p.ctx.Done():
-			return
-		}
+	for range routine.Each(p.ctx, ticker.C) {
 		if p.activeSince().IsZero() || p.etcd.Open() {
 			continue
 		}

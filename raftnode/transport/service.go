@@ -229,74 +229,47 @@ func (s *service) DropImage(_ context.Context, r *peerpb.ImageRequest) (*peerpb.
 	return &peerpb.DropImageResponse{}, f.DropImage(r.Image)
 }
 
-func (s *service) Members(ctx context.Context, r *peerpb.MembersRequest) (*peerpb.MembersResponse, error) {
+// forward passes a request to a method of the forwarder.
+func forward[Q, R any](ctx context.Context, s *service, method func(Forwarder, context.Context, Q) (*R, error), request Q) (*R, error) {
 	f, err := s.forwarder()
 	if err != nil {
 		return nil, err
 	}
-	return f.Members(ctx, r)
+	return method(f, ctx, request)
+}
+
+func (s *service) Members(ctx context.Context, r *peerpb.MembersRequest) (*peerpb.MembersResponse, error) {
+	return forward(ctx, s, Forwarder.Members, r)
 }
 
 func (s *service) LeaseKeepAlive(ctx context.Context, r *pb.LeaseKeepAliveRequest) (*pb.LeaseKeepAliveResponse, error) {
-	f, err := s.forwarder()
-	if err != nil {
-		return nil, err
-	}
-	return f.LeaseKeepAlive(ctx, r)
+	return forward(ctx, s, Forwarder.LeaseKeepAlive, r)
 }
 
 func (s *service) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
-	f, err := s.forwarder()
-	if err != nil {
-		return nil, err
-	}
-	return f.LeaseTimeToLive(ctx, r)
+	return forward(ctx, s, Forwarder.LeaseTimeToLive, r)
 }
 
 func (s *service) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
-	f, err := s.forwarder()
-	if err != nil {
-		return nil, err
-	}
-	return f.MemberPromote(ctx, r)
+	return forward(ctx, s, Forwarder.MemberPromote, r)
 }
 
 func (s *service) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
-	f, err := s.forwarder()
-	if err != nil {
-		return nil, err
-	}
-	return f.HashKV(ctx, r)
+	return forward(ctx, s, Forwarder.HashKV, r)
 }
 
 func (s *service) Readmit(ctx context.Context, r *peerpb.ReadmitRequest) (*peerpb.MembersResponse, error) {
-	f, err := s.forwarder()
-	if err != nil {
-		return nil, err
-	}
-	return f.Readmit(ctx, r)
+	return forward(ctx, s, Forwarder.Readmit, r)
 }
 
 func (s *service) Figures(ctx context.Context, r *schedulepb.FiguresRequest) (*schedulepb.Figures, error) {
-	f, err := s.forwarder()
-	if err != nil {
-		return nil, err
-	}
-	return f.Figures(ctx, r)
+	return forward(ctx, s, Forwarder.Figures, r)
 }
 
 func (s *service) Schedule(ctx context.Context, r *peerpb.ScheduleRequest) (*peerpb.ScheduleResponse, error) {
-	f, err := s.forwarder()
-	if err != nil {
-		return nil, err
-	}
-	return f.Schedule(ctx, r)
+	return forward(ctx, s, Forwarder.Schedule, r)
 }
 
 func (s *service) Defragment(ctx context.Context, r *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
-	f, err := s.forwarder()
-	if err != nil {
-		return nil, err
-	}
-	return f.Defragment(ctx, r)
+	return forward(ctx, s, Forwarder.Defragment, r)
 }

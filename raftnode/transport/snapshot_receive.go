@@ -25,6 +25,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
@@ -76,15 +77,6 @@ type installation struct {
 	file string
 	done chan struct{}
 	err  error
-}
-
-func (i *installation) ended() bool {
-	select {
-	case <-i.done:
-		return true
-	default:
-		return false
-	}
 }
 
 type transfer struct {
@@ -144,7 +136,7 @@ func (r *receiver) begin(header *peerpb.SnapshotHeader, index, offset uint64) (e
 	defer r.mu.Unlock()
 	if i := r.mu.installing; i != nil && i.id == header.Id {
 		return 0, i, nil
-	} else if i != nil && !i.ended() {
+	} else if i != nil && !routine.Closed(i.done) {
 		return 0, nil, errInstalling // a file with the same name could replace the one that is being installed
 	}
 	if t := r.mu.transfer; t != nil && t.id == header.Id {
@@ -402,12 +394,10 @@ func (s *service) receive(stream grpc.ClientStreamingServer[peerpb.SnapshotChunk
 	}
 	defer r.streamEnded(epoch)
 	if installing != nil {
-		select {
-		case <-installing.done:
-			return installing.err
-		case <-stream.Context().Done():
-			return stream.Context().Err()
+		if err := routine.Await(stream.Context(), installing.done); err != nil {
+			return err
 		}
+		return installing.err
 	}
 	chunk := first
 	for {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
@@ -49,10 +50,7 @@ func (t *Transport) SendSnapshot(m *raftpb.Message, s raftnode.Snapshot) {
 		s.Close()
 		if status.Code(err) == codes.ResourceExhausted {
 			// Without this pause, raft would request another transfer at the next heartbeat.
-			select {
-			case <-time.After(refusedPause):
-			case <-p.ctx.Done():
-			}
+			_ = routine.Sleep(p.ctx, refusedPause) // ends early if the peer is closed
 		}
 		if handler := t.handler(); handler != nil {
 			handler.ReportSnapshot(m.GetTo(), err == nil)
@@ -155,10 +153,8 @@ func (p *peer) trySnapshot(ctx context.Context, m *raftpb.Message, image string,
 			return err
 		}
 		p.log.Info("will resume database snapshot", zap.Uint64("began-at-byte", from), zap.Error(err))
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := routine.Await(ctx, time.After(pause)); err != nil {
+			return err
 		}
 		pause = min(2*pause, 2*reconnectMax)
 	}

@@ -3,6 +3,8 @@ package transport
 import (
 	"context"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // throttle limits the rate at which a database is sent.
@@ -28,10 +30,5 @@ func (t *throttle) wait(ctx context.Context, bytes int) error {
 	if delay <= 0 {
 		return nil
 	}
-	select {
-	case <-time.After(delay):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return routine.Await(ctx, time.After(delay))
 }

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -170,9 +171,7 @@ func New(config Config) (*Transport, error) {
 	if config.Dial == nil {
 		config.Dial = DialNetwork
 	}
-	if config.SnapshotBytesPerSecond == 0 {
-		config.SnapshotBytesPerSecond = 64 << 20
-	}
+	config.SnapshotBytesPerSecond = cmp.Or(config.SnapshotBytesPerSecond, 64<<20)
 	config.Observer.fill()
 	r, err := newReceiver(config.FS, config.SnapDir)
 	if err != nil {
@@ -225,9 +224,6 @@ func (t *Transport) Send(messages []*raftpb.Message) {
 
 // AddPeer starts connecting to a member. If the member is already known, its URLs are updated. If it is this member, AddPeer does nothing.
 func (t *Transport) AddPeer(id uint64, urls []string) {
-	if id == t.config.ID {
-		return
-	}
 	t.UpdatePeer(id, urls)
 }
 
@@ -283,12 +279,11 @@ func (t *Transport) hint(from uint64, urls []string) {
 	if _, err := addressesOf(urls); err != nil {
 		return
 	}
-	p := t.peer(from)
-	if p == nil {
+	if p := t.peer(from); p != nil {
+		p.hint(urls)
+	} else {
 		t.AddPeer(from, urls)
-		return
 	}
-	p.hint(urls)
 }
 
 // RemovePeer closes the streams to a member once the messages in its queues have been sent. One of them may tell the member that it was removed.

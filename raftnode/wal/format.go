@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // A segment is a sequence of frames:
@@ -82,9 +83,9 @@ var zeroes [lengthBytes]byte
 // begin appends the part of a record that precedes its data. The caller must then append the data and the padding, whose length begin
 // returns. A negative dataSize means that the record has no data. In this case begin appends the padding itself.
 func (e *encoder) begin(typ RecordType, dataSize int) int {
-	n := 1 + 1 + 1 + uvarintSize(uint64(e.crc))
+	n := 1 + 1 + 1 + protowire.SizeVarint(uint64(e.crc))
 	if dataSize >= 0 {
-		n += 1 + uvarintSize(uint64(dataSize)) + dataSize
+		n += 1 + protowire.SizeVarint(uint64(dataSize)) + dataSize
 	}
 	pad := -n & 7
 	length := uint64(n)
@@ -134,14 +135,6 @@ func (e *encoder) state(hs *raftpb.HardState) {
 	b = append(b, 0x18)
 	b = binary.AppendUvarint(b, hs.GetCommit())
 	e.record(TypeState, b, nil)
-}
-
-func uvarintSize(v uint64) int {
-	n := 1
-	for ; v >= 0x80; v >>= 7 {
-		n++
-	}
-	return n
 }
 
 var (

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // preparer allocates the next segment in advance, so that the log only has to rename it. Shortly before the segment is needed, the preparer
@@ -135,10 +136,7 @@ func (p *preparer) neededSoon() {
 	if p.options.NoSync || p.options.NoFill {
 		return
 	}
-	select {
-	case p.soon <- struct{}{}:
-	default:
-	}
+	routine.Signal(p.soon)
 }
 
 // take waits for the prepared segment and returns it. The caller then owns it, and must call prepareNext once the segment has its final

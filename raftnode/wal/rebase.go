@@ -21,14 +21,12 @@ func (w *WAL) Rebase(snap *walpb.Snapshot, ents []*raftpb.Entry, hs *raftpb.Hard
 	if err := w.datasync(); err != nil {
 		return err
 	}
-	encoded, err := snap.MarshalVT()
-	if err != nil {
-		return err
-	}
 	head := &encoder{crc: w.enc.crc}
 	head.crcRecord()
 	head.record(TypeMetadata, w.metadata, nil)
-	head.record(TypeSnapshot, encoded, nil)
+	if err := head.snapshot(snap); err != nil {
+		return err
+	}
 	for _, e := range ents {
 		head.entry(e)
 	}

@@ -39,9 +39,6 @@ func (s segment) name() string { return fmt.Sprintf("%016x-%016x%s", s.seq, s.fi
 
 func parseSegment(name string) (segment, bool) {
 	var s segment
-	if len(name) != 33+len(segmentSuffix) || !strings.HasSuffix(name, segmentSuffix) {
-		return s, false
-	}
 	if n, err := fmt.Sscanf(name, "%016x-%016x", &s.seq, &s.first); err != nil || n != 2 {
 		return s, false
 	}

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -165,11 +166,9 @@ func (w *WAL) Append(hs *raftpb.HardState, ents []*raftpb.Entry, snap *walpb.Sna
 	}
 	w.mark()
 	if snap != nil {
-		b, err := snap.MarshalVT()
-		if err != nil {
+		if err := w.enc.snapshot(snap); err != nil {
 			return err
 		}
-		w.enc.record(TypeSnapshot, b, nil)
 		w.lastIndex = max(w.lastIndex, snap.GetIndex())
 		w.mustSync = true
 	}
@@ -268,10 +267,8 @@ func (w *WAL) waitForSpace(err error) bool {
 		w.waiting = true
 		w.whenFull(err)
 	}
-	timer := time.NewTimer(spaceRetry)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(spaceRetry):
 		return true
 	case <-w.stopWaiting:
 		return false
@@ -430,10 +427,8 @@ func (w *WAL) spared(i int, size, free int64) bool {
 
 // pause waits for d, or until the log is being closed.
 func (w *WAL) pause(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-w.stopShrinkers:
 	}
 }
@@ -459,9 +454,7 @@ func (w *WAL) Offset() int64 { return w.size.Load() }
 
 // fail records err as the final error of the log, unless there already is one. It returns the final error.
 func (w *WAL) fail(err error) error {
-	if w.err == nil {
-		w.err = err
-	}
+	w.err = cmp.Or(w.err, err)
 	return w.err
 }
 
