@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,27 +84,18 @@ type RestoreOptions struct {
 }
 
 func (o *RestoreOptions) fill() {
-	o.Name = orDefault(o.Name, "default")
-	o.DataDir = orDefault(o.DataDir, o.Name+".etcd")
-	o.WALDir = orDefault(o.WALDir, filepath.Join(o.DataDir, memberName, "wal"))
-	o.InitialCluster = orDefault(o.InitialCluster, "default=http://localhost:2380")
-	o.InitialClusterToken = orDefault(o.InitialClusterToken, "etcd-cluster")
+	o.Name = cmp.Or(o.Name, "default")
+	o.DataDir = cmp.Or(o.DataDir, o.Name+".etcd")
+	o.WALDir = cmp.Or(o.WALDir, filepath.Join(o.DataDir, memberName, "wal"))
+	o.InitialCluster = cmp.Or(o.InitialCluster, "default=http://localhost:2380")
+	o.InitialClusterToken = cmp.Or(o.InitialClusterToken, "etcd-cluster")
 	if len(o.InitialAdvertisePeerURLs) == 0 {
 		o.InitialAdvertisePeerURLs = []string{"http://localhost:2380"}
 	}
-	if o.InitialMmapBytes == 0 {
-		o.InitialMmapBytes = defaultMmapBytes
-	}
+	o.InitialMmapBytes = cmp.Or(o.InitialMmapBytes, defaultMmapBytes)
 	if o.Logger == nil {
 		o.Logger = zap.NewNop()
 	}
-}
-
-func orDefault(value, fallback string) string {
-	if value == "" {
-		return fallback
-	}
-	return value
 }
 
 // RestorePlan is a restore whose preconditions have been checked. Nothing has been written yet.

@@ -99,8 +99,7 @@ func copyPieces(ctx context.Context, target, source *os.File, size, pieceBytes i
 
 // verifyPieces compares a file that is being written with its trailer. It receives the length of each new piece.
 func verifyPieces(ctx context.Context, f io.ReaderAt, pieces <-chan int64) error {
-	var t trailerHash
-	t.init()
+	t := newTrailerHash()
 	buffer := make([]byte, offlinePieceBytes)
 	for n := range pieces {
 		if _, err := f.ReadAt(buffer[:n], t.size); err != nil || ctx.Err() != nil {

@@ -99,8 +99,7 @@ func Save(ctx context.Context, source Source, path string, options SaveOptions) 
 // snapshot only if Copy returns no error. Errors are those of Save.
 func Copy(ctx context.Context, source Source, to io.Writer, options SaveOptions) (Saved, error) {
 	options.fill()
-	var t trailerHash
-	t.init()
+	t := newTrailerHash()
 	finish := func() error { return nil }
 	if options.Compress {
 		stream, err := compressor(to)

@@ -46,9 +46,8 @@ func Verify(ctx context.Context, path string) error {
 		return err
 	}
 	defer f.Close()
-	var t trailerHash
-	t.init()
-	if _, err := io.Copy(&t, pace.Reader(ctx, f)); err != nil {
+	t := newTrailerHash()
+	if _, err := io.Copy(t, pace.Reader(ctx, f)); err != nil {
 		return err
 	}
 	return t.check()
@@ -92,7 +91,9 @@ type trailerHash struct {
 	size int64
 }
 
-func (t *trailerHash) init() { t.hash, t.tail = sha256.New(), make([]byte, 0, 2*sha256.Size) }
+func newTrailerHash() *trailerHash {
+	return &trailerHash{hash: sha256.New(), tail: make([]byte, 0, 2*sha256.Size)}
+}
 
 func (t *trailerHash) Write(p []byte) (int, error) {
 	t.size += int64(len(p))

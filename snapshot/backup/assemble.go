@@ -142,7 +142,7 @@ func (a *assembly) commit() error {
 	return tx.Commit()
 }
 
-func (a *assembly) put(bucket schema.Bucket, k, v []byte) error {
+func (a *assembly) row(bucket schema.Bucket, k, v []byte) error {
 	if err := a.begin(); err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (a *assembly) entry(k, v []byte) error {
 			rev.Main, max(a.last, a.manifest.FromRevision+1), a.manifest.ToRevision)
 	}
 	a.last = rev.Main
-	return a.put(schema.Key, k, v)
+	return a.row(schema.Key, k, v)
 }
 
 // beginTable deletes the rows of a table before those of the next backup are added. It keeps the rows of the lease
@@ -199,8 +199,6 @@ func (a *assembly) beginTable(bucket schema.Bucket) error {
 	_, err := a.tx.CreateBucket(name)
 	return err
 }
-
-func (a *assembly) row(bucket schema.Bucket, k, v []byte) error { return a.put(bucket, k, v) }
 
 // keepLeases restores leases that had ended before the last backup was taken, but had keys attached to them at the
 // target revision.

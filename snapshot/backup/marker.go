@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 )
 
 // ErrMissing is returned if there is no repository at a location that had one before.
@@ -27,8 +26,5 @@ func (r *Repository) checkMarker(ctx context.Context, inventory *Inventory, used
 		return fmt.Errorf("%w: this cluster has written backups to %s, but the location is empty now; mount the file system, or correct the "+
 			"location; to start a new repository there, create an empty file %s in it", ErrMissing, r.Location(), markerName)
 	}
-	return r.store.Put(ctx, markerName, int64(len(markerText)), func(w io.Writer) error {
-		_, err := io.WriteString(w, markerText)
-		return err
-	})
+	return r.putText(ctx, markerName, markerText)
 }

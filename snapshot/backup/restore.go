@@ -48,14 +48,7 @@ func (r *Repository) PlanRestore(ctx context.Context, target Target) (*RestorePl
 	if err != nil {
 		return nil, err
 	}
-	return planRestore(inventory, target, r)
-}
-
-func planRestore(inventory *Inventory, target Target, r *Repository) (*RestorePlan, error) {
-	place := ""
-	if r != nil {
-		place = r.Location()
-	}
+	place := r.Location()
 	if len(inventory.Backups) == 0 {
 		return nil, fmt.Errorf("%w: there is no backup in %s", ErrNotHeld, place)
 	}
@@ -108,7 +101,7 @@ func holdingsOf(inventory *Inventory, clusterID uint64) (*holdings, error) {
 			h.problems = append(h.problems, fmt.Sprintf("backup %s did not pass its verification: %s", m.ID, m.Verification.Error))
 			continue
 		}
-		chain, err := inventory.chain(m)
+		chain, err := inventory.Chain(m)
 		if err != nil {
 			h.problems = append(h.problems, err.Error())
 			continue
@@ -146,9 +139,7 @@ func (h *holdings) routeAt(at time.Time, plan *RestorePlan) *route {
 	newest := time.Time{}
 	for _, r := range h.routes {
 		m := r.last()
-		if newest.Before(m.TakenAt) {
-			newest = m.TakenAt
-		}
+		newest = later(newest, m.TakenAt)
 		for _, s := range m.Samples {
 			switch {
 			case s.Time.After(at):
@@ -229,9 +220,7 @@ func (h *holdings) String() string {
 		if start := m.Samples[0].Time; first.IsZero() || start.Before(first) {
 			first = start
 		}
-		if last.Before(m.TakenAt) {
-			last = m.TakenAt
-		}
+		last = later(last, m.TakenAt)
 		spans = append(spans, span{m.FromRevision, m.ToRevision})
 	}
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.from, b.from) })
@@ -258,9 +247,7 @@ const assemblySuffix = ".assembly"
 // restores it with snapshot.Restore. It sets SnapshotPath, ToRevision and SkipHashCheck of the options. After a crash,
 // the data directory is either missing or complete, and a second run starts over.
 func (p *RestorePlan) Run(ctx context.Context, options snapshot.RestoreOptions) (result snapshot.RestoreResult, err error) {
-	if options.DataDir == "" {
-		options.DataDir = cmp.Or(options.Name, "default") + ".etcd"
-	}
+	options.DataDir = cmp.Or(options.DataDir, cmp.Or(options.Name, "default")+".etcd")
 	if err := snapshot.Check(options); err != nil {
 		return result, err
 	}

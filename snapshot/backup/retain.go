@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -60,20 +61,15 @@ func (f *family) usable() bool { return !f.full().Bad() && !f.broken }
 func Retain(inventory *Inventory, now time.Time, retention Retention) []Decision {
 	clusters := make(map[HexID][]*family)
 	var decisions []Decision
-	var order []HexID
 	families, orphans := familiesOf(inventory)
 	for _, f := range families {
 		id := f.full().ClusterID
-		if clusters[id] == nil {
-			order = append(order, id)
-		}
 		clusters[id] = append(clusters[id], f)
 	}
 	for _, m := range slices.Backward(orphans) {
 		decisions = append(decisions, Decision{m, true, "a backup that it is based on is missing"})
 	}
-	slices.Sort(order)
-	for _, id := range order {
+	for _, id := range slices.Sorted(maps.Keys(clusters)) {
 		decisions = append(decisions, retainCluster(clusters[id], now, retention)...)
 	}
 	return decisions
@@ -243,7 +239,7 @@ func (i *Inventory) Totals(clusterID uint64) (t Totals) {
 		if m.Kind == Full {
 			t.NewestFull = later(t.NewestFull, m.TakenAt)
 		}
-		if chain, err := i.chain(m); err == nil && !slices.ContainsFunc(chain, func(m *Manifest) bool { return !m.Good() }) {
+		if chain, err := i.Chain(m); err == nil && !slices.ContainsFunc(chain, func(m *Manifest) bool { return !m.Good() }) {
 			t.NewestGood = later(t.NewestGood, m.TakenAt)
 		}
 	}

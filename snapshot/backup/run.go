@@ -100,13 +100,12 @@ func joinReasons(a, b string) string {
 }
 
 func (o *Options) manifest(kind Kind, position Position, taken time.Time) *Manifest {
-	m := &Manifest{
+	return &Manifest{
 		Format: manifestFormat, ID: newID(kind, taken, position.Revision), Kind: kind,
 		ClusterID: HexID(o.ClusterID), MemberID: HexID(o.MemberID), MemberName: o.MemberName,
 		ToRevision: position.Revision, CompactRevision: position.CompactRevision, TakenAt: taken,
 		Index: position.Index, Term: position.Term, Reason: o.Reason,
 	}
-	return m
 }
 
 // fullTries is the maximum number of attempts at a full backup. An attempt fails if the revision of the backup is
@@ -127,10 +126,7 @@ func (o *Options) tryFull(ctx context.Context) (_ *Manifest, err error) {
 	if err != nil {
 		return nil, err
 	}
-	closeImage := func() error { return nil }
-	if image != nil {
-		closeImage = image.Close
-	}
+	closeImage := image.Close
 	defer func() { err = errors.Join(err, closeImage()) }()
 	total := image.Size()
 	if o.Verify { // check this first, and not only after the upload
@@ -262,7 +258,7 @@ func (o *Options) parentIn(inventory *Inventory) (parent *Manifest, reason strin
 		if uint64(m.ClusterID) != o.ClusterID {
 			continue
 		}
-		chain, err := inventory.chain(m)
+		chain, err := inventory.Chain(m)
 		if err != nil {
 			continue
 		}
@@ -307,7 +303,7 @@ func (o *Options) incremental(ctx context.Context, inventory *Inventory) (_ *Man
 	case m == nil || err != nil:
 		return nil, reason, err
 	}
-	chain, err := inventory.chain(parent)
+	chain, err := inventory.Chain(parent)
 	if err != nil {
 		return nil, "", err
 	}

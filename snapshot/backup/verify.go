@@ -30,9 +30,9 @@ func (i *Inventory) root(m *Manifest) *Manifest {
 	return m
 }
 
-// chain returns a backup together with the backups that it is based on, starting with the full one. It returns
+// Chain returns a backup together with the backups that it is based on, starting with the full one. It returns
 // ErrDamaged if one is missing.
-func (i *Inventory) chain(m *Manifest) ([]*Manifest, error) {
+func (i *Inventory) Chain(m *Manifest) ([]*Manifest, error) {
 	chain := []*Manifest{m}
 	for chain[0].Kind != Full {
 		parent := i.Find(chain[0].Parent)
@@ -53,10 +53,6 @@ func (i *Inventory) chain(m *Manifest) ([]*Manifest, error) {
 	}
 	return chain, nil
 }
-
-// Chain returns a backup together with the backups that it is based on, starting with the full one. It returns
-// ErrDamaged if one is missing.
-func (i *Inventory) Chain(m *Manifest) ([]*Manifest, error) { return i.chain(m) }
 
 // nothing is a historySink that ignores the data, for checking that a backup can be read.
 type nothing struct{}
