@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 )
 
@@ -83,7 +84,7 @@ func (b *bubble) drive() {
 		var f func()
 		if settled && !b.mustPass() {
 			if b.clock.speed > 0 && b.calls.takeNew() {
-				signal(b.hurry)
+				routine.Signal(b.hurry)
 			}
 			// Virtual time stands still while the driver waits for a function from outside of the bubble.
 			f = <-b.inside
@@ -138,15 +139,7 @@ func (b *bubble) pass() bool {
 }
 
 // wakeUp ends the driver's sleep. Only goroutines of the bubble may call it.
-func (b *bubble) wakeUp() { signal(b.wake) }
-
-// signal sends on a channel, unless its buffer is full.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (b *bubble) wakeUp() { routine.Signal(b.wake) }
 
 // do makes the driver execute f, and does not wait for the result. The function f must not block. do returns false if the bubble has ended.
 func (b *bubble) do(f func()) bool {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -149,9 +150,7 @@ func (o observer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Co
 	} else if passed := metadata.ValueFromIncomingContext(ctx, rpc.GatewayClient); len(passed) > 0 {
 		c.from = o.programAt(passed[len(passed)-1])
 	}
-	if c.from == nil {
-		c.from = o.shared
-	}
+	c.from = cmp.Or(c.from, o.shared)
 	switch method := info.FullMethodName[strings.LastIndexByte(info.FullMethodName, '/')+1:]; method {
 	case "Watch", "LeaseKeepAlive", "Observe", "ServerReflectionInfo":
 		c.stays, c.keeps, c.atMost = true, method == "LeaseKeepAlive", waitingCallTime

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
@@ -131,10 +132,7 @@ func (c *changes) removeLocked(key string) {
 	c.attachLocked(key, 0)
 	for listener, prefix := range c.mu.listeners {
 		if strings.HasPrefix(key, prefix) {
-			select {
-			case listener <- struct{}{}:
-			default:
-			}
+			routine.Signal(listener)
 		}
 	}
 }

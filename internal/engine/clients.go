@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -103,13 +104,8 @@ func (c *Cluster) addProgram(_ context.Context, command verbs.Command) (string, 
 		return "", verbs.Conflict("%d clients have endpoints of their own; use the same endpoints again, or send reset", maxPrograms)
 	}
 	c.ports.added++
-	p := &program{name: command.Name, host: fmt.Sprint(outsideHost, "-", c.ports.added), keep: command.Keep}
-	if p.name == "" {
-		p.name = fmt.Sprint("#", len(c.ports.programs)+1)
-	}
-	if p.keep == "" {
-		p.keep = verbs.KeepStreamed
-	}
+	p := &program{name: command.Name, host: fmt.Sprint(outsideHost, "-", c.ports.added), keep: cmp.Or(command.Keep, verbs.KeepStreamed)}
+	p.name = cmp.Or(p.name, fmt.Sprint("#", len(c.ports.programs)+1))
 	for _, m := range c.members() {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
@@ -307,12 +308,7 @@ func (l *leases) isAbandoned(id int64) bool {
 
 // keep renews a lease on behalf of its client until the client has disconnected or hangs.
 func (l *leases) keep(id int64, k *renewedLease) {
-	for {
-		select {
-		case <-time.After(k.ttl / 2):
-		case <-l.ctx.Done():
-			return
-		}
+	for routine.Sleep(l.ctx, k.ttl/2) == nil {
 		l.mu.Lock()
 		now := virtualtime.Real()
 		current, silent := l.mu.byID[id] == k, now-k.real

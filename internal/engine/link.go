@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -124,10 +126,7 @@ func (l *link) ping() bool {
 	if !l.plainHTTP2.Load() || l.pinged.Swap(true) {
 		return false
 	}
-	select {
-	case l.pings <- struct{}{}:
-	default:
-	}
+	routine.Signal(l.pings)
 	return true
 }
 

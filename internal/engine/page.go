@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -35,9 +36,7 @@ func (c *Cluster) savePage(title string) (path string, err error) {
 		return "", err
 	}
 	name := strings.Trim(notInFileName.ReplaceAllString(title, "-"), "-")
-	if name = name[max(0, len(name)-longestFileName):]; name == "" {
-		name = "recording"
-	}
+	name = cmp.Or(name[max(0, len(name)-longestFileName):], "recording")
 	for n, suffix := 2, ""; ; n, suffix = n+1, fmt.Sprint("-", n) {
 		path = filepath.Join(c.settings.RecordDir, name+suffix+".html")
 		out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644) //nolint:gosec // another user may collect the results of CI

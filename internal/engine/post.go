@@ -132,14 +132,10 @@ func (p *post) passLocked(m *parcel) {
 // discardLocked drops a message because a member is cut off or does not run. A state transfer is sent anyway: its sender waits for the result,
 // and the network reports the failure.
 func (p *post) discardLocked(m *parcel) {
-	p.loseLocked(m)
+	p.recording.Lost(m.number)
 	if m.Kind == raftpb.MsgSnap {
 		m.pass()
 	}
-}
-
-func (p *post) loseLocked(m *parcel) {
-	p.recording.Lost(m.number)
 }
 
 func (p *post) setTimerLocked() {
@@ -187,7 +183,7 @@ func (p *post) received(member int, h recording.Header) {
 		arrived := p.mu.inNetwork[at]
 		p.mu.inNetwork = slices.DeleteFunc(p.mu.inNetwork, func(m *parcel) bool {
 			if m.number < arrived.number && !m.overtakes(arrived) {
-				p.loseLocked(m)
+				p.recording.Lost(m.number)
 				return true
 			}
 			return m == arrived
@@ -214,7 +210,7 @@ func (p *post) ended(member int) {
 	concerns := func(m *parcel) bool { return m.from == member || m.to == member }
 	p.mu.inNetwork = slices.DeleteFunc(p.mu.inNetwork, func(m *parcel) bool {
 		if concerns(m) {
-			p.loseLocked(m)
+			p.recording.Lost(m.number)
 		}
 		return concerns(m)
 	})
@@ -313,7 +309,7 @@ func (p *post) drop(number int) error {
 		return verbs.Conflict("message %d is a state transfer, which cannot be dropped; cut the member off instead", number)
 	}
 	p.mu.pending = slices.DeleteFunc(p.mu.pending, func(other *parcel) bool { return other == m })
-	p.loseLocked(m)
+	p.recording.Lost(m.number)
 	return nil
 }
 

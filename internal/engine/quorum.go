@@ -16,13 +16,8 @@ import (
 const quorumTimeout = 10 * time.Second
 
 // running returns the members that are running and not paused.
-func (c *Cluster) running() (out []*member) {
-	for _, m := range c.members() {
-		if c.mustRun(m) == nil {
-			out = append(out, m)
-		}
-	}
-	return out
+func (c *Cluster) running() []*member {
+	return slices.DeleteFunc(c.members(), func(m *member) bool { return c.mustRun(m) != nil })
 }
 
 // connected returns the members that are running and not cut off.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/etcdmembers"
 )
@@ -33,10 +34,8 @@ func (r *Runner) MakeFirstLead(ctx context.Context) error {
 		if err == nil && status.Leader != 0 {
 			err = r.moveLeader(ctx, status.Leader, status.Header.MemberId)
 		}
-		select {
-		case <-ctx.Done():
+		if routine.Sleep(ctx, 50*time.Millisecond) != nil {
 			return fmt.Errorf("%s did not become the leader: %w", first.Name, errors.Join(err, ctx.Err()))
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/statustable"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
@@ -100,10 +101,7 @@ func (r *Runner) command(ctx context.Context, line string, out io.Writer) error 
 		if r.Virtual {
 			return r.verb(ctx, []string{"advance", rest[0]}, out)
 		}
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
+		_ = routine.Sleep(ctx, d) // ends early if ctx ends
 		return ctx.Err()
 	case "write":
 		w, err := lab.ParseWrite(rest)
@@ -120,12 +118,8 @@ func (r *Runner) retry(ctx context.Context, name string, args []string, out io.W
 	for {
 		var printed bytes.Buffer
 		err := r.Program(ctx, name, args, "", &printed)
-		if err != nil {
-			select {
-			case <-ctx.Done():
-			case <-time.After(200 * time.Millisecond):
-				continue
-			}
+		if err != nil && routine.Sleep(ctx, 200*time.Millisecond) == nil {
+			continue
 		}
 		_, _ = printed.WriteTo(out) // cannot fail in memory; errors of the terminal are ignored
 		return err

@@ -8,6 +8,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // services are clients that run in the background, as the applications of a cluster do.
@@ -30,10 +32,7 @@ func (s *services) every(pause time.Duration, f func(context.Context)) {
 	s.running.Go(func() {
 		for ctx.Err() == nil {
 			f(ctx)
-			select {
-			case <-ctx.Done():
-			case <-time.After(pause):
-			}
+			_ = routine.Sleep(ctx, pause) // the loop checks ctx
 		}
 	})
 }

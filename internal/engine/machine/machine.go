@@ -25,6 +25,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -147,29 +148,13 @@ func (m *Machine) Server() *server.Server { return m.server.Load() }
 // Ended reports whether the member has stopped by itself.
 func (m *Machine) Ended() bool {
 	s := m.Server()
-	if s == nil {
-		return false
-	}
-	select {
-	case <-s.Done():
-		return true
-	default:
-		return false
-	}
+	return s != nil && routine.Closed(s.Done())
 }
 
 // Ready reports whether the member has begun to serve clients.
 func (m *Machine) Ready() bool {
 	s := m.Server()
-	if s == nil {
-		return false
-	}
-	select {
-	case <-s.Ready():
-		return true
-	default:
-		return false
-	}
+	return s != nil && routine.Closed(s.Ready())
 }
 
 // Stop shuts the member down cleanly, unless it is stopped.
