@@ -54,9 +54,7 @@ func (c *contents) put(name string, text []byte) {
 
 func (c *contents) read(path string) []byte {
 	text, err := os.ReadFile(path)
-	if c.err == nil {
-		c.err = err
-	}
+	c.err = cmp.Or(c.err, err)
 	return text
 }
 
