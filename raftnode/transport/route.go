@@ -15,7 +15,8 @@ const mostHints = 8
 // down, this member must answer the leader at the new URL before it can apply the log entry that contains this URL. So a route also has
 // hints: the URLs that the peer sends when it opens a stream to this member, and the URLs that were previously in the member list.
 //
-// If a URL cannot be dialled, the next one is tried. A URL that works is kept.
+// If a URL cannot be dialled, the next one is tried. A URL is kept only if the peer has accepted a stream at it. A connection alone proves too
+// little: a member that has changed to https still accepts connections at its http URL, but understands nothing on them.
 type route struct {
 	mu struct {
 		sync.Mutex
@@ -25,6 +26,8 @@ type route struct {
 		// conn is the newest connection, and via is its URL.
 		conn net.Conn
 		via  string
+		// unproven is the URL of the newest connection, until the peer has accepted a stream.
+		unproven string
 	}
 }
 
@@ -62,7 +65,7 @@ func (r *route) list(urls []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := r.mu.listed
-	r.mu.listed, r.mu.first = urls, ""
+	r.mu.listed, r.mu.first, r.mu.unproven = urls, "", ""
 	r.hintLocked(before)
 }
 
@@ -83,15 +86,20 @@ func (r *route) hintLocked(urls []string) {
 	r.mu.hints = hints
 }
 
-// dial tries the URLs in turn until one answers or ctx ends. The next call begins with the URL that answered, or with the one after those
+// dial tries the URLs in turn until one answers or ctx ends. The next call begins with the URL that worked, or with the one after those
 // that failed. Besides the connection, connect returns the URL that it actually reached.
 func (r *route) dial(ctx context.Context, connect func(ctx context.Context, url string) (net.Conn, string, error)) (net.Conn, error) {
+	r.mu.Lock()
+	if r.mu.unproven != "" {
+		r.skipLocked(r.mu.unproven)
+	}
+	r.mu.Unlock()
 	var errs []error
 	for _, url := range r.urls() {
 		conn, via, err := connect(ctx, url)
 		r.mu.Lock()
 		if err == nil {
-			r.mu.conn, r.mu.via, r.mu.first = conn, via, url
+			r.mu.conn, r.mu.via, r.mu.first, r.mu.unproven = conn, via, url, url
 			r.mu.Unlock()
 			return conn, nil
 		}
@@ -105,16 +113,17 @@ func (r *route) dial(ctx context.Context, connect func(ctx context.Context, url 
 	return nil, errors.Join(errs...)
 }
 
-// skipLocked is called when a URL could not be dialled. The URL after it is then dialled next.
+// skipLocked is called when a URL has not worked. The URL after it is then dialled next.
 func (r *route) skipLocked(url string) {
 	all := slices.Concat(r.mu.listed, r.mu.hints)
-	r.mu.first = all[(slices.Index(all, url)+1)%len(all)]
+	r.mu.first, r.mu.unproven = all[(slices.Index(all, url)+1)%len(all)], ""
 }
 
 // arrived is called when the peer has accepted a stream. It drops the hints if the member list contains the URL in use.
 func (r *route) arrived() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.mu.unproven = ""
 	if slices.Contains(r.mu.listed, r.mu.via) {
 		r.mu.hints = nil
 	}

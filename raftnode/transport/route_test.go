@@ -107,3 +107,31 @@ func TestKnownPositionIsRenewed(t *testing.T) {
 		}
 	})
 }
+
+// The previous URL of a member may accept connections without being of any use, as http does on the port of a member that has changed to https.
+// If it answers while the member restarts, it must not keep the others from the new URL.
+func TestUselessURLIsLeft(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		network := memnet.New(1)
+		useless, err := network.Host(hostOf(5)).Listen(2380)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer useless.Close()
+		go func() {
+			for conn, err := useless.Accept(); err == nil; conn, err = useless.Accept() {
+				conn.Close()
+			}
+		}()
+		a := start(t, network, 1, nil)
+		a.AddPeer(2, []string{urlOf(5)})
+		a.UpdatePeer(2, []string{urlOf(2)})
+		time.Sleep(5 * time.Second)
+		b := start(t, network, 2, nil)
+		b.AddPeer(1, []string{urlOf(1)})
+		time.Sleep(5 * time.Second)
+		if !reaches(t, a, b) {
+			t.Error("the member is not reached at its new URL")
+		}
+	})
+}

@@ -15,6 +15,12 @@ func startMutations() []mutation {
 		mutated: "len(connected)+1 <= len(voters)/2",
 		tests:   []suite{{"raftnode", "TestFirstElection"}},
 	}, {
+		what:    "start: a member keeps dialling a URL at which the peer never accepts a stream",
+		file:    "raftnode/transport/route.go",
+		old:     "		r.skipLocked(r.mu.unproven)\n",
+		mutated: "",
+		tests:   []suite{{"raftnode/transport", "TestUselessURLIsLeft"}},
+	}, {
 		what:    "start: a voter that is behind keeps the others from campaigning",
 		file:    "raftnode/opening.go",
 		old:     "o.last().Compare(Position{m.GetLogTerm(), m.GetIndex()}), ",
