@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+	"github.com/upkeep-kv/upkeep/server/budget"
 )
 
 // TestCodecBytes checks that the codec produces the same bytes as the standard encoder, for our messages and for others.
@@ -132,6 +133,23 @@ func TestBufferIsKeptUntilSent(t *testing.T) {
 	for range 20 { // the pool may drop a buffer at any time
 		first := must(c.Marshal(&pb.AuthenticateResponse{Token: strings.Repeat("a", 5000)}))(t)
 		second := must(c.Marshal(&pb.AuthenticateResponse{Token: strings.Repeat("b", 5000)}))(t)
+		if sent := first.Materialize(); strings.Contains(string(sent), "b") {
+			t.Fatal("the second message has overwritten the first")
+		}
+		first.Free()
+		second.Free()
+	}
+}
+
+// The same holds for a response with reserved memory, which has its own way back to the pool.
+func TestReservedBufferIsKeptUntilSent(t *testing.T) {
+	c, memory := newCodec(Observer{}), budget.New(1<<30)
+	marshal := func(letter string) mem.BufferSlice {
+		response := &pb.AuthenticateResponse{Token: strings.Repeat(letter, 5000)}
+		return must(c.Marshal(&reserved{response, memory.TryReserve(budget.Client{}, 1<<20)}))(t)
+	}
+	for range 20 { // the pool may drop a buffer at any time
+		first, second := marshal("a"), marshal("b")
 		if sent := first.Materialize(); strings.Contains(string(sent), "b") {
 			t.Fatal("the second message has overwritten the first")
 		}

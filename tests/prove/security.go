@@ -74,6 +74,6 @@ func securityMutations() []mutation {
 		file:    "server/rpc/codec.go",
 		old:     "m.reservation.Send(int64(cap(*buf)))",
 		mutated: "m.reservation.Send(int64(cap(*buf)))\n	c.buffers.Put(buf)",
-		tests:   []suite{{"tests/cluster", "TestAnswersAreOnesOwn"}},
+		tests:   []suite{{"server/rpc", "TestReservedBufferIsKeptUntilSent"}},
 	}}
 }
