@@ -8,7 +8,7 @@ func stallMutations() []mutation {
 		file:    "mvcc/gate.go",
 		old:     "<-*g.unlocked.Load()",
 		mutated: "g.rw.RLock(); return",
-		tests:   []suite{{"tests/simulation", "TestReadDuringOnlineRestore"}},
+		tests:   []suite{{"mvcc", "TestTimePassesWhileAReaderWaits"}},
 	}, {
 		what:    "stalls: a transaction of any depth is decoded",
 		file:    "server/rpc/codec.go",
