@@ -31,7 +31,7 @@ func securityMutations() []mutation {
 		what:    "TLS: a renewed certificate is not loaded",
 		file:    "server/tlsconfig/files.go",
 		old:     "if w.mu.loaded && slices.EqualFunc(contents, w.mu.contents, bytes.Equal) {",
-		mutated: "if w.mu.loaded {",
+		mutated: "if w.mu.loaded || slices.EqualFunc(contents, w.mu.contents, bytes.Equal) {",
 		tests:   []suite{{"server/tlsconfig", "TestFilesMayChange"}, {"tests/cluster", "TestCertificatesExpireAndAreRenewed"}},
 	}, {
 		what:    "TLS: a slow handshake delays all others",
