@@ -198,7 +198,7 @@ func (b *Boot) checkStarted(file *backend.File, recovered *wal.Recovered) error 
 		if members, err = b.loadMembers(file, recovered); err != nil {
 			return err
 		}
-		if err := b.checkMembership(members, applied); err != nil {
+		if err := b.checkMembership(members, recovered, applied); err != nil {
 			return err
 		}
 	}
@@ -284,18 +284,32 @@ func (b *Boot) loadMembers(file *backend.File, log *wal.Recovered) (*member.Clus
 
 // checkMembership returns an error if this member was removed from the cluster, or if the database belongs to a cluster that never
 // had this member.
-func (b *Boot) checkMembership(c *member.Cluster, applied uint64) error {
+func (b *Boot) checkMembership(c *member.Cluster, log *wal.Recovered, applied uint64) error {
 	own, found := c.Member(b.id)
 	switch {
 	case c.IsRemoved(b.id):
 		return &RemovedError{ID: b.id, Left: c.HasLeft(b.id), dir: b.dir}
-	case !found && len(c.Members()) > 0 && applied > 0:
+	case !found && len(c.Members()) > 0 && applied > 0 && !hasLoggedMembers(c, log, applied):
 		return fmt.Errorf("the database %s does not know member %s, to which the log %s belongs: they are of different "+
 			"clusters or members", b.dir.DB, identity.Hex(b.id), b.dir.WAL)
 	case found:
 		return b.checkOwnDirectory(own, c.Members())
 	}
 	return nil
+}
+
+// hasLoggedMembers reports whether c has all members that the log has at the applied index. A database that passes this check may still lack
+// this member: a founder or a new member applies the additions of other members before its own, and can stop in between.
+func hasLoggedMembers(c *member.Cluster, log *wal.Recovered, applied uint64) bool {
+	logged := newMembership(membersOf(wal.ToConfState(log.Snapshot.GetConfState()))...)
+	if logged.follow(log.Entries[:applied-log.Snapshot.GetIndex()]) != nil {
+		return false
+	}
+	members := logged.cluster.Members()
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m member.Member) bool {
+		_, found := c.Member(m.ID)
+		return !found
+	})
 }
 
 // checkOwnDirectory returns an error if the flags contain the peer URLs of another member. URLs that belong to no member are valid, because

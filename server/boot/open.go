@@ -163,7 +163,7 @@ func (b *Boot) installTransfer(log *wal.Recovered) error {
 	if err != nil {
 		return err
 	}
-	return b.checkMembership(members, wanted)
+	return b.checkMembership(members, log, wanted)
 }
 
 // endOf returns the position of the last entry in the log.

@@ -22,6 +22,12 @@ func identityMutations() []mutation {
 		mutated: "if found == 0 && member == 0 {",
 		tests:   []suite{{"server/boot", "TestReadmittedByEarlierRelease"}},
 	}, {
+		what:    "identity: a new member that has stopped before its own addition does not start again",
+		file:    "server/boot/check.go",
+		old:     " && !hasLoggedMembers(c, log, applied):",
+		mutated: ":",
+		tests:   []suite{{"server/boot", "TestNewMemberStopsBeforeItsAddition"}},
+	}, {
 		what:    "identity: a member whose directory was emptied votes",
 		file:    "server/selfcheck/lost_log.go",
 		old:     "if known.Compare(reaches) <= 0 {",
