@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -47,7 +48,7 @@ func (c *Cluster) awaitHangUps() {
 // It also waits until the clients of stopped members have connected to other members. Otherwise, their leases might expire, because virtual
 // time may pass very fast after this call.
 func (c *Cluster) awaitClients(ctx context.Context) {
-	await(ctx, slowRenewal, func() bool { return !c.ledger.expectsRenewal() })
+	await(ctx, cmp.Or(c.settings.clientTime, slowRenewal), func() bool { return !c.ledger.expectsRenewal() })
 	links := c.links()
 	// A client's library may write in the background, after a call such as "close" has returned. It answers a ping after these writes, or
 	// together with them. So they have arrived when it has answered a second ping.
@@ -57,13 +58,13 @@ func (c *Cluster) awaitClients(ctx context.Context) {
 		await(ctx, answerTime, func() bool { return !slices.ContainsFunc(renewing, (*link).awaitsAnswer) })
 	}
 	await(ctx, hangUpTime, func() bool { return !slices.ContainsFunc(links, func(l *link) bool { return hasUnread(l.tcp) }) })
-	await(ctx, reconnectTime, func() bool { return !c.leases.reconnecting() })
+	await(ctx, c.leases.reconnectTime, func() bool { return !c.leases.reconnecting() })
 }
 
 // awaitRequest holds virtual time, and waits until the command "step" has something to do. A test may send this command before the request
 // that it has just started has arrived.
 func (c *Cluster) awaitRequest(ctx context.Context) {
-	await(ctx, answerTime, func() (busy bool) {
+	await(ctx, cmp.Or(c.settings.clientTime, answerTime), func() (busy bool) {
 		_, err := c.command(ctx, func(ctx context.Context) (string, error) {
 			if !c.bubble.held.Load() {
 				c.holdFor(nil)

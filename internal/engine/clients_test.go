@@ -59,7 +59,7 @@ func unanswered(t *testing.T, client *clientv3.Client) {
 }
 
 func TestCrash(t *testing.T) {
-	c, other := start(t, frozen)
+	c, other := start(t, frozenPatiently)
 	for _, crash := range []string{"crash a", "crash owner=locks/a", "crash ENDPOINT"} {
 		a, b := named(t, c, "a"), named(t, c, "b")
 		lock(t, a, "locks/a")
@@ -101,7 +101,7 @@ func TestCrashOfSharedClient(t *testing.T) {
 }
 
 func TestIsolatedClient(t *testing.T) {
-	c, other := start(t, frozen)
+	c, other := start(t, frozenPatiently)
 	a := named(t, c, "a")
 	lock(t, a, "lock")
 	do(t, c, "isolate owner=lock")
@@ -120,7 +120,10 @@ func TestIsolatedClient(t *testing.T) {
 
 // TestSecondLease checks that the command "advance" waits for a renewal that etcd's client sends only half a second after the grant.
 func TestSecondLease(t *testing.T) {
-	c, _ := start(t, frozen)
+	if slowRenewal <= 500*time.Millisecond {
+		t.Errorf("the command usually waits only %v", slowRenewal)
+	}
+	c, _ := start(t, frozenPatiently)
 	a := named(t, c, "a")
 	keepAlive(t, a, "locks/first")
 	lock(t, a, "locks/second")

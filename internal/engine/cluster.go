@@ -69,6 +69,7 @@ type Settings struct {
 	From string
 
 	hangUpTime time.Duration // replaces the constant, for tests
+	clientTime time.Duration // replaces answerTime, reconnectTime and slowRenewal, for tests
 }
 
 // Cluster executes commands on virtual members or on processes. Its methods may be called concurrently.
@@ -140,6 +141,7 @@ type Cluster struct {
 func (c *Cluster) openLeases() {
 	c.leases.ctx, c.endLeases = context.WithCancel(context.Background())
 	c.leases.strict = c.settings.StrictLeases
+	c.leases.reconnectTime = cmp.Or(c.settings.clientTime, reconnectTime)
 	c.leases.frozen = func() bool { return c.virtual && c.bubble.speed.Load() == 0 }
 	c.leases.mu.abandoned = map[int64]bool{}
 	c.leases.mu.byID, c.leases.mu.conns, c.leases.mu.down = map[int64]*renewedLease{}, map[string]*conn{}, map[string]bool{}

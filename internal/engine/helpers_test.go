@@ -53,6 +53,11 @@ func dial(t *testing.T, endpoints ...string) *clientv3.Client {
 
 func frozen(s *Settings) { s.Speed = 0 }
 
+// patiently lets the commands wait for a client for as long as a busy machine may delay it.
+func patiently(s *Settings) { s.clientTime = time.Minute }
+
+func frozenPatiently(s *Settings) { frozen(s); patiently(s) }
+
 func try(t *testing.T, c *Cluster, line string) (string, error) {
 	t.Helper()
 	command, err := verbs.ParseLine(line)

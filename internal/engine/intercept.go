@@ -108,7 +108,7 @@ func (o observer) firstRenewalDelay(ctx context.Context, c *call) time.Duration 
 	case c.conn == nil || c.from.isShared() || c.from.keep == verbs.KeepGranted || o.settings.StrictLeases:
 		return 0
 	case c.from.streams.Load() > 0 || strings.Contains(agent, "grpc-go") || strings.Contains(agent, "grpc-node"):
-		return slowRenewal
+		return cmp.Or(o.settings.clientTime, slowRenewal)
 	}
 	return promptRenewal
 }

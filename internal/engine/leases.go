@@ -38,6 +38,8 @@ import (
 type leases struct {
 	strict bool // if set, no leases are renewed
 	frozen func() bool
+	// reconnectTime has the value of the constant, except in tests.
+	reconnectTime time.Duration
 	// renew sends one renewal to the cluster. It returns false if the lease does not exist.
 	renew func(ctx context.Context, id int64) (exists bool)
 	ctx   context.Context // ends with the bubble
@@ -205,7 +207,7 @@ func (l *leases) reconnecting() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, k := range l.mu.byID {
-		if k.owner == nil && !k.from.crashed.Load() && !k.from.disconnected.Load() && !l.hasClientLocked(id) && virtualtime.Real()-k.lost < reconnectTime {
+		if k.owner == nil && !k.from.crashed.Load() && !k.from.disconnected.Load() && !l.hasClientLocked(id) && virtualtime.Real()-k.lost < l.reconnectTime {
 			return true
 		}
 	}
@@ -314,7 +316,7 @@ func (l *leases) keep(id int64, k *renewedLease) {
 		current, silent := l.mu.byID[id] == k, now-k.real
 		ahead := time.Since(k.virtual) - silent
 		timeless, isolated := l.frozen() || !k.needsStream(), k.from.isolated.Load()
-		gone := current && k.owner == nil && now-k.lost > reconnectTime && !l.hasClientLocked(id)
+		gone := current && k.owner == nil && now-k.lost > l.reconnectTime && !l.hasClientLocked(id)
 		if current && (gone || k.from.crashed.Load() || !timeless && silent > max(k.ttl, silence)) {
 			delete(l.mu.byID, id)
 			current = false

@@ -73,7 +73,7 @@ func TestClientEndsAfterKill(t *testing.T) {
 // TestClientMovesAfterKill kills the only member to which a client was connected. The client must keep its lease through another member.
 // When the client ends, the lease must expire.
 func TestClientMovesAfterKill(t *testing.T) {
-	c, _ := start(t, nil)
+	c, _ := start(t, patiently)
 	client := connectTo(t, c, 1)
 	keepAlive(t, client, "a")
 	client.SetEndpoints(c.Endpoints()...)

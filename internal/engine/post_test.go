@@ -53,6 +53,8 @@ func TestStep(t *testing.T) {
 	do(t, c, "hold")
 	before := *status(t, c).Time
 	done := startPut(t, c, 1, "a")
+	p := newPlayer(t)
+	await(t.Context(), time.Minute, func() bool { return len(p.messages(c, "append")) == 2 })
 	if isDone(done, 300*time.Millisecond) {
 		t.Error("a write has succeeded while time was held")
 	}
@@ -60,15 +62,17 @@ func TestStep(t *testing.T) {
 		t.Errorf("%v passed while time was held", passed)
 	}
 	var steps []string
-	for !isDone(done, 50*time.Millisecond) && len(steps) < 10 {
+	for len(steps) < 3 && !isDone(done, 50*time.Millisecond) {
 		steps = append(steps, do(t, c, "step"))
+	}
+	if !isDone(done, time.Minute) {
+		t.Errorf("the write has not succeeded after the steps %q", steps)
 	}
 	// The leader needs the acknowledgement of one follower.
 	arrived := regexp.MustCompile(`^message \d+ from m\d to m\d \((append, entry \d+|append-answer)\) has arrived`)
 	if len(steps) != 3 || slices.ContainsFunc(steps, func(s string) bool { return !arrived.MatchString(s) }) || !strings.Contains(steps[0], "\nunder way: message") {
 		t.Errorf("the write needed the steps %q", steps)
 	}
-	p := newPlayer(t)
 	if p.read(c); p.part.Clock != "held" || p.part.Delay != 20 {
 		t.Errorf("clock %s, delay %g", p.part.Clock, p.part.Delay)
 	}
@@ -87,6 +91,10 @@ func TestStepOfProgram(t *testing.T) {
 	if said, err := c.Do(t.Context(), step); err == nil || !strings.Contains(err.Error(), "no message arrived") {
 		t.Errorf("without a request: %q, %v", said, err)
 	}
+
+	c, _ = start(t, frozenPatiently)
+	client = connectTo(t, c, 1)
+	put(t, client, "connects")
 	time.AfterFunc(100*time.Millisecond, func() { _, _ = client.Put(t.Context(), "late", "") }) // ends with the test
 	if said, err := c.Do(t.Context(), step); err != nil || !strings.Contains(said, "has arrived") {
 		t.Errorf("with a late request: %q, %v", said, err)

@@ -39,7 +39,7 @@ func TestFrozenClock(t *testing.T) {
 		response.Body.Close()
 	}
 	before := *status(t, c).Time
-	if passed := before.Sub(begin); passed < time.Second || passed > time.Minute {
+	if passed := before.Sub(begin).Round(time.Millisecond); passed < time.Second || passed > time.Minute {
 		t.Errorf("%v passed for an election", passed)
 	}
 	time.Sleep(100 * time.Millisecond) // virtual time must not pass meanwhile
