@@ -142,6 +142,25 @@ func TestRatesOfCluster(t *testing.T) {
 		if want := int64(3 * 50 * seconds); reads < want*9/10 || reads > want*11/10 {
 			t.Errorf("%d reads in %d seconds, want about %d", reads, seconds, want)
 		}
+
+		// A request whose turn would come too late is refused so early that its client still gets the reason.
+		m := c.Leader()
+		m.SlowClients(20*time.Millisecond, 0)
+		client := m.NewClient()
+		defer client.Close()
+		queued, leave := context.WithCancel(t.Context())
+		var waiting sync.WaitGroup
+		defer waiting.Wait()
+		defer leave()
+		for range 200 {
+			waiting.Go(func() { _, _ = client.Put(queued, "ci/k", "v") }) // most of them are canceled
+		}
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if _, err := client.Put(ctx, "ci/k", "v"); !strings.Contains(fmt.Sprint(err), `prefix "ci/" is limited to 20 writes per second`) {
+			t.Errorf("a put at the end of the queue has ended with %v", err)
+		}
 	})
 }
 

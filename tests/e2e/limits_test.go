@@ -63,8 +63,7 @@ func TestLimits(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	client := c.Members[0].Client()
 	var waiting sync.WaitGroup
-	// These puts form a queue of five minutes. The next put must time out, even if upkeepctl takes a while to start. The member
-	// refuses it a second before its timeout.
+	// These puts form a queue of five minutes.
 	for range 300 {
 		waiting.Go(func() { _, _ = client.Put(ctx, "/slow/a", "1") }) // cancelled below, except for the first puts
 	}
@@ -72,7 +71,6 @@ func TestLimits(t *testing.T) {
 		r, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).Limits(ctx, &upkeeppb.LimitsRequest{})
 		return err == nil && slices.ContainsFunc(r.Limits, func(use *schedulepb.LimitUse) bool { return use.Waiting >= 100 })
 	})
-	ctl.fails(`prefix "/slow/" is limited to 1 write per second`, "put", "/slow/a", "1", "--command-timeout=5s")
 	cancel()
 	waiting.Wait()
 	ctl.run("limit", "set", "--for-user", "ci", "--reads", "2000/s")

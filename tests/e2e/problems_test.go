@@ -33,6 +33,7 @@ func TestStatusNamesProblems(t *testing.T) {
 	t.Run("slow disk", func(t *testing.T) {
 		t.Parallel()
 		m := proc.Prepare(t, upkeep, "m0", t.TempDir()+"/m0", "http://"+ports.Address(t), "--listen-peer-urls=http://127.0.0.1:0")
+		m.Append(proc.Steady()...) // the timeout of requests grows with the election timeout
 		disk := m.GateSyncs()
 		m.Restart()
 		if err := disk.Err(); err != nil {

@@ -21,25 +21,27 @@ func TestLostLock(t *testing.T) {
 	s := newSession(t, upkeepctl, "ETCDCTL_ENDPOINTS="+at.endpoints())
 	key := func() string { return strings.TrimSpace(s.run(step{args: `get l/ --prefix --keys-only`}).stdout) }
 	for _, c := range []struct {
-		name, command string
-		lose          func(holder *proc.Process)
+		name string
+		lose func(holder *proc.Process, started int)
 	}{
-		{"the lease is revoked", "sleep 1000 & echo $!; wait", func(*proc.Process) {
+		{"the lease is revoked", func(*proc.Process, int) {
 			s.run(step{args: `lease revoke ` + strings.TrimPrefix(key(), "l/")})
 		}},
-		{"the key is deleted", "sleep 1000 & echo $!; wait", func(*proc.Process) { s.run(step{args: `del l/ --prefix`}) }},
-		{"upkeepctl is suspended until the command has ended", "sleep 0.1 & echo $!; wait", func(holder *proc.Process) {
+		{"the key is deleted", func(*proc.Process, int) { s.run(step{args: `del l/ --prefix`}) }},
+		{"upkeepctl is suspended until the command has ended", func(holder *proc.Process, started int) {
 			_ = holder.Cmd.Process.Signal(syscall.SIGSTOP)
 			wait.Until(t, "the end of the lock", func() bool { return key() == "" })
+			_ = syscall.Kill(started, syscall.SIGKILL) // the shell then exits with 0
+			wait.Until(t, "the end of the command", func() bool { return syscall.Kill(started, 0) != nil })
 			_ = holder.Cmd.Process.Signal(syscall.SIGCONT)
 		}},
 	} {
-		holder, stderr := startTool(t, upkeepctl, at, "lock", "--ttl=1", "l", "--", "sh", "-c", c.command)
+		holder, stderr := startTool(t, upkeepctl, at, "lock", "--ttl=10", "l", "--", "sh", "-c", "sleep 1000 & echo $!; wait")
 		started, err := strconv.Atoi(strings.TrimSpace(holder.Await(".*\n")[0]))
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.lose(holder)
+		c.lose(holder, started)
 		if code := holder.WaitExit(); code != 1 || !strings.Contains(stderr.String(), "the lock was lost while the command ran") {
 			t.Errorf("%s: exit code %d, %s", c.name, code, stderr)
 		}

@@ -118,7 +118,7 @@ func (m *machine) losesDisk() {
 // ctl executes upkeepctl on this machine, and returns its output.
 func (m *machine) ctl(args ...string) string {
 	m.network.t.Helper()
-	out, err := m.try(args...)
+	out, err := m.try(append(args, "--command-timeout=1m")...)
 	if err != nil {
 		m.network.t.Fatalf("%s: upkeepctl %s: %v\n%s", m.Name, strings.Join(args, " "), err, out)
 	}

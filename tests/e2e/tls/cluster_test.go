@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -115,11 +116,12 @@ func TestRotation(t *testing.T) {
 	}
 	get(0, bob)
 	c.ca.Revoke(t, c.crl, bob)
-	get(1, bob)
+	want := "certificate serial " + bob.Cert.SerialNumber.Text(16) + " revoked"
+	wait.Until(t, "the log contains "+want, func() bool {
+		get(1, bob) // must fail each time, but may time out before the handshake
+		return strings.Contains(c.members[0].Output(), want)
+	})
 	get(0, alice)
-	if want := "certificate serial " + bob.Cert.SerialNumber.Text(16) + " revoked"; !strings.Contains(c.members[0].Output(), want) {
-		t.Errorf("the log does not contain %q:\n%s", want, c.members[0].Output())
-	}
 }
 
 // TestStrangePeers checks that members refuse a peer whose certificate has a name that is not allowed, and one whose

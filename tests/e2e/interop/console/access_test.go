@@ -21,6 +21,7 @@ func TestMemberServesConsole(t *testing.T) {
 	page := browser.Start(t, members.Members[0].ClientURL)
 	page.Size(1280, 800, true)
 	page.Open("/console/")
+	bePatient(page)
 	page.See("secret")
 	page.Click("nav a", "Replication")
 	page.See("m0 is the only voter")

@@ -14,6 +14,7 @@ func TestConsole(t *testing.T) {
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
+	bePatient(page)
 	for _, view := range []struct {
 		name string
 		play func(*browser.Page)
@@ -24,6 +25,12 @@ func TestConsole(t *testing.T) {
 			return
 		}
 	}
+}
+
+// bePatient gives each request of the page at least 10 s. After a late answer, the page regards the member as silent and builds its views again,
+// which discards what the test has typed or selected.
+func bePatient(page *browser.Page) {
+	page.Eval(`void (AbortSignal.timeout = ((after) => (ms) => after(Math.max(ms, 10000)))(AbortSignal.timeout.bind(AbortSignal)))`)
 }
 
 // command waits until the given command is the last one that the console has recorded, and has succeeded.

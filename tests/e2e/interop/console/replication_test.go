@@ -39,8 +39,14 @@ func grow(page *browser.Page) {
 		[...document.querySelectorAll(".act button")].find((b) => b.textContent === "Promote")?.click();
 		return false;
 	})()`)
-	act(page, "m4", "Remove")
-	page.Click(".act button", "Remove m4 permanently?")
+	page.Click(row("m4"), "")
+	// The question disappears after some seconds, so the page itself answers it.
+	page.Wait("the confirmed removal", `(() => {
+		const button = [...document.querySelectorAll('[aria-label="Actions on m4"] button')].find((b) => b.textContent.startsWith("Remove"));
+		const asks = button?.textContent === "Remove m4 permanently?";
+		button?.click();
+		return asks;
+	})()`)
 	command(page, "member remove")
 	page.See("2 of 3 voters")
 }

@@ -9,13 +9,14 @@ import (
 
 	"github.com/upkeep-kv/upkeep/tests/browser"
 	"github.com/upkeep-kv/upkeep/tests/ports"
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-// startVirtual runs `upkeep local --virtual` and opens the view Replication.
-func startVirtual(t *testing.T) *browser.Page {
+// startVirtual runs `upkeep local --virtual` with the given flags for its members, and opens the view Replication.
+func startVirtual(t *testing.T, flags ...string) *browser.Page {
 	t.Helper()
 	port := ports.FreeWith(t, 10, 20)
-	origin, path := start(t, "local", "--virtual", "--base-port", strconv.Itoa(port))
+	origin, path := start(t, append([]string{"local", "--virtual", "--base-port", strconv.Itoa(port), "--"}, flags...)...)
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
@@ -125,22 +126,32 @@ func TestWayOfPut(t *testing.T) {
 	page := startVirtual(t)
 	page.Move()
 	first, _, _ := leader(page)
+	// The page records what it shows, because a step may have passed before a busy test can look.
+	page.Eval(`window.shown = []; void new MutationObserver(() => shown.push({
+		caption: document.querySelector(".caption")?.textContent ?? "",
+		messages: [...document.querySelectorAll(".message")].flatMap((m) => [...m.classList]),
+	})).observe(document.body, { childList: true, subtree: true, characterData: true, attributes: true })`)
 	page.Click(".act button", "Put")
-	for _, step := range []struct{ caption, picture string }{
-		{"A client sends " + first + " the request “put greeting”", `.message.request`},
-		{first + ", the leader, has added entry", `.message.append`},
-		{"too, and tell", `.message.append-answer`},
-		{"A majority has entry", `.message.answer`},
-	} {
-		picture := fmt.Sprintf("document.querySelector(%q)", step.picture)
-		afterPicture(page, fmt.Sprintf(`document.querySelector(".caption").textContent.includes(%q)`, step.caption), picture)
-	}
 	page.Wait("the answer", `document.querySelector(".client.answered")?.textContent.includes("OK")`)
+	for _, step := range []struct{ caption, message string }{
+		{"A client sends " + first + " the request “put greeting”", "request"},
+		{first + ", the leader, has added entry", "append"},
+		{"too, and tell", "append-answer"},
+		{"A majority has entry", "answer"},
+	} {
+		together := page.Eval(fmt.Sprintf(`(() => {
+			while (shown.length && !shown[0].caption.includes(%q)) shown.shift();
+			return Boolean(shown[0]?.messages.includes(%q));
+		})()`, step.caption, step.message))
+		if together != true {
+			t.Fatalf("%q did not appear together with its message", step.caption)
+		}
+	}
 }
 
 // TestLostEntry works through the experiment on a cluster in virtual time, which shows the votes, too.
 func TestLostEntry(t *testing.T) {
-	page := startVirtual(t)
+	page := startVirtual(t, proc.Steady()...) // the member that is cut off must still lead when the put arrives
 	loseEntry(page)
 }
 
