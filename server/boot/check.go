@@ -289,7 +289,7 @@ func (b *Boot) checkMembership(c *member.Cluster, log *wal.Recovered, applied ui
 	switch {
 	case c.IsRemoved(b.id):
 		return &RemovedError{ID: b.id, Left: c.HasLeft(b.id), dir: b.dir}
-	case !found && len(c.Members()) > 0 && applied > 0 && !hasLoggedMembers(c, log, applied):
+	case !found && len(c.Members()) > 0 && applied > 0 && !b.matchesLog(c, log, applied):
 		return fmt.Errorf("the database %s does not know member %s, to which the log %s belongs: they are of different "+
 			"clusters or members", b.dir.DB, identity.Hex(b.id), b.dir.WAL)
 	case found:
@@ -298,18 +298,11 @@ func (b *Boot) checkMembership(c *member.Cluster, log *wal.Recovered, applied ui
 	return nil
 }
 
-// hasLoggedMembers reports whether c has all members that the log has at the applied index. A database that passes this check may still lack
-// this member: a founder or a new member applies the additions of other members before its own, and can stop in between.
-func hasLoggedMembers(c *member.Cluster, log *wal.Recovered, applied uint64) bool {
-	logged := newMembership(membersOf(wal.ToConfState(log.Snapshot.GetConfState()))...)
-	if logged.follow(log.Entries[:applied-log.Snapshot.GetIndex()]) != nil {
-		return false
-	}
-	members := logged.cluster.Members()
-	return len(members) > 0 && !slices.ContainsFunc(members, func(m member.Member) bool {
-		_, found := c.Member(m.ID)
-		return !found
-	})
+// matchesLog reports whether c has the same members as the log at the applied index. A database that passes this check may still lack this
+// member: a founder or a new member applies the additions of other members before its own, and can stop in between.
+func (b *Boot) matchesLog(c *member.Cluster, log *wal.Recovered, applied uint64) bool {
+	logged, err := b.membersAt(applied, log)
+	return err == nil && slices.EqualFunc(c.Members(), logged.Members(), func(a, b member.Member) bool { return a.ID == b.ID })
 }
 
 // checkOwnDirectory returns an error if the flags contain the peer URLs of another member. URLs that belong to no member are valid, because

@@ -118,6 +118,9 @@ func (b *Boot) membersAt(index uint64, log *wal.Recovered) (*member.Cluster, err
 	members := newMembership()
 	members.load(start)
 	base := log.Snapshot.GetIndex()
+	if end := endOf(log).Index; end < index {
+		return nil, fmt.Errorf("the log after snapshot index %d ends at %d, before index %d", start.Index, end, index)
+	}
 	conf, err := raftnode.Replay(members, start.ConfState, log.Entries[start.Index-base:index-base])
 	if err != nil {
 		return nil, err

@@ -42,9 +42,10 @@ func (o *Opened) ForceNewCluster(known []member.Member, logger *zap.Logger) erro
 	}
 	own, found := current.cluster.Member(o.ID)
 	members, alone := current.cluster.Members(), current.isOnly(o.ID)
+	interrupted := current.interrupted && found // a new member may have received only this part of an old log
 	switch {
 	case alone && len(rest) == 0: // the only member is the majority, so its whole log is committed
-	case alone || !o.Config.ForceNewCluster && !current.interrupted:
+	case alone || !o.Config.ForceNewCluster && !interrupted:
 		return nil
 	case current.cluster.IsRemoved(o.ID):
 		return NewDir(o.Config).Removed(o.ID)

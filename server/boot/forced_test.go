@@ -1,6 +1,7 @@
 package boot_test
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -61,6 +62,29 @@ func TestLastVoterIsRemovedInLog(t *testing.T) {
 				t.Errorf("k is %q", v)
 			}
 			c.Put("other", "v")
+		}
+	})
+}
+
+// Another program has tried to remove the last voter when it forced a cluster, and the cluster has recovered since. A member that applies these
+// entries again must not force a cluster.
+func TestOldForcingIsNotRepeated(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		first := c.Member(0)
+		removal := member.Change{Type: raftpb.ConfChangeRemoveNode, Member: member.Member{ID: first.Server().ID()}}.ConfChange()
+		first.Stop()
+		commitChanges(t, first, removal)
+		first.Restart()
+		m := c.AddMember(false)
+		c.WaitApplied()
+		m.Stop()
+		if err := os.Remove(m.DatabaseFile()); err != nil {
+			t.Fatal(err)
+		}
+		m.Restart()
+		if list, err := m.Client().MemberList(t.Context()); err != nil || len(list.Members) != 2 {
+			t.Errorf("members %v, %v; want two", list, err)
 		}
 	})
 }

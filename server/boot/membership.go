@@ -99,8 +99,9 @@ func (m *membership) ApplyConfChange(_, _ uint64, cc *raftpb.ConfChange, install
 	if err == nil {
 		m.cluster.Apply(discard{}, change)
 	}
-	// Changes that --force-new-cluster has written have no ID, because no call waits for them.
-	m.interrupted = m.interrupted || errors.Is(err, member.ErrLastVoter) && cc.GetId() == 0
+	// Changes that --force-new-cluster has written have no ID, because no call waits for them. A later change with an ID shows that the
+	// cluster has run again.
+	m.interrupted = cc.GetId() == 0 && (m.interrupted || errors.Is(err, member.ErrLastVoter))
 	return raftnode.Result{Err: err}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -14,7 +15,9 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -51,40 +54,69 @@ func TestFounderStopsBetweenItsFirstEntries(t *testing.T) {
 }
 
 // A new member applies the log of the cluster from its start, so its own addition comes last. If it stops earlier, its database has other members,
-// but not itself, and perhaps not the leader either. It must be able to start again, also if it has already cut its log.
+// but not itself. It must be able to start again, also if it has already cut its log.
 func TestNewMemberStopsBeforeItsAddition(t *testing.T) {
-	for name, snapshotCount := range map[string]uint64{"whole log": 10000, "cut log": 5} {
-		t.Run(name, func(t *testing.T) {
-			virtual.Test(t, func(t *testing.T) {
-				var limit atomic.Uint64
-				c := cluster.Start(t, cluster.Members(1), cluster.Transport(func(_ *cluster.Member, t raftnode.Transport) raftnode.Transport {
-					return withholding{t, &limit}
-				}))
-				for i := range 20 {
-					c.Put(fmt.Sprint(i), "v")
-				}
-				early := c.Member(0).Status().RaftAppliedIndex
-				c.MoveLeader(c.AddMember(false))
-				time.Sleep(6 * time.Second) // --strict-reconfig-check requires that peers have been connected for 5 s
-				m := c.Prepare()
-				m.Reconfigure(func(cfg *config.Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotCount, 1 })
-				if _, err := c.Member(0).Client().MemberAdd(t.Context(), []string{m.PeerURL()}); err != nil {
-					t.Fatal(err)
-				}
-				limit.Store(early)
-				m.Launch()
-				time.Sleep(2 * time.Second)
-				m.Stop()
-				if applied := appliedIndexOf(t, m); applied != early {
-					t.Fatalf("the new member has applied %d entries, want %d", applied, early)
-				}
-				limit.Store(0)
-				m.Restart()
-				c.WaitApplied()
-				c.CheckHashes()
+	// Each function changes the cluster after the entries that the new member receives at first.
+	for name, change := range map[string]func(c *cluster.Cluster) *cluster.Member{
+		"the leader is unknown to it": func(c *cluster.Cluster) *cluster.Member {
+			c.MoveLeader(c.AddMember(false))
+			return c.Prepare()
+		},
+		"a former member has its address": func(c *cluster.Cluster) *cluster.Member {
+			former := c.Member(1)
+			c.RemoveMember(former)
+			m := c.Prepare()
+			m.Host = former.Host
+			m.Reconfigure(func(cfg *config.Config) { cfg.InitialCluster[1].PeerURLs = []string{m.PeerURL()} })
+			return m
+		},
+	} {
+		for _, snapshotCount := range []uint64{10000, 5} {
+			t.Run(fmt.Sprint(name, "/", snapshotCount), func(t *testing.T) {
+				virtual.Test(t, func(t *testing.T) { stopBeforeAddition(t, change, snapshotCount) })
 			})
-		})
+		}
 	}
+}
+
+func stopBeforeAddition(t *testing.T, change func(*cluster.Cluster) *cluster.Member, snapshotCount uint64) {
+	var limit atomic.Uint64
+	c := cluster.Start(t, cluster.Members(2), cluster.Transport(func(_ *cluster.Member, t raftnode.Transport) raftnode.Transport {
+		return withholding{t, &limit}
+	}))
+	c.MoveLeader(c.Member(0))
+	for i := range 20 {
+		c.Put(fmt.Sprint(i), "v")
+	}
+	time.Sleep(6 * time.Second) // --strict-reconfig-check requires that peers have been connected for 5 s
+	early := c.Member(0).Status().RaftAppliedIndex
+
+	m := change(c)
+	m.Reconfigure(func(cfg *config.Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotCount, 1 })
+	time.Sleep(6 * time.Second)
+	if _, err := c.Member(0).Client().MemberAddAsLearner(t.Context(), []string{m.PeerURL()}); err != nil {
+		t.Fatal(err)
+	}
+	for _, upTo := range []uint64{early - 1, early} {
+		limit.Store(upTo)
+		m.Launch()
+		time.Sleep(2 * time.Second)
+		m.Stop()
+		if applied := appliedIndexOf(t, m); applied != upTo {
+			t.Fatalf("the new member has applied %d entries, want %d", applied, upTo)
+		}
+	}
+	log, err := wal.Load(vfs.OS{}, filepath.Join(m.DataDir(), "member", "wal"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if base := log.Snapshot.GetIndex(); (base > 0) != (snapshotCount < early) {
+		t.Fatalf("the log starts after index %d of %d", base, early)
+	}
+	limit.Store(0)
+	m.Restart()
+	c.WaitApplied()
+	c.CheckHashes()
 }
 
 // withholding is a transport that does not send the entries after an index, unless this index is 0.

@@ -54,9 +54,11 @@ func saysOtherLineage(reason error) bool { return errors.Is(reason, transport.Er
 // quorum. The member then has the data or the addresses of another cluster, and would wait forever.
 //
 // With --join, machines may exchange their addresses, also with those of another cluster. So it means nothing if another member answers at
-// the address of the peer.
+// the address of the peer. The same holds while a new member replays the log: it then knows former members, whose addresses may be in use again.
 func (c *Checker) Refused(peer uint64, err error) {
-	if c.Joins && errors.Is(err, transport.ErrMemberMismatch) {
+	_, listed := c.Cluster.Member(c.ID)
+	replays := !listed && c.LogEnd.Term != 1 // the log of a founder begins with entries of term 1
+	if (c.Joins || replays) && errors.Is(err, transport.ErrMemberMismatch) {
 		return
 	}
 	c.refusals.note(peer, err)

@@ -24,8 +24,14 @@ func identityMutations() []mutation {
 	}, {
 		what:    "identity: a new member that has stopped before its own addition does not start again",
 		file:    "server/boot/check.go",
-		old:     " && !hasLoggedMembers(c, log, applied):",
+		old:     " && !b.matchesLog(c, log, applied):",
 		mutated: ":",
+		tests:   []suite{{"server/boot", "TestNewMemberStopsBeforeItsAddition"}},
+	}, {
+		what:    "identity: a new member stops because a former member had its address",
+		file:    "server/selfcheck/refusal.go",
+		old:     "!listed && c.LogEnd.Term != 1",
+		mutated: "!listed && false",
 		tests:   []suite{{"server/boot", "TestNewMemberStopsBeforeItsAddition"}},
 	}, {
 		what:    "identity: a member whose directory was emptied votes",
