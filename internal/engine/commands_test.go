@@ -19,7 +19,7 @@ func TestEveryVerb(t *testing.T) {
 		{"status", "leader"},
 		{"clock 0", "stands still"}, {"clock 60", "60 times"}, {"clock 1", ""},
 		{"hold", "held"}, {"status", "time is held"}, {"step", "no message arrived"}, {"release", "runs again"}, {"message-delay 5ms", "takes 5ms"},
-		{"advance 2h", "2h0m0s passed"}, {"advance until=idle", "passed"},
+		{"advance 5m", "5m0s passed"}, {"advance until=idle", "passed"},
 		{"expect a", "a=value"}, {"check", "have stayed"}, {"timeline", "put a=value"},
 		{"client a", "127.0.0.1:"}, {"isolate a", "hang"}, {"disconnect a", "refused until heal"}, {"crash a", "has crashed"},
 		{"fail hang prefix=none", "next matching request"},
@@ -103,7 +103,7 @@ func TestRefusals(t *testing.T) {
 // TestMissingMajority checks that commands that need a majority name the missing members, and that they neither take
 // long nor change anything.
 func TestMissingMajority(t *testing.T) {
-	c, _ := start(t, nil)
+	c, _ := start(t, frozen)
 	for _, fault := range []string{"lead 3", "kill 1", "cut 2"} {
 		do(t, c, fault)
 	}

@@ -44,7 +44,7 @@ func TestRequestsAfterKill(t *testing.T) {
 
 // TestIdleConnections checks that members do not close client connections that are idle for hours of virtual time.
 func TestIdleConnections(t *testing.T) {
-	c, client := start(t, nil)
+	c, client := start(t, func(s *Settings) { s.Members = 1 })
 	watch := client.Watch(request(t), "a")
 	address := c.Endpoints()[0]
 	silent, err := net.Dial("tcp", address)

@@ -214,12 +214,14 @@ func TestMessagesToEndedMembersAreLost(t *testing.T) {
 		t.Errorf("%d messages are still under way, such as %+v", len(late), late[0])
 	}
 	do(t, c, "start 3")
+	p.read(c)
+	started := p.part.Time
 	put(t, client, "b")
 	do(t, c, "advance 10s")
 	if late := stuck(); len(late) > 0 {
 		t.Errorf("%d messages are still under way after the start of the member, such as %+v", len(late), late[0])
 	}
-	if !slices.ContainsFunc(p.all, func(e recorded) bool { return e.Kind == "commit" && e.Member == 3 && e.At > p.part.Time-11000 }) {
+	if !slices.ContainsFunc(p.all, func(e recorded) bool { return e.Kind == "commit" && e.Member == 3 && e.At > started }) {
 		t.Error("the member that was started again has not caught up")
 	}
 }

@@ -117,7 +117,7 @@ func TestSavedPage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	c, client := start(t, func(s *Settings) { s.Speed, s.RecordDir = 0, dir })
 	put(t, client, "k")
-	do(t, c, "advance 1h")
+	do(t, c, "advance 1m")
 	must(c.Do(t.Context(), verbs.Command{Verb: "reset", FromProgram: true}))
 	put(t, client, "recorded")
 	if delay := c.post.delay(); delay != 0 {
