@@ -93,14 +93,14 @@ func stopBeforeAddition(t *testing.T, change func(*cluster.Cluster) *cluster.Mem
 
 	m := change(c)
 	m.Reconfigure(func(cfg *config.Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotCount, 1 })
-	time.Sleep(6 * time.Second)
+	time.Sleep(6 * time.Second) // see above
 	if _, err := c.Member(0).Client().MemberAddAsLearner(t.Context(), []string{m.PeerURL()}); err != nil {
 		t.Fatal(err)
 	}
 	for _, upTo := range []uint64{early - 1, early} {
 		limit.Store(upTo)
 		m.Launch()
-		time.Sleep(2 * time.Second)
+		time.Sleep(2 * time.Second) // until the member has applied all entries that it can get, and would have stopped itself
 		m.Stop()
 		if applied := appliedIndexOf(t, m); applied != upTo {
 			t.Fatalf("the new member has applied %d entries, want %d", applied, upTo)

@@ -155,7 +155,7 @@ func TestRatesOfCluster(t *testing.T) {
 		for range 200 {
 			waiting.Go(func() { _, _ = client.Put(queued, "ci/k", "v") }) // most of them are canceled
 		}
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // until these puts have arrived; they need ten seconds in total
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		if _, err := client.Put(ctx, "ci/k", "v"); !strings.Contains(fmt.Sprint(err), `prefix "ci/" is limited to 20 writes per second`) {
