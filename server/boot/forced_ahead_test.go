@@ -21,12 +21,7 @@ func TestForcedWithDatabaseAheadOfLog(t *testing.T) {
 		m.Stop()
 		lost.Kill()
 		c.Forget(lost)
-		file, err := backend.OpenFile(t.Context(), m.DatabaseFile())
-		if err != nil {
-			t.Fatal(err)
-		}
-		applied, _ := file.Applied()
-		file.Close()
+		applied := appliedIndexOf(t, m)
 		setApplied := func(index uint64) {
 			op := backend.Op{Bucket: schema.Meta, Key: []byte(schema.MetaConsistentIndex), Value: schema.Uint64(index)}
 			if err := backend.Edit(m.DatabaseFile(), []backend.Op{op}); err != nil {
