@@ -20,21 +20,26 @@ type Cache struct {
 	prices map[string]string
 }
 
-// Cache returns a cache that follows all changes until ctx ends.
+// Cache returns a cache that follows all changes until ctx ends. It returns when the watch has started, so that a fault during the next request
+// always affects the watch.
 func (c *Catalog) Cache(ctx context.Context) (*Cache, error) {
 	cache := &Cache{catalog: c, prices: map[string]string{}}
 	if err := cache.load(ctx); err != nil {
 		return nil, err
 	}
+	watching := make(chan struct{})
+	started := sync.OnceFunc(func() { close(watching) })
 	go func() {
+		defer started()
 		for ctx.Err() == nil {
-			if compacted := cache.follow(ctx); compacted != 0 && bug("skips-gap") {
+			if compacted := cache.follow(ctx, started); compacted != 0 && bug("skips-gap") {
 				cache.revision = compacted - 1 // continue with the oldest revision that is left
 			} else {
 				_ = cache.load(ctx) // after an error, the watch fails again
 			}
 		}
 	}()
+	<-watching
 	return cache, nil
 }
 
@@ -63,10 +68,11 @@ func (c *Cache) load(ctx context.Context) error {
 }
 
 // follow applies changes until the watch cannot continue. If the reason is a compaction, follow returns the compacted revision.
-func (c *Cache) follow(ctx context.Context) (compacted int64) {
+func (c *Cache) follow(ctx context.Context, started func()) (compacted int64) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changes := c.catalog.client.Watch(ctx, items, clientv3.WithPrefix(), clientv3.WithRev(c.revision+1))
+	started()
 	checks := time.Tick(100 * time.Millisecond)
 	for {
 		select {
