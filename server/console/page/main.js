@@ -47,8 +47,8 @@ function Page({ settings }) {
     document.querySelector("nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
   }, [route.view]);
 
-  const answering = cluster?.members.filter((m) => m.here && m.raft) || [];
-  const member = cluster?.members.find((m) => m.number === chosen && m.here) || answering.find((m) => m === cluster.leader) || answering[0] || cluster?.members[0];
+  const shown = useRef();
+  const member = shown.current = cluster ? memberToShow(cluster, chosen, shown.current) : undefined;
   const number = member?.number ?? 0;
 
   const ask = useCallback((path, body, options) => call(number, path, body, options), [number]);
@@ -109,6 +109,20 @@ function Page({ settings }) {
     <${Warnings} cluster=${cluster} member=${member} error=${error} version=${settings.version} />
     <${Commands} log=${log} />
   </${App.Provider}>`;
+}
+
+/**
+ * memberToShow returns the member that the user has chosen, or else the leader. If no leader answers, the previous member stays as long as it
+ * runs. The views start anew for another member, so a single late answer would otherwise clear what the user has typed and selected.
+ * @template {{number: number, here: boolean, raft?: object, error?: object}} Member
+ * @param {{members: Member[], leader?: Member}} cluster
+ * @param {?number} chosen
+ * @param {Member} [previous]
+ */
+function memberToShow({ members, leader }, chosen, previous) {
+  const here = members.filter((m) => m.here);
+  const stays = here.find((m) => m.number === previous?.number && (m.raft || m.error));
+  return here.find((m) => m.number === chosen) || here.find((m) => m === leader) || stays || here.find((m) => m.raft) || members[0];
 }
 
 // Members selects the member whose state the views show.

@@ -14,6 +14,21 @@ func fill(page *browser.Page) {
 	}
 }
 
+// missAnswers lets the page get no answers from the leader for a moment, as on a busy machine. The view must keep its member and its state.
+func missAnswers(page *browser.Page) {
+	page.Eval(`void (() => {
+		window.view = document.querySelector(".view");
+		window.usualFetch = fetch;
+		const slow = "members/" + /m(\d+)/.exec(document.querySelector('.members [aria-checked="true"]').textContent)[1] + "/v3/inspect/raft";
+		window.fetch = (path, options) => path === slow ? Promise.reject(new Error("too late")) : usualFetch(path, options);
+	})()`)
+	page.Wait("the warning", `(() => {
+		if (!view.isConnected) throw new Error("the view has started anew");
+		return document.body.innerText.includes("does not answer: no connection");
+	})()`)
+	page.Eval(`void (window.fetch = usualFetch)`)
+}
+
 // TestFull fills the members up to their quota, and makes them accept writes again: first with the steps in the view File,
 // and then with the button in the view Maintenance.
 func TestFull(t *testing.T) {
@@ -25,6 +40,7 @@ func TestFull(t *testing.T) {
 	fill(page)
 	page.See("so all members refuse writes")
 	page.See("The quota counts the whole file")
+	missAnswers(page)
 	for _, step := range [][2]string{{"Compact", "compact"}, {"Defragment", "maintenance run defrag --cluster"}, {"Disarm", "alarm disarm"}} {
 		page.Click(".steps .next button", step[0])
 		command(page, step[1])
