@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/tests/internal/proctime"
 )
 
 // cluster is one or more server processes on loopback ports.
@@ -255,28 +255,15 @@ func dialAll(n int, endpoints func(i int) []string) (clients []*clientv3.Client,
 }
 
 // cpuTime returns the processor time that all processes have used so far, in user and in system mode.
-func (c *cluster) cpuTime() (time.Duration, error) {
-	const ticksPerSecond = 100 // USER_HZ, the same on every Linux system
-	var ticks int64
+func (c *cluster) cpuTime() (sum time.Duration, err error) {
 	for _, p := range c.processes {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.Process.Pid))
+		used, err := proctime.Of(p.Process.Pid)
 		if err != nil {
 			return 0, err
 		}
-		// The second field is the name of the program in parentheses, which may contain spaces.
-		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-		if len(fields) < 13 {
-			return 0, errors.New("/proc/PID/stat has an unexpected format")
-		}
-		for _, field := range fields[11:13] { // utime, stime
-			n, err := strconv.ParseInt(field, 10, 64)
-			if err != nil {
-				return 0, err
-			}
-			ticks += n
-		}
+		sum += used
 	}
-	return time.Duration(ticks) * time.Second / ticksPerSecond, nil
+	return sum, nil
 }
 
 // memory returns the resident memory of all processes, and the anonymous part of it. The other part is page cache,

@@ -8,6 +8,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/proctime"
 )
 
 // The program of the test crashes with brokenSeed, if the run has the parts in brokenBy. With stuckSeed, it waits for a mutex forever.
@@ -61,7 +65,9 @@ func TestReplay(t *testing.T) {
 					}
 				})
 			}
-			runs.Wait()
+			if runs.Wait(); t.Failed() {
+				return
+			}
 			if difference := events[0].Difference(events[1]); difference != "" {
 				t.Fatalf("something other than seed %d determines its run; %s", seed, difference)
 			}
@@ -104,6 +110,25 @@ func TestReplay(t *testing.T) {
 			t.Errorf("the page shows no leader: %v", err)
 		}
 	})
+}
+
+// TestStuck lets the process of the test stand for a run. It exceeds the short limit by its processor time, and the long one only in real time.
+func TestStuck(t *testing.T) {
+	for used := time.Duration(0); used == 0; {
+		var err error
+		if used, err = proctime.Of(os.Getpid()); err != nil {
+			t.Skip(err)
+		}
+	}
+	for limit, want := range map[time.Duration]time.Duration{time.Millisecond: time.Millisecond / 20, time.Hour: 10 * time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			begin, took := time.Now(), time.Duration(0)
+			cancelIfStuck(t.Context(), func() { took = time.Since(begin) }, os.Getpid(), limit)
+			if took != want {
+				t.Errorf("with the limit %v, the run is ended after %v, want %v", limit, took, want)
+			}
+		})
+	}
 }
 
 // In a simulation, leaving out one part can make another one unnecessary, or necessary. So the results here are random.

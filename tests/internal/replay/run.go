@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/tests/internal/proctime"
 )
 
 // Options selects the files that a run writes. They do not change the run.
@@ -32,8 +33,8 @@ type Result struct {
 	Used   time.Duration // processor time
 }
 
-// longestRun is the real time after which a run counts as stuck. Most runs take about two seconds.
-const longestRun = 5 * time.Minute
+// longestRun is the processor time after which a run counts as stuck. Most runs need less than five seconds.
+const longestRun = 2 * time.Minute
 
 // Run executes a plan in a new process. A failure of the simulation is a result, and not an error.
 func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result, err error) {
@@ -42,13 +43,13 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 		return Result{}, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	limited, cancel := context.WithTimeout(ctx, longestRun)
+	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// A timeout of the test would start a timer and the watchdog of package virtual, which run in real time.
 	run := exec.CommandContext(limited, p.path(), "-test.run=^TestSimulation$", "-test.timeout=0")
 	run.Cancel = func() error { return run.Process.Signal(syscall.SIGQUIT) } // prints the stacks
 	run.WaitDelay = 5 * time.Second
-	// The directories of the members have relative paths, which are the same in every run. A run needs about 300 MB. Only one that never ends
+	// The directories of the members have relative paths, which are the same in every run. A run needs up to 1 GB. Only one that never ends
 	// reaches the limit, at which the garbage collector starts.
 	run.Dir, run.Env = dir, []string{
 		"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GOTMPDIR=.", "TMPDIR=.",
@@ -56,13 +57,19 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 		EventsVariable + "=" + o.Events, PageVariable + "=" + o.Page, fmt.Sprint(LastEventVariable, "=", o.LastEvent),
 		"UPKEEP_TEST_ARTIFACTS=" + cmp.Or(o.Artifacts, dir),
 	}
-	out, err := run.CombinedOutput()
+	var output bytes.Buffer
+	run.Stdout, run.Stderr = &output, &output
+	if err = run.Start(); err == nil {
+		go cancelIfStuck(limited, cancel, run.Process.Pid, longestRun)
+		err = run.Wait()
+	}
+	out := output.Bytes()
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
 		return Result{}, ctx.Err()
 	case limited.Err() != nil:
-		out = append(fmt.Appendf(nil, "the run has not ended after %v\n", longestRun), out...)
+		out = append([]byte("the run does not end\n"), out...)
 	case errors.As(err, &exit) && exit.Exited():
 		out = explainDeadlock(out)
 	case err != nil:
@@ -70,6 +77,24 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 	}
 	used := run.ProcessState.UserTime() + run.ProcessState.SystemTime()
 	return Result{Plan: plan, Failed: err != nil, Output: string(bytes.TrimSpace(out)), Used: used}, nil
+}
+
+// cancelIfStuck calls cancel when a process has used more processor time than the limit. The limit for real time is ten times as long, so that a busy
+// machine does not make a run fail. It is for a process that hangs in a system call, and for systems on which the processor time is unknown.
+func cancelIfStuck(ctx context.Context, cancel func(), pid int, limit time.Duration) {
+	defer cancel()
+	ctx, stop := context.WithTimeout(ctx, 10*limit)
+	defer stop()
+	for checks := time.Tick(limit / 20); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-checks:
+			if used, err := proctime.Of(pid); err == nil && used > limit {
+				return
+			}
+		}
+	}
 }
 
 // explainDeadlock shortens the output of a run in which all goroutines are blocked. Virtual time advances only if they all wait for something in the
