@@ -301,8 +301,17 @@ func (b *Boot) checkMembership(c *member.Cluster, log *wal.Recovered, applied ui
 // matchesLog reports whether c has the same members as the log at the applied index. A database that passes this check may still lack this
 // member: a founder or a new member applies the additions of other members before its own, and can stop in between.
 func (b *Boot) matchesLog(c *member.Cluster, log *wal.Recovered, applied uint64) bool {
-	logged, err := b.membersAt(applied, log)
-	return err == nil && slices.EqualFunc(c.Members(), logged.Members(), func(a, b member.Member) bool { return a.ID == b.ID })
+	isSame := func(logged *member.Cluster) bool {
+		return slices.EqualFunc(c.Members(), logged.Members(), func(a, b member.Member) bool { return a.ID == b.ID })
+	}
+	// Either source can be wrong. The log alone has no URLs of the members at its start, so it may accept an addition that the cluster has refused.
+	// A snapshot file has the URLs, but may already contain changes after its index.
+	byLog := newMembership(membersOf(wal.ToConfState(log.Snapshot.GetConfState()))...)
+	if byLog.follow(log.Entries[:applied-log.Snapshot.GetIndex()]) == nil && isSame(byLog.cluster) {
+		return true
+	}
+	byFile, err := b.membersAt(applied, log)
+	return err == nil && isSame(byFile)
 }
 
 // checkOwnDirectory returns an error if the flags contain the peer URLs of another member. URLs that belong to no member are valid, because

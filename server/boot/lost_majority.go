@@ -21,6 +21,12 @@ const lossPatience = 30 * time.Second
 // take the place of the original.
 func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err error) {
 	err = whileResting(o, listen, false, func(r *resting) error {
+		// A new member with a part of the log may know only former members, or none. The current ones call it, and are then asked, too.
+		if !slices.ContainsFunc(r.members, func(m member.Member) bool { return m.ID == r.id }) {
+			if err := routine.Sleep(ctx, r.Config.ElectionTimeout+callTimeout); err != nil {
+				return err
+			}
+		}
 		replies := r.askAround(ctx)
 		runs := r.count(replies, r.members).runs
 		switch {

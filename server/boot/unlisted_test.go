@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -79,33 +81,46 @@ func TestNewMemberStopsBeforeItsAddition(t *testing.T) {
 	}
 }
 
-func stopBeforeAddition(t *testing.T, change func(*cluster.Cluster) *cluster.Member, snapshotCount uint64) {
-	var limit atomic.Uint64
-	c := cluster.Start(t, cluster.Members(2), cluster.Transport(func(_ *cluster.Member, t raftnode.Transport) raftnode.Transport {
-		return withholding{t, &limit}
+// addLate adds the member that the function change returns to a cluster of two, but does not start it. early is the last index before the change.
+// The members send no entries after the index in limit.
+func addLate(t *testing.T, limit *atomic.Uint64, change func(*cluster.Cluster) *cluster.Member) (c *cluster.Cluster, m *cluster.Member, early uint64) {
+	c = cluster.Start(t, cluster.Members(2), cluster.Transport(func(_ *cluster.Member, t raftnode.Transport) raftnode.Transport {
+		return withholding{t, limit}
 	}))
 	c.MoveLeader(c.Member(0))
 	for i := range 20 {
 		c.Put(fmt.Sprint(i), "v")
 	}
 	time.Sleep(6 * time.Second) // --strict-reconfig-check requires that peers have been connected for 5 s
-	early := c.Member(0).Status().RaftAppliedIndex
+	early = c.Member(0).Status().RaftAppliedIndex
 
-	m := change(c)
-	m.Reconfigure(func(cfg *config.Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotCount, 1 })
+	m = change(c)
 	time.Sleep(6 * time.Second) // see above
-	if _, err := c.Member(0).Client().MemberAddAsLearner(t.Context(), []string{m.PeerURL()}); err != nil {
+	if _, err := c.Client().MemberAddAsLearner(t.Context(), []string{m.PeerURL()}); err != nil {
 		t.Fatal(err)
 	}
-	for _, upTo := range []uint64{early - 1, early} {
-		limit.Store(upTo)
-		m.Launch()
-		time.Sleep(2 * time.Second) // until the member has applied all entries that it can get, and would have stopped itself
-		m.Stop()
-		if applied := appliedIndexOf(t, m); applied != upTo {
-			t.Fatalf("the new member has applied %d entries, want %d", applied, upTo)
-		}
+	return c, m, early
+}
+
+// replay lets a new member apply the log up to an index, and stops it.
+func replay(t *testing.T, m *cluster.Member, limit *atomic.Uint64, upTo uint64) {
+	t.Helper()
+	limit.Store(upTo)
+	defer limit.Store(0)
+	m.Launch()
+	time.Sleep(2 * time.Second) // until the member has applied all entries that it can get, and would have stopped itself
+	m.Stop()
+	if applied := appliedIndexOf(t, m); applied != upTo {
+		t.Fatalf("the new member has applied %d entries, want %d", applied, upTo)
 	}
+}
+
+func stopBeforeAddition(t *testing.T, change func(*cluster.Cluster) *cluster.Member, snapshotCount uint64) {
+	var limit atomic.Uint64
+	c, m, early := addLate(t, &limit, change)
+	m.Reconfigure(func(cfg *config.Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotCount, 1 })
+	replay(t, m, &limit, early-1)
+	replay(t, m, &limit, early)
 	log, err := wal.Load(vfs.OS{}, filepath.Join(m.DataDir(), "member", "wal"))
 	if err != nil {
 		t.Fatal(err)
@@ -113,10 +128,53 @@ func stopBeforeAddition(t *testing.T, change func(*cluster.Cluster) *cluster.Mem
 	if base := log.Snapshot.GetIndex(); (base > 0) != (snapshotCount < early) {
 		t.Fatalf("the log starts after index %d of %d", base, early)
 	}
-	limit.Store(0)
 	m.Restart()
 	c.WaitApplied()
 	c.CheckHashes()
+}
+
+// A snapshot file has the members of the moment in which it is written, which can be later than its index.
+func TestSnapshotFileIsAheadOfNewMember(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var limit atomic.Uint64
+		c, m, early := addLate(t, &limit, func(c *cluster.Cluster) *cluster.Member { c.AddMember(false); return c.Prepare() })
+		replay(t, m, &limit, early+1)
+		snap := &snapfile.Snapshot{Term: c.Member(0).Status().RaftTerm, Index: early, ConfState: &raftpb.ConfState{}}
+		for i := range 3 {
+			id := c.Member(i).Server().ID()
+			snap.Members = append(snap.Members, snapfile.Member{ID: id, PeerURLs: []string{c.Member(i).PeerURL()}})
+			if i < 2 {
+				snap.ConfState.Voters = append(snap.ConfState.Voters, id)
+			}
+		}
+		if _, err := snapfile.Write(vfs.OS{}, filepath.Dir(m.DatabaseFile()), snap); err != nil {
+			t.Fatal(err)
+		}
+		m.Restart()
+		c.WaitApplied()
+	})
+}
+
+// A new member with a part of the log may know only former members. --force-new-cluster must still notice that the cluster is running.
+func TestNewMemberIsNotForced(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var limit atomic.Uint64
+		c, m, early := addLate(t, &limit, func(c *cluster.Cluster) *cluster.Member {
+			founders := c.Members()
+			c.MoveLeader(c.AddMember(false))
+			for _, founder := range founders {
+				c.RemoveMember(founder)
+			}
+			return c.Prepare()
+		})
+		replay(t, m, &limit, early)
+		c.Put("late", "v")
+		m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = true })
+		m.Restart()
+		if got, err := m.Client().Get(t.Context(), "late", clientv3.WithSerializable()); err != nil || got.Count != 1 {
+			t.Errorf("the new member lacks a write of its cluster: %v, %v", got, err)
+		}
+	})
 }
 
 // withholding is a transport that does not send the entries after an index, unless this index is 0.

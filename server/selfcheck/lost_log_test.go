@@ -8,16 +8,11 @@ import (
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
-// A joining member that runs etcd or an earlier version publishes itself without a position, and before it has received its first state. If
-// it is stopped at this moment, its log is empty although nothing was lost, so it must be accepted.
-func TestStoppedDuringFirstStateTransfer(t *testing.T) {
-	published := []member.Member{
-		{ID: 1, ClientURLs: []string{"http://a"}}, {ID: 2, ClientURLs: []string{"http://b"}, IsLearner: true},
-		{ID: 3, ClientURLs: []string{"http://c"}, IsLearner: true, LogTerm: 5, LogIndex: 9},
-	}
+func clusterOf(t *testing.T, members ...member.Member) *member.Cluster {
+	t.Helper()
 	c := member.New(7, 0)
 	err := c.Load(func(bucket schema.Bucket, _, _ []byte, fn func(k, v []byte) error) error {
-		for _, m := range published {
+		for _, m := range members {
 			if bucket == schema.Members {
 				if err := fn(m.Key(), m.Value()); err != nil {
 					return err
@@ -29,6 +24,14 @@ func TestStoppedDuringFirstStateTransfer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return c
+}
+
+// A joining member that runs etcd or an earlier version publishes itself without a position, and before it has received its first state. If
+// it is stopped at this moment, its log is empty although nothing was lost, so it must be accepted.
+func TestStoppedDuringFirstStateTransfer(t *testing.T) {
+	c := clusterOf(t, member.Member{ID: 1, ClientURLs: []string{"http://a"}}, member.Member{ID: 2, ClientURLs: []string{"http://b"}, IsLearner: true},
+		member.Member{ID: 3, ClientURLs: []string{"http://c"}, IsLearner: true, LogTerm: 5, LogIndex: 9})
 	others := New(Config{Cluster: c})
 	for id, want := range map[uint64]raftnode.Position{1: publishedByOthers, 2: {}, 3: {Term: 5, Index: 9}} {
 		if got := others.Known(id); got != want {

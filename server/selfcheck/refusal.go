@@ -54,11 +54,9 @@ func saysOtherLineage(reason error) bool { return errors.Is(reason, transport.Er
 // quorum. The member then has the data or the addresses of another cluster, and would wait forever.
 //
 // With --join, machines may exchange their addresses, also with those of another cluster. So it means nothing if another member answers at
-// the address of the peer. The same holds while a new member replays the log: it then knows former members, whose addresses may be in use again.
+// the address of the peer. No refusal stops a new member that replays the log: it knows former members, whose addresses may be in use again.
 func (c *Checker) Refused(peer uint64, err error) {
-	_, listed := c.Cluster.Member(c.ID)
-	replays := !listed && c.LogEnd.Term != 1 // the log of a founder begins with entries of term 1
-	if (c.Joins || replays) && errors.Is(err, transport.ErrMemberMismatch) {
+	if c.Joins && errors.Is(err, transport.ErrMemberMismatch) {
 		return
 	}
 	c.refusals.note(peer, err)
@@ -79,7 +77,9 @@ func (c *Checker) Refused(peer uint64, err error) {
 	}
 	c.Logger.Warn("a peer refuses this member", zap.String("peer", identity.Hex(peer)), zap.Strings("peer-urls", c.peerURLsOf(peer)),
 		zap.String("data-dir", c.Dir.Root), zap.String("local-cluster-id", identity.Hex(c.ClusterID)), zap.String("local-member-id", identity.Hex(c.ID)), zap.Error(err))
-	if c.IsReady() {
+	_, listed := c.Cluster.Member(c.ID)
+	replays := !listed && c.LogEnd.Term != 1 // the log of a founder begins with entries of term 1
+	if c.IsReady() || replays {
 		return
 	}
 	voters, refusing := c.voterIDs(), c.refusals.peers(func(error) bool { return true })

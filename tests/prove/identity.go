@@ -34,6 +34,12 @@ func identityMutations() []mutation {
 		mutated: "!listed && false",
 		tests:   []suite{{"server/boot", "TestNewMemberStopsBeforeItsAddition"}},
 	}, {
+		what:    "identity: a new member that knows only former members is forced beside its cluster",
+		file:    "server/boot/lost_majority.go",
+		old:     "r.Config.ElectionTimeout+callTimeout",
+		mutated: "0",
+		tests:   []suite{{"server/boot", "TestNewMemberIsNotForced"}},
+	}, {
 		what:    "identity: a member whose directory was emptied votes",
 		file:    "server/selfcheck/lost_log.go",
 		old:     "if known.Compare(reaches) <= 0 {",
