@@ -48,7 +48,8 @@ const headers = () => ({
   ...(userToken ? { Authorization: userToken } : {}),
 });
 
-async function request(path, method, body, { timeout = 5000, signal } = {}) {
+// By default, the page waits longer than a member does, which gives up after 7 s and then names the cause.
+async function request(path, method, body, { timeout = 15000, signal } = {}) {
   const late = timeout === Infinity ? new AbortController().signal : AbortSignal.timeout(timeout);
   try {
     return await fetch(path, { method, headers: headers(), body, signal: signal ? AbortSignal.any([signal, late]) : late });

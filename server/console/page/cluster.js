@@ -64,6 +64,11 @@ async function ask(m, signal) {
   }
 }
 
+/**
+ * isRunning returns whether a member has answered, or runs and may only be late.
+ * @param {{raft?: object, error?: object}} m
+ */
+export const isRunning = (m) => Boolean(m.raft || m.error);
 export const revisionOf = (m) => Number(m?.raft?.revisions?.current || 0);
 export const compactedOf = (m) => Math.max(0, Number(m?.raft?.revisions?.compacted || 0));
 // isSilent returns whether a member does not run or does not answer.

@@ -2,7 +2,7 @@
 import { html, render, useState, useEffect, useCallback, useRef } from "./ui.js";
 import { begin, call, setUser, userName } from "./api.js";
 import { usePoll } from "./poll.js";
-import { look, revisionOf } from "./cluster.js";
+import { isRunning, look, revisionOf } from "./cluster.js";
 import { App } from "./app.js";
 import { Boundary } from "./boundary.js";
 import { count } from "./format.js";
@@ -121,7 +121,7 @@ function Page({ settings }) {
  */
 function memberToShow({ members, leader }, chosen, previous) {
   const here = members.filter((m) => m.here);
-  const stays = here.find((m) => m.number === previous?.number && (m.raft || m.error));
+  const stays = here.find((m) => m.number === previous?.number && isRunning(m));
   return here.find((m) => m.number === chosen) || here.find((m) => m === leader) || stays || here.find((m) => m.raft) || members[0];
 }
 

@@ -2,17 +2,18 @@
 import { html, useEffect, useState } from "../ui.js";
 import { useApp } from "../app.js";
 import { call } from "../api.js";
+import { isRunning } from "../cluster.js";
 import { decode } from "../bytes.js";
 
 export function FilePage({ member, revision }) {
   const { cluster, choose } = useApp();
   const [page, setPage] = useState(null);
-  const here = cluster.members.find((m) => m.number === member && m.here && m.raft); // undefined once the member has ended
+  const here = cluster.members.find((m) => m.number === member && m.here && isRunning(m)); // undefined once the member has ended
   useEffect(() => {
     setPage(null);
     if (!here || !revision) return undefined;
     const ended = new AbortController();
-    const ask = (page) => call(member, "inspect/page", { page: String(page), limit: "2000" }, { signal: ended.signal, timeout: 10000 });
+    const ask = (page) => call(member, "inspect/page", { page: String(page), limit: "2000" }, { signal: ended.signal, timeout: Infinity });
     findPage(ask, revision).then(setPage, () => {}); // the file may change meanwhile, or the user may not read it
     return () => ended.abort();
   }, [member, revision]);

@@ -1,7 +1,7 @@
 // The actions on one member: a put through it, its process, its connections, and its role.
 import { html } from "../ui.js";
 import { useApp } from "../app.js";
-import { isLearner } from "../cluster.js";
+import { isLearner, isRunning } from "../cluster.js";
 import { Sure, moveTo } from "../parts.js";
 import { promote, remove, typed } from "./actions.js";
 import { Put } from "./put.js";
@@ -13,7 +13,7 @@ export function Member({ member: m, children }) {
   const button = (label, verb) => html`<button onClick=${() => perform(typed(`${verb} ${m.number}`))}>${label}</button>`;
   return html`<section class="act" aria-label=${`Actions on ${m.name}`}>
     <span class="who">${m.name}</span>
-    ${m.here && m.raft && html`<${Put} member=${m} />`}
+    ${m.here && isRunning(m) && html`<${Put} member=${m} />`}
     ${settings.control && m.here && (m.state === "exited" ? button("Start", "start") : html`
       ${m.cut ? button("Join", "join") : button("Cut off", "cut")}${m.state === "paused" ? button("Resume", "resume") : button("Pause", "pause")}${button("Kill", "kill")}${button("Stop", "stop")}`)}
     ${lead && m !== lead && m.raft && !learner && html`<button onClick=${() => perform(moveTo(ctl, lead, m))}>Make leader</button>`}

@@ -62,9 +62,9 @@ function Space({ status, again }) {
     return "deleted the older history; the files keep their size";
   } });
   const defragment = act({ line: `${ctl} maintenance run defrag --cluster`, run: async () => {
-    const { run } = await call("upkeep/run", { kind: "DEFRAG" }, { timeout: 15000 });
+    const { run } = await call("upkeep/run", { kind: "DEFRAG" });
     for (;;) {
-      const { runs = [] } = await call("upkeep/status", {}, { timeout: 15000 });
+      const { runs = [] } = await call("upkeep/status");
       const it = runs.find((r) => r.id === run);
       if (it?.state === "FAILED" || it?.state === "CANCELLED") throw new Error(it.message);
       if (!it || it.state) return "defragmented all members";

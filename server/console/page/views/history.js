@@ -33,7 +33,7 @@ function MemberHistory() {
   const { value, error, fresh, again } = usePoll(async (signal) => {
     const seen = `${revision} ${compacted} ${member?.number} ${JSON.stringify(request)}`;
     if (last.current.seen === seen && performance.now() - last.current.at < idle) return undefined;
-    let response = await call("inspect/history", request, { signal, timeout: 15000 });
+    let response = await call("inspect/history", request, { signal });
     const since = Number(response.revisions?.current) - recent + 1;
     if (response.more_keys && !from && !upto && since > 1) {
       const changed = await call("inspect/history", { ...request, min_revision: String(since) }, { signal, timeout: 60000 });

@@ -62,7 +62,7 @@ function Steer({ status, again }) {
   const act = async (entry) => { await perform(entry); again(); };
   const run = (e) => {
     e.preventDefault();
-    act({ line: `${ctl} maintenance run ${runs[what]} ${chosen ? `--member ${word(chosen.name)}` : "--cluster"}`, run: async () => `run ${(await call("upkeep/run", { kind: what, members: whom ? [whom] : [] }, { timeout: 15000 })).run}` });
+    act({ line: `${ctl} maintenance run ${runs[what]} ${chosen ? `--member ${word(chosen.name)}` : "--cluster"}`, run: async () => `run ${(await call("upkeep/run", { kind: what, members: whom ? [whom] : [] })).run}` });
   };
   const pause = () => act({ line: `${ctl} maintenance pause`, run: async () => { await call("upkeep/pause", { reason: "requested in the console" }); return "paused all maintenance"; } });
   const resume = () => act({ line: `${ctl} maintenance resume`, run: async () => { await call("upkeep/resume", {}); return "resumed maintenance"; } });

@@ -30,17 +30,18 @@ export function problemOf(status) {
 
 // Problem states why writes are refused, and recovers from a full member.
 export function Problem({ status, again }) {
-  const { ctl, call, perform, member } = useApp();
+  const { ctl, call, perform, cluster } = useApp();
   const text = problemOf(status), members = sorted(status);
   if (!text) return null;
   const running = (status.runs || []).some((r) => r.kind === "RECOVER" && isOpen(r));
   const failed = (status.runs || []).findLast((r) => r.kind === "RECOVER");
   // Without a compaction, the pages in use would fill the file again.
-  const revision = revisionOf(member), compacts = revision > compactedOf(member) && members.some((m) => Number(m.in_use || 0) >= enough * Number(m.quota || Infinity));
+  const revision = Math.max(...cluster.members.map(revisionOf)), compacted = Math.max(...cluster.members.map(compactedOf));
+  const compacts = revision > compacted && members.some((m) => Number(m.in_use || 0) >= enough * Number(m.quota || Infinity));
   const recover = async () => {
     await perform({ line: `${compacts ? `${ctl} compact ${revision} && ` : ""}${ctl} maintenance run recover`, run: async () => {
       if (compacts) await call("kv/compaction", { revision: String(revision), physical: true }, { timeout: 60000 });
-      return `run ${(await call("upkeep/run", { kind: "RECOVER" }, { timeout: 15000 })).run}`;
+      return `run ${(await call("upkeep/run", { kind: "RECOVER" })).run}`;
     } });
     again();
   };

@@ -27,8 +27,7 @@ func TestConsole(t *testing.T) {
 	}
 }
 
-// bePatient gives each request of the page at least 10 s. After a late answer, the page regards the member as silent and builds its views again,
-// which discards what the test has typed or selected.
+// bePatient gives each request of the page at least 10 s. After a late answer, the page regards the member as silent, and hides some of its buttons.
 func bePatient(page *browser.Page) {
 	page.Eval(`void (AbortSignal.timeout = ((after) => (ms) => after(Math.max(ms, 10000)))(AbortSignal.timeout.bind(AbortSignal)))`)
 }

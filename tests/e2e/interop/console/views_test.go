@@ -53,22 +53,21 @@ func watchers(page *browser.Page) {
 	page.Fill(`.sentence input[type=number]`, "")
 	page.Click(".sentence button", "Watch")
 	page.See("This page watches all keys")
+	page.Wait("the start of the watch", `[...document.querySelectorAll("footer li")].at(-1).matches(".done")`)
 	// The watch continues while the page shows another view.
 	page.Press("1")
 	put(page, "elsewhere", "seen")
 	page.Click("nav a", "Watchers")
 	page.Wait("the event", `document.querySelector(".events")?.textContent.includes("elsewhere")`)
 
-	page.Fill(`.sentence label:nth-child(2) input`, "session")
-	page.Press("Enter")
-	command(page, "put --lease=")
+	grant(page)
 	page.Wait("the event of the key with the lease", `document.querySelector(".events tr")?.textContent.includes("session")`)
 	page.Click(`.members [aria-checked="true"]`, "") // keep this member selected
 	page.Click("button", "Change the leader")
 	command(page, "move-leader")
 	page.Wait("the new leader to count down the TTL", `(() => {
 		const before = window.remaining;
-		window.remaining = parseFloat([...document.querySelectorAll("td.number")].at(-1).textContent);
+		window.remaining = parseFloat([...document.querySelectorAll("td.bars .used")].at(-1).style.width);
 		return window.remaining < before;
 	})()`)
 	page.Click("td button", "Renew")
@@ -86,6 +85,14 @@ func watchers(page *browser.Page) {
 	page.Click("button", "Close")
 }
 
+// grant creates the key "session" with a lease that does not expire during the test.
+func grant(page *browser.Page) {
+	page.Fill(`.sentence input[type=number][required]`, "3000")
+	page.Fill(`.sentence input[placeholder=none]`, "session")
+	page.Press("Enter")
+	command(page, "put --lease=")
+}
+
 func maintenance(page *browser.Page) {
 	page.Press("5")
 	page.See("Members are defragmented when")
@@ -94,9 +101,10 @@ func maintenance(page *browser.Page) {
 	page.See("Paused: requested in the console")
 	page.Click("button", "Resume all")
 	command(page, "maintenance resume")
+	page.See("run ended") // the defragmentation in the view File
 	page.Click("form button", "Run")
 	command(page, "maintenance run defrag --cluster")
-	page.See("run ended")
+	page.Wait("the end of the second run", `document.body.innerText.split("run ended").length > 2`)
 	// Backspace returns to the previous view, as in a slide show.
 	page.Press("Backspace")
 	page.See("Watchers of")
@@ -107,9 +115,7 @@ func phone(page *browser.Page) {
 	page.Size(390, 844, false)
 	page.Click("nav a", "Watchers")
 	page.Click(".sentence button", "Watch")
-	page.Fill(`.sentence label:nth-child(2) input`, "session")
-	page.Press("Enter")
-	command(page, "put --lease=")
+	grant(page)
 	for _, view := range []struct {
 		name   string
 		tables int

@@ -109,7 +109,7 @@ func TestWordsWaitForPicture(t *testing.T) {
 	page := startVirtual(t)
 	page.Move()
 	leader(page)
-	revision := `document.querySelector(".figures b").textContent !== "1"`
+	revision := `document.querySelector(".figures b").textContent === "2"`
 	result := `document.querySelector("footer li.done")`
 	page.Click(".act button", "Put")
 	afterPicture(page, revision+" || "+result, `document.querySelector(".entry.committed:not(.plain)")`)
