@@ -21,6 +21,7 @@ import (
 
 type metadata struct {
 	Name, Namespace, UID       string
+	ResourceVersion            string
 	Labels                     map[string]string
 	DeletionGracePeriodSeconds *int // set once the object is being deleted
 }
@@ -155,14 +156,17 @@ func (p *plane) create(t *testing.T, path, format string, args ...any) {
 type mirror[T any] struct {
 	mu      sync.Mutex
 	objects map[string]T // by namespace/name
+	version string       // of the last event; only the goroutine of the watch uses it
 }
 
 // follow returns a mirror that is kept up to date until the test ends.
 func follow[T any](p *plane, path string) *mirror[T] {
-	m := &mirror[T]{objects: map[string]T{}}
+	m := &mirror[T]{objects: map[string]T{}, version: "0"}
 	p.running.Go(func() {
-		// The API server ends a watch after half an hour at the earliest, so no test has to continue one.
-		err := m.watch(p, path)
+		err := io.EOF // the API server ends a watch that has fallen behind
+		for errors.Is(err, io.EOF) {
+			err = m.watch(p, path)
+		}
 		if routine.Sleep(p.ctx, time.Second) == nil {
 			p.t.Errorf("the watch of %s has ended: %v", path, err)
 		}
@@ -171,7 +175,7 @@ func follow[T any](p *plane, path string) *mirror[T] {
 }
 
 func (m *mirror[T]) watch(p *plane, path string) error {
-	events, err := p.open(p.ctx, http.MethodGet, path+"?watch=true&resourceVersion=0", nil)
+	events, err := p.open(p.ctx, http.MethodGet, path+"?watch=true&resourceVersion="+m.version, nil)
 	if err != nil {
 		return err
 	}
@@ -189,6 +193,10 @@ func (m *mirror[T]) watch(p *plane, path string) error {
 		if err := errors.Join(json.Unmarshal(event.Object, &named), json.Unmarshal(event.Object, &object)); err != nil {
 			return err
 		}
+		if event.Type == "ERROR" {
+			return fmt.Errorf("%s", event.Object)
+		}
+		m.version = named.Metadata.ResourceVersion
 		key := named.Metadata.Namespace + "/" + named.Metadata.Name
 		m.mu.Lock()
 		if m.objects[key] = object; event.Type == "DELETED" {

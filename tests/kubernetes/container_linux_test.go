@@ -108,6 +108,7 @@ func (p *pod) command(volumes map[string]string, address string, args ...string)
 
 func (p *pod) environment() (map[string]string, error) {
 	env := map[string]string{"PATH": "/usr/bin", "KUBERNETES_SERVICE_HOST": gateway, "KUBERNETES_SERVICE_PORT": apiPort}
+	env["ETCD_ELECTION_TIMEOUT"] = "5000" // as in proc.Steady, unless the pod sets it
 	spec := p.Spec.Containers[0]
 	for _, from := range spec.EnvFrom {
 		var source volumeSource

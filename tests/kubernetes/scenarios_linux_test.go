@@ -113,8 +113,6 @@ func (r *release) loseNode() {
 	n := r.leader(3)
 	old := r.pod(n)
 	r.kubelet.power(old.Spec.NodeName, false)
-	r.run("kubectl", "delete", "node", old.Spec.NodeName)
-	w.Continues()
 	// While one member is missing, the disruption budget protects the others. The controller of nodes, which is off, would mark the pod.
 	must(r.t, r.call(r.t.Context(), http.MethodPatch, old.path()+"/status", []byte(`{"status": {"conditions": [{"type": "Ready", "status": "False"}]}}`), nil))
 	wait.ForSuccess(r.t, "an eviction is refused", func() error {
@@ -126,6 +124,8 @@ func (r *release) loseNode() {
 		}
 		return nil
 	})
+	r.run("kubectl", "delete", "node", old.Spec.NodeName)
+	w.Continues()
 	r.replaced(n, old)
 	r.has(3)
 	w.Stop()

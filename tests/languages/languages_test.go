@@ -20,7 +20,7 @@ import (
 const (
 	page = "../../docs/testing-any-language.md"
 	// patience is the timeout of each example.
-	patience = 2 * time.Minute
+	patience = 10 * time.Minute
 )
 
 // steady ends the command line of a cluster of processes.

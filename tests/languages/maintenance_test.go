@@ -44,7 +44,7 @@ func TestCatalog(t *testing.T) {
 	tests := suites["go"](t, catalog).command[0]
 	// expect runs a command, which must succeed if there is no bug, and fail otherwise.
 	expect := func(t *testing.T, bug, etcd, message string, command ...string) {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 		cmd.Env, cmd.WaitDelay = append(cmd.Environ(), "BUG="+bug, "UPKEEP_ETCD="+etcd), patience

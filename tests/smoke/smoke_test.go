@@ -110,7 +110,7 @@ func (p *programs) playLocal() {
 	args := []string{"local", "--members=3", "--data-dir=local", "--color=never", fmt.Sprintf("--base-port=%d", base), "--"}
 	local, input := p.start(p.upkeep, append(args, proc.Steady()...)...)
 	local.Await("A cluster of 3 on this machine")
-	p.run("--endpoints="+client, "put", "k", "v")
+	p.run("--endpoints="+client, "--command-timeout=1m", "put", "k", "v")
 	for _, step := range []struct{ command, said string }{
 		{"pause 1", "m1 is paused"}, {"resume 1", "m1 continues"},
 		{"kill 1", "m1 was killed"}, {"start 1", "ready to serve client requests"},

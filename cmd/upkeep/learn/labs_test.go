@@ -166,7 +166,7 @@ func TestMissions(t *testing.T) {
 					t.Fatalf("%s: %v", out, err)
 				}
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()
 			if err := s.Skip(ctx); err != nil || !s.State().Finished {
 				t.Errorf("after the solution: %v\n%s", err, c.members.Output())

@@ -104,7 +104,7 @@ func TestOnATerminal(t *testing.T) {
 			}
 		}
 	}
-	timeout := time.AfterFunc(time.Minute, func() { cmd.Process.Kill() })
+	timeout := time.AfterFunc(5*time.Minute, func() { cmd.Process.Kill() })
 	defer timeout.Stop()
 	await("[Enter]")
 	fmt.Fprint(screen, "\r")
@@ -120,7 +120,7 @@ func TestOnATerminal(t *testing.T) {
 	// The first Ctrl-C ends the typed command, and the second one ends the lab.
 	fmt.Fprint(screen, "upkeepctl watch typed --rev=1\r")
 	_, address, _ := strings.Cut(shown.String(), "ETCDCTL_ENDPOINTS=")
-	put := exec.Command(proc.Build(t, "upkeepctl"), "put", "typed", "seen", "--endpoints", strings.Fields(address)[0])
+	put := exec.Command(proc.Build(t, "upkeepctl"), "put", "typed", "seen", "--command-timeout=1m", "--endpoints", strings.Fields(address)[0])
 	if out, err := put.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -145,7 +145,7 @@ func TestRescue(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer screen.Close()
-	timeout := time.AfterFunc(time.Minute, func() { cmd.Process.Kill() })
+	timeout := time.AfterFunc(5*time.Minute, func() { cmd.Process.Kill() })
 	defer timeout.Stop()
 	var shown bytes.Buffer
 	for _, step := range []struct{ await, types string }{

@@ -118,7 +118,7 @@ func (m *machine) losesDisk() {
 // ctl executes upkeepctl on this machine, and returns its output.
 func (m *machine) ctl(args ...string) string {
 	m.network.t.Helper()
-	out, err := m.try(append(args, "--command-timeout=1m")...)
+	out, err := m.try(args...)
 	if err != nil {
 		m.network.t.Fatalf("%s: upkeepctl %s: %v\n%s", m.Name, strings.Join(args, " "), err, out)
 	}
@@ -130,7 +130,7 @@ func (m *machine) whenHealthy(args ...string) {
 	m.network.t.Helper()
 	wait.Until(m.network.t, "upkeepctl "+strings.Join(args, " ")+" succeeds", func() bool {
 		out, err := m.try(args...)
-		if err != nil && !strings.Contains(out, "the members must have been connected for 5 seconds; try again") {
+		if err != nil && !strings.Contains(out, "etcdserver: unhealthy cluster") {
 			m.network.t.Fatalf("%v\n%s", err, out)
 		}
 		return err == nil
@@ -140,6 +140,7 @@ func (m *machine) whenHealthy(args ...string) {
 func (m *machine) try(args ...string) (string, error) {
 	m.network.t.Helper()
 	cmd := exec.Command("unshare", m.arguments(append([]string{proc.Build(m.network.t, "upkeepctl")}, args...)...)...)
+	cmd.Env = append(os.Environ(), "ETCDCTL_COMMAND_TIMEOUT=1m")
 	var out []byte
 	var err error
 	m.space.Inside(func() { out, err = cmd.CombinedOutput() })

@@ -156,9 +156,15 @@ func TestLostVoter(t *testing.T) {
 	n.has("m1 m2 m3", "m4 m5")
 	m1.impatient()
 	m2.Kill()
-	n.has("m1 m3 m4", "m5")
+	chosen, other := "m4", "m5"
+	wait.Until(t, "a standby votes", func() bool {
+		chosen, other = other, chosen // the leader prefers the one with the more stable connection
+		m := n.members()[chosen]
+		return m != nil && !m.IsLearner
+	})
+	n.has("m1 m3 "+chosen, other)
 	m2.start(join()...)
-	n.has("m1 m3 m4", "m2 m5")
+	n.has("m1 m3 "+chosen, "m2 "+other)
 	if aside, err := filepath.Glob(filepath.Join(m2.disk, "default.etcd", "member.old-*", "snap", "db")); len(aside) != 1 {
 		t.Errorf("m2 has set aside the databases %q, %v; want one", aside, err)
 	}

@@ -74,6 +74,7 @@ func startMachine(t *testing.T, space *netns.Namespace, dir string) *machine {
 	cmd.Env = []string{
 		"PATH=" + programs + ":" + filepath.Join(proc.Root(t), "bin", "peer") + ":" + os.Getenv("PATH"),
 		"HOME=" + dir, "TMPDIR=" + dir, "TZ=UTC", "checkout=" + proc.Root(t),
+		"ETCD_ELECTION_TIMEOUT=5000", "ETCDCTL_DIAL_TIMEOUT=1m", "ETCDCTL_COMMAND_TIMEOUT=1m", // so that a busy machine changes no result
 	}
 	// The shell gets its own host name and /etc/hosts. It is the first process of a PID namespace, so all servers end with it.
 	cmd.SysProcAttr = child.Attributes(true)

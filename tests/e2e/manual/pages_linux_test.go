@@ -13,7 +13,7 @@ import (
 )
 
 // patience is the time that a command may take, or for which it is repeated.
-const patience = 2 * time.Minute
+const patience = 5 * time.Minute
 
 // repeated matches the commands that a reader repeats until the cluster is ready: those that only observe it, and changes of the members,
 // which it refuses for some seconds after a member has started.

@@ -85,7 +85,8 @@ test('a watch continues after a compaction', async () => {
   const put = async value => Number((await client.put('interval').value(value)).header.revision);
   const first = await put('10s');
   await put('20s');
-  await client.kv.compact({ revision: await put('30s') });
+  await put('30s');
+  await post('/compact'); // returns when all members have compacted
   const setting = new Setting(client, 'interval');
   let change = once(setting, 'change');
   setting.follow(first);

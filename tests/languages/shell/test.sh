@@ -11,7 +11,7 @@ ${CLUSTER:-upkeep local --virtual --json} <"$dir/in" >"$dir/out" &
 exec 3>"$dir/in"
 read -r addresses <"$dir/out"
 ETCDCTL_ENDPOINTS=$(echo "$addresses" | sed 's/.*"endpoints":\[\([^]]*\)\].*/\1/; s/"//g')
-export ETCDCTL_ENDPOINTS
+export ETCDCTL_ENDPOINTS ETCDCTL_DIAL_TIMEOUT=1m ETCDCTL_COMMAND_TIMEOUT=1m
 control=$(echo "$addresses" | sed 's/.*"control":"\([^"]*\)".*/\1/')
 
 post() { curl -sS --fail-with-body -X POST "$control$1"; }
@@ -37,7 +37,7 @@ first=$(revision)
 ctl put interval 10s
 ctl put interval 20s
 now=$(revision)
-ctl compact "$now"
+post /compact # returns when all members have compacted
 value=$(next_value interval "$first") # 10s is no longer in the history
 [ "$value" = 20s ] || fail "the interval is $value, not 20s"
 ctl put interval 30s

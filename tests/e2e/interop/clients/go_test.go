@@ -22,7 +22,7 @@ import (
 )
 
 // patience is the timeout of each test.
-const patience = 2 * time.Minute
+const patience = 5 * time.Minute
 
 func TestGoClientPackages(t *testing.T) {
 	t.Parallel()

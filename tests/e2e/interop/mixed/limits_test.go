@@ -20,7 +20,7 @@ func TestLimitsRest(t *testing.T) {
 	t.Parallel()
 	etcd, upkeep := proc.Peer(t, "etcd"), proc.Build(t, "upkeep")
 	ctl := proc.Build(t, "upkeepctl")
-	c := proc.Start(t, upkeep, 1, "--strict-reconfig-check=false")
+	c := proc.Start(t, upkeep, 1, append(proc.Steady(), "--strict-reconfig-check=false")...)
 	limit := func(on *proc.Member, args ...string) string {
 		out, _ := exec.Command(ctl, append([]string{"--endpoints", on.ClientURL, "limit"}, args...)...).CombinedOutput()
 		return strings.Join(strings.Fields(string(out)), " ")

@@ -70,8 +70,9 @@ func watchLogs(t *testing.T, c *proc.Cluster) {
 
 // isOfPeers reports whether a warning or an error may be about other members. The tests ignore all others, because they
 // can occur at any time on a busy machine. These include the messages of gRPC, which etcd uses only to serve clients.
+// A member that has to wait for a processor also takes the delay for a wrong clock.
 func isOfPeers(c proc.Complaint) bool {
-	if strings.Contains(c.Line, "WARNING: [core]") {
+	if strings.Contains(c.Line, "WARNING: [core]") || c.Message == "prober found high clock drift" {
 		return false
 	}
 	return c.Level != "warn" || slices.ContainsFunc([]string{"rafthttp/", "version/", "membership/", "etcdserver/cluster_util.go"},

@@ -29,23 +29,23 @@ func fragment(t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	value := strings.Repeat("v", 64<<10)
+	client, value := c.Client(), strings.Repeat("v", 64<<10)
 	for range 48 {
-		if _, err := c.Client().Put(ctx, "big", value); err != nil {
+		if _, err := client.Put(ctx, "big", value); err != nil {
 			t.Fatal(err)
 		}
 	}
-	newest, err := c.Client().Put(ctx, "big", "")
+	newest, err := client.Put(ctx, "big", "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Client().Compact(ctx, newest.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
+	if _, err := client.Compact(ctx, newest.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range c.Members {
 		wait.Until(t, m.Name+" has free space in its file", func() bool {
 			// The pages that a commit frees become available only after the next commit. This put causes one.
-			_, err := c.Client().Put(ctx, "big", "")
+			_, err := client.Put(ctx, "big", "")
 			return err == nil && sizes(t, m).free > 2<<20
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -54,6 +55,7 @@ func TestLeaderIsRemoved(t *testing.T) {
 			c.MoveLeader(c.Client(), leader)
 			ctx, cancel := context.WithTimeout(context.Background(), patience)
 			defer cancel()
+			wait.Until(t, asked.Name+" knows the leader", func() bool { return asked.Status().Leader == leader.Status().Header.MemberId })
 			status := asked.Status()
 			if _, err := asked.Client().MemberRemove(ctx, status.Leader); err != nil {
 				t.Fatal(err)

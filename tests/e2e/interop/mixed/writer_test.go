@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	patience = 60 * time.Second
+	patience = 4 * time.Minute
 	// writerKeys is the number of keys that are written.
 	writerKeys = 4
 	// writerPause is the average time between two writes. enoughWrites is the number of further writes that must succeed to

@@ -28,10 +28,13 @@ halt_server() {
 	server=
 }
 
+# steady prints a configuration file with the election timeout of the test, because a member with such a file ignores the environment.
+steady() { cat "$1" && echo "election-timeout: $ETCD_ELECTION_TIMEOUT"; }
+
 systemctl() {
 	case $* in
 	stop\ upkeep) halt_server ;;
-	*--no-block\ upkeep) serve upkeep --config-file ~/etc/upkeep.yaml ;;
+	*--no-block\ upkeep) steady ~/etc/upkeep.yaml >~/etc/steady.yaml && serve upkeep --config-file ~/etc/steady.yaml ;;
 	*start\ upkeep) systemctl start --no-block upkeep && await_log 'ready to serve client requests' ;;
 	*) return 1 ;;
 	esac

@@ -9,7 +9,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
 )
 
@@ -28,15 +27,27 @@ func Start(ctx context.Context, endpoints []string) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(ttl))
-	if err != nil {
-		return nil, errors.Join(err, client.Close())
-	}
-	w := &Worker{client, session.Lease()}
-	if _, err := w.create(ctx, "election/"+w.id(), clientv3.WithLease(w.lease)); err != nil {
+	w := &Worker{client: client}
+	if err := w.enter(ctx); err != nil {
 		return nil, errors.Join(err, client.Close())
 	}
 	return w, nil
+}
+
+// enter gets a lease, waits until the client renews it, and creates the worker's key in the election.
+func (w *Worker) enter(ctx context.Context) error {
+	granted, err := w.client.Grant(ctx, ttl)
+	if err != nil {
+		return err
+	}
+	w.lease = granted.ID
+	renewals, err := w.client.KeepAlive(w.client.Ctx(), w.lease)
+	if err != nil {
+		return err
+	}
+	<-renewals // if the lease is lost instead, the next request fails
+	_, err = w.create(ctx, "election/"+w.id(), clientv3.WithLease(w.lease))
+	return err
 }
 
 // Close disconnects the worker. Its lease expires later.

@@ -1,4 +1,5 @@
 'use strict';
+const { once } = require('node:events');
 const { Etcd3, isRecoverableError } = require('etcd3');
 
 const ttl = 10; // seconds after which the others take over from a worker that has crashed
@@ -22,7 +23,7 @@ class Worker {
     worker.endpoints = endpoints;
     worker.client = new Etcd3({ hosts: endpoints });
     worker.lease = worker.client.lease(ttl); // the client renews it
-    worker.id = await worker.lease.grant();
+    [worker.id] = await Promise.all([worker.lease.grant(), once(worker.lease, 'keepaliveSucceeded')]);
     await repeat(() => worker.client.put(`election/${worker.id}`).value('').lease(worker.id).exec());
     return worker;
   }
