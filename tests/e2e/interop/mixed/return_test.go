@@ -29,7 +29,8 @@ func TestReturnFromOwnLog(t *testing.T) {
 	first.Append("--plain-log")
 	first.Restart()
 	for _, m := range c.Members {
-		waitOutput(t, m, "etcd can be started on this directory")
+		// A member may also have logged the second message earlier, while another one still ran etcd.
+		m.WaitOutput("(?s)the log may contain entries that etcd does not understand.*etcd can be started on this directory")
 	}
 	w.check("the log is plain")
 	for _, m := range c.Members {
