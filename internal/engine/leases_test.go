@@ -205,7 +205,7 @@ func TestLateEndOfRenewals(t *testing.T) {
 func TestLeases(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
-			c, client := start(t, func(s *Settings) { s.StrictLeases = strict })
+			c, client := start(t, func(s *Settings) { patiently(s); s.StrictLeases = strict })
 			other := connect(t, c)
 			keep := func(client *clientv3.Client, key string, keeps bool) {
 				lease, err := client.Grant(request(t), 10)

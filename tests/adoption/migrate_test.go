@@ -11,6 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -161,6 +162,7 @@ func uncommitted(t *testing.T, dir string, data []byte) {
 func TestMigrateAsEtcdutl(t *testing.T) {
 	t.Parallel()
 	m := proc.Start(t, proc.Peer(t, "etcd"), 1).Members[0]
+	wait.Until(t, "etcd has stored its version", func() bool { return m.Status().StorageVersion == "3.7.0" })
 	m.Stop()
 	for _, args := range [][]string{
 		{}, {"--data-dir", m.DataDir, "--target-version", "3"}, {"--data-dir", m.DataDir, "--target-version", "x.y"},

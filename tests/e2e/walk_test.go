@@ -113,6 +113,9 @@ func walk(t *testing.T, members int, ctlPath string) {
 	rev := revisionOf(t, ctl)
 	expect(t, "compact", ctl.run("compact", fmt.Sprint(rev)), fmt.Sprintf(`^compacted revision %d\n`, rev))
 	ctl.fails(compacted, "get", "first", fmt.Sprintf("--rev=%d", rev-1))
+	for _, m := range c.Members { // each member deletes in the background, and this command waits for it
+		tool{t, ctlPath, m.ClientURL}.fails(compacted, "compact", "--physical", fmt.Sprint(rev))
+	}
 	expect(t, "defrag", ctl.run("defrag"), `Finished defragmenting etcd member\[`)
 	waitShrunk(t, c, before)
 	ctl.run("alarm", "disarm")
@@ -121,6 +124,7 @@ func walk(t *testing.T, members int, ctlPath string) {
 	// 3. Save a backup, lose the data, restore.
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	one := tool{t, ctlPath, c.Members[0].ClientURL}
+	expect(t, "get", one.run("get", "newkey"), `^newkey\n123\n`) // unlike a snapshot, a read waits until the member has the put
 	expect(t, "snapshot save", one.run("snapshot", "save", backup), `Snapshot saved at `+regexp.QuoteMeta(backup))
 	checkStatus(t, backup)
 	ctl.run("del", "newkey")

@@ -190,11 +190,11 @@ func (m *mirror[T]) watch(p *plane, path string) error {
 		if err := decoder.Decode(&event); err != nil {
 			return err
 		}
-		if err := errors.Join(json.Unmarshal(event.Object, &named), json.Unmarshal(event.Object, &object)); err != nil {
-			return err
-		}
 		if event.Type == "ERROR" {
 			return fmt.Errorf("%s", event.Object)
+		}
+		if err := errors.Join(json.Unmarshal(event.Object, &named), json.Unmarshal(event.Object, &object)); err != nil {
+			return err
 		}
 		m.version = named.Metadata.ResourceVersion
 		key := named.Metadata.Namespace + "/" + named.Metadata.Name

@@ -259,7 +259,11 @@ func manyConnections(ctx context.Context, c *Cluster, r *record) {
 		}
 	}()
 	for range 2000 {
-		conn, err := net.DialTimeout("tcp", address, time.Second)
+		timeout := time.Second
+		if len(open) <= descriptors {
+			timeout = patience // these connections must succeed, also on a busy machine
+		}
+		conn, err := net.DialTimeout("tcp", address, timeout)
 		if err != nil {
 			break // the backlog of the listener is full
 		}

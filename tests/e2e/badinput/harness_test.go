@@ -99,8 +99,22 @@ func peerURL(t *testing.T) string {
 func fails(t *testing.T, m *proc.Member, want ...string) {
 	t.Helper()
 	for range 2 {
-		m.Launch()
-		ended{m.WaitExit(), m.Output()}.says(t, 1, want...)
+		output := launch(m)
+		ended{m.WaitExit(), output()}.says(t, 1, want...)
+	}
+}
+
+// launch starts a member. The returned function returns the output of this start, without that of earlier ones.
+func launch(m *proc.Member) (output func() string) {
+	earlier := m.Output()
+	end := earlier[max(0, len(earlier)-2000):]
+	m.Launch()
+	return func() string {
+		all := m.Output()
+		if _, later, found := strings.Cut(all, end); found {
+			return later
+		}
+		return all // the member keeps only the end of its output
 	}
 }
 

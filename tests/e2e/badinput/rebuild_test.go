@@ -38,12 +38,12 @@ func (w *damagedCluster) put(n int) {
 // start without the flag.
 func (w *damagedCluster) checkRebuild(says string) {
 	w.t.Helper()
-	w.m.Launch()
-	ended{w.m.WaitExit(), w.m.Output()}.says(w.t, 1, says, `--rebuild-from-peers`)
+	output := launch(w.m)
+	ended{w.m.WaitExit(), output()}.says(w.t, 1, says, `--rebuild-from-peers`)
 	before := w.m.Arguments()
 	w.m.Append("--rebuild-from-peers")
-	w.m.Restart()
-	w.m.WaitOutput(`put the database of another member in place`)
+	w.launchUntil("put the database of another member in place")
+	w.m.WaitReady()
 	w.checkHashes()
 	w.m.Kill()
 	w.m.Only(before...)
@@ -57,6 +57,13 @@ func (w *damagedCluster) checkRebuild(says string) {
 	if len(aside) > 1 {
 		w.t.Errorf("more than one damaged file was kept: %v", aside)
 	}
+}
+
+// launchUntil starts the damaged member, and waits until this start has logged a text.
+func (w *damagedCluster) launchUntil(text string) {
+	w.t.Helper()
+	output := launch(w.m)
+	wait.Until(w.t, "the member logs "+text, func() bool { return strings.Contains(output(), text) })
 }
 
 // checkHashes compares the histories of all members.
@@ -111,10 +118,7 @@ func TestRebuildFromPeers(t *testing.T) {
 	check(t, os.Remove(w.db()))
 	before := w.m.Arguments()
 	w.m.Append("--rebuild-from-peers")
-	w.m.Launch()
-	wait.Until(t, "the database of another member", func() bool {
-		return strings.Contains(w.m.Output(), "received another member's database")
-	})
+	w.launchUntil("received another member's database")
 	w.m.Kill()
 	w.m.Only(before...)
 	if _, err := os.Stat(w.db()); err == nil {

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/added"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -209,6 +210,7 @@ func (s *script) prepare(name string, learner bool, client *clientv3.Client) *pr
 	if err := s.again(unhealthy, func() error { _, err := add(s.context(), []string{url}); return err }); err != nil {
 		s.t.Fatal(err)
 	}
+	added.Await(s.t, url, s.c.Members...)
 	list, err := client.MemberList(s.context())
 	if err != nil {
 		s.t.Fatal(err)

@@ -22,6 +22,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/added"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -362,6 +363,7 @@ func lag(t *testing.T, ctx context.Context, program string, cluster *proc.Cluste
 	}
 	_, err = client.MemberAdd(ctx, []string{peer})
 	check(t, err)
+	added.Await(t, peer, cluster.Without(cluster.Members[at]).Members...)
 	flags := append([]string{"--initial-cluster-state", "existing", "--initial-cluster", initial + "new=" + peer}, flags...)
 	cluster.Members[at] = proc.Prepare(t, program, "new", t.TempDir()+"/new", peer, flags...)
 	cluster.Members[at].Restart()

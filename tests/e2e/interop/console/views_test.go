@@ -51,9 +51,7 @@ func watchers(page *browser.Page) {
 	page.Press("4")
 	page.Click("button", "Close")
 	page.Fill(`.sentence input[type=number]`, "")
-	page.Click(".sentence button", "Watch")
-	page.See("This page watches all keys")
-	page.Wait("the start of the watch", `[...document.querySelectorAll("footer li")].at(-1).matches(".done")`)
+	watchAll(page)
 	// The watch continues while the page shows another view.
 	page.Press("1")
 	put(page, "elsewhere", "seen")
@@ -67,7 +65,7 @@ func watchers(page *browser.Page) {
 	command(page, "move-leader")
 	page.Wait("the new leader to count down the TTL", `(() => {
 		const before = window.remaining;
-		window.remaining = parseFloat([...document.querySelectorAll("td.bars .used")].at(-1).style.width);
+		window.remaining = parseFloat([...document.querySelectorAll("td.bars .used")].at(-1)?.style.width);
 		return window.remaining < before;
 	})()`)
 	page.Click("td button", "Renew")
@@ -83,6 +81,13 @@ func watchers(page *browser.Page) {
 	page.See("15 events")
 	page.Wait("the watcher to catch up", `document.querySelector(".rulers .pin:not(.late)")`)
 	page.Click("button", "Close")
+}
+
+// watchAll returns when the member has started the watch, so that it sees the next write.
+func watchAll(page *browser.Page) {
+	page.Click(".sentence button", "Watch")
+	page.See("This page watches all keys")
+	page.Wait("the start of the watch", `[...document.querySelectorAll("footer li")].at(-1).matches(".done")`)
 }
 
 // grant creates the key "session" with a lease that does not expire during the test.
@@ -114,7 +119,7 @@ func maintenance(page *browser.Page) {
 func phone(page *browser.Page) {
 	page.Size(390, 844, false)
 	page.Click("nav a", "Watchers")
-	page.Click(".sentence button", "Watch")
+	watchAll(page)
 	grant(page)
 	for _, view := range []struct {
 		name   string

@@ -4,10 +4,10 @@ import (
 	"context"
 	"path/filepath"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/added"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -44,19 +44,18 @@ func join(t *testing.T, c *proc.Cluster, program, name string, learner bool) *pr
 	if learner {
 		add = client.MemberAddAsLearner
 	}
-	added, err := add(ctx, []string{peerURL})
+	response, err := add(ctx, []string{peerURL})
 	if err != nil {
 		t.Fatalf("adding %s: %v", name, err)
 	}
+	added.Await(t, peerURL, c.Members...)
 	m := proc.Prepare(t, program, name, filepath.Join(t.TempDir(), name), peerURL, "--strict-reconfig-check=false",
 		"--initial-cluster", name+"="+peerURL+","+c.InitialCluster(), "--initial-cluster-state=existing")
 	m.Append(proc.Steady()...)
 	m.Launch()
 	if learner { // a learner serves no linearizable reads
 		wait.Until(t, name+" is promoted", func() bool {
-			once, cancel := context.WithTimeout(ctx, 5*time.Second)
-			defer cancel()
-			_, err := client.MemberPromote(once, added.Member.ID)
+			_, err := client.MemberPromote(ctx, response.Member.ID)
 			return err == nil
 		})
 	}
