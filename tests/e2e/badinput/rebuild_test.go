@@ -121,8 +121,7 @@ func TestRebuildFromPeers(t *testing.T) {
 	w.launchUntil("received another member's database")
 	w.m.Kill()
 	w.m.Only(before...)
-	if _, err := os.Stat(w.db()); err == nil {
-		w.m.Restart() // the rebuild was faster than the kill
+	if w.m.Launch(); w.m.ReadyOrEnded() { // the rebuild had stored the received database before the kill
 		w.checkHashes()
 	} else {
 		w.checkRebuild(`database file .*member/snap/db.* is missing`)

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/proctime"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // The program of the test crashes with brokenSeed, if the run has the parts in brokenBy. With stuckSeed, it waits for a mutex forever.
@@ -121,7 +121,7 @@ func TestStuck(t *testing.T) {
 		}
 	}
 	for limit, want := range map[time.Duration]time.Duration{time.Millisecond: time.Millisecond / 20, time.Hour: 10 * time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		virtual.Test(t, func(t *testing.T) {
 			begin, took := time.Now(), time.Duration(0)
 			cancelIfStuck(t.Context(), func() { took = time.Since(begin) }, os.Getpid(), limit)
 			if took != want {
