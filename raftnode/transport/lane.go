@@ -196,8 +196,9 @@ func (l *lane) stream() (accepted bool, err error) {
 		return false, err
 	}
 	hello := l.peer.transport.hello(l.peer.id)
-	if err := stream.SendMsg(&outBatch{hello: hello}); err != nil {
-		return false, endOf(stream, err)
+	// After io.EOF, gRPC may still repeat the call on a new connection. So only Header shows whether the stream has ended.
+	if err := stream.SendMsg(&outBatch{hello: hello}); err != nil && err != io.EOF {
+		return false, err
 	}
 	// The peer checks the hello. It sends a header if it accepts the stream, and only a status if it refuses it.
 	header, err := stream.Header()

@@ -40,6 +40,12 @@ func identityMutations() []mutation {
 		mutated: "0",
 		tests:   []suite{{"server/boot", "TestNewMemberIsNotForced"}},
 	}, {
+		what:    "identity: a founder never sends to a peer that has closed a connection when it became a member",
+		file:    "raftnode/transport/lane.go",
+		old:     "err != nil && err != io.EOF {\n\t\treturn false, err",
+		mutated: "err != nil {\n\t\treturn false, endOf(stream, err)",
+		tests:   []suite{{"raftnode/transport", "TestConnectionEndsBeforeHello"}},
+	}, {
 		what:    "identity: a member whose directory was emptied votes",
 		file:    "server/selfcheck/lost_log.go",
 		old:     "if known.Compare(reaches) <= 0 {",
