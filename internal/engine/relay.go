@@ -191,6 +191,8 @@ func (r *relay) forwardStream(m method, client grpc.ServerStream) error {
 			cancel()
 		}
 	}()
+	// If the connection has ended before the call was sent, Header ends the call. RecvMsg would repeat it, without the client's later requests.
+	_, _ = process.Header() // RecvMsg returns its error
 	return copyMessages(m.response, process.RecvMsg, client.SendMsg)
 }
 

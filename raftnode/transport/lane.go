@@ -196,7 +196,7 @@ func (l *lane) stream() (accepted bool, err error) {
 		return false, err
 	}
 	hello := l.peer.transport.hello(l.peer.id)
-	// After io.EOF, gRPC may still repeat the call on a new connection. So only Header shows whether the stream has ended.
+	// After io.EOF, RecvMsg may repeat the call on a new connection, and then wait forever. Header ends such a call, so it must come first.
 	if err := stream.SendMsg(&outBatch{hello: hello}); err != nil && err != io.EOF {
 		return false, err
 	}
