@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"slices"
@@ -154,22 +153,6 @@ func (s Settings) specs() ([]spec, error) {
 		return at(s.BasePort)
 	}
 	return withFreePorts(at)
-}
-
-// withFreePorts calls start with random base ports until a call succeeds, which means that all ports of the cluster are
-// free.
-func withFreePorts(start func(basePort int) ([]spec, error)) ([]spec, error) {
-	// These ports are below those that the kernel uses for outgoing connections, and above those that package ports
-	// reserves for tests.
-	const first, end, tries = 27_000, 32_000, 100
-	var err error
-	for range tries {
-		var specs []spec
-		if specs, err = start(first + rand.IntN(end-first-portStep*maxMembers)); err == nil {
-			return specs, nil
-		}
-	}
-	return nil, fmt.Errorf("no ports are free: %w", err)
 }
 
 // withoutSettings removes all settings of members from an environment, so that only their flags apply.
