@@ -27,7 +27,7 @@ func (c *dyingConn) Read(p []byte) (int, error) {
 
 func (c *dyingConn) Write(p []byte) (int, error) {
 	if c.answered.Load() {
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // meanwhile, the lanes open their streams
 		c.Conn.Close()
 	}
 	return c.Conn.Write(p)
@@ -54,15 +54,14 @@ func endBeforeHello(t *testing.T) {
 			return conn, err
 		}
 		c.Known = func(uint64) raftnode.Position { // a lane calls this for its hello
-			time.Sleep(time.Until(broken))
+			time.Sleep(time.Until(broken)) // the first connection has ended by then
 			return raftnode.Position{}
 		}
 	})
 	to := start(t, network, 2, nil)
 	from.AddPeer(2, []string{urlOf(2)})
-	time.Sleep(time.Minute)
+	time.Sleep(time.Minute) // in virtual time; enough for many attempts to connect
 	from.Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, 1, 2, 0), message(raftpb.MsgApp, 1, 2, 0)})
-	time.Sleep(time.Second)
 	if got := to.node.take(); len(got) != 2 {
 		t.Errorf("the messages %v have arrived, want one from each lane", got)
 	}

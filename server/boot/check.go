@@ -306,7 +306,7 @@ func (b *Boot) matchesLog(c *member.Cluster, log *wal.Recovered, applied uint64)
 	}
 	// Either source can be wrong. The log alone has no URLs of the members at its start, so it may accept an addition that the cluster has refused.
 	// A snapshot file has the URLs, but may already contain changes after its index.
-	byLog := newMembership(membersOf(wal.ToConfState(log.Snapshot.GetConfState()))...)
+	byLog := rolesAtStart(log)
 	if byLog.follow(log.Entries[:applied-log.Snapshot.GetIndex()]) == nil && isSame(byLog.cluster) {
 		return true
 	}

@@ -53,7 +53,7 @@ func (b *Boot) replayFrom(applied uint64) error {
 
 // isAlone reports whether the owner of the log is the only member of its cluster.
 func isAlone(log *wal.Recovered) bool {
-	members := newMembership(membersOf(wal.ToConfState(log.Snapshot.GetConfState()))...)
+	members := rolesAtStart(log)
 	return members.follow(log.Entries) == nil && members.isOnly(log.Metadata.GetNodeID())
 }
 
@@ -62,4 +62,9 @@ func isAlone(log *wal.Recovered) bool {
 func isRestore(e *raftpb.Entry) bool {
 	var r pb.InternalRaftRequest
 	return !raftnode.IsPlain(e) && r.UnmarshalVT(e.GetData()) == nil && r.OnlineRestore != nil
+}
+
+// rolesAtStart returns the members at the start of a log. The log has only their IDs and roles.
+func rolesAtStart(log *wal.Recovered) *membership {
+	return newMembership(membersOf(wal.ToConfState(log.Snapshot.GetConfState()))...)
 }

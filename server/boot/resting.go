@@ -149,7 +149,7 @@ func podNumber(peerURL string) string {
 
 // membersBefore returns the members at the start of a log. Their URLs are from raft's last snapshot file, if there is one.
 func (b *Boot) membersBefore(log *wal.Recovered) *membership {
-	known := newMembership(membersOf(wal.ToConfState(log.Snapshot.GetConfState()))...)
+	known := rolesAtStart(log)
 	if names, err := snapfile.List(b.Disk.Files(), b.dir.Snap); err == nil && len(names) > 0 {
 		if snap, err := snapfile.Read(b.Disk.Files(), filepath.Join(b.dir.Snap, names[0])); err == nil {
 			known.load(snap)

@@ -95,7 +95,7 @@ func addLate(t *testing.T, limit *atomic.Uint64, change func(*cluster.Cluster) *
 	early = c.Member(0).Status().RaftAppliedIndex
 
 	m = change(c)
-	time.Sleep(6 * time.Second) // see above
+	time.Sleep(6 * time.Second) // for --strict-reconfig-check again, if the change has added a peer
 	if _, err := c.Client().MemberAddAsLearner(t.Context(), []string{m.PeerURL()}); err != nil {
 		t.Fatal(err)
 	}

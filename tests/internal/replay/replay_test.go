@@ -117,7 +117,7 @@ func TestStuck(t *testing.T) {
 	for used := time.Duration(0); used == 0; {
 		var err error
 		if used, err = proctime.Of(os.Getpid()); err != nil {
-			t.Skip(err)
+			t.Skipf("only Linux tells the processor time of a running process: %v", err)
 		}
 	}
 	for limit, want := range map[time.Duration]time.Duration{time.Millisecond: time.Millisecond / 20, time.Hour: 10 * time.Hour} {
