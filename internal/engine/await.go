@@ -14,10 +14,16 @@ import (
 // answerTime is how long a client may take, in real time, to answer a ping or to send a request that a test has started.
 const answerTime = 2 * time.Second
 
+// longestGap limits how much one interval between two checks counts towards the limit of await. A longer interval means that the machine
+// has stalled, and so the client probably could not run either.
+const longestGap = 100 * time.Millisecond
+
 // await blocks until condition returns true, limit has passed in real time, or ctx has ended.
 func await(ctx context.Context, limit time.Duration, condition func() bool) {
-	for start := time.Now(); !condition() && time.Since(start) < limit && ctx.Err() == nil; {
+	for last := time.Now(); !condition() && limit > 0 && ctx.Err() == nil; {
 		time.Sleep(time.Millisecond)
+		now := time.Now()
+		limit, last = limit-min(now.Sub(last), longestGap), now
 	}
 }
 
