@@ -64,6 +64,18 @@ func (c *changes) clear() {
 	c.mu.expected, c.mu.diverged = map[string]expectation{}, nil
 }
 
+// expectsLeasedKey reports whether a key with a lease is expected to stay.
+func (c *changes) expectsLeasedKey() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key := range c.mu.expected {
+		if c.mu.leaseOf[key] != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // contenderKey returns the key of a contender for a lock or in an election.
 func contenderKey(name []byte, lease int64) string { return fmt.Sprintf("%s/%x", name, lease) }
 

@@ -23,10 +23,11 @@ func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, e
 		return "", err
 	}
 	switch {
+	case !c.virtual && command.Verb == "check":
+		c.noticeExpiries(ctx, c.checkTimeout(ctx))
+	case !c.virtual && command.Verb == "timeline":
+		c.noticeExpiries(ctx, lookTimeout)
 	case !c.virtual:
-		if command.Verb == "check" || command.Verb == "timeline" {
-			c.noticeExpiries(ctx)
-		}
 	case command.Verb == "advance":
 		c.awaitClients(ctx)
 	case command.Verb == "step" && command.FromProgram:

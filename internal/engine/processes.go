@@ -246,19 +246,28 @@ func (c *Cluster) follow() {
 				c.network.Load().Crash(m.host)
 			}
 		}
-		c.noticeExpiries(c.leases.ctx)
+		c.noticeExpiries(c.leases.ctx, lookTimeout)
 	}
 }
 
+// checkTimeout returns how long the command "check" waits for the members to say which leases have expired. If an expected key has a lease,
+// the result depends on their answer. Then "check" also waits for slow members, unless a command keeps them from answering.
+func (c *Cluster) checkTimeout(ctx context.Context) time.Duration {
+	if c.changes.expectsLeasedKey() && c.majority(ctx) == nil && !slices.ContainsFunc(c.connected(), (*member).blocked) {
+		return c.patience
+	}
+	return lookTimeout
+}
+
 // noticeExpiries adds the leases of clients that have expired on processes to the timeline.
-func (c *Cluster) noticeExpiries(ctx context.Context) {
+func (c *Cluster) noticeExpiries(ctx context.Context, timeout time.Duration) {
 	c.noticing.Lock()
 	defer c.noticing.Unlock()
 	known := c.ledger.all()
 	if len(known) == 0 || len(c.connected()) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	client := c.client()
 	listed, err := client.Leases(ctx)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -48,6 +49,7 @@ func drive(t *testing.T) (c, process *Cluster, client *clientv3.Client) {
 	return p.Cluster, process, connect(t, p.Cluster)
 }
 
+// The command "check" finds an expired key, even if the process is slow to answer.
 func TestLeaseExpiresOnProcess(t *testing.T) {
 	c, process, client := drive(t)
 	lease, err := client.Grant(request(t), 60)
@@ -56,7 +58,20 @@ func TestLeaseExpiresOnProcess(t *testing.T) {
 	}
 	put(t, client, "lock", clientv3.WithLease(lease.ID))
 	do(t, c, "expect lock")
-	do(t, process, "advance 2m")
+	func() {
+		c.noticing.Lock() // so that the engine does not notice the expiry before the pause
+		defer c.noticing.Unlock()
+		do(t, process, "advance 2m")
+		do(t, process, "pause 1")
+	}()
+	var resuming sync.WaitGroup
+	defer resuming.Wait()
+	resuming.Go(func() {
+		time.Sleep(3 * lookTimeout)
+		if _, err := try(t, process, "resume 1"); err != nil {
+			t.Error(err)
+		}
+	})
 	if said, err := try(t, c, "check"); err == nil || !strings.Contains(err.Error(), "its lease has expired") {
 		t.Errorf("check: %q, %v", said, err)
 	}
