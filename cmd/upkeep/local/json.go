@@ -76,7 +76,9 @@ func runForProgram(o *options) (err error) {
 	if o.given["base-port"] {
 		specs, err = at(o.basePort)
 	} else {
-		specs, err = withFreePorts(at)
+		var release func()
+		specs, release, err = withFreePorts(at)
+		defer release()
 	}
 	if err == nil {
 		err = checkExtra(specs, environ)

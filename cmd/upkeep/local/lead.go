@@ -41,9 +41,10 @@ type Settings struct {
 // Cluster is a running cluster. Its methods may be called concurrently.
 type Cluster struct {
 	verbs.Cluster
-	console *consoleServer
-	close   func()
-	output  tail
+	console      *consoleServer
+	close        func()
+	releasePorts func()
+	output       tail
 
 	mu      sync.Mutex
 	members []Member
@@ -60,11 +61,11 @@ type Member struct {
 
 // Lead starts a cluster and blocks until all founders serve clients.
 func Lead(ctx context.Context, s Settings) (*Cluster, error) {
-	specs, err := s.specs()
+	specs, release, err := s.specs()
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{flags: map[string][]string{}}
+	c := &Cluster{flags: map[string][]string{}, releasePorts: release}
 	for _, spec := range specs {
 		c.members = append(c.members, Member{spec.number, spec.name, spec.clientURL(), spec.peerURL(), spec.dataDir})
 	}
@@ -74,6 +75,7 @@ func Lead(ctx context.Context, s Settings) (*Cluster, error) {
 		err = c.leadProcesses(ctx, s, specs)
 	}
 	if err != nil {
+		release()
 		return nil, err
 	}
 	return c, nil
@@ -140,8 +142,8 @@ func (s Settings) options(basePort int) *options {
 	return &options{members: s.Founders + s.Spare, added: s.Spare, basePort: basePort, dataDir: s.DataDir, extra: s.Flags, manual: true}
 }
 
-// specs returns the settings of all members, with free ports.
-func (s Settings) specs() ([]spec, error) {
+// specs returns the settings of all members, with free ports, and the function that releases these ports.
+func (s Settings) specs() (specs []spec, release func(), err error) {
 	at := func(basePort int) ([]spec, error) {
 		specs := s.options(basePort).specs()
 		for i := range specs {
@@ -150,7 +152,8 @@ func (s Settings) specs() ([]spec, error) {
 		return specs, checkPorts(specs)
 	}
 	if s.BasePort != 0 {
-		return at(s.BasePort)
+		specs, err = at(s.BasePort)
+		return specs, func() {}, err
 	}
 	return withFreePorts(at)
 }
@@ -244,7 +247,10 @@ func (m Member) Dial() (*grpc.ClientConn, error) {
 func (c *Cluster) ConsoleAddress() string { return c.console.address() }
 
 // Close stops all members.
-func (c *Cluster) Close() { c.close() }
+func (c *Cluster) Close() {
+	c.close()
+	c.releasePorts()
+}
 
 // Output returns the last output of the members, up to 8 KiB.
 func (c *Cluster) Output() string { return c.output.String() }

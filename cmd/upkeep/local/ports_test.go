@@ -9,9 +9,11 @@ import (
 // No other cluster can claim the block of a cluster that has not opened its ports yet.
 func TestBlockIsClaimed(t *testing.T) {
 	base := 0
-	if _, err := withFreePorts(func(port int) ([]spec, error) { base = port; return nil, nil }); err != nil {
+	_, release, err := withFreePorts(func(port int) ([]spec, error) { base = port; return nil, nil })
+	if err != nil {
 		t.Fatal(err)
 	}
+	defer release()
 	if base%blockSize != 0 {
 		t.Skip("other clusters on this machine have claimed all blocks")
 	}
