@@ -41,9 +41,12 @@ func connectTo(t *testing.T, c *Cluster, member int) *clientv3.Client {
 	return dial(t, c.clientURL(nameOf(member)).Host)
 }
 
+// dialTimeout also limits the wait for the first renewal of a lease, which is 5 s otherwise.
+const dialTimeout = time.Minute
+
 func dial(t *testing.T, endpoints ...string) *clientv3.Client {
 	t.Helper()
-	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints})
+	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: dialTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}

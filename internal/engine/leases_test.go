@@ -131,7 +131,7 @@ func TestRenewerIsReachable(t *testing.T) {
 func TestClientOfPausedMemberEnds(t *testing.T) {
 	c, _ := start(t, frozen)
 	conn := must(net.Dial("tcp", c.Endpoints()[0]))
-	client := must(clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialOptions: []grpc.DialOption{
+	client := must(clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialTimeout: dialTimeout, DialOptions: []grpc.DialOption{
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return conn, nil }),
 	}}))
 	defer client.Close()
@@ -179,7 +179,7 @@ func TestLateEndOfRenewals(t *testing.T) {
 				}
 			}
 		}()
-		client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialOptions: []grpc.DialOption{
+		client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialTimeout: dialTimeout, DialOptions: []grpc.DialOption{
 			grpc.WithContextDialer(func(_ context.Context, address string) (net.Conn, error) {
 				conn, err := net.Dial("tcp", address)
 				return lateConn{conn, queue}, err

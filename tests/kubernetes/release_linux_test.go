@@ -117,10 +117,16 @@ func (r *release) pod(n int) *pod {
 	return nil
 }
 
-// ctl executes upkeepctl in a pod.
+// tryCtl executes upkeepctl in a pod, with timeouts that suffice on a busy machine.
+func (r *release) tryCtl(pod int, args ...string) ([]byte, error) {
+	r.t.Helper()
+	return r.pod(pod).exec(append([]string{"upkeepctl", "--dial-timeout=1m", "--command-timeout=2m"}, args...)...)
+}
+
+// ctl is like tryCtl, but fails the test if upkeepctl fails.
 func (r *release) ctl(pod int, args ...string) string {
 	r.t.Helper()
-	out, err := r.pod(pod).exec(append([]string{"upkeepctl", "--dial-timeout=1m", "--command-timeout=2m"}, args...)...)
+	out, err := r.tryCtl(pod, args...)
 	if err != nil {
 		r.t.Fatalf("upkeepctl %s: %v\n%s", strings.Join(args, " "), err, out)
 	}

@@ -149,7 +149,7 @@ func (r *release) scale() {
 	if n := r.started(); n != 7 {
 		r.t.Errorf("%d pods have started, want 7: a change of the size must not restart any", n)
 	}
-	if out, err := r.pod(0).exec("upkeepctl", "maintenance", "policy", "set", "--voters", "5"); err == nil || !strings.Contains(string(out), "kubectl scale") {
+	if out, err := r.tryCtl(0, "maintenance", "policy", "set", "--voters", "5"); err == nil || !strings.Contains(string(out), "kubectl scale") {
 		r.t.Errorf("setting the number of voters: %v: %s", err, out)
 	}
 	r.scaleTo(0)

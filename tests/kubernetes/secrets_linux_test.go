@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -48,6 +49,7 @@ func (r *release) rotateSecrets() {
 	ca = certs.NewAuthority(r.t, "another-ca")
 	r.issue(ca)
 	r.trust(ca)
+	r.awaitCertificates()
 	r.has(3)
 	if n := r.started(); n != 3 {
 		r.t.Errorf("%d pods have started, want 3", n)
@@ -62,6 +64,25 @@ func (r *release) rotateSecrets() {
 func (r *release) trust(ca *certs.Authority) {
 	r.tls = ca.Client(r.t, ca.Issue(r.t, certs.Spec{CommonName: "nobody"}))
 	r.tls.ServerName = "" // the name of the endpoint
+}
+
+// awaitCertificates waits until the kubelet has written the current certificates to the volumes of three pods.
+func (r *release) awaitCertificates() {
+	for n := range 3 {
+		p := r.pod(n)
+		for _, v := range p.Spec.Volumes {
+			if !strings.HasSuffix(v.Name, "-tls") {
+				continue
+			}
+			for _, name := range []string{"tls.crt", "tls.key", "ca.crt"} {
+				path, want := filepath.Join(p.dir, "volumes", v.Name, name), r.secret(v.Secret.SecretName, name)
+				wait.Until(r.t, path+" is up to date", func() bool {
+					got, err := os.ReadFile(path)
+					return err == nil && string(got) == want
+				})
+			}
+		}
+	}
 }
 
 func (r *release) put(key string) error {

@@ -8,11 +8,15 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // diskBytes is enough for a database, the two preallocated segments of the log, and a small reserve.
@@ -61,6 +65,7 @@ func (n *processes) diskFull() (heal func()) {
 		return func() {}
 	}
 	n.rec.Fault("the disk of %s is full", m.Name)
+	n.wasFull = true
 	switch n.random.IntN(3) {
 	case 0:
 		n.rec.Fault("%s is killed and started on the full disk", m.Name)
@@ -71,7 +76,9 @@ func (n *processes) diskFull() (heal func()) {
 	}
 	return func() {
 		empty()
-		n.disarm()
+		if err := n.disarm(); err != nil {
+			n.rec.Fault("the alarms are not lowered: %v", err)
+		}
 		select {
 		case <-m.Exited():
 			n.rec.Fault("%s had stopped on its own", m.Name)
@@ -84,14 +91,36 @@ func (n *processes) diskFull() (heal func()) {
 
 // disarm disarms the alarms that the full disk has caused. A cluster with members of etcd may not do this
 // automatically.
-func (n *processes) disarm() {
+func (n *processes) disarm() error {
 	client := n.members[1].Client()
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Second)
 	defer cancel()
-	if _, err := client.AlarmDisarm(ctx, &clientv3.AlarmMember{}); err != nil {
-		n.rec.Fault("the alarms are not lowered: %v", err)
+	list, err := client.AlarmList(ctx)
+	if err != nil {
+		return err
 	}
+	for _, alarm := range list.Alarms {
+		if alarm.Alarm == etcdserverpb.AlarmType_NOSPACE {
+			if _, err := client.AlarmDisarm(ctx, (*clientv3.AlarmMember)(alarm)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// keepDisarming calls disarm once per second, until stop is called. The call at the end of a step may have timed out, or may have come
+// before the alarm.
+func (n *processes) keepDisarming() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var disarming sync.WaitGroup
+	disarming.Go(func() {
+		for routine.Sleep(ctx, time.Second) == nil {
+			_ = n.disarm() // the next call may succeed
+		}
+	})
+	return func() { cancel(); disarming.Wait() }
 }
 
 // floodLog makes the cluster write more than one segment of the log without changing any key. The requests are

@@ -91,6 +91,9 @@ func (n *processes) work(seed uint64, length time.Duration) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
+	if n.wasFull && slices.ContainsFunc(n.programs, func(p program) bool { return p.etcd }) {
+		defer n.keepDisarming()()
+	}
 	h, err := run.Finish(ctx)
 	report := linearizability.Check(h)
 	t.Logf("seed %d: %v, %d faults: %v", seed, h.Took.Round(time.Millisecond), len(h.Faults), report)
@@ -119,6 +122,8 @@ type processes struct {
 	gates  []*proc.SyncGate
 	disk   *smallDisk // disk of the first member
 	added  int
+	// wasFull is set once a step has filled the disk.
+	wasFull bool
 }
 
 func startProcesses(t *testing.T, seed uint64, programs []program) *processes {

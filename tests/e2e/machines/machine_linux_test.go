@@ -33,6 +33,7 @@ func (n *network) machine(name, address string) *machine {
 		Member: proc.Prepare(n.t, "unshare", name, "", ""), network: n, space: space,
 		etc: filepath.Join(dir, "etc"), disk: filepath.Join(dir, name),
 	}
+	m.Setenv("ETCD_ELECTION_TIMEOUT", "5000") // as in proc.Steady
 	must(n.t, os.Mkdir(m.etc, 0o700))
 	must(n.t, os.Mkdir(m.disk, 0o700))
 	must(n.t, os.WriteFile(filepath.Join(m.etc, "nsswitch.conf"), []byte("hosts: files\n"), 0o600)) // so no name is looked up elsewhere

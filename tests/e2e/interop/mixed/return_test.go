@@ -14,7 +14,8 @@ func TestReturnFromOwnLog(t *testing.T) {
 	needsUpkeep(t)
 	t.Parallel()
 	etcd, upkeep := proc.Peer(t, "etcd"), ourProgram(t, "etcd")
-	c := proc.Start(t, etcd, 3, "--strict-reconfig-check=false")
+	// Only the end of a member's output is kept. Warnings about slow requests must not push out the messages that this test expects.
+	c := proc.Start(t, etcd, 3, "--strict-reconfig-check=false", "--warning-unary-request-duration=1m")
 	w := startWriter(t, c)
 	for _, m := range c.Members {
 		change(m, upkeep)

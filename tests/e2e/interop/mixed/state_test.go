@@ -1,8 +1,12 @@
 package mixed
 
 import (
+	"regexp"
+	"slices"
+	"strconv"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -27,10 +31,25 @@ func TestStateTransfer(t *testing.T) {
 
 	c.MoveLeader(c.Client(), ours)
 	other.Kill()
+	last := ours.Status().RaftIndex
 	shareEntries(t, c)
+	awaitTrim(t, ours, last+50)
 	other.Restart()
 	waitOutput(t, ours, "sent database snapshot")
 	w.check("etcd has Upkeep's database")
 	c.MoveLeader(c.Client(), other)
 	w.check("and leads with it")
+}
+
+var savedSnapshot = regexp.MustCompile(`"saved snapshot[^}]*"snapshot-index":(\d+)`)
+
+// awaitTrim waits until a member has saved a snapshot after the given index. Upkeep trims its log before it saves a snapshot.
+func awaitTrim(t *testing.T, m *proc.Member, after uint64) {
+	t.Helper()
+	wait.Until(t, m.Name+" has trimmed its log", func() bool {
+		return slices.ContainsFunc(savedSnapshot.FindAllStringSubmatch(m.Output(), -1), func(match []string) bool {
+			index, err := strconv.ParseUint(match[1], 10, 64)
+			return err == nil && index > after
+		})
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -23,7 +24,8 @@ type Worker struct {
 
 // Start connects a worker, and enters it in the election.
 func Start(ctx context.Context, endpoints []string) (*Worker, error) {
-	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()})
+	// DialTimeout also limits the wait for the first renewal of a lease.
+	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: time.Minute, Logger: zap.NewNop()})
 	if err != nil {
 		return nil, err
 	}
