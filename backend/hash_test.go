@@ -5,14 +5,20 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// TestSlowHash checks that bbolt can reuse pages during a slow hash. Changes made meanwhile must
-// neither make the file grow nor affect the hash.
-func TestSlowHash(t *testing.T) {
+// TestSlowHash checks that bbolt can reuse pages during a slow hash, and that changes made meanwhile do not affect the hash.
+//
+// The test counts the pages that bbolt must keep. The size of the file would not be a reliable measure: bbolt picks among
+// the free pages at random, and extends the file whenever no free range is long enough.
+func TestSlowHash(t *testing.T) { virtual.Test(t, testSlowHash) }
+
+func testSlowHash(t *testing.T) {
 	var b *Backend
 	written := 0
 	rewrite := func() {
@@ -32,11 +38,12 @@ func TestSlowHash(t *testing.T) {
 			return
 		}
 		copied = true
-		before := b.Sizes().File
+		synctest.Wait() // until the reaper has closed the transactions that the copy has released
+		before := b.sizes.held.Load()
 		rewrite()
 		rewrite()
-		if grown := b.Sizes().File - before; grown > 8<<20 {
-			t.Errorf("the file grew by %d bytes during the hash", grown)
+		if more := b.sizes.held.Load() - before; more >= 1<<20 {
+			t.Errorf("during the hash, bbolt could not reuse %d more bytes than before it", more)
 		}
 	}}, 1000)
 	defer closeAndCheck(t, b)
