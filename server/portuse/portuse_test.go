@@ -13,9 +13,10 @@ import (
 )
 
 // TestMain runs the tests. If PORTUSE_HOLD is set, it only keeps a port in use: TestOtherProcess starts this test binary a second time in
-// this way. The second process inherits the listener as descriptor 3, and exits when its standard input ends.
+// this way. The second process inherits the listener as descriptor 3, closes its output to show that it runs, and exits when its input ends.
 func TestMain(m *testing.M) {
 	if os.Getenv("PORTUSE_HOLD") != "" {
+		os.Stdout.Close()
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		os.Exit(0)
 	}
@@ -57,10 +58,15 @@ func TestOtherProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	stdout, err := holder.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := holder.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { stdin.Close(); _ = holder.Wait() }()
+	_, _ = io.Copy(io.Discard, stdout) // Start may return before the system shows the command line of the process
 	file.Close()
 	l.Close()
 	_, err = net.Listen("tcp", taken)
@@ -73,7 +79,9 @@ func TestOtherProcess(t *testing.T) {
 // A port can also be in use by a connection. After the end of the connection, no process uses the port, but the system still keeps it.
 func TestPortOfConnection(t *testing.T) {
 	server := listen(t, "tcp", "127.0.0.1:0")
-	conn, err := net.Dial("tcp", server.Addr().String())
+	// Connections to different servers may share a local port. A socket that is bound before it connects has its port to itself.
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	conn, err := dialer.Dial("tcp", server.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
