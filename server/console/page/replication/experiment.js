@@ -17,11 +17,12 @@ export function Experiment({ state, close }) {
   const next = [...state.members.values()].find((m) => m.role === "leader" && m.running && !m.cut && m.number !== old);
   const hasRed = before?.entries.some(isNew("red")), blue = next?.entries.find(isNew("blue"));
   const isLost = state.losses.some((l) => l.member === old && isNew("red")(l.entry));
+  const isLate = before?.cut && before.role !== "leader" && !hasRed;
   const connect = (entry) => [entry, () => {
     setGuess(entry);
     perform(typed(`join ${old}`));
   }];
-  // Each step has actions: [label, function]. It waits until the picture shows what its text says.
+  // Each step has actions: [label, function]. It waits until the picture shows what its text says. The next step follows, unless then names another.
   const steps = [{
     text: `${lead?.name || "The leader"} adds each write to its log as an entry, and sends this entry to the others. What happens to an entry that the others cannot receive?`,
     waits: !lead && "Wait for a leader…",
@@ -33,9 +34,13 @@ export function Experiment({ state, close }) {
       await perform({ ...typed(`cut ${lead.number}`), early: true });
       perform(put(app, lead, "red", "1", 5000));
     }]],
-  }, {
+  }, isLate ? {
+    text: `${name} stopped leading before the put arrived, so its log has no “red”. A leader steps down when it no longer hears from a majority.`,
+    actions: [[`Connect ${name}, and start again`, () => { perform(typed(`join ${old}`)); }]],
+    then: 0,
+  } : {
     text: hasRed ? `Only ${name} has “red”, so the client gets no answer. The others no longer hear from their leader, and will elect a new one.` : `A client sends “red” to ${name}.`,
-    waits: !next && "The others have no leader yet…",
+    waits: !hasRed ? `${name} does not have “red” yet…` : !next && "The others have no leader yet…",
     actions: [[`Put “blue” to ${next?.name}`, () => { perform(put(app, cluster.members.find((m) => m.number === next.number), "blue", "2")); }]],
   }, {
     text: blue && next.committed >= blue.index ? `${name} has “red”, and the others have “blue”. Which entry will all members have once ${name} is connected again?` : "A client sends “blue” to the new leader.",
@@ -49,6 +54,6 @@ export function Experiment({ state, close }) {
     <h2>Can a leader lose an entry? ${current && html`<span class="muted">Step ${step + 1} of ${steps.length}</span>`}<button class="quiet close" aria-label="Close" onClick=${close}>✕</button></h2>
     <p role="status">${current ? current.text : result}</p>
     ${current && html`<p class="actions">${current.waits ? html`<button disabled>${current.waits}</button>`
-      : current.actions.map(([label, run]) => html`<button key=${label} class=${current.actions.length > 1 ? "" : "main"} onClick=${() => { run(); setStep(step + 1); }}>${label}</button>`)}</p>`}
+      : current.actions.map(([label, run]) => html`<button key=${label} class=${current.actions.length > 1 ? "" : "main"} onClick=${() => { run(); setStep(current.then ?? step + 1); }}>${label}</button>`)}</p>`}
   </section>`;
 }

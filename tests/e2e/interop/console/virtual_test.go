@@ -155,6 +155,19 @@ func TestLostEntry(t *testing.T) {
 	loseEntry(page)
 }
 
+// TestPutAfterLeaderSteppedDown holds back the put of the experiment. The page must not claim that the leader has the entry, and must offer
+// another attempt.
+func TestPutAfterLeaderSteppedDown(t *testing.T) {
+	page := startVirtual(t)
+	page.Eval(`void (window.fetch = ((send) => (path, options) => path.endsWith("kv/put") ? new Promise(() => {}) : send(path, options))(fetch))`)
+	page.Click("button", "Can a leader lose an entry?")
+	page.Click(".experiment button", "Cut off")
+	page.See("stopped leading before the put arrived")
+	page.Click(".experiment button", "start again")
+	page.See("Step 1 of 3")
+	leader(page)
+}
+
 // TestPictureAfterKill kills a follower. The leader continues to send messages to it. They are lost, so they must not stay in the picture,
 // which slows down while a message is under way.
 func TestPictureAfterKill(t *testing.T) {
