@@ -55,7 +55,9 @@ func pidFromLocks(info os.FileInfo) int {
 	return 0
 }
 
-func pidFromDescriptors(info os.FileInfo) int {
+// pidFromDescriptors returns a process that has the file open. This process has opened the file to
+// ask for the lock, so it is the answer only if there is no other.
+func pidFromDescriptors(info os.FileInfo) (found int) {
 	links, err := filepath.Glob("/proc/[0-9]*/fd/*")
 	if err != nil {
 		return 0
@@ -66,10 +68,13 @@ func pidFromDescriptors(info os.FileInfo) int {
 			continue
 		}
 		if pid, err := strconv.Atoi(strings.Split(link, "/")[2]); err == nil {
-			return pid
+			if pid != os.Getpid() {
+				return pid
+			}
+			found = pid
 		}
 	}
-	return 0
+	return found
 }
 
 func commandOf(pid int) string {
