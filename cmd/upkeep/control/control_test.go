@@ -210,3 +210,54 @@ func TestRecording(t *testing.T) {
 		t.Errorf("a cluster that records nothing: %d %s", w.Code, w.Body)
 	}
 }
+
+// lateBody is the body of a request. It delays each read after its end until answered is closed, as a busy machine may do.
+type lateBody struct {
+	io.ReadCloser
+	ended    bool
+	answered <-chan struct{}
+}
+
+func (b *lateBody) Read(p []byte) (int, error) {
+	if b.ended {
+		<-b.answered
+	}
+	n, err := b.ReadCloser.Read(p)
+	b.ended = err != nil
+	return n, err
+}
+
+// TestStreamSurvivesLateRead checks that a stream continues if its first message arrives while the proxy is still busy with the request.
+func TestStreamSurvivesLateRead(t *testing.T) {
+	answered := make(chan struct{})
+	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		fmt.Fprint(w, "first ")
+		w.(http.Flusher).Flush()
+		<-answered
+		time.Sleep(100 * time.Millisecond) // lets a late read end the connection
+		fmt.Fprint(w, "second")
+	}))
+	defer member.Close()
+	handler := Config{Cluster: fakeCluster{member.URL}, Token: "right"}.Handler()
+	console := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		late := r.Clone(r.Context())
+		late.Body = &lateBody{ReadCloser: r.Body, answered: answered}
+		handler.ServeHTTP(w, late)
+	}))
+	defer console.Close()
+	request, err := http.NewRequestWithContext(t.Context(), "POST", console.URL+"/members/1/v3/watch", strings.NewReader("{}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header.Set(TokenHeader, "right")
+	response, err := console.Client().Do(request)
+	close(answered)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if text, err := io.ReadAll(response.Body); err != nil || string(text) != "first second" {
+		t.Errorf("the stream delivered %q and ended with %v", text, err)
+	}
+}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -22,6 +23,11 @@ func (c Config) forward(held *streams) http.Handler {
 			r.Out.Header.Del(TokenHeader)
 			r.Out.Header.Del("Origin") // the member may accept only certain origins
 			r.Out.Header.Del("Cookie")
+			// After the last byte, the transport reads the body once more. If the member has answered by then, our server
+			// has closed the body, and the failed read would end the response. The limit keeps this read from the body.
+			if r.Out.ContentLength > 0 {
+				r.Out.Body = io.NopCloser(io.LimitReader(r.Out.Body, r.Out.ContentLength))
+			}
 		},
 		// Remove the member's CORS headers: they would let other pages read the responses of the console.
 		ModifyResponse: func(r *http.Response) error {
