@@ -16,7 +16,7 @@ import (
 
 // manyPages returns a store that has a tree of height three, overflow pages, and free pages between them.
 func manyPages(t *testing.T) *Backend {
-	b := open(t, Config{NoSync: true})
+	b := open(t, Config{NoSync: true, BatchInterval: never}) // the timer would move the ends of the batches, and thus the pages
 	for i := 2; i < 40000; i++ {
 		put(b, i, strings.Repeat("x", 200))
 	}

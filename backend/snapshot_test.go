@@ -28,7 +28,7 @@ func TestCompactSnapshot(t *testing.T) {
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
-		for i := n; ; i++ {
+		for i := n; i < n+30000; i++ { // without an end, the size of a snapshot would depend on the speed of the disk
 			select {
 			case <-stop:
 				return

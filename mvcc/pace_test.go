@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
 )
@@ -13,15 +14,15 @@ import (
 func TestCompactionProgress(t *testing.T) {
 	var mu sync.Mutex
 	var seen []CompactionProgress
-	half := make(chan struct{}, 1000)
+	reported := make(chan struct{}, 1000)
 	g := pace.New(false)
 	g.Begin() // a running request slows the compaction down
 	defer g.End(pace.Read, 0)
-	f := newFixture(t, Config{Pace: g, CompactionBatchLimit: 10, OnCompactionPiece: func(p CompactionProgress) {
+	f := newFixture(t, Config{Pace: g, CompactionBatchLimit: 10, CompactionSleep: time.Hour, OnCompactionPiece: func(p CompactionProgress) {
 		mu.Lock()
 		defer mu.Unlock()
 		seen = append(seen, p)
-		half <- struct{}{}
+		reported <- struct{}{}
 	}})
 	for i := range 300 {
 		f.put(fmt.Sprintf("k%d", i%3), "v")
@@ -30,9 +31,8 @@ func TestCompactionProgress(t *testing.T) {
 	if _, err := f.startCompaction(last); err != nil {
 		t.Fatal(err)
 	}
-	for range 3 {
-		<-half
-	}
+	<-reported                // the compaction sleeps after this piece, so it cannot finish before the interruption
+	f.cfg.CompactionSleep = 0 // from here on, the governor sets the pauses
 	f.reopen()
 	if err := f.compact(last); err != ErrCompacted { // waits for the compaction that is already queued
 		t.Error(err)

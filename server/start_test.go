@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/ports"
 )
 
 // Clients that connect while a member reads its data directory must not be refused, because they would try again only after a second or more.
@@ -29,7 +30,7 @@ func TestPortsOpenBeforeDataDirectory(t *testing.T) {
 	}
 	var opened []net.Listener
 	_, err = Start(t.Context(), cfg, Options{Logger: zap.NewNop(), Listen: func(string, string) (net.Listener, error) {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		l, err := net.Listen("tcp", ports.Address(t))
 		opened = append(opened, l)
 		return l, err
 	}})

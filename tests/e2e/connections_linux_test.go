@@ -16,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sys/unix"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/executable"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -29,9 +30,7 @@ const segmentMB = 70
 func TestFewDescriptors(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "upkeep")
 	script := "#!/bin/sh\nulimit -n 400\nexec " + proc.Build(t, "upkeep") + ` "$@"` + "\n"
-	if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	executable.Write(t, program, []byte(script))
 	metricsURL := fmt.Sprintf("http://127.0.0.1:%d", ports.Free(t, 1)[0])
 	m := proc.Start(t, program, 1, "--listen-metrics-urls", metricsURL).Members[0]
 	early := m.Client()

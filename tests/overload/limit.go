@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/executable"
 )
 
 // memoryGroups lists the directories in which a control group with a memory limit can be created, and the name of the
@@ -70,8 +72,6 @@ func limitedProgram(t testing.TB, command []string, member string, memoryBytes i
 	}
 	text += fmt.Sprintf("ulimit -n %d || exit 1\nexec '%s' \"$@\"\n", descriptors, strings.Join(command, "' '"))
 	script = filepath.Join(t.TempDir(), member)
-	if err := os.WriteFile(script, []byte(text), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	executable.Write(t, script, []byte(text))
 	return script, group != ""
 }

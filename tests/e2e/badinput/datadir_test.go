@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/executable"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -135,6 +136,6 @@ func upkeepFor(t *testing.T, uid uint32) string {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	check(t, os.Chmod(dir, 0o755))
 	path := filepath.Join(dir, "upkeep")
-	check(t, os.WriteFile(path, program, 0o755))
+	executable.Write(t, path, program)
 	return path
 }

@@ -2,23 +2,19 @@ package main
 
 import (
 	"context"
-	"net"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/tests/ports"
 )
 
 // TestWatchRow runs all audiences with the prepared server. Every event must arrive, and be counted and timed.
 func TestWatchRow(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	endpoint := "http://" + l.Addr().String()
-	l.Close()
+	endpoint := "http://" + ports.Address(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var server sync.WaitGroup
 	defer server.Wait()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/executable"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -75,7 +76,7 @@ func withMounts(t *testing.T, program string, mounts ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "withMounts")
 	script := "#!/bin/sh\nexec unshare -m sh -c '" + strings.Join(append(mounts, `exec "$0" "$@"`), " && ") + "' " + program + ` "$@"` + "\n"
-	check(t, os.WriteFile(path, []byte(script), 0o700))
+	executable.Write(t, path, []byte(script))
 	if out, err := exec.CommandContext(deadline(t), path, "--version").CombinedOutput(); err != nil {
 		t.Skipf("private mounts are not permitted: %s", out)
 	}
