@@ -27,6 +27,9 @@ WITHOUT_RACE := $(ONLY_WITH_ALL)|/(packaging/.*|commandline|scenes|founding|test
 LONG_RACE := $(addprefix ./tests/virtual/,maintenance long/returning)
 # Packages whose random tests use less data with the race detector, which is several times slower. `make test-long` tests them without it, too.
 LESS_WITH_RACE := ./backend ./backend/internal/boltfile ./mvcc/... ./raftnode ./server/gateway
+# Packages outside tests/e2e whose tests mainly wait for processes, for a browser or for real connections.
+REAL_TIME := /(cmd/upkeep|local|control|learn|engine|packaging/service|tests/(adoption|browser|crash|kubernetes))$$
+REAL_TIME := $(REAL_TIME)|/tests/(languages.*|linearizability|overload|proc.*|smoke|soak)$$
 # A module of its own, with the test suites of HTTP/2 and gRPC.
 CONFORMANCE := server/internal/grpcserver/conformance
 # Tests that run in `make lint` instead.
@@ -50,7 +53,8 @@ lint: export GOGC := 400
 lint: export GOMEMLIMIT := 3GiB
 
 .DEFAULT_GOAL := help
-.PHONY: help build cross scenes playground dist test-dist local exercise test test-with-race test-without-race test-e2e test-conformance test-long test-suites fuzz replay simulate prove bench proto lint record-api cover peer clean
+.PHONY: help build cross scenes playground dist test-dist local exercise test test-with-race test-without-race
+.PHONY: test-real-time test-e2e test-conformance test-long test-suites fuzz replay simulate prove bench proto lint record-api cover peer clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -106,17 +110,22 @@ test: export GORACE := atexit_sleep_ms=50
 # With RACE=-race, the tests take twice as long: everything is compiled a second time, and code in the process of the test needs three to six
 # times as much processor time.
 #
-# UPKEEP_TEST_PROGRAMS tells tests/proc that the programs are already built, and identifies them. Tests with processes mostly wait for these,
-# and tests in virtual time never wait. So the groups run at the same time, which keeps all processors busy. One after the other, they would take
-# ten minutes longer in CI. No test may depend on the load that this causes.
+# UPKEEP_TEST_PROGRAMS tells tests/proc that the programs are already built, and identifies them. Tests in virtual time
+# use all processors, and would starve processes and browsers. So the tests in real time run after them.
 test: build $(if $(ALL),peer) ## run most tests (ALL=1 RACE=-race: all tests with the race detector, as in CI)
 	@export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"; \
-	$(MAKE) --no-print-directory --keep-going --jobs=3 test-with-race test-without-race $(if $(ALL),test-e2e test-conformance)
+	$(GO) run ./tests/internal/failures $(MAKE) --no-print-directory --keep-going --jobs=1 \
+		test-with-race test-without-race test-real-time $(if $(ALL),test-e2e test-conformance)
+PACKAGES = $(GO) list ./... | grep -vE '$(LEFT_OUT)|/tests/e2e'
 test-with-race:
-	@$(CHOOSE_RACE); \
-	$(GO) test $$race $(TEST_ARGS) $$($(GO) list ./... | grep -vE '$(WITHOUT_RACE)|$(LEFT_OUT)')
+	@$(CHOOSE_RACE); $(GO) test $$race $(TEST_ARGS) $$($(PACKAGES) | grep -vE '$(WITHOUT_RACE)|$(REAL_TIME)')
 test-without-race:
-	@$(GO) test $(TEST_ARGS) $$($(GO) list ./... | grep -E '$(WITHOUT_RACE)' | grep -vE '$(LEFT_OUT)|/tests/e2e') $(if $(ALL),,$(EVEN_WITHOUT_ALL))
+	@$(GO) test $(TEST_ARGS) $$($(PACKAGES) | grep -E '$(WITHOUT_RACE)' | grep -vE '$(REAL_TIME)')
+test-real-time:
+	@$(CHOOSE_RACE); status=0; packages=$$($(PACKAGES) | grep -E '$(REAL_TIME)'); \
+	$(GO) test $$race $(TEST_ARGS) $$(echo "$$packages" | grep -vE '$(WITHOUT_RACE)') || status=1; \
+	$(GO) test $(TEST_ARGS) $$(echo "$$packages" | grep -E '$(WITHOUT_RACE)') $(if $(ALL),,$(EVEN_WITHOUT_ALL)) && \
+	exit $$status
 test-e2e:
 	@$(GO) test $(TEST_ARGS) ./tests/e2e/...
 test-conformance:
