@@ -264,11 +264,12 @@ func readFull(file io.ReaderAt, b []byte, at int64) error {
 // Follow adds a change from the database to a loaded index, unless the checkpoint already contains it. Changes must
 // come in the order of their revisions, before any other use of the index. Follow does not retain the key.
 func (x *Index) Follow(r *Record) {
-	e := x.tree.getOrAdd(r.Key)
+	e := x.tree.getOrAdd(r.Key, r.Rev.Main)
 	switch {
 	case !r.Rev.GreaterThan(e.newest):
 	case r.Deletion:
 		e.delete(r.Rev)
+		x.tree.slotOf(alias(r.Key)).leaf.note(e) // getOrAdd assumes that the first change of a key is a put
 	default:
 		e.push(r.Rev)
 		e.created, e.version, e.lease = r.Created, r.Version, r.Lease

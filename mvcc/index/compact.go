@@ -2,6 +2,7 @@ package index
 
 import (
 	"encoding/binary"
+	"math"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
@@ -36,94 +37,152 @@ func (k *Kept) Sort() { k.Revisions.sort() }
 // with the number of keys visited. If pause returns an error, Compact stops and returns it. Some keys are then
 // compacted and others are not; calling Compact again completes the work.
 func (x *Index) Compact(main int64, pause func(keys int) error) (*Kept, error) {
-	kept := &Kept{}
-	span := Span{unbounded: true}
-	for !span.Done() {
-		if err := pause(x.compactSome(&span, main, kept)); err != nil {
-			return nil, err
-		}
+	c := compaction{main: main, listsKept: true}
+	if err := x.compact(&c, pause); err != nil {
+		return nil, err
 	}
-	kept.Keys = x.Len()
-	return kept, nil
+	return &c.result, nil
 }
 
-func (x *Index) compactSome(span *Span, main int64, kept *Kept) (visits int) {
+// Dropped describes the changes that a compaction has dropped. Its Revisions are those of these changes.
+type Dropped Kept
+
+// Sort sorts the revisions; see Kept.Sort.
+func (d *Dropped) Sort() { d.Revisions.sort() }
+
+// Drop is like Compact, but lists the changes that go, and not those that stay. It can therefore skip the leaves in
+// which nothing changes. If Drop fails, the changes that it has dropped are unknown, and only Compact can complete the
+// work.
+func (x *Index) Drop(main int64, pause func(keys int) error) (*Dropped, error) {
+	c := compaction{main: main}
+	if err := x.compact(&c, pause); err != nil {
+		return nil, err
+	}
+	return (*Dropped)(&c.result), nil
+}
+
+// compaction is one call of Compact or Drop.
+type compaction struct {
+	main      int64
+	listsKept bool // result.Revisions receives the changes that stay; otherwise those that go
+	result    Kept
+	listed    []revision.Revision // the revisions for the result from the current leaf
+}
+
+// visit determines the effect of the compaction on an entry, and adds its revisions to c.listed.
+func (c *compaction) visit(e *entry) (gone bool, drops int) {
+	rev, stays, gone, drops := e.compaction(c.main)
+	if c.listsKept {
+		if stays {
+			c.listed = append(c.listed, rev)
+		}
+		return gone, drops
+	}
+	dropped := e.history()[:drops]
+	if gone {
+		dropped, c.listed = e.history(), append(c.listed, e.newest)
+	}
+	for _, change := range dropped {
+		c.listed = append(c.listed, change.revision())
+	}
+	return gone, drops
+}
+
+func (x *Index) compact(c *compaction, pause func(keys int) error) error {
+	for span := (Span{unbounded: true}); !span.Done(); {
+		if err := pause(x.compactSome(&span, c)); err != nil {
+			return err
+		}
+	}
+	c.result.Keys = x.Len()
+	return nil
+}
+
+func (x *Index) compactSome(span *Span, c *compaction) (visits int) {
 	x.mu.Lock()
 	held := time.Now()
 	defer func() {
-		kept.LongestHold = max(kept.LongestHold, time.Since(held))
+		c.result.LongestHold = max(c.result.LongestHold, time.Since(held))
 		x.mu.Unlock()
 	}()
 	for !span.done && visits < compactionsPerHold {
 		s := x.tree.slotOf(span.next)
+		if !c.listsKept && s.leaf.tidyUntil > c.main {
+			visits += x.tree.skipTidy(s, span, c.main)
+			continue
+		}
 		next, more := x.tree.after(s)
-		visits += x.tree.compactLeaf(s, span.next, main, kept)
+		visits += x.tree.compactLeaf(s, span.next, c)
+		for _, rev := range c.listed {
+			c.result.Revisions.add(rev)
+		}
 		span.next, span.done = next.from, !more
 	}
 	return visits
 }
 
+// skipTidy advances the span past some leaves that a compaction at revision main does not change, and returns their
+// number.
+func (t *tree) skipTidy(first slot, span *Span, main int64) (skipped int) {
+	span.done = true
+	t.leaves.AscendGreaterOrEqual(first, func(s slot) bool {
+		if s.leaf.tidyUntil <= main || skipped == compactionsPerHold {
+			span.next, span.done = s.from, false
+			return false
+		}
+		skipped++
+		return true
+	})
+	return skipped
+}
+
 // compactLeaf compacts the keys of a leaf that are at or above key, and returns their number.
-func (t *tree) compactLeaf(s slot, key string, main int64, kept *Kept) (visits int) {
-	if p := s.leaf.packed.Load(); p != nil && p.first >= key && t.compactPacked(s.leaf, p, main, kept) {
+func (t *tree) compactLeaf(s slot, key string, c *compaction) (visits int) {
+	if p := s.leaf.packed.Load(); p != nil && p.first >= key && t.compactPacked(s.leaf, p, c) {
 		return p.keys
 	}
+	c.listed = c.listed[:0]
 	items := s.leaf.unpacked()
 	s.leaf.living.Store(0)
 	first, _ := search(items, key)
+	if first == 0 {
+		s.leaf.tidyUntil = math.MaxInt64
+	}
 	left := first
 	for i, it := range items[first:] {
-		rev, stays, gone := it.entry.compact(main)
-		if stays {
-			kept.Revisions.add(rev)
+		// Most keys have a single put, which no compaction drops.
+		if e := it.entry; c.listsKept || e.older != nil || e.deleted() {
+			gone, drops := c.visit(e)
+			if gone {
+				continue
+			}
+			e.drop(drops)
+			s.leaf.note(e)
 		}
-		if !gone {
+		if left < first+i {
 			items[left], s.leaf.tags[left] = it, s.leaf.tags[first+i]
-			left++
 		}
+		left++
 	}
 	if removed := len(items) - left; removed > 0 {
 		s.leaf.truncate(left)
 		t.count -= removed
-		kept.Removed += removed
+		c.result.Removed += removed
 		t.shrunk(s)
 	}
 	return len(items) - first
 }
 
 // compactPacked compacts a packed leaf and leaves it packed. If the leaf would have so few keys left that it may have
-// to be merged with another, compactPacked changes nothing and returns false.
-func (t *tree) compactPacked(l *leaf, p *packedLeaf, main int64, kept *Kept) bool {
-	after, stay, ok := p.compact(main)
-	if !ok {
-		return false
-	}
-	for _, rev := range stay {
-		kept.Revisions.add(rev)
-	}
-	// The leaf's cached number of existing keys stays valid, because a compaction removes only deleted keys.
-	if after != p {
-		l.packed.Store(after)
-		t.count -= p.keys - after.keys
-		kept.Removed += p.keys - after.keys
-	}
-	return true
-}
-
-// compact returns the leaf with the changes that remain after a compaction at revision main, and lists the remaining
-// revisions at or below main. If the compaction changes nothing, the returned leaf is p itself. ok is false if so few
-// keys would remain that the leaf may have to be merged with another one.
-func (p *packedLeaf) compact(main int64) (packed *packedLeaf, stay []revision.Revision, ok bool) {
+// to be merged with another, compactPacked does not change its keys, and returns false.
+func (t *tree) compactPacked(l *leaf, p *packedLeaf, c *compaction) bool {
 	keys, keyBytes, leased, changed := 0, 0, 0, false
 	var packer packer
 	body := make([]byte, 0, len(p.data))
-	stay = make([]revision.Revision, 0, p.keys)
+	c.listed, l.tidyUntil = c.listed[:0], math.MaxInt64
 	for r := p.read(); r.next(); {
 		e := &r.entry
-		rev, stays, gone, drops := e.compaction(main)
-		if stays {
-			stay = append(stay, rev)
-		}
+		gone, drops := c.visit(e)
 		changed = changed || gone || drops > 0
 		if gone {
 			continue
@@ -132,6 +191,7 @@ func (p *packedLeaf) compact(main int64) (packed *packedLeaf, stay []revision.Re
 			r.rest = r.older[drops:]
 			e.older = &r.rest
 		}
+		l.note(e)
 		keys, keyBytes = keys+1, keyBytes+len(r.key)
 		if e.lease != 0 {
 			leased++
@@ -139,15 +199,19 @@ func (p *packedLeaf) compact(main int64) (packed *packedLeaf, stay []revision.Re
 		body = packer.append(body, alias(r.key), e)
 	}
 	if !changed {
-		return p, stay, true
+		return true
 	}
 	if keys <= leafItems/4 {
-		return nil, nil, false
+		return false
 	}
 	data := appendPackedHeader(make([]byte, 0, len(body)+3*binary.MaxVarintLen32), keys, keyBytes, leased)
-	packed = justPacked(append(data, body...))
-	packed.newest = p.newest
-	return packed, stay, true
+	after := justPacked(append(data, body...))
+	after.newest = p.newest
+	// The leaf's cached number of existing keys stays valid, because a compaction removes only deleted keys.
+	l.packed.Store(after)
+	t.count -= p.keys - keys
+	c.result.Removed += p.keys - keys
+	return true
 }
 
 // Live returns the changes that are visible at revision main, except those above revision upTo. exists reports whether

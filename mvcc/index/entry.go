@@ -1,6 +1,7 @@
 package index
 
 import (
+	"math"
 	"slices"
 	"sort"
 
@@ -112,19 +113,32 @@ func (e *entry) existsAt(main int64) bool {
 	return e.find(main, &f)
 }
 
-// compact drops the older changes that a compaction at revision main deletes. The method compaction describes the
-// results.
-func (e *entry) compact(main int64) (kept revision.Revision, stays, gone bool) {
-	kept, stays, gone, drops := e.compaction(main)
+// tidyUntil returns a revision below which no compaction changes the entry.
+func (e *entry) tidyUntil() int64 {
 	switch older := e.history(); {
-	case drops == 0:
-	case drops == len(older):
-		e.older = nil
-	default:
-		rest := slices.Clone(older[drops:]) // a new array, so that the memory of the old one is freed
-		e.older = &rest
+	case len(older) > 0 && older[0].deletion():
+		return older[0].main
+	case len(older) > 1:
+		return older[1].main
+	case len(older) == 1 || e.deleted():
+		return e.newest.Main
 	}
-	return kept, stays, gone
+	return math.MaxInt64
+}
+
+// drop drops the n oldest changes.
+func (e *entry) drop(n int) {
+	switch older := e.history(); {
+	case n == 0:
+	case n == len(older):
+		e.older = nil
+	case n < len(older)/4:
+		// Copying a long history would cost more than the few dropped changes. Their memory is freed when the history
+		// outgrows its array, or when a larger part is dropped.
+		*e.older = older[n:]
+	default:
+		*e.older = slices.Clone(older[n:]) // a new array, so that the memory of the old one is freed
+	}
 }
 
 // compaction determines the effect of a compaction at revision main, without changing the entry:

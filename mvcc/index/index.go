@@ -43,7 +43,7 @@ func (x *Index) Len() int {
 func (x *Index) Put(key []byte, rev revision.Revision, lease int64) (created, version, prevLease int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	e := x.tree.getOrAdd(key)
+	e := x.tree.getOrAdd(key, rev.Main)
 	prevLease = e.put(rev, lease)
 	return e.created, e.version, prevLease
 }
@@ -59,6 +59,7 @@ func (x *Index) Delete(key string, rev revision.Revision) (prevLease int64, ok b
 		return 0, false
 	}
 	s.leaf.living.Store(0)
+	s.leaf.tidyUntil = min(s.leaf.tidyUntil, rev.Main)
 	return it.entry.delete(rev), true
 }
 

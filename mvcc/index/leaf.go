@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/maphash"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,6 +31,10 @@ type leaf struct {
 	tags      []byte      // tags[i] is tagOf(items[i].key); see get
 	used      atomic.Bool // whether a request has used the leaf since the last call of Index.Pack
 
+	// tidyUntil is a revision below which no compaction changes the leaf, so that Index.Drop can skip it. It may be
+	// lower than necessary. Index.mu guards it.
+	tidyUntil int64
+
 	living living // cached number of existing keys; see count.go
 }
 
@@ -55,7 +60,9 @@ func (l *leaf) unpacked() []item {
 // caller must hold Index.mu exclusively.
 func (l *leaf) pack() {
 	changes, newest := 0, int64(0)
+	l.tidyUntil = math.MaxInt64
 	for _, it := range l.items {
+		l.note(it.entry)
 		changes += len(it.entry.history())
 		newest = max(newest, it.entry.newest.Main)
 	}
@@ -76,6 +83,9 @@ func (l *leaf) unpack() {
 		l.packed.Store(nil)
 	}
 }
+
+// note lowers tidyUntil as far as an entry of the leaf requires.
+func (l *leaf) note(e *entry) { l.tidyUntil = min(l.tidyUntil, e.tidyUntil()) }
 
 // setItems replaces the keys of the leaf.
 func (l *leaf) setItems(items []item) {

@@ -2,6 +2,9 @@ package index
 
 import (
 	"cmp"
+	"maps"
+	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
@@ -9,9 +12,10 @@ import (
 
 // Set is a set of revisions. Nearly all revisions have Sub 0, and take about two bytes or less.
 type Set struct {
-	blocks map[int64]*block    // revisions with Sub 0, grouped by Main>>blockBits
-	others []revision.Revision // revisions with other Subs, in ascending order after sort
-	count  int
+	blocks  map[int64]*block    // revisions with Sub 0, grouped by Main>>blockBits
+	others  []revision.Revision // revisions with other Subs, in ascending order after sort
+	count   int
+	numbers []int64 // the keys of blocks in ascending order; set by sort
 }
 
 // block holds the low bits of main revisions, in a list or, if there are many, in a bitmap. The list is in ascending
@@ -58,11 +62,12 @@ func (s *Set) add(rev revision.Revision) {
 // Len returns the number of revisions.
 func (s *Set) Len() int { return s.count }
 
-// sort prepares the set for Contains and Of. It must be called after the last add.
+// sort prepares the set for Contains, Next and Of. It must be called after the last add.
 func (s *Set) sort() {
 	for _, b := range s.blocks {
 		slices.Sort(b.few)
 	}
+	s.numbers = slices.Sorted(maps.Keys(s.blocks))
 	slices.SortFunc(s.others, revision.Revision.Compare)
 }
 
@@ -95,6 +100,43 @@ func (b *block) has(low uint16) bool {
 	}
 	_, found := slices.BinarySearch(b.few, low)
 	return found
+}
+
+// Next returns the lowest revision in the set that is above rev. The set must be sorted. ok is false if there is none.
+func (s *Set) Next(rev revision.Revision) (next revision.Revision, ok bool) {
+	next.Main = math.MaxInt64
+	rev.Sub++
+	if i, _ := slices.BinarySearchFunc(s.others, rev, revision.Revision.Compare); i < len(s.others) {
+		next, ok = s.others[i], true
+	}
+	from := rev.Main + 1
+	first, _ := slices.BinarySearch(s.numbers, from>>blockBits)
+	for _, number := range s.numbers[first:] {
+		start := number << blockBits
+		if low, found := s.blocks[number].first(uint16(max(from-start, 0))); found {
+			if main := start + int64(low); main <= next.Main {
+				return revision.Revision{Main: main}, true
+			}
+			break
+		}
+	}
+	return next, ok
+}
+
+// first returns the lowest element that is at least from.
+func (b *block) first(from uint16) (low uint16, found bool) {
+	if b.many == nil {
+		if i, _ := slices.BinarySearch(b.few, from); i < len(b.few) {
+			return b.few[i], true
+		}
+		return 0, false
+	}
+	for at := int(from); at < 1<<blockBits; at += 64 - at%64 {
+		if word := b.many[at/64] >> (at % 64); word != 0 {
+			return uint16(at + bits.TrailingZeros64(word)), true
+		}
+	}
+	return 0, false
 }
 
 // Of returns the number of revisions in the set that belong to the transaction with the given main revision.

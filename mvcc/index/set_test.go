@@ -1,6 +1,7 @@
 package index
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -47,6 +48,15 @@ func TestSet(t *testing.T) {
 		of := map[int64]int{}
 		for rev := range want {
 			of[rev.Main]++
+		}
+		var next revision.Revision
+		for _, rev := range slices.SortedFunc(maps.Keys(want), revision.Revision.Compare) {
+			if rev == (revision.Revision{}) {
+				continue
+			}
+			if next, _ = s.Next(next); next != rev {
+				t.Fatalf("revisions %d apart: Next returned %v, want %v", apart, next, rev)
+			}
 		}
 		var c Cursor
 		for i, rev := range asked {

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"math"
 	"strings"
 
 	"github.com/google/btree"
@@ -33,7 +34,7 @@ type slot struct {
 
 func newTree() tree {
 	t := tree{leaves: btree.NewG(treeDegree, func(a, b slot) bool { return a.from < b.from })}
-	t.leaves.ReplaceOrInsert(slot{leaf: &leaf{}})
+	t.leaves.ReplaceOrInsert(slot{leaf: &leaf{tidyUntil: math.MaxInt64}})
 	return t
 }
 
@@ -58,11 +59,13 @@ func (t *tree) after(s slot) (next slot, ok bool) {
 // get returns the item of a key. ok is false if the key is unknown.
 func (t *tree) get(key string) (it item, ok bool) { return t.slotOf(key).leaf.get(key) }
 
-// getOrAdd returns the entry of a key for a change. It adds an empty entry for a new key. It does not retain key.
-func (t *tree) getOrAdd(key []byte) *entry {
+// getOrAdd returns the entry of a key for a change at revision main. It adds an empty entry for a new key. It does not
+// retain key.
+func (t *tree) getOrAdd(key []byte, main int64) *entry {
 	s := t.slotOf(alias(key))
 	s.leaf.living.Store(0)
 	if known, ok := s.leaf.get(alias(key)); ok {
+		s.leaf.tidyUntil = min(s.leaf.tidyUntil, main)
 		return known.entry
 	}
 	items := s.leaf.items
@@ -73,11 +76,12 @@ func (t *tree) getOrAdd(key []byte) *entry {
 		s.leaf.insert(i, it)
 		return it.entry
 	}
-	upper := &leaf{}
+	upper := &leaf{tidyUntil: s.leaf.tidyUntil}
 	if i == len(items) {
 		// The new key is above all others, and starts a new leaf. So leaves stay full if keys arrive in ascending order. The
 		// new leaf starts right after the last key of the full one. Otherwise, keys that arrive in descending order would each start a leaf.
 		upper.setItems(append(make([]item, 0, leafItems), it))
+		upper.tidyUntil = math.MaxInt64
 		t.add(items[i-1].key+"\x00", upper)
 		return it.entry
 	}
@@ -128,6 +132,7 @@ func (t *tree) shrunk(s slot) {
 		}
 		before.items, before.tags = append(before.items, s.leaf.items...), append(before.tags, s.leaf.tags...)
 		before.living.Store(0)
+		before.tidyUntil = min(before.tidyUntil, s.leaf.tidyUntil)
 	}
 	t.leaves.Delete(slot{from: s.from})
 }

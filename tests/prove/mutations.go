@@ -246,8 +246,8 @@ func storeMutations() []mutation {
 	}, {
 		what:    "compaction: a live revision is deleted",
 		file:    "mvcc/index/compact.go",
-		old:     "		if stays {\n			kept.Revisions.add(rev)\n		}\n		if !gone {",
-		mutated: "		if stays && left%5 != 4 {\n			kept.Revisions.add(rev)\n		}\n		if !gone {",
+		old:     "if stays {",
+		mutated: "if stays && rev.Main%5 != 4 {",
 		tests:   []suite{{"mvcc", "TestAgainstModel"}, {"tests/simulation", ".*"}},
 	}, {
 		what:    "lost watch event: the overflow of a slow client is forgotten",
