@@ -44,6 +44,9 @@ type Config struct {
 
 	// Pace limits the speed of defragmentations, snapshots and hashes. If it is nil, they run at full speed.
 	Pace *pace.Governor
+	// QuotaBytes, if positive, is the size that the file should not reach. The backend refuses no write. But the less
+	// room is left, the more time Pace gives to tasks that free pages; see also AwaitRoom.
+	QuotaBytes int64
 	// BeforeCommit, if set, is called on the committer goroutine before every commit. It may block.
 	// If it returns an error, the commit fails as if the disk had returned that error.
 	BeforeCommit func() error
@@ -122,6 +125,7 @@ type Backend struct {
 	sizes   sizeGauges
 
 	journals journals
+	freeing  atomic.Int64 // number of tasks that will free pages; see Freeing
 
 	// The next group of fields belongs to the committer goroutine.
 
@@ -172,11 +176,13 @@ func Open(cfg Config) (*Backend, error) {
 	}
 	b.pipeline = newPipeline(environment{
 		write: b.write, frozen: b.frozen, committed: b.committed, finished: b.finished, failed: b.commitFailed,
+		pace: cfg.Pace,
 	}, cfg.BatchInterval, cfg.BatchLimit, int64(cfg.BatchBytes))
 	b.install(shared)
 	b.durable.Store(&applied{shared.index, shared.term})
 	b.pipeline.lastAppended.main, b.pipeline.lastAppended.sub = shared.lastRevision()
 	b.jobs.init()
+	cfg.Pace.SetSpace(func() (data, room int64) { return b.Sizes().Live(), b.room() })
 	go b.pipeline.run()
 	go b.reaper.run()
 	return b, nil
@@ -246,10 +252,13 @@ func (b *Backend) commitFailed(err error, retryIn time.Duration) {
 		zap.String("path", b.cfg.Path), zap.Duration("retry-in", retryIn), zap.Error(err))
 }
 
-// Begin returns a batch for the effects of one log entry. It blocks only while both batches are full,
-// which means that the disk cannot keep up or that commits keep failing. After Close, it returns a
-// batch whose effects are discarded.
-func (b *Backend) Begin() *Batch { return b.pipeline.begin() }
+// Begin returns a batch for the effects of one log entry. It blocks while both batches are full,
+// which means that the disk cannot keep up or that commits keep failing. It also waits for a moment if background work
+// cannot keep up; see pace.Governor.Delay. After Close, it returns a batch whose effects are discarded.
+func (b *Backend) Begin() *Batch {
+	b.cfg.Pace.Delay()
+	return b.pipeline.begin()
+}
 
 // Unbind removes the upper bounds on the size of a batch (Config.BatchLimit and BatchBytes). Begin then
 // returns even if both batches are full, so that the apply goroutine can finish while the disk is full.
@@ -267,8 +276,8 @@ func (b *Backend) Flush(ctx context.Context) error { return b.pipeline.flush(ctx
 // that may still be in such a batch, call Flush first. If ctx is done before Background returns,
 // the operations may or may not be committed.
 //
-// worked is the processor time of the whole transaction, including the batch that was committed
-// with the operations. It does not include time spent waiting.
+// worked is the processor time of the transaction. If a batch was committed with the operations, it is only their part
+// of this time. It does not include time spent waiting.
 func (b *Backend) Background(ctx context.Context, ops []Op) (worked time.Duration, err error) {
 	for _, o := range ops {
 		if o.Bucket >= schema.BucketCount || len(o.Key) == 0 {

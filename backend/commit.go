@@ -72,7 +72,7 @@ func (b *Backend) writeNow(j *job) (err error) {
 	if b.next, err = newSharedTx(b.current); err != nil {
 		return err
 	}
-	b.journals.each(func(jr *journal) { jr.record(small, j) })
+	b.journals.each(func(jr *journal) { jr.record(small, j, b.next.version()) })
 	b.account(tx, j, started)
 	return nil
 }

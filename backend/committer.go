@@ -107,7 +107,7 @@ func (p *pipeline) commit(j *job) {
 	}
 	p.mu.Unlock()
 	for _, w := range j.background {
-		w.worked = j.worked
+		w.worked = j.workedFor(w)
 		close(w.done)
 	}
 }

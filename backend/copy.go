@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 
@@ -28,8 +27,8 @@ const (
 	// a piece of many small pairs would take too long.
 	keyOverhead = 64
 	// When a changed key is copied again, it counts as replayCost bytes, regardless of its real size.
-	// The number is high because the key may be anywhere in the file, and finding it takes time.
-	replayCost = 512
+	// The number is high because finding the key takes time.
+	replayCost = 256
 )
 
 const (
@@ -38,6 +37,9 @@ const (
 	// the database changes as fast as it is copied, and more rounds would not help.
 	smallRest = 1000
 	maxRounds = 16
+	// A copy must advance copyLead times as fast as clients write, so that each round is shorter than the previous
+	// one. If it falls behind by copyDebt bytes, writes are delayed.
+	copyLead, copyDebt = 2, 32 << 20
 	// copyPart is the share of copying in the total work, for estimating the progress. The rest is verification.
 	copyPart = 0.6
 	// copySpare is the number of bytes that must remain free on the disk in addition to the copy.
@@ -54,6 +56,7 @@ type copier struct {
 	ctx     context.Context
 	journal *journal
 	job     *pace.Job
+	debt    *pace.Debt
 	report  pace.ProgressFunc
 
 	path string
@@ -65,8 +68,12 @@ type copier struct {
 	// receives everything that the loader does not write: the other buckets, later revisions, and
 	// changed keys.
 	newDB *bolt.DB
-	// backlog contains the keys that have changed since they were copied.
-	backlog map[touch]struct{}
+	// backlog contains the keys that have changed since they were copied. Neighbors follow each other, so that a piece
+	// changes few pages.
+	backlog []touch
+	// journaled is the state up to which the journal was moved to the backlog. equal is the last state that the copy
+	// has caught up with.
+	journaled, equal version
 
 	buckets      []string // names of the buckets that are copied to newDB first; bucket Key follows
 	bucketIndex  int      // index in buckets of the bucket that is being copied, or len(buckets) for Key
@@ -86,7 +93,7 @@ func (b *Backend) newCopier(ctx context.Context, report pace.ProgressFunc) (*cop
 	if report == nil {
 		report = func(string, int64, int64) {}
 	}
-	c := &copier{b: b, ctx: ctx, journal: newJournal(), report: report, total: sizes.Live(), backlog: map[touch]struct{}{}}
+	c := &copier{b: b, ctx: ctx, journal: newJournal(), report: report, total: sizes.Live()}
 	// Add the journal before create lists the buckets, because the keys of a bucket that is created later reach
 	// the copy only through the journal.
 	b.journals.add(c.journal)
@@ -94,7 +101,7 @@ func (b *Backend) newCopier(ctx context.Context, report pace.ProgressFunc) (*cop
 		b.journals.remove(c.journal)
 		return nil, err
 	}
-	c.job = b.cfg.Pace.Start(copySizes)
+	c.job, c.debt = b.cfg.Pace.Start(copySizes), b.cfg.Pace.NewDebt(copyDebt)
 	return c, nil
 }
 
@@ -173,6 +180,7 @@ func dirAndName(path string) (dir, pattern string) {
 func (c *copier) stop() {
 	c.b.journals.remove(c.journal)
 	c.job.Close()
+	c.debt.Close()
 }
 
 // discard closes everything that the copier still owns and removes the file.
@@ -246,13 +254,13 @@ func (c *copier) copyAndCatchUp(phase, chasePhase string) error {
 // piece copies the next keys. If keys that were already copied have changed, it copies them again. It
 // returns the number of copied keys, and whether the copy has reached the end of the committed state.
 func (c *copier) piece() (moved int, atEnd bool, err error) {
-	source, err := c.begin()
+	source, err := c.begin(false)
 	if err != nil {
 		return 0, false, err
 	}
 	defer source.unref()
 	err = c.job.Do(func() error {
-		if moved, atEnd, err = c.write(source); err != nil || c.b.cfg.NoSync {
+		if moved, atEnd, err = c.write(source); err != nil || c.b.cfg.NoSync || c.job.Urgent() {
 			return err
 		}
 		return vfs.WriteCache(source.file)
@@ -263,25 +271,29 @@ func (c *copier) piece() (moved int, atEnd bool, err error) {
 
 // begin starts a piece: it moves the changed keys from the journal to the backlog, and returns a
 // transaction to copy from. The order of the calls matters; see journal.
-func (c *copier) begin() (source *sharedTx, err error) {
+func (c *copier) begin(all bool) (source *sharedTx, err error) {
 	c.journal.reading()
-	touched := c.journal.take()
-	if len(c.backlog) == 0 {
-		c.backlog = touched
-	} else {
-		maps.Copy(c.backlog, touched)
+	// Until the backlog is worked off, later changes stay in the journal, which keeps each key only once.
+	if all || len(c.backlog) == 0 {
+		var changed []touch
+		changed, c.journaled = c.journal.take()
+		c.backlog = append(c.backlog, changed...)
 	}
 	return c.b.pin()
 }
 
-// cut is like begin, but runs between two commits. The journal and the returned transaction then
-// describe exactly the same state.
+// cut is like begin, but the backlog and the returned transaction describe exactly the same state. This is usually so
+// anyway. Only if a commit is just ending does cut wait for its turn between two commits, which takes long under load.
 func (c *copier) cut(onCommitter bool) (source *sharedTx, err error) {
-	if onCommitter {
-		return c.begin()
+	if source, err = c.begin(true); err != nil || onCommitter {
+		return source, err
 	}
+	if source.version() == c.journaled || source.version() == c.equal {
+		return source, nil
+	}
+	source.unref()
 	err = c.b.pipeline.exclusively(c.ctx, func() error {
-		source, err = c.begin()
+		source, err = c.begin(true)
 		return err
 	})
 	return source, err
@@ -291,14 +303,15 @@ func (c *copier) cut(onCommitter bool) (source *sharedTx, err error) {
 // cut. Until all of source has been copied, the journal records every change. If a key changes
 // meanwhile, the copy may receive its old value from source, so the key must be copied again later.
 func (c *copier) catchUpWith(source *sharedTx) error {
-	for atEnd := false; !atEnd; {
+	for atEnd := c.equal == source.version(); !atEnd; {
 		var err error
 		if _, atEnd, err = c.write(source); err != nil {
 			return err
 		}
 	}
+	c.equal = source.version()
 	c.journal.reached(c.lastRevision, len(c.backlog))
-	return nil
+	return c.journal.dropped()
 }
 
 // write copies one piece from source. bbolt panics on a damaged page. If that happens, write
@@ -312,6 +325,7 @@ func (c *copier) write(source *sharedTx) (moved int, atEnd bool, err error) {
 	if err := c.ctx.Err(); err != nil {
 		return 0, false, context.Cause(c.ctx)
 	}
+	before := c.copied
 	if c.loader != nil {
 		moved, err = c.loadFrom(source)
 	} else {
@@ -326,9 +340,12 @@ func (c *copier) write(source *sharedTx) (moved int, atEnd bool, err error) {
 	if err := c.journal.dropped(); err != nil {
 		return 0, false, err
 	}
-	// Pieces are this large only while there are no requests. The loader then prepares the next piece while the disk
-	// writes this one. A request that arrives still finds at most one piece in the queue of the disk.
-	if c.loader != nil && c.job.Size() > copySizes.Busy {
+	if c.debt.Pay((c.copied - before) / copyLead); atEnd {
+		c.debt.Round()
+	}
+	// Pieces are this large only if the copy is urgent, or if there are no requests. The next piece is then prepared
+	// while the disk writes this one. A request still finds at most one piece in the queue of the disk.
+	if c.job.Size() > copySizes.Busy {
 		return moved, atEnd, vfs.StartWriteBack(c.file)
 	}
 	return moved, atEnd, vfs.WriteBack(c.file)
@@ -368,14 +385,14 @@ func (c *copier) loadFrom(source *sharedTx) (moved int, err error) {
 // were not copied yet. It stops when the piece is full.
 func (c *copier) update(source *sharedTx, tx *bolt.Tx) (moved int, atEnd bool, err error) {
 	budget := c.job.Size()
-	for t := range c.backlog {
+	for len(c.backlog) > 0 {
 		if budget <= 0 {
 			return moved, false, nil
 		}
-		if err := replay(source, tx, t); err != nil {
+		if err := replay(source, tx, c.backlog[0]); err != nil {
 			return moved, false, err
 		}
-		delete(c.backlog, t)
+		c.backlog = c.backlog[1:]
 		moved++
 		budget -= replayCost
 	}

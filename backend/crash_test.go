@@ -75,7 +75,7 @@ func TestCrashChild(t *testing.T) {
 		for {
 			s, err := b.Snapshot(context.Background())
 			must(t, err)
-			file, err := s.copyImage(context.Background())
+			file, err := s.copyImage(context.Background(), nil)
 			must(t, err)
 			must(t, file.Close())
 			must(t, s.Close())

@@ -32,7 +32,8 @@
 // entry 42. When the transaction is durable, the committer opens a read transaction on the new
 // state. One pointer swap then moves readers from the run to the file, and Durable returns 41.
 //
-// There are never more than two batches. If the disk cannot keep up, both fill. Only then does Begin block.
+// There are never more than two batches. If the disk cannot keep up, both fill, and Begin blocks.
+// Begin also waits for a moment if background work has fallen too far behind; see package pace.
 //
 // # Readers
 //
@@ -79,7 +80,8 @@
 // needed, even if the file is so large that reading it takes an hour. But until the snapshot is closed,
 // bbolt cannot reuse its pages, even if the current state no longer needs them. A slow reader would
 // therefore make the file grow forever. Once the pages that only the snapshot needs amount to a quarter
-// of its size, it is moved to a private copy. In the same situation, Hash makes a private copy too, and
+// of its size, or of the room below the quota, it is moved to a private copy.
+// In the same situation, Hash makes a private copy too, and
 // starts again from its beginning.
 //
 // A CompactSnapshot is copied and verified like the copy of a defragmentation. For a file of 1 GiB

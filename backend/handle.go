@@ -138,6 +138,14 @@ func (s *sharedTx) lastRevision() (main, sub uint64) {
 	return main, sub
 }
 
+// version identifies a committed state. Each file has its own sequence of transaction IDs.
+type version struct {
+	handle *handle
+	id     int
+}
+
+func (s *sharedTx) version() version { return version{s.handle, s.tx.ID()} }
+
 // tryRef takes a reference, unless the sharedTx has already been released.
 func (s *sharedTx) tryRef() bool {
 	for {

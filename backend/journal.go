@@ -1,8 +1,11 @@
 package backend
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +17,10 @@ import (
 type touch struct {
 	bucket schema.Bucket
 	key    string
+}
+
+func (t touch) compare(other touch) int {
+	return cmp.Or(cmp.Compare(t.bucket, other.bucket), strings.Compare(t.key, other.key))
 }
 
 // journal records which keys change while a copy of the file is being made, so that keys that have
@@ -33,6 +40,8 @@ type journal struct {
 	mu struct {
 		sync.Mutex
 		touched map[touch]struct{}
+		// recorded is the state after the last transaction that was recorded.
+		recorded version
 		// backlog is the number of keys that were taken from the journal and are yet to be copied again.
 		backlog int
 		// limit is the last key of bucket Key whose changes are recorded. If it is empty, no changes
@@ -85,9 +94,10 @@ func newJournal() *journal {
 }
 
 // record records the changes of a durable transaction. It is called by the committer.
-func (j *journal) record(small []Op, job *job) {
+func (j *journal) record(small []Op, job *job, after version) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	j.mu.recorded = after
 	for _, o := range small {
 		j.recordLocked(o)
 	}
@@ -143,14 +153,15 @@ func (b *Backend) AwaitCopies(ctx context.Context) error {
 	return nil
 }
 
-// take empties the journal and returns the changed keys. The caller must open a transaction after
-// the call and read the keys from it: that transaction contains all recorded commits.
-func (j *journal) take() map[touch]struct{} {
+// take empties the journal. It returns the changed keys in ascending order, and the state up to which they are complete.
+// The caller must open a transaction after the call and read the keys from it: that transaction contains all recorded
+// commits.
+func (j *journal) take() (changed []touch, upTo version) {
 	j.mu.Lock()
-	defer j.mu.Unlock()
-	touched := j.mu.touched
+	touched, upTo := j.mu.touched, j.mu.recorded
 	j.mu.touched = map[touch]struct{}{}
-	return touched
+	j.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(touched), touch.compare), upTo
 }
 
 // drop makes the copy fail with the given error, because the state was replaced. It is called by the committer.

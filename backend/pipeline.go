@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
 )
 
 // pipeline passes batches from the apply goroutine to the committer. It accesses bbolt only through
@@ -69,6 +71,8 @@ type environment struct {
 	finished func(*job)
 	// failed reports an error returned by write. retryIn is 0 if the error is permanent.
 	failed func(err error, retryIn time.Duration)
+	// pace receives the size of each sealed entry. It may be nil.
+	pace *pace.Governor
 }
 
 // job is the content of one transaction: a frozen batch, background writes, or both.
@@ -77,6 +81,19 @@ type job struct {
 	background []*backgroundWrite
 	worked     time.Duration // processor time, set by env.write if background is not empty
 }
+
+// workedFor returns the part of the processor time that is due to a background write. If the batch counted, too, pieces
+// would become smaller the more clients write.
+func (j *job) workedFor(w *backgroundWrite) time.Duration {
+	if j.batch == nil || len(w.ops) == 0 {
+		return j.worked
+	}
+	others := int64(j.batch.sealedCount()) + j.batch.sealedSize/opBytes
+	return j.worked * time.Duration(len(w.ops)) / time.Duration(int64(len(w.ops))+others)
+}
+
+// Writing opBytes takes about as long as an operation on a small key.
+const opBytes = 1 << 10
 
 type backgroundWrite struct {
 	ops    []Op
@@ -159,6 +176,7 @@ func (p *pipeline) seal(b *pending, index, term uint64) {
 		p.afterSealLocked()
 		return
 	}
+	p.env.pace.Wrote(b.run.len()+len(b.ops)-b.sealedCount(), b.bytes-b.sealedSize)
 	b.sealedRows, b.sealedOps, b.sealedSize = b.run.len(), len(b.ops), b.bytes
 	if index != 0 {
 		b.index, b.term = index, term

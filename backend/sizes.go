@@ -31,6 +31,9 @@ func (s Sizes) Live() int64 { return s.InUse - s.Freed }
 type sizeGauges struct {
 	file, inUse, free, freed atomic.Int64
 	held                     atomic.Int64 // not in use, but still needed by a view
+	// gaps is the part of free that was left when the file last grew. Large values need consecutive pages, so these
+	// pages were of no use.
+	gaps atomic.Int64
 }
 
 // pageAccounts counts the pages of a file by their use. The reachable pages belong to the trees of the
@@ -56,7 +59,11 @@ func accountsOf(shared *sharedTx) pageAccounts {
 // count as in use until the next transaction, as in etcd, because the previous state must survive
 // until the new one is durable.
 func (s *sizeGauges) set(shared *sharedTx, a pageAccounts, freed int64) {
-	s.file.Store(shared.tx.Size())
+	gaps := a.free * a.pageSize
+	if before := s.file.Swap(shared.tx.Size()); freed == 0 || shared.tx.Size() <= before { // freed is 0 for a new file
+		gaps = min(gaps, s.gaps.Load())
+	}
+	s.gaps.Store(gaps)
 	s.inUse.Store((boltfile.MetaPages + a.reachable + freed) * a.pageSize)
 	s.free.Store(a.free * a.pageSize)
 	s.freed.Store(freed * a.pageSize)

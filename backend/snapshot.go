@@ -56,20 +56,26 @@ type Snapshot struct {
 // a quarter of the state (1/heldShare). If so, the copy is made. Before the first check, there is
 // enough time to read a gigabyte while requests are served. Slow reading alone is no reason for a
 // copy: if little changes, bbolt loses few pages, while a copy takes as much disk space as the
-// state.
+// state. The copy is made at once if these pages amount to a quarter of the room below the quota.
 const (
 	pinLimit  = 20 * time.Second
+	heldLook  = 200 * time.Millisecond
 	heldShare = 4
 )
 
 // awaitHeld blocks until a snapshot or a hash should continue with a copy, because it keeps bbolt
 // from reusing too many pages. size is the size of the state that it reads, in bytes.
 func (b *Backend) awaitHeld(ctx context.Context, size int64) error {
-	for {
-		if err := routine.Sleep(ctx, pinLimit); err != nil {
+	before := b.sizes.held.Load()
+	for waited := heldLook; ; waited += heldLook {
+		if err := routine.Sleep(ctx, heldLook); err != nil {
 			return err
 		}
-		if b.sizes.held.Load() >= size/heldShare {
+		held := b.sizes.held.Load()
+		if waited%pinLimit == 0 && held >= size/heldShare {
+			return nil
+		}
+		if before = min(before, held); held-before > max(b.room(), size/reservePart)/heldShare {
 			return nil
 		}
 	}
@@ -257,6 +263,7 @@ func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64) (writt
 		if err != nil {
 			return written, err
 		}
+		job.Progress(float64(at) / float64(s.size))
 		if err := job.RestAfter(ctx, worked+time.Duration(len(piece)*sendNanos)); err != nil {
 			return written, err
 		}
@@ -308,7 +315,9 @@ func (s *Snapshot) copyLater(ctx context.Context) {
 	if s.b.awaitHeld(ctx, s.size) != nil {
 		return
 	}
-	file, err := s.copyImage(ctx)
+	debt, done := s.b.Freeing()
+	defer done(ctx)
+	file, err := s.copyImage(ctx, debt)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return
@@ -329,7 +338,7 @@ func (s *Snapshot) copyLater(ctx context.Context) {
 }
 
 // copyImage copies the pages of the snapshot to a temporary file without a name.
-func (s *Snapshot) copyImage(ctx context.Context) (_ *os.File, err error) {
+func (s *Snapshot) copyImage(ctx context.Context, debt *pace.Debt) (_ *os.File, err error) {
 	if err := s.b.checkRoom(s.size); err != nil {
 		return nil, err
 	}
@@ -356,11 +365,14 @@ func (s *Snapshot) copyImage(ctx context.Context) (_ *os.File, err error) {
 		if _, err = file.WriteAt(piece, at); err != nil {
 			break
 		}
+		// Until the copy is complete, writes may take half of the room.
+		share := float64(max(s.b.room(), 0)/2/pageFactor) / float64(s.size-at)
+		debt.Pay(int64(min(share, 1) * float64(len(piece))))
 		at += int64(len(piece))
 		if err = vfs.WriteBack(file); err != nil {
 			break
 		}
-		if !s.b.cfg.NoSync {
+		if !s.b.cfg.NoSync && !job.Urgent() {
 			if err = vfs.WriteCache(s.source.shared.file); err != nil {
 				break
 			}

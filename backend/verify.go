@@ -20,7 +20,8 @@ const comparedPerCopied = 2
 // long. Before a piece is compared, the copy catches up with that transaction, so the two must be
 // equal byte for byte. Their hashes are therefore equal too.
 func (c *copier) verify() error {
-	if err := c.verifyStructure(); err != nil {
+	// The copy cannot catch up during this check.
+	if err := c.debt.Excuse(c.verifyStructure); err != nil {
 		return err
 	}
 	v := verifier{copier: c}
@@ -75,9 +76,12 @@ func (v *verifier) piece() (done bool, err error) {
 		return false, err
 	}
 	defer source.unref()
+	before := v.copied
 	if err := v.catchUpWith(source); err != nil {
 		return false, err
 	}
+	// However fast the database grows, the comparison must come closer to its end.
+	budget := comparedPerCopied * (v.job.Size() + int(v.copied-before))
 	err = v.job.Do(func() (err error) {
 		defer func() {
 			if r := recover(); r != nil {
@@ -85,15 +89,14 @@ func (v *verifier) piece() (done bool, err error) {
 			}
 		}()
 		return v.newDB.View(func(tx *bolt.Tx) error {
-			done, err = v.compare(source, tx)
+			done, err = v.compare(source, tx, budget)
 			return err
 		})
 	})
 	return done, err
 }
 
-func (v *verifier) compare(source *sharedTx, target *bolt.Tx) (done bool, err error) {
-	budget := comparedPerCopied * v.job.Size()
+func (v *verifier) compare(source *sharedTx, target *bolt.Tx, budget int) (done bool, err error) {
 	warm, warmCopy := source.warmer(true), newWarmer(target, v.file, true)
 	for {
 		name := v.bucketAt(v.comparedBuckets)

@@ -110,7 +110,7 @@ var hashSizes = pace.Sizes{First: 1 << 20, Least: 128 << 10, Most: 16 << 20}
 const keyOverhead = 64
 
 // HashKV returns the hash of the history up to rev, or up to the current revision if rev is 0. If one of the latest
-// compactions was at rev, the result is the hash that this compaction computed before it deleted the changes.
+// compactions was at rev and has computed a hash before it deleted the changes, the result is that hash.
 //
 // Two members with the same history get the same hash if they hash up to the same revision and have the same compacted
 // revision. This also applies to a member of Upkeep and one of etcd. Errors include ErrCompacted, ErrFutureRevision and

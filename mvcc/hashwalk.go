@@ -173,7 +173,7 @@ func (s *Store) beginHash(ctx context.Context, rev int64) (*hashWalk, error) {
 // each pause.
 func (s *Store) liveAt(ctx context.Context, rev, floor int64) (live *index.Kept, some bool, err error) {
 	content, walked := s.content, s.index
-	live, err = s.walkIndex(ctx, func(rest func(int) error) (live *index.Kept, err error) {
+	live, err = walkIndex(ctx, s, func(rest pause) (live *index.Kept, err error) {
 		live, some, err = walked.Live(rev, floor, func(keys int) error {
 			s.gate.RUnlock()
 			err := rest(keys)

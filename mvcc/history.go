@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,12 +31,13 @@ func parseRecord(k, v []byte) (record, error) {
 type historyReader struct {
 	next, end []byte // keys in bucket `key`; [next, end) remains to be read
 	nextRev   int64  // main revision of next
+	lastRev   int64  // last main revision to read
 	done      bool
 }
 
 // newHistoryReader returns a reader of the revisions in [from, to].
 func newHistoryReader(from, to int64) *historyReader {
-	return &historyReader{next: revision.Start(from), end: revision.Start(to + 1), nextRev: from}
+	return &historyReader{next: revision.Start(from), end: revision.Start(to + 1), nextRev: from, lastRev: to}
 }
 
 // viewScan is View.Scan, or View.ScanValues for callers that read whole values.
@@ -82,13 +84,15 @@ type historyWalk struct {
 func (s *Store) walkHistory(ctx context.Context, w *historyWalk) error {
 	job := s.cfg.Pace.Start(w.sizes)
 	defer job.Close()
-	for {
+	for first := int64(0); ; {
 		if err := s.walkPiece(job, w); err != nil {
 			return err
 		}
 		if err := w.afterPiece(); err != nil || w.done {
 			return err
 		}
+		first = cmp.Or(first, w.nextRev)
+		job.Progress(float64(w.nextRev-first) / float64(w.lastRev+1-first))
 		if err := job.Rest(ctx); err != nil {
 			return err
 		}

@@ -176,10 +176,11 @@ func TestAgainstModel(t *testing.T) {
 	if testing.Short() || virtual.RaceDetector {
 		steps = 100
 	}
-	for seed := range int64(8) {
+	for seed := range int64(14) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			cfg := Config{CompactionBatchLimit: 1 + int(seed)*3, CompactionSleep: time.Microsecond}
+			cfg := Config{CompactionBatchLimit: 1 + int(seed%8)*3, CompactionSleep: time.Microsecond}
+			cfg.SkipCompactionHash = func() bool { return seed >= 8 }
 			if seed%4 > 0 {
 				cfg.Checkpoints = Checkpoints{Path: filepath.Join(t.TempDir(), "checkpoint"), LeastChanges: 20}
 			}

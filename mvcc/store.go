@@ -40,6 +40,9 @@ type Config struct {
 	CompactionBatchLimit int
 	// CompactionSleep is the pause after each piece that deleted something. If it is 0, Pace sets the pause.
 	CompactionSleep time.Duration
+	// SkipCompactionHash, if not nil, is called before each compaction, except a resumed one. If it returns true, the
+	// compaction computes no hash (see HashKV). It then reads only the changes that it deletes.
+	SkipCompactionHash func() bool
 	// Checkpoints configures the checkpoints of the index, which spare the next start from reading the whole database.
 	Checkpoints Checkpoints
 	// OnCompactionPiece, if not nil, is called on the background goroutine after each piece of a compaction.
@@ -149,6 +152,9 @@ func (s *Store) CompactRevision() int64 { return s.pins.floor.Load() }
 // Compacting reports whether a compaction still has to delete changes from the file. It does not wait for the deletion.
 func (s *Store) Compacting() bool { return s.compactor.pending() > 0 }
 
+// CompactionWaits reports whether another compaction waits for the one that is running.
+func (s *Store) CompactionWaits() bool { return s.compactor.pending() > 1 }
+
 // AttachedLeases calls fn for each existing key that has a lease, in ascending order of the keys. Call it only right
 // after the store was opened or replaced. fn must not use the store.
 func (s *Store) AttachedLeases(fn func(key string, lease int64)) {
@@ -166,7 +172,7 @@ type Stats struct {
 	Keys               int // in the index, including deleted keys that are not yet compacted
 	Revision           int64
 	CompactRevision    int64
-	PendingCompactions int
+	PendingCompactions int // at most 2, because waiting compactions are merged
 	// OldestRead is the lowest revision that a running read has pinned, or 0 if there is none. If it is below
 	// CompactRevision, the compaction waits for this read.
 	OldestRead int64

@@ -46,6 +46,9 @@ func (s *Server) observeLevels() {
 		BackupAge:          s.maintainer.Backups().Age,
 		Limits:             s.maintainer.LimitLevels,
 		PaceShare:          func() float64 { return s.observers.Governor.Stats().Share },
+		Debt:               func() int64 { return s.observers.Governor.Stats().Debt },
+		AllowedDebt:        func() int64 { return s.observers.Governor.Stats().AllowedDebt },
+		WriteDelay:         func() float64 { return s.observers.Governor.Stats().Delayed.Seconds() },
 		PacePiece:          func() float64 { return s.observers.Governor.Stats().Piece.Seconds() },
 		Budget: func() metrics.Budget {
 			b, requests := s.budget.Stats(), s.requests.Stats()

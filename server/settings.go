@@ -11,8 +11,8 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/auth"
-	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/internal/observers"
@@ -40,13 +40,25 @@ func (c settings) gates() []metrics.Gate {
 	return gates
 }
 
-func (c settings) store(o *observers.Set, disk Disk, dir boot.Dir) mvcc.Config {
+// smallStoreBytes is the size up to which the hash of a compaction takes only a few milliseconds.
+const smallStoreBytes = 8 << 20
+
+// skipsCompactionHash reports whether a compaction should not compute its hash, for which it would have to read all
+// data. A leader that runs etcd may ask for the hash, whatever the feature gates of this member are.
+func (s *Server) skipsCompactionHash() bool {
+	needed := s.cfg.Gates.CompactHashCheck || s.cfg.likeEtcd() || s.replica.Cluster.PlainLog()
+	return !needed && s.replica.Backend.Sizes().Live() > smallStoreBytes
+}
+
+func (s *Server) store() mvcc.Config {
+	c, o, disk, dir := s.cfg, s.observers, s.disk, s.dir
 	return mvcc.Config{
 		Logger:               o.Logger,
 		CompactionBatchLimit: c.CompactionBatchLimit,
 		CompactionSleep:      c.CompactionSleepInterval,
 		Pace:                 o.Governor,
 		Checkpoints:          mvcc.Checkpoints{Path: dir.IndexCheckpoint(), Files: disk.Files(), FreeBytes: disk.Free},
+		SkipCompactionHash:   s.skipsCompactionHash,
 		OnCompactionPiece:    o.CompactionPiece,
 		OnCompaction: func(info mvcc.CompactionInfo) {
 			o.Metrics.IndexCompacted(info.IndexHold)
@@ -55,8 +67,16 @@ func (c settings) store(o *observers.Set, disk Disk, dir boot.Dir) mvcc.Config {
 	}
 }
 
+// mostLeaseDelay is how long an expired lease may wait for its revocation, so that requests can go first.
+const mostLeaseDelay = 10 * time.Second
+
 func (c settings) leases(o *observers.Set) lease.Config {
+	mostLate := mostLeaseDelay
+	if c.likeEtcd() {
+		mostLate = 0 // etcd never revokes more than 1000 leases in a second
+	}
 	return lease.Config{
+		MostLate:          mostLate,
 		MinTTL:            c.minLeaseSeconds(),
 		CheckpointEnabled: c.Gates.LeaseCheckpoint,
 		CheckpointPersist: c.Gates.LeaseCheckpointPersist,
@@ -77,7 +97,12 @@ func (c settings) parseTokens() (auth.Tokens, error) {
 }
 
 func (c settings) database(disk Disk, o *observers.Set) backend.Config {
+	quotaBytes := quota.Limit{MaxBytes: c.QuotaBackendBytes}.Bytes()
+	if c.likeEtcd() {
+		quotaBytes = 0 // etcd raises NOSPACE without waiting for a compaction
+	}
 	return backend.Config{
+		QuotaBytes:       quotaBytes,
 		Logger:           o.Logger,
 		BatchInterval:    c.BackendBatchInterval,
 		BatchLimit:       c.BackendBatchLimit,

@@ -1,4 +1,5 @@
-// Package pace lets background work use the capacity that requests leave unused.
+// Package pace lets background work use the capacity that requests leave unused, and more if it would otherwise fall
+// behind.
 //
 // # A worked example
 //
@@ -53,6 +54,15 @@
 // machine has time to spare. If a piece has to wait 20 ms for a processor, the following pieces run
 // on normal threads for a minute. If Go has only one processor, it gets a second one while there is
 // background work.
+//
+// # Keeping up
+//
+// Clients that never rest leave no capacity, and their writes are what makes the work necessary. So each write gives
+// the running jobs a claim to some time, whatever the latencies are, just as an allocation in Go must assist the
+// garbage collector. This claim is only an estimate. A task that must not fall behind therefore also has a Debt: every
+// write adds its size, and the task pays with its progress. Suppose that a debt of 100 MB is allowed. At 50 MB, jobs
+// get half of the time, and at 100 MB all of it. Above that, Governor.Delay slows down the writes until the debt stops
+// growing. The less room is left below the quota, the less debt is allowed.
 //
 // # Which requests are compared
 //

@@ -34,6 +34,11 @@ const (
 	firstPiece, leastPiece, mostPiece = 1500 * time.Microsecond, 500 * time.Microsecond, 5 * time.Millisecond
 	// idlePiece is the duration of a piece while there are no requests.
 	idlePiece = 40 * time.Millisecond
+	// urgentPiece is the duration of a piece for a job that needs all the time. Each piece also waits for the disk
+	// or for a commit, so a job with short pieces is slow even if it never rests.
+	urgentPiece = 25 * time.Millisecond
+	// A job is urgent if it needs at least urgentShare of the time.
+	urgentShare = 0.5
 	// After each comparison, the share of the time and the duration of a piece are multiplied by shrink if
 	// background work has made requests slower, and by grow if it has not.
 	shrink, grow = 0.65, 1.15
@@ -91,6 +96,7 @@ type Governor struct {
 	// usualSync is the duration, in nanoseconds, above which a sync of the log is slow. slowness is the total time,
 	// in nanoseconds, by which slow syncs have exceeded it.
 	usualSync, slowness atomic.Int64
+	ledger              ledger
 
 	mu struct {
 		sync.Mutex
@@ -237,7 +243,7 @@ func (g *Governor) mark(rises int64) {
 
 // threadsAllowed reports whether pieces may run on threads of low priority: the machine must have time to spare.
 func (g *Governor) threadsAllowed() bool {
-	if !g.threads {
+	if !g.threads || g.need() >= urgentShare {
 		return false
 	}
 	g.mu.Lock()
@@ -256,6 +262,9 @@ type Stats struct {
 	Jobs  int
 	Share float64       // share of the time, for all jobs together
 	Piece time.Duration // intended duration of a piece
+	// Debt is the largest debt of a task, in bytes. Writes are delayed at the latest when it exceeds AllowedDebt.
+	Debt, AllowedDebt int64
+	Delayed           time.Duration // total time for which writes were delayed
 }
 
 // Stats returns the current figures for metrics.
@@ -263,22 +272,26 @@ func (g *Governor) Stats() Stats {
 	if g == nil {
 		return Stats{Share: 1, Piece: idlePiece}
 	}
+	s := Stats{Debt: g.ledger.largest(), Delayed: time.Duration(g.ledger.delayed.Load())}
+	s.AllowedDebt, _ = g.ledger.allowed()
+	need := g.need()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := Stats{Jobs: g.mu.jobs}
-	s.Share, s.Piece = g.allowanceLocked(mostShare)
+	share, piece := g.allowanceLocked(mostShare)
+	s.Jobs, s.Share, s.Piece = g.mu.jobs, max(share, need), pieceFor(need, piece)
 	return s
 }
 
 // Spare returns the fraction of the time that requests leave unused, from 0 to 1. The value is
-// updated when a job starts or rests.
+// updated when a job starts or rests. It is larger if background work needs more time to keep up.
 func (g *Governor) Spare() float64 {
 	if g == nil {
 		return 1
 	}
+	need := g.need()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return 1 - g.mu.load
+	return max(1-g.mu.load, need)
 }
 
 // allowance returns the current share and piece length of one job. limit is the largest share while there are

@@ -44,5 +44,6 @@
 // # Many leases at once
 //
 // If ten thousand leases expire at the same moment, revoking them takes ten thousand log entries. Expired delivers them
-// in groups of a hundred, a thousand leases a second. No method of Lessor blocks on this.
+// in groups of a hundred, a thousand leases a second, or faster if they are later than Config.MostLate. No method of
+// Lessor blocks on this.
 package lease

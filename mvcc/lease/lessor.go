@@ -51,6 +51,9 @@ type Config struct {
 	// Expired delivers at most ExpireBatch leases (default 500) in an ExpireInterval (default 500ms), at an even rate.
 	ExpireBatch    int
 	ExpireInterval time.Duration
+	// MostLate, if not 0, lifts this limit while a lease has waited for longer than this. Otherwise, clients could grant
+	// leases faster than they are revoked.
+	MostLate time.Duration
 	// RetryInterval (default 3s) is the time after which Expired delivers a lease again if it still exists. The request
 	// to cancel a checkpoint is also repeated after this time.
 	RetryInterval time.Duration

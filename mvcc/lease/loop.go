@@ -130,7 +130,9 @@ func (l *Lessor) handedOver(o *offer) {
 		return
 	}
 	now := time.Now()
-	l.paceEnd = now.Add(l.cfg.ExpireInterval * time.Duration(len(ids)) / time.Duration(l.cfg.ExpireBatch))
+	if next, when := l.expiry.next(); l.cfg.MostLate == 0 || next == nil || now.Sub(when) <= l.cfg.MostLate {
+		l.paceEnd = now.Add(l.cfg.ExpireInterval * time.Duration(len(ids)) / time.Duration(l.cfg.ExpireBatch))
+	}
 	for _, id := range ids {
 		if it := l.leases[id]; it != nil && !l.expiry.has(it) {
 			l.expiry.set(it, now.Add(l.cfg.RetryInterval))

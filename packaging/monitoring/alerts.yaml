@@ -121,6 +121,16 @@ groups:
           description: "`upkeepctl maintenance history` shows the reason. Tasks that are still due are retried automatically."
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#results-and-events
 
+      # Slower writes usually stop the growth within seconds.
+      - alert: UpkeepMaintenanceDebtGrows
+        expr: upkeep_pace_debt_bytes > upkeep_pace_allowed_debt_bytes and deriv(upkeep_pace_debt_bytes[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Maintenance on {{ $labels.instance }} falls further and further behind the writes."
+          description: "`upkeepctl maintenance status` shows the running jobs. Check the disk, or write less."
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#maintenance-under-load
+
       # The cluster replaces a lost voter after ten minutes, if it has a standby.
       - alert: UpkeepTooFewVoters
         expr: max by (job) (upkeep_maintenance_running_voters) < max by (job) (upkeep_maintenance_wanted_voters)

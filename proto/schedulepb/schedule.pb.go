@@ -2712,9 +2712,15 @@ type Figures struct {
 	// Whether this member reaches the other members.
 	Contacts []*Contact `protobuf:"bytes,29,rep,name=contacts,proto3" json:"contacts,omitempty"`
 	// How long this member has known all current voters as voters, in nanoseconds.
-	VotersKnown   int64 `protobuf:"varint,30,opt,name=voters_known,json=votersKnown,proto3" json:"voters_known,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	VotersKnown int64 `protobuf:"varint,30,opt,name=voters_known,json=votersKnown,proto3" json:"voters_known,omitempty"`
+	// How far maintenance has fallen behind the writes, in bytes.
+	Debt int64 `protobuf:"varint,40,opt,name=debt,proto3" json:"debt,omitempty"`
+	// The debt above which the member slows down writes.
+	AllowedDebt int64 `protobuf:"varint,41,opt,name=allowed_debt,json=allowedDebt,proto3" json:"allowed_debt,omitempty"`
+	// Whether another compaction waits for the one that is running.
+	CompactionWaits bool `protobuf:"varint,42,opt,name=compaction_waits,json=compactionWaits,proto3" json:"compaction_waits,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Figures) Reset() {
@@ -2955,6 +2961,27 @@ func (x *Figures) GetVotersKnown() int64 {
 		return x.VotersKnown
 	}
 	return 0
+}
+
+func (x *Figures) GetDebt() int64 {
+	if x != nil {
+		return x.Debt
+	}
+	return 0
+}
+
+func (x *Figures) GetAllowedDebt() int64 {
+	if x != nil {
+		return x.AllowedDebt
+	}
+	return 0
+}
+
+func (x *Figures) GetCompactionWaits() bool {
+	if x != nil {
+		return x.CompactionWaits
+	}
+	return false
 }
 
 // Contact describes whether one member reaches another one.
@@ -3590,7 +3617,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1c.upkeep.schedulepb.Run.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\"6\n" +
 	"\x04Note\x12.\n" +
-	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xc0\a\n" +
+	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xa2\b\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -3625,7 +3652,10 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\awriters\x18\x1b \x03(\v2\x19.upkeep.schedulepb.WriterR\awriters\x12\x16\n" +
 	"\x06joined\x18\x1c \x01(\bR\x06joined\x126\n" +
 	"\bcontacts\x18\x1d \x03(\v2\x1a.upkeep.schedulepb.ContactR\bcontacts\x12!\n" +
-	"\fvoters_known\x18\x1e \x01(\x03R\vvotersKnown\"\x8f\x01\n" +
+	"\fvoters_known\x18\x1e \x01(\x03R\vvotersKnown\x12\x12\n" +
+	"\x04debt\x18( \x01(\x03R\x04debt\x12!\n" +
+	"\fallowed_debt\x18) \x01(\x03R\vallowedDebt\x12)\n" +
+	"\x10compaction_waits\x18* \x01(\bR\x0fcompactionWaits\"\x8f\x01\n" +
 	"\aContact\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x16\n" +
 	"\x06silent\x18\x02 \x01(\x03R\x06silent\x12\x14\n" +

@@ -2138,6 +2138,32 @@ func (m *Figures) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.CompactionWaits {
+		i--
+		if m.CompactionWaits {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xd0
+	}
+	if m.AllowedDebt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.AllowedDebt))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xc8
+	}
+	if m.Debt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Debt))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xc0
+	}
 	if m.VotersKnown != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.VotersKnown))
 		i--
@@ -3724,6 +3750,15 @@ func (m *Figures) SizeVT() (n int) {
 	}
 	if m.VotersKnown != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.VotersKnown))
+	}
+	if m.Debt != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Debt))
+	}
+	if m.AllowedDebt != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.AllowedDebt))
+	}
+	if m.CompactionWaits {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -9840,6 +9875,64 @@ func (m *Figures) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 40:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Debt", wireType)
+			}
+			m.Debt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Debt |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 41:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AllowedDebt", wireType)
+			}
+			m.AllowedDebt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.AllowedDebt |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 42:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CompactionWaits", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.CompactionWaits = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -50,6 +50,8 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	}
 	f.KnowsLimits, f.Time, f.FullDisk = true, m.Now().UnixNano(), fullDisk(m.Space)
 	f.LogKept, f.LogLimit = m.Node.KeptLog()
+	paced := m.Pace.Stats()
+	f.Debt, f.AllowedDebt, f.CompactionWaits = paced.Debt, paced.AllowedDebt, m.State.Store.CompactionWaits()
 	f.Contacts, f.VotersKnown = m.contacts(), int64(m.Votes.Known())
 	job := m.State.Cluster.Downgrade()
 	f.PlainLog = m.PlainLog() && m.Node.StopsEtcd() == 0 && (!job.Enabled || job.TargetVersion == m.State.Cluster.Version())

@@ -85,14 +85,14 @@ func (c *Compactor) run(ctx context.Context, interval time.Duration, step func(c
 		case <-changed:
 		case <-timer.C:
 		}
+		// The interval begins before the step, which takes a while under load. Otherwise, more history would be kept.
+		timer.Reset(interval)
 		if !c.cluster.IsLeader() {
-			timer.Reset(interval)
 			continue
 		}
 		if err := step(ctx, interval); err != nil && !errors.Is(err, context.Canceled) {
 			c.logger.Warn("auto compaction failed; retrying", zap.Error(err), zap.Duration("in", interval))
 		}
-		timer.Reset(interval)
 	}
 }
 
@@ -100,7 +100,7 @@ func (c *Compactor) run(ctx context.Context, interval time.Duration, step func(c
 func (c *Compactor) keepWindow(ctx context.Context, interval time.Duration) error {
 	now := c.cluster.Now()
 	rev, at, found := c.cluster.Expired(now, c.retention.Window)
-	if last := c.cluster.LastSample(); last.IsZero() || last.After(now) || now.Sub(last) >= interval {
+	if last := c.cluster.LastSample(); last.IsZero() || last.After(now) || now.Sub(last) >= interval*9/10 {
 		// Sample also drops all samples that are older than the one at which this step compacts. That sample itself is kept, because the
 		// next step needs it if the compaction fails.
 		if err := c.cluster.Sample(ctx, now, at); err != nil {

@@ -76,14 +76,15 @@ func intervalOver(in PlanInput, f *schedulepb.Figures) bool {
 // none.
 //
 // The leader is defragmented last, so it must wait for such a follower even if its own compacted revisions are already deleted. Members
-// that were defragmented within the minimum interval are ignored. Otherwise, constant compactions could delay the leader forever.
+// that were defragmented within the minimum interval are ignored, and so are those on which one compaction follows the
+// other without a pause. Otherwise, constant compactions could delay the leader forever.
 func soonDue(in PlanInput) string {
 	leader := leaderOf(in.Members)
 	for _, f := range in.Members {
 		if leader == nil || f.IsLeader || f.Unhealthy != "" || !intervalOver(in, f) {
 			continue
 		}
-		if freesMore(f, leader) {
+		if freesMore(f, leader) && !f.CompactionWaits {
 			return NameOf(f)
 		}
 	}

@@ -15,6 +15,8 @@ type Sources struct {
 	WatchQueueBytes                        func() int64
 	Leases                                 func() int64
 	PaceShare, PacePiece                   func() float64 // share of the time that maintenance may use; intended duration of a piece in seconds
+	Debt, AllowedDebt                      func() int64   // of maintenance, in bytes
+	WriteDelay                             func() float64 // total delay of writes because of the debt, in seconds
 	AuthRevision                           func() uint64
 	BackupTime, BackupAge                  func() float64 // of the latest backup of the cluster
 
@@ -59,6 +61,11 @@ func (m *Metrics) Observe(s Sources) {
 	level(r, "upkeep_watch_queue_bytes", "Memory of events that wait for their clients, or are being sent.", s.WatchQueueBytes)
 	level(r, "upkeep_pace_share", "Share of the time that maintenance may work in, by what requests feel.", s.PaceShare)
 	level(r, "upkeep_pace_piece_seconds", "How long a piece of maintenance may last, by what requests feel.", s.PacePiece)
+	level(r, "upkeep_pace_debt_bytes", "How far maintenance has fallen behind the writes.", s.Debt)
+	level(r, "upkeep_pace_allowed_debt_bytes", "Debt of maintenance above which writes slow down.", s.AllowedDebt)
+	if s.WriteDelay != nil {
+		r.counterFunc("upkeep_pace_write_delay_seconds_total", "Time for which writes waited for maintenance.", s.WriteDelay)
+	}
 	level(r, "upkeep_backup_last_timestamp_seconds", "When the cluster's newest backup was taken, by whichever member; 0 if none is known.", s.BackupTime)
 	level(r, "upkeep_backup_last_age_seconds", "How old that is; +Inf if there is none, 0 where no backups are to be taken.", s.BackupAge)
 	level(r, "upkeep_lease_total", "Leases.", s.Leases)

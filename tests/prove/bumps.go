@@ -16,9 +16,9 @@ func bumpMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestFoundFromBumpsRevision"}},
 	}, {
 		what:    "bumps: a compaction deletes the entry of the newest bump",
-		file:    "mvcc/compact.go",
-		old:     "doomed, p.bump = p.bump, bytes.Clone(r.k)",
-		mutated: "p.bump = nil",
+		file:    "mvcc/deletion.go",
+		old:     "doomed, d.bump = d.bump, bytes.Clone(r.k)",
+		mutated: "d.bump = nil",
 		tests:   []suite{{"mvcc", "TestHashWithoutBump"}},
 	}, {
 		what:    "bumps: a member that has lost the entry of a bump counts as corrupt",

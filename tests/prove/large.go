@@ -59,8 +59,8 @@ func largeMutations() []mutation {
 	}, {
 		what:    "disk: a slow snapshot is copied although nothing changes",
 		file:    "backend/snapshot.go",
-		old:     "if b.sizes.held.Load() >= size/heldShare {",
-		mutated: "if b.sizes.held.Load() >= 0 {",
+		old:     "held >= size/heldShare {",
+		mutated: "held >= 0 {",
 		tests:   []suite{{"backend", "TestSlowSnapshot"}},
 	}, {
 		what:    "memory: a restore builds the free list from a map of all pages",

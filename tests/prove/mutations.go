@@ -14,6 +14,7 @@ func mutations() []mutation {
 		startMutations(),
 		alarmMutations(),
 		bumpMutations(),
+		debtMutations(),
 		noSpaceMutations(),
 		processorMutations(),
 		storageMutations(), powerMutations(),
@@ -234,7 +235,7 @@ func storeMutations() []mutation {
 	}, {
 		what:    "defragmentation: changes during the copy are not recorded",
 		file:    "backend/commit.go",
-		old:     "jr.record(small, j)",
+		old:     "jr.record(small, j, b.next.version())",
 		mutated: "_ = jr",
 		tests:   []suite{{"backend", "TestMaintenanceUnderLoad|TestKilledDuringDefrag"}},
 	}, {

@@ -322,6 +322,14 @@ func remarks(f *schedulepb.Figures) []string {
 	for _, job := range f.Jobs {
 		out = append(out, jobText(job))
 	}
+	if f.Debt > 0 {
+		effect := "writes slow down above"
+		if f.Debt > f.AllowedDebt {
+			effect = "more than the allowed"
+		}
+		out = append(out, fmt.Sprintf("has a maintenance debt of %s (%s %s)",
+			strings.TrimSpace(sizeOf(f.Debt)), effect, strings.TrimSpace(sizeOf(f.AllowedDebt))))
+	}
 	if f.LogKept > 0 {
 		out = append(out, fmt.Sprintf("keeps %s of its log for members that lag, until the log reaches %s",
 			strings.TrimSpace(sizeOf(f.LogKept)), strings.TrimSpace(sizeOf(f.LogLimit))))

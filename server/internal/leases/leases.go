@@ -133,9 +133,10 @@ func (l Service) FollowLeadership(ctx context.Context) {
 	}
 }
 
-// maxRevokesInFlight limits how many revocations of expired leases are proposed at a time, so that they do not delay the proposals of
-// clients.
-const maxRevokesInFlight = 16
+// maxRevokesInFlight limits how many revocations of expired leases are proposed at a time. Usually there are far fewer,
+// because the lessor limits their rate. But one log entry can contain the grants of thousands of clients, and the
+// revocations must keep up with these.
+const maxRevokesInFlight = 4096
 
 // RevokeExpired revokes expired leases through the log. The lessor returns a lease again if its revocation fails.
 func (l Service) RevokeExpired(ctx context.Context) {

@@ -3,14 +3,17 @@
 package nospace
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/proposal"
 )
 
@@ -18,9 +21,10 @@ import (
 type Guard struct {
 	Limit quota.Limit
 	Disk  *quota.DiskSpace
-	// ID and Log must be set before Admit or Run is called. Grown does not need them.
-	ID  uint64
-	Log proposal.Log
+	// ID, Log and Backend must be set before Admit or Run is called. Grown does not need them.
+	ID      uint64
+	Log     proposal.Log
+	Backend *backend.Backend
 
 	logger *zap.Logger
 	// These channels wake Run: exceed if the file has grown beyond the quota, and full if a disk is nearly full. Both have capacity 1.
@@ -29,7 +33,7 @@ type Guard struct {
 	raising chan struct{}
 }
 
-// New returns a Guard without ID and Log.
+// New returns a Guard without ID, Log and Backend.
 func New(limit quota.Limit, disk *quota.DiskSpace, logger *zap.Logger) *Guard {
 	return &Guard{
 		Limit: limit, Disk: disk, logger: logger, exceed: make(chan struct{}, 1), full: make(chan struct{}, 1), raising: make(chan struct{}, 1),
@@ -56,12 +60,22 @@ const raiseTimeout = 5 * time.Second
 // to reach etcdctl, which waits for 5 s.
 const leaderlessTimeout = 3 * time.Second
 
+// roomTimeout limits the time for which a request waits until a compaction has made room.
+const roomTimeout = 4 * time.Second
+
 // Admit returns an error if a request would exceed the quota. It returns when the alarm has been applied, so the client finds the alarm,
 // and cannot disarm it too early. If the alarm cannot be raised, the request is refused anyway, and the next one tries again.
+//
+// Near the quota, a request first waits for the pages that a running compaction frees. If that takes too long, the
+// request is refused without an alarm.
 //
 // If this member is the only voter, Admit also refuses requests that need space while a disk is nearly full. If there are other voters,
 // Run decides whether the cluster can continue without this member.
 func (g *Guard) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
+	cost := quota.Cost(req)
+	if cost > 0 && !g.Backend.AwaitRoom(ctx, cost, roomTimeout) {
+		return cmp.Or(ctx.Err(), raftnode.ErrTooManyRequests)
+	}
 	if g.Limit.Admit(req) != nil {
 		// A defragmentation may make room while the request waits. The request is then admitted.
 		fits := false
@@ -70,7 +84,7 @@ func (g *Guard) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
 			return quota.ErrNoSpace
 		}
 	}
-	if quota.Cost(req) > 0 && g.Disk.Full() != nil && g.alone() && g.Disk.Measure() {
+	if cost > 0 && g.Disk.Full() != nil && g.alone() && g.Disk.Measure() {
 		g.raiseForDisk(ctx)
 		return quota.ErrNoSpace
 	}

@@ -74,7 +74,7 @@ func TestMistakes(t *testing.T) {
 		"05-read-index":      {{"r.raft.termCommitted &&", ""}, {"isMajority(conf.GetVoters(), r.cfg.ID, from)", "len(conf.GetVoters()) > 0"}, {"<= applied", "<= applied+1"}},
 		"06-lease-expiry":    {{"it.RemainingTTL > 0", "false"}, {"time.Duration(left)*time.Second+l.grace", "time.Duration(left)*time.Second"}},
 		"07-quota-alarm":     {{"l.Size()+cost < limit", "l.Size() < limit"}, {"Cost(r) > 0", "writes(r)"}},
-		"08-defragmentation": {{"!j.mu.everything && string(o.Key) > j.mu.limit", "true"}, {"delete(c.backlog, t)", "clear(c.backlog)"}},
+		"08-defragmentation": {{"!j.mu.everything && string(o.Key) > j.mu.limit", "true"}, {"c.backlog[1:]", "nil"}},
 		"09-restore":         {{"lastUsed(p.history)", "p.options.ToRevision"}, {"meta.Put([]byte(schema.MetaScheduledCompaction), target)", "meta.Put([]byte(schema.MetaFinishedCompaction), nil)"}},
 		"10-hashkv":          {{"rev.Main <= h.floor && h.filtered && !", "rev.Main < h.floor && h.filtered && !"}, {"rev.Main <= h.floor && h.filtered && !", "false && !"}},
 	}

@@ -225,6 +225,15 @@ func (tr *trial) compacted(n *node) int64 {
 	return must(n.maintenance.HashKV(tr.ctx, &pb.HashKVRequest{})).CompactRevision
 }
 
+func hashOfCompaction(tr *trial) string {
+	n, rev := tr.nodes[0], int64(0)
+	for i := range 12 {
+		rev = tr.put(n, fmt.Sprint("hashed/", i), 1_000_000)
+	}
+	must(n.kv.Compact(tr.ctx, &pb.CompactionRequest{Revision: rev, Physical: true}))
+	return fmt.Sprint("compacted at ", must(n.maintenance.HashKV(tr.ctx, &pb.HashKVRequest{Revision: rev})).CompactRevision)
+}
+
 func compactionAtStart(tr *trial) string {
 	n := tr.nodes[0]
 	for range 10 {

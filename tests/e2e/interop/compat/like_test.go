@@ -61,6 +61,9 @@ var stages = []stage{
 	{name: "quota", holds: true, flags: append(proc.Steady(), "--quota-backend-bytes=1000000", "--backend-batch-limit=1"), scenarios: []scenario{
 		{"full database", "concurrent puts", concurrentPutsAtQuota, "a stored put got " + noSpace + "; alarm: true"},
 	}},
+	{name: "hashes", scenarios: []scenario{
+		{"`HashKV` at the revision of one of the last ten compactions", "12 MB", hashOfCompaction, "compacted at -1"},
+	}},
 	{name: "watches", scenarios: []scenario{
 		{rowCatchUp, "batches", catchUpInBatches, "1000 events, 0 revisions behind; 100 events, 0 revisions behind"},
 		{rowCatchUp, "6 MB", catchUpOnMuch(false), "ResourceExhausted"},

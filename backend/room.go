@@ -1,0 +1,64 @@
+package backend
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
+)
+
+// The quota limits the size of the file, and only a defragmentation makes the file smaller. So pages that a task is
+// about to free must be free before writes need them. The functions in this file see to that.
+
+const (
+	// A sixteenth of the quota, but at most mostReserve, does not count as room. Deletions need new pages before they
+	// free any, and writes that were already admitted need pages, too.
+	reservePart, mostReserve = 16, 64 << 20
+	// pageFactor is the most space that keys and values usually take in pages, as a multiple of their size.
+	pageFactor = 2
+	// roomLook is the interval at which AwaitRoom checks the room.
+	roomLook = 10 * time.Millisecond
+)
+
+// room returns the size of the pages that writes can still fill before the file comes close to the quota. It may be
+// negative.
+func (b *Backend) room() int64 {
+	quota := b.cfg.QuotaBytes
+	if quota <= 0 {
+		return math.MaxInt64
+	}
+	used := b.sizes.file.Load() - b.sizes.free.Load() + b.sizes.gaps.Load() + pageFactor*b.pipeline.pendingBytes.Load()
+	return quota - min(quota/reservePart, mostReserve) - used
+}
+
+// Freeing announces a task that will free pages, such as a compaction, and returns its debt. Until the task calls done,
+// AwaitRoom waits for it.
+func (b *Backend) Freeing() (debt *pace.Debt, done func(context.Context)) {
+	b.freeing.Add(1)
+	debt = b.cfg.Pace.NewDebt(0)
+	return debt, func(ctx context.Context) {
+		// bbolt reuses a page only in the second commit after the one that has freed it. Near the quota, writes may
+		// need the pages earlier.
+		for range 2 {
+			if ctx.Err() == nil && b.sizes.held.Load() > b.room() {
+				_, _ = b.Background(ctx, nil) // the committer reports errors
+			}
+		}
+		debt.Close()
+		b.freeing.Add(-1)
+	}
+}
+
+// AwaitRoom blocks while a write of the given size would bring the file close to the quota, and a task is about to free
+// pages. It reports false if this is still so after the given time, or when ctx ends. It does not wait if the file is
+// already too large for the write, because free pages would not change that.
+func (b *Backend) AwaitRoom(ctx context.Context, bytes int64, patience time.Duration) bool {
+	for b.freeing.Load() > 0 && b.room() < bytes && b.sizes.file.Load()+bytes < b.cfg.QuotaBytes {
+		if patience -= roomLook; patience < 0 || routine.Sleep(ctx, roomLook) != nil {
+			return false
+		}
+	}
+	return true
+}

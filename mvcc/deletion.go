@@ -1,0 +1,188 @@
+package mvcc
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/mvcc/index"
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
+)
+
+// pieceSizes bounds the number of changes that one piece of a compaction examines. While there are requests, pieces are
+// short and take a small share of the time, unless the compaction falls behind.
+var pieceSizes = pace.Sizes{First: 2000, Least: 200, Most: 50_000, Busy: 2000, Share: 0.3}
+
+// pieceBytes bounds the total size of the changes in one piece. Large changes take long to hash, and bbolt rewrites
+// their neighbors. Each piece waits for a commit or two, so an urgent one must delete more than these commits add.
+const pieceBytes, urgentPieceBytes = 16 << 20, 96 << 20
+
+// deletion deletes the changes of one compaction from the file, in pieces. It takes a new view for each piece, so that
+// no view pins pages for long.
+type deletion struct {
+	*historyReader
+	store *Store
+	debt  *pace.Debt
+	info  CompactionInfo
+
+	// Exactly one of dropped and kept is set. With kept, all changes are examined, and added to hash unless it is nil.
+	dropped, kept *index.Set
+	cursor        index.Cursor // position in that set
+	hash          *historyHasher
+	bump          []byte // key of the newest entry of a bump that the scan has passed; nil for none
+	first         int64  // main revision of the first change that was examined
+
+	// The deletions of the current piece, their keys, and the size of the deleted changes. The slices are reused for
+	// the next piece. That is safe, because a piece is durable before the next one starts.
+	ops   []backend.Op
+	keys  []byte
+	bytes int64
+}
+
+// pieceLimits says where a piece ends.
+type pieceLimits struct {
+	changes, bytes int
+	hashAt         []byte // a hash has not read the changes from this key on; nil for no limit
+}
+
+// run deletes all pieces. The governor or the configuration sets the pause between two of them.
+func (d *deletion) run(ctx context.Context) (err error) {
+	cfg, started := &d.store.cfg, time.Now()
+	defer func() {
+		if err != nil {
+			cfg.OnCompactionPiece(CompactionProgress{Revision: d.lastRev})
+		}
+	}()
+	job := cfg.Pace.Start(pieceSizes)
+	defer job.Close()
+	for {
+		limits, err := d.awaitTurn(ctx, job)
+		if err != nil {
+			return err
+		}
+		from := time.Now()
+		worked, err := d.step(ctx, job, limits)
+		if err != nil {
+			return err
+		}
+		d.debt.Pay(d.bytes)
+		if d.report(time.Since(started), time.Since(from)); d.done {
+			return nil
+		}
+		if cfg.CompactionSleep > 0 && len(d.ops) > 0 {
+			err = d.debt.Excuse(func() error { return routine.Sleep(ctx, cfg.CompactionSleep) })
+		} else {
+			// The length of the pause depends on the time worked, not on the time spent waiting.
+			err = job.RestAfter(ctx, worked)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// awaitTurn waits until hashes and copies allow the next piece, and returns its limits.
+func (d *deletion) awaitTurn(ctx context.Context, job *pace.Job) (limits pieceLimits, err error) {
+	limits.changes, limits.bytes = cmp.Or(max(d.store.cfg.CompactionBatchLimit, 0), job.Size()), pieceBytes
+	if job.Urgent() {
+		limits.bytes = urgentPieceBytes
+	}
+	if limits.hashAt, err = d.store.walks.awaitRoom(ctx, d.lastRev, d.next); err != nil {
+		return limits, err
+	}
+	return limits, d.store.backend.AwaitCopies(ctx)
+}
+
+// report reports a piece that is durable.
+func (d *deletion) report(took, pieceTook time.Duration) {
+	d.info.Deleted += len(d.ops)
+	d.info.LongestPiece = max(d.info.LongestPiece, pieceTook)
+	p := CompactionProgress{
+		Revision: d.lastRev, Total: max(d.lastRev-d.first+1, 1), Deleted: d.info.Deleted, Took: took,
+		PieceDeleted: len(d.ops), PieceTook: pieceTook,
+	}
+	if d.done {
+		p.Done = p.Total
+	} else if d.first > 0 {
+		p.Done = d.nextRev - d.first
+	}
+	d.store.cfg.OnCompactionPiece(p)
+}
+
+// step deletes the changes of the next piece, and returns the processor time used. With the last piece, it records that
+// the compaction is finished.
+func (d *deletion) step(ctx context.Context, job *pace.Job, limits pieceLimits) (worked time.Duration, err error) {
+	view := d.store.backend.View()
+	worked, err = job.Worked(func() error { return d.scan(view, limits) })
+	view.Close()
+	if err != nil {
+		return 0, err
+	}
+	ops := d.ops
+	if d.done {
+		finished := []byte(schema.MetaFinishedCompaction)
+		ops = append(ops, backend.Op{Bucket: schema.Meta, Key: finished, Value: revision.Start(d.lastRev)})
+	}
+	if len(ops) == 0 {
+		return worked, ctx.Err()
+	}
+	committing, err := d.store.backend.Background(ctx, ops)
+	return worked + committing, err
+}
+
+// scan reads the next piece, and collects its deletions.
+func (d *deletion) scan(view *backend.View, left pieceLimits) error {
+	d.ops, d.keys, d.bytes = d.ops[:0], d.keys[:0], 0
+	scan := (*backend.View).Scan
+	if d.hash != nil {
+		scan = (*backend.View).ScanValues
+	}
+	for !d.done {
+		var stays revision.Revision
+		skip := false
+		err := d.piece(view, scan, func(r record) error {
+			if d.dropped != nil && !d.dropped.Contains(r.rev, &d.cursor) {
+				stays, skip = r.rev, true
+				return errStop
+			}
+			if left.changes == 0 || left.bytes <= 0 || left.hashAt != nil && bytes.Compare(r.k, left.hashAt) >= 0 {
+				return errStop
+			}
+			left.changes, left.bytes = left.changes-1, left.bytes-len(r.v)
+			d.examine(r)
+			return nil
+		})
+		if err != nil || !skip {
+			return err
+		}
+		next, more := d.dropped.Next(stays)
+		d.next, d.nextRev, d.done = revision.AppendKey(d.next[:0], next, false), next.Main, !more
+	}
+	return nil
+}
+
+// examine adds a change to the hash, and deletes it unless it is kept.
+func (d *deletion) examine(r record) {
+	if d.info.Scanned++; d.info.Scanned == 1 {
+		d.first = r.rev.Main
+	}
+	if d.hash != nil {
+		d.hash.add(r)
+	}
+	doomed := r.k
+	if r.isBump() { // it replaces the entry of the previous bump
+		doomed, d.bump = d.bump, bytes.Clone(r.k)
+	}
+	if doomed == nil || d.kept != nil && d.kept.Contains(r.rev, &d.cursor) {
+		return
+	}
+	from := len(d.keys)
+	d.keys = append(d.keys, doomed...)
+	d.ops = append(d.ops, backend.Op{Bucket: schema.Key, Key: d.keys[from:len(d.keys):len(d.keys)], Delete: true})
+	d.bytes += int64(len(r.k) + len(r.v))
+}

@@ -1,0 +1,72 @@
+package main
+
+// debtMutations let maintenance fall behind the writes.
+func debtMutations() []mutation {
+	return []mutation{{
+		what:    "debt: the share of a job ignores the debt",
+		file:    "backend/pace/debt.go",
+		old:     ", g.ledger.pressure())",
+		mutated: ", 0)",
+		tests:   []suite{{"backend/pace", "TestDebtLevelsOff"}},
+	}, {
+		what:    "debt: writes claim no time",
+		file:    "backend/pace/debt.go",
+		old:     "\tg.ledger.claimed.Add(claim)\n",
+		mutated: "",
+		tests:   []suite{{"backend/pace", "TestWritesClaimTime"}},
+	}, {
+		what:    "debt: a slow reader delays writes",
+		file:    "backend/pace/debt.go",
+		old:     "if d.excused {",
+		mutated: "if false {",
+		tests:   []suite{{"backend/pace", "TestExcusedDebt"}},
+	}, {
+		what:    "debt: writes never slow down",
+		file:    "backend/backend.go",
+		old:     "\tb.cfg.Pace.Delay()\n",
+		mutated: "",
+		tests:   []suite{{"tests/virtual/maintenance", "TestWritesWaitForCompactions"}},
+	}, {
+		what:    "debt: puts do not wait for the pages of a compaction",
+		file:    "backend/room.go",
+		old:     "b.freeing.Load() > 0",
+		mutated: "false",
+		tests:   []suite{{"tests/virtual/maintenance", "TestPutsWaitForCompactedSpace"}},
+	}, {
+		what:    "debt: a slow snapshot fills the quota",
+		file:    "backend/snapshot.go",
+		old:     "held-before > max(",
+		mutated: "false && held > max(",
+		tests:   []suite{{"tests/virtual/maintenance", "TestTasksEndUnderWrites"}},
+	}, {
+		what:    "debt: late leases are revoked at the usual rate",
+		file:    "mvcc/lease/loop.go",
+		old:     "l.cfg.MostLate == 0",
+		mutated: "true",
+		tests:   []suite{{"tests/virtual/maintenance", "TestRevocationsKeepUp"}},
+	}, {
+		what:    "debt: few revocations share a log entry",
+		file:    "server/internal/leases/leases.go",
+		old:     "maxRevokesInFlight = 4096",
+		mutated: "maxRevokesInFlight = 16",
+		tests:   []suite{{"tests/virtual/maintenance", "TestRevocationsKeepUp"}},
+	}, {
+		what:    "debt: waiting compactions run one by one",
+		file:    "mvcc/compactor.go",
+		old:     "case 2:",
+		mutated: "case -1:",
+		tests:   []suite{{"mvcc", "TestWaitingCompactionsMerge"}},
+	}, {
+		what:    "debt: a compaction skips half of a split leaf",
+		file:    "mvcc/index/tree.go",
+		old:     "tidyUntil: s.leaf.tidyUntil",
+		mutated: "tidyUntil: math.MaxInt64",
+		tests:   []suite{{"mvcc/index", "TestDropAgreesWithCompact"}},
+	}, {
+		what:    "debt: a compaction skips a deleted key",
+		file:    "mvcc/index/index.go",
+		old:     "\ts.leaf.tidyUntil = min(s.leaf.tidyUntil, rev.Main)\n",
+		mutated: "",
+		tests:   []suite{{"mvcc/index", "TestDropAgreesWithCompact"}},
+	}}
+}
