@@ -111,7 +111,11 @@ func (b *bench) restoreAndSave(ctx context.Context, server contender, store disk
 	restore := func(c *cluster) error {
 		return b.besideCopy(server, "snapshot restore"+store.label, store.full, b.fileBytes, func() error { return b.restore(ctx, c, store.full) })
 	}
-	return b.withMember(ctx, server, restore, func(c *cluster, _ *clientv3.Client) error {
+	return b.withMember(ctx, server, restore, func(c *cluster, client *clientv3.Client) error {
+		hash := func() error { return hashKV(ctx, c, client) }
+		if err := b.besideCopy(server, "endpoint hashkv"+store.label, store.full, b.fileBytes, hash); err != nil {
+			return err
+		}
 		return b.besideCopy(server, "snapshot save"+store.label, store.full, b.fileBytes, func() error {
 			return c.save(ctx, filepath.Join(c.dir, "saved.db"))
 		})

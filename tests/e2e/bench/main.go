@@ -57,6 +57,9 @@ type options struct {
 	// scenarios selects the scenarios of the overload row. Their members have overloadBytes of memory each.
 	scenarios     *regexp.Regexp
 	overloadBytes int64
+	// Each of the loads of the row sustained lasts for sustainFor.
+	loads      []sustainedLoad
+	sustainFor time.Duration
 }
 
 // contender is one of the two servers.
@@ -67,9 +70,13 @@ type contender struct {
 }
 
 var (
-	allRows = []string{"put", "txn", "get", "range", "single", "stages", "kubernetes", "watch", "crowd", "memory", "restart", "local", "hash", "snapshot", "backup", "inspect", "compaction", "defrag", "disk", "waits", "console", "cycle", "return", "tests"}
+	allRows = []string{
+		"put", "txn", "get", "range", "single", "stages", "kubernetes", "watch", "crowd", "memory", "restart", "local",
+		"hash", "snapshot", "backup", "inspect", "compaction", "defrag", "disk", "waits",
+		"kept", "pressed", "console", "cycle", "return", "tests",
+	}
 	// moreRows are measured only on request, because they take a long time.
-	moreRows = []string{"mixed", "defrag-large", "scale", "large", "overload"}
+	moreRows = []string{"mixed", "defrag-large", "scale", "large", "overload", "sustained"}
 )
 
 // usage is the help text above the list of flags. Its durations are for a machine with two cores and an SSD.
@@ -94,6 +101,9 @@ round of a row takes about:
   defrag        30 s /
   disk          20 s, after 15 s to prepare a file of --file-size once
   waits         20 s, with the same file
+  kept          a minute: compactions of 10,000 revisions among 10,000 keys, and among --keys
+  pressed       five times --warmup and --duration, and half a minute: snapshot and defragmentation
+                at the highest rate of puts, and at half of it
   console       a minute to write --keys once, and six times --duration, twice
   cycle         3 minutes, at most --limit and what comes before
   return        3 minutes: a member that has missed --missed of writes catches up over a link of
@@ -106,6 +116,7 @@ round of a row takes about:
                 each step at most --limit
   overload      a minute and --duration for each of --scenarios, once: more load than three members
                 with --member-memory of memory each can handle
+  sustained     --sustain for each of --loads: writes that never rest, with automatic compaction
 
 "make-store --data-dir DIR" creates such a store for other purposes; see its --help.
 
@@ -141,7 +152,10 @@ func parseOptions(args []string) (*options, error) {
 	f.IntVar(&o.rounds, "rounds", 3, "number of rounds; the tables show medians")
 	f.DurationVar(&o.duration, "duration", 10*time.Second, "duration of each measurement")
 	f.DurationVar(&o.warmup, "warmup", 2*time.Second, "duration of the load before each measurement")
-	f.IntVar(&o.keys, "keys", 1_000_000, "number of keys in the store for the row restart")
+	f.IntVar(&o.keys, "keys", 1_000_000, "number of keys in the store for the rows restart and kept")
+	loads := f.String("loads", "1:20000:2000:0:5s,3:20000:2000:0:5s,1:20000:2000:2:5s,1:400:100000:0:5s,1:200000:100:0:5m",
+		"loads for the row sustained, as MEMBERS:KEYS:BYTES:LOOPS:WINDOW, where LOOPS busy loops run beside the servers")
+	f.DurationVar(&o.sustainFor, "sustain", 15*time.Minute, "duration of each load of the row sustained")
 	sizes := f.String("sizes", "100000,1000000,5000000", "numbers of keys for the row scale")
 	stores := f.String("stores", "10000000:100000000:16,100000:100000:1048576",
 		"stores for the row large, as KEYS:REVISIONS:BYTES, where BYTES is the size of a value")
@@ -182,6 +196,9 @@ func parseOptions(args []string) (*options, error) {
 	if o.stores, err = parseStores(*stores); err != nil {
 		return nil, fmt.Errorf("--stores: %w", err)
 	}
+	if o.loads, err = parseLoads(*loads); err != nil {
+		return nil, fmt.Errorf("--loads: %w", err)
+	}
 	if o.members, err = numbers(*members); err != nil {
 		return nil, fmt.Errorf("--members: %w", err)
 	}
@@ -217,6 +234,9 @@ func (o *options) validate() error {
 	}
 	if o.rounds < 1 || o.rate < 1 || o.duration <= 0 || o.keys < 1 || o.revisions < 1 || o.limit <= 0 {
 		return errors.New("rounds, rate, duration, limit, keys and revisions must be positive")
+	}
+	if o.sustainFor < time.Second {
+		return errors.New("--sustain must be at least 1s")
 	}
 	if min(o.sizeBytes, o.largeBytes, o.fileBytes, o.missedBytes, o.overloadBytes) < 1<<20 || o.inUseBytes < 1 || o.inUseBytes > o.sizeBytes {
 		return errors.New("size, large-size, file-size, missed and member-memory must be at least 1MiB, and in-use at most size")
@@ -335,6 +355,8 @@ func (b *bench) all(ctx context.Context) error {
 		{[]string{"local"}, b.local},
 		{[]string{"hash", "snapshot", "backup", "inspect", "compaction", "defrag"}, b.maintenance},
 		{[]string{"disk", "waits"}, b.disk},
+		{[]string{"kept"}, b.kept},
+		{[]string{"pressed"}, b.pressed},
 		{[]string{"console"}, b.console},
 		{[]string{"cycle"}, b.cycle},
 		{[]string{"return"}, b.comeBack},
@@ -344,6 +366,7 @@ func (b *bench) all(ctx context.Context) error {
 		{[]string{"scale"}, b.scale},
 		{[]string{"large"}, b.syntheticStores},
 		{[]string{"overload"}, b.overload},
+		{[]string{"sustained"}, b.sustained},
 	} {
 		if slices.ContainsFunc(part.rows, b.wants) {
 			if err := part.run(ctx); err != nil {
