@@ -32,9 +32,10 @@ import (
 
 const (
 	partSuffix = ".snap.db.part"
-	// syncEveryBytes is the amount of data written between two syncs. Because it is small, the last sync is short, and the syncs of the log
-	// on the same disk are not delayed for long.
-	syncEveryBytes = 1 << 20
+	// syncEveryBytes is the amount of data written between two syncs. It keeps the last sync short, and other syncs on
+	// the disk do not wait for much data. But it must be well above the megabyte that the leader's log gains with each
+	// sync. Otherwise, on a busy disk, the member would miss as much during the transfer as it receives.
+	syncEveryBytes = 8 << 20
 	// resumableFor is how long the incomplete file of a transfer is kept after its stream has ended. It is much longer than resumeWindow,
 	// because a sender may have to read the image up to the offset before it sends the next chunk.
 	resumableFor = 10 * time.Minute
