@@ -20,7 +20,9 @@ import (
 // copySizes limits the size of one piece of a copy, in bytes of keys and values. Pieces stay small, because a
 // sync of the log may have to wait until the disk has written the piece. For a disk that suddenly writes only 15
 // MB/s, the size of a piece while there are requests is the work of 17 ms.
-var copySizes = pace.Sizes{First: 256 << 10, Least: 128 << 10, Most: 1 << 20, Busy: 256 << 10, Share: 0.25}
+var copySizes = pace.Sizes{
+	First: 256 << 10, Least: 128 << 10, Most: 1 << 20, Busy: 256 << 10, Share: 0.25, Urgent: 1 << 20,
+}
 
 const (
 	// keyOverhead is added to the size of every pair when the size of a piece is determined. Without it,
@@ -61,9 +63,12 @@ type copier struct {
 
 	path string
 	file *os.File
-	// loader writes the revisions of bucket Key to the new file. It is nil when all revisions have been
-	// written. If bucket Key is too small to have pages of its own, no loader is used.
+	// loader writes the revisions of bucket Key to the new file. It is nil once it has passed
+	// loadUpTo. If bucket Key is too small to have pages of its own, no loader is used.
 	loader *boltfile.Loader
+	// loadUpTo is the last revision at the start of the copy. The loader can only append pages. If it followed the
+	// writes of clients while compactions delete as much, the copy could become larger than the original.
+	loadUpTo []byte
 	// newDB is the new file, opened as a bbolt database. It is nil while the loader is in use. It
 	// receives everything that the loader does not write: the other buckets, later revisions, and
 	// changed keys.
@@ -206,14 +211,16 @@ func (c *copier) discard() {
 	}
 }
 
-// listBuckets lists all buckets except schema.Key. It also reports whether schema.Key is large enough to
-// have pages of its own.
+// listBuckets lists all buckets except schema.Key, and sets loadUpTo. It also reports whether schema.Key is large
+// enough to have pages of its own.
 func (c *copier) listBuckets() (hasPages bool, err error) {
 	shared, err := c.b.pin()
 	if err != nil {
 		return false, err
 	}
 	defer shared.unref()
+	last, _ := shared.buckets[schema.Key].Cursor().Last()
+	c.loadUpTo = bytes.Clone(last)
 	return shared.buckets[schema.Key].Root() != 0, shared.tx.ForEach(func(name []byte, _ *bolt.Bucket) error {
 		if string(name) != schema.Key.Name() {
 			c.buckets = append(c.buckets, string(name))
@@ -375,7 +382,7 @@ func (c *copier) loadFrom(source *sharedTx) (moved int, err error) {
 	if err := c.loader.Flush(); err != nil {
 		return 0, err
 	}
-	if k == nil {
+	if k == nil || bytes.Compare(k, c.loadUpTo) > 0 {
 		err = c.finishLoading()
 	}
 	return moved, err

@@ -282,3 +282,34 @@ func TestPiecesAreSmall(t *testing.T) {
 		t.Errorf("the largest piece had %d bytes, want at most %d", largest, most)
 	}
 }
+
+// TestCopyReusesPages replaces the oldest revisions with new ones after each piece, as clients and compactions do. The
+// copy must not have room for both.
+func TestCopyReusesPages(t *testing.T) {
+	const kept, perPiece = 2000, 70
+	b := open(t, Config{NoSync: true})
+	defer closeAndCheck(t, b)
+	value, last := strings.Repeat("v", 7500), 0
+	write := func(n int) {
+		var old []Op
+		for range n {
+			last++
+			if put(b, last, value); last > kept {
+				old = append(old, Op{Bucket: schema.Key, Key: revKey(last - kept), Delete: true})
+			}
+		}
+		flush(t, b)
+		background(t, b, old)
+	}
+	write(kept)
+	pieces := 0
+	result, err := b.Defrag(t.Context(), DefragOptions{Progress: func(phase string, _, _ int64) {
+		if pieces++; phase == "copy" && pieces < 30 {
+			write(perPiece)
+		}
+	}})
+	must(t, err)
+	if result.SizeAfter > result.SizeBefore*5/4 {
+		t.Errorf("the file has grown from %d to %d bytes", result.SizeBefore, result.SizeAfter)
+	}
+}

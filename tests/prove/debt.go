@@ -68,5 +68,11 @@ func debtMutations() []mutation {
 		old:     "\ts.leaf.tidyUntil = min(s.leaf.tidyUntil, rev.Main)\n",
 		mutated: "",
 		tests:   []suite{{"mvcc/index", "TestDropAgreesWithCompact"}},
+	}, {
+		what:    "debt: a copy under load is larger than the original",
+		file:    "backend/copy.go",
+		old:     " || bytes.Compare(k, c.loadUpTo) > 0",
+		mutated: "",
+		tests:   []suite{{"backend", "TestCopyReusesPages"}},
 	}}
 }
