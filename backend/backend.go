@@ -126,6 +126,7 @@ type Backend struct {
 
 	journals journals
 	freeing  atomic.Int64 // number of tasks that will free pages; see Freeing
+	reserve  atomic.Int64 // the part of the quota that writes must leave unused until these tasks have ended
 
 	// The next group of fields belongs to the committer goroutine.
 

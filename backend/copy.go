@@ -35,7 +35,7 @@ const (
 
 const (
 	// The database changes while it is copied. These changes are copied in rounds. The last round is the
-	// first one that copies at most smallRest keys. If there is no such round among the first maxRounds,
+	// first one that copies and leaves at most smallRest keys. If there is no such round among the first maxRounds,
 	// the database changes as fast as it is copied, and more rounds would not help.
 	smallRest = 1000
 	maxRounds = 16
@@ -231,7 +231,7 @@ func (c *copier) listBuckets() (hasPages bool, err error) {
 
 // copyAndCatchUp copies until the copy has almost caught up with the database. phase is the name for
 // progress reports until the copy first reaches the end of the database, and chasePhase the name after
-// that.
+// that. Without a name, there are no reports.
 func (c *copier) copyAndCatchUp(phase, chasePhase string) error {
 	for rounds := 0; ; {
 		moved, atEnd, err := c.piece()
@@ -242,10 +242,12 @@ func (c *copier) copyAndCatchUp(phase, chasePhase string) error {
 			phase = chasePhase
 		}
 		all := max(c.total, c.copied)
-		c.report(phase, c.copied, all)
+		if phase != "" {
+			c.report(phase, c.copied, all)
+		}
 		c.job.Progress(copyPart * float64(c.copied) / float64(max(all, 1)))
 		if atEnd {
-			if rounds++; moved <= smallRest || rounds == maxRounds {
+			if rounds++; moved+c.journal.waiting() <= smallRest || rounds == maxRounds {
 				return nil
 			}
 		}
@@ -382,7 +384,9 @@ func (c *copier) loadFrom(source *sharedTx) (moved int, err error) {
 	if err := c.loader.Flush(); err != nil {
 		return 0, err
 	}
-	if k == nil || bytes.Compare(k, c.loadUpTo) > 0 {
+	// The loader cannot delete, so a full journal stops compactions until its end. Near the quota, they cannot wait.
+	blocks := c.journal.full() && c.b.room() < c.total-c.copied
+	if k == nil || blocks || bytes.Compare(k, c.loadUpTo) > 0 {
 		err = c.finishLoading()
 	}
 	return moved, err

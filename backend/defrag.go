@@ -86,6 +86,7 @@ func (d *defrag) run(ctx context.Context, opts DefragOptions) (err error) {
 		return err
 	}
 	d.b.cfg.step("sync", d.path)
+	d.journal.ending.Store(true)
 	if err := d.copyAndCatchUp("swap", "swap"); err != nil { // copies changes made during the last part of the verification
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
@@ -37,6 +38,8 @@ func (t touch) compare(other touch) int {
 // Appended revisions need not be recorded. They are greater than all keys that have been copied, so
 // the copy will still reach them.
 type journal struct {
+	ending atomic.Bool // the last step of a defragmentation is near
+
 	mu struct {
 		sync.Mutex
 		touched map[touch]struct{}
@@ -133,12 +136,19 @@ func (j *journal) reached(key []byte, backlog int) {
 }
 
 // mostTouched is the number of changed keys, about 30 MiB, at which compactions have to wait for the copy.
-const mostTouched = 250_000
+// Before the last step of a defragmentation, which blocks commits, the limit is lastTouched.
+const mostTouched, lastTouched = 250_000, 10_000
 
-func (j *journal) full() bool {
+// waiting returns the number of keys that have to be copied again.
+func (j *journal) waiting() int {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return len(j.mu.touched)+j.mu.backlog >= mostTouched
+	return len(j.mu.touched) + j.mu.backlog
+}
+
+func (j *journal) full() bool {
+	waiting := j.waiting()
+	return waiting >= mostTouched || waiting >= lastTouched && j.ending.Load()
 }
 
 // AwaitCopies blocks while a defragmentation or a snapshot is copying the file and too many changed

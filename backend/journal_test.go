@@ -41,5 +41,8 @@ func TestAwaitCopies(t *testing.T) {
 		waits("the copy has taken it", true)
 		j.reached(nil, 0)
 		waits("the copy has caught up", false)
+		j.reached(nil, lastTouched)
+		j.ending.Store(true)
+		waits("the last step would take too long", true)
 	})
 }

@@ -25,18 +25,33 @@ const (
 // room returns the size of the pages that writes can still fill before the file comes close to the quota. It may be
 // negative.
 func (b *Backend) room() int64 {
-	quota := b.cfg.QuotaBytes
-	if quota <= 0 {
+	if b.cfg.QuotaBytes <= 0 {
 		return math.MaxInt64
 	}
-	used := b.sizes.file.Load() - b.sizes.free.Load() + b.sizes.gaps.Load() + pageFactor*b.pipeline.pendingBytes.Load()
-	return quota - min(quota/reservePart, mostReserve) - used
+	if b.freeing.Load() > 0 {
+		return b.unused() - b.reserve.Load()
+	}
+	return b.unused() - b.nextReserve()
+}
+
+// unused returns the part of the quota that writes can still fill, including the reserve.
+func (b *Backend) unused() int64 {
+	reusable := b.sizes.free.Load() - b.sizes.gaps.Load()
+	return b.cfg.QuotaBytes - b.sizes.file.Load() + reusable - pageFactor*b.pipeline.pendingBytes.Load()
+}
+
+// nextReserve returns the reserve for a task that begins now. It leaves half of the unused space to writes. Otherwise,
+// each compaction of a nearly full database would stop them.
+func (b *Backend) nextReserve() int64 {
+	return max(0, min(b.cfg.QuotaBytes/reservePart, mostReserve, b.unused()/2))
 }
 
 // Freeing announces a task that will free pages, such as a compaction, and returns its debt. Until the task calls done,
 // AwaitRoom waits for it.
 func (b *Backend) Freeing() (debt *pace.Debt, done func(context.Context)) {
-	b.freeing.Add(1)
+	if b.freeing.Add(1) == 1 {
+		b.reserve.Store(b.nextReserve())
+	}
 	debt = b.cfg.Pace.NewDebt(0)
 	return debt, func(ctx context.Context) {
 		// bbolt reuses a page only in the second commit after the one that has freed it. Near the quota, writes may
@@ -53,9 +68,12 @@ func (b *Backend) Freeing() (debt *pace.Debt, done func(context.Context)) {
 
 // AwaitRoom blocks while a write of the given size would bring the file close to the quota, and a task is about to free
 // pages. It reports false if this is still so after the given time, or when ctx ends. It does not wait if the file is
-// already too large for the write, because free pages would not change that.
+// already too large for the write, because free pages would not change that, or if commits fail.
 func (b *Backend) AwaitRoom(ctx context.Context, bytes int64, patience time.Duration) bool {
 	for b.freeing.Load() > 0 && b.room() < bytes && b.sizes.file.Load()+bytes < b.cfg.QuotaBytes {
+		if b.Err() != nil {
+			break
+		}
 		if patience -= roomLook; patience < 0 || routine.Sleep(ctx, roomLook) != nil {
 			return false
 		}

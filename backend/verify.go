@@ -24,6 +24,10 @@ func (c *copier) verify() error {
 	if err := c.debt.Excuse(c.verifyStructure); err != nil {
 		return err
 	}
+	// Otherwise, the first piece would copy the writes of all this time, and pin the pages of the database meanwhile.
+	if err := c.copyAndCatchUp("", ""); err != nil {
+		return err
+	}
 	v := verifier{copier: c}
 	for done := false; !done; {
 		var err error

@@ -143,7 +143,8 @@ func (d *Debt) Round() {
 }
 
 // Excuse calls wait, which waits for something that more time for background work cannot speed up, such as a client.
-// Meanwhile, the debt has no effect, although Stats shows it. Afterwards, the writes of this time are forgiven.
+// Meanwhile, the debt has no effect as long as there is room below the quota, although Stats shows it. Afterwards, the
+// writes of this time are forgiven.
 func (d *Debt) Excuse(wait func() error) error {
 	var before int64
 	d.change(func(written int64) { d.excused, before = true, written })
@@ -173,10 +174,10 @@ func (l *ledger) pressure() (pressure float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, d := range l.mu.debts {
-		if d.excused {
+		allowed, full := l.allowed()
+		if d.excused && !full {
 			continue
 		}
-		allowed, full := l.allowed()
 		if d.most > 0 {
 			allowed = min(allowed, d.most)
 		}

@@ -118,6 +118,22 @@ func TestExcusedDebt(t *testing.T) {
 	})
 }
 
+// TestNoExcuseAtTheQuota checks that writes slow down without room, whatever the task waits for. A follower has no other
+// way to stay below its quota.
+func TestNoExcuseAtTheQuota(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		g := New(false)
+		g.SetSpace(func() (data, room int64) { return 0, 0 })
+		debt := g.NewDebt(0)
+		defer debt.Close()
+		w := startWriter(t, g, 1, 100_000)
+		_ = debt.Excuse(func() error { return Sleep(t.Context(), 10*time.Second) })
+		if written := w.written.Load(); written > 10_000_000 {
+			t.Errorf("%d bytes were written in 10s", written)
+		}
+	})
+}
+
 // TestRound checks that writes which cause no work leave the debt, and that paying in advance is impossible.
 func TestRound(t *testing.T) {
 	g := New(false)

@@ -17,7 +17,7 @@ func debtMutations() []mutation {
 	}, {
 		what:    "debt: a slow reader delays writes",
 		file:    "backend/pace/debt.go",
-		old:     "if d.excused {",
+		old:     "if d.excused && !full {",
 		mutated: "if false {",
 		tests:   []suite{{"backend/pace", "TestExcusedDebt"}},
 	}, {
@@ -29,8 +29,8 @@ func debtMutations() []mutation {
 	}, {
 		what:    "debt: puts do not wait for the pages of a compaction",
 		file:    "backend/room.go",
-		old:     "b.freeing.Load() > 0",
-		mutated: "false",
+		old:     "for b.freeing.Load() > 0",
+		mutated: "for false",
 		tests:   []suite{{"tests/virtual/maintenance", "TestPutsWaitForCompactedSpace"}},
 	}, {
 		what:    "debt: a slow snapshot fills the quota",

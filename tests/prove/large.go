@@ -23,8 +23,8 @@ func largeMutations() []mutation {
 	}, {
 		what:    "memory: a defragmentation records every page that a compaction deletes",
 		file:    "backend/journal.go",
-		old:     "return len(j.mu.touched)+j.mu.backlog >= mostTouched",
-		mutated: "return len(j.mu.touched) >= mostTouched",
+		old:     "return len(j.mu.touched) + j.mu.backlog",
+		mutated: "return len(j.mu.touched)",
 		tests:   []suite{{"backend", "TestAwaitCopies"}},
 	}, {
 		what:    "maintenance: a defragmentation starts during a long compaction",

@@ -73,7 +73,7 @@ const roomTimeout = 4 * time.Second
 // Run decides whether the cluster can continue without this member.
 func (g *Guard) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
 	cost := quota.Cost(req)
-	if cost > 0 && !g.Backend.AwaitRoom(ctx, cost, roomTimeout) {
+	if cost > 0 && g.Log.Alarms.Check(req) == nil && !g.Backend.AwaitRoom(ctx, cost, roomTimeout) {
 		return cmp.Or(ctx.Err(), raftnode.ErrTooManyRequests)
 	}
 	if g.Limit.Admit(req) != nil {
