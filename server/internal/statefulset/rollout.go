@@ -97,7 +97,10 @@ type pod struct {
 		Name, UID, ResourceVersion, DeletionTimestamp string
 		Labels                                        map[string]string
 	}
-	Spec   struct{ Volumes []volume }
+	Spec struct {
+		NodeName string
+		Volumes  []volume
+	}
 	Status struct {
 		Phase             string
 		ContainerStatuses []containerStatus
@@ -128,17 +131,22 @@ func (p pod) container() containerStatus {
 	return containerStatus{}
 }
 
-// isBroken reports whether the member has never started in this pod, or crashes repeatedly and has a volume that outlives the pod. A member that
-// only restarts, for example with its node, is not broken: its template may be the one that works.
+// isBroken reports whether the member has never started in this pod, or crashes repeatedly. A member that only
+// restarts, for example with its node, is not broken: its template may be the one that works.
+//
+// Kubernetes may lose the status of a container when its node restarts. So a pod that has a node may have data,
+// whatever its status says, and counts as broken only if its volume outlives it.
 func (p pod) isBroken() bool {
+	isClaim := func(v volume) bool { return v.Name == volumeName && v.PersistentVolumeClaim != nil }
+	hasNode := p.Spec.NodeName != "" || len(p.Status.ContainerStatuses) > 0
 	switch c := p.container(); {
-	case len(p.Status.ContainerStatuses) == 0: // it has no node yet
+	case hasNode && !slices.ContainsFunc(p.Spec.Volumes, isClaim):
+		return false
+	case len(p.Status.ContainerStatuses) == 0:
 		return p.Status.Phase == "Pending"
 	case c.State.Waiting == nil:
 		return false
-	case c.State.Waiting.Reason == "CrashLoopBackOff":
-		return slices.ContainsFunc(p.Spec.Volumes, func(v volume) bool { return v.Name == volumeName && v.PersistentVolumeClaim != nil })
 	default:
-		return c.RestartCount == 0 && c.LastState.Terminated == nil
+		return c.State.Waiting.Reason == "CrashLoopBackOff" || c.RestartCount == 0 && c.LastState.Terminated == nil
 	}
 }

@@ -38,6 +38,8 @@ func TestUnblockRollout(t *testing.T) {
 		{why: "a wrong setting", others: with("old", crashing), deleted: "store-0 store-1"},
 		{why: "a partition", set: changed(blocked, `"partition": 0`, `"partition": 1`), deleted: "store-1"},
 		{why: "the data would be lost", others: changed(with("old", crashing), "persistentVolumeClaim", "emptyDir")},
+		{why: "the count was reset", others: changed(with("old", noImage), "persistentVolumeClaim", "emptyDir")},
+		{why: "the status was lost", others: `"labels": {}}, "spec": {"nodeName": "n"}, "status": {"phase": "Pending"}`},
 		{why: "the members run", others: with("old", running)},
 		{why: "the nodes restart", others: with("old", restarting)},
 		{why: "the pods have the current template", others: with("new", noImage)},
