@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/simdisk"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -86,6 +87,9 @@ type Opened struct {
 	Restarted     bool             // the log existed before this start
 	// Contacts are the other members. A member that joins uses their addresses until it has applied the membership.
 	Contacts []member.Member
+	// Gone are the IDs of former members that this one must not call while it applies its log, because it continues
+	// without them. ForceNewCluster sets it.
+	Gone []uint64
 }
 
 // End returns the position of the last entry in the log.
@@ -93,6 +97,8 @@ func (o *Opened) End() raftnode.Position { return endOf(o.Recovered) }
 
 // Open opens the member's log and database. Call it after CheckDirectory and Dir.Prepare.
 func (b *Boot) Open(ctx context.Context) (*Opened, error) {
+	b.keepOwner() // first the folders, from which new files inherit their owner
+	defer b.keepOwner()
 	if b.old != nil && !b.Config.ForceNewCluster && !b.offline {
 		if err := b.refuseOldPeers(ctx, b.old.members.Members()); err != nil {
 			return nil, err
@@ -124,8 +130,17 @@ func (b *Boot) Close() error {
 			err = errors.Join(err, fmt.Errorf("closing the database: %w; what it lacks is in the log, and will be "+
 				"applied at the next start", closeErr))
 		}
+		b.keepOwner()
 	}
 	return err
+}
+
+// keepOwner completes the work of vfs.Inheriting, for files that were created in other ways.
+func (b *Boot) keepOwner() {
+	if err := vfs.KeepOwner(b.dir.Root, b.Config.WALDir); err != nil {
+		b.Logger.Info("cannot give new files to the owner of the data directory; use chown -R before this member runs "+
+			"as that user", zap.Error(err))
+	}
 }
 
 func (b *Boot) walOptions() wal.Options {

@@ -28,7 +28,7 @@ func (d Disk) Free(dir string) (int64, error) {
 // Files returns the file system for the log and raft's snapshot files. It is never nil.
 func (d Disk) Files() vfs.FS {
 	if d.FS == nil {
-		return vfs.OS{}
+		return vfs.Inheriting{}
 	}
 	return d.FS
 }

@@ -72,6 +72,8 @@ func (r *Restorer) prepare(ctx context.Context, source string, rev int64) (snaps
 	if err != nil {
 		return prepared, refuse("%s", err)
 	}
+	// This file becomes the database. If its owner cannot be changed, the start has already said so.
+	_ = vfs.KeepOwner(filepath.Dir(r.SafetyDir), "")
 	if err = r.Images.Stage(work, prepared.SHA256); err != nil {
 		os.Remove(work)
 	}

@@ -21,7 +21,7 @@ func installingMutations() []mutation {
 		tests:   []suite{{"cmd/upkeep/links", "TestSlowLookup"}},
 	}, {
 		what:    "upkeepctl: files that root restores for a service belong to root",
-		file:    "cmd/upkeepctl/command/owner_unix.go",
+		file:    "backend/vfs/owner_unix.go",
 		old:     "return root.Lchown(path, int(owner.Uid), int(owner.Gid))",
 		mutated: "return nil",
 		tests:   []suite{{"cmd/upkeepctl/command", "TestRootWritesForTheOwner"}},

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
@@ -87,7 +88,7 @@ do not change.`,
 		shown := a.startProgress("restoring into "+options.DataDir, bytesUnit)
 		defer shown.end()
 		result, err := plan.Run(cmd.Context(), options)
-		if err = plainJoin(err, keepOwner(options.DataDir, options.WALDir)); err != nil {
+		if err = plainJoin(err, vfs.KeepOwner(options.DataDir, options.WALDir)); err != nil {
 			return err
 		}
 		if result.LostLeases > 0 {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -41,7 +42,7 @@ that no server is using.`,
 				return errEmptyDataDir
 			}
 			err := a.defragFile(cmd, filepath.Join(dataDir, "member", "snap", "db"), options.LockTimeout)
-			if err = plainJoin(err, keepOwner(dataDir, "")); err != nil {
+			if err = plainJoin(err, vfs.KeepOwner(dataDir, "")); err != nil {
 				//lint:ignore ST1005 etcdutl's text
 				return fmt.Errorf("Failed to defragment etcd data[%s] (%w)", dataDir, err)
 			}

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -38,7 +39,7 @@ func newSnapshotRestore(a *app) *cobra.Command {
 		if err != nil {
 			return naming(args[0], err)
 		}
-		if err := keepOwner(o.DataDir, o.WALDir); err != nil {
+		if err := vfs.KeepOwner(o.DataDir, o.WALDir); err != nil {
 			return err
 		}
 		if result.LostLeases > 0 {

@@ -1,24 +1,27 @@
 //go:build unix
 
-package command
+package vfs
 
 import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
-// keepOwner is called after a command has written files into a data directory. If root has run the command, keepOwner
-// gives these files to the owner of the directory, because the member runs as that user.
+// KeepOwner is called after files were written into a data directory. If this process runs as root, KeepOwner gives
+// them to the owner of the directory, because the member usually runs as that user.
 //
-// In the data directory, keepOwner changes only files below member/. If the directory is a mount point, other files in
-// it may belong to the system.
-func keepOwner(dataDir, walDir string) error {
+// It changes only the folders that a member creates. If the directory is a mount point, other files in it may belong to
+// the system.
+func KeepOwner(dataDir, walDir string) (err error) {
 	if os.Geteuid() != 0 {
 		return nil
 	}
-	err := changeOwner(dataDir, "member")
+	for _, part := range []string{"member", "safety", "fixtures"} {
+		err = errors.Join(err, changeOwner(dataDir, part))
+	}
 	if walDir != "" {
 		err = errors.Join(err, changeOwner(walDir, "."))
 	}
@@ -44,6 +47,9 @@ func changeOwner(dir, part string) error {
 		return err
 	}
 	defer root.Close()
+	if opened, err := root.Stat("."); err != nil || !os.SameFile(info, opened) {
+		return err // dir was replaced in the meantime
+	}
 	return fs.WalkDir(root.FS(), part, func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -52,6 +58,9 @@ func changeOwner(dir, part string) error {
 			return err
 		}
 		info, err := root.Lstat(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -61,4 +70,12 @@ func changeOwner(dir, part string) error {
 		}
 		return root.Lchown(path, int(owner.Uid), int(owner.Gid))
 	})
+}
+
+// inheritOwner gives a file or folder that root has just created to the owner of the directory that contains it. This
+// is best effort, because root may lack the right to do so, as in a container.
+func inheritOwner(path string) {
+	if os.Geteuid() == 0 {
+		_ = changeOwner(filepath.Dir(path), filepath.Base(path))
+	}
 }
