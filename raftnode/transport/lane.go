@@ -149,6 +149,7 @@ func (l *lane) run() {
 		l.setConnected(false)
 		if l.kind == controlLane {
 			if !accepted && l.peer.speaksEtcd(err) {
+				l.peer.endAttempt()
 				l.peer.followEtcd()
 				pause = reconnectMin
 				continue
@@ -160,11 +161,15 @@ func (l *lane) run() {
 			return
 		}
 		l.peer.transport.reportUnreachable(l.peer.id)
-		if isElsewhere(err) && l.kind == controlLane && l.peer.route.leave() {
+		triesNext := isElsewhere(err) && l.kind == controlLane && l.peer.route.leave()
+		if triesNext {
 			l.peer.log.Warn("a peer URL belongs to another member; trying the next one", zap.Error(err))
 		} else if status.Code(err) == codes.FailedPrecondition {
 			l.peer.refused(err)
 			pause = longest
+		}
+		if l.kind == controlLane && !triesNext {
+			l.peer.endAttempt()
 		}
 		if accepted && time.Since(began) >= reconnectMin { // a member that is stopping accepts streams, and ends them at once
 			pause = reconnectMin

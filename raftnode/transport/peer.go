@@ -64,6 +64,9 @@ type peer struct {
 	route         *route
 	// stranger is set while the last attempt to open a stream has reached another member or cluster.
 	stranger atomic.Bool
+	// endAttempt closes attempted, when the first attempt to open the control stream has ended.
+	attempted  chan struct{}
+	endAttempt func()
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -89,6 +92,8 @@ type peer struct {
 
 func newPeer(t *Transport, id uint64, addresses []string) (*peer, error) {
 	p := &peer{transport: t, id: id, route: newRoute(addresses), retired: make(chan struct{})}
+	p.attempted = make(chan struct{})
+	p.endAttempt = sync.OnceFunc(func() { close(p.attempted) })
 	conn, err := p.dial()
 	if err != nil {
 		return nil, err
@@ -183,6 +188,7 @@ func (p *peer) silence() (silent time.Duration, heard bool) {
 func (p *peer) becomeActive() {
 	p.route.arrived()
 	p.stranger.Store(false)
+	p.endAttempt()
 	p.mu.Lock()
 	p.mu.since, p.mu.refusal = time.Now(), ""
 	p.mu.lost = false

@@ -167,7 +167,7 @@ func (s *service) deliver(ctx context.Context, handler raftnode.Handler, from ui
 
 // step passes a message to the node. An error ends the stream on which the message arrived.
 func (s *service) step(ctx context.Context, handler raftnode.Handler, from uint64, m *raftpb.Message) error {
-	if m.GetTo() != s.transport.config.ID {
+	if m.GetTo() != s.transport.config.ID || s.transport.muted.Load() {
 		return nil
 	}
 	err := handler.Step(ctx, m)

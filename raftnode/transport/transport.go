@@ -140,6 +140,7 @@ type Transport struct {
 	etcd     etcdpeer.Self
 	etcds    atomic.Int32             // number of peers that currently use etcd's protocol
 	moved    atomic.Pointer[[]string] // the current peer URLs of this member; nil before the first call of Move
+	muted    atomic.Bool              // see Mute
 	// target is set by Attach.
 	target atomic.Pointer[target]
 
@@ -211,8 +212,14 @@ func (t *Transport) handler() raftnode.Handler {
 	return nil
 }
 
+// Mute sets whether raft messages are dropped in both directions. Streams stay open, and other calls still work.
+func (t *Transport) Mute(muted bool) { t.muted.Store(muted) }
+
 // Send implements raftnode.Transport.
 func (t *Transport) Send(messages []*raftpb.Message) {
+	if t.muted.Load() {
+		return
+	}
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for _, m := range messages {
