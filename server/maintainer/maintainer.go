@@ -169,6 +169,7 @@ func (m *Maintainer) Plan() {
 	m.coordinator = maintenance.StartCoordinator(maintenance.CoordinatorConfig{
 		ClusterView: coordinated{m.view}, Schedule: m.schedule, Planners: m.workers.planners(false), Poked: of.State.Changed.Alarms,
 		Timing: maintenance.DefaultTiming(of.Config.ElectionTimeout), Logger: of.Logger,
+		HasStopped: of.Transport.HasStopped,
 	})
 	m.plain.loop.Start(m.plain.run)
 }

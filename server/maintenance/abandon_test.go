@@ -29,6 +29,7 @@ func TestWhenASilentTaskIsClosed(t *testing.T) {
 	}{
 		"unreachable":       {1, 0, 30 * time.Second},
 		"unreachable later": {1, 10 * time.Second, 40 * time.Second},
+		"stopped":           {0, 0, 10 * time.Second},
 		"reachable":         {1, time.Hour, time.Minute},
 		"never reported":    {0, 0, time.Minute},
 	} {
@@ -37,6 +38,7 @@ func TestWhenASilentTaskIsClosed(t *testing.T) {
 			f.begin(&schedulepb.Task{Member: 2, Reports: test.reports})
 			c := StartCoordinator(CoordinatorConfig{
 				ClusterView: losingLeader{lost: time.Now().Add(test.lost)}, Schedule: f, Timing: DefaultTiming(time.Second), Logger: zap.NewNop(),
+				HasStopped: func(context.Context, uint64) bool { return name == "stopped" },
 			})
 			defer c.Close()
 			time.Sleep(test.closed - time.Millisecond)

@@ -67,6 +67,8 @@ type CoordinatorConfig struct {
 	Poked  <-chan struct{}
 	Timing Timing
 	Logger *zap.Logger
+	// HasStopped reports whether the machine of a member says that its process has ended. It may be nil.
+	HasStopped func(ctx context.Context, member uint64) bool
 }
 
 // Coordinator starts tasks while its member leads. Its plans depend only on replicated state and on the current figures of the members. So
@@ -263,8 +265,8 @@ func Input(clusterView ClusterView, s *schedulepb.State, members []*schedulepb.F
 	}
 }
 
-// watchOpen closes the open task if its member was removed, has not reported for Timing.Abandon, or has been unreachable for well over its
-// lease. It returns the time until the next check.
+// watchOpen closes the open task if its member was removed, has stopped, has not reported for Timing.Abandon, or has
+// been unreachable for well over its lease. It returns the time until the next check.
 func (c *Coordinator) watchOpen(ctx context.Context, now time.Time, task *schedulepb.Task) time.Duration {
 	if c.seen.task != task.Sequence || c.seen.reports != task.Reports {
 		c.seen.task, c.seen.reports, c.seen.since = task.Sequence, task.Reports, now
@@ -277,10 +279,12 @@ func (c *Coordinator) watchOpen(ctx context.Context, now time.Time, task *schedu
 		message = "the member was removed from the cluster"
 	case silent >= c.cfg.Timing.Abandon:
 		message = fmt.Sprintf("the member has not reported for %v", c.cfg.Timing.Abandon)
+	case silent >= 2*c.cfg.Timing.Report && c.cfg.HasStopped != nil && c.cfg.HasStopped(ctx, task.Member):
+		message = "the process of the member has ended"
 	case task.Reports == 0: // the member may start a task that it has created itself at any time, and its lease begins only then
-		return c.cfg.Timing.Abandon - silent
+		return min(c.cfg.Timing.Abandon-silent, 2*c.cfg.Timing.Report)
 	case silent < stopped:
-		return min(stopped, c.cfg.Timing.Abandon) - silent
+		return min(min(stopped, c.cfg.Timing.Abandon)-silent, 2*c.cfg.Timing.Report)
 	case c.unreachableFor(ctx, task.Member) >= stopped && c.cfg.Schedule.Now().Open.GetReports() == task.Reports:
 		message = fmt.Sprintf("the member has been unreachable for %v", stopped)
 	default:
