@@ -46,6 +46,29 @@ func (m *Maintainer) setFounders(ctx context.Context) error {
 	if err := m.member.Node.LinearizableRead(ctx); err != nil {
 		return err
 	}
+	current, members := m.schedule.Now().Policy, m.foundersPolicy()
+	if members == nil || current.GetMembers() != nil || m.view.PlainLog() || !m.view.IsLeader() {
+		return nil
+	}
+	policy := &schedulepb.Policy{}
+	if current != nil {
+		policy = proto.CloneOf(current)
+	}
+	policy.Members = members
+	_, err := m.schedule.Propose(ctx, &schedulepb.Command{Time: m.view.Now().UnixNano(), Action: &schedulepb.Command_SetPolicy{
+		SetPolicy: &schedulepb.SetPolicy{
+			Policy: policy, Summary: maintenance.MembersText(policy.Members) + ", because that many machines are to form the cluster",
+			OnlyFirstMembers: true, // an operator may be setting a policy at this moment
+		},
+	}})
+	return err
+}
+
+// foundersPolicy returns the policy for members that the leader sets while there is none, or nil if it sets none.
+func (m *Maintainer) foundersPolicy() *schedulepb.MembersPolicy {
+	if !m.member.Config.Joins() || m.member.WantedVoters != nil {
+		return nil
+	}
 	voters := int32(0)
 	for _, one := range m.member.State.Cluster.Members() {
 		if one.IsLearner {
@@ -56,23 +79,9 @@ func (m *Maintainer) setFounders(ctx context.Context) error {
 		}
 		voters++
 	}
-	current := m.schedule.Now().Policy
-	if current.GetMembers() != nil || m.view.PlainLog() || !m.view.IsLeader() {
-		return nil
-	}
-	policy := &schedulepb.Policy{}
-	if current != nil {
-		policy = proto.CloneOf(current)
-	}
-	policy.Members = &schedulepb.MembersPolicy{Voters: max(voters, m.machines())}
-	policy.Members.ReplaceAfter = int64(maintenance.ReplaceAfter(policy.Members))
-	_, err := m.schedule.Propose(ctx, &schedulepb.Command{Time: m.view.Now().UnixNano(), Action: &schedulepb.Command_SetPolicy{
-		SetPolicy: &schedulepb.SetPolicy{
-			Policy: policy, Summary: maintenance.MembersText(policy.Members) + ", because that many machines are to form the cluster",
-			OnlyFirstMembers: true, // an operator may be setting a policy at this moment
-		},
-	}})
-	return err
+	policy := &schedulepb.MembersPolicy{Voters: max(voters, m.machines())}
+	policy.ReplaceAfter = int64(maintenance.ReplaceAfter(policy))
+	return policy
 }
 
 // machines returns the number of machines that would found a cluster with the flags of this member.

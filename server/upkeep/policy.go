@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
@@ -18,7 +20,8 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 	if err := s.Node.LinearizableRead(ctx); err != nil {
 		return nil, err
 	}
-	resp := &upkeeppb.SetPolicyResponse{Policy: maintenance.WithFlags(r.Policy, s.View.Flags()), Source: "flags"}
+	policy := s.withMembers(r.Policy)
+	resp := &upkeeppb.SetPolicyResponse{Policy: maintenance.WithFlags(policy, s.View.Flags()), Source: "flags"}
 	resp.Before, _ = s.policy()
 	summary := "the flags apply again"
 	if r.Policy != nil {
@@ -32,9 +35,23 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		resp.Source, summary = "set", policySummary(resp.Policy)
 	}
 	_, err := s.Schedule.Propose(ctx, &schedulepb.Command{Time: s.View.Now().UnixNano(), Action: &schedulepb.Command_SetPolicy{
-		SetPolicy: &schedulepb.SetPolicy{Policy: r.Policy, Summary: summary},
+		SetPolicy: &schedulepb.SetPolicy{Policy: policy, Summary: summary},
 	}})
 	return resp, err
+}
+
+// withMembers adds the part about members that the leader would add to a policy in the next moment.
+func (s Service) withMembers(p *schedulepb.Policy) *schedulepb.Policy {
+	if p.GetMembers() != nil || s.DefaultMembers == nil {
+		return p
+	}
+	members := s.DefaultMembers()
+	if members == nil {
+		return p
+	}
+	complete := &schedulepb.Policy{Members: members}
+	proto.Merge(complete, p)
+	return complete
 }
 
 // checkVoters returns an error if a new policy changes the number of voters, although a StatefulSet determines it.

@@ -42,6 +42,8 @@ type Service struct {
 	Rival               func() error // returns an error while there is another cluster beside this one; may be nil
 	LimitCalls
 	Stopping <-chan struct{} // closed when this member stops
+	// DefaultMembers returns the policy for members that follows from --join, or nil. It may be nil itself.
+	DefaultMembers func() *schedulepb.MembersPolicy
 }
 
 // View is the cluster as this member sees it.

@@ -2,9 +2,13 @@ package command
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
 func newAlarm(a *app) *cobra.Command {
@@ -16,7 +20,25 @@ func newAlarm(a *app) *cobra.Command {
 			}),
 		newNamed(a, 0, "disarm", "Disarms all alarms", "alarm disarm command accepts no arguments",
 			func(ctx context.Context, client *clientv3.Client, _ []string) (any, error) {
-				return client.AlarmDisarm(ctx, &clientv3.AlarmMember{}) // an empty member means all alarms
+				resp, err := client.AlarmDisarm(ctx, &clientv3.AlarmMember{}) // an empty member means all alarms
+				if err == nil && len(resp.Alarms) > 0 {
+					a.warnOfFullMembers(ctx, client)
+				}
+				return resp, err
 			}))
 	return cmd
+}
+
+// warnOfFullMembers names the members that will raise NOSPACE again. It prints nothing if the server runs etcd.
+func (a *app) warnOfFullMembers(ctx context.Context, client *clientv3.Client) {
+	ctx, cancel := context.WithTimeout(ctx, explainPatience)
+	defer cancel()
+	status, _ := upkeeppb.NewUpkeepClient(client.ActiveConnection()).Status(ctx, &upkeeppb.StatusRequest{})
+	for _, f := range status.GetMembers() { // none after an error
+		if f.Quota > 0 && f.File >= f.Quota {
+			fmt.Fprintf(a.err, "Warning: %s is still over its quota, with %d of %d bytes, so the alarm NOSPACE will "+
+				"return. Compact the history and defragment this member, or raise --quota-backend-bytes\n",
+				maintenance.NameOf(f), f.File, f.Quota)
+		}
+	}
 }

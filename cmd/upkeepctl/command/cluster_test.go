@@ -1,0 +1,53 @@
+package command
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+)
+
+// runAt runs a command with the leader of a cluster as its endpoint.
+func runAt(t *testing.T, c *cluster.Cluster, line string) (out, errOut string) {
+	t.Helper()
+	n := &network{t: t, host: c.Network().Host("127.0.9.9")}
+	code, out, errOut := n.run(line, "--endpoints", c.Leader().ClientURL())
+	if code != exitOK {
+		t.Fatalf("%s: %s", line, errOut)
+	}
+	return out, errOut
+}
+
+func TestDisarmNamesFullMember(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		c.Put("k", strings.Repeat("v", 1<<20))
+		full := c.Follower()
+		full.RaiseAlarm(pb.AlarmType_NOSPACE)
+		if _, warning := runAt(t, c, "alarm disarm"); warning != "" {
+			t.Errorf("no member is full, but the command prints %q", warning)
+		}
+		full.Reconfigure(func(cfg *config.Config) { cfg.QuotaBackendBytes = 1 << 20 })
+		full.RaiseAlarm(pb.AlarmType_NOSPACE)
+		_, warning := runAt(t, c, "alarm disarm")
+		if !strings.Contains(warning, full.Name+" is still over its quota") || strings.Count(warning, "\n") != 1 {
+			t.Errorf("%s is full, but the command prints %q", full.Name, warning)
+		}
+	})
+}
+
+func TestPolicyResetPrintsVotersOfJoin(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined())
+		time.Sleep(time.Second)
+		runAt(t, c, "maintenance policy set --voters 5")
+		if out, _ := runAt(t, c, "maintenance policy reset"); !strings.Contains(out, "5 -> 3") {
+			t.Errorf("the cluster keeps three voters, but the command prints:\n%s", out)
+		}
+	})
+}
