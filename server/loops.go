@@ -29,6 +29,9 @@ func (s *Server) startLoops() {
 		s.followMemory, s.snapFiles.Purge, failures.WatchNode, failures.WatchBackend,
 		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
 		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
+		func(ctx context.Context) { s.selfCheck.WatchStart(ctx, s.joining.Survey) },
+		func(ctx context.Context) { s.lineage.WatchFlag(ctx, s.node, s.cfg.ElectionTimeout) },
+		func(ctx context.Context) { s.endpoints.ServeBesideRival(ctx, s.rival) }, s.joining.CallStrangers,
 	)
 	if s.like != nil {
 		s.life.Run(s.like.Defragmentations)
@@ -38,7 +41,7 @@ func (s *Server) startLoops() {
 		})
 	}
 	if s.cfg.Joins() {
-		s.life.Run(s.joining.FollowAddresses, s.joining.CallStrangers, s.pods.Follow, func(ctx context.Context) {
+		s.life.Run(s.joining.FollowAddresses, s.pods.Follow, func(ctx context.Context) {
 			startup.MakeRoom(ctx, s.boot.Options, s.replica.Backend, func() bool { return s.life.IsReady() && s.node.LinearizableRead(ctx) == nil })
 		})
 	}
@@ -53,7 +56,7 @@ const manyKeys = 100_000
 // join publishes this member's name and URLs through the log, which requires a quorum. Then it starts to serve clients.
 func (s *Server) join(ctx context.Context) {
 	before, _ := s.replica.Cluster.Member(s.id) // has client URLs only if an earlier start has published them
-	if !s.publication.Publish(ctx) {
+	if !s.publication.Publish(ctx) || !s.selfCheck.AwaitClearance(ctx) {
 		return
 	}
 	readmitted := s.notes.Readmitted()

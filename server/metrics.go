@@ -9,6 +9,7 @@ func (s *Server) observeLevels() {
 	s.metrics.Observe(metrics.Sources{
 		HasLeader:       func() bool { return s.node.Lead() != 0 },
 		IsLeader:        s.node.IsLeader,
+		HasRival:        func() bool { return s.rival() != nil },
 		IsLearner:       s.replica.Learner.Load,
 		Committed:       s.node.CommittedIndex,
 		Applied:         s.node.AppliedIndex,

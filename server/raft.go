@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -12,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/internal/peercalls"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
+	"github.com/upkeep-kv/upkeep/server/member"
 )
 
 // The round trip to a peer is measured once per heartbeatsPerProbe heartbeats, but at most once per minProbeInterval. With the default
@@ -39,9 +41,8 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		return err
 	}
 	s.selfCheck.Transport = s.transport
-	for _, m := range s.selfCheck.Contacts {
-		s.transport.AddPeer(m.ID, m.PeerURLs)
-	}
+	s.gone = o.Gone
+	s.connect(s.selfCheck.Contacts)
 	if s.cfg.Gates.InitialCorruptCheck && s.selfCheck.Restarted && s.replica.Applied() > 0 {
 		if err := maintainer.CheckInitially(s.maintained()); err != nil {
 			return err
@@ -119,13 +120,20 @@ func (s *Server) membershipChanged() {
 		return // Migrate runs without connections to other members
 	}
 	s.votes.See(s.replica.Cluster.ConfState().GetVoters())
-	for _, m := range s.replica.Cluster.Members() {
-		s.transport.UpdatePeer(m.ID, m.PeerURLs)
-	}
+	s.connect(s.replica.Cluster.Members())
 	for _, id := range s.replica.Cluster.Removed() {
 		s.transport.RemovePeer(id)
 	}
 	s.replica.Learner.Store(s.replica.Cluster.IsLearner(s.id))
+}
+
+// connect gives the transport the addresses of members.
+func (s *Server) connect(members []member.Member) {
+	for _, m := range members {
+		if !slices.Contains(s.gone, m.ID) {
+			s.transport.UpdatePeer(m.ID, m.PeerURLs)
+		}
+	}
 }
 
 // appliedElsewhere blocks until another member has applied the log up to index, or until a request timeout has passed. It is called on

@@ -83,6 +83,7 @@ type Server struct {
 	tokens    auth.Tokens
 	replica   replica.State
 	transport *transport.Transport // connections to the other members
+	gone      []uint64             // see boot.Opened.Gone
 	node      *raftnode.Node
 	log       proposal.Log
 
@@ -182,7 +183,7 @@ func (s *Server) open(ctx context.Context, a startup.Attempt, opts Options) erro
 	if err := o.ForceNewCluster(s.replica.Cluster.Members(), s.logger); err != nil {
 		return err
 	}
-	if s.lineage, err = startup.OpenLineage(o, &s.replica, s.disk.Files(), a.Spent, s.logger); err != nil {
+	if s.lineage, err = startup.OpenLineage(o, &s.replica, s.disk.Files(), a.HasFlag, s.logger); err != nil {
 		return err
 	}
 	s.selfCheck = s.newSelfCheck(o)
@@ -256,6 +257,7 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 		PeerURLs: s.cfg.PeerURLs(), Contacts: o.Contacts, Cluster: s.replica.Cluster, Logger: s.logger,
 		Note: s.notes.Leave, IsReady: s.life.IsReady, Fail: s.life.Fail, Removed: s.removedByOthers,
 		Joins: s.cfg.Joins(), StaysOut: startup.StaysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,
+		ElectionTimeout: s.cfg.ElectionTimeout, ChangeRecord: s.lineage.Change,
 	}
 	if known := s.replica.Cluster.Members(); len(known) > 0 {
 		c.Contacts = known

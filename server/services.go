@@ -97,12 +97,16 @@ func (s *Server) openJoining() error {
 		HasMajority: func(ctx context.Context) bool { return s.node.LinearizableRead(ctx) == nil },
 		WantsVoters: func() bool { return s.replica.Schedule.Now().Policy.GetMembers().GetVoters() > 0 },
 		Lineage:     s.selfCheck.Lineage, SuspectRemoval: s.selfCheck.SuspectRemoval, Add: s.members.AdmitJoining, Move: s.move,
+		Record: s.lineage.Record, Revision: s.replica.Store.Revision, LogReaches: s.selfCheck.LogReaches,
+		SuspectSuccessor: s.selfCheck.SuspectSuccessor, Gone: s.gone,
 	})
 	return nil
 }
 
 // rival returns an error while there is another cluster beside this one.
-func (s *Server) rival() error { return cmp.Or(s.joining.Rival(), s.selfCheck.Rival()) }
+func (s *Server) rival() error {
+	return cmp.Or(s.selfCheck.Held(), s.joining.Rival(), s.selfCheck.Rival())
+}
 
 // move changes the addresses of this member in the member list.
 func (s *Server) move(ctx context.Context, peerURLs, clientURLs []string) error {
@@ -124,7 +128,7 @@ func (s *Server) serve() error {
 	})
 	health := endpoints.Health{
 		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Life: s.life, Competitor: s.joining.Competitor,
-		API: APIVersion, Program: Version,
+		Held: s.selfCheck.Held, API: APIVersion, Program: Version,
 	}
 	s.endpoints = endpoints.Servers{
 		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,

@@ -131,6 +131,15 @@ groups:
           description: "`upkeepctl maintenance status` shows the running jobs. Check the disk, or write less."
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#maintenance-under-load
 
+      - alert: UpkeepTwoClusters
+        expr: max by (job) (upkeep_server_two_clusters) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The machines of {{ $labels.job }} form two clusters, so clients may see different data."
+          description: "`upkeepctl endpoint status` shows the revision of each side. Stop one of the two sides."
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/members.md#if-there-are-two-clusters
+
       # The cluster replaces a lost voter after ten minutes, if it has a standby.
       - alert: UpkeepTooFewVoters
         expr: max by (job) (upkeep_maintenance_running_voters) < max by (job) (upkeep_maintenance_wanted_voters)

@@ -94,7 +94,9 @@ type JoiningQuestion struct {
 	// If set, the caller asks to be added to the cluster of the called member, with its peer URLs.
 	Admit bool `protobuf:"varint,4,opt,name=admit,proto3" json:"admit,omitempty"`
 	// If set, the called member first asks a majority of its voters, and has_leader in its answer says whether they have answered.
-	Verify        bool `protobuf:"varint,5,opt,name=verify,proto3" json:"verify,omitempty"`
+	Verify bool `protobuf:"varint,5,opt,name=verify,proto3" json:"verify,omitempty"`
+	// The name of the member that has the called address, according to the caller's member list.
+	Expected      string `protobuf:"bytes,6,opt,name=expected,proto3" json:"expected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -164,6 +166,13 @@ func (x *JoiningQuestion) GetVerify() bool {
 	return false
 }
 
+func (x *JoiningQuestion) GetExpected() string {
+	if x != nil {
+		return x.Expected
+	}
+	return ""
+}
+
 type JoiningAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The called machine.
@@ -181,7 +190,9 @@ type JoiningAnswer struct {
 	// been removed before the error.
 	WasVoter bool `protobuf:"varint,7,opt,name=was_voter,json=wasVoter,proto3" json:"was_voter,omitempty"`
 	// Whether an operator has removed the caller from the cluster, or a forced cluster has left it behind.
-	Left          bool `protobuf:"varint,8,opt,name=left,proto3" json:"left,omitempty"`
+	Left bool `protobuf:"varint,8,opt,name=left,proto3" json:"left,omitempty"`
+	// Whether the member list contains the caller as a member that has never started.
+	Awaited       bool `protobuf:"varint,9,opt,name=awaited,proto3" json:"awaited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -272,6 +283,13 @@ func (x *JoiningAnswer) GetLeft() bool {
 	return false
 }
 
+func (x *JoiningAnswer) GetAwaited() bool {
+	if x != nil {
+		return x.Awaited
+	}
+	return false
+}
+
 // JoiningMachine is a machine without data, or a member of a cluster.
 type JoiningMachine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -291,7 +309,18 @@ type JoiningMachine struct {
 	// Distinguishes clusters with the same ID. It is 0 if the member does not know it.
 	Lineage uint64 `protobuf:"fixed64,10,opt,name=lineage,proto3" json:"lineage,omitempty"`
 	// Whether the member sends its list, follows verify, and sets left. Members of Upkeep 0.3.0 do none of this.
-	Thorough      bool `protobuf:"varint,11,opt,name=thorough,proto3" json:"thorough,omitempty"`
+	Thorough bool `protobuf:"varint,11,opt,name=thorough,proto3" json:"thorough,omitempty"`
+	// The revision of the member's store.
+	Revision int64 `protobuf:"varint,12,opt,name=revision,proto3" json:"revision,omitempty"`
+	// A position that the member's log has reached. It is not before any position that the member has published.
+	LogTerm  uint64 `protobuf:"varint,13,opt,name=log_term,json=logTerm,proto3" json:"log_term,omitempty"`
+	LogIndex uint64 `protobuf:"varint,14,opt,name=log_index,json=logIndex,proto3" json:"log_index,omitempty"`
+	// Whether the member has not served clients since its start.
+	Starting bool `protobuf:"varint,15,opt,name=starting,proto3" json:"starting,omitempty"`
+	// The lineages that the member has left because it was forced.
+	Ancestors []uint64 `protobuf:"fixed64,16,rep,packed,name=ancestors,proto3" json:"ancestors,omitempty"`
+	// The revision of the snapshot from which the member was restored, or 0.
+	Restored      int64 `protobuf:"varint,17,opt,name=restored,proto3" json:"restored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -403,6 +432,48 @@ func (x *JoiningMachine) GetThorough() bool {
 	return false
 }
 
+func (x *JoiningMachine) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *JoiningMachine) GetLogTerm() uint64 {
+	if x != nil {
+		return x.LogTerm
+	}
+	return 0
+}
+
+func (x *JoiningMachine) GetLogIndex() uint64 {
+	if x != nil {
+		return x.LogIndex
+	}
+	return 0
+}
+
+func (x *JoiningMachine) GetStarting() bool {
+	if x != nil {
+		return x.Starting
+	}
+	return false
+}
+
+func (x *JoiningMachine) GetAncestors() []uint64 {
+	if x != nil {
+		return x.Ancestors
+	}
+	return nil
+}
+
+func (x *JoiningMachine) GetRestored() int64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
 type Founders struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Founders      []*JoiningMachine      `protobuf:"bytes,1,rep,name=founders,proto3" json:"founders,omitempty"`
@@ -455,13 +526,14 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\x0eJoiningMessage\x12\x1c\n" +
 	"\tchallenge\x18\x01 \x01(\fR\tchallenge\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\fR\acontent\x12\x14\n" +
-	"\x05proof\x18\x03 \x01(\fR\x05proof\"\xbd\x01\n" +
+	"\x05proof\x18\x03 \x01(\fR\x05proof\"\xd9\x01\n" +
 	"\x0fJoiningQuestion\x121\n" +
 	"\x04from\x18\x01 \x01(\v2\x1d.upkeep.peerpb.JoiningMachineR\x04from\x12\x16\n" +
 	"\x06called\x18\x02 \x01(\tR\x06called\x121\n" +
 	"\aconfirm\x18\x03 \x01(\v2\x17.upkeep.peerpb.FoundersR\aconfirm\x12\x14\n" +
 	"\x05admit\x18\x04 \x01(\bR\x05admit\x12\x16\n" +
-	"\x06verify\x18\x05 \x01(\bR\x06verify\"\xad\x02\n" +
+	"\x06verify\x18\x05 \x01(\bR\x06verify\x12\x1a\n" +
+	"\bexpected\x18\x06 \x01(\tR\bexpected\"\xc7\x02\n" +
 	"\rJoiningAnswer\x121\n" +
 	"\x04from\x18\x01 \x01(\v2\x1d.upkeep.peerpb.JoiningMachineR\x04from\x12\x1b\n" +
 	"\tyour_host\x18\x02 \x01(\tR\byourHost\x121\n" +
@@ -470,7 +542,8 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\ayour_id\x18\x05 \x01(\x04R\x06yourId\x125\n" +
 	"\amembers\x18\x06 \x03(\v2\x1b.upkeep.etcdserverpb.MemberR\amembers\x12\x1b\n" +
 	"\twas_voter\x18\a \x01(\bR\bwasVoter\x12\x12\n" +
-	"\x04left\x18\b \x01(\bR\x04left\"\xa8\x02\n" +
+	"\x04left\x18\b \x01(\bR\x04left\x12\x18\n" +
+	"\aawaited\x18\t \x01(\bR\aawaited\"\xd2\x03\n" +
 	"\x0eJoiningMachine\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x12\n" +
@@ -485,7 +558,13 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"has_leader\x18\t \x01(\bR\thasLeader\x12\x18\n" +
 	"\alineage\x18\n" +
 	" \x01(\x06R\alineage\x12\x1a\n" +
-	"\bthorough\x18\v \x01(\bR\bthorough\"E\n" +
+	"\bthorough\x18\v \x01(\bR\bthorough\x12\x1a\n" +
+	"\brevision\x18\f \x01(\x03R\brevision\x12\x19\n" +
+	"\blog_term\x18\r \x01(\x04R\alogTerm\x12\x1b\n" +
+	"\tlog_index\x18\x0e \x01(\x04R\blogIndex\x12\x1a\n" +
+	"\bstarting\x18\x0f \x01(\bR\bstarting\x12\x1c\n" +
+	"\tancestors\x18\x10 \x03(\x06R\tancestors\x12\x1a\n" +
+	"\brestored\x18\x11 \x01(\x03R\brestored\"E\n" +
 	"\bFounders\x129\n" +
 	"\bfounders\x18\x01 \x03(\v2\x1d.upkeep.peerpb.JoiningMachineR\bfounders2R\n" +
 	"\aJoining\x12G\n" +

@@ -40,6 +40,13 @@ func (o *Opened) ForceNewCluster(known []member.Member, logger *zap.Logger) erro
 	if err := current.follow(entries[applied-base:]); err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
+	if o.Config.ForceNewCluster && current.isOnly(o.ID) && len(rest) > 0 {
+		// The only member has committed the addition of another one by storing it, although the log does not say so yet.
+		if err := current.follow(rest); err != nil {
+			return fmt.Errorf("--force-new-cluster: %w", err)
+		}
+		entries, end, rest = o.Recovered.Entries, rest[len(rest)-1].GetIndex(), nil
+	}
 	own, found := current.cluster.Member(o.ID)
 	members, alone := current.cluster.Members(), current.isOnly(o.ID)
 	interrupted := current.interrupted && found // a new member may have received only this part of an old log
@@ -50,6 +57,7 @@ func (o *Opened) ForceNewCluster(known []member.Member, logger *zap.Logger) erro
 	case current.cluster.IsRemoved(o.ID):
 		return NewDir(o.Config).Removed(o.ID)
 	}
+	o.Gone = current.cluster.Removed()
 	var changes []member.Change
 	if !found {
 		// Its peer URLs may still belong to another member, so they are added at the end.
@@ -61,6 +69,7 @@ func (o *Opened) ForceNewCluster(known []member.Member, logger *zap.Logger) erro
 	}
 	for _, m := range members {
 		if m.ID != o.ID {
+			o.Gone = append(o.Gone, m.ID)
 			changes = append(changes, member.Change{Type: raftpb.ConfChangeRemoveNode, Member: member.Member{ID: m.ID}, Forced: true})
 		}
 	}

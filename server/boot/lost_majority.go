@@ -1,8 +1,10 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -10,141 +12,189 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
-// lossPatience is how long MajorityIsLost waits for machines that do not answer. They may be starting at the same time.
-const lossPatience = 30 * time.Second
+// This file collects the facts for lineage.Facts.Decide, and records its verdict. forced.go changes the log.
 
-// MayForce decides whether --force-new-cluster applies. It does not while the cluster of this member is running. If the flag was only left in
-// the settings of a member, this member can start as usual. On a copy of the member, MayForce returns an error instead, because the copy would
-// take the place of the original.
+// MayForce reports whether --force-new-cluster acts at this start. It may first wait for the other members.
 func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err error) {
 	err = whileResting(o, listen, false, func(r *resting) error {
-		// A new member with a part of the log may know only former members, or none. The current ones call it, and are then asked, too.
-		if !slices.ContainsFunc(r.members, func(m member.Member) bool { return m.ID == r.id }) {
-			if err := routine.Sleep(ctx, r.Config.ElectionTimeout+callTimeout); err != nil {
-				return err
-			}
-		}
-		replies := r.askAround(ctx)
-		runs := r.count(replies, r.members).runs
+		flag := lineage.NewFlag
 		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case runs == "":
-			may = true
-		case !r.isAtHome(replies):
-			return fmt.Errorf("--force-new-cluster is refused, because the cluster of --data-dir %q is running: %s. Stop its members first. To get "+
-				"a second cluster with the same data, use `upkeepctl snapshot save` and `upkeepctl snapshot restore`", r.dir.Root, runs)
-		default:
-			r.Logger.Warn("ignoring --force-new-cluster, because it could lose writes; remove the flag", zap.String("reason", runs))
-			next := r.record
-			next.Forced = true // the member may wait for long before it starts, and stores its record
-			return next.Write(r.Disk.Files(), r.dir.Snap)
+		case r.record.Forgotten:
+			flag = lineage.ForgottenFlag
+		case r.record.Forced:
+			flag = lineage.KeptFlag
 		}
-		return nil
+		may, err = r.decideForcing(ctx, flag, "--force-new-cluster")
+		return err
 	})
 	return may, err
 }
 
-// MajorityIsLost reports whether at least half of the voters have lost their data. It decides whether
-// --force-new-cluster-on applies. The flag is shared by all machines, so it may stay or come back by mistake, and must then do no harm.
+// MajorityIsLost is MayForce for --force-new-cluster-on.
 func MajorityIsLost(ctx context.Context, o Options, listen Listen) (lost bool, err error) {
 	if started, err := NewDir(o.Config).Started(); err != nil || !started {
 		return false, err
 	}
 	err = whileResting(o, listen, false, func(r *resting) error {
-		for end := time.Now().Add(lossPatience); ; {
-			replies := r.askAround(ctx)
-			c := r.count(replies, r.members)
-			if lost = c.runs == "" && c.isLost() && r.othersAgree(replies); lost {
-				return nil
-			}
-			if c.runs != "" || 2*c.present > c.voters || time.Now().After(end) {
-				r.Logger.Warn("ignoring --force-new-cluster-on: it applies only if at least half of the voters run without data",
-					zap.Int("voters", c.voters), zap.Int("without-data", c.lost))
-				return nil
-			}
-			if err := routine.Sleep(ctx, askInterval); err != nil {
-				return err
-			}
-		}
+		lost, err = r.decideForcing(ctx, lineage.SharedFlag, "--force-new-cluster-on")
+		return err
 	})
 	return lost, err
 }
 
-// othersAgree reports whether the majority is also lost according to the other member lists that can be found. This member may have missed a
-// change of the voters.
-func (r *resting) othersAgree(replies []reply) bool {
-	for _, a := range replies {
-		var members []member.Member
-		for _, m := range a.Members {
-			members = append(members, member.Member{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: m.IsLearner})
+// decideForcing asks the other machines until there is a verdict. name is that of the flag.
+func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name string) (bool, error) {
+	next := r.record
+	for began, waits := time.Now(), false; ; waits = true {
+		waited := time.Since(began) // the last round of questions must begin after the patience has ended
+		facts := r.factsFrom(r.askWidely(ctx), flag, waited)
+		if ctx.Err() != nil {
+			return false, ctx.Err()
 		}
-		isOutdated := a.Refusal == member.ErrIDRemoved.Error() || len(members) > 0 && !r.count(replies, members).isLost()
-		if isOutdated && r.isFellow(a) {
-			return false
+		verdict, reason := facts.Decide()
+		switch {
+		case verdict == lineage.Ignore:
+			r.Logger.Warn("ignoring "+name+", because it is not needed or could lose writes; remove the flag. To "+
+				"force this member anyway, stop the others and restart it", zap.String("reason", reason))
+			// The member may wait for long before it starts, and stores its record.
+			next.Forced, next.Forgotten = flag != lineage.SharedFlag, r.record.Forgotten
+			next.ForcedIn = r.dir.Absolute()
+			_ = next.Write(r.Disk.Files(), r.dir.Snap) // a member must start on a full disk
+			return false, nil
+		case verdict != lineage.Wait:
+			r.Logger.Warn(name+" takes effect", zap.String("reason", reason))
+			// If this start is interrupted, the flag counts as new at the next one, which completes the change.
+			next.Forced, next.Forgotten, next.Parting = false, false, r.parting(verdict, facts.Place)
+			return true, next.Write(r.Disk.Files(), r.dir.Snap)
+		case !waits:
+			if next.Forgotten {
+				reason += "; if they are lost, restart this member, which then waits only for seconds"
+				next.Forgotten = false
+				_ = next.Write(r.Disk.Files(), r.dir.Snap) // otherwise, the next start waits as long as this one
+			}
+			r.Logger.Warn("waiting before "+name+" takes effect", zap.String("reason", reason),
+				zap.Duration("at-most", facts.Patience()))
+		}
+		if err := routine.Sleep(ctx, max(askInterval, waited/20)); err != nil {
+			return false, err
 		}
 	}
-	return r.count(replies, r.pending).isLost()
 }
 
-// census describes the voters in a member list.
-type census struct {
-	voters  int
-	present int    // they have answered under their IDs; this member is one of them if it votes
-	lost    int    // a machine that has lost its data has answered at their address
-	runs    string // the evidence that the cluster runs without this member, or has a better member to continue with
+// askWidely is askAround, and also asks the members in --initial-cluster and in the answers. This member may have
+// missed their addition, and members of etcd do not reveal themselves by their calls.
+func (r *resting) askWidely(ctx context.Context) []reply {
+	var more []string
+	for _, m := range r.Config.InitialCluster {
+		if !r.Config.Joins() && m.Name != r.Config.Name && !r.isListed() {
+			more = append(more, m.PeerURLs...)
+		}
+	}
+	replies, asked := r.askAround(ctx, more...), len(more)
+	for _, a := range replies {
+		for _, m := range a.Members {
+			if r.isFellow(a) && m.ID != r.id && !hasMember(r.members, m.ID) {
+				more = append(more, m.PeerURLs...)
+			}
+		}
+	}
+	if len(more) > asked {
+		return r.askAround(ctx, more...)
+	}
+	return replies
 }
 
-func (c census) isLost() bool { return c.lost > 0 && 2*c.lost >= c.voters }
+// isListed reports whether this member is in its own member list. A new member with a part of the log is not.
+func (r *resting) isListed() bool { return hasMember(r.members, r.id) }
 
-func (r *resting) count(replies []reply, members []member.Member) (c census) {
-	others := 0
-	for _, m := range members {
-		if m.IsLearner {
+func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Duration) lineage.Facts {
+	c, pending := r.count(replies, r.members), r.count(replies, r.pending)
+	f := lineage.Facts{
+		Flag: flag, Place: r.place(replies), Waited: waited, LostLog: r.lostLog,
+		Unheard:   !r.isListed() && waited < r.Config.ElectionTimeout+callTimeout,
+		HalfEmpty: c.isLost() && pending.isLost(),
+	}
+	if pending.voters > c.voters { // the member will need the larger majority once it has applied its log
+		c = pending
+	}
+	f.Voters, f.Votes, f.Answering = c.voters, c.present > c.others, c.others
+	for _, a := range replies {
+		if joining.Succeeds(a.JoiningAnswer, r.clusterID, r.record.Lineage) {
+			f.Successor = a.url
+		}
+		if !r.isFellow(a) || r.hasShortLog(a) {
 			continue
 		}
-		c.voters++
-		isPresent := func(a reply) bool { return r.isFellow(a) && a.From.MemberId == m.ID }
-		isLost := func(a reply) bool {
-			return slices.Contains(m.PeerURLs, a.url) && a.From.MemberId == 0 && (a.From.ClusterId == 0 || r.isFellow(a))
+		theirs := r.count(replies, membersIn(a))
+		if a.Refusal == member.ErrIDRemoved.Error() || theirs.voters > 0 && !theirs.isLost() {
+			f.HalfEmpty = false // this member has missed a change of the voters
 		}
 		switch {
-		case slices.ContainsFunc(replies, isPresent):
-			c.present++
-			others++
-		case m.ID == r.id:
-			c.present++
-		case slices.ContainsFunc(replies, isLost):
-			c.lost++
+		case a.From.HasLeader:
+			f.Runs = fmt.Sprintf("member %s at %s has a leader", identity.Hex(a.From.MemberId), a.url)
+		case 2*theirs.others > theirs.voters:
+			f.Runs = fmt.Sprintf("%d of the %d voters that %s knows are running", theirs.others, theirs.voters, a.url)
 		}
 	}
-	if 2*others > c.voters {
-		c.runs = fmt.Sprintf("%d of its %d voters answer", others, c.voters)
-	}
-	if r.lostLog && others > 0 {
-		c.runs = "this member has lost log entries, and another voter with its log answers"
-	}
-	if i := slices.IndexFunc(replies, func(a reply) bool { return r.isFellow(a) && a.From.HasLeader }); i >= 0 {
-		c.runs = fmt.Sprintf("member %s at %s has a leader", identity.Hex(replies[i].From.MemberId), replies[i].url)
-	}
-	if len(members) == 1 && members[0].ID == r.id {
-		c.runs = "" // there is nobody to leave behind, and the copy of a sole member is a cluster of its own anyway
-	}
-	return c
+	return f
 }
 
-// isAtHome reports whether this process has the address of its member.
-func (r *resting) isAtHome(replies []reply) bool {
-	if slices.ContainsFunc(replies, r.isDuplicate) {
-		return false
+func (r *resting) place(replies []reply) lineage.Place {
+	list, _ := r.Config.Machines() // none if the list cannot be read
+	sharesList := overlap(list, r.record.Join)
+	isAtHome := func(a reply) bool { return a.From.Run == r.run && (a.expected.ID == r.id || a.inList && sharesList) }
+	switch {
+	case slices.ContainsFunc(replies, isAtHome):
+		return lineage.AtHome
+	case slices.ContainsFunc(replies, r.isDuplicate):
+		return lineage.Copy
+	case !r.isListed() || identity.Match(r.listedURLs(), r.Config.PeerURLs()):
+		return lineage.AtHome
+	case r.record.ForcedIn != "" && r.record.ForcedIn != r.dir.Absolute():
+		return lineage.Copy
+	case sharesList || r.Config.Joins() && len(r.record.Join) == 0:
+		return lineage.Nearby
 	}
-	for _, m := range r.members {
-		if m.ID == r.id && !identity.Match(m.PeerURLs, r.Config.PeerURLs()) {
-			return slices.ContainsFunc(replies, func(a reply) bool { return a.expected.ID == r.id && a.From.Run == r.run })
+	return lineage.Away
+}
+
+// Absolute returns the absolute path of the data directory, or "" if it is unknown.
+func (d Dir) Absolute() string {
+	path, _ := filepath.Abs(d.Root)
+	return path
+}
+
+// listedURLs returns the peer URLs of this member in its member list.
+func (r *resting) listedURLs() []string {
+	if i := slices.IndexFunc(r.members, func(m member.Member) bool { return m.ID == r.id }); i >= 0 {
+		return r.members[i].PeerURLs
+	}
+	return nil
+}
+
+// parting returns what a member that is forced must remember about its cluster.
+func (r *resting) parting(verdict lineage.Verdict, place lineage.Place) lineage.Parting {
+	p := r.record.Parting
+	p.Ancestors = lineage.Remember(p.Ancestors, cmp.Or(r.record.Lineage, r.clusterID))
+	for _, m := range slices.Concat(r.members, r.pending) {
+		if m.ID != r.id {
+			p.Former, p.Home = lineage.Remember(p.Former, m.PeerURLs...), r.listedURLs()
+			if place == lineage.AtHome {
+				p.Home = lineage.Remember(p.Home, r.Config.PeerURLs()...)
+			}
 		}
 	}
-	return true
+	// Other copies call nobody anyway. They may be survivors that were forced on spare ports, and return home later.
+	if verdict == lineage.ForceCopy && (r.Config.Joins() || overlap(p.Home, r.Config.PeerURLs())) {
+		p.Shunned = slices.Concat(p.Former, r.listedURLs())
+		for _, machine := range r.record.Join {
+			p.Shunned = append(p.Shunned, r.Config.PeerScheme()+"://"+machine)
+		}
+	}
+	return p
 }

@@ -162,6 +162,7 @@ func (r *resting) describe() *peerpb.JoiningMachine {
 	list, _ := r.Config.Machines() // none if the list cannot be read
 	return &peerpb.JoiningMachine{
 		Run: r.run, Name: r.Config.Name, ClusterId: r.clusterID, Lineage: r.record.Lineage, MemberId: r.id, List: list, Thorough: true,
+		Ancestors: r.record.Ancestors,
 	}
 }
 
@@ -181,8 +182,9 @@ type reply struct {
 	expected member.Member // the member that has the address, according to the data directory; the zero value if there is none
 }
 
-// askAround asks at the addresses of the known members, of the machines in --join, and of the members that have called. It returns the answers.
-func (r *resting) askAround(ctx context.Context) []reply {
+// askAround asks at the addresses of the known members, of the machines in --join, of the members that have called, and
+// at more peer URLs. It returns the answers.
+func (r *resting) askAround(ctx context.Context, more ...string) []reply {
 	list, _ := r.Config.Machines() // none if the list cannot be read
 	addresses, _ := r.resolve(ctx, list)
 	var replies []reply
@@ -200,6 +202,14 @@ func (r *resting) askAround(ctx context.Context) []reply {
 			}
 		}
 	}
+	for _, u := range more {
+		if !slices.ContainsFunc(replies, func(one reply) bool { return one.url == u }) {
+			replies = append(replies, reply{url: u})
+		}
+	}
+	replies = slices.DeleteFunc(replies, func(one reply) bool {
+		return slices.Contains(r.record.Shunned, one.url) && (one.expected.ID == 0 || one.expected.ID == r.id)
+	})
 	var asking sync.WaitGroup
 	for i := range replies {
 		asking.Go(func() { replies[i].JoiningAnswer = r.ask(ctx, replies[i].url, replies[i].expected.ID) })
@@ -208,20 +218,29 @@ func (r *resting) askAround(ctx context.Context) []reply {
 	return slices.DeleteFunc(replies, func(one reply) bool { return one.JoiningAnswer == nil })
 }
 
-// ask returns nil if there is no answer. A member that takes no questions, such as one of etcd, reveals only its cluster. It is then assumed to
-// be the expected member.
+// ask returns nil if there is no answer. A member that takes no questions, such as one of etcd, reveals only its
+// cluster and its member list. If this list lacks the URL, it is assumed to be the expected member.
 func (r *resting) ask(ctx context.Context, url string, expected uint64) *peerpb.JoiningAnswer {
 	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
 	defer cancel()
 	a, err := r.asker.Ask(ctx, url, &peerpb.JoiningQuestion{From: r.describe(), Verify: true})
-	if expected == 0 || !errors.Is(err, joining.ErrForeign) && !errors.Is(err, joining.ErrOtherSecret) {
+	if !errors.Is(err, joining.ErrForeign) && !errors.Is(err, joining.ErrOtherSecret) {
 		return a
 	}
 	resp, err := askMembersAt(ctx, r.asker.Transport, []string{url})
 	if err != nil || slices.Contains(resp.Removed, r.id) {
 		return nil
 	}
-	return &peerpb.JoiningAnswer{From: &peerpb.JoiningMachine{ClusterId: resp.ClusterId, Lineage: resp.GetLineage(), MemberId: expected}}
+	for _, m := range resp.Members {
+		if slices.Contains(m.PeerURLs, url) {
+			expected = m.ID
+		}
+	}
+	if expected == 0 {
+		return nil
+	}
+	from := &peerpb.JoiningMachine{ClusterId: resp.ClusterId, Lineage: resp.GetLineage(), MemberId: expected}
+	return &peerpb.JoiningAnswer{From: from, Members: resp.Members}
 }
 
 // askMembersAt returns the membership according to the member at the given peer URLs.

@@ -56,15 +56,19 @@ func TestCopiedPodMayBeForced(t *testing.T) {
 		answer("http://new-2."+service+":2380", &peerpb.JoiningMachine{}),
 		answer("http://old-1.old.shop.svc:2380", &peerpb.JoiningMachine{ClusterId: 7, Lineage: 7, MemberId: 2, HasLeader: true}),
 	}
-	if c := r.count(replies, r.members); c.runs != "" || !c.isLost() || !r.othersAgree(replies) {
-		t.Errorf("the majority does not count as lost: %+v", c)
+	forces := func(replies []reply) bool {
+		verdict, _ := r.factsFrom(replies, lineage.SharedFlag, 0).Decide()
+		return verdict == lineage.Force
+	}
+	if !forces(replies) {
+		t.Error("the majority does not count as lost")
 	}
 	removed := answer("", &peerpb.JoiningMachine{ClusterId: 7, Lineage: r.record.Lineage, MemberId: 9})
-	if removed.Refusal = member.ErrIDRemoved.Error(); r.othersAgree(append(replies, removed)) {
+	if removed.Refusal = member.ErrIDRemoved.Error(); forces(append(replies, removed)) {
 		t.Error("it does not count that another member knows of the removal of this one")
 	}
 	r.pending = append(r.pending, member.Member{ID: 4}, member.Member{ID: 5})
-	if r.othersAgree(replies) {
+	if forces(replies) {
 		t.Error("the voters in the uncommitted part of the log do not count")
 	}
 }

@@ -34,7 +34,7 @@ func joinOptions(c *Config) []*option {
 		text("join-statefulset", clusterSection, "", "Name of the Kubernetes StatefulSet to which this pod belongs. --join is then the DNS name of its headless Service. Each replica becomes a voter, and a pod leaves the cluster when the StatefulSet becomes too small for it.", &c.JoinStatefulSet),
 		file("found-from", clusterSection, "", "Backup repository or snapshot file. If none of the machines in --join has data, the new cluster starts with this data. Otherwise the flag has no effect, so it can stay.", &c.FoundFrom),
 		whole("found-from-bump-revision", clusterSection, "1000000000", "Number by which --found-from increases the revision. All earlier revisions become compacted, so clients of the earlier cluster read the keys again instead of missing changes. 0 keeps the revision and the history.", &c.FoundFromBumpRevision),
-		text("force-new-cluster-on", clusterSection, "", "Like --force-new-cluster, for machines that all have the same flags: it applies only to the machine with this --name, only once, and only if at least half of the voters run without data when it starts.", &c.ForceNewClusterOn),
+		text("force-new-cluster-on", clusterSection, "", "Like --force-new-cluster, for machines that all have the same flags: it applies only to the machine with this --name, and only if at least half of the voters run without data when it starts.", &c.ForceNewClusterOn),
 	}
 	for _, o := range options {
 		o.upkeepOnly = true

@@ -26,7 +26,14 @@ type etcdService struct {
 
 func (m etcdService) Status() *pb.StatusResponse {
 	raft, sizes := m.Node.Status(), m.State.Backend.Sizes()
+	var problems []string
+	if m.Rival != nil {
+		if rival := m.Rival(); rival != nil {
+			problems = append(problems, "there are two clusters: "+rival.Error())
+		}
+	}
 	return &pb.StatusResponse{
+		Errors:           problems,
 		Version:          m.apiVersion,
 		DbSize:           sizes.File,
 		DbSizeInUse:      sizes.Live(),

@@ -3,6 +3,7 @@ package selfcheck
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -17,8 +18,9 @@ const (
 	// While the lineage is unknown, the other members are asked at intervals that grow from firstLearnPause to longestLearnPause.
 	firstLearnPause   = 100 * time.Millisecond
 	longestLearnPause = 10 * time.Second
-	// rivalMemory is how long Rival reports a call from another lineage. Members that run repeat their calls much more often.
-	rivalMemory = time.Minute
+	// rivalMemory, plus an election timeout, is how long Rival reports a call from another lineage. Members that run
+	// repeat their calls much more often.
+	rivalMemory = 10 * time.Second
 )
 
 // Lineage returns the lineage of this member's cluster, or 0 while it is unknown; see package lineage.
@@ -86,13 +88,11 @@ func (c *Checker) OtherLineage(from uint64) { c.sighted.Store(&sighting{from, ti
 // Rival returns an error while this member meets another cluster with the same ID.
 func (c *Checker) Rival() error {
 	rival := uint64(0)
-	if last := c.sighted.Load(); last != nil && time.Since(last.at) < rivalMemory {
+	if last := c.sighted.Load(); last != nil && time.Since(last.at) < rivalMemory+c.ElectionTimeout {
 		rival = last.from
 	}
-	for _, peer := range c.refusals.peers(saysOtherLineage) {
-		if _, isMember := c.Cluster.Member(peer); isMember && !c.isActive(peer) {
-			rival = peer
-		}
+	if peers := c.ofOtherLineage(); len(peers) > 0 {
+		rival = peers[0]
 	}
 	if rival == 0 {
 		return nil
@@ -100,4 +100,10 @@ func (c *Checker) Rival() error {
 	return fmt.Errorf("member %s runs in another cluster with the same ID, because one of the two was made with --force-new-cluster, from a "+
 		"snapshot, or from copied disks. Decide which cluster is right, stop the members of the other one, and add them again without their data",
 		identity.Hex(rival))
+}
+
+// ofOtherLineage returns the peers at whose addresses another lineage answers.
+func (c *Checker) ofOtherLineage() []uint64 {
+	peers := c.refusals.peers(saysOtherLineage)
+	return slices.DeleteFunc(peers, func(peer uint64) bool { return !c.Transport.MeetsStranger(peer) })
 }

@@ -68,6 +68,9 @@ func (l *ownLog) reaches() raftnode.Position {
 	return l.mu.reaches
 }
 
+// LogReaches returns the highest position that this member's log is known to have reached.
+func (c *Checker) LogReaches() raftnode.Position { return c.log.reaches() }
+
 // Known returns the position that a member's log has reached according to the state that this member has applied. It is zero if there is
 // none.
 func (c *Checker) Known(id uint64) raftnode.Position {
@@ -91,6 +94,12 @@ func (c *Checker) Recognize(known raftnode.Position) error {
 	}
 	if known == publishedByOthers && c.Restarted && reaches == (raftnode.Position{}) {
 		return nil // the log is empty because this member was stopped during its first state transfer
+	}
+	// A restore gives up that log on purpose, unless the operator has also asked for a rebuild; see restored.go.
+	if c.isJustRestored() && (c.Joins || !c.RebuildFromPeers) {
+		c.outrun.Store(true)
+		c.SuspectSuccessor()
+		return errOutrun
 	}
 	return c.LoseLog(fmt.Sprintf("member %s has lost log entries that it had acknowledged: its log %s ends at index %d of term %d, but "+
 		"according to the other members it had reached at least index %d of term %d. The directory was emptied, or is an old copy",

@@ -52,6 +52,7 @@ func saysOtherLineage(reason error) bool { return errors.Is(reason, transport.Er
 // Refused is called when a peer rejects this member's stream. If the peer says that this member was removed, an inquiry begins; see
 // WatchRemoval. Otherwise, Refused stops the member if it has never been ready, and the voters that have not rejected it are too few for a
 // quorum. The member then has the data or the addresses of another cluster, and would wait forever.
+// A member with data that meets another lineage does wait, because the operator may choose its side; see WatchStart.
 //
 // With --join, machines may exchange their addresses, also with those of another cluster. So it means nothing if another member answers at
 // the address of the peer. No refusal stops a new member that replays the log: it knows former members, whose addresses may be in use again.
@@ -72,6 +73,9 @@ func (c *Checker) Refused(peer uint64, err error) {
 	case saysRemoved(err):
 		c.SuspectRemoval()
 		return
+	case saysOtherLineage(err) && !isEmpty:
+		c.SuspectSuccessor()
+		return
 	case c.refusals.removed.Load():
 		return
 	}
@@ -82,7 +86,7 @@ func (c *Checker) Refused(peer uint64, err error) {
 	if c.IsReady() || replays {
 		return
 	}
-	voters, refusing := c.voterIDs(), c.refusals.peers(func(error) bool { return true })
+	voters, refusing := c.voterIDs(), c.refusals.peers(func(err error) bool { return isEmpty || !saysOtherLineage(err) })
 	left := 0
 	for _, id := range voters {
 		if !slices.Contains(refusing, id) || c.isActive(id) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
@@ -31,7 +33,10 @@ type Config struct {
 	Contacts         []member.Member   // the peers, from the member list; if there is none yet, from the flags or from discovery
 	Cluster          *member.Cluster
 	Logger           *zap.Logger
+	ElectionTimeout  time.Duration
 
+	// ChangeRecord changes the stored record of the lineage.
+	ChangeRecord func(func(*lineage.Record)) error
 	// Note writes a note to the data directory, for the next start.
 	Note func(boot.Note)
 	// IsReady reports whether the member serves clients. It does so once it has joined a quorum.
@@ -63,11 +68,16 @@ type Checker struct {
 	left      atomic.Bool   // see HasLeft
 	lineage   atomic.Uint64
 	sighted   atomic.Pointer[sighting] // the last call from another lineage
+
+	started time.Time
+	hold    hold
+	outrun  atomic.Bool // this member was just restored, and a peer knows a longer log of it
 }
 
 // New returns a Checker without a transport.
 func New(c Config) *Checker {
-	checker := &Checker{Config: c, suspected: make(chan struct{}, 1)}
+	checker := &Checker{Config: c, suspected: make(chan struct{}, 1), started: time.Now()}
+	checker.hold.suspected, checker.hold.released = make(chan struct{}, 1), make(chan struct{}, 1)
 	checker.lineage.Store(c.KnownLineage)
 	checker.log.raise(c.LogEnd)
 	return checker

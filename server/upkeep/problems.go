@@ -38,6 +38,11 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		}
 	}
 	slices.Sort(silent) // the members are sorted by ID, but the message contains their names
+	if s.Rival != nil {
+		if rival := s.Rival(); rival != nil {
+			add("there are two clusters: %v", rival)
+		}
+	}
 	majority := voters/2 + 1
 	if leader == 0 && reached < majority {
 		var remedies []string
@@ -49,11 +54,6 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		}
 		add("there is no leader and writes fail, because %s reaches %d of %d voters and %d are needed: %s; if that is impossible, restart "+
 			"one member with --force-new-cluster", s.Name, reached, voters, majority, strings.Join(remedies, "; "))
-	}
-	if s.Rival != nil {
-		if rival := s.Rival(); rival != nil {
-			add("there are two clusters: %v", rival)
-		}
 	}
 	if sync >= slowSync {
 		add("the disk of %s is slow: a sync takes %v, and every write waits for one; stop other programs that use the disk, or move the "+

@@ -7,7 +7,10 @@
  *
  *   WRITES    A cluster that has the disks of a majority of its voters never loses this majority because a member sets its data aside.
  *   VOTER     A voter never counts as answering because another machine has its address, or another cluster has its ID.
- *   FORCING   A cluster with an intact majority is forced only if the operator has just asked for it, and this majority does not answer.
+ *   FORCING   A member is forced only if no majority answers, and with --force-new-cluster-on only if none is intact.
+ *   RECOVERY  --force-new-cluster acts if no other machine answers, however often the member has started with it.
+ *   SPLIT     Members that start beside their forced successor give the old cluster no majority.
+ *   RUNNING   A forced copy at another address holds no member back.
  *   CONSENT   A machine becomes a member only of a cluster that it was told to join, and that admits machines.
  *
  * The invariants have real limits, see docs/models.md. Each limit is a guard in the model. Without this guard, Spin shows the limit.
@@ -19,6 +22,7 @@
  *   - There is no clock, and no machine stops. Any machines may be silent when a member is to be forced. In all other steps, all machines
  *     answer, because silence could only prevent the step. For the same reason, a member may believe the successors of its voters even
  *     while it reaches a majority.
+ *     The time for which a flag waits for silent machines makes forcing rarer, and is left out.
  *   - A member that believes that an operator has removed it stops, and keeps its data. This is like a member that takes no more steps.
  *   - Copied disks that run elsewhere are like restored ones: they have the old IDs and another lineage. A different secret is like a
  *     different list. An old copy that runs in the place of its original is in lost_log.pml.
@@ -158,21 +162,43 @@ inline force(m, new) {
 	printf("%d continues alone, with the data of member %d\n", m, id[m])
 }
 
-/* Rule 3: forcing makes a new lineage. The flag acts only once, and is refused while the cluster runs. */
-bool flag, spent;
-#define present(o, m) (o != m && fellow(o, m) && runs(o))
-#define awake(o, c)   (o != 1 && has(heard, o) && intact(o, c))
-#define hasLeader     most(ids(awake, ORIGINAL), voters[ORIGINAL])
-#define running       (hasLeader || most(ids(present, 1), known[1]))
+/* Rule 3: forcing makes a new lineage. The flag acts unless a majority answers, and always on a copy. */
+bool flag, kept;
+#define present(o, m) (fellow(o, m) && runs(o))
+#define awake(o, c)   (has(heard, o) && intact(o, c))
+#define hasLeader     most(ids(awake, ORIGINAL) & ~bit(id[1]), voters[ORIGINAL])
+#define running       (hasLeader || size(known[1]) > 1 && most(ids(present, 1), known[1]))
 inline startWithFlag(m) {
-	flag && !spent -> printf("%d starts with --force-new-cluster\n", m);
+	flag -> printf("%d starts with --force-new-cluster\n", m);
 	if
-	:: running -> printf("%d is refused, because the cluster runs\n", m)
+	:: m == 1 && running ->
+		printf("1 ignores the flag\n"); kept = true;
+		assert(heard != bit(1)) /* RECOVERY */
 	:: else ->
-		v = !healthy(ORIGINAL) || !spent && !hasLeader; force(m, FORCED);
+		v = m != 1 || !hasLeader && (outdated(1) || size(known[1]) == 1 || !most(ids(awake, ORIGINAL), known[1]));
+		force(m, FORCED); kept = false;
 		assert(v) /* FORCING */
-	fi;
-	spent = true
+	fi
+}
+
+/* Rule 3: all members of the original cluster restart. One that finds a successor at the address of a voter is held.
+ * Limit: the members must know the present voters, and a release with lineages must have forced. */
+#define succeeds(n, o) (expects(o, n) && cluster[n] == FORCED && runs(n))
+#define held(o)        (succeeds(1, o) || succeeds(2, o) || succeeds(3, o) || succeeds(4, o))
+#define atVoter(n)     (cluster[n] == FORCED && runs(n) && has(voters[ORIGINAL], id[n]) && at[id[n]] == n)
+inline restartAll() {
+	voters[FORCED] != 0 && !byEarlier ->
+	for (v : 1 .. 4) {
+		if
+		:: intact(v, ORIGINAL) && !outdated(v) && !held(v) -> answering = answering | bit(id[v])
+		:: intact(v, ORIGINAL) && held(v) ->
+			printf("%d restarts, and is held\n", v);
+			assert(cluster[1] == FORCED || cluster[2] == FORCED || cluster[3] == FORCED || joined > 0) /* RUNNING */
+		:: else
+		fi
+	}
+	printf("the members of the original cluster have restarted\n");
+	assert(!atVoter(1) || !most(answering, voters[ORIGINAL])) /* SPLIT */
 }
 
 /* --force-new-cluster-on acts only if machines without data answer at the addresses of half of the voters.
@@ -222,7 +248,7 @@ init {
 		any(x);
 		if
 		:: d_step { loseDisk(x) } :: d_step { loseLog(x) } :: d_step { restore(x) } :: d_step { giveAway(x) } :: d_step { found(x) }
-		:: d_step { setFlag() } :: d_step { startEarlier(x) }
+		:: d_step { setFlag() } :: d_step { startEarlier(x) } :: d_step { restartAll() }
 		:: mayForce(x) -> silent(2); silent(3); silent(4);
 			if :: d_step { startWithFlag(x) } :: d_step { startWithFlagOn(x) } :: skip fi
 		:: any(y);

@@ -122,10 +122,25 @@ func knownMembers() model {
 			old:       "become(m, RESTORED, RESTORED,",
 			mutated:   "become(m, RESTORED, ORIGINAL,",
 		}, {
-			what:      "rule 3: --force-new-cluster acts at every start",
+			what:      "rule 3: --force-new-cluster acts although a majority answers",
 			invariant: "FORCING",
-			old:       "flag && !spent ->",
-			mutated:   "flag ->",
+			old:       "m == 1 && running ->",
+			mutated:   "m == 1 && hasLeader ->",
+		}, {
+			what:      "rule 3: --force-new-cluster acts only once",
+			invariant: "RECOVERY",
+			old:       "m == 1 && running ->",
+			mutated:   "m == 1 && (running || kept) ->",
+		}, {
+			what:      "rule 3: members run beside their forced successor",
+			invariant: "SPLIT",
+			old:       " && !held(v) ->",
+			mutated:   " ->",
+		}, {
+			what:      "rule 3: a forced copy counts as a successor",
+			invariant: "RUNNING",
+			old:       "(expects(o, n) && cluster[n]",
+			mutated:   "(cluster[n]",
 		}, {
 			what:      "rule 3: --force-new-cluster-on counts machines that are not voters",
 			invariant: "FORCING",

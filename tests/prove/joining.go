@@ -34,9 +34,9 @@ func joiningMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestNoFoundingBesideOldData"}},
 	}, {
 		what:    "joining: --force-new-cluster-on removes the other members at every start",
-		file:    "server/boot/lost_majority.go",
-		old:     "lost = c.runs == \"\" && c.isLost() && r.othersAgree(replies);",
-		mutated: "lost = true;",
+		file:    "server/internal/lineage/forcing.go",
+		old:     "case f.HalfEmpty && !f.Unheard:",
+		mutated: "case true:",
 		tests:   []suite{{"tests/virtual/identity", "TestForcedOnlyAfterLossOfVoters"}},
 	}, {
 		what:    "joining: a voter is removed although another one has just lost power",

@@ -23,8 +23,8 @@ func standbyMutations() []mutation {
 	}, {
 		what:    "standbys: a survivor that restarts does not answer requests for its status",
 		file:    "server/internal/endpoints/survivor.go",
-		old:     "e.serveCalls()",
-		mutated: "",
+		old:     "hasServed && !e.lacksUsers()",
+		mutated: "hasServed && false",
 		tests:   []suite{{"tests/cluster", "TestRestartedSurvivorAnswersStatus"}},
 	}, {
 		what:    "standbys: a survivor that restarts serves its outdated data",

@@ -47,6 +47,7 @@ type Servers struct {
 	tracer  tracing.Tracer // nil without --enable-distributed-tracing
 	clients clientServer
 	calls   sync.Once // starts clients; see serveCalls
+	pages   sync.Once // see servePages
 	// leave makes clients reconnect to other members, and ends long-lived calls such as watches.
 	leave    context.CancelFunc
 	gateway  *gateway.Gateway // nil without --enable-grpc-gateway
@@ -103,6 +104,14 @@ func (e *Servers) serveCalls() {
 	})
 }
 
+// servePages starts to serve HTTP to clients, unless it has already done so.
+func (e *Servers) servePages(handler func(httpapi.Config) http.Handler) {
+	e.pages.Do(func() {
+		sharesPorts := len(e.Config.ListenClientHTTPURLs) == 0 // otherwise, gRPC has its own
+		e.serveHTTP(handler(e.HTTP), e.Listeners.ClientHTTP, sharesPorts)
+	})
+}
+
 // ServeClients starts to serve clients. Connections that arrived earlier have waited in the listen queue and are served as well.
 func (e *Servers) ServeClients() {
 	e.serveCalls()
@@ -110,8 +119,7 @@ func (e *Servers) ServeClients() {
 		// The gateway has already reserved memory for its requests. If they had to reserve more, they could all wait for each other.
 		e.Life.Background.Go(func() { e.ended("gateway", e.clients.Serve(e.loopback, nil)) })
 	}
-	sharesPorts := len(e.Config.ListenClientHTTPURLs) == 0 // otherwise, gRPC has its own
-	e.serveHTTP(httpapi.ClientHandler(e.HTTP), e.Listeners.ClientHTTP, sharesPorts)
+	e.servePages(httpapi.ClientHandler)
 	for _, u := range e.Config.ListenClientURLs {
 		message := "serving client traffic insecurely; this is strongly discouraged!"
 		if identity.IsSecure(&u) {

@@ -26,7 +26,8 @@ type Health struct {
 	Life   *lifetime.Tracker
 	// Competitor returns an error while another cluster runs in the same StatefulSet.
 	Competitor   func() error
-	API, Program string // the versions of etcd's API and of Upkeep
+	Held         func() error // returns an error while the member waits beside a forced cluster
+	API, Program string       // the versions of etcd's API and of Upkeep
 }
 
 func (h Health) Alarms() []string {
@@ -68,6 +69,9 @@ func (h Health) IsLearner() bool {
 
 // unfit returns the reason if clients should use other members, although this one can read.
 func (h Health) unfit() error {
+	if err := h.Held(); err != nil {
+		return err
+	}
 	switch {
 	case h.Config.UsersFile != "" && !h.Life.IsReady():
 		return errors.New("this member serves no clients until it has applied --users-file")

@@ -2,7 +2,12 @@ package endpoints
 
 import (
 	"context"
+	"net/http"
+	"strings"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/server/httpapi"
 )
 
 // electionsBeforeStatus is the number of election timeouts that a restarted member waits for a leader before it answers requests for its
@@ -12,8 +17,8 @@ const electionsBeforeStatus = 3
 // ServeStatusAlone lets a member that has restarted without a majority answer requests for its status. Operators need them to choose the
 // survivor with which the cluster continues.
 //
-// In all other cases, a member accepts no connections before it is ready, because clients send a share of their requests to every endpoint that
-// accepts them.
+// Apart from this and ServeBesideRival, a member accepts no connections before it is ready, because clients send a
+// share of their requests to every endpoint that accepts them.
 func (e *Servers) ServeStatusAlone(ctx context.Context) {
 	for {
 		changed := e.Node.LeaderChanged()
@@ -32,11 +37,39 @@ func (e *Servers) ServeStatusAlone(ctx context.Context) {
 		}
 		self, _ := e.Health.State.Cluster.Member(e.Health.ID)
 		hasServed := len(self.ClientURLs) > 0
-		lacksUsers := e.Config.UsersFile != "" && !e.Health.State.Auth.Enabled() // anybody could read the status
-		if hasServed && !lacksUsers {
+		if hasServed && !e.lacksUsers() {
 			e.Logger.Warn("found no leader since the start; this member answers only requests for its status until a majority runs")
 			e.serveCalls()
 			return
 		}
 	}
+}
+
+// lacksUsers reports whether anybody could read the status, although the member is meant to have users.
+func (e *Servers) lacksUsers() bool {
+	return e.Config.UsersFile != "" && !e.Health.State.Auth.Enabled()
+}
+
+// ServeBesideRival serves the status, the metrics and the health checks of a member that does not become ready while
+// there are two clusters. rival returns an error if there are.
+func (e *Servers) ServeBesideRival(ctx context.Context, rival func() error) {
+	for routine.Sleep(ctx, electionsBeforeStatus*e.Config.ElectionTimeout) == nil && !e.Life.IsReady() {
+		if rival() != nil && !e.lacksUsers() {
+			e.serveCalls()
+			e.servePages(e.earlyHandler)
+			return
+		}
+	}
+}
+
+// earlyHandler is httpapi.ClientHandler, but calls of the API fail until the member is ready.
+func (e *Servers) earlyHandler(c httpapi.Config) http.Handler {
+	next := httpapi.ClientHandler(c)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/v3") && !e.Life.IsReady() {
+			http.Error(w, "this member serves no clients yet; its status says why", http.StatusServiceUnavailable)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -35,8 +36,13 @@ type MemberConfig struct {
 	Transport     *transport.Transport
 	Logger        *zap.Logger
 
-	Lineage   func() uint64
-	HasLeader func() bool
+	Record   lineage.Record // as of the start
+	Gone     []uint64       // former members that Cluster contains until the log is applied
+	Lineage  func() uint64
+	Revision func() int64
+	// LogReaches returns a position that this member's log has reached.
+	LogReaches func() raftnode.Position
+	HasLeader  func() bool
 	// HasMajority reports whether a majority of the voters answers now.
 	HasMajority func(context.Context) bool
 	// WantsVoters reports whether the policy lets the cluster change its members by itself.
@@ -49,6 +55,8 @@ type MemberConfig struct {
 	Move func(ctx context.Context, peerURLs, clientURLs []string) error
 	// SuspectRemoval is called when a member says that this one was removed from the cluster. It does not block.
 	SuspectRemoval func()
+	// SuspectSuccessor is called when a member of a forced successor of this cluster answers. It does not block.
+	SuspectSuccessor func()
 }
 
 // Member answers the questions of other machines for a member of a cluster. It also keeps the addresses of the members up to date.
@@ -64,6 +72,9 @@ type Member struct {
 		// claimed contains the URLs that each other member has named in its last question. Without a majority, the member list cannot have them.
 		claimed           map[uint64][]string
 		rival, competitor error // see Rival and Competitor
+		// caller describes the last call from another cluster, and called is its time.
+		caller error
+		called time.Time
 	}
 }
 
@@ -81,11 +92,14 @@ func (m *Member) Service() *Service {
 
 func (m *Member) describe() *peerpb.JoiningMachine {
 	list, _ := m.Settings.Machines() // none if the list cannot be read
+	reaches, revision := m.LogReaches(), m.Revision()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return &peerpb.JoiningMachine{
 		Run: m.run, Name: m.Settings.Name, PeerUrls: m.mu.peerURLs, ClusterId: m.ClusterID, Lineage: m.Lineage(), MemberId: m.ID,
-		HasLeader: m.HasLeader(), List: list, Thorough: true,
+		HasLeader: m.HasLeader(), List: list, Thorough: true, Starting: !m.IsReady(),
+		Revision: revision, LogTerm: reaches.Term, LogIndex: reaches.Index,
+		Ancestors: m.Record.Ancestors, Restored: m.Record.Restored,
 	}
 }
 
@@ -108,6 +122,14 @@ func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuest
 	switch {
 	case from.ClusterId == m.ClusterID && (!lineage.Match(from.Lineage, a.From.Lineage) || m.Cluster.IsLeftBehind(from.MemberId)):
 		a.Refusal, a.Left = transport.ErrOtherLineage.Error(), m.Cluster.IsLeftBehind(from.MemberId)
+		known, found := m.Cluster.Member(from.MemberId)
+		a.Awaited = found && len(known.ClientURLs) == 0 && known.LogTerm == 0
+		m.noteCaller(from)
+	case from.ClusterId != 0 && from.ClusterId != m.ClusterID:
+		// The caller may also be looking for a lost member, whose address this machine has got.
+		if q.Expected != "" && q.Expected == a.From.Name || overlap(from.List, a.From.List) {
+			m.noteCaller(from)
+		}
 	case from.ClusterId == m.ClusterID && m.Cluster.IsRemoved(from.MemberId):
 		a.Refusal, a.Left = member.ErrIDRemoved.Error(), m.Cluster.HasLeft(from.MemberId)
 	case from.ClusterId == m.ClusterID && from.MemberId != m.ID:
@@ -326,13 +348,21 @@ func (m *Member) isSelf(ctx context.Context, urls []string) bool {
 
 // ask returns nil if there is no answer.
 func (m *Member) ask(ctx context.Context, to string, verify bool) *peerpb.JoiningAnswer {
+	expected, isPeer := m.peerAt(to)
+	if !isPeer && slices.Contains(m.Record.Shunned, to) {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	a, err := m.asker.Ask(ctx, to, &peerpb.JoiningQuestion{From: m.describe(), Verify: verify})
+	a, err := m.asker.Ask(ctx, to, &peerpb.JoiningQuestion{From: m.describe(), Verify: verify, Expected: expected.Name})
 	if err != nil {
 		return nil
 	}
-	if !verify && (m.isFellow(a) && a.Refusal == member.ErrIDRemoved.Error() || m.isLeftBehindBy(a)) {
+	if !verify && m.isSucceededBy(a) {
+		m.SuspectSuccessor()
+	}
+	saysRemoved := m.isFellow(a) && a.Refusal == member.ErrIDRemoved.Error()
+	if !verify && (saysRemoved || m.Settings.Joins() && m.isLeftBehindBy(a)) {
 		// The members that this one knows may have been replaced, so that nobody else tells it.
 		m.SuspectRemoval()
 	}

@@ -1,24 +1,20 @@
 package joining
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
-	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
 // CallStrangers calls the machines in --join that are not members, until ctx ends. If all machines in the list have lost their data, nothing else
 // keeps them from founding a second cluster. They wait only shortly for such a call (see boot.Join), so they are called as often as the transport
 // calls a member that is down. It is enough that the leader does this, if there is one. The others call more rarely, to know their Rival.
+// For the same purpose, members with and without --join call the other strangers.
 func (m *Member) CallStrangers(ctx context.Context) {
 	last := map[string]*peerpb.JoiningAnswer{} // of the strangers
 	quiet := map[string]time.Time{}            // the time of the last call, by URL
@@ -29,7 +25,8 @@ func (m *Member) CallStrangers(ctx context.Context) {
 		maps.DeleteFunc(quiet, func(_ string, at time.Time) bool { return time.Since(at) > checkInterval })
 		answers := map[string]*peerpb.JoiningAnswer{}
 		m.askAll(ctx, slices.DeleteFunc(strangers, func(u string) bool {
-			return !quiet[u].IsZero() && (follows || m.isListed(u) || last[u].GetFrom().GetClusterId() != 0 && m.isFellow(last[u]))
+			isFellow := last[u].GetFrom().GetClusterId() != 0 && m.isFellow(last[u])
+			return !quiet[u].IsZero() && (follows || isFellow || m.isListed(u) || !m.isInJoin(u))
 		}), false, answers)
 		for u, a := range answers {
 			quiet[u] = time.Now()
@@ -41,62 +38,46 @@ func (m *Member) CallStrangers(ctx context.Context) {
 	}
 }
 
-// Rival returns an error while a machine in --join belongs to another cluster. This happens if a machine without data was started with a list
-// that contained only itself, or if a member was forced to continue alone although the others were not lost.
-func (m *Member) Rival() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.mu.rival
-}
-
-// Competitor is Rival, but only for a cluster that may serve clients at an address that no member of this one has.
-func (m *Member) Competitor() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.mu.competitor
-}
-
-func (m *Member) findRival(answers map[string]*peerpb.JoiningAnswer) {
-	var rival, competitor error
-	for _, u := range slices.Sorted(maps.Keys(answers)) {
-		switch a := answers[u]; {
-		case a.GetFrom().GetClusterId() == 0 || m.isFellow(a):
-			continue
-		case a.From.ClusterId != m.ClusterID:
-			rival = fmt.Errorf("%s is one of this cluster's machines, but has the data of cluster %s. If that is intended, remove it from --join. "+
-				"Otherwise, decide which of the two clusters is right, and delete the data of the other one", u, identity.Hex(a.From.ClusterId))
-		case a.From.HasLeader:
-			rival = fmt.Errorf("%s is one of this cluster's machines, but runs in another cluster with the same ID, because one of the two was made "+
-				"with --force-new-cluster, from a snapshot, or from copied disks. Decide which cluster is right, and delete the data of the other one", u)
-		default:
-			rival = cmp.Or(rival, fmt.Errorf("%s has the data of another cluster with the same ID, which has no leader. If this cluster is the right "+
-				"one, move the data of that machine away, so that it joins", u))
-			continue
-		}
-		if !m.isListed(u) {
-			competitor = rival
-		}
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if rival != nil && m.mu.rival == nil {
-		m.Logger.Error("there are two clusters", zap.Error(rival))
-	}
-	m.mu.rival, m.mu.competitor = rival, competitor
-}
-
-// strangers returns the URLs of the machines in --join, except for those of this member and of the members that it reaches.
+// strangers returns the URLs at which another cluster may run: the machines in --join, the peers at whose addresses
+// somebody else answers, and the members that this one has left behind. It leaves out this member and those that it
+// reaches.
 func (m *Member) strangers() (urls []string) {
 	machines, _ := m.Settings.Machines() // none if the list cannot be read
 	reached := slices.DeleteFunc(m.Cluster.Members(), func(one member.Member) bool {
 		return one.ID != m.ID && m.Transport.ActiveSince(one.ID).IsZero()
 	})
 	for _, machine := range machines {
-		if u := m.urlOf(machine); !hasURL(reached, u) {
-			urls = append(urls, u)
+		urls = append(urls, m.urlOf(machine))
+	}
+	for _, one := range m.Cluster.Members() {
+		switch {
+		case m.Transport.MeetsStranger(one.ID):
+			urls = append(urls, one.PeerURLs...)
+		case one.ID == m.ID && overlap(m.Settings.PeerURLs(), m.Record.Home):
+			urls = append(urls, m.Record.Former...) // if one of them was forced, too, it does not call this member
 		}
 	}
-	return urls
+	return slices.DeleteFunc(urls, func(u string) bool { return hasURL(reached, u) })
+}
+
+// isInJoin reports whether --join contains a URL.
+func (m *Member) isInJoin(u string) bool {
+	machines, _ := m.Settings.Machines() // none if the list cannot be read
+	return slices.ContainsFunc(machines, func(machine string) bool { return m.urlOf(machine) == u })
+}
+
+// peerAt returns the other member that has a URL.
+func (m *Member) peerAt(u string) (peer member.Member, found bool) {
+	for _, one := range m.Cluster.Members() {
+		if one.ID != m.ID && !slices.Contains(m.Gone, one.ID) && slices.Contains(one.PeerURLs, u) {
+			return one, true
+		}
+	}
+	return member.Member{}, false
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(one string) bool { return slices.Contains(b, one) })
 }
 
 // isListed reports whether the member list contains a URL. The transport then calls it often enough.

@@ -8,7 +8,8 @@
 //	founded                      the cluster ID
 //	--force-new-cluster          random                            only one member chooses it
 //	restored from a snapshot     derived from the revision         the members are restored one by one, and must agree
-//	copied to another place      derived from the list in --join   the same holds for the copies
+//	restored from it again       derived from the last lineage     members of the last restore may still run
+//	copied to another place      derived from the list in --join   the copies start one by one, too
 //
 // A member without a lineage sends none, and accepts all. That is what members of etcd and of Upkeep 0.3.0 do. A member that is new, or has
 // just replaced such a program, learns the lineage from the members that accept it; see selfcheck.Checker.LearnLineage.
@@ -26,6 +27,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
@@ -43,13 +45,43 @@ type Record struct {
 	Join []string `json:"join,omitempty"`
 	// WAL is the directory of the log, relative to the data directory unless it is set with --wal-dir. "" means unknown.
 	WAL string `json:"wal,omitempty"`
-	Spent
+
+	// Restored is the revision of the snapshot from which this member was restored, or 0.
+	Restored int64 `json:"restored,omitempty"`
+	// Next replaces Lineage at the next start, unless a leader has written to the restored log by then.
+	Next uint64 `json:"next,omitempty"`
+
+	// Forced means that the last start had --force-new-cluster, with or without effect.
+	Forced bool `json:"forced,omitempty"`
+	// ForcedIn is the absolute path that the data directory had at that start. "" means unknown.
+	ForcedIn string `json:"forcedIn,omitempty"`
+	// Forgotten means that the member has run with this flag for a while, and had a leader until it stopped.
+	Forgotten bool `json:"forgotten,omitempty"`
+	Parting
 }
 
-// Spent says which flags for forcing a new cluster have been used. They have no effect until the member has started once without them.
-type Spent struct {
-	Forced   bool `json:"forced,omitempty"`   // --force-new-cluster
-	ForcedOn bool `json:"forcedOn,omitempty"` // --force-new-cluster-on
+// Parting describes the clusters that a member has left because it was forced.
+type Parting struct {
+	// Ancestors are their lineages.
+	Ancestors []uint64 `json:"ancestors,omitempty"`
+	// Home contains the peer URLs that this member had in them, and Former those of their other members. While the
+	// member runs at Home, it looks for a second cluster at Former.
+	Home   []string `json:"home,omitempty"`
+	Former []string `json:"former,omitempty"`
+	// Shunned contains the peer URLs of the original, if this member is a copy. It never calls them.
+	Shunned []string `json:"shunned,omitempty"`
+}
+
+// mostRemembered limits the lists in a Parting.
+const mostRemembered = 32
+
+// Remember returns a list of a Parting with more values. If it becomes too long, the oldest ones are dropped.
+func Remember[T comparable](list []T, more ...T) []T {
+	list = slices.Clone(list)
+	for _, value := range more {
+		list = append(slices.DeleteFunc(list, func(old T) bool { return old == value }), value)
+	}
+	return list[max(0, len(list)-mostRemembered):]
 }
 
 // Read returns the record in the directory of a database. It returns the zero value if there is no file, or if the file is damaged: the member
@@ -87,6 +119,22 @@ func forced() uint64 { return rand.Uint64() | 1 }
 // restored returns the lineage of a cluster that was restored at a revision.
 func restored(cluster uint64, revision int64) uint64 {
 	return derive(fmt.Sprintf("cluster %x restored at revision %d", cluster, revision))
+}
+
+// Again returns the lineage for a cluster that is restored from the same snapshot as the one with the given lineage.
+func Again(lineage uint64) uint64 { return derive(fmt.Sprintf("lineage %x restored again", lineage)) }
+
+// mostRestores is the number of consecutive restores of one snapshot that IsLater recognizes.
+const mostRestores = 1000
+
+// IsLater reports whether a lineage results from another one through calls of Again.
+func IsLater(lineage, than uint64) bool {
+	for range mostRestores {
+		if than = Again(than); than == lineage {
+			return true
+		}
+	}
+	return false
 }
 
 // Copied returns the lineage of copied disks that run with another list in --join.

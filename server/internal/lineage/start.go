@@ -26,13 +26,18 @@ func (r Record) After(s Start) uint64 {
 	switch {
 	case s.Forced:
 		return forced()
-	case r.Lineage == 0 && s.Revision > 1 && s.Term <= 1: // it has data, although no leader was ever elected
+	case r.Next != 0 && s.IsRestored():
+		return r.Next
+	case r.Lineage == 0 && s.IsRestored():
 		return restored(s.Cluster, s.Revision)
 	case s.IsCopiedPod():
 		return Copied(s.Cluster, []string{s.Service})
 	}
 	return r.Lineage
 }
+
+// IsRestored reports whether the member has data, although no leader has ever written to its log.
+func (s Start) IsRestored() bool { return s.Revision > 1 && s.Term <= 1 }
 
 // IsCopiedPod reports whether the volume comes from a pod of another Service. Such a pod is called pod.service.namespace.svc, followed by the
 // domain of the Kubernetes cluster.

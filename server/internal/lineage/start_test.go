@@ -24,6 +24,8 @@ func TestAfter(t *testing.T) {
 		"a directory of etcd":         {Record{}, Start{Cluster: 7, Revision: 5, Term: 2}, 0},
 		"the file of another cluster": {known, Start{Cluster: 9, Revision: 5, Term: 2}, 0},
 		"a restored directory":        {Record{}, Start{Cluster: 7, Revision: 5, Term: 1}, restored(7, 5)},
+		"restored again":              {Record{Cluster: 7, Next: 9}, Start{Cluster: 7, Revision: 5, Term: 1}, 9},
+		"a leader was faster":         {Record{Cluster: 7, Lineage: 8, Next: 9}, Start{Cluster: 7, Term: 2}, 8},
 		"a pod":                       {known, pod("db-0." + service), 8},
 		"a pod with another domain":   {known, pod("db-0.db.shop.svc.example"), 8},
 		"a machine becomes a pod":     {known, pod("10.0.0.1"), 8},

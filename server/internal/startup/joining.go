@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"go.uber.org/zap"
@@ -89,8 +88,6 @@ func (s *Starter) becomeMember(ctx context.Context) error {
 	note, err := dir.ReadNote()
 	switch {
 	case err != nil || note == nil || !note.Rejoin && !note.Left && note.Readmit == 0:
-	case cfg.ForceNewCluster: // this data is the best that is left
-		err = os.Remove(dir.NotePath())
 	case note.Left && StaysOut(cfg):
 		err = errHasLeft(cfg)
 	case note.Readmit != 0:
@@ -105,6 +102,8 @@ func (s *Starter) becomeMember(ctx context.Context) error {
 	switch {
 	case err != nil || started && cfg.JoinStatefulSet != "": // see OpenLineage for the volumes of another StatefulSet
 		return err
+	case started && cfg.ForceNewCluster: // it is a cluster of its own at any place
+		return nil
 	case started:
 		return s.Stopped(s.Options, func(o boot.Options, listen boot.Listen) error { return boot.CheckPlace(ctx, o, listen) })
 	}

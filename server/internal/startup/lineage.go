@@ -2,59 +2,66 @@ package startup
 
 import (
 	"context"
+	"os"
 	"reflect"
+	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/selfcheck"
 )
 
-// decideForcing sets Config.ForceNewCluster if this start is to force a new cluster, and clears it otherwise. A flag that stays in the settings acts
-// only once: --force-new-cluster at the first start that has it, and --force-new-cluster-on at the first start at which a majority is lost.
+// decideForcing sets Config.ForceNewCluster if this start is to force a new cluster, and clears it otherwise.
 func (s *Starter) decideForcing(ctx context.Context) error {
 	cfg, dir := s.Config, boot.NewDir(s.Config)
-	record, _ := lineage.Read(s.Disk.Files(), dir.Snap) // the start reports an error of the directory
-	started, _ := dir.Started()
+	s.hasFlag, cfg.ForceNewCluster = cfg.ForceNewCluster, false
 	isNamed := cfg.ForceNewClusterOn != "" && cfg.ForceNewClusterOn == cfg.Name
-	s.spent = lineage.Spent{Forced: cfg.ForceNewCluster, ForcedOn: isNamed && record.ForcedOn}
-	var decide func(context.Context, boot.Options, boot.Listen) (bool, error)
-	switch {
-	case !started:
-	case cfg.ForceNewCluster && !record.Forced:
-		decide = boot.MayForce
-	case isNamed && !record.ForcedOn:
-		decide = boot.MajorityIsLost
-	case cfg.ForceNewCluster || isNamed:
-		s.Logger.Warn("ignoring the flag for forcing a new cluster, because it acts only once; remove " +
-			"it. To force again, first start this member once without the flag")
-	}
-	if cfg.ForceNewCluster = false; decide == nil {
+	if started, _ := dir.Started(); !started || !s.hasFlag && !isNamed { // the start reports an error of the directory
 		return nil
 	}
-	return s.Stopped(s.Options, func(o boot.Options, listen boot.Listen) (err error) {
+	decide := boot.MajorityIsLost
+	if s.hasFlag {
+		decide = boot.MayForce
+	}
+	err := s.Stopped(s.Options, func(o boot.Options, listen boot.Listen) (err error) {
 		cfg.ForceNewCluster, err = decide(ctx, o, listen)
-		s.spent.ForcedOn = s.spent.ForcedOn || isNamed && cfg.ForceNewCluster
 		return err
 	})
+	if err != nil || !cfg.ForceNewCluster {
+		return err
+	}
+	note, err := dir.ReadNote()
+	if note != nil && (note.Rejoin || note.Left || note.Readmit != 0) {
+		return os.Remove(dir.NotePath()) // this data is the best that is left
+	}
+	return err
 }
 
-// Lineage is the record of one start.
+// Lineage is the record of a running member.
 type Lineage struct {
-	lineage.Record
-	files vfs.FS
-	dir   string
-	owed  bool // the disk had no room for the record
+	lineage.Record // as of the start
+	files          vfs.FS
+	dir            string
+	owed           bool // the disk had no room for the record
+	// current contains the latest record, except while Change writes it. It is not a mutex, because a simulated disk
+	// sleeps, and virtual time does not pass while a goroutine waits for a mutex.
+	current chan lineage.Record
 }
 
 // OpenLineage returns the record for this start, and stores it. It must be called before the member talks to its peers.
-func OpenLineage(o *boot.Opened, state *replica.State, files vfs.FS, spent lineage.Spent, logger *zap.Logger) (Lineage, error) {
-	l := Lineage{files: files, dir: boot.NewDir(o.Config).Snap}
+// hasFlag is Attempt.HasFlag.
+func OpenLineage(o *boot.Opened, state *replica.State, files vfs.FS, hasFlag bool, logger *zap.Logger,
+) (Lineage, error) {
+	dir := boot.NewDir(o.Config)
+	l := Lineage{files: files, dir: dir.Snap, current: make(chan lineage.Record, 1)}
 	before, err := lineage.Read(l.files, l.dir)
 	if err != nil {
 		return l, err
@@ -66,21 +73,35 @@ func OpenLineage(o *boot.Opened, state *replica.State, files vfs.FS, spent linea
 	if o.Config.JoinStatefulSet != "" {
 		start.Service = o.Config.Join[0]
 	}
-	l.Record = lineage.Record{Cluster: o.ClusterID, Lineage: before.After(start), Join: before.Join, WAL: lineage.WALOf(o.Config.WALDir), Spent: spent}
+	if before.Cluster == o.ClusterID {
+		l.Record = before
+	}
+	l.Cluster, l.Lineage, l.Next, l.WAL = o.ClusterID, before.After(start), 0, lineage.WALOf(o.Config.WALDir)
+	l.Forced, l.Forgotten, l.ForcedIn = hasFlag, l.Forgotten && hasFlag, ""
+	if hasFlag {
+		l.ForcedIn = dir.Absolute()
+	}
+	if start.IsRestored() {
+		l.Restored = start.Revision
+	}
 	if list, err := o.Config.Machines(); err == nil {
 		l.Join = list
+		l.Shunned = slices.DeleteFunc(slices.Clone(l.Shunned), func(u string) bool { // the operator has added these
+			_, machine, _ := strings.Cut(u, "://")
+			return len(before.Join) > 0 && slices.Contains(list, machine) && !slices.Contains(before.Join, machine)
+		})
 	}
 	if start.IsCopiedPod() {
 		logger.Warn("this volume comes from a pod of another StatefulSet; the pods of this one form a cluster of their own",
 			zap.Strings("peer-urls-before", own.PeerURLs))
 	}
+	l.current <- l.Record
 	if reflect.DeepEqual(l.Record, before) {
 		return l, nil
 	}
 	err = l.Write(l.files, l.dir)
-	// A member must start on a full disk, so that an operator can make room. Only a new lineage, or the use of a flag, must never be forgotten.
-	usesFlag := l.Forced && !before.Forced || l.ForcedOn && !before.ForcedOn
-	if vfs.IsFull(err) && l.Lineage == before.Lineage && !usesFlag {
+	// A member must start on a full disk, so that an operator can make room. Only a new lineage must be stored.
+	if vfs.IsFull(err) && l.Lineage == before.Lineage {
 		logger.Warn("the disk is full; the settings of this start are recorded when there is space", zap.Error(err))
 		l.owed = true
 		return l, nil
@@ -96,13 +117,45 @@ func (l Lineage) Complete(ctx context.Context, ready <-chan struct{}, check *sel
 	if routine.Await(ctx, ready) != nil {
 		return
 	}
-	for l.owed && l.Write(l.files, l.dir) != nil {
+	for l.owed && l.Change(func(*lineage.Record) {}) != nil {
 		if routine.Sleep(ctx, owedRecordInterval) != nil {
 			return
 		}
 	}
 	check.LearnLineage(ctx, func(learned uint64) error {
-		l.Lineage = learned
-		return l.Write(l.files, l.dir)
+		return l.Change(func(r *lineage.Record) { r.Lineage = learned })
 	})
+}
+
+// Change changes the record, and stores it durably.
+func (l Lineage) Change(change func(*lineage.Record)) error {
+	record := <-l.current
+	defer func() { l.current <- record }()
+	change(&record)
+	return record.Write(l.files, l.dir)
+}
+
+// forgottenAfter is how long a member must have had a leader before its --force-new-cluster counts as forgotten.
+const forgottenAfter = time.Minute
+
+// WatchFlag keeps Record.Forgotten up to date until ctx ends. election is the election timeout.
+func (l Lineage) WatchFlag(ctx context.Context, node *raftnode.Node, election time.Duration) {
+	for forgotten := l.Forgotten; l.Forced && ctx.Err() == nil; {
+		changed := node.LeaderChanged()
+		var lasted <-chan time.Time
+		switch hasLeader := node.Lead() != 0; {
+		case hasLeader && !forgotten:
+			lasted = time.After(forgottenAfter)
+		case !hasLeader && forgotten:
+			lasted = time.After(3 * election)
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-lasted:
+			if l.Change(func(r *lineage.Record) { r.Forgotten = !forgotten }) == nil {
+				forgotten = !forgotten
+			}
+		}
+	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
 	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
 	"github.com/upkeep-kv/upkeep/server/selfcheck"
@@ -27,8 +26,8 @@ type Starter struct {
 	// Open starts the member from its data directory. After an error, it may be called again.
 	Open func(context.Context, Attempt) error
 
-	set   *statefulset.Set // set by startJoined
-	spent lineage.Spent    // set by decideForcing
+	set     *statefulset.Set // set by startJoined
+	hasFlag bool             // set by decideForcing
 }
 
 // Attempt contains the decisions for one call of Starter.Open.
@@ -36,7 +35,8 @@ type Attempt struct {
 	Config *config.Config
 	Damage error            // the reason why an earlier attempt could not use the database, or nil
 	Set    *statefulset.Set // nil without --join-statefulset
-	Spent  lineage.Spent
+	// HasFlag means that the member has --force-new-cluster. Config.ForceNewCluster says whether this start forces.
+	HasFlag bool
 }
 
 // Run returns nil as soon as a call of Open has succeeded.
@@ -108,7 +108,7 @@ func (s *Starter) startFromDirectory(ctx context.Context) error {
 }
 
 func (s *Starter) open(ctx context.Context, damage error) error {
-	return s.Open(ctx, Attempt{Config: s.Config, Damage: damage, Set: s.set, Spent: s.spent})
+	return s.Open(ctx, Attempt{Config: s.Config, Damage: damage, Set: s.set, HasFlag: s.hasFlag})
 }
 
 // rebuildStopped replaces the database of this member with that of another member. This member must not be running.

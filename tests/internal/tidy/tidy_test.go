@@ -93,7 +93,7 @@ var mayImport = map[string][]string{
 	"server/proposal":            {"proto", "quota", "raftnode", "server/apply", "server/auth", "server/member", "server/metrics", "server/schedule"},
 	"server/replica":             {"proto", "backend", "mvcc", "quota", "server/apply", "server/auth", "server/member", "server/metrics", "server/schedule"},
 	"server/membership":          {"proto", "backend/pace", "mvcc", "raftnode", "server/member", "server/metrics", "server/proposal", "server/internal/contract"},
-	"server/selfcheck":           {"proto", "backend/pace", "raftnode", "server/boot", "server/config", "server/internal/joining", "server/member", "server/peers"},
+	"server/selfcheck":           {"proto", "backend/pace", "raftnode", "server/boot", "server/config", "server/internal/joining", "server/internal/lineage", "server/member", "server/peers"},
 	"server/maintainer":          {"proto", "backend", "mvcc", "quota", "raftnode", "server", "snapshot/backup"},
 	"server":                     {"proto", "backend", "mvcc", "quota", "raftnode", "snapshot", "server"},
 	"cmd/upkeep":                 {"proto", "internal/engine", "internal/helptext", "internal/labrun", "internal/statustable", "backend/vfs", "server", "snapshot/backup/s3", "cmd/upkeep"},

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -26,60 +25,99 @@ func bothKinds(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
 	}
 }
 
-// The flag has no effect while the cluster runs, and none at a later start at which nobody answers.
+// The flag has no effect while the cluster runs. After a power failure, the member that has it lacks a write, and boots
+// minutes before the others.
 func TestForcingFlagIsForgotten(t *testing.T) {
 	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
-		m := c.Follower()
+		m, others := c.Member(0), c.Members()[1:]
+		m.Reconfigure(force)
+		time.Sleep(70 * time.Second)
 		m.Stop()
 		c.Put("acknowledged", "1")
-		m.Reconfigure(force)
-		m.Restart()
-		if !has(t, m, "acknowledged") {
-			t.Fatal("the member was forced although its cluster has a leader")
-		}
-		for _, one := range c.Members() {
-			one.Kill()
-		}
-		m.Launch()
-		time.Sleep(10 * time.Second)
-		if n := len(m.Server().Members()); n != 3 {
-			t.Fatalf("%d members are left after the second start with the flag", n)
+		kill(others...)
+		m.Run()
+		time.Sleep(5 * time.Minute)
+		others[0].Run()
+		if m.AwaitReady(); !has(t, m, "acknowledged") {
+			t.Fatal("the member was forced")
 		}
 	})
 }
 
-// A start without the flag makes it work again.
+// The flag was ignored, and has stayed for a while. It acts soon if the member has seen the loss, or is restarted.
+func TestIgnoredFlagActsLater(t *testing.T) {
+	for name, seesLoss := range map[string]bool{"it sees the loss": true, "it is restarted": false} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				c := cluster.Start(t)
+				m := c.Member(0)
+				m.Reconfigure(force)
+				time.Sleep(70 * time.Second)
+				if kill(c.Members()[1:]...); !seesLoss {
+					m.Kill()
+					m.Run()
+				}
+				time.Sleep(10 * time.Second)
+				m.Kill()
+				m.Run()
+				if time.Sleep(25 * time.Second); !accepts(m, "alone") {
+					t.Error("the member was not forced")
+				}
+			})
+		})
+	}
+}
+
 func TestForcingTwice(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1))
-		m, forced := c.Member(0), true
-		m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = forced })
-		lost := c.AddMember(false)
-		lost.Kill()
-		c.Forget(lost)
-		for _, step := range []struct {
-			flag    bool
-			members int
-		}{{true, 2}, {false, 2}, {true, 1}} {
-			forced = step.flag
-			m.Launch()
-			time.Sleep(5 * time.Second)
-			if n := len(m.Server().Members()); n != step.members {
-				t.Fatalf("%d members after the step %+v", n, step)
-			}
+		m := c.Member(0)
+		m.Reconfigure(force)
+		for range 2 {
+			lost := c.AddMember(false)
+			lost.Kill()
+			c.Forget(lost)
+			m.Restart()
+			write(t, m, "alone")
 		}
 	})
 }
 
-func TestForcedCopyIsRefused(t *testing.T) {
+// A member with an empty directory and its old flags answers under its old ID, but completes no majority.
+func TestForcedBesideEmptiedMember(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		time.Sleep(time.Second)
+		m, emptied := c.Member(0), c.Member(1)
+		kill(c.Members()...)
+		emptied.Wipe()
+		c.Forget(emptied)
+		run(t, emptied)
+		m.Reconfigure(force)
+		m.Restart()
+		write(t, m, "alone")
+	})
+}
+
+// The original would report a call from the copy.
+func TestForcedCopyRuns(t *testing.T) {
 	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
 		m := c.Follower()
 		m.Stop()
 		copied := clone(t, c, m, "127.0.9.1")
 		copied.Reconfigure(force)
 		run(t, copied)
-		expectEnd(t, c, copied, "--force-new-cluster is refused")
+		copied.AwaitReady()
+		write(t, copied, "copy")
+		expectRival(t, "", c.Leader())
 		m.Restart()
+		copied.Kill()
+		copied.Run()
+		time.Sleep(12 * time.Second)
+		if !has(t, copied, "before") || has(t, m, "copy") {
+			t.Error("the copy is not a cluster of its own with the same data")
+		}
+		expectRival(t, "", append(c.Members(), copied)...)
 	})
 }
 
@@ -97,7 +135,7 @@ func TestForcedBesideMajority(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		for _, one := range c.Members() {
 			expectKept(t, one)
-			expectProblem(t, one, "there are two clusters")
+			expectRival(t, "was forced", one)
 			if has(t, one, "acknowledged") == (one == m) || has(t, one, "alone") != (one == m) {
 				t.Errorf("%s has the wrong keys", one.Name)
 			}
@@ -230,12 +268,7 @@ func TestRestoredBesideOldMember(t *testing.T) {
 		old, restored := c.Member(0), c.Members()[1:]
 		for _, m := range restored {
 			m.Stop()
-			m.Wipe()
-			_, err := snapshot.Restore(t.Context(), snapshot.RestoreOptions{
-				SnapshotPath: file, Name: m.Name, DataDir: m.DataDir(), InitialCluster: config.FormatInitialCluster(cluster.Founders(3)),
-				InitialAdvertisePeerURLs: []string{m.PeerURL()},
-			})
-			succeed(t, err)
+			restore(t, m, file)
 		}
 		for _, m := range restored {
 			m.Launch()

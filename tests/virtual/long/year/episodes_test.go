@@ -109,6 +109,7 @@ func (l *life) resize() {
 }
 
 func (l *life) powerFails() {
+	time.Sleep(70 * time.Second) // until a flag for forcing that has stayed counts as forgotten
 	defer l.withoutMajority()()
 	for _, m := range l.machines {
 		l.crash(m)
@@ -135,10 +136,6 @@ func (l *life) majorityLost() {
 		l.start(m)
 	}
 	time.Sleep(l.upTo(2 * time.Minute))
-	l.crash(survivor)
-	l.setForced(survivor, false) // a flag that has stayed works again only after a start without it
-	l.start(survivor)
-	l.await(survivor.Name+" runs", survivor.Running)
 	l.crash(survivor)
 	for _, dir := range l.copies {
 		l.beforeForcing[dir] = true
@@ -186,7 +183,7 @@ func (l *life) useOldDisk(m *cluster.Member) {
 	m.Wipe()
 	l.must(os.CopyFS(m.DataDir(), os.DirFS(l.copies[m])))
 	l.dropCopy(m)
-	l.setForced(m, false) // the copy may be from before the flag and from another address, and the start would then be refused
+	l.setForced(m, false) // the copy may be from before the flag and from another address, and would then run on its own
 }
 
 func (l *life) dropCopy(m *cluster.Member) {

@@ -1,0 +1,310 @@
+package identity
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+)
+
+var panics = flag.Uint64("panics", 6, "the number of seeds for TestOperatorInPanic")
+
+// TestOperatorInPanic stops, forces, restores, copies, adds and starts members in any order. It checks that
+//
+//   - if several clusters acknowledge writes on these machines, each of them says so;
+//   - the steps in docs/members.md then lead to one cluster with all the data of the member that the operator chooses;
+//   - every other acknowledged write can be read from a directory that was moved away.
+//
+// Members have --join for even seeds.
+func TestOperatorInPanic(t *testing.T) {
+	first, only := longrun.Seed(t)
+	count := *panics
+	if only || virtual.RaceDetector {
+		count = 1
+	}
+	for seed := first; seed < first+count; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				o := newOperator(t, seed)
+				for range 14 {
+					o.act()
+				}
+				o.expectNoSecret()
+				o.expectWrites(o.followManual())
+			})
+		})
+	}
+}
+
+// operator has the three machines of a cluster.
+type operator struct {
+	t        *testing.T
+	rng      *rand.Rand
+	c        *cluster.Cluster
+	joins    bool
+	machines []*cluster.Member
+	on       map[*cluster.Member]bool
+	snapshot string
+	moved    []string        // the directories that the operator has moved away
+	written  map[string]bool // the keys whose writes were acknowledged
+	attempts int             // to write
+}
+
+func newOperator(t *testing.T, seed uint64) *operator {
+	o := &operator{t: t, rng: rand.New(rand.NewPCG(seed, 0)), joins: seed%2 == 0}
+	o.on, o.written = map[*cluster.Member]bool{}, map[string]bool{}
+	options := []cluster.Option{cluster.Seed(seed)}
+	if o.joins {
+		options = append(options, cluster.Joined())
+	}
+	o.c = cluster.Start(t, options...)
+	o.machines, o.snapshot = o.c.Members(), save(t, o.c, "saved")
+	kill(o.machines...)
+	for _, m := range o.machines {
+		o.start(m, false)
+	}
+	time.Sleep(5 * time.Second)
+	return o
+}
+
+func (o *operator) note(m *cluster.Member, what string) {
+	o.t.Log(time.Now().UTC().Format(time.TimeOnly), m.Name, what)
+}
+
+func (o *operator) act() {
+	switch m := o.machines[o.rng.IntN(len(o.machines))]; o.rng.IntN(10) {
+	case 0:
+		o.stop(m)
+	case 1:
+		o.stop(o.machines...)
+	case 2:
+		o.start(m, false)
+	case 3:
+		for _, one := range o.machines {
+			if !o.on[one] || one.Ended() != nil {
+				o.restart(one)
+			}
+		}
+	case 4, 5:
+		o.start(m, true)
+	case 6:
+		o.note(m, "is cut off for a moment")
+		o.c.Partition(m)
+		o.start(m, true)
+		time.Sleep(10 * time.Second)
+		o.c.Heal()
+	case 7:
+		o.moveAway(m)
+		o.note(m, "is restored")
+		restore(o.t, m, o.snapshot)
+		o.start(m, false)
+	case 8:
+		o.stop(m)
+		o.note(m, "is copied, and the copy is forced")
+		o.read(filepath.Join(m.DataDir(), "member"))
+		o.restart(m)
+	case 9:
+		if sides := o.sides(); len(sides) > 0 && sides[0][0] != m {
+			o.moveAway(m)
+			o.add(m, sides[0][0])
+		}
+	}
+	time.Sleep([]time.Duration{0, time.Second, 5 * time.Second, 20 * time.Second}[o.rng.IntN(4)])
+	if len(o.sides()) > 1 {
+		o.expectNoSecret()
+	}
+}
+
+func (o *operator) stop(machines ...*cluster.Member) {
+	for _, m := range machines {
+		if o.on[m] {
+			o.note(m, fmt.Sprint("stops; its own error: ", m.Ended()))
+			m.Kill()
+			o.on[m] = false
+		}
+	}
+}
+
+// restart starts a machine with the flags that it had last.
+func (o *operator) restart(m *cluster.Member) {
+	o.stop(m)
+	o.note(m, "starts")
+	m.Run()
+	o.on[m] = true
+}
+
+func (o *operator) start(m *cluster.Member, forced bool) {
+	o.stop(m)
+	o.note(m, fmt.Sprint("gets --force-new-cluster=", forced))
+	m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = forced })
+	o.restart(m)
+}
+
+func (o *operator) moveAway(m *cluster.Member) {
+	o.stop(m)
+	o.note(m, "has its data moved away")
+	dirs, _ := filepath.Glob(filepath.Join(m.DataDir(), "member*"))
+	for _, dir := range dirs {
+		o.moved = append(o.moved, o.t.TempDir())
+		copyDir(o.t, dir, o.moved[len(o.moved)-1])
+	}
+	m.Wipe()
+}
+
+// add starts a machine without data as a new member of the cluster of another one. It reports whether that cluster has
+// accepted the commands.
+func (o *operator) add(m, to *cluster.Member) bool {
+	o.note(m, "is added to "+to.Name)
+	if o.joins {
+		o.start(m, false)
+		return true
+	}
+	initial := []config.Member{{Name: m.Name, PeerURLs: []string{m.PeerURL()}}}
+	m.Reconfigure(func(cfg *config.Config) {
+		cfg.InitialCluster, cfg.InitialClusterState = initial, config.ClusterExisting
+	})
+	time.Sleep(6 * time.Second) // a change requires that the members have been connected for 5 s
+	ctx, cancel := context.WithTimeout(o.t.Context(), 10*time.Second)
+	defer cancel()
+	for _, one := range to.Server().Members() {
+		if !slices.Contains(one.PeerURLs, m.PeerURL()) {
+			initial = append(initial, config.Member{Name: fmt.Sprint(one.ID), PeerURLs: one.PeerURLs})
+		} else if _, err := to.Client().MemberRemove(ctx, one.ID); err != nil {
+			return false
+		}
+	}
+	if _, err := to.Client().MemberAdd(ctx, []string{m.PeerURL()}); err != nil {
+		return false
+	}
+	o.start(m, false)
+	return true
+}
+
+// sides writes through each machine, and groups those that acknowledge it by whether they see each other's writes.
+func (o *operator) sides() (sides [][]*cluster.Member) {
+	var marks []string
+	for _, m := range o.machines {
+		o.attempts++
+		key := fmt.Sprintf("write-%04d", o.attempts)
+		if !accepts(m, key) {
+			continue
+		}
+		o.note(m, "acknowledges "+key)
+		o.written[key] = true
+		keys := o.keys(m)
+		if i := slices.IndexFunc(marks, func(mark string) bool { return keys[mark] }); i >= 0 {
+			sides[i] = append(sides[i], m)
+		} else if keys[key] {
+			sides, marks = append(sides, []*cluster.Member{m}), append(marks, key)
+		}
+	}
+	return sides
+}
+
+// keys returns the keys that a member has applied, or none if it does not answer.
+func (o *operator) keys(m *cluster.Member) map[string]bool {
+	keys := map[string]bool{}
+	if !isReady(m) {
+		return keys
+	}
+	ctx, cancel := context.WithTimeout(o.t.Context(), 3*time.Second)
+	defer cancel()
+	if resp, err := m.Client().Get(ctx, "", clientv3.WithPrefix(), clientv3.WithSerializable()); err == nil {
+		for _, kv := range resp.Kvs {
+			keys[string(kv.Key)] = true
+		}
+	}
+	return keys
+}
+
+func (o *operator) expectNoSecret() {
+	before := o.sides()
+	time.Sleep(15 * time.Second)
+	if sides := o.sides(); len(sides) > 1 && slices.EqualFunc(before, sides, slices.Equal) {
+		for _, side := range sides {
+			o.note(side[0], "belongs to one of several clusters")
+			if !slices.ContainsFunc(side, func(m *cluster.Member) bool { return rivalOf(m) != "" }) {
+				o.t.Fatalf("the cluster of %s does not report the other one", side[0].Name)
+			}
+		}
+	}
+}
+
+// read returns the keys in a folder "member", by forcing a copy of it. That must work unless the member was removed.
+func (o *operator) read(dir string) map[string]bool {
+	if log, _ := filepath.Glob(filepath.Join(dir, "wal", "*.wal")); len(log) == 0 {
+		return nil
+	}
+	m := outsider(o.t, o.c, "127.0.9.1", "127.0.9.1")
+	copyDir(o.t, dir, filepath.Join(m.DataDir(), "member"))
+	m.Reconfigure(force)
+	m.Run()
+	defer func() { m.Kill(); succeed(o.t, os.RemoveAll(m.DataDir())) }()
+	o.c.Wait("a copy to serve clients", func() bool { return isReady(m) || m.Ended() != nil })
+	if err := m.Ended(); err != nil && !strings.Contains(err.Error(), "was removed") {
+		o.t.Fatalf("a forced copy has ended: %v", err)
+	}
+	return o.keys(m)
+}
+
+// followManual continues with any member that has data, and returns the keys of the resulting cluster.
+func (o *operator) followManual() map[string]bool {
+	o.stop(o.machines...)
+	o.rng.Shuffle(len(o.machines), func(i, j int) { o.machines[i], o.machines[j] = o.machines[j], o.machines[i] })
+	survivor, others := o.machines[0], o.machines[1:]
+	wanted := o.read(filepath.Join(survivor.DataDir(), "member"))
+	if len(wanted) == 0 {
+		o.moveAway(survivor)
+		restore(o.t, survivor, o.snapshot)
+	}
+	for _, m := range others {
+		o.moveAway(m)
+	}
+	o.start(survivor, true)
+	o.c.WaitFor(11*time.Minute, "the forced member to serve clients", func() bool { return isReady(survivor) })
+	o.start(survivor, false)
+	survivor.AwaitReady()
+	for _, m := range others {
+		if !o.add(m, survivor) {
+			o.t.Fatalf("%s cannot be added", m.Name)
+		}
+		m.AwaitReady()
+	}
+	if sides := o.sides(); len(sides) != 1 || len(sides[0]) != len(o.machines) {
+		o.t.Fatal("the machines do not form one working cluster")
+	}
+	expectRival(o.t, "", o.machines...)
+	keys := o.keys(others[0])
+	for key := range wanted {
+		if !keys[key] {
+			o.t.Errorf("the cluster lacks %s, which %s had", key, survivor.Name)
+		}
+	}
+	o.moved = append(o.moved, setAside(survivor)...)
+	return keys
+}
+
+func (o *operator) expectWrites(found map[string]bool) {
+	for _, dir := range o.moved {
+		maps.Copy(found, o.read(dir))
+	}
+	for _, key := range slices.Sorted(maps.Keys(o.written)) {
+		if !found[key] {
+			o.t.Errorf("no directory has %s any more", key)
+		}
+	}
+}
