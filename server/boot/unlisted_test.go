@@ -169,7 +169,10 @@ func TestNewMemberIsNotForced(t *testing.T) {
 		})
 		replay(t, m, &limit, early)
 		c.Put("late", "v")
-		m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = true })
+		m.Reconfigure(func(cfg *config.Config) { // only their calls reveal the present members
+			cfg.ForceNewCluster = true
+			cfg.InitialCluster = []config.Member{{Name: m.Name, PeerURLs: []string{m.PeerURL()}}}
+		})
 		m.Restart()
 		if got, err := m.Client().Get(t.Context(), "late", clientv3.WithSerializable()); err != nil || got.Count != 1 {
 			t.Errorf("the new member lacks a write of its cluster: %v, %v", got, err)

@@ -43,7 +43,7 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 			add("there are two clusters: %v", rival)
 		}
 	}
-	majority := voters/2 + 1
+	majority, hasRival := voters/2+1, len(found) > 0
 	if leader == 0 && reached < majority {
 		var remedies []string
 		if len(silent) > 0 {
@@ -59,7 +59,7 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		add("the disk of %s is slow: a sync takes %v, and every write waits for one; stop other programs that use the disk, or move the "+
 			"log to a faster one", s.Name, sync.Round(100*time.Millisecond))
 	}
-	if leader == 0 && reached >= majority {
+	if leader == 0 && reached >= majority && !hasRival { // beside a forced member, there is no election
 		add("there is no leader and writes fail, although %s reaches %d of %d voters: wait for the election to end; if it does not, check the "+
 			"disks of the members and the network between them", s.Name, reached, voters)
 	}

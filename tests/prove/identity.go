@@ -38,7 +38,7 @@ func identityMutations() []mutation {
 		file:    "server/boot/lost_majority.go",
 		old:     "r.Config.ElectionTimeout+callTimeout",
 		mutated: "0",
-		tests:   []suite{{"server/boot", "TestNewMemberIsNotForced"}},
+		tests:   []suite{{"server/boot", "TestNewMemberWaitsForCalls"}},
 	}, {
 		what:    "identity: a founder never sends to a peer that has closed a connection when it became a member",
 		file:    "raftnode/transport/lane.go",
