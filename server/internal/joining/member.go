@@ -73,8 +73,9 @@ type Member struct {
 		claimed           map[uint64][]string
 		rival, competitor error // see Rival and Competitor
 		// caller describes the last call from another cluster, and called is its time.
-		caller error
-		called time.Time
+		caller   error
+		called   time.Time
+		competed time.Time // the last call from a Competitor
 	}
 }
 

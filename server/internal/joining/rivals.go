@@ -25,17 +25,24 @@ func (m *Member) Rival() error {
 }
 
 func (m *Member) rivalLocked() error {
-	untilNextCall := checkInterval + 2*reachTimeout + m.Settings.ElectionTimeout
-	if m.mu.rival == nil && time.Since(m.mu.called) < untilNextCall {
+	if m.mu.rival == nil && m.isRecent(m.mu.called) {
 		return m.mu.caller
 	}
 	return m.mu.rival
+}
+
+// isRecent reports whether a caller may still be running, although it has not called again.
+func (m *Member) isRecent(call time.Time) bool {
+	return time.Since(call) < checkInterval+2*reachTimeout+m.Settings.ElectionTimeout
 }
 
 // Competitor is Rival, but only for a cluster that may serve clients at an address that no member of this one has.
 func (m *Member) Competitor() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.isRecent(m.mu.competed) {
+		return cmp.Or(m.mu.competitor, m.mu.caller)
+	}
 	return m.mu.competitor
 }
 
@@ -45,10 +52,16 @@ func (m *Member) noteCaller(from *peerpb.JoiningMachine) {
 		return
 	}
 	rival := m.describeRival(from.PeerUrls[0], from)
+	list, _ := m.Settings.Machines() // none if the list cannot be read
+	mayServe := from.ClusterId != m.ClusterID || from.HasLeader
+	competes := mayServe && overlap(list, from.List) && !m.isListed(from.PeerUrls[0])
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.logRivalLocked(rival)
 	m.mu.caller, m.mu.called = rival, time.Now()
+	if competes {
+		m.mu.competed = m.mu.called
+	}
 }
 
 func (m *Member) findRival(answers map[string]*peerpb.JoiningAnswer) {
