@@ -10,7 +10,7 @@ import (
 // addPlayground builds the static files of the playground, and packs them.
 func (r *release) addPlayground() error {
 	tree := filepath.Join(r.work, "upkeep-playground-"+r.version)
-	build := exec.Command("go", "run", "-trimpath", "./internal/playground/site", tree)
+	build := exec.Command("go", "run", "-trimpath", "./cmd/internal/playground/site", tree)
 	build.Dir, build.Stderr = r.root, os.Stderr
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("building the playground: %w", err)

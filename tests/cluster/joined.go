@@ -7,7 +7,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/upkeep-kv/upkeep/internal/engine/machine"
+	"github.com/upkeep-kv/upkeep/internal/machine"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 )

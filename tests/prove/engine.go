@@ -2,36 +2,36 @@ package main
 
 // engineMutations break the commands for clusters of processes.
 func engineMutations() []mutation {
-	const dir = "internal/engine/"
+	const dir = "cmd/internal/engine/"
 	return []mutation{{
 		what:    "processes: the timeline and expect miss an expired lease",
 		file:    dir + "processes.go",
 		old:     "err == nil && left.TTL < 0 {",
 		mutated: "err != nil && left == nil && id == 0 {",
-		tests:   []suite{{"internal/engine", "TestLeaseExpiresOnProcess"}},
+		tests:   []suite{{"cmd/internal/engine", "TestLeaseExpiresOnProcess"}},
 	}, {
 		what:    "processes: commands fail once a test has enabled authentication",
 		file:    dir + "relay.go",
 		old:     "\t\tr.observer.root.learn(request)\n",
 		mutated: "",
-		tests:   []suite{{"internal/engine", "TestCommandsLogInOnProcess"}},
+		tests:   []suite{{"cmd/internal/engine", "TestCommandsLogInOnProcess"}},
 	}, {
 		what:    "processes: a command without the password of root names another cause",
 		file:    dir + "root.go",
 		old:     "\tu.refusals.Add(1)\n",
 		mutated: "",
-		tests:   []suite{{"internal/engine", "TestCommandsLogInOnProcess"}},
+		tests:   []suite{{"cmd/internal/engine", "TestCommandsLogInOnProcess"}},
 	}, {
 		what:    "prompt: a change of the members waits for one that is stopped",
 		file:    dir + "membership.go",
 		old:     "hopeless := absent > 0 &&",
 		mutated: "hopeless := absent < 0 &&",
-		tests:   []suite{{"internal/engine", "TestHopelessChange"}},
+		tests:   []suite{{"cmd/internal/engine", "TestHopelessChange"}},
 	}, {
 		what:    "prompt: restore deletes the data before it checks the snapshot",
 		file:    dir + "snapshots.go",
 		old:     "\tif err == nil {\n\t\tpath, err = c.renameSnapshot(",
 		mutated: "\tif err = nil; err == nil {\n\t\tpath, err = c.renameSnapshot(",
-		tests:   []suite{{"internal/engine", "TestDamagedSnapshotLeavesTheCluster"}},
+		tests:   []suite{{"cmd/internal/engine", "TestDamagedSnapshotLeavesTheCluster"}},
 	}}
 }

@@ -2,7 +2,7 @@ package main
 
 // recordingMutations break the recording of a cluster, or cause faults that only the check of a recording detects.
 func recordingMutations() []mutation {
-	truth := suite{"internal/engine", "TestRecordingIsTrue"}
+	truth := suite{"cmd/internal/engine", "TestRecordingIsTrue"}
 	return []mutation{{
 		what:    "recording: the log after a state transfer is not recorded",
 		file:    "raftnode/event.go",
@@ -14,18 +14,18 @@ func recordingMutations() []mutation {
 		file:    "internal/recording/state.go",
 		old:     "m.log = m.log[:e.entries[0].Index-m.base-1]",
 		mutated: "",
-		tests:   []suite{{"internal/engine", "TestForgottenEvents"}},
+		tests:   []suite{{"cmd/internal/engine", "TestForgottenEvents"}},
 	}, {
 		what:    "messages: a dropped message arrives",
-		file:    "internal/engine/post.go",
+		file:    "cmd/internal/engine/post.go",
 		old:     "	p.mu.pending = slices.DeleteFunc(p.mu.pending, func(other *parcel) bool { return other == m })\n",
 		mutated: "",
-		tests:   []suite{{"internal/engine", "TestMessagesAreLostAndLate"}},
+		tests:   []suite{{"cmd/internal/engine", "TestMessagesAreLostAndLate"}},
 	}, {
 		what:    "messages: time passes for requests while it is held",
-		file:    "internal/engine/bubble.go",
+		file:    "cmd/internal/engine/bubble.go",
 		old:     "case b.held.Load():",
 		mutated: "case false:",
-		tests:   []suite{{"internal/engine", "TestStep"}},
+		tests:   []suite{{"cmd/internal/engine", "TestStep"}},
 	}}
 }

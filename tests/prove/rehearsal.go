@@ -4,27 +4,27 @@ package main
 func rehearsalMutations() []mutation {
 	return []mutation{{
 		what:    "rehearsal: with a frozen clock, sizes lack the latest writes",
-		file:    "internal/engine/maintenance.go",
+		file:    "cmd/internal/engine/maintenance.go",
 		old:     `_ = s.Commit(ctx)`,
 		mutated: `_ = ctx`,
-		tests:   []suite{{"internal/engine", "TestSizesWithAFrozenClock"}},
+		tests:   []suite{{"cmd/internal/engine", "TestSizesWithAFrozenClock"}},
 	}, {
 		what:    "rehearsal: expect misses a restore",
-		file:    "internal/engine/snapshots.go",
+		file:    "cmd/internal/engine/snapshots.go",
 		old:     `c.compareExpected(ctx)`,
 		mutated: ``,
-		tests:   []suite{{"internal/engine", "TestRestore"}},
+		tests:   []suite{{"cmd/internal/engine", "TestRestore"}},
 	}, {
 		what:    "rehearsal: a gap leaves the watchers connected",
-		file:    "internal/engine/disturb.go",
+		file:    "cmd/internal/engine/disturb.go",
 		old:     `o.breakWatches(ctx)`,
 		mutated: ``,
-		tests:   []suite{{"internal/engine", "TestScheduledGap"}},
+		tests:   []suite{{"cmd/internal/engine", "TestScheduledGap"}},
 	}, {
 		what:    "rehearsal: a copy keeps the policy for backups",
-		file:    "internal/engine/source.go",
+		file:    "cmd/internal/engine/source.go",
 		old:     `state.Policy.Backup, state.Policy.Members = nil, nil`,
 		mutated: ``,
-		tests:   []suite{{"internal/engine", "TestSourceIsNotChanged"}},
+		tests:   []suite{{"cmd/internal/engine", "TestSourceIsNotChanged"}},
 	}}
 }

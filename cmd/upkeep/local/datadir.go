@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 )
 
 // layoutFile is the name of the layout file in the data directory. Its presence also shows that upkeep local created

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
-	"github.com/upkeep-kv/upkeep/internal/engine"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )

@@ -3,10 +3,10 @@
 //	c, err := virtual.Start(virtual.Settings{Members: 3, Listen: listen, DataDir: dir, Speed: 1})
 //	said, err := c.Do(ctx, verbs.Command{Verb: "advance", By: 2 * time.Hour}) // returns within seconds
 //
-// It exports a part of package internal/engine, which documents the types.
+// It exports a part of package cmd/internal/engine, which documents the types.
 package virtual
 
-import "github.com/upkeep-kv/upkeep/internal/engine"
+import "github.com/upkeep-kv/upkeep/cmd/internal/engine"
 
 type (
 	// Settings configures a cluster.

@@ -55,5 +55,5 @@ func TestTypesOfScenes(t *testing.T) {
 
 // TestTypesOfPlayground checks all modules of the playground's page, as its tsconfig.json says.
 func TestTypesOfPlayground(t *testing.T) {
-	checkTypes(t, filepath.Join(root, "internal", "playground", "site"), typeScript(t)...)
+	checkTypes(t, filepath.Join(root, "cmd", "internal", "playground", "site"), typeScript(t)...)
 }

@@ -43,7 +43,7 @@ func TestEverySystem(t *testing.T) {
 // TestPlayground checks that the program of the playground compiles for js/wasm. No other packages have to.
 func TestPlayground(t *testing.T) {
 	t.Parallel()
-	packages, err := listed(filepath.Join(root, "internal", "playground", "tab"), "js", "wasm")
+	packages, err := listed(filepath.Join(root, "cmd", "internal", "playground", "tab"), "js", "wasm")
 	if err != nil {
 		t.Fatal(err)
 	}

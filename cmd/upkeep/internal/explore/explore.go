@@ -16,8 +16,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/internal/engine"
 )
 
 // Outcome is the outcome of one run of the test.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 )
 
 // search explores a test with the given requests, which fails if the text of the schedule contains all causes.

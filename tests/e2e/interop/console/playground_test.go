@@ -60,11 +60,11 @@ func servePlayground(t testing.TB) (page *browser.Page, site, origin string) {
 	server := httptest.NewServer(http.StripPrefix("/some/path", http.FileServer(http.Dir(site))))
 	t.Cleanup(server.Close)             // after the browser has ended
 	page = browser.Start(t, server.URL) // skips the test before the build
-	build := exec.Command("go", "run", "./internal/playground/site", site)
+	build := exec.Command("go", "run", "./cmd/internal/playground/site", site)
 	build.Dir = proc.Root(t)
 	proc.Run(t, build)
 	// Go caches the result of this test until a file changes that the test itself has opened.
-	if err := os.CopyFS(t.TempDir(), os.DirFS(filepath.Join(build.Dir, "internal", "playground"))); err != nil {
+	if err := os.CopyFS(t.TempDir(), os.DirFS(filepath.Join(build.Dir, "cmd", "internal", "playground"))); err != nil {
 		t.Fatal(err)
 	}
 	return page, site, server.URL
@@ -254,7 +254,7 @@ func tryScene(p tab, site string) {
 	for _, page := range pages {
 		name := strings.TrimSuffix(filepath.Base(page), ".html")
 		if name != "index" && p.Eval(fmt.Sprintf(`document.querySelector("option[value='scenes/%s']") !== null`, name)) != true {
-			p.t.Errorf("the scene %s has no file in internal/playground/lessons/scenes", name)
+			p.t.Errorf("the scene %s has no file in cmd/internal/playground/lessons/scenes", name)
 		}
 	}
 	p.Open(sitePath + "scenes/index.html#revisions")

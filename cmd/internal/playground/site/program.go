@@ -34,7 +34,7 @@ func compile() ([]byte, error) {
 		"-tags=grpcnotrace,nethttpomithttp2",
 		// Without inlining, the program is smaller and compiles faster. Only the runtime and the basic packages need it for their speed.
 		"-gcflags=all=-l", "-gcflags=runtime=", "-gcflags=internal/...=", "-gcflags=sync/...=", "-gcflags=crypto/internal/fips140/sha256=",
-		"./internal/playground/tab")
+		"./cmd/internal/playground/tab")
 	if err != nil {
 		return nil, err
 	}

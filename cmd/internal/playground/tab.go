@@ -9,10 +9,10 @@ import (
 	"os"
 	"slices"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
+	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/internal/labrun"
-	"github.com/upkeep-kv/upkeep/internal/playground/lessons"
 )
 
 // Tab serves the requests of the page. The first one must be /start, and must have ended before the next one begins.

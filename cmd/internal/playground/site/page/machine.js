@@ -1,5 +1,5 @@
 // A computer for the Go program, on which nothing happens by chance: it has its own clock, random numbers and disk, and no network.
-// A running machine can be copied. internal/playground/doc.go explains why.
+// A running machine can be copied. cmd/internal/playground/doc.go explains why.
 import "./wasm_exec.js";
 import { constants, Disk } from "./disk.js";
 

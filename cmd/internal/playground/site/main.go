@@ -1,6 +1,6 @@
 // Site writes the static files of the playground. Run it in the root of the module:
 //
-//	go run ./internal/playground/site bin/playground
+//	go run ./cmd/internal/playground/site bin/playground
 package main
 
 import (
@@ -17,13 +17,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/internal/playground/lessons"
+	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/server/console"
 )
 
 func main() {
 	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: go run ./internal/playground/site DIRECTORY")
+		fmt.Fprintln(os.Stderr, "usage: go run ./cmd/internal/playground/site DIRECTORY")
 		os.Exit(2)
 	}
 	if err := build(os.Args[1]); err != nil {
@@ -67,7 +67,7 @@ func (s site) addDir(prefix, from string) error {
 // addPages adds the console, the scenes, and the page around them.
 func (s site) addPages() error {
 	// The page comes last, because it replaces the index of the console.
-	for _, dir := range [][2]string{{"console/", "server/console/page"}, {"scenes/", "docs/scenes"}, {"", "internal/playground/site/page"}} {
+	for _, dir := range [][2]string{{"console/", "server/console/page"}, {"scenes/", "docs/scenes"}, {"", "cmd/internal/playground/site/page"}} {
 		if err := s.addDir(dir[0], dir[1]); err != nil {
 			return err
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/grpclog"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/playground"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
-	"github.com/upkeep-kv/upkeep/internal/playground"
 )
 
 // gcPercent is low, because most of the heap consists of the buffers that replace memory maps. They are mostly unused, and cost nothing.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/internal/engine/machine"
+	"github.com/upkeep-kv/upkeep/internal/machine"
 )
 
 // port is the port of a member for clients outside of the bubble.

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
 
-	"github.com/upkeep-kv/upkeep/internal/engine/machine"
+	"github.com/upkeep-kv/upkeep/internal/machine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 	"github.com/upkeep-kv/upkeep/server/tracing"

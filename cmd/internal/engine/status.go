@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/statustable"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/internal/statustable"
 )
 
 // Status implements verbs.Cluster.

@@ -10,7 +10,7 @@ import (
 )
 
 // additions is the directory with the files that are added to the modules of others.
-const additions = "internal/playground/site/additions"
+const additions = "cmd/internal/playground/site/additions"
 
 // adaptation makes a module compile for js/wasm. All paths are relative to the module.
 type adaptation struct {

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/internal/engine/machine"
+	"github.com/upkeep-kv/upkeep/internal/machine"
 	"github.com/upkeep-kv/upkeep/internal/recording"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 	"github.com/upkeep-kv/upkeep/server/config"
