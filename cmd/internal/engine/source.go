@@ -37,7 +37,7 @@ func CopySource(ctx context.Context, source, dir string, open func(string) (back
 		return "", err
 	}
 	path := filepath.Join(dir, "member", "snap", "db")
-	return path, detach(path)
+	return path, detach(path, false)
 }
 
 func restoreNewest(ctx context.Context, location string, open func(string) (backup.Store, error), o snapshot.RestoreOptions) error {
@@ -54,13 +54,22 @@ func restoreNewest(ctx context.Context, location string, open func(string) (back
 
 // detach removes the tasks and the policies from a database that concern the machines and the backups of the original cluster. Otherwise, the
 // copy would add its own backups to the original's repository, and remove older ones from it.
-func detach(path string) error {
+// A successor replaces the original, so it continues the backups, and drops the alarms of the former members.
+func detach(path string, successor bool) error {
 	db, err := backend.OpenCopy(path, 0, nil)
 	if err != nil {
 		return err
 	}
 	key := []byte(schema.UpkeepMaintenanceState)
 	err = db.Update(func(tx *bolt.Tx) error {
+		if alarms := schema.Alarm.Bytes(); successor && tx.Bucket(alarms) != nil {
+			if err := tx.DeleteBucket(alarms); err != nil {
+				return err
+			}
+			if _, err := tx.CreateBucket(alarms); err != nil {
+				return err
+			}
+		}
 		bucket := tx.Bucket(schema.Upkeep.Bytes())
 		if bucket == nil || bucket.Get(key) == nil {
 			return nil
@@ -70,7 +79,9 @@ func detach(path string) error {
 			return fmt.Errorf("reading the maintenance schedule: %w", err)
 		}
 		state.Open, state.Runs, state.Outcomes, state.Waiting = nil, nil, nil, nil
-		if state.Policy != nil {
+		if state.Policy != nil && successor {
+			state.Policy.Members = nil
+		} else if state.Policy != nil {
 			state.Policy.Backup, state.Policy.Members = nil, nil
 		}
 		value, err := state.MarshalVT()

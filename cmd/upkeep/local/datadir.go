@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
@@ -131,3 +133,11 @@ func removeMembers(dir string, last *layout) error {
 	}
 	return nil
 }
+
+// memberDirs returns the paths of the members' directories in dir.
+func memberDirs(dir string) ([]string, error) {
+	paths, err := vfs.Find(dir, "m*")
+	return slices.DeleteFunc(paths, func(path string) bool { return !memberName.MatchString(filepath.Base(path)) }), err
+}
+
+var memberName = regexp.MustCompile(`^m[1-9]$`)

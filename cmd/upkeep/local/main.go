@@ -59,6 +59,8 @@ func runLocal(args []string) error {
 		return runForProgram(o)
 	}
 	environ := memberEnv(os.Environ(), o.members)
+	var force bool
+	o.extra, environ, force = takeForce(o.extra, environ)
 	// Check the members' flags before changing anything on disk.
 	if err := checkExtra(o.specs(), environ); err != nil {
 		return err
@@ -76,6 +78,13 @@ func runLocal(args []string) error {
 		return err
 	}
 	defer held.Close()
+	if err = o.completeRefounding(held); err == nil && force {
+		err = o.refound(context.Background(), held)
+	}
+	if err != nil {
+		return err
+	}
+	specs = o.specs()
 	if err := o.restoreSource(specs); err != nil {
 		return err
 	}
