@@ -23,7 +23,7 @@ func recordingMutations() []mutation {
 		tests:   []suite{{"cmd/internal/engine", "TestMessagesAreLostAndLate"}},
 	}, {
 		what:    "messages: time passes for requests while it is held",
-		file:    "cmd/internal/engine/bubble.go",
+		file:    "cmd/internal/vclock/bubble.go",
 		old:     "case b.held.Load():",
 		mutated: "case false:",
 		tests:   []suite{{"cmd/internal/engine", "TestStep"}},

@@ -11,7 +11,7 @@ func rehearsalMutations() []mutation {
 	}, {
 		what:    "rehearsal: expect misses a restore",
 		file:    "cmd/internal/engine/snapshots.go",
-		old:     `c.compareExpected(ctx)`,
+		old:     `c.compareExpected(ctx, "a restore")`,
 		mutated: ``,
 		tests:   []suite{{"cmd/internal/engine", "TestRestore"}},
 	}, {

@@ -27,7 +27,7 @@ func await(ctx context.Context, limit time.Duration, condition func() bool) {
 	}
 }
 
-func (c *Cluster) links() []*link {
+func (c *virtualKind) links() []*link {
 	c.ports.Lock()
 	defer c.ports.Unlock()
 	return slices.Collect(maps.Keys(c.ports.links))
@@ -53,7 +53,7 @@ func (c *Cluster) awaitHangUps() {
 //
 // It also waits until the clients of stopped members have connected to other members. Otherwise, their leases might expire, because virtual
 // time may pass very fast after this call.
-func (c *Cluster) awaitClients(ctx context.Context) {
+func (c *virtualKind) awaitClients(ctx context.Context) {
 	await(ctx, cmp.Or(c.settings.clientTime, slowRenewal), func() bool { return !c.ledger.expectsRenewal() })
 	links := c.links()
 	// A client's library may write in the background, after a call such as "close" has returned. It answers a ping after these writes, or
@@ -69,13 +69,13 @@ func (c *Cluster) awaitClients(ctx context.Context) {
 
 // awaitRequest holds virtual time, and waits until the command "step" has something to do. A test may send this command before the request
 // that it has just started has arrived.
-func (c *Cluster) awaitRequest(ctx context.Context) {
+func (c *virtualKind) awaitRequest(ctx context.Context) {
 	await(ctx, cmp.Or(c.settings.clientTime, answerTime), func() (busy bool) {
 		_, err := c.command(ctx, func(ctx context.Context) (string, error) {
-			if !c.bubble.held.Load() {
+			if !c.bubble.Held() {
 				c.holdFor(nil)
 			}
-			busy = c.post.describe() != "" || c.bubble.calls.need(time.Now()) > 0 || !c.hasLeader(ctx)
+			busy = c.post.describe() != "" || c.bubble.Calls.Need(time.Now()) > 0 || !c.hasLeader(ctx)
 			return "", nil
 		})
 		return busy || err != nil

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,67 +17,17 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/history"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/internal/machine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/rpc"
 	"github.com/upkeep-kv/upkeep/server/tracing"
 )
 
-const (
-	// While the clock is frozen, virtual time passes only for open calls. callTime is the most that passes for one
-	// call.
-	callTime = 10 * time.Minute
-	// waitingCallTime is the same limit for calls that wait for other clients, such as Lock, and for each message on a
-	// long-lived stream. A call of Lock or Campaign may get more; see contend.
-	waitingCallTime = 100 * time.Millisecond
-)
-
-// calls counts the open calls of clients. Virtual time may have to pass for them even while the clock is frozen.
-type calls struct {
-	// done is called when a call has completed.
-	done func()
-	mu   struct {
-		sync.Mutex
-		// deadlines has an element for each open call: the virtual time after which a frozen clock no longer runs for it.
-		deadlines []time.Time
-		begun     bool // a call has begun since the last call of takeNew
-	}
-}
-
-// begin counts a call as open until the returned function is called. That function may be called more than once. atMost
-// limits the virtual time that may pass for the call.
-func (c *calls) begin(atMost time.Duration) (end func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	deadline := time.Now().Add(atMost)
-	c.mu.deadlines, c.mu.begun = append(c.mu.deadlines, deadline), true
-	return sync.OnceFunc(func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		i := slices.IndexFunc(c.mu.deadlines, deadline.Equal)
-		c.mu.deadlines = slices.Delete(c.mu.deadlines, i, i+1)
-		c.done()
-	})
-}
-
-// takeNew reports whether a call is open, and one has begun since takeNew was last called.
-func (c *calls) takeNew() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	begun := c.mu.begun
-	c.mu.begun = false
-	return begun && len(c.mu.deadlines) > 0
-}
-
-// need returns how much time the open calls may need.
-func (c *calls) need(now time.Time) time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.mu.deadlines) == 0 {
-		return 0
-	}
-	return max(0, slices.MaxFunc(c.mu.deadlines, time.Time.Compare).Sub(now))
-}
+// waitingCallTime replaces vclock.CallTime for calls that wait for other clients, such as Lock, and for each message on
+// a long-lived stream. A call of Lock or Campaign may get more; see contend.
+const waitingCallTime = 100 * time.Millisecond
 
 // observer observes the calls that a member receives. It is installed as the member's tracer.
 type observer struct {
@@ -144,7 +93,7 @@ func (o observer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Co
 	if own, _ := ctx.Value(ownKey{}).(bool); own {
 		return peer.NewContext(ctx, &peer.Peer{AuthInfo: root})
 	}
-	c := &call{atMost: callTime}
+	c := &call{atMost: vclock.CallTime}
 	if c.conn, _ = ctx.Value(connKey{}).(*conn); c.conn != nil {
 		c.from = c.conn.from
 	} else if passed := metadata.ValueFromIncomingContext(ctx, rpc.GatewayClient); len(passed) > 0 {
@@ -182,10 +131,10 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 			return
 		}
 		c.answeredLocked()
-		c.mu.end = o.bubble.calls.begin(min(c.timeForLocked(event.Payload), o.timeWhileBlocked(ctx)))
+		c.mu.end = o.bubble.Calls.Begin(min(c.timeForLocked(event.Payload), o.timeWhileBlocked(ctx)))
 		c.mu.received = true
 		if request, ok := event.Payload.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
-			o.timeline.ask(c.from.name, requestText(request.GetCreateRequest()))("")
+			o.timeline.Ask(c.from.name, history.RequestText(request.GetCreateRequest()))("")
 		}
 		if request, ok := event.Payload.(*pb.LeaseKeepAliveRequest); ok && c.keeps {
 			o.leases.renewed(c, o.member, request.ID)
@@ -240,12 +189,12 @@ func (c *call) answered() {
 }
 
 // resume lets time pass for the call again, after answered.
-func (c *call) resume(open *calls) {
+func (c *call) resume(open *vclock.Calls) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.mu.over {
 		c.answeredLocked()
-		c.mu.end = open.begin(c.atMost)
+		c.mu.end = open.Begin(c.atMost)
 	}
 }
 

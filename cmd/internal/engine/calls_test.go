@@ -81,9 +81,7 @@ func TestWaitingContenderEnds(t *testing.T) {
 			t.Errorf("after %s, the contender has got the lock", line)
 		}
 		await(t.Context(), time.Minute, func() bool {
-			c.changes.mu.Lock()
-			defer c.changes.mu.Unlock()
-			return len(c.changes.mu.listeners) == 0
+			return c.changes.Listeners() == 0
 		})
 		before := *status(t, c).Time
 		put(t, client, "k")
@@ -131,23 +129,5 @@ func TestLostRenewalsTakeNoTime(t *testing.T) {
 	}
 	if passed := status(t, c).Time.Sub(before); passed >= waitingCallTime {
 		t.Errorf("%v passed", passed)
-	}
-}
-
-// TestDriverRestsDuringACall checks that the driver does not chase a running clock while a call is open.
-func TestDriverRestsDuringACall(t *testing.T) {
-	c, _ := start(t, func(s *Settings) { s.Members = 1 })
-	rests := make(chan bool)
-	c.bubble.do(func() {
-		defer c.bubble.calls.begin(callTime)()
-		rested := false
-		for i := 0; i < 1000 && !rested; i++ { // a busy machine can delay a single attempt
-			c.bubble.clock.set(1)
-			rested = !c.bubble.mustPass()
-		}
-		rests <- rested
-	})
-	if !<-rests {
-		t.Error("the driver never rests")
 	}
 }

@@ -5,80 +5,10 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/raftnode"
 )
-
-// chronicle contains the state that is needed to find elections and expired leases in the events of the members.
-type chronicle struct {
-	mu      sync.Mutex
-	members map[int]*memberChronicle
-
-	// emptied is the revision at which the last reset has compacted the history.
-	emptied atomic.Int64
-	// membersTouched is set once a command of the test has named a member. Only the holder of the cluster's turn may use it.
-	membersTouched bool
-}
-
-type memberChronicle struct {
-	role string
-	// revokes are the revocations in the member's log that it has not applied yet.
-	revokes []revocation
-}
-
-type revocation struct {
-	index uint64
-	lease int64
-}
-
-// chronicleEvent adds an event of a member to the timeline, if it matters to a test.
-func (c *Cluster) chronicleEvent(number int, e raftnode.Event) {
-	c.chronicle.mu.Lock()
-	defer c.chronicle.mu.Unlock()
-	if e.Kind == raftnode.Started {
-		c.chronicle.members[number] = &memberChronicle{}
-	}
-	m := c.chronicle.members[number]
-	if m == nil {
-		return
-	}
-	switch e.Kind {
-	case raftnode.Stood:
-		switch role := e.Standing.Role; {
-		case role == m.role:
-		case role == "leader":
-			c.timeline.note(nameOf(number), "leads, in term %d", e.Standing.Term)
-		case role == "candidate":
-			c.timeline.note(nameOf(number), "starts an election")
-		case m.role == "leader":
-			c.timeline.note(nameOf(number), "no longer leads")
-		}
-		m.role = e.Standing.Role
-	case raftnode.Replaced, raftnode.Appended:
-		m.revokes = slices.DeleteFunc(m.revokes, func(r revocation) bool {
-			return e.Kind == raftnode.Replaced || r.index >= e.Entries[0].GetIndex()
-		})
-		for _, entry := range e.Entries {
-			if raftnode.ChangesMembership(entry) {
-				continue
-			}
-			commands, _ := raftnode.Commands(entry) // an entry that cannot be decoded revokes nothing
-			for _, command := range commands {
-				if command.LeaseRevoke != nil {
-					m.revokes = append(m.revokes, revocation{entry.GetIndex(), command.LeaseRevoke.ID})
-				}
-			}
-		}
-	case raftnode.Applied:
-		for ; len(m.revokes) > 0 && m.revokes[0].index <= e.Index; m.revokes = m.revokes[1:] {
-			c.revoked(m.revokes[0].lease)
-		}
-	}
-}
 
 // revoked records that the revocation of a lease was applied. Only the first call for a lease has an effect.
 func (c *Cluster) revoked(lease int64) {
@@ -87,7 +17,7 @@ func (c *Cluster) revoked(lease int64) {
 		return
 	}
 	if g.revoker != nil {
-		c.changes.revoked(lease, g.revoker.name)
+		c.changes.Revoked(lease, g.revoker.name)
 		return
 	}
 	name := g.owner.name
@@ -107,7 +37,7 @@ func (c *Cluster) revoked(lease int64) {
 	case c.settings.StrictLeases:
 		reason = name + " did not renew it in time (--strict-leases)"
 	}
-	c.changes.expired(lease, reason)
+	c.changes.Expired(lease, reason)
 }
 
 // unlisted are the commands that the timeline does not show, because they change nothing or begin a new timeline.
@@ -118,10 +48,10 @@ func (c *Cluster) chronicleCommand(command verbs.Command, run func() (string, er
 	if slices.Contains(unlisted, command.Verb) {
 		return run()
 	}
-	c.chronicle.membersTouched = c.chronicle.membersTouched || command.Member != 0
-	answered := c.timeline.ask(byTest, command.String())
+	c.membersTouched = c.membersTouched || command.Member != 0
+	answered := c.timeline.Ask(history.ByTest, command.String())
 	said, err := run()
-	c.changes.testContinues()
+	c.changes.TestContinues()
 	switch {
 	case err != nil:
 		answered("error: " + err.Error())
@@ -136,30 +66,26 @@ func (c *Cluster) chronicleCommand(command verbs.Command, run func() (string, er
 
 // beginTest begins a new timeline, and a new recording if failures are recorded.
 func (c *Cluster) beginTest(ctx context.Context) {
-	if c.virtual && !c.settings.BeginAtOnce {
-		// A test begins with a heartbeat, so that an election takes at least the election timeout.
-		time.Sleep(heartbeat - time.Since(c.founded)%heartbeat)
-	}
-	c.timeline.clear()
-	c.changes.clear()
-	c.injector.heal()
-	c.requests.Store(0)
-	c.chronicle.membersTouched = false
+	c.kind.beginTest()
+	c.timeline.Clear()
+	c.changes.Clear()
+	c.injector.BeginTest()
+	c.membersTouched = false
 	if len(c.settings.Schedule) > 0 {
-		c.timeline.note(byCluster, "the schedule of faults is %s", c.settings.Schedule)
+		c.timeline.Note(history.ByCluster, "the schedule of faults is %s", c.settings.Schedule)
 	}
 	if c.settings.RecordDir != "" {
 		c.recording.Restart()
 	}
 	for _, m := range c.status(ctx).Members {
 		if m.Role == "leader" {
-			c.timeline.note(m.Name, "leads")
+			c.timeline.Note(m.Name, "leads")
 		}
 	}
 }
 
 func (c *Cluster) showTimeline(_ context.Context, command verbs.Command) (string, error) {
-	text := c.timeline.text()
+	text := c.timeline.Text()
 	if c.settings.RecordDir == "" {
 		return text, nil
 	}
@@ -169,3 +95,6 @@ func (c *Cluster) showTimeline(_ context.Context, command verbs.Command) (string
 	}
 	return text + "\nThe recording is in " + path, nil
 }
+
+// Logged adds a line from the log of a process to the timeline, if it matters to a test.
+func (c *Cluster) Logged(number int, line string) { c.chronicle.Printed(nameOf(number), line) }

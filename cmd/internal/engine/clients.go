@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -42,6 +43,9 @@ type entrance struct {
 
 // maxPrograms limits the programs with endpoints of their own, because each has an open file for each member.
 const maxPrograms = 200
+
+// Name implements faults.Client.
+func (p *program) Name() string { return p.name }
 
 func (p *program) isShared() bool { return p.host == outsideHost }
 
@@ -241,4 +245,22 @@ func (c *Cluster) removePrograms() {
 	c.ports.Lock()
 	defer c.ports.Unlock()
 	clear(c.ports.programs)
+}
+
+func (c *Cluster) fail(_ context.Context, command verbs.Command) (string, error) {
+	var from faults.Client
+	var err error
+	if command.Member != 0 {
+		_, err = c.member(command.Member)
+	}
+	if err == nil && command.Client != "" {
+		from, err = c.programNamed(command.Client)
+	}
+	if err != nil {
+		return "", err
+	}
+	if c.settings.Listen == nil && len(c.programs()) == 0 {
+		return "", verbs.Conflict("clients reach these processes directly, so they cannot suffer faults; get endpoints with the command client")
+	}
+	return c.injector.Order(command, from)
 }

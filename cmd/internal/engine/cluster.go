@@ -16,6 +16,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+	"github.com/upkeep-kv/upkeep/cmd/internal/history"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/machine"
 	"github.com/upkeep-kv/upkeep/internal/recording"
@@ -60,7 +63,7 @@ type Settings struct {
 	// Seed determines which requests are among the share that the command "fail" affects.
 	Seed uint64
 	// Schedule lists faults that each test suffers.
-	Schedule Schedule
+	Schedule faults.Schedule
 	// Requested is called for each request that a schedule can affect, with its number in the test. It may be nil.
 	Requested func(number int, write bool)
 	// Noted is called after Requested, for each trait of the request: Grows, Deletes or Watched. It may be nil.
@@ -76,12 +79,10 @@ type Settings struct {
 type Cluster struct {
 	settings Settings
 	runner   Runner
-	// attach sets those fields of a new member that differ between virtual members and processes.
-	attach  func(*member) error
-	virtual bool // the members are virtual; otherwise, they are processes
+	kind     kind
 	// patience is how long commands wait for something that needs a quorum.
 	patience time.Duration
-	bubble   *bubble
+	bubble   *vclock.Bubble
 	// network carries the connections from the links to the members, or to the relays in front of processes.
 	network atomic.Pointer[memnet.Network]
 	current atomic.Pointer[[]*member] // see members
@@ -105,32 +106,25 @@ type Cluster struct {
 	// The following fields are used inside the bubble. Those that only commands use need no lock, because only one command runs at a time.
 	leases    leases
 	ledger    ledger
-	injector  injector
-	requests  atomic.Int64       // counts the requests since the last reset, for the schedule
+	injector  *faults.Injector
 	endLeases context.CancelFunc // ends the leases' goroutines
 	// spoiled is set if members have lost data, or if members were added or removed. The next reset then starts a new cluster.
-	spoiled    bool
-	lastNumber int // the highest number of a member of this cluster, including removed ones
-	roles      verbs.Roles
-	oldData    []string // the directories of replaced members, until they are deleted
-	beats      heartbeats
-	snapshots  map[string]string // the paths of the snapshots of this test, by their names
-	founded    time.Time
-	resetAsked time.Time // see Settings.KeepsData
-	gate       gate
+	spoiled        bool
+	lastNumber     int // the highest number of a member of this cluster, including removed ones
+	roles          verbs.Roles
+	oldData        []string          // the directories of replaced members, until they are deleted
+	snapshots      map[string]string // the paths of the snapshots of this test, by their names
+	founded        time.Time
+	resetAsked     time.Time // see Settings.KeepsData
+	membersTouched bool      // a command of the test has named a member
 
-	// These fields are for processes.
-	relays struct {
-		sync.Mutex // a reset starts the members concurrently
-		byNumber   map[int]*relay
-	}
 	root rootUser
 	// noticing is held by noticeExpiries, so that the command "check" does not overtake an expiry that is being recorded.
 	noticing sync.Mutex
 
-	timeline  timeline
-	chronicle chronicle
-	changes   changes
+	timeline  history.Timeline
+	chronicle history.Members
+	changes   history.Changes
 
 	recording *recording.Recorder
 	post      *post
@@ -142,7 +136,7 @@ func (c *Cluster) openLeases() {
 	c.leases.ctx, c.endLeases = context.WithCancel(context.Background())
 	c.leases.strict = c.settings.StrictLeases
 	c.leases.reconnectTime = cmp.Or(c.settings.clientTime, reconnectTime)
-	c.leases.frozen = func() bool { return c.virtual && c.bubble.speed.Load() == 0 }
+	c.leases.frozen = func() bool { return c.bubble.Frozen() }
 	c.leases.mu.abandoned = map[int64]bool{}
 	c.leases.mu.byID, c.leases.mu.conns, c.leases.mu.down = map[int64]*renewedLease{}, map[string]*conn{}, map[string]bool{}
 	r := renewal{turn: make(chan struct{}, 1), open: c.openRenewal}
@@ -193,8 +187,10 @@ func newCluster(s Settings) (*Cluster, error) {
 	c.shared = &program{name: "client", host: outsideHost, keep: verbs.KeepStreamed}
 	c.ledger.clear()
 	c.forgetSnapshots()
-	c.injector.watches, c.injector.blocked = map[*watchStream]bool{}, map[string]blockage{}
-	c.changes.timeline, c.chronicle.members = &c.timeline, map[int]*memberChronicle{}
+	c.injector = faults.New(faults.Config{
+		Timeline: &c.timeline, Seed: s.Seed, Schedule: s.Schedule, Requested: s.Requested, Noted: s.Noted,
+	})
+	c.changes.Timeline, c.chronicle.Timeline, c.chronicle.Revoked = &c.timeline, &c.timeline, c.revoked
 	for number := 1; number <= s.Members; number++ {
 		if err := c.listen(number); err != nil {
 			return nil, errors.Join(err, c.closePorts())
@@ -210,7 +206,7 @@ func (c *Cluster) members() []*member { return slices.Clone(*c.current.Load()) }
 func (c *Cluster) adopt(control Member) (*member, error) {
 	number := control.Place().Number
 	m := &member{Member: control, number: number, name: nameOf(number), host: machine.HostOf(number - 1)}
-	if err := c.attach(m); err != nil {
+	if err := c.kind.attach(m); err != nil {
 		return nil, err
 	}
 	c.lastNumber = max(c.lastNumber, number)
@@ -234,15 +230,5 @@ func (c *Cluster) Close() error {
 	c.turn <- struct{}{}
 	err := c.closePorts()
 	c.serving.Wait()
-	c.bubble.run(func() {
-		if c.virtual {
-			err = errors.Join(err, c.killAll())
-		}
-		c.endLeases()
-	})
-	c.bubble.stop()
-	if !c.virtual {
-		c.closeProcesses()
-	}
-	return err
+	return errors.Join(err, c.kind.close())
 }

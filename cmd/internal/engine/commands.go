@@ -13,26 +13,15 @@ import (
 
 // Supports implements verbs.Cluster.
 func (c *Cluster) Supports(v verbs.Verb) bool {
-	return commands[v.Name] != nil && (!v.Virtual || c == nil || c.virtual)
+	return c == nil || c.kind.lookup(v.Name) != nil
 }
 
 // Do implements verbs.Cluster. Commands run one after the other.
 func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, err error) {
-	do := commands[command.Verb]
 	if err := verbs.Supported(c, command); err != nil {
 		return "", err
 	}
-	switch {
-	case !c.virtual && command.Verb == "check":
-		c.noticeExpiries(ctx, c.checkTimeout(ctx))
-	case !c.virtual && command.Verb == "timeline":
-		c.noticeExpiries(ctx, lookTimeout)
-	case !c.virtual:
-	case command.Verb == "advance":
-		c.awaitClients(ctx)
-	case command.Verb == "step" && command.FromProgram:
-		c.awaitRequest(ctx)
-	}
+	c.kind.prepare(ctx, command)
 	return c.command(ctx, func(ctx context.Context) (string, error) {
 		return c.chronicleCommand(command, func() (string, error) {
 			resolved, err := c.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
@@ -46,9 +35,14 @@ func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, e
 			if err != nil {
 				return "", err
 			}
-			return do(c, ctx, resolved)
+			return c.perform(ctx, resolved)
 		})
 	})
+}
+
+// perform executes a command that names its members by number. The caller must have the turn.
+func (c *Cluster) perform(ctx context.Context, command verbs.Command) (string, error) {
+	return c.kind.lookup(command.Verb)(c, ctx, command)
 }
 
 // command waits until no other command runs, and then runs fn in the bubble. If ctx ends, the context of fn ends, too.
@@ -65,13 +59,13 @@ func (c *Cluster) command(ctx context.Context, fn func(context.Context) (string,
 	stop := context.AfterFunc(ctx, func() {
 		select {
 		case cancel := <-cancelled:
-			c.bubble.do(cancel)
+			c.bubble.Do(cancel)
 		case <-returned:
 		}
 	})
 	defer stop()
 	defer close(returned)
-	c.bubble.run(func() {
+	c.bubble.Run(func() {
 		inner, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		cancelled <- cancel
@@ -97,16 +91,12 @@ func (c *Cluster) killStopped() {
 
 type commandFunc func(*Cluster, context.Context, verbs.Command) (string, error)
 
+// commands are the same for virtual members and for processes, unless their kind has its own version.
 var commands = map[string]commandFunc{
 	"status": func(c *Cluster, ctx context.Context, _ verbs.Command) (string, error) {
 		return table(c.status(ctx)), nil
 	},
-	"advance": (*Cluster).advance,
-	"clock":   (*Cluster).setClock,
-	"hold":    (*Cluster).hold,
-	"release": (*Cluster).release,
-	"step":    (*Cluster).step,
-	"reset":   (*Cluster).reset,
+	"reset": (*Cluster).reset,
 
 	"timeline": (*Cluster).showTimeline,
 	"expect":   (*Cluster).expect,
@@ -141,44 +131,6 @@ var commands = map[string]commandFunc{
 		}
 		return fmt.Sprintf("each link of %s carries %d bytes per second", m.name, command.Rate), nil
 	}),
-	"lose-messages": onPair(func(c *Cluster, a, b *member, _ verbs.Command) (string, error) {
-		return fmt.Sprintf("%d connections between %s and %s were broken", c.network.Load().Disconnect(a.host, b.host), a.name, b.name), nil
-	}),
-
-	"message-delay": func(c *Cluster, _ context.Context, command verbs.Command) (string, error) {
-		if command.By < 0 {
-			return "", verbs.Conflict("a message cannot arrive before it was sent")
-		}
-		c.post.setDelay(command.By)
-		return fmt.Sprintf("each message between members takes %v", command.By), nil
-	},
-	"delay": func(c *Cluster, _ context.Context, command verbs.Command) (string, error) {
-		return fmt.Sprintf("message %d arrives %v later", command.Message, command.By), c.post.retard(command.Message, command.By)
-	},
-	"drop": func(c *Cluster, _ context.Context, command verbs.Command) (string, error) {
-		return fmt.Sprintf("message %d is lost", command.Message), c.post.drop(command.Message)
-	},
-
-	"fill-disk": onMember(func(_ *Cluster, _ context.Context, m *member, _ verbs.Command) (string, error) {
-		m.machine.FillDisk()
-		return "the disk of " + m.name + " is full", nil
-	}),
-	"empty-disk": onMember(func(_ *Cluster, _ context.Context, m *member, _ verbs.Command) (string, error) {
-		m.machine.EmptyDisk()
-		return "the disk of " + m.name + " has free space", nil
-	}),
-	"slow-disk": onMember(func(_ *Cluster, _ context.Context, m *member, command verbs.Command) (string, error) {
-		m.machine.SlowDisk(command.By)
-		return fmt.Sprintf("each sync of the disk of %s takes %v longer", m.name, command.By), nil
-	}),
-	"damage": onMember((*Cluster).damage),
-	"set-clock": onMember(func(_ *Cluster, _ context.Context, m *member, command verbs.Command) (string, error) {
-		m.machine.SetClock(command.By)
-		if command.By < 0 {
-			return fmt.Sprintf("the wall clock of %s is %v behind", m.name, -command.By), nil
-		}
-		return fmt.Sprintf("the wall clock of %s is %v ahead", m.name, command.By), nil
-	}),
 
 	"add":     (*Cluster).add,
 	"promote": withMajority(onRunning((*Cluster).promote)),
@@ -188,7 +140,6 @@ var commands = map[string]commandFunc{
 	"alarm":   withMajority((*Cluster).alarm),
 	"disarm":  withMajority((*Cluster).disarm),
 	"compact": withMajority((*Cluster).compact),
-	"defrag":  (*Cluster).defrag,
 
 	"snapshot": withMajority((*Cluster).snapshot),
 	"restore":  (*Cluster).restore,

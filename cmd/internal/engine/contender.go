@@ -5,6 +5,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -13,12 +14,9 @@ import (
 // "advance".
 //
 // The caller must call the returned function when the member has handled the request.
-func (o observer) contend(name []byte, lease int64) (done func()) {
-	if !o.virtual {
-		return func() {}
-	}
+func (*virtualKind) contend(o observer, name []byte, lease int64) (done func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	end := o.bubble.calls.begin(quorumTimeout)
+	end := o.bubble.Calls.Begin(quorumTimeout)
 	go func() {
 		defer func() { end() }()
 		// Most calls complete before this sleep ends, and cost no further request.
@@ -28,18 +26,18 @@ func (o observer) contend(name []byte, lease int64) (done func()) {
 		client := o.ownClient()
 		defer client.Close()
 		prefix := string(name) + "/"
-		deleted, stop := o.changes.deletions(prefix)
+		deleted, stop := o.changes.Deletions(prefix)
 		defer stop()
 		for ctx.Err() == nil {
 			first, err := client.Get(ctx, prefix, clientv3.WithFirstCreate()...)
-			if err != nil || len(first.Kvs) == 0 || string(first.Kvs[0].Key) == contenderKey(name, lease) {
+			if err != nil || len(first.Kvs) == 0 || string(first.Kvs[0].Key) == history.ContenderKey(name, lease) {
 				_ = routine.Sleep(ctx, waitingCallTime) // the loop checks ctx
 				continue
 			}
 			end()
 			select {
 			case <-deleted:
-				end = o.bubble.calls.begin(quorumTimeout)
+				end = o.bubble.Calls.Begin(quorumTimeout)
 			case <-ctx.Done():
 			}
 		}

@@ -7,11 +7,13 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 )
 
 // startUnder starts a cluster whose clock is frozen, with a schedule.
 func startUnder(t *testing.T, schedule string, like bool) (*Cluster, *clientv3.Client) {
-	return start(t, func(s *Settings) { s.Speed, s.Schedule, s.LikeEtcd = 0, must(ParseSchedule(schedule)), like })
+	return start(t, func(s *Settings) { s.Speed, s.Schedule, s.LikeEtcd = 0, must(faults.ParseSchedule(schedule)), like })
 }
 
 // watch returns the events of the key "k", once the watcher exists.
@@ -24,7 +26,7 @@ func watch(t *testing.T, client *clientv3.Client) clientv3.WatchChan {
 func TestScheduledGap(t *testing.T) {
 	c, client := startUnder(t, "2:gap", false)
 	put(t, client, "k")
-	disconnected, spared := watch(t, client), watch(t, named(t, c, sparedClient))
+	disconnected, spared := watch(t, client), watch(t, named(t, c, faults.SparedClient))
 	must(client.Delete(request(t), "k"))
 	if response := <-disconnected; response.Err() != rpctypes.ErrCompacted {
 		t.Errorf("the watcher: %+v", response)
@@ -59,10 +61,10 @@ func TestScheduledBlock(t *testing.T) {
 		t.Error(err)
 	}
 	put(t, connectTo(t, c, 2), "other")
-	if passed := status(t, c).Time.Sub(before).Round(time.Second); passed != requestTimeout {
+	if passed := status(t, c).Time.Sub(before).Round(time.Second); passed != faults.RequestTimeout {
 		t.Errorf("%v passed", passed)
 	}
-	if count(t, client, "k") != 1 || status(t, c).Time.Sub(before) < scheduledBlock {
+	if count(t, client, "k") != 1 || status(t, c).Time.Sub(before) < faults.ScheduledBlock {
 		t.Error("the write is lost, or the read has not waited")
 	}
 }

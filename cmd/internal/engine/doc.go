@@ -13,19 +13,7 @@
 // Processes of Upkeep or etcd (processes.go) run in real time. Their bubble is a substitute that only executes functions. The engine cannot
 // look into a process, so each has a relay in the network in memory (relay.go), which takes the place of the member in the diagram.
 //
-// # Time
-//
-// Time in a bubble advances only while all of its goroutines wait for each other or for a timer. One goroutine, the driver, waits for
-// something else: for functions that arrive from outside on a channel. While it waits, time stands still. To let time pass, the driver
-// sleeps. It does so
-//
-//   - to follow the clock, which runs at a multiple of real time,
-//   - while a command runs, so that waiting for an election or for two hours takes almost no real time,
-//   - while the clock is frozen, if a client's call cannot complete until time has passed.
-//
-// A goroutine outside must not use a channel, a timer or a condition variable of the bubble: Go would end the process. Instead, it sends
-// the driver a function to execute, which must not block. In the other direction, goroutines of the bubble send on channels that were made
-// outside, and whose buffers always have room.
+// The interface kind (kind.go) hides these differences from the commands. Package vclock has the bubble and its driver.
 //
 // # Messages and the recording
 //
@@ -42,7 +30,6 @@
 // # Clients
 //
 // A client may get ports of its own, and then has its own host in the network of the bubble (clients.go). Its calls pass through
-// interceptors on the members (intercept.go), which cause faults (inject.go, watches.go, schedule.go) and write the timeline (timeline.go).
-// Elections and expired leases reach the timeline from the events of the members (chronicle.go), and maintenance from their logs (logged.go).
+// interceptors on the members (intercept.go), which ask package faults what they suffer, and report them to package history.
 // A schedule can also do maintenance around a request (disturb.go).
 package engine

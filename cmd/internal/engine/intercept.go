@@ -11,6 +11,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+	"github.com/upkeep-kv/upkeep/cmd/internal/history"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
@@ -33,36 +36,35 @@ func (o observer) unary(ctx context.Context, request any, info *grpc.UnaryServer
 	if c == nil || slices.Contains(polled, path.Dir(info.FullMethod)[1:]) {
 		return handler(ctx, request)
 	}
-	return o.answer(ctx, c, request, info.FullMethod, func(fault) (any, error) { return o.execute(ctx, c, request, info, handler) })
+	return o.answer(ctx, c, request, info.FullMethod, func(faults.Fault) (any, error) { return o.execute(ctx, c, request, info, handler) })
 }
 
 // answer executes a request under its fault, and adds it to the timeline.
-func (o observer) answer(ctx context.Context, c *call, request any, method string, execute func(fault) (any, error)) (any, error) {
-	text := cmp.Or(requestText(request), path.Base(method))
-	a, affected := accessOf(request)
-	a.from, a.member = c.from, o.member
-	if a.call == "defragment" || a.call == "snapshot" {
+func (o observer) answer(ctx context.Context, c *call, request any, method string, execute func(faults.Fault) (any, error)) (any, error) {
+	text := cmp.Or(history.RequestText(request), path.Base(method))
+	a, affected := faults.AccessOf(request)
+	a.From, a.Member = c.from, o.member
+	if a.Call == "defragment" || a.Call == "snapshot" {
 		text += " " + o.member
 	}
-	answered := o.timeline.ask(c.from.name, text)
-	f, applied := fault{}, false
+	answered := o.timeline.Ask(c.from.name, text)
+	f, applied := faults.Fault{}, false
 	if affected {
-		scheduled := o.scheduled(a)
-		f = cmp.Or(o.injector.next(a, false), scheduled, o.injector.blocking(a, false)) // the test's own fault goes first
+		f = o.injector.For(a)
 	}
-	response, err := f.suffer(ctx, c, &o.bubble.calls, func() (any, error) {
-		return o.disturb(ctx, f.kind, a, func() (any, error) {
+	response, err := f.Suffer(ctx, c.answered, &o.bubble.Calls, func() (any, error) {
+		return o.disturb(ctx, f.Kind, a, func() (any, error) {
 			response, err := execute(f)
 			applied = err == nil
 			return response, err
 		})
 	})
-	answer := answerText(response, rpc.Status(err))
+	answer := history.AnswerText(response, rpc.Status(err))
 	switch {
-	case f.kind != "" && applied && err != nil:
-		answer += " [fault: " + f.kind + "; it was applied]"
-	case f.kind != "":
-		answer += " [fault: " + f.kind + "]"
+	case f.Kind != "" && applied && err != nil:
+		answer += " [fault: " + f.Kind + "; it was applied]"
+	case f.Kind != "":
+		answer += " [fault: " + f.Kind + "]"
 	}
 	answered(answer)
 	return response, err
@@ -80,14 +82,14 @@ func (o observer) execute(ctx context.Context, c *call, request any, info *grpc.
 		o.ledger.revoking(r.ID, c.from)
 		defer o.ledger.revoking(r.ID, nil)
 	case *v3lockpb.LockRequest:
-		defer o.contend(r.Name, r.Lease)()
+		defer o.kind.contend(o, r.Name, r.Lease)()
 	case *v3electionpb.CampaignRequest:
-		defer o.contend(r.Name, r.Lease)()
+		defer o.kind.contend(o, r.Name, r.Lease)()
 	}
 	if response, err = handler(ctx, request); err != nil {
 		return nil, err
 	}
-	o.changes.succeeded(c.from.name, request, response)
+	o.changes.Succeeded(c.from.name, request, response)
 	if revoke, ok := request.(*pb.LeaseRevokeRequest); ok {
 		o.revoked(revoke.ID) // the member may report the entry as applied only after it has answered
 	}
@@ -118,19 +120,21 @@ func (o observer) stream(service any, stream grpc.ServerStream, info *grpc.Strea
 	switch c, _ := stream.Context().Value(callKey{}).(*call); {
 	case c == nil:
 	case strings.HasSuffix(info.FullMethod, ".Watch/Watch"):
-		return o.serveWatches(c.from, stream, func(w grpc.ServerStream) error { return handler(service, w) })
+		serve := func(w grpc.ServerStream) error { return handler(service, w) }
+		return o.injector.ServeWatches(c.from, o.member, stream, serve)
 	case strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot"):
-		_, err := o.answer(stream.Context(), c, &pb.SnapshotRequest{}, info.FullMethod, func(f fault) (any, error) {
-			return nil, handler(service, &download{ServerStream: stream, call: c, open: &o.bubble.calls, breaks: f.kind == verbs.LostAnswer})
+		_, err := o.answer(stream.Context(), c, &pb.SnapshotRequest{}, info.FullMethod, func(f faults.Fault) (any, error) {
+			return nil, handler(service, &download{ServerStream: stream, call: c, open: &o.bubble.Calls, breaks: f.Kind == verbs.LostAnswer})
 		})
 		return err
 	case strings.HasSuffix(info.FullMethod, ".KV/RangeStream"):
-		stream = &download{ServerStream: stream, call: c, open: &o.bubble.calls}
+		stream = &download{ServerStream: stream, call: c, open: &o.bubble.Calls}
 	case strings.HasSuffix(info.FullMethod, ".Upkeep/Restore"):
-		answered := o.timeline.ask(c.from.name, "restore online")
+		answered := o.timeline.Ask(c.from.name, "restore online")
 		err := handler(service, stream)
-		answered(answerText(nil, rpc.Status(err)))
-		o.compareExpected(context.WithoutCancel(stream.Context())) // the restore may have happened despite an error
+		answered(history.AnswerText(nil, rpc.Status(err)))
+		// The restore may have happened despite an error.
+		o.compareExpected(context.WithoutCancel(stream.Context()), "a restore")
 		return err
 	case c.keeps:
 		c.from.streams.Add(1)
@@ -144,7 +148,7 @@ func (o observer) stream(service any, stream grpc.ServerStream, info *grpc.Strea
 type download struct {
 	grpc.ServerStream
 	call *call
-	open *calls
+	open *vclock.Calls
 	// breaks is set if the stream ends with an error after its first message.
 	breaks, sent bool
 }

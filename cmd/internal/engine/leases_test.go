@@ -119,7 +119,7 @@ func TestRenewerIsReachable(t *testing.T) {
 		do(t, c, step[0])
 		for range 20 {
 			var name string
-			c.bubble.run(func() { name = c.renewer().name })
+			c.bubble.Run(func() { name = c.renewer().name })
 			if !strings.Contains(step[1], name) {
 				t.Fatalf("after %s, leases are renewed through %s", step[0], name)
 			}

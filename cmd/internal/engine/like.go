@@ -6,32 +6,21 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	grpcstatus "google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // likeEtcd reports whether the member of a client runs etcd, or has --like=etcd.
 func (c *Cluster) likeEtcd(ctx context.Context, client *clientv3.Client) bool {
-	if c.virtual || c.settings.LikeEtcd {
-		return c.settings.LikeEtcd
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
-	defer cancel()
-	_, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).GetPolicy(ctx, &upkeeppb.GetPolicyRequest{})
-	return grpcstatus.Code(err) == codes.Unimplemented
+	return c.settings.LikeEtcd || c.kind.runsEtcd(ctx, client)
 }
 
 // defragment defragments a member. If length is not 0, it returns at once, and the member stays blocked for this time.
 func (c *Cluster) defragment(ctx context.Context, m *member, length time.Duration) error {
 	if length > 0 {
-		if !c.settings.LikeEtcd && c.virtual {
-			return verbs.Impossible("defrag: only with --like etcd can the length of a defragmentation be set")
-		}
 		if m.blocked() {
 			return verbs.Conflict("%s is still being defragmented; let the time pass first", m.name)
 		}
@@ -44,7 +33,7 @@ func (c *Cluster) defragment(ctx context.Context, m *member, length time.Duratio
 	}
 	if length > 0 && !c.settings.LikeEtcd {
 		// The process has ignored the length, so the relay in front of it delays the clients.
-		c.injector.block(m.name, blockage{until: start.Add(length)})
+		c.injector.Block(m.name, start.Add(length))
 	}
 	m.blockedUntil.Store(start.Add(length).UnixNano())
 	return nil
@@ -60,5 +49,5 @@ func (o observer) timeWhileBlocked(ctx context.Context) time.Duration {
 	if limited && slices.ContainsFunc(o.members(), func(m *member) bool { return m.name == o.member && m.blocked() }) {
 		return time.Until(deadline) - time.Millisecond
 	}
-	return callTime
+	return vclock.CallTime
 }

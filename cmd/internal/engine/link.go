@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -26,7 +27,7 @@ const (
 // The bytes travel in chunks through the channels toMember and toClient. The channels room and credit limit the number of chunks under way,
 // so that sending never blocks the driver.
 type link struct {
-	bubble *bubble
+	bubble *vclock.Bubble
 	leases *leases
 	tcp    net.Conn
 	// requested is called in the bubble before an HTTP/1 request is passed on.
@@ -54,7 +55,7 @@ type link struct {
 	endCall atomic.Pointer[func()]
 }
 
-func newLink(b *bubble, leases *leases, tcp net.Conn, hangUpTime time.Duration) *link {
+func newLink(b *vclock.Bubble, leases *leases, tcp net.Conn, hangUpTime time.Duration) *link {
 	return &link{
 		bubble: b, leases: leases, tcp: tcp, hangUpTime: hangUpTime,
 		room: make(chan struct{}, chunks), toClient: make(chan []byte, chunks), pings: make(chan struct{}, 1),
@@ -74,7 +75,7 @@ func (l *link) carry(dial func(ctx context.Context) (net.Conn, error)) {
 	}
 	l.notices = requestLine(buffer[:n]) == nil
 	l.plainHTTP2.Store(bytes.HasPrefix(buffer[:n], []byte(http2Preface)))
-	if !b.do(func() { l.open(dial) }) {
+	if !b.Do(func() { l.open(dial) }) {
 		return
 	}
 	var writing sync.WaitGroup
@@ -84,17 +85,17 @@ func (l *link) carry(dial func(ctx context.Context) (net.Conn, error)) {
 		data := bytes.Clone(buffer[:n])
 		select {
 		case l.room <- struct{}{}:
-		case <-b.ended:
+		case <-b.Ended():
 			err = net.ErrClosed
 			continue
 		}
-		b.do(func() { l.pass(data) })
+		b.Do(func() { l.pass(data) })
 		if l.plainHTTP2.Load() {
 			sent.read(data, l.noticeFrame)
 		}
 		n, err = tcp.Read(buffer)
 	}
-	b.do(func() {
+	b.Do(func() {
 		// A paused member does not notice the end of the connection.
 		l.leases.closed(l.address())
 		l.answered()
@@ -111,7 +112,7 @@ func (l *link) noticeFrame(kind, flags byte) {
 	case kind == framePing && flags&flagAck != 0:
 		l.pinged.Store(false)
 	case kind == frameGoAway:
-		l.bubble.do(func() { l.leases.closing(l.address()) })
+		l.bubble.Do(func() { l.leases.closing(l.address()) })
 	}
 }
 
@@ -156,7 +157,7 @@ func (l *link) write() {
 		case <-pings:
 			_, _ = l.tcp.Write(pingFrame) // an error means that the client has disconnected, which carry notices
 			continue
-		case <-l.bubble.ended:
+		case <-l.bubble.Ended():
 		}
 		if data == nil {
 			return
@@ -170,7 +171,7 @@ func (l *link) write() {
 		// Give credit for several chunks at once, so that the driver has fewer functions to execute.
 		if written++; written == chunks/2 {
 			written = 0
-			l.bubble.do(func() {
+			l.bubble.Do(func() {
 				for range chunks / 2 {
 					l.credit <- struct{}{}
 				}
@@ -200,7 +201,7 @@ func (l *link) open(dial func(context.Context) (net.Conn, error)) {
 // pass sends data from the client to the member. The driver calls it.
 func (l *link) pass(data []byte) {
 	if isRequest(data) {
-		end := l.bubble.calls.begin(callTime)
+		end := l.bubble.Calls.Begin(vclock.CallTime)
 		if last := l.endCall.Swap(&end); last != nil {
 			(*last)()
 		}

@@ -69,7 +69,8 @@ func (c *Cluster) compact(ctx context.Context, command verbs.Command) (string, e
 	return fmt.Sprintf("the history before revision %d was compacted", revision), c.settle(ctx)
 }
 
-func (c *Cluster) defrag(ctx context.Context, command verbs.Command) (string, error) {
+// defrag defragments the members that a command names, unless check returns an error for them.
+func (c *Cluster) defrag(ctx context.Context, command verbs.Command, check func([]*member) error) (string, error) {
 	members := slices.DeleteFunc(c.running(), func(m *member) bool { return m.view(ctx).Learner }) // a learner refuses the call
 	if command.Member != 0 {
 		m, err := c.member(command.Member)
@@ -84,10 +85,8 @@ func (c *Cluster) defrag(ctx context.Context, command verbs.Command) (string, er
 	if len(members) == 0 {
 		return "", verbs.Conflict("every member is stopped or paused; start or resume one first")
 	}
-	if command.Typed && !c.virtual {
-		if err := c.canSchedule(ctx, members); err != nil {
-			return "", err
-		}
+	if err := check(members); err != nil {
+		return "", err
 	}
 	var names []string
 	for _, m := range members {
@@ -120,7 +119,7 @@ func (c *Cluster) canSchedule(ctx context.Context, members []*member) error {
 // showSizes commits the latest writes of a virtual member, so that its sizes include them. A member does that within 100 ms by itself, but
 // they may never pass if the clock is frozen.
 func (c *Cluster) showSizes(ctx context.Context, name string) {
-	if !c.leases.frozen() || c.bubble.held.Load() {
+	if !c.leases.frozen() || c.bubble.Held() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Microsecond) // a commit takes no virtual time, unless the disk has a fault

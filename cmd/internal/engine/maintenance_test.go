@@ -175,7 +175,7 @@ func TestSlowDownloadTakesNoTime(t *testing.T) {
 	before := *status(t, c).Time
 	must(must(pb.NewMaintenanceClient(client.ActiveConnection()).Snapshot(request(t), &pb.SnapshotRequest{})).Recv())
 	await(t.Context(), time.Minute, func() (rests bool) {
-		_, _ = c.command(t.Context(), func(context.Context) (string, error) { rests = c.bubble.calls.need(time.Now()) == 0; return "", nil })
+		_, _ = c.command(t.Context(), func(context.Context) (string, error) { rests = c.bubble.Calls.Need(time.Now()) == 0; return "", nil })
 		return rests
 	})
 	if passed := status(t, c).Time.Sub(before); passed > time.Minute {

@@ -84,7 +84,9 @@ type member struct {
 	host    string
 	machine *machine.Machine // nil for a process
 	// look returns the view of a running member. Unless complete is set, it may omit the fields that are expensive.
-	look   func(ctx context.Context, complete bool) view
+	look func(ctx context.Context, complete bool) view
+	// busy reports whether a maintenance task is open or in progress.
+	busy   func(ctx context.Context) bool
 	config clientv3.Config // for the clients of commands
 
 	cut, paused  atomic.Bool

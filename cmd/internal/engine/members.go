@@ -10,21 +10,23 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
-func (c *Cluster) start(ctx context.Context, m *member, command verbs.Command) (string, error) {
+func (c *Cluster) start(ctx context.Context, m *member, _ verbs.Command) (string, error) {
+	return c.startWithin(ctx, m, func() time.Duration { return c.patience })
+}
+
+// startWithin starts a member, and then calls limit to learn how long to wait until it serves clients.
+func (c *Cluster) startWithin(ctx context.Context, m *member, limit func() time.Duration) (string, error) {
 	if m.runs() {
 		return "", verbs.Conflict("%s is already running", m.name)
 	}
 	if err := c.launch(m); err != nil {
 		return "", verbs.Conflict("%s does not start: %v", m.name, err)
 	}
-	if command.Typed && !c.virtual {
+	patience := limit()
+	if patience == 0 {
 		return "starting " + m.name, m.exitError()
 	}
-	limit := c.patience
-	if !c.virtual && (c.cutOff(m) || c.majority(ctx) != nil) {
-		limit = 5 * time.Second // only to report a process that exits at once
-	}
-	if err := c.waitFor(ctx, limit, "", m.hasStarted); err != nil {
+	if err := c.waitFor(ctx, patience, "", m.hasStarted); err != nil {
 		return m.name + " is running, but does not serve clients because it has no quorum", ctx.Err()
 	}
 	return m.name + " serves clients", m.exitError()
@@ -76,12 +78,7 @@ func (c *Cluster) killAll() (err error) {
 	return err
 }
 
-func (c *Cluster) stop(ctx context.Context, m *member, command verbs.Command) (string, error) {
-	if !c.virtual && m.paused.Load() { // a process must run to handle the signal
-		if _, err := c.resume(ctx, m, command); err != nil {
-			return "", err
-		}
-	}
+func (c *Cluster) stop(_ context.Context, m *member, _ verbs.Command) (string, error) {
 	if err := c.mustRun(m); err != nil {
 		return "", err
 	}
@@ -90,11 +87,12 @@ func (c *Cluster) stop(ctx context.Context, m *member, command verbs.Command) (s
 
 func (c *Cluster) restart(ctx context.Context, m *member, command verbs.Command) (string, error) {
 	if m.runs() {
-		if said, err := c.stop(ctx, m, command); err != nil {
+		if said, err := c.perform(ctx, verbs.Command{Verb: "stop", Member: m.number}); err != nil {
 			return said, err
 		}
 	}
-	return c.start(ctx, m, command)
+	command.Verb = "start"
+	return c.perform(ctx, command)
 }
 
 func (c *Cluster) kill(_ context.Context, m *member, _ verbs.Command) (string, error) {
@@ -132,11 +130,8 @@ func (c *Cluster) wipe(_ context.Context, m *member, _ verbs.Command) (string, e
 }
 
 func (c *Cluster) cut(_ context.Context, m *member, _ verbs.Command) (string, error) {
-	switch {
-	case m.cut.Load():
+	if m.cut.Load() {
 		return "", verbs.Conflict("%s is already cut off", m.name)
-	case c.virtual && len(c.members()) == 1:
-		return "", verbs.Conflict("%s is the only member", m.name)
 	}
 	m.cut.Store(true)
 	c.applyCuts()
@@ -158,7 +153,7 @@ func (c *Cluster) heal(context.Context, verbs.Command) (string, error) {
 }
 
 func (c *Cluster) healNetwork() {
-	c.injector.heal()
+	c.injector.Heal()
 	for _, p := range c.programs() {
 		p.isolated.Store(false)
 		p.disconnected.Store(false)

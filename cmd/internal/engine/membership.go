@@ -68,7 +68,7 @@ func (c *Cluster) addMember(ctx context.Context, command verbs.Command) (string,
 		return "", err
 	}
 	c.applyCuts()
-	if said, err := c.start(ctx, m, verbs.Command{}); err != nil || !m.hasStarted() {
+	if said, err := c.perform(ctx, verbs.Command{Verb: "start", Member: number}); err != nil || !m.hasStarted() {
 		return name + " was added; " + said, err
 	}
 	return name + " was added and serves clients on " + c.clientURL(name).Host, nil

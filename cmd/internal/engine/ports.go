@@ -128,7 +128,7 @@ func (c *Cluster) holdArrivals() (release func()) {
 func (c *Cluster) enter(e *entrance, l *link) bool {
 	c.ports.Lock()
 	defer c.ports.Unlock()
-	if c.ports.closed || e.to.down || !c.virtual && !e.to.member.runs() || e.from.crashed.Load() || e.from.disconnected.Load() {
+	if c.ports.closed || e.to.down || !c.kind.accepts(e.to.member) || e.from.crashed.Load() || e.from.disconnected.Load() {
 		l.reset()
 		return false
 	}

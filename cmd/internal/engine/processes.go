@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
@@ -39,14 +40,14 @@ func Drive(s Settings, r Runner) (Processes, error) {
 	if err != nil {
 		return Processes{}, err
 	}
-	c.patience, c.runner, c.attach, c.timeline.realTime = processPatience, r, c.attachProcess, true
+	k := &processKind{Cluster: c}
+	c.kind, c.patience, c.runner, c.timeline.RealTime = k, processPatience, r, true
 	c.network.Store(memnet.New(1))
-	c.relays.byNumber = map[int]*relay{}
-	c.bubble = startInRealTime()
+	k.relays.byNumber = map[int]*relay{}
+	c.bubble = vclock.StartInRealTime()
 	c.openLeases()
-	c.injector.heal()
 	c.beginTest(context.Background())
-	c.bubble.ticking.Go(c.follow)
+	k.following.Go(k.follow)
 	return Processes{c}, nil
 }
 
@@ -79,31 +80,9 @@ func (p Processes) WatchLogins() (refusal func() error) { return p.root.watch() 
 // AsRoot returns the options with which a connection to a member logs in as commands do.
 func (p Processes) AsRoot() []grpc.DialOption { return p.root.dialOptions() }
 
-// leaderChange matches the lines in which raft names its own ID, the ID of the new leader if there is one, and the term.
-var leaderChange = regexp.MustCompile(`raft\.node: (\w+) (?:(?:elected leader|changed leader from \w+ to) (\w+)|lost leader \w+) at term (\d+)`)
-
-// Printed takes a line of a member's log, and adds it to the timeline if it matters to a test.
-func (p Processes) Printed(number int, line string) {
-	p.Logged(number, line)
-	found := leaderChange.FindStringSubmatch(line)
-	if found == nil {
-		return
-	}
-	p.chronicle.mu.Lock()
-	defer p.chronicle.mu.Unlock()
-	m := &memberChronicle{}
-	if last := p.chronicle.members[number]; found[1] == found[2] {
-		m.role = "leader"
-		p.timeline.note(nameOf(number), "leads, in term %s", found[3])
-	} else if last != nil && last.role == "leader" {
-		p.timeline.note(nameOf(number), "no longer leads")
-	}
-	p.chronicle.members[number] = m
-}
-
-// attachProcess puts a relay in front of a member that is a process, and prepares the clients of commands.
-func (c *Cluster) attachProcess(m *member) error {
-	m.Member, m.look = relayed{m.Member, c, m}, m.ask
+// attach puts a relay in front of a member that is a process, and prepares the clients of commands.
+func (c *processKind) attach(m *member) error {
+	m.Member, m.look, m.busy = relayed{m.Member, c, m}, m.ask, m.hasTask
 	m.config = clientv3.Config{
 		Endpoints: []string{m.Place().ClientURL}, TLS: c.settings.ClientTLS, Logger: zap.NewNop(),
 		DialOptions: append(c.root.dialOptions(), nearby...),
@@ -111,7 +90,7 @@ func (c *Cluster) attachProcess(m *member) error {
 	return c.ensureRelay(m)
 }
 
-func (c *Cluster) ensureRelay(m *member) error {
+func (c *processKind) ensureRelay(m *member) error {
 	c.relays.Lock()
 	defer c.relays.Unlock()
 	if c.relays.byNumber[m.number] != nil {
@@ -129,22 +108,10 @@ var nearby = []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(grpc.C
 	Backoff: backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond}, MinConnectTimeout: 20 * time.Second,
 })}
 
-func (c *Cluster) closeProcesses() {
-	for _, m := range c.members() {
-		m.closeClient()
-	}
-	c.forgetSnapshots()
-	c.removeOldData()
-	c.serving.Wait()
-	for _, r := range c.relays.byNumber {
-		r.close()
-	}
-}
-
 // relayed is a process whose relay shares its fate: clients lose their connections when the process ends, and hang while it is paused.
 type relayed struct {
 	Member
-	c *Cluster
+	c *processKind
 	m *member
 }
 
@@ -172,9 +139,7 @@ func (r relayed) Kill() error {
 	network := r.c.network.Load()
 	network.Crash(r.m.host)
 	network.Rejoin(r.m.host)
-	r.c.chronicle.mu.Lock()
-	delete(r.c.chronicle.members, r.m.number)
-	r.c.chronicle.mu.Unlock()
+	r.c.chronicle.Forget(r.m.name)
 	return r.Member.Kill()
 }
 
@@ -227,11 +192,8 @@ func (m *member) ask(ctx context.Context, _ bool) view {
 	return v
 }
 
-// busy reports whether a member has a maintenance task that is open or in progress.
-func (m *member) busy(ctx context.Context) bool {
-	if m.machine != nil {
-		return m.view(ctx).Busy
-	}
+// hasTask reports whether a process has a maintenance task that is open or in progress.
+func (m *member) hasTask(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	s, _ := upkeeppb.NewUpkeepClient(m.Client().ActiveConnection()).Status(ctx, &upkeeppb.StatusRequest{}) // etcd has no such tasks
@@ -239,7 +201,7 @@ func (m *member) busy(ctx context.Context) bool {
 }
 
 // follow notices what processes do by themselves, until the cluster is closed. Virtual members report such events.
-func (c *Cluster) follow() {
+func (c *processKind) follow() {
 	for routine.Sleep(c.leases.ctx, followInterval) == nil {
 		for _, m := range c.members() {
 			if !m.runs() {
@@ -252,15 +214,15 @@ func (c *Cluster) follow() {
 
 // checkTimeout returns how long the command "check" waits for the members to say which leases have expired. If an expected key has a lease,
 // the result depends on their answer. Then "check" also waits for slow members, unless a command keeps them from answering.
-func (c *Cluster) checkTimeout(ctx context.Context) time.Duration {
-	if c.changes.expectsLeasedKey() && c.majority(ctx) == nil && !slices.ContainsFunc(c.connected(), (*member).blocked) {
+func (c *processKind) checkTimeout(ctx context.Context) time.Duration {
+	if c.changes.ExpectsLeasedKey() && c.majority(ctx) == nil && !slices.ContainsFunc(c.connected(), (*member).blocked) {
 		return c.patience
 	}
 	return lookTimeout
 }
 
 // noticeExpiries adds the leases of clients that have expired on processes to the timeline.
-func (c *Cluster) noticeExpiries(ctx context.Context, timeout time.Duration) {
+func (c *processKind) noticeExpiries(ctx context.Context, timeout time.Duration) {
 	c.noticing.Lock()
 	defer c.noticing.Unlock()
 	known := c.ledger.all()

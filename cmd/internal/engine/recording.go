@@ -43,7 +43,7 @@ func (c *Cluster) Recording(ctx context.Context, after int) (*Recording, error) 
 	var recorded *Recording
 	var encode func()
 	done := make(chan struct{})
-	if !c.bubble.do(func() {
+	if !c.bubble.Do(func() {
 		recorded, encode = c.recorded(after, answeredEvents)
 		close(done)
 	}) {
@@ -53,7 +53,7 @@ func (c *Cluster) Recording(ctx context.Context, after int) (*Recording, error) 
 	case <-done:
 		encode()
 		return recorded, nil
-	case <-c.bubble.ended:
+	case <-c.bubble.Ended():
 		return nil, errEnded
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -70,8 +70,8 @@ func (c *Cluster) record() {
 // recorded returns the recording without its events, and a function that adds at most limit of them. The driver must not call that function,
 // because it takes too long.
 func (c *Cluster) recorded(after, limit int) (out *Recording, encode func()) {
-	clock := strconv.FormatFloat(c.bubble.clock.speed, 'g', -1, 64)
-	if c.bubble.held.Load() {
+	clock := strconv.FormatFloat(c.bubble.Speed(), 'g', -1, 64)
+	if c.bubble.Held() {
 		clock = "held"
 	}
 	c.record()

@@ -53,7 +53,7 @@ const (
 	largestJSONMessage = 64 << 20
 )
 
-func (c *Cluster) openRelay(m *member) (*relay, error) {
+func (c *processKind) openRelay(m *member) (*relay, error) {
 	target, err := url.Parse(m.Place().ClientURL)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (c *Cluster) openRelay(m *member) (*relay, error) {
 		}
 		l, security = tlsconfig.NewListener(l, keys.Server(), func(net.Addr, string, error) {}), credentials.NewTLS(c.settings.ClientTLS)
 	}
-	r := &relay{observer: observer{c, m.name}}
+	r := &relay{observer: observer{c.Cluster, m.name}}
 	r.process, err = grpc.NewClient(target.Host, append([]grpc.DialOption{
 		grpc.WithTransportCredentials(security), grpc.WithStaticStreamWindowSize(windowBytes), grpc.WithStaticConnWindowSize(16 * windowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.WaitForReady(true)),

@@ -25,17 +25,17 @@ func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, err
 		return "", verbs.Conflict("reset deletes all data of the cluster in %s; to confirm, enter it again within a minute", c.settings.DataDir)
 	}
 	c.resetAsked = time.Time{}
-	c.bubble.setSpeed(c.settings.Speed)
+	c.bubble.SetSpeed(c.settings.Speed)
 	// Only a user looks at the messages. For a program, delayed messages would hold up watch events while the clock is frozen.
 	c.post.reset(!command.FromProgram)
 	c.removePrograms()
-	c.injector.heal()
+	c.injector.Heal()
 	c.ledger.clear()
 	c.leases.forget()
 	c.roles.Forget()
 	c.forgetSnapshots()
 	unfit := c.settings.From != "" || c.spoiled || slices.ContainsFunc(c.members(), (*member).blocked)
-	if unfit || c.tooLarge(ctx) || c.corrupt(ctx) || c.empty(ctx) != nil || c.tooLarge(ctx) {
+	if unfit || c.tooLarge(ctx) || !c.kind.repair(ctx) || c.empty(ctx) != nil || c.tooLarge(ctx) {
 		if err := c.found(ctx); err != nil {
 			return "", err
 		}
@@ -59,21 +59,11 @@ func (c *Cluster) tooLarge(ctx context.Context) bool {
 	return false
 }
 
-// corrupt reports whether processes have the alarm CORRUPT. They would not count as healthy after their next start.
-func (c *Cluster) corrupt(ctx context.Context) bool {
-	return !c.virtual && slices.ContainsFunc(c.running(), func(m *member) bool { return slices.Contains(m.glance(ctx).Alarms, "CORRUPT") })
-}
-
 // empty removes all faults and deletes everything in the store.
 func (c *Cluster) empty(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, longestChange)
 	defer cancel()
 	for _, m := range c.members() {
-		if c.virtual {
-			m.machine.EmptyDisk()
-			m.machine.SlowDisk(0)
-			m.machine.SetClock(0)
-		}
 		if m.paused.Swap(false) {
 			if err := m.Resume(); err != nil {
 				return err
@@ -98,7 +88,7 @@ func (c *Cluster) empty(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.chronicle.emptied.Store(deleted.Header.Revision)
+	c.timeline.Emptied.Store(deleted.Header.Revision)
 	// Until the compaction is complete, the sizes lack the latest writes, and the next test cannot use their pages.
 	_, err = client.Compact(ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
 	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
@@ -198,7 +188,7 @@ func (c *Cluster) replace(ctx context.Context, prepare func(founders []*member) 
 		return err
 	}
 	c.healMembers()
-	c.injector.unblock()
+	c.injector.Unblock()
 	for _, p := range c.programs() {
 		if p.isolated.Load() {
 			c.network.Load().Isolate(p.host) // the network may be new

@@ -7,11 +7,13 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 )
 
 // TestSchedule checks that each test suffers the same faults, and that the observer's requests do not count.
 func TestSchedule(t *testing.T) {
-	schedule := must(ParseSchedule("2:lost-answer,3:compacted"))
+	schedule := must(faults.ParseSchedule("2:lost-answer,3:compacted"))
 	c, client := start(t, func(s *Settings) { s.Speed, s.Schedule = 0, schedule })
 	for range 2 {
 		do(t, c, "reset")
@@ -32,7 +34,7 @@ func TestSchedule(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"late", "0:late", "1:hang", "1:late,1:unavailable"} {
-		if _, err := ParseSchedule(text); err == nil {
+		if _, err := faults.ParseSchedule(text); err == nil {
 			t.Errorf("%s is accepted", text)
 		}
 	}

@@ -129,7 +129,7 @@ func (c *Cluster) restoreAll(ctx context.Context, path string, bump int64) (stri
 		before = max(before, m.glance(ctx).Revision)
 	}
 	c.roles.Forget()
-	c.chronicle.emptied.Store(0)
+	c.timeline.Emptied.Store(0)
 	var names []string
 	err := c.replace(ctx, func(founders []*member) (err error) {
 		for _, m := range founders {
@@ -142,7 +142,7 @@ func (c *Cluster) restoreAll(ctx context.Context, path string, bump int64) (stri
 	if err != nil {
 		return "", err
 	}
-	c.compareExpected(ctx)
+	c.compareExpected(ctx, "a restore")
 	said := fmt.Sprintf("%s continue from revision %d", strings.Join(names, ", "), after)
 	if len(names) == 1 {
 		said = fmt.Sprintf("%s continues from revision %d", names[0], after)
@@ -155,7 +155,7 @@ func (c *Cluster) restoreAll(ctx context.Context, path string, bump int64) (stri
 
 // found starts a new cluster, with the data of Settings.From if there are any.
 func (c *Cluster) found(ctx context.Context) error {
-	c.chronicle.emptied.Store(0)
+	c.timeline.Emptied.Store(0)
 	c.founded = time.Now()
 	if c.settings.From == "" {
 		return c.replace(ctx, nil)

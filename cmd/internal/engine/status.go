@@ -7,36 +7,20 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/statustable"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
 // Status implements verbs.Cluster.
-func (c *Cluster) Status(ctx context.Context) (s verbs.Status, err error) {
-	if !c.virtual {
-		return c.status(ctx), nil // does not wait for a command, which may sleep
-	}
-	_, err = c.command(ctx, func(ctx context.Context) (string, error) {
-		s = c.status(ctx)
-		return "", nil
-	})
-	return s, err
-}
+func (c *Cluster) Status(ctx context.Context) (verbs.Status, error) { return c.kind.status(ctx) }
 
 func (c *Cluster) status(ctx context.Context) verbs.Status {
 	members := c.members()
 	s := verbs.Status{Members: make([]verbs.MemberStatus, len(members))}
-	if c.virtual {
-		s.Time, s.Speed, s.Held = new(time.Now()), new(float64(c.bubble.speed.Load())/speedUnit), c.bubble.held.Load()
-	}
 	var asked sync.WaitGroup
 	for i, m := range members {
 		state, _ := m.State()
-		if c.virtual && state == Starting {
-			state = Serving // it answers requests that need no quorum
-		}
 		row := &s.Members[i]
 		*row = verbs.MemberStatus{
 			Number: m.number, Name: m.name, State: string(state), Cut: m.cut.Load(), ClientURL: c.clientURL(m.name).String(),

@@ -25,7 +25,7 @@ const (
 )
 
 func (c *Cluster) setClock(_ context.Context, command verbs.Command) (string, error) {
-	c.bubble.setSpeed(command.Speed)
+	c.bubble.SetSpeed(command.Speed)
 	if command.Speed == 0 {
 		return "virtual time stands still", nil
 	}
@@ -37,7 +37,7 @@ func (c *Cluster) setClock(_ context.Context, command verbs.Command) (string, er
 const longestSilence = 5 * time.Second
 
 func (c *Cluster) step(ctx context.Context, command verbs.Command) (string, error) {
-	if !c.bubble.held.Load() {
+	if !c.bubble.Held() {
 		c.holdFor(nil)
 	}
 	select {
@@ -56,26 +56,19 @@ func (c *Cluster) step(ctx context.Context, command verbs.Command) (string, erro
 	}
 }
 
-// advance lets virtual time pass. With processes, it sleeps.
-func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, error) {
+// advance sleeps for the duration of a command, or until its condition holds. It checks the condition at least once per
+// interval, and returns the error of giveUp if the condition does not hold.
+func (c *Cluster) advance(
+	ctx context.Context, command verbs.Command, interval time.Duration, giveUp func(waited time.Duration) error,
+) (string, error) {
 	begin := time.Now()
-	longest, interval := longestWait, longestLook
-	if !c.virtual {
-		longest, interval = c.settings.LongestAdvance, longestLook/10
-		if command.By > longest {
-			return "", tooLong(command, longest)
-		}
-	} else if c.healthy(ctx) {
-		c.beats.setRare(true)
-		defer c.beats.setRare(false)
-	}
 	if command.Until == "" {
 		if err := routine.Sleep(ctx, command.By); err != nil {
 			return "", err
 		}
 		return fmt.Sprintf("%v passed; it is %s", command.By, stamp(time.Now())), nil
 	}
-	holds, lastLed, refusal := c.condition(command), begin, c.root.watch()
+	holds, refusal := c.condition(command), c.root.watch()
 	for wait := firstLook; ; wait = min(2*wait, interval) {
 		held, err := holds(ctx)
 		if err := cmp.Or(err, refusal()); err != nil {
@@ -84,32 +77,13 @@ func (c *Cluster) advance(ctx context.Context, command verbs.Command) (string, e
 		if held {
 			return fmt.Sprintf("%v passed; it is %s", time.Since(begin).Round(time.Millisecond), stamp(time.Now())), nil
 		}
-		if !c.virtual && command.Until != "idle" {
-			if err := c.majority(ctx); err != nil {
-				return "", err // only a command can bring the members back
-			}
-		}
-		if !c.virtual && time.Since(begin) > longest {
-			return "", cmp.Or(c.majority(ctx), tooLong(command, longest))
-		}
-		if !c.virtual || c.hasLeader(ctx) {
-			lastLed = time.Now()
-		} else if time.Since(lastLed) > longestElection {
-			return "", cmp.Or(c.majority(ctx), verbs.Conflict("there has been no leader for %v, although enough members are running; "+
-				"undo the faults of the network and the disks", longestElection))
-		}
-		if time.Since(begin) > longestWait {
-			return "", verbs.Conflict("the condition %s still does not hold after %v", command.Until, longestWait)
+		if err := giveUp(time.Since(begin)); err != nil {
+			return "", err
 		}
 		if err := routine.Sleep(ctx, wait); err != nil {
 			return "", err
 		}
 	}
-}
-
-func tooLong(command verbs.Command, longest time.Duration) error {
-	return verbs.Impossible("%s would sleep for more than %v, because processes run in real time; raise UPKEEP_LONGEST_ADVANCE, "+
-		"or use `upkeep local --virtual`", command, longest)
 }
 
 // healthy reports whether all members are running, none is cut off, and all follow the same leader.

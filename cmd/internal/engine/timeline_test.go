@@ -10,6 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -61,12 +62,12 @@ func TestTimeline(t *testing.T) {
 }
 
 func TestFullTimeline(t *testing.T) {
-	var line timeline
-	line.note(byTest, "first command")
-	for i := range 2 * keptMoments {
-		line.ask("a", fmt.Sprint("request ", i))("ok")
+	var line history.Timeline
+	line.Note(history.ByTest, "first command")
+	for i := range 600 {
+		line.Ask("a", fmt.Sprint("request ", i))("ok")
 	}
-	hasLines(t, line.text(), `^\(301 of the older lines are omitted\)$`, `first command$`, `request 301 `, `request 599 `)
+	hasLines(t, line.Text(), `^\(301 of the older lines are omitted\)$`, `first command$`, `request 301 `, `request 599 `)
 }
 
 func TestExpect(t *testing.T) {

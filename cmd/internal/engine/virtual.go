@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/internal/machine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
@@ -40,9 +41,10 @@ func Start(s Settings) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.virtual, c.patience, c.runner, c.attach = true, quorumTimeout, &machines{c: c}, attachVirtual
-	c.bubble = startBubble(s.Speed, func(*bubble) { c.beats.init(); c.openLeases() })
-	c.bubble.run(func() {
+	k := &virtualKind{Cluster: c}
+	c.kind, c.patience, c.runner = k, quorumTimeout, &machines{c: k}
+	c.bubble = vclock.Start(s.Speed, func() { k.beats.Init(); c.openLeases() })
+	c.bubble.Run(func() {
 		if err = c.found(context.Background()); err == nil {
 			c.beginTest(context.Background())
 		}
@@ -57,7 +59,7 @@ func Start(s Settings) (*Cluster, error) {
 // machines is the Runner of virtual members. They do not use --join: while a test advances the time by hours, the cluster would replace the
 // members that the test has stopped.
 type machines struct {
-	c       *Cluster
+	c       *virtualKind
 	network *memnet.Network
 	dir     string // has the data of the current cluster
 	founded int    // counts the clusters
@@ -129,7 +131,7 @@ func (r *machines) Limit(name string, bytesPerSecond int64) {
 
 // virtualMember is a Member that runs in the bubble.
 type virtualMember struct {
-	c       *Cluster
+	c       *virtualKind
 	number  int
 	machine *machine.Machine
 	initial []config.Member
@@ -137,24 +139,18 @@ type virtualMember struct {
 	working atomic.Bool // set while the member executes a maintenance task
 }
 
-func attachVirtual(m *member) error {
-	v := m.Member.(*virtualMember)
-	m.machine, m.look, m.config = v.machine, v.look, v.machine.ClientConfig()
-	return nil
-}
-
 func (m *virtualMember) Start() error {
 	c := m.c
 	cfg := m.machine.Config(m.initial, m.state)
 	c.configure(cfg)
 	_, err := m.machine.Start(context.Background(), cfg, server.Options{
-		Logger: c.loggerOf(cfg.Name), NewTicker: c.beats.ticker,
+		Logger: c.timeline.Tap(c.settings.Logger, cfg.Name), NewTicker: c.beats.Ticker,
 		Event: func(e raftnode.Event) {
 			c.post.observe(m.number, e)
-			c.chronicleEvent(m.number, e)
+			c.chronicle.Event(cfg.Name, e)
 		},
 		Transport: func(t raftnode.Transport) raftnode.Transport { return sender{t, c.post, m.number} },
-		Clients:   server.Clients{OpenTracer: func(tracing.Config) (tracing.Tracer, error) { return observer{c, cfg.Name}, nil }},
+		Clients:   server.Clients{OpenTracer: func(tracing.Config) (tracing.Tracer, error) { return observer{c.Cluster, cfg.Name}, nil }},
 		Working:   func(_ string, working bool) { m.working.Store(working) },
 		Copied:    c.settings.Copied,
 	})
@@ -162,7 +158,7 @@ func (m *virtualMember) Start() error {
 }
 
 // configure sets the configuration of a virtual member. It is called at each start of the member.
-func (c *Cluster) configure(cfg *config.Config) {
+func (c *virtualKind) configure(cfg *config.Config) {
 	cfg.HeartbeatInterval, cfg.ElectionTimeout, cfg.ShortestLease = heartbeat, election, shortestLease
 	if c.settings.Configure != nil {
 		c.settings.Configure(cfg)

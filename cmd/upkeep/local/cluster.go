@@ -243,7 +243,7 @@ func (c *cluster) start(m *member) {
 	p, err := startProcess(c.spawner, cmp.Or(m.program, c.program), args, environ,
 		func(line string) {
 			m.lastLine.Store(&line)
-			c.engine.Printed(m.number, line)
+			c.engine.Logged(m.number, line)
 			// While all members are stopping, each of them warns that it has lost the others. Do not print these
 			// warnings.
 			if !c.stopping.Load() || logtext.Level(line) != "warn" {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -35,7 +36,7 @@ const controlVariable = "UPKEEP_CONTROL"
 
 // followExplorer applies the environment variables of --explore to the settings of a cluster.
 func followExplorer(s *engine.Settings) (err error) {
-	if s.Schedule, err = engine.ParseSchedule(os.Getenv(faultsVariable)); err != nil {
+	if s.Schedule, err = faults.ParseSchedule(os.Getenv(faultsVariable)); err != nil {
 		return fmt.Errorf("%s: %w", faultsVariable, err)
 	}
 	if path := os.Getenv(requestsVariable); path != "" {
@@ -75,8 +76,8 @@ func readRequests(path string) (writes []bool, traits map[explore.Trait]bool, er
 func (o *options) setFaults(list string) error {
 	o.faults = strings.Split(list, ",")
 	for _, kind := range o.faults {
-		if !slices.Contains(engine.Schedulable, kind) {
-			return fmt.Errorf("%q is not one of %s", kind, strings.Join(engine.Schedulable, ", "))
+		if !slices.Contains(faults.Schedulable, kind) {
+			return fmt.Errorf("%q is not one of %s", kind, strings.Join(faults.Schedulable, ", "))
 		}
 	}
 	return nil
@@ -107,7 +108,7 @@ func (o *options) runExplorer(settings engine.Settings) error {
 		return err
 	}
 	result, err := explore.Search{
-		Runs: o.runs, Seed: o.seed, Faults: o.faults, Run: func(s engine.Schedule) (explore.Outcome, error) { return e.run(ctx, s) },
+		Runs: o.runs, Seed: o.seed, Faults: o.faults, Run: func(s faults.Schedule) (explore.Outcome, error) { return e.run(ctx, s) },
 	}.Do()
 	if err != nil {
 		return err
@@ -125,7 +126,7 @@ func (o *options) runExplorer(settings engine.Settings) error {
 }
 
 // run runs the command once. It offers the command a new cluster, and adds its timeline to the output if the command has used it and fails.
-func (e *explorer) run(ctx context.Context, schedule engine.Schedule) (outcome explore.Outcome, err error) {
+func (e *explorer) run(ctx context.Context, schedule faults.Schedule) (outcome explore.Outcome, err error) {
 	e.runs++
 	dir := filepath.Join(e.dataDir, fmt.Sprint(e.runs))
 	requests := dir + ".requests"

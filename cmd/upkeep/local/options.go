@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -109,7 +109,7 @@ func Flags() (*flag.FlagSet, string) {
 }
 
 func defaultOptions() *options {
-	return &options{members: defaultMember, basePort: defaultPort, dataDir: "upkeep-local", color: "auto", speed: 1, seed: 1, runs: 50, faults: engine.Schedulable, instances: 1}
+	return &options{members: defaultMember, basePort: defaultPort, dataDir: "upkeep-local", color: "auto", speed: 1, seed: 1, runs: 50, faults: faults.Schedulable, instances: 1}
 }
 
 // flags returns the flags that write to o.
@@ -142,7 +142,7 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("seed", &o.seed, "With --virtual, determines the random faults. The same seed repeats them.")
 	f.Add("explore", &o.explore, "With --virtual, search for faults under which the command after -- fails. The default of --clock is then 0.")
 	f.Add("runs", &o.runs, "With --explore, number of schedules to try.")
-	f.Add("faults", o.setFaults, "With --explore, the faults to try, separated by commas. The default is all: "+strings.Join(engine.Schedulable, ", ")+".")
+	f.Add("faults", o.setFaults, "With --explore, the faults to try, separated by commas. The default is all: "+strings.Join(faults.Schedulable, ", ")+".")
 	f.Add("instances", &o.instances, "With --virtual and --json, number of separate clusters, for parallel tests.")
 	f.Add("color", &o.color, "When to use colors: 'always', 'never', or 'auto' for terminals only.")
 	return f

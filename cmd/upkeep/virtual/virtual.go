@@ -6,7 +6,10 @@
 // It exports a part of package cmd/internal/engine, which documents the types.
 package virtual
 
-import "github.com/upkeep-kv/upkeep/cmd/internal/engine"
+import (
+	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+)
 
 type (
 	// Settings configures a cluster.
@@ -16,16 +19,16 @@ type (
 	// Recording is a part of the recording of a cluster.
 	Recording = engine.Recording
 	// Schedule lists faults that each test suffers. As text, it looks like "3:lost-answer,7:late".
-	Schedule = engine.Schedule
+	Schedule = faults.Schedule
 	// ScheduledFault is a fault of one request.
-	ScheduledFault = engine.ScheduledFault
+	ScheduledFault = faults.ScheduledFault
 )
 
 // Schedulable are the faults that a schedule may contain.
-var Schedulable = engine.Schedulable
+var Schedulable = faults.Schedulable
 
 // Start starts a cluster and returns once all members serve clients.
 func Start(s Settings) (*Cluster, error) { return engine.Start(s) }
 
 // ParseSchedule parses the text of a schedule.
-func ParseSchedule(text string) (Schedule, error) { return engine.ParseSchedule(text) }
+func ParseSchedule(text string) (Schedule, error) { return faults.ParseSchedule(text) }

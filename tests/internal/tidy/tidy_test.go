@@ -26,7 +26,10 @@ const (
 // its subdirectories, except for those that are listed as parts themselves. Every package must belong to a part.
 var mayImport = map[string][]string{
 	"proto":                      {"proto"},
-	"cmd/internal/engine":        {"proto", "internal/machine", "internal/recording", "cmd/internal/statustable", "internal/virtualtime", "backend", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
+	"cmd/internal/engine":        {"proto", "cmd/internal/faults", "cmd/internal/history", "cmd/internal/vclock", "internal/machine", "internal/recording", "cmd/internal/statustable", "internal/virtualtime", "backend", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
+	"cmd/internal/vclock":        {"internal/virtualtime"},
+	"cmd/internal/faults":        {"proto", "raftnode", "server/inspect", "cmd/upkeep/verbs", "cmd/internal/vclock", "cmd/internal/history"},
+	"cmd/internal/history":       {"proto", "raftnode", "server/inspect"},
 	"internal/machine":           {"proto", "internal/simdisk", "backend", "raftnode/memnet", "server"},
 	"cmd/internal/labrun":        {"proto", "cmd/internal/statustable", "server/etcdmembers", "cmd/upkeep/learn/lab", "cmd/upkeep/verbs"},
 	"cmd/internal/playground":    {"cmd/internal/engine", "cmd/internal/labrun", "server", "snapshot/backup", "cmd/upkeep", "cmd/upkeepctl/command"},
@@ -96,7 +99,7 @@ var mayImport = map[string][]string{
 	"server/selfcheck":           {"proto", "backend/pace", "raftnode", "server/boot", "server/config", "server/internal/joining", "server/internal/lineage", "server/member", "server/peers"},
 	"server/maintainer":          {"proto", "backend", "mvcc", "quota", "raftnode", "server", "snapshot/backup"},
 	"server":                     {"proto", "backend", "mvcc", "quota", "raftnode", "snapshot", "server"},
-	"cmd/upkeep":                 {"proto", "cmd/internal/engine", "internal/helptext", "cmd/internal/labrun", "cmd/internal/statustable", "backend/vfs", "server", "snapshot/backup/s3", "cmd/upkeep"},
+	"cmd/upkeep":                 {"proto", "cmd/internal", "internal/helptext", "backend/vfs", "server", "snapshot/backup/s3", "cmd/upkeep"},
 	"cmd/upkeepctl":              {"proto", "snapshot", "backend", "quota/limits", "raftnode", "server", "cmd/upkeep/child", "cmd/upkeepctl"},
 	"packaging":                  {"cmd", "server"},
 	"tests":                      {""},

@@ -16,7 +16,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -31,7 +31,7 @@ type Outcome struct {
 	Traits map[Trait]bool
 }
 
-// Trait says that the request with a number has a trait, such as engine.Deletes.
+// Trait says that the request with a number has a trait, such as faults.Deletes.
 type Trait struct {
 	Request int
 	Name    string
@@ -45,14 +45,14 @@ type Search struct {
 	// Faults are the faults that schedules may contain.
 	Faults []string
 	// Run runs the test under a schedule. An error ends the search.
-	Run func(engine.Schedule) (Outcome, error)
+	Run func(faults.Schedule) (Outcome, error)
 }
 
 // Result is the result of a search.
 type Result struct {
 	Tried int
 	// Schedule is a schedule under which the test has failed, and from which no fault can be removed. It is nil if there is none.
-	Schedule engine.Schedule
+	Schedule faults.Schedule
 	// Outcome is that of the schedule. Repeats is set if the test has also failed in a second run with this schedule.
 	Outcome Outcome
 	Repeats bool
@@ -82,7 +82,7 @@ func (s Search) Do() (r Result, err error) {
 	for draws := 0; r.Tried < s.Runs && draws/100 < s.Runs; draws++ {
 		schedule := draw(random, possible)
 		if r.Tried%2 == 1 && len(worst) > 0 {
-			schedule, worst = engine.Schedule{worst[0]}, worst[1:]
+			schedule, worst = faults.Schedule{worst[0]}, worst[1:]
 		}
 		if tried[schedule.String()] {
 			continue
@@ -102,14 +102,14 @@ func (s Search) Do() (r Result, err error) {
 }
 
 // possible returns every fault that can have an effect on a request of a run.
-func (s Search) possible(plain Outcome) (all []engine.ScheduledFault) {
+func (s Search) possible(plain Outcome) (all []faults.ScheduledFault) {
 	for i, write := range plain.Writes {
 		for _, kind := range s.Faults {
 			switch {
-			case (kind == verbs.LostAnswer || kind == engine.Restored) && !write:
-			case (kind == engine.NoSpace || kind == engine.NoSpaceStored) && !plain.Traits[Trait{i + 1, engine.Grows}]:
+			case (kind == verbs.LostAnswer || kind == faults.Restored) && !write:
+			case (kind == faults.NoSpace || kind == faults.NoSpaceStored) && !plain.Traits[Trait{i + 1, faults.Grows}]:
 			default:
-				all = append(all, engine.ScheduledFault{Request: i + 1, Fault: kind})
+				all = append(all, faults.ScheduledFault{Request: i + 1, Fault: kind})
 			}
 		}
 	}
@@ -118,11 +118,11 @@ func (s Search) possible(plain Outcome) (all []engine.ScheduledFault) {
 
 // worseWith lists the traits that make a moment worse for a kind of maintenance. Watchers suffer most, and one that has missed a deletion keeps
 // the key forever.
-var worseWith = map[string][]string{engine.Gap: {engine.Watched, engine.Deletes}, engine.Restored: {engine.Watched}}
+var worseWith = map[string][]string{faults.Gap: {faults.Watched, faults.Deletes}, faults.Restored: {faults.Watched}}
 
 // worstMoments returns the maintenance among the possible faults, with the worst moments first. The kinds take turns.
-func worstMoments(random *rand.Rand, possible []engine.ScheduledFault, plain Outcome) []engine.ScheduledFault {
-	badness := func(f engine.ScheduledFault) (n int) {
+func worstMoments(random *rand.Rand, possible []faults.ScheduledFault, plain Outcome) []faults.ScheduledFault {
+	badness := func(f faults.ScheduledFault) (n int) {
 		for _, trait := range worseWith[f.Fault] {
 			if plain.Traits[Trait{f.Request, trait}] {
 				n++
@@ -130,26 +130,26 @@ func worstMoments(random *rand.Rand, possible []engine.ScheduledFault, plain Out
 		}
 		return n
 	}
-	order := slices.DeleteFunc(slices.Clone(possible), func(f engine.ScheduledFault) bool { return !slices.Contains(engine.Maintenance, f.Fault) })
+	order := slices.DeleteFunc(slices.Clone(possible), func(f faults.ScheduledFault) bool { return !slices.Contains(faults.Maintenance, f.Fault) })
 	random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
-	slices.SortStableFunc(order, func(a, b engine.ScheduledFault) int { return badness(b) - badness(a) })
-	turn, turns := map[engine.ScheduledFault]int{}, map[string]int{}
+	slices.SortStableFunc(order, func(a, b faults.ScheduledFault) int { return badness(b) - badness(a) })
+	turn, turns := map[faults.ScheduledFault]int{}, map[string]int{}
 	for _, f := range order {
 		turn[f] = turns[f.Fault]
 		turns[f.Fault]++
 	}
-	slices.SortStableFunc(order, func(a, b engine.ScheduledFault) int { return turn[a] - turn[b] })
+	slices.SortStableFunc(order, func(a, b faults.ScheduledFault) int { return turn[a] - turn[b] })
 	return order
 }
 
 // draw returns a random schedule.
-func draw(random *rand.Rand, possible []engine.ScheduledFault) (s engine.Schedule) {
+func draw(random *rand.Rand, possible []faults.ScheduledFault) (s faults.Schedule) {
 	for range 1 + random.IntN(mostFaults) {
 		if f := possible[random.IntN(len(possible))]; !s.Has(f.Request) {
 			s = append(s, f)
 		}
 	}
-	slices.SortFunc(s, func(a, b engine.ScheduledFault) int { return a.Request - b.Request })
+	slices.SortFunc(s, func(a, b faults.ScheduledFault) int { return a.Request - b.Request })
 	return s
 }
 

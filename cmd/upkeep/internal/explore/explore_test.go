@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 )
 
 // search explores a test with the given requests, which fails if the text of the schedule contains all causes.
 func search(seed uint64, writes []bool, causes ...string) (r Result, schedules []string, err error) {
-	r, err = Search{Runs: 1000, Seed: seed, Faults: engine.Schedulable[:5], Run: func(s engine.Schedule) (Outcome, error) {
+	r, err = Search{Runs: 1000, Seed: seed, Faults: faults.Schedulable[:5], Run: func(s faults.Schedule) (Outcome, error) {
 		schedules = append(schedules, s.String())
 		if slices.ContainsFunc(causes, func(cause string) bool { return !strings.Contains(s.String(), cause) }) {
 			return Outcome{Writes: writes}, nil
@@ -57,10 +57,10 @@ func TestUnsuitableCommands(t *testing.T) {
 // TestWorstMoments checks that a long test soon gets each kind of maintenance where it matters.
 func TestWorstMoments(t *testing.T) {
 	plain := Outcome{Writes: slices.Repeat([]bool{true}, 200), Traits: map[Trait]bool{
-		{30, engine.Deletes}: true, {72, engine.Deletes}: true, {72, engine.Watched}: true, {90, engine.Grows}: true,
+		{30, faults.Deletes}: true, {72, faults.Deletes}: true, {72, faults.Watched}: true, {90, faults.Grows}: true,
 	}}
 	var tried []string
-	_, err := Search{Runs: 10, Faults: engine.Schedulable, Run: func(s engine.Schedule) (Outcome, error) {
+	_, err := Search{Runs: 10, Faults: faults.Schedulable, Run: func(s faults.Schedule) (Outcome, error) {
 		tried = append(tried, s.String())
 		return plain, nil
 	}}.Do()

@@ -1,4 +1,4 @@
-package engine
+package faults
 
 import (
 	"cmp"
@@ -22,8 +22,9 @@ import (
 // cancel the watcher, and adds the compacted revision to the member's response. So the response follows the last event of the watcher.
 type watchStream struct {
 	grpc.ServerStream
-	observer observer
-	from     *program
+	faults   *Injector
+	member   string
+	from     Client
 	requests chan watchRequest // those of the client, and those that cancel adds
 	ctx      context.Context
 	end      context.CancelCauseFunc
@@ -41,16 +42,18 @@ type watchRequest struct {
 	err     error
 }
 
-// serveWatches lets a handler serve a stream of watches.
-func (o observer) serveWatches(from *program, stream grpc.ServerStream, handler func(grpc.ServerStream) error) error {
-	w := &watchStream{ServerStream: stream, observer: o, from: from, requests: make(chan watchRequest)}
+// ServeWatches lets a handler serve a stream of watches.
+func (i *Injector) ServeWatches(
+	from Client, member string, stream grpc.ServerStream, handler func(grpc.ServerStream) error,
+) error {
+	w := &watchStream{ServerStream: stream, faults: i, member: member, from: from, requests: make(chan watchRequest)}
 	w.mu.watchers, w.mu.compacted = map[int64]*pb.WatchCreateRequest{}, map[int64]bool{}
 	w.ctx, w.end = context.WithCancelCause(stream.Context())
 	defer w.end(nil)
-	if err := o.gate.pass(w.ctx, func() { o.injector.setOpen(w, true) }); err != nil {
+	if err := i.Gate.Pass(w.ctx, func() { i.setOpen(w, true) }); err != nil {
 		return err
 	}
-	defer o.injector.setOpen(w, false)
+	defer i.setOpen(w, false)
 	go w.receive() // ends when gRPC closes the stream, after the handler has returned
 	err := handler(w)
 	if context.Cause(w.ctx) == errBroken {
@@ -64,15 +67,16 @@ var errBroken = grpcstatus.Error(codes.Unavailable, "the connection has broken")
 
 func (w *watchStream) Context() context.Context { return w.ctx }
 
-// breakWatches ends the streams of watches, except those of the spared client, and waits until they send no more events.
-func (c *Cluster) breakWatches(ctx context.Context) {
-	noted := map[*program]bool{}
-	_ = c.wait(ctx, "", func() bool { // if a client does not read, its stream may take longer
-		open := slices.DeleteFunc(c.injector.streams(), func(w *watchStream) bool { return w.from.name == sparedClient })
+// BreakWatches ends the streams of watches, except those of the spared client. It calls wait with a function that
+// reports whether they send no more events.
+func (i *Injector) BreakWatches(wait func(ended func() bool)) {
+	noted := map[Client]bool{}
+	wait(func() bool {
+		open := slices.DeleteFunc(i.streams(), func(w *watchStream) bool { return w.from.Name() == SparedClient })
 		for _, w := range open {
 			if w.end(errBroken); !noted[w.from] {
 				noted[w.from] = true
-				c.timeline.note(w.from.name, "its watches are disconnected [fault: %s]", Gap)
+				i.Timeline.Note(w.from.Name(), "its watches are disconnected [fault: %s]", Gap)
 			}
 		}
 		return len(open) == 0
@@ -80,13 +84,13 @@ func (c *Cluster) breakWatches(ctx context.Context) {
 }
 
 // streams returns the open streams of watches, in the order of the names of their clients.
-func (i *injector) streams() []*watchStream {
+func (i *Injector) streams() []*watchStream {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(i.watches), func(a, b *watchStream) int { return cmp.Compare(a.from.name, b.from.name) })
+	return slices.SortedFunc(maps.Keys(i.watches), func(a, b *watchStream) int { return cmp.Compare(a.from.Name(), b.from.Name()) })
 }
 
-func (i *injector) setOpen(w *watchStream, open bool) {
+func (i *Injector) setOpen(w *watchStream, open bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if open {
@@ -136,7 +140,7 @@ func (w *watchStream) RecvMsg(message any) error {
 }
 
 func (w *watchStream) SendMsg(message any) error {
-	if f := w.observer.injector.blocking(access{from: w.from, member: w.observer.member}, true); f.kind != "" {
+	if f := w.faults.blocking(Access{From: w.from, Member: w.member}, true); f.Kind != "" {
 		f.wait(w.ctx, f.by)
 	}
 	if response, ok := message.(*pb.WatchResponse); ok {
@@ -165,7 +169,7 @@ func (w *watchStream) responds(r *pb.WatchResponse) {
 		if w.mu.creating = w.mu.creating[1:]; r.Canceled {
 			return
 		}
-		if w.mu.watchers[id] = create; w.observer.injector.next(w.access(create), true).kind != "" {
+		if w.mu.watchers[id] = create; w.faults.next(w.access(create), true).Kind != "" {
 			w.cancelLocked(id)
 		}
 	case r.Canceled && w.mu.watchers[id] != nil:
@@ -174,7 +178,7 @@ func (w *watchStream) responds(r *pb.WatchResponse) {
 			r.CompactRevision, note = cmp.Or(r.CompactRevision, r.GetHeader().GetRevision()), " [fault: compacted]"
 		}
 		if create := w.mu.watchers[id]; r.CompactRevision != 0 {
-			w.observer.timeline.note(w.from.name, "the watch of %s was canceled: revision %d is compacted%s",
+			w.faults.Timeline.Note(w.from.Name(), "the watch of %s was canceled: revision %d is compacted%s",
 				inspect.RangeText(create.Key, create.RangeEnd), r.CompactRevision, note)
 		}
 		delete(w.mu.watchers, id)
@@ -182,8 +186,8 @@ func (w *watchStream) responds(r *pb.WatchResponse) {
 	}
 }
 
-func (w *watchStream) access(create *pb.WatchCreateRequest) access {
-	return access{from: w.from, member: w.observer.member, keys: []string{string(create.Key)}}
+func (w *watchStream) access(create *pb.WatchCreateRequest) Access {
+	return Access{From: w.from, Member: w.member, keys: []string{string(create.Key)}}
 }
 
 func (w *watchStream) cancelLocked(id int64) {
@@ -193,7 +197,7 @@ func (w *watchStream) cancelLocked(id int64) {
 }
 
 // cancelWatchers cancels the open watchers for which strikes returns true, as if their revisions had been compacted.
-func (i *injector) cancelWatchers(strikes func(access) bool) {
+func (i *Injector) cancelWatchers(strikes func(Access) bool) {
 	for _, w := range i.streams() {
 		w.mu.Lock()
 		for _, id := range slices.Sorted(maps.Keys(w.mu.watchers)) {

@@ -1,4 +1,4 @@
-package engine
+package history
 
 import (
 	"cmp"
@@ -75,32 +75,34 @@ func taskText(f logFields, verb, details string) string {
 }
 
 // Logged adds a line from the log of a process to the timeline, if it is about maintenance.
-func (c *Cluster) Logged(number int, line string) {
+func (t *Timeline) Logged(member, line string) {
 	var fields logFields
 	decoder := json.NewDecoder(strings.NewReader(line))
 	if decoder.UseNumber(); decoder.Decode(&fields) == nil {
-		c.logged(nameOf(number), fields.text("msg"), fields)
+		t.logged(member, fields.text("msg"), fields)
 	}
 }
 
-func (c *Cluster) logged(member, message string, fields logFields) {
+func (t *Timeline) logged(member, message string, fields logFields) {
 	if describe := loggedEvents[message]; describe != nil {
 		// A member may finish the compaction of a reset when the next test has begun.
-		if text := describe(fields); text != "" && text != compactedText(c.chronicle.emptied.Load()) {
-			c.timeline.report(member, text)
+		if text := describe(fields); text != "" && text != compactedText(t.Emptied.Load()) {
+			t.report(member, text)
 		}
 	}
 }
 
-// loggerOf returns the logger for a virtual member.
-func (c *Cluster) loggerOf(member string) *zap.Logger {
-	return c.settings.Logger.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core { return zapcore.NewTee(core, timelineCore{c, member}) }))
+// Tap returns a logger for a virtual member that also adds the lines about maintenance to the timeline.
+func (t *Timeline) Tap(logger *zap.Logger, member string) *zap.Logger {
+	return logger.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
+		return zapcore.NewTee(core, timelineCore{t, member})
+	}))
 }
 
 // timelineCore is a destination of a logger that passes the lines about maintenance to the timeline.
 type timelineCore struct {
-	cluster *Cluster
-	member  string
+	to     *Timeline
+	member string
 }
 
 func (t timelineCore) Enabled(level zapcore.Level) bool  { return level >= zapcore.InfoLevel }
@@ -119,6 +121,6 @@ func (t timelineCore) Write(entry zapcore.Entry, fields []zapcore.Field) error {
 	for _, field := range fields {
 		field.AddTo(encoder)
 	}
-	t.cluster.logged(t.member, entry.Message, encoder.Fields)
+	t.to.logged(t.member, entry.Message, encoder.Fields)
 	return nil
 }

@@ -1,4 +1,4 @@
-package engine
+package faults
 
 import (
 	"fmt"
@@ -45,10 +45,10 @@ var Schedulable = append([]string{verbs.LostAnswer, verbs.Unavailable, verbs.Too
 const (
 	// scheduledDelay is how late an answer is in a schedule.
 	scheduledDelay = 3 * time.Second
-	// scheduledBlock is how long a member is blocked in a schedule.
-	scheduledBlock = 30 * time.Second
-	// sparedClient is the name of the client whose requests a schedule ignores. A test checks its results with this client.
-	sparedClient = "observer"
+	// ScheduledBlock is how long a member is blocked in a schedule.
+	ScheduledBlock = 30 * time.Second
+	// SparedClient is the name of the client whose requests a schedule ignores. A test checks its results with this client.
+	SparedClient = "observer"
 )
 
 // ParseSchedule parses the text of a schedule.
@@ -72,8 +72,8 @@ func (s Schedule) Has(request int) bool {
 	return slices.ContainsFunc(s, func(f ScheduledFault) bool { return f.Request == request })
 }
 
-// maintains reports whether the schedule does maintenance.
-func (s Schedule) maintains() bool {
+// Maintains reports whether the schedule does maintenance.
+func (s Schedule) Maintains() bool {
 	return slices.ContainsFunc(s, func(f ScheduledFault) bool { return slices.Contains(Maintenance, f.Fault) })
 }
 
@@ -86,32 +86,32 @@ func (s Schedule) String() string {
 }
 
 // scheduled counts a request, and returns the fault that the schedule has for it.
-func (c *Cluster) scheduled(a access) fault {
-	if a.from.name == sparedClient {
-		return fault{}
+func (i *Injector) scheduled(a Access) Fault {
+	if a.From.Name() == SparedClient {
+		return Fault{}
 	}
-	number := int(c.requests.Add(1))
-	if c.settings.Requested != nil {
-		c.settings.Requested(number, a.write)
+	number := int(i.requests.Add(1))
+	if i.Requested != nil {
+		i.Requested(number, a.Write)
 	}
-	if c.settings.Noted != nil {
-		for trait, has := range map[string]bool{Grows: a.grows, Deletes: a.deletes, Watched: len(c.injector.streams()) > 0} {
+	if i.Noted != nil {
+		for trait, has := range map[string]bool{Grows: a.Grows, Deletes: a.deletes, Watched: len(i.streams()) > 0} {
 			if has {
-				c.settings.Noted(number, trait)
+				i.Noted(number, trait)
 			}
 		}
 	}
-	for _, f := range c.settings.Schedule {
+	for _, f := range i.Schedule {
 		switch {
-		case f.Request != number, f.Fault == verbs.LostAnswer && !a.write:
+		case f.Request != number, f.Fault == verbs.LostAnswer && !a.Write:
 		case f.Fault == verbs.Compacted:
-			c.injector.cancelWatchers(func(access) bool { return true })
+			i.cancelWatchers(func(Access) bool { return true })
 		case f.Fault == Blocked:
-			c.timeline.note(a.member, "is blocked for %v, as etcd is by a defragmentation", scheduledBlock)
-			c.injector.block(a.member, blockage{until: time.Now().Add(scheduledBlock), scheduled: true})
+			i.Timeline.Note(a.Member, "is blocked for %v, as etcd is by a defragmentation", ScheduledBlock)
+			i.block(a.Member, blockage{until: time.Now().Add(ScheduledBlock), scheduled: true})
 		default:
-			return fault{kind: f.Fault, by: scheduledDelay}
+			return Fault{Kind: f.Fault, by: scheduledDelay}
 		}
 	}
-	return fault{}
+	return Fault{}
 }

@@ -1,4 +1,4 @@
-package engine
+package history
 
 import (
 	"fmt"
@@ -20,7 +20,8 @@ func valueText(value []byte) string {
 	return inspect.Text(value, int64(len(value)), shownValueBytes)
 }
 
-func pairText(key, value []byte) string { return inspect.KeyText(key) + "=" + valueText(value) }
+// PairText describes a key and its value.
+func PairText(key, value []byte) string { return inspect.KeyText(key) + "=" + valueText(value) }
 
 // listText describes the first elements of a list.
 func listText[T any](list []T, text func(T) string) string {
@@ -37,20 +38,20 @@ func listText[T any](list []T, text func(T) string) string {
 	return strings.Join(texts, ", ")
 }
 
-// requestText describes a request. It returns "" for those that only the name of their method may describe, such as requests with passwords.
-func requestText(request any) string {
+// RequestText describes a request. It returns "" for those that only the name of their method may describe, such as requests with passwords.
+func RequestText(request any) string {
 	switch r := request.(type) {
 	case *pb.RangeRequest:
 		return "get " + inspect.RangeText(r.Key, r.RangeEnd)
 	case *pb.PutRequest:
 		if r.Lease != 0 {
-			return fmt.Sprintf("put %s with lease %x", pairText(r.Key, r.Value), r.Lease)
+			return fmt.Sprintf("put %s with lease %x", PairText(r.Key, r.Value), r.Lease)
 		}
-		return "put " + pairText(r.Key, r.Value)
+		return "put " + PairText(r.Key, r.Value)
 	case *pb.DeleteRangeRequest:
 		return "delete " + inspect.RangeText(r.Key, r.RangeEnd)
 	case *pb.TxnRequest:
-		operations := listText(r.Success, func(op *pb.RequestOp) string { return requestText(operation(op)) })
+		operations := listText(r.Success, func(op *pb.RequestOp) string { return RequestText(Operation(op)) })
 		if len(r.Compare) == 0 {
 			return "txn " + operations
 		}
@@ -80,13 +81,13 @@ func requestText(request any) string {
 	case *v3lockpb.UnlockRequest:
 		return "unlock " + inspect.KeyText(r.Key)
 	case *v3electionpb.CampaignRequest:
-		return fmt.Sprintf("campaign for %s with lease %x", pairText(r.Name, r.Value), r.Lease)
+		return fmt.Sprintf("campaign for %s with lease %x", PairText(r.Name, r.Value), r.Lease)
 	}
 	return ""
 }
 
-// operation returns the request in an operation of a transaction.
-func operation(op *pb.RequestOp) any {
+// Operation returns the request in an operation of a transaction.
+func Operation(op *pb.RequestOp) any {
 	switch r := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
 		return r.RequestRange
@@ -113,8 +114,8 @@ func compareText(c *pb.Compare) string {
 	return fmt.Sprintf("%s(%s) %s %s", strings.ToLower(c.Target.String()), inspect.RangeText(c.Key, c.RangeEnd), comparisons[c.Result], with)
 }
 
-// answerText describes the outcome of a request.
-func answerText(response any, err error) string {
+// AnswerText describes the outcome of a request.
+func AnswerText(response any, err error) string {
 	if err != nil {
 		return "error: " + grpcstatus.Convert(err).Message()
 	}
@@ -123,7 +124,7 @@ func answerText(response any, err error) string {
 		if len(r.Kvs) == 0 && r.Count > 0 {
 			return fmt.Sprint("count ", r.Count)
 		}
-		return listText(r.Kvs, func(pair *mvccpb.KeyValue) string { return pairText(pair.Key, pair.Value) })
+		return listText(r.Kvs, func(pair *mvccpb.KeyValue) string { return PairText(pair.Key, pair.Value) })
 	case *pb.PutResponse:
 		return fmt.Sprint("revision ", r.GetHeader().GetRevision())
 	case *pb.DeleteRangeResponse:

@@ -1,17 +1,20 @@
-package engine
+package history
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 )
 
-// timeline lists what has happened since the last reset, for the reader of a failed test. Only goroutines of the bubble may use it.
-type timeline struct {
-	realTime bool // the members are processes
+// Timeline lists what has happened since the last reset, for the reader of a failed test. Only goroutines of the bubble may use it.
+type Timeline struct {
+	RealTime bool // the members are processes
+	// Emptied is the revision at which the last reset has compacted the history. That compaction is not listed.
+	Emptied atomic.Int64
 
 	mu      sync.Mutex
 	begin   time.Time
@@ -39,23 +42,24 @@ const keptMoments = 300
 
 // Authors of moments, besides members and clients.
 const (
-	byTest    = "test"
-	byCluster = "cluster"
+	ByTest    = "test"
+	ByCluster = "cluster"
 )
 
-func (t *timeline) clear() {
+// Clear begins a new timeline.
+func (t *Timeline) Clear() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.begin, t.moments, t.omitted = time.Now(), nil, 0
 }
 
-// note adds an event.
-func (t *timeline) note(who, format string, args ...any) {
+// Note adds an event.
+func (t *Timeline) Note(who, format string, args ...any) {
 	t.add(&moment{who: who, what: fmt.Sprintf(format, args...)})
 }
 
 // report adds an event of a member. If other members have just reported the same, the event remains one line.
-func (t *timeline) report(member, what string) {
+func (t *Timeline) report(member, what string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range slices.Backward(t.moments) {
@@ -73,9 +77,9 @@ func (t *timeline) report(member, what string) {
 	t.addLocked(&moment{who: member, what: what, members: []string{member}, routine: true})
 }
 
-// ask adds a request or a command, and returns the function that adds its answer.
-func (t *timeline) ask(who, what string) (answered func(answer string)) {
-	m := &moment{who: who, what: what, routine: who != byTest, open: true}
+// Ask adds a request or a command, and returns the function that adds its answer.
+func (t *Timeline) Ask(who, what string) (answered func(answer string)) {
+	m := &moment{who: who, what: what, routine: who != ByTest, open: true}
 	t.add(m)
 	return func(answer string) {
 		t.mu.Lock()
@@ -90,13 +94,13 @@ func (t *timeline) ask(who, what string) (answered func(answer string)) {
 	}
 }
 
-func (t *timeline) add(m *moment) {
+func (t *Timeline) add(m *moment) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.addLocked(m)
 }
 
-func (t *timeline) addLocked(m *moment) {
+func (t *Timeline) addLocked(m *moment) {
 	m.at, m.times = time.Now(), 1
 	if len(t.moments) == keptMoments {
 		oldest := max(0, slices.IndexFunc(t.moments[:keptMoments/2], func(m *moment) bool { return m.routine }))
@@ -107,18 +111,18 @@ func (t *timeline) addLocked(m *moment) {
 }
 
 // elapsed returns the virtual time since the timeline began.
-func (t *timeline) elapsed() time.Duration {
+func (t *Timeline) elapsed() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return time.Since(t.begin)
 }
 
-// text returns the timeline, with one line for each moment.
-func (t *timeline) text() string {
+// Text returns the timeline, with one line for each moment.
+func (t *Timeline) Text() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var b strings.Builder
-	if t.realTime {
+	if t.RealTime {
 		b.WriteString("Timeline of the cluster, in real time:")
 	} else {
 		b.WriteString("Timeline of the cluster, in virtual time:")

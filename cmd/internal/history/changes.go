@@ -1,17 +1,15 @@
-package engine
+package history
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
@@ -19,17 +17,17 @@ import (
 	"github.com/upkeep-kv/upkeep/server/inspect"
 )
 
-// changes follows the successful requests of clients. From them, it knows the keys of each lease, and notices when a key changes that the test
+// Changes follows the successful requests of clients. From them, it knows the keys of each lease, and notices when a key changes that the test
 // expects to stay. A watch would be simpler, but it would stall when its member is cut off, and tests that count watchers would see it.
-type changes struct {
-	timeline *timeline
+type Changes struct {
+	Timeline *Timeline
 	mu       struct {
 		sync.Mutex
 		leaseOf  map[string]int64          // the keys that have a lease
 		keysOf   map[int64]map[string]bool // the inverse of leaseOf
 		expected map[string]expectation
 		diverged []divergence
-		// listeners maps the channels of the method deletions to their prefixes.
+		// listeners maps the channels of the method Deletions to their prefixes.
 		listeners map[chan struct{}]string
 	}
 }
@@ -48,8 +46,8 @@ type divergence struct {
 	cleanup bool
 }
 
-// testContinues records that the changes so far do not belong to the cleanup of the test.
-func (c *changes) testContinues() {
+// TestContinues records that the changes so far do not belong to the cleanup of the test.
+func (c *Changes) TestContinues() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range c.mu.diverged {
@@ -57,15 +55,16 @@ func (c *changes) testContinues() {
 	}
 }
 
-func (c *changes) clear() {
+// Clear forgets everything. It must be called before the first use.
+func (c *Changes) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.leaseOf, c.mu.keysOf = map[string]int64{}, map[int64]map[string]bool{}
 	c.mu.expected, c.mu.diverged = map[string]expectation{}, nil
 }
 
-// expectsLeasedKey reports whether a key with a lease is expected to stay.
-func (c *changes) expectsLeasedKey() bool {
+// ExpectsLeasedKey reports whether a key with a lease is expected to stay.
+func (c *Changes) ExpectsLeasedKey() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for key := range c.mu.expected {
@@ -76,17 +75,17 @@ func (c *changes) expectsLeasedKey() bool {
 	return false
 }
 
-// contenderKey returns the key of a contender for a lock or in an election.
-func contenderKey(name []byte, lease int64) string { return fmt.Sprintf("%s/%x", name, lease) }
+// ContenderKey returns the key of a contender for a lock or in an election.
+func ContenderKey(name []byte, lease int64) string { return fmt.Sprintf("%s/%x", name, lease) }
 
-// succeeded records the effects of a request of the client with the given name.
-func (c *changes) succeeded(who string, request, response any) {
+// Succeeded records the effects of a request of the client with the given name.
+func (c *Changes) Succeeded(who string, request, response any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.applyLocked(who, request, response)
 }
 
-func (c *changes) applyLocked(who string, request, response any) {
+func (c *Changes) applyLocked(who string, request, response any) {
 	switch r := request.(type) {
 	case *pb.PutRequest:
 		if !r.IgnoreLease {
@@ -107,15 +106,15 @@ func (c *changes) applyLocked(who string, request, response any) {
 			executed = r.Success
 		}
 		for i, part := range result.GetResponses() {
-			c.applyLocked(who, operation(executed[i]), part.GetResponseTxn())
+			c.applyLocked(who, Operation(executed[i]), part.GetResponseTxn())
 		}
 	case *v3lockpb.LockRequest:
-		c.attachLocked(contenderKey(r.Name, r.Lease), r.Lease)
+		c.attachLocked(ContenderKey(r.Name, r.Lease), r.Lease)
 	case *v3lockpb.UnlockRequest:
 		c.deletedLocked(who, r.Key, nil)
 	case *v3electionpb.CampaignRequest:
-		c.attachLocked(contenderKey(r.Name, r.Lease), r.Lease)
-		c.writtenLocked(who, []byte(contenderKey(r.Name, r.Lease)), r.Value)
+		c.attachLocked(ContenderKey(r.Name, r.Lease), r.Lease)
+		c.writtenLocked(who, []byte(ContenderKey(r.Name, r.Lease)), r.Value)
 	case *v3electionpb.ProclaimRequest:
 		c.writtenLocked(who, r.GetLeader().GetKey(), r.Value)
 	case *v3electionpb.ResignRequest:
@@ -123,8 +122,8 @@ func (c *changes) applyLocked(who string, request, response any) {
 	}
 }
 
-// deletions returns a channel that receives a value when a key with the prefix may have been deleted, until stop is called.
-func (c *changes) deletions(prefix string) (deleted <-chan struct{}, stop func()) {
+// Deletions returns a channel that receives a value when a key with the prefix may have been deleted, until stop is called.
+func (c *Changes) Deletions(prefix string) (deleted <-chan struct{}, stop func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.listeners == nil {
@@ -140,7 +139,7 @@ func (c *changes) deletions(prefix string) (deleted <-chan struct{}, stop func()
 }
 
 // removeLocked records that a key was deleted.
-func (c *changes) removeLocked(key string) {
+func (c *Changes) removeLocked(key string) {
 	c.attachLocked(key, 0)
 	for listener, prefix := range c.mu.listeners {
 		if strings.HasPrefix(key, prefix) {
@@ -150,7 +149,7 @@ func (c *changes) removeLocked(key string) {
 }
 
 // attachLocked records the lease of a key. The lease is 0 if the key has none, or was deleted.
-func (c *changes) attachLocked(key string, lease int64) {
+func (c *Changes) attachLocked(key string, lease int64) {
 	delete(c.mu.keysOf[c.mu.leaseOf[key]], key)
 	delete(c.mu.leaseOf, key)
 	if lease == 0 {
@@ -162,13 +161,13 @@ func (c *changes) attachLocked(key string, lease int64) {
 	c.mu.leaseOf[key], c.mu.keysOf[lease][key] = lease, true
 }
 
-func (c *changes) writtenLocked(who string, key, value []byte) {
+func (c *Changes) writtenLocked(who string, key, value []byte) {
 	if expected, ok := c.mu.expected[string(key)]; ok && !bytes.Equal(value, expected.value) {
 		c.divergedLocked(string(key), "", who+" has changed it to "+valueText(value))
 	}
 }
 
-func (c *changes) deletedLocked(who string, first, end []byte) {
+func (c *Changes) deletedLocked(who string, first, end []byte) {
 	if len(end) == 0 {
 		c.removeLocked(string(first))
 		c.divergedLocked(string(first), who, who+" has deleted it")
@@ -188,11 +187,11 @@ func (c *changes) deletedLocked(who string, first, end []byte) {
 }
 
 // keysLocked returns the keys of a lease.
-func (c *changes) keysLocked(lease int64) []string {
+func (c *Changes) keysLocked(lease int64) []string {
 	return slices.Sorted(maps.Keys(c.mu.keysOf[lease]))
 }
 
-func (c *changes) detachLocked(lease int64, remover, reason string) {
+func (c *Changes) detachLocked(lease int64, remover, reason string) {
 	for _, key := range c.keysLocked(lease) {
 		c.removeLocked(key)
 		c.divergedLocked(key, remover, reason)
@@ -200,92 +199,91 @@ func (c *changes) detachLocked(lease int64, remover, reason string) {
 	delete(c.mu.keysOf, lease)
 }
 
-// revoked records that the client with the given name has revoked a lease.
-func (c *changes) revoked(lease int64, who string) {
+// Revoked records that the client with the given name has revoked a lease.
+func (c *Changes) Revoked(lease int64, who string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.detachLocked(lease, who, who+" has revoked its lease")
 }
 
-// expired records that a lease has expired, and why.
-func (c *changes) expired(lease int64, reason string) {
+// Expired records that a lease has expired, and why.
+func (c *Changes) Expired(lease int64, reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.timeline.note(byCluster, "lease %x expired because %s; deleted %s", lease, reason, listText(c.keysLocked(lease), inspect.KeyText))
+	c.Timeline.Note(ByCluster, "lease %x expired because %s; deleted %s", lease, reason, listText(c.keysLocked(lease), inspect.KeyText))
 	c.detachLocked(lease, "", "its lease has expired")
 }
 
 // divergedLocked records that a key has changed, if the test expects it to stay. remover names the client that has removed the key, if any.
-func (c *changes) divergedLocked(key, remover, reason string) {
+func (c *Changes) divergedLocked(key, remover, reason string) {
 	expected, ok := c.mu.expected[key]
 	if !ok {
 		return
 	}
 	delete(c.mu.expected, key)
-	text := fmt.Sprintf("the test expects %s to stay, but %s", pairText([]byte(key), expected.value), reason)
-	c.timeline.note(">>>", "%s", text)
+	text := fmt.Sprintf("the test expects %s to stay, but %s", PairText([]byte(key), expected.value), reason)
+	c.Timeline.Note(">>>", "%s", text)
 	c.mu.diverged = append(c.mu.diverged, divergence{
-		text: fmt.Sprintf("at %s: %s", seconds(c.timeline.elapsed()), text), cleanup: remover != "" && remover == expected.holder,
+		text: fmt.Sprintf("at %s: %s", seconds(c.Timeline.elapsed()), text), cleanup: remover != "" && remover == expected.holder,
 	})
 }
 
-func (c *Cluster) expect(ctx context.Context, command verbs.Command) (string, error) {
-	pair, err := c.holder(ctx, command.Key)
-	if err != nil {
-		return "", err
-	}
-	expected := expectation{named: command.Key, value: pair.Value}
-	if pair.Lease != 0 {
-		expected.holder = c.ledger.ownerOf(pair.Lease, c.shared).name
-	}
-	c.changes.mu.Lock()
-	defer c.changes.mu.Unlock()
-	c.changes.mu.expected[string(pair.Key)] = expected
-	c.changes.attachLocked(string(pair.Key), pair.Lease)
-	return pairText(pair.Key, pair.Value) + " is expected to stay", nil
+// Expect expects that a pair stays. named is the key or the lock that the test has named, and holder is the client that
+// has the lease of the pair, if any.
+func (c *Changes) Expect(named string, pair *mvccpb.KeyValue, holder string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.expected[string(pair.Key)] = expectation{named: named, value: pair.Value, holder: holder}
+	c.attachLocked(string(pair.Key), pair.Lease)
 }
 
-// compareExpected compares the expected keys with the store. It is called after a restore, which changes keys without a request for them.
-func (c *Cluster) compareExpected(ctx context.Context) {
-	c.changes.mu.Lock()
-	expected := maps.Clone(c.changes.mu.expected)
-	c.changes.mu.Unlock()
+// Compare compares the expected keys with the store. culprit is blamed for differences. read returns the pair for a
+// key or a lock, or nil if there is none.
+func (c *Changes) Compare(culprit string, read func(named string) (*mvccpb.KeyValue, error)) {
+	c.mu.Lock()
+	expected := maps.Clone(c.mu.expected)
+	c.mu.Unlock()
 	for _, key := range slices.Sorted(maps.Keys(expected)) {
-		pair, err := c.holder(ctx, expected[key].named)
+		pair, err := read(expected[key].named)
 		reason := ""
-		switch refusal, _ := errors.AsType[*verbs.Error](err); {
-		case refusal != nil && refusal.Code == http.StatusNotFound:
-			reason = "a restore has removed it"
+		switch {
 		case err != nil:
-			reason = "it cannot be read after a restore: " + err.Error()
+			reason = "it cannot be read: " + err.Error()
+		case pair == nil:
+			reason = culprit + " has removed it"
 		case string(pair.Key) != key:
-			reason = "a restore has replaced it with " + pairText(pair.Key, pair.Value)
+			reason = culprit + " has replaced it with " + PairText(pair.Key, pair.Value)
 		case !bytes.Equal(pair.Value, expected[key].value):
-			reason = "a restore has changed it to " + valueText(pair.Value)
+			reason = culprit + " has changed it to " + valueText(pair.Value)
 		}
-		c.changes.mu.Lock()
+		c.mu.Lock()
 		if reason == "" {
-			c.changes.attachLocked(key, pair.Lease)
+			c.attachLocked(key, pair.Lease)
 		} else {
-			c.changes.divergedLocked(key, "", reason)
+			c.divergedLocked(key, "", reason)
 		}
-		c.changes.mu.Unlock()
+		c.mu.Unlock()
 	}
 }
 
-func (c *Cluster) check(_ context.Context, command verbs.Command) (string, error) {
-	c.changes.mu.Lock()
-	defer c.changes.mu.Unlock()
-	var diverged []string
-	for _, d := range c.changes.mu.diverged {
-		if !d.cleanup || command.What != "after-cleanup" {
-			diverged = append(diverged, d.text)
+// End ends all expectations, and describes those that were not met. With afterCleanup, it excuses keys that their
+// holders have given up since the last command.
+func (c *Changes) End(afterCleanup bool) (unmet []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, d := range c.mu.diverged {
+		if !d.cleanup || !afterCleanup {
+			unmet = append(unmet, d.text)
 		}
 	}
-	c.changes.mu.diverged = nil
-	clear(c.changes.mu.expected)
-	if len(diverged) > 0 {
-		return "", verbs.Conflict("%s", strings.Join(diverged, "\n"))
-	}
-	return "all expected keys have stayed", nil
+	c.mu.diverged = nil
+	clear(c.mu.expected)
+	return unmet
+}
+
+// Listeners returns the number of calls of Deletions that have not been stopped.
+func (c *Changes) Listeners() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.mu.listeners)
 }

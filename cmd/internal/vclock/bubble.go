@@ -1,6 +1,7 @@
-package engine
+package vclock
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,12 +22,13 @@ const (
 	insideBuffer = 1024
 )
 
-// bubble runs functions in virtual time. The driver, a goroutine inside the bubble, executes them. The first group of fields is for
+// Bubble runs functions in virtual time. The driver, a goroutine inside the bubble, executes them. The first group of fields is for
 // goroutines outside of the bubble, and the second group is for the driver.
-type bubble struct {
-	inside chan func() // executed by the driver, in order
-	ended  chan struct{}
-	// speed is a copy of the clock's speed for use outside of the bubble, in units of 1/speedUnit.
+type Bubble struct {
+	inside   chan func() // executed by the driver, in order
+	ended    chan struct{}
+	realTime bool // see StartInRealTime; the speed then has no effect
+	// speed is a copy of the clock's speed for use outside of the bubble, as the bits of a float64.
 	speed   atomic.Uint64
 	held    atomic.Bool // set while virtual time is stopped; it then passes only for commands
 	holders holders
@@ -37,16 +39,16 @@ type bubble struct {
 	// tasks counts the commands in progress. Time passes as fast as possible while there are any.
 	tasks atomic.Int64
 	// wake interrupts the driver's sleep, so that time stops as soon as a command or a call has completed.
-	wake chan struct{}
-	calls
+	wake    chan struct{}
+	Calls   Calls
 	stopped bool
 }
 
-// startBubble starts a bubble whose virtual time begins at the current real time. The driver first calls initialize, and then executes
+// Start starts a bubble whose virtual time begins at the current real time. The driver first calls initialize, and then executes
 // other functions.
-func startBubble(speed float64, initialize func(b *bubble)) *bubble {
-	b := &bubble{inside: make(chan func(), insideBuffer), ended: make(chan struct{}), hurry: make(chan struct{}, 1)}
-	b.speed.Store(uint64(speed * speedUnit))
+func Start(speed float64, initialize func()) *Bubble {
+	b := &Bubble{inside: make(chan func(), insideBuffer), ended: make(chan struct{}), hurry: make(chan struct{}, 1)}
+	b.speed.Store(math.Float64bits(speed))
 	now := time.Now().Round(0)
 	go func() {
 		defer close(b.ended)
@@ -54,9 +56,9 @@ func startBubble(speed float64, initialize func(b *bubble)) *bubble {
 			// A bubble starts in the year 2000. Move it to the present, because certificates and tokens have real dates.
 			time.Sleep(time.Until(now))
 			b.wake = make(chan struct{}, 1)
-			b.calls.done = b.wakeUp
+			b.Calls.done = b.wakeUp
 			b.clock.set(speed)
-			initialize(b)
+			initialize()
 			b.drive()
 		})
 	}()
@@ -64,10 +66,10 @@ func startBubble(speed float64, initialize func(b *bubble)) *bubble {
 	return b
 }
 
-// startInRealTime returns a substitute for a bubble, whose driver only executes functions.
-func startInRealTime() *bubble {
-	b := &bubble{inside: make(chan func(), insideBuffer), ended: make(chan struct{})}
-	b.calls.done = b.wakeUp
+// StartInRealTime returns a substitute for a bubble, whose driver only executes functions.
+func StartInRealTime() *Bubble {
+	b := &Bubble{inside: make(chan func(), insideBuffer), ended: make(chan struct{}), realTime: true}
+	b.Calls.done = b.wakeUp
 	go func() {
 		defer close(b.ended)
 		for !b.stopped {
@@ -78,12 +80,12 @@ func startInRealTime() *bubble {
 }
 
 // drive executes the functions that arrive from outside of the bubble, and lets time pass, until stopped is set.
-func (b *bubble) drive() {
+func (b *Bubble) drive() {
 	settled := false
 	for !b.stopped {
 		var f func()
 		if settled && !b.mustPass() {
-			if b.clock.speed > 0 && b.calls.takeNew() {
+			if b.clock.speed > 0 && b.Calls.takeNew() {
 				routine.Signal(b.hurry)
 			}
 			// Virtual time stands still while the driver waits for a function from outside of the bubble.
@@ -108,26 +110,26 @@ func (b *bubble) drive() {
 
 // mustPass reports whether virtual time has to advance now. Real time never stops, so virtual time is always a little behind. Unless a
 // command runs, mustPass ignores a lag of less than a millisecond, so that the driver can rest.
-func (b *bubble) mustPass() bool {
+func (b *Bubble) mustPass() bool {
 	return b.tasks.Load() > 0 || b.due(time.Now()) > min(time.Duration(b.clock.speed*float64(time.Millisecond)), longestStep-1)
 }
 
 // due returns how much time may pass now, at most longestStep.
-func (b *bubble) due(now time.Time) time.Duration {
+func (b *Bubble) due(now time.Time) time.Duration {
 	switch {
 	case b.tasks.Load() > 0:
 		return longestStep
 	case b.held.Load():
 		return 0
 	case b.clock.speed == 0:
-		return min(b.calls.need(now), longestStep)
+		return min(b.Calls.Need(now), longestStep)
 	}
 	return min(b.clock.behind(now), longestStep)
 }
 
 // pass sleeps for the time that may pass now, but at least for a nanosecond. If it returns true, all other goroutines are blocked until
 // more time passes or something happens outside of the bubble.
-func (b *bubble) pass() bool {
+func (b *Bubble) pass() bool {
 	timer := time.NewTimer(max(b.due(time.Now()), time.Nanosecond))
 	defer timer.Stop()
 	select {
@@ -139,10 +141,10 @@ func (b *bubble) pass() bool {
 }
 
 // wakeUp ends the driver's sleep. Only goroutines of the bubble may call it.
-func (b *bubble) wakeUp() { routine.Signal(b.wake) }
+func (b *Bubble) wakeUp() { routine.Signal(b.wake) }
 
-// do makes the driver execute f, and does not wait for the result. The function f must not block. do returns false if the bubble has ended.
-func (b *bubble) do(f func()) bool {
+// Do makes the driver execute f, and does not wait for the result. The function f must not block. Do returns false if the bubble has ended.
+func (b *Bubble) Do(f func()) bool {
 	select {
 	case b.inside <- f:
 		return true
@@ -151,15 +153,14 @@ func (b *bubble) do(f func()) bool {
 	}
 }
 
-// run executes f on a new goroutine in the bubble, and blocks until f returns. Meanwhile, virtual time passes as fast as possible.
-func (b *bubble) run(f func()) {
+// Run executes f on a new goroutine in the bubble, and blocks until f returns. Meanwhile, virtual time passes as fast as possible.
+func (b *Bubble) Run(f func()) {
 	done := make(chan struct{})
-	if b.do(func() {
-		b.tasks.Add(1)
+	if b.Do(func() {
+		end := b.Rush()
 		go func() {
 			defer close(done)
-			defer b.wakeUp()
-			defer b.tasks.Add(-1)
+			defer end()
 			f()
 		}()
 	}) {
@@ -170,26 +171,42 @@ func (b *bubble) run(f func()) {
 	}
 }
 
-const speedUnit = 1 << 20
-
-// setSpeed changes the speed of the clock, and lets time run if it was held.
-func (b *bubble) setSpeed(speed float64) {
-	b.free()
-	b.speed.Store(uint64(speed * speedUnit))
-	b.do(func() { b.clock.set(speed) })
+// Rush lets virtual time pass as fast as possible until end is called. Only goroutines of the bubble may call both.
+func (b *Bubble) Rush() (end func()) {
+	b.tasks.Add(1)
+	return func() {
+		b.tasks.Add(-1)
+		b.wakeUp()
+	}
 }
 
-// release ends all holds, so that virtual time follows the clock again.
-func (b *bubble) release() {
+// Speed returns the number of virtual seconds per second.
+func (b *Bubble) Speed() float64 { return math.Float64frombits(b.speed.Load()) }
+
+// Frozen reports whether time passes only for commands and for open calls.
+func (b *Bubble) Frozen() bool { return !b.realTime && b.Speed() == 0 }
+
+// Ended returns a channel that is closed when the bubble has ended.
+func (b *Bubble) Ended() <-chan struct{} { return b.ended }
+
+// SetSpeed changes the speed of the clock, and lets time run if it was held.
+func (b *Bubble) SetSpeed(speed float64) {
+	b.free()
+	b.speed.Store(math.Float64bits(speed))
+	b.Do(func() { b.clock.set(speed) })
+}
+
+// Release ends all holds, so that virtual time follows the clock again.
+func (b *Bubble) Release() {
 	b.free()
 	b.follow()
 }
 
 // follow makes virtual time follow the clock again, starting from the current virtual time.
-func (b *bubble) follow() { b.do(func() { b.clock.set(b.clock.speed) }) }
+func (b *Bubble) follow() { b.Do(func() { b.clock.set(b.clock.speed) }) }
 
 // tick wakes the driver regularly, unless the clock is frozen.
-func (b *bubble) tick() {
+func (b *Bubble) tick() {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for quick := 0; ; {
@@ -203,8 +220,8 @@ func (b *bubble) tick() {
 			if quick--; quick == 0 {
 				ticker.Reset(tickInterval)
 			}
-			if b.speed.Load() > 0 && len(b.inside) == 0 {
-				b.do(func() {})
+			if b.Speed() > 0 && len(b.inside) == 0 {
+				b.Do(func() {})
 			}
 		case <-b.ended:
 			return
@@ -212,9 +229,9 @@ func (b *bubble) tick() {
 	}
 }
 
-// stop ends the bubble once all of its goroutines have ended.
-func (b *bubble) stop() {
-	b.do(func() { b.stopped = true })
+// Stop ends the bubble once all of its goroutines have ended.
+func (b *Bubble) Stop() {
+	b.Do(func() { b.stopped = true })
 	<-b.ended
 	b.ticking.Wait()
 }

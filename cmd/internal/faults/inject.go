@@ -1,0 +1,241 @@
+package faults
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	grpcstatus "google.golang.org/grpc/status"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/history"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/raftnode"
+)
+
+// Client is a client that rules can name. Two clients with the same name may differ.
+type Client interface{ Name() string }
+
+// Config configures an Injector. engine.Settings documents the fields after Timeline.
+type Config struct {
+	Timeline  *history.Timeline
+	Seed      uint64
+	Schedule  Schedule
+	Requested func(number int, write bool)
+	Noted     func(number int, trait string)
+}
+
+// Injector decides which requests of clients suffer a fault. Only goroutines of the bubble may use it.
+type Injector struct {
+	Config
+	Gate     Gate
+	requests atomic.Int64 // counts the requests of the test, for the schedule
+
+	mu    sync.Mutex
+	rules []*rule
+	// healed is closed, and replaced, when all faults end.
+	healed  chan struct{}
+	watches map[*watchStream]bool
+	blocked map[string]blockage // by the name of the member
+}
+
+// New returns an injector. Call BeginTest before the first request.
+func New(c Config) *Injector {
+	return &Injector{Config: c, watches: map[*watchStream]bool{}, blocked: map[string]blockage{}}
+}
+
+// BeginTest ends all faults, and starts the schedule again.
+func (i *Injector) BeginTest() {
+	i.Heal()
+	i.requests.Store(0)
+}
+
+// For counts a request, and returns its fault. The test's own fault goes first.
+func (i *Injector) For(a Access) Fault {
+	scheduled := i.scheduled(a)
+	return cmp.Or(i.next(a, false), scheduled, i.blocking(a, false))
+}
+
+// rule is a command "fail" that is in force.
+type rule struct {
+	verbs.Command
+	from   Client // nil for all clients
+	left   int    // the number of further faults; negative if there is no limit
+	random *rand.Rand
+}
+
+// strikes reports whether the rule causes a fault for an access, and counts that fault.
+func (r *rule) strikes(a Access) bool {
+	switch {
+	case r.left == 0,
+		r.from != nil && r.from != a.From,
+		r.Member != 0 && fmt.Sprint("m", r.Member) != a.Member,
+		r.Prefix != "" && !slices.ContainsFunc(a.keys, func(key string) bool { return strings.HasPrefix(key, r.Prefix) }),
+		r.Only != "" && r.Only != a.Call && r.Only != map[bool]string{false: "reads", true: "writes"}[a.Write],
+		!a.Write && r.What == verbs.LostAnswer && r.Only != "snapshot",
+		r.Share != 0 && r.random.Float64() >= r.Share:
+		return false
+	}
+	r.left--
+	return true
+}
+
+// Fault is a fault of one request. Its zero value is no fault.
+type Fault struct {
+	Kind   string
+	by     time.Duration
+	limit  time.Duration // the time after which a late request fails; 0 if only the client sets one
+	healed <-chan struct{}
+}
+
+// next returns the fault of the first rule that strikes a request, or a watcher if watcher is set.
+func (i *Injector) next(a Access, watcher bool) Fault {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for _, r := range i.rules {
+		if (r.What == verbs.Compacted) == watcher && r.strikes(a) {
+			return Fault{Kind: r.What, by: r.By, healed: i.healed}
+		}
+	}
+	return Fault{}
+}
+
+// Heal ends all rules, and lets the requests that hang fail.
+func (i *Injector) Heal() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.healed != nil {
+		close(i.healed)
+	}
+	i.rules, i.healed = nil, make(chan struct{})
+	maps.DeleteFunc(i.blocked, func(_ string, b blockage) bool { return b.scheduled })
+}
+
+// Unblock ends all blockages, because their members have ended.
+func (i *Injector) Unblock() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	clear(i.blocked)
+}
+
+// blockage is a time in which a member does not answer, as during a defragmentation of etcd.
+type blockage struct {
+	until time.Time
+	// scheduled is set if the test does not know of the blockage, and so does not let time pass. Events and the spared client are not delayed.
+	scheduled bool
+}
+
+// RequestTimeout is how long etcd waits for a write to be applied.
+const RequestTimeout = 7 * time.Second
+
+// Block delays the clients of a member until the given time.
+func (i *Injector) Block(member string, until time.Time) { i.block(member, blockage{until: until}) }
+
+func (i *Injector) block(member string, b blockage) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if b.until.After(i.blocked[member].until) {
+		i.blocked[member] = b
+	}
+}
+
+// blocking returns the fault that a request, or an event if event is set, suffers because its member is blocked.
+func (i *Injector) blocking(a Access, event bool) Fault {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	b := i.blocked[a.Member]
+	left := time.Until(b.until)
+	if left <= 0 || b.scheduled && (event || a.From.Name() == SparedClient) {
+		return Fault{}
+	}
+	f := Fault{Kind: Blocked, by: left}
+	if b.scheduled {
+		f.healed = i.healed
+	}
+	if a.Write && a.Call != "defragment" {
+		f.limit = RequestTimeout
+	}
+	return f
+}
+
+// wait blocks for the given time, or until the faults are healed.
+func (f Fault) wait(ctx context.Context, delay time.Duration) {
+	select {
+	case <-time.After(delay):
+	case <-ctx.Done():
+	case <-f.healed:
+	}
+}
+
+// Suffer executes a request of a call under the fault. It calls rest if the call needs no more virtual time.
+func (f Fault) Suffer(ctx context.Context, rest func(), open *vclock.Calls, execute func() (any, error)) (any, error) {
+	switch f.Kind {
+	case verbs.Unavailable:
+		return nil, raftnode.ErrNoLeader
+	case verbs.TooManyRequests:
+		return nil, raftnode.ErrTooManyRequests
+	case verbs.Hang:
+		rest() // a frozen clock must not run for this request
+		select {
+		case <-ctx.Done():
+			return nil, grpcstatus.FromContextError(ctx.Err()).Err()
+		case <-f.healed:
+			return nil, raftnode.ErrTimeout
+		}
+	}
+	response, err := execute()
+	switch {
+	case f.Kind == verbs.LostAnswer && err == nil:
+		return nil, raftnode.ErrTimeout
+	case f.Kind == verbs.Late, f.Kind == Blocked:
+		delay := f.by
+		if f.limit > 0 && delay > f.limit {
+			delay, response, err = f.limit, nil, raftnode.ErrTimeout
+		}
+		// At the deadline, gRPC would cancel the call. etcd's client, whose own clock has hardly moved, would then repeat even a write.
+		deadline, limited := ctx.Deadline()
+		if limited && time.Until(deadline) <= delay {
+			delay, response, err = time.Until(deadline)-time.Millisecond, nil, raftnode.ErrTimeout
+		}
+		defer open.Begin(vclock.CallTime)() // the call may have no time left, or less than the delay
+		f.wait(ctx, delay)
+	}
+	return response, err
+}
+
+// Order executes the command "fail", and returns its answer. from is nil if the fault is for all clients.
+func (i *Injector) Order(command verbs.Command, from Client) (string, error) {
+	r := &rule{Command: command, from: from, left: command.Count}
+	if command.By >= vclock.CallTime {
+		return "", verbs.Conflict("an answer must be less than %v late; use fail hang instead", vclock.CallTime)
+	}
+	what := "request"
+	if command.What == verbs.Compacted {
+		what = "watcher"
+	}
+	said := fmt.Sprintf("applies to the next %d matching %ss", r.left, what)
+	switch {
+	case command.Share != 0:
+		said = fmt.Sprintf("applies to %g%% of the matching %ss, with seed %d", 100*command.Share, what, i.Seed)
+		if r.left == 0 {
+			r.left = -1
+		}
+	case r.left <= 1:
+		r.left, said = 1, "applies to the next matching "+what
+	}
+	i.mu.Lock()
+	r.random = rand.New(rand.NewPCG(i.Seed, uint64(len(i.rules)))) //nolint:gosec // the seed must repeat the faults
+	i.rules = append(i.rules, r)
+	i.mu.Unlock()
+	if command.What == verbs.Compacted {
+		i.cancelWatchers(func(a Access) bool { return i.next(a, true).Kind != "" })
+	}
+	return command.What + " " + said, nil
+}

@@ -1,0 +1,111 @@
+package history
+
+import (
+	"regexp"
+	"slices"
+	"sync"
+
+	"github.com/upkeep-kv/upkeep/raftnode"
+)
+
+// Members finds elections and ended leases in the events and the logs of the members.
+type Members struct {
+	Timeline *Timeline
+	// Revoked is called whenever a member has applied the revocation of a lease.
+	Revoked func(lease int64)
+
+	mu     sync.Mutex
+	byName map[string]*memberChronicle
+}
+
+// Forget forgets the role of a member that has ended.
+func (c *Members) Forget(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.byName, name)
+}
+
+func (c *Members) setLocked(name string, m *memberChronicle) {
+	if c.byName == nil {
+		c.byName = map[string]*memberChronicle{}
+	}
+	c.byName[name] = m
+}
+
+type memberChronicle struct {
+	role string
+	// revokes are the revocations in the member's log that it has not applied yet.
+	revokes []revocation
+}
+
+type revocation struct {
+	index uint64
+	lease int64
+}
+
+// Event adds an event of a member to the timeline, if it matters to a test.
+func (c *Members) Event(name string, e raftnode.Event) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e.Kind == raftnode.Started {
+		c.setLocked(name, &memberChronicle{})
+	}
+	m := c.byName[name]
+	if m == nil {
+		return
+	}
+	switch e.Kind {
+	case raftnode.Stood:
+		switch role := e.Standing.Role; {
+		case role == m.role:
+		case role == "leader":
+			c.Timeline.Note(name, "leads, in term %d", e.Standing.Term)
+		case role == "candidate":
+			c.Timeline.Note(name, "starts an election")
+		case m.role == "leader":
+			c.Timeline.Note(name, "no longer leads")
+		}
+		m.role = e.Standing.Role
+	case raftnode.Replaced, raftnode.Appended:
+		m.revokes = slices.DeleteFunc(m.revokes, func(r revocation) bool {
+			return e.Kind == raftnode.Replaced || r.index >= e.Entries[0].GetIndex()
+		})
+		for _, entry := range e.Entries {
+			if raftnode.ChangesMembership(entry) {
+				continue
+			}
+			commands, _ := raftnode.Commands(entry) // an entry that cannot be decoded revokes nothing
+			for _, command := range commands {
+				if command.LeaseRevoke != nil {
+					m.revokes = append(m.revokes, revocation{entry.GetIndex(), command.LeaseRevoke.ID})
+				}
+			}
+		}
+	case raftnode.Applied:
+		for ; len(m.revokes) > 0 && m.revokes[0].index <= e.Index; m.revokes = m.revokes[1:] {
+			c.Revoked(m.revokes[0].lease)
+		}
+	}
+}
+
+// leaderChange matches the lines in which raft names its own ID, the ID of the new leader if there is one, and the term.
+var leaderChange = regexp.MustCompile(`raft\.node: (\w+) (?:(?:elected leader|changed leader from \w+ to) (\w+)|lost leader \w+) at term (\d+)`)
+
+// Printed takes a line of a member's log, and adds it to the timeline if it matters to a test.
+func (c *Members) Printed(name string, line string) {
+	c.Timeline.Logged(name, line)
+	found := leaderChange.FindStringSubmatch(line)
+	if found == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m := &memberChronicle{}
+	if last := c.byName[name]; found[1] == found[2] {
+		m.role = "leader"
+		c.Timeline.Note(name, "leads, in term %s", found[3])
+	} else if last != nil && last.role == "leader" {
+		c.Timeline.Note(name, "no longer leads")
+	}
+	c.setLocked(name, m)
+}
