@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"net"
+	"strconv"
 
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -70,3 +72,16 @@ type JobProgress = maintainer.JobProgress
 
 // MaintenanceProgress returns the maintenance jobs that are running on this member, oldest first.
 func (s *Server) MaintenanceProgress() []JobProgress { return s.observers.Jobs.List() }
+
+// ClientURLs returns the URLs on which this member listens for gRPC clients. If the configuration has port 0, they have
+// the port that the system has chosen.
+func (s *Server) ClientURLs() (urls []string) {
+	for _, port := range s.listeners.ClientGRPC {
+		u := port.URL
+		if address, ok := port.Addr().(*net.TCPAddr); ok {
+			u.Host = net.JoinHostPort(u.Hostname(), strconv.Itoa(address.Port))
+		}
+		urls = append(urls, u.String())
+	}
+	return urls
+}

@@ -191,3 +191,11 @@ func TestRecordingPlays(t *testing.T) {
 	page.Press("End")
 	page.See("m1 ended")
 }
+
+// TestGoExample runs the example of the package for Go, which is a module of its own.
+func TestGoExample(t *testing.T) {
+	t.Parallel()
+	example := suites["go"](t, packages+"go/upkeeptest")
+	example.environ = append(example.environ, "UPKEEP="+proc.Build(t, "upkeep"))
+	example.pass(t)
+}
