@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -48,7 +47,7 @@ func root() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for ; dir != "/"; dir = filepath.Dir(dir) {
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, "LICENSE")); err == nil {
 			return dir, nil
 		}
@@ -68,65 +67,6 @@ func Peer(t testing.TB, name string) string {
 		t.Skipf("%s is missing: run `make peer`", path)
 	}
 	return path
-}
-
-var built struct {
-	sync.Mutex
-	done map[string]bool
-}
-
-// Build builds one of Upkeep's commands and returns the path of the program.
-func Build(t testing.TB, command string) string {
-	t.Helper()
-	path, err := Program(command)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-// Program builds one of Upkeep's commands and returns the path of the program, like Build. It returns errors, so that
-// TestMain can use it. Each command is built once per test process.
-//
-// If UPKEEP_TEST_PROGRAMS is set, `make test` has already built the commands, and Program only returns the path. The
-// value is a checksum of the programs. `go test` treats environment variables that a test reads as part of its input,
-// and therefore reuses a cached result only while the programs are unchanged.
-func Program(command string) (string, error) {
-	if os.Getenv("UPKEEP_TEST_PROGRAMS") != "" {
-		dir, err := root()
-		return filepath.Join(dir, "bin", command), err
-	}
-	return build(command, "./cmd/"+command)
-}
-
-func build(command, source string) (string, error) {
-	built.Lock()
-	defer built.Unlock()
-	dir, err := root()
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(dir, "bin", command)
-	overlay := os.Getenv("UPKEEP_TEST_OVERLAY") // tests/prove tests changed sources
-	if overlay != "" {
-		path = filepath.Join(filepath.Dir(overlay), command)
-	}
-	if built.done[command] {
-		return path, nil
-	}
-	cmd := exec.Command("go", "build", "-overlay", overlay, "-o", path, source)
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("building %s: %w\n%s", command, err, out)
-	}
-	if _, err := os.Stat(path); err != nil { // this access makes the program part of the test's input for `go test`
-		return "", err
-	}
-	if built.done == nil {
-		built.done = map[string]bool{}
-	}
-	built.done[command] = true
-	return path, nil
 }
 
 // Cluster is a set of member processes.
