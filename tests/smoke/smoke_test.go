@@ -100,6 +100,29 @@ func play(p *programs) {
 	member.Kill()
 
 	p.playLocal()
+	p.playBackground()
+}
+
+// playBackground controls a cluster in the background, and continues with its data for one command.
+func (p *programs) playBackground() {
+	local := func(want string, args ...string) {
+		p.t.Helper()
+		command, _ := p.start(p.upkeep, append([]string{"local", "--data-dir=background"}, args...)...)
+		if command.Await(want); command.WaitExit() != 0 {
+			p.t.Fatalf("%s:\n%s", args, command.Output())
+		}
+	}
+	base := ports.FreeWith(p.t, 1, 2, 3)
+	defer local("cluster", "stop")
+	local("in the background", "start", "--members=1", fmt.Sprint("--base-port=", base))
+	local("already running", "start")
+	local("ETCDCTL_ENDPOINTS.*"+loopback(base), "env")
+	p.run("--endpoints="+loopback(base), "--command-timeout=1m", "put", "k", "kept")
+	local("m1 was killed", "kill", "leader")
+	local("m1 serves clients", "start", "1")
+	local("m1 was killed", "logs")
+	local("the cluster has stopped", "stop")
+	local("kept", "exec", "--", p.path(p.upkeepctl[len(p.upkeepctl)-1]), "--command-timeout=1m", "get", "k")
 }
 
 // playLocal pauses, kills and restarts a member of `upkeep local`. Then it kills `upkeep local` and checks that the

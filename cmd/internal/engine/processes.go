@@ -42,6 +42,7 @@ func Drive(s Settings, r Runner) (Processes, error) {
 	}
 	k := &processKind{Cluster: c}
 	c.kind, c.patience, c.runner, c.timeline.RealTime = k, processPatience, r, true
+	c.lastNumber = s.Members // the last members may have been removed in an earlier run
 	c.network.Store(memnet.New(1))
 	k.relays.byNumber = map[int]*relay{}
 	c.bubble = vclock.StartInRealTime()
@@ -66,12 +67,6 @@ func (p Processes) Adopt(control Member) error {
 		m.launched = true
 	}
 	return err
-}
-
-// Has reports whether a member belongs to the cluster, and whether it is cut off. It does not block.
-func (p Processes) Has(number int) (has, cut bool) {
-	m, err := p.member(number)
-	return err == nil, err == nil && m.cut.Load()
 }
 
 // WatchLogins returns a function that returns an error if a member has refused a call since then, because the password of root is unknown.

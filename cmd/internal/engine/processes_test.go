@@ -121,7 +121,7 @@ func TestOnlyProcessIsCut(t *testing.T) {
 	if _, err := try(t, c, "add"); err == nil || !strings.Contains(err.Error(), "join it first") {
 		t.Errorf("adding a member that could not reach the first one: %v", err)
 	}
-	if _, cut := (Processes{c}).Has(1); !cut || !status(t, c).Members[0].Cut {
+	if !c.List()[0].Cut || !status(t, c).Members[0].Cut {
 		t.Error("the cut is not reported")
 	}
 	do(t, c, "join 1")

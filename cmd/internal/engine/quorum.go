@@ -55,6 +55,12 @@ func (c *Cluster) majority(ctx context.Context) error {
 	return nil
 }
 
+// Majority returns an error that names the missing voters if the others are no majority.
+func (c *Cluster) Majority(ctx context.Context) error {
+	_, err := c.command(ctx, func(ctx context.Context) (string, error) { return "", c.majority(ctx) })
+	return err
+}
+
 // voters returns the members that vote, or all members if none of them has answered yet.
 func (c *Cluster) voters(ctx context.Context) []*member {
 	// Clients can remove and promote members, too. So the member that has applied the most entries says who votes.

@@ -16,13 +16,16 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
+// ErrUnconfirmed is the answer to the first of the two commands that delete the data of a user.
+var ErrUnconfirmed = verbs.Conflict("to confirm, enter it again within a minute")
+
 // reset prepares the cluster for the next test. Usually, it only empties the running members, because starting new ones
 // takes longer. It starts a new cluster if it has a source of data, if members have lost data, if the membership has changed, if a
 // database has become too large, if a defragmentation blocks a member, or if emptying the members fails.
 func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, error) {
 	if c.settings.KeepsData && time.Since(c.resetAsked) > time.Minute {
 		c.resetAsked = time.Now()
-		return "", verbs.Conflict("reset deletes all data of the cluster in %s; to confirm, enter it again within a minute", c.settings.DataDir)
+		return "", fmt.Errorf("reset deletes all data of the cluster in %s; %w", c.settings.DataDir, ErrUnconfirmed)
 	}
 	c.resetAsked = time.Time{}
 	c.bubble.SetSpeed(c.settings.Speed)

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,10 +23,8 @@ func (c *Cluster) status(ctx context.Context) verbs.Status {
 	for i, m := range members {
 		state, _ := m.State()
 		row := &s.Members[i]
-		*row = verbs.MemberStatus{
-			Number: m.number, Name: m.name, State: string(state), Cut: m.cut.Load(), ClientURL: c.clientURL(m.name).String(),
-			PeerURL: m.PeerURL(), DataDir: m.DataDir(),
-		}
+		*row = c.row(m)
+		row.State = string(state)
 		switch {
 		case state == Exited:
 		case m.paused.Load():
@@ -37,6 +36,33 @@ func (c *Cluster) status(ctx context.Context) verbs.Status {
 	}
 	asked.Wait()
 	return s
+}
+
+// List returns the names, the addresses and the cuts of the members. Unlike Status, it never blocks.
+func (c *Cluster) List() (rows []verbs.MemberStatus) {
+	for _, m := range c.members() {
+		rows = append(rows, c.row(m))
+	}
+	return rows
+}
+
+func (c *Cluster) row(m *member) verbs.MemberStatus {
+	return verbs.MemberStatus{
+		Number: m.number, Name: m.name, Cut: m.cut.Load(), ClientURL: c.clientURL(m.name).String(),
+		PeerURL: m.PeerURL(), DataDir: m.DataDir(),
+	}
+}
+
+// Authenticates reports whether the cluster is known to have authentication enabled.
+func (c *Cluster) Authenticates(ctx context.Context) (enabled bool) {
+	_, err := c.command(ctx, func(ctx context.Context) (string, error) {
+		ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
+		defer cancel()
+		status, err := c.client().AuthStatus(ctx)
+		enabled = err == nil && status.Enabled
+		return "", err
+	})
+	return enabled || errors.Is(err, errNoPassword)
 }
 
 // describe fills in the fields of a member that serves clients.

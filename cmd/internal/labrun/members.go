@@ -8,22 +8,20 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/server/etcdmembers"
 )
 
 // MakeFirstLead transfers leadership to member 1, so that the text of a lab can rely on it.
 func (r *Runner) MakeFirstLead(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	first := r.Members()[0]
+	first := r.Cluster.List()[0]
 	for {
 		status, err := call(first, func(conn *grpc.ClientConn) (*pb.StatusResponse, error) {
 			return pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
@@ -41,16 +39,16 @@ func (r *Runner) MakeFirstLead(ctx context.Context) error {
 }
 
 func (r *Runner) moveLeader(ctx context.Context, from, to uint64) error {
-	list, err := call(r.Members()[0], func(conn *grpc.ClientConn) (*pb.MemberListResponse, error) {
+	list, err := call(r.Cluster.List()[0], func(conn *grpc.ClientConn) (*pb.MemberListResponse, error) {
 		return pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{})
 	})
 	if err != nil {
 		return err
 	}
 	for _, m := range list.Members {
-		at := slices.IndexFunc(r.Members(), func(other Member) bool { return slices.Contains(m.PeerURLs, other.PeerURL) })
+		at := slices.IndexFunc(r.Cluster.List(), func(other localcluster.Member) bool { return slices.Contains(m.PeerURLs, other.PeerURL) })
 		if m.ID == from && at >= 0 {
-			_, err := call(r.Members()[at], func(conn *grpc.ClientConn) (*pb.MoveLeaderResponse, error) {
+			_, err := call(r.Cluster.List()[at], func(conn *grpc.ClientConn) (*pb.MoveLeaderResponse, error) {
 				return pb.NewMaintenanceClient(conn).MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: to})
 			})
 			return err
@@ -60,9 +58,8 @@ func (r *Runner) moveLeader(ctx context.Context, from, to uint64) error {
 }
 
 // call connects to a member, calls f with the connection, and closes it.
-func call[R any](m Member, f func(*grpc.ClientConn) (R, error)) (response R, err error) {
-	conn, err := grpc.NewClient(strings.TrimPrefix(m.ClientURL, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(),
-		grpc.WithUnaryInterceptor(etcdmembers.ByEtcdsName))
+func call[R any](m localcluster.Member, f func(*grpc.ClientConn) (R, error)) (response R, err error) {
+	conn, err := m.Dial()
 	if err != nil {
 		return response, err
 	}
@@ -96,13 +93,13 @@ func (r *Runner) Variable(name string) string {
 }
 
 // member returns the member with this number.
-func (r *Runner) member(number int) (Member, error) {
-	for _, m := range r.Members() {
+func (r *Runner) member(number int) (localcluster.Member, error) {
+	for _, m := range r.Cluster.List() {
 		if m.Number == number {
 			return m, nil
 		}
 	}
-	return Member{}, fmt.Errorf("there is no member %d", number)
+	return localcluster.Member{}, fmt.Errorf("there is no member %d", number)
 }
 
 // idOf returns the ID of the member with this peer URL, or "" if it has not joined the cluster. It caches the IDs,
@@ -115,7 +112,7 @@ func (r *Runner) idOf(peerURL string) string {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	list, err := call(r.Members()[0], func(conn *grpc.ClientConn) (*pb.MemberListResponse, error) {
+	list, err := call(r.Cluster.List()[0], func(conn *grpc.ClientConn) (*pb.MemberListResponse, error) {
 		return pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{})
 	})
 	if err != nil {

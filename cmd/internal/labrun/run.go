@@ -78,7 +78,7 @@ func (r *Runner) command(ctx context.Context, line string, out io.Writer) error 
 		if len(rest) != 2 {
 			return errors.New("serve needs a name and a prefix")
 		}
-		return r.services.serve(r.Members()[0].ClientURL, rest[0], rest[1])
+		return r.services.serve(r.Cluster.List()[0].ClientURL, rest[0], rest[1])
 	case "timeout", "retry":
 		limit, err := lab.ParseLimit(verb, rest)
 		if err != nil {
@@ -197,7 +197,7 @@ func cut(text string) string {
 // start them.
 func (r *Runner) Endpoints() string {
 	var urls []string
-	members := r.Members()
+	members := r.Cluster.List()
 	for _, m := range members[:min(r.Founders, len(members))] { // the command remove shortens the list
 		urls = append(urls, strings.TrimPrefix(m.ClientURL, "http://"))
 	}
@@ -209,7 +209,7 @@ func (r *Runner) write(ctx context.Context, w lab.Write, out io.Writer) error {
 	value := bytes.Repeat([]byte("upkeep "), w.Bytes/7+1)[:w.Bytes]
 	var revision int64
 	done := 0
-	_, err := call(r.Members()[0], func(conn *grpc.ClientConn) (struct{}, error) {
+	_, err := call(r.Cluster.List()[0], func(conn *grpc.ClientConn) (struct{}, error) {
 		for ; done < w.Count; done++ {
 			key := strings.ReplaceAll(w.Key, "#", strconv.Itoa(done+1))
 			put, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: value})

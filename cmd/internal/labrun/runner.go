@@ -10,32 +10,17 @@ import (
 	"io"
 	"sync"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
 // Quiet contains the flags that turn off automatic maintenance, which would solve some labs before the learner can.
 var Quiet = []string{"--upkeep-defrag=false", "--upkeep-check-interval=0"}
 
-// Cluster executes the commands of package verbs.
-type Cluster interface {
-	verbs.Cluster
-	// AddFlags adds flags for a member. They take effect at its next start.
-	AddFlags(number int, flags ...string)
-}
-
-// Member contains the fixed properties of a member.
-type Member struct {
-	Number                      int
-	Name                        string
-	ClientURL, PeerURL, DataDir string
-}
-
 // Runner implements lab.Cluster. All its exported fields must be set before the first call.
 type Runner struct {
-	Cluster Cluster
-	// Members returns all members in order. The first Founders of them have founded the cluster.
-	Members  func() []Member
+	Cluster *localcluster.Cluster
+	// Founders is the number of members that have founded the cluster.
 	Founders int
 	// Dir is the working directory of the programs.
 	Dir string

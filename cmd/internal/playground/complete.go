@@ -54,7 +54,7 @@ func (t *Tab) candidates(before []string, begun string) (words []string) {
 			words = append(words, argument.Values...)
 			if argument.Field == verbs.Member || argument.Field == verbs.To {
 				words = append(words, "leader", "follower")
-				for _, m := range t.cluster.list() {
+				for _, m := range t.cluster.List() {
 					words = append(words, m.Name)
 				}
 			}

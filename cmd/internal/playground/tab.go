@@ -63,10 +63,10 @@ func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
 	if err := os.Chdir(t.Dir); err != nil {
 		return err
 	}
-	if t.cluster, err = startCluster(ctx, t.Dir, t.lab, slices.Concat(labrun.Quiet, t.lab.Flags), source); err != nil {
+	if t.cluster, err = startCluster(t.Dir, t.lab, slices.Concat(labrun.Quiet, t.lab.Flags), source); err != nil {
 		return fmt.Errorf("starting the cluster: %w", err)
 	}
-	t.runner = labrun.Runner{Cluster: t.cluster, Members: t.cluster.list, Founders: t.lab.Members, Dir: t.Dir, Virtual: true, Program: t.program}
+	t.runner = labrun.Runner{Cluster: t.cluster.Cluster, Founders: t.lab.Members, Dir: t.Dir, Virtual: true, Program: t.program}
 	t.session = lab.NewSession(t.lab, lesson.Number, &t.runner, false)
 	t.session.Virtual = true
 	config := control.Config{Cluster: t.cluster} // only the page can send requests, so there is no token

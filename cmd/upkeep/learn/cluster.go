@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
 )
@@ -56,7 +57,7 @@ func startCluster(ctx context.Context, l *lab.Lab, s settings) (*cluster, error)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	c.Cluster, c.Members, c.Program = c.members, c.list, c.program
+	c.Cluster, c.Program = c.members.Cluster.(*localcluster.Cluster), c.program
 	if l.Members > 1 {
 		if err := c.MakeFirstLead(ctx); err != nil {
 			return nil, errors.Join(err, c.close())
@@ -74,13 +75,6 @@ func startCluster(ctx context.Context, l *lab.Lab, s settings) (*cluster, error)
 		return nil, errors.Join(err, c.close())
 	}
 	return c, nil
-}
-
-func (c *cluster) list() (members []labrun.Member) {
-	for _, m := range c.members.Members() {
-		members = append(members, labrun.Member(m))
-	}
-	return members
 }
 
 func (c *cluster) close() error {

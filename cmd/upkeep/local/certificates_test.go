@@ -1,71 +1,18 @@
 package local
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
-
-func TestCertificates(t *testing.T) {
-	files := certificatesIn(t.TempDir())
-	if _, err := files.client(); err != nil {
-		t.Fatal(err)
-	}
-	made := func() string {
-		text, err := os.ReadFile(files.authority)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text)
-	}
-	first := made()
-	config, err := files.client()
-	if err != nil || made() != first {
-		t.Errorf("valid certificates were replaced: %v", err)
-	}
-	leaf := config.Certificates[0].Leaf
-	if leaf.Subject.CommonName != "client" || len(leaf.ExtKeyUsage) != 1 || leaf.ExtKeyUsage[0] != x509.ExtKeyUsageClientAuth {
-		t.Errorf("the client's certificate: %v, %v", leaf.Subject, leaf.ExtKeyUsage)
-	}
-	member, err := tls.LoadX509KeyPair(files.memberCert, files.memberKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, host := range []string{"127.0.0.1", "localhost", "::1"} {
-		if _, err := member.Leaf.Verify(x509.VerifyOptions{Roots: config.RootCAs, DNSName: host}); err != nil {
-			t.Errorf("the members' certificate for %s: %v", host, err)
-		}
-	}
-	if left := time.Until(member.Leaf.NotAfter); left < certificateLife-time.Hour || left > certificateLife {
-		t.Errorf("valid for %v", left)
-	}
-	if info, err := os.Stat(files.memberKey); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the key's file: %v, %v", info.Mode(), err)
-	}
-	// Files from two different authorities are replaced.
-	other := certificatesIn(t.TempDir())
-	if _, err := other.client(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(other.authority, files.authority); err != nil {
-		t.Fatal(err)
-	}
-	mixed := made()
-	if _, err := files.client(); err != nil || made() == mixed {
-		t.Errorf("files from different authorities are used: %v", err)
-	}
-}
 
 // TestProgramWithTLS checks that a cluster created with --tls keeps using TLS even if the flag is not repeated, and
 // that the banner shows how to connect to it.
 func TestProgramWithTLS(t *testing.T) {
 	o := testOptions(t, 2)
-	o.tls = true
+	o.TLS = true
 	once := func(args []string) string {
 		cmd, out, keys := program(t, false, args...)
 		out.await(t, "A cluster of 2", "Ctrl-C stops all")
@@ -75,11 +22,11 @@ func TestProgramWithTLS(t *testing.T) {
 		}
 		return out.String()
 	}
-	files := certificatesIn(o.dataDir)
+	files := o.Certificates()
 	for i, shown := range []string{once(programArgs(o, "--tls")), once(programArgs(o))} {
 		for _, want := range []string{
-			"export ETCDCTL_ENDPOINTS=" + o.specs()[0].clientURL() + "," + o.specs()[1].clientURL(), "ETCDCTL_CACERT=" + files.authority,
-			"ETCDCTL_CERT=" + files.clientCert, "ETCDCTL_KEY=" + files.clientKey,
+			"export ETCDCTL_ENDPOINTS=" + o.Specs()[0].ClientURL() + "," + o.Specs()[1].ClientURL(), "ETCDCTL_CACERT=" + files.Authority,
+			"ETCDCTL_CERT=" + files.ClientCert, "ETCDCTL_KEY=" + files.ClientKey,
 			`curl --cacert "$ETCDCTL_CACERT" --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" https://`,
 		} {
 			if !strings.Contains(shown, want) {
@@ -87,18 +34,14 @@ func TestProgramWithTLS(t *testing.T) {
 			}
 		}
 	}
-	cmd, out, _ := program(t, false, programArgs(o, "--tls=false")...)
-	if err := cmd.Wait(); err == nil || !strings.Contains(out.String(), "holds a cluster with TLS; to replace it, add --fresh to --tls=false") {
-		t.Errorf("%v\n%s", err, out)
-	}
 	once(programArgs(o, "--fresh"))
-	if _, err := os.Stat(filepath.Dir(files.authority)); err == nil {
+	if _, err := os.Stat(filepath.Dir(files.Authority)); err == nil {
 		t.Error("--fresh does not delete the certificates")
 	}
 }
 
 func TestQuoted(t *testing.T) {
-	for word, want := range map[string]string{"/a/b.crt": "/a/b.crt", "/a b": "'/a b'", "/it's": `'/it'\''s'`, "$x": "'$x'"} {
+	for word, want := range map[string]string{"/a/b.crt": "/a/b.crt", "/a b": "'/a b'", "/it's": `'/it'\''s'`, "a\nb": "'a\nb'", "$x": "'$x'"} {
 		if got := quoted(word); got != want {
 			t.Errorf("%s: %s, want %s", word, got, want)
 		}

@@ -3,10 +3,12 @@ package local
 import (
 	"context"
 	"errors"
-	"slices"
+	"fmt"
+	"io"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -29,71 +31,42 @@ func words(supports func(verbs.Verb) bool) []string {
 
 // prompt executes typed commands, one after the other.
 type prompt struct {
-	cluster verbs.Cluster
-	members control.Cluster
-	say     func(format string, args ...any)
-	show    func(command verbs.Command, said string)
+	cluster *localcluster.Cluster
+	out     io.Writer
+	// script is set if the lines come from a pipe or a file. Nobody may read the errors, so they make the run fail.
+	script bool
 }
 
-// play executes lines until quit is entered or ctx ends, and then returns true. It returns false at the end of the input.
-func (p prompt) play(ctx context.Context, lines <-chan string) (quit bool) {
-	for {
+// play executes lines until quit is entered or ctx ends. It also returns at the end of a script that has failed.
+func (p prompt) play(ctx context.Context, lines <-chan string) (failure error) {
+	for lines != nil || failure == nil {
+		var line string
+		var open bool
 		select {
 		case <-ctx.Done():
-			return true
-		case line, open := <-lines:
+			return failure
+		case line, open = <-lines:
 			if !open {
-				return false
-			}
-			switch strings.ToLower(strings.TrimSpace(line)) {
-			case "":
-			case "help", "?":
-				p.say("%s", help(p.cluster.Supports))
-			case "quit", "exit":
-				return true
-			default:
-				if _, err := execute(ctx, line, p.cluster, p.members, p.show); err != nil && ctx.Err() == nil {
-					p.say("%v", err)
-				}
+				lines = nil
 			}
 		}
-	}
-}
-
-// execute executes the commands of a line, calls show with each answer, and returns all answers. It does nothing if the line names a member
-// that does not exist.
-func execute(ctx context.Context, line string, c verbs.Cluster, list control.Cluster, show func(verbs.Command, string)) (string, error) {
-	commands, err := verbs.ParseLines(line)
-	if err == nil {
-		err = verbs.Supported(c, commands[0])
-	}
-	if err != nil {
-		return "", err
-	}
-	if len(commands) > 1 {
-		members, err := list.Members(ctx)
-		if err != nil {
-			return "", err
-		}
-		at := slices.IndexFunc(commands, func(command verbs.Command) bool {
-			return !command.NamesRole() && !slices.ContainsFunc(members, func(m control.Member) bool { return m.Number == command.Member })
-		})
-		if at >= 0 {
-			commands = commands[at : at+1] // fails, and names the members
+		switch plain := strings.ToLower(strings.TrimSpace(line)); {
+		case plain == "" || plain[0] == '#':
+		case plain == "help" || plain == "?":
+			fmt.Fprintln(p.out, help(p.cluster.Supports))
+		case plain == "quit" || plain == "exit":
+			return failure
+		default:
+			_, err := p.cluster.Execute(ctx, strings.Fields(line), localcluster.AtPrompt)
+			if err == nil || ctx.Err() != nil {
+				continue
+			}
+			if fmt.Fprintln(p.out, err); p.script && failure == nil && !errors.Is(err, engine.ErrUnconfirmed) {
+				failure = fmt.Errorf("the command %q has failed: %w", line, err)
+			}
 		}
 	}
-	var texts []string
-	var failures []error
-	for _, command := range commands {
-		command.Typed = true
-		if said, err := c.Do(ctx, command); err != nil {
-			failures = append(failures, err)
-		} else {
-			show(command, said)
-			texts = append(texts, said)
-		}
-	}
-	return strings.Join(texts, "\n"), errors.Join(failures...)
+	return failure
 }
 
 // completer returns a function that is called for each key press. At a Tab, it completes the first word as far as the

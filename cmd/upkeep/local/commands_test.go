@@ -10,9 +10,9 @@ import (
 func TestPromptDoesNotWait(t *testing.T) {
 	o := testOptions(t, 3)
 	s := startSession(t, o)
-	s.out.await(t, "the banner")
-	for _, spec := range o.specs() {
-		if err := os.Mkdir(filepath.Join(spec.dataDir, "stuck"), 0o700); err != nil {
+	s.out.await(t, bannerStart)
+	for _, spec := range o.Specs() {
+		if err := os.Mkdir(filepath.Join(spec.DataDir, "stuck"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}

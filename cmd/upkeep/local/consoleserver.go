@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -13,7 +14,7 @@ import (
 )
 
 // consoleServer serves the console to browsers on this machine. It belongs to this process and not to a member, so it
-// keeps working when members exit.
+// keeps working when members exit. Its methods do nothing if it is nil.
 type consoleServer struct {
 	httpServer
 	config control.Config
@@ -22,13 +23,42 @@ type consoleServer struct {
 	requests sync.RWMutex
 }
 
-func openConsoleServer(port int, ctl string, client *tls.Config) (*consoleServer, error) {
+func openConsoleServer(port int, client *tls.Config) (*consoleServer, error) {
 	address := "127.0.0.1:" + strconv.Itoa(port)
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("--console-port: %w", portuse.Explain(err, address))
 	}
-	return &consoleServer{httpServer: httpServer{listener: l}, config: control.Config{Token: control.NewToken(), Program: ctl, TLS: client}}, nil
+	return &consoleServer{httpServer: httpServer{listener: l}, config: control.Config{Token: control.NewToken(), Program: findCtl(), TLS: client}}, nil
+}
+
+// openConsole opens the port of the console, unless it is turned off. If possible, its URL is that of the last run.
+func (w *workspace) openConsole() (s *consoleServer, err error) {
+	if w.noConsole {
+		return nil, nil
+	}
+	var client *tls.Config
+	if files := w.config.Certificates(); w.config.TLS {
+		if client, err = files.Client(); err == nil {
+			client, err = files.Console(client)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if w.Virtual {
+		return openConsoleServer(w.consolePort, client)
+	}
+	l := w.dir.saved
+	if s, err = openConsoleServer(cmp.Or(w.consolePort, l.ConsolePort), client); err != nil {
+		l.ConsoleToken = "" // an open page may have sent it to the program that has the port
+		if s, err = openConsoleServer(w.consolePort, client); err != nil {
+			return nil, err
+		}
+	}
+	s.config.Token = cmp.Or(l.ConsoleToken, s.config.Token)
+	l.ConsolePort, l.ConsoleToken = s.listener.Addr().(*net.TCPAddr).Port, s.config.Token
+	return s, w.dir.save(l)
 }
 
 // address returns the URL of the console, or "" without a console.
@@ -40,6 +70,9 @@ func (s *consoleServer) address() string {
 }
 
 func (s *consoleServer) start(c control.Cluster) {
+	if s == nil {
+		return
+	}
 	s.config.Cluster = c
 	handler := s.config.Handler()
 	s.serve(func(w http.ResponseWriter, r *http.Request) {
@@ -50,9 +83,10 @@ func (s *consoleServer) start(c control.Cluster) {
 	})
 }
 
-// stop ends all requests, and waits for them. For a cluster of processes, call it only after cluster.ended is closed.
-// Before that, a request may be blocked until the goroutine of cluster.run handles it.
+// stop ends all requests, and waits for them.
 func (s *consoleServer) stop() {
-	s.httpServer.stop()
-	s.requests.Lock()
+	if s != nil {
+		s.httpServer.stop()
+		s.requests.Lock()
+	}
 }

@@ -1,137 +1,185 @@
 package local
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 )
 
-// layoutFile is the name of the layout file in the data directory. Its presence also shows that upkeep local created
-// the directory, and that --fresh may delete its contents.
-const layoutFile = "upkeep-local.json"
+// The files of upkeep local in the data directory, besides those of the members and of refound.go.
+const (
+	// layoutFile shows that upkeep local has created the directory. It is locked while a cluster runs, and empty until
+	// the directory has members.
+	layoutFile = "upkeep-local.json"
+	// controlFile has the control URL of the running cluster. It counts only while layoutFile is locked.
+	controlFile = "control-url"
+	logName     = "upkeep-local.log"
+)
 
-// layout contains the settings that must stay the same in later runs, because the members store each other's addresses.
+// layout is what a run remembers for the next one.
 type layout struct {
-	Members  int  `json:"members"`
-	Added    int  `json:"added,omitempty"`
-	BasePort int  `json:"basePort"`
-	TLS      bool `json:"tls,omitempty"`
+	localcluster.Plan
+	ConsolePort  int    `json:"consolePort,omitempty"`
+	ConsoleToken string `json:"consoleToken,omitempty"`
 }
 
-// planDir reads the layout of the last run. Unless --fresh is set, it copies the layout to o, or returns an error if
-// the flags contradict the layout. It does not change any files.
-func planDir(o *options) (last *layout, err error) {
-	last, err = readLayout(o.dataDir)
-	if err != nil || last == nil || o.fresh {
-		return last, err
-	}
-	if o.from != "" {
-		return nil, fmt.Errorf("%s holds a cluster; to replace it, add --fresh to --from", o.dataDir)
-	}
-	if o.given["members"] && o.members != last.Members {
-		return nil, fmt.Errorf("%s holds a cluster of %d members; to replace it, add --fresh to --members=%d", o.dataDir, last.Members, o.members)
-	}
-	if o.given["base-port"] && o.basePort != last.BasePort {
-		return nil, fmt.Errorf("%s holds a cluster whose first port is %d; to replace it, add --fresh to --base-port=%d", o.dataDir, last.BasePort, o.basePort)
-	}
-	if o.given["tls"] && o.tls != last.TLS {
-		how := map[bool]string{true: "with", false: "without"}
-		return nil, fmt.Errorf("%s holds a cluster %s TLS; to replace it, add --fresh to --tls=%v", o.dataDir, how[last.TLS], o.tls)
-	}
-	o.members, o.added, o.basePort, o.tls = last.Members, last.Added, last.BasePort, last.TLS
-	return last, nil
+// dataDir is a data directory that this process has locked.
+type dataDir struct {
+	path string
+	file *os.File
+	// saved is the content of the file. It has no members if the directory is new.
+	saved layout
 }
 
-// prepareDir prepares the data directory: it deletes the data of the last run if --fresh is set, and writes the layout.
-// It returns the layout file, whose lock reserves the directory for this program until the file is closed or the
-// program ends.
-func prepareDir(o *options, last *layout) (held *os.File, err error) {
-	if err := os.MkdirAll(o.dataDir, 0o700); err != nil {
-		return nil, fmt.Errorf("--data-dir: %w", err)
+var errInUse = errors.New("is in use by another upkeep local")
+
+// openDataDir creates and locks a directory.
+func openDataDir(path string) (*dataDir, error) {
+	if err := checkOwnership(path); err != nil {
+		return nil, err
 	}
-	file, err := os.OpenFile(filepath.Join(o.dataDir, layoutFile), os.O_RDWR|os.O_CREATE, 0o600)
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return nil, err
+	}
+	file, err := os.OpenFile(filepath.Join(path, layoutFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("--data-dir: %w", err)
+		return nil, err
 	}
-	if err := vfs.LockFile(file, true); err != nil {
-		return nil, errors.Join(fmt.Errorf("--data-dir: %s is in use by another upkeep local", o.dataDir), file.Close())
-	}
-	left, _ := vfs.Find(o.dataDir, engine.SnapshotFiles)
-	for _, path := range left {
-		_ = os.Remove(path) // it only takes space
-	}
-	if last != nil && o.fresh {
-		err = removeMembers(o.dataDir, last)
-	}
-	if err == nil && (last == nil || o.fresh) {
-		err = writeLayout(file, o.layout())
+	d := &dataDir{path: path, file: file}
+	if err = d.lock(); err == nil {
+		err = d.load()
 	}
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return file, nil
+	left, _ := vfs.Find(path, engine.SnapshotFiles)
+	for _, path := range append(left, d.at(controlFile)) {
+		_ = os.Remove(path) // they do no harm
+	}
+	if _, err := os.Lstat(d.at(".gitignore")); err != nil {
+		_ = os.WriteFile(d.at(".gitignore"), []byte("*\n!.gitkeep\n!.keep\n"), 0o600) // the cluster works without it
+	}
+	return d, nil
 }
 
-func (o *options) layout() layout { return layout{o.members, o.added, o.basePort, o.tls} }
+func (d *dataDir) at(names ...string) string { return filepath.Join(d.path, filepath.Join(names...)) }
 
-// writeLayout rewrites the layout in place. Replacing the file would lose the lock that prepareDir took.
-func writeLayout(file *os.File, l layout) error {
+// checkOwnership returns an error if a directory has other contents than a cluster. It ignores hidden files, and those
+// that file managers and file systems add.
+func checkOwnership(path string) error {
+	entries, err := os.ReadDir(path)
+	foreign := ""
+	for _, e := range entries {
+		switch name := e.Name(); {
+		case name == layoutFile:
+			return nil
+		case name[0] == '.' && !e.IsDir(), name == "Thumbs.db", name == "desktop.ini", name == "lost+found":
+		default:
+			foreign = cmp.Or(foreign, name)
+		}
+	}
+	if foreign != "" {
+		return fmt.Errorf("%s is not empty and was not created by upkeep local; move %q, or choose another directory",
+			path, foreign)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// lock takes the lock. It waits for processes that only test it in isRunning.
+func (d *dataDir) lock() error {
+	for attempt := 0; ; attempt++ {
+		if err := vfs.LockFile(d.file, true); !errors.Is(err, vfs.ErrLocked) {
+			return err
+		}
+		if isRunning(d.path) || attempt == 1000 {
+			return fmt.Errorf("%s %w; end it with: %s", d.path, errInUse, commandFor(d.path, "stop"))
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// isRunning reports whether a process has locked a data directory. The system releases the lock of one that crashes.
+func isRunning(path string) bool {
+	file, err := os.Open(filepath.Join(path, layoutFile))
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	if err = vfs.LockFile(file, false); err == nil {
+		_ = vfs.UnlockFile(file) // closing the file also releases it, but not at once on every system
+	}
+	return errors.Is(err, vfs.ErrLocked)
+}
+
+func (d *dataDir) load() error {
+	text, err := io.ReadAll(d.file)
+	if members, _ := memberDirs(d.path); err != nil || len(text) == 0 && len(members) == 0 {
+		return err
+	}
+	l := &d.saved
+	if json.Unmarshal(text, l) != nil || l.Members > localcluster.MaxMembers || len(l.Specs()) == 0 ||
+		l.Added < 0 || l.Added >= l.Members {
+		return fmt.Errorf("%s is damaged; remove %s to start over", d.file.Name(), d.path)
+	}
+	return d.completeRefounding()
+}
+
+// save rewrites the layout in place, because replacing the file would lose its lock. Spaces overwrite the rest of a
+// longer layout, so that a crash never leaves an empty file.
+func (d *dataDir) save(l layout) error {
 	text, err := json.Marshal(l)
 	if err != nil {
 		return err
 	}
-	if err := file.Truncate(0); err != nil {
+	info, err := d.file.Stat()
+	if err != nil {
 		return err
 	}
-	_, err = file.WriteAt(append(text, '\n'), 0)
-	return err
-}
-
-// readLayout returns the layout of the last run. It returns nil if the directory is missing or empty, and an error if
-// upkeep local did not create it.
-func readLayout(dir string) (*layout, error) {
-	text, err := os.ReadFile(filepath.Join(dir, layoutFile))
-	if err == nil {
-		last := &layout{}
-		if err := json.Unmarshal(text, last); err != nil || last.Members < 1 {
-			return nil, fmt.Errorf("--data-dir: %s is damaged; remove %s to start over", filepath.Join(dir, layoutFile), dir)
-		}
-		return last, nil
+	padding := bytes.Repeat([]byte(" "), max(0, int(info.Size())-len(text)-1))
+	if _, err := d.file.WriteAt(slices.Concat(text, padding, []byte("\n")), 0); err != nil {
+		return err
 	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("--data-dir: %w", err)
-	}
-	entries, err := os.ReadDir(dir)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil
-	case err != nil:
-		return nil, fmt.Errorf("--data-dir: %w", err)
-	case len(entries) > 0:
-		return nil, fmt.Errorf("--data-dir: %s is not empty and was not created by upkeep local", dir)
-	}
-	return nil, nil
+	d.saved = l
+	return d.file.Sync()
 }
 
 // removeMembers deletes the data that earlier runs created, and nothing else.
-func removeMembers(dir string, last *layout) error {
-	for _, s := range (&options{members: last.Members, basePort: last.BasePort, dataDir: dir}).specs() {
-		if err := os.RemoveAll(s.dataDir); err != nil {
-			return fmt.Errorf("--fresh: %w", err)
-		}
+func (d *dataDir) removeMembers() error {
+	dirs, err := memberDirs(d.path)
+	for _, dir := range append(dirs, d.at("tls"), d.at(previousDir)) {
+		err = errors.Join(err, os.RemoveAll(dir))
 	}
-	if err := os.RemoveAll(filepath.Dir(certificatesIn(dir).authority)); err != nil {
-		return fmt.Errorf("--fresh: %w", err)
+	return err
+}
+
+// isDeleted reports whether somebody has deleted or moved the directory.
+func (d *dataDir) isDeleted() bool {
+	own, ownErr := d.file.Stat()
+	found, err := os.Stat(d.file.Name())
+	return errors.Is(err, fs.ErrNotExist) || err == nil && ownErr == nil && !os.SameFile(own, found)
+}
+
+func (d *dataDir) close() error {
+	if !d.isDeleted() {
+		_ = os.Remove(d.at(controlFile)) // it does not count without the lock
 	}
-	return nil
+	return errors.Join(vfs.UnlockFile(d.file), d.file.Close())
 }
 
 // memberDirs returns the paths of the members' directories in dir.

@@ -1,25 +1,13 @@
-// Package local runs a whole cluster on this machine, with one process per member. It is for experiments, including
-// experiments with failures:
+// Package local is the command `upkeep local`, which runs a whole cluster on this machine. docs/local.md is its manual.
 //
-//	$ upkeep local
-//	m1 │ 10:04:05.123 ready to serve client requests
-//	...
-//	upkeep> kill 2
-//	m2 was killed. Type 2 to start it again.
-//	upkeep> 2
+//	upkeep local                    foreground.go   a prompt in this terminal
+//	upkeep local start              start.go        the same in a detached process, without a prompt
+//	upkeep local --json             json.go         for the program that has started this one
+//	upkeep local exec -- make test  exec.go         for one command
+//	upkeep local --explore          explore.go      for one command, under many schedules of faults
+//	upkeep local kill leader        remote.go       a command for a cluster that is running
 //
-// The members are processes of this same program. They form the cluster by themselves, with --join. The goroutine of cluster.run owns
-// all state. The other goroutines read the members' output, wait for processes to exit and probe their health. They only send events to
-// that goroutine. Package engine executes the commands, and asks this package to start and signal processes (runner.go).
-//
-// With --virtual, the members run in this process and in virtual time, see package engine. With --json, another program
-// controls the cluster instead of a user (json.go):
-//
-//	$ upkeep local --virtual --json
-//	{"endpoints":["127.0.0.1:40001","127.0.0.1:40002","127.0.0.1:40003"],"control":"http://127.0.0.1:40004"}
-//
-//	$ curl -X POST 'http://127.0.0.1:40004/advance?by=2h'
-//	{"message":"2h0m0s passed; it is 2026-01-02 12:04:05"}
-//
-// In all cases, the commands are those of package verbs.
+// Each way to run a cluster first prepares a workspace (workspace.go): the directory, the ports, and the plan that
+// results from the flags and from the last run (remember.go). Package localcluster starts the members. A control port
+// (control.go) takes commands from other processes, which find its URL in the data directory (datadir.go).
 package local

@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,7 +15,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/cmd/internal/subprocess"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
@@ -30,9 +28,6 @@ const (
 	// Further lines have the number and a trait.
 	requestsVariable = "UPKEEP_EXPLORE_REQUESTS"
 )
-
-// controlVariable contains the control URL of the cluster that --explore offers to the command.
-const controlVariable = "UPKEEP_CONTROL"
 
 // followExplorer applies the environment variables of --explore to the settings of a cluster.
 func followExplorer(s *engine.Settings) (err error) {
@@ -85,9 +80,8 @@ func (o *options) setFaults(list string) error {
 
 // explorer runs the command of --explore.
 type explorer struct {
-	*options
-	settings engine.Settings
-	runs     int
+	*workspace
+	count int
 	// limit is how long a run may take. It is 0 until the run without faults has ended.
 	limit time.Duration
 }
@@ -96,10 +90,12 @@ type explorer struct {
 const slowdown, shortestLimit = 10, 30 * time.Second
 
 // runExplorer searches for a schedule of faults under which the command fails. If the environment has a schedule, it runs only this one.
-func (o *options) runExplorer(settings engine.Settings) error {
-	ctx, cancel := untilSignal()
-	defer cancel()
-	e := &explorer{options: o, settings: settings}
+func (o *options) runExplorer(ctx context.Context) error {
+	return o.withWorkspace(ctx, os.Stderr, func(w *workspace) error { return (&explorer{workspace: w}).search(ctx) })
+}
+
+func (e *explorer) search(ctx context.Context) error {
+	o, settings := e.options, e.config.Engine
 	if settings.Schedule != nil {
 		outcome, err := e.run(ctx, settings.Schedule)
 		if fmt.Print(outcome.Output); err == nil && outcome.Failure != "" {
@@ -127,25 +123,27 @@ func (o *options) runExplorer(settings engine.Settings) error {
 
 // run runs the command once. It offers the command a new cluster, and adds its timeline to the output if the command has used it and fails.
 func (e *explorer) run(ctx context.Context, schedule faults.Schedule) (outcome explore.Outcome, err error) {
-	e.runs++
-	dir := filepath.Join(e.dataDir, fmt.Sprint(e.runs))
+	e.count++
+	dir := filepath.Join(e.config.Dir, fmt.Sprint(e.count))
 	requests := dir + ".requests"
 	if err := os.WriteFile(requests, nil, 0o600); err != nil {
 		return outcome, err
 	}
 	var used atomic.Bool
-	settings := e.settings
+	config := e.config
+	config.Dir = dir
+	settings := &config.Engine
 	log, noted := logRequests(requests)
 	settings.Noted = noted
 	settings.Schedule, settings.Requested = schedule, func(number int, write bool) { used.Store(true); log(number, write) }
-	var offered instance
-	defer func() { err = errors.Join(err, offered.stop(), os.RemoveAll(dir), os.Remove(requests)) }()
-	if err := offered.start(settings, dir); err != nil {
+	defer func() { err = errors.Join(err, os.RemoveAll(dir), os.Remove(requests)) }()
+	offered, err := e.launchForProgram(ctx, config)
+	if err != nil {
 		return outcome, err
 	}
-	outcome, err = e.execute(ctx,
-		faultsVariable+"="+schedule.String(), requestsVariable+"="+requests,
-		"ETCDCTL_ENDPOINTS="+strings.Join(offered.cluster.Endpoints(), ","), controlVariable+"="+offered.api.url())
+	defer func() { err = errors.Join(err, offered.stop()) }()
+	environ := append(offered.commandEnviron(), faultsVariable+"="+schedule.String(), requestsVariable+"="+requests)
+	outcome, err = e.execute(ctx, environ)
 	if err != nil {
 		return outcome, err
 	}
@@ -153,9 +151,9 @@ func (e *explorer) run(ctx context.Context, schedule faults.Schedule) (outcome e
 	if outcome.Failure != "" {
 		verdict = "FAILS"
 	}
-	fmt.Printf("%4d  %-6s  %s\n", e.runs, verdict, cmp.Or(schedule.String(), "no faults"))
+	fmt.Printf("%4d  %-6s  %s\n", e.count, verdict, cmp.Or(schedule.String(), "no faults"))
 	if outcome.Failure != "" && used.Load() {
-		timeline, err := offered.cluster.Do(ctx, verbs.Command{Verb: "timeline", Name: schedule.String()})
+		timeline, err := offered.Do(ctx, verbs.Command{Verb: "timeline", Name: schedule.String()})
 		if err != nil {
 			return outcome, err
 		}
@@ -165,8 +163,8 @@ func (e *explorer) run(ctx context.Context, schedule faults.Schedule) (outcome e
 	return outcome, err
 }
 
-// execute runs the command with additional environment variables.
-func (e *explorer) execute(ctx context.Context, environ ...string) (outcome explore.Outcome, err error) {
+// execute runs the command in the given environment.
+func (e *explorer) execute(ctx context.Context, environ []string) (outcome explore.Outcome, err error) {
 	limited := ctx
 	if e.limit > 0 {
 		var cancel context.CancelFunc
@@ -174,11 +172,9 @@ func (e *explorer) execute(ctx context.Context, environ ...string) (outcome expl
 		defer cancel()
 	}
 	cmd := exec.CommandContext(limited, e.command[0], e.command[1:]...) //nolint:gosec // the user has asked for this command
-	cmd.Env = append(os.Environ(), environ...)
-	cmd.SysProcAttr = child.Attributes(true)
-	cmd.Cancel = func() error { return (&process{cmd: cmd}).kill() }
+	cmd.Env = environ
 	begin := time.Now()
-	output, err := runGroup(cmd)
+	output, err := subprocess.RunGroup(cmd)
 	outcome.Output = string(output)
 	switch {
 	case ctx.Err() != nil:
@@ -195,50 +191,4 @@ func (e *explorer) execute(ctx context.Context, environ ...string) (outcome expl
 		e.limit = max(shortestLimit, slowdown*time.Since(begin))
 	}
 	return outcome, nil
-}
-
-// runGroup runs a command that has its own process group, and returns its output. When the command has ended, runGroup ends its background
-// processes. They may first stop gracefully, so that clusters can delete their data.
-func runGroup(cmd *exec.Cmd) ([]byte, error) {
-	reader, writer, err := os.Pipe()
-	if err != nil {
-		return nil, err
-	}
-	defer reader.Close()
-	cmd.Stdout, cmd.Stderr = writer, writer
-	err = cmd.Start()
-	writer.Close()
-	if err != nil {
-		return nil, err
-	}
-	var output []byte
-	closed := make(chan struct{})
-	go func() {
-		defer close(closed)
-		output, _ = io.ReadAll(reader) // an error also ends the output
-	}()
-	err = cmd.Wait()
-	group := &process{cmd: cmd}
-	group.terminateChildren()
-	select {
-	case <-closed:
-	case <-time.After(longestStop):
-		reader.Close()
-		<-closed
-	}
-	_ = group.kill() // fails only for processes of another user
-	return output, err
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:=,@+-]+$`)
-
-// shellWords returns a command line from which a POSIX shell reads the given words.
-func shellWords(words []string) string {
-	words = slices.Clone(words)
-	for i, word := range words {
-		if !plainWord.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
 }

@@ -8,37 +8,35 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
-	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot/backup/s3"
 )
 
-// copySource copies the data that --from names into a temporary directory, and sets o.source. remove deletes the copy.
-func (o *options) copySource(environ []string) (remove func() error, err error) {
-	if err := o.protectSource(environ); err != nil {
-		return nil, err
+// copySource copies the data that --from names into a temporary directory.
+func (w *workspace) copySource(ctx context.Context, environ []string) error {
+	if err := w.protectSource(environ); err != nil {
+		return err
 	}
 	dir, remove, err := tempDir()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	ctx, cancel := untilSignal()
-	defer cancel()
-	if o.source, err = engine.CopySource(ctx, o.from, filepath.Join(dir, "source"), s3.Open); err != nil {
-		return nil, errors.Join(fmt.Errorf("--from %s: %w", o.from, err), remove())
+	w.atEnd(remove)
+	if w.config.Engine.From, err = engine.CopySource(ctx, w.from, filepath.Join(dir, "source"), s3.Open); err != nil {
+		return fmt.Errorf("--from %s: %w", w.from, err)
 	}
-	return remove, nil
+	return nil
 }
 
 // protectSource returns an error if the cluster would change or delete the source of --from.
 func (o *options) protectSource(environ []string) error {
-	if contains(o.dataDir, o.from) && !o.virtual && !o.json {
+	if contains(o.Dir, o.from) && !o.Virtual && o.usesDataDir() {
 		return fmt.Errorf("--from %s is inside --data-dir, whose contents would be replaced; move it, or choose another directory", o.from)
 	}
-	flags, err := config.Parse(o.specs()[0].args, environ)
+	flags, err := o.Parse(1, environ)
 	if err == nil && flags.Upkeep.BackupTo != "" && contains(flags.Upkeep.BackupTo, o.from) {
 		return errors.New("--upkeep-backup-to names the repository of --from, and would remove backups from it; choose another location")
 	}
-	return nil // checkExtra reports invalid flags
+	return nil // CheckFlags reports invalid flags
 }
 
 // contains reports whether a file or a repository is the same as outer, or inside it.
@@ -60,19 +58,4 @@ func resolved(location string) string {
 		return real
 	}
 	return location
-}
-
-// restoreSource creates the data directories of processes from the copy of --from, if there is one.
-func (o *options) restoreSource(specs []spec) error {
-	if o.source == "" {
-		return nil
-	}
-	var founders []engine.Place
-	for _, s := range specs {
-		founders = append(founders, engine.Place{Number: s.number, PeerURL: s.peerURL(), DataDir: s.dataDir})
-	}
-	if _, err := engine.Restore(context.Background(), o.source, 0, founders); err != nil {
-		return fmt.Errorf("--from %s: %w", o.from, err)
-	}
-	return nil
 }

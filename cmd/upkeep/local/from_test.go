@@ -20,7 +20,7 @@ func TestSourceUnderAnotherName(t *testing.T) {
 		{dir, dir + "2", false},
 	} {
 		o := defaultOptions()
-		o.from, o.extra = c.from, []string{"--upkeep-backup-to", c.backupTo}
+		o.from, o.Flags = c.from, []string{"--upkeep-backup-to", c.backupTo}
 		if err := o.protectSource(nil); (err != nil) != c.refused {
 			t.Errorf("from %s, to %s: %v", c.from, c.backupTo, err)
 		}

@@ -21,8 +21,12 @@ func (s *httpServer) serve(handler http.HandlerFunc) {
 	s.serving.Go(func() { _ = s.server.Serve(s.listener) }) // returns when stop closes the server
 }
 
-// stop closes the listener and all connections. Call it only after serve.
+// stop closes the listener and all connections.
 func (s *httpServer) stop() {
+	if s.server == nil {
+		s.listener.Close()
+		return
+	}
 	_ = s.server.Close()
 	s.serving.Wait()
 }

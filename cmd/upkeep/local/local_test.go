@@ -22,6 +22,7 @@ import (
 
 	"github.com/creack/pty"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/ports"
@@ -72,8 +73,7 @@ func fakeMember() int {
 		return 1
 	}
 	if cfg.ClientTLS.CertFile != "" {
-		certs := certificatesIn(filepath.Dir(cfg.DataDir))
-		server, err := certs.load()
+		server, err := localcluster.Plan{Dir: filepath.Dir(cfg.DataDir)}.Certificates().Client()
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
@@ -151,12 +151,13 @@ func (s *transcript) skip() {
 // testOptions returns options for n members, on ports that stay free while the members are down.
 func testOptions(t *testing.T, n int, extra ...string) *options {
 	t.Helper()
-	o := &options{members: n, dataDir: filepath.Join(t.TempDir(), "data"), color: "never", extra: extra}
+	o := defaultOptions()
+	o.Members, o.Dir, o.Flags = n, filepath.Join(t.TempDir(), "data"), extra
 	var offsets []int
-	for _, s := range o.specs() {
-		offsets = append(offsets, s.clientPort, s.peerPort, s.linkedPort)
+	for i := range n {
+		offsets = append(offsets, 10*i, 10*i+1, 10*i+2)
 	}
-	o.basePort = ports.FreeWith(t, offsets[1:]...)
+	o.BasePort = ports.FreeWith(t, offsets[1:]...)
 	return o
 }
 
@@ -173,16 +174,13 @@ func startSession(t *testing.T, o *options) *session {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	s := &session{out: newTranscript(), commands: make(chan string), cancel: cancel, done: make(chan struct{})}
-	c := newCluster(o, os.Args[0], append(os.Environ(), "LOCAL_TEST_PART=member"), s.out, nil)
-	c.banner = "the banner"
-	for _, spec := range o.specs() {
-		if err := c.add(spec); err != nil {
-			t.Fatal(err)
-		}
-	}
+	t.Setenv("LOCAL_TEST_PART", "member")
+	o.logs = true
 	go func() {
 		defer close(s.done)
-		s.err = c.run(ctx, s.commands)
+		s.err = o.runForUser(ctx, o.quiet(s.out), false, func(ctx context.Context, i *instance, _ <-chan struct{}) error {
+			return prompt{cluster: i.Cluster, out: s.out}.play(ctx, s.commands)
+		})
 	}()
 	t.Cleanup(func() { cancel(); <-s.done })
 	return s
@@ -201,7 +199,7 @@ func (s *session) end(t *testing.T) error {
 
 func startsOf(t *testing.T, o *options, number int) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(o.specs()[number-1].dataDir, "starts"))
+	text, err := os.ReadFile(filepath.Join(o.Specs()[number-1].DataDir, "starts"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,8 +209,8 @@ func startsOf(t *testing.T, o *options, number int) []string {
 func TestClusterRunsAndStops(t *testing.T) {
 	o := testOptions(t, 3, "--quota-backend-bytes=12345")
 	s := startSession(t, o)
-	s.out.await(t, "the banner")
-	for _, want := range []string{"m1 │ ", "m2 │ ", "m3 │ ", "fake member quota=12345", "m2 serves clients on " + o.specs()[1].clientURL()} {
+	s.out.await(t, bannerStart)
+	for _, want := range []string{"m1 │ ", "m2 │ ", "m3 │ ", "fake member quota=12345", "m2 serves clients on " + o.Specs()[1].ClientURL()} {
 		if !strings.Contains(s.out.String(), want) {
 			t.Errorf("no %q in\n%s", want, s.out)
 		}
@@ -226,7 +224,7 @@ func TestClusterRunsAndStops(t *testing.T) {
 	if strings.Contains(s.out.String(), "became inactive") {
 		t.Errorf("members log warnings about each other while all are stopping:\n%s", s.out)
 	}
-	if err := checkPorts(o.specs()); err != nil {
+	if err := o.CheckPorts(); err != nil {
 		t.Errorf("after the end: %v", err)
 	}
 }
@@ -234,7 +232,7 @@ func TestClusterRunsAndStops(t *testing.T) {
 func TestCommands(t *testing.T) {
 	o := testOptions(t, 3)
 	s := startSession(t, o)
-	s.out.await(t, "the banner")
+	s.out.await(t, bannerStart)
 	for _, step := range []struct {
 		typed string
 		want  []string
@@ -294,7 +292,7 @@ func TestCommands(t *testing.T) {
 func TestMemberThatDiesIsReported(t *testing.T) {
 	o := testOptions(t, 2)
 	s := startSession(t, o)
-	s.out.await(t, "the banner")
+	s.out.await(t, bannerStart)
 	pid, err := strconv.Atoi(startsOf(t, o, 1)[0])
 	if err != nil {
 		t.Fatal(err)
@@ -311,14 +309,19 @@ func TestMemberThatDiesIsReported(t *testing.T) {
 
 func TestAllFail(t *testing.T) {
 	o := testOptions(t, 2)
-	for _, spec := range o.specs() {
-		if err := os.MkdirAll(filepath.Join(spec.dataDir, "broken"), 0o700); err != nil {
+	first := startSession(t, o)
+	first.out.await(t, bannerStart)
+	if err := first.end(t); err != nil {
+		t.Fatal(err)
+	}
+	for _, spec := range o.Specs() {
+		if err := os.MkdirAll(filepath.Join(spec.DataDir, "broken"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	s := startSession(t, o)
 	<-s.done
-	if !errors.Is(s.err, errNoneServed) || strings.Count(s.out.String(), "cannot go on") != 2 {
+	if !errors.Is(s.err, localcluster.ErrNoneServed) || strings.Count(s.out.String(), "cannot go on") != 2 {
 		t.Errorf("%v\n%s", s.err, s.out)
 	}
 }
@@ -349,24 +352,6 @@ func TestFailedStartNamesReason(t *testing.T) {
 	}
 	if said, err := c.Do(t.Context(), verbs.Command{Verb: "start", Member: 2}); err == nil || !strings.Contains(err.Error(), program) {
 		t.Errorf("without a program: %q, %v", said, err)
-	}
-}
-
-func TestNothingLeftWithoutCommands(t *testing.T) {
-	o := testOptions(t, 1)
-	s := startSession(t, o)
-	s.out.await(t, "the banner")
-	s.commands <- "stop 1"
-	s.out.await(t, "m1 has stopped.")
-	select {
-	case <-s.done:
-		t.Fatal("the run ended although a command could still start the member")
-	default:
-	}
-	close(s.commands)
-	<-s.done
-	if !errors.Is(s.err, errAllEnded) {
-		t.Error(s.err)
 	}
 }
 
@@ -402,20 +387,20 @@ func program(t *testing.T, terminal bool, args ...string) (*exec.Cmd, *transcrip
 }
 
 func programArgs(o *options, more ...string) []string {
-	return append([]string{"--members", fmt.Sprint(o.members), "--base-port", fmt.Sprint(o.basePort), "--data-dir", o.dataDir}, more...)
+	return append([]string{"--members", fmt.Sprint(o.Members), "--base-port", fmt.Sprint(o.BasePort), "--data-dir", o.Dir}, more...)
 }
 
 func TestProgramOnTerminal(t *testing.T) {
 	o := testOptions(t, 3)
 	cmd, out, keys := program(t, true, programArgs(o)...)
-	out.await(t, "A cluster of 3 on this machine", "export ETCDCTL_ENDPOINTS="+o.specs()[0].clientAddress()+","+o.specs()[1].clientAddress(), "snapshot save", "upkeep> ")
+	out.await(t, "A cluster of 3 on this machine", "export ETCDCTL_ENDPOINTS="+o.Specs()[0].ClientAddress()+","+o.Specs()[1].ClientAddress(), "snapshot save", "upkeep> ")
 	if !strings.Contains(out.String(), "\x1b[36mm1 │\x1b[0m") {
 		t.Errorf("no colours on a terminal:\n%s", out)
 	}
 	fmt.Fprint(keys, "kill 1\r")
 	out.await(t, "m1 was killed")
 	fmt.Fprint(keys, "1\r")
-	out.await(t, "m1 was killed", "serves clients on "+o.specs()[0].clientURL())
+	out.await(t, "m1 was killed", "serves clients on "+o.Specs()[0].ClientURL())
 	fmt.Fprint(keys, "\x03") // Ctrl-C
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, out)
@@ -423,8 +408,8 @@ func TestProgramOnTerminal(t *testing.T) {
 	out.await(t, "stopping 3 member(s)")
 }
 
-// TestProgramRunsAgain checks that commands can come from a pipe, that a second run continues with the same data, that
-// --fresh starts over, and that flags that contradict the existing data are refused.
+// TestProgramRunsAgain checks that commands can come from a pipe, that a second run continues with the same data, and
+// that --fresh starts over.
 func TestProgramRunsAgain(t *testing.T) {
 	o := testOptions(t, 2)
 	once := func(args []string) string {
@@ -437,15 +422,11 @@ func TestProgramRunsAgain(t *testing.T) {
 		return out.String()
 	}
 	once(programArgs(o))
-	if again := once([]string{"--data-dir", o.dataDir}); !strings.Contains(again, "continuing with the data") {
+	if again := once([]string{"--data-dir", o.Dir}); !strings.Contains(again, "continuing with the data") {
 		t.Errorf("second run:\n%s", again)
 	}
 	if n := len(startsOf(t, o, 2)); n != 2 {
 		t.Errorf("data of %d runs, want 2", n)
-	}
-	cmd, out, _ := program(t, false, "--data-dir", o.dataDir, "--members", "5")
-	if err := cmd.Wait(); err == nil || !strings.Contains(out.String(), "holds a cluster of 2 members; to replace it, add --fresh") {
-		t.Errorf("%v\n%s", err, out)
 	}
 	if fresh := once(programArgs(o, "--fresh")); strings.Contains(fresh, "continuing") {
 		t.Errorf("fresh run:\n%s", fresh)

@@ -15,7 +15,7 @@ import (
 func (o *options) untilUnneeded(end func()) {
 	end = sync.OnceFunc(end)
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // an error also means that the parent has ended
+		_, _ = io.Copy(io.Discard, foregroundReader(os.Stdin)) // an error also means that the parent has ended
 		end()
 	}()
 	if parent := os.Getppid(); o.endWithParent || !o.given["end-with-parent"] && holdsInput(parent) {

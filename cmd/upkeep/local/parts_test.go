@@ -11,8 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 )
 
 func TestParseOptions(t *testing.T) {
@@ -33,7 +32,19 @@ func TestParseOptions(t *testing.T) {
 		{"--virtual --clock NaN", "--clock must be 0 to 1000000 (set to NaN)"},
 		{"--virtual --instances 2", "--instances needs --json"},
 		{"--virtual --json --instances 65", "--instances must be 1 to 64 (set to 65)"},
-		{"--json --data-dir x", "--data-dir cannot be combined with --virtual or --json: the data is temporary"},
+		{"--json --data-dir x --fresh", ""},
+		{"--virtual --data-dir x", "--data-dir cannot be combined with --virtual: the data is temporary"},
+		{"--json --fresh", "--fresh is not needed: the data of this cluster is temporary"},
+		{"start --virtual --data-dir x", ""},
+		{"--data-dir x set-clock 1 -1h", ""},
+		{"kill leader --data-dir x", ""},
+		{"start 2 --tls", "--tls cannot be combined with start 2, which is for a running cluster; select it with --data-dir"},
+		{"start --json", "start cannot be combined with --json or --explore"},
+		{"exec ls -l", "put -- before the command, as in: upkeep local exec -- make test"},
+		{"exec -- --quota-backend-bytes=1", "exec needs a command after --, such as: upkeep local exec -- make test"},
+		{"logs leader", `logs takes the number of a member, not "leader"`},
+		{"env --shell csh", `--shell "csh" must be sh, fish or powershell`},
+		{"--host laptop", `--host "laptop" must be an IP address of this machine, or 0.0.0.0 for all of them`},
 		{"--logs --virtual --explore -- true", "--logs cannot be combined with --explore"},
 		{"--etcd m2=go --etcd 3=go", ""},
 		{"--etcd go", `invalid value "go" for flag --etcd: write the number of a member and the path of its program, such as 2=/usr/bin/etcd (put flags for the members after --)`},
@@ -41,7 +52,7 @@ func TestParseOptions(t *testing.T) {
 		{"--etcd 1=go --virtual", "--etcd cannot be combined with --virtual: only Upkeep runs in virtual time"},
 		{"--color sometimes", `--color "sometimes" must be auto, always or never`},
 		{"--quota-backend-bytes=1", "flag provided but not defined: --quota-backend-bytes (put flags for the members after --)"},
-		{"three", `"three" is not a flag of upkeep local; put flags for the members after --`},
+		{"three", `there is no command "three" (upkeep local --help and upkeep local commands list the commands)`},
 	} {
 		_, err := parseOptions(strings.Fields(c.args))
 		got := ""
@@ -59,11 +70,11 @@ func TestSpecs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	specs := o.specs()
+	specs := o.Specs()
 	want := "--name=m2 --data-dir=d/m2 --listen-client-urls=http://127.0.0.1:2389 --advertise-client-urls=http://127.0.0.1:2389 " +
 		"--listen-peer-urls=http://127.0.0.1:2391 --initial-advertise-peer-urls=http://127.0.0.1:2390 " +
 		"--log-format=json --log-outputs=stderr --join=127.0.0.1:2380,127.0.0.1:2390,127.0.0.1:2400 --pre-vote=false"
-	if got := strings.Join(specs[1].args, " "); len(specs) != 3 || got != want {
+	if got := strings.Join(o.Arguments(2), " "); len(specs) != 3 || got != want {
 		t.Errorf("second of %d members is started with\n%s, want\n%s", len(specs), got, want)
 	}
 }
@@ -82,9 +93,9 @@ func TestCheckExtra(t *testing.T) {
 		{"", "ETCD_NAME=x", "conflicting environment variable ETCD_NAME is shadowed by corresponding command-line flag --name (either unset environment variable or disable flag)"},
 		{"--heartbeat-interval=900", "", "--election-timeout[1000ms] should be at least as 5 times as --heartbeat-interval[900ms]"},
 	} {
-		o := &options{members: 3, basePort: 2379, dataDir: "d", extra: strings.Fields(c.extra)}
+		o := localcluster.Plan{Members: 3, BasePort: 2379, Dir: "d", Flags: strings.Fields(c.extra)}
 		got := ""
-		if err := checkExtra(o.specs(), strings.Fields(c.environ)); err != nil {
+		if err := o.CheckFlags(strings.Fields(c.environ)); err != nil {
 			got = err.Error()
 		}
 		if got != c.want {
@@ -105,93 +116,16 @@ func TestCheckExtra(t *testing.T) {
 	}
 }
 
-func TestDataDir(t *testing.T) {
-	dir := t.TempDir()
-	open := func(o *options) (*os.File, error) {
-		last, err := planDir(o)
-		if err != nil {
-			return nil, err
-		}
-		return prepareDir(o, last)
-	}
-	o := &options{members: 4, basePort: 3000, dataDir: filepath.Join(dir, "a", "b")}
-	held, err := open(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := open(&options{dataDir: o.dataDir, fresh: true, members: 3}); err == nil || !strings.Contains(err.Error(), "in use by another upkeep local") {
-		t.Errorf("second use at once: %v", err)
-	}
-	held.Close()
-	for _, name := range []string{"m1/x", "m4/x", "kept/x"} {
-		if err := os.MkdirAll(filepath.Join(o.dataDir, name), 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
-	again := &options{members: 3, basePort: 2379, dataDir: o.dataDir}
-	if held, err = open(again); err != nil || again.members != 4 || again.basePort != 3000 {
-		t.Fatalf("second run: %+v, %v", again, err)
-	}
-	held.Close()
-	fresh := &options{members: 1, basePort: 2379, dataDir: o.dataDir, fresh: true}
-	if held, err = open(fresh); err != nil {
-		t.Fatal(err)
-	}
-	held.Close()
-	for name, want := range map[string]bool{"m1": false, "m4": false, "kept": true} {
-		if _, err := os.Stat(filepath.Join(o.dataDir, name)); (err == nil) != want {
-			t.Errorf("%s after --fresh: %v", name, err)
-		}
-	}
-	if last, err := readLayout(o.dataDir); err != nil || last.Members != 1 || last.BasePort != 2379 {
-		t.Errorf("layout after --fresh: %+v, %v", last, err)
-	}
-	if _, err := planDir(&options{dataDir: dir, fresh: true}); err == nil || !strings.Contains(err.Error(), "was not created by upkeep local") {
-		t.Errorf("a directory that upkeep local did not create: %v", err)
-	}
-}
-
 func TestCheckPortsNamesPortAndProcess(t *testing.T) {
 	o := testOptions(t, 2)
-	l, err := net.Listen("tcp", o.specs()[1].peerAddress())
+	l, err := net.Listen("tcp", o.Specs()[1].PeerAddress())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	err = checkPorts(o.specs())
+	err = o.CheckPorts()
 	if err == nil || !strings.Contains(err.Error(), "member m2: port "+strings.Split(l.Addr().String(), ":")[1]+" is in use by this process") {
 		t.Errorf("got %v", err)
-	}
-}
-
-// TestStatusAndHelpFitATerminal checks that no line is longer than 80 columns. Most terminals break longer lines in the
-// middle of a word.
-func TestStatusAndHelpFitATerminal(t *testing.T) {
-	o := testOptions(t, 3)
-	var members []control.Member
-	var status []verbs.MemberStatus
-	for i, s := range o.specs() {
-		s.clientPort, s.peerPort = 2379+10*i, 2380+10*i
-		row := verbs.MemberStatus{Number: s.number, Name: s.name, State: "paused", ClientURL: s.clientURL(), PeerURL: s.peerURL()}
-		if i < 2 {
-			row.State, row.Role, row.Alarms = "serving", []string{"follower", "leader"}[i], []string{"NOSPACE"}
-			row.Revision, row.DBSize, row.DBSizeInUse = 12345678, 123e6, 12e6
-		}
-		members, status = append(members, control.Member{Number: s.number, PID: 12345}), append(status, row)
-	}
-	table := statusTable(members, status)
-	if !strings.Contains(table, "2389,2390  leader    12345678  123 MB   12 MB   NOSPACE\n") {
-		t.Errorf("the leader's line is not in\n%s", table)
-	}
-	banner := bannerText(palette{}, o, o.specs(), "bin/upkeepctl", "http://127.0.0.1:5/#token=x")
-	if want := "\n  ETCDCTL_ENDPOINTS=" + o.specs()[0].clientAddress() + " bin/upkeepctl snapshot save "; !strings.Contains(banner, want) {
-		t.Errorf("no %q in\n%s", want, banner)
-	}
-	_, usage := Flags()
-	for line := range strings.Lines(table + "\n" + usage + help(processes{}.Supports) + "\n" + banner[strings.Index(banner, "\nType "):]) {
-		if line = strings.TrimSuffix(line, "\n"); utf8.RuneCountInString(line) > 80 {
-			t.Errorf("wider than 80 columns: %s", line)
-		}
 	}
 }
 
@@ -199,7 +133,7 @@ func TestTabCompletes(t *testing.T) {
 	for typed, want := range map[string]string{
 		"st": "st", "sta": "sta", "stat": "status ", "sto": "stop ", "K": "kill ", "re": "re", "resta": "restart ", "resu": "resume ", "kil 2": "", "x": "", "": "",
 	} {
-		if got, at, _ := completer(words(processes{}.Supports))(typed, len(typed), '\t'); got != want || at != len(want) {
+		if got, at, _ := completer(words(localcluster.Plan{}.Supports))(typed, len(typed), '\t'); got != want || at != len(want) {
 			t.Errorf("%q and Tab give %q at %d, want %q", typed, got, at, want)
 		}
 	}
@@ -265,20 +199,35 @@ func TestLike(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if args := strings.Join(o.specs()[0].args, " "); !strings.Contains(args, "--like=etcd") || strings.Contains(args, "--join") {
+	if args := strings.Join(o.Arguments(1), " "); !strings.Contains(args, "--like=etcd") || strings.Contains(args, "--join") {
 		t.Errorf("the flags of a member are %s", args)
 	}
-	if err := checkExtra(o.specs(), memberEnv(os.Environ(), o.members)); err != nil {
+	if err := o.CheckFlags(memberEnv(os.Environ(), o.Members)); err != nil {
 		t.Error(err)
 	}
-	o.programs = map[int]string{1: "etcd"}
-	if args := o.specs()[0].args; slices.Contains(args, "--like=etcd") {
+	o.Programs = map[int]string{1: "etcd"}
+	if args := o.Arguments(1); slices.Contains(args, "--like=etcd") {
 		t.Errorf("the flags of etcd are %s", args)
 	}
-	if o, err := parseOptions([]string{"--like="}); err != nil || o.like != "" {
-		t.Errorf("the flag does not override the variable: %q, %v", o.like, err)
+	if o, err := parseOptions([]string{"--like="}); err != nil || o.Like != "" {
+		t.Errorf("the flag does not override the variable: %q, %v", o.Like, err)
 	}
 	if _, err := parseOptions([]string{"--like", "consul"}); err == nil {
 		t.Error("--like consul was accepted")
+	}
+}
+
+// TestHelpFitsATerminal checks that no line is longer than 80 columns.
+func TestHelpFitsATerminal(t *testing.T) {
+	o := testOptions(t, 2)
+	s := startSession(t, o)
+	s.out.await(t, "\n  ETCDCTL_ENDPOINTS="+o.Spec(1).ClientAddress()+" upkeepctl snapshot save ", "Ctrl-C stops all")
+	_, hints, _ := strings.Cut(s.out.String(), "/health\n")
+	hints, _, _ = strings.Cut(hints, "stops all")
+	_, usage := Flags()
+	for line := range strings.Lines(usage + help(o.Supports) + hints) {
+		if line = strings.TrimSuffix(line, "\n"); utf8.RuneCountInString(line) > 80 {
+			t.Errorf("wider than 80 columns: %s", line)
+		}
 	}
 }

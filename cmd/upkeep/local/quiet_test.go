@@ -5,18 +5,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 
 func TestQuietStart(t *testing.T) {
-	o, p := defaultOptions(), palette{true}
+	p := localcluster.Palette{On: true}
 	var (
-		banner  = bannerText(p, o, o.specs(), "upkeepctl", "")
-		log     = p.member(1, "m1") + " 10:04:05.123 "
+		banner  = "\n" + p.Bold("A cluster of 3")
+		log     = p.Member(1) + " 10:04:05.123 "
 		info    = log + "starting a new cluster"
-		routine = log + p.paint(logtext.Yellow, "WARN ") + "peer became inactive"
-		unusual = log + p.paint(logtext.Yellow, "WARN ") + "the disk is slow"
-		serves  = p.paint(styleBold, "m1") + " serves clients on http://127.0.0.1:2379"
+		routine = log + logtext.Paint(true, logtext.Yellow, "WARN ") + "peer became inactive"
+		unusual = log + logtext.Paint(true, logtext.Yellow, "WARN ") + "the disk is slow"
+		serves  = p.Bold("m1") + " serves clients on http://127.0.0.1:2379"
 		checked = log + "maintenance task ended kind=CHECK task=1 result=DONE"
 		exited  = "m2 exited on its own"
 	)

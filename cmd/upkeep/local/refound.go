@@ -5,19 +5,18 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 )
 
-// Members store each other's addresses, and cannot change them without a majority. So a cluster that is forced is
-// founded again, from the newest data of its members:
+// Members store each other's addresses, and cannot change them without a majority. So a cluster that is forced, or gets
+// other ports or another size, is founded again from the newest data of its members:
 //
 //  1. The new members are prepared in nextDir. Nothing else changes.
 //  2. Their layout is written to nextDir. From then on, the next run completes the change after a crash.
@@ -25,65 +24,59 @@ import (
 //  4. The new members and their layout take their place.
 const nextDir, previousDir = "next-members", "previous-members"
 
-// takeForce removes --force-new-cluster from the members' settings, and reports whether it was set. If every member got
-// it, each would become a cluster of its own.
-func takeForce(flags, environ []string) (otherFlags, otherEnviron []string, force bool) {
-	take := func(setting string) bool {
-		name, value, _ := strings.Cut(setting, "=")
-		on, err := strconv.ParseBool(cmp.Or(value, "true"))
-		if err != nil || !slices.Contains(forceNames, name) || strings.HasSuffix(setting, "=") {
-			return false
-		}
-		force = on
-		return true
+// refound replaces the members with those of a new plan, and returns the name of the one whose data they have. It is ""
+// if none had data.
+func (d *dataDir) refound(ctx context.Context, plan localcluster.Plan, force bool) (source string, err error) {
+	if source, err = d.prepareMembers(ctx, plan, force); err != nil {
+		_ = os.Remove(d.at(nextDir, layoutFile)) // it must never outlast the members that it describes
+		return "", errors.Join(fmt.Errorf("the cluster is unchanged: %w", err), os.RemoveAll(d.at(nextDir)))
 	}
-	otherEnviron = slices.DeleteFunc(slices.Clone(environ), take)
-	otherFlags = slices.DeleteFunc(slices.Clone(flags), take)
-	return otherFlags, otherEnviron, force
+	return source, d.completeRefounding()
 }
 
-var forceNames = []string{"--force-new-cluster", "-force-new-cluster", "ETCD_FORCE_NEW_CLUSTER"}
-
-// refound replaces the members with new ones that have the newest data of the old ones.
-func (o *options) refound(ctx context.Context, held *os.File) error {
-	next := filepath.Join(o.dataDir, nextDir)
-	if err := os.MkdirAll(filepath.Join(next, previousDir), 0o700); err != nil {
-		return err
+// prepareMembers executes the steps 1 and 2.
+func (d *dataDir) prepareMembers(ctx context.Context, plan localcluster.Plan, force bool) (source string, err error) {
+	if err := os.MkdirAll(d.at(nextDir, previousDir), 0o700); err != nil {
+		return "", err
 	}
-	var old, founders []engine.Place
-	for _, s := range o.specs() {
-		old = append(old, engine.Place{Number: s.number, DataDir: s.dataDir})
-		founders = append(founders, engine.Place{Number: s.number, PeerURL: s.peerURL(), DataDir: filepath.Join(next, s.name)})
+	old, next := d.saved.Plan, d.saved
+	old.Dir, plan.Dir = d.path, d.at(nextDir)
+	path, from, err := engine.Salvage(ctx, old.Places(), d.at(nextDir, "work"), force)
+	if errors.Is(err, engine.ErrMayLoseWrites) {
+		return "", fmt.Errorf("%w; to continue with the remaining data, add -- --force-new-cluster", err)
 	}
-	path, _, err := engine.Salvage(ctx, old, filepath.Join(next, "work"), true)
-	if err != nil || path == "" {
-		return err
+	if err == nil && path != "" {
+		source = filepath.Base(from.DataDir)
+		_, err = engine.Restore(ctx, path, 0, plan.Places())
 	}
-	if _, err := engine.Restore(ctx, path, 0, founders); err != nil {
-		return err
+	if err != nil {
+		return "", err
 	}
-	o.added = 0
-	text, _ := json.Marshal(o.layout()) // numbers can always be encoded
-	if err := vfs.WriteFile(vfs.OS{}, filepath.Join(next, "temporary"), filepath.Join(next, layoutFile), text); err != nil {
-		return err
+	next.Plan = plan
+	text, err := json.Marshal(next)
+	if err != nil {
+		return "", err
 	}
-	return o.completeRefounding(held)
+	return source, vfs.WriteFile(vfs.OS{}, d.at(nextDir, "temporary"), d.at(nextDir, layoutFile), text)
 }
 
 // completeRefounding executes the steps 3 and 4, or removes the traces of an incomplete step 1.
-func (o *options) completeRefounding(held *os.File) error {
-	next := filepath.Join(o.dataDir, nextDir)
-	if _, err := os.Stat(filepath.Join(next, layoutFile)); errors.Is(err, fs.ErrNotExist) || o.fresh {
-		return os.RemoveAll(next)
+func (d *dataDir) completeRefounding() error {
+	text, err := os.ReadFile(d.at(nextDir, layoutFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return os.RemoveAll(d.at(nextDir))
 	}
-	if err := swapMembers(o.dataDir); err != nil {
+	var next layout
+	if err := cmp.Or(err, json.Unmarshal(text, &next)); err != nil {
+		return fmt.Errorf("reading %s: %w", d.at(nextDir, layoutFile), err)
+	}
+	if err := swapMembers(d.path); err != nil {
 		return err
 	}
-	o.added = 0
-	if err := writeLayout(held, o.layout()); err != nil {
+	if err := d.save(next); err != nil {
 		return err
 	}
-	return os.RemoveAll(next)
+	return os.RemoveAll(d.at(nextDir))
 }
 
 // swapMembers moves the old members away, and the new ones into their place. It can be repeated after a crash.

@@ -81,8 +81,9 @@ func bad(format string, args ...any) error {
 }
 
 // ParseLine parses a typed command. A line that begins with the number or the name of a member starts that member.
-func ParseLine(line string) (Command, error) {
-	words := strings.Fields(line)
+func ParseLine(line string) (Command, error) { return parseOne(strings.Fields(line)) }
+
+func parseOne(words []string) (Command, error) {
 	if len(words) == 0 {
 		return Command{}, bad("there is no command; type help for a list")
 	}
@@ -116,8 +117,10 @@ func ParseLine(line string) (Command, error) {
 }
 
 // ParseLines is like ParseLine, but accepts several members: "kill 2 3" stands for "kill 2" and "kill 3".
-func ParseLines(line string) ([]Command, error) {
-	words := strings.Fields(line)
+func ParseLines(line string) ([]Command, error) { return ParseWords(strings.Fields(line)) }
+
+// ParseWords is like ParseLines, for a line that a shell has split. Its words may contain spaces.
+func ParseWords(words []string) ([]Command, error) {
 	if len(words) > 0 {
 		if _, err := memberNumber(words[0]); err == nil {
 			words = append([]string{"start"}, words...)
@@ -125,7 +128,7 @@ func ParseLines(line string) ([]Command, error) {
 		if v := find(strings.ToLower(words[0])); v != nil && len(v.Takes) == 1 && v.Takes[0].Field == Member && len(words) > 2 {
 			var all []Command
 			for _, word := range words[1:] {
-				command, err := ParseLine(v.Name + " " + word)
+				command, err := parseOne([]string{v.Name, word})
 				if err != nil {
 					return nil, err
 				}
@@ -136,7 +139,7 @@ func ParseLines(line string) ([]Command, error) {
 			return all, nil
 		}
 	}
-	command, err := ParseLine(line)
+	command, err := parseOne(words)
 	if err != nil {
 		return nil, err
 	}

@@ -100,7 +100,7 @@ func startMachine(t *testing.T, space *netns.Namespace, dir string) *machine {
 }
 
 // startsServer matches the commands that run until they are stopped.
-var startsServer = regexp.MustCompile(`^(bin/)?upkeep( local| --|$)[^|]*$`)
+var startsServer = regexp.MustCompile(`^(bin/)?upkeep( local)?( --|$)[^|]*$`)
 
 // endMark and the exit status follow the output of each command.
 const endMark = "--- end of command "

@@ -25,14 +25,19 @@ const (
 // mayImport lists, for each part of the code, the other parts that its packages may import. A part is a directory with
 // its subdirectories, except for those that are listed as parts themselves. Every package must belong to a part.
 var mayImport = map[string][]string{
-	"proto":                      {"proto"},
-	"cmd/internal/engine":        {"proto", "cmd/internal/faults", "cmd/internal/history", "cmd/internal/vclock", "internal/machine", "internal/recording", "cmd/internal/statustable", "internal/virtualtime", "backend", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
-	"cmd/internal/vclock":        {"internal/virtualtime"},
-	"cmd/internal/faults":        {"proto", "raftnode", "server/inspect", "cmd/upkeep/verbs", "cmd/internal/vclock", "cmd/internal/history"},
-	"cmd/internal/history":       {"proto", "raftnode", "server/inspect"},
+	"proto":                {"proto"},
+	"cmd/internal/engine":  {"proto", "cmd/internal/faults", "cmd/internal/history", "cmd/internal/vclock", "internal/machine", "internal/recording", "cmd/internal/statustable", "internal/virtualtime", "backend", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
+	"cmd/internal/vclock":  {"internal/virtualtime"},
+	"cmd/internal/faults":  {"proto", "raftnode", "server/inspect", "cmd/upkeep/verbs", "cmd/internal/vclock", "cmd/internal/history"},
+	"cmd/internal/history": {"proto", "raftnode", "server/inspect"},
+	"cmd/internal/localcluster": {
+		"proto", "server", "cmd/internal/engine", "cmd/internal/statustable", "cmd/internal/subprocess",
+		"cmd/upkeep/control", "cmd/upkeep/links", "cmd/upkeep/verbs",
+	},
+	"cmd/internal/subprocess":    {"cmd/upkeep/child", "cmd/upkeep/timers"},
 	"internal/machine":           {"proto", "internal/simdisk", "backend", "raftnode/memnet", "server"},
-	"cmd/internal/labrun":        {"proto", "cmd/internal/statustable", "server/etcdmembers", "cmd/upkeep/learn/lab", "cmd/upkeep/verbs"},
-	"cmd/internal/playground":    {"cmd/internal/engine", "cmd/internal/labrun", "server", "snapshot/backup", "cmd/upkeep", "cmd/upkeepctl/command"},
+	"cmd/internal/labrun":        {"proto", "cmd/internal/localcluster", "cmd/internal/statustable", "server/etcdmembers", "cmd/upkeep/learn/lab", "cmd/upkeep/verbs"},
+	"cmd/internal/playground":    {"cmd/internal/engine", "cmd/internal/labrun", "cmd/internal/localcluster", "server", "snapshot/backup", "cmd/upkeep", "cmd/upkeepctl/command"},
 	"cmd/internal/statustable":   {"cmd/upkeep/verbs"},
 	"internal/virtualtime":       {},
 	"internal/helptext":          {},

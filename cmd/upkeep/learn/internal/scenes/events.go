@@ -39,7 +39,7 @@ func (e event) at() float64 { return e["at"].(float64) }
 
 // fetch updates the recording in the footage.
 func (t *take) fetch() {
-	recording, err := t.cluster.Recording(t.ctx, 0)
+	recording, err := t.cluster.Events(t.ctx, 0)
 	t.check(err)
 	t.footage.Recording = recording
 }

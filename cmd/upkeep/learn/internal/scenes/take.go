@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
 	"strings"
@@ -14,9 +13,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // take is one attempt to record a script. Its methods return no errors, so that a script reads like its story. Instead, they end the take
@@ -26,7 +25,7 @@ type take struct {
 	ctx     context.Context
 	script  script
 	dir     string // contains the data of its clusters
-	cluster *engine.Cluster
+	cluster *localcluster.Cluster
 	conns   []*grpc.ClientConn // to m1, m2, …
 	further []*grpc.ClientConn // see dial
 	// next is the cue of the next sentence.
@@ -80,13 +79,16 @@ func (t *take) start(s engine.Settings) {
 	var err error
 	s.DataDir, err = os.MkdirTemp(t.dir, "cluster")
 	t.check(err)
-	s.Members, s.Configure = t.script.members, t.script.configure
+	s.Configure = t.script.configure
+	if s.Configure == nil {
+		s.Configure = func(*config.Config) {} // flags would change the IDs in the recordings
+	}
 	s.BeginAtOnce = true // after one more heartbeat, the leader in lostWrite would check its quorum only after a follower has campaigned
-	s.Listen = func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }
-	t.cluster, err = engine.Start(s)
+	plan := localcluster.Plan{Members: t.script.members}
+	t.cluster, err = localcluster.StartVirtual(localcluster.Config{Plan: plan, Engine: s})
 	t.check(err)
-	for _, endpoint := range t.cluster.Endpoints() {
-		conn, err := local.Member{ClientURL: endpoint}.Dial()
+	for _, m := range t.cluster.List() {
+		conn, err := m.Dial()
 		t.check(err)
 		t.conns = append(t.conns, conn)
 	}
@@ -142,9 +144,7 @@ func (t *take) byChance(holds bool) {
 
 // do executes a command of the cluster, such as "kill 1".
 func (t *take) do(line string) {
-	command, err := verbs.ParseLine(line)
-	t.check(err)
-	_, err = t.cluster.Do(t.ctx, command)
+	_, err := t.cluster.Command(t.ctx, line)
 	t.check(err)
 }
 

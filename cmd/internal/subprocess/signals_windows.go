@@ -1,8 +1,9 @@
-package local
+package subprocess
 
 import (
 	"errors"
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/windows"
 )
@@ -17,7 +18,7 @@ var (
 )
 
 // control passes the process's handle to a system call. It is not an error if the process has already ended.
-func (p *process) control(call func(h windows.Handle) error) error {
+func (p *Process) control(call func(h windows.Handle) error) error {
 	var failed error
 	err := p.cmd.Process.WithHandle(func(h uintptr) { failed = call(windows.Handle(h)) })
 	if errors.Is(err, os.ErrProcessDone) || errors.Is(failed, windows.ERROR_ACCESS_DENIED) {
@@ -27,7 +28,7 @@ func (p *process) control(call func(h windows.Handle) error) error {
 }
 
 // native is like control, but calls a function of ntdll. Such functions return a status instead of an error.
-func (p *process) native(function *windows.LazyProc) error {
+func (p *Process) native(function *windows.LazyProc) error {
 	return p.control(func(h windows.Handle) error {
 		if status, _, _ := function.Call(uintptr(h)); status != 0 {
 			return os.NewSyscallError(function.Name, windows.NTStatus(status))
@@ -36,24 +37,30 @@ func (p *process) native(function *windows.LazyProc) error {
 	})
 }
 
-// terminate makes the process stop gracefully by closing its input, because Windows has no signals.
-func (p *process) terminate() error {
+// Terminate makes the process stop gracefully by closing its input, because Windows has no signals.
+func (p *Process) Terminate() error {
 	err := p.input.Close()
 	if errors.Is(err, os.ErrClosed) {
 		err = nil
 	}
-	return errors.Join(err, p.resume())
+	return errors.Join(err, p.Resume())
 }
 
 // terminateChildren does nothing, because Windows cannot signal a group of processes.
-func (p *process) terminateChildren() {}
+func (p *Process) terminateChildren() {}
 
-func (p *process) kill() error {
+func (p *Process) Kill() error {
 	return p.control(func(h windows.Handle) error { return windows.TerminateProcess(h, killedCode) })
 }
 
-func (p *process) pause() error  { return p.native(ntSuspend) }
-func (p *process) resume() error { return p.native(ntResume) }
+func (p *Process) Pause() error  { return p.native(ntSuspend) }
+func (p *Process) Resume() error { return p.native(ntResume) }
 
-// wasKilled reports whether kill ended the process. Call it only after the process has ended.
-func (p *process) wasKilled() bool { return p.cmd.ProcessState.ExitCode() == killedCode }
+// WasKilled reports whether kill ended the process. Call it only after the process has ended.
+func (p *Process) WasKilled() bool { return p.cmd.ProcessState.ExitCode() == killedCode }
+
+// Detached returns the attributes of a process that outlives this one and its terminal. It gets a hidden console,
+// because without one, each of its children would open a window.
+func Detached() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP | windows.CREATE_NO_WINDOW}
+}

@@ -1,4 +1,6 @@
-package local
+//go:build !js
+
+package localcluster
 
 import (
 	"context"
@@ -15,7 +17,7 @@ import (
 
 // changeVoters executes a command that may change the number of voters, and changes the wanted number likewise. Otherwise, a cluster that
 // forms by itself would soon undo the command.
-func (p processes) changeVoters(ctx context.Context, command verbs.Command) (said string, err error) {
+func (p *processes) changeVoters(ctx context.Context, command verbs.Command) (said string, err error) {
 	var before, after int
 	unknown := p.withMember(ctx, countVoters(&before))
 	if said, err = p.engine.Do(ctx, command); err != nil || unknown != nil {
@@ -49,7 +51,7 @@ func countVoters(count *int) func(context.Context, *grpc.ClientConn) error {
 }
 
 // withMember calls f with a connection to a member that serves clients and is not cut off from others.
-func (p processes) withMember(ctx context.Context, f func(context.Context, *grpc.ClientConn) error) error {
+func (p *processes) withMember(ctx context.Context, f func(context.Context, *grpc.ClientConn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	members, err := p.Members(ctx)
@@ -58,7 +60,8 @@ func (p processes) withMember(ctx context.Context, f func(context.Context, *grpc
 	}
 	for _, m := range members {
 		if m.State == serving.String() && (!m.Cut || len(members) == 1) {
-			conn, err := dial(p.options.spec(m.Number).servedAddress(), p.tls, p.engine.AsRoot()...)
+			address := reachable(p.config.Spec(m.Number).servedAddress())
+			conn, err := dial(address, p.config.Engine.ClientTLS, p.driver.AsRoot()...)
 			if err != nil {
 				return err
 			}

@@ -1,4 +1,4 @@
-package local
+package localcluster
 
 import (
 	"net"
@@ -8,8 +8,9 @@ import (
 
 // No other cluster can claim the block of a cluster that has not opened its ports yet.
 func TestBlockIsClaimed(t *testing.T) {
-	base := 0
-	_, release, err := withFreePorts(func(port int) ([]spec, error) { base = port; return nil, nil })
+	var plan Plan
+	release, err := plan.ChoosePorts()
+	base := plan.BasePort
 	if err != nil {
 		t.Fatal(err)
 	}

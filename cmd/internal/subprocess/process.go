@@ -1,4 +1,5 @@
-package local
+// Package subprocess starts, pauses and ends processes, in the same way on every system.
+package subprocess
 
 import (
 	"bufio"
@@ -13,11 +14,11 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/timers"
 )
 
-// spawner starts processes that the kernel kills when this process ends, for whatever reason.
+// Spawner starts processes that the kernel kills when this process ends, for whatever reason.
 //
 // The kernel ties a child to the thread that started it, not to the process, and would kill the child when that thread
 // ends. One goroutine therefore starts all children. It is locked to its thread and lives as long as the spawner.
-type spawner struct {
+type Spawner struct {
 	requests chan spawnRequest
 	done     sync.WaitGroup
 }
@@ -27,8 +28,9 @@ type spawnRequest struct {
 	result chan error
 }
 
-func newSpawner() *spawner {
-	s := &spawner{requests: make(chan spawnRequest)}
+// NewSpawner starts the thread.
+func NewSpawner() *Spawner {
+	s := &Spawner{requests: make(chan spawnRequest)}
 	self, _ := os.Executable() // if it is unknown, members only start more slowly
 	s.done.Go(func() {
 		runtime.LockOSThread()
@@ -49,30 +51,30 @@ func newSpawner() *spawner {
 	return s
 }
 
-// close ends the thread that has started the processes. Call it only after all of them have ended: otherwise, the kernel
+// Close ends the thread that has started the processes. Call it only after all of them have ended: otherwise, the kernel
 // kills the remaining ones.
-func (s *spawner) close() {
+func (s *Spawner) Close() {
 	close(s.requests)
 	s.done.Wait()
 }
 
-func (s *spawner) start(cmd *exec.Cmd) error {
+func (s *Spawner) start(cmd *exec.Cmd) error {
 	r := spawnRequest{cmd, make(chan error)}
 	s.requests <- r
 	return <-r.result
 }
 
-// process is one process of a member.
-type process struct {
+// Process is one process of a member.
+type Process struct {
 	cmd *exec.Cmd
 	// Closing input ends the process.
 	input  io.Closer
 	joined sync.WaitGroup
 }
 
-// startProcess starts the program with the member's flags. It calls onLine for each line of the output, and onExit
+// Start starts the program with the member's flags. It calls onLine for each line of the output, and onExit
 // after the process has ended. Both functions run on other goroutines.
-func startProcess(s *spawner, program string, args, environ []string, onLine func(string), onExit func(error)) (*process, error) {
+func (s *Spawner) Start(program string, args, environ []string, onLine func(string), onExit func(error)) (*Process, error) {
 	cmd := exec.Command(program, args...)
 	cmd.Env = environ
 	// The member gets its own process group, so that it does not receive Ctrl-C. Only this program receives it, and
@@ -87,7 +89,7 @@ func startProcess(s *spawner, program string, args, environ []string, onLine fun
 	if err := s.start(cmd); err != nil {
 		return nil, err
 	}
-	p := &process{cmd: cmd, input: input}
+	p := &Process{cmd: cmd, input: input}
 	p.joined.Go(func() {
 		var lines sync.WaitGroup
 		lines.Go(func() { readLines(reader, onLine) })
@@ -113,4 +115,8 @@ func readLines(r io.Reader, fn func(string)) {
 	}
 }
 
-func (p *process) pid() int { return p.cmd.Process.Pid }
+// Wait blocks until the process has ended and onExit has returned.
+func (p *Process) Wait() { p.joined.Wait() }
+
+// PID returns the ID of the process.
+func (p *Process) PID() int { return p.cmd.Process.Pid }

@@ -1,0 +1,107 @@
+package localcluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+)
+
+// Supports reports whether the members of the plan know a verb.
+func (p Plan) Supports(v verbs.Verb) bool { return p.Virtual || !v.Virtual }
+
+// Supports implements verbs.Cluster.
+func (c *Cluster) Supports(v verbs.Verb) bool { return c.engine.Supports(v) }
+
+// whileRunning returns a context that also ends when the cluster stops.
+func (c *Cluster) whileRunning(ctx context.Context) (_ context.Context, cancel func()) {
+	ctx, end := context.WithCancel(ctx)
+	stop := context.AfterFunc(c.life, end)
+	return ctx, func() { stop(); end() }
+}
+
+// Do implements verbs.Cluster.
+func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, err error) {
+	if err = context.Cause(c.life); err == nil && c.config.Allow != nil {
+		err = c.config.Allow(command)
+	}
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := c.whileRunning(ctx)
+	defer cancel()
+	if said, err = c.members.do(ctx, command); errors.Is(err, context.Canceled) {
+		err = cmp.Or(context.Cause(c.life), err)
+	}
+	return said, err
+}
+
+// Status implements verbs.Cluster.
+func (c *Cluster) Status(ctx context.Context) (verbs.Status, error) {
+	ctx, cancel := c.whileRunning(ctx)
+	defer cancel()
+	return c.engine.Status(ctx)
+}
+
+// Members implements control.Cluster. Unlike Status, it does not wait for the answers of processes.
+func (c *Cluster) Members(ctx context.Context) ([]control.Member, error) {
+	return c.members.states(ctx)
+}
+
+func consoleMember(m verbs.MemberStatus) control.Member {
+	return control.Member{
+		Number: m.Number, Name: m.Name, State: m.State, Cut: m.Cut,
+		ClientURL: m.ClientURL, PeerURL: m.PeerURL, DataDir: m.DataDir,
+	}
+}
+
+// Origin says where a line was typed.
+type Origin int
+
+const (
+	// AtPrompt is for a user who reads Config.Out.
+	AtPrompt Origin = iota
+	// InConsole is for a user who reads the returned answer, and sees when a member serves clients.
+	InConsole
+	// InShell is for a user or a script that sees only the returned answer.
+	InShell
+)
+
+// Command implements control.Cluster.
+func (c *Cluster) Command(ctx context.Context, line string) (string, error) {
+	return c.Execute(ctx, strings.Fields(line), InConsole)
+}
+
+// Execute executes the commands of a typed line, and returns their answers. It also prints them, unless they only
+// inform a user elsewhere. It does nothing if the line names a member that does not exist.
+func (c *Cluster) Execute(ctx context.Context, words []string, origin Origin) (string, error) {
+	commands, err := verbs.ParseWords(words)
+	if err != nil {
+		return "", err
+	}
+	if at := slices.IndexFunc(commands, c.namesStranger); at >= 0 {
+		commands = commands[at : at+1] // fails, and names the members
+	}
+	var texts []string
+	var failures []error
+	for _, command := range commands {
+		command.Typed = origin != InShell || command.Verb != "start" && command.Verb != "restart"
+		said, err := c.Do(ctx, command)
+		if err != nil {
+			failures = append(failures, err)
+			continue
+		}
+		if texts = append(texts, said); origin == AtPrompt || command.Verb != "status" && command.Verb != "timeline" {
+			c.members.show(command, said)
+		}
+	}
+	return strings.Join(texts, "\n"), errors.Join(failures...)
+}
+
+func (c *Cluster) namesStranger(command verbs.Command) bool {
+	return command.Member > 0 && !slices.ContainsFunc(c.List(), func(m Member) bool { return m.Number == command.Member })
+}

@@ -1,0 +1,131 @@
+package local
+
+import (
+	"context"
+	"crypto/subtle"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+)
+
+// serveControl lets other processes on this machine control the cluster. Besides the commands of package verbs, the
+// port has these routes for `upkeep local` itself:
+//
+//	GET  /local/describe    a description
+//	POST /local/line        executes the words in the parameters "word"
+//	POST /local/banner      waits until the cluster serves clients
+//	POST /local/quit        ends the run; the connection closes once the members have stopped
+//
+// The URL of a cluster that outlasts a test ends with a secret. So other users cannot control the cluster, and a URL from
+// an earlier run never reaches another cluster that has got the same port. Requests from pages in a browser are refused.
+func (i *instance) serveControl() (err error) {
+	if i.api.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		return fmt.Errorf("control port: %w", err)
+	}
+	secret := ""
+	if i.w.dir != nil || !i.w.forProgram() {
+		secret = "/" + control.NewToken()
+	}
+	i.url = i.api.url() + secret
+	if d := i.w.dir; d != nil {
+		if err := os.WriteFile(d.at(controlFile), []byte(i.url+"\n"), 0o600); err != nil {
+			return errors.Join(err, i.api.listener.Close())
+		}
+	}
+	routes := http.StripPrefix(secret, i.routes())
+	i.api.serve(func(w http.ResponseWriter, r *http.Request) {
+		code, message := control.Refusal(r)
+		start := r.URL.Path[:min(len(secret), len(r.URL.Path))]
+		if code == 0 && subtle.ConstantTimeCompare([]byte(start), []byte(secret)) != 1 {
+			code, message = http.StatusUnauthorized, "this is not the control URL of the cluster at this port"
+		}
+		if code != 0 {
+			verbs.Refuse(w, &verbs.Error{Code: code, Message: message})
+			return
+		}
+		routes.ServeHTTP(w, r)
+	})
+	return nil
+}
+
+// description describes a running cluster to other processes.
+type description struct {
+	Plan         localcluster.Plan
+	Virtual      bool
+	Speed        float64
+	Seed         uint64
+	StrictLeases bool
+	Console      string
+	Environ      []string // for clients
+	Log          string   // the path of the log, if there is one
+}
+
+// reply is the answer to a command.
+type reply struct {
+	Message string `json:"message"`
+	Error   string `json:"error,omitempty"`
+}
+
+func (i *instance) routes() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", verbs.Handler(i.Cluster))
+	mux.HandleFunc("GET /local/describe", func(w http.ResponseWriter, _ *http.Request) {
+		d := description{
+			Plan: i.Plan(), Virtual: i.w.Virtual, Speed: i.w.speed, Seed: i.w.seed, StrictLeases: i.w.strictLeases,
+			Console: i.console, Environ: i.clientEnviron(),
+		}
+		if i.w.log != nil {
+			d.Log = i.w.log.path
+		}
+		if i.w.dir == nil {
+			d.Plan.Flags = nil // they may have secrets, and only the command start needs them
+		}
+		_ = json.NewEncoder(w).Encode(d) // fails only if the client has disconnected
+	})
+	mux.HandleFunc("POST /local/line", func(w http.ResponseWriter, r *http.Request) {
+		said, err := i.Execute(r.Context(), r.URL.Query()["word"], localcluster.InShell)
+		answer(w, said, err)
+	})
+	mux.HandleFunc("POST /local/banner", func(w http.ResponseWriter, r *http.Request) {
+		if err := i.awaitMajority(r.Context()); err != nil {
+			answer(w, "", err)
+			return
+		}
+		answer(w, i.banner(r.Context(), localcluster.Palette{}), nil)
+	})
+	mux.HandleFunc("POST /local/quit", func(w http.ResponseWriter, r *http.Request) {
+		if i.w.quit == nil {
+			answer(w, "", errors.New("this cluster stops when the command ends for which it was started"))
+			return
+		}
+		answer(w, "the cluster has stopped", nil)
+		_ = http.NewResponseController(w).Flush() // as above
+		i.w.quit()
+		<-r.Context().Done()
+	})
+	return mux
+}
+
+func answer(w http.ResponseWriter, said string, err error) {
+	r := reply{Message: said}
+	if w.Header().Set("Content-Type", "application/json"); err != nil {
+		r.Error = err.Error()
+		w.WriteHeader(http.StatusConflict)
+	}
+	_ = json.NewEncoder(w).Encode(r) // fails only if the client has disconnected
+}
+
+// awaitMajority waits for the start of the cluster. It returns an error if too many members have failed since.
+func (i *instance) awaitMajority(ctx context.Context) error {
+	if err := i.Await(ctx); err != nil {
+		return err
+	}
+	return i.Majority(ctx)
+}

@@ -1,0 +1,118 @@
+package local
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// clientEnviron returns the variables with which etcdctl and upkeepctl reach the cluster.
+func (i *instance) clientEnviron() []string {
+	a := i.addresses()
+	if a.TLS == nil {
+		return []string{"ETCDCTL_ENDPOINTS=" + strings.Join(a.Endpoints, ",")}
+	}
+	return []string{
+		"ETCDCTL_ENDPOINTS=https://" + strings.Join(a.Endpoints, ",https://"),
+		"ETCDCTL_CACERT=" + a.TLS.CA, "ETCDCTL_CERT=" + a.TLS.Cert, "ETCDCTL_KEY=" + a.TLS.Key,
+	}
+}
+
+// ofAnotherCluster matches the variables that could lead clients elsewhere, or make them use TLS by mistake.
+var ofAnotherCluster = regexp.MustCompile(`^(ETCD|UPKEEP)CTL_(ENDPOINTS|DISCOVERY_SRV(_NAME)?|CACERT|CERT|KEY)=.`)
+
+// commandEnviron returns the whole environment for a command that uses the cluster.
+func (i *instance) commandEnviron() []string {
+	inherited := slices.DeleteFunc(os.Environ(), ofAnotherCluster.MatchString)
+	return slices.Concat(inherited, i.clientEnviron(), []string{controlVariable + "=" + i.url})
+}
+
+// replacing adds an empty value for each variable of this process that is about another cluster. Clients ignore those.
+func replacing(environ []string) []string {
+	for _, pair := range os.Environ() {
+		name, _, _ := strings.Cut(pair, "=")
+		same := func(own string) bool { return strings.HasPrefix(own, name+"=") }
+		if ofAnotherCluster.MatchString(pair) && !slices.ContainsFunc(environ, same) {
+			environ = append(environ, name+"=")
+		}
+	}
+	return environ
+}
+
+// shells maps the values of --shell to functions that return the command which sets a variable.
+var shells = map[string]func(name, value string) string{
+	"sh": func(name, value string) string { return "export " + name + "=" + quoted(value) },
+	"fish": func(name, value string) string {
+		return "set -gx " + name + " '" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "';"
+	},
+	"powershell": func(name, value string) string {
+		return "$env:" + name + " = '" + powerShellQuote.ReplaceAllString(value, "$0$0") + "'"
+	},
+}
+
+var powerShellQuote = regexp.MustCompile("['‘’‚‛]")
+
+// assignments returns a line for each variable.
+func assignments(shell, indent string, environ []string) (text string) {
+	for _, pair := range environ {
+		name, value, _ := strings.Cut(pair, "=")
+		text += indent + shells[shell](name, value) + "\n"
+	}
+	return text
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:=,@+-]+$`)
+
+// quoted quotes text for use as one word in a POSIX shell.
+func quoted(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// shellWords returns a command line from which a POSIX shell reads the given words.
+func shellWords(words []string) string {
+	all := make([]string, len(words))
+	for i, word := range words {
+		all[i] = quoted(word)
+	}
+	return strings.Join(all, " ")
+}
+
+// commandFor returns the command line that sends a command to the cluster in a directory.
+func commandFor(dir, command string) string {
+	if filepath.Clean(dir) == defaultOptions().Dir {
+		return "upkeep local " + command
+	}
+	return "upkeep local " + command + " --data-dir " + quoted(dir)
+}
+
+// absolute returns the absolute path of a file, for use in a terminal with another working directory.
+func absolute(path string) string {
+	if whole, err := filepath.Abs(path); err == nil {
+		return whole
+	}
+	return path
+}
+
+// findCtl returns the command that calls upkeepctl: its path if it is in the same directory as this program, otherwise
+// just its name.
+func findCtl() string {
+	program, _ := os.Executable() // on an error, the file is not found
+	path := filepath.Join(filepath.Dir(program), "upkeepctl"+filepath.Ext(program))
+	if _, err := os.Stat(path); err != nil {
+		return "upkeepctl"
+	}
+	if dir, err := os.Getwd(); err == nil {
+		if relative, err := filepath.Rel(dir, path); err == nil && !strings.HasPrefix(relative, "..") {
+			if separator := string(filepath.Separator); !strings.Contains(relative, separator) {
+				relative = "." + separator + relative // the shell would search for a name without a directory in PATH
+			}
+			return relative
+		}
+	}
+	return path
+}

@@ -1,0 +1,84 @@
+//go:build unix
+
+package local
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/creack/pty"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/proc"
+)
+
+// terminal is an interactive shell with job control.
+type terminal struct {
+	t      *testing.T
+	keys   io.Writer
+	output proc.Buffer
+}
+
+func (d *developer) openTerminal() *terminal {
+	shell := d.command("PS1='ready> ' HISTFILE= exec bash --norc --noediting -i")
+	screen := must[*os.File](d.t)(pty.StartWithSize(shell, &pty.Winsize{Rows: 50, Cols: 200}))
+	term := &terminal{t: d.t, keys: screen}
+	go func() { _, _ = io.Copy(&term.output, screen) }() // ends with the last process of the terminal
+	d.t.Cleanup(func() {
+		_ = shell.Process.Signal(syscall.SIGHUP) // the shell passes it on to its jobs
+		screen.Close()
+		_ = shell.Wait()
+	})
+	return term
+}
+
+// types presses keys, and waits for a text in the output that follows.
+func (term *terminal) types(keys, want string) {
+	term.t.Helper()
+	before := len(term.output.String())
+	fmt.Fprint(term.keys, keys)
+	wait.ForSuccess(term.t, want, func() error {
+		if text := term.output.String()[before:]; !strings.Contains(text, want) {
+			return fmt.Errorf("after %q, the terminal shows\n%s", keys, text)
+		}
+		return nil
+	})
+}
+
+func TestJobControl(t *testing.T) {
+	d := newDeveloper(t)
+	term := d.openTerminal()
+	const local = "upkeep local --members 1 --base-port $port"
+
+	term.types(local+" &\n", "Ctrl-C stops all")
+	d.run("ctl put k v")
+	term.types("jobs\n", "Running")
+	term.types("fg\n", "upkeep> ")
+	term.types("status\r", "leader")
+	term.types("\x03", "ready> ")
+
+	// The job is already reading the terminal when it moves to the background.
+	term.types(local+" >log\ncompact\n", "")
+	d.eventually("grep 'was compacted' log")
+	term.types("\x1a", "Stopped")
+	term.types("bg\n", "log &")
+	d.run("ctl put k v")
+	term.types("jobs\n", "Running")
+	term.types("kill %%; wait $!; echo status=$?\n", "status=0")
+
+	term.types("nohup "+local+" &\n", "nohup.out")
+	d.eventually("grep 'Ctrl-C stops all' nohup.out")
+	term.types("kill -HUP $!; echo sent=$?\n", "sent=0")
+	d.run("upkeep local restart 1; upkeep local stop", "the cluster has stopped")
+
+	term.types(`upkeep local exec --virtual -- sh -c 'trap "upkeepctl put k v; exit" INT; echo runs=$?; `+
+		"while :; do sleep 0.1; done'\n", "runs=0")
+	term.types("\x03", "OK")
+
+	term.types("upkeep local start; kill -HUP $$\n", "in the background")
+	d.run("upkeep local restart 1; ctl get k", "k\nv")
+}
