@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"os"
+	"testing"
 	"time"
 
 	"google.golang.org/grpc/metadata"
@@ -31,5 +32,13 @@ func (m *Member) DefragFor(d time.Duration) {
 	defer cancel()
 	if _, err := m.Client().Defragment(metadata.AppendToOutgoingContext(ctx, config.DefragTimeKey, d.String()), m.ClientURL()); err != nil {
 		m.cluster.t.Fatalf("cluster: defragmenting %s: %v", m.Name, err)
+	}
+}
+
+// skipOnEtcd skips a test that is meant to run on etcd. If it passed, it would seem to have done so.
+func skipOnEtcd(t testing.TB) {
+	t.Helper()
+	if os.Getenv("UPKEEP_ETCD") != "" {
+		t.Skip("cluster: UPKEEP_ETCD is set, but only Upkeep can run inside a test; package upkeeptest can run etcd")
 	}
 }

@@ -50,8 +50,11 @@ func TestExploreWithoutFinding(t *testing.T) {
 		"has passed under 2 schedules": {"--runs=2", "--", "sh", "-c", `until curl -s "http://$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"aw=="}'; do :; done`},
 		"fails without any fault":      {"--", "sh", "-c", "exit 1"},
 		`"slow" is not one of`:         {"--faults=late,slow", "--", "true"},
-		"does not start":               {"--", "./missing"},
-		"needs a test command":         nil,
+		"without sending a request": {
+			"--", "sh", "-c", `[ "$UPKEEP_FAULTS" ] || curl -s "http://$ETCDCTL_ENDPOINTS/v3/kv/put" -d '{"key":"aw=="}'`,
+		},
+		"does not start":       {"--", "./missing"},
+		"needs a test command": nil,
 	} {
 		out, err := exec.CommandContext(t.Context(), "upkeep", append([]string{"local", "--virtual", "--explore", "--members=1"}, args...)...).CombinedOutput()
 		if !strings.Contains(string(out), want) || (err == nil) != strings.Contains(want, "passed") {

@@ -33,6 +33,12 @@ var bugs = map[string]struct {
 	"skips-rest":      {"Clean", map[string]string{"Job": "are raised"}},
 }
 
+// symptoms contains the messages with which the ordinary test of each part reports its bugs.
+var symptoms = map[string]string{
+	"Cache": "wrong result: the cache has", "Export": "wrong result: [", "Archive": "wrong result: archive/fig",
+	"Stock": "wrong result: stock/fig", "Prices": "the price is not set", "Clean": "are raised",
+}
+
 var exploreAll = flag.Bool("explore-all", false, "let TestCatalog explore all tests of the service for each bug, and try 50 schedules without a bug")
 
 // TestCatalog checks the recipes of the manual and --explore on the example service.
@@ -43,7 +49,7 @@ func TestCatalog(t *testing.T) {
 	t.Parallel()
 	tests := suites["go"](t, catalog).command[0]
 	// expect runs a command, which must succeed if there is no bug, and fail otherwise.
-	expect := func(t *testing.T, bug, etcd, message string, command ...string) {
+	expect := func(t *testing.T, bug, etcd, message string, command ...string) string {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
@@ -51,9 +57,11 @@ func TestCatalog(t *testing.T) {
 		if etcd != "" {
 			cmd.Env = append(cmd.Env, "ETCD_ELECTION_TIMEOUT=5000", "ETCD_UNSAFE_NO_FSYNC=true")
 		}
-		if out, err := cmd.CombinedOutput(); (err == nil) != (bug == "") || !strings.Contains(string(out), message) || strings.Contains(string(out), "--- SKIP") {
+		out, err := cmd.CombinedOutput()
+		if (err == nil) != (bug == "") || !strings.Contains(string(out), message) || strings.Contains(string(out), "--- SKIP") {
 			t.Errorf("BUG=%s %s: %v, want %q in\n%s", bug, command, err, message, out)
 		}
+		return string(out)
 	}
 	recipes := func(t *testing.T, etcd string) {
 		t.Parallel()
@@ -82,7 +90,10 @@ func TestCatalog(t *testing.T) {
 			searches.Go(func() {
 				// Without faults, the tests must pass however busy the machine is.
 				command := []string{"--", "sh", "-c", `exec "$0" -test.run=TestPart$1 ${UPKEEP_FAULTS:+-patience=2s}`, tests, only}
-				expect(t, name, "", "fails with the faults", slices.Concat(explore, command)...)
+				out := expect(t, name, "", "fails with the faults", slices.Concat(explore, command)...)
+				if !strings.Contains(out, symptoms[bug.part]) {
+					t.Errorf("BUG=%s: the failure is not %q:\n%s", name, symptoms[bug.part], out)
+				}
 			})
 		}
 		searches.Wait()

@@ -197,5 +197,10 @@ func TestGoExample(t *testing.T) {
 	t.Parallel()
 	example := suites["go"](t, packages+"go/upkeeptest")
 	example.environ = append(example.environ, "UPKEEP="+proc.Build(t, "upkeep"))
+	inputs := filepath.Join(t.TempDir(), "inputs")
+	example.command = append(example.command, "-test.testlogfile="+inputs)
 	example.pass(t)
+	if read, err := os.ReadFile(inputs); !bytes.Contains(read, []byte("getenv UPKEEP_ETCD\n")) {
+		t.Errorf("with UPKEEP_ETCD, go test would answer from its cache: %v\n%s", err, read)
+	}
 }

@@ -36,8 +36,11 @@ func (c *Cluster) compareExpected(ctx context.Context, culprit string) {
 	})
 }
 
-func (c *Cluster) check(_ context.Context, command verbs.Command) (string, error) {
-	if unmet := c.changes.End(command.What == "after-cleanup"); len(unmet) > 0 {
+// check also reads the store. The requests alone do not show a write whose answer was an error, or that went past the
+// relays, or the expiry of a lease that the engine has not seen granted.
+func (c *Cluster) check(ctx context.Context, command verbs.Command) (string, error) {
+	c.compareExpected(ctx, "a request or an expiry")
+	if unmet := append(c.changes.End(command.What == "after-cleanup"), c.injector.TakeUnused()...); len(unmet) > 0 {
 		return "", verbs.Conflict("%s", strings.Join(unmet, "\n"))
 	}
 	return "all expected keys have stayed", nil

@@ -66,18 +66,38 @@ var processCommands = map[string]commandFunc{
 // sleep is the command "advance" in real time.
 func sleep(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
 	longest := c.settings.LongestAdvance
-	if command.By > longest {
+	if leastTime(c, ctx, command) > longest {
 		return "", tooLong(command, longest)
 	}
 	return c.advance(ctx, command, longestLook/10, func(waited time.Duration) error {
 		switch {
 		case waited > longest:
-			return cmp.Or(c.majority(ctx), tooLong(command, longest))
+			return cmp.Or(c.majority(ctx), verbs.Conflict("the condition %s still does not hold after %v; "+
+				"if it needs more time, raise UPKEEP_LONGEST_ADVANCE", command.Until, longest))
 		case command.Until == "idle":
 			return nil
 		}
 		return c.majority(ctx) // only a command can bring the members back
 	})
+}
+
+// leastTime returns how long the command "advance" is known to take. Only that can be a reason to skip a test.
+func leastTime(c *Cluster, ctx context.Context, command verbs.Command) (least time.Duration) {
+	switch command.Until {
+	case "idle":
+		for _, m := range c.running() {
+			least = max(least, time.Until(time.Unix(0, m.blockedUntil.Load())))
+		}
+	case "key-gone":
+		ctx, cancel := context.WithTimeout(ctx, c.patience)
+		defer cancel()
+		if pair, err := c.holder(ctx, command.Key); err == nil && pair.Lease != 0 && string(pair.Key) == command.Key {
+			if left, err := c.client().TimeToLive(ctx, clientv3.LeaseID(pair.Lease)); err == nil {
+				least = time.Duration(left.TTL) * time.Second
+			}
+		}
+	}
+	return max(least, command.By)
 }
 
 func tooLong(command verbs.Command, longest time.Duration) error {

@@ -40,6 +40,8 @@ type Injector struct {
 
 	mu    sync.Mutex
 	rules []*rule
+	// ordered also contains the rules that have been healed, until TakeUnused.
+	ordered []*rule
 	// healed is closed, and replaced, when all faults end.
 	healed  chan struct{}
 	watches map[*watchStream]bool
@@ -54,7 +56,21 @@ func New(c Config) *Injector {
 // BeginTest ends all faults, and starts the schedule again.
 func (i *Injector) BeginTest() {
 	i.Heal()
+	i.TakeUnused()
 	i.requests.Store(0)
+}
+
+// TakeUnused describes the faults that were ordered since its last call, and that no request has matched.
+func (i *Injector) TakeUnused() (unused []string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for _, r := range i.ordered {
+		if !r.used {
+			unused = append(unused, fmt.Sprintf("the test has ordered %q, but no request has suffered it", r.Command))
+		}
+	}
+	i.ordered = nil
+	return unused
 }
 
 // For counts a request, and returns its fault. The test's own fault goes first.
@@ -69,6 +85,7 @@ type rule struct {
 	from   Client // nil for all clients
 	left   int    // the number of further faults; negative if there is no limit
 	random *rand.Rand
+	used   bool // a request has matched; with a share, chance may have spared it
 }
 
 // strikes reports whether the rule causes a fault for an access, and counts that fault.
@@ -79,8 +96,10 @@ func (r *rule) strikes(a Access) bool {
 		r.Member != 0 && fmt.Sprint("m", r.Member) != a.Member,
 		r.Prefix != "" && !slices.ContainsFunc(a.keys, func(key string) bool { return strings.HasPrefix(key, r.Prefix) }),
 		r.Only != "" && r.Only != a.Call && r.Only != map[bool]string{false: "reads", true: "writes"}[a.Write],
-		!a.Write && r.What == verbs.LostAnswer && r.Only != "snapshot",
-		r.Share != 0 && r.random.Float64() >= r.Share:
+		!a.Write && r.What == verbs.LostAnswer && r.Only != "snapshot":
+		return false
+	}
+	if r.used = true; r.Share != 0 && r.random.Float64() >= r.Share {
 		return false
 	}
 	r.left--
@@ -232,7 +251,7 @@ func (i *Injector) Order(command verbs.Command, from Client) (string, error) {
 	}
 	i.mu.Lock()
 	r.random = rand.New(rand.NewPCG(i.Seed, uint64(len(i.rules)))) //nolint:gosec // the seed must repeat the faults
-	i.rules = append(i.rules, r)
+	i.rules, i.ordered = append(i.rules, r), append(i.ordered, r)
 	i.mu.Unlock()
 	if command.What == verbs.Compacted {
 		i.cancelWatchers(func(a Access) bool { return i.next(a, true).Kind != "" })

@@ -78,6 +78,9 @@ func (o *options) setFaults(list string) error {
 	return nil
 }
 
+var errNoRequest = errors.New("the command has passed without sending a request; if it caches results, turn that " +
+	"off, as with go test -count=1")
+
 // explorer runs the command of --explore.
 type explorer struct {
 	*workspace
@@ -98,7 +101,11 @@ func (e *explorer) search(ctx context.Context) error {
 	o, settings := e.options, e.config.Engine
 	if settings.Schedule != nil {
 		outcome, err := e.run(ctx, settings.Schedule)
-		if fmt.Print(outcome.Output); err == nil && outcome.Failure != "" {
+		if fmt.Print(outcome.Output); errors.Is(err, errNoRequest) { // a single run has the status of its command
+			fmt.Fprintln(os.Stderr, "upkeep local: warning:", err)
+			return nil
+		}
+		if err == nil && outcome.Failure != "" {
 			err = fmt.Errorf("the command fails with %s=%s (%s)", faultsVariable, settings.Schedule, outcome.Failure)
 		}
 		return err
@@ -160,6 +167,9 @@ func (e *explorer) run(ctx context.Context, schedule faults.Schedule) (outcome e
 		outcome.Output += timeline + "\n"
 	}
 	outcome.Writes, outcome.Traits, err = readRequests(requests)
+	if err == nil && schedule != nil && outcome.Failure == "" && len(outcome.Writes) == 0 {
+		err = errNoRequest
+	}
 	return outcome, err
 }
 

@@ -56,6 +56,10 @@ func (p *process) giveBack() {
 }
 
 func (p *process) start(flags []string) (err error) {
+	// go test repeats a cached result unless the test itself has read a variable that has changed.
+	for _, name := range []string{"ETCD", "LIKE", "FAULTS", "EXPLORE_REQUESTS", "LONGEST_ADVANCE"} {
+		_ = os.Getenv("UPKEEP_" + name)
+	}
 	program := cmp.Or(os.Getenv("UPKEEP"), "upkeep")
 	cmd := exec.Command(program, append([]string{"local", "--virtual", "--json", "--clock=0", "--end-with-parent"}, flags...)...)
 	cmd.Stderr = os.Stderr

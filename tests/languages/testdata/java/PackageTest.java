@@ -48,6 +48,7 @@ class PackageTest {
     var refusal = assertThrows(UpkeepException.class, () -> etcd.crashOwner("é\\"));
     assertTrue(refusal.getMessage().startsWith("there is no key \"é\\\\\""), refusal.getMessage());
     assertTrue(etcd.fail("late", Option.by(Duration.ofSeconds(1)), Option.share(0.5)).contains("50%"));
+    assertTrue(assertThrows(UpkeepException.class, etcd::check).getMessage().contains("no request has suffered it"));
     etcd.client("d");
     assertTrue(etcd.disconnect("d").contains("refused until heal"));
     etcd.defrag(Option.by(Duration.ofSeconds(1))); // needs LIKE_ETCD
