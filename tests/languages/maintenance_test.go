@@ -76,6 +76,12 @@ func TestCatalog(t *testing.T) {
 	}
 	t.Run("recipes", func(t *testing.T) { recipes(t, "") })
 	t.Run("recipes on etcd", func(t *testing.T) { recipes(t, proc.Peer(t, "etcd")) })
+	for _, older := range []string{"etcd-3.5", "etcd-3.6"} {
+		t.Run("recipes on "+older, func(t *testing.T) {
+			t.Parallel()
+			expect(t, "", proc.Peer(t, older), "PASS: TestRecipeEmbed", tests, "-test.v", "-test.run=TestRecipe")
+		})
+	}
 	t.Run("explore", func(t *testing.T) {
 		t.Parallel()
 		proc.Needs(t, "sh")

@@ -44,12 +44,16 @@ type Settings struct {
 	LikeEtcd bool
 	// Copied is the option of the same name of all virtual members. It runs in virtual time, and may be nil.
 	Copied func(done, total int64)
-	// Configure changes the configuration of every member. It may be nil.
+	// Configure changes the configuration of every member. For processes, it tells the engine their
+	// configuration, which the relays follow. It may be nil.
 	Configure func(*config.Config)
 	// MemberTLS and ClientTLS enable TLS. The certificate of the members must contain their addresses in the bubble: 127.0.1.1,
 	// 127.0.1.2 and so on.
 	MemberTLS tlsconfig.Settings
 	ClientTLS *tls.Config
+	// Identities are the certificates that clients of processes may have. A relay presents the one that its client has
+	// presented, and otherwise the first, which must have no common name.
+	Identities []tls.Certificate
 	// Logger receives the logs of the members; nil discards them.
 	Logger *zap.Logger
 	// DataDir is an existing directory. Close does not delete it.

@@ -18,14 +18,16 @@ type port struct {
 	name   string
 	member *member
 	// down is set while the member is stopped. Connections of clients are then refused.
-	down bool
+	down   bool
+	closed bool
 }
 
 // Close closes the port, unless clients reach the member directly.
 func (p *port) Close() error {
-	if p.Listener == nil {
+	if p.Listener == nil || p.closed {
 		return nil
 	}
+	p.closed = true
 	return p.Listener.Close()
 }
 
@@ -94,16 +96,21 @@ func (c *Cluster) serve() {
 	}
 	for _, e := range all {
 		if e.Listener != nil && e.to.member != nil && !e.served {
-			e.served = true
-			c.serving.Go(func() { c.accept(e) })
+			c.serveLocked(e)
 		}
 	}
 }
 
+func (c *Cluster) serveLocked(e *entrance) {
+	listener := e.Listener
+	e.served = true
+	c.serving.Go(func() { c.accept(listener, e) })
+}
+
 // accept serves an entrance until it is closed.
-func (c *Cluster) accept(e *entrance) {
+func (c *Cluster) accept(listener net.Listener, e *entrance) {
 	for {
-		tcp, err := e.Accept()
+		tcp, err := listener.Accept()
 		if err != nil {
 			return
 		}

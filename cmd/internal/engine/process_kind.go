@@ -13,11 +13,13 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // processKind is the kind of members that are processes of Upkeep or etcd, in real time.
 type processKind struct {
 	*Cluster
+	flags     *config.Config // of the members
 	following sync.WaitGroup
 	relays    struct {
 		sync.Mutex // a reset starts the members concurrently

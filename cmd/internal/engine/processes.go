@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -19,6 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 const (
@@ -40,7 +42,10 @@ func Drive(s Settings, r Runner) (Processes, error) {
 	if err != nil {
 		return Processes{}, err
 	}
-	k := &processKind{Cluster: c}
+	k := &processKind{Cluster: c, flags: config.Default()}
+	if s.Configure != nil {
+		s.Configure(k.flags)
+	}
 	c.kind, c.patience, c.runner, c.timeline.RealTime = k, processPatience, r, true
 	c.lastNumber = s.Members // the last members may have been removed in an earlier run
 	c.network.Store(memnet.New(1))
@@ -77,7 +82,12 @@ func (p Processes) AsRoot() []grpc.DialOption { return p.root.dialOptions() }
 
 // attach puts a relay in front of a member that is a process, and prepares the clients of commands.
 func (c *processKind) attach(m *member) error {
-	m.Member, m.look, m.busy = relayed{m.Member, c, m}, m.ask, m.hasTask
+	m.Member, m.busy = relayed{m.Member, c, m}, m.hasTask
+	m.look = func(ctx context.Context, _ bool) view {
+		v := m.ask(ctx)
+		v.Quota = cmp.Or(v.Quota, c.flags.QuotaBackendBytes) // etcd reports it only from 3.6 on
+		return v
+	}
 	m.config = clientv3.Config{
 		Endpoints: []string{m.Place().ClientURL}, TLS: c.settings.ClientTLS, Logger: zap.NewNop(),
 		DialOptions: append(c.root.dialOptions(), nearby...),
@@ -114,7 +124,7 @@ func (r relayed) Start() error {
 	if err := r.c.ensureRelay(r.m); err != nil {
 		return err
 	}
-	return r.Member.Start()
+	return cmp.Or(r.Member.Start(), r.c.syncPort(r.m))
 }
 
 // Stop also stops the relay gracefully, so that clients send their next requests to other members, as they would without a relay.
@@ -127,7 +137,7 @@ func (r relayed) Stop() error {
 	front.serving.Go(front.calls.GracefulStop)
 	defer front.close()
 	defer r.c.network.Load().Crash(r.m.host)
-	return r.Member.Stop()
+	return cmp.Or(r.Member.Stop(), r.c.syncPort(r.m))
 }
 
 func (r relayed) Kill() error {
@@ -135,7 +145,7 @@ func (r relayed) Kill() error {
 	network.Crash(r.m.host)
 	network.Rejoin(r.m.host)
 	r.c.chronicle.Forget(r.m.name)
-	return r.Member.Kill()
+	return cmp.Or(r.Member.Kill(), r.c.syncPort(r.m))
 }
 
 func (r relayed) Pause() error {
@@ -148,10 +158,30 @@ func (r relayed) Resume() error {
 	return r.Member.Resume()
 }
 
+// syncPort keeps the port in front of a process open only while the process runs, so that clients are refused as they
+// would be without a relay.
+func (c *processKind) syncPort(m *member) error {
+	c.ports.Lock()
+	defer c.ports.Unlock()
+	p, wanted := c.ports.byName[m.name], m.runs() || c.replacing.Load()
+	switch {
+	case c.ports.closed || p == nil || p.Listener == nil || p.closed != wanted:
+		return nil
+	case !wanted:
+		return p.Close()
+	}
+	l, err := c.settings.Listen(m.number)
+	if err == nil {
+		p.Listener, p.closed = l, false
+		c.serveLocked(&p.entrance)
+	}
+	return err
+}
+
 var alarmKind = regexp.MustCompile(`alarm:\s*(\w+)`)
 
 // ask returns the view of a process. It does not use the methods of etcd's client, which would wait for a process that is not listening.
-func (m *member) ask(ctx context.Context, _ bool) view {
+func (m *member) ask(ctx context.Context) view {
 	if last := m.lastView.Load(); last != nil && m.blocked() {
 		return *last
 	}
@@ -197,8 +227,12 @@ func (m *member) hasTask(ctx context.Context) bool {
 
 // follow notices what processes do by themselves, until the cluster is closed. Virtual members report such events.
 func (c *processKind) follow() {
+	hasRun := map[int]bool{} // the port of a process that is about to start for the first time must stay open
 	for routine.Sleep(c.leases.ctx, followInterval) == nil {
 		for _, m := range c.members() {
+			if hasRun[m.number] = hasRun[m.number] || m.runs(); hasRun[m.number] {
+				_ = c.syncPort(m) // if the port is taken, the start has reported that
+			}
 			if !m.runs() {
 				c.network.Load().Crash(m.host)
 			}

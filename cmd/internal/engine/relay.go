@@ -17,8 +17,6 @@ import (
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
@@ -39,19 +37,12 @@ import (
 // Requests with JSON become gRPC calls first, so that they can suffer faults, too. Other HTTP requests are forwarded as they are.
 type relay struct {
 	observer observer
-	process  *grpc.ClientConn
+	process  upstream
 	calls    *grpc.Server
 	gateway  *gateway.Gateway
 	web      *http.Server
 	serving  sync.WaitGroup
 }
-
-const (
-	// windowBytes limits the data that a relay reads ahead on a stream, so that the process notices a slow client.
-	windowBytes = 256 << 10
-	// largestJSONMessage is the limit for a request with JSON, after decoding. It is far above the usual limit of a member.
-	largestJSONMessage = 64 << 20
-)
 
 func (c *processKind) openRelay(m *member) (*relay, error) {
 	target, err := url.Parse(m.Place().ClientURL)
@@ -62,35 +53,41 @@ func (c *processKind) openRelay(m *member) (*relay, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, security := net.Listener(patient{l}), insecure.NewCredentials()
+	l = patient{l}
 	if c.settings.ClientTLS != nil {
-		keys, err := tlsconfig.Open(tlsconfig.Client, c.settings.MemberTLS, tlsconfig.Protocol{}, zap.NewNop())
+		keys, err := tlsconfig.Open(tlsconfig.Client, c.settings.MemberTLS, c.flags.TLS, zap.NewNop())
 		if err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
-		l, security = tlsconfig.NewListener(l, keys.Server(), func(net.Addr, string, error) {}), credentials.NewTLS(c.settings.ClientTLS)
+		l = tlsconfig.NewListener(l, keys.Server(), func(net.Addr, string, error) {})
 	}
 	r := &relay{observer: observer{c.Cluster, m.name}}
-	r.process, err = grpc.NewClient(target.Host, append([]grpc.DialOption{
-		grpc.WithTransportCredentials(security), grpc.WithStaticStreamWindowSize(windowBytes), grpc.WithStaticConnWindowSize(16 * windowBytes),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.WaitForReady(true)),
-	}, nearby...)...)
+	r.process, err = dialUpstream(target.Host, c.settings)
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	r.calls = grpc.NewServer(
 		grpc.UnknownServiceHandler(r.serve), r.observer.ServerOption(), grpc.Creds(tlsconfig.Terminated()), grpc.MaxRecvMsgSize(math.MaxInt32),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Millisecond, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: max(c.flags.GRPCKeepAliveMinTime, 1)}),
+		grpc.MaxConcurrentStreams(uint32(c.flags.MaxConcurrentStreams)),
 	)
 	loopback := bufconn.Listen(chunkBytes)
 	r.gateway = gateway.New(gateway.Config{
-		Dial: loopback.DialContext, ClientKey: rpc.GatewayClient, MaxMessageBytes: largestJSONMessage, MaxTxnOps: math.MaxInt16,
+		Dial: loopback.DialContext, ClientKey: rpc.GatewayClient,
+		MaxMessageBytes: rpc.MaxMessageBytes(int(c.flags.MaxRequestBytes)), MaxTxnOps: int(c.flags.MaxTxnOps),
+		IgnoresCommonName: func() bool { return c.settings.MemberTLS.ClientCertAuth && r.process.authenticates() },
 	})
 	silent, proxy := log.New(io.Discard, "", 0), httputil.NewSingleHostReverseProxy(target)
 	proxy.Transport, proxy.ErrorLog = &http.Transport{TLSClientConfig: c.settings.ClientTLS, DisableKeepAlives: true}, silent
 	routes := http.NewServeMux()
 	routes.Handle("/", proxy)
-	routes.Handle("/v3/", r.gateway)
+	if c.flags.EnableGRPCGateway {
+		api := httpapi.ClientHandler(httpapi.Config{
+			Gateway: r.gateway, Metrics: proxy, Origins: c.flags.CORSOrigins, Hosts: c.flags.HostWhitelist,
+		})
+		routes.Handle("/v3/", api)
+		routes.Handle("/v3beta/", api)
+	}
 	r.web = &http.Server{Handler: routes, ErrorLog: silent, ReadHeaderTimeout: time.Minute}
 	if c.settings.ClientTLS != nil {
 		httpapi.PrepareTLS(r.web, true)
@@ -107,7 +104,7 @@ func (r *relay) close() {
 	r.web.Close()
 	r.gateway.Close()
 	r.calls.Stop()
-	r.process.Close()
+	r.process.close()
 	r.serving.Wait()
 }
 
@@ -156,7 +153,7 @@ func (r *relay) serve(_ any, client grpc.ServerStream) error {
 	}
 	response, err := r.observer.unary(client.Context(), request, &grpc.UnaryServerInfo{FullMethod: name}, func(ctx context.Context, request any) (any, error) {
 		response := m.response.New().Interface()
-		if err := r.process.Invoke(onward(ctx), m.name, request, response); err != nil {
+		if err := r.process.of(ctx).Invoke(onward(ctx), m.name, request, response); err != nil {
 			return nil, err
 		}
 		r.observer.root.learn(request)
@@ -180,7 +177,7 @@ func onward(ctx context.Context) context.Context {
 func (r *relay) forwardStream(m method, client grpc.ServerStream) error {
 	ctx, cancel := context.WithCancel(onward(client.Context()))
 	defer cancel()
-	process, err := r.process.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, m.name)
+	process, err := r.process.of(ctx).NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, m.name)
 	if err != nil {
 		return err
 	}

@@ -123,6 +123,20 @@ func (c Certificates) Console(client *tls.Config) (*tls.Config, error) {
 	return config, err
 }
 
+// identities returns all certificates that the authority has issued, beginning with the one without a name.
+func (c Certificates) identities() (all []tls.Certificate, err error) {
+	for _, files := range [][2]string{
+		{c.consoleCert, c.consoleKey}, {c.ClientCert, c.ClientKey}, {c.memberCert, c.memberKey},
+	} {
+		pair, err := tls.LoadX509KeyPair(files[0], files[1])
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, pair)
+	}
+	return all, nil
+}
+
 // make creates new files. It does not store the authority's key, so no further certificates can be issued.
 func (c Certificates) make() error {
 	if err := os.MkdirAll(filepath.Dir(c.Authority), 0o700); err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
 
 // Config configures a cluster. Only the plan is required.
@@ -86,8 +85,8 @@ func newCluster(config Config) (_ *Cluster, err error) {
 		if s.ClientTLS, err = files.Client(); err != nil {
 			return nil, err
 		}
-		s.MemberTLS = tlsconfig.Settings{
-			CertFile: files.memberCert, KeyFile: files.memberKey, TrustedCAFile: files.Authority, ClientCertAuth: true,
+		if s.Identities, err = files.identities(); err != nil {
+			return nil, err
 		}
 	}
 	if s.Listen == nil && (config.Virtual || config.Relayed) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -46,11 +47,15 @@ func joinExisting(entries []string) []string {
 // arguments returns a command line. The flags in others tell the member how to find the other members. It ignores them
 // once it has data.
 func (p Plan) arguments(s Spec, others []string) []string {
+	logs := "--log-format=json"
+	if p.Programs[s.Number] != "" {
+		logs = "--logger=zap" // etcd has --log-format only from 3.6 on
+	}
 	args := append([]string{
 		"--name=" + s.Name, "--data-dir=" + s.DataDir,
 		"--listen-client-urls=" + s.servedURL(), "--advertise-client-urls=" + s.ClientURL(),
 		"--listen-peer-urls=" + s.linkedURL(), "--initial-advertise-peer-urls=" + s.PeerURL(),
-		"--log-format=json", "--log-outputs=stderr",
+		logs, "--log-outputs=stderr",
 	}, others...)
 	if p.TLS {
 		args = append(args, p.Certificates().memberFlags()...)
@@ -67,8 +72,31 @@ func (s Spec) linkedURL() string { return s.scheme + s.linkedAddress() }
 // Parse returns the configuration of a member that also has the flags in more.
 func (p Plan) Parse(number int, environ []string, more ...string) (*config.Config, error) {
 	p.BasePort = cmp.Or(p.BasePort, DefaultPort)
+	if p.Programs[number] != "" {
+		p.Flags = withoutUnknown(p.Flags)
+	}
 	return config.Parse(append(p.Arguments(number), more...), environ)
 }
+
+// withoutUnknown removes the flags that Upkeep does not have, with their values. Other versions of etcd may have them.
+func withoutUnknown(flags []string) (kept []string) {
+	known := map[string]bool{"help": true, "version": true, "config-file": true}
+	for _, f := range config.Flags() {
+		known[f.Name] = true
+	}
+	keep := true
+	for _, word := range flags {
+		if name := flagName.FindStringSubmatch(word); name != nil {
+			keep = known[name[1]]
+		}
+		if keep {
+			kept = append(kept, word)
+		}
+	}
+	return kept
+}
+
+var flagName = regexp.MustCompile(`^--?([a-z][^=]*)`)
 
 // CheckFlags checks the flags that the user passes to the members. It is called before any member is started, so that a
 // mistake is reported only once. It also refuses flags that upkeep local must set itself, such as the addresses of the

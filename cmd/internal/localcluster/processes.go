@@ -18,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // Start starts the members of a plan. It does not wait until processes serve clients; see [Cluster.Await].
@@ -31,6 +32,13 @@ func Start(cfg Config) (_ *Cluster, err error) {
 		}
 	}
 	cfg.Engine.LikeEtcd = cfg.Like != "" && len(cfg.Programs) == 0
+	flags, err := cfg.Parse(1, cfg.Environ)
+	if err != nil && cfg.Manual { // the program of a lab may have other flags
+		flags = config.Default()
+	} else if err != nil {
+		return nil, err
+	}
+	cfg.Engine.MemberTLS, cfg.Engine.Configure = flags.ClientTLS, func(c *config.Config) { *c = *flags }
 	c, err := newCluster(cfg)
 	if err != nil {
 		return nil, err

@@ -167,7 +167,7 @@ func TestExec(t *testing.T) {
 }
 
 func TestExecOnEtcd(t *testing.T) {
-	for _, name := range []string{"etcd"} {
+	for _, name := range []string{"etcd", "etcd-3.6", "etcd-3.5"} {
 		t.Run(name, func(t *testing.T) {
 			d := newDeveloper(t)
 			d.environ = append(d.environ, "UPKEEP_ETCD="+proc.Peer(t, name))

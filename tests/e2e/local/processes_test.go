@@ -102,10 +102,12 @@ func TestClientsOfProcesses(t *testing.T) {
 		if n := must[*clientv3.GetResponse](t)(shared.Get(ctx, "lost")).Count; n != 1 {
 			t.Error("the write whose answer was lost is missing")
 		}
-		a.says(t, "/fail/unavailable", "next matching")
-		for _, want := range []string{"no leader", `"key":"bG9zdA=="`} {
-			if _, text := proc.Post(t, "http://"+a.Endpoints[0]+"/v3/kv/range", "", `{"key": "bG9zdA=="}`); !strings.Contains(text, want) {
-				t.Errorf("with JSON: %s, want %s", text, want)
+		for _, path := range []string{"/v3", "/v3beta"} {
+			a.says(t, "/fail/unavailable", "next matching")
+			for _, want := range []string{"no leader", `"key":"bG9zdA=="`} {
+				if _, text := proc.Post(t, "http://"+a.Endpoints[0]+path+"/kv/range", "", `{"key": "bG9zdA=="}`); !strings.Contains(text, want) {
+					t.Errorf("with JSON: %s, want %s", text, want)
+				}
 			}
 		}
 
