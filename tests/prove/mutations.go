@@ -30,7 +30,7 @@ func mutations() []mutation {
 		chartMutations(),
 		mixedMutations(),
 		platformMutations(),
-		speedMutations(), grpcServerMutations(), likeMutations(), engineMutations(),
+		speedMutations(), grpcServerMutations(), likeMutations(), engineMutations(), localMutations(),
 		checkpointMutations(),
 		watcherMutations(),
 		commandLineMutations(),

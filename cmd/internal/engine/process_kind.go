@@ -132,7 +132,7 @@ func (*processKind) runsEtcd(ctx context.Context, client *clientv3.Client) bool 
 
 func (*processKind) contend(observer, []byte, int64) (done func()) { return func() {} }
 
-// repair gives up on processes with the alarm CORRUPT. They would not count as healthy after their next start.
+// repair gives up on processes with the alarm CORRUPT. Their data may be damaged.
 func (k *processKind) repair(ctx context.Context) bool {
 	corrupt := func(m *member) bool { return slices.Contains(m.glance(ctx).Alarms, "CORRUPT") }
 	return !slices.ContainsFunc(k.running(), corrupt)

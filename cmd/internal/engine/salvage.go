@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -74,6 +75,9 @@ func newestFirst(members []Place) (readable []Place, damage error) {
 	return readable, damage
 }
 
+// longestReplay is how long the copy of a member may take to apply its log.
+const longestReplay = 5 * time.Minute
+
 // applyLog returns the path of a database with all entries of a member's log. After a crash, the member's own database
 // lacks the latest ones. So a copy of the member runs for a moment, alone and in a network in memory.
 func applyLog(ctx context.Context, p Place, work string) (path string, err error) {
@@ -91,6 +95,8 @@ func applyLog(ctx context.Context, p Place, work string) (path string, err error
 	case <-s.Ready():
 	case <-s.Done():
 		err = s.Err()
+	case <-time.After(longestReplay):
+		err = fmt.Errorf("its log was not applied within %v", longestReplay)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

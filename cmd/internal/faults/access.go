@@ -15,13 +15,15 @@ type Access struct {
 	Member string
 	keys   []string
 	Write  bool
-	// Grows is set if NOSPACE refuses the request, deletes if it may delete keys, and Waits if it may wait for other clients.
+	// Grows is set if NOSPACE refuses the request, deletes if it may delete keys, and Waits if it may wait for other
+	// clients.
 	Grows, deletes, Waits bool
 	// Call is the value of the argument "only" that names this call. It is empty except for maintenance.
 	Call string
 }
 
-// AccessOf describes a request. It returns false for requests that never suffer a fault, such as those about members and users.
+// AccessOf describes a request. It returns false for requests that never suffer a fault, such as those about members
+// and users.
 func AccessOf(request any) (a Access, ok bool) {
 	var key []byte
 	switch r := request.(type) {

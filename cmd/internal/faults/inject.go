@@ -147,7 +147,8 @@ func (i *Injector) Unblock() {
 // blockage is a time in which a member does not answer, as during a defragmentation of etcd.
 type blockage struct {
 	until time.Time
-	// scheduled is set if the test does not know of the blockage, and so does not let time pass. Events and the spared client are not delayed.
+	// scheduled is set if the test does not know of the blockage, and so does not let time pass. Events and the spared
+	// client are not delayed.
 	scheduled bool
 }
 
@@ -218,7 +219,8 @@ func (f Fault) Suffer(ctx context.Context, rest func(), open *vclock.Calls, exec
 		if f.limit > 0 && delay > f.limit {
 			delay, response, err = f.limit, nil, raftnode.ErrTimeout
 		}
-		// At the deadline, gRPC would cancel the call. etcd's client, whose own clock has hardly moved, would then repeat even a write.
+		// At the deadline, gRPC would cancel the call. etcd's client, whose own clock has hardly moved, would then
+		// repeat even a write.
 		deadline, limited := ctx.Deadline()
 		if limited && time.Until(deadline) <= delay {
 			delay, response, err = time.Until(deadline)-time.Millisecond, nil, raftnode.ErrTimeout

@@ -10,7 +10,8 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
-// Schedule lists faults that each test suffers, although it has not asked for them. As text, it looks like "3:lost-answer,7:late".
+// Schedule lists faults that each test suffers, although it has not asked for them. As text, it looks like
+// "3:lost-answer,7:late".
 type Schedule []ScheduledFault
 
 // ScheduledFault is a fault of one request.
@@ -39,7 +40,8 @@ const (
 // Maintenance lists the kinds of maintenance.
 var Maintenance = []string{Gap, NoSpace, Blocked, NoSpaceStored, Restored}
 
-// Schedulable are the faults that a schedule may contain. A request that hangs is not among them, because it would take real time.
+// Schedulable are the faults that a schedule may contain. A request that hangs is not among them, because it would take
+// real time.
 var Schedulable = append([]string{verbs.LostAnswer, verbs.Unavailable, verbs.TooManyRequests, verbs.Late, verbs.Compacted}, Maintenance...)
 
 const (
@@ -47,7 +49,8 @@ const (
 	scheduledDelay = 3 * time.Second
 	// ScheduledBlock is how long a member is blocked in a schedule.
 	ScheduledBlock = 30 * time.Second
-	// SparedClient is the name of the client whose requests a schedule ignores. A test checks its results with this client.
+	// SparedClient is the name of the client whose requests a schedule ignores. A test checks its results with this
+	// client.
 	SparedClient = "observer"
 )
 

@@ -18,8 +18,9 @@ import (
 	"github.com/upkeep-kv/upkeep/server/inspect"
 )
 
-// watchStream is a client's stream of watches, on which a watcher can be canceled as if its revisions had been compacted. It asks the member to
-// cancel the watcher, and adds the compacted revision to the member's response. So the response follows the last event of the watcher.
+// watchStream is a client's stream of watches, on which a watcher can be canceled as if its revisions had been
+// compacted. It asks the member to cancel the watcher, and adds the compacted revision to the member's response. So the
+// response follows the last event of the watcher.
 type watchStream struct {
 	grpc.ServerStream
 	faults   *Injector
@@ -100,8 +101,8 @@ func (i *Injector) setOpen(w *watchStream, open bool) {
 	}
 }
 
-// receive passes on the requests of the client. If the client closes its side of the stream, the member must continue to read requests, so
-// receive does not pass on that event.
+// receive passes on the requests of the client. If the client closes its side of the stream, the member must continue
+// to read requests, so receive does not pass on that event.
 func (w *watchStream) receive() {
 	for {
 		message := &pb.WatchRequest{}

@@ -17,8 +17,9 @@ import (
 	"github.com/upkeep-kv/upkeep/server/inspect"
 )
 
-// Changes follows the successful requests of clients. From them, it knows the keys of each lease, and notices when a key changes that the test
-// expects to stay. A watch would be simpler, but it would stall when its member is cut off, and tests that count watchers would see it.
+// Changes follows the successful requests of clients. From them, it knows the keys of each lease, and notices when a
+// key changes that the test expects to stay. A watch would be simpler, but it would stall when its member is cut off,
+// and tests that count watchers would see it.
 type Changes struct {
 	Timeline *Timeline
 	mu       struct {
@@ -122,7 +123,8 @@ func (c *Changes) applyLocked(who string, request, response any) {
 	}
 }
 
-// Deletions returns a channel that receives a value when a key with the prefix may have been deleted, until stop is called.
+// Deletions returns a channel that receives a value when a key with the prefix may have been deleted, until stop is
+// called.
 func (c *Changes) Deletions(prefix string) (deleted <-chan struct{}, stop func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -214,7 +216,8 @@ func (c *Changes) Expired(lease int64, reason string) {
 	c.detachLocked(lease, "", "its lease has expired")
 }
 
-// divergedLocked records that a key has changed, if the test expects it to stay. remover names the client that has removed the key, if any.
+// divergedLocked records that a key has changed, if the test expects it to stay. remover names the client that has
+// removed the key, if any.
 func (c *Changes) divergedLocked(key, remover, reason string) {
 	expected, ok := c.mu.expected[key]
 	if !ok {

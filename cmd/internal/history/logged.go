@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// The timeline learns about maintenance from the members' logs. They are the only source that virtual members and processes of Upkeep and of
-// etcd have in common.
+// The timeline learns about maintenance from the members' logs. They are the only source that virtual members and
+// processes of Upkeep and of etcd have in common.
 
 // logFields are the fields of a log line.
 type logFields map[string]any
@@ -32,7 +32,8 @@ func (f logFields) size(names ...string) string {
 	return humanize.IBytes(bytes)
 }
 
-// loggedEvents maps the message of a log line to the function that describes it. A function returns "" for a line that does not matter.
+// loggedEvents maps the message of a log line to the function that describes it. A function returns "" for a line that
+// does not matter.
 var loggedEvents = map[string]func(logFields) string{
 	"finished scheduled compaction": func(f logFields) string { return compactedText(f.text("compact-revision")) },
 	"defragmenting": func(f logFields) string { // etcd

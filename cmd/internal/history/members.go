@@ -88,7 +88,8 @@ func (c *Members) Event(name string, e raftnode.Event) {
 	}
 }
 
-// leaderChange matches the lines in which raft names its own ID, the ID of the new leader if there is one, and the term.
+// leaderChange matches the lines in which raft names its own ID, the ID of the new leader if there is one, and the
+// term.
 var leaderChange = regexp.MustCompile(`raft\.node: (\w+) (?:(?:elected leader|changed leader from \w+ to) (\w+)|lost leader \w+) at term (\d+)`)
 
 // Printed takes a line of a member's log, and adds it to the timeline if it matters to a test.

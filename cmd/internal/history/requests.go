@@ -38,7 +38,8 @@ func listText[T any](list []T, text func(T) string) string {
 	return strings.Join(texts, ", ")
 }
 
-// RequestText describes a request. It returns "" for those that only the name of their method may describe, such as requests with passwords.
+// RequestText describes a request. It returns "" for those that only the name of their method may describe, such as
+// requests with passwords.
 func RequestText(request any) string {
 	switch r := request.(type) {
 	case *pb.RangeRequest:

@@ -10,7 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// Timeline lists what has happened since the last reset, for the reader of a failed test. Only goroutines of the bubble may use it.
+// Timeline lists what has happened since the last reset, for the reader of a failed test. Only goroutines of the bubble
+// may use it.
 type Timeline struct {
 	RealTime bool // the members are processes
 	// Emptied is the revision at which the last reset has compacted the history. That compaction is not listed.
@@ -28,7 +29,8 @@ type moment struct {
 	who, what string
 	// members lists the members that have reported this moment.
 	members []string
-	// routine is set for the requests of clients, and for the reports of members. If the timeline is full, they are omitted first.
+	// routine is set for the requests of clients, and for the reports of members. If the timeline is full, they are
+	// omitted first.
 	routine bool
 	// open is set while a request or a command waits for its answer.
 	open   bool

@@ -20,8 +20,8 @@ const (
 	certificateLife = 365 * 24 * time.Hour
 	// renewBefore is how long a certificate must remain valid to be used for another run.
 	renewBefore = 7 * 24 * time.Hour
-	// virtualAddresses is the number of members in virtual time that the certificate is valid for, including those added
-	// later. Their addresses are 127.0.1.1, 127.0.1.2 and so on.
+	// virtualAddresses is the number of members in virtual time that the certificate is valid for, including those
+	// added later. Their addresses are 127.0.1.1, 127.0.1.2 and so on.
 	virtualAddresses = 32
 )
 

@@ -45,7 +45,8 @@ type Config struct {
 	Save func(Plan) error
 }
 
-// Cluster is a running cluster. It implements verbs.Cluster and control.Cluster. Its methods may be called concurrently.
+// Cluster is a running cluster. It implements verbs.Cluster and control.Cluster. Its methods may be called
+// concurrently.
 type Cluster struct {
 	config  Config // its plan is that of the start
 	engine  *engine.Cluster

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// These ports are below those that the kernel uses for outgoing connections, and above those that package ports reserves for tests.
+	// These ports are below those that the kernel uses for outgoing connections, and above those that package ports
+	// reserves for tests.
 	firstPort, endOfPorts = 27_000, 32_000
 	// blockSize is the number of ports in a block. A cluster does not use the last one.
 	blockSize = portStep * (MaxMembers + 1)
@@ -20,8 +21,9 @@ const (
 
 // ChoosePorts sets a random base port at which all ports of the cluster are free.
 //
-// Clusters that start at the same time could find the same ports free. So each one first claims a block, by listening on its last port. The
-// caller calls release when the cluster has ended, because a stopped member needs its ports again. If no block is left, any free ports will do.
+// Clusters that start at the same time could find the same ports free. So each one first claims a block, by listening
+// on its last port. The caller calls release when the cluster has ended, because a stopped member needs its ports
+// again. If no block is left, any free ports will do.
 func (p *Plan) ChoosePorts() (release func(), err error) {
 	try := func(base int) error {
 		p.BasePort = base

@@ -43,7 +43,8 @@ func awaitHealth(ctx context.Context, config *tls.Config, url string) error {
 	}
 }
 
-// statusTable formats the members and their status for a terminal of 80 columns. It shows only ports; the banner has the full URLs.
+// statusTable formats the members and their status for a terminal of 80 columns. It shows only ports; the banner has
+// the full URLs.
 func statusTable(members []control.Member, status []verbs.MemberStatus) string {
 	rows := []string{"member\tstate\tpid\tports\trole\trevision\tdb size\tin use\talarms"}
 	for _, m := range status {

@@ -12,7 +12,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 
-// virtualLogger returns the logger of all members. It writes lines as `upkeep local` shows them, with the name of the member first.
+// virtualLogger returns the logger of all members. It writes lines as `upkeep local` shows them, with the name of the
+// member first.
 func virtualLogger(out io.Writer, p Palette) *zap.Logger {
 	encoder := zapcore.NewJSONEncoder(zapcore.EncoderConfig{
 		LevelKey: "level", TimeKey: "ts", NameKey: "logger", MessageKey: "msg", EncodeLevel: zapcore.LowercaseLevelEncoder,

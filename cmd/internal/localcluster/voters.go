@@ -15,8 +15,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
 
-// changeVoters executes a command that may change the number of voters, and changes the wanted number likewise. Otherwise, a cluster that
-// forms by itself would soon undo the command.
+// changeVoters executes a command that may change the number of voters, and changes the wanted number likewise.
+// Otherwise, a cluster that forms by itself would soon undo the command.
 func (p *processes) changeVoters(ctx context.Context, command verbs.Command) (said string, err error) {
 	var before, after int
 	unknown := p.withMember(ctx, countVoters(&before))

@@ -51,8 +51,8 @@ func NewSpawner() *Spawner {
 	return s
 }
 
-// Close ends the thread that has started the processes. Call it only after all of them have ended: otherwise, the kernel
-// kills the remaining ones.
+// Close ends the thread that has started the processes. Call it only after all of them have ended: otherwise, the
+// kernel kills the remaining ones.
 func (s *Spawner) Close() {
 	close(s.requests)
 	s.done.Wait()

@@ -13,17 +13,18 @@ import (
 const (
 	// tickInterval is the interval, in real time, at which virtual time is advanced to match the clock.
 	tickInterval = 10 * time.Millisecond
-	// After a call has begun, the next quickTicks ticks have the interval quickTick, because the call may be waiting for a short timer.
+	// After a call has begun, the next quickTicks ticks have the interval quickTick, because the call may be waiting
+	// for a short timer.
 	quickTick, quickTicks = time.Millisecond, 20
-	// longestStep is the longest time that the driver sleeps at once, in virtual time. After each sleep, it executes the functions that
-	// have arrived from outside of the bubble.
+	// longestStep is the longest time that the driver sleeps at once, in virtual time. After each sleep, it executes
+	// the functions that have arrived from outside of the bubble.
 	longestStep = 10 * time.Second
 	// insideBuffer is the maximum number of functions that wait for the driver.
 	insideBuffer = 1024
 )
 
-// Bubble runs functions in virtual time. The driver, a goroutine inside the bubble, executes them. The first group of fields is for
-// goroutines outside of the bubble, and the second group is for the driver.
+// Bubble runs functions in virtual time. The driver, a goroutine inside the bubble, executes them. The first group of
+// fields is for goroutines outside of the bubble, and the second group is for the driver.
 type Bubble struct {
 	inside   chan func() // executed by the driver, in order
 	ended    chan struct{}
@@ -44,8 +45,8 @@ type Bubble struct {
 	stopped bool
 }
 
-// Start starts a bubble whose virtual time begins at the current real time. The driver first calls initialize, and then executes
-// other functions.
+// Start starts a bubble whose virtual time begins at the current real time. The driver first calls initialize, and then
+// executes other functions.
 func Start(speed float64, initialize func()) *Bubble {
 	b := &Bubble{inside: make(chan func(), insideBuffer), ended: make(chan struct{}), hurry: make(chan struct{}, 1)}
 	b.speed.Store(math.Float64bits(speed))
@@ -53,7 +54,8 @@ func Start(speed float64, initialize func()) *Bubble {
 	go func() {
 		defer close(b.ended)
 		virtualtime.Run(func() {
-			// A bubble starts in the year 2000. Move it to the present, because certificates and tokens have real dates.
+			// A bubble starts in the year 2000. Move it to the present, because certificates and tokens have real
+			// dates.
 			time.Sleep(time.Until(now))
 			b.wake = make(chan struct{}, 1)
 			b.Calls.done = b.wakeUp
@@ -108,8 +110,8 @@ func (b *Bubble) drive() {
 	}
 }
 
-// mustPass reports whether virtual time has to advance now. Real time never stops, so virtual time is always a little behind. Unless a
-// command runs, mustPass ignores a lag of less than a millisecond, so that the driver can rest.
+// mustPass reports whether virtual time has to advance now. Real time never stops, so virtual time is always a little
+// behind. Unless a command runs, mustPass ignores a lag of less than a millisecond, so that the driver can rest.
 func (b *Bubble) mustPass() bool {
 	return b.tasks.Load() > 0 || b.due(time.Now()) > min(time.Duration(b.clock.speed*float64(time.Millisecond)), longestStep-1)
 }
@@ -127,8 +129,8 @@ func (b *Bubble) due(now time.Time) time.Duration {
 	return min(b.clock.behind(now), longestStep)
 }
 
-// pass sleeps for the time that may pass now, but at least for a nanosecond. If it returns true, all other goroutines are blocked until
-// more time passes or something happens outside of the bubble.
+// pass sleeps for the time that may pass now, but at least for a nanosecond. If it returns true, all other goroutines
+// are blocked until more time passes or something happens outside of the bubble.
 func (b *Bubble) pass() bool {
 	timer := time.NewTimer(max(b.due(time.Now()), time.Nanosecond))
 	defer timer.Stop()
@@ -143,7 +145,8 @@ func (b *Bubble) pass() bool {
 // wakeUp ends the driver's sleep. Only goroutines of the bubble may call it.
 func (b *Bubble) wakeUp() { routine.Signal(b.wake) }
 
-// Do makes the driver execute f, and does not wait for the result. The function f must not block. Do returns false if the bubble has ended.
+// Do makes the driver execute f, and does not wait for the result. The function f must not block. Do returns false if
+// the bubble has ended.
 func (b *Bubble) Do(f func()) bool {
 	select {
 	case b.inside <- f:
@@ -153,7 +156,8 @@ func (b *Bubble) Do(f func()) bool {
 	}
 }
 
-// Run executes f on a new goroutine in the bubble, and blocks until f returns. Meanwhile, virtual time passes as fast as possible.
+// Run executes f on a new goroutine in the bubble, and blocks until f returns. Meanwhile, virtual time passes as fast
+// as possible.
 func (b *Bubble) Run(f func()) {
 	done := make(chan struct{})
 	if b.Do(func() {
@@ -247,8 +251,8 @@ type clock struct {
 // set changes the speed. The clock continues from the current virtual time.
 func (c *clock) set(speed float64) { *c = clock{speed, time.Now(), virtualtime.Real()} }
 
-// behind returns how far virtual time is behind the clock. If a command has moved virtual time ahead of the clock, behind sets the clock to
-// virtual time and returns 0.
+// behind returns how far virtual time is behind the clock. If a command has moved virtual time ahead of the clock,
+// behind sets the clock to virtual time and returns 0.
 func (c *clock) behind(now time.Time) time.Duration {
 	real := virtualtime.Real()
 	behind := c.virtual.Add(time.Duration(float64(real-c.real) * c.speed)).Sub(now)

@@ -15,7 +15,8 @@ type Calls struct {
 	done func()
 	mu   struct {
 		sync.Mutex
-		// deadlines has an element for each open call: the virtual time after which a frozen clock no longer runs for it.
+		// deadlines has an element for each open call: the virtual time after which a frozen clock no longer runs for
+		// it.
 		deadlines []time.Time
 		begun     bool // a call has begun since the last call of takeNew
 	}

@@ -5,10 +5,12 @@ import (
 	"time"
 )
 
-// Heartbeats generates the ticks of the members. A member counts ticks to know when to send a heartbeat and when to start an election.
+// Heartbeats generates the ticks of the members. A member counts ticks to know when to send a heartbeat and when to
+// start an election.
 //
-// In an idle cluster, heartbeats cause most of the work. They are therefore rare while the command "advance" lets time pass in a healthy
-// cluster. That is safe, because no other command can run meanwhile, so no member can fail or be cut off.
+// In an idle cluster, heartbeats cause most of the work. They are therefore rare while the command "advance" lets time
+// pass in a healthy cluster. That is safe, because no other command can run meanwhile, so no member can fail or be cut
+// off.
 type Heartbeats struct {
 	mu struct {
 		sync.Mutex
@@ -24,8 +26,8 @@ const rareInterval = 10 * time.Second
 // Init must be called first, in the bubble.
 func (h *Heartbeats) Init() { h.mu.changed = make(chan struct{}) }
 
-// SetRare switches between rare and normal heartbeats. All members change at the same time. Otherwise, a follower with normal ticks would
-// miss the rare heartbeats of its leader, and start an election.
+// SetRare switches between rare and normal heartbeats. All members change at the same time. Otherwise, a follower with
+// normal ticks would miss the rare heartbeats of its leader, and start an election.
 func (h *Heartbeats) SetRare(rare bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -43,8 +45,8 @@ func (h *Heartbeats) interval(usual time.Duration) (time.Duration, <-chan struct
 	return usual, h.mu.changed
 }
 
-// Ticker returns a channel of ticks and a function that stops them. The ticks arrive at the usual interval, or at rareInterval while
-// heartbeats are rare.
+// Ticker returns a channel of ticks and a function that stops them. The ticks arrive at the usual interval, or at
+// rareInterval while heartbeats are rare.
 func (h *Heartbeats) Ticker(usual time.Duration) (<-chan time.Time, func()) {
 	ticks, done := make(chan time.Time, 1), make(chan struct{})
 	go func() {

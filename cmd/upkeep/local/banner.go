@@ -129,6 +129,7 @@ func (i *instance) foregroundHints() string {
 	if i.w.Virtual {
 		examples = "advance 2h, kill N, reset"
 	}
-	fmt.Fprintf(&b, "\nType status, %s, a number to start a member that has\nended, or help. Ctrl-C stops all.\n", examples)
+	fmt.Fprintf(&b, "\nType status, %s, a number to start a member that has\n"+
+		"ended, or help. Ctrl-C stops all.\n", examples)
 	return b.String()
 }

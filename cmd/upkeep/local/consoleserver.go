@@ -29,7 +29,8 @@ func openConsoleServer(port int, client *tls.Config) (*consoleServer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--console-port: %w", portuse.Explain(err, address))
 	}
-	return &consoleServer{httpServer: httpServer{listener: l}, config: control.Config{Token: control.NewToken(), Program: findCtl(), TLS: client}}, nil
+	config := control.Config{Token: control.NewToken(), Program: findCtl(), TLS: client}
+	return &consoleServer{httpServer: httpServer{listener: l}, config: config}, nil
 }
 
 // openConsole opens the port of the console, unless it is turned off. If possible, its URL is that of the last run.

@@ -23,8 +23,9 @@ import (
 //	POST /local/banner      waits until the cluster serves clients
 //	POST /local/quit        ends the run; the connection closes once the members have stopped
 //
-// The URL of a cluster that outlasts a test ends with a secret. So other users cannot control the cluster, and a URL from
-// an earlier run never reaches another cluster that has got the same port. Requests from pages in a browser are refused.
+// The URL of a cluster that outlasts a test ends with a secret. So other users cannot control the cluster, and a URL
+// from an earlier run never reaches another cluster that has got the same port. Requests from pages in a browser are
+// refused.
 func (i *instance) serveControl() (err error) {
 	if i.api.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		return fmt.Errorf("control port: %w", err)

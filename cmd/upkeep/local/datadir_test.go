@@ -97,7 +97,9 @@ func TestInterruptedRefounding(t *testing.T) {
 }
 
 func TestNextRun(t *testing.T) {
-	last := localcluster.Plan{Members: 4, Added: 1, Removed: []int{2}, BasePort: 3000, Like: "etcd", Flags: []string{"--a"}}
+	last := localcluster.Plan{
+		Members: 4, Added: 1, Removed: []int{2}, BasePort: 3000, Like: "etcd", Flags: []string{"--a"},
+	}
 	for args, want := range map[string]string{
 		"":                             "false 4 [2] 3000 etcd [--a]",
 		"--members 3 --base-port 3000": "false 4 [2] 3000 etcd [--a]",

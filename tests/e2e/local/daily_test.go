@@ -42,7 +42,8 @@ func basePort(t *testing.T) string {
 }
 
 func (d *developer) command(script string) *exec.Cmd {
-	cmd := exec.Command("bash", "-ec", `ctl() { (eval "$(upkeep local env)"; : "${ETCDCTL_ENDPOINTS:?}"; upkeepctl "$@") }; `+script)
+	const ctl = `ctl() (unset ETCDCTL_ENDPOINTS; eval "$(upkeep local env)"; : "${ETCDCTL_ENDPOINTS:?}"; upkeepctl "$@")`
+	cmd := exec.Command("bash", "-ec", ctl+"\n"+script)
 	cmd.Dir, cmd.Env = d.dir, d.environ
 	return cmd
 }
@@ -107,8 +108,8 @@ func isFree(address string) bool {
 	return err == nil && l.Close() == nil
 }
 
-// TestNewMembersKeepTheData changes the ports, the size and the security of a cluster that was killed. Only the logs have
-// its last write, and that of the first member does not.
+// TestNewMembersKeepTheData changes the ports, the size and the security of a cluster that was killed. Only the logs
+// have its last write, and that of the first member does not.
 func TestNewMembersKeepTheData(t *testing.T) {
 	d := newDeveloper(t)
 	d.run(`ETCD_BACKEND_BATCH_INTERVAL=1h upkeep local start --base-port $port; ctl put k old
@@ -159,7 +160,8 @@ func TestExec(t *testing.T) {
 	}
 	d.exits(127, exec+"-- no-such-program", "not found")
 	d.exits(128+9, exec+"--virtual -- sh -c 'kill -9 $$'", "^$")
-	d.exits(5, exec+`--virtual -- sh -c 'trap "upkeepctl put k v; exit 5" TERM; kill $PPID; while sleep 0.1; do :; done'`, "OK")
+	d.exits(5, exec+`--virtual -- sh -c 'trap "upkeepctl put k v; exit 5" TERM; kill $PPID
+		while sleep 0.1; do :; done'`, "OK")
 	for _, mode := range []string{"exec", "--explore"} {
 		d.exits(1, "UPKEEP_ETCD=/nonexistent upkeep local --virtual "+mode+" -- true", "UPKEEP_ETCD")
 	}
