@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
@@ -39,6 +40,8 @@ type Config struct {
 	Spare int
 	// Continues is set if the members have the data of an earlier run.
 	Continues bool
+	// Patience limits how long Await waits for further members once one serves clients. 0 means no limit.
+	Patience time.Duration
 	// Disposable makes Close kill the members instead of stopping them.
 	Disposable bool
 	// Save is called whenever the plan has changed.

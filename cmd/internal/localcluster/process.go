@@ -137,7 +137,9 @@ func (m *process) onServing(started *subprocess.Process) {
 	default:
 		m.state = serving
 	}
-	m.hasServed = true
+	if m.hasServed = true; !p.isReady {
+		p.tasks.Go(p.limitStart)
+	}
 	p.setRemoved(m.Number, false) // a client may have added it again
 	m.healthy.Store(true)
 	p.say("%s serves clients on %s", p.config.Palette.Bold(m.Name), m.ClientURL())

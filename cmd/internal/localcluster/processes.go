@@ -18,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -76,8 +77,9 @@ type processes struct {
 	// before that of the Cluster.
 	lock sync.Mutex
 	// all also contains the members that were removed or replaced. Their links stay open.
-	all     []*process
-	isReady bool
+	all       []*process
+	isReady   bool
+	impatient bool // Config.Patience has passed
 }
 
 // member returns the member with the given number. The first call opens its link.
@@ -133,13 +135,24 @@ func (p *processes) adoptSpare(last int) (err error) {
 
 // reviewLocked ends the start once every member has served clients or has exited.
 func (p *processes) reviewLocked() {
+	awaited := func(m *process) bool { return !m.hasServed && m.state != exited && !p.impatient }
 	switch {
-	case p.isReady, slices.ContainsFunc(p.all, func(m *process) bool { return !m.hasServed && m.state != exited }):
+	case p.isReady, slices.ContainsFunc(p.all, awaited):
 	case slices.ContainsFunc(p.all, func(m *process) bool { return m.hasServed }):
 		p.isReady = true
 		close(p.ready)
 	case !slices.ContainsFunc(p.all, func(m *process) bool { return m.wasEnded }): // otherwise, a command may start it
 		p.end(ErrNoneServed)
+	}
+}
+
+// limitStart ends the start after Config.Patience.
+func (p *processes) limitStart() {
+	if p.config.Patience > 0 && routine.Sleep(p.life, p.config.Patience) == nil {
+		p.lock.Lock()
+		defer p.lock.Unlock()
+		p.impatient = true
+		p.reviewLocked()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 )
 
 // TestPromptDoesNotWait checks that typed commands do not wait for members that have no majority.
@@ -20,4 +21,25 @@ func TestPromptDoesNotWait(t *testing.T) {
 		s.commands <- line
 	}
 	s.out.await(t, "starting m1", "a majority of the members is missing", "a majority of the members is missing", "starting m2", "starting m3")
+}
+
+// TestStartWithStuckMember checks that a start does not wait forever for a member that never serves clients.
+func TestStartWithStuckMember(t *testing.T) {
+	o := testOptions(t, 2)
+	o.patience = time.Millisecond
+	s := startSession(t, o)
+	s.out.await(t, bannerStart)
+	check(t, s.end(t))
+
+	create(t, o.Dir, "m2/stuck")
+	s = startSession(t, o)
+	s.out.await(t, bannerStart, "m2 does not serve clients: starting")
+	check(t, s.end(t))
+
+	create(t, o.Dir, "m1/broken")
+	o.mode = "start"
+	s = startSession(t, o)
+	if <-s.done; s.err == nil || s.err.Error() != "m1 does not serve clients: cannot go on" {
+		t.Errorf("%v\n%s", s.err, s.out)
+	}
 }

@@ -52,7 +52,7 @@ func (o *options) runForUser(ctx context.Context, out *quietOutput, color bool, 
 		serves, started := make(chan struct{}), make(chan error, 1)
 		go func() {
 			defer close(started)
-			if err := i.Await(ctx); err == nil {
+			if err := i.awaitStart(ctx); err == nil {
 				fmt.Fprintln(out, i.banner(ctx, w.config.Palette))
 				close(serves)
 			} else if ctx.Err() == nil {
@@ -66,6 +66,17 @@ func (o *options) runForUser(ctx context.Context, out *quietOutput, color bool, 
 		}
 		return errors.Join(err, <-started, i.stop())
 	})
+}
+
+// awaitStart waits until the cluster serves clients. In the background, where nobody sees that members wait for one
+// that has exited, it gives up after a while.
+func (i *instance) awaitStart(ctx context.Context) error {
+	if exit := i.AwaitAll(ctx); exit != nil && i.w.mode == "start" {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, 2*i.w.patience, exit)
+		defer cancel()
+	}
+	return i.Await(ctx)
 }
 
 // explain adds the flags to the error of a start, if the user has not typed them.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
@@ -86,6 +87,9 @@ type options struct {
 	instances    int
 	seed         uint64
 
+	// patience is how long a start waits for members that may never serve clients. Only tests change it.
+	patience time.Duration
+
 	endWithParent bool
 
 	follow bool
@@ -110,6 +114,7 @@ func defaultOptions() *options {
 	return &options{
 		Plan: localcluster.Plan{Members: 3, BasePort: localcluster.DefaultPort, Dir: "upkeep-local"}, shell: defaultShell,
 		color: "auto", speed: 1, seed: 1, runs: 50, faults: faults.Schedulable, instances: 1, given: map[string]bool{},
+		patience: slowStart,
 	}
 }
 

@@ -55,6 +55,7 @@ func (w *workspace) useDataDir(ctx context.Context, notes io.Writer) error {
 			return fmt.Errorf("%s holds a cluster; to replace it, add --fresh to --from", w.Dir)
 		}
 		c.Plan, moves = w.after(w.dir.saved.Plan)
+		c.Patience = w.patience
 	}
 	if err := w.checkPlan(); err != nil {
 		return err

@@ -29,7 +29,9 @@ const (
 // runStart makes sure that the cluster runs in the background.
 func (o *options) runStart() error {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), longestStart, fmt.Errorf(
-		"%w, and keep trying; the log shows why: %s", errSlowStart, commandFor(o.Dir, "logs")))
+		"%w, and keep trying; the log shows why: %s\n"+
+			"if most of them have lost their data, stop the cluster, and start it with -- --force-new-cluster",
+		errSlowStart, commandFor(o.Dir, "logs")))
 	defer cancel()
 	for ctx.Err() == nil {
 		r, err := connectTo(o.Dir)
