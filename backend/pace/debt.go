@@ -74,7 +74,7 @@ func (g *Governor) Delay() {
 	if g == nil {
 		return
 	}
-	l := &g.ledger
+	l := g.ledger
 	for waited := time.Duration(0); ; {
 		excess := max(0, l.pressure()-1)
 		left := time.Duration(min(excess*excess*float64(l.undelayed.Load()), float64(mostDelay))) - waited
@@ -113,7 +113,7 @@ func (g *Governor) NewDebt(most int64) *Debt {
 	if g == nil {
 		return nil
 	}
-	l := &g.ledger
+	l := g.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	written := l.written.Load()
