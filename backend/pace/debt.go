@@ -10,10 +10,11 @@ import (
 
 const (
 	// A write gives background work a claim to changeClaim of time for each changed key, and to byteClaim for each
-	// byte. So 4000 small writes in a second claim the whole second, and so do 40 MB.
+	// byte. So 2000 small writes in a second claim half of this second, and so do 20 MB.
 	changeClaim, byteClaim = 250 * time.Microsecond, 25 * time.Nanosecond
-	// mostClaimed is the number of jobs that may work without rest because of these claims. More jobs share the time.
-	mostClaimed = 3
+	// The claims give a job at most mostPerJob of the time, so that requests which have queued up during a piece are
+	// served before the next one. Only a debt leads to more. All jobs together get at most mostClaimed.
+	mostPerJob, mostClaimed = 0.7, 2
 	// claimMemory is the time over which the claims are averaged.
 	claimMemory = 250 * time.Millisecond
 
@@ -225,7 +226,7 @@ func (g *Governor) need() float64 {
 	g.mu.Lock()
 	jobs := max(g.mu.jobs, 1)
 	g.mu.Unlock()
-	need := max(g.ledger.claimedShare()/float64(jobs), g.ledger.pressure())
+	need := max(min(g.ledger.claimedShare()/float64(jobs), mostPerJob), g.ledger.pressure())
 	if need < firstShare {
 		return 0 // so that jobs can rest for as long as slow syncs require
 	}

@@ -82,7 +82,7 @@ func TestDebtLevelsOff(t *testing.T) {
 
 // TestWritesClaimTime checks that a job without a debt gets the more time, the more clients write.
 func TestWritesClaimTime(t *testing.T) {
-	for perSecond, want := range map[int][2]int{200: {0, 200_000}, 2000: {450_000, 600_000}, 8000: {950_000, 1_010_000}} {
+	for perSecond, want := range map[int][2]int{200: {0, 200_000}, 2000: {450_000, 600_000}, 8000: {650_000, 710_000}} {
 		virtual.Test(t, func(t *testing.T) {
 			g := New(false)
 			startWriter(t, g, perSecond/100, 100)

@@ -86,5 +86,9 @@ func (b *bench) press(ctx context.Context, c *cluster, row string, rate int, put
 	b.record(c.server, row, metricRate, float64(before.hist.TotalCount())/b.duration.Seconds())
 	b.record(c.server, row, "longest put before, ms", before.longest())
 	b.record(c.server, row, metricLongestPut, during.longest())
+	if b.verbose {
+		waits := puts.samples.longestWaits(start, end, b.machine)
+		fmt.Fprintln(os.Stderr, "  from", start.UTC().Format("15:04:05.000"), "longest:", waits)
+	}
 	return nil
 }
