@@ -1,8 +1,11 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net"
+	"os"
 	"slices"
 
 	"go.uber.org/zap"
@@ -57,6 +60,32 @@ func (r *resting) findOriginal(replies []reply, list []string) (url string) {
 		}
 	}
 	return url
+}
+
+// locateCopy returns the peer URLs of a forced copy that has the --join of its original, and listed for any other
+// member. Such a copy cannot ask the machines in --join for its address. If it kept the URLs of the original, clients
+// that follow its member list would send their commands there.
+func (b *Boot) locateCopy(listed []string, isAlone bool) ([]string, error) {
+	record, err := lineage.Read(b.Disk.Files(), b.dir.Snap)
+	if err != nil {
+		return nil, dirError("--data-dir", b.dir.Root, err)
+	}
+	scheme := b.Config.PeerScheme() + "://"
+	list, _ := b.Config.Machines() // none if the list cannot be read
+	mayAsk := func(machine string) bool { return !slices.Contains(record.Shunned, scheme+machine) }
+	if len(list) == 0 || slices.ContainsFunc(list, mayAsk) || !isAlone && !overlap(listed, record.Shunned) {
+		return listed, nil
+	}
+	if fixed := b.Config.PeerURLs(); len(fixed) > 0 {
+		return fixed, nil
+	}
+	listen := b.Config.ListenPeerURLs[0]
+	host := listen.Hostname()
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		name, _ := os.Hostname()
+		host = cmp.Or(record.Host, name, "localhost")
+	}
+	return []string{scheme + net.JoinHostPort(host, listen.Port())}, nil
 }
 
 func overlap(a, b []string) bool {

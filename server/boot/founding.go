@@ -73,6 +73,9 @@ func (b *Boot) locate() error {
 		own := url.URL{Scheme: b.Config.PeerScheme(), Host: net.JoinHostPort(self.Name, b.Config.ListenPeerURLs[0].Port())}
 		self.PeerURLs = []string{own.String()}
 	}
+	if self.PeerURLs, err = b.locateCopy(self.PeerURLs, len(members.Members()) == 1); err != nil {
+		return err
+	}
 	b.Config, err = b.Config.Located(self.Name, self.PeerURLs)
 	return err
 }

@@ -52,7 +52,8 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 	next := r.record
 	for began, waits := time.Now(), false; ; waits = true {
 		waited := time.Since(began) // the last round of questions must begin after the patience has ended
-		facts := r.factsFrom(r.askWidely(ctx), flag, waited)
+		replies := r.askWidely(ctx)
+		facts := r.factsFrom(replies, flag, waited)
 		if ctx.Err() != nil {
 			return false, ctx.Err()
 		}
@@ -69,7 +70,7 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 		case verdict != lineage.Wait:
 			r.Logger.Warn(name+" takes effect", zap.String("reason", reason))
 			// If this start is interrupted, the flag counts as new at the next one, which completes the change.
-			next.Forced, next.Forgotten, next.Parting = false, false, r.parting(verdict, facts.Place)
+			next.Forced, next.Forgotten, next.Parting = false, false, r.parting(verdict, facts.Place, replies)
 			return true, next.Write(r.Disk.Files(), r.dir.Snap)
 		case !waits:
 			if next.Forgotten {
@@ -178,7 +179,7 @@ func (r *resting) listedURLs() []string {
 }
 
 // parting returns what a member that is forced must remember about its cluster.
-func (r *resting) parting(verdict lineage.Verdict, place lineage.Place) lineage.Parting {
+func (r *resting) parting(verdict lineage.Verdict, place lineage.Place, replies []reply) lineage.Parting {
 	p := r.record.Parting
 	p.Ancestors = lineage.Remember(p.Ancestors, cmp.Or(r.record.Lineage, r.clusterID))
 	for _, m := range slices.Concat(r.members, r.pending) {
@@ -194,6 +195,10 @@ func (r *resting) parting(verdict lineage.Verdict, place lineage.Place) lineage.
 		p.Shunned = slices.Concat(p.Former, r.listedURLs())
 		for _, machine := range r.record.Join {
 			p.Shunned = append(p.Shunned, r.Config.PeerScheme()+"://"+machine)
+		}
+		p.Host = ""
+		for _, a := range replies {
+			p.Host = cmp.Or(p.Host, a.YourHost)
 		}
 	}
 	return p

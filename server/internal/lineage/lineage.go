@@ -70,6 +70,8 @@ type Parting struct {
 	Former []string `json:"former,omitempty"`
 	// Shunned contains the peer URLs of the original, if this member is a copy. It never calls them.
 	Shunned []string `json:"shunned,omitempty"`
+	// Host is the address of this machine as the original saw it when the copy was forced. "" means unknown.
+	Host string `json:"host,omitempty"`
 }
 
 // mostRemembered limits the lists in a Parting.

@@ -3,6 +3,7 @@ package identity
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -119,6 +120,36 @@ func TestForcedCopyRuns(t *testing.T) {
 		}
 		expectRival(t, "", append(c.Members(), copied)...)
 	})
+}
+
+// Commands with --cluster go to the URLs in the member list, which must not be those of the original.
+func TestForcedCopyListsItself(t *testing.T) {
+	for _, listen := range []string{"127.0.9.1", "0.0.0.0"} {
+		t.Run(listen, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				c := cluster.Start(t, cluster.Joined())
+				m := c.Follower()
+				m.Stop()
+				copied := clone(t, c, m, "127.0.9.1")
+				m.Restart()
+				for _, hasFlag := range []bool{true, true, false} {
+					copied.Reconfigure(func(cfg *config.Config) {
+						cfg.ForceNewCluster = hasFlag
+						cfg.ListenPeerURLs[0].Host, cfg.ListenClientURLs[0].Host = listen+":2380", listen+":2379"
+					})
+					copied.Run()
+					copied.AwaitReady()
+					own := copied.Server().Members()[0]
+					want := []string{copied.PeerURL(), copied.ClientURL()}
+					if got := slices.Concat(own.PeerURLs, own.ClientURLs); !slices.Equal(got, want) {
+						t.Errorf("the copy lists %q, want %q", got, want)
+					}
+					copied.Kill()
+				}
+				expectRival(t, "", c.Members()...)
+			})
+		})
+	}
 }
 
 // A member is forced while it is cut off. The majority keeps its data, and both sides say that there are two clusters.
