@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/snapshot/backup/s3"
 )
 
@@ -22,6 +23,17 @@ func (w *workspace) copySource(ctx context.Context, environ []string) error {
 	}
 	w.atEnd(remove)
 	if w.config.Engine.From, err = engine.CopySource(ctx, w.from, filepath.Join(dir, "source"), s3.Open); err != nil {
+		return fmt.Errorf("--from %s: %w", w.from, err)
+	}
+	return nil
+}
+
+// restoreSource fills the directories of processes with the data of --from. The engine does this for virtual members.
+func (w *workspace) restoreSource(config localcluster.Config) error {
+	if config.Engine.From == "" || config.Virtual {
+		return nil
+	}
+	if _, err := engine.Restore(context.Background(), config.Engine.From, 0, config.Places()); err != nil {
 		return fmt.Errorf("--from %s: %w", w.from, err)
 	}
 	return nil

@@ -87,7 +87,10 @@ func (w *workspace) useDataDir(ctx context.Context, notes io.Writer) error {
 			"directory, and use it with --fresh --from; otherwise, delete it\n", path)
 	}
 	c.Save, c.Engine.KeepsData = w.savePlan, true
-	return w.savePlan(c.Plan)
+	if err := w.savePlan(c.Plan); err != nil {
+		return err
+	}
+	return w.restoreSource(*c) // the next run continues with these members, even if this one fails to start them
 }
 
 func withLastFlags(err error, flags []string) error {

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 )
 
@@ -154,9 +153,9 @@ type instance struct {
 
 // launch starts a cluster. It does not wait until it serves clients.
 func (w *workspace) launch(config localcluster.Config, console string) (_ *instance, err error) {
-	if config.Engine.From != "" && !config.Virtual {
-		if _, err := engine.Restore(context.Background(), config.Engine.From, 0, config.Places()); err != nil {
-			return nil, fmt.Errorf("--from %s: %w", w.from, err)
+	if w.dir == nil { // otherwise, useDataDir has done this
+		if err := w.restoreSource(config); err != nil {
+			return nil, err
 		}
 	}
 	if w.log != nil {

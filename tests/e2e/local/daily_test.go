@@ -186,3 +186,14 @@ func TestPipedCommands(t *testing.T) {
 	d.exits(1, `printf 'statsu\nquit\n'`+local, `the command "statsu" has failed`)
 	d.exits(1, "echo kill 7"+local+" --virtual", `the command "kill 7" has failed`)
 }
+
+// TestSourceSurvivesFailedStart checks that the next run has the data of --from if the first one has failed to start.
+func TestSourceSurvivesFailedStart(t *testing.T) {
+	d := newDeveloper(t)
+	taken := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	defer taken.Close()
+	d.run("upkeep local exec --members 1 -- sh -ec 'upkeepctl put k v; upkeepctl snapshot save s.db'")
+	d.exits(1, "upkeep local start --members 1 --base-port $port --from s.db --console-port "+
+		strconv.Itoa(taken.Addr().(*net.TCPAddr).Port), "--console-port")
+	d.run("upkeep local start; ctl get k", "k\nv")
+}
