@@ -79,6 +79,7 @@ func (o *options) detach(ctx context.Context) error {
 	cmd := exec.Command(program, append([]string{"local"}, o.args...)...)
 	var failure strings.Builder // a caller that reads our own output to its end must not wait for the cluster
 	cmd.Env, cmd.SysProcAttr, cmd.Stderr = append(os.Environ(), detachedVariable+"=1"), subprocess.Detached(), &failure
+	withholdInheritedFiles()
 	output, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()

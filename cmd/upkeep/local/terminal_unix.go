@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -50,5 +51,21 @@ func (j jobInput) Read(p []byte) (int, error) {
 			return n, err
 		}
 		time.Sleep(2 * pollInterval)
+	}
+}
+
+// withholdInheritedFiles keeps child processes from inheriting the files that the caller has left open. A cluster in
+// the background would otherwise hold the caller's pipes and locks until it stops.
+func withholdInheritedFiles() {
+	dir, err := os.Open("/dev/fd")
+	if err != nil {
+		return
+	}
+	defer dir.Close()
+	names, _ := dir.Readdirnames(0) // best effort
+	for _, name := range names {
+		if fd, err := strconv.Atoi(name); err == nil && fd > syscall.Stderr {
+			syscall.CloseOnExec(fd)
+		}
 	}
 }

@@ -82,3 +82,8 @@ func TestJobControl(t *testing.T) {
 	term.types("upkeep local start; kill -HUP $$\n", "in the background")
 	d.run("upkeep local restart 1; ctl get k", "k\nv")
 }
+
+// TestStartReleasesPipes checks that a cluster in the background does not keep a pipe of its caller open.
+func TestStartReleasesPipes(t *testing.T) {
+	newDeveloper(t).run("upkeep local start --members 1 --base-port $port 7>&1 | cat", "in the background")
+}
