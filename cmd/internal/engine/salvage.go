@@ -59,6 +59,11 @@ func newestFirst(members []Place) (readable []Place, damage error) {
 	for _, p := range members {
 		dir := filepath.Join(p.DataDir, "member", "wal")
 		if exists, err := wal.Exists(vfs.OS{}, dir); err == nil && !exists {
+			db := filepath.Join(p.DataDir, "member", "snap", "db")
+			if _, err := os.Stat(db); err == nil {
+				damage = errors.Join(damage, fmt.Errorf(
+					"%s has no log; to use its data, copy it to another directory, and start with --fresh --from", db))
+			}
 			continue
 		}
 		log, err := wal.Load(vfs.OS{}, dir)
