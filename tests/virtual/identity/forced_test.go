@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,6 +42,32 @@ func TestForcingFlagIsForgotten(t *testing.T) {
 		others[0].Run()
 		if m.AwaitReady(); !has(t, m, "acknowledged") {
 			t.Fatal("the member was forced")
+		}
+	})
+}
+
+// Upkeep 0.4.0 recorded only that the member has the flag. The first start after the upgrade must wait as it does for a
+// forgotten flag, and a restart must shorten this wait.
+func TestFlagWasForgottenBeforeUpgrade(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		time.Sleep(time.Second)
+		m := c.Member(0)
+		m.Stop()
+		kill(c.Members()[1:]...)
+		file := filepath.Join(m.DataDir(), "member", "snap", "lineage.json")
+		record, err := os.ReadFile(file)
+		succeed(t, err)
+		succeed(t, os.WriteFile(file, bytes.Replace(record, []byte("{"), []byte(`{"forced":true,`), 1), 0o600))
+		m.Reconfigure(force)
+		m.Run()
+		if time.Sleep(5 * time.Minute); accepts(m, "early") {
+			t.Fatal("the member was forced while the others may be booting")
+		}
+		m.Kill()
+		m.Run()
+		if time.Sleep(25 * time.Second); !accepts(m, "alone") {
+			t.Error("the member was not forced after a restart")
 		}
 	})
 }
