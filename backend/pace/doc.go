@@ -72,6 +72,7 @@
 // writes and syncs are compared separately, because their proportions change. Jobs that run at the
 // same time divide the time for background work between them.
 //
-// Reporting a request costs two atomic additions, and reading the clock if the request took long.
-// It takes no lock and allocates nothing. The latencies are evaluated when a job starts or rests.
+// Reporting a request costs two atomic additions, and reading the clock if the request took long or was
+// the last one in progress. It takes no lock and allocates nothing.
+// The latencies are evaluated when a job starts or rests.
 package pace

@@ -81,6 +81,9 @@ const (
 // Governor controls the speed of background work. A nil Governor does not limit it.
 type Governor struct {
 	inFlight atomic.Int64
+	// idleFrom is the time from which the member counts as idle unless a request is in progress, in nanoseconds since
+	// the governor was created.
+	idleFrom atomic.Int64
 	// working is the number of jobs that are running a piece, or whose last piece ended less than 5 ms
 	// (settleTime) ago.
 	working atomic.Int64
@@ -110,7 +113,6 @@ type Governor struct {
 		recentDisturbed [kinds]histogram // latencies of the latest disturbed requests, up to recentSamples
 		windows         [kinds]int       // number of evaluations since the last verdict
 		lastEvaluation  time.Time
-		lastRequest     time.Time
 		// load is the load caused by requests, from 0 to 1, averaged over about a second. It is 1 while
 		// a request is in progress, and if there are at least 200 requests per second (manyPerSecond).
 		load    float64
@@ -141,7 +143,9 @@ func (g *Governor) Begin() {
 // End records the kind and the latency of a completed request.
 func (g *Governor) End(k Kind, took time.Duration) {
 	if g != nil {
-		g.inFlight.Add(-1)
+		if g.inFlight.Add(-1) == 0 {
+			g.noteActivity()
+		}
 		g.observe(k, took)
 	}
 }
@@ -151,11 +155,14 @@ func (g *Governor) Synced(took time.Duration) {
 	if g == nil {
 		return
 	}
+	g.noteActivity() // on a follower, syncs are the only sign of requests
 	g.observe(syncs, took)
 	if excess := int64(took) - g.usualSync.Load(); excess > 0 {
 		g.slowness.Add(excess)
 	}
 }
+
+func (g *Governor) noteActivity() { g.idleFrom.Store(int64(time.Since(g.started) + idleAfter)) }
 
 func (g *Governor) observe(k Kind, took time.Duration) {
 	counts := &g.undisturbedCounts
@@ -311,7 +318,7 @@ func (g *Governor) allowance(limit float64) (share float64, piece time.Duration)
 }
 
 func (g *Governor) allowanceLocked(most float64) (share float64, piece time.Duration) {
-	if g.inFlight.Load() == 0 && time.Since(g.mu.lastRequest) >= idleAfter {
+	if g.inFlight.Load() == 0 && int64(time.Since(g.started)) >= g.idleFrom.Load() {
 		return 1, idlePiece
 	}
 	share = min(g.mu.share, most)
@@ -336,9 +343,6 @@ func (g *Governor) evaluateLocked() {
 	worse, judged, ended := false, false, 0.0
 	for k := range kinds {
 		quiet, busy := g.mu.undisturbed[k].read(), g.mu.disturbed[k].read()
-		if quiet.total+busy.total > 0 { // syncs count too, because on a follower they are the only sign of requests
-			g.mu.lastRequest = now
-		}
 		// Use the kind with the most samples as the number of requests. A sum over all kinds would count
 		// each put twice, because a put also causes a sync.
 		ended = max(ended, quiet.total+busy.total)

@@ -73,6 +73,18 @@ func TestWorkWithoutRequests(t *testing.T) {
 	})
 }
 
+// TestOldRequests checks that requests which have ended long before a job do not slow it down.
+func TestOldRequests(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		g := New(false)
+		load(g, func() time.Duration { return time.Millisecond })()
+		time.Sleep(time.Second)
+		if units, _ := work(g, 200*time.Millisecond, thousand); units < 20_000 {
+			t.Errorf("completed %d units in 200 ms, want 20,000", units)
+		}
+	})
+}
+
 func TestNilGovernor(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var g *Governor

@@ -220,7 +220,7 @@ func (t *tree) compactPacked(l *leaf, p *packedLeaf, c *compaction) bool {
 func (x *Index) Live(main, upTo int64, pause func(keys int) error) (live *Kept, exists bool, err error) {
 	live = &Kept{}
 	span := Span{unbounded: true}
-	for !span.Done() {
+	for !span.Done() && !(exists && upTo < 1) { // no change is below revision 1, so the first key completes the result
 		visits := 0
 		x.visit(&span, false, func(it item) bool {
 			visits++
