@@ -163,7 +163,7 @@ func (b *Backend) AwaitCopies(ctx context.Context) error {
 	return nil
 }
 
-// take empties the journal. It returns the changed keys in ascending order, and the state up to which they are complete.
+// take empties the journal. It returns the sorted changed keys, and the state up to which they are complete.
 // The caller must open a transaction after the call and read the keys from it: that transaction contains all recorded
 // commits.
 func (j *journal) take() (changed []touch, upTo version) {

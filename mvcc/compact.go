@@ -26,7 +26,7 @@ import (
 //	                 7  with the last piece, write finishedCompactRev = R
 //
 // So the cost depends on the deleted changes, and not on those that stay. But in two cases, step 5 yields the revisions
-// to keep, and step 6 scans the whole file up to R. One is a compaction that computes its hash. The other is a compaction
+// to keep, and step 6 scans the whole file up to R. One is a compaction that computes its hash. The other is one
 // that was interrupted, because the index may no longer have all the changes that are still in the file.
 
 // CompactionInfo describes a compaction that has finished.
@@ -110,7 +110,9 @@ func (s *Store) compact(ctx context.Context, job *compaction, debt *pace.Debt) e
 // compactIndex compacts the index, and tells d which changes to delete.
 func (s *Store) compactIndex(ctx context.Context, job *compaction, d *deletion) error {
 	if !job.resumed && s.cfg.SkipCompactionHash != nil && s.cfg.SkipCompactionHash() {
-		dropped, err := walkIndex(ctx, s, func(rest pause) (*index.Dropped, error) { return s.index.Drop(job.rev, rest) })
+		dropped, err := walkIndex(ctx, s, func(rest pause) (*index.Dropped, error) {
+			return s.index.Drop(job.rev, rest)
+		})
 		if err != nil {
 			return err
 		}

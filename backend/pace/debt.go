@@ -169,8 +169,8 @@ func (l *ledger) allowed() (bytes int64, full bool) {
 	return min(max(data/partOfData, smallDebt), max(room/partOfRoom, leastDebt)), room <= 0
 }
 
-// pressure returns the largest debt as a multiple of the allowed one. It applies to all jobs, because the task with this
-// debt may be waiting for another one. For example, a compaction must not overtake a hash.
+// pressure returns the largest debt as a multiple of the allowed one. It applies to all jobs, because the task with
+// this debt may be waiting for another one. For example, a compaction must not overtake a hash.
 func (l *ledger) pressure() (pressure float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -118,8 +118,8 @@ func TestExcusedDebt(t *testing.T) {
 	})
 }
 
-// TestNoExcuseAtTheQuota checks that writes slow down without room, whatever the task waits for. A follower has no other
-// way to stay below its quota.
+// TestNoExcuseAtTheQuota checks that writes slow down without room, whatever the task waits for. A follower has no
+// other way to stay below its quota.
 func TestNoExcuseAtTheQuota(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := New(false)

@@ -66,7 +66,8 @@ func (m *Metrics) Observe(s Sources) {
 	level(r, "upkeep_pace_debt_bytes", "How far maintenance has fallen behind the writes.", s.Debt)
 	level(r, "upkeep_pace_allowed_debt_bytes", "Debt of maintenance above which writes slow down.", s.AllowedDebt)
 	if s.WriteDelay != nil {
-		r.counterFunc("upkeep_pace_write_delay_seconds_total", "Time for which writes waited for maintenance.", s.WriteDelay)
+		r.counterFunc("upkeep_pace_write_delay_seconds_total", "Time for which writes waited for maintenance.",
+			s.WriteDelay)
 	}
 	level(r, "upkeep_backup_last_timestamp_seconds", "When the cluster's newest backup was taken, by whichever member; 0 if none is known.", s.BackupTime)
 	level(r, "upkeep_backup_last_age_seconds", "How old that is; +Inf if there is none, 0 where no backups are to be taken.", s.BackupAge)

@@ -153,7 +153,8 @@ func parseOptions(args []string) (*options, error) {
 	f.DurationVar(&o.duration, "duration", 10*time.Second, "duration of each measurement")
 	f.DurationVar(&o.warmup, "warmup", 2*time.Second, "duration of the load before each measurement")
 	f.IntVar(&o.keys, "keys", 1_000_000, "number of keys in the store for the rows restart and kept")
-	loads := f.String("loads", "1:20000:2000:0:5s,3:20000:2000:0:5s,1:20000:2000:2:5s,1:400:100000:0:5s,1:200000:100:0:5m",
+	loads := f.String("loads",
+		"1:20000:2000:0:5s,3:20000:2000:0:5s,1:20000:2000:2:5s,1:400:100000:0:5s,1:200000:100:0:5m",
 		"loads for the row sustained, as MEMBERS:KEYS:BYTES:LOOPS:WINDOW, where LOOPS busy loops run beside the servers")
 	f.DurationVar(&o.sustainFor, "sustain", 15*time.Minute, "duration of each load of the row sustained")
 	sizes := f.String("sizes", "100000,1000000,5000000", "numbers of keys for the row scale")

@@ -34,7 +34,8 @@ func (b *bench) pressed(ctx context.Context) error {
 		}
 		defer c.remove()
 		put := overwrite(pressedLoad.keys, pressedLoad.valueBytes)
-		highest, err := closedLoop{callers: tirelessWriters, warmup: b.warmup, duration: b.duration, request: put}.run(ctx, c)
+		loop := closedLoop{callers: tirelessWriters, warmup: b.warmup, duration: b.duration, request: put}
+		highest, err := loop.run(ctx, c)
 		if err != nil {
 			return err
 		}

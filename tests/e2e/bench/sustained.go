@@ -138,7 +138,8 @@ func (b *bench) sustain(ctx context.Context, server contender, l sustainedLoad) 
 	b.record(server, row, "file, times the need", float64(all.file)/needed)
 	b.record(server, row, "memory MiB", float64(all.memory)/(1<<20))
 	b.record(server, row, "log MiB", float64(all.log)/(1<<20))
-	b.record(server, row, "growth of both in the last third", float64(all.memory+all.log)/float64(early.memory+early.log))
+	growth := float64(all.memory+all.log) / float64(early.memory+early.log)
+	b.record(server, row, "growth of both in the last third", growth)
 	return nil
 }
 

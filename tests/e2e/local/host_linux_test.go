@@ -28,7 +28,8 @@ func TestHost(t *testing.T) {
 			env ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 upkeepctl put k v
 		! upkeep local start --host 10.0.0.2'`,
 		"Warning: the members listen on 0.0.0.0", "open: :2379\nOK", "=127.0.0.1:2379",
-		"Warning: the members listen on 10.0.0.1", "open: :2379\n", "open: :2379\n", "OK", "not an address of this machine")
+		"Warning: the members listen on 10.0.0.1", "open: :2379\n", "open: :2379\n", "OK",
+		"not an address of this machine")
 	if strings.Count(out, "Warning: the members") != 2 {
 		t.Errorf("a warning despite authentication:\n%s", out)
 	}

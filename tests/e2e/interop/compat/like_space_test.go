@@ -231,7 +231,8 @@ func hashOfCompaction(tr *trial) string {
 		rev = tr.put(n, fmt.Sprint("hashed/", i), 1_000_000)
 	}
 	must(n.kv.Compact(tr.ctx, &pb.CompactionRequest{Revision: rev, Physical: true}))
-	return fmt.Sprint("compacted at ", must(n.maintenance.HashKV(tr.ctx, &pb.HashKVRequest{Revision: rev})).CompactRevision)
+	hash := must(n.maintenance.HashKV(tr.ctx, &pb.HashKVRequest{Revision: rev}))
+	return fmt.Sprint("compacted at ", hash.CompactRevision)
 }
 
 func compactionAtStart(tr *trial) string {
