@@ -79,29 +79,31 @@ func TestWritesWaitForCompactions(t *testing.T) {
 	}
 }
 
-// A compaction of a nearly full file has only begun. The next puts must wait for its pages.
+// A compaction of a nearly full file has only begun. The next puts must wait for its pages. If the compaction hangs,
+// they must fail without an alarm.
 func TestPutsWaitForCompactedSpace(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		const quota = 16 << 20
-		c := cluster.Start(t, cluster.Members(1), cluster.Quota(quota), withoutRecovery(),
-			cluster.Upkeep(func(u *config.Upkeep) { u.Defrag = false }),
-			cluster.Configure(func(c *config.Config) {
-				c.CompactionBatchLimit, c.CompactionSleepInterval = 10, 300*time.Millisecond
-			}))
-		value, rev := strings.Repeat("v", 50_000), int64(0)
-		for c.Leader().Status().DbSize < quota*9/10 {
-			rev = c.Put("k", value)
-			time.Sleep(20 * time.Millisecond)
-		}
-		if _, err := c.Client().Compact(t.Context(), rev); err != nil {
-			t.Fatal(err)
-		}
-		for range quota / 2 / len(value) {
-			if _, err := c.Client().Put(t.Context(), "k", value); err != nil {
-				t.Fatal(err)
+	for pause, want := range map[time.Duration]string{300 * time.Millisecond: "<nil>", time.Hour: "too many requests"} {
+		virtual.Test(t, func(t *testing.T) {
+			const quota = 16 << 20
+			c := cluster.Start(t, cluster.Members(1), cluster.Quota(quota), withoutRecovery(),
+				cluster.Upkeep(func(u *config.Upkeep) { u.Defrag = false }),
+				cluster.Configure(func(c *config.Config) {
+					c.CompactionBatchLimit, c.CompactionSleepInterval = 10, pause
+				}))
+			value, rev := strings.Repeat("v", 50_000), int64(0)
+			for c.Leader().Status().DbSize < quota*9/10 {
+				rev = c.Put("k", value)
+				time.Sleep(20 * time.Millisecond)
 			}
-		}
-	})
+			_, err := c.Client().Compact(t.Context(), rev)
+			for written := 0; err == nil && written < quota/2; written += len(value) {
+				_, err = c.Client().Put(t.Context(), "k", value)
+			}
+			if alarms := c.Alarms(); !strings.Contains(fmt.Sprint(err), want) || len(alarms) > 0 {
+				t.Errorf("with pauses of %v: %v, want %s; alarms: %v", pause, err, want, alarms)
+			}
+		})
+	}
 }
 
 // Each task must end while clients write without a pause. A snapshot that is not read must not make the file full.
