@@ -65,6 +65,7 @@ type Machine struct {
 	options Options
 	disk    *disk
 	server  atomic.Pointer[server.Server] // nil while the member is stopped
+	usedDir atomic.Pointer[string]        // see DataDir
 	paused  atomic.Bool
 	ahead   atomic.Int64 // the offset of the wall clock, in nanoseconds
 }
@@ -95,8 +96,11 @@ func (m *Machine) urlOf(port int) *url.URL {
 	return &url.URL{Scheme: scheme, Host: net.JoinHostPort(*m.Host, strconv.Itoa(port))}
 }
 
+// DataDir returns the directory of the last successful start, whose configuration may have named another one than Dir.
+func (m *Machine) DataDir() string { return *cmp.Or(m.usedDir.Load(), &m.Dir) }
+
 // DatabaseFile returns the path of the member's database.
-func (m *Machine) DatabaseFile() string { return filepath.Join(m.Dir, "member", "snap", "db") }
+func (m *Machine) DatabaseFile() string { return filepath.Join(m.DataDir(), "member", "snap", "db") }
 
 // Config returns the default configuration, with the name, the directory and the addresses of this machine.
 func (m *Machine) Config(initial []config.Member, state config.ClusterState) *config.Config {
@@ -130,6 +134,7 @@ func (m *Machine) Start(ctx context.Context, cfg *config.Config, o server.Option
 	if err != nil {
 		return nil, err
 	}
+	m.usedDir.Store(new(cfg.DataDir))
 	m.server.Store(s)
 	return s, nil
 }

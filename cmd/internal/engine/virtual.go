@@ -197,7 +197,7 @@ func (m *virtualMember) State() (State, error) {
 }
 
 func (m *virtualMember) Place() Place {
-	return Place{Number: m.number, PeerURL: m.machine.PeerURL(), DataDir: m.machine.Dir, ClientURL: m.machine.ClientURL()}
+	return Place{Number: m.number, PeerURL: m.machine.PeerURL(), DataDir: m.machine.DataDir(), ClientURL: m.machine.ClientURL()}
 }
 
 // look reads the state of the server directly. Unlike a request, this takes no virtual time, whatever faults the member has.

@@ -86,8 +86,10 @@ func (r *Runner) Variable(name string) string {
 	case "peer":
 		return member.PeerURL
 	case "dir":
-		dir, _ := filepath.Rel(r.Dir, member.DataDir) // cannot fail: both are absolute
-		return dir
+		if dir, err := filepath.Rel(r.Dir, member.DataDir); err == nil && filepath.IsLocal(dir) {
+			return dir
+		}
+		return member.DataDir
 	}
 	return r.idOf(member.PeerURL)
 }

@@ -8,135 +8,62 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/internal/statustable"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
-// exit is the error of a program that has ended with a code other than 0.
-type exit interface{ ExitCode() int }
-
-// Run implements lab.Cluster.
+// Run implements lab.Cluster. Each line has a new shell, so the learner's variables do not affect it. Its programs talk
+// to the first member that runs.
 func (r *Runner) Run(ctx context.Context, line string) (printed string, err error) {
 	var all bytes.Buffer
-	err = r.RunTo(ctx, line, &all)
+	err = shell.New(r.shellConfig(r.RunningEndpoint)).Run(ctx, line, shell.Terminal{Out: &all})
 	return cut(withoutLogs(all.String())), err
 }
 
-// RunTo runs a command line, and writes its output to out as it arrives.
-func (r *Runner) RunTo(ctx context.Context, line string, out io.Writer) error {
-	for _, command := range lab.Commands(line) {
-		err := r.command(ctx, command, out)
-		if err != nil && !errors.As(err, new(exit)) && ctx.Err() == nil { // a program that exits with an error has already printed the reason
-			fmt.Fprintln(out, err)
-		}
-		if err != nil {
-			return err
-		}
+func (r *Runner) every(_ context.Context, c *shell.Call) error {
+	pause, err := lab.ParseEvery(c.Args)
+	if err == nil {
+		r.services.every(pause, func(ctx context.Context) { _, _ = r.Run(ctx, shell.Join(c.Args[1:]...)) })
 	}
-	return nil
+	return err
 }
 
-func (r *Runner) command(ctx context.Context, line string, out io.Writer) error {
-	words, err := lab.Words(line)
-	if err != nil || len(words) == 0 {
-		return err
+func (r *Runner) serve(_ context.Context, c *shell.Call) error {
+	if len(c.Args) != 2 {
+		return errors.New("serve needs a name and a prefix")
 	}
-	verb, rest := words[0], words[1:]
-	switch {
-	case slices.Contains(lab.Programs, verb):
-		return r.Program(ctx, verb, rest, "", out)
-	case verb == "status":
-		return r.status(ctx, out)
-	case lab.IsVerb(verb):
-		return r.verb(ctx, words, out)
-	}
-	switch verb {
-	case "printf":
-		text, program, err := lab.Input(words)
-		if err != nil {
-			return err
-		}
-		return r.Program(ctx, program[0], program[1:], text, out)
-	case "every":
-		pause, err := lab.ParseEvery(rest)
-		if err == nil {
-			r.services.every(pause, func(ctx context.Context) { _, _ = r.Run(ctx, strings.Join(rest[1:], " ")) })
-		}
-		return err
-	case "serve":
-		if len(rest) != 2 {
-			return errors.New("serve needs a name and a prefix")
-		}
-		return r.services.serve(r.Cluster.List()[0].ClientURL, rest[0], rest[1])
-	case "timeout", "retry":
-		limit, err := lab.ParseLimit(verb, rest)
-		if err != nil {
-			return err
-		}
-		limited, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		if verb == "retry" {
-			return r.retry(limited, rest[1], rest[2:], out)
-		}
-		if err := r.Program(limited, rest[1], rest[2:], "", out); limited.Err() == nil {
-			return err
-		}
-		return ctx.Err() // reaching the time limit is not an error
-	case "wait":
-		d, err := lab.ParseWait(rest)
-		if err != nil {
-			return err
-		}
-		if r.Virtual {
-			return r.verb(ctx, []string{"advance", rest[0]}, out)
-		}
-		_ = routine.Sleep(ctx, d) // ends early if ctx ends
-		return ctx.Err()
-	case "write":
-		w, err := lab.ParseWrite(rest)
-		if err != nil {
-			return err
-		}
-		return r.write(ctx, w, out)
-	}
-	return fmt.Errorf("unknown command %q", verb)
-}
-
-// retry runs a program until it succeeds or ctx ends, and writes the output of the last run.
-func (r *Runner) retry(ctx context.Context, name string, args []string, out io.Writer) error {
-	for {
-		var printed bytes.Buffer
-		err := r.Program(ctx, name, args, "", &printed)
-		if err != nil && routine.Sleep(ctx, 200*time.Millisecond) == nil {
-			continue
-		}
-		_, _ = printed.WriteTo(out) // cannot fail in memory; errors of the terminal are ignored
-		return err
-	}
+	return r.services.serve(r.Cluster.List()[0].ClientURL, c.Args[0], c.Args[1])
 }
 
 // verb executes a command of package verbs.
-func (r *Runner) verb(ctx context.Context, words []string, out io.Writer) error {
-	command, flags, err := lab.ParseVerb(words)
+func (r *Runner) verb(ctx context.Context, c *shell.Call) error {
+	words, flags := lab.SplitFlags(append([]string{c.Name}, c.Args...))
+	command, _, err := lab.ParseVerb(words)
 	if err != nil {
 		return err
 	}
-	if err := verbs.Supported(r.Cluster, command); err != nil {
+	if len(flags) == 0 {
+		return r.do(ctx, command, c.Out)
+	}
+	flags, dir, err := r.memberFlags(c, flags)
+	if err != nil {
 		return err
 	}
-	if len(flags) > 0 {
-		r.Cluster.AddFlags(command.Member, flags...)
+	return r.startWith(ctx, command, flags, dir, c.Out)
+}
+
+func (r *Runner) do(ctx context.Context, command verbs.Command, out io.Writer) error {
+	if err := verbs.Supported(r.Cluster, command); err != nil {
+		return err
 	}
 	said, err := r.Cluster.Do(ctx, command)
 	if err == nil {
@@ -146,7 +73,7 @@ func (r *Runner) verb(ctx context.Context, words []string, out io.Writer) error 
 }
 
 // status prints a table of the members that is narrow enough for the lab's part of the console.
-func (r *Runner) status(ctx context.Context, out io.Writer) error {
+func (r *Runner) status(ctx context.Context, c *shell.Call) error {
 	status, err := r.Cluster.Status(ctx)
 	if err != nil {
 		return err
@@ -163,7 +90,7 @@ func (r *Runner) status(ctx context.Context, out io.Writer) error {
 	if alarms != "" {
 		rows = append(rows, "alarm: "+alarms)
 	}
-	_, err = fmt.Fprintln(out, statustable.Format(rows))
+	_, err = fmt.Fprintln(c.Out, statustable.Format(rows))
 	return err
 }
 
@@ -204,12 +131,16 @@ func (r *Runner) Endpoints() string {
 	return strings.Join(urls, ",")
 }
 
-// write sends w.Count puts, one after another, and stops at the first that is refused.
-func (r *Runner) write(ctx context.Context, w lab.Write, out io.Writer) error {
+// write sends puts, one after another, and stops at the first that is refused.
+func (r *Runner) write(ctx context.Context, c *shell.Call) error {
+	w, err := lab.ParseWrite(c.Args)
+	if err != nil {
+		return err
+	}
 	value := bytes.Repeat([]byte("upkeep "), w.Bytes/7+1)[:w.Bytes]
 	var revision int64
 	done := 0
-	_, err := call(r.Cluster.List()[0], func(conn *grpc.ClientConn) (struct{}, error) {
+	_, err = call(r.Cluster.List()[0], func(conn *grpc.ClientConn) (struct{}, error) {
 		for ; done < w.Count; done++ {
 			key := strings.ReplaceAll(w.Key, "#", strconv.Itoa(done+1))
 			put, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: value})
@@ -220,11 +151,11 @@ func (r *Runner) write(ctx context.Context, w lab.Write, out io.Writer) error {
 		}
 		return struct{}{}, nil
 	})
-	fmt.Fprintf(out, "%d puts were acknowledged", done)
+	fmt.Fprintf(c.Out, "%d puts were acknowledged", done)
 	if revision > 0 {
-		fmt.Fprintf(out, ", the last at revision %d", revision)
+		fmt.Fprintf(c.Out, ", the last at revision %d", revision)
 	}
-	fmt.Fprintln(out)
+	fmt.Fprintln(c.Out)
 	if err != nil {
 		return fmt.Errorf("put %d was refused: %s", done+1, status.Convert(err).Message())
 	}

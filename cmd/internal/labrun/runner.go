@@ -7,27 +7,43 @@ package labrun
 import (
 	"context"
 	"fmt"
-	"io"
+	"regexp"
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
 
-// Quiet contains the flags that turn off automatic maintenance, which would solve some labs before the learner can.
-var Quiet = []string{"--upkeep-defrag=false", "--upkeep-check-interval=0"}
+// Flags returns the flags for members of Upkeep in a lab. Automatic maintenance is off, because it would solve some labs
+// before the learner can. The members behave like etcd, unless the lab uses Upkeep's own maintenance.
+func Flags(l *lab.Lab) []string {
+	flags := []string{"--upkeep-defrag=false", "--upkeep-check-interval=0"}
+	text := fmt.Sprint(l.Flags, l.FlagsFor)
+	for _, step := range append([]lab.Step{{Actions: l.Before}}, l.Steps...) {
+		for _, action := range step.Actions {
+			text += "\n" + action.Command
+		}
+	}
+	if len(l.Steps) > 0 && !ownMaintenance.MatchString(text) {
+		flags = append(flags, "--like=etcd")
+	}
+	return append(flags, l.Flags...)
+}
+
+var ownMaintenance = regexp.MustCompile(`ctl maintenance |--rebuild-from-peers|--auto-recover|--upkeep-`)
 
 // Runner implements lab.Cluster. All its exported fields must be set before the first call.
 type Runner struct {
 	Cluster *localcluster.Cluster
 	// Founders is the number of members that have founded the cluster.
 	Founders int
-	// Dir is the working directory of the programs.
-	Dir string
+	// Dir is the working directory of the programs. Root contains it, and all other files that the shell may use.
+	Dir, Root string
 	// Virtual is set if the members run in virtual time.
 	Virtual bool
-	// Program runs one of lab.Programs, with input as its standard input. If the program fails, the error has the method ExitCode.
-	Program func(ctx context.Context, name string, args []string, input string, out io.Writer) error
+	// Program runs one of lab.Programs.
+	Program shell.Command
 
 	services services
 	ids      struct {

@@ -14,20 +14,25 @@ import (
 
 // services are clients that run in the background, as the applications of a cluster do.
 type services struct {
+	mu      sync.Mutex // guards cancel
 	cancel  []context.CancelFunc
 	running sync.WaitGroup
 }
 
 func (s *services) stop() {
+	s.mu.Lock()
 	for _, cancel := range s.cancel {
 		cancel()
 	}
+	s.mu.Unlock()
 	s.running.Wait()
 }
 
 // every calls f repeatedly, with pauses in between, until the cluster is closed.
 func (s *services) every(pause time.Duration, f func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.cancel = append(s.cancel, cancel)
 	s.running.Go(func() {
 		for ctx.Err() == nil {

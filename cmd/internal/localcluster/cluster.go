@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -65,8 +64,10 @@ type Cluster struct {
 
 	mu struct {
 		sync.Mutex
-		plan  Plan
-		flags map[int][]string // in addition to those of the configuration
+		plan    Plan
+		changes map[int]changes
+		// home is the directory in which the engine has founded the current virtual cluster.
+		home string
 	}
 }
 
@@ -99,7 +100,7 @@ func newCluster(config Config) (_ *Cluster, err error) {
 	c := &Cluster{config: config, ready: make(chan struct{})}
 	c.life, c.end = context.WithCancelCause(context.Background())
 	c.incomplete, c.lose = context.WithCancelCause(context.Background())
-	c.mu.plan, c.mu.flags = config.Plan, map[int][]string{}
+	c.mu.plan, c.mu.changes = config.Plan, map[int]changes{}
 	return c, nil
 }
 
@@ -153,19 +154,6 @@ func (c *Cluster) revise(change func(*Plan)) error {
 		return nil
 	}
 	return c.config.Save(c.mu.plan)
-}
-
-// AddFlags adds flags for a member. They take effect at its next start.
-func (c *Cluster) AddFlags(number int, flags ...string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.mu.flags[number] = append(c.mu.flags[number], flags...)
-}
-
-func (c *Cluster) flagsFor(number int) []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Concat(c.config.FlagsFor[number], c.mu.flags[number])
 }
 
 // Member contains the fixed properties of a member.

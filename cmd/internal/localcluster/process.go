@@ -55,7 +55,11 @@ type process struct {
 	wasEnded           bool     // its last process has not exited on its own
 }
 
-func (m *process) Place() engine.Place { return m.place() }
+func (m *process) Place() engine.Place {
+	place := m.place()
+	place.DataDir = cmp.Or(m.set.changesOf(m.Number).dir, place.DataDir)
+	return place
+}
 
 func (m *process) State() (engine.State, error) {
 	switch {

@@ -22,6 +22,7 @@ func (r runner) Found() (founders []engine.Member, err error) {
 	if p.life.Err() != nil {
 		return nil, errStopping
 	}
+	p.forgetDirs()
 	for number := 1; number <= plan.Members-plan.Added; number++ {
 		m, err := p.member(number)
 		if err != nil {

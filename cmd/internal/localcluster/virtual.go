@@ -51,6 +51,7 @@ func (c *Cluster) useFlags(s *engine.Settings) error {
 		number, _ := strconv.Atoi(strings.TrimPrefix(cfg.Name, "m"))
 		own, _ := c.ownConfig(number) // the command that starts the member has checked its flags
 		engine.UseFlags(cfg, cmp.Or(own, common))
+		cfg.DataDir = c.dirOf(number, cfg.DataDir)
 	}
 	return nil
 }

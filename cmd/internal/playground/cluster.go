@@ -33,7 +33,7 @@ type cluster struct {
 }
 
 // startCluster starts the members of a lab with the given flags. source is empty, or a result of copyUpload.
-func startCluster(dir string, l *lab.Lab, flags []string, source string) (c *cluster, err error) {
+func startCluster(dir string, basePort int, l *lab.Lab, flags []string, source string) (c *cluster, err error) {
 	c = &cluster{}
 	dir = filepath.Join(dir, "data")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -41,7 +41,7 @@ func startCluster(dir string, l *lab.Lab, flags []string, source string) (c *clu
 	}
 	// The token determines the IDs of the members, which the commands in shared links may contain.
 	flags = append([]string{"--initial-cluster-token=etcd-cluster"}, flags...)
-	plan := localcluster.Plan{Members: l.Members, BasePort: localcluster.DefaultPort, Dir: dir, Flags: flags}
+	plan := localcluster.Plan{Members: l.Members, BasePort: basePort, Dir: dir, Flags: flags}
 	c.Cluster, err = localcluster.StartVirtual(localcluster.Config{
 		Plan: plan, FlagsFor: l.FlagsFor, Allow: c.allow,
 		Engine: engine.Settings{Speed: 1, From: source, BeginAtOnce: true, Listen: listenOutside(plan)},

@@ -16,8 +16,8 @@ import (
 
 // complete writes the words that can replace the last, unfinished word of a command line, one in each line.
 func (t *Tab) complete(_ context.Context, line string, out io.Writer) error {
-	commands := lab.Commands(line)
-	words := strings.Split(strings.TrimLeft(commands[len(commands)-1], " "), " ")
+	last := line[strings.LastIndexAny(line, "|&;(\n")+1:]
+	words := strings.Split(strings.TrimLeft(last, " "), " ")
 	before, begun := words[:len(words)-1], words[len(words)-1]
 	for _, word := range slices.Compact(slices.Sorted(slices.Values(t.candidates(before, begun)))) {
 		if strings.HasPrefix(word, begun) {
@@ -44,12 +44,10 @@ func (t *Tab) candidates(before []string, begun string) (words []string) {
 		return words
 	}
 	if len(before) == 0 {
-		words = slices.Concat(lab.Programs, []string{"help", "fill", "write", "wait", "timeout", "printf"})
+		return t.shell.Names()
 	}
 	for _, v := range verbs.Table {
-		if len(before) == 0 {
-			words = append(words, v.Name)
-		} else if v.Name == before[0] && len(before) <= len(v.Takes) {
+		if v.Name == before[0] && len(before) <= len(v.Takes) {
 			argument := v.Takes[len(before)-1]
 			words = append(words, argument.Values...)
 			if argument.Field == verbs.Member || argument.Field == verbs.To {

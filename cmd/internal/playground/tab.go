@@ -7,10 +7,11 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"slices"
+	"sync"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
@@ -19,17 +20,25 @@ import (
 type Tab struct {
 	// Dir is the working directory. It is empty, apart from an uploaded snapshot.
 	Dir string
+	// Root contains Dir, and all other files that the shell may use.
+	Root string
+	// BasePort is the client port of the first member; 0 selects free ports.
+	BasePort int
 
 	cluster *cluster
 	runner  labrun.Runner
 	lab     *lab.Lab
 	session *lab.Session
 	console http.Handler
+	shell   *shell.Shell
+	// keyboards has a *keyboard for each running script, by the number of its step.
+	keyboards sync.Map
 }
 
 func (t *Tab) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	own := map[string]func(context.Context, string, io.Writer) error{
 		"/start": t.start, "/terminal": t.terminal, "/complete": t.complete, "/freeze": t.freeze,
+		"/input": t.input, "/plain": t.plain,
 	}[r.URL.Path]
 	if own == nil {
 		t.console.ServeHTTP(w, r)
@@ -63,12 +72,15 @@ func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
 	if err := os.Chdir(t.Dir); err != nil {
 		return err
 	}
-	if t.cluster, err = startCluster(t.Dir, t.lab, slices.Concat(labrun.Quiet, t.lab.Flags), source); err != nil {
+	if t.cluster, err = startCluster(t.Dir, t.BasePort, t.lab, labrun.Flags(t.lab), source); err != nil {
 		return fmt.Errorf("starting the cluster: %w", err)
 	}
-	t.runner = labrun.Runner{Cluster: t.cluster.Cluster, Founders: t.lab.Members, Dir: t.Dir, Virtual: true, Program: t.program}
+	t.runner = labrun.Runner{
+		Cluster: t.cluster.Cluster, Founders: t.lab.Members, Dir: t.Dir, Root: t.Root, Virtual: true, Program: program,
+	}
 	t.session = lab.NewSession(t.lab, lesson.Number, &t.runner, false)
 	t.session.Virtual = true
+	t.shell = t.runner.NewShell(t.session, t.commands())
 	config := control.Config{Cluster: t.cluster} // only the page can send requests, so there is no token
 	if len(t.lab.Steps) > 0 {
 		if err := t.runner.MakeFirstLead(ctx); err != nil {

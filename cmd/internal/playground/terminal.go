@@ -1,129 +1,115 @@
 package playground
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
 )
 
-const help = `upkeepctl …         the client, also as etcdctl and etcdutl; try upkeepctl help
+const help = `etcdctl …           the client, also as etcdutl and upkeepctl; it talks to m1
+etcd FLAGS          restarts the members with these flags; try etcd --help
 fill                overwrites one key until the database is full
 write 20 k# 10KB    puts 20 values of 10 KB, under the keys k1 to k20
 status              shows the members
 kill leader         causes a fault; help faults lists all of them
 wait 1h             lets time pass
-timeout 2 upkeepctl watch k
-                    ends a command after 2 seconds; Ctrl-C ends it at once
-printf 'TEXT' | upkeepctl txn
-                    passes a text to a command
-
-$rev is the current revision, and $url1 the address of m1. && joins commands.
-Tab completes a word, and the arrow keys show earlier lines.
 `
 
-// terminal runs a command line. Its output includes its errors.
-func (t *Tab) terminal(ctx context.Context, line string, out io.Writer) error {
-	for _, part := range lab.Commands(line) {
-		if !t.run(ctx, strings.TrimSpace(part), out) {
-			break
-		}
+const shellHelp = `
+This shell has the syntax of bash, and these tools: base64 cat clear cp curl
+cut dd du grep head jq ls mkdir mv rm seq sleep tail timeout tr wc.
+$rev is the current revision, $url2 the address of m2, and $ENDPOINTS has all.
+Tab completes a word, and Ctrl-C ends a command. You can paste several lines.
+`
+
+// commands returns the commands that only the shell of a tab has.
+func (t *Tab) commands() map[string]shell.Command {
+	return map[string]shell.Command{
+		"help": t.help,
+		"fill": func(ctx context.Context, c *shell.Call) error {
+			if len(c.Args) > 0 {
+				return fmt.Errorf("fill has no arguments, but got %q", c.Args)
+			}
+			return c.Run(ctx, "write", "100", "blob", "1MB") // more than the largest quota
+		},
 	}
-	return nil
 }
 
-// run runs one command, and reports whether it has succeeded.
-func (t *Tab) run(ctx context.Context, line string, out io.Writer) bool {
-	if strings.Contains(line, "$rev") {
-		line = strings.ReplaceAll(line, "$rev", t.revision(ctx))
-	}
-	word, _, _ := strings.Cut(line, " ")
+func (t *Tab) help(ctx context.Context, c *shell.Call) (err error) {
 	switch {
-	case t.lab.Mission() && !slices.Contains(lab.Programs, word):
-		if line == "help" {
-			line = "member help"
-		}
-		printed, err := t.session.Command(ctx, line) // refuses commands that would simply remove the fault
-		if printed == "" && err != nil {
-			printed = err.Error() + "\n"
-		}
-		fmt.Fprint(out, printed)
-		return err == nil
-	case line == "help":
-		fmt.Fprint(out, help)
-		return true
-	case line == "help faults":
-		fmt.Fprint(out, verbs.HelpText(t.cluster.Supports))
-		return true
-	case line == "fill":
-		line = "write 100 blob 1MB" // more than the largest quota
-	case !lab.IsCommand(line):
-		fmt.Fprintf(out, "unknown command %q; type help\n", word)
-		return false
+	case t.lab.Mission():
+		err = c.Run(ctx, "member", "help")
+		fmt.Fprint(c.Out, shellHelp)
+	case slices.Equal(c.Args, []string{"faults"}):
+		fmt.Fprint(c.Out, verbs.HelpText(t.cluster.Supports))
+	default:
+		fmt.Fprint(c.Out, help, shellHelp)
 	}
-	return t.runner.RunTo(ctx, t.session.Expand(line), out) == nil
+	return err
 }
 
-// revision returns the highest revision of the members.
-func (t *Tab) revision(ctx context.Context) string {
-	status, _ := t.cluster.Status(ctx) // fails only if ctx has ended, and then the command fails, too
-	var revision int64
-	for _, m := range status.Members {
-		revision = max(revision, m.Revision)
-	}
-	return strconv.FormatInt(revision, 10)
-}
-
-// serving returns the URL of the first member that serves clients, or "" if there is none.
-func (t *Tab) serving(ctx context.Context) string {
-	status, _ := t.cluster.Status(ctx) // as above
-	for _, m := range status.Members {
-		if m.Role != "" {
-			return m.ClientURL
-		}
-	}
-	return ""
-}
-
-// exitCode is the error of a program that has failed.
-type exitCode int
-
-func (c exitCode) Error() string { return fmt.Sprint("exit status ", int(c)) }
-func (c exitCode) ExitCode() int { return int(c) }
-
-// startTime is about as long as a process takes to start. Meanwhile, the followers apply the writes of the previous command. Labs rely on this.
-const startTime = 50 * time.Millisecond
-
-// program runs upkeepctl, which also has the commands of etcdctl and etcdutl. It passes the endpoints as a flag, because all programs in the
-// tab share one environment.
-func (t *Tab) program(ctx context.Context, _ string, args []string, input string, out io.Writer) error {
-	if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--endpoints") }) {
-		endpoints := t.runner.Endpoints()
-		if len(args) > 0 && args[0] == "snapshot" {
-			endpoints = cmp.Or(t.serving(ctx), endpoints) // a snapshot comes from one member
-		}
-		args = slices.Insert(slices.Clone(args), 0, "--endpoints="+endpoints)
-	}
-	time.Sleep(startTime)
-	// An interrupted process prints nothing more, but a command would report the end of its context.
-	out = untilDone{ctx, out}
-	if code := command.RunContext(ctx, args, strings.NewReader(input), out, out); code != 0 {
-		return exitCode(code)
-	}
+// terminal runs a script. The request has the number of its step, a space, and the script.
+func (t *Tab) terminal(ctx context.Context, request string, out io.Writer) error {
+	step, script, _ := strings.Cut(request, " ")
+	keys := &keyboard{ctx: ctx, out: out, typed: make(chan string, typeAhead)}
+	t.keyboards.Store(step, keys)
+	defer t.keyboards.Delete(step)
+	more := func(context.Context) (string, error) { return keys.readLine(askForMore) }
+	_ = t.shell.Run(ctx, script, shell.Terminal{Out: out, Keyboard: keys, More: more}) // the output has the errors
 	return nil
 }
 
-// untilDone discards the output after the end of a context.
+const (
+	// startTime is about as long as a process takes to start. Meanwhile, the followers apply the writes of the previous
+	// command. Labs rely on this.
+	startTime = 50 * time.Millisecond
+	// endTime is how long an interrupted program may clean up. Without a majority, that could take forever.
+	endTime = 500 * time.Millisecond
+)
+
+// program runs upkeepctl, which also has the commands of etcdctl and etcdutl.
+func program(ctx context.Context, c *shell.Call) error {
+	time.Sleep(startTime)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	out, errOut := untilDone{ctx, cancel, c.Out}, untilDone{ctx, cancel, c.Err}
+	host := command.Host{Environ: c.Env, Exec: func(ctx context.Context, words, variables []string) int {
+		child := *c
+		child.In, child.Out, child.Err, child.Env = nil, out, errOut, slices.Concat(c.Env, variables)
+		return shell.Code(child.Run(ctx, words...))
+	}}
+	in := c.In
+	if keys, ok := c.Keyboard.(*keyboard); ok && in == nil {
+		keys = keys.until(ctx)
+		in, host.Secret = keys, func() (string, error) { return keys.readLine(askForSecret) }
+	} else if in == nil {
+		in = strings.NewReader("")
+	}
+	ended := make(chan int, 1)
+	go func() { ended <- host.Run(ctx, c.Args, in, out, errOut) }()
+	select {
+	case code := <-ended:
+		return shell.Status(code)
+	case <-ctx.Done():
+	}
+	select {
+	case <-ended:
+	case <-time.After(endTime):
+	}
+	return shell.Status(1)
+}
+
+// untilDone makes a command behave like a process: it prints nothing once it is interrupted, and a closed pipe ends it.
 type untilDone struct {
 	ctx context.Context
+	end func()
 	out io.Writer
 }
 
@@ -131,5 +117,9 @@ func (w untilDone) Write(p []byte) (int, error) {
 	if w.ctx.Err() != nil {
 		return len(p), nil
 	}
-	return w.out.Write(p)
+	n, err := w.out.Write(p)
+	if err != nil {
+		w.end()
+	}
+	return n, err
 }

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
@@ -45,14 +44,15 @@ func startCluster(ctx context.Context, l *lab.Lab, s settings) (*cluster, error)
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{Runner: labrun.Runner{Dir: dir, Founders: l.Members, Virtual: !s.processes}, programs: s.programs}
-	var flags []string
+	c := &cluster{programs: s.programs}
+	c.Runner = labrun.Runner{Dir: dir, Root: dir, Founders: l.Members, Virtual: !s.processes}
+	flags := l.Flags
 	if !s.etcd {
-		flags = labrun.Quiet
+		flags = labrun.Flags(l)
 	}
 	c.members, err = local.Lead(ctx, local.Settings{
 		Founders: l.Members, Spare: l.Spare, Virtual: c.Virtual, BasePort: s.basePort, DataDir: dir, Program: s.program, Console: s.page,
-		Flags: append(slices.Clip(flags), l.Flags...), FlagsFor: l.FlagsFor,
+		Flags: flags, FlagsFor: l.FlagsFor,
 	})
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))

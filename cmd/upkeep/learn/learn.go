@@ -1,11 +1,9 @@
 package learn
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"strconv"
@@ -53,7 +51,7 @@ func (o *options) learn() (code int, err error) {
 	case l.Mission():
 		finished, err = t.rescue(ctx)
 	default:
-		t.lines = readLines(os.Stdin)
+		t.lines = newLineReader(os.Stdin)
 		finished, err = t.run(ctx)
 	}
 	switch {
@@ -170,17 +168,4 @@ func untilSignal(t *terminal) (ctx context.Context, quit context.CancelFunc) {
 		}
 	}()
 	return ctx, quit
-}
-
-// readLines returns a channel with the lines of the input. Its goroutine cannot be interrupted while it reads; it ends
-// with the input or with the program.
-func readLines(in io.Reader) <-chan string {
-	lines := make(chan string)
-	go func() {
-		defer close(lines)
-		for scanner := bufio.NewScanner(in); scanner.Scan(); {
-			lines <- scanner.Text()
-		}
-	}()
-	return lines
 }

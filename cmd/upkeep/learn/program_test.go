@@ -234,7 +234,7 @@ func TestPageAndTerminal(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	mistaken := filepath.Join(t.TempDir(), "mine.md")
-	if err := os.WriteFile(mistaken, []byte("# Mine\n\n## Do\n\n$ upkeepctl get k\n$ rm k\n"), 0o600); err != nil {
+	if err := os.WriteFile(mistaken, []byte("# Mine\n\n## Do\n\n$ upkeepctl get k\n$ awk k\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	taken, err := net.Listen("tcp", ports.Address(t))
@@ -256,7 +256,7 @@ func TestRefusals(t *testing.T) {
 		{"nosuch.md", "", 1, "open nosuch.md: no such file"},
 		{"1 2", "", 2, "only one lab can run at a time"},
 		{"--nosuch 1", "", 2, "flag provided but not defined: --nosuch"},
-		{"--check " + mistaken, "", 1, "mine.md:6: unknown command \"rm\""},
+		{"--check " + mistaken, "", 1, "mine.md:6: unknown command \"awk\""},
 		{"--check 1", "", 0, "no mistakes found"},
 		{"--scenes 3", "", 2, "cannot be combined with a lab"},
 		{"--scenes --yes", "", 2, "--yes is for labs"},

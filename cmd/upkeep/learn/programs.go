@@ -1,10 +1,9 @@
 package learn
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
@@ -48,28 +48,20 @@ func isProgram(path string) bool {
 	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }
 
-// program runs upkeepctl, etcdctl or etcdutl in the directory of the cluster, with the cluster's endpoints and with input
-// as its standard input.
-func (c *cluster) program(ctx context.Context, name string, args []string, input string, out io.Writer) error {
-	path := c.programs[name]
-	if path == "" && name == "upkeepctl" {
-		path = c.programs["etcdctl"]
+// path returns the path of a program, or of its substitute: upkeepctl has the commands of the other two.
+func (p programs) path(name string) string { return cmp.Or(p[name], p["upkeepctl"], p["etcdctl"]) }
+
+// program runs upkeepctl, etcdctl or etcdutl in the directory of the cluster.
+func (c *cluster) program(ctx context.Context, call *shell.Call) error {
+	cmd := exec.CommandContext(ctx, c.programs.path(call.Name), call.Args...)
+	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Dir, cmp.Or(call.In, call.Keyboard), call.Out, call.Err
+	cmd.Env = ownEnviron()
+	// A compaction or defragmentation may take longer than etcdctl's default timeout. etcdctl refuses to run if a
+	// setting has both a flag and an environment variable.
+	if !slices.ContainsFunc(call.Args, func(arg string) bool { return strings.HasPrefix(arg, "--command-timeout") }) {
+		cmd.Env = append(cmd.Env, "ETCDCTL_COMMAND_TIMEOUT=1m")
 	}
-	if path == "" {
-		return fmt.Errorf("%s was found neither next to upkeep nor in PATH", name)
-	}
-	cmd := exec.CommandContext(ctx, path, args...)
-	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Dir, strings.NewReader(input), out, out
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(pair string) bool { return strings.HasPrefix(pair, "ETCDCTL_") })
-	// A compaction or defragmentation may take longer than etcdctl's default timeout.
-	for flag, variable := range map[string]string{
-		"--endpoints": "ETCDCTL_ENDPOINTS=" + c.Endpoints(), "--command-timeout": "ETCDCTL_COMMAND_TIMEOUT=1m",
-	} {
-		// etcdctl refuses to run if a setting has both a flag and an environment variable.
-		if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, flag) }) {
-			cmd.Env = append(cmd.Env, variable)
-		}
-	}
+	cmd.Env = append(cmd.Env, call.Env...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
 	cmd.WaitDelay = 2 * time.Second
 	// On Linux, these attributes make the kernel kill the command when the thread that started it ends, and thus also
@@ -78,4 +70,11 @@ func (c *cluster) program(ctx context.Context, name string, args []string, input
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	return cmd.Run()
+}
+
+// ownEnviron returns the environment without the settings of clients, which are meant for another cluster.
+func ownEnviron() []string {
+	return slices.DeleteFunc(os.Environ(), func(pair string) bool {
+		return strings.HasPrefix(pair, "ETCDCTL_") || strings.HasPrefix(pair, "UPKEEPCTL_")
+	})
 }

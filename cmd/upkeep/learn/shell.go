@@ -1,6 +1,7 @@
 package learn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,10 +12,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
@@ -49,8 +50,7 @@ func (t *terminal) shell(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = t.cluster.Dir, os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = child.Attributes(false)
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(pair string) bool { return strings.HasPrefix(pair, "ETCDCTL_") }),
-		"ETCDCTL_ENDPOINTS="+t.cluster.Endpoints(), memberAddress+"=http://"+listener.Addr().String(),
+	cmd.Env = append(t.cluster.missionEnviron(), memberAddress+"=http://"+listener.Addr().String(),
 		"PATH="+programs+string(filepath.ListSeparator)+os.Getenv("PATH"), "PS1=rescue$ ")
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -60,28 +60,43 @@ func (t *terminal) shell(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// linkPrograms creates a directory with upkeepctl, etcdctl and `member`.
+// missionEnviron returns the environment of a mission's shell, with the variables that the shell of labs has.
+func (c *cluster) missionEnviron() []string {
+	environ := append(ownEnviron(), "ENDPOINTS="+c.Endpoints())
+	for _, m := range c.Cluster.List() {
+		for _, kind := range []string{"url", "peer", "dir"} {
+			name := fmt.Sprint(kind, m.Number)
+			environ = append(environ, name+"="+c.Variable(name))
+		}
+	}
+	return environ
+}
+
+// clientScript runs a client with the endpoint of m1, unless the learner names others. etcdctl refuses to run if it
+// gets both the flag and the variable.
+const clientScript = `case " $*" in *" --endpoints"*) ;; *) export ETCDCTL_ENDPOINTS="${ETCDCTL_ENDPOINTS:-%s}" ;; esac
+exec %s`
+
+// linkPrograms creates a directory with the clients, `etcd` and `member`.
 func (c *cluster) linkPrograms(dir string) error {
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err
-	}
-	for _, name := range lab.Programs {
-		path := c.programs[name]
-		if path == "" && name == "etcdctl" {
-			path = c.programs["upkeepctl"] // upkeepctl accepts the same commands as etcdctl
-		}
-		if path != "" {
-			if err := os.Symlink(path, filepath.Join(dir, name)); err != nil {
-				return err
-			}
-		}
-	}
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	script := fmt.Sprintf("#!/bin/sh\nexec '%s' learn %s \"$@\"\n", strings.ReplaceAll(self, "'", `'\''`), memberCommand)
-	return os.WriteFile(filepath.Join(dir, memberCommand), []byte(script), 0o700) //nolint:gosec // the script must be executable
+	member := "exec " + shell.Join(self, "learn", memberCommand)
+	scripts := map[string]string{memberCommand: member}
+	for _, name := range []string{"etcd", "status", "start", "stop", "restart"} {
+		scripts[name] = member + " " + name
+	}
+	for _, name := range lab.Programs {
+		scripts[name] = fmt.Sprintf(clientScript, c.Cluster.Endpoints()[0], shell.Join(c.programs.path(name)))
+	}
+	err = os.Mkdir(dir, 0o700)
+	for name, script := range scripts {
+		content := []byte("#!/bin/sh\n" + script + " \"$@\"\n")
+		err = cmp.Or(err, os.WriteFile(filepath.Join(dir, name), content, 0o700)) //nolint:gosec // it must be executable
+	}
+	return err
 }
 
 // serveMember runs one command of `member`.
@@ -106,7 +121,7 @@ func (t *terminal) serveMember(w http.ResponseWriter, r *http.Request) {
 
 // member sends the arguments of `member` to the program that started the shell, and returns the exit code.
 func member(address string, args []string, out io.Writer) (code int, err error) {
-	request, err := http.NewRequestWithContext(context.Background(), http.MethodPost, address, strings.NewReader(strings.Join(args, " ")))
+	request, err := http.NewRequestWithContext(context.Background(), http.MethodPost, address, strings.NewReader(shell.Join(args...)))
 	if err != nil {
 		return 1, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
 
@@ -18,8 +19,9 @@ type terminal struct {
 	cluster *cluster
 	out     io.Writer
 	style   style
-	// lines are the typed lines. The channel is closed at the end of the input.
-	lines <-chan string
+	lines   *lineReader
+	// interpreter runs the typed commands; see script.
+	interpreter *shell.Shell
 	// echo is set if the input does not appear in the output by itself, as with a pipe.
 	echo bool
 
@@ -70,7 +72,7 @@ func (t *terminal) run(ctx context.Context) (finished bool, err error) {
 			return false, ctx.Err()
 		case <-changed: // by another view, such as the browser
 			t.say("")
-		case line, open := <-t.lines:
+		case line, open := <-t.lines.next():
 			if !open {
 				t.say("")
 				return false, nil
@@ -93,7 +95,7 @@ func (t *terminal) explore(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case line, open := <-t.lines:
+		case line, open := <-t.lines.next():
 			if t.echo {
 				t.say("%s", line)
 			}
@@ -190,7 +192,7 @@ skip     let the program do this step
 quit     end the lab and remove its cluster, as Ctrl-C does
 
 You can also enter other commands at any time. Ctrl-C ends a running one.
-  upkeepctl get k      (or etcdctl)
+  upkeepctl get k      or etcdctl; with pipes, loops, grep, jq and curl
   status               the members
   kill 2, start 2      also stop, pause, resume, cut and join
   write 20 k 500KB     20 puts to k, 500 KB each
@@ -267,17 +269,14 @@ func (t *terminal) goOn(ctx context.Context) error {
 // command runs a typed command. If it equals the next command of the lab, the lab continues as if the learner had
 // pressed Enter.
 func (t *terminal) command(ctx context.Context, line string) error {
-	typed, err := lab.Words(line)
-	if err != nil {
-		return err
-	}
-	if next, err := lab.Words(t.session.Next()); err == nil && slices.Equal(typed, next) {
+	typed, _ := lab.Words(line) // nil if only the shell understands the quotes
+	if next, _ := lab.Words(t.session.Next()); len(next) > 0 && slices.Equal(typed, next) {
 		return t.goOn(ctx)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t.typing.Store(&cancel)
 	defer t.typing.Store(nil)
-	_ = t.cluster.RunTo(ctx, t.session.Expand(line), t.out) // the output already explains the error
+	t.script(ctx, line)
 	return nil
 }

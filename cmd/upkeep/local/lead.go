@@ -109,7 +109,7 @@ func withoutSettings(environ []string) []string {
 func (c *Cluster) Members() []Member { return c.members.List() }
 
 // AddFlags adds flags for a member. They take effect at its next start.
-func (c *Cluster) AddFlags(number int, flags ...string) { c.members.AddFlags(number, flags...) }
+func (c *Cluster) AddFlags(number int, flags ...string) { c.members.Reconfigure(number, "", flags) }
 
 // Close stops all members.
 func (c *Cluster) Close() {

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"os"
 	"slices"
 	"sort"
 	"strings"
@@ -42,8 +41,8 @@ func (c *connector) applyEnvironment(cmd *cobra.Command) error {
 		flags.VisitAll(func(flag *pflag.Flag) {
 			name := environmentName(prefix, flag.Name)
 			known[name] = true
-			value := os.Getenv(name)
-			overridden := slices.ContainsFunc(prefixes[i+1:], func(later string) bool { return os.Getenv(environmentName(later, flag.Name)) != "" })
+			value := c.getenv(name)
+			overridden := slices.ContainsFunc(prefixes[i+1:], func(later string) bool { return c.getenv(environmentName(later, flag.Name)) != "" })
 			switch {
 			case value == "":
 			case given[flag.Name]:
@@ -69,7 +68,7 @@ func (c *connector) applyEnvironment(cmd *cobra.Command) error {
 
 func (c *connector) warnUnknownVariables(lg *zap.Logger, known map[string]bool) {
 	var unknown []string // names only, because a value may be a password
-	for _, pair := range os.Environ() {
+	for _, pair := range c.environ() {
 		name, _, _ := strings.Cut(pair, "=")
 		for _, prefix := range environmentPrefixes() {
 			if strings.HasPrefix(name, prefix) && !known[name] {
@@ -84,11 +83,11 @@ func (c *connector) warnUnknownVariables(lg *zap.Logger, known map[string]bool) 
 }
 
 // lookupVariable returns the value of a variable, and its full name with the prefix that takes precedence.
-func lookupVariable(name string) (value, fullName string) {
+func (c *connector) lookupVariable(name string) (value, fullName string) {
 	prefixes := environmentPrefixes()
 	fullName = prefixes[0] + name
 	for _, prefix := range prefixes {
-		if v := os.Getenv(prefix + name); v != "" {
+		if v := c.getenv(prefix + name); v != "" {
 			value, fullName = v, prefix+name
 		}
 	}

@@ -182,8 +182,12 @@ func (s *streams) runLocked(ctx, held context.Context, command []string, mutex *
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	variables := []string{"ETCD_LOCK_KEY=" + mutex.Key(), fmt.Sprintf("ETCD_LOCK_REV=%d", mutex.Header().Revision)}
+	if s.host != nil {
+		return s.host.exec(held, command, variables)
+	}
 	run := exec.Command(command[0], command[1:]...)
-	run.Env = append(os.Environ(), "ETCD_LOCK_KEY="+mutex.Key(), fmt.Sprintf("ETCD_LOCK_REV=%d", mutex.Header().Revision))
+	run.Env = append(os.Environ(), variables...)
 	run.Stdout, run.Stderr = s.out, s.err
 	job, err := startJob(run)
 	if err != nil {

@@ -20,6 +20,7 @@ type streams struct {
 	in       io.Reader
 	out, err io.Writer
 	lines    *bufio.Reader // buffered standard input; created by readLine
+	host     *Host         // nil in a process of its own
 }
 
 // readLine reads a line of text from standard input. On Windows, the input may start with a byte order mark, or be
@@ -43,6 +44,9 @@ func (s *streams) secret(prompt string) (string, error) {
 	if prompt != "" {
 		fmt.Fprint(s.out, prompt)
 		defer fmt.Fprintln(s.out)
+	}
+	if s.host != nil && s.host.Secret != nil && prompt != "" {
+		return s.host.Secret()
 	}
 	if file, ok := s.in.(*os.File); ok && prompt != "" && term.IsTerminal(int(file.Fd())) {
 		password, err := term.ReadPassword(int(file.Fd()))

@@ -48,7 +48,7 @@ instead of as arguments.`,
 		if f.interactive {
 			return a.watchInteractively(cmd)
 		}
-		request, err := parseWatchArgs(args, cmd.ArgsLenAtDash(), &f)
+		request, err := a.parseWatchArgs(args, cmd.ArgsLenAtDash(), &f)
 		if err != nil {
 			return fail(exitBadArgs, err)
 		}
@@ -85,14 +85,14 @@ var (
 // parseWatchArgs splits the arguments into the key or range before "--" and the command after it. dash is the number of
 // arguments before "--", or negative if there is no "--". If no key is given, parseWatchArgs takes the key and the
 // range end from the environment.
-func parseWatchArgs(args []string, dash int, f *watchFlags) (*watchRequest, error) {
+func (a *app) parseWatchArgs(args []string, dash int, f *watchFlags) (*watchRequest, error) {
 	request := &watchRequest{}
 	keys := args
 	if dash >= 0 {
 		keys, request.exec = args[:dash], args[dash:]
 	}
-	envKey, keyName := lookupVariable("WATCH_KEY")
-	envEnd, endName := lookupVariable("WATCH_RANGE_END")
+	envKey, keyName := a.lookupVariable("WATCH_KEY")
+	envEnd, endName := a.lookupVariable("WATCH_RANGE_END")
 	switch {
 	case envKey == "" && envEnd != "":
 		return nil, fmt.Errorf("%s is empty but got %s=%q", keyName, endName, envEnd)
@@ -161,12 +161,17 @@ func (a *app) showWatch(ctx context.Context, watch clientv3.WatchChan, command [
 }
 
 func (s *streams) runForEvent(ctx context.Context, command []string, revision int64, event *clientv3.Event) error {
-	run := exec.CommandContext(ctx, command[0], command[1:]...)
-	run.Env = append(os.Environ(),
+	variables := []string{
 		fmt.Sprintf("ETCD_WATCH_REVISION=%d", revision),
 		fmt.Sprintf("ETCD_WATCH_EVENT_TYPE=%q", event.Type),
 		fmt.Sprintf("ETCD_WATCH_KEY=%q", event.Kv.Key),
-		fmt.Sprintf("ETCD_WATCH_VALUE=%q", event.Kv.Value))
+		fmt.Sprintf("ETCD_WATCH_VALUE=%q", event.Kv.Value),
+	}
+	if s.host != nil {
+		return s.host.exec(ctx, command, variables)
+	}
+	run := exec.CommandContext(ctx, command[0], command[1:]...)
+	run.Env = append(os.Environ(), variables...)
 	run.Stdout, run.Stderr = s.out, s.err
 	return run.Run()
 }
@@ -224,7 +229,7 @@ func (s *watchSession) handle(ctx context.Context, line string) error {
 		fmt.Fprintf(s.app.err, "Invalid command %s (only support watch)\n", line)
 		return nil
 	}
-	if envKey, _ := lookupVariable("WATCH_KEY"); len(words) < 2 && envKey == "" {
+	if envKey, _ := s.app.lookupVariable("WATCH_KEY"); len(words) < 2 && envKey == "" {
 		fmt.Fprintf(s.app.err, "Invalid command %s (command type or key is not provided)\n", line)
 		return nil
 	}
@@ -234,7 +239,7 @@ func (s *watchSession) handle(ctx context.Context, line string) error {
 	if err := parser.ParseFlags(words[1:]); err != nil {
 		return fail(exitBadArgs, err)
 	}
-	request, err := parseWatchArgs(parser.Flags().Args(), parser.ArgsLenAtDash(), &f)
+	request, err := s.app.parseWatchArgs(parser.Flags().Args(), parser.ArgsLenAtDash(), &f)
 	if errors.Is(err, errWatchNoCommand) {
 		return fail(exitBadArgs, err)
 	}

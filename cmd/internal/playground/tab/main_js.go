@@ -27,7 +27,7 @@ func main() {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	cobra.EnablePrefixMatching = true // as in upkeepctl
 
-	host, tab := js.Global().Get("host"), &playground.Tab{Dir: "/home"}
+	host, tab := js.Global().Get("host"), &playground.Tab{Dir: "/home", Root: "/", BasePort: 2379}
 	cancels := map[int]context.CancelFunc{} // needs no lock, because goroutines are not preempted
 	request := func(_ js.Value, args []js.Value) any {
 		id, call := args[0].Int(), args[1]

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -24,17 +26,24 @@ var MemberVerbs = []string{"start", "kill", "stop", "pause", "resume", "cut", "j
 var Programs = []string{"upkeepctl", "etcdctl", "etcdutl"}
 
 // labCommands are the commands that exist only in labs. They are neither programs nor commands of package verbs.
-var labCommands = []string{"write", "wait", "timeout", "retry", "printf", "every", "serve"}
+var labCommands = []string{"write", "wait", "timeout", "retry", "printf", "every", "serve", "await", "etcd"}
 
 // IsVerb reports whether a word is a command of package verbs.
 func IsVerb(word string) bool {
 	return slices.ContainsFunc(verbs.Table, func(v verbs.Verb) bool { return v.Name == word })
 }
 
-// IsCommand reports whether the first word of a line is a command.
+// InMission reports whether a learner may use a command of package verbs in a mission.
+func InMission(verb string) bool { return slices.Contains(missionVerbs, verb) }
+
+// Note returns the value of a note, and reports whether it has one yet.
+func (s *Session) Note(name string) (string, bool) { return s.noted(name) }
+
+// IsCommand reports whether a line is meant for the shell.
 func IsCommand(line string) bool {
 	word, _, _ := strings.Cut(strings.TrimSpace(line), " ")
-	return slices.Contains(Programs, word) || slices.Contains(labCommands, word) || IsVerb(word)
+	return slices.Contains(Programs, word) || slices.Contains(labCommands, word) || IsVerb(word) ||
+		shell.IsScript(strings.TrimSpace(line))
 }
 
 // Write contains the arguments of a command such as "write 20 k 500KB", which writes 20 values of 500 KB. Each "#" in
@@ -82,14 +91,18 @@ func ParseWait(words []string) (time.Duration, error) {
 	return 0, fmt.Errorf("wait needs a duration, as in: wait 5s, or wait 2h")
 }
 
-// ParseVerb parses a command of package verbs. "start" may be followed by flags for the member.
-func ParseVerb(words []string) (command verbs.Command, flags []string, err error) {
-	if words[0] == "start" {
-		isFlag := func(word string) bool { return strings.HasPrefix(word, "--") }
-		if at := slices.IndexFunc(words, isFlag); at > 0 {
-			words, flags = words[:at], words[at:]
-		}
+// SplitFlags separates "start" or "restart" from the flags for the member.
+func SplitFlags(words []string) (command, flags []string) {
+	at := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "--") })
+	if at < 0 || words[0] != "start" && words[0] != "restart" {
+		return words, nil
 	}
+	return words[:at], words[at:]
+}
+
+// ParseVerb parses a command of package verbs. "start" and "restart" may be followed by flags for the member.
+func ParseVerb(words []string) (command verbs.Command, flags []string, err error) {
+	words, flags = SplitFlags(words)
 	if _, err := config.Parse(flags, nil); err != nil {
 		return command, nil, err
 	}
@@ -116,12 +129,12 @@ func Input(words []string) (text string, program []string, err error) {
 
 // ParseLimit parses the arguments of "timeout" or "retry", such as "2 upkeepctl watch k", and returns the time limit.
 func ParseLimit(verb string, words []string) (time.Duration, error) {
-	if len(words) >= 2 && slices.Contains(Programs, words[1]) {
-		if seconds, err := strconv.ParseFloat(words[0], 64); err == nil && seconds > 0 && seconds <= maxWait.Seconds() {
-			return time.Duration(seconds * float64(time.Second)), nil
+	if len(words) >= 2 {
+		if limit, err := shell.Seconds(words[0]); err == nil && limit > 0 && limit <= maxWait {
+			return limit, nil
 		}
 	}
-	return 0, fmt.Errorf("%s needs a number of seconds and a command, as in: %s 2 upkeepctl get k", verb, verb)
+	return 0, fmt.Errorf("%s needs a number of seconds up to 60 and a command, as in: %[1]s 2 upkeepctl get k", verb)
 }
 
 // variable matches a variable in a command, such as $url1 or the name of a note.
@@ -132,59 +145,72 @@ var memberVariable = regexp.MustCompile(`^(url|peer|id|dir)([1-9])$`)
 // checkCommands returns an error if a command line of a lab is invalid. notes contains the names of the notes that are
 // defined above the line.
 func (l *Lab) checkCommands(line string, notes map[string]bool) error {
-	for _, command := range Commands(line) {
-		if err := l.checkCommand(command, notes); err != nil {
+	commands, assigned, err := shell.Outline(line)
+	switch _, quotes := Words(line); {
+	case err != nil:
+		return cmp.Or(quotes, err)
+	case len(commands) == 0:
+		return errors.New("the command is empty")
+	case len(commands) == 1 && commands[0][0] == "printf" && !strings.Contains(line, ">"):
+		_, _, err = Input(commands[0]) // says that no program reads the text
+		return err
+	}
+	assigned = append(assigned, "rev", "ENDPOINTS")
+	for _, name := range variable.FindAllStringSubmatch(line, -1) {
+		if m := memberVariable.FindStringSubmatch(name[1]); m != nil {
+			if err := l.checkMember(m[2]); err != nil {
+				return err
+			}
+		} else if !notes[name[1]] && !slices.Contains(assigned, name[1]) {
+			return fmt.Errorf("$%s is neither a note defined above nor a variable such as $url1, $peer1 or $id1", name[1])
+		}
+	}
+	for _, words := range commands {
+		if err := l.checkCommand(words); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *Lab) checkCommand(line string, notes map[string]bool) error {
-	words, err := Words(line)
-	if err != nil {
-		return err
-	}
-	if len(words) == 0 {
-		return fmt.Errorf("the command is empty")
-	}
-	for _, name := range variable.FindAllStringSubmatch(line, -1) {
-		if m := memberVariable.FindStringSubmatch(name[1]); m != nil {
-			if err := l.checkMember(m[2]); err != nil {
-				return err
-			}
-		} else if !notes[name[1]] {
-			return fmt.Errorf("$%s is neither a note defined above nor a variable such as $url1, $peer1 or $id1", name[1])
-		}
-	}
+func (l *Lab) checkCommand(words []string) (err error) {
 	verb, rest := words[0], words[1:]
 	switch {
-	case slices.Contains(Programs, verb):
+	case slices.Contains(Programs, verb), verb == "etcd":
 		return nil
+	case IsCommand(verb) && strings.Contains(strings.Join(rest, " "), "$"):
+		return nil // the arguments are not known yet
 	case IsVerb(verb):
 		return l.checkVerb(words)
 	}
 	switch verb {
 	case "timeout", "retry":
-		_, err = ParseLimit(verb, rest)
+		if _, err = ParseLimit(verb, rest); err == nil {
+			err = l.checkCommand(rest[1:])
+		}
 	case "write":
 		_, err = ParseWrite(rest)
 	case "wait":
 		var d time.Duration
 		d, err = ParseWait(rest)
 		l.Virtual = l.Virtual || d > maxWait
-	case "printf":
-		_, _, err = Input(words)
+	case "await":
+		if len(rest) < 2 {
+			return errors.New("await needs a line and a command")
+		}
+		err = l.checkCommand(rest[1:])
 	case "every":
 		if _, err = ParseEvery(rest); err == nil {
-			err = l.checkCommand(strings.Join(rest[1:], " "), notes)
+			err = l.checkCommand(rest[1:])
 		}
 	case "serve":
 		if len(rest) != 2 {
 			err = errors.New("serve needs the name of a service and the prefix that it watches, as in: serve packing orders/")
 		}
 	default:
-		err = fmt.Errorf("unknown command %q; docs/labs.md lists the commands", verb)
+		if !shell.Has(verb) {
+			err = fmt.Errorf("unknown command %q; docs/labs.md lists the commands", verb)
+		}
 	}
 	return err
 }

@@ -280,6 +280,7 @@ const (
 // Other commands, such as heal, would simply remove the fault.
 var missionVerbs = []string{
 	"status", "start", "stop", "restart", "kill", "pause", "resume", "wipe", "add", "remove", "promote", "wait", "write",
+	"etcd",
 }
 
 const memberHelp = `member status                        the members and their roles

@@ -311,7 +311,7 @@ func TestHandler(t *testing.T) {
 		{"POST", "/lab/skip", "{}", 200, `"step":2,`},
 		{"POST", "/lab/run", "{}", 200, `"commands":["upkeepctl put k --endpoints=http://one","etcdctl fail","upkeepctl put k 1"],"ran":3,`},
 		{"POST", "/lab/command", `{"line":"upkeepctl put k"}`, 200, `{"output":"OK\n"}`},
-		{"POST", "/lab/command", `{"line":"rm k"}`, 200, "unknown command"},
+		{"POST", "/lab/command", `{"line":"awk k"}`, 200, "unknown command"},
 		{"POST", "/lab/command", `{"line":"member help"}`, 200, "deletes the data"},
 		{"POST", "/lab/command", `1`, 400, ""},
 		{"GET", "/lab/run", "", 405, ""},

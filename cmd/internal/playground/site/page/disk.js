@@ -279,6 +279,9 @@ export class Disk {
     this.#release(ino);
   }
 
+  /** @param {number} ino */
+  isOpen(ino) { return [...this.#open.values()].some((file) => file.ino === ino); }
+
   freeBytes() { return (mostChunks - this.#chunks) * chunkBytes; }
 
   /** @type {(path: string) => Uint8Array} */

@@ -1,12 +1,14 @@
 // The fragment of the page's address, which holds the seed and the steps:
 //
-//	#seed=7&lesson=lab/3&run=upkeepctl+put+a+1&wait=5&run=kill+leader
+//	#seed=7&lesson=lab/3&sh=etcdctl+put+a+1&wait=5&sh=kill+leader
 //
 // Anybody can write a link, so parse accepts only requests to the cluster in this tab, of limited number and size.
 
 /**
- * @typedef {{ run: string } | { wait: number } | { end: number } | { call: { path: string, body: string, user: string, stream: string } }} Step
- *   a line of the terminal, seconds that pass, the interruption of the step at a position, or a request of the console
+ * @typedef {{ run: string, plain?: true } | { input: string, to: number } | { wait: number } | { end: number }
+ *   | { call: { path: string, body: string, user: string, stream: string } }} Step
+ *   a script, lines for the script at a position, seconds that pass, the interruption of the step at a position, or a
+ *   request of the console. A plain script has the syntax of version 0.4.0.
  * @typedef {{ seed: number, lesson: string, build: string, steps: Step[] }} Link
  */
 
@@ -23,7 +25,9 @@ function number(text, most) {
 /** @type {(kind: string, text: string, position: number) => Step} */
 function parseStep(kind, text, position) {
   if (text.length > mostStepCharacters) throw new Error(`a step has more than ${mostStepCharacters} characters`);
-  if (kind === "run") return { run: text };
+  if (kind === "sh") return { run: text };
+  if (kind === "run") return { run: text, plain: true };
+  if (kind === "input") return { input: text.replace(/^\d+ ?/, ""), to: number(text.split(" ")[0], position - 1) };
   if (kind === "wait") return { wait: number(text, mostSeconds) };
   if (kind === "end") return { end: number(text, position - 1) };
   const [, path = "", user, stream, body] = /^(\S+) (\S*) (\S*) (.*)$/s.exec(text) ?? [];
@@ -50,6 +54,8 @@ export function format({ seed, lesson, build, steps }) {
   const fields = new URLSearchParams({ seed: String(seed), ...(lesson && { lesson }), build });
   for (const step of steps) {
     if ("call" in step) fields.append("call", [step.call.path, step.call.user, step.call.stream, step.call.body].join(" "));
+    else if ("run" in step) fields.append(step.plain ? "run" : "sh", step.run);
+    else if ("input" in step) fields.append("input", `${step.to} ${step.input}`);
     else for (const [kind, value] of Object.entries(step)) fields.append(kind, String(value));
   }
   return "#" + fields.toString().replaceAll("%2F", "/");

@@ -11,7 +11,7 @@ const startID = -1, freezeID = -2;
 // A step that is still open after its patience continues in real time, as the steps "wait" arrive. Examples are a watch, and a put without a
 // quorum. Labs and commands that only write much data get more patience, because there is nothing to watch.
 const usualPatience = 1, longPatience = 600, viewPatience = 10; // seconds
-const isLong = (/** @type {Call} */ { path, body }) => path.startsWith("lab/") || path === "terminal" && /^(fill|write [^&]*)$/.test(body);
+const longScript = /^(fill|write [^&;|]*( && (wait \w+|status|kill \d))*|(retry|etcd) [^&;|]*)$/;
 
 // If more time than this has passed in the copy, it could show events that never happen.
 const mostDriftNanoseconds = 10e6;
@@ -37,8 +37,7 @@ export class Session {
   /** @type {(seed: number, lesson: string, snapshot?: Uint8Array) => Promise<void>} */
   async start(seed, lesson, snapshot) {
     const machine = this.#original;
-    machine.disk.mkdir("/tmp", 0o700);
-    machine.disk.mkdir(home, 0o700);
+    for (const dir of [home, "/tmp", "/opt", "/srv", "/var", "/var/lib"]) machine.disk.mkdir(dir, 0o700);
     if (snapshot) machine.disk.writeFile(`${home}/snapshot.db`, snapshot);
     await machine.boot(seed);
     machine.request(startID, { method: "POST", path: "start", body: lesson });
@@ -56,10 +55,16 @@ export class Session {
     } else if ("end" in step) {
       machine.abort(step.end);
       machine.pass(usualPatience, step.end);
+    } else if ("input" in step) {
+      machine.request(id, { method: "POST", path: "input", body: `${step.to} ${step.input}` });
+      machine.pass(usualPatience, step.to);
+    } else if ("run" in step) {
+      const call = step.plain ? { path: "plain", body: step.run } : { path: "terminal", body: `${id} ${step.run}` };
+      machine.request(id, { method: "POST", ...call });
+      machine.pass(longScript.test(step.run) ? longPatience : usualPatience, id);
     } else {
-      const call = { method: "POST", ...("run" in step ? { path: "terminal", body: step.run } : step.call) };
-      machine.request(id, call);
-      machine.pass(isLong(call) ? longPatience : usualPatience, id);
+      machine.request(id, { method: "POST", ...step.call });
+      machine.pass(step.call.path.startsWith("lab/") ? longPatience : usualPatience, id);
     }
   }
 
@@ -81,6 +86,8 @@ export class Session {
     const { disk } = this.#original;
     return disk.readdir(home).flatMap((name) => {
       const stat = disk.stat(`${home}/${name}`);
+      // Skip the small texts that scripts write, and files that are not complete yet.
+      if (stat.size < 4096 || disk.isOpen(stat.ino)) return [];
       if (stat.isDirectory() || this.#seen.has(stat.ino) || /\.(part|tmp)\b/.test(name)) return [];
       this.#seen.add(stat.ino);
       return [{ name, content: disk.readFile(`${home}/${name}`) }];

@@ -1,12 +1,15 @@
 // The terminal: the command line with its history and completion, and the list of steps with their output.
+import { Answer, isEnter, wellFormed } from "./answer.js";
 import { byID, element } from "./dom.js";
 import { nextStop } from "./tour.js";
 
 /** @typedef {import("./link.js").Step} Step */
 
 const mostOutputCharacters = 100_000; // of one step; older output is removed
+const clearScreen = "\x1b[H\x1b[2J";
+const mostRows = 6; // of the command line
 const mostDownloads = 3; // each one keeps its file in memory
-const log = byID("log", HTMLOListElement), input = byID("line", HTMLInputElement);
+const log = byID("log", HTMLOListElement), input = byID("line", HTMLTextAreaElement);
 const words = byID("words", HTMLElement), tour = byID("tour", HTMLElement);
 
 /** @type {(call: { path: string, body: string }) => string} describes a request of the console */
@@ -23,6 +26,8 @@ function withdraw(link) {
   URL.revokeObjectURL(link.href);
   link.parentElement?.remove();
 }
+
+function fitInput() { input.rows = Math.min(mostRows, input.value.split("\n").length); }
 
 export class Terminal {
   /** @type {string[]} */ #history = [];
@@ -47,6 +52,7 @@ export class Terminal {
       this.#run(input.value);
       input.value = "";
     };
+    input.oninput = fitInput;
     input.onkeydown = (event) => this.#press(event);
   }
 
@@ -78,14 +84,16 @@ export class Terminal {
     this.#recalled = 0;
     this.#entered = line;
     words.hidden = true;
-    // A link cannot hold half of a surrogate pair, so replace it before the cluster sees it.
-    if (line.trim()) this.#cluster.take({ run: new TextDecoder().decode(new TextEncoder().encode(line.trim())) });
+    if (line.trim()) this.#cluster.take({ run: wellFormed(line.trim()) });
   }
 
   /** @param {KeyboardEvent} event */
   #press(event) {
     const newest = this.#running.at(-1);
-    if (event.key === "ArrowUp" || event.key === "ArrowDown") {
+    const before = input.value.slice(0, input.selectionStart), after = input.value.slice(input.selectionEnd);
+    if (isEnter(event)) {
+      input.form?.requestSubmit();
+    } else if (event.key === "ArrowUp" && !before.includes("\n") || event.key === "ArrowDown" && !after.includes("\n")) {
       if (this.#recalled === 0) this.#typed = input.value;
       this.#recalled = Math.max(0, Math.min(this.#history.length, this.#recalled + (event.key === "ArrowUp" ? 1 : -1)));
       input.value = this.#recalled ? this.#history[this.#history.length - this.#recalled] : this.#typed;
@@ -98,6 +106,7 @@ export class Terminal {
       return;
     }
     event.preventDefault();
+    fitInput();
   }
 
   /** @param {string} line */
@@ -127,6 +136,8 @@ export class Terminal {
     const output = element("pre", {}), decoder = new TextDecoder();
     this.#append(element("li", { className: "run" }, element("p", {}, element("code", {}, step.run), stop, back), output));
     log.scrollTop = log.scrollHeight;
+    const send = (/** @type {string} */ lines) => this.#cluster.take({ input: lines, to: position });
+    const answer = new Answer(output, input, send, () => this.#cluster.interrupt(position));
     let text = "", frame = 0;
     const draw = () => {
       cancelAnimationFrame(frame);
@@ -134,13 +145,20 @@ export class Terminal {
       this.#follow(() => { output.textContent = text; });
     };
     return ({ chunk, ended }) => {
-      text = (text + decoder.decode(chunk, { stream: !ended })).slice(-mostOutputCharacters);
+      const piece = decoder.decode(chunk, { stream: !ended });
+      if (piece === clearScreen) {
+        text = "";
+        for (const item of log.querySelectorAll("li")) item.hidden = !item.querySelector(".stop");
+      } else if (!answer.ask(piece)) {
+        text = (text + piece).slice(-mostOutputCharacters);
+      }
       if (!ended) {
         frame ||= requestAnimationFrame(draw);
         return;
       }
       draw();
       stop.remove();
+      answer.close();
       if (!tour.hidden) this.showTour(); // the next command may depend on this output
       this.#running = this.#running.filter((other) => other !== position);
     };

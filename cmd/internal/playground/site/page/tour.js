@@ -8,7 +8,7 @@ const stops = [
   ["Overwrite one key until the files reach their quota of 16 MiB.", "fill"],
   ["The cluster has raised an alarm, and refuses all writes that need space.", "upkeepctl alarm list"],
   ["The old values fill the files. Delete them, and look at the view File.", "upkeepctl compact --physical $rev"],
-  ["The files are mostly free, but as large as before. Rewrite them.", "upkeepctl defrag"],
+  ["The files are mostly free, but as large as before. Rewrite them.", "upkeepctl defrag --cluster"],
   ["The alarm does not end by itself.", "upkeepctl alarm disarm"],
   ["Writes work again.", "upkeepctl put newkey 123"],
   ["Upkeep can take these three steps by itself.", "upkeepctl maintenance policy set --auto-recover-nospace --recover-keep-revisions=1 --settle=1s"],

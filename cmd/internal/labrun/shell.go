@@ -1,0 +1,86 @@
+package labrun
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+)
+
+// NewShell returns a shell for the lines that a learner types. It has the commands of labs and those in more, and the
+// notes of the session as variables.
+func (r *Runner) NewShell(session *lab.Session, more map[string]shell.Command) *shell.Shell {
+	config := r.shellConfig(r.firstEndpoint)
+	config.Commands["timeout"] = timeout(timedOut)
+	config.Commands["member"] = SessionCommand(session)
+	if session.State().Mission {
+		for _, v := range verbs.Table {
+			if !lab.InMission(v.Name) {
+				config.Commands[v.Name] = func(context.Context, *shell.Call) error {
+					return fmt.Errorf("%s is not possible in a mission; type help", v.Name)
+				}
+			}
+		}
+	}
+	maps.Copy(config.Commands, more)
+	config.Variable = func(name string) func(context.Context) string {
+		if value, ok := session.Note(name); ok {
+			return func(context.Context) string { return value }
+		}
+		return r.variable(name)
+	}
+	return shell.New(config)
+}
+
+// SessionCommand returns a command that passes its line to [lab.Session.Command].
+func SessionCommand(session *lab.Session) shell.Command {
+	return func(ctx context.Context, c *shell.Call) error {
+		printed, err := session.Command(ctx, c.Name+" "+shell.Join(c.Args...))
+		fmt.Fprint(c.Out, printed)
+		return err
+	}
+}
+
+// shellConfig configures a shell whose programs use the result of endpoint, unless they are given other endpoints.
+func (r *Runner) shellConfig(endpoint func(context.Context) string) shell.Config {
+	commands := map[string]shell.Command{
+		"write": r.write, "wait": r.wait, "sleep": r.sleep, "every": r.every, "serve": r.serve, "etcd": r.etcd,
+		"timeout": timeout(0), "retry": retry, "await": await,
+	}
+	for _, v := range verbs.Table {
+		commands[v.Name] = r.verb
+	}
+	commands["status"] = r.status
+	for _, name := range lab.Programs {
+		commands[name] = func(ctx context.Context, c *shell.Call) error { return r.program(ctx, c, endpoint) }
+	}
+	return shell.Config{Root: r.Root, Dir: r.Dir, Commands: commands, Addresses: r.Cluster.Endpoints, Variable: r.variable}
+}
+
+// variable implements shell.Config.Variable.
+func (r *Runner) variable(name string) func(context.Context) string {
+	switch {
+	case name == "rev":
+		return r.Revision
+	case name == "ENDPOINTS":
+		return func(context.Context) string { return strings.Join(r.Cluster.Endpoints(), ",") }
+	case memberVariable.MatchString(name):
+		return func(context.Context) string { return r.Variable(name) }
+	}
+	return nil
+}
+
+// Revision returns the highest revision of the members.
+func (r *Runner) Revision(ctx context.Context) string {
+	status, _ := r.Cluster.Status(ctx) // fails only if ctx has ended, and then the command fails, too
+	var revision int64
+	for _, m := range status.Members {
+		revision = max(revision, m.Revision)
+	}
+	return strconv.FormatInt(revision, 10)
+}

@@ -1,0 +1,147 @@
+package shell
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+const mostScriptBytes = 32 << 10
+
+func parse(text string) (*syntax.File, error) {
+	if len(text) > mostScriptBytes {
+		return nil, fmt.Errorf("the script has more than %d bytes; run it in parts", mostScriptBytes)
+	}
+	file, err := syntax.NewParser().Parse(strings.NewReader(text+"\n"), "")
+	if err != nil {
+		return nil, fmt.Errorf("syntax error at %w", err)
+	}
+	return file, nil
+}
+
+// read parses what the user has typed or pasted, and returns it as a script. more may be nil.
+func read(ctx context.Context, text string, more func(context.Context) (string, error)) (string, *syntax.File, error) {
+	if len(text) <= mostScriptBytes {
+		text = withoutPrompts(strings.ReplaceAll(text, "\r\n", "\n"))
+	}
+	for more != nil && isIncomplete(text) {
+		line, err := more(ctx)
+		if err != nil {
+			break // the parser says what is missing
+		}
+		text += "\n" + line
+	}
+	file, err := parse(text)
+	return text, file, err
+}
+
+// isIncomplete reports whether the last command of a text continues in the next line.
+func isIncomplete(text string) bool {
+	file, err := syntax.NewParser().Parse(strings.NewReader(text+"\n"), "")
+	if err != nil {
+		return syntax.IsIncomplete(err)
+	}
+	for node := range syntax.Preorder(file) {
+		if r, ok := node.(*syntax.Redirect); ok && (r.Op == syntax.Hdoc || r.Op == syntax.DashHdoc) && !r.ClosePos.IsValid() {
+			return true
+		}
+	}
+	backslashes := len(text) - len(strings.TrimRight(text, `\`))
+	return backslashes%2 == 1
+}
+
+// withoutPrompts is for text from a guide, in which commands begin with "$ ". From the first such command on, it drops
+// all other lines, because they show output.
+func withoutPrompts(text string) string {
+	var commands []string
+	prompted := false
+	for line := range strings.SplitSeq(text, "\n") {
+		command, hasPrompt := strings.CutPrefix(strings.TrimLeft(line, " \t"), "$ ")
+		switch last := len(commands) - 1; {
+		case last >= 0 && isIncomplete(commands[last]):
+			commands[last] += "\n" + line
+		case hasPrompt || !prompted:
+			commands, prompted = append(commands, command), hasPrompt
+		}
+	}
+	return strings.Join(commands, "\n")
+}
+
+func sourceOf(text string, node syntax.Node) string {
+	return text[node.Pos().Offset():min(node.End().Offset(), uint(len(text)))]
+}
+
+// Outline returns the words of each command in a script, and the variables that the script assigns to. It expands
+// nothing, and removes only the quotes around a word.
+func Outline(text string) (commands [][]string, assigned []string, err error) {
+	file, err := parse(text)
+	if err != nil {
+		return nil, nil, err
+	}
+	for node := range syntax.Preorder(file) {
+		assigned = append(assigned, assignedBy(node)...)
+		if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 0 {
+			var words []string
+			for _, word := range call.Args {
+				words = append(words, strings.Trim(sourceOf(text, word), `"'`))
+			}
+			commands = append(commands, words)
+		}
+	}
+	return commands, assigned, nil
+}
+
+// assignedBy returns the variables that a node itself assigns to.
+func assignedBy(node syntax.Node) (names []string) {
+	switch node := node.(type) {
+	case *syntax.Assign:
+		if node.Name != nil && !node.Naked {
+			names = append(names, node.Name.Value)
+		}
+	case *syntax.WordIter:
+		names = append(names, node.Name.Value)
+	case *syntax.BinaryArithm:
+		if word, ok := node.X.(*syntax.Word); ok && node.Op == syntax.Assgn {
+			names = append(names, word.Lit())
+		}
+	case *syntax.CallExpr:
+		if len(node.Args) > 0 && node.Args[0].Lit() == "read" {
+			for _, word := range node.Args[1:] {
+				names = append(names, word.Lit())
+			}
+		}
+	}
+	return names
+}
+
+// IsScript reports whether a line is meant for the shell, and is not an answer such as "true" or "for 5 seconds". It
+// does not know the commands in a Config.
+func IsScript(line string) bool {
+	first, rest, _ := strings.Cut(line, " ")
+	if tools()[first] != nil || first == "$" || rest != "" && slices.Contains(builtins, first) {
+		return true
+	}
+	file, err := parse(line)
+	if err != nil || len(file.Stmts) == 0 {
+		return strings.HasSuffix(line, " do") || strings.HasSuffix(line, " then")
+	}
+	call, isSimple := file.Stmts[0].Cmd.(*syntax.CallExpr)
+	return !isSimple && rest != "" || isSimple && len(call.Assigns) > 0
+}
+
+var needsNoQuotes = regexp.MustCompile(`^[\w./:,-]+$`)
+
+// Join returns a command line with exactly these words.
+func Join(words ...string) string {
+	quoted := slices.Clone(words)
+	for i, word := range words {
+		if !needsNoQuotes.MatchString(word) {
+			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(quoted, " ")
+}
