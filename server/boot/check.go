@@ -292,10 +292,15 @@ func (b *Boot) checkMembership(c *member.Cluster, log *wal.Recovered, applied ui
 	case !found && len(c.Members()) > 0 && applied > 0 && !b.matchesLog(c, log, applied):
 		return fmt.Errorf("the database %s does not know member %s, to which the log %s belongs: they are of different "+
 			"clusters or members", b.dir.DB, identity.Hex(b.id), b.dir.WAL)
-	case found:
-		return b.checkOwnDirectory(own, c.Members())
+	case found && len(own.ClientURLs) > 0:
+		return b.checkOwnDirectory(c)
 	}
-	return nil
+	// The database is from the first moments of this member, so only the log may have all members. If the log cannot
+	// provide them, the database has to do.
+	if logged, err := b.membersAt(max(applied, log.HardState.GetCommit()), log); err == nil {
+		c = logged
+	}
+	return b.checkOwnDirectory(c)
 }
 
 // matchesLog reports whether c has the same members as the log at the applied index. A database that passes this check may still lack this
@@ -316,12 +321,16 @@ func (b *Boot) matchesLog(c *member.Cluster, log *wal.Recovered, applied uint64)
 
 // checkOwnDirectory returns an error if the flags contain the peer URLs of another member. URLs that belong to no member are valid, because
 // they may be the new URLs of this member. With --join, members may also exchange their URLs.
-func (b *Boot) checkOwnDirectory(own member.Member, all []member.Member) error {
+func (b *Boot) checkOwnDirectory(c *member.Cluster) error {
+	own, found := c.Member(b.id)
+	if !found {
+		return nil
+	}
 	urls := b.Config.PeerURLs()
 	if b.Config.Joins() || identity.Match(urls, own.PeerURLs) || identity.Match(urls, []string{config.DefaultListenPeerURL}) {
 		return nil
 	}
-	for _, m := range all {
+	for _, m := range c.Members() {
 		if identity.Match(urls, m.PeerURLs) {
 			return fmt.Errorf("--data-dir %q belongs to member %s (%s), but --initial-advertise-peer-urls %v are those of "+
 				"member %s (%s): each member must be started on its own directory",

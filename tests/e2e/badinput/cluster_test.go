@@ -36,7 +36,23 @@ func TestLogLostItsEnd(t *testing.T) {
 	put(t, client, "after", "1")
 }
 
-// TestForeignDirectory starts members with the data of another cluster, of another member, or of a removed member. Each
+// TestDirectoryOfAnotherMember starts m0 on the directory of m1. Only a stop commits the database here, so a member
+// that was killed has the list of members in its log alone.
+func TestDirectoryOfAnotherMember(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*proc.Member){"stopped": (*proc.Member).Stop, "killed": (*proc.Member).Kill} {
+		t.Run(name, func(t *testing.T) {
+			c := proc.Start(t, upkeep(t), 3, "--backend-batch-interval=1h")
+			m0, m1 := c.Members[0], c.Members[1]
+			end(m1)
+			m0.Kill()
+			fails(t, proc.Prepare(t, upkeep(t), m0.Name, m1.DataDir, m0.PeerURL, "--initial-cluster", c.InitialCluster()),
+				`--data-dir .* belongs to member [0-9a-f]+ \(m1\), but .* are those of member [0-9a-f]+ \(m0\)`)
+		})
+	}
+}
+
+// TestForeignDirectory starts members with the data of another cluster, or of a removed member. Each
 // must name the problem and must not disturb the cluster.
 func TestForeignDirectory(t *testing.T) {
 	t.Parallel()
@@ -53,16 +69,6 @@ func TestForeignDirectory(t *testing.T) {
 		mustMatch(t, other.Output(), `refuses this new member.*--initial-cluster-token`)
 		// The member was started twice. The second start must refuse the data directory of the first one.
 		mustMatch(t, other.Output(), `--data-dir .* belongs to member [0-9a-f]+ of cluster [0-9a-f]+`)
-	})
-	t.Run("of another member", func(t *testing.T) {
-		running := c.Members[0]
-		if running == m {
-			running = c.Members[1]
-		}
-		copied := filepath.Join(t.TempDir(), "data")
-		datadir.Copy(t, running.DataDir, copied)
-		other := proc.Prepare(t, upkeep(t), m.Name, copied, m.PeerURL, "--initial-cluster", c.InitialCluster())
-		fails(t, other, `--data-dir .* belongs to member [0-9a-f]+ \(`+running.Name+`\), but .* are those of member [0-9a-f]+ \(`+m.Name+`\)`)
 	})
 	t.Run("database of another cluster", func(t *testing.T) {
 		stranger := proc.Single(t, upkeep(t), filepath.Join(t.TempDir(), "data"), peerURL(t))
