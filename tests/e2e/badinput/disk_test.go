@@ -159,16 +159,24 @@ func TestFullDiskOfDatabase(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		t.Run(fmt.Sprintf("restart=%v", restart), func(t *testing.T) {
 			disk := newDisk(t, 32)
-			m := proc.Single(t, upkeep(t), filepath.Join(disk.dir, "data"), peerURL(t),
+			m := proc.Prepare(t, upkeep(t), "m0", filepath.Join(disk.dir, "data"), peerURL(t),
 				"--wal-dir", filepath.Join(t.TempDir(), "wal"), "--backend-batch-limit=50", "--backend-batch-interval=10ms",
 				"--auto-recover-nospace")
-			client := m.Client()
-			put(t, client, "before", "1")
+			watch := m.WatchChanges(disk.dir)
+			m.Restart()
+			if err := watch.Err(); err != nil {
+				t.Skipf("system calls cannot be intercepted: %v", err)
+			}
+			// The member may notice the full disk before the next put. So one put has to wait for its commit already.
+			_, release := watch.Hold(func(c proc.Change) bool { return c.Call == "write" && c.Path == database(m) })
+			client, before := m.Client(), text(500_000)
+			put(t, client, "before", before)
 			empty := disk.fill(0)
+			release()
 			n := writeUntilRefused(t, client, "k", text(20_000), 1000)
 			m.WaitOutput(`backend commit failed, keeping the batch and trying again.*member/snap/db.*no space left on device`)
-			if n == 0 || get(t, client, "before", clientv3.WithSerializable()) != "1" {
-				t.Errorf("%d writes acknowledged; the member does not serve what it has", n)
+			if get(t, client, "before", clientv3.WithSerializable()) != before {
+				t.Error("the member does not serve an acknowledged write")
 			}
 			if restart {
 				m.Stop() // fails if the member waits for space
@@ -184,6 +192,7 @@ func TestFullDiskOfDatabase(t *testing.T) {
 			m.Stop()
 			noPanic(t, m.Output())
 			m.Restart()
+			acknowledgedAreThere(t, client, "before", 1)
 			acknowledgedAreThere(t, client, "k", n)
 		})
 	}
