@@ -312,6 +312,9 @@ func (c *copier) cut(onCommitter bool) (source *sharedTx, err error) {
 // cut. Until all of source has been copied, the journal records every change. If a key changes
 // meanwhile, the copy may receive its old value from source, so the key must be copied again later.
 func (c *copier) catchUpWith(source *sharedTx) error {
+	if c.ctx.Err() != nil {
+		return context.Cause(c.ctx)
+	}
 	for atEnd := c.equal == source.version(); !atEnd; {
 		var err error
 		if _, atEnd, err = c.write(source); err != nil {

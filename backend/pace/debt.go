@@ -2,7 +2,6 @@ package pace
 
 import (
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,7 +39,7 @@ type ledger struct {
 
 	mu struct {
 		sync.Mutex
-		debts []*Debt
+		debts *Debt // the head of a list; with a slice, a Governor would not be comparable
 		// share is the share of the time that recent writes have claimed. It was computed at the time measured, when
 		// ledger.claimed had the value claimed.
 		share    float64
@@ -75,7 +74,7 @@ func (g *Governor) Delay() {
 	if g == nil {
 		return
 	}
-	l := g.ledger
+	l := &g.ledger
 	for waited := time.Duration(0); ; {
 		excess := max(0, l.pressure()-1)
 		left := time.Duration(min(excess*excess*float64(l.undelayed.Load()), float64(mostDelay))) - waited
@@ -106,6 +105,7 @@ type Debt struct {
 	paid    int64 // the debt is ledger.written minus this
 	round   int64 // value of ledger.written at the last call of Round
 	excused bool
+	next    *Debt
 }
 
 // NewDebt returns a debt of zero. If most is not 0, it limits the debt that is allowed. The caller must call Close when
@@ -114,13 +114,12 @@ func (g *Governor) NewDebt(most int64) *Debt {
 	if g == nil {
 		return nil
 	}
-	l := g.ledger
+	l := &g.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	written := l.written.Load()
-	d := &Debt{ledger: l, most: most, paid: written, round: written}
-	l.mu.debts = append(l.mu.debts, d)
-	return d
+	l.mu.debts = &Debt{ledger: l, most: most, paid: written, round: written, next: l.mu.debts}
+	return l.mu.debts
 }
 
 // change calls fn with the lock held, and passes the size of all writes so far.
@@ -156,7 +155,12 @@ func (d *Debt) Excuse(wait func() error) error {
 // Close ends the debt.
 func (d *Debt) Close() {
 	d.change(func(int64) {
-		d.ledger.mu.debts = slices.DeleteFunc(d.ledger.mu.debts, func(other *Debt) bool { return other == d })
+		for link := &d.ledger.mu.debts; *link != nil; link = &(*link).next {
+			if *link == d {
+				*link = d.next
+				return
+			}
+		}
 	})
 }
 
@@ -174,7 +178,7 @@ func (l *ledger) allowed() (bytes int64, full bool) {
 func (l *ledger) pressure() (pressure float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, d := range l.mu.debts {
+	for d := l.mu.debts; d != nil; d = d.next {
 		allowed, full := l.allowed()
 		if d.excused && !full {
 			continue
@@ -194,7 +198,7 @@ func (l *ledger) pressure() (pressure float64) {
 func (l *ledger) largest() (bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, d := range l.mu.debts {
+	for d := l.mu.debts; d != nil; d = d.next {
 		bytes = max(bytes, l.written.Load()-d.paid)
 	}
 	return bytes

@@ -169,3 +169,11 @@ func TestDeadlineOfContext(t *testing.T) {
 		}
 	})
 }
+
+func TestZeroGovernorHasNoDebt(t *testing.T) {
+	var g Governor
+	g.Spare()
+	if debt := g.Stats().Debt; debt != 0 {
+		t.Errorf("the debt is %d", debt)
+	}
+}

@@ -99,7 +99,7 @@ type Governor struct {
 	// usualSync is the duration, in nanoseconds, above which a sync of the log is slow. slowness is the total time,
 	// in nanoseconds, by which slow syncs have exceeded it.
 	usualSync, slowness atomic.Int64
-	ledger              *ledger
+	ledger              ledger
 
 	mu struct {
 		sync.Mutex
@@ -123,7 +123,7 @@ type Governor struct {
 // New returns a governor without any samples. If threads is true, background work may run on
 // threads of low priority. Only a process that does nothing but serve a member should allow this.
 func New(threads bool) *Governor {
-	g := &Governor{started: time.Now(), threads: threads, ledger: new(ledger)}
+	g := &Governor{started: time.Now(), threads: threads}
 	g.usualSync.Store(math.MaxInt64)
 	g.mu.share, g.mu.piece, g.mu.lastEvaluation = firstShare, firstPiece, g.started
 	for k := range kinds {
