@@ -17,6 +17,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -99,6 +100,7 @@ func walk(t *testing.T, members int, ctlPath string) {
 	// 1. Exceed the quota.
 	ctl.run("put", "first", "1")
 	fillQuota(t, ctl)
+	wait.Until(t, "the commit of the values", func() bool { return largestFile(t, c) > quotaBytes/2 })
 	before := largestFile(t, c)
 	expect(t, "endpoint status", ctl.run("endpoint", "status", "-w", "table"), `(?s)DB SIZE.*alarm:NOSPACE`)
 	expect(t, "alarm list", ctl.run("alarm", "list"), `^memberID:\d+ +alarm:NOSPACE`)

@@ -244,7 +244,8 @@ func takesWrites(t *testing.T, client *clientv3.Client) {
 func TestSmallDisk(t *testing.T) {
 	t.Parallel()
 	disk := newDisk(t, 100)
-	m := proc.Single(t, upkeep(t), filepath.Join(disk.dir, "data"), peerURL(t), "--auto-recover-nospace", "--upkeep-recover-keep-revisions=1")
+	m := proc.Single(t, upkeep(t), filepath.Join(disk.dir, "data"), peerURL(t), "--auto-recover-nospace",
+		"--upkeep-recover-keep-revisions=1", "--backend-batch-limit=32") // a large batch needs a large reserve
 	const refusal = "etcdserver: mvcc: database space exceeded"
 	value := text(64 << 10)
 	for round := range 2 {
@@ -436,6 +437,7 @@ func TestFullDiskDuringTransfer(t *testing.T) {
 	for i := range 40 {
 		put(t, client, fmt.Sprintf("k%04d", i), text(500_000))
 	}
+	awaitTrimmedLogs(c.Without(lagging))
 	empty := disk.fill(2 << 20)
 	lagging.Launch()
 	lagging.WaitOutput(`failed to receive database snapshot.*no space left on device`)

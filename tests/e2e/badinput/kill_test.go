@@ -28,6 +28,7 @@ func TestKillDuringTransfer(t *testing.T) {
 	lagging := c.Follower()
 	lagging.Kill()
 	fillKeys(t, c.Without(lagging).Leader().Client(), keys, valueBytes)
+	awaitTrimmedLogs(c.Without(lagging))
 	incoming := filepath.Join(lagging.DataDir, "member", "snap", "*.snap.db*")
 	changes := lagging.WatchChanges(lagging.DataDir)
 	// arriving reports whether a change adds to a transfer of which at least the given number of bytes have arrived.
@@ -122,5 +123,13 @@ func fillKeys(t *testing.T, client *clientv3.Client, keys, bytes int) {
 	value := text(bytes)
 	for i := range keys {
 		put(t, client, fmt.Sprintf("k%04d", i), value)
+	}
+}
+
+// awaitTrimmedLogs waits until the members have dropped the start of their logs, which they can do only after a commit.
+// A member that has missed these entries then needs a state transfer.
+func awaitTrimmedLogs(c *proc.Cluster) {
+	for _, m := range c.Members {
+		m.WaitOutput("saved snapshot")
 	}
 }

@@ -97,6 +97,7 @@ func TestRebuildFromPeers(t *testing.T) {
 	id := status.Header.MemberId
 
 	t.Log("flipped bytes; without further writes, the log contains everything that the image has")
+	awaitTrimmedLogs(c)
 	w.m.Kill()
 	info, err := os.Stat(w.db())
 	check(t, err)
