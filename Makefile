@@ -184,7 +184,7 @@ proto: ## generate the code in proto/ again
 	$(GO) tool $(TOOLS) buf generate --config proto/buf.yaml --template proto/buf.gen.fastest.yaml
 
 # staticcheck needs all tests compiled. With RACE=-race, `make test RACE=-race` can reuse most of this work.
-lint: ## gofmt, vet, staticcheck, the types of all code on every system, and the exported names of releases
+lint: ## the linters of all languages, the types of all code on every system, and the exported names of releases
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
 	$(GO) build $(TOOLS) -ldflags='-s -w' -o $(BIN)/ honnef.co/go/tools/cmd/staticcheck
 	$(CHOOSE_RACE); export GOFLAGS="$$GOFLAGS $$race"; \
