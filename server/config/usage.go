@@ -34,7 +34,7 @@ const usageHead = `Usage:
   upkeep completion bash|zsh|fish|powershell
     Print a script that completes commands and flags in this shell.
 
-Every flag can also be set in the environment: --data-dir is ETCD_DATA_DIR.
+Every flag except --like has a variable: --data-dir is ETCD_DATA_DIR.
 Flags marked (own) do not exist in etcd. Their variables begin with UPKEEP_.
 `
 
@@ -46,14 +46,27 @@ func commands() []string {
 // WriteUsageHead writes the usage text without the flags.
 func WriteUsageHead(w io.Writer) { fmt.Fprint(w, usageHead) }
 
+// listedOptions returns the options of the usage text. Those of maintenance come first, because users of etcd already
+// know the others.
+func listedOptions() []*option {
+	var maintenance, others []*option
+	for _, o := range newParser().options {
+		switch {
+		case o.hidden:
+		case o.section == upkeepSection:
+			maintenance = append(maintenance, o)
+		default:
+			others = append(others, o)
+		}
+	}
+	return append(maintenance, others...)
+}
+
 // WriteUsage writes the usage text with every flag.
 func WriteUsage(w io.Writer) {
 	WriteUsageHead(w)
 	var in section
-	for _, o := range newParser().options {
-		if o.hidden {
-			continue
-		}
+	for _, o := range listedOptions() {
 		if o.section != in {
 			in = o.section
 			fmt.Fprintf(w, "\n%s:\n", in)
@@ -78,10 +91,8 @@ type Flag struct {
 // Flags returns the flags in the order of the usage text.
 func Flags() []Flag {
 	var flags []Flag
-	for _, o := range newParser().options {
-		if !o.hidden {
-			flags = append(flags, Flag{o.name, o.usage, string(o.section), o.preset, o.env(), o.boolean})
-		}
+	for _, o := range listedOptions() {
+		flags = append(flags, Flag{o.name, o.usage, string(o.section), o.preset, o.env(), o.boolean})
 	}
 	return flags
 }
