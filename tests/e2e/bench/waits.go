@@ -28,6 +28,7 @@ func (b *bench) waits(ctx context.Context, server contender, store diskStore) er
 	row := "defragmentation under load" + store.label
 	var puts *samples
 	var start, end time.Time
+	var took time.Duration // until the answer; the old file is deleted later
 	var other []standstill
 	restore := func(c *cluster) error { return b.restore(ctx, c, store.compacted) }
 	err := b.withMember(ctx, server, restore, func(c *cluster, operator *clientv3.Client) error {
@@ -48,6 +49,7 @@ func (b *bench) waits(ctx context.Context, server contender, store diskStore) er
 		puts, start = &writers.samples, time.Now()
 		other, err = syncDuring(b.otherDir, func() error {
 			err := defragment(ctx, c, operator)
+			took = time.Since(start)
 			c.awaitDeletions(ctx)
 			return err
 		})
@@ -68,6 +70,7 @@ func (b *bench) waits(ctx context.Context, server contender, store diskStore) er
 	if all.errors > 0 {
 		return fmt.Errorf("%s: %d puts failed: %w", row, all.errors, all.last)
 	}
+	b.record(server, row, metricSeconds, took.Seconds())
 	b.record(server, row, metricLongestPut, all.longest())
 	b.record(server, row, metricRemainingPut, remaining.longest())
 	b.record(server, row, metricOtherSync, longestMs(other, nil))
