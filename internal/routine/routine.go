@@ -1,5 +1,5 @@
 // Package routine has what background goroutines need: an owner that stops and joins them, waits that end with
-// their context, and a signal that wakes them.
+// their context, a signal that wakes them, and a lock for slow work.
 package routine
 
 import (

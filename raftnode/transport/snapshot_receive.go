@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -61,8 +60,8 @@ type receiver struct {
 	synced    func(time.Duration)             // called with the duration of the last sync of a file; may be nil
 
 	mu struct {
-		sync.Mutex
-		epoch uint64
+		routine.Mutex // held during syncs
+		epoch         uint64
 		// transfer is the transfer in progress, or nil.
 		transfer *transfer
 		// installing is the last transfer that was received completely. If the sender's stream broke at the very end, the sender gets the

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -73,7 +72,7 @@ type Config struct {
 // Restorer restores a running cluster. It executes one restore at a time.
 type Restorer struct {
 	Config
-	running sync.Mutex // held during a restore
+	running atomic.Bool // set during a restore
 }
 
 // New returns a Restorer for a running member.
@@ -129,10 +128,10 @@ var errNoLeader = refuse("there is no leader; a majority of the members must run
 // until the schedule permits the task or ctx ends, and no other task starts while it runs. Errors of the maintenance agent, which executes
 // the task, are returned unchanged.
 func (r *Restorer) Restore(ctx context.Context, o Options) (result Result, err error) {
-	if !r.running.TryLock() {
+	if r.running.Swap(true) {
 		return result, refuse("another restore is already running on this member")
 	}
-	defer r.running.Unlock()
+	defer r.running.Store(false)
 	if o.Report == nil {
 		o.Report = func(string, int64, int64) {}
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
@@ -44,7 +45,7 @@ type watchStream struct {
 	open int
 
 	mu struct {
-		sync.Mutex
+		routine.Mutex // held while a response waits for the client
 		// announced is the number of watchers whose creation was confirmed to the client.
 		announced int
 		// refusals contains the responses that must be sent after the responses to earlier requests, in the order of the requests.

@@ -6,8 +6,8 @@ func stallMutations() []mutation {
 	return []mutation{{
 		what:    "stalls: a read that waits for an online restore stops virtual time",
 		file:    "mvcc/gate.go",
-		old:     "<-*g.unlocked.Load()",
-		mutated: "g.rw.RLock(); return",
+		old:     "\t\t<-*unlocked\n",
+		mutated: "",
 		tests:   []suite{{"mvcc", "TestTimePassesWhileAReaderWaits"}},
 	}, {
 		what:    "stalls: a transaction of any depth is decoded",

@@ -3,7 +3,8 @@ package founding
 import (
 	"crypto/rand"
 	"errors"
-	"sync"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Reasons not to confirm or found a set.
@@ -29,9 +30,9 @@ type Machine struct {
 	save func(State) error
 
 	mu struct {
-		sync.Mutex
-		state   State
-		started bool // the log was written, or may have been
+		routine.Mutex // held while the record is written to the disk
+		state         State
+		started       bool // the log was written, or may have been
 	}
 }
 
