@@ -51,6 +51,9 @@ type Config struct {
 	// LogMemoryBytes is the memory for entries of the log. A follower that exceeds it accepts no more entries until it has applied the
 	// committed ones. At most a quarter of it is used for applied entries that slow followers may need. 0 means no limit.
 	LogMemoryBytes uint64
+	// MessageBytes and MessagesInFlight let a test lower the size of an append, and the number of appends that are sent
+	// to a follower before it answers. 0 means the limits in limits.go.
+	MessageBytes, MessagesInFlight int
 	// Coalesce allows proposals that wait at the same time to share a log entry.
 	Coalesce bool
 	// PlainLog reports whether the log must stay plain, that is, contain only entries that etcd understands. The answer reflects the

@@ -77,6 +77,8 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		MaxRequestBytes:            int(s.cfg.MaxRequestBytes),
 		Memory:                     s.budget,
 		LogMemoryBytes:             s.logBytes(),
+		MessageBytes:               s.limits.MessageBytes,
+		MessagesInFlight:           s.limits.MessagesInFlight,
 		Coalesce:                   s.cfg.CoalesceProposals,
 		// If a member was just added, or has switched from Upkeep to etcd, the membership does not show yet that it runs etcd. The
 		// transport already detects this when it connects.

@@ -57,6 +57,7 @@ type Server struct {
 	life      *lifetime.Tracker // whether the member is ready or stopping
 	clock     func() time.Time
 	copied    func(done, total int64) // Options.Copied
+	limits    Limits
 	// raftTransport wraps the transport for raft. It is Options.raftTransport.
 	raftTransport func(raftnode.Transport) raftnode.Transport
 	killed        atomic.Bool // set by Kill before it stops the member; the database is then closed without a last commit
@@ -109,6 +110,7 @@ func newServer(a startup.Attempt, opts Options) *Server {
 	cfg := a.Config
 	s := &Server{
 		cfg: settings{cfg, opts.Clients}, dir: boot.NewDir(cfg), disk: opts.Disk, clock: opts.Clock, copied: opts.Copied, raftTransport: opts.raftTransport,
+		limits: opts.Limits,
 	}
 	if s.clock == nil {
 		s.clock = time.Now
@@ -126,6 +128,7 @@ func newServer(a startup.Attempt, opts Options) *Server {
 		Metrics: s.metrics, Governor: pace.New(cfg.OwnProcess), Logger: s.logger,
 		Changed: opts.Changed, Working: opts.Working, Event: opts.Event, Grown: s.space.Grown, EveryCommit: s.cfg.likeEtcd(),
 	})
+	s.observers.Governor.Stretch(s.limits.PieceDivisor, s.limits.PieceTime)
 	s.writers = writers.New(inspect.FirstPart)
 	s.budget, s.requests = budget.New(budget.OfProcess()), budget.New(budget.OfProcess()/requestShare)
 	s.replica.Changed = replica.NewChanges()
@@ -253,7 +256,8 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 // newSelfCheck returns the Checker that determines whether this process may act under the member's ID. Call it after the log has been read.
 func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 	c := selfcheck.Config{
-		ID: s.id, ClusterID: s.clusterID, Dir: s.dir, Restarted: o.Restarted, LogEnd: o.End(), RebuildFromPeers: s.cfg.RebuildFromPeers,
+		ID: s.id, ClusterID: s.clusterID, Dir: s.dir, Restarted: o.Restarted, LogEnd: o.End(),
+		Founds: o.Founds(), RebuildFromPeers: s.cfg.RebuildFromPeers,
 		PeerURLs: s.cfg.PeerURLs(), Contacts: o.Contacts, Cluster: s.replica.Cluster, Logger: s.logger,
 		Note: s.notes.Leave, IsReady: s.life.IsReady, Fail: s.life.Fail, Removed: s.removedByOthers,
 		Joins: s.cfg.Joins(), StaysOut: startup.StaysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,

@@ -52,12 +52,16 @@ func (s *Server) skipsCompactionHash() bool {
 
 func (s *Server) store() mvcc.Config {
 	c, o, disk, dir := s.cfg, s.observers, s.disk, s.dir
+	checkpoints := mvcc.Checkpoints{
+		Path: dir.IndexCheckpoint(), Files: disk.Files(), FreeBytes: disk.Free,
+		LeastChanges: s.limits.CheckpointChanges, Interval: s.limits.CheckpointInterval,
+	}
 	return mvcc.Config{
 		Logger:               o.Logger,
 		CompactionBatchLimit: c.CompactionBatchLimit,
 		CompactionSleep:      c.CompactionSleepInterval,
 		Pace:                 o.Governor,
-		Checkpoints:          mvcc.Checkpoints{Path: dir.IndexCheckpoint(), Files: disk.Files(), FreeBytes: disk.Free},
+		Checkpoints:          checkpoints,
 		SkipCompactionHash:   s.skipsCompactionHash,
 		OnCompactionPiece:    o.CompactionPiece,
 		OnCompaction: func(info mvcc.CompactionInfo) {
@@ -150,6 +154,7 @@ func (c settings) rpcOptions() rpc.Options {
 
 func (s *Server) watches() watch.Config {
 	c := watch.Config{Logger: s.logger, ProgressInterval: s.cfg.WatchProgressNotifyInterval, Memory: s.budget, TotalBytes: s.watchBytes()}
+	c.QueueEntries, c.FeedCommits, c.CatchUpRevisions = s.limits.WatchQueue, s.limits.WatchFeed, s.limits.WatchHistory
 	if s.cfg.likeEtcd() {
 		return like.Watches(c)
 	}

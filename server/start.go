@@ -35,8 +35,9 @@ type Options struct {
 	// Listen opens a listener for one of the configured URLs. If nil, the member listens on the network.
 	Listen func(network, address string) (net.Listener, error)
 	// Dial connects to a peer's address, which is host:port or unix:path. If nil, the member dials the network.
-	Dial func(ctx context.Context, address string) (net.Conn, error)
-	Disk Disk
+	Dial   func(ctx context.Context, address string) (net.Conn, error)
+	Disk   Disk
+	Limits Limits
 	// Resolver looks up SRV records and addresses for --discovery-srv. If nil, the system's resolver is used.
 	Resolver *net.Resolver
 	// Changed, if not nil, is called after the applied index, the committed database or the leader has changed. It is called from several

@@ -100,6 +100,9 @@ type Governor struct {
 	// in nanoseconds, by which slow syncs have exceeded it.
 	usualSync, slowness atomic.Int64
 	ledger              ledger
+	// divisor and pieceTime are set by Stretch.
+	divisor   int
+	pieceTime time.Duration
 
 	mu struct {
 		sync.Mutex

@@ -266,6 +266,7 @@ func (d *disk) Rename(oldname, newname string) error {
 	}
 	_, err := os.Stat(newname)
 	replaces := err == nil
+	d.cache.auditRename(oldname, newname)
 	if err := os.Rename(oldname, newname); err != nil {
 		return err
 	}

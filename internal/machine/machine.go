@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
@@ -53,6 +54,8 @@ type Options struct {
 	LosePages rand.Source
 	// SegmentBytes is the size of the log's segments. 0 means 4 MiB.
 	SegmentBytes int64
+	// Audit, if not nil, is called whenever a power cut could do harm. It needs LosePages.
+	Audit func(error)
 }
 
 // Machine runs one member. Only one goroutine at a time may start, stop, pause or resume it.
@@ -75,6 +78,7 @@ func New(network *memnet.Network, name string, index int, dir string, o Options)
 	m := &Machine{Name: name, Host: new(HostOf(index)), Dir: dir, network: network, options: o, disk: newDisk()}
 	if o.LosePages != nil {
 		m.disk.cache = newPageCache(o.LosePages)
+		m.disk.cache.audits.report = o.Audit
 	}
 	return m
 }
@@ -129,6 +133,13 @@ func (m *Machine) Start(ctx context.Context, cfg *config.Config, o server.Option
 	o.Disk = server.Disk{
 		FS: m.disk, BeforeCommit: m.disk.beforeCommit, FreeBytes: m.disk.freeBytes, NoSync: m.disk.cache == nil,
 		LogSegmentBytes: cmp.Or(m.options.SegmentBytes, logSegmentBytes),
+	}
+	if sent := o.Sent; m.disk.cache.audited() {
+		o.Sent = func(messages []*raftpb.Message) {
+			if m.disk.cache.auditPromises(messages); sent != nil {
+				sent(messages)
+			}
+		}
 	}
 	s, err := server.Start(ctx, cfg, o)
 	if err != nil {

@@ -34,6 +34,7 @@ type pageCache struct {
 	root   *inode
 	inodes []*inode // all files and directories that have been seen, except for root
 	cut    powerCut
+	audits audits
 }
 
 // inode is a file or a directory, regardless of its name.
@@ -216,6 +217,7 @@ func (c *pageCache) beginSync(f openFile, changed span) (complete func() error, 
 	n.begun++
 	number := n.begun
 	part, err := n.readSpan(changed)
+	c.auditTearLocked(n, changed, part)
 	return func() error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -243,9 +245,11 @@ func (c *pageCache) SyncDir(name string) error {
 	if !c.survives(n, nil) {
 		return errPowerCut
 	}
+	before := n.entries
 	if n.entries, err = c.list(name); err != nil {
 		return err
 	}
+	c.auditReplacedLocked(name, before, n.entries)
 	for ; n != c.root; name = filepath.Dir(name) {
 		parent, err := c.at(filepath.Dir(name))
 		if err != nil {

@@ -95,6 +95,17 @@ type Opened struct {
 // End returns the position of the last entry in the log.
 func (o *Opened) End() raftnode.Position { return endOf(o.Recovered) }
 
+// Founds reports whether the log has only the entries that add the founders, and this member is one of them. A member
+// that was added later also has such a log, if it stops right after it has received these entries.
+func (o *Opened) Founds() bool {
+	founders := newMembership()
+	if o.End().Term != 1 || founders.follow(o.Recovered.Entries) != nil {
+		return false
+	}
+	_, found := founders.cluster.Member(o.ID)
+	return found
+}
+
 // Open opens the member's log and database. Call it after CheckDirectory and Dir.Prepare.
 func (b *Boot) Open(ctx context.Context) (*Opened, error) {
 	b.keepOwner() // first the folders, from which new files inherit their owner

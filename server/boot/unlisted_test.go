@@ -119,6 +119,7 @@ func stopBeforeAddition(t *testing.T, change func(*cluster.Cluster) *cluster.Mem
 	var limit atomic.Uint64
 	c, m, early := addLate(t, &limit, change)
 	m.Reconfigure(func(cfg *config.Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotCount, 1 })
+	replay(t, m, &limit, 2) // it then has the same log as a founder
 	replay(t, m, &limit, early-1)
 	replay(t, m, &limit, early)
 	log, err := wal.Load(vfs.OS{}, filepath.Join(m.DataDir(), "member", "wal"))

@@ -82,7 +82,7 @@ func (c *Checker) Refused(peer uint64, err error) {
 	c.Logger.Warn("a peer refuses this member", zap.String("peer", identity.Hex(peer)), zap.Strings("peer-urls", c.peerURLsOf(peer)),
 		zap.String("data-dir", c.Dir.Root), zap.String("local-cluster-id", identity.Hex(c.ClusterID)), zap.String("local-member-id", identity.Hex(c.ID)), zap.Error(err))
 	_, listed := c.Cluster.Member(c.ID)
-	replays := !listed && c.LogEnd.Term != 1 // the log of a founder begins with entries of term 1
+	replays := !listed && !c.Founds
 	if c.IsReady() || replays {
 		return
 	}

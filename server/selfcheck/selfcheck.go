@@ -28,6 +28,7 @@ type Config struct {
 	HasData          bool              // the store is not empty at the start
 	Restarted        bool              // the log existed before this start
 	LogEnd           raftnode.Position // the end of the log at the start
+	Founds           bool              // see boot.Opened.Founds
 	RebuildFromPeers bool              // --rebuild-from-peers: a member that has lost its log rejoins as a new member
 	PeerURLs         []string          // --initial-advertise-peer-urls
 	Contacts         []member.Member   // the peers, from the member list; if there is none yet, from the flags or from discovery

@@ -121,8 +121,8 @@ func (m *Member) open(ctx context.Context) (s *server.Server, err error) {
 	c.labelled(func() {
 		s, err = m.machine.Start(ctx, m.config(), server.Options{
 			Logger: m.logger(), NewTicker: c.options.program.newTicker, Changed: c.events.happened,
-			Clients: c.options.clients,
-			Sent:    c.options.sent, Event: event, Transport: transport,
+			Clients: c.options.clients, Limits: c.options.limits,
+			Sent: c.options.sent, Event: event, Transport: transport,
 			Working: func(kind string, working bool) {
 				if working {
 					c.workBegins(m, kind)

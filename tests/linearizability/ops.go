@@ -106,8 +106,10 @@ func (c *checker) checkError(op *Op) {
 	switch op.Kind {
 	case Put, Renew, Revoke:
 		allowed = append(allowed, "NotFound")
-	case Past, Compact:
-		allowed = append(allowed, "OutOfRange")
+	case Past, Compact, Swap:
+		if op.AtRev != 0 {
+			allowed = append(allowed, "OutOfRange")
+		}
 	case Grant:
 		allowed = append(allowed, "FailedPrecondition") // the client retried the grant, and the lease exists already
 	}

@@ -74,7 +74,7 @@ func (c *checker) checkWatch(w *Watch) {
 				w.ID, w.Watcher, w.Key, w.Start, b.Rev, describe([]Event{ev}), rev)
 			return
 		}
-		if b.Rev < last && last >= start {
+		if b.Rev < last { // a client that continues after this revision would get events from before its start
 			c.violate("progress went backwards", "watch %d (%s): %d after %d", w.ID, w.Watcher, b.Rev, last)
 		}
 		last = max(last, b.Rev)

@@ -55,6 +55,7 @@ func authMutations() []mutation {
 		mutated: "",
 		tests:   tokens,
 	}, {
+		known:   "etcd 14571",
 		what:    "auth: a state transfer does not replace the users",
 		file:    "server/apply/machine.go",
 		old:     "	if err := m.Auth.Reload(view); err != nil {\n		return err\n	}\n",

@@ -22,15 +22,17 @@ func identityMutations() []mutation {
 		mutated: "if found == 0 && member == 0 {",
 		tests:   []suite{{"server/boot", "TestReadmittedByEarlierRelease"}},
 	}, {
+		known:   "Upkeep a8da55be",
 		what:    "identity: a new member that has stopped before its own addition does not start again",
 		file:    "server/boot/check.go",
 		old:     " && !b.matchesLog(c, log, applied):",
 		mutated: ":",
 		tests:   []suite{{"server/boot", "TestNewMemberStopsBeforeItsAddition"}},
 	}, {
+		known:   "Upkeep 24bd175c",
 		what:    "identity: a new member stops because a former member had its address",
 		file:    "server/selfcheck/refusal.go",
-		old:     "!listed && c.LogEnd.Term != 1",
+		old:     "!listed && !c.Founds",
 		mutated: "!listed && false",
 		tests:   []suite{{"server/boot", "TestNewMemberStopsBeforeItsAddition"}},
 	}, {
@@ -40,6 +42,7 @@ func identityMutations() []mutation {
 		mutated: "0",
 		tests:   []suite{{"server/boot", "TestNewMemberWaitsForCalls"}},
 	}, {
+		known:   "Upkeep 2972a8a0",
 		what:    "identity: a founder never sends to a peer that has closed a connection when it became a member",
 		file:    "raftnode/transport/lane.go",
 		old:     "err != nil && err != io.EOF {\n\t\treturn false, err",

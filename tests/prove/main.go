@@ -42,10 +42,20 @@ import (
 // mutation is one way to break the product.
 type mutation struct {
 	what string
-	file string
+	// known names the real bug that has the same effect, if there is one: an issue of etcd, or our commit that repairs it.
+	known string
+	file  string
 	// old must occur exactly once in file. It is replaced by mutated.
 	old, mutated string
 	tests        []suite
+}
+
+// name returns the description, and the known bug in parentheses.
+func (m mutation) name() string {
+	if m.known == "" {
+		return m.what
+	}
+	return m.what + " (known bug: " + m.known + ")"
 }
 
 // suite selects those tests of a package whose full names match a regular expression.
@@ -62,7 +72,9 @@ func main() {
 	if err != nil {
 		fail(fmt.Errorf("-only: %w", err))
 	}
-	chosen := slices.DeleteFunc(mutations(), func(m mutation) bool { return !pattern.MatchString(m.what) || *simulation && !m.isInCore() })
+	chosen := slices.DeleteFunc(mutations(), func(m mutation) bool {
+		return !pattern.MatchString(m.name()) || *simulation && !m.isInCore()
+	})
 	chosen = sample(chosen, *every)
 	if len(chosen) == 0 {
 		fail(fmt.Errorf("-only %q matches no mutation", *only))
@@ -181,7 +193,7 @@ func (p *prover) proveAll(all []mutation, markdown bool) (counts map[verdict]int
 				mu.Lock()
 				if result, by := tests.verdict(); failure == nil {
 					counts[result]++
-					fmt.Printf(row, all[i].what, time.Since(started).Round(time.Second/10), by)
+					fmt.Printf(row, all[i].name(), time.Since(started).Round(time.Second/10), by)
 				} else {
 					err = errors.Join(err, fmt.Errorf("%s: %w", all[i].what, failure))
 				}
@@ -222,7 +234,7 @@ func (p *prover) overlay(n int, m mutation) (string, error) {
 // runUnmutated runs every named test without a mutation. The tests of a package run together, because linking takes longer than most tests.
 func (p *prover) runUnmutated(all []mutation) error {
 	if p.simulation {
-		tests, err := simulate(nil)
+		tests, err := simulate(nil, slices.MaxFunc(all, byBudget).budget())
 		if err == nil && len(tests.failed) > 0 {
 			err = fmt.Errorf("the simulation fails without any mutation; fix it first: %s", tests.failed[0])
 		}
@@ -263,7 +275,8 @@ func (o outcome) verdict() (verdict, string) {
 // try runs the tests of mutation n, until one of them fails.
 func (p *prover) try(n int, m mutation, overlay string) (outcome, error) {
 	if p.simulation {
-		return simulate(map[string]string{filepath.Join(p.root, filepath.FromSlash(m.file)): p.mutatedFile(n)})
+		source := filepath.Join(p.root, filepath.FromSlash(m.file))
+		return simulate(map[string]string{source: p.mutatedFile(n)}, m.budget())
 	}
 	var all outcome
 	for _, s := range m.tests {

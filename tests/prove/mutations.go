@@ -4,7 +4,7 @@ import "slices"
 
 func mutations() []mutation {
 	return slices.Concat(
-		logMutations(),
+		logMutations(), knownMutations(),
 		storeMutations(),
 		securityMutations(),
 		authMutations(), accessMutations(),
@@ -151,6 +151,7 @@ func logMutations() []mutation {
 		mutated: "r.mu.applying[i].index <= applied+1; i++",
 		tests:   []suite{{"raftnode", "TestReadsShareRoundsAndSeeWrites|TestReadWaitsForApply"}},
 	}, {
+		known:   "etcd 20418",
 		what:    "stale read: the late answer to an earlier request serves a later read",
 		file:    "raftnode/read.go",
 		old:     "r.requested[served].first <= id && id <= r.id",
@@ -227,12 +228,14 @@ func storeMutations() []mutation {
 		mutated: "for i := range j.batch.sealedRows - min(1, j.batch.sealedRows) {",
 		tests:   []suite{{"backend", "TestReopen|TestCrashEndsAtAnEntry"}, {"tests/simulation", ".*"}},
 	}, {
+		known:   "etcd 13766",
 		what:    "database: the applied index is committed before its changes",
 		file:    "backend/commit.go",
 		old:     "Value: schema.Uint64(j.batch.index)}",
 		mutated: "Value: schema.Uint64(j.batch.index + 1)}",
 		tests:   []suite{{"backend", "TestCrashEndsAtAnEntry|TestReopen"}, {"tests/crash", "TestKilledMember"}},
 	}, {
+		known:   "etcd 14685",
 		what:    "defragmentation: changes during the copy are not recorded",
 		file:    "backend/commit.go",
 		old:     "jr.record(small, j, b.next.version())",
@@ -251,6 +254,7 @@ func storeMutations() []mutation {
 		mutated: "if stays && rev.Main%5 != 4 {",
 		tests:   []suite{{"mvcc", "TestAgainstModel"}, {"tests/simulation", ".*"}},
 	}, {
+		known:   "etcd 17529",
 		what:    "lost watch event: the overflow of a slow client is forgotten",
 		file:    "mvcc/watch/dispatch.go",
 		old:     "			h.becomeStalledLocked(w, rev)\n",
@@ -263,6 +267,7 @@ func storeMutations() []mutation {
 		mutated: "			h.becomeStalledLocked(w, rev+1)\n",
 		tests:   []suite{{"mvcc/watch", "TestRandomConsistency|TestSlowClients"}},
 	}, {
+		known:   "etcd 20221",
 		what:    "repeated watch event: an event is sent twice",
 		file:    "mvcc/watch/dispatch.go",
 		old:     "if rev < w.next || !b.wanted(w) {",

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -16,27 +17,36 @@ var corePackages = []string{
 	"server/boot", "server/member", "server/membership", "server/selfcheck", "server/internal/founding", "server/internal/joining",
 }
 
-func (m mutation) isInCore() bool { return slices.Contains(corePackages, path.Dir(m.file)) }
+func (m mutation) isInCore() bool {
+	return m.known != "" || slices.Contains(corePackages, path.Dir(m.file))
+}
 
-// simulatedFor is the processor time that the simulation gets for one mutation. A busy machine therefore runs the same seeds.
-const simulatedFor = time.Minute
+// budget returns the processor time that the simulation gets. A busy machine therefore runs the same seeds.
+func (m mutation) budget() time.Duration {
+	if m.known != "" {
+		return 2 * time.Minute
+	}
+	return time.Minute
+}
+
+func byBudget(a, b mutation) int { return cmp.Compare(a.budget(), b.budget()) }
 
 // simulate runs the seeds from 1 on until one of them fails. replaced maps a source file to its mutated copy.
-func simulate(replaced map[string]string) (outcome, error) {
+func simulate(replaced map[string]string, budget time.Duration) (outcome, error) {
 	program, err := replay.Build(replaced)
 	if err != nil {
 		return outcome{}, err
 	}
 	defer program.Close()
-	for seed, used := uint64(1), time.Duration(0); used < simulatedFor; seed++ {
+	for seed, used := uint64(1), time.Duration(0); used < budget; seed++ {
 		result, err := program.Run(context.Background(), replay.Plan{Seed: seed}, replay.Options{})
 		if err != nil {
 			return outcome{}, err
 		}
-		if result.Failed {
-			return outcome{failed: []string{fmt.Sprintf("seed %d: %.100s", seed, result.Cause())}}, nil
+		if used += result.Used; result.Failed {
+			found := fmt.Sprintf("seed %d, after %.0f s: %.100s", seed, used.Seconds(), result.Cause())
+			return outcome{failed: []string{found}}, nil
 		}
-		used += result.Used
 	}
 	return outcome{}, nil
 }

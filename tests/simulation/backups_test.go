@@ -54,7 +54,7 @@ func (r *run) useRepository() []cluster.Option {
 	r.t.Cleanup(simdisk.Mount(b.dir, lastingDisk{}))
 	r.nextRepository()
 	compress := r.rng.IntN(4) == 0
-	return []cluster.Option{cluster.Logger(b.logger()), cluster.Clients(server.Clients{OpenBackups: b.open}), cluster.Configure(func(c *config.Config) {
+	return []cluster.Option{cluster.Clients(server.Clients{OpenBackups: b.open}), cluster.Configure(func(c *config.Config) {
 		u := &c.Upkeep
 		u.BackupTo, u.BackupKeepCount, u.BackupCompress = b.location, 0, compress
 		u.BackupIncrementalInterval, u.Settle = r.pace.length/4, 2*r.pace.heartbeat

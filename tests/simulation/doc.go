@@ -1,11 +1,22 @@
-// Package simulation runs whole clusters for hours of virtual time. It injects random faults and random maintenance,
-// and checks a list of invariants after every step.
+// Package simulation runs whole clusters in virtual time. It injects random faults and random maintenance, and checks a
+// list of invariants after every step. A seed selects one of three kinds of runs.
 //
-// # A worked example
+// # Swarms
 //
-// One run starts three members, and the clients and watchers of package linearizability. Runs with an odd seed are busy:
-// they last some seconds, in which the clients send thousands of requests. Runs with an even seed are calm, and last
-// minutes or hours. From time to time, the run does one thing to the cluster, which the seed determines:
+// Of 20 seeds, 18 are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
+// linearizability. It takes a few kinds of steps, and many of them. Its limits are small, and background work takes
+// time, so that faults strike in the middle of it. Some steps leave a minority broken, and require that the others
+// serve clients and complete maintenance (progress_test.go).
+//
+// # An operator in a panic
+//
+// One seed in 20 forces, restores, copies and adds members in any order (panic_test.go).
+//
+// # Runs with all kinds of steps
+//
+// One seed in 20 starts three members, and the same clients as a swarm. Half of these runs are busy: they last some
+// seconds, in which the clients send thousands of requests. The others are calm, and last minutes or hours. From time
+// to time, the run does one thing to the cluster:
 //
 //	faults       stop, kill, kill all, start again, pause, partition, mute one direction, slow a link, break connections,
 //	             slow a disk, fill a disk
@@ -26,9 +37,12 @@
 // earlier revision, often with a power cut. With --join, all machines may also lose their disks, and found a new cluster
 // from the backups.
 //
-// After each step, the run checks these invariants:
+// # Invariants
 //
-//   - Each term has at most one leader.
+// The disks are audited all the time, so a missing sync needs no power cut to show; see cluster.AuditDisks. Runs with
+// clients also check these invariants:
+//
+//   - Each term has at most one leader, and each index of the log leads to the same revision on all members.
 //   - The applied index and the revision of a member never decrease while it runs.
 //   - The hash of a history depends only on its last revision and its compacted revision. It is the same on all members
 //     and at all times.

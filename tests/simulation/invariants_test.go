@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"path/filepath"
+	"sync"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -17,10 +19,14 @@ import (
 
 // seen holds observations that must stay true for the rest of the run.
 type seen struct {
-	leaders map[uint64]uint64 // term -> member
 	applied map[*server.Server]uint64
 	revs    map[*server.Server]int64
 	hashes  map[state]hashed
+	log     struct {
+		sync.Mutex
+		leaders   map[uint64]uint64 // by term
+		revisions map[uint64]int64  // by index
+	}
 }
 
 // state identifies a history by its last revision and its compacted revision.
@@ -32,7 +38,16 @@ type hashed struct {
 }
 
 func newSeen() *seen {
-	return &seen{leaders: map[uint64]uint64{}, applied: map[*server.Server]uint64{}, revs: map[*server.Server]int64{}, hashes: map[state]hashed{}}
+	s := &seen{applied: map[*server.Server]uint64{}, revs: map[*server.Server]int64{}, hashes: map[state]hashed{}}
+	s.forgetCluster()
+	return s
+}
+
+// forgetCluster is called before a new cluster is founded, which has a new log.
+func (s *seen) forgetCluster() {
+	s.log.Lock()
+	defer s.log.Unlock()
+	s.log.leaders, s.log.revisions = map[uint64]uint64{}, map[uint64]int64{}
 }
 
 // stopped reports whether a server has stopped on its own, as a removed member does.
@@ -72,7 +87,6 @@ func (r *run) check() {
 		if lowest == 0 || rev < lowest {
 			lowest = rev
 		}
-		r.checkLeader(m)
 	}
 	for _, m := range r.up() {
 		r.checkHash(m, lowest)
@@ -82,18 +96,41 @@ func (r *run) check() {
 	}
 }
 
-func (r *run) checkLeader(m *cluster.Member) {
-	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
-	defer cancel()
-	id := m.Server().ID()
-	status, err := m.Client().Status(ctx, m.ClientURL())
-	if err != nil || status.Leader != id {
-		return // only the leader itself knows for sure which term it leads
+// checkEvent checks that each term has one leader, and that each index has one revision, on all members and across
+// restarts. Members call it.
+func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
+	s := &r.seen.log
+	s.Lock()
+	defer s.Unlock()
+	switch {
+	case r.t.Failed():
+	case e.Kind == raftnode.Stood && e.Standing.Role == "leader":
+		if other, known := s.leaders[e.Standing.Term]; known && other != e.Node {
+			r.t.Errorf("term %d has two leaders: %x and %x", e.Standing.Term, other, e.Node)
+		}
+		s.leaders[e.Standing.Term] = e.Node
+	case e.Kind == raftnode.Applied:
+		if before, known := s.revisions[e.Index]; known && before != e.Revision {
+			r.t.Errorf("%s has revision %d at index %d, which had revision %d", m.Name, e.Revision, e.Index, before)
+		}
+		s.revisions[e.Index] = e.Revision
 	}
-	if other, known := r.seen.leaders[status.RaftTerm]; known && other != status.Leader {
-		r.t.Fatalf("term %d has two leaders: %x and %x", status.RaftTerm, other, status.Leader)
+}
+
+// checkRoles compares the roles that the members have in memory. No hash of the history includes them.
+func (r *run) checkRoles() {
+	r.t.Helper()
+	lists := map[string]string{}
+	for _, m := range r.up() {
+		if m.IsVoter() {
+			resp, err := m.Client().RoleList(r.t.Context())
+			r.must(err)
+			lists[fmt.Sprint(resp.Roles)] = m.Name
+		}
 	}
-	r.seen.leaders[status.RaftTerm] = status.Leader
+	if len(lists) != 1 {
+		r.t.Errorf("the members have different roles: %v", lists)
+	}
 }
 
 // checkHash compares a member's history with all histories in this run that had the same last and compacted revisions.

@@ -52,13 +52,12 @@ func openJournal(t *testing.T) *journal {
 	return j
 }
 
-// options connects the journal to a cluster that is about to start.
-func (j *journal) options(p pace) []cluster.Option {
+// startAt is called when a cluster with the given pace is about to start.
+func (j *journal) startAt(p pace) {
 	j.start = time.Now()
 	if j.page != nil {
 		j.page.election = 10 * p.heartbeat
 	}
-	return []cluster.Option{cluster.Events(j.observe), cluster.Sent(j.sent)}
 }
 
 func (j *journal) observe(m *cluster.Member, e raftnode.Event) {

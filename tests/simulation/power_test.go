@@ -95,7 +95,12 @@ func (r *run) cutPowerAtStart(m *cluster.Member) {
 // startWithCut starts a member, and cuts its power as planCut does.
 func (r *run) startWithCut(m *cluster.Member, pattern string, most int) {
 	r.t.Helper()
-	cut := r.planCut(m, "its start", pattern, most)
+	r.startWithCutDuring(m, "its start", pattern, most)
+}
+
+func (r *run) startWithCutDuring(m *cluster.Member, during, pattern string, most int) {
+	r.t.Helper()
+	cut := r.planCut(m, during, pattern, most)
 	if r.machines != nil {
 		r.launch(m)
 	} else {
@@ -113,6 +118,7 @@ func (r *run) startWithCut(m *cluster.Member, pattern string, most int) {
 type powerCut struct {
 	r      *run
 	m      *cluster.Member
+	during string
 	failed <-chan struct{}
 	ended  chan struct{} // closed unless the function that was passed to meanwhile is running
 	work   bool          // whether meanwhile was called
@@ -127,7 +133,7 @@ func (r *run) planCut(m *cluster.Member, during, pattern string, most int) *powe
 func (r *run) planCutAfter(m *cluster.Member, during, first, pattern string, most int) *powerCut {
 	left, begins, counts, begun := 1+r.rng.IntN(most), regexp.MustCompile(first), regexp.MustCompile(pattern), false
 	r.note("%s will lose its power during %s, at sync %d of %q", m.Name, during, left, pattern)
-	cut := &powerCut{r: r, m: m, ended: make(chan struct{})}
+	cut := &powerCut{r: r, m: m, during: during, ended: make(chan struct{})}
 	close(cut.ended)
 	cut.failed = m.CutPowerAt(r.rng.Uint64(), func(path string) bool {
 		if begun = begun || begins.MatchString(path); begun && counts.MatchString(path) {
@@ -161,5 +167,8 @@ func (c *powerCut) await(ctx context.Context) {
 	case <-ctx.Done():
 	}
 	c.r.note("%s loses its power; during that sync: %v", c.m.Name, c.happened())
+	if c.happened() {
+		c.r.reached.note(cutDuring(c.during).sign)
+	}
 	c.r.kill(c.m)
 }

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
 	"github.com/upkeep-kv/upkeep/server"
@@ -27,31 +26,13 @@ type restores struct {
 	bump      uint64
 }
 
-// logger returns a logger for the members, which sets applied.
-func (s *restores) logger() *zap.Logger { return zap.New(restoreLog{zapcore.WarnLevel, s}) }
-
-type restoreLog struct {
-	zapcore.LevelEnabler
-	of *restores
-}
-
-func (l restoreLog) With([]zapcore.Field) zapcore.Core { return l }
-func (l restoreLog) Sync() error                       { return nil }
-
-func (l restoreLog) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if e.Message == "restored a snapshot" {
-		return checked.AddCore(e, l)
-	}
-	return checked
-}
-
-func (l restoreLog) Write(_ zapcore.Entry, fields []zapcore.Field) error {
+// readLog sets applied, from a log line of a member.
+func (s *restores) readLog(message string, fields []zapcore.Field) {
 	for _, f := range fields {
-		if f.Key == "revision" && f.Integer > l.of.applied.Load() {
-			l.of.applied.Store(f.Integer)
+		if message == "restored a snapshot" && f.Key == "revision" && f.Integer > s.applied.Load() {
+			s.applied.Store(f.Integer)
 		}
 	}
-	return nil
 }
 
 // inHistory reports whether the history certainly has the state at a revision.
@@ -136,7 +117,8 @@ func (r *run) loseAllDisks() {
 		b.bump++ // the bump is added to the revision of the last change, which is 0 if there was none
 	}
 	r.nextRepository()
-	r.machines.hasPolicy, r.seen.leaders = false, map[uint64]uint64{}
+	r.machines.hasPolicy = false
+	r.seen.forgetCluster()
 	restored := r.beginRestore(plan.Revision)
 	for _, m := range all {
 		r.wipe(m)

@@ -3,6 +3,7 @@ package simulation
 import (
 	"time"
 
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -17,19 +18,28 @@ type variant struct {
 	padding int
 }
 
-// chooseVariant decides which features a run uses, and returns the options for its cluster. The first six seeds have
-// them in all combinations. Only calm runs use --join, because replacing a member takes many seconds at any pace.
-func (r *run) chooseVariant(seed uint64) []cluster.Option {
-	r.off = map[*cluster.Member]bool{}
-	options := []cluster.Option{cluster.LosePages()}
-	if seed%3 != 0 {
+// chooseVariant decides which features the nth run with all kinds of steps uses, and returns the options for its
+// cluster. Only calm runs use --join, because replacing a member takes many seconds at any pace.
+func (r *run) chooseVariant(n uint64, long bool) []cluster.Option {
+	entries := uint64(200) // between two snapshots
+	if r.pace = busy(); n%2 == 0 {
+		r.pace, entries = calm(r.rng, long), 30
+	}
+	keepLog := -r.rng.Int64N(2) // decides whether members that lag get entries of the log or a state transfer
+	options := []cluster.Option{cluster.LogSegments(256 << 10), cluster.Configure(func(c *config.Config) {
+		c.SnapshotCount, c.SnapshotCatchUpEntries, c.Upkeep.KeepLogBytes = entries, entries/3, keepLog
+	})}
+	if r.pace.retention > 0 {
+		options = append(options, cluster.Retention(r.pace.retention))
+	}
+	if n%3 != 0 {
 		r.syncTime, r.padding = 5*time.Millisecond, 12<<10
 		options = append(options, cluster.LogSegments(64<<10))
 	}
-	if seed%4 == 2 {
+	if n%4 == 2 {
 		options = append(options, r.useJoin()...)
 	}
-	if n := seed % 5; n == 1 || n == 4 {
+	if n%5 == 1 || n%5 == 4 {
 		options = append(options, r.useRepository()...)
 	}
 	return options

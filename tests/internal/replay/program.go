@@ -18,7 +18,10 @@ type Program struct {
 	dir string
 }
 
-const simulationPackage = "github.com/upkeep-kv/upkeep/tests/simulation"
+const (
+	module            = "github.com/upkeep-kv/upkeep"
+	simulationPackage = module + "/tests/simulation"
+)
 
 // Build builds the program. It must be called in the source tree. replaced may name further files that take the place of source files. The caller
 // must close the program.
@@ -44,6 +47,9 @@ func (p *Program) build(replaced map[string]string) error {
 		return err
 	}
 	maps.Copy(all, replaced)
+	if err := replaceLocks(all, p.dir); err != nil {
+		return err
+	}
 	list, err := json.Marshal(map[string]any{"Replace": all})
 	if err != nil {
 		return err

@@ -49,7 +49,7 @@ func TestReplay(t *testing.T) {
 	// The two runs compete for the processors, and only one of them records a page.
 	t.Run("a seed determines every event", func(t *testing.T) {
 		hashes := map[string]bool{}
-		for _, seed := range []uint64{1, 3, 34} { // with and without backups, and a calm run with --join
+		for _, seed := range []uint64{1, 2, 3, 15, 30} { // swarms, an operator in a panic, and a calm run with --join
 			dir := t.TempDir()
 			options := []Options{{Events: filepath.Join(dir, "1")}, {Events: filepath.Join(dir, "2"), Page: filepath.Join(dir, "page")}}
 			events := make([]Events, len(options))
@@ -88,7 +88,7 @@ func TestReplay(t *testing.T) {
 	})
 
 	t.Run("a failure is found, made smaller, and recorded", func(t *testing.T) {
-		failed, err := p.Search(t.Context(), brokenSeed, func() bool { return false })
+		failed, err := p.Search(t.Context(), brokenSeed, func(Result) bool { return false })
 		succeed(t, err)
 		if failed == nil || failed.Plan.Seed != brokenSeed || !failed.Crashed() || failed.Cause() != "panic: a bug" {
 			t.Fatalf("the search has found %+v", failed)

@@ -31,6 +31,8 @@ type Result struct {
 	Failed bool
 	Output string
 	Used   time.Duration // processor time
+	// Unreached contains the rare states that the run has not reached.
+	Unreached []string
 }
 
 // longestRun is the processor time after which a run counts as stuck. Most runs need less than five seconds.
@@ -76,7 +78,8 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 		return Result{}, fmt.Errorf("running seed %d: %w\n%s", plan.Seed, err, out)
 	}
 	used := run.ProcessState.UserTime() + run.ProcessState.SystemTime()
-	return Result{Plan: plan, Failed: err != nil, Output: string(bytes.TrimSpace(out)), Used: used}, nil
+	unreached, text := takeUnreached(string(out))
+	return Result{Plan: plan, Failed: err != nil, Output: text, Used: used, Unreached: unreached}, nil
 }
 
 // cancelIfStuck calls cancel when a process has used more processor time than the limit. The limit for real time is ten times as long, so that a busy
@@ -132,6 +135,22 @@ func (r Result) Cause() string {
 		}
 	}
 	return ""
+}
+
+// NotReached begins each line in which a run names a rare state that it has not reached.
+const NotReached = "simulation: not reached: "
+
+// takeUnreached separates these lines from the other output.
+func takeUnreached(output string) (states []string, rest string) {
+	var other strings.Builder
+	for line := range strings.Lines(output) {
+		if state, found := strings.CutPrefix(line, NotReached); found {
+			states = append(states, strings.TrimSpace(state))
+		} else {
+			other.WriteString(line)
+		}
+	}
+	return states, strings.TrimSpace(other.String())
 }
 
 var wordsWithDigits = regexp.MustCompile(`\S*\d\S*`)

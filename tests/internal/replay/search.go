@@ -10,7 +10,7 @@ import (
 
 // Search runs the seeds from first on, one on each processor, and returns the result of the first run that fails. It calls the function passed after
 // each other run. If that returns false, no further seed starts. The runs in progress are completed, because one of them may be stuck.
-func (p *Program) Search(ctx context.Context, first uint64, passed func() (more bool)) (failed *Result, err error) {
+func (p *Program) Search(ctx context.Context, first uint64, passed func(Result) (more bool)) (failed *Result, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var (
@@ -32,7 +32,7 @@ func (p *Program) Search(ctx context.Context, first uint64, passed func() (more 
 					failed = &result
 					stop()
 				default:
-					more = passed()
+					more = passed(result)
 				}
 				mu.Unlock()
 			}

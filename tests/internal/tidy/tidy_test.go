@@ -35,7 +35,7 @@ var mayImport = map[string][]string{
 		"cmd/upkeep/control", "cmd/upkeep/links", "cmd/upkeep/verbs",
 	},
 	"cmd/internal/subprocess":    {"cmd/upkeep/child", "cmd/upkeep/timers"},
-	"internal/machine":           {"proto", "internal/simdisk", "backend", "raftnode/memnet", "server"},
+	"internal/machine":           {"proto", "internal/simdisk", "backend", "raftnode/memnet", "raftnode/wal", "server"},
 	"cmd/internal/shell":         {},
 	"cmd/internal/labrun":        {"proto", "cmd/internal/engine", "cmd/internal/shell", "cmd/upkeep/control", "server/config", "cmd/internal/localcluster", "cmd/internal/statustable", "server/etcdmembers", "cmd/upkeep/learn/lab", "cmd/upkeep/verbs"},
 	"cmd/internal/playground":    {"cmd/internal/engine", "cmd/internal/shell", "cmd/internal/labrun", "cmd/internal/localcluster", "server", "snapshot/backup", "cmd/upkeep", "cmd/upkeepctl/command"},
@@ -47,6 +47,7 @@ var mayImport = map[string][]string{
 	"internal/routine":           {}, // every part may import it
 	"internal/shape":             {},
 	"internal/simdisk":           {},
+	"internal/simlock":           {},
 	"backend/vfs":                {"internal/simdisk"},
 	"backend/pace":               {},
 	"backend/schema":             {},

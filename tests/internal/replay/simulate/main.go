@@ -12,10 +12,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -79,15 +81,27 @@ func (s session) search(ctx context.Context, first uint64, length time.Duration)
 		fmt.Printf("%d seeds have passed, %.0f per minute\n", passed, float64(passed)/time.Since(start).Minutes())
 		reported = time.Now()
 	}
-	failed, err := s.program.Search(ctx, first, func() bool {
+	missedBy := map[string]int{} // the number of seeds that have not reached a state
+	failed, err := s.program.Search(ctx, first, func(result replay.Result) bool {
+		for _, state := range result.Unreached {
+			missedBy[state]++
+		}
 		if passed++; time.Since(reported) >= time.Minute {
 			report()
 		}
 		return time.Since(start) < length
 	})
 	report()
-	if err != nil || failed == nil {
+	if err != nil {
 		return err
+	}
+	if failed == nil {
+		maps.DeleteFunc(missedBy, func(_ string, seeds int) bool { return seeds < passed })
+		fmt.Printf("rare states that no seed has reached: %d\n", len(missedBy))
+		for _, state := range slices.Sorted(maps.Keys(missedBy)) {
+			fmt.Println("  " + state)
+		}
+		return nil
 	}
 	fmt.Printf("\nseed %d fails: %s\nleaving out the steps and clients that it does not need\n\n", failed.Plan.Seed, failed.Cause())
 	_, events, err := s.record(ctx, failed.Plan)

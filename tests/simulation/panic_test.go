@@ -1,8 +1,7 @@
-package identity
+package simulation
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -10,51 +9,40 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
-	"github.com/upkeep-kv/upkeep/tests/longrun"
-	"github.com/upkeep-kv/upkeep/tests/virtual"
+	"github.com/upkeep-kv/upkeep/tests/internal/replay"
 )
 
-var panics = flag.Uint64("panics", 6, "the number of seeds for TestOperatorInPanic")
-
-// TestOperatorInPanic stops, forces, restores, copies, adds and starts members in any order. It checks that
+// panic is the run of an operator who stops, forces, restores, copies, adds and starts members in any order. It checks
+// that
 //
 //   - if several clusters acknowledge writes on these machines, each of them says so;
 //   - the steps in docs/members.md then lead to one cluster with all the data of the member that the operator chooses;
 //   - every other acknowledged write can be read from a directory that was moved away.
-//
-// Members have --join for even seeds.
-func TestOperatorInPanic(t *testing.T) {
-	first, only := longrun.Seed(t)
-	count := *panics
-	if only || virtual.RaceDetector {
-		count = 1
+func (r *run) panic(plan replay.Plan) {
+	const steps = 14
+	o := newOperator(r, plan.Seed)
+	for n := 1; n <= steps; n++ {
+		r.rng = rand.New(rand.NewPCG(plan.Seed, uint64(10_000+n)))
+		if step := (replay.Part{Kind: replay.Step, Number: n}); plan.Has(step) {
+			r.journal.begin(step)
+			o.act()
+		}
 	}
-	for seed := first; seed < first+count; seed++ {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			virtual.Test(t, func(t *testing.T) {
-				o := newOperator(t, seed)
-				for range 14 {
-					o.act()
-				}
-				o.expectNoSecret()
-				o.expectWrites(o.followManual())
-			})
-		})
-	}
+	r.journal.endSteps()
+	o.expectNoSecret()
+	o.expectWrites(o.followManual())
 }
 
 // operator has the three machines of a cluster.
 type operator struct {
-	t        *testing.T
-	rng      *rand.Rand
-	c        *cluster.Cluster
+	*run
 	joins    bool
 	machines []*cluster.Member
 	on       map[*cluster.Member]bool
@@ -64,16 +52,22 @@ type operator struct {
 	attempts int             // to write
 }
 
-func newOperator(t *testing.T, seed uint64) *operator {
-	o := &operator{t: t, rng: rand.New(rand.NewPCG(seed, 0)), joins: seed%2 == 0}
-	o.on, o.written = map[*cluster.Member]bool{}, map[string]bool{}
-	options := []cluster.Option{cluster.Seed(seed)}
+func newOperator(r *run, seed uint64) *operator {
+	o := &operator{run: r, joins: seed/cycle%2 == 1, on: map[*cluster.Member]bool{}, written: map[string]bool{}}
+	// The machines have several logs, so checkEvent does not apply.
+	options := []cluster.Option{cluster.Events(r.journal.observe), cluster.LogSegments(64 << 10)}
 	if o.joins {
 		options = append(options, cluster.Joined())
 	}
-	o.c = cluster.Start(t, options...)
-	o.machines, o.snapshot = o.c.Members(), save(t, o.c, "saved")
-	kill(o.machines...)
+	r.pace = pace{heartbeat: swarmHeartbeat}
+	r.start(seed, options)
+	o.machines, o.snapshot = o.c.Members(), filepath.Join(r.t.TempDir(), "snapshot")
+	o.c.Put("saved", "1")
+	time.Sleep(time.Second)
+	o.c.Leader().Snapshot(o.snapshot)
+	for _, m := range o.machines {
+		m.Kill()
+	}
 	for _, m := range o.machines {
 		o.start(m, false)
 	}
@@ -81,9 +75,7 @@ func newOperator(t *testing.T, seed uint64) *operator {
 	return o
 }
 
-func (o *operator) note(m *cluster.Member, what string) {
-	o.t.Log(time.Now().UTC().Format(time.TimeOnly), m.Name, what)
-}
+func (o *operator) note(m *cluster.Member, what string) { o.run.note("%s %s", m.Name, what) }
 
 func (o *operator) act() {
 	switch m := o.machines[o.rng.IntN(len(o.machines))]; o.rng.IntN(10) {
@@ -110,7 +102,7 @@ func (o *operator) act() {
 	case 7:
 		o.moveAway(m)
 		o.note(m, "is restored")
-		restore(o.t, m, o.snapshot)
+		o.restore(m)
 		o.start(m, false)
 	case 8:
 		o.stop(m)
@@ -160,7 +152,7 @@ func (o *operator) moveAway(m *cluster.Member) {
 	dirs, _ := filepath.Glob(filepath.Join(m.DataDir(), "member*"))
 	for _, dir := range dirs {
 		o.moved = append(o.moved, o.t.TempDir())
-		copyDir(o.t, dir, o.moved[len(o.moved)-1])
+		o.must(os.CopyFS(o.moved[len(o.moved)-1], os.DirFS(dir)))
 	}
 	m.Wipe()
 }
@@ -200,7 +192,7 @@ func (o *operator) sides() (sides [][]*cluster.Member) {
 	for _, m := range o.machines {
 		o.attempts++
 		key := fmt.Sprintf("write-%04d", o.attempts)
-		if !accepts(m, key) {
+		if !isReady(m) || o.put(m, key) != nil {
 			continue
 		}
 		o.note(m, "acknowledges "+key)
@@ -237,7 +229,7 @@ func (o *operator) expectNoSecret() {
 	if sides := o.sides(); len(sides) > 1 && slices.EqualFunc(before, sides, slices.Equal) {
 		for _, side := range sides {
 			o.note(side[0], "belongs to one of several clusters")
-			if !slices.ContainsFunc(side, func(m *cluster.Member) bool { return rivalOf(m) != "" }) {
+			if !slices.ContainsFunc(side, reportsRival) {
 				o.t.Fatalf("the cluster of %s does not report the other one", side[0].Name)
 			}
 		}
@@ -249,11 +241,16 @@ func (o *operator) read(dir string) map[string]bool {
 	if log, _ := filepath.Glob(filepath.Join(dir, "wal", "*.wal")); len(log) == 0 {
 		return nil
 	}
-	m := outsider(o.t, o.c, "127.0.9.1", "127.0.9.1")
-	copyDir(o.t, dir, filepath.Join(m.DataDir(), "member"))
-	m.Reconfigure(force)
+	m := o.c.PrepareJoined()
+	o.c.Forget(m)
+	m.Host = "127.0.9.1"
+	o.must(os.CopyFS(filepath.Join(m.DataDir(), "member"), os.DirFS(dir)))
+	m.Reconfigure(func(cfg *config.Config) {
+		cfg.Join, cfg.ForceNewCluster = []string{m.Host}, true
+		cfg.InitialCluster, cfg.AdvertisePeerURLs, cfg.AdvertiseClientURLs = nil, nil, nil
+	})
 	m.Run()
-	defer func() { m.Kill(); succeed(o.t, os.RemoveAll(m.DataDir())) }()
+	defer func() { m.Kill(); o.must(os.RemoveAll(m.DataDir())) }()
 	o.c.Wait("a copy to serve clients", func() bool { return isReady(m) || m.Ended() != nil })
 	if err := m.Ended(); err != nil && !strings.Contains(err.Error(), "was removed") {
 		o.t.Fatalf("a forced copy has ended: %v", err)
@@ -269,7 +266,7 @@ func (o *operator) followManual() map[string]bool {
 	wanted := o.read(filepath.Join(survivor.DataDir(), "member"))
 	if len(wanted) == 0 {
 		o.moveAway(survivor)
-		restore(o.t, survivor, o.snapshot)
+		o.restore(survivor)
 	}
 	for _, m := range others {
 		o.moveAway(m)
@@ -287,14 +284,17 @@ func (o *operator) followManual() map[string]bool {
 	if sides := o.sides(); len(sides) != 1 || len(sides[0]) != len(o.machines) {
 		o.t.Fatal("the machines do not form one working cluster")
 	}
-	expectRival(o.t, "", o.machines...)
+	if slices.ContainsFunc(o.machines, reportsRival) {
+		o.t.Error("a member still reports another cluster")
+	}
 	keys := o.keys(others[0])
 	for key := range wanted {
 		if !keys[key] {
 			o.t.Errorf("the cluster lacks %s, which %s had", key, survivor.Name)
 		}
 	}
-	o.moved = append(o.moved, setAside(survivor)...)
+	aside, _ := filepath.Glob(filepath.Join(survivor.DataDir(), "member.old-*")) // the pattern is well-formed
+	o.moved = append(o.moved, aside...)
 	return keys
 }
 
@@ -307,4 +307,28 @@ func (o *operator) expectWrites(found map[string]bool) {
 			o.t.Errorf("no directory has %s any more", key)
 		}
 	}
+}
+
+func (o *operator) restore(m *cluster.Member) {
+	_, err := snapshot.Restore(o.t.Context(), snapshot.RestoreOptions{
+		SnapshotPath: o.snapshot, Name: m.Name, DataDir: m.DataDir(), InitialAdvertisePeerURLs: []string{m.PeerURL()},
+		InitialCluster: config.FormatInitialCluster(cluster.Founders(len(o.machines))),
+	})
+	o.must(err)
+}
+
+func isReady(m *cluster.Member) bool {
+	s := m.Server()
+	return s != nil && closed(s.Ready()) && !stopped(s)
+}
+
+func (o *operator) put(m *cluster.Member, key string) error {
+	ctx, cancel := context.WithTimeout(o.t.Context(), 3*time.Second)
+	defer cancel()
+	_, err := m.Client().Put(ctx, key, "1")
+	return err
+}
+
+func reportsRival(m *cluster.Member) bool {
+	return strings.Contains(strings.Join(m.Status().Errors, "\n"), "there are two clusters")
 }

@@ -1,0 +1,68 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+)
+
+// progressTime is the time in which a healthy majority must complete a request. It allows for several elections, and
+// for the end of a maintenance task that is open on a broken member.
+const progressTime = 2 * time.Minute
+
+// breakMinority breaks as many members as the cluster tolerates, starting with m, and leaves them broken. The others
+// must serve clients and complete maintenance. A test that heals all faults first could not see that they are stuck.
+func (r *run) breakMinority(m *cluster.Member) {
+	r.t.Helper()
+	r.quiet()
+	members := append([]*cluster.Member{m}, r.without(m)...)
+	tolerated := (len(members) - 1) / 2
+	broken, healthy := members[:tolerated], members[tolerated:]
+	for _, m := range broken {
+		r.memberFault(m, oneOf(r.rng, healthy...))
+	}
+	time.Sleep(r.upTo(20 * r.pace.heartbeat))
+	r.expectProgress(healthy, "a write and a read", func(ctx context.Context, m *cluster.Member) error {
+		if _, err := m.Client().Grant(ctx, 1); err != nil { // a put would have to be in the history
+			return err
+		}
+		_, err := m.Client().Get(ctx, "k0")
+		return err
+	})
+	r.expectProgress(healthy, "a compaction", func(ctx context.Context, m *cluster.Member) error {
+		rev := r.load.Watched()
+		r.load.mayCompact(rev)
+		_, err := m.Client().Compact(ctx, rev, clientv3.WithCompactPhysical())
+		if errors.Is(err, rpctypes.ErrCompacted) {
+			return nil // nothing was written since the last one
+		}
+		return err
+	})
+	r.expectProgress(healthy, "a defragmentation", func(ctx context.Context, m *cluster.Member) error {
+		_, err := m.Client().Defragment(ctx, m.ClientURL())
+		return err
+	})
+}
+
+// expectProgress tries a request on one member after another, until it succeeds. It need not succeed on each of them:
+// a broken member may stay the leader, and be unable to reach one.
+func (r *run) expectProgress(on []*cluster.Member, name string, request func(context.Context, *cluster.Member) error) {
+	r.t.Helper()
+	for end := time.Now().Add(progressTime); ; time.Sleep(r.pace.heartbeat) {
+		ctx, cancel := context.WithTimeout(context.Background(), 8*r.pace.patience)
+		err := request(ctx, on[0])
+		if cancel(); err == nil {
+			return
+		}
+		if time.Now().After(end) {
+			r.t.Fatalf("a healthy majority has not completed %s in %v; %s says: %v", name, progressTime, on[0].Name, err)
+		}
+		on = slices.Concat(on[1:], on[:1])
+	}
+}

@@ -1,0 +1,84 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"go.uber.org/zap/zapcore"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/replay"
+)
+
+// rareState is a state that the simulation is meant to reach. sign is the start of the log line of a member, or of the
+// call of states.note, that shows it. A search that passes says nothing about the states that it has not reached.
+type rareState struct{ name, sign string }
+
+var rareStates = []rareState{
+	{"a start repairs a torn log", "repaired the log"},
+	{"a start reads a checkpoint of the index", "read the key index from its checkpoint"},
+	{"a start rejects a checkpoint of the index", "could not use the checkpoint"},
+	{"a start removes the copy of a defragmentation", "removed the leftover of an interrupted defragmentation"},
+	{"a start completes a state transfer", "installing a received database"},
+	{"a state transfer completes", "received and installed database snapshot"},
+	{"a state transfer continues on a new stream", "will resume database snapshot"},
+	{"a member catches up from the files of the leader's log", "sending missing log entries"},
+	{"a defragmentation completes", "finished defragmenting"},
+	{"a commit succeeds after a full disk", "backend commits succeed again"},
+	{"the log waits for space", "the disk of the log is full"},
+	{"a slow leader hands over", "transferring leadership: this member applies"},
+	{"a read index is requested again", "waiting for ReadIndex response took too long"},
+	{"an alarm is raised", "alarm raised"},
+	{"a member rebuilds its database", "rebuilt this member's database"},
+	{"the cluster is restored online", "restored a snapshot"},
+	{"a cluster is founded from a backup", "founded a cluster with the restored data"},
+	{"a member moves to another address", "this member has moved"},
+	{"a machine sets its data aside", "set the data of this machine aside"},
+	{"a member is forced", "forcing a cluster of one member"},
+	{"two clusters meet", "there are two clusters"},
+	cutDuring("a commit"), cutDuring("a compaction"), cutDuring("a defragmentation"), cutDuring("a rebuild"),
+	cutDuring("a state transfer"), cutDuring("the restore"), cutDuring("the founding"),
+	cutDuring("the start of a new member"),
+}
+
+func cutDuring(work string) rareState {
+	name := "the power fails at a sync during " + work
+	return rareState{name, name}
+}
+
+// states records which of the rare states a run has reached.
+type states struct {
+	mu        sync.Mutex
+	unreached []rareState
+}
+
+func newStates() *states { return &states{unreached: slices.Clone(rareStates)} }
+
+func (s *states) note(text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unreached = slices.DeleteFunc(s.unreached, func(state rareState) bool { return strings.HasPrefix(text, state.sign) })
+}
+
+func (s *states) print() {
+	for _, state := range s.unreached {
+		fmt.Println(replay.NotReached + state.name)
+	}
+}
+
+// logWatcher is a logger that passes the lines of the members to a function.
+type logWatcher func(message string, fields []zapcore.Field)
+
+func (w logWatcher) Enabled(level zapcore.Level) bool  { return level >= zapcore.InfoLevel }
+func (w logWatcher) With([]zapcore.Field) zapcore.Core { return w }
+func (w logWatcher) Sync() error                       { return nil }
+
+func (w logWatcher) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+	return checked.AddCore(e, w)
+}
+
+func (w logWatcher) Write(e zapcore.Entry, fields []zapcore.Field) error {
+	w(e.Message, fields)
+	return nil
+}

@@ -1,0 +1,165 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+)
+
+// The steps in this file are short, and most of them do not wait for the cluster to recover. So a swarm can take many.
+
+func (r *run) reboot(m *cluster.Member) {
+	r.note("%s loses its power, and starts again", m.Name)
+	r.kill(m)
+	r.launch(m)
+}
+
+// rebootAll cuts the power of all members. One of them stays off until a later step.
+func (r *run) rebootAll(stays *cluster.Member) {
+	r.note("all members lose their power, and %s stays off", stays.Name)
+	for _, m := range r.c.Members() {
+		r.kill(m)
+	}
+	for _, m := range r.without(stays) {
+		r.launch(m)
+	}
+	time.Sleep(r.upTo(30 * r.pace.heartbeat))
+}
+
+// lag lets a member miss entries, and cuts its power while it catches up.
+func (r *run) lag(m *cluster.Member) {
+	r.note("%s loses its power, and misses entries", m.Name)
+	r.kill(m)
+	time.Sleep(r.upTo(30 * r.pace.heartbeat))
+	r.cutPowerAtStart(m)
+	r.launch(m)
+}
+
+// isolate lets a member miss entries while its clients stay connected. One of the entries adds a role.
+func (r *run) isolate(m *cluster.Member) {
+	others := slices.DeleteFunc(r.up(), func(other *cluster.Member) bool { return other == m })
+	if len(others) == 0 {
+		return
+	}
+	r.note("%s is cut off, and misses entries", m.Name)
+	r.c.Partition(m)
+	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
+	defer cancel()
+	_, _ = others[0].Client().RoleAdd(ctx, fmt.Sprint("role-", r.rng.Uint32())) // fails without a majority
+	time.Sleep(r.upTo(40 * r.pace.heartbeat))
+	if r.rng.IntN(4) > 0 {
+		r.loseMessages(m)
+	}
+	r.c.Heal()
+}
+
+func (r *run) loseMessages(m *cluster.Member) {
+	for _, other := range r.without(m) {
+		r.c.LoseMessages(m, other)
+	}
+}
+
+// reconnect breaks the connections of a member, and the next ones in the middle of their handshakes.
+func (r *run) reconnect(m *cluster.Member) {
+	r.note("%s loses its connections several times", m.Name)
+	r.c.Network().BreakEarly(m.Host, 6)
+	r.loseMessages(m)
+	time.Sleep(5 * r.pace.heartbeat)
+	r.c.Network().BreakEarly(m.Host, 0)
+}
+
+// compactNow compacts at one of the newest revisions, which is often a deletion.
+func (r *run) compactNow(m *cluster.Member) {
+	endpoint, back := r.rng.IntN(len(r.load.targets)), oneOf[int64](r.rng, 0, 0, 1, 5)
+	rev := r.load.Watched() - back
+	if r.rng.IntN(2) == 0 {
+		rev = r.load.Delete(endpoint, "k0")
+		time.Sleep(r.pace.heartbeat)
+	}
+	if rev = min(rev, r.load.Watched()); rev >= 2 && slices.Contains(r.up(), m) {
+		r.note("compact at %d", rev)
+		r.mayInterrupt(m, "a compaction", "/db$", func(context.Context) { r.load.Compact(endpoint, rev) })
+	}
+}
+
+func (r *run) defragmentNow(m *cluster.Member) {
+	if slices.Contains(r.up(), m) {
+		r.note("defragment %s", m.Name)
+		client, url := m.Client(), m.ClientURL()
+		r.mayInterrupt(m, "a defragmentation", "/snap/", func(ctx context.Context) {
+			_, _ = client.Defragment(ctx, url) // fails if the power does
+		})
+	}
+}
+
+// mayInterrupt runs work. In half of the cases, m loses its power at a sync that matches pattern, and starts again.
+func (r *run) mayInterrupt(m *cluster.Member, name, pattern string, work func(context.Context)) {
+	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
+	defer cancel()
+	if r.rng.IntN(2) == 0 {
+		work(ctx)
+		return
+	}
+	cut := r.planCut(m, name, pattern, 8)
+	cut.meanwhile(func() { work(ctx); time.Sleep(3 * r.pace.heartbeat) })
+	cut.await(ctx)
+	cancel()
+	r.launch(m)
+	<-cut.ended
+}
+
+// joinWithCuts adds a member whose first starts are interrupted. A large cluster loses m first, and the new member may
+// get its address.
+func (r *run) joinWithCuts(m *cluster.Member) {
+	r.t.Helper()
+	r.quiet()
+	r.removeLearners()
+	replaces := len(r.c.Members()) > 2
+	if replaces {
+		r.remove(m)
+	}
+	client := r.c.Leader().Client()
+	added := r.c.Prepare()
+	if replaces && r.rng.IntN(2) == 0 {
+		r.takeAddress(added, m)
+	}
+	r.note("%s is added at %s", added.Name, added.Host)
+	_, err := client.MemberAddAsLearner(r.t.Context(), []string{added.PeerURL()})
+	r.must(err)
+	r.c.Refresh()
+	added.SlowDisk(r.upTo(r.syncTime))
+	for range 1 + r.rng.IntN(3) {
+		r.startWithCutDuring(added, "the start of a new member", oneOf(r.rng, "", "/db$"), 20)
+	}
+	r.quiet()
+	added.Promote()
+	r.load.use(r.c.Members())
+}
+
+// takeAddress gives a member that has not started yet the address of one that was removed.
+func (r *run) takeAddress(m, removed *cluster.Member) {
+	m.Host = removed.Host
+	var initial []config.Member
+	for _, one := range r.c.Members() {
+		initial = append(initial, config.Member{Name: one.Name, PeerURLs: []string{one.PeerURL()}})
+	}
+	m.Reconfigure(func(c *config.Config) { c.InitialCluster = initial })
+}
+
+// foundWithCuts founds the cluster once more on empty disks, while its members lose their power.
+func (r *run) foundWithCuts() {
+	for _, m := range r.c.Members() {
+		r.kill(m)
+		r.wipe(m)
+	}
+	r.seen.forgetCluster()
+	for _, m := range r.c.Members() {
+		m.SlowDisk(r.upTo(r.syncTime + 1))
+		r.startWithCutDuring(m, "the founding", "", 16)
+		r.launch(m)
+	}
+}
