@@ -72,7 +72,7 @@ func (r *run) restoreOnline(m, victim *cluster.Member) {
 	r.note("%s restores revision %d online; from a backup: %v", m.Name, to, options.Snapshot != "")
 	ctx, cancel := context.WithTimeout(context.Background(), 4*r.pace.patience)
 	defer cancel()
-	before, restored := b.applied.Load(), r.beginRestore(to)
+	before, restored := max(b.applied.Load(), s.Revision()), r.beginRestore(to)
 	var result server.RestoreOnlineResult
 	var err error
 	restore := func() { result, err = s.RestoreOnline(ctx, options) }
@@ -91,7 +91,11 @@ func (r *run) restoreOnline(m, victim *cluster.Member) {
 	}
 	r.note("the restore of revision %d fails: %v", to, err)
 	r.quiet()
-	if rev := b.applied.Load(); rev > before {
+	rev := b.applied.Load()
+	if r.pace.retention == 0 { // a single member may have lost its power before it could log the restore
+		rev = max(rev, r.c.Leader().Server().CompactRevision())
+	}
+	if rev > before {
 		restored(rev)
 	}
 }
