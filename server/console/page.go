@@ -98,7 +98,7 @@ func newFile(name string, content []byte) file {
 	// Package mime is not used, because it reads system files in which these types may be missing or different.
 	kind := map[string]string{
 		".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8",
-		".mjs": "text/javascript; charset=utf-8", ".json": "application/json", ".svg": "image/svg+xml",
+		".json": "application/json", ".svg": "image/svg+xml",
 	}[path.Ext(name)]
 	sum := sha256.Sum256(content)
 	return file{content: content, kind: cmp.Or(kind, "text/plain; charset=utf-8"), tag: `"` + hex.EncodeToString(sum[:8]) + `"`}

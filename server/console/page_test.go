@@ -15,15 +15,15 @@ import (
 // TestVendored checks that the third-party modules are as published, except for the change described in vendor/README.md.
 func TestVendored(t *testing.T) {
 	for name, want := range map[string]string{
-		"preact.mjs": "948b322c19f2fe6f0e9a8ba7f893fe5336666f2c731809f108dcefe4f8b84911",
-		"hooks.mjs":  "b1db41409d81e5217de2ad204c9cbedb9f2c9d25e98938b08cfa43c75966a354",
-		"htm.mjs":    "ab33dd3f38059b9be4d5f5350128eefb2356639c4e0bbe9d9e8b3ba75847e9e4",
+		"preact.js": "948b322c19f2fe6f0e9a8ba7f893fe5336666f2c731809f108dcefe4f8b84911",
+		"hooks.js":  "b1db41409d81e5217de2ad204c9cbedb9f2c9d25e98938b08cfa43c75966a354",
+		"htm.js":    "ab33dd3f38059b9be4d5f5350128eefb2356639c4e0bbe9d9e8b3ba75847e9e4",
 	} {
 		text, err := files.ReadFile("page/vendor/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		published := strings.Replace(string(text), `from"./preact.mjs"`, `from"preact"`, 1)
+		published := strings.Replace(string(text), `from"./preact.js"`, `from"preact"`, 1)
 		if sum := sha256.Sum256([]byte(published)); hex.EncodeToString(sum[:]) != want {
 			t.Errorf("%s has changed: its SHA-256 is %x", name, sum)
 		}
@@ -52,7 +52,10 @@ func TestPage(t *testing.T) {
 		if w.Code != 200 || w.Header().Get("Content-Security-Policy") != policy || w.Header().Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: %d %v", name, w.Code, w.Header())
 		}
-		if ext := path.Ext(name); (ext == ".js" || ext == ".mjs") != strings.HasPrefix(kind, "text/javascript") {
+		if path.Ext(name) == ".mjs" {
+			t.Errorf("nginx does not serve %s as JavaScript; its name must end in .js", name)
+		}
+		if (path.Ext(name) == ".js") != strings.HasPrefix(kind, "text/javascript") {
 			t.Errorf("%s is served as %s", name, kind)
 		}
 		return nil

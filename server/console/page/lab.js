@@ -53,6 +53,7 @@ export function Lab() {
       ${s.result && html`<div class="outcome" role="status">${isOutput(s.result) ? html`<code class="output">${s.result}</code>` : html`<${Text} text=${s.result} />`}</div>`}
       ${s.verdict && html`<div class="outcome"><${Text} text=${s.verdict} /></div>`}
       ${i === state.step && s.done && html`<p class="actions"><button class="main" disabled=${busy} onClick=${() => quietly("/answer", { answer: "" })}>Next</button></p>`}</li>`)}</ol>
+    ${!state.finished && state.hints?.map((hint) => html`<div class="outcome"><${Text} text=${hint} /></div>`)}
     ${failure && html`<p class="failure" role="alert">${failure}</p>`}
     ${state.finished && html`<div class="end"><h2>Done</h2>${state.believed && html`<p>This lab has disproved a common belief: ${state.believed}</p>`}${state.files?.length > 0 && html`<p>Where this happens in the code:</p>
       <dl>${state.files.map((f) => html`<dt><code>${f.func ? f.func + " in " : ""}${f.etcd ? "etcd: " : ""}<a href=${f.url} target="_blank" rel="noreferrer">${f.path}</a></code></dt>
@@ -61,6 +62,7 @@ export function Lab() {
     ${state.virtual && html`<p class="actions"><span class="muted">Time</span>${times.map(([title, by]) => html`
       <button onClick=${() => perform({ line: "upkeep> advance " + by, run: async () => (await command("advance " + by)).text })}>${title}</button>`)}</p>`}
     <p class="actions">${!state.mission && html`<button class="quiet" disabled=${busy || state.step === 0} onClick=${() => quietly("/back")}>Back</button>`}
+      ${!state.finished && state.more_hints && html`<button onClick=${() => quietly("/hint")}>Show a hint</button>`}
       ${!state.finished && html`<button class="quiet" disabled=${busy} onClick=${() => quietly("/skip")}>${state.mission ? "Repair it for me" : "Skip"}</button>`}</p>
   </aside>`;
 }

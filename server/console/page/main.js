@@ -7,6 +7,7 @@ import { App } from "./app.js";
 import { Boundary } from "./boundary.js";
 import { count } from "./format.js";
 import { Commands } from "./commands.js";
+import { isFramed } from "./framed.js";
 import { Login } from "./login.js";
 import { Lab } from "./lab.js";
 import { asShown, caughtUp, useMoment } from "./moment.js";
@@ -17,14 +18,16 @@ import { Replication } from "./views/replication.js";
 import { File } from "./views/file.js";
 import { Watchers } from "./views/watchers.js";
 import { Maintenance } from "./views/maintenance.js";
+import { Storage } from "./views/storage.js";
 
 const views = [
   ["history", "History", History],
   ["replication", "Replication", Replication],
   ["file", "File", File],
-  ["watchers", "Watchers, leases", Watchers],
+  ["watchers", "Watchers", Watchers],
   ["maintenance", "Maintenance", Maintenance],
 ];
+views.splice(isFramed ? 0 : views.length, 0, ["storage", "Storage", Storage]);
 
 const sizes = ["", "large", "huge"];
 
@@ -89,11 +92,12 @@ function Page({ settings }) {
   if (member?.raft) home.current ||= settings.lab || revisionOf(member) > 1 ? "history" : "replication";
   const nameless = login || cluster.members.some((m) => m.error?.nameless);
   const [, title, View] = views.find(([name]) => name === (route.view || home.current)) || views[0];
+  const hasLab = settings.lab && !isFramed;
   const app = { settings, cluster, member, choose, call: ask, perform, ctl: settings.program, scale: [1, 1.25, 1.6][size], again, route, go };
   return html`<${App.Provider} value=${app}>
     <header>
       <a class="skip" href="#main" onClick=${(e) => { e.preventDefault(); document.getElementById("main").focus(); }}>Skip to the content</a>
-      <strong class="brand">Upkeep</strong>
+      ${!isFramed && html`<strong class="brand">Upkeep</strong>`}
       <nav aria-label="Views">${views.map(([name, title, it], i) => html`
         <a href=${"#/" + name} aria-current=${it === View ? "page" : null} title=${`Key ${i + 1}`}>${title}</a>`)}</nav>
       <${Members} cluster=${cluster} member=${member} choose=${choose} />
@@ -102,12 +106,12 @@ function Page({ settings }) {
       <button class="quiet" title="Larger letters" aria-label="Larger letters" onClick=${() => setSize((n) => (n + 1) % sizes.length)}>Aa</button>
       <button class="quiet" title="Light or dark" aria-label="Light or dark" onClick=${() => { document.documentElement.dataset.theme = dark ? "light" : "dark"; setDark(!dark); }}>◐</button>
     </header>
-    <div class=${settings.lab ? "with lab" : "with"}>
-      ${settings.lab && html`<${Boundary} what="The lab"><${Lab} /></${Boundary}>`}
+    <div class=${hasLab ? "with lab" : "with"}>
+      ${hasLab && html`<${Boundary} what="The lab"><${Lab} /></${Boundary}>`}
       <main id="main" tabindex="-1">${nameless ? html`<${Login} done=${() => { setLogin(false); again(); }} />` : html`<${Boundary} key=${title} what=${`The view “${title}”`}><${View} /></${Boundary}>`}</main>
     </div>
     <${Warnings} cluster=${cluster} member=${member} error=${error} version=${settings.version} />
-    <${Commands} log=${log} />
+    ${(!isFramed || log.length > 0) && html`<${Commands} log=${log} />`}
   </${App.Provider}>`;
 }
 
@@ -122,7 +126,9 @@ function Page({ settings }) {
 function memberToShow({ members, leader }, chosen, previous) {
   const here = members.filter((m) => m.here);
   const stays = here.find((m) => m.number === previous?.number && isRunning(m));
-  return here.find((m) => m.number === chosen) || here.find((m) => m === leader) || stays || here.find((m) => m.raft) || members[0];
+  const usual = isFramed && here.find(isRunning) || leader; // in the playground, commands go to the first member
+  return here.find((m) => m.number === chosen) || here.find((m) => m === usual)
+    || stays || here.find((m) => m.raft) || members[0];
 }
 
 // Members selects the member whose state the views show.

@@ -1,5 +1,6 @@
 // Polling, while the page is visible.
 import { useState, useEffect, useRef, useCallback } from "./ui.js";
+import { isFramed } from "./framed.js";
 
 // usePoll calls ask(signal) immediately, whenever deps change, and `every` milliseconds after each answer, while the page is visible. After
 // a slow answer it waits longer: at least `rest` times the duration of the call. ask may return undefined to keep the previous value.
@@ -28,7 +29,8 @@ export function usePoll(ask, deps, every = 1000, rest = 4) {
       }
       busy = false;
       const took = performance.now() - begun;
-      if (!ended.signal.aborted) timer = setTimeout(next, once ? 0 : Math.max(every, rest * took));
+      const repeats = !ended.signal.aborted && (once || !isFramed); // the playground says when to ask
+      if (repeats) timer = setTimeout(next, once ? 0 : Math.max(every, rest * took));
       once = false;
     };
     wake.current = next;

@@ -48,9 +48,10 @@ func TestTypesOfNode(t *testing.T) {
 	checkKit(t, "node", typeScript(t, "--module", "nodenext", "index.d.ts")...)
 }
 
-// TestTypesOfScenes checks the modules of the scenes that are marked with @ts-check.
+// TestTypesOfScenes checks the modules of the scenes and the console that are marked with @ts-check.
 func TestTypesOfScenes(t *testing.T) {
-	checkTypes(t, filepath.Join(root, "server", "console", "page"), typeScript(t, "--allowJs", "--target", "es2022", "--module", "preserve", "scenes/main.js")...)
+	checkTypes(t, filepath.Join(root, "server", "console", "page"), typeScript(t, "--allowJs", "--target", "es2022",
+		"--module", "preserve", "scenes/main.js", "views/storage.js", "unloaded.js")...)
 }
 
 // TestTypesOfPlayground checks all modules of the playground's page, as its tsconfig.json says.

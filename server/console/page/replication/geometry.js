@@ -1,4 +1,5 @@
 // The layout of the picture. All lengths are in pixels.
+import { isFramed } from "../framed.js";
 import { client } from "./clients.js";
 
 // geometry returns the layout for a width. Each member has a row, and each index has a column, except that consecutive entries for which
@@ -17,7 +18,8 @@ export function geometry({ width, scale, members, last, end, isFolded = () => fa
     x += c.width;
   }
   const column = (index) => columns.find((c) => index <= c.last) ?? columns.at(-1);
-  const top = 34 * scale, row = (hall ? 74 : wide ? 96 : 76) * scale, label = (narrow ? 8 : wide ? 54 : 32) * scale;
+  const top = 34 * scale, row = (hall || isFramed ? 74 : wide ? 96 : 76) * scale;
+  const label = (narrow ? 8 : wide ? 54 : 32) * scale;
   const clientBox = wide ? { x: names + 60 * scale, y: top + 0.42 * members.length * row, width: 104 * scale, height: 62 * scale } : null;
   const node = ((clientBox ? clientBox.x + clientBox.width / 2 : names) + left) / 2;
   return {

@@ -1,9 +1,12 @@
 // The position in a recording, and the buttons that move it.
 import { html, useEffect, useRef, useState } from "../ui.js";
+import { isFramed } from "../framed.js";
 import { advance, speeds } from "./pace.js";
 
 const frame = 33, stillFrame = 800; // ms between two pictures, normally and with reduced motion
 const instant = 0.01; // ms; even while time is stopped, each request takes less than this
+// In the playground, the picture plays a command of the terminal faster, and skips what is left after some time.
+const commandFlight = 500, mostCommandLag = 2500; // ms
 
 // usePlayer moves through a recording. cluster can stop and continue the cluster that is being recorded: { hold, release, step }, or null.
 // A recording without a cluster starts at the moment `from`.
@@ -16,22 +19,27 @@ export function usePlayer(recording, cluster, still, from = recording.start) {
   const now = useRef(time), holds = useRef(null); // holds: set while this page stops the cluster
   const go = (t) => { now.current = t; setTime(t); };
 
+  const deadline = useCommands(() => { go(recording.time); setTarget(Infinity); });
+  const rests = isFramed && time >= Math.min(target, recording.time);
+
   useEffect(() => {
+    if (rests) return undefined;
     let timer = 0, last = performance.now();
     const tick = (at) => {
       timer = requestAnimationFrame(tick);
       const end = Math.min(target, recording.time), left = end - now.current;
-      if (left > 0 && left < instant) go(end);
+      if (left > 0 && (left < instant || at > (deadline.current ?? Infinity))) go(end);
       if (at - last < (still ? stillFrame : frame)) return;
       const passed = Math.min(at - last, 2 * stillFrame);
       last = at;
       if (left < instant) return;
-      const next = still ? recording.next(now.current) ?? end : advance(recording, now.current, passed, speeds[speed].flight);
+      const flight = deadline.current === null ? speeds[speed].flight : commandFlight;
+      const next = still ? recording.next(now.current) ?? end : advance(recording, now.current, passed, flight);
       go(Math.min(end, next));
     };
     timer = requestAnimationFrame(tick);
     return () => cancelAnimationFrame(timer);
-  }, [recording, target, speed, still]);
+  }, [recording, target, speed, still, rests]);
 
   // While the cluster stands still, only the user can change something. Show it, even if the picture has stopped in the past.
   useEffect(() => {
@@ -78,6 +86,23 @@ export function usePlayer(recording, cluster, still, from = recording.start) {
     },
     back() { seek(recording.previous(now.current) ?? recording.start); },
   };
+}
+
+// useCommands calls start when the terminal of the playground starts a command. It returns a reference to the time at
+// which the picture must show the present. This is null once the user works in the console, and wants slow motion.
+function useCommands(start) {
+  const deadline = useRef(isFramed ? 0 : null), latest = useRef();
+  latest.current = start;
+  useEffect(() => {
+    const ended = new AbortController();
+    const on = (event, handle) => document.addEventListener(event, handle, { signal: ended.signal });
+    const extend = () => { deadline.current = performance.now() + mostCommandLag; };
+    on("commandstart", () => { latest.current(); extend(); });
+    on("commandend", extend);
+    for (const event of ["pointerdown", "keydown"]) on(event, () => { deadline.current = null; });
+    return () => ended.abort();
+  }, []);
+  return deadline;
 }
 
 export function Player({ player, recording, live, children }) {

@@ -2,6 +2,7 @@
 import { html, useEffect } from "../ui.js";
 import { useApp } from "../app.js";
 import { hold } from "../api.js";
+import { isFramed } from "../framed.js";
 import { follow, reach } from "../moment.js";
 import { typed } from "./actions.js";
 import { savePage, useSource } from "./save.js";
@@ -10,7 +11,8 @@ import { Stage } from "./stage.js";
 export function Recorded({ recording, error, again, member, chooseMember, more, actions }) {
   const { scale, perform, choose } = useApp();
   const source = useSource();
-  useEffect(() => error ? undefined : follow(again), [Boolean(error)]); // without new events, the picture cannot catch up
+  // Without new events, the picture cannot catch up. In the playground, the terminal has already shown the result.
+  useEffect(() => error || isFramed ? undefined : follow(again), [Boolean(error)]);
   const run = async (line) => { await perform({ ...typed(line), early: true }); await again(); };
   const cluster = {
     async hold(ended) {

@@ -1,8 +1,16 @@
 // One scene on the screen: its title, the picture, the words of the current step, and the buttons.
-import { html } from "../ui.js";
+import { html, useEffect } from "../ui.js";
 
 // The playground adds this element to its copies of the scenes. It has the address of the playground.
 const playground = () => document.querySelector("meta[name=playground]")?.content;
+
+// Onward is the link at the end of a scene. In a chapter of the playground, the frame names the next lesson.
+function Onward({ name }) {
+  const next = frameElement?.dataset.next;
+  useEffect(() => { frameElement?.dispatchEvent(new Event("ended")); }, []);
+  return next ? html`<a class="button onward" href=${next} target="_parent">Continue →</a>`
+    : html`<a class="button" href=${`${playground()}#lesson=scenes/${name}`}>Try it yourself</a>`;
+}
 
 // Scene draws a Show. act returns the handler for an action of main.js. several is set if the page has other scenes.
 export function Scene({ show, scale, act, several, isLast }) {
@@ -17,7 +25,7 @@ export function Scene({ show, scale, act, several, isLast }) {
       <button onClick=${act("next")} disabled=${show.hasEnded && !several} title="Right arrow">${show.hasEnded && several && !isLast ? "Next scene" : "Next"} ▸</button>
       <ol>${steps.map((s, i) => html`<li><button class=${i <= step ? "seen" : ""} tabindex="-1" aria-label=${`Step ${i + 1}`} onClick=${() => act("jump")(i)}></button></li>`)}</ol>
       <output>${step + 1} / ${steps.length}</output>
-      ${show.hasEnded && playground() && html`<a class="button" href=${`${playground()}#lesson=scenes/${name}`}>Try it yourself</a>`}
+      ${show.hasEnded && playground() && html`<${Onward} name=${name} />`}
       ${several && html`<a class="button" href="#">All scenes</a>`}
       <button onClick=${act("fill")} title="F">Full screen</button>
     </div>
