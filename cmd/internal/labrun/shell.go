@@ -17,7 +17,9 @@ import (
 func (r *Runner) NewShell(session *lab.Session, more map[string]shell.Command) *shell.Shell {
 	config := r.shellConfig(r.firstEndpoint)
 	config.Commands["timeout"] = timeout(timedOut)
-	config.Commands["member"] = SessionCommand(session)
+	for _, name := range []string{"member", "hint", "code"} {
+		config.Commands[name] = SessionCommand(session)
+	}
 	if session.State().Mission {
 		for _, v := range verbs.Table {
 			if !lab.InMission(v.Name) {
@@ -77,10 +79,5 @@ func (r *Runner) variable(name string) func(context.Context) string {
 
 // Revision returns the highest revision of the members.
 func (r *Runner) Revision(ctx context.Context) string {
-	status, _ := r.Cluster.Status(ctx) // fails only if ctx has ended, and then the command fails, too
-	var revision int64
-	for _, m := range status.Members {
-		revision = max(revision, m.Revision)
-	}
-	return strconv.FormatInt(revision, 10)
+	return strconv.FormatInt(r.LastRevision(ctx), 10)
 }

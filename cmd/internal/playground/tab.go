@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"regexp"
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
@@ -41,7 +42,7 @@ func (t *Tab) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		"/input": t.input, "/plain": t.plain,
 	}[r.URL.Path]
 	if own == nil {
-		t.console.ServeHTTP(w, r)
+		t.serveConsole(w, r)
 		return
 	}
 	body, err := io.ReadAll(r.Body)
@@ -51,6 +52,17 @@ func (t *Tab) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)
 	}
+}
+
+var changesKeys = regexp.MustCompile(`/v3/kv/(put|deleterange|txn|compaction)$`)
+
+// serveConsole serves a request of the console. For the lab, a click that changes keys is like a typed command.
+func (t *Tab) serveConsole(w http.ResponseWriter, r *http.Request) {
+	if !changesKeys.MatchString(r.URL.Path) {
+		t.console.ServeHTTP(w, r)
+		return
+	}
+	_ = t.session.Typed(r.Context(), "", func() error { t.console.ServeHTTP(w, r); return nil }) // cannot fail
 }
 
 // start starts the cluster of a lesson, and prepares it.

@@ -20,6 +20,7 @@ write 20 k# 10KB    puts 20 values of 10 KB, under the keys k1 to k20
 status              shows the members
 kill leader         causes a fault; help faults lists all of them
 wait 1h             lets time pass
+code 1              in a lab: shows a function of etcd next to that of Upkeep
 `
 
 const shellHelp = `
@@ -62,7 +63,8 @@ func (t *Tab) terminal(ctx context.Context, request string, out io.Writer) error
 	t.keyboards.Store(step, keys)
 	defer t.keyboards.Delete(step)
 	more := func(context.Context) (string, error) { return keys.readLine(askForMore) }
-	_ = t.shell.Run(ctx, script, shell.Terminal{Out: out, Keyboard: keys, More: more}) // the output has the errors
+	terminal := shell.Terminal{Out: out, Keyboard: keys, More: more, Around: t.session.Typed}
+	_ = t.shell.Run(ctx, script, terminal) // the output has the errors
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/upstream/gosource"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
 
@@ -29,7 +30,7 @@ func (t *terminal) code(ctx context.Context, number string) {
 		t.say("\n%s\n%s", t.style.bold(project+": "+nameOf(f)), t.style.dim(f.URL))
 		if module := missingModule(f); module != "" {
 			t.say("Downloading %s ...", module)
-			if err := download(ctx, module); err != nil {
+			if err := gosource.Download(ctx, module); err != nil {
 				t.say("%s", t.style.prose("The download has failed, so use the link. "+err.Error(), ""))
 			}
 			f.Source = sourceOf(lab.File{Etcd: true, Path: f.Path, Func: f.Func})

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/internal/upstream"
+	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
 

@@ -51,7 +51,7 @@ func (t *terminal) script(ctx context.Context, line string) {
 	if t.interpreter == nil {
 		t.interpreter = t.cluster.NewShell(t.session, nil)
 	}
-	user := shell.Terminal{Out: t.out, More: t.more}
+	user := shell.Terminal{Out: t.out, More: t.more, Around: t.session.Typed}
 	if !t.echo { // a pipe has the next lines of the lab, which no command may read
 		user.Keyboard = os.Stdin
 	}

@@ -16,7 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/internal/upstream"
+	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
+	"github.com/upkeep-kv/upkeep/cmd/internal/upstream/gosource"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
@@ -237,7 +238,7 @@ func TestSourceFiles(t *testing.T) {
 				if !known {
 					t.Errorf("%s: %s belongs to no module of etcd", name, f.Path)
 				}
-				if path = cached(file); !known || !isDownloaded(file) {
+				if path = gosource.Cached(file); !known || !gosource.IsDownloaded(file) {
 					continue
 				}
 			}
@@ -246,7 +247,7 @@ func TestSourceFiles(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 				continue
 			}
-			if f.Func != "" && functionIn(path, f.Func) == "" {
+			if f.Func != "" && gosource.Find(path, f.Func).Text == "" {
 				t.Errorf("%s: %s has no function %s", name, f.Path, f.Func)
 			}
 			for _, named := range codeText.FindAllStringSubmatch(f.Does, -1) {

@@ -72,6 +72,7 @@ func (o *options) learn() (code int, err error) {
 		code = 1
 	}
 	if l.Mission() {
+		t.suggestNext("rescue/" + o.lab)
 		return code, nil
 	}
 	if score.Skipped > 0 {
@@ -80,9 +81,7 @@ func (o *options) learn() (code int, err error) {
 	if !o.yes {
 		t.explore(ctx)
 	}
-	if next, _, err := open(strconv.Itoa(number + 1)); number > 0 && err == nil {
-		t.say("\nNext lab: upkeep learn %d (%s)", number+1, next.Title)
-	}
+	t.suggestNext("lab/" + strconv.Itoa(number))
 	return code, nil
 }
 
@@ -127,7 +126,8 @@ func (t *terminal) rescue(ctx context.Context) (well bool, err error) {
 	var left atomic.Bool
 	t.step = -1
 	t.show(t.session.State())
-	t.say("\n%s", t.style.prose("This is a shell with `upkeepctl`, `etcdctl`, and `member` for the processes of the cluster. Type `member help` for help, and `exit` to leave.", ""))
+	t.say("\n%s", t.style.prose("This is a shell with `upkeepctl`, `etcdctl`, and `member` for the processes of "+
+		"the cluster. Type `member help` for help, `member hint` for a hint, and `exit` to leave.", ""))
 	watch.Go(func() {
 		t.session.Watch(watching)
 		if watching.Err() == nil && !left.Load() {

@@ -54,39 +54,6 @@ func Main(args []string) int {
 	return code
 }
 
-// list prints the available labs.
-func list(out io.Writer) error {
-	fmt.Fprintln(out, "Labs on how the store works inside. Each takes 5 to 10 minutes, and runs on a\ntemporary cluster.")
-	fmt.Fprintln(out)
-	for i := range labs.Names() {
-		l, _, err := open(strconv.Itoa(i + 1))
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(out, "%3d  %s\n", i+1, l.Title)
-		fmt.Fprintf(out, "     %s\n", style{width: mostColumns}.prose(l.About, "     "))
-	}
-	fmt.Fprintln(out, "\nStart with: upkeep learn 1")
-	fmt.Fprintln(out, "Or repair a sick cluster: upkeep learn rescue")
-	fmt.Fprintln(out, "Or watch short stories in a browser: upkeep learn --scenes")
-	return nil
-}
-
-// listMissions prints the rescue missions.
-func listMissions(out io.Writer) error {
-	fmt.Fprintln(out, "Each mission gives you a sick cluster and a shell. The program notices when the\ncluster is well again.")
-	fmt.Fprintln(out)
-	for _, name := range labs.Missions() {
-		l, _, err := (&options{lab: name, rescue: true}).open()
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(out, "  %-8s  %s\n", name, l.Title)
-	}
-	fmt.Fprintln(out, "\nStart with: upkeep learn rescue full")
-	return nil
-}
-
 // open parses the lab or the mission of the command line.
 func (o *options) open() (l *lab.Lab, number int, err error) {
 	if !o.rescue {

@@ -12,7 +12,7 @@ import (
 // usageFormat is the help. %s stands for the list of flags.
 const usageFormat = `Usage:
 
-  upkeep learn                list the labs
+  upkeep learn                list the chapters and their labs
   upkeep learn [flags] 3      do lab 3 on a small temporary cluster
   upkeep learn [flags] FILE   do a lab that you wrote (see docs/labs.md)
   upkeep learn rescue         list the rescue missions

@@ -57,6 +57,8 @@ func (t *terminal) introduce(l *lab.Lab, number int) {
 func (t *terminal) run(ctx context.Context) (finished bool, err error) {
 	t.step = -1
 	for {
+		t.show(t.session.State()) // the text of a step appears even if the learner has already run its commands
+		t.session.Notice(ctx)
 		changed := t.session.Changed()
 		state := t.session.State()
 		t.show(state)
@@ -126,10 +128,12 @@ func (t *terminal) show(state lab.State) {
 			t.say("\n%s", t.style.prose(verdict, ""))
 		}
 	}
-	if state.Step == t.step || state.Finished {
+	if state.Step == t.step {
 		return
 	}
-	t.step, t.result = state.Step, ""
+	if t.step, t.result = state.Step, ""; state.Finished {
+		return
+	}
 	step := state.Steps[t.step]
 	t.say("\n%s", t.style.dim(fmt.Sprintf("%d/%d %s", t.step+1, len(state.Steps), headings[step.Kind])))
 	if step.Text != "" {

@@ -2,16 +2,14 @@ package learn
 
 import (
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/internal/upstream"
+	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
+	"github.com/upkeep-kv/upkeep/cmd/internal/upstream/gosource"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -50,7 +48,7 @@ func TestGuidedReading(t *testing.T) {
 			}
 		}
 		for _, m := range ownLink.FindAllStringSubmatch(page, -1) {
-			if lineOf(t, filepath.Join(filepath.Dir(path), m[2]), m[1]) == 0 {
+			if lineOf(filepath.Join(filepath.Dir(path), m[2]), m[1]) == 0 {
 				t.Errorf("%s: %s does not declare %s", name, m[2], m[1])
 			}
 		}
@@ -60,11 +58,11 @@ func TestGuidedReading(t *testing.T) {
 			if !ok {
 				t.Fatalf("%s: %s is not in the reference version", name, m[2])
 			}
-			if !isDownloaded(f) {
+			if !gosource.IsDownloaded(f) {
 				t.Skipf("%s is not downloaded; run `make peer` first", f.Module())
 			}
-			sources += readFile(t, cached(f))
-			line := fmt.Sprint(lineOf(t, cached(f), m[1]))
+			sources += readFile(t, gosource.Cached(f))
+			line := fmt.Sprint(lineOf(gosource.Cached(f), m[1]))
 			if line == "0" {
 				t.Errorf("%s: %s does not declare %s", name, m[2], m[1])
 			} else if line != m[3] && !*rewrite {
@@ -89,30 +87,11 @@ func TestGuidedReading(t *testing.T) {
 
 // lineOf returns the line in which a file declares a function, a method such as "store.put", a type, a constant or a variable. The result is
 // 0 if the file has no such declaration.
-func lineOf(t *testing.T, path, name string) (line int) {
-	files := token.NewFileSet()
-	file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
+func lineOf(path, name string) int {
+	if d := gosource.Find(path, name); d.Name == name {
+		return d.Line
 	}
-	note := func(declared string, at *ast.Ident) {
-		if declared == name {
-			line = files.Position(at.Pos()).Line
-		}
-	}
-	ast.Inspect(file, func(node ast.Node) bool {
-		switch n := node.(type) {
-		case *ast.FuncDecl:
-			note(strings.TrimPrefix(receiver(n)+"."+n.Name.Name, "."), n.Name)
-			return false
-		case *ast.TypeSpec:
-			note(n.Name.Name, n.Name)
-		case *ast.ValueSpec:
-			note(n.Names[0].Name, n.Names[0])
-		}
-		return true
-	})
-	return line
+	return 0
 }
 
 func readFile(t *testing.T, path string) string {

@@ -68,7 +68,7 @@ const unchecked = "The prediction could not be checked: "
 // prediction was right. It returns "" if the choices have no conditions.
 func (s *Session) verdict(ctx context.Context) string {
 	s.mu.Lock()
-	predicted, choices := s.mu.predicted, s.mu.choices
+	predicted, choices, extra := s.mu.predicted, s.mu.choices, len(s.mu.ledger.extra)
 	s.mu.Unlock()
 	if !slices.ContainsFunc(choices, func(c Choice) bool { return c.Right.Operator != "" }) {
 		return ""
@@ -76,6 +76,9 @@ func (s *Session) verdict(ctx context.Context) string {
 	right, err := s.right(ctx, Question{Choices: choices})
 	s.change(func() { s.mu.choices = nil })
 	switch {
+	case extra > 0:
+		return "You predicted: " + predicted + ". You have also made changes that the lab did not ask for, so this " +
+			"cluster cannot show whether that is right. To find out, start the lab again."
 	case err != nil:
 		return unchecked + err.Error()
 	case right == predicted:

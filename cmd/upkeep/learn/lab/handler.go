@@ -15,6 +15,7 @@ const maxAnswerBytes = 4 << 10
 //	POST /lab/answer  {"answer": "2"}: calls Answer, or RunStep if the answer is empty
 //	POST /lab/back    {}: calls Back
 //	POST /lab/skip    {}: calls Skip
+//	POST /lab/hint    {}: reveals the next hint of a mission
 //	POST /lab/command {"line": "member status"}: calls Command and returns {"output": "..."}
 //
 // All requests except /lab/command return the new State. Errors are plain text, with status 409 if the current step
@@ -37,10 +38,16 @@ func Handler(s *Session) http.Handler {
 		w.Header().Set("Cache-Control", "no-store")
 		_ = json.NewEncoder(w).Encode(s.State()) // fails only if the client has disconnected
 	}
+	// proceed responds to an action that may have led to a step whose commands the learner has already run.
+	proceed := func(w http.ResponseWriter, r *http.Request, err error) {
+		s.Notice(r.Context())
+		respond(w, err)
+	}
 	mux.HandleFunc("GET /lab", func(w http.ResponseWriter, _ *http.Request) { respond(w, nil) })
 	mux.HandleFunc("POST /lab/run", func(w http.ResponseWriter, r *http.Request) { respond(w, s.RunStep(r.Context())) })
 	mux.HandleFunc("POST /lab/back", func(w http.ResponseWriter, r *http.Request) { respond(w, s.Back(r.Context())) })
-	mux.HandleFunc("POST /lab/skip", func(w http.ResponseWriter, r *http.Request) { respond(w, s.Skip(r.Context())) })
+	mux.HandleFunc("POST /lab/skip", func(w http.ResponseWriter, r *http.Request) { proceed(w, r, s.Skip(r.Context())) })
+	mux.HandleFunc("POST /lab/hint", func(w http.ResponseWriter, _ *http.Request) { s.hint(); respond(w, nil) })
 	mux.HandleFunc("POST /lab/command", func(w http.ResponseWriter, r *http.Request) {
 		var request struct{ Line string }
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAnswerBytes)).Decode(&request); err != nil {
@@ -61,11 +68,11 @@ func Handler(s *Session) http.Handler {
 			return
 		}
 		if request.Answer == "" {
-			respond(w, s.RunStep(r.Context()))
+			proceed(w, r, s.RunStep(r.Context()))
 			return
 		}
 		_, err := s.Answer(r.Context(), request.Answer)
-		respond(w, err)
+		proceed(w, r, err)
 	})
 	return mux
 }

@@ -68,6 +68,8 @@ type Step struct {
 	// problem after the learner has repaired the cluster.
 	Question Question
 	Well     []Condition
+	// Hints lead to the solution of a Rescue step. The learner reveals them one at a time.
+	Hints []string
 }
 
 // Action runs a command, or stores a value as a note.

@@ -96,7 +96,7 @@ func (p *parser) take(line string) {
 }
 
 // Views are the views of the console.
-var Views = []string{"history", "replication", "file", "watchers", "maintenance"}
+var Views = []string{"history", "replication", "file", "watchers", "maintenance", "storage"}
 
 // oldViews are the names that views had in earlier versions. The console still accepts them.
 var oldViews = []string{"cluster", "log"}
@@ -264,6 +264,10 @@ func (p *parser) rescue(line string) bool {
 		p.step.Well = append(p.step.Well, p.condition(condition))
 		p.open = nil
 		return true
+	}
+	if strings.HasPrefix(line, "hint: ") {
+		p.step.Hints = append(p.step.Hints, "")
+		return p.begin(&p.step.Hints[len(p.step.Hints)-1], line, "hint: ")
 	}
 	return p.action(line) || p.begin(&p.step.Question.Why, line, "why: ")
 }

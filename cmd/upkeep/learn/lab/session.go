@@ -46,6 +46,8 @@ type Session struct {
 		predicted string
 		choices   []Choice
 		score     Score
+		hints     int // number of revealed hints
+		ledger    ledger
 		changed   chan struct{} // closed and replaced with every change
 	}
 }
@@ -53,6 +55,7 @@ type Session struct {
 // progress is the progress of one step.
 type progress struct {
 	ran    int // number of completed actions, including notes
+	parts  int // number of commands that the learner has typed of the next action, if it joins several
 	done   bool
 	result string
 	// verdict compares the prediction with the effect of the step.
@@ -70,6 +73,7 @@ func NewSession(l *Lab, number int, cluster Cluster, etcd bool) *Session {
 	s := &Session{lab: &shown, number: number, cluster: cluster, turn: make(chan struct{}, 1)}
 	s.mu.steps = make([]progress, len(shown.Steps))
 	s.mu.notes = map[string]string{}
+	s.mu.ledger.extra = map[int64]bool{}
 	s.mu.changed = make(chan struct{})
 	return s
 }
@@ -108,6 +112,7 @@ func (s *Session) begin(ctx context.Context) (index int, done bool, err error) {
 	case <-ctx.Done():
 		return 0, false, ctx.Err()
 	}
+	s.openLedger(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.current == len(s.lab.Steps) {
@@ -159,9 +164,43 @@ func (s *Session) advance(index int) {
 	s.mu.current = index + 1
 }
 
-// runCommand runs the next command of a step, and stores the notes that are listed directly before and after it. It
-// reports whether the step is finished.
+// runCommand runs the next command of a step, unless the learner has already done so. It reports whether the step is
+// finished.
 func (s *Session) runCommand(ctx context.Context, index int) (done bool, err error) {
+	return s.nextCommand(ctx, index, func(a Action, line string) error {
+		s.print(index, "$ "+line+"\n")
+		if s.hasEffect(ctx, a, line) {
+			s.print(index, doneByLearner)
+			return nil
+		}
+		s.mu.Lock()
+		parts := s.mu.steps[index].parts
+		s.mu.Unlock()
+		if parts > 0 {
+			line = strings.Join(Commands(line)[parts:], " && ")
+		}
+		printed, err := s.runOwn(ctx, line)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if printed != "" {
+			s.print(index, strings.TrimSuffix(printed, "\n")+"\n")
+		}
+		if (err != nil) != a.Fails {
+			return &UnexpectedError{Command: line, Err: err}
+		}
+		return nil
+	})
+}
+
+// print appends a text to the result of a step.
+func (s *Session) print(index int, text string) {
+	s.change(func() { s.mu.steps[index].result += text })
+}
+
+// nextCommand completes the next command of a step by calling do, and stores the notes that are listed directly before
+// and after it. It reports whether the step is finished.
+func (s *Session) nextCommand(ctx context.Context, index int, do func(a Action, line string) error) (bool, error) {
 	actions := s.lab.Steps[index].Actions
 	s.mu.Lock()
 	next := s.mu.steps[index].ran
@@ -180,22 +219,11 @@ func (s *Session) runCommand(ctx context.Context, index int) (done bool, err err
 			s.change(func() { s.mu.notes[a.Note] = value; s.mu.steps[index].ran = next + 1 })
 			continue
 		}
-		line := s.Expand(a.Command)
-		s.change(func() { s.mu.steps[index].result += "$ " + line + "\n" })
-		printed, err := s.cluster.Run(ctx, line)
-		if ctx.Err() != nil {
-			return false, ctx.Err()
+		if err := do(a, s.Expand(a.Command)); err != nil {
+			return false, err
 		}
 		ranOne = true
-		text := printed
-		if printed != "" && !strings.HasSuffix(printed, "\n") {
-			text += "\n"
-		}
-		if (err != nil) != a.Fails {
-			s.change(func() { s.mu.steps[index].result += text })
-			return false, &UnexpectedError{Command: line, Err: err}
-		}
-		s.change(func() { s.mu.steps[index].result += text; s.mu.steps[index].ran = next + 1 })
+		s.change(func() { s.mu.steps[index].ran, s.mu.steps[index].parts = next+1, 0 })
 	}
 	if next < len(actions) {
 		return false, nil
@@ -289,6 +317,7 @@ member start 2 --rebuild-from-peers  starts member 2 with a further flag
 member wipe 2                        deletes the data of a stopped member
 member add, member remove 2          changes the membership
 member wait 1h                       lets time pass
+member hint                          shows the next hint
 member solve                         repairs the cluster for you, and explains how
 `
 
@@ -301,6 +330,10 @@ func (s *Session) Command(ctx context.Context, line string) (printed string, err
 	switch {
 	case ofMember && (word == "" || word == "help"):
 		return memberHelp, nil
+	case word == "hint":
+		return s.hint(), nil
+	case word == "code":
+		return s.code(strings.TrimPrefix(strings.TrimSpace(command), word))
 	case ofMember && word == "solve":
 		return "", s.Skip(ctx)
 	case ofMember && !slices.Contains(missionVerbs, word):

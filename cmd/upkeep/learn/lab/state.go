@@ -1,6 +1,6 @@
 package lab
 
-import "github.com/upkeep-kv/upkeep/cmd/upkeep/learn/internal/upstream"
+import "github.com/upkeep-kv/upkeep/cmd/internal/upstream"
 
 // State is everything that a view shows of a session.
 type State struct {
@@ -16,6 +16,11 @@ type State struct {
 	// Mission is set if the learner has to repair the cluster. Virtual is set if the cluster runs in virtual time.
 	Mission bool `json:"mission,omitempty"`
 	Virtual bool `json:"virtual,omitempty"`
+	// Hints are the revealed hints of a mission, and MoreHints is the number of the others.
+	Hints     []string `json:"hints,omitempty"`
+	MoreHints int      `json:"more_hints,omitempty"`
+	// Strayed is set if the learner has made changes that the lab has not asked for.
+	Strayed bool `json:"strayed,omitempty"`
 	// Files are the related source files. They are included once the lab is finished.
 	Files []FileState `json:"files,omitempty"`
 }
@@ -59,6 +64,11 @@ func (s *Session) State() State {
 	state := State{
 		Number: s.number, Title: s.lab.Title, About: s.lab.About, Minutes: s.lab.Minutes,
 		Step: s.mu.current, Finished: s.mu.current == len(steps), Mission: s.lab.Mission(), Virtual: s.Virtual,
+		Strayed: len(s.mu.ledger.extra) > 0,
+	}
+	if state.Mission {
+		hints := s.lab.Steps[0].Hints
+		state.Hints, state.MoreHints = hints[:s.mu.hints], len(hints)-s.mu.hints
 	}
 	s.mu.Unlock()
 	for i, p := range steps {
@@ -87,7 +97,7 @@ func (s *Session) State() State {
 	if state.Finished {
 		state.Believed = s.lab.Believed
 		for _, f := range s.lab.Files {
-			shown := FileState{Etcd: f.Etcd, Path: f.Path, Func: f.Func, Does: f.Does, URL: f.url()}
+			shown := FileState{Etcd: f.Etcd, Path: f.Path, Func: f.Func, Does: f.Does, URL: f.URL()}
 			if s.Source != nil {
 				shown.Source = s.Source(f)
 			}
@@ -97,7 +107,8 @@ func (s *Session) State() State {
 	return state
 }
 
-func (f File) url() string {
+// URL returns the address of the file in its repository.
+func (f File) URL() string {
 	if !f.Etcd {
 		return "https://github.com/upkeep-kv/upkeep/blob/main/" + f.Path
 	}

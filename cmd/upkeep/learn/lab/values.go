@@ -66,7 +66,7 @@ func (s *Session) holds(ctx context.Context, c Condition) (bool, error) {
 	case "":
 		return false, nil
 	case Works, Fails:
-		_, err := s.cluster.Run(ctx, s.Expand(c.Command))
+		_, err := s.runOwn(ctx, s.Expand(c.Command))
 		if ctx.Err() != nil {
 			return false, ctx.Err()
 		}

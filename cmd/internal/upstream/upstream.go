@@ -57,6 +57,9 @@ func FindURL(url string) (File, bool) {
 	return File{}, false
 }
 
+// Name is the inverse of [Find].
+func (f File) Name() string { return f.module.prefix + f.Path }
+
 // URL returns the address at which a browser shows the file.
 func (f File) URL() string { return f.module.url() + f.Path }
 

@@ -1,0 +1,43 @@
+package playground
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+)
+
+// TestLabNoticesEffects types a script at the start of a lab, and then lets the lab run up to its first question. It
+// must repeat no change, and must not judge a prediction on a cluster with other changes.
+func TestLabNoticesEffects(t *testing.T) {
+	const puts = "etcdctl put k one; etcdctl put other one; echo -n two | etcdctl put k"
+	for _, c := range []struct {
+		lesson, script, prediction, verdict string
+		revision                            int64
+	}{
+		{"lab/1", puts, "2", "That is right", 4},
+		{"lab/1", "etcdctl put k one; etcdctl get k", "4", "The result is: 2", 4},
+		{"lab/1", puts + ";" + puts, "2", "cannot show whether that is right", 7},
+		{"lab/2", "for v in one two; do etcdctl put k $v; done; etcdctl del --prefix k; etcdctl put k three",
+			"1", "That is right", 5},
+	} {
+		t.Run(c.lesson, func(t *testing.T) {
+			u := openTab(t, c.lesson)
+			u.types(c.script, "OK")
+			s := u.session.State()
+			for ; s.Steps[s.Step].Kind != lab.Answer; s = u.session.State() {
+				err := u.session.Run(t.Context())
+				if s.Steps[s.Step].Kind == lab.Predict {
+					_, err = u.session.Answer(t.Context(), c.prediction)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			verdict, revision := s.Steps[s.Step-1].Verdict, u.runner.LastRevision(t.Context())
+			if !strings.Contains(verdict, c.verdict) || revision != c.revision {
+				t.Errorf("%q at revision %d, want %q at %d", verdict, revision, c.verdict, c.revision)
+			}
+		})
+	}
+}

@@ -1,0 +1,63 @@
+package lessons
+
+import (
+	"slices"
+	"strings"
+)
+
+// Chapter is a part of the course.
+type Chapter struct {
+	Title    string `json:"title"`
+	Question string `json:"question"`
+	// Stops are names of lessons, in the order scene, lab, mission, source. A name such as "source/2-the-index" stands
+	// for the section of docs/inside-etcd.md with this anchor.
+	Stops []string `json:"stops"`
+	// More are lessons beside the path. They repeat the subject, or add a detail.
+	More []string `json:"more"`
+}
+
+// Course returns the chapters in the order in which the playground, `upkeep learn` and docs/course.md present them.
+func Course() []Chapter {
+	names := strings.Fields
+	return []Chapter{{
+		"Revisions", "Where does an overwritten value go?",
+		names("scenes/revisions lab/1 lab/2 rescue/overwritten source/2-the-index"), names("lab/16"),
+	}, {
+		"Compaction and watches", "What is lost when the history is deleted?",
+		names("scenes/compaction lab/3 lab/6 rescue/stuck source/5-compaction"), names("source/4-watches"),
+	}, {
+		"The database file", "Why does the file not shrink?",
+		names("scenes/storage lab/19 lab/4 rescue/oversized source/3-the-backend"), names("scenes/defragmentation"),
+	}, {
+		"A full database", "One member is full. Who can still write?",
+		names("scenes/full-database lab/5 lab/17 rescue/returning source/6-defragmentation-and-quota"),
+		names("rescue/full"),
+	}, {
+		"The log", "When is a write safe?",
+		names("scenes/put lab/13 lab/7 rescue/wiped source/1-a-put"), names("rescue/damaged"),
+	}, {
+		"Majorities and reads", "What works without a majority?",
+		names("scenes/cut-off-leader lab/15 lab/8 rescue/lagging source/8-reads"), names("lab/12 lab/9"),
+	}, {
+		"Elections and leases", "The leader dies. When does a lock expire?",
+		names("scenes/dead-leader lab/11 rescue/locked source/9-leases"), names("scenes/two-candidates lab/18"),
+	}, {
+		"Backup and recovery", "The disks are gone. What now?",
+		names("scenes/returning-member lab/14 rescue/restore rescue/majority source/7-snapshots"), names("lab/10"),
+	}}
+}
+
+// Next returns the lab or the mission that follows a lesson on the path, or "" if there is none.
+func Next(name string) string {
+	passed := false
+	for _, c := range Course() {
+		for _, stop := range c.Stops {
+			if passed && (strings.HasPrefix(stop, "lab/") || strings.HasPrefix(stop, "rescue/")) {
+				return stop
+			}
+			passed = passed || stop == name
+		}
+		passed = passed || slices.Contains(c.More, name)
+	}
+	return ""
+}

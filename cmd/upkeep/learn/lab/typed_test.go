@@ -1,0 +1,64 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+)
+
+// TestTyped types lines at a step with one command, on a cluster that cannot show effects.
+func TestTyped(t *testing.T) {
+	const works, fails, interrupted = 0, 1, 2
+	for _, c := range []struct {
+		wanted, typed string
+		end           int
+		counts        bool
+	}{
+		{"$ upkeepctl get k --rev=2 -w fields", "ETCDCTL_API=3 etcdctl --write-out=json get --rev 2 'k'", works, true},
+		{"$ upkeepctl get k --rev=2", "etcdctl get k --rev=3", works, false},
+		{"$ upkeepctl get k -w fields", "etcdctl get k", works, false},
+		{"$ retry 60 upkeepctl get k --endpoints=$url1", "etcdctl get k --endpoints one", works, true},
+		{"$ upkeepctl get k", "etcdctl get k", fails, false},
+		{"! upkeepctl get k --command-timeout=1s", "etcdctl get k", fails, true},
+		{"! upkeepctl get k", "etcdctl get k", works, false},
+		{"! upkeepctl get k", "etcdctl get k", interrupted, false},
+		{"$ await v upkeepctl watch k", "etcdctl watch k", interrupted, true},
+		{"$ await v upkeepctl watch k", "etcdctl watch k", fails, false},
+		{"$ timeout 1 upkeepctl watch k", "timeout 1 etcdctl watch k", fails, true},
+		{"$ write 1 k && status", "write 1 k", works, false},
+		{"$ write 1 k && status", "write 1 k\nstatus", works, true},
+		{"$ status\n$ status", "status", works, false},
+		{"$ write 1 k\n$ status", "write 1 k && status", works, true},
+	} {
+		s, f := begin(t, "# T\n## Do\n"+c.wanted+"\n## Answer\nx\nanswer: 1\nelse: x\nwhy: x\n")
+		ctx, interrupt := context.WithCancel(t.Context())
+		want := []error{nil, errors.New("failed"), context.Canceled}[c.end]
+		for line := range strings.SplitSeq(c.typed, "\n") {
+			if err := s.Typed(ctx, line, func() error {
+				if c.end == interrupted {
+					interrupt()
+				}
+				return want
+			}); err != want {
+				t.Errorf("%+v: the error is %v", c, err)
+			}
+		}
+		interrupt()
+		if step := s.State().Step; (step == 1) != c.counts || len(f.ran) > 0 {
+			t.Errorf("%+v: at step %d, and the lab has run %q", c, step, f.ran)
+		}
+	}
+}
+
+func TestHints(t *testing.T) {
+	s, _ := begin(t, mission+"hint: Look\n  closely.\nhint: Put.\n")
+	for i, want := range []string{"Hint 1 of 2: Look closely.", "Hint 2 of 2: Put.", "There are no more hints."} {
+		if state := s.State(); len(state.Hints) != i || state.MoreHints != 2-i {
+			t.Errorf("after %d hints: %+v", i, state)
+		}
+		if got, err := s.Command(t.Context(), "member hint"); err != nil || !strings.HasPrefix(got, want) {
+			t.Errorf("%q, %v; want %q", got, err, want)
+		}
+	}
+}
