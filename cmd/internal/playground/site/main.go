@@ -17,7 +17,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/server/console"
 )
 
@@ -37,7 +36,7 @@ type site map[string][]byte
 
 func build(dir string) error {
 	s := site{}
-	for _, add := range []func() error{s.addPages, s.addProgram} {
+	for _, add := range []func() error{s.addPages, s.addCourse, s.addProgram} {
 		if err := add(); err != nil {
 			return err
 		}
@@ -90,14 +89,8 @@ func (s site) addPages() error {
 // contents is the file contents.json.
 type contents struct {
 	// Build identifies the program. A link leads to the same events only with the same program.
-	Build   string   `json:"build"`
-	Layout  layout   `json:"layout"`
-	Lessons []lesson `json:"lessons"`
-}
-
-type lesson struct {
-	Name  string `json:"name"`
-	Title string `json:"title"`
+	Build  string `json:"build"`
+	Layout layout `json:"layout"`
 }
 
 // addProgram adds the WebAssembly program, Go's code that loads it, and contents.json.
@@ -124,13 +117,6 @@ func (s site) addProgram() error {
 	// These scripts are the clock and the disk of the program, so the events depend on them, too.
 	build := sha256.Sum256(slices.Concat(program, s["machine.js"], s["session.js"], s["disk.js"]))
 	c := contents{Build: fmt.Sprintf("%.4x", build), Layout: layout}
-	for _, name := range lessons.Names() {
-		l, err := lessons.Find(name)
-		if err != nil {
-			return err
-		}
-		c.Lessons = append(c.Lessons, lesson{name, l.Title})
-	}
 	s["contents.json"], err = json.Marshal(c)
 	return err
 }

@@ -30,7 +30,7 @@ func TestPlayground(t *testing.T) {
 	first, site, origin := servePlayground(t)
 	downloads := t.TempDir()
 	first.SaveDownloads(downloads)
-	first.Size(1280, 900, false)
+	first.Size(1366, 768, false)
 	backup := filepath.Join(downloads, "backup.db")
 
 	for _, part := range []struct {
@@ -43,9 +43,12 @@ func TestPlayground(t *testing.T) {
 		{"link", func(p tab) { sharedLink(p, origin) }},
 		{"upload", func(p tab) { upload(p, backup) }},
 		{"untrusted links", func(p tab) { untrustedLinks(p, downloads) }},
-		{"lab", finishLab},
+		{"typing ahead", typeAhead},
+		{"picture", followTerminal},
+		{"chapters", finishChapters},
 		{"scene", func(p tab) { tryScene(p, site) }},
-		{"every lesson", playLessons},
+		{"after the scenes", playSceneLessons},
+		{"missing files", func(p tab) { missingFiles(p, site) }},
 	} {
 		if !t.Run(part.name, func(t *testing.T) { part.play(tab{first.For(t), t}) }) {
 			t.Log("to repeat the steps, open the playground with", first.Eval("location.hash"))
@@ -92,7 +95,9 @@ func checkSize(t *testing.T, site string) {
 	var text bytes.Buffer
 	compressed, size := gzip.NewWriter(&text), 0
 	err := fs.WalkDir(os.DirFS(site), ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || strings.Contains(name, "scenes/") || name == "console/saved.html" {
+		isLater := strings.Contains(name, "scenes/") || strings.HasPrefix(name, "readings/") ||
+			name == "console/saved.html"
+		if err != nil || entry.IsDir() || isLater {
 			return err
 		}
 		content, err := os.ReadFile(filepath.Join(site, name))
@@ -119,7 +124,7 @@ func tour(p tab) {
 		"OK", "hello", "Snapshot saved", "database space exceeded", "NOSPACE", "compacted revision", "Finished defragmenting", "NOSPACE", "OK",
 		"", "database space exceeded", "passed", "begun recover", "1", ", ", "", "hello",
 	} {
-		line := p.Eval(`document.querySelector("#tour:not([hidden]) button").textContent`).(string)
+		line := p.Eval(`document.querySelector("#tour:not([hidden]) code").textContent`).(string)
 		p.run(line, want)
 	}
 	p.until("the end of the tour", `document.querySelector("#tour").hidden`)
@@ -136,7 +141,7 @@ func tour(p tab) {
 	p.Press("Tab")
 	p.until("the completion", `document.querySelector("#line").value === "etcdctl endpoint "`)
 	p.Press("ArrowUp", "ArrowUp")
-	p.until("an earlier line", `document.querySelector("#line").value === "upkeepctl get greeting"`)
+	p.until("an earlier line", `document.querySelector("#line").value === "etcdctl get greeting"`)
 }
 
 func checkDownload(t *testing.T, backup string) {
@@ -223,37 +228,16 @@ func untrustedLinks(p tab, downloads string) {
 	p.Eval(fmt.Sprintf("location.hash = %q", "seed=1&lesson=lab/1&run="+url.QueryEscape("upkeepctl put '"+markup+"' 1 && upkeepctl get --prefix '<'")))
 	p.until("the text of the link", ready+" && "+lastOutput+fmt.Sprintf(".includes(%q)", markup))
 	p.until("the key in the console", inner+`?.body?.textContent.includes("<img")`)
-	if p.Eval(`document.querySelector("img") ?? `+inner+`.querySelector("img")`) != nil {
+	if p.Eval(`document.querySelector("#bench img") ?? `+inner+`.querySelector("img")`) != nil {
 		p.t.Error("the text of a link has become an element")
 	}
-}
-
-// finishLab begins again with the lab that the last link has opened.
-func finishLab(p tab) {
-	p.Click("#again", "")
-	p.until("a new cluster", ready+` && !document.querySelector("#log li")`)
-	for _, step := range [][2]string{
-		{"The store has one counter", "Next"}, {"You will put", "2"}, {"Run the three puts", "Run"}, {"with all its metadata", "Run"},
-		{"Next, another program", "=3"}, {"And what will its", "=10"}, {"Check it", "Run"},
-	} {
-		p.until(step[0], fmt.Sprintf(`%s?.querySelector("li.open")?.textContent.includes(%q)`, inner, step[0]))
-		if answer, typed := strings.CutPrefix(step[1], "="); typed {
-			p.focus("li.open input", "")
-			p.Type(answer)
-			p.Press("Enter")
-		} else {
-			p.press("li.open button", step[1])
-		}
-	}
-	p.until("the end of the lab", inner+`.body.textContent.includes("disproved a common belief")`)
-	p.picture("lab")
 }
 
 func tryScene(p tab, site string) {
 	pages, _ := filepath.Glob(filepath.Join(site, "scenes", "*.html")) // cannot fail: the pattern is valid
 	for _, page := range pages {
 		name := strings.TrimSuffix(filepath.Base(page), ".html")
-		if name != "index" && p.Eval(fmt.Sprintf(`document.querySelector("option[value='scenes/%s']") !== null`, name)) != true {
+		if _, known := p.course().Titles["scenes/"+name]; name != "index" && !known {
 			p.t.Errorf("the scene %s has no file in cmd/internal/playground/lessons/scenes", name)
 		}
 	}
@@ -267,28 +251,29 @@ func tryScene(p tab, site string) {
 	p.picture("tried")
 }
 
-// playLessons runs the commands of each lesson, and takes the answers from the cluster.
-func playLessons(p tab) {
+// playSceneLessons finishes the short labs to which the pages of the scenes lead.
+func playSceneLessons(p tab) {
 	if !*everyLesson {
 		p.t.Skip("run with -every-lesson")
 	}
-	p.open("#seed=1")
-	for _, name := range p.Eval(`[...document.querySelectorAll("optgroup option")].map((o) => o.value)`).([]any) {
-		p.open(fmt.Sprint("#seed=1&lesson=", name))
-		for last := -1.0; ; {
-			state := p.fetch(`"lab"`, "r.json()").(map[string]any)
-			step := state["step"].(float64)
-			if state["finished"] == true {
-				break
-			} else if step == last {
-				p.t.Fatalf("%s does not get past step %v: %v", name, step, state["steps"].([]any)[int(step)])
-			}
-			last = step
-			action := "skip"
-			if kind := state["steps"].([]any)[int(step)].(map[string]any)["kind"]; kind == "do" || kind == "see" {
-				action = "run"
-			}
-			p.fetch(`"lab/`+action+`", { method: "POST", body: "{}" }`, "r.text()")
+	for name := range p.course().Titles {
+		if strings.HasPrefix(name, "scenes/") {
+			p.open("#seed=1&lesson=" + name)
+			p.finishLab(nil)
 		}
+	}
+}
+
+// missingFiles removes one file after the other. The page must name each of them.
+func missingFiles(p tab, site string) {
+	for i, name := range []string{"console/vendor/htm.js", "contents.json", "course.json", "guide.js", "course.css"} {
+		if err := os.Remove(filepath.Join(site, name)); err != nil {
+			p.t.Fatal(err)
+		}
+		p.Expect(name)
+		p.Eval(fmt.Sprintf(`fetch(%q, { cache: "reload" }).then((r) => r.text())`, name))
+		p.Open(fmt.Sprintf("%s?visit=%d#lesson=lab/1", sitePath, i))
+		text := "(document.body?.innerText + " + inner + "?.body?.innerText + '')"
+		p.until("a message about "+name, fmt.Sprintf("%s.includes(%q)", text, name+" cannot be loaded: status 404"))
 	}
 }

@@ -121,8 +121,9 @@ func (p tab) picture(name string) {
 	if *screensDir == "" {
 		return
 	}
-	for _, width := range []int{400, 1280} {
-		p.Size(width, 900, width == 400)
+	for _, size := range [][2]int{{390, 844}, {1366, 768}} {
+		width := size[0]
+		p.Size(width, size[1], width == 390)
 		p.Eval("new Promise((drawn) => setTimeout(drawn, 1500))")
 		if err := os.WriteFile(filepath.Join(*screensDir, fmt.Sprint(name, "-", width, ".png")), p.Picture(), 0o600); err != nil {
 			p.t.Fatal(err)

@@ -1,6 +1,7 @@
-// The function fetch for the console, which runs unchanged in a frame. Requests that only read go to a copy of the cluster. All others are steps.
+// The function fetch for the console, which runs in a frame. Requests that only read go to a copy of the cluster.
+// All others are steps.
 
-const reading = /^members\/\d+\/v3\/(inspect\/|kv\/range$|upkeep\/(status|plan|history|limits)$)/;
+const reading = /^members\/\d+\/v3\/(inspect\/|kv\/range$|maintenance\/status$|upkeep\/(status|plan|history|limits)$)/;
 
 /** @type {(cluster: import("./cluster.js").Cluster) => (path: string, options?: RequestInit) => Promise<Response>} */
 export const fetchFrom = (cluster) => async (path, { method = "GET", body, headers, signal } = {}) => {

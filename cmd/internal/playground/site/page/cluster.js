@@ -18,6 +18,7 @@ const startID = -1, firstViewID = -10;
 
 export class Cluster {
   /** @type {Step[]} */ steps = [];
+  isPatient = false; // if set, time passes only while a step is open, so that the student can type at any speed
   #worker = new Worker("worker.js", { type: "module" });
   /** @type {Map<number, Receiver[]>} by the IDs of the open requests */ #receivers = new Map();
   /** @type {(() => void)[]} one for each order that the worker has not completed */ #pending = [];
@@ -117,6 +118,7 @@ export class Cluster {
     for (let last = Promise.resolve(); ;) {
       await Promise.all([last, new Promise((resolve) => setTimeout(resolve, 1000))]);
       if (!this.isClockRunning) break;
+      if (this.isPatient && ![...this.#receivers.keys()].some((id) => id >= 0)) continue;
       this.#secondsLeft--;
       last = this.replay({ wait: 1 });
       this.#observer.change();

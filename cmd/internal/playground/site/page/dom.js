@@ -24,3 +24,19 @@ export function element(tag, properties, ...children) {
   created.append(...children);
   return created;
 }
+
+/**
+ * marked returns the nodes for a text with **bold**, *emphasis* and `code`.
+ * @param {string} text
+ * @param {(text: string) => Node} [code] returns the node for a piece of code
+ */
+export const marked = (text, code = (piece) => element("code", {}, piece)) =>
+  text.split(/(`[^`]+`|\*\*[^*]+\*\*|\*\w+\*)/).map((piece, i) => {
+    if (i % 2 === 0) return piece;
+    if (piece.startsWith("`")) return code(piece.slice(1, -1));
+    return element(piece.startsWith("**") ? "strong" : "em", {}, piece.replaceAll("*", ""));
+  });
+
+/** @type {(text: string, code?: (text: string) => Node) => HTMLElement[]} is marked for several paragraphs */
+export const paragraphs = (text, code) =>
+  text.split("\n\n").filter(Boolean).map((paragraph) => element("p", {}, ...marked(paragraph, code)));

@@ -1,4 +1,4 @@
-// The fragment of the page's address, which holds the seed and the steps:
+// The fragment of the page's address, which holds the seed, the view and the steps:
 //
 //	#seed=7&lesson=lab/3&sh=etcdctl+put+a+1&wait=5&sh=kill+leader
 //
@@ -9,7 +9,7 @@
  *   | { call: { path: string, body: string, user: string, stream: string } }} Step
  *   a script, lines for the script at a position, seconds that pass, the interruption of the step at a position, or a
  *   request of the console. A plain script has the syntax of version 0.4.0.
- * @typedef {{ seed: number, lesson: string, build: string, steps: Step[] }} Link
+ * @typedef {{ seed: number, lesson: string, build: string, view: string, steps: Step[] }} Link
  */
 
 const mostSteps = 1000, mostCharacters = 100_000, mostStepCharacters = 4000, mostSeconds = 3600;
@@ -38,10 +38,12 @@ function parseStep(kind, text, position) {
 /** @type {(fragment: string) => Link} throws an error that explains why a link is invalid */
 export function parse(fragment) {
   if (fragment.length > mostCharacters) throw new Error(`it has more than ${mostCharacters} characters`);
-  /** @type {Link} */ const link = { seed: Math.floor(Math.random() * 1e6), lesson: "", build: "", steps: [] };
+  /** @type {Link} */
+  const link = { seed: Math.floor(Math.random() * 1e6), lesson: "", build: "", view: "", steps: [] };
   for (const [name, text] of new URLSearchParams(fragment.replace(/^#/, ""))) {
     if (name === "seed") link.seed = number(text, 2 ** 32 - 1);
     else if (name === "lesson" || name === "build") link[name] = text.slice(0, 100);
+    else if (name === "view") link.view = /^[a-z]{1,20}$/.test(text) ? text : "";
     else link.steps.push(parseStep(name, text, link.steps.length));
   }
   if (link.steps.length > mostSteps) throw new Error(`it has more than ${mostSteps} steps`);
@@ -50,8 +52,8 @@ export function parse(fragment) {
 }
 
 /** @type {(link: Link) => string} */
-export function format({ seed, lesson, build, steps }) {
-  const fields = new URLSearchParams({ seed: String(seed), ...(lesson && { lesson }), build });
+export function format({ seed, lesson, build, view, steps }) {
+  const fields = new URLSearchParams({ seed: String(seed), ...(lesson && { lesson }), build, ...(view && { view }) });
   for (const step of steps) {
     if ("call" in step) fields.append("call", [step.call.path, step.call.user, step.call.stream, step.call.body].join(" "));
     else if ("run" in step) fields.append(step.plain ? "run" : "sh", step.run);
@@ -59,4 +61,15 @@ export function format({ seed, lesson, build, steps }) {
     else for (const [kind, value] of Object.entries(step)) fields.append(kind, String(value));
   }
   return "#" + fields.toString().replaceAll("%2F", "/");
+}
+
+/** @type {(link: Link) => string} returns why the address cannot hold a link, or "" */
+export function obstacleTo(link) {
+  if (link.lesson === "snapshot") return "This cluster has the data of a snapshot, which no link can hold.";
+  try {
+    parse(format(link));
+    return "";
+  } catch (error) {
+    return `The address no longer follows this cluster, because ${/** @type {Error} */ (error).message}.`;
+  }
 }

@@ -1,166 +1,105 @@
-// The page: it opens the cluster of its address, and keeps the address up to date.
-import { fetchFrom } from "./bridge.js";
-import { Cluster } from "./cluster.js";
+// The page. Its address selects one of three screens: the map, a scene or a text to read, or a cluster.
+import { Bench, progress, showPhase } from "./bench.js";
+import { Course, addressOf } from "./course.js";
 import { byID, element } from "./dom.js";
-import { format, parse } from "./link.js";
-import { Terminal } from "./terminal.js";
+import { loadJSON, loadProgram } from "./files.js";
+import { format, obstacleTo, parse } from "./link.js";
+import { onward, showMap, showTrail } from "./map.js";
+import { guidedReading } from "./reading.js";
 
 /** @typedef {import("./link.js").Link} Link */
 
 const mostSnapshotBytes = 32 << 20;
-const groups = { lab: "Labs", rescue: "Missions", scenes: "After the scenes" };
 
-const stage = byID("stage", HTMLElement), loading = byID("loading", HTMLElement), progress = byID("progress", HTMLProgressElement);
-const notice = byID("notice", HTMLElement), lessons = byID("lessons", HTMLSelectElement), file = byID("file", HTMLInputElement);
-const clock = byID("clock", HTMLButtonElement), share = byID("share", HTMLButtonElement);
+const notice = byID("notice", HTMLElement), reader = byID("reader", HTMLElement);
+const file = byID("file", HTMLInputElement), share = byID("share", HTMLButtonElement);
 
-/** @type {{ build: string, layout: object, lessons: { name: string, title: string }[] }} */
-const contents = await (await fetch("contents.json", { cache: "no-cache" })).json();
-/** @type {Promise<WebAssembly.Module>} */
-const program = new Promise((resolve, reject) => {
-  const loader = new Worker("loader.js", { type: "module" });
-  loader.postMessage(contents);
-  loader.onerror = () => reject(new Error("loader.js cannot be loaded"));
-  loader.onmessage = ({ data }) => {
-    if (typeof data === "number") {
-      progress.value = data;
-      return;
-    }
-    loader.terminate();
-    (data instanceof Error ? reject : resolve)(data);
-  };
-});
+const course = new Course(await loadJSON("course.json").catch((error) => {
+  notify(error.message);
+  throw error;
+}));
 
-let close = () => {}; // ends the cluster that is open
+/** @type {Bench | undefined} */ let bench;
 let lesson = "";
-
-/**
- * showPhase replaces the console with a text.
- * @param {string} text
- * @param {number} [done] the position of the progress bar; without it, there is none
- */
-function showPhase(text, done) {
-  if (!loading.isConnected) stage.replaceChildren(loading);
-  byID("phase", HTMLElement).textContent = text;
-  progress.hidden = done === undefined;
-  progress.value = done ?? 0;
-  clock.disabled = share.disabled = true;
-}
 
 /** @param {string} text */
 function notify(text) {
   notice.hidden = !text;
-  if (notice.textContent !== text) notice.textContent = text;
+  notice.textContent = text;
 }
 
-/** @type {(link: Link) => string} returns why the address cannot hold a link, or "" */
-function obstacleTo(link) {
-  if (link.lesson === "snapshot") return "This cluster has the data of a snapshot, which no link can hold.";
-  try {
-    parse(format(link));
-    return "";
-  } catch (error) {
-    return `The address no longer follows this cluster, because ${/** @type {Error} */ (error).message}.`;
-  }
+/** @type {(screen: "map" | "reader" | "bench", name: string) => void} ends the current screen, and shows another one */
+function enter(screen, name) {
+  bench?.close();
+  bench = undefined;
+  lesson = name;
+  notify("");
+  reader.replaceChildren();
+  byID("code", HTMLDialogElement).close();
+  byID("show-guide", HTMLInputElement).checked = true;
+  for (const id of ["map", "reader", "bench"]) byID(id, HTMLElement).hidden = id !== screen;
+  showTrail(course, name);
 }
 
-/**
- * open starts a cluster, and replays the steps of a link.
- * @param {Link} link
- * @param {Uint8Array} [snapshot]
- */
-async function open(link, snapshot) {
-  close();
-  lessons.value = lesson = link.lesson;
-  notify(link.build && link.build !== contents.build ? "This link comes from another version of the playground. The same steps may have other results." : "");
-  let isLive = false, isClosed = false, obstacle = "";
-  const current = () => ({ ...link, build: contents.build, steps: cluster.steps });
-  /** @type {Cluster} */
-  const cluster = new Cluster({
-    step: (position, step) => terminal.add(position, step),
-    // After a slow answer, a view rests for a long time. This event makes it ask at once.
-    end: () => stage.querySelector("iframe")?.contentDocument?.dispatchEvent(new Event("visibilitychange")),
-    file: (name, content) => terminal.offer(name, content),
-    change() {
-      if (!isLive) return;
-      clock.textContent = cluster.isClockRunning ? "Freeze" : "Unfreeze";
-      clock.title = cluster.isClockRunning ? "Stop the clock of the cluster" : "The clock of the cluster stands still. Any command starts it, too.";
-      if (!link.lesson) terminal.showTour();
-      if (!obstacle && (obstacle = obstacleTo(current()))) notify(obstacle);
-      share.disabled = Boolean(obstacle);
-      if (!obstacle) history.replaceState(null, "", format(current()));
-    },
-    failure(reason) {
-      close();
-      showPhase(`The cluster has ended: ${reason}`);
-    },
-  });
-  const terminal = new Terminal(cluster, (position) => begin({ ...current(), steps: cluster.steps.slice(0, position) }, snapshot));
-  close = () => {
-    isLive = false;
-    isClosed = true;
-    cluster.close();
-    terminal.close();
-  };
+function complete() {
+  course.complete(lesson);
+  showTrail(course, lesson);
+}
 
-  showPhase("Loading the program…", 0);
-  const module = await program;
-  if (isClosed) return;
-  showPhase("Starting the members…", 1);
-  await cluster.start({ module, seed: link.seed, lesson: link.lesson, snapshot });
-  for (const [i, step] of link.steps.entries()) {
-    showPhase(`Replaying step ${i + 1} of ${link.steps.length}…`, i / link.steps.length);
-    await cluster.replay(step);
-  }
-  isLive = true;
-  showConsole(fetchFrom(cluster));
-  terminal.enable();
-  clock.disabled = false;
-  clock.onclick = () => cluster.runClock(!cluster.isClockRunning);
-  cluster.runClock(link.steps.length === 0); // whoever opens a link first sees its state
+/** @type {(link: Link, snapshot?: Uint8Array) => void} */
+function open(link, snapshot) {
+  enter("bench", link.lesson);
+  const host = { notify, acceptDrops, complete, onward: () => onward(course, link.lesson) };
+  bench = new Bench(link, { ...host, begin: (other) => begin(other, snapshot) });
+  bench.open(snapshot);
 }
 
 /**
  * begin opens a link in a new entry of the browser's history, so that Back returns to the current cluster.
- * @param {Link} link
- * @param {Uint8Array} [snapshot]
+ * @type {(link: Link, snapshot?: Uint8Array) => void}
  */
 function begin(link, snapshot) {
-  history.pushState(null, "", obstacleTo(link) ? "#" : format({ ...link, build: contents.build }));
-  open(link, snapshot).catch(showFailure);
+  history.pushState(null, "", obstacleTo(link) ? "#lesson=" : format(link));
+  open(link, snapshot);
 }
 
-/** @param {Error} error */
-function showFailure(error) {
-  close();
-  showPhase(`The playground cannot start: ${error.message}`);
+/** @param {string} name */
+function openScene(name) {
+  enter("reader", name);
+  const frame = element("iframe", { src: `${name}.html`, title: course.titles[name], onload: () => frame.focus() });
+  frame.dataset.next = new URL(addressOf(course.after(name)), location.href).href; // see console/scenes/scene.js
+  frame.addEventListener("ended", complete, { once: true });
+  reader.append(frame);
+  loadProgram(progress); // for the lab that follows
+}
+
+/** @param {string} name */
+async function openReading(name) {
+  enter("reader", name);
+  const parts = await guidedReading(name, course.titles[name], onward(course, name));
+  if (lesson !== name) return;
+  reader.replaceChildren(...parts);
+  complete();
 }
 
 /** @param {string} address */
 function openAddress(address) {
-  try {
-    open(parse(new URL(address).hash)).catch(showFailure);
-  } catch (error) {
-    close();
-    showPhase(`This link is invalid, because ${/** @type {Error} */ (error).message}. “Start again” opens an empty cluster.`);
+  const { hash } = new URL(address), name = new URLSearchParams(hash.slice(1)).get("read");
+  history.replaceState(null, "", address); // the clock of the last cluster may have replaced it already
+  if (name?.startsWith("scenes/") && course.chapterOf(name)) return openScene(name);
+  if (name?.startsWith("source/") && course.chapterOf(name)) return openReading(name).catch((e) => notify(e.message));
+  if (!hash || name !== null) {
+    enter("map", "");
+    if (hash) notify("This link names a lesson that does not exist. Choose one on the map.");
+    return showMap(course);
   }
-}
-
-/** @param {ReturnType<typeof fetchFrom>} fetch */
-function showConsole(fetch) {
-  const frame = element("iframe", { src: "console/index.html", title: "The console" });
-  frame.addEventListener("connect", () => {
-    const inner = /** @type {Window} */ (frame.contentWindow), root = inner.document.documentElement;
-    Object.assign(inner, { fetch });
-    acceptDrops(inner);
-    // The buttons of the console choose the theme and the size of letters.
-    Object.assign(root.dataset, document.documentElement.dataset);
-    new MutationObserver(() => Object.assign(document.documentElement.dataset, root.dataset)).observe(root, { attributes: true });
-    try {
-      sessionStorage.removeItem("upkeep-user"); // the console's token for an earlier cluster
-    } catch { /* without storage, there is no such token */ }
-  });
-  stage.replaceChildren(frame);
+  try {
+    return open(parse(hash));
+  } catch (error) {
+    enter("bench", "");
+    const reason = /** @type {Error} */ (error).message;
+    return showPhase(`This link is invalid, because ${reason}. “Start again” opens an empty cluster.`);
+  }
 }
 
 /** @param {File | undefined} snapshot */
@@ -180,12 +119,8 @@ function acceptDrops(target) {
   });
 }
 
-for (const [kind, label] of Object.entries(groups)) {
-  lessons.append(element("optgroup", { label }, ...contents.lessons.filter(({ name }) => name.startsWith(kind + "/")).map(({ name, title }) =>
-    element("option", { value: name }, kind === "lab" ? `${name.replace("lab/", "Lab ")}: ${title}` : title))));
-}
-lessons.onchange = () => begin({ ...parse(""), lesson: lessons.value });
-byID("again", HTMLElement).onclick = () => begin({ ...parse(""), lesson: contents.lessons.some(({ name }) => name === lesson) ? lesson : "" });
+byID("again", HTMLElement).onclick = () => begin({ ...parse(""), lesson: course.chapterOf(lesson) ? lesson : "" });
+byID("close", HTMLElement).onclick = () => byID("code", HTMLDialogElement).close();
 byID("open", HTMLElement).onclick = () => file.click();
 file.onchange = () => openSnapshot(file.files?.[0]).then(() => { file.value = ""; });
 share.onclick = async () => {
@@ -198,5 +133,5 @@ share.onclick = async () => {
   }
 };
 acceptDrops(window);
-addEventListener("hashchange", (event) => openAddress(event.newURL)); // the clock may have replaced location.hash already
+addEventListener("hashchange", (event) => openAddress(event.newURL));
 openAddress(location.href);

@@ -1,7 +1,6 @@
 // The terminal: the command line with its history and completion, and the list of steps with their output.
 import { Answer, isEnter, wellFormed } from "./answer.js";
 import { byID, element } from "./dom.js";
-import { nextStop } from "./tour.js";
 
 /** @typedef {import("./link.js").Step} Step */
 
@@ -10,7 +9,7 @@ const clearScreen = "\x1b[H\x1b[2J";
 const mostRows = 6; // of the command line
 const mostDownloads = 3; // each one keeps its file in memory
 const log = byID("log", HTMLOListElement), input = byID("line", HTMLTextAreaElement);
-const words = byID("words", HTMLElement), tour = byID("tour", HTMLElement);
+const words = byID("words", HTMLElement);
 
 /** @type {(call: { path: string, body: string }) => string} describes a request of the console */
 function describe({ path, body }) {
@@ -49,7 +48,7 @@ export class Terminal {
     log.replaceChildren();
     byID("prompt", HTMLFormElement).onsubmit = (event) => {
       event.preventDefault();
-      this.#run(input.value);
+      this.run(input.value);
       input.value = "";
     };
     input.oninput = fitInput;
@@ -62,25 +61,12 @@ export class Terminal {
   }
 
   close() {
-    input.disabled = tour.hidden = words.hidden = true;
+    input.disabled = words.hidden = true;
     this.#downloads.forEach(withdraw);
   }
 
-  /** showTour suggests the next command of the tour. */
-  showTour() {
-    const stop = nextStop(this.#cluster.steps, () => log.innerText);
-    const [text, button] = /** @type {HTMLElement[]} */ ([...tour.children]);
-    tour.hidden = !stop;
-    if (!stop) return;
-    button.onclick = () => this.#run(stop.line);
-    if (text.textContent === stop.text && button.textContent === stop.line) return;
-    text.textContent = stop.text;
-    button.textContent = stop.line;
-    log.scrollTop = log.scrollHeight;
-  }
-
   /** @param {string} line */
-  #run(line) {
+  run(line) {
     this.#recalled = 0;
     this.#entered = line;
     words.hidden = true;
@@ -159,7 +145,6 @@ export class Terminal {
       draw();
       stop.remove();
       answer.close();
-      if (!tour.hidden) this.showTour(); // the next command may depend on this output
       this.#running = this.#running.filter((other) => other !== position);
     };
   }

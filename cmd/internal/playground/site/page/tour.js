@@ -1,14 +1,16 @@
-// The tour of docs/tour.md, as a suggestion above the command line.
+// The tour of docs/tour.md, which is the guide of a cluster without a lesson.
+import { byID, element, paragraphs } from "./dom.js";
+import { forEtcd } from "./guide.js";
 
 /** @type {[text: string, line: string][]} */
 const stops = [
-  ["Store a key. The picture shows its way through the three logs.", "upkeepctl put greeting hello"],
-  ["Read it. The commands of etcdctl work, too.", "etcdctl get greeting"],
+  ["Store a key. The picture shows its revision, and the pages that are written.", "upkeepctl put greeting hello"],
+  ["Read it.", "etcdctl get greeting"],
   ["Save a backup. Your browser downloads the file.", "upkeepctl snapshot save backup.db"],
   ["Overwrite one key until the files reach their quota of 16 MiB.", "fill"],
   ["The cluster has raised an alarm, and refuses all writes that need space.", "upkeepctl alarm list"],
-  ["The old values fill the files. Delete them, and look at the view File.", "upkeepctl compact --physical $rev"],
-  ["The files are mostly free, but as large as before. Rewrite them.", "upkeepctl defrag --cluster"],
+  ["The old values fill the files. Delete them, and watch their pages.", "upkeepctl compact --physical $rev"],
+  ["The files are mostly free, but as large as before. Rewrite each of them.", "upkeepctl defrag --cluster"],
   ["The alarm does not end by itself.", "upkeepctl alarm disarm"],
   ["Writes work again.", "upkeepctl put newkey 123"],
   ["Upkeep can take these three steps by itself.", "upkeepctl maintenance policy set --auto-recover-nospace --recover-keep-revisions=1 --settle=1s"],
@@ -21,16 +23,28 @@ const stops = [
   ["The key is back.", "upkeepctl get greeting"],
 ];
 
-/**
- * nextStop returns the stop that follows the steps, or undefined at the end of the tour.
- * @param {import("./link.js").Step[]} steps
- * @param {() => string} output returns the text of the terminal
- */
-export function nextStop(steps, output) {
+const introduction = "Three members run in this tab. Type any command of `etcdctl`, or paste one from etcd's manual. "
+  + "`kill leader` causes a fault, and `help` lists all commands.\n\n"
+  + "To start from your own data, drop a snapshot on this page.";
+
+/** @type {(steps: import("./link.js").Step[], run: (line: string) => void) => void} suggests the next command */
+export function showTour(steps, run) {
   let next = 0;
-  for (const step of steps) if ("run" in step && next < stops.length && step.run.startsWith(stops[next][1].replace("HASH", ""))) next++;
-  if (next === stops.length) return undefined;
-  const [text, line] = stops[next];
-  const hash = () => [...output().matchAll(/([0-9a-f]{1,8}), \d+, \d+, /g)].at(-1)?.[1] ?? "HASH";
-  return { text: `Tour, ${next + 1} of ${stops.length}: ${text}`, line: line.replace("HASH", hash) };
+  for (const step of steps) {
+    const wanted = stops[next]?.[1].replace("HASH", "");
+    if ("run" in step && wanted && forEtcd(step.run).startsWith(forEtcd(wanted))) next++;
+  }
+  const [text, pattern] = stops[next] ?? ["", ""];
+  const hash = () => [...byID("log", HTMLElement).innerText.matchAll(/([0-9a-f]{1,8}), \d+, \d+, /g)].at(-1)?.[1];
+  const line = forEtcd(pattern).replace("HASH", (word) => hash() ?? word);
+  const button = element("button", { onclick() {
+    button.disabled = true;
+    run(line);
+  } }, "Run");
+  byID("guide", HTMLElement).replaceChildren(
+    element("hgroup", {}, element("p", { className: "kicker" }, "Sandbox"), element("h1", {}, "Your own cluster")),
+    element("div", { className: "prose" }, element("section", {}, ...paragraphs(introduction)),
+      element("section", { id: "tour", hidden: !line },
+        element("h2", { className: "kicker" }, `A tour · ${next + 1} of ${stops.length}`), element("p", {}, text),
+        element("p", { className: "command due" }, element("code", {}, line), button))));
 }

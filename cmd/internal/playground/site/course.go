@@ -1,0 +1,114 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
+	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
+	"github.com/upkeep-kv/upkeep/cmd/internal/upstream/gosource"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+)
+
+// reading is the source code for a lesson, or a section of docs/inside-etcd.md. page/reading.js shows it.
+type reading struct {
+	Diagram  string    `json:"diagram,omitempty"`
+	Text     string    `json:"text,omitempty"`
+	Excerpts []excerpt `json:"excerpts"`
+}
+
+// excerpt is the declaration of a function or a type.
+type excerpt struct {
+	Name   string `json:"name"`
+	Etcd   bool   `json:"etcd"`
+	URL    string `json:"url"`
+	Line   int    `json:"line"`
+	Source string `json:"source"`
+}
+
+var (
+	// guideSection matches a section of the guide up to its experiment: the number, the title, the diagram, the text.
+	guideSection = regexp.MustCompile("(?s)\n## (\\d+)\\. ([^\n]+)\n\n```\n(.*?)\n```\n\n(.*?)```console")
+	// experiment matches the sentence that introduces the experiment, which needs two real servers.
+	experiment = regexp.MustCompile(`\s+(On\s+both|The\s+experiment)[^:]*:\s*$`)
+	linkedName = regexp.MustCompile("\\[`([\\w.]+)`\\](?:\\(\\.\\./([^)]+)\\))?")
+	otherLink  = regexp.MustCompile("\\[([^]`]+)\\]\\([^)]+\\)")
+)
+
+// addCourse adds course.json, and a file in the directory readings for each lesson that names source code.
+func (s site) addCourse() error {
+	titles := map[string]string{}
+	for _, name := range lessons.Names() {
+		l, err := lessons.Find(name)
+		if err != nil {
+			return err
+		}
+		titles[name] = l.Title
+		if err := s.addReading(name, reading{}, l.Files); err != nil {
+			return err
+		}
+	}
+	guide, err := os.ReadFile("docs/inside-etcd.md")
+	if err != nil {
+		return err
+	}
+	for _, m := range guideSection.FindAllStringSubmatch(string(guide), -1) {
+		name := "source/" + m[1] + "-" + strings.ReplaceAll(strings.ToLower(m[2]), " ", "-")
+		titles[name] = m[2]
+		text := otherLink.ReplaceAllString(experiment.ReplaceAllString(m[4], ""), "$1")
+		r := reading{Diagram: m[3], Text: linkedName.ReplaceAllString(text, "`$1`")}
+		if err := s.addReading(name, r, linkedFiles(text, string(guide))); err != nil {
+			return err
+		}
+	}
+	s["course.json"], err = json.Marshal(map[string]any{"chapters": lessons.Course(), "titles": titles})
+	return err
+}
+
+// linkedFiles returns the declarations that a text from the guide links to.
+func linkedFiles(text, guide string) (files []lab.File) {
+	for _, m := range linkedName.FindAllStringSubmatch(text, -1) {
+		f := lab.File{Func: m[1], Path: m[2]}
+		if f.Path == "" {
+			_, definition, _ := strings.Cut(guide, "\n"+m[0]+": ")
+			url, _, _ := strings.Cut(definition, "#")
+			file, _ := upstream.FindURL(url) // TestGuidedReading checks the links
+			f.Etcd, f.Path = true, file.Name()
+		}
+		files = append(files, f)
+	}
+	return files
+}
+
+// addReading adds a reading with the source of the files. It downloads etcd's modules, and adds their licences.
+func (s site) addReading(name string, r reading, files []lab.File) (err error) {
+	for _, f := range files {
+		local := f.Path
+		if f.Etcd {
+			file, _ := upstream.Find(f.Path) // TestSourceFiles checks the paths
+			if !gosource.IsDownloaded(file) {
+				if err := gosource.Download(context.Background(), file.Module()); err != nil {
+					return fmt.Errorf("downloading %s, which %s quotes: %w", file.Module(), name, err)
+				}
+			}
+			local, file.Path = gosource.Cached(file), "LICENSE"
+			if s[path.Join("readings", "licences", file.Name())], err = os.ReadFile(gosource.Cached(file)); err != nil {
+				return err
+			}
+		}
+		d := gosource.Find(local, f.Func)
+		if d.Text == "" {
+			return fmt.Errorf("%s quotes %s, but %s does not declare it", name, f.Func, f.Path)
+		}
+		r.Excerpts = append(r.Excerpts, excerpt{f.Func, f.Etcd, f.URL(), d.Line, d.Text})
+	}
+	if len(files) > 0 {
+		s["readings/"+name+".json"], err = json.Marshal(r)
+	}
+	return err
+}
