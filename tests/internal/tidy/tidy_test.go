@@ -26,14 +26,15 @@ const (
 // its subdirectories, except for those that are listed as parts themselves. Every package must belong to a part.
 var mayImport = map[string][]string{
 	"proto":                {"proto"},
-	"cmd/internal/engine":  {"proto", "cmd/internal/faults", "cmd/internal/history", "cmd/internal/vclock", "internal/machine", "internal/recording", "cmd/internal/statustable", "internal/virtualtime", "backend", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
+	"cmd/internal/engine":  {"proto", "cmd/internal/diagnosis", "cmd/internal/faults", "cmd/internal/history", "cmd/internal/vclock", "internal/machine", "internal/recording", "cmd/internal/statustable", "internal/virtualtime", "backend", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
 	"cmd/internal/vclock":  {"internal/virtualtime"},
-	"cmd/internal/faults":  {"proto", "raftnode", "server/inspect", "cmd/upkeep/verbs", "cmd/internal/vclock", "cmd/internal/history"},
+	"cmd/internal/faults":  {"proto", "raftnode", "server/inspect", "cmd/upkeep/verbs", "cmd/internal/vclock", "cmd/internal/history", "cmd/internal/diagnosis"},
 	"cmd/internal/history": {"proto", "raftnode", "server/inspect"},
 	"cmd/internal/localcluster": {
 		"proto", "server", "cmd/internal/engine", "cmd/internal/statustable", "cmd/internal/subprocess",
 		"cmd/upkeep/control", "cmd/upkeep/links", "cmd/upkeep/verbs",
 	},
+	"cmd/internal/diagnosis":     {"internal/virtualtime", "server/inspect"},
 	"cmd/internal/subprocess":    {"cmd/upkeep/child", "cmd/upkeep/timers"},
 	"internal/machine":           {"proto", "internal/simdisk", "backend", "raftnode/memnet", "raftnode/wal", "server"},
 	"cmd/internal/shell":         {},

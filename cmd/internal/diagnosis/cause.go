@@ -1,0 +1,90 @@
+package diagnosis
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Rule identifies a mistake. Of two rules that match, the one with the lower number is the better explanation.
+type Rule int
+
+// The rules.
+const (
+	Unexplained   Rule = iota
+	WatchLoop          // a watcher asks for a compacted revision again and again
+	EarlyDisarm        // a job lowers NOSPACE, and leaves a member full
+	OneMember          // a client repeats a request only at the member that is blocked
+	FutureWatch        // a watcher waits for a revision from before a restore
+	SkippedGap         // a watcher starts again after changes that it has not seen
+	EndedWatch         // a watcher does not start again
+	LostLease          // the keys of an expired lease are not written again
+	HalfDone           // a deletion is accepted, and the following put is refused
+	LostRevision       // a client gives up because its revision is compacted
+	GaveUp             // a request is not repeated after another error
+	RepeatedWrite      // a write is repeated, although it was applied
+	Relisted           // only a new list shows that a key was deleted
+	LateWatch          // a key changes between a list and the start of its watcher
+	LeftOut            // a job does not defragment every member
+	AllAtOnce          // a job defragments several members at once
+)
+
+// Sure reports whether the rule describes a mistake even if the test passes.
+func (r Rule) Sure() bool { return r == WatchLoop || r == EarlyDisarm }
+
+// The sections of the manual that say how to repair a mistake.
+const (
+	manual        = "https://github.com/upkeep-kv/upkeep/blob/main/docs/testing-maintenance.md#"
+	watcherRecipe = manual + "a-watcher-across-a-compaction"
+	windowRecipe  = manual + "the-time-window"
+	spaceRecipe   = manual + "nospace"
+	blockRecipe   = manual + "a-blocking-defragmentation"
+	restoreRecipe = manual + "a-restore"
+	jobRecipe     = manual + "a-maintenance-job"
+	leaseRecipe   = manual + "a-lost-lease"
+	retryRecipe   = manual + "a-lost-answer"
+)
+
+// Cause is a match of a rule.
+type Cause struct {
+	Rule Rule
+	// Subject names the keys that the cause is about, if any.
+	Subject string
+	// Text is one sentence, and Recipe is a URL.
+	Text, Recipe string
+	// Waited is the real time that the client has had for the step that it has left out.
+	Waited time.Duration
+}
+
+// Causes applies all rules, and returns the best explanations first. Each rule matches at most once for a subject.
+func (t Test) Causes() []Cause {
+	all := slices.Concat(t.watchLoops(), t.watcherCauses(), t.leaseCauses(), t.callCauses())
+	if !t.Has(Overflowed) {
+		all = append(all, t.jobCauses()...)
+	}
+	slices.SortStableFunc(all, func(a, b Cause) int {
+		return cmp.Or(cmp.Compare(a.Rule, b.Rule), cmp.Compare(a.Subject, b.Subject))
+	})
+	return slices.CompactFunc(all, func(a, b Cause) bool { return a.Rule == b.Rule && a.Subject == b.Subject })
+}
+
+// mostExamined limits the facts that a rule examines, because it may search the whole test for each of them.
+const mostExamined = 200
+
+// examine applies a rule to the last facts that match. The rule returns the zero Cause if it finds no mistake.
+func (t Test) examine(match func(Fact) bool, rule func(i int) Cause) (causes []Cause) {
+	end := len(t)
+	if t.Has(Overflowed) {
+		end -= end / 3 // the log may lack the reactions to its last facts
+	}
+	for i, n := t.previous(end, match), 0; i >= 0 && n < mostExamined; i, n = t.previous(i, match), n+1 {
+		if c := rule(i); c.Rule != Unexplained {
+			causes = append(causes, c)
+		}
+	}
+	slices.Reverse(causes)
+	return causes
+}
+
+// remaining returns the time from fact i to the end of the test.
+func (t Test) remaining(i int) time.Duration { return t[len(t)-1].At.Sub(t[i].At) }

@@ -1,0 +1,107 @@
+package diagnosis
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+var prefix = Keys{[]byte("svc/"), []byte("svc0")}
+
+func watch(id, from, current int64) Fact {
+	return Fact{Kind: Watch, Watcher: id, Current: current, Request: Request{Keys: prefix, Revision: from}}
+}
+
+func end(id int64, reason string) Fact {
+	return Fact{Kind: WatchEnd, Watcher: id, Error: reason, Request: Request{Keys: prefix}}
+}
+
+func change(kind Kind, revision, lease int64) Fact {
+	return Fact{Kind: kind, Request: Request{Keys: Keys{Key: []byte("svc/1")}, Revision: revision, Lease: lease}}
+}
+
+func call(op, key, failure string) Fact {
+	r := Request{Op: op, Keys: Keys{Key: []byte(key)}, Write: op != "get"}
+	return Fact{Kind: Call, Request: r, Member: "m1", Error: failure, Applied: failure == ""}
+}
+
+func (f Fact) but(change func(*Fact)) Fact { change(&f); return f }
+
+func TestRules(t *testing.T) {
+	members := []string{"m1", "m2"}
+	list := Fact{Kind: Call, Request: Request{Op: "get", Keys: prefix}}
+	away := Test{watch(1, 0, 6), end(1, ByConnection), change(Deleted, 7, 0)}
+	retry := Test{watch(2, 7, 9), end(2, ByCompaction)}
+	gap := slices.Concat(away, retry)
+	expiry := Test{change(Expired, 0, 5), change(Refused, 0, 5)}
+	registered, put := change(Written, 2, 5), call("put", "k", "")
+	timeout := call("put", "k", "request timed out")
+	blocked := timeout.but(func(f *Fact) { f.Fault, f.OwnEndpoints = "blocked", true })
+	atSecond := func(f *Fact) { f.Member = "m2" }
+	full, compact, disarm := Fact{Kind: Filled, Members: members}, call("compact", "", ""), call("disarm", "", "")
+	first, begins := call("defragment", "", ""), Fact{Kind: Defragging, Member: "m1"}
+	second, refused := first.but(atSecond), call("put", "k", "database space exceeded")
+
+	for name, c := range map[string]struct {
+		before, after Test
+		want          Rule
+		text          string
+	}{
+		"resumes":          {away, Test{watch(2, 7, 7)}, Unexplained, ""},
+		"resumes from now": {away, Test{watch(2, 0, 7)}, SkippedGap, "lost its connection, and started again at revision 8"},
+		"skips the gap": {gap, Test{watch(3, 9, 9)}, SkippedGap, "the watcher of prefix svc/ was canceled by a compaction, " +
+			"and started again at revision 9 without a new list, so it never learned that svc/1 was deleted"},
+		"ends":              {gap, nil, EndedWatch, "not started again, so it never learned that svc/1 was deleted"},
+		"ends at the limit": {gap, Test{{Kind: Overflowed}}, Unexplained, ""},
+		"lists again":       {gap, Test{list, watch(3, 10, 9)}, Relisted, "must drop the keys"},
+		"loops":             {gap, slices.Repeat(retry, 50), WatchLoop, "keeps asking for revision 7"},
+		"many watchers":     {slices.Repeat(away[:1], 50), slices.Repeat(retry, 50), EndedWatch, ""},
+		"is closed":         {away[:1], Test{end(1, "")}, Unexplained, ""},
+		"starts late":       {nil, Test{list, change(Written, 7, 0), watch(1, 0, 7)}, LateWatch, "svc/1 was written"},
+		"misses a restore":  {away[:2], Test{{Kind: Restored}, watch(2, 207, 6)}, FutureWatch, "back to revision 6"},
+		"member lags":       {away[:2], Test{watch(2, 7, 3)}, Unexplained, ""},
+
+		"loses its lease":    {Test{registered}, expiry, LostLease, "the lease of svc/1 expired"},
+		"replaces its lease": {Test{registered}, append(expiry, change(Written, 4, 6)), Unexplained, ""},
+		"lets a key expire":  {Test{registered}, expiry[:1], Unexplained, ""},
+		"loses its lock":     {Test{registered.but(func(f *Fact) { f.Conditional = true })}, expiry, Unexplained, ""},
+
+		"gives up":      {nil, Test{timeout}, GaveUp, "the put of k failed"},
+		"retries":       {nil, Test{timeout, put}, Unexplained, ""},
+		"writes twice":  {nil, Test{timeout.but(func(f *Fact) { f.Applied = true }), put}, RepeatedWrite, "sent it again"},
+		"stays":         {nil, Test{blocked, blocked, blocked}, OneMember, "at m1"},
+		"moves on":      {nil, Test{blocked, blocked, blocked, timeout.but(atSecond)}, GaveUp, ""},
+		"ends early":    {nil, Test{call("get", "k", "has been compacted")}, LostRevision, "did not start over"},
+		"only cleans":   {nil, Test{call("delete", "a", ""), refused}, GaveUp, ""},
+		"stops halfway": {Test{call("get", "a", ""), call("delete", "a", "")}, Test{refused, call("get", "a", "")}, HalfDone, ""},
+
+		"recovers":         {nil, Test{full, compact, first, disarm, second}, Unexplained, ""},
+		"only disarms":     {nil, Test{full, disarm}, Unexplained, ""},
+		"disarms early":    {nil, Test{full, compact, first, disarm}, EarlyDisarm, "defragmentation of m2,"},
+		"compacts late":    {nil, Test{full, first, second, compact, disarm}, EarlyDisarm, "of m1, m2,"},
+		"leaves one out":   {nil, Test{first}, LeftOut, "left out m2"},
+		"does all at once": {nil, Test{begins, begins.but(atSecond), first, second}, AllAtOnce, "m1 and m2"},
+		"takes turns":      {nil, Test{begins, first, begins.but(atSecond), second}, Unexplained, ""},
+	} {
+		causes := slices.Concat(Test{{Kind: Began, Members: members}}, c.before, c.after).Causes()
+		if best := append(causes, Cause{})[0]; best.Rule != c.want || !strings.Contains(best.Text, c.text) {
+			t.Errorf("%s: %+v; want rule %d with %q", name, causes, c.want, c.text)
+		}
+	}
+}
+
+func TestLogIsLimited(t *testing.T) {
+	passed := 0
+	l := NewLog(func(Fact) { passed++ })
+	l.Add(Fact{Kind: Began})
+	for range 2 * keptFacts {
+		l.Add(Fact{Kind: Call})
+	}
+	if passed != keptFacts+1 || !l.Test().Has(Overflowed) {
+		t.Errorf("%d facts were passed on", passed)
+	}
+	l.Add(Fact{Kind: Began})
+	if l.Add(Fact{Kind: Watch}); len(l.Test()) != 3 {
+		t.Errorf("the next test has %d facts", len(l.Test()))
+	}
+}

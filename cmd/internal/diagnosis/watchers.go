@@ -1,0 +1,137 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
+
+// loopAttempts is the number of hopeless attempts that make a loop.
+const loopAttempts = 20
+
+// watchLoops finds watchers that keep asking for the same compacted revision.
+func (t Test) watchLoops() (causes []Cause) {
+	type attempt struct {
+		subject  string
+		revision int64
+	}
+	attempts, watchers, left := map[int64]attempt{}, map[string]int{}, map[attempt]int{}
+	for _, f := range t {
+		switch a := attempts[f.Watcher]; {
+		case f.Kind == Watch:
+			attempts[f.Watcher] = attempt{f.Keys.Text(), f.Revision}
+			watchers[f.Keys.Text()]++
+		case f.Kind == WatchEnd && f.Error == ByCompaction && f.Fault == "" && a.revision > 0:
+			if _, known := left[a]; !known {
+				left[a] = watchers[a.subject] * loopAttempts // each watcher of these keys has to find out by itself
+			}
+			if left[a]--; left[a] == 0 {
+				causes = append(causes, Cause{Rule: WatchLoop, Subject: a.subject, Recipe: watcherRecipe, Text: fmt.Sprintf(
+					"the watcher of %s %s, and keeps asking for revision %d, which will never return",
+					a.subject, ByCompaction, a.revision)})
+			}
+		}
+	}
+	return causes
+}
+
+// Interrupts reports whether the fact is the end of a watcher that its client has not asked for.
+func (f Fact) Interrupts() bool { return f.Kind == WatchEnd && f.Error != "" }
+
+func (t Test) watcherCauses() []Cause {
+	starts := t.examine(func(f Fact) bool { return f.Kind == Watch }, t.afterStart)
+	return append(starts, t.examine(Fact.Interrupts, t.afterInterruption)...)
+}
+
+// sameWatch reports whether the other fact starts a watcher of the same client and keys as f.
+func (f Fact) sameWatch(other Fact) bool {
+	return other.Kind == Watch && other.Client == f.Client && other.equal(f.Keys)
+}
+
+// listedBy reports whether the other fact is a read of the keys of the watcher f, by its client.
+func (f Fact) listedBy(other Fact) bool {
+	isRange := len(other.End) > 0
+	return other.succeeded("get") && other.Client == f.Client && other.Overlaps(f.Keys) && (isRange || len(f.End) == 0)
+}
+
+// afterStart examines the revision at which the watcher in fact i starts.
+func (t Test) afterStart(i int) Cause {
+	w := t[i]
+	if t[i:].any(w.listedBy) {
+		return Cause{}
+	}
+	c := Cause{Subject: w.Keys.Text()}
+	earlier, list := t.previous(i, w.sameWatch), t.previous(i, w.listedBy)
+	switch {
+	case w.Revision > w.Current+1 && earlier >= 0 && t[earlier:i].Has(Restored):
+		missed := t[i:].change(w.Keys, 0, w.Revision)
+		c.Rule, c.Recipe = FutureWatch, restoreRecipe
+		c.Text = fmt.Sprintf("the watcher of %s waits for revision %d, although the cluster has gone back to revision %d%s",
+			c.Subject, w.Revision, w.Current, neverLearned(missed))
+	case w.Revision == 0 && list > earlier:
+		if missed := t[list:].change(w.Keys, 0, w.Current+1); missed != nil {
+			c.Rule, c.Recipe = LateWatch, watcherRecipe
+			c.Text = fmt.Sprintf("the watcher of %s did not start at the revision of its list%s",
+				c.Subject, neverLearned(missed))
+		}
+	}
+	return c
+}
+
+// slowRestart is the time after which a new watcher of the same keys more likely belongs to the next test.
+const slowRestart = 2 * time.Second
+
+// afterInterruption examines what a client has done after fact i has ended its watcher.
+func (t Test) afterInterruption(i int) Cause {
+	end := t[i]
+	c := Cause{Subject: end.Keys.Text(), Recipe: watcherRecipe}
+	c.Text = fmt.Sprintf("the watcher of %s %s, and ", c.Subject, end.Error)
+	// A watcher that begins at a compacted revision also lacks changes from before its start.
+	unseen, from := t[i:], int64(0)
+	start := t.previous(i, func(f Fact) bool { return f.Kind == Watch && f.Watcher == end.Watcher })
+	if start >= 0 && t[start].Revision > 0 && end.Error == ByCompaction && end.Fault == "" {
+		unseen, from = t, t[start].Revision
+	}
+	listed, next := t[i:].any(end.listedBy), t.next(i, end.sameWatch)
+	if next < 0 {
+		c.Rule, c.Waited, c.Text = EndedWatch, t.remaining(i), c.Text+"was not started again"
+		if !listed {
+			c.Text += neverLearned(unseen.change(end.Keys, from, 1<<62))
+		}
+		return c
+	}
+	resumed := cmp.Or(t[next].Revision, t[next].Current+1)
+	switch missed, waited := unseen.change(end.Keys, from, resumed), t[next].At.Sub(end.At); {
+	case missed == nil:
+	case !listed:
+		c.Rule = SkippedGap
+		c.Text += fmt.Sprintf("started again at revision %d without a new list%s", resumed, neverLearned(missed))
+	case waited > slowRestart:
+		c.Rule, c.Waited = EndedWatch, waited
+		c.Text += fmt.Sprintf("was not started again for %v", waited.Truncate(time.Second))
+	case missed.Kind == Deleted:
+		c.Rule = Relisted
+		c.Text += fmt.Sprintf("no event said that %s was deleted; its client must drop the keys that its new list lacks",
+			missed.Keys.Text())
+	}
+	return c
+}
+
+// change returns a change of the keys with a revision in [from, to), or nil. It prefers a deletion, and then the last.
+func (t Test) change(keys Keys, from, to int64) (found *Fact) {
+	for i := range t {
+		f := &t[i]
+		better := f.Kind == Deleted || f.Kind == Written && (found == nil || found.Kind == Written)
+		if better && f.Revision >= from && f.Revision < to && f.Overlaps(keys) {
+			found = f
+		}
+	}
+	return found
+}
+
+func neverLearned(change *Fact) string {
+	if change == nil {
+		return ""
+	}
+	return fmt.Sprintf(", so it never learned that %s was %s", change.Keys.Text(), change.Kind)
+}
