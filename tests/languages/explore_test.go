@@ -32,7 +32,7 @@ func TestExplore(t *testing.T) {
 	for name, prepare := range map[string]string{"offered cluster": "", "own cluster": ownCluster} {
 		script := strings.Replace(counter, "PREPARE", prepare, 1)
 		out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--faults=late,lost-answer,unavailable", "--", "sh", "-c", script, t.TempDir()).CombinedOutput()
-		repeat := regexp.MustCompile(`(?s)it's written twice.*To repeat it:\s+(UPKEEP_FAULTS=1:lost-answer upkeep .*?)\n\nupkeep local: `).FindSubmatch(out)
+		repeat := regexp.MustCompile(`(?s)it's written twice.*To repeat it:\s+(UPKEEP_FAULTS=put:k:lost-answer upkeep .*?)\n\nupkeep local: `).FindSubmatch(out)
 		if err == nil || repeat == nil || prepare == "" && !strings.Contains(string(out), "[fault: lost-answer; it was applied]") {
 			t.Fatalf("%s: %v\n%s", name, err, out)
 		}
@@ -60,5 +60,37 @@ func TestExploreWithoutFinding(t *testing.T) {
 		if !strings.Contains(string(out), want) || (err == nil) != strings.Contains(want, "passed") {
 			t.Errorf("%s: %v\n%s", args, err, out)
 		}
+	}
+}
+
+// TestExploreTakesSuitesAsTheyAre runs commands that know nothing of --explore, and stop at their first error.
+func TestExploreTakesSuitesAsTheyAre(t *testing.T) {
+	t.Parallel()
+	proc.Needs(t, "sh", "curl", "grep")
+	const put = `curl -sf "$URL/v3/kv/put" -d '{"key":"aw=="}'`
+	const expiry = `curl -sf "$URL/v3/lease/grant" -d '{"ID":1,"TTL":2}' || exit
+		until curl -s "$URL/v3/lease/timetolive" -d '{"ID":1}' | grep -q '"-1"'; do sleep 1; done`
+	const job = `upkeepctl alarm list && upkeepctl defrag && upkeepctl alarm disarm`
+	for name, c := range map[string]struct {
+		flag, script, want string
+		broken             bool
+	}{
+		"error":        {"--seed=1", put, "note           lost-answer: the test stops at the error", false},
+		"chosen error": {"--faults=unavailable", put, "BROKEN         unavailable", true},
+		"tls":          {"--tls", "upkeepctl put k v", "note           lost-answer", false},
+		"expiry":       {"--seed=1", expiry, "Trying --clock=1", false},
+		"job":          {"--faults=full", job, "The tests do not notice this", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			report := t.TempDir() + "/report.xml"
+			out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1",
+				"--like=etcd", "--runs=1", "--env=URL=http://{host}:{port}", "--junit", report, c.flag,
+				"--", "sh", "-c", c.script).CombinedOutput()
+			failed := strings.Contains(readFile(t, report), "<failure ")
+			if !strings.Contains(string(out), c.want) || (err != nil) != c.broken || failed != c.broken {
+				t.Errorf("%v\n%s\n%s", err, out, readFile(t, report))
+			}
+		})
 	}
 }

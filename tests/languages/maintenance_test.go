@@ -95,7 +95,9 @@ func TestCatalog(t *testing.T) {
 			only := map[bool]string{false: bug.part}[*exploreAll]
 			searches.Go(func() {
 				// Without faults, the tests must pass however busy the machine is.
-				command := []string{"--", "sh", "-c", `exec "$0" -test.run=TestPart$1 ${UPKEEP_FAULTS:+-patience=2s}`, tests, only}
+				command := []string{
+					runs, "--", "sh", "-c", `exec "$0" -test.run=TestPart$1 ${UPKEEP_FAULTS:+-patience=2s}`, tests, only,
+				}
 				out := expect(t, name, "", "fails with the faults", slices.Concat(explore, command)...)
 				if !strings.Contains(out, symptoms[bug.part]) {
 					t.Errorf("BUG=%s: the failure is not %q:\n%s", name, symptoms[bug.part], out)

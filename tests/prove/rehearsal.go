@@ -17,7 +17,7 @@ func rehearsalMutations() []mutation {
 	}, {
 		what:    "rehearsal: a gap leaves the watchers connected",
 		file:    "cmd/internal/engine/disturb.go",
-		old:     `o.breakWatches(ctx)`,
+		old:     `o.breakWatches(ctx, faults.Gap)`,
 		mutated: ``,
 		tests:   []suite{{"cmd/internal/engine", "TestScheduledGap"}},
 	}, {

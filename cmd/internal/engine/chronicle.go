@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
@@ -28,7 +29,7 @@ func (c *Cluster) revoked(lease int64) {
 	switch {
 	case g.owner.crashed.Load() || c.leases.isAbandoned(lease):
 		reason = name + " crashed"
-	case g.owner.disconnected.Load():
+	case g.owner.disconnected.Load() || g.cutOff:
 		reason = name + " was disconnected"
 	case g.owner.isolated.Load():
 		reason = name + " was isolated"
@@ -37,6 +38,7 @@ func (c *Cluster) revoked(lease int64) {
 	case c.settings.StrictLeases:
 		reason = name + " did not renew it in time (--strict-leases)"
 	}
+	c.traffic.Add(diagnosis.Fact{Kind: diagnosis.Expired, Request: diagnosis.Request{Lease: lease}})
 	c.changes.Expired(lease, reason)
 }
 
@@ -69,6 +71,7 @@ func (c *Cluster) beginTest(ctx context.Context) {
 	c.kind.beginTest()
 	c.timeline.Clear()
 	c.changes.Clear()
+	c.beginTraffic()
 	c.injector.BeginTest()
 	c.membersTouched = false
 	if len(c.settings.Schedule) > 0 {
@@ -85,7 +88,7 @@ func (c *Cluster) beginTest(ctx context.Context) {
 }
 
 func (c *Cluster) showTimeline(_ context.Context, command verbs.Command) (string, error) {
-	text := c.timeline.Text()
+	text := c.timeline.Text() + c.causesText()
 	if c.settings.RecordDir == "" {
 		return text, nil
 	}

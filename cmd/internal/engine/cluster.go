@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
@@ -72,6 +73,8 @@ type Settings struct {
 	Requested func(number int, write bool)
 	// Noted is called after Requested, for each trait of the request: Grows, Deletes or Watched. It may be nil.
 	Noted func(number int, trait string)
+	// Observed is called for each fact about the traffic of clients. It may be nil.
+	Observed func(diagnosis.Fact)
 	// From is the path of a database, from CopySource. If it is set, the cluster has these data at its start and after each reset.
 	From string
 
@@ -129,6 +132,9 @@ type Cluster struct {
 	timeline  history.Timeline
 	chronicle history.Members
 	changes   history.Changes
+	traffic   *diagnosis.Log
+	space     scheduledSpace
+	expiryDue atomic.Bool // the fault "expired" waits for the next request
 
 	recording *recording.Recorder
 	post      *post
@@ -191,8 +197,10 @@ func newCluster(s Settings) (*Cluster, error) {
 	c.shared = &program{name: "client", host: outsideHost, keep: verbs.KeepStreamed}
 	c.ledger.clear()
 	c.forgetSnapshots()
+	c.traffic = diagnosis.NewLog(s.Observed)
 	c.injector = faults.New(faults.Config{
-		Timeline: &c.timeline, Seed: s.Seed, Schedule: s.Schedule, Requested: s.Requested, Noted: s.Noted,
+		Timeline: &c.timeline, Traffic: c.traffic,
+		Seed: s.Seed, Schedule: s.Schedule, Requested: s.Requested, Noted: s.Noted,
 	})
 	c.changes.Timeline, c.chronicle.Timeline, c.chronicle.Revoked = &c.timeline, &c.timeline, c.revoked
 	for number := 1; number <= s.Members; number++ {

@@ -8,17 +8,74 @@ import (
 	"sync"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
-// A schedule can do maintenance around one request. None of it loses an acknowledged write or outlasts the request, so a correct program
-// still passes its ordinary tests.
+// A schedule can do maintenance around one request. None of it loses an acknowledged write.
+
+// Clients run in real time, so faults have to wait for them.
+const (
+	// watcherTime is how long a fault waits for the watcher that it is meant for.
+	watcherTime = time.Second
+	// quietTime lets clients finish their work in the background, so that a fault finds the same state in each run.
+	quietTime = 50 * time.Millisecond
+	// outageTime is how long connections are refused in a restore. Some clients list their keys again only after that.
+	outageTime = 500 * time.Millisecond
+)
+
+// precede does the part of a fault that comes before its request, while other requests continue.
+func (o observer) precede(ctx context.Context, c *call, f faults.Fault, a faults.Access) {
+	if o.expiryDue.Swap(false) {
+		o.traffic.Add(diagnosis.Fact{Kind: diagnosis.Struck, Fault: faults.Expired})
+		o.expire(ctx, c)
+	}
+	switch f.Kind {
+	case faults.Gap, faults.LostLeader, faults.Restored, verbs.Compacted:
+		if f.Named && a.Write {
+			o.delay(ctx, c, watcherTime, func() bool { return o.injector.Watches(a.Keys) })
+			o.delay(ctx, c, quietTime, func() bool { return false })
+		}
+		if f.Kind == verbs.Compacted {
+			o.injector.CancelWatchers()
+		}
+	case faults.Expired:
+		if a.Op == "put" && a.Lease != 0 { // its client begins to renew the lease only after the answer
+			o.spare(faults.Expired)
+			o.expiryDue.Store(true)
+		} else {
+			o.expire(ctx, c)
+		}
+	case faults.Full:
+		o.fill()
+	}
+	if o.space.needsAlarm(a) { // checked for each request, because Upkeep lowers the alarm by itself
+		lasting, cancel := context.WithTimeout(context.Background(), o.patience)
+		defer cancel()
+		o.raiseNoSpace(lasting)
+	}
+}
+
+// delay delays a call until condition returns true, for at most limit in real time, and at most half of its timeout.
+func (o observer) delay(ctx context.Context, c *call, limit time.Duration, condition func() bool) {
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	c.answered() // a frozen clock must not run meanwhile
+	defer c.resume(&o.bubble.Calls)
+	o.bubble.AwaitReal(ctx, limit, condition)
+}
+
+// spare records that a fault of the schedule is impossible.
+func (c *Cluster) spare(fault string) {
+	c.traffic.Add(diagnosis.Fact{Kind: diagnosis.Spared, Fault: fault})
+}
 
 // execution executes a request.
 type execution func() (any, error)
@@ -28,12 +85,13 @@ func (o observer) disturb(ctx context.Context, kind string, a faults.Access, exe
 	switch {
 	case !o.settings.Schedule.Maintains():
 		return execute()
-	case kind == faults.NoSpaceStored && (!o.settings.LikeEtcd || a.Waits):
+	case kind == faults.NoSpaceStored && (a.Waits || !o.likeEtcd(context.Background(), o.client())):
 		kind = faults.NoSpace
 	}
 	if a.Waits && kind != faults.NoSpace {
 		// The request may wait for other clients, so it must not keep them out.
-		if kind != faults.Gap {
+		if kind == faults.Restored {
+			o.spare(kind)
 			kind = ""
 		}
 		if _, err := o.disturb(ctx, kind, faults.Access{}, func() (any, error) { return nil, nil }); err != nil {
@@ -55,6 +113,7 @@ func (o observer) disturb(ctx context.Context, kind string, a faults.Access, exe
 	lasting, cancel := context.WithTimeout(context.Background(), longestChange)
 	defer cancel()
 	if !o.hasLeader(lasting) {
+		o.spare(kind)
 		return execute()
 	}
 	return around(o, lasting, disturbed{ctx, a, execute})
@@ -74,17 +133,34 @@ var disturbances = map[string]func(observer, context.Context, disturbed) (any, e
 	faults.NoSpace:       observer.refuse,
 	faults.NoSpaceStored: observer.storeAndRefuse,
 	faults.Restored:      observer.undo,
+	faults.LostLeader:    observer.loseLeader,
 }
 
 // leaveGap disconnects the watchers, executes the request, and compacts the history beyond its revision. Watchers can connect again afterwards.
 func (o observer) leaveGap(ctx context.Context, r disturbed) (any, error) {
-	o.breakWatches(ctx)
+	o.breakWatches(ctx, faults.Gap)
 	response, err := r.execute()
 	// A compaction keeps its own revision, and a client may ask for the one after its request. So two more are needed.
 	_ = o.writeElsewhere(ctx, 1)
 	if deleted, err := o.client().Delete(ctx, elsewhere); err == nil {
 		_, _ = o.client().Compact(ctx, deleted.Header.Revision)
 	}
+	_ = o.settle(ctx)
+	return response, err
+}
+
+// loseLeader ends the watches as the loss of the leader can, lets another member lead, and executes the request before
+// the watchers are back. Killing the leader would hit other clients in each run, because they choose their members.
+func (o observer) loseLeader(ctx context.Context, r disturbed) (any, error) {
+	o.breakWatches(ctx, faults.LostLeader)
+	leader := o.agreedLeader(ctx)
+	for _, m := range o.connected() {
+		if m != leader && !m.blocked() && !m.view(ctx).Learner {
+			_, _ = o.lead(ctx, m, verbs.Command{})
+			break
+		}
+	}
+	response, err := r.execute()
 	_ = o.settle(ctx)
 	return response, err
 }
@@ -103,27 +179,13 @@ func (c *Cluster) writeElsewhere(ctx context.Context, n int) error {
 	return cmp.Or(errs...)
 }
 
-// duringAlarm raises NOSPACE, calls f, and lowers the alarm. If an alarm is already raised, it only calls f.
-func (o observer) duringAlarm(ctx context.Context, f func()) {
-	if leader := o.agreedLeader(ctx); leader != nil && len(leader.glance(ctx).Alarms) == 0 {
-		set := func(action pb.AlarmRequest_AlarmAction) {
-			request := &pb.AlarmRequest{Action: action, MemberID: leader.glance(ctx).ID, Alarm: pb.AlarmType_NOSPACE}
-			_, _ = pb.NewMaintenanceClient(o.client().ActiveConnection()).Alarm(ctx, request)
-			_ = o.settle(ctx)
-		}
-		set(pb.AlarmRequest_ACTIVATE)
-		defer set(pb.AlarmRequest_DEACTIVATE)
-	}
-	f()
-}
-
 // refuse executes a request while NOSPACE is raised.
-func (o observer) refuse(ctx context.Context, r disturbed) (response any, err error) {
-	if !r.Grows {
-		return r.execute()
+func (o observer) refuse(ctx context.Context, r disturbed) (any, error) {
+	if r.Grows {
+		lower := o.raiseNoSpace(ctx)
+		defer lower()
 	}
-	o.duringAlarm(ctx, func() { response, err = r.execute() })
-	return response, err
+	return r.execute()
 }
 
 // storeAndRefuse treats a request as etcd treats the write that exceeds the quota.
@@ -132,7 +194,8 @@ func (o observer) storeAndRefuse(ctx context.Context, r disturbed) (any, error) 
 	if err != nil || !r.Grows {
 		return response, err
 	}
-	o.duringAlarm(ctx, func() {})
+	lower := o.raiseNoSpace(ctx)
+	lower()
 	return nil, rpctypes.ErrGRPCNoSpace
 }
 
@@ -147,6 +210,7 @@ func (o observer) undo(ctx context.Context, r disturbed) (any, error) {
 	select {
 	case o.turn <- struct{}{}:
 	default:
+		o.spare(faults.Restored)
 		return r.execute() // a command is running
 	}
 	endRush := o.bubble.Rush()
@@ -162,11 +226,15 @@ func (o observer) undo(ctx context.Context, r disturbed) (any, error) {
 		var err error
 		if path, err = o.save(ctx, leader); err == nil && o.writeElsewhere(ctx, lostRevisions) == nil {
 			_, _ = r.execute()
-			time.Sleep(time.Millisecond) // the watchers receive its events
+			time.Sleep(quietTime) // the watchers receive its events
 			// Until their members end, clients could still get answers. The restore waits for this call, so it needs its own goroutine.
 			o.injector.Gate.Shut.Store(true)
 			go func() {
 				defer finish()
+				_ = o.killAll() // an error concerns files that are about to be deleted
+				endRush()
+				o.bubble.SleepReal(context.Background(), outageTime)
+				endRush = o.bubble.Rush()
 				said, err := o.restoreAll(context.Background(), path, 0)
 				o.injector.Gate.Shut.Store(false)
 				o.timeline.Note(history.ByCluster, "restored a snapshot from before this request: %s", cmp.Or(said, fmt.Sprint(err)))
@@ -176,10 +244,11 @@ func (o observer) undo(ctx context.Context, r disturbed) (any, error) {
 		}
 	}
 	finish()
+	o.spare(faults.Restored)
 	return r.execute()
 }
 
 // breakWatches disconnects the watchers. If a client does not read, its stream may still be open afterwards.
-func (o observer) breakWatches(ctx context.Context) {
-	o.injector.BreakWatches(func(ended func() bool) { _ = o.wait(ctx, "", ended) })
+func (o observer) breakWatches(ctx context.Context, fault string) {
+	o.injector.BreakWatches(fault, func(ended func() bool) { _ = o.wait(ctx, "", ended) })
 }

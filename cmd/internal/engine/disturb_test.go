@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -82,4 +83,89 @@ func TestScheduledRestore(t *testing.T) {
 		t.Errorf("%v; the watcher has seen revision %d", all, seen)
 	}
 	mustShow(t, c, "restored a snapshot from before this request: m1, m2, m3 continue from revision 2")
+}
+
+// TestNamedFault checks that other requests do not shift a fault, and that the timeline names the cause.
+func TestNamedFault(t *testing.T) {
+	c, client := startUnder(t, "delete:k:gap", false)
+	for others := range 2 {
+		do(t, c, "reset")
+		put(t, client, "k")
+		events := watch(t, client)
+		for range others {
+			must(client.Delete(request(t), "other"))
+		}
+		must(client.Txn(request(t)).Then(clientv3.OpDelete("k")).Commit())
+		response := <-events
+		mustShow(t, c, fmt.Sprintf("canceled: the history before revision %d is compacted", response.CompactRevision))
+		mustShow(t, c, "by a compaction, and was not started again, so it never learned that k was deleted")
+	}
+}
+
+func TestScheduledLossOfLeader(t *testing.T) {
+	c, client := startUnder(t, "put:k:lost-leader", false)
+	before := must(client.Status(request(t), c.Endpoints()[0])).Leader
+	resumed := watch(t, client)
+	demanding := client.Watch(clientv3.WithRequireLeader(request(t)), "k", clientv3.WithCreatedNotify())
+	<-demanding
+	put(t, client, "k")
+	if response := <-demanding; response.Err() != rpctypes.ErrNoLeader {
+		t.Errorf("the watcher that requires a leader: %+v", response)
+	}
+	if response := <-resumed; len(response.Events) != 1 {
+		t.Errorf("the other watcher: %+v", response)
+	}
+	if must(client.Status(request(t), c.Endpoints()[0])).Leader == before {
+		t.Error("the same member leads")
+	}
+}
+
+func TestScheduledExpiry(t *testing.T) {
+	for _, schedule := range []string{"put:k:expired", "get:expired"} {
+		c, client := startUnder(t, schedule, false)
+		grant := func() clientv3.LeaseID { return must(client.Grant(request(t), 3600)).ID }
+		put(t, client, "unrenewed", clientv3.WithLease(grant()))
+		lease := grant()
+		put(t, client, "k", clientv3.WithLease(lease))
+		renewals := must(client.KeepAlive(request(t), lease))
+		<-renewals
+		read := make(chan error)
+		go func() { _, err := client.Get(request(t), "k"); read <- err }()
+		for range renewals { // the next renewal is due in 20 minutes
+		}
+		if count(t, client, "k") != 0 || count(t, client, "unrenewed") != 1 {
+			t.Errorf("%s: the wrong lease has expired", schedule)
+		}
+		mustShow(t, c, "the lease of k expired, and its owner was notified")
+		put(t, client, "k", clientv3.WithLease(grant()))
+		if err := <-read; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestScheduledFullCluster(t *testing.T) {
+	for _, like := range []bool{false, true} {
+		c, client := startUnder(t, "put#2:full", like)
+		revision := put(t, client, "k")
+		mustBeFull := func(when string) {
+			if _, err := client.Put(request(t), "k", ""); !errors.Is(err, rpctypes.ErrNoSpace) {
+				t.Fatalf("%s: %v", when, err)
+			}
+		}
+		disarm := func() { must(client.AlarmDisarm(request(t), &clientv3.AlarmMember{})) }
+		mustBeFull("at first")
+		do(t, c, "advance 10m")
+		mustBeFull("later")
+		must(client.Compact(request(t), revision))
+		for _, endpoint := range c.Endpoints() {
+			disarm()
+			mustShow(t, c, "m3, so the alarm returns")
+			mustBeFull("before all members are defragmented")
+			must(client.Defragment(request(t), endpoint))
+		}
+		mustBeFull("before the last disarm")
+		disarm()
+		put(t, client, "k")
+	}
 }

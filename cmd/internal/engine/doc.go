@@ -35,5 +35,5 @@
 //
 // A client may get ports of its own, and then has its own host in the network of the bubble (clients.go). Its calls
 // pass through interceptors on the members (intercept.go), which ask package faults what they suffer, and report them
-// to package history. A schedule can also do maintenance around a request (disturb.go).
+// to the packages history and diagnosis (traffic.go). A schedule can also do maintenance around a request (disturb.go).
 package engine

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
@@ -51,6 +52,10 @@ func (o observer) answer(ctx context.Context, c *call, request any, method strin
 	f, applied := faults.Fault{}, false
 	if affected {
 		f = o.injector.For(a)
+		o.precede(ctx, c, f, a)
+	}
+	if a.Call == "defragment" {
+		o.traffic.Add(diagnosis.Fact{Kind: diagnosis.Defragging, Member: o.member})
 	}
 	response, err := f.Suffer(ctx, c.answered, &o.bubble.Calls, func() (any, error) {
 		return o.disturb(ctx, f.Kind, a, func() (any, error) {
@@ -59,6 +64,9 @@ func (o observer) answer(ctx context.Context, c *call, request any, method strin
 			return response, err
 		})
 	})
+	if affected {
+		o.recordCall(ctx, c, a, f, applied, err)
+	}
 	answer := history.AnswerText(response, rpc.Status(err))
 	switch {
 	case f.Kind != "" && applied && err != nil:
@@ -90,6 +98,7 @@ func (o observer) execute(ctx context.Context, c *call, request any, info *grpc.
 		return nil, err
 	}
 	o.changes.Succeeded(c.from.name, request, response)
+	o.recordChanges(diagnosis.Fact{Client: c.from.name}, request, response)
 	if revoke, ok := request.(*pb.LeaseRevokeRequest); ok {
 		o.revoked(revoke.ID) // the member may report the entry as applied only after it has answered
 	}
@@ -139,7 +148,9 @@ func (o observer) stream(service any, stream grpc.ServerStream, info *grpc.Strea
 	case c.keeps:
 		c.from.streams.Add(1)
 		defer c.from.streams.Add(-1)
-		stream = renewalStream{stream, c, &o.leases}
+		renewals := &renewalStream{ServerStream: stream, cluster: o.Cluster, call: c, turn: make(chan struct{}, 1)}
+		defer renewals.end()
+		stream = renewals
 	}
 	return handler(service, stream)
 }
@@ -161,21 +172,4 @@ func (d *download) SendMsg(message any) error {
 	d.call.answered()
 	defer d.call.resume(d.open)
 	return d.ServerStream.SendMsg(message)
-}
-
-// renewalStream is a stream of renewals. It loses those of the leases that the command "crash" has abandoned.
-type renewalStream struct {
-	grpc.ServerStream
-	call   *call
-	leases *leases
-}
-
-func (s renewalStream) RecvMsg(message any) error {
-	for {
-		err := s.ServerStream.RecvMsg(message)
-		if request, ok := message.(*pb.LeaseKeepAliveRequest); err != nil || !ok || !s.leases.isAbandoned(request.ID) {
-			return err
-		}
-		s.call.answered() // a frozen clock must not run for this renewal
-	}
 }

@@ -17,8 +17,10 @@ type ledger struct {
 // grant is a lease in the ledger.
 type grant struct {
 	owner   *program
-	revoker *program // the program that has asked to revoke the lease, or nil
-	renewed bool     // the owner has renewed the lease at least once
+	revoker *program       // the program that has asked to revoke the lease, or nil
+	renewed bool           // the owner has renewed the lease at least once
+	stream  *renewalStream // has answered the last renewal, or is nil
+	cutOff  bool           // a schedule lets the lease expire
 	// firstRenewal is the real time until which the owner's library may still be about to start renewing.
 	firstRenewal time.Duration
 }
@@ -47,6 +49,34 @@ func (l *ledger) renewed(id int64, by *program) {
 	if g := l.leases[id]; g != nil {
 		g.owner, g.renewed = by, true
 	}
+}
+
+// answeredOn records the stream on which a renewal was answered.
+func (l *ledger) answeredOn(id int64, stream *renewalStream) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if g := l.leases[id]; g != nil {
+		g.stream = stream
+	}
+}
+
+// wasRenewed reports whether a renewal of a lease has been answered.
+func (l *ledger) wasRenewed(id int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.leases[id] != nil && l.leases[id].stream != nil
+}
+
+// cutOff records that a schedule lets a lease expire. It returns the stream of the last renewal, or nil.
+func (l *ledger) cutOff(id int64) *renewalStream {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	g := l.leases[id]
+	if g == nil {
+		return nil
+	}
+	g.cutOff = true
+	return g.stream
 }
 
 // revoking records that a program has asked to revoke a lease, or, with nil, that this request has failed.

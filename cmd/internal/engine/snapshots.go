@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -128,6 +129,7 @@ func (c *Cluster) restoreAll(ctx context.Context, path string, bump int64) (stri
 	for _, m := range c.running() {
 		before = max(before, m.glance(ctx).Revision)
 	}
+	c.traffic.Add(diagnosis.Fact{Kind: diagnosis.Restored})
 	c.roles.Forget()
 	c.timeline.Emptied.Store(0)
 	var names []string

@@ -14,6 +14,7 @@ import (
 
 	grpcstatus "google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -23,9 +24,10 @@ import (
 // Client is a client that rules can name. Two clients with the same name may differ.
 type Client interface{ Name() string }
 
-// Config configures an Injector. engine.Settings documents the fields after Timeline.
+// Config configures an Injector. engine.Settings documents the fields after Traffic.
 type Config struct {
 	Timeline  *history.Timeline
+	Traffic   *diagnosis.Log
 	Seed      uint64
 	Schedule  Schedule
 	Requested func(number int, write bool)
@@ -36,10 +38,13 @@ type Config struct {
 type Injector struct {
 	Config
 	Gate     Gate
-	requests atomic.Int64 // counts the requests of the test, for the schedule
+	watchers atomic.Int64 // counts all watchers that there have been
 
-	mu    sync.Mutex
-	rules []*rule
+	mu sync.Mutex
+	// requests counts the requests of the test, and matches those that count for each moment of the schedule.
+	requests int
+	matches  map[Moment]int
+	rules    []*rule
 	// ordered also contains the rules that have been healed, until TakeUnused.
 	ordered []*rule
 	// healed is closed, and replaced, when all faults end.
@@ -57,7 +62,9 @@ func New(c Config) *Injector {
 func (i *Injector) BeginTest() {
 	i.Heal()
 	i.TakeUnused()
-	i.requests.Store(0)
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.requests, i.matches = 0, map[Moment]int{}
 }
 
 // TakeUnused describes the faults that were ordered since its last call, and that no request has matched.
@@ -75,8 +82,10 @@ func (i *Injector) TakeUnused() (unused []string) {
 
 // For counts a request, and returns its fault. The test's own fault goes first.
 func (i *Injector) For(a Access) Fault {
-	scheduled := i.scheduled(a)
-	return cmp.Or(i.next(a, false), scheduled, i.blocking(a, false))
+	number, scheduled := i.scheduled(a)
+	f := cmp.Or(i.next(a, false), scheduled, i.blocking(a, false))
+	f.Number = number
+	return f
 }
 
 // rule is a command "fail" that is in force.
@@ -109,6 +118,8 @@ func (r *rule) strikes(a Access) bool {
 // Fault is a fault of one request. Its zero value is no fault.
 type Fault struct {
 	Kind   string
+	Number int  // of the request, or 0 if schedules ignore it
+	Named  bool // a schedule has named the request by its content
 	by     time.Duration
 	limit  time.Duration // the time after which a late request fails; 0 if only the client sets one
 	healed <-chan struct{}

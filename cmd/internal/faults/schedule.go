@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
 // Schedule lists faults that each test suffers, although it has not asked for them. As text, it looks like
-// "3:lost-answer,7:late".
+// "delete:svc/1:gap,7:late".
 type Schedule []ScheduledFault
 
 // ScheduledFault is a fault of one request.
@@ -19,6 +20,8 @@ type ScheduledFault struct {
 	// Request is the number of the request. The first one after a reset has number 1.
 	Request int
 	Fault   string
+	// At names the request if Request is 0.
+	At Moment
 }
 
 // Kinds of maintenance that a schedule can do around a request.
@@ -28,6 +31,9 @@ const (
 	NoSpace       = "nospace"        // NOSPACE is raised
 	NoSpaceStored = "nospace-stored" // the write is stored, but answered with NOSPACE; the same as NoSpace unless the cluster is like etcd
 	Restored      = "restore"        // the write is undone by a restore that takes the revision back
+	LostLeader    = "lost-leader"    // the watchers are disconnected, and another member leads
+	Expired       = "expired"        // leases expire, as if their owners had been disconnected
+	Full          = "full"           // NOSPACE is raised until clients have compacted, defragmented and disarmed
 )
 
 // Traits of a request, which say what maintenance can do to it.
@@ -38,7 +44,7 @@ const (
 )
 
 // Maintenance lists the kinds of maintenance.
-var Maintenance = []string{Gap, NoSpace, Blocked, NoSpaceStored, Restored}
+var Maintenance = []string{Gap, NoSpace, Blocked, NoSpaceStored, Restored, LostLeader, Expired, Full}
 
 // Schedulable are the faults that a schedule may contain. A request that hangs is not among them, because it would take
 // real time.
@@ -57,15 +63,22 @@ const (
 // ParseSchedule parses the text of a schedule.
 func ParseSchedule(text string) (s Schedule, err error) {
 	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
-		number, kind, _ := strings.Cut(part, ":")
-		n, err := strconv.Atoi(number)
-		if err != nil || n < 1 || !slices.Contains(Schedulable, kind) {
-			return nil, fmt.Errorf("%q must be the number of a request, a colon, and one of %s", part, strings.Join(Schedulable, ", "))
+		colon := strings.LastIndex(part, ":")
+		request, f := part[:max(colon, 0)], ScheduledFault{Fault: part[colon+1:]}
+		valid := false
+		if n, err := strconv.Atoi(request); err == nil {
+			f.Request, valid = n, n > 0
+		} else {
+			f.At, valid = parseMoment(request)
 		}
-		if s.Has(n) {
-			return nil, fmt.Errorf("request %d has two faults; remove one", n)
+		if !valid || !slices.Contains(Schedulable, f.Fault) {
+			return nil, fmt.Errorf("%q must be the number of a request, a colon, and one of %s; "+
+				"a name such as put:KEY or delete:KEY#2 can replace the number", part, strings.Join(Schedulable, ", "))
 		}
-		s = append(s, ScheduledFault{n, kind})
+		if slices.ContainsFunc(s, func(other ScheduledFault) bool { return other.Request == f.Request && other.At == f.At }) {
+			return nil, fmt.Errorf("request %s has two faults; remove one", request)
+		}
+		s = append(s, f)
 	}
 	return s, nil
 }
@@ -83,17 +96,38 @@ func (s Schedule) Maintains() bool {
 func (s Schedule) String() string {
 	var parts []string
 	for _, f := range s {
-		parts = append(parts, fmt.Sprintf("%d:%s", f.Request, f.Fault))
+		if f.Request == 0 {
+			parts = append(parts, fmt.Sprintf("%s:%s", f.At, f.Fault))
+		} else {
+			parts = append(parts, fmt.Sprintf("%d:%s", f.Request, f.Fault))
+		}
 	}
 	return strings.Join(parts, ",")
 }
 
-// scheduled counts a request, and returns the fault that the schedule has for it.
-func (i *Injector) scheduled(a Access) Fault {
-	if a.From.Name() == SparedClient {
-		return Fault{}
+// count counts a request, and returns its number and the faults that name it.
+func (i *Injector) count(a Access) (number int, due Schedule) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.requests++
+	for _, f := range i.Schedule {
+		named := f.At.Matches(a.Op, EscapeKey(a.Key))
+		if named {
+			i.matches[f.At]++
+		}
+		if f.Request == i.requests || named && i.matches[f.At] == f.At.Nth {
+			due = append(due, f)
+		}
 	}
-	number := int(i.requests.Add(1))
+	return i.requests, due
+}
+
+// scheduled counts a request, and returns its number and the fault that the schedule has for it.
+func (i *Injector) scheduled(a Access) (int, Fault) {
+	if a.From.Name() == SparedClient {
+		return 0, Fault{}
+	}
+	number, due := i.count(a)
 	if i.Requested != nil {
 		i.Requested(number, a.Write)
 	}
@@ -104,17 +138,16 @@ func (i *Injector) scheduled(a Access) Fault {
 			}
 		}
 	}
-	for _, f := range i.Schedule {
-		switch {
-		case f.Request != number, f.Fault == verbs.LostAnswer && !a.Write:
-		case f.Fault == verbs.Compacted:
-			i.cancelWatchers(func(Access) bool { return true })
-		case f.Fault == Blocked:
-			i.Timeline.Note(a.Member, "is blocked for %v, as etcd is by a defragmentation", ScheduledBlock)
-			i.block(a.Member, blockage{until: time.Now().Add(ScheduledBlock), scheduled: true})
-		default:
-			return Fault{Kind: f.Fault, by: scheduledDelay}
+	for _, f := range due {
+		if !a.Write && (f.Fault == verbs.LostAnswer || f.Fault == Restored) {
+			continue
 		}
+		i.Traffic.Add(diagnosis.Fact{Kind: diagnosis.Struck, Fault: f.Fault})
+		if f.Fault != Blocked {
+			return number, Fault{Kind: f.Fault, Named: f.Request == 0, by: scheduledDelay}
+		}
+		i.Timeline.Note(a.Member, "is blocked for %v, as etcd is by a defragmentation", ScheduledBlock)
+		i.block(a.Member, blockage{until: time.Now().Add(ScheduledBlock), scheduled: true})
 	}
-	return Fault{}
+	return number, Fault{}
 }

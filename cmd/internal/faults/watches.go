@@ -9,13 +9,16 @@ import (
 	"slices"
 	"sync"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	grpcstatus "google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/server/inspect"
 )
 
 // watchStream is a client's stream of watches, on which a watcher can be canceled as if its revisions had been
@@ -32,8 +35,8 @@ type watchStream struct {
 
 	mu struct {
 		sync.Mutex
-		creating  []*pb.WatchCreateRequest // the member answers them in this order
-		watchers  map[int64]*pb.WatchCreateRequest
+		creating  []*pb.WatchCreateRequest  // the member answers them in this order
+		watchers  map[int64]*diagnosis.Fact // their starts
 		compacted map[int64]bool
 	}
 }
@@ -48,7 +51,7 @@ func (i *Injector) ServeWatches(
 	from Client, member string, stream grpc.ServerStream, handler func(grpc.ServerStream) error,
 ) error {
 	w := &watchStream{ServerStream: stream, faults: i, member: member, from: from, requests: make(chan watchRequest)}
-	w.mu.watchers, w.mu.compacted = map[int64]*pb.WatchCreateRequest{}, map[int64]bool{}
+	w.mu.watchers, w.mu.compacted = map[int64]*diagnosis.Fact{}, map[int64]bool{}
 	w.ctx, w.end = context.WithCancelCause(stream.Context())
 	defer w.end(nil)
 	if err := i.Gate.Pass(w.ctx, func() { i.setOpen(w, true) }); err != nil {
@@ -57,10 +60,46 @@ func (i *Injector) ServeWatches(
 	defer i.setOpen(w, false)
 	go w.receive() // ends when gRPC closes the stream, after the handler has returned
 	err := handler(w)
-	if context.Cause(w.ctx) == errBroken {
-		return errBroken
+	reason := ""
+	switch cause := context.Cause(w.ctx); {
+	case cause == errBroken:
+		err, reason = cause, diagnosis.ByConnection
+	case cause == rpctypes.ErrGRPCNoLeader:
+		err, reason = cause, diagnosis.ByElection
+	case i.Gate.Shut.Load():
+		reason = diagnosis.ByConnection
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(w.mu.watchers)) {
+		w.endedLocked(id, reason)
 	}
 	return err
+}
+
+// endedLocked records the end of a watcher. reason is empty unless a fault or a compaction has ended it.
+func (w *watchStream) endedLocked(id int64, reason string) {
+	end := *w.mu.watchers[id]
+	if end.Kind, end.Error = diagnosis.WatchEnd, reason; w.mu.compacted[id] {
+		end.Fault = verbs.Compacted
+	}
+	w.faults.Traffic.Add(end)
+	delete(w.mu.watchers, id)
+	delete(w.mu.compacted, id)
+}
+
+// Watches reports whether a client watches one of the keys. Without a key, any watcher counts.
+func (i *Injector) Watches(keys diagnosis.Keys) bool {
+	return slices.ContainsFunc(i.streams(), func(w *watchStream) bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		for _, start := range w.mu.watchers {
+			if len(keys.Key) == 0 || start.Overlaps(keys) {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // errBroken is what a client sees if its connection breaks.
@@ -70,14 +109,18 @@ func (w *watchStream) Context() context.Context { return w.ctx }
 
 // BreakWatches ends the streams of watches, except those of the spared client. It calls wait with a function that
 // reports whether they send no more events.
-func (i *Injector) BreakWatches(wait func(ended func() bool)) {
+func (i *Injector) BreakWatches(fault string, wait func(ended func() bool)) {
 	noted := map[Client]bool{}
 	wait(func() bool {
 		open := slices.DeleteFunc(i.streams(), func(w *watchStream) bool { return w.from.Name() == SparedClient })
 		for _, w := range open {
+			required := metadata.ValueFromIncomingContext(w.ctx, rpctypes.MetadataRequireLeaderKey)
+			if fault == LostLeader && slices.Contains(required, rpctypes.MetadataHasLeader) {
+				w.end(rpctypes.ErrGRPCNoLeader)
+			}
 			if w.end(errBroken); !noted[w.from] {
 				noted[w.from] = true
-				i.Timeline.Note(w.from.Name(), "its watches are disconnected [fault: %s]", Gap)
+				i.Timeline.Note(w.from.Name(), "its watches are disconnected [fault: %s]", fault)
 			}
 		}
 		return len(open) == 0
@@ -170,7 +213,12 @@ func (w *watchStream) responds(r *pb.WatchResponse) {
 		if w.mu.creating = w.mu.creating[1:]; r.Canceled {
 			return
 		}
-		if w.mu.watchers[id] = create; w.faults.next(w.access(create), true).Kind != "" {
+		start := diagnosis.Fact{
+			Kind: diagnosis.Watch, Client: w.from.Name(), Watcher: w.faults.watchers.Add(1), Current: r.GetHeader().GetRevision(),
+		}
+		start.Key, start.End, start.Revision = create.Key, create.RangeEnd, create.StartRevision
+		w.faults.Traffic.Add(start)
+		if w.mu.watchers[id] = &start; w.faults.next(w.access(&start), true).Kind != "" {
 			w.cancelLocked(id)
 		}
 	case r.Canceled && w.mu.watchers[id] != nil:
@@ -178,17 +226,18 @@ func (w *watchStream) responds(r *pb.WatchResponse) {
 		if w.mu.compacted[id] {
 			r.CompactRevision, note = cmp.Or(r.CompactRevision, r.GetHeader().GetRevision()), " [fault: compacted]"
 		}
-		if create := w.mu.watchers[id]; r.CompactRevision != 0 {
-			w.faults.Timeline.Note(w.from.Name(), "the watch of %s was canceled: revision %d is compacted%s",
-				inspect.RangeText(create.Key, create.RangeEnd), r.CompactRevision, note)
+		if r.CompactRevision == 0 {
+			w.endedLocked(id, "")
+			return
 		}
-		delete(w.mu.watchers, id)
-		delete(w.mu.compacted, id)
+		w.faults.Timeline.Note(w.from.Name(), "the watch of %s was canceled: the history before revision %d is compacted%s",
+			w.mu.watchers[id].Keys.Text(), r.CompactRevision, note)
+		w.endedLocked(id, diagnosis.ByCompaction)
 	}
 }
 
-func (w *watchStream) access(create *pb.WatchCreateRequest) Access {
-	return Access{From: w.from, Member: w.member, keys: []string{string(create.Key)}}
+func (w *watchStream) access(start *diagnosis.Fact) Access {
+	return Access{From: w.from, Member: w.member, keys: []string{string(start.Key)}}
 }
 
 func (w *watchStream) cancelLocked(id int64) {
@@ -196,6 +245,9 @@ func (w *watchStream) cancelLocked(id int64) {
 	cancel := &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}
 	go w.pass(watchRequest{message: &pb.WatchRequest{RequestUnion: cancel}})
 }
+
+// CancelWatchers cancels all open watchers, as if their revisions had been compacted.
+func (i *Injector) CancelWatchers() { i.cancelWatchers(func(Access) bool { return true }) }
 
 // cancelWatchers cancels the open watchers for which strikes returns true, as if their revisions had been compacted.
 func (i *Injector) cancelWatchers(strikes func(Access) bool) {

@@ -30,11 +30,12 @@ type Bubble struct {
 	ended    chan struct{}
 	realTime bool // see StartInRealTime; the speed then has no effect
 	// speed is a copy of the clock's speed for use outside of the bubble, as the bits of a float64.
-	speed   atomic.Uint64
-	held    atomic.Bool // set while virtual time is stopped; it then passes only for commands
-	holders holders
-	ticking sync.WaitGroup
-	hurry   chan struct{} // asks for quick ticks; goroutines of the bubble may send on it, too
+	speed    atomic.Uint64
+	held     atomic.Bool // set while virtual time is stopped; it then passes only for commands
+	holders  holders
+	sleepers sleepers
+	ticking  sync.WaitGroup
+	hurry    chan struct{} // asks for quick ticks; goroutines of the bubble may send on it, too
 
 	clock clock
 	// tasks counts the commands in progress. Time passes as fast as possible while there are any.
@@ -221,6 +222,7 @@ func (b *Bubble) tick() {
 			}
 			quick = quickTicks
 		case <-ticker.C:
+			b.wakeSleepers()
 			if quick--; quick == 0 {
 				ticker.Reset(tickInterval)
 			}

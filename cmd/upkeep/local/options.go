@@ -44,7 +44,7 @@ const usageFormat = `Usage:
 
   upkeep local --virtual --explore [flags] -- command
     Run a test command again and again, with faults and maintenance at its
-    requests, and report the smallest schedule of faults that breaks it.
+    requests, and report which of them break it, and why.
 
 Flags:
 %s
@@ -98,6 +98,8 @@ type options struct {
 	explore bool
 	runs    int
 	faults  []string
+	junit   string
+	env     []string // the values of --env
 	command []string // the command of exec or of --explore
 	args    []string // the whole command line
 
@@ -160,7 +162,11 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("seed", &o.seed, "With --virtual, determines the random faults. The same seed repeats them.")
 	f.Add("explore", &o.explore, "With --virtual, search for faults under which the command after -- fails. The default of --clock is then 0.")
 	f.Add("runs", &o.runs, "With --explore, number of schedules to try.")
-	f.Add("faults", o.setFaults, "With --explore, the faults to try, separated by commas. The default is all: "+strings.Join(faults.Schedulable, ", ")+".")
+	f.Add("faults", o.setFaults, "With --explore, the faults to try, separated by commas. A test that stops at "+
+		"their errors then counts as broken. The default is all: "+strings.Join(faults.Schedulable, ", ")+".")
+	f.Add("junit", &o.junit, "With --explore, also write the report to this file, as JUnit XML.")
+	f.Add("env", o.addEnv, "With exec or --explore, a further variable for the endpoints: a name, or a pattern such as "+
+		"'ETCD_URL=http://{host}:{port}' for the first member. The flag can be repeated.")
 	f.Add("instances", &o.instances, "With --virtual and --json, number of separate clusters, for parallel tests.")
 	f.Add("color", &o.color, "When to use colors: 'always', 'never', or 'auto' for terminals only.")
 	f.Add("follow", &o.follow, "With logs, keep printing new lines until the cluster stops.")
@@ -241,8 +247,12 @@ func (o *options) checkVirtual() error {
 		return errors.New("--end-with-parent needs --json")
 	case o.explore && len(o.command) == 0:
 		return errors.New("--explore needs a test command after --, such as: upkeep local --virtual --explore -- pytest")
-	case o.explore && (o.json || o.TLS):
-		return errors.New("--explore cannot be combined with --json or --tls")
+	case o.explore && o.json:
+		return errors.New("--explore cannot be combined with --json")
+	case o.given["junit"] && (!o.explore || o.junit == ""):
+		return errors.New("--junit needs --explore, and the name of a file")
+	case o.given["env"] && !o.explore && o.mode != "exec":
+		return errors.New("--env needs exec or --explore")
 	case o.given["runs"] && !o.explore:
 		return errors.New("--runs needs --explore")
 	case o.given["faults"] && !o.explore:

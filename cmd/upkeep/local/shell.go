@@ -1,6 +1,8 @@
 package local
 
 import (
+	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,7 +28,32 @@ var ofAnotherCluster = regexp.MustCompile(`^(ETCD|UPKEEP)CTL_(ENDPOINTS|DISCOVER
 // commandEnviron returns the whole environment for a command that uses the cluster.
 func (i *instance) commandEnviron() []string {
 	inherited := slices.DeleteFunc(os.Environ(), ofAnotherCluster.MatchString)
-	return slices.Concat(inherited, i.clientEnviron(), []string{controlVariable + "=" + i.url})
+	return slices.Concat(inherited, i.clientEnviron(), i.chosenEnviron(), []string{controlVariable + "=" + i.url})
+}
+
+var envSyntax = regexp.MustCompile(`^[A-Za-z_]\w*(=([^{}]|\{(host|port|endpoints)\})*)?$`)
+
+// addEnv parses a value of --env.
+func (o *options) addEnv(text string) error {
+	if !envSyntax.MatchString(text) {
+		return errors.New("write the name of a variable, or NAME=TEXT with {host}, {port} or {endpoints} in the text")
+	}
+	if !strings.Contains(text, "=") {
+		text += "={endpoints}"
+	}
+	o.env = append(o.env, text)
+	return nil
+}
+
+// chosenEnviron returns the variables of --env.
+func (i *instance) chosenEnviron() (environ []string) {
+	_, endpoints, _ := strings.Cut(i.clientEnviron()[0], "=")
+	host, port, _ := net.SplitHostPort(i.Endpoints()[0]) // a listener has returned this address
+	values := strings.NewReplacer("{endpoints}", endpoints, "{host}", host, "{port}", port)
+	for _, pattern := range i.w.env {
+		environ = append(environ, values.Replace(pattern))
+	}
+	return environ
 }
 
 // replacing adds an empty value for each variable of this process that is about another cluster. Clients ignore those.

@@ -1,13 +1,3 @@
-// Package explore searches for faults under which a test fails. It is the algorithm of `upkeep local --virtual --explore`:
-//
-//	no faults                            passes, and sends 9 requests
-//	4:late                               passes
-//	2:unavailable,5:lost-answer,8:late   fails
-//	5:lost-answer,8:late                 fails, so the first fault is not needed
-//	8:late                               passes, so the second one is needed
-//	5:lost-answer                        fails: this is the result
-//
-// Such random schedules alternate with those that do one kind of maintenance at one of its worst moments.
 package explore
 
 import (
@@ -16,156 +6,233 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
-
-// Outcome is the outcome of one run of the test.
-type Outcome struct {
-	// Failure says how the test has failed. It is empty if the test has passed.
-	Failure string
-	Output  string
-	// Writes has an element for each number of a request, which is true if that request was a write.
-	Writes []bool
-	// Traits contains the traits of the requests.
-	Traits map[Trait]bool
-}
-
-// Trait says that the request with a number has a trait, such as faults.Deletes.
-type Trait struct {
-	Request int
-	Name    string
-}
 
 // Search configures a search.
 type Search struct {
-	// Runs is the maximum number of schedules to try. Making a schedule smaller takes further runs.
+	// Runs is the maximum number of schedules to try. Confirming a finding takes further runs.
 	Runs int
 	Seed uint64
 	// Faults are the faults that schedules may contain.
 	Faults []string
-	// Run runs the test under a schedule. An error ends the search.
+	// Strict means that the user has chosen the faults, and so every failure is a finding.
+	Strict bool
+	// Run runs the command under a schedule. An error ends the search.
 	Run func(faults.Schedule) (Outcome, error)
+	// Progress is called for each schedule that was tried, with its number. It may be nil.
+	Progress func(int, Trial)
 }
 
-// Result is the result of a search.
-type Result struct {
-	Tried int
-	// Schedule is a schedule under which the test has failed, and from which no fault can be removed. It is nil if there is none.
+// Trial is a schedule that was tried.
+type Trial struct {
 	Schedule faults.Schedule
-	// Outcome is that of the schedule. Repeats is set if the test has also failed in a second run with this schedule.
-	Outcome Outcome
-	Repeats bool
+	Verdict  Verdict
+	Cause    diagnosis.Cause
+	// Excuse says why a correct program might have failed, too.
+	Excuse string
+	// Failure is that of the outcome, and Excerpt has a few lines of its output.
+	Failure string
+	Excerpt []string
+}
+
+// sameBug reports whether both trials are broken, and have the same cause.
+func (t Trial) sameBug(other Trial) bool {
+	return t.Verdict == Broken && other.Verdict == Broken &&
+		t.Cause.Rule == other.Cause.Rule && t.Cause.Subject == other.Cause.Subject
+}
+
+// search is a search in progress.
+type search struct {
+	Search
+	Result
+	plain  *baseline
+	random *rand.Rand
+	tried  map[string]bool
+}
+
+// ErrUnsteady is the error of a search whose command fails only sometimes without faults.
+var ErrUnsteady = errors.New("the command is unsteady: without any fault, it has passed and then failed")
+
+// Do runs the search. After an error, the result has the schedules that were tried until then.
+func (config Search) Do() (Result, error) {
+	s := &search{Search: config, tried: map[string]bool{}}
+	s.random = rand.New(rand.NewPCG(s.Seed, 0)) //nolint:gosec // the seed must repeat the search
+	err := s.learn()
+	if err == nil {
+		err = s.trySingles()
+	}
+	if err == nil {
+		err = s.tryCombinations()
+	}
+	if err == nil && !slices.ContainsFunc(s.Trials, func(t Trial) bool { return t.Verdict != Unexercised }) {
+		err = errors.New("none of the chosen faults applies to a request of the command")
+	}
+	return s.Result, err
+}
+
+// learn runs the command without faults.
+func (s *search) learn() error {
+	first, err := s.Run(nil)
+	switch {
+	case err != nil:
+		return err
+	case first.Failure != "":
+		return fmt.Errorf("%s\nthe command fails without any fault (%s); repair that first", Clip(first.Output), first.Failure)
+	case !first.HasRequests():
+		return errors.New("the command has sent no request; it must use the endpoints in ETCDCTL_ENDPOINTS, or start " +
+			"upkeep local --virtual --json; --env and --base-port offer the cluster in other ways")
+	}
+	second, err := s.runPlain()
+	if err == nil {
+		s.plain = newBaseline(first, second)
+		s.Advice = s.plain.advice()
+	}
+	return err
+}
+
+// runPlain runs the command without faults, after it has passed once.
+func (s *search) runPlain() (Outcome, error) {
+	o, err := s.Run(nil)
+	if err == nil && o.Failure != "" {
+		err = fmt.Errorf("%s\n%w (%s); repair that first", Clip(o.Output), ErrUnsteady, o.Failure)
+	}
+	return o, err
+}
+
+// trySingles tries one fault at a time. The silent ones get up to half of the runs before the others begin.
+func (s *search) trySingles() error {
+	var silent, others []candidate
+	for _, k := range kinds {
+		if !slices.Contains(s.Faults, k.fault) {
+			continue
+		}
+		found := k.candidates(s.plain, s.Strict, s.random)
+		s.Kinds = append(s.Kinds, KindResult{Fault: k.fault, Moments: len(found), Lack: k.lack})
+		if k.silent {
+			silent = append(silent, found...)
+		} else {
+			others = append(others, found...)
+		}
+	}
+	byTurn := func(a, b candidate) int { return a.turn - b.turn }
+	slices.SortStableFunc(silent, byTurn)
+	head := min(len(silent), (s.Runs+1)/2)
+	rest := slices.Concat(silent[head:], others)
+	slices.SortStableFunc(rest, byTurn)
+	for _, c := range slices.Concat(silent[:head], rest) {
+		if len(s.Trials) == s.Runs || s.isSettled(c) {
+			continue
+		}
+		if err := s.try(faults.Schedule{c.ScheduledFault}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isSettled reports whether the fault of a candidate has already broken all watchers or leases that it aims at.
+func (s *search) isSettled(c candidate) bool {
+	return len(c.targets) > 0 && !slices.ContainsFunc(c.targets, func(target string) bool {
+		return !slices.ContainsFunc(s.Trials, func(t Trial) bool {
+			return t.Verdict == Broken && t.Schedule[0].Fault == c.Fault && t.Cause.Subject == target
+		})
+	})
 }
 
 // mostFaults is the maximum number of faults in a schedule.
 const mostFaults = 3
 
-// Do runs the search.
-func (s Search) Do() (r Result, err error) {
-	plain, err := s.Run(nil)
-	switch {
-	case err != nil:
-		return r, err
-	case plain.Failure != "":
-		return r, fmt.Errorf("%s\nthe command fails without any fault (%s); repair that first", plain.Output, plain.Failure)
-	case len(plain.Writes) == 0:
-		return r, errors.New("the command has sent no request; it must use the endpoints in ETCDCTL_ENDPOINTS, or start upkeep local --virtual --json")
-	}
-	random := rand.New(rand.NewPCG(s.Seed, 0)) //nolint:gosec // the seed must repeat the search
-	possible := s.possible(plain)
-	if len(possible) == 0 {
-		return r, errors.New("none of the chosen faults applies to a request of the command")
-	}
-	tried, worst := map[string]bool{}, worstMoments(random, possible, plain)
-	// A short test has fewer schedules than there are runs, so the number of draws is limited, too.
-	for draws := 0; r.Tried < s.Runs && draws/100 < s.Runs; draws++ {
-		schedule := draw(random, possible)
-		if r.Tried%2 == 1 && len(worst) > 0 {
-			schedule, worst = faults.Schedule{worst[0]}, worst[1:]
+// tryCombinations combines faults that the command has survived, until there is a finding.
+func (s *search) tryCombinations() error {
+	var pool faults.Schedule
+	for _, t := range s.Trials {
+		if f := t.Schedule[0]; t.Verdict == Survived && s.plain.combines(f.Fault) {
+			pool = append(pool, f)
 		}
-		if tried[schedule.String()] {
+	}
+	// A short test has fewer schedules than there are runs, so the search ends if the draws only repeat themselves.
+	for repeats := 0; len(s.Trials) < s.Runs && len(s.Findings) == 0 && len(pool) > 1 && repeats < 1000; repeats++ {
+		drawn := s.random.Perm(len(pool))[:min(len(pool), 2+s.random.IntN(mostFaults-1))]
+		slices.Sort(drawn)
+		var schedule faults.Schedule
+		for _, i := range drawn {
+			if !slices.ContainsFunc(schedule, func(f faults.ScheduledFault) bool { return f.At == pool[i].At }) {
+				schedule = append(schedule, pool[i])
+			}
+		}
+		if s.tried[schedule.String()] {
 			continue
 		}
-		tried[schedule.String()] = true
-		r.Tried++
-		outcome, err := s.Run(schedule)
-		if err != nil {
-			return r, err
+		if err := s.try(schedule); err != nil {
+			return err
 		}
-		if outcome.Failure != "" {
-			r.Schedule, r.Outcome = schedule, outcome
-			return s.shrink(r)
-		}
+		repeats = 0
 	}
-	return r, nil
+	return nil
 }
 
-// possible returns every fault that can have an effect on a request of a run.
-func (s Search) possible(plain Outcome) (all []faults.ScheduledFault) {
-	for i, write := range plain.Writes {
-		for _, kind := range s.Faults {
-			switch {
-			case (kind == verbs.LostAnswer || kind == faults.Restored) && !write:
-			case (kind == faults.NoSpace || kind == faults.NoSpaceStored) && !plain.Traits[Trait{i + 1, faults.Grows}]:
-			default:
-				all = append(all, faults.ScheduledFault{Request: i + 1, Fault: kind})
-			}
-		}
+// try runs a schedule, and adds it to the result.
+func (s *search) try(schedule faults.Schedule) error {
+	s.tried[schedule.String()] = true
+	t, err := s.run(schedule)
+	isNew := t.Verdict == Broken && !slices.ContainsFunc(s.Findings, t.sameBug)
+	if isNew && err == nil {
+		t, err = s.shrink(t)
 	}
-	return all
+	if isNew && err == nil {
+		t.Verdict, err = s.confirm(t)
+	}
+	if err != nil {
+		return err
+	}
+	if isNew && t.Verdict == Broken {
+		s.Findings = append(s.Findings, t)
+	}
+	if s.Trials = append(s.Trials, t); s.Progress != nil {
+		s.Progress(len(s.Trials), t)
+	}
+	return nil
 }
 
-// worseWith lists the traits that make a moment worse for a kind of maintenance. Watchers suffer most, and one that has missed a deletion keeps
-// the key forever.
-var worseWith = map[string][]string{faults.Gap: {faults.Watched, faults.Deletes}, faults.Restored: {faults.Watched}}
-
-// worstMoments returns the maintenance among the possible faults, with the worst moments first. The kinds take turns.
-func worstMoments(random *rand.Rand, possible []faults.ScheduledFault, plain Outcome) []faults.ScheduledFault {
-	badness := func(f faults.ScheduledFault) (n int) {
-		for _, trait := range worseWith[f.Fault] {
-			if plain.Traits[Trait{f.Request, trait}] {
-				n++
-			}
-		}
-		return n
+func (s *search) run(schedule faults.Schedule) (Trial, error) {
+	o, err := s.Run(schedule)
+	if err != nil {
+		return Trial{}, err
 	}
-	order := slices.DeleteFunc(slices.Clone(possible), func(f faults.ScheduledFault) bool { return !slices.Contains(faults.Maintenance, f.Fault) })
-	random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
-	slices.SortStableFunc(order, func(a, b faults.ScheduledFault) int { return badness(b) - badness(a) })
-	turn, turns := map[faults.ScheduledFault]int{}, map[string]int{}
-	for _, f := range order {
-		turn[f] = turns[f.Fault]
-		turns[f.Fault]++
+	t := s.plain.judge(schedule, o)
+	if s.Strict && t.Verdict == Excused {
+		t.Verdict = Broken
 	}
-	slices.SortStableFunc(order, func(a, b faults.ScheduledFault) int { return turn[a] - turn[b] })
-	return order
+	return t, nil
 }
 
-// draw returns a random schedule.
-func draw(random *rand.Rand, possible []faults.ScheduledFault) (s faults.Schedule) {
-	for range 1 + random.IntN(mostFaults) {
-		if f := possible[random.IntN(len(possible))]; !s.Has(f.Request) {
-			s = append(s, f)
+// shrink removes a fault from the schedule of a trial if the others are enough. Each single fault was survived.
+func (s *search) shrink(t Trial) (Trial, error) {
+	for i := 0; i < len(t.Schedule) && len(t.Schedule) > 2; i++ {
+		smaller, err := s.run(slices.Delete(slices.Clone(t.Schedule), i, i+1))
+		if err != nil || smaller.Verdict == Broken {
+			return smaller, err
 		}
 	}
-	slices.SortFunc(s, func(a, b faults.ScheduledFault) int { return a.Request - b.Request })
-	return s
+	return t, nil
 }
 
-// shrink removes faults from the schedule of a result as long as the test still fails.
-func (s Search) shrink(r Result) (Result, error) {
-	for i := 0; i < len(r.Schedule) && len(r.Schedule) > 1; i++ {
-		smaller := slices.Delete(slices.Clone(r.Schedule), i, i+1)
-		outcome, err := s.Run(smaller)
-		if err != nil {
-			return r, err
+// confirm repeats a broken trial, in turns with runs without faults. It demands more repetitions if no rule explains
+// the failure, or if another failure has not repeated.
+func (s *search) confirm(t Trial) (Verdict, error) {
+	repetitions := 2
+	if t.Cause.Rule == diagnosis.Unexplained || len(s.with(Unsteady, "")) > 0 {
+		repetitions = 4
+	}
+	for range repetitions {
+		if _, err := s.runPlain(); err != nil {
+			return Unsteady, err
 		}
-		if outcome.Failure != "" {
-			r.Schedule, r.Outcome, i = smaller, outcome, -1
+		if again, err := s.run(t.Schedule); err != nil || again.Verdict != Broken {
+			return Unsteady, err
 		}
 	}
-	again, err := s.Run(r.Schedule)
-	r.Repeats = again.Failure != ""
-	return r, err
+	return Broken, nil
 }

@@ -1,72 +1,189 @@
 package explore
 
 import (
+	"encoding/xml"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 )
 
-// search explores a test with the given requests, which fails if the text of the schedule contains all causes.
-func search(seed uint64, writes []bool, causes ...string) (r Result, schedules []string, err error) {
+// traffic returns a test with requests such as "put:a". "watch:a" starts a watcher.
+func traffic(requests ...string) diagnosis.Test {
+	t := diagnosis.Test{{Kind: diagnosis.Began, LikeEtcd: true}}
+	for i, request := range requests {
+		op, key, _ := strings.Cut(request, ":")
+		f := diagnosis.Fact{Kind: diagnosis.Call, Number: i + 1, Applied: true}
+		f.Op, f.Write, f.Grows = op, op != "get", op == "put"
+		if op == "watch" {
+			f = diagnosis.Fact{Kind: diagnosis.Watch, Watcher: int64(i)}
+		}
+		f.Key = []byte(key)
+		t = append(t, f)
+	}
+	return t
+}
+
+// passing returns a run in which a fault has struck, and which ends a minute after its facts.
+func passing(t diagnosis.Test, more ...diagnosis.Fact) Outcome {
+	end := diagnosis.Test{{Kind: diagnosis.Struck}, {Kind: diagnosis.Ended, At: time.Time{}.Add(time.Minute)}}
+	return Outcome{Tests: []diagnosis.Test{slices.Concat(t, more, end)}}
+}
+
+func (o Outcome) failing(output string) Outcome {
+	o.Failure, o.Output = "exit status 1", output
+	return o
+}
+
+// explore explores a test that fails if the text of the schedule contains all causes.
+func explore(seed uint64, t diagnosis.Test, causes ...string) (r Result, schedules []string, err error) {
 	r, err = Search{Runs: 1000, Seed: seed, Faults: faults.Schedulable[:5], Run: func(s faults.Schedule) (Outcome, error) {
 		schedules = append(schedules, s.String())
 		if slices.ContainsFunc(causes, func(cause string) bool { return !strings.Contains(s.String(), cause) }) {
-			return Outcome{Writes: writes}, nil
+			return passing(t), nil
 		}
-		return Outcome{Failure: "failed", Output: s.String()}, nil
-	}}.Do()
+		return passing(t).failing(s.String()), nil
+	}, Strict: true}.Do()
 	return r, schedules, err
 }
 
 func TestSmallestSchedule(t *testing.T) {
-	writes := []bool{true, false, true, true}
-	for _, causes := range [][]string{{"3:lost-answer"}, {"1:late", "4:unavailable"}} {
+	for _, causes := range [][]string{{"put:c:lost-answer"}, {"put:a:late", "put:d:unavailable"}} {
 		for seed := range uint64(20) {
-			r, _, err := search(seed, writes, causes...)
-			if want := strings.Join(causes, ","); err != nil || r.Schedule.String() != want || r.Outcome.Output != want || !r.Repeats {
-				t.Errorf("seed %d: %+v, %v; want %s", seed, r, err, want)
+			r, _, err := explore(seed, traffic("put:a", "get:b", "put:c", "put:d"), causes...)
+			if err != nil || len(r.Findings) != 1 {
+				t.Fatalf("seed %d: %+v, %v", seed, r.Findings, err)
+			}
+			f := r.Findings[0]
+			got := slices.Sorted(strings.SplitSeq(f.Schedule.String(), ","))
+			if !slices.Equal(got, causes) || f.Excerpt[0] != f.Schedule.String() {
+				t.Errorf("seed %d: %+v; want %s", seed, f, causes)
 			}
 		}
 	}
 }
 
 func TestSeedRepeatsTheSearch(t *testing.T) {
-	writes := []bool{true, false}
-	r, first, err := search(1, writes, "2:lost-answer") // a read never loses its answer
-	if err != nil || r.Schedule != nil || r.Tried != 5+4+5*4 {
+	test := traffic("put:a", "get:b")
+	r, first, err := explore(1, test, "get:b:lost-answer") // a read never loses its answer
+	if err != nil || r.Findings != nil || len(r.Trials) != 4+3+4*3 {
 		t.Errorf("%+v, %v", r, err)
 	}
-	_, again, _ := search(1, writes, "2:lost-answer")
-	_, other, _ := search(2, writes, "2:lost-answer")
+	_, again, _ := explore(1, test, "get:b:lost-answer")
+	_, other, _ := explore(2, test, "get:b:lost-answer")
 	if !slices.Equal(first, again) || slices.Equal(first, other) {
 		t.Errorf("seed 1: %s\nseed 1: %s\nseed 2: %s", first, again, other)
 	}
 }
 
 func TestUnsuitableCommands(t *testing.T) {
-	if _, _, err := search(1, []bool{true}); err == nil || !strings.Contains(err.Error(), "fails without any fault") {
+	if _, _, err := explore(1, traffic("put:a")); err == nil || !strings.Contains(err.Error(), "fails without any fault") {
 		t.Error(err)
 	}
-	if _, _, err := search(1, nil, "1:late"); err == nil || !strings.Contains(err.Error(), "has sent no request") {
+	_, err := Search{Run: func(faults.Schedule) (Outcome, error) { return Outcome{}, nil }}.Do()
+	if err == nil || !strings.Contains(err.Error(), "has sent no request") {
 		t.Error(err)
 	}
 }
 
 // TestWorstMoments checks that a long test soon gets each kind of maintenance where it matters.
 func TestWorstMoments(t *testing.T) {
-	plain := Outcome{Writes: slices.Repeat([]bool{true}, 200), Traits: map[Trait]bool{
-		{30, faults.Deletes}: true, {72, faults.Deletes}: true, {72, faults.Watched}: true, {90, faults.Grows}: true,
-	}}
 	var tried []string
 	_, err := Search{Runs: 10, Faults: faults.Schedulable, Run: func(s faults.Schedule) (Outcome, error) {
 		tried = append(tried, s.String())
-		return plain, nil
+		requests, random := slices.Repeat([]string{"delete:a"}, 200), fmt.Sprint("lock/", len(tried))
+		requests[30], requests[71], requests[72], requests[90] = "delete:lock/x", "watch:"+random, "delete:"+random, "put:b"
+		return passing(traffic(requests...)), nil
 	}}.Do()
-	for _, want := range []string{"72:gap", "72:restore", "90:nospace", "90:nospace-stored"} {
-		if err != nil || !slices.Contains(tried, want) {
-			t.Errorf("no %s in %q: %v", want, tried, err)
+	if err != nil || tried[2] != "delete:lock/*#2:gap" {
+		t.Fatalf("%q: %v", tried, err)
+	}
+	for _, want := range []string{"delete:lock/*#2:restore", "put:b:nospace", "put:b:nospace-stored"} {
+		if !slices.Contains(tried, want) {
+			t.Errorf("no %s in %q", want, tried)
 		}
+	}
+}
+
+func canceled(key string) diagnosis.Fact {
+	f := diagnosis.Fact{Kind: diagnosis.WatchEnd, Error: diagnosis.ByCompaction}
+	f.Key = []byte(key)
+	return f
+}
+
+func TestVerdicts(t *testing.T) {
+	test := traffic("watch:a", "put:a")
+	put, lost, justCanceled := test[2], test[2], canceled("a")
+	lost.Error, justCanceled.At = "request timed out", time.Time{}.Add(time.Minute)
+	stale, plain := passing(test, canceled("a")), passing(test)
+	plain.Output = "1 connection"
+	for name, c := range map[string]struct {
+		fault   string
+		outcome Outcome
+		want    Verdict
+	}{
+		"stops at an error":    {"lost-answer", passing(test, lost).failing("oops"), Excused},
+		"next test repeats it": {"lost-answer", passing(test, lost, put).failing("put: request timed out"), Excused},
+		"wrong after a retry":  {"lost-answer", passing(test, lost, put).failing("2 connection\ngot 2"), Broken},
+		"stale":                {"gap", stale.failing("--- FAIL: TestCompacted\n  0.100s  a  compacted"), Broken},
+		"only logs":            {"gap", stale.failing("level=warn compacted\ngot 1, want 2"), Broken},
+		"logs and exits":       {"gap", stale.failing("2026/01/01 compacted\nexit status 1"), Excused},
+		"reports its watcher":  {"gap", stale.failing("the channel is closed"), Excused},
+		"fails at once":        {"gap", passing(test, justCanceled).failing("oops"), Excused},
+		"needs no watcher":     {"gap", stale, Survived},
+		"loses a lock":         {"expired", plain.failing("two holders"), Excused},
+		"is impatient":         {"late", plain.failing("too slow"), Excused},
+		"is spared":            {"expired", passing(test, diagnosis.Fact{Kind: diagnosis.Spared}), Unexercised},
+	} {
+		if got := newBaseline(plain, plain).judge(faults.Schedule{{Fault: c.fault}}, c.outcome); got.Verdict != c.want {
+			t.Errorf("%s: %+v, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestUnsteadyCommands(t *testing.T) {
+	for lastFailure, want := range map[int]error{3: nil, 4: ErrUnsteady} {
+		runs := 0
+		r, err := Search{Runs: 1, Faults: []string{"unavailable"}, Run: func(faults.Schedule) (Outcome, error) {
+			if runs++; runs >= 3 && runs <= lastFailure {
+				return passing(traffic("put:a")).failing(""), nil
+			}
+			return passing(traffic("put:a")), nil
+		}}.Do()
+		if !errors.Is(err, want) || r.Findings != nil || err == nil && !strings.HasPrefix(r.Report(nil), "unsteady") {
+			t.Errorf("%+v, %v", r, err)
+		}
+	}
+}
+
+// TestReport explores two watchers, each of which two faults break. The test then prints a megabyte.
+func TestReport(t *testing.T) {
+	test := traffic("watch:a", "watch:b", "put:a", "put:b")
+	output := strings.Repeat("error: <\x1b[31m\x00"+strings.Repeat("x", 100_000)+"\n", 10)
+	r, err := Search{Runs: 50, Faults: faults.Schedulable, Run: func(s faults.Schedule) (Outcome, error) {
+		if len(s) > 0 && (s[0].Fault == faults.Gap || s[0].Fault == faults.LostLeader) {
+			return passing(test, canceled(s[0].At.Key)).failing(output), nil
+		}
+		return passing(test), nil
+	}}.Do()
+	report := r.Report(faults.Schedule.String)
+	if err != nil || len(report) > 2000 || strings.Contains(report, "\x1b") {
+		t.Fatalf("%v\n%s", err, report)
+	}
+	for _, want := range []string{"gap, lost-leader: findings 1, 2\n", "not exercised  full: no test", "it: put:b:gap"} {
+		if !strings.Contains(report, want) {
+			t.Errorf("no %q in\n%s", want, report)
+		}
+	}
+	var suite junitSuite
+	text, err := r.JUnit(faults.Schedule.String, nil)
+	err = errors.Join(err, xml.Unmarshal(text, &suite))
+	if err != nil || len(suite.Cases) != len(faults.Schedulable) || suite.Failures != 2 || suite.Skipped != 2 {
+		t.Errorf("%v\n%s", err, text)
 	}
 }

@@ -1,0 +1,104 @@
+package explore
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+)
+
+// baseline describes the behavior of the command without faults.
+type baseline struct {
+	moments []moment
+	// steady contains the words that keys have in both runs. Other words are random, such as the ID of a lease.
+	steady map[string]bool
+	lines  map[string]bool // the shapes of the lines of the output
+	causes []diagnosis.Cause
+	// realTime is set if a delay costs real time.
+	realTime bool
+}
+
+func newBaseline(first, second Outcome) *baseline {
+	b := &baseline{steady: wordsOf(first), lines: map[string]bool{}, causes: append(first.Causes(), second.Causes()...)}
+	again := wordsOf(second)
+	for w := range b.steady {
+		b.steady[w] = again[w]
+	}
+	for line := range strings.Lines(first.Output + "\n" + second.Output) {
+		b.lines[shape(line)] = true
+	}
+	for _, t := range slices.Concat(first.Tests, second.Tests) {
+		found := b.momentsOf(t)
+		b.moments, b.realTime = append(b.moments, found...), b.realTime || len(found) > 0 && t[0].RealTime
+	}
+	return b
+}
+
+// word matches a word, or an escaped byte, which is never split.
+var word = regexp.MustCompile(`%[0-9A-F]{2}|[[:alnum:]]+`)
+
+// wordsOf returns the words in the keys of a run, in the forms that they have in schedules and in causes.
+func wordsOf(o Outcome) map[string]bool {
+	words := map[string]bool{}
+	for _, t := range o.Tests {
+		for _, f := range t {
+			text := strings.Join([]string{faults.EscapeKey(f.Key), f.Text(), f.Client}, " ")
+			for _, w := range word.FindAllString(text, -1) {
+				words[w] = true
+			}
+		}
+	}
+	return words
+}
+
+// pattern replaces the random part of a key or a subject with *.
+func (b *baseline) pattern(text string) string {
+	random := slices.DeleteFunc(word.FindAllStringIndex(text, -1), func(at []int) bool {
+		return b.steady[text[at[0]:at[1]]]
+	})
+	if len(random) == 0 {
+		return text
+	}
+	return text[:random[0][0]] + "*" + text[random[len(random)-1][1]:]
+}
+
+// newCauses returns the causes that the runs without faults do not have, with patterns as their subjects.
+func (b *baseline) newCauses(o Outcome) (causes []diagnosis.Cause) {
+	for _, c := range o.Causes() {
+		c.Subject = b.pattern(c.Subject)
+		same := func(old diagnosis.Cause) bool { return old.Rule == c.Rule && b.pattern(old.Subject) == c.Subject }
+		if c.Rule == diagnosis.GaveUp || !slices.ContainsFunc(b.causes, same) {
+			causes = append(causes, c)
+		}
+	}
+	return causes
+}
+
+// advice returns the mistakes that matter although the command has passed.
+func (b *baseline) advice() (advice []diagnosis.Cause) {
+	for _, rule := range []diagnosis.Rule{diagnosis.WatchLoop, diagnosis.LeftOut, diagnosis.AllAtOnce} {
+		if c, ok := find(b.causes, rule); ok {
+			advice = append(advice, c)
+		}
+	}
+	return advice
+}
+
+func find(causes []diagnosis.Cause, rules ...diagnosis.Rule) (diagnosis.Cause, bool) {
+	for _, c := range causes {
+		if slices.Contains(rules, c.Rule) {
+			return c, true
+		}
+	}
+	return diagnosis.Cause{}, false
+}
+
+func delays(fault string) bool { return fault == verbs.Late || fault == faults.Blocked }
+
+// combines reports whether a fault may share a schedule with others. Those that last or that take long may not.
+func (b *baseline) combines(fault string) bool {
+	return fault != faults.Full && fault != faults.Expired && !(b.realTime && delays(fault))
+}

@@ -1,0 +1,60 @@
+package explore
+
+import (
+	"encoding/xml"
+	"fmt"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+)
+
+type junitSuite struct {
+	XMLName  xml.Name    `xml:"testsuite"`
+	Name     string      `xml:"name,attr"`
+	Tests    int         `xml:"tests,attr"`
+	Failures int         `xml:"failures,attr"`
+	Errors   int         `xml:"errors,attr"`
+	Skipped  int         `xml:"skipped,attr"`
+	Cases    []junitCase `xml:"testcase"`
+}
+
+type junitCase struct {
+	Class   string        `xml:"classname,attr"`
+	Name    string        `xml:"name,attr"`
+	Failure *junitMessage `xml:"failure"`
+	Error   *junitMessage `xml:"error"`
+	Skipped *junitMessage `xml:"skipped"`
+}
+
+type junitMessage struct {
+	Message string `xml:"message,attr"`
+	Text    string `xml:",chardata"`
+}
+
+// JUnit returns the report as JUnit XML, with a test case for each kind of fault. ended is the error of the search.
+func (r Result) JUnit(repeat func(faults.Schedule) string, ended error) ([]byte, error) {
+	suite := junitSuite{Name: "upkeep.explore"}
+	for _, k := range r.Kinds {
+		c := junitCase{Class: suite.Name, Name: k.Fault}
+		switch verdict, detail := r.verdict(k); verdict {
+		case Survived:
+		case Broken:
+			found := r.findingsOf(k.Fault)
+			c.Failure = &junitMessage{Message: r.Findings[found[0]].Cause.Text}
+			for _, i := range found {
+				c.Failure.Text += r.Findings[i].describe(fmt.Sprint(i+1, ". "), repeat)
+			}
+			suite.Failures++
+		default:
+			c.Skipped = &junitMessage{Message: fmt.Sprintf("%s: %s", verdict, detail)}
+			suite.Skipped++
+		}
+		suite.Cases = append(suite.Cases, c)
+	}
+	if ended != nil {
+		problem := &junitMessage{Message: "the search is incomplete", Text: ended.Error()}
+		suite.Cases, suite.Errors = append(suite.Cases, junitCase{Class: suite.Name, Name: "search", Error: problem}), 1
+	}
+	suite.Tests = len(suite.Cases)
+	text, err := xml.MarshalIndent(suite, "", "  ")
+	return []byte(xml.Header + string(text) + "\n"), err
+}
