@@ -8,8 +8,8 @@ import (
 
 // Leased maps each key that has a lease to the fact that has written it.
 //
-// A key that was written under a condition counts as a lock, which another client may hold once the lease has expired.
-// Any other key counts as a registration, which its owner should write again.
+// A key that was written under a condition on itself counts as a lock, which another client may hold once the lease
+// has expired. Any other key counts as a registration, which its owner should write again.
 type Leased map[string]Fact
 
 // Follow applies the next fact of a test.

@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
@@ -32,25 +33,27 @@ const (
 
 // precede does the part of a fault that comes before its request, while other requests continue.
 func (o observer) precede(ctx context.Context, c *call, f faults.Fault, a faults.Access) {
+	delay := o.delayOf(ctx, c)
 	if o.expiryDue.Swap(false) {
 		o.traffic.Add(diagnosis.Fact{Kind: diagnosis.Struck, Fault: faults.Expired})
-		o.expire(ctx, c)
+		o.expire(delay)
 	}
 	switch f.Kind {
 	case faults.Gap, faults.LostLeader, faults.Restored, verbs.Compacted:
 		if f.Named && a.Write {
-			o.delay(ctx, c, watcherTime, func() bool { return o.injector.Watches(a.Keys) })
-			o.delay(ctx, c, quietTime, func() bool { return false })
+			delay(watcherTime, func() bool { return o.injector.Watches(a.Keys) })
+			delay(quietTime, never)
 		}
 		if f.Kind == verbs.Compacted {
 			o.injector.CancelWatchers()
+			time.Sleep(time.Millisecond) // virtual members cancel them before time passes
 		}
 	case faults.Expired:
 		if a.Op == "put" && a.Lease != 0 { // its client begins to renew the lease only after the answer
 			o.spare(faults.Expired)
 			o.expiryDue.Store(true)
 		} else {
-			o.expire(ctx, c)
+			o.expire(delay)
 		}
 	case faults.Full:
 		o.fill()
@@ -62,14 +65,22 @@ func (o observer) precede(ctx context.Context, c *call, f faults.Fault, a faults
 	}
 }
 
-// delay delays a call until condition returns true, for at most limit in real time, and at most half of its timeout.
-func (o observer) delay(ctx context.Context, c *call, limit time.Duration, condition func() bool) {
+// delayFunc delays a call until condition returns true, for at most limit in real time.
+type delayFunc func(limit time.Duration, condition func() bool)
+
+func never() bool { return false }
+
+// delayOf returns the function that delays a call. All delays together use at most half of the call's timeout.
+func (o observer) delayOf(ctx context.Context, c *call) delayFunc {
+	end := virtualtime.Real() + time.Minute
 	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/2)
+		end = virtualtime.Real() + time.Until(deadline)/2
 	}
-	c.answered() // a frozen clock must not run meanwhile
-	defer c.resume(&o.bubble.Calls)
-	o.bubble.AwaitReal(ctx, limit, condition)
+	return func(limit time.Duration, condition func() bool) {
+		c.answered() // a frozen clock must not run meanwhile
+		defer c.resume(&o.bubble.Calls)
+		o.bubble.AwaitReal(ctx, min(limit, end-virtualtime.Real()), condition)
+	}
 }
 
 // spare records that a fault of the schedule is impossible.

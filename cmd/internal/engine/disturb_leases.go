@@ -15,10 +15,10 @@ import (
 //
 // Clients run in real time, so waiting for the TTL would exceed the timeouts of most tests. expire produces the result
 // at once: the lease and its keys are gone, and the owner gets the answer that it would get after such an outage.
-func (o observer) expire(ctx context.Context, c *call) {
+func (o observer) expire(delay delayFunc) {
 	var leases map[int64]bool
 	var registrations int
-	o.delay(ctx, c, slowRenewal, func() (complete bool) {
+	delay(slowRenewal, func() (complete bool) {
 		leases, registrations, complete = o.leasesToExpire()
 		return complete && len(leases) > 0
 	})
@@ -43,11 +43,15 @@ func (o observer) expire(ctx context.Context, c *call) {
 		o.spare(faults.Expired)
 		return
 	}
-	o.delay(ctx, c, diagnosis.RecoveryTime, func() bool {
+	since := func() diagnosis.Test {
 		facts := o.traffic.Test()
-		return len(facts) < before || len(facts[before:].Leased()) >= registrations // a reset may have intervened
-	})
-	o.delay(ctx, c, quietTime, func() bool { return false })
+		return facts[min(before, len(facts)):] // a reset may have intervened
+	}
+	recovered := func() bool { return len(since().Leased()) >= registrations }
+	// An owner without an open stream is notified only at its next renewal.
+	delay(diagnosis.RecoveryTime, func() bool { return recovered() || since().Has(diagnosis.Refused) })
+	delay(diagnosis.RecoveryTime, recovered)
+	delay(quietTime, never)
 }
 
 // leasesToExpire returns the leases of registrations that their clients renew, and the number of their keys. If there

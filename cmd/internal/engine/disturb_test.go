@@ -126,7 +126,8 @@ func TestScheduledExpiry(t *testing.T) {
 		grant := func() clientv3.LeaseID { return must(client.Grant(request(t), 3600)).ID }
 		put(t, client, "unrenewed", clientv3.WithLease(grant()))
 		lease := grant()
-		put(t, client, "k", clientv3.WithLease(lease))
+		aboutAnother := clientv3.Compare(clientv3.Version("group"), "=", 0) // so k is no lock
+		must(client.Txn(request(t)).If(aboutAnother).Then(clientv3.OpPut("k", "", clientv3.WithLease(lease))).Commit())
 		renewals := must(client.KeepAlive(request(t), lease))
 		<-renewals
 		read := make(chan error)

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	grpcstatus "google.golang.org/grpc/status"
@@ -54,11 +55,15 @@ func (c *Cluster) recordChanges(change diagnosis.Fact, request, response any) {
 		if result.GetSucceeded() {
 			executed = txn.Success
 		}
-		change.Conditional = change.Conditional || len(txn.Compare) > 0
 		for i, part := range result.GetResponses() {
-			if deleted := part.GetResponseDeleteRange(); deleted == nil || deleted.Deleted > 0 {
-				c.recordChanges(change, history.Operation(executed[i]), part.GetResponseTxn())
+			if deleted := part.GetResponseDeleteRange(); deleted != nil && deleted.Deleted == 0 {
+				continue
 			}
+			own, put := change, diagnosis.Keys{Key: executed[i].GetRequestPut().GetKey()}
+			own.Conditional = change.Conditional || slices.ContainsFunc(txn.Compare, func(c *pb.Compare) bool {
+				return put.Key == nil || put.Overlaps(diagnosis.Keys{Key: c.Key, End: c.RangeEnd})
+			})
+			c.recordChanges(own, history.Operation(executed[i]), part.GetResponseTxn())
 		}
 		return
 	}
