@@ -203,7 +203,10 @@ func (s *search) run(schedule faults.Schedule) (Trial, error) {
 	}
 	t := s.plain.judge(schedule, o)
 	if s.Strict && t.Verdict == Excused {
-		t.Verdict = Broken
+		t.Verdict, t.Cause.Subject = Broken, t.Excuse // one finding for all requests at which the tests stop
+		if t.Cause.Rule == diagnosis.Unexplained {
+			t.Cause.Text = t.Excuse
+		}
 	}
 	return t, nil
 }

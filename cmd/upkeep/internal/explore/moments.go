@@ -186,7 +186,7 @@ func (k kind) candidates(b *baseline, chosen bool, random *rand.Rand) (all []can
 			if m.Lease == 0 {
 				c.targets = m.registrations
 			}
-		case faults.Full: // a program may start its job only when a write fails
+		case faults.Full, faults.NoSpaceStored: // any put will do, for example if its error starts a job
 			c.harm = 2*c.harm + rank(chosen && m.Grows)
 		}
 		// A test that polls has hundreds of equal reads, and the first two stand for all.
