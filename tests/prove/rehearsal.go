@@ -21,6 +21,18 @@ func rehearsalMutations() []mutation {
 		mutated: ``,
 		tests:   []suite{{"cmd/internal/engine", "TestScheduledGap"}},
 	}, {
+		what:    "rehearsal: a disarm ends NOSPACE although a member is full",
+		file:    "cmd/internal/engine/disturb_space.go",
+		old:     ` || a.Grows && len(s.state.Full) > 0`,
+		mutated: ` || false`,
+		tests:   []suite{{"cmd/internal/engine", "TestScheduledFullCluster"}},
+	}, {
+		what:    "rehearsal: a test that prints an injected error is accused",
+		file:    "cmd/upkeep/internal/explore/judge.go",
+		old:     ` || quotesError(o, said)`,
+		mutated: ``,
+		tests:   []suite{{"cmd/upkeep/internal/explore", "TestVerdicts"}},
+	}, {
 		what:    "rehearsal: a copy keeps the policy for backups",
 		file:    "cmd/internal/engine/source.go",
 		old:     `state.Policy.Backup, state.Policy.Members = nil, nil`,

@@ -184,6 +184,9 @@ func (s *search) try(schedule faults.Schedule) error {
 	if isNew && err == nil {
 		t.Verdict, err = s.confirm(t)
 	}
+	if t.Verdict == Unsteady && err == nil {
+		_, err = s.runPlain() // the command may have stopped working altogether
+	}
 	if err != nil {
 		return err
 	}

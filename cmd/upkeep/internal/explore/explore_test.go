@@ -161,6 +161,19 @@ func TestUnsteadyCommands(t *testing.T) {
 	}
 }
 
+func TestCommandStopsWorking(t *testing.T) {
+	runs := 0
+	_, err := Search{Runs: 50, Faults: faults.Schedulable, Run: func(faults.Schedule) (Outcome, error) {
+		if runs++; runs > 2 {
+			return Outcome{}.failing("no such file"), nil
+		}
+		return passing(traffic("put:a")), nil
+	}}.Do()
+	if !errors.Is(err, ErrUnsteady) {
+		t.Error(err)
+	}
+}
+
 // TestReport explores two watchers, each of which two faults break. The test then prints a megabyte.
 func TestReport(t *testing.T) {
 	test := traffic("watch:a", "watch:b", "put:a", "put:b")
