@@ -32,7 +32,8 @@ func TestExplore(t *testing.T) {
 	for name, prepare := range map[string]string{"offered cluster": "", "own cluster": ownCluster} {
 		script := strings.Replace(counter, "PREPARE", prepare, 1)
 		out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--faults=late,lost-answer,unavailable", "--", "sh", "-c", script, t.TempDir()).CombinedOutput()
-		repeat := regexp.MustCompile(`(?s)it's written twice.*To repeat it:\s+(UPKEEP_FAULTS=put:k:lost-answer upkeep .*?)\n\nupkeep local: `).FindSubmatch(out)
+		repeat := regexp.MustCompile(`(?s)it's written twice.*To repeat it:\s+` +
+			`(UPKEEP_FAULTS=put:k:lost-answer upkeep .*?)\n\nupkeep local: `).FindSubmatch(out)
 		if err == nil || repeat == nil || prepare == "" && !strings.Contains(string(out), "[fault: lost-answer; it was applied]") {
 			t.Fatalf("%s: %v\n%s", name, err, out)
 		}

@@ -35,7 +35,7 @@ func TestRules(t *testing.T) {
 	gap := slices.Concat(away, retry)
 	expiry := Test{change(Expired, 0, 5), change(Refused, 0, 5)}
 	registered, put := change(Written, 2, 5), call("put", "k", "")
-	timeout := call("put", "k", "request timed out")
+	read, timeout := call("get", "a", ""), call("put", "k", "request timed out")
 	blocked := timeout.but(func(f *Fact) { f.Fault, f.OwnEndpoints = "blocked", true })
 	atSecond := func(f *Fact) { f.Member = "m2" }
 	full, compact, disarm := Fact{Kind: Filled, Members: members}, call("compact", "", ""), call("disarm", "", "")
@@ -73,7 +73,7 @@ func TestRules(t *testing.T) {
 		"moves on":      {nil, Test{blocked, blocked, blocked, timeout.but(atSecond)}, GaveUp, ""},
 		"ends early":    {nil, Test{call("get", "k", "has been compacted")}, LostRevision, "did not start over"},
 		"only cleans":   {nil, Test{call("delete", "a", ""), refused}, GaveUp, ""},
-		"stops halfway": {Test{call("get", "a", ""), call("delete", "a", "")}, Test{refused, call("get", "a", "")}, HalfDone, ""},
+		"stops halfway": {nil, Test{read, call("delete", "a", ""), refused, read}, HalfDone, ""},
 
 		"recovers":         {nil, Test{full, compact, first, disarm, second}, Unexplained, ""},
 		"only disarms":     {nil, Test{full, disarm}, Unexplained, ""},

@@ -214,7 +214,8 @@ func (w *watchStream) responds(r *pb.WatchResponse) {
 			return
 		}
 		start := diagnosis.Fact{
-			Kind: diagnosis.Watch, Client: w.from.Name(), Watcher: w.faults.watchers.Add(1), Current: r.GetHeader().GetRevision(),
+			Kind: diagnosis.Watch, Client: w.from.Name(), Watcher: w.faults.watchers.Add(1),
+			Current: r.GetHeader().GetRevision(),
 		}
 		start.Key, start.End, start.Revision = create.Key, create.RangeEnd, create.StartRevision
 		w.faults.Traffic.Add(start)

@@ -25,10 +25,17 @@ const (
 // mayImport lists, for each part of the code, the other parts that its packages may import. A part is a directory with
 // its subdirectories, except for those that are listed as parts themselves. Every package must belong to a part.
 var mayImport = map[string][]string{
-	"proto":                {"proto"},
-	"cmd/internal/engine":  {"proto", "cmd/internal/diagnosis", "cmd/internal/faults", "cmd/internal/history", "cmd/internal/vclock", "internal/machine", "internal/recording", "cmd/internal/statustable", "internal/virtualtime", "backend", "raftnode", "server", "snapshot", "cmd/upkeep/verbs"},
+	"proto": {"proto"},
+	"cmd/internal/engine": {
+		"proto", "cmd/internal/diagnosis", "cmd/internal/faults", "cmd/internal/history", "cmd/internal/vclock",
+		"internal/machine", "internal/recording", "cmd/internal/statustable", "internal/virtualtime", "backend",
+		"raftnode", "server", "snapshot", "cmd/upkeep/verbs",
+	},
+	"cmd/internal/faults": {
+		"proto", "raftnode", "server/inspect", "cmd/upkeep/verbs", "cmd/internal/vclock", "cmd/internal/history",
+		"cmd/internal/diagnosis",
+	},
 	"cmd/internal/vclock":  {"internal/virtualtime"},
-	"cmd/internal/faults":  {"proto", "raftnode", "server/inspect", "cmd/upkeep/verbs", "cmd/internal/vclock", "cmd/internal/history", "cmd/internal/diagnosis"},
 	"cmd/internal/history": {"proto", "raftnode", "server/inspect"},
 	"cmd/internal/localcluster": {
 		"proto", "server", "cmd/internal/engine", "cmd/internal/statustable", "cmd/internal/subprocess",

@@ -1,4 +1,4 @@
-// Package explore searches for faults under which a test command fails. It is the algorithm of `upkeep local --explore`:
+// Package explore searches for faults under which a test command fails, for `upkeep local --explore`:
 //
 //	no faults, twice         passes; the traffic shows where each fault can do harm (moments.go)
 //	delete:svc/1:gap         fails, and the traffic shows a watcher that was not started again

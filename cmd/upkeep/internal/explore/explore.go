@@ -79,7 +79,8 @@ func (s *search) learn() error {
 	case err != nil:
 		return err
 	case first.Failure != "":
-		return fmt.Errorf("%s\nthe command fails without any fault (%s); repair that first", Clip(first.Output), first.Failure)
+		return fmt.Errorf("%s\nthe command fails without any fault (%s); repair that first",
+			Clip(first.Output), first.Failure)
 	case !first.HasRequests():
 		return errors.New("the command has sent no request; it must use the endpoints in ETCDCTL_ENDPOINTS, or start " +
 			"upkeep local --virtual --json; --env and --base-port offer the cluster in other ways")
