@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/shrink"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 )
 
@@ -156,7 +157,7 @@ func (r round) shrunk(t *testing.T, steps []step) string {
 		return ""
 	}
 	var last error
-	short := shrink(steps, time.Now().Add(limit), func(part []step) bool {
+	short := shrink.Steps(steps, time.Now().Add(limit), func(part []step) bool {
 		if err := r.again(t, part); err != nil {
 			last = err
 			return true

@@ -1,0 +1,146 @@
+package stories
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+)
+
+// grammar lists the replacements for each symbol. Semicolons separate steps. Each episode begins and ends with a
+// healthy cluster that m1 leads, because the winner of an election is a matter of chance.
+//
+// The generator adds <any> for a member, <this> for a member that stays the same in an episode, and <n> for a number.
+var grammar = map[string][]string{
+	"by":       {"", "", "json"},
+	"key":      {"a", "b", "c"},
+	"follower": {"2", "3"},
+	"write":    {"put <key> <n>", "put <key> <n>", "delete <key>", "create <key> <n>", "grant 600", "attach", "revoke"},
+	"read":     {"get", "get", "peek", "past", "status", "health", "metrics", "alarms", "list", "renew", "ttl", "save"},
+	"request":  {"<write>", "<read>"},
+	"upkeep":   {"compact", "compact physical", "defragment"},
+	"command":  {"/compact", "/defrag", "/defrag?member=<any>", "/snapshot", "/status", "/timeline", "/advance?by=1s"},
+	"step": {
+		"m<any> <by> <write>", "m<any> <by> <write>", "m<any> <by> <read>", "m<any> <by> <read>",
+		"m<any> <by> <upkeep>", "m<any> <by> watch", "<command>",
+	},
+	"steps":   {"<step>", "<step>; <step>", "<step>; <step>; <step>"},
+	"glance":  {"m<this> <by> briefly <request>"},
+	"shrink":  {"m1 <by> compact", "m1 <by> compact physical", "/compact"},
+	"rewrite": {"m1 <by> defragment", "/defrag?member=1", "/defrag"},
+	"fault":   {"lost-answer", "unavailable", "too-many-requests", "compacted"},
+	"end":     {"kill", "stop"},
+	"calm":    {"/advance?by=500ms"},
+
+	"episode": {
+		"<steps>; <steps>",
+		"m1 put a <n>; m1 put b <n>; m<any> <by> watch 2; <step>; m1 events",
+		"m1 put a <n>; m1 put b <n>; m<any> <by> watch 2; <shrink>; m1 events",
+		"m1 revoke; m<any> <by> grant 3; m1 attach; /advance?until=key-gone&key=k/leased; <steps>",
+		"/alarm/nospace; <steps>; /disarm",
+		"/alarm/corrupt; m<any> <by> <request>; m<any> <by> <request>; /disarm",
+		"/defrag?member=<this>&by=4s; <glance>; <glance>; /advance?until=idle; <calm>",
+		"/snapshot; <steps>; m1 events; /restore; /lead/1",
+		"/snapshot; <step>; m1 events; /restore?bump=1000; /lead/1",
+		"m1 events; /restart/<any>; /lead/1; <calm>",
+		"/fail/<fault>; m<any> <by> <request>; m<any> <by> <request>; /heal",
+		"/disconnect?client=c; <glance>; /heal",
+		"/isolate?client=c; m<any> <by> briefly <read>; /heal",
+		"/crash?client=c; <glance>; /client?name=c",
+		"m1 put a <n>; /expect?key=k/a; <steps>; /check",
+		"m1 events; /reset; /lead/1; /client?name=c",
+		"m<any> <by> during <command>",
+	},
+	"episode of three": {
+		"m1 events; /<end>/1; m<follower> <by> <request>; /lead/2; m<any> <by> <request>; /start/1; <calm>; /lead/1",
+		"m1 events; /kill/1; m<follower> <by> <write>; /lead/2; /start/1; <calm>; /lead/1",
+		"/pause/1; m<follower> <by> <read>; /lead/2; m3 <by> <request>; /resume/1; <calm>; /lead/1",
+		"/cut/1; m<any> <by> <request>; /lead/2; /join/1; <calm>; /lead/1",
+		"/cut/3; m1 <by> <write>; m3 <by> <read>; /heal; /lead/1; m3 get",
+		"m1 events; /<end>/3; <steps>; /start/3; <calm>",
+		"m1 events; /kill/2; /kill/3; /advance?by=3s; m1 <by> <request>; /start/2; /start/3; <calm>; /lead/1",
+		"/lead/<follower>; <steps>; /lead/1",
+		"m1 events; /kill/3; m1 briefly move 3; m1 <by> <request>; /advance?by=2s; /start/3; <calm>; /lead/1",
+		"/slow-link/1?to=2&by=20ms; m<any> <by> <write>; m2 <by> get; /heal",
+		"/narrow-link/3?rate=100000; m<any> <by> <write>; m3 <by> get; /heal",
+	},
+	// A story has at most one of the following episodes, as its last one.
+	"finale": {
+		"m1 churn; <shrink>; <rewrite>; m1 size",
+		"m1 fill; m1 size; <calm>; m<any> <by> <request>; m1 clear; /compact; <calm>; <rewrite>; /disarm; " +
+			"m1 <by> <write>; <calm>; m1 alarms",
+		"m1 load 7; m1 large; m1 clear; /compact; <rewrite>; /disarm; m1 large; <calm>; m1 alarms; <step>",
+		"m1 load 3; m<this> stall; m<this> <by> briefly <upkeep>; <glance>; m1 finish; <calm>",
+		"m1 load 3; m<this> stall; m<this> <by> briefly defragment; <glance>; <glance>; m1 finish; <calm>",
+	},
+	"finale of three": {"/add/learner; <step>; /promote/4; <step>; /remove/4"},
+}
+
+var symbol = regexp.MustCompile(`<[a-z ]+>`)
+
+type generator struct {
+	*rand.Rand
+	members, this int
+}
+
+// generate returns the story for a seed.
+func generate(seed uint64) story {
+	g := generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+	g.members = 1 + 2*g.IntN(2)
+	s := story{fmt.Sprint("members ", g.members)}
+	parts := []string{"m1 grant 600; <steps>", "<episode>; <step>", "<episode>; <step>"}
+	if g.IntN(4) == 0 {
+		parts[2] = "<finale>"
+	}
+	for _, part := range append(parts, "m<any> <by> get; m1 events") {
+		g.this = 1 + g.IntN(g.members)
+		for step := range strings.SplitSeq(g.expand(part), ";") {
+			s = append(s, strings.Join(strings.Fields(step), " "))
+		}
+	}
+	return s
+}
+
+func (g *generator) expand(text string) string {
+	return symbol.ReplaceAllStringFunc(text, func(name string) string {
+		switch name = strings.Trim(name, "<>"); name {
+		case "any":
+			return strconv.Itoa(1 + g.IntN(g.members))
+		case "this":
+			return strconv.Itoa(g.this)
+		case "n":
+			return strconv.Itoa(g.IntN(100))
+		}
+		choices := grammar[name]
+		if more := grammar[name+" of three"]; g.members == 3 {
+			choices = slices.Concat(choices, more, more)
+		}
+		return g.expand(choices[g.IntN(len(choices))])
+	})
+}
+
+func TestStoriesUseEverything(t *testing.T) {
+	// docs/compatibility.md lists an emptied directory as not reproduced.
+	used := map[string]bool{"/wipe": true}
+	word := regexp.MustCompile(`/?[a-z-]+`)
+	for seed := range uint64(500) {
+		for _, w := range word.FindAllString(strings.Join(generate(seed), " "), -1) {
+			used[w] = true
+		}
+	}
+	for _, v := range verbs.Table {
+		if !v.Virtual && !used["/"+v.Name] {
+			t.Errorf("no story has the command %s", v.Name)
+		}
+	}
+	for name := range actions {
+		if !used[name] {
+			t.Errorf("no story has the action %s", name)
+		}
+	}
+}
