@@ -211,6 +211,16 @@ func (p *pipeline) freezeLocked() {
 	p.kick()
 }
 
+// hurry makes the open batch due.
+func (p *pipeline) hurry() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.open.entries > 0 {
+		p.mu.wantSeal = true
+		p.kick()
+	}
+}
+
 // flush waits until all entries that were sealed before the call are durable. The apply goroutine
 // must not call flush between Begin and Commit.
 func (p *pipeline) flush(ctx context.Context) error {

@@ -73,6 +73,9 @@ const roomTimeout = 4 * time.Second
 // Run decides whether the cluster can continue without this member.
 func (g *Guard) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
 	cost := quota.Cost(req)
+	if limit := g.Limit.Bytes(); cost > 0 && limit >= 0 {
+		g.Backend.CommitNear(limit)
+	}
 	if cost > 0 && g.Log.Alarms.Check(req) == nil && !g.Backend.AwaitRoom(ctx, cost, roomTimeout) {
 		return cmp.Or(ctx.Err(), raftnode.ErrTooManyRequests)
 	}
@@ -90,6 +93,9 @@ func (g *Guard) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
 	}
 	return nil
 }
+
+// Raise raises the alarm for the quota, if due still returns true when this member has caught up.
+func (g *Guard) Raise(ctx context.Context, due func() bool) { g.raiseForQuota(ctx, due) }
 
 func (g *Guard) raiseForQuota(ctx context.Context, due func() bool) (ok bool) {
 	return g.raise(ctx, due, g.outgrown, "message exceeded backend quota; raising alarm",
