@@ -5,7 +5,7 @@ export type { Duration, Member } from './verbs';
 /** The cluster has not started, or has refused a command. */
 export class UpkeepError extends Error {}
 
-/** The command is not possible with this cluster, for example on processes of etcd. withCluster then skips the test. */
+/** The command is not possible with this cluster. withCluster then skips the test, or fails it under Jest. */
 export class UnsupportedError extends UpkeepError {}
 
 export interface LikeOption {

@@ -44,10 +44,13 @@ function withTimeline(thrown, timeline) {
   return error;
 }
 
-// skip skips the running test. Jest cannot do that, so the test passes with a warning.
-function skip(context, name, reason) {
-  if (typeof context?.skip === 'function') context.skip(reason);
-  else console.warn(`SKIPPED ${name}: ${reason}`);
+// skip skips the running test. Jest cannot do that, and would report it as passed. So there it fails.
+function skip(context, reason) {
+  if (typeof context?.skip !== 'function') {
+    throw new UnsupportedError(`${reason}\nThis runner cannot skip a running test. To skip it on etcd, `
+      + 'declare it with (process.env.UPKEEP_ETCD ? test.skip : test).');
+  }
+  context.skip(reason);
 }
 
 function withCluster(body, { flags: further = [], like } = {}) {
@@ -60,7 +63,7 @@ function withCluster(body, { flags: further = [], like } = {}) {
       await body(cluster, ...args);
       await cluster.check();
     } catch (thrown) {
-      if (thrown instanceof UnsupportedError) return skip(args[0], name, thrown.message);
+      if (thrown instanceof UnsupportedError) return skip(args[0], thrown.message);
       if (thrown?.code === 'VITEST_PENDING') throw thrown; // the test has skipped itself
       throw withTimeline(thrown, await cluster.timeline(name).catch(err => `There is no timeline: ${err.message}`));
     } finally {
