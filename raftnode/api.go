@@ -30,6 +30,8 @@ var (
 	ErrTimeoutWaitApplied = errors.New("raftnode: request timed out, waiting for the applied index took too long")
 	// ErrLeaderChanged means that the log of a new leader does not contain the proposal. It was not applied and never will be.
 	ErrLeaderChanged = errors.New("raftnode: leader changed")
+	// ErrTransferring means that this leader is handing over, and has refused the proposal; see Config.ProposesOnce.
+	ErrTransferring = errors.New("raftnode: leadership is being transferred")
 	// ErrNotProposed means that no leader could receive the proposal within the request timeout. It was not applied and never will be. The
 	// error wraps context.DeadlineExceeded, because etcd's client then retries.
 	ErrNotProposed = fmt.Errorf("raftnode: no leader received the request in time: %w", context.DeadlineExceeded)

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"time"
 
@@ -39,6 +40,9 @@ type Config struct {
 	// PollAtStart skips the rest of this timeout, if the other voters know no leader either (see opening.go). It requires PreVote and
 	// InitialElectionTickAdvance.
 	PollAtStart bool
+	// ProposesOnce, if set, reports whether the command of a call gets only one attempt. Such a call fails with
+	// ErrLeaderChanged or ErrTransferring where others wait for the next leader.
+	ProposesOnce func(context.Context) bool
 	// LearnerForgetsLeader makes a learner report that there is no leader when heartbeats stop, as a voter does. Raft's learners start no
 	// elections, so without it they keep their last leader for as long as they are cut off.
 	LearnerForgetsLeader bool

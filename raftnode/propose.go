@@ -19,6 +19,7 @@ type proposal struct {
 	confEntry bool
 	alone     bool // must not share its entry with other commands
 	clients   bool // a client's write; see isClientWrite
+	once      bool // see Config.ProposesOnce
 	// leading is the only term in which the command may be proposed, with this member as leader. 0 allows any term and leader.
 	leading  uint64
 	start    time.Time
@@ -80,7 +81,7 @@ func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.Interna
 		return Result{}, err
 	}
 	p := n.newProposal(req.Header.ID, data, start)
-	p.clients = clients
+	p.clients, p.once = clients, n.cfg.ProposesOnce != nil && n.cfg.ProposesOnce(ctx)
 	p.alone, p.leading = req.OnlineRestore != nil, term
 	n.waiters.add(p)
 	if n.cfg.Observer.Event != nil {

@@ -68,6 +68,11 @@ func (q *proposalQueue) accept() {
 	first, err := q.raft.ship(ents, q.waiting[:used])
 	if err != nil {
 		// Leadership is being transferred, and nothing was proposed. The commands stay in the queue until the next tick or the next leader.
+		for _, p := range q.waiting[:used] {
+			if p.once {
+				q.waiters.fail(p, ErrTransferring)
+			}
+		}
 		return
 	}
 	q.drop(used)

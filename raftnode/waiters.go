@@ -118,6 +118,9 @@ func (w *waiters) failDropped(term uint64) (lost []*proposal) {
 			return ErrLeaderChanged
 		}
 		if t := p.forwarded.Load(); t != 0 && t < term {
+			if p.once {
+				return ErrLeaderChanged
+			}
 			p.forwarded.Store(0)
 			lost = append(lost, p)
 		}

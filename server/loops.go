@@ -34,7 +34,7 @@ func (s *Server) startLoops() {
 		func(ctx context.Context) { s.endpoints.ServeBesideRival(ctx, s.rival) }, s.joining.CallStrangers,
 	)
 	if s.like != nil {
-		s.life.Run(s.like.Defragmentations)
+		s.life.Run(s.like.Defragmentations, s.like.RaiseAlarms)
 	} else {
 		s.life.Run(s.tokenUses.Announce, s.endpoints.ServeStatusAlone, func(ctx context.Context) {
 			logins.CancelDeniedWatchers(ctx, s.replica.Auth, s.replica.Hub)

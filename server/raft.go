@@ -11,6 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/boot"
+	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/internal/peercalls"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -66,7 +67,7 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 	if s.cfg.Upkeep.KeepLogBytes >= 0 {
 		stateBytes = func() int64 { return s.replica.Backend.Sizes().File }
 	}
-	s.node, err = raftnode.Start(raftnode.Config{
+	cfg := raftnode.Config{
 		ID: s.id, ClusterID: s.clusterID,
 		WAL: o.WAL, Recovered: o.Recovered, ConfState: confState, Applied: applied, Barrier: barrier,
 		StateMachine: s.replica.Machine, Transport: s.raftTransport(s.transport), StateBytes: stateBytes, KeepLogBytes: s.cfg.Upkeep.KeepLogBytes,
@@ -89,7 +90,12 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		SaveSnap:        s.snapFiles.Save,
 		Logger:          s.logger,
 		Observer:        s.observers.Node(&s.replica),
-	})
+	}
+	if s.cfg.likeEtcd() {
+		s.like = like.New(&s.replica, s.space.Limit)
+		cfg = s.like.Raft(cfg)
+	}
+	s.node, err = raftnode.Start(cfg)
 	return err
 }
 

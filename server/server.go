@@ -126,7 +126,7 @@ func newServer(a startup.Attempt, opts Options) *Server {
 	s.space = nospace.New(limit, quota.NewDiskSpace(s.dir.Snap, cfg.WALDir, s.disk.Free, s.logger), s.logger)
 	s.observers = observers.New(observers.Config{
 		Metrics: s.metrics, Governor: pace.New(cfg.OwnProcess), Logger: s.logger,
-		Changed: opts.Changed, Working: opts.Working, Event: opts.Event, Grown: s.space.Grown, EveryCommit: s.cfg.likeEtcd(),
+		Changed: opts.Changed, Working: opts.Working, Event: opts.Event, Grown: s.space.Grown,
 	})
 	s.observers.Governor.Stretch(s.limits.PieceDivisor, s.limits.PieceTime)
 	s.writers = writers.New(inspect.FirstPart)

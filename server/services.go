@@ -74,8 +74,9 @@ func (s *Server) openLike(o *boot.Opened) {
 		return
 	}
 	s.logger.Warn("--like=etcd: this member reproduces the weaknesses of etcd and does not maintain itself; use it only for tests")
-	s.like = like.New(like.Member{
-		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Limit: s.space.Limit, Recovered: o.Recovered,
+	s.like.Open(like.Member{
+		ID: s.id, Config: s.cfg.Config, Node: s.node, Recovered: o.Recovered,
+		Raise: s.space.Raise, ReportDefrag: s.metrics.DefragBlocks,
 		ActiveSince: s.transport.ActiveSince, Defragment: s.maintainer.PeerService().Defragment,
 	})
 }

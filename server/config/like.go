@@ -1,10 +1,15 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 const (
 	// LikeEtcd is the value of Config.Like with which a member reproduces the behavior of etcd, for tests of clients.
 	LikeEtcd = "etcd"
+	// LikeCatchUpDelay is how long a member with LikeEtcd lets a new watcher wait for events from the past.
+	LikeCatchUpDelay = 100 * time.Millisecond
 	// DefragTimeKey is a key in the gRPC metadata of a Defragment call. Its value, such as "30s", is the time for which the defragmentation
 	// blocks a member with LikeEtcd. The call returns without waiting for this time. Other members ignore the key.
 	DefragTimeKey = "upkeep-defrag-time"

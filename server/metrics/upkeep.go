@@ -57,6 +57,12 @@ func (u *upkeepMetrics) CompactionProgress(done, total int64) {
 	u.compactionOf.Set(float64(total))
 }
 
+// DefragBlocks reports a defragmentation as running after its copy, until end is called.
+func (m *Metrics) DefragBlocks() (end func()) {
+	m.defragging.Set(1)
+	return func() { m.defragging.Set(0) }
+}
+
 // DefragStarted is called when a defragmentation starts.
 func (m *Metrics) DefragStarted() {
 	m.defragging.Set(1)

@@ -3,6 +3,7 @@ package rpc
 import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -198,4 +199,16 @@ func (w *watchStream) sendFrom(ready *readyResponses, i, n int) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.sendCountedLocked(message, WatchEvents, message.events)
+}
+
+// DecodeWatchResponse is for interceptors that keep a message of a watch stream instead of sending it. It returns the
+// response that the client would have received, and releases the message.
+func DecodeWatchResponse(message any) (*pb.WatchResponse, error) {
+	encoded, err := newCodec(Observer{}).Marshal(message)
+	if err != nil {
+		return nil, err
+	}
+	defer encoded.Free()
+	response := &pb.WatchResponse{}
+	return response, proto.Unmarshal(encoded.Materialize(), response)
 }

@@ -49,7 +49,7 @@ func (m *Member) RaiseAlarm(kind pb.AlarmType) {
 	ctx, cancel := c.context()
 	defer cancel()
 	request := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: id, Alarm: kind}
-	if _, err := pb.NewMaintenanceClient(c.Client().ActiveConnection()).Alarm(ctx, request); err != nil {
+	if _, err := pb.NewMaintenanceClient(c.writer().ActiveConnection()).Alarm(ctx, request); err != nil {
 		c.t.Fatalf("cluster: raising alarm %v of %s: %v", kind, m.Name, err)
 	}
 	c.waitConnected(fmt.Sprintf("alarm %v of %s", kind, m.Name), func(other *Member) bool { return other.knowsAlarm(m, kind) })

@@ -38,7 +38,7 @@ func (c *Cluster) finish() {
 	}
 	c.Heal()
 	if !c.t.Failed() {
-		c.CheckHashes()
+		c.checkHashes()
 		c.checkMaintenance()
 	}
 	for _, m := range c.members {
@@ -67,7 +67,17 @@ func (c *Cluster) finish() {
 // If a majority of the voters is running, CheckHashes first waits until all members have applied the same entries and
 // compacted at the same revision. Without a majority, that may never happen. CheckHashes then fails the test only if
 // the histories differ although all members have applied the same entries and compacted at the same revision.
+// The test also fails if fewer than two of several members are running and undamaged, since nothing can be compared.
 func (c *Cluster) CheckHashes() {
+	c.t.Helper()
+	if n := c.checkHashes(); n < min(2, len(c.members)) {
+		c.t.Fatalf("cluster: CheckHashes has nothing to compare: %d of %d members are running and undamaged; "+
+			"call Restart or Repaired first", n, len(c.members))
+	}
+}
+
+// checkHashes returns the number of members that it has compared.
+func (c *Cluster) checkHashes() int {
 	c.t.Helper()
 	var members []*Member
 	voters, up := 0, 0
@@ -93,6 +103,7 @@ func (c *Cluster) CheckHashes() {
 	if !equal {
 		c.t.Errorf("cluster: the members' histories differ:\n%s%s", report, c.describe())
 	}
+	return len(members)
 }
 
 // compare hashes each member's history up to the highest revision that all members have. Members that have compacted at

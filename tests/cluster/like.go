@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"os"
+	"slices"
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -18,6 +20,19 @@ func LikeEtcd() Option { return like(config.LikeEtcd) }
 func like(what string) Option { return Configure(func(c *config.Config) { c.Like = what }) }
 
 func likeFromEnvironment() Option { return like(os.Getenv("UPKEEP_LIKE")) }
+
+// writer returns the client for the writes of this package. With LikeEtcd, it first waits until a lost leader is
+// replaced, because the write would be lost, too.
+func (c *Cluster) writer() *clientv3.Client {
+	c.t.Helper()
+	if c.likeEtcd {
+		c.waitConnected("a leader", func(m *Member) bool {
+			s := m.Server()
+			return s == nil || slices.Contains(c.connected(), c.byID(s.Leader()))
+		})
+	}
+	return c.Client()
+}
 
 // DefragFor begins a defragmentation that blocks this member for the time d, and returns while the member is still blocked. The cluster
 // must have the option LikeEtcd.

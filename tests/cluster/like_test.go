@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -164,6 +165,92 @@ func TestLikeEtcdCompactsHourly(t *testing.T) {
 		}
 		if want := "[0 0 0 1 1 3 3]"; fmt.Sprint(got) != want {
 			t.Errorf("the compacted revisions after each 31 minutes were %v, want %s", got, want)
+		}
+	})
+}
+
+func TestLikeEtcdRestoreGoesBack(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c, file := cluster.Start(t, cluster.LikeEtcd()), filepath.Join(t.TempDir(), "db")
+		client, saved := c.NewClient(), c.Put("k", "old")
+		c.Member(0).Snapshot(file)
+		c.Leader().Kill()
+		c.Put("k", "new")
+		restored := c.Restore(file)
+		got, err := client.Get(t.Context(), "k")
+		if err != nil || restored != saved || got.Header.Revision != saved || string(got.Kvs[0].Value) != "old" {
+			t.Errorf("Restore returned %d, and a read %v, %v; want the old value at revision %d", restored, got, err, saved)
+		}
+	})
+}
+
+// The leader drops the writes that arrive during a transfer. Only its own clients learn of that at once.
+func TestLikeEtcdTransferLosesWrites(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.LikeEtcd())
+		leader, next := c.Leader(), c.Follower()
+		c.SlowLink(leader, next, 100*time.Millisecond, 0)
+		var moving sync.WaitGroup
+		defer moving.Wait()
+		moving.Go(func() { _, _ = leader.Client().MoveLeader(t.Context(), next.Server().ID()) })
+		time.Sleep(10 * time.Millisecond)
+		if _, err := leader.Client().Put(t.Context(), "k", "v"); !strings.Contains(fmt.Sprint(err), "dropped") {
+			t.Errorf("the put on the leader returned %v", err)
+		}
+		if _, err := next.Client().Put(t.Context(), "k", "v"); !errors.Is(err, rpctypes.ErrTimeout) {
+			t.Errorf("the put on the follower returned %v", err)
+		}
+		if _, stored := c.Get("k"); stored || c.Leader() != next {
+			t.Errorf("stored: %v; %s leads, want %s", stored, c.Leader().Name, next.Name)
+		}
+	})
+}
+
+// Three watchers share a stream. A compaction overtakes one, one catches up, and one has no past.
+func TestLikeEtcdWatchersCatchUpLate(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.LikeEtcd(), cluster.Members(1))
+		watch := func(rev int64) clientv3.WatchChan { return c.Client().Watch(t.Context(), "k", clientv3.WithRev(rev)) }
+		first, second, start := c.Put("k", "1"), c.Put("k", "2"), time.Now()
+		overtaken, late, current := watch(first), watch(second), watch(0)
+		c.Put("k", "3")
+		if r := <-current; len(r.Events) != 1 || time.Since(start) >= config.LikeCatchUpDelay {
+			t.Errorf("the watcher without a past got %v after %v", r, time.Since(start))
+		}
+		c.Compact(second)
+		if r := <-overtaken; r.CompactRevision != second || len(r.Events) > 0 {
+			t.Errorf("the overtaken watcher got %v", r)
+		}
+		c.Put("k", "4")
+		values := ""
+		for len(values) < 3 {
+			r := <-late
+			if len(r.Events) == 0 {
+				t.Fatalf("the late watcher got %v", r)
+			}
+			for _, e := range r.Events {
+				values += string(e.Kv.Value)
+			}
+		}
+		if values != "234" {
+			t.Errorf("the late watcher got the values %s, want 234", values)
+		}
+	})
+}
+
+// These values take twice their size in pages, and no time passes in which a commit would become due.
+func TestQuotaHoldsWithoutTime(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const quota = 1 << 20
+		c := cluster.Start(t, cluster.Members(1), cluster.Quota(quota))
+		var err error
+		for i := 0; err == nil; i++ {
+			_, err = c.Client().Put(t.Context(), fmt.Sprint(i), strings.Repeat("x", 2100))
+			time.Sleep(time.Nanosecond) // lets a commit finish
+		}
+		time.Sleep(200 * time.Millisecond)
+		if size := c.Member(0).Status().DbSize; !errors.Is(err, rpctypes.ErrNoSpace) || size > quota+quota/10 {
+			t.Errorf("the puts ended with %v, and the file has %d bytes", err, size)
 		}
 	})
 }

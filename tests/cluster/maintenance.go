@@ -19,7 +19,7 @@ func (c *Cluster) Compact(rev int64) {
 	c.t.Helper()
 	ctx, cancel := c.context()
 	defer cancel()
-	if _, err := c.Client().Compact(ctx, rev, clientv3.WithCompactPhysical()); err != nil {
+	if _, err := c.writer().Compact(ctx, rev, clientv3.WithCompactPhysical()); err != nil {
 		c.t.Fatalf("cluster: compacting at %d: %v", rev, err)
 	}
 	c.waitConnected(fmt.Sprintf("the compaction at revision %d", rev), func(m *Member) bool {
@@ -84,7 +84,7 @@ func (c *Cluster) Alarms() []*pb.AlarmMember {
 	c.t.Helper()
 	ctx, cancel := c.context()
 	defer cancel()
-	resp, err := c.Client().AlarmList(ctx)
+	resp, err := c.writer().AlarmList(ctx)
 	if err != nil {
 		c.t.Fatalf("cluster: listing alarms: %v", err)
 	}

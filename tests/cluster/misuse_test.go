@@ -26,6 +26,11 @@ func (v *victim) Fatalf(format string, args ...any) {
 func (v *victim) Fatal(args ...any) { v.Fatalf("%s", fmt.Sprint(args...)) }
 
 func TestMisuseIsExplained(t *testing.T) {
+	kill := func(members []*cluster.Member) {
+		for _, m := range members {
+			m.Kill()
+		}
+	}
 	for _, c := range []struct {
 		name string
 		do   func(*cluster.Cluster)
@@ -63,6 +68,12 @@ func TestMisuseIsExplained(t *testing.T) {
 			c.Put("k", "v")
 			c.WaitApplied()
 		}, []string{"waiting for all members to apply", "cut off from m"}},
+		{"a revision on no member", func(c *cluster.Cluster) { kill(c.Members()); c.WaitRevision(99) },
+			[]string{"WaitRevision: every member is stopped"}},
+		{"the events of no member", func(c *cluster.Cluster) { kill(c.Members()); c.Events(0) },
+			[]string{"Events: every member is stopped"}},
+		{"the hash of one member", func(c *cluster.Cluster) { kill(c.Members()[1:]); c.CheckHashes() },
+			[]string{"nothing to compare: 1 of 3"}},
 		{"wiping a running member", func(c *cluster.Cluster) { c.Member(0).Wipe() }, []string{"Stop or Kill it first"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

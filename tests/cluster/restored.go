@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/server"
@@ -32,8 +33,14 @@ func (c *Cluster) restore(file string) {
 // Restore restores the running cluster from a snapshot file and returns the new revision. The keys and leases are again
 // those of the snapshot, while revisions continue to increase. Existing watchers are canceled with ErrCompacted. Every
 // member must be running.
+//
+// With LikeEtcd, Restore does what an operator of etcd does: it ends all members, and starts them from the snapshot as
+// voters. The revision then goes back to that of the snapshot, and watchers are not told.
 func (c *Cluster) Restore(file string) int64 {
 	c.t.Helper()
+	if c.likeEtcd {
+		return c.restoreOffline(file)
+	}
 	c.mustHaveQuorum("a restore")
 	ctx, cancel := context.WithTimeout(context.Background(), max(c.options.patience, 10*time.Minute))
 	defer cancel()
@@ -49,4 +56,24 @@ func (c *Cluster) Restore(file string) int64 {
 	}
 	c.catchUp()
 	return result.Revision
+}
+
+func (c *Cluster) restoreOffline(file string) int64 {
+	c.t.Helper()
+	for _, m := range c.members {
+		if m.Running() {
+			m.Kill()
+		}
+		if err := os.RemoveAll(m.DataDir()); err != nil {
+			c.t.Fatalf("cluster: restoring %s for %s: %v", file, m.Name, err)
+		}
+		m.state, m.learner, m.damaged = config.ClusterNew, false, false
+	}
+	c.restore(file)
+	c.startAll()
+	revision := c.newestRevision()
+	for _, m := range c.members {
+		m.WaitReady()
+	}
+	return revision
 }

@@ -44,6 +44,7 @@ func (m *Member) UpkeepClient() upkeeppb.UpkeepClient {
 // longest answer.
 func (c *Cluster) Events(after uint64) []*schedulepb.Event {
 	c.t.Helper()
+	c.mustReachOne("Events")
 	var newest []*schedulepb.Event
 	for _, m := range c.reachable() {
 		if events := m.Server().MaintenanceEvents(after); len(events) > len(newest) {

@@ -163,6 +163,14 @@ func (c *Cluster) reachable() []*Member {
 	return slices.DeleteFunc(c.running(), func(m *Member) bool { return m.machine.Paused() })
 }
 
+// mustReachOne fails the test if no member can be asked. Any statement about all running members would then be true.
+func (c *Cluster) mustReachOne(verb string) {
+	c.t.Helper()
+	if len(c.reachable()) == 0 {
+		c.t.Fatalf("cluster: %s: every member is stopped or paused; Restart or Resume one first", verb)
+	}
+}
+
 // mustHaveQuorum fails the test if too few voters are running for a majority. The caller would otherwise wait in vain
 // until the timeout.
 func (c *Cluster) mustHaveQuorum(what string) {
@@ -249,6 +257,7 @@ func (c *Cluster) WaitApplied() {
 // WaitRevision waits until every running member has applied revision rev.
 func (c *Cluster) WaitRevision(rev int64) {
 	c.t.Helper()
+	c.mustReachOne("WaitRevision")
 	c.Wait(fmt.Sprintf("revision %d on all members", rev), func() bool {
 		return !slices.ContainsFunc(c.reachable(), func(m *Member) bool { return m.Server().Revision() < rev })
 	})

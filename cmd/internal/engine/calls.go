@@ -68,9 +68,10 @@ type call struct {
 	// A stream is read and written on different goroutines, and may still be read when its handler has returned.
 	mu struct {
 		sync.Mutex
-		end      func() // ends the time for the latest message
-		over     bool   // the handler has returned
-		received bool   // a message has arrived
+		end      func()  // ends the time for the latest message
+		over     bool    // the handler has returned
+		received bool    // a message has arrived
+		starts   []int64 // the start revisions of the watchers whose creation has not been answered
 	}
 }
 
@@ -131,10 +132,11 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 			return
 		}
 		c.answeredLocked()
-		c.mu.end = o.bubble.Calls.Begin(min(c.timeForLocked(event.Payload), o.timeWhileBlocked(ctx)))
+		c.mu.end = o.beginCall(ctx, c.conn == nil, c.timeForLocked(event.Payload))
 		c.mu.received = true
 		if request, ok := event.Payload.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
 			o.timeline.Ask(c.from.name, history.RequestText(request.GetCreateRequest()))("")
+			c.mu.starts = append(c.mu.starts, request.GetCreateRequest().StartRevision)
 		}
 		if request, ok := event.Payload.(*pb.LeaseKeepAliveRequest); ok && c.keeps {
 			o.leases.renewed(c, o.member, request.ID)
@@ -143,6 +145,9 @@ func (o observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	case *stats.OutPayload:
 		if c.stays {
 			c.answered()
+		}
+		if response, ok := event.Payload.(*pb.WatchResponse); ok && response.Created {
+			o.awaitCatchUp(c, response)
 		}
 		if response, ok := event.Payload.(*pb.LeaseKeepAliveResponse); ok && c.keeps {
 			o.leases.answered(c, response.ID, response.TTL)

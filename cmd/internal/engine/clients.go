@@ -26,19 +26,12 @@ type program struct {
 	// keep says which leases of the program survive when time passes. It is one of verbs.Keeps.
 	keep      string
 	entrances []*entrance
+	endpoints []string // their addresses
 
 	// A program that is disconnected is also isolated.
 	crashed, isolated, disconnected atomic.Bool
 	// streams counts the open streams of renewals.
 	streams atomic.Int64
-}
-
-// entrance is a port at which a program reaches a member.
-type entrance struct {
-	net.Listener
-	to     *port
-	from   *program
-	served bool
 }
 
 // maxPrograms limits the programs with endpoints of their own, because each has an open file for each member.
@@ -48,13 +41,6 @@ const maxPrograms = 200
 func (p *program) Name() string { return p.name }
 
 func (p *program) isShared() bool { return p.host == outsideHost }
-
-func (p *program) endpoints() (out []string) {
-	for _, e := range p.entrances {
-		out = append(out, e.Addr().String())
-	}
-	return out
-}
 
 func (p *program) closeEntrances() {
 	for _, e := range p.entrances {
@@ -79,7 +65,7 @@ func (c *Cluster) programNamed(name string) (found *program, err error) {
 	defer c.ports.Unlock()
 	var names []string
 	for _, p := range c.ports.programs {
-		if (p.name == name || slices.Contains(p.endpoints(), name)) && (found == nil || found.crashed.Load()) {
+		if (p.name == name || slices.Contains(p.endpoints, name)) && (found == nil || found.crashed.Load()) {
 			found = p
 		}
 		names = append(names, p.name)
@@ -100,7 +86,7 @@ func (c *Cluster) addProgram(_ context.Context, command verbs.Command) (string, 
 		if command.Keep != "" && command.Keep != p.keep {
 			return "", verbs.Conflict("the client %s exists with keep=%s; choose another name", p.name, p.keep)
 		}
-		return strings.Join(p.endpoints(), ","), nil
+		return strings.Join(p.endpoints, ","), nil
 	}
 	c.ports.Lock()
 	defer c.ports.Unlock()
@@ -117,9 +103,10 @@ func (c *Cluster) addProgram(_ context.Context, command verbs.Command) (string, 
 			return "", verbs.Conflict("the client %s gets no port: %v", p.name, err)
 		}
 		p.entrances = append(p.entrances, &entrance{Listener: l, to: c.ports.byName[m.name], from: p})
+		p.endpoints = append(p.endpoints, l.Addr().String())
 	}
 	c.ports.programs[p.host] = p
-	return strings.Join(p.endpoints(), ","), nil
+	return strings.Join(p.endpoints, ","), nil
 }
 
 // holder returns the pair of a key. If the key does not exist, it returns the oldest pair below it: locks and elections have a key for each
@@ -240,10 +227,12 @@ func (c *Cluster) programs() []*program {
 func (c *Cluster) removePrograms() {
 	for _, p := range c.programs() {
 		c.lockOut(p, &p.crashed)
-		p.closeEntrances()
 	}
 	c.ports.Lock()
 	defer c.ports.Unlock()
+	for _, p := range c.ports.programs {
+		p.closeEntrances()
+	}
 	clear(c.ports.programs)
 }
 

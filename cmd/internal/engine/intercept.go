@@ -133,6 +133,10 @@ func (o observer) stream(service any, stream grpc.ServerStream, info *grpc.Strea
 		return o.injector.ServeWatches(c.from, o.member, stream, serve)
 	case strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot"):
 		_, err := o.answer(stream.Context(), c, &pb.SnapshotRequest{}, info.FullMethod, func(f faults.Fault) (any, error) {
+			if m := o.observed(); m != nil {
+				m.downloads.Add(1)
+				defer m.downloads.Add(-1)
+			}
 			return nil, handler(service, &download{ServerStream: stream, call: c, open: &o.bubble.Calls, breaks: f.Kind == verbs.LostAnswer})
 		})
 		return err

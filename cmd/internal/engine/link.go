@@ -32,6 +32,8 @@ type link struct {
 	tcp    net.Conn
 	// requested is called in the bubble before an HTTP/1 request is passed on.
 	requested func(context.Context)
+	// beginCall lets virtual time pass for an HTTP/1 request. The driver calls it.
+	beginCall func() (end func())
 	// notices is set for gRPC clients, which notice at once that a connection has ended. HTTP/1 clients notice it only with their next
 	// request.
 	notices    bool
@@ -201,7 +203,7 @@ func (l *link) open(dial func(context.Context) (net.Conn, error)) {
 // pass sends data from the client to the member. The driver calls it.
 func (l *link) pass(data []byte) {
 	if isRequest(data) {
-		end := l.bubble.Calls.Begin(vclock.CallTime)
+		end := l.beginCall()
 		if last := l.endCall.Swap(&end); last != nil {
 			(*last)()
 		}

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
 var alarmTypes = map[string]pb.AlarmType{"nospace": pb.AlarmType_NOSPACE, "corrupt": pb.AlarmType_CORRUPT}
@@ -116,6 +117,9 @@ func (c *Cluster) canSchedule(ctx context.Context, members []*member) error {
 	return nil
 }
 
+// compactionStep is the time that a compaction like etcd's gets whenever a client asks for the sizes.
+const compactionStep = 100 * time.Millisecond
+
 // showSizes commits the latest writes of a virtual member, so that its sizes include them. A member does that within 100 ms by itself, but
 // they may never pass if the clock is frozen.
 func (c *Cluster) showSizes(ctx context.Context, name string) {
@@ -127,6 +131,9 @@ func (c *Cluster) showSizes(ctx context.Context, name string) {
 	for _, m := range c.running() {
 		if s := m.machine.Server(); s != nil && m.name == name {
 			_ = s.Commit(ctx) // after an error, the sizes are those of the last commit
+			if c.settings.LikeEtcd && maintenance.Compacting(s.Figures()) {
+				c.bubble.Walk(compactionStep) // the client may be waiting for the free pages
+			}
 		}
 	}
 }

@@ -91,6 +91,7 @@ type member struct {
 
 	cut, paused  atomic.Bool
 	blockedUntil atomic.Int64 // in Unix nanoseconds; see blocked
+	downloads    atomic.Int64 // see downloading
 	// lastView is the latest view of a process. It stands in while the member cannot answer.
 	lastView atomic.Pointer[view]
 	// launched is set from the start of the member until a command notices its end.

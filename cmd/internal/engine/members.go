@@ -66,6 +66,7 @@ func (c *Cluster) end(m *member, how func() error) error {
 	}
 	m.launched = false
 	m.blockedUntil.Store(0)
+	c.injector.Unblock(m.name)
 	defer m.paused.Store(false)
 	return how()
 }

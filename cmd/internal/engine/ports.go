@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/internal/machine"
 )
 
@@ -18,17 +19,7 @@ type port struct {
 	name   string
 	member *member
 	// down is set while the member is stopped. Connections of clients are then refused.
-	down   bool
-	closed bool
-}
-
-// Close closes the port, unless clients reach the member directly.
-func (p *port) Close() error {
-	if p.Listener == nil || p.closed {
-		return nil
-	}
-	p.closed = true
-	return p.Listener.Close()
+	down bool
 }
 
 // dial connects to a member on behalf of a client outside of the bubble.
@@ -119,6 +110,9 @@ func (c *Cluster) accept(listener net.Listener, e *entrance) {
 			c.serving.Go(func() {
 				defer c.leave(l)
 				l.requested = func(ctx context.Context) { c.showSizes(ctx, e.to.name) } // for /metrics
+				l.beginCall = func() func() {
+					return observer{c, e.to.name}.beginCall(context.Background(), true, vclock.CallTime)
+				}
 				l.carry(func(ctx context.Context) (net.Conn, error) { return c.dial(ctx, e) })
 			})
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"regexp"
 	"slices"
 	"time"
@@ -158,22 +159,32 @@ func (r relayed) Resume() error {
 	return r.Member.Resume()
 }
 
-// syncPort keeps the port in front of a process open only while the process runs, so that clients are refused as they
+// syncPort keeps the ports in front of a process open only while the process runs, so that clients are refused as they
 // would be without a relay.
-func (c *processKind) syncPort(m *member) error {
+func (c *processKind) syncPort(m *member) (err error) {
 	c.ports.Lock()
 	defer c.ports.Unlock()
 	p, wanted := c.ports.byName[m.name], m.runs() || c.replacing.Load()
 	switch {
-	case c.ports.closed || p == nil || p.Listener == nil || p.closed != wanted:
+	case c.ports.closed || p == nil:
 		return nil
-	case !wanted:
-		return p.Close()
+	case p.Listener == nil || p.closed != wanted:
+	case wanted:
+		err = c.reopenLocked(&p.entrance, func() (net.Listener, error) { return c.settings.Listen(m.number) })
+	default:
+		err = p.Close()
 	}
-	l, err := c.settings.Listen(m.number)
-	if err == nil {
-		p.Listener, p.closed = l, false
-		c.serveLocked(&p.entrance)
+	for _, client := range c.ports.programs {
+		for _, e := range client.entrances {
+			switch {
+			case e.to != p || e.closed != wanted:
+			case wanted:
+				listen := func() (net.Listener, error) { return net.Listen("tcp", e.Addr().String()) }
+				err = errors.Join(err, c.reopenLocked(e, listen))
+			default:
+				e.refuse()
+			}
+		}
 	}
 	return err
 }

@@ -80,7 +80,7 @@ func (c *processKind) openRelay(m *member) (*relay, error) {
 	silent, proxy := log.New(io.Discard, "", 0), httputil.NewSingleHostReverseProxy(target)
 	proxy.Transport, proxy.ErrorLog = &http.Transport{TLSClientConfig: c.settings.ClientTLS, DisableKeepAlives: true}, silent
 	routes := http.NewServeMux()
-	routes.Handle("/", proxy)
+	routes.Handle("/", r.showDefrag(proxy))
 	if c.flags.EnableGRPCGateway {
 		api := httpapi.ClientHandler(httpapi.Config{
 			Gateway: r.gateway, Metrics: proxy, Origins: c.flags.CORSOrigins, Hosts: c.flags.HostWhitelist,
@@ -152,6 +152,11 @@ func (r *relay) serve(_ any, client grpc.ServerStream) error {
 		return err
 	}
 	response, err := r.observer.unary(client.Context(), request, &grpc.UnaryServerInfo{FullMethod: name}, func(ctx context.Context, request any) (any, error) {
+		if waitsForDefrag(request) {
+			if err := r.awaitDefrag(ctx); err != nil {
+				return nil, err
+			}
+		}
 		response := m.response.New().Interface()
 		if err := r.process.of(ctx).Invoke(onward(ctx), m.name, request, response); err != nil {
 			return nil, err
@@ -181,8 +186,16 @@ func (r *relay) forwardStream(m method, client grpc.ServerStream) error {
 	if err != nil {
 		return err
 	}
+	send := func(request any) error {
+		if waitsForDefrag(request) {
+			if err := r.awaitDefrag(ctx); err != nil {
+				return err
+			}
+		}
+		return process.SendMsg(request)
+	}
 	go func() { // ends when gRPC closes the client's stream, after the handler has returned
-		if copyMessages(m.request, client.RecvMsg, process.SendMsg) == nil {
+		if copyMessages(m.request, client.RecvMsg, send) == nil {
 			_ = process.CloseSend() // an error also ends the other direction
 		} else {
 			cancel()

@@ -191,7 +191,6 @@ func (c *Cluster) replace(ctx context.Context, prepare func(founders []*member) 
 		return err
 	}
 	c.healMembers()
-	c.injector.Unblock()
 	for _, p := range c.programs() {
 		if p.isolated.Load() {
 			c.network.Load().Isolate(p.host) // the network may be new

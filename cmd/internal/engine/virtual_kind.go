@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -119,6 +120,8 @@ func (k *virtualKind) prepare(ctx context.Context, command verbs.Command) {
 		k.awaitClients(ctx)
 	case command.Verb == "step" && command.FromProgram:
 		k.awaitRequest(ctx)
+	case command.Verb == "defrag" && k.settings.LikeEtcd:
+		await(ctx, quorumTimeout, func() bool { return !slices.ContainsFunc(k.members(), (*member).downloading) })
 	}
 }
 

@@ -148,11 +148,11 @@ func (i *Injector) Heal() {
 	maps.DeleteFunc(i.blocked, func(_ string, b blockage) bool { return b.scheduled })
 }
 
-// Unblock ends all blockages, because their members have ended.
-func (i *Injector) Unblock() {
+// Unblock ends the blockage of a member that has ended.
+func (i *Injector) Unblock(member string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	clear(i.blocked)
+	delete(i.blocked, member)
 }
 
 // blockage is a time in which a member does not answer, as during a defragmentation of etcd.

@@ -36,8 +36,11 @@ type Bubble struct {
 	sleepers sleepers
 	ticking  sync.WaitGroup
 	hurry    chan struct{} // asks for quick ticks; goroutines of the bubble may send on it, too
+	walkers  atomic.Int64  // see Walk
 
 	clock clock
+	// walkTo is the time up to which a frozen clock runs for Walk.
+	walkTo time.Time
 	// tasks counts the commands in progress. Time passes as fast as possible while there are any.
 	tasks atomic.Int64
 	// wake interrupts the driver's sleep, so that time stops as soon as a command or a call has completed.
@@ -125,7 +128,7 @@ func (b *Bubble) due(now time.Time) time.Duration {
 	case b.held.Load():
 		return 0
 	case b.clock.speed == 0:
-		return min(b.Calls.Need(now), longestStep)
+		return min(max(b.Calls.Need(now), b.walkTo.Sub(now)), longestStep)
 	}
 	return min(b.clock.behind(now), longestStep)
 }
@@ -185,6 +188,18 @@ func (b *Bubble) Rush() (end func()) {
 	}
 }
 
+// Walk lets a frozen clock run at the speed of real time, until end is called or atMost has passed. It is for waits
+// during which a client may act or give up. Only goroutines of the bubble may call both.
+func (b *Bubble) Walk(atMost time.Duration) (end func()) {
+	b.walkers.Add(1)
+	leave := sync.OnceFunc(func() { b.walkers.Add(-1) })
+	timer := time.AfterFunc(atMost, leave)
+	return func() {
+		timer.Stop()
+		leave()
+	}
+}
+
 // Speed returns the number of virtual seconds per second.
 func (b *Bubble) Speed() float64 { return math.Float64frombits(b.speed.Load()) }
 
@@ -210,7 +225,7 @@ func (b *Bubble) Release() {
 // follow makes virtual time follow the clock again, starting from the current virtual time.
 func (b *Bubble) follow() { b.Do(func() { b.clock.set(b.clock.speed) }) }
 
-// tick wakes the driver regularly, unless the clock is frozen.
+// tick wakes the driver regularly, unless the clock stands still.
 func (b *Bubble) tick() {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
@@ -228,6 +243,8 @@ func (b *Bubble) tick() {
 			}
 			if b.Speed() > 0 && len(b.inside) == 0 {
 				b.Do(func() {})
+			} else if b.walkers.Load() > 0 {
+				b.Do(func() { b.walkTo = time.Now().Add(tickInterval) })
 			}
 		case <-b.ended:
 			return

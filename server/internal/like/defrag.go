@@ -59,6 +59,26 @@ func (b *block) await(ctx context.Context) error {
 	}
 }
 
+// downloads counts the snapshots that clients are reading. etcd cannot replace its file until they have ended.
+type downloads struct {
+	open  atomic.Int64
+	ended chan struct{} // capacity 1
+}
+
+func (d *downloads) begin() (end func()) {
+	d.open.Add(1)
+	return func() {
+		d.open.Add(-1)
+		routine.Signal(d.ended)
+	}
+}
+
+// await returns when no download is open, or when ctx ends. Only one goroutine may call it.
+func (d *downloads) await(ctx context.Context) {
+	for d.open.Load() > 0 && routine.Await(ctx, d.ended) == nil {
+	}
+}
+
 // awaitApply blocks a request that etcd answers only after it has applied the log. Such a request fails if the defragmentation lasts until a
 // request timeout after start.
 func (e *Etcd) awaitApply(ctx context.Context, start time.Time) error {
@@ -88,10 +108,7 @@ func (e *Etcd) awaitBefore(ctx context.Context, req any) error {
 			return nil
 		}
 	case *pb.AlarmRequest:
-		if r.Action != pb.AlarmRequest_GET {
-			return nil
-		}
-		return e.awaitApply(ctx, time.Now())
+		return nil // like a write
 	}
 	return e.block.await(ctx)
 }
@@ -129,19 +146,25 @@ func (b blockedReads) RangeWithin(ctx context.Context, req *pb.RangeRequest, max
 	return b.LimitedKV.RangeWithin(ctx, req, maxBytes)
 }
 
-// Health returns a State whose health checks over HTTP wait during a defragmentation.
-func (e *Etcd) Health(s httpapi.State) httpapi.State { return blockedHealth{s, &e.block} }
+// Health returns a State whose health checks over HTTP wait during a defragmentation, and fail if the leader changes.
+func (e *Etcd) Health(s httpapi.State) httpapi.State {
+	return blockedHealth{s, &e.block, e.member.Node}
+}
 
 type blockedHealth struct {
 	httpapi.State
 	block *block
+	node  *raftnode.Node
 }
 
 func (h blockedHealth) Read(ctx context.Context, linearizable bool) error {
 	if err := h.block.await(ctx); err != nil {
 		return err
 	}
-	return h.State.Read(ctx, linearizable)
+	if !linearizable {
+		return h.State.Read(ctx, false)
+	}
+	return underOneLeader(h.node, func() error { return h.State.Read(ctx, true) })
 }
 
 // defragmenter passes the calls of Defragment to Defragmentations. They do not wait for other members.
@@ -200,9 +223,10 @@ func (e *Etcd) Defragmentations(ctx context.Context) {
 	}
 }
 
-// defragment defragments the database, and blocks the member until the copy is complete and the length of the block has passed.
+// defragment defragments the database, and blocks the member until the copy is complete, the length of the block has
+// passed, and no client reads a snapshot.
 func (e *Etcd) defragment(ctx context.Context, call defragCall) {
-	sizes := e.member.State.Backend.Sizes()
+	sizes := e.state.Backend.Sizes()
 	start, length := time.Now(), cmp.Or(call.length, leastDefrag+time.Duration(sizes.Live()+sizes.Pending)*defragPerByte)
 	lift := e.block.impose(e.member.Node.AppliedIndex())
 	response, err := e.member.Defragment(pace.Until(ctx, start.Add(length)), &pb.DefragmentRequest{})
@@ -211,12 +235,15 @@ func (e *Etcd) defragment(ctx context.Context, call defragCall) {
 		call.result <- defragResult{nil, err}
 		return
 	}
+	endMetric := e.member.ReportDefrag()
 	response.DurationNanos = int64(max(length, time.Since(start)))
 	response.LongestPauseNanos = response.DurationNanos
 	if call.length > 0 {
 		call.result <- defragResult{response, nil}
 	}
 	_ = routine.Sleep(ctx, length-time.Since(start)) // if the member stops, the copy is complete anyway
+	e.downloads.await(ctx)
+	endMetric()
 	lift()
 	if call.length == 0 {
 		call.result <- defragResult{response, nil}

@@ -1,8 +1,8 @@
 // Package like makes a member behave like etcd where etcd is harder on its clients, for --like=etcd. A program whose tests pass on such a
 // member has met the behavior that it will meet in production. docs/compatibility.md marks the differences that are reproduced.
 //
-// The package works at the edge of the member: it intercepts calls, and wraps the interfaces through which package rpc reaches the rest.
-// Apply and the storage do not know about it. Without the flag, none of it is installed.
+// The package works at the edge of the member: it intercepts calls, and wraps the interfaces through which package rpc reaches the rest,
+// and raft the state machine. Apply and the storage do not know about it. Without the flag, none of it is installed.
 //
 // For example, a client calls Defragment on m1, and another client sends a put and a range to m1 in the meantime:
 //
@@ -13,4 +13,5 @@
 // m1 still applies its log, but no client can tell.
 //
 // TestLikeEtcd in tests/e2e/interop/compat runs scenarios for each behavior on etcd and on this package, and compares the observations.
+// tests/e2e/interop/stories searches for behavior that is missing.
 package like

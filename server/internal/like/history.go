@@ -2,11 +2,7 @@ package like
 
 import (
 	"bytes"
-	"errors"
 	"slices"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -21,27 +17,17 @@ const (
 	queuedResponses = 128
 )
 
-// errOvertaken ends a stream. Its client creates the watchers again, and then learns of the compaction.
-var errOvertaken = status.Error(codes.Unavailable, "the history was compacted while a watcher was created")
-
 // history is the part of a watch that lies in the past when the watcher is created.
 type history struct {
-	member  *Member
+	etcd    *Etcd
 	request *pb.WatchCreateRequest
 	start   int64
 }
 
-// reply returns created, followed by the events up to its revision. As in etcd, all headers contain this revision, so a client that continues
-// after the revision in a header may miss events.
-func (h history) reply(created *pb.WatchResponse) ([]*pb.WatchResponse, error) {
-	responses := []*pb.WatchResponse{created}
-	if created.Canceled {
-		return responses, nil
-	}
+// upTo returns the events up to the revision of created. As in etcd, all headers contain this revision, so a client
+// that continues after the revision in a header may miss events.
+func (h history) upTo(created *pb.WatchResponse) (responses []*pb.WatchResponse, err error) {
 	revisions, err := h.read(created.Header.Revision)
-	if errors.Is(err, mvcc.ErrCompacted) {
-		return nil, errOvertaken
-	}
 	for batch := range slices.Chunk(revisions, batchRevisions) {
 		pieces := h.fragments(h.complete(slices.Concat(batch...)))
 		for i, events := range pieces {
@@ -57,7 +43,7 @@ func (h history) reply(created *pb.WatchResponse) ([]*pb.WatchResponse, error) {
 func (h history) read(last int64) (revisions [][]*mvccpb.Event, err error) {
 	for next := h.start; next <= last && err == nil; {
 		from := next
-		next, err = h.member.State.Store.Events(from, batchRevisions, func(rev int64, events []*mvccpb.Event) error {
+		next, err = h.etcd.state.Store.Events(from, batchRevisions, func(rev int64, events []*mvccpb.Event) error {
 			if events = slices.DeleteFunc(slices.Clone(events), h.ignores); len(events) > 0 && rev <= last {
 				revisions = append(revisions, events)
 			}
@@ -93,7 +79,7 @@ func (h history) complete(events []*mvccpb.Event) (wanted []*mvccpb.Event) {
 			continue
 		}
 		if h.request.PrevKv && kv.CreateRevision != kv.ModRevision {
-			event = &mvccpb.Event{Type: event.Type, Kv: kv, PrevKv: h.member.State.Store.PrevKV(kv.Key, kv.ModRevision-1)}
+			event = &mvccpb.Event{Type: event.Type, Kv: kv, PrevKv: h.etcd.state.Store.PrevKV(kv.Key, kv.ModRevision-1)}
 		}
 		wanted = append(wanted, event)
 	}
@@ -103,7 +89,7 @@ func (h history) complete(events []*mvccpb.Event) (wanted []*mvccpb.Event) {
 // fragments splits the events of a response into messages of limited size, if the watcher allows this.
 func (h history) fragments(events []*mvccpb.Event) (pieces [][]*mvccpb.Event) {
 	const framingBytes = 6 // at most, for the tag and the length of an event
-	limit, size := rpc.MaxMessageBytes(int(h.member.Config.MaxRequestBytes)), 0
+	limit, size := rpc.MaxMessageBytes(int(h.etcd.member.Config.MaxRequestBytes)), 0
 	for _, event := range events {
 		eventBytes := event.SizeVT() + framingBytes
 		if len(pieces) == 0 || h.request.Fragment && size+eventBytes >= limit {

@@ -1,6 +1,7 @@
 package like
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"strings"
@@ -22,10 +23,12 @@ import (
 type Member struct {
 	ID     uint64
 	Config *config.Config
-	State  *replica.State
 	Node   *raftnode.Node
-	Limit  quota.Limit
-	// Recovered is the log at the start of the member. Only New reads it.
+	// Raise raises NOSPACE, if due still returns true when the member has caught up.
+	Raise func(ctx context.Context, due func() bool)
+	// ReportDefrag shows a defragmentation in the metrics until end is called.
+	ReportDefrag func() (end func())
+	// Recovered is the log at the start of the member. Only Open reads it.
 	Recovered *wal.Recovered
 	// ActiveSince returns the time since which another member has been reachable, or zero if it is unreachable.
 	ActiveSince func(id uint64) time.Time
@@ -33,26 +36,47 @@ type Member struct {
 	Defragment func(context.Context, *pb.DefragmentRequest) (*pb.DefragmentResponse, error)
 }
 
-// Etcd makes one member behave like etcd. The member must run Defragmentations in the background.
+// Etcd makes one member behave like etcd. The member must run Defragmentations and RaiseAlarms in the background.
 type Etcd struct {
-	member  Member
-	earlier earlierLog
-	block   block
-	defrags chan defragCall
+	state     *replica.State
+	limit     quota.Limit
+	member    Member
+	earlier   earlierLog
+	block     block
+	downloads downloads
+	defrags   chan defragCall
+	// overflows has capacity 1. It holds the number of disarms at the time when a command exceeded the quota.
+	overflows chan uint64
 }
 
-// New returns the Etcd for a member.
-func New(m Member) *Etcd {
-	earlier := newEarlierLog(m.Recovered)
+// New returns the Etcd for a member. Until Open is called, only the method Raft may be used.
+func New(state *replica.State, limit quota.Limit) *Etcd {
+	return &Etcd{
+		state: state, limit: limit, downloads: downloads{ended: make(chan struct{}, 1)},
+		defrags: make(chan defragCall), overflows: make(chan uint64, 1),
+	}
+}
+
+// Open passes the parts that exist once the raft node runs.
+func (e *Etcd) Open(m Member) {
+	e.earlier = newEarlierLog(m.Recovered)
 	m.Recovered = nil // frees its entries
-	return &Etcd{member: m, earlier: earlier, defrags: make(chan defragCall)}
+	e.member = m
+}
+
+// Raft returns the configuration of the raft node, changed so that it does not repeat the commands of clients.
+func (e *Etcd) Raft(cfg raftnode.Config) raftnode.Config {
+	cfg.StateMachine, cfg.ProposesOnce = quotaCheck{cfg.StateMachine, e}, isOnce
+	return cfg
 }
 
 // Settings returns a copy of cfg without the maintenance that is on by default or that etcd lacks. Backups stay, because clients do not
-// notice them.
+// notice them. Compactions get the speed of etcd.
 func Settings(cfg *config.Config) *config.Config {
 	own := *cfg
 	own.Upkeep.Defrag, own.Upkeep.RecoverNoSpace, own.Upkeep.CheckInterval = false, false, 0
+	own.CompactionBatchLimit = cmp.Or(own.CompactionBatchLimit, 1000)
+	own.CompactionSleepInterval = cmp.Or(own.CompactionSleepInterval, 10*time.Millisecond)
 	return &own
 }
 
@@ -66,6 +90,7 @@ func Watches(cfg watch.Config) watch.Config {
 // Services returns the dependencies of the gRPC services, wrapped where etcd behaves differently.
 func (e *Etcd) Services(d rpc.Deps) rpc.Deps {
 	d.Proposer = proposer{d.Proposer, d.Admission, e}
+	d.KV = reads{d.KV, d.Proposer, e.member.Node}
 	d.Maintenance = defragmenter{d.Maintenance, e}
 	d.LimitedKV = blockedReads{d.LimitedKV, &e.block}
 	d.Leases = leases{d.Leases, e}
@@ -84,7 +109,7 @@ func (e *Etcd) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, h
 	if !ofEtcd(info.FullMethod) {
 		return handler(ctx, req)
 	}
-	if e.member.State.Learner.Load() && !learnerServes(req) {
+	if e.state.Learner.Load() && !learnerServes(req) {
 		return nil, rpc.ErrLearner
 	}
 	if err := e.awaitBefore(ctx, req); err != nil {
@@ -101,12 +126,20 @@ func (e *Etcd) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServer
 	switch {
 	case !ofEtcd(method):
 		return handler(srv, stream)
-	case e.member.State.Learner.Load() && !strings.HasSuffix(method, "/Snapshot"):
+	case e.state.Learner.Load() && !strings.HasSuffix(method, "/Snapshot"):
 		return rpc.ErrLearner
 	case strings.HasPrefix(method, healthService):
 		return handler(srv, stream)
 	case strings.HasSuffix(method, "/Watch"):
-		return handler(srv, newWatchStream(stream, e))
+		watches := newWatchStream(stream, e)
+		defer watches.late.close()
+		return handler(srv, watches)
+	case strings.HasSuffix(method, "/Snapshot"):
+		if err := e.block.await(stream.Context()); err != nil {
+			return err
+		}
+		defer e.downloads.begin()()
+		return handler(srv, stream)
 	}
 	return handler(srv, blockedStream{stream, &e.block})
 }

@@ -27,7 +27,7 @@ type members struct {
 
 func (m members) Add(ctx context.Context, peerURLs []string, learner bool) (*pb.Member, []*pb.Member, error) {
 	self := &m.etcd.member
-	voters, connected := self.State.Cluster.ConfState().GetVoters(), 0
+	voters, connected := m.etcd.state.Cluster.ConfState().GetVoters(), 0
 	for _, id := range voters {
 		if since := self.ActiveSince(id); id == self.ID || !since.IsZero() && time.Since(since) >= healthyAfter {
 			connected++

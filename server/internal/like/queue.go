@@ -81,13 +81,13 @@ func (e *Etcd) queue(ctx context.Context, req any, handler grpc.UnaryHandler) (a
 func (e *Etcd) awaitTurn(ctx context.Context, p *place) error {
 	prefix := p.key[:bytes.LastIndexByte(p.key, '/')+1]
 	end := keyrange.PrefixEnd(prefix)
-	deletions := e.member.State.Hub.NewStream()
+	deletions := e.state.Hub.NewStream()
 	defer deletions.Close()
 	if _, _, err := deletions.Create(watch.CreateOptions{Key: prefix, End: end, NoPut: true}); err != nil {
 		return err
 	}
 	for {
-		queued, err := e.member.State.Store.Range(ctx, prefix, end, mvcc.RangeOptions{KeysOnly: true})
+		queued, err := e.state.Store.Range(ctx, prefix, end, mvcc.RangeOptions{KeysOnly: true})
 		if err != nil {
 			return err
 		}

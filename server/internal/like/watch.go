@@ -16,8 +16,9 @@ import (
 // one that rpc refuses.
 type watchStream struct {
 	grpc.ServerStream
-	member *Member
-	block  *block
+	etcd  *Etcd
+	late  *lateSender
+	block *block
 
 	// Only RecvMsg uses these fields.
 	begun    bool             // whether rpc has received a request
@@ -32,11 +33,11 @@ type watchStream struct {
 	}
 }
 
-// reply returns the responses that the client gets instead of one with the flag Created.
-type reply func(created *pb.WatchResponse) ([]*pb.WatchResponse, error)
+// reply sends what the client gets instead of a response with the flag Created.
+type reply func(created *pb.WatchResponse) error
 
 func newWatchStream(stream grpc.ServerStream, e *Etcd) *watchStream {
-	s := &watchStream{ServerStream: stream, member: &e.member, block: &e.block}
+	s := &watchStream{ServerStream: stream, etcd: e, late: newLateSender(stream, e), block: &e.block}
 	s.mu.compacted = map[int64]bool{}
 	return s
 }
@@ -85,32 +86,32 @@ func (s *watchStream) RecvMsg(m any) error {
 
 // changeLocked changes a request, and returns the reply to it.
 func (s *watchStream) changeLocked(request *pb.WatchRequest) reply {
-	create, cancel, store := request.GetCreateRequest(), request.GetCancelRequest(), s.member.State.Store
+	create, cancel, store := request.GetCreateRequest(), request.GetCancelRequest(), s.etcd.state.Store
 	switch {
 	case request.GetProgressRequest() != nil && len(s.mu.compacted) > 0:
 		request.RequestUnion = nil
 	case cancel != nil && s.mu.compacted[cancel.WatchId]:
 		delete(s.mu.compacted, cancel.WatchId)
-		return answer(request, &pb.WatchResponse{WatchId: cancel.WatchId, Canceled: true})
+		return s.answer(request, &pb.WatchResponse{WatchId: cancel.WatchId, Canceled: true})
 	case create.GetWatchId() != 0 && s.mu.compacted[create.WatchId]:
-		return answer(request, &pb.WatchResponse{
+		return s.answer(request, &pb.WatchResponse{
 			WatchId: watch.StreamWide, Created: true, Canceled: true, CancelReason: watch.ErrDuplicateID.Error(),
 		})
 	case create.GetStartRevision() >= max(store.CompactRevision(), 1) && create.StartRevision <= store.Revision():
 		// The watcher gets only new events from the hub.
-		past := history{member: s.member, request: create, start: create.StartRevision}
+		past := history{etcd: s.etcd, request: create, start: create.StartRevision}
 		create.StartRevision = 0
-		return past.reply
+		return func(created *pb.WatchResponse) error { return s.late.begin(past, created) }
 	}
 	return nil
 }
 
 // answer replaces a request with one that rpc refuses, and returns the reply that sends response instead of the refusal.
-func answer(request *pb.WatchRequest, response *pb.WatchResponse) reply {
+func (s *watchStream) answer(request *pb.WatchRequest, response *pb.WatchResponse) reply {
 	request.RequestUnion = &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{StartRevision: -1}}
-	return func(refusal *pb.WatchResponse) ([]*pb.WatchResponse, error) {
+	return func(refusal *pb.WatchResponse) error {
 		response.Header = refusal.Header
-		return []*pb.WatchResponse{response}, nil
+		return s.late.send(response)
 	}
 }
 
@@ -122,13 +123,9 @@ func (s *watchStream) SendMsg(m any) error {
 	replace := s.sendingLocked(response)
 	s.mu.Unlock()
 	if replace == nil {
-		return s.ServerStream.SendMsg(m)
+		return s.late.send(m)
 	}
-	responses, err := replace(response)
-	for i := 0; err == nil && i < len(responses); i++ {
-		err = s.ServerStream.SendMsg(responses[i])
-	}
-	return err
+	return replace(response)
 }
 
 // sendingLocked notes a response, which may be nil. It returns the reply that replaces the response, if any.

@@ -20,7 +20,7 @@ func (p proposer) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any
 	caller := placeOf(ctx)
 	caller.proposing(req)
 	start := time.Now()
-	value, err := p.log.Propose(ctx, req)
+	value, err := p.proposeOnce(ctx, req)
 	caller.applied(req, value)
 	if err == nil && quota.Cost(req) > 0 && p.full() {
 		// Concurrent writes have used up the room since this one was admitted. Admit raises the alarm.
@@ -34,7 +34,7 @@ func (p proposer) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any
 
 // full reports whether the database has reached its quota.
 func (p proposer) full() bool {
-	limit := p.etcd.member.Limit
+	limit := p.etcd.limit
 	return limit.Bytes() >= 0 && limit.Size() >= limit.Bytes()
 }
 
@@ -45,7 +45,7 @@ type leases struct {
 }
 
 func (l leases) Renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
-	rev := l.etcd.member.State.Store.Revision()
+	rev := l.etcd.state.Store.Revision()
 	response, err := l.Leases.Renew(ctx, id)
 	if err == nil {
 		response.Header.Revision = rev

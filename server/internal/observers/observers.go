@@ -34,8 +34,6 @@ type Config struct {
 	Working func(kind string, working bool)
 	Event   func(raftnode.Event)
 	Grown   func(fileBytes int64) // called after each commit that enlarged the database file
-	// EveryCommit calls Grown after all commits. As in etcd, each write then raises NOSPACE while the file exceeds the quota.
-	EveryCommit bool
 }
 
 // Set contains the callbacks for all parts of one member.
@@ -84,7 +82,7 @@ func (o *Set) Committed(info backend.CommitInfo) {
 		Took: info.Duration, Write: info.Write, Rebalance: info.Rebalance, Spill: info.Spill,
 		Operations: info.Ops, Bytes: info.Bytes,
 	})
-	if grew := info.Sizes.File > o.committedBytes.Swap(info.Sizes.File); grew || o.EveryCommit {
+	if info.Sizes.File > o.committedBytes.Swap(info.Sizes.File) {
 		o.Grown(info.Sizes.File)
 	}
 	if o.Event != nil {

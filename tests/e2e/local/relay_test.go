@@ -27,9 +27,11 @@ for name in client console member; do
 	json $name /v3
 	ETCDCTL_CERT=$tls/$name.crt ETCDCTL_KEY=$tls/$name.key upkeepctl put k v 2>&1 | tail -n 1
 done
+own=$(upkeep local client a)
 for verb in kill start stop start; do
 	upkeep local $verb 1
 	(: </dev/tcp/127.0.0.1/${url##*:}) 2>/dev/null && echo open || echo refused
+	(: </dev/tcp/127.0.0.1/${own##*:}) 2>/dev/null && echo own open || echo own refused
 done
 upkeepctl get k
 `
@@ -45,7 +47,8 @@ func TestRelayIsInvisible(t *testing.T) {
 			d.environ = append(d.environ, "probes="+probes)
 			cluster := " --members 1 --tls -- --bcrypt-cost=4 " + flags
 			d.run("upkeep local start --base-port $port" + cluster)
-			direct := d.run(`eval "$(upkeep local env)"; bash -c "$probes"`, "HTTP", "OK", "denied", "refused", "k\nv")
+			direct := d.run(`eval "$(upkeep local env)"; bash -c "$probes"`,
+				"HTTP", "OK", "denied", "\nrefused\nown refused", "\nopen\nown open", "k\nv")
 			if relayed := d.run("upkeep local exec" + cluster + ` -- bash -c "$probes"`); relayed != direct {
 				t.Errorf("the member answers\n%s\nbut the relay\n%s", direct, relayed)
 			}

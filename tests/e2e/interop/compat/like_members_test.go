@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -68,4 +69,17 @@ func statusWithoutMajority(tr *trial) string {
 		defer cancel()
 		return tr.askStatus(ctx, n) == nil
 	}))
+}
+
+// afterLeaderLoss sends a request to a follower right after the crash of its leader.
+func afterLeaderLoss(r request, onEtcd string) func(*trial) string {
+	return func(tr *trial) string {
+		return tr.settled(onEtcd, func() string { // the election may be faster than the test
+			leader, followers := tr.roles()
+			leader.Kill()
+			defer leader.Restart()
+			got, _, _ := strings.Cut(outcome(r(tr, tr.ctx, followers[0])), ", possibly")
+			return got
+		})
+	}
 }

@@ -21,9 +21,7 @@ import (
 // beginDefrag requests a defragmentation, which stops when it creates its copy. It continues when finish is called.
 func (tr *trial) beginDefrag(n *node) (running <-chan struct{}, finish func()) {
 	running, release := tr.hold(n, func(c proc.Change) bool { return c.Call == "create" && strings.HasPrefix(filepath.Base(c.Path), "db.") })
-	call := tr.send(func(_ *trial, ctx context.Context, n *node) error {
-		return errorOf(n.maintenance.Defragment(ctx, &pb.DefragmentRequest{}))
-	}, n)
+	call := tr.send((*trial).defragment, n)
 	return running, func() {
 		release()
 		if got := call.await(); got != "OK" {
@@ -210,9 +208,7 @@ func alarmAfterDisarm(tr *trial) string {
 	tr.until("NOSPACE is raised", func() bool { return putOf("big", 400_000)(tr, tr.ctx, roomy) != nil })
 	tr.erase(roomy, "big")
 	return tr.settled("alarm", func() string { // the file may still grow until its pages are free
-		for _, a := range tr.alarms(roomy) {
-			must(roomy.maintenance.Alarm(tr.ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm}))
-		}
+		tr.disarm(roomy)
 		err := putOf("small", 1)(tr, tr.ctx, roomy)
 		if err == nil && tr.onlyEtcd(func() bool { return len(tr.alarms(roomy)) > 0 }) {
 			return "alarm"
@@ -276,4 +272,54 @@ func periodicCompactions(tr *trial) string {
 		return "several compactions per period"
 	}
 	return "at most one compaction per period"
+}
+
+func defragDuringSnapshot(tr *trial) string {
+	n := tr.nodes[0]
+	tr.put(n, "large", 1_400_000)
+	ctx, end := context.WithCancel(tr.ctx)
+	defer end()
+	must(must(n.maintenance.Snapshot(ctx, &pb.SnapshotRequest{})).Recv())
+	call := tr.send((*trial).defragment, n)
+	during := tr.waits(call)
+	end()
+	return during + ", then " + call.await()
+}
+
+func (*trial) defragment(ctx context.Context, n *node) error {
+	return errorOf(n.maintenance.Defragment(ctx, &pb.DefragmentRequest{}))
+}
+
+func putInTxn(key string, bytes int) *pb.RequestOp {
+	put := &pb.PutRequest{Key: []byte(key), Value: make([]byte, bytes)}
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
+}
+
+// noRoomElsewhere sends a request that is too large for the quota of the other member, but stores nothing.
+func noRoomElsewhere(tr *trial) string {
+	roomy := tr.nodes[0]
+	must(roomy.kv.Txn(tr.ctx, &pb.TxnRequest{Failure: []*pb.RequestOp{putInTxn("k", 1_000_000)}}))
+	defer tr.disarm(roomy)
+	return fmt.Sprint("alarm: ", tr.onlyEtcd(func() bool { return len(tr.alarms(roomy)) > 0 }))
+}
+
+func (tr *trial) disarm(n *node) {
+	for _, a := range tr.alarms(n) {
+		request := &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm}
+		must(n.maintenance.Alarm(tr.ctx, request))
+	}
+}
+
+func compactionBatches(tr *trial) string {
+	n, puts := tr.nodes[0], &pb.TxnRequest{}
+	for i := range 100 {
+		puts.Success = append(puts.Success, putInTxn(fmt.Sprint(i), 1))
+	}
+	for range 15 {
+		must(n.kv.Txn(tr.ctx, puts))
+	}
+	tr.erase(n, "0")
+	_, metrics := proc.Get(tr.t, n.ClientURL+"/metrics")
+	_, count, _ := strings.Cut(metrics, "db_compaction_pause_duration_milliseconds_count ")
+	return strings.Fields(count)[0] + " batches"
 }

@@ -36,11 +36,14 @@ const (
 	rowCompacted = "a watcher that was cancelled because of a compaction"
 	rowCatchUp   = "a watcher that catches up on large values"
 	rowToken     = "a `simple` token after a restart of the member, or on another member than before"
+	rowLeader    = "requests while the leader changes"
 	rowLearner   = "requests to a learner"
 )
 
 const (
 	noSpace       = "ResourceExhausted: etcdserver: mvcc: database space exceeded"
+	timedOut      = "Unavailable: etcdserver: request timed out"
+	leaderChanged = "Unavailable: etcdserver: leader changed"
 	badToken      = "Unauthenticated: etcdserver: invalid auth token"
 	notForLearner = "FailedPrecondition: etcdserver: rpc not supported for learner"
 )
@@ -57,9 +60,18 @@ var stages = []stage{
 		{"", "member list and health check of gRPC", servedDuringDefrag, "OK, OK"},
 		{"", "range that outlasts it", rangeAfterDefrag, "OK"},
 		{rowDefrag, "put", putDuringDefrag, "Unavailable: etcdserver: request timed out; stored: true"},
+		{rowDefrag, "stalled snapshot", defragDuringSnapshot, "waits, then OK"},
 	}},
 	{name: "quota", holds: true, flags: append(proc.Steady(), "--quota-backend-bytes=1000000", "--backend-batch-limit=1"), scenarios: []scenario{
 		{"full database", "concurrent puts", concurrentPutsAtQuota, "a stored put got " + noSpace + "; alarm: true"},
+	}},
+	{name: "compaction", scenarios: []scenario{
+		{"speed of compactions", "1500 revisions", compactionBatches, "2 batches"},
+		{"a new watcher with a revision in the past", "compaction", overtakenWatcher, "0 canceled"},
+	}},
+	{name: "failover", members: make([][]string, 3), scenarios: []scenario{
+		{rowLeader, "put", afterLeaderLoss(putOf("k", 1), timedOut), timedOut},
+		{rowLeader, "range", afterLeaderLoss((*trial).get, leaderChanged), leaderChanged},
 	}},
 	{name: "hashes", scenarios: []scenario{
 		{"`HashKV` at the revision of one of the last ten compactions", "12 MB", hashOfCompaction, "compacted at -1"},
@@ -96,6 +108,7 @@ var stages = []stage{
 		{rowToken, "restart", tokenAfterRestart, badToken + "; after a new login: OK"},
 	}},
 	{name: "two", flags: []string{"--auth-token-ttl=2"}, members: [][]string{nil, {"--quota-backend-bytes=1000000"}}, scenarios: []scenario{
+		{"full database", "no room on another member", noRoomElsewhere, "alarm: true"},
 		{"an alarm that is disarmed while the file exceeds the quota", "write through another member", alarmAfterDisarm, "alarm"},
 		{rowToken, "another member", tokenOnIdleMember, badToken},
 	}},

@@ -204,3 +204,13 @@ func watchWhileStopping(tr *trial) string {
 	n.Stop()
 	return ended.await()
 }
+
+func overtakenWatcher(tr *trial) string {
+	n := tr.nodes[0]
+	return tr.settled("0 canceled", func() string { // the watcher may be faster than the test
+		first, second := tr.put(n, "overtaken", 1), tr.put(n, "other", 1)
+		w := tr.watch(n, &pb.WatchCreateRequest{Key: []byte("overtaken"), StartRevision: first})
+		must(n.kv.Compact(tr.ctx, &pb.CompactionRequest{Revision: second}))
+		return strings.Replace(w.next(), "PUT overtaken", "OK", 1)
+	})
+}

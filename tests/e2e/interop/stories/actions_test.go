@@ -226,5 +226,8 @@ func (c client) during(args []string) (string, error) {
 		_, err = c.get(&pb.RangeRequest{})
 		err = cmp.Or(err, c.putMany(0, 1, 1))
 	}
+	if err != nil {
+		err = refusal("a request") // which one is a matter of chance
+	}
 	return "", cmp.Or(<-done, err)
 }

@@ -64,6 +64,7 @@ var grammar = map[string][]string{
 		"/cut/3; m1 <by> <write>; m3 <by> <read>; /heal; /lead/1; m3 get",
 		"m1 events; /<end>/3; <steps>; /start/3; <calm>",
 		"m1 events; /kill/2; /kill/3; /advance?by=3s; m1 <by> <request>; /start/2; /start/3; <calm>; /lead/1",
+		"m<any> <by> during /lead/<follower>; /lead/1",
 		"/lead/<follower>; <steps>; /lead/1",
 		"m1 events; /kill/3; m1 briefly move 3; m1 <by> <request>; /advance?by=2s; /start/3; <calm>; /lead/1",
 		"/slow-link/1?to=2&by=20ms; m<any> <by> <write>; m2 <by> get; /heal",

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -102,6 +103,9 @@ func (p *play) start(members string) (stop func(), err error) {
 		return stop, fmt.Errorf("starting %v: %w\n%s", cmd, err, complaints.String())
 	}
 	p.control = announced.Control
+	if p.etcd != "" { // otherwise its timers would fire at the same steps in each play
+		time.Sleep(rand.N(100 * time.Millisecond))
+	}
 	return stop, errors.Join(p.command("/lead/1"), p.command("/client?name=c"))
 }
 

@@ -16,7 +16,7 @@ import (
 var (
 	count      = flag.Uint64("stories", 0, "the number of stories for TestSearch, from UPKEEP_TEST_SEED on")
 	atOnce     = flag.Int("at-once", 6, "the number of stories that are played at the same time; they mostly wait")
-	mostPlays  = flag.Int("plays", 10, "how often a story that differs is played on etcd")
+	mostPlays  = flag.Int("plays", 20, "how often a story that differs is played on etcd")
 	shrinkTime = flag.Duration("shrink", 3*time.Minute, "the time for shrinking a story")
 	program    = flag.String("upkeep", "", "another build of upkeep")
 )

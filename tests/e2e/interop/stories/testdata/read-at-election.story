@@ -1,0 +1,3 @@
+members 3                                => ok
+/kill/1                                  => ok
+m2 get                                   => failed: Unavailable: etcdserver: leader changed
