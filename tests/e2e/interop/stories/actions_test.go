@@ -137,7 +137,7 @@ var actions = map[string]action{
 		return "", c.call("KV/DeleteRange", request, &pb.DeleteRangeResponse{})
 	},
 
-	"watch": client.watch, "events": client.events,
+	"watch": client.watch, "events": client.events, "outrun": client.outrun,
 	"save": client.save, "stall": client.stall, "finish": client.finish,
 	"during": client.during,
 }

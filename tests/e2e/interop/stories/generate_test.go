@@ -39,8 +39,8 @@ var grammar = map[string][]string{
 
 	"episode": {
 		"<steps>; <steps>",
-		"m1 put a <n>; m1 put b <n>; m<any> <by> watch 2; <step>; m1 events",
-		"m1 put a <n>; m1 put b <n>; m<any> <by> watch 2; <shrink>; m1 events",
+		"m1 put a <n>; m1 put b <n>; m<any> <by> watch 2; m<any> <by> <write>; <calm>; <step>; m1 events",
+		"m<any> <by> outrun",
 		"m1 revoke; m<any> <by> grant 3; m1 attach; /advance?until=key-gone&key=k/leased; <steps>",
 		"/alarm/nospace; <steps>; /disarm",
 		"/alarm/corrupt; m<any> <by> <request>; m<any> <by> <request>; /disarm",

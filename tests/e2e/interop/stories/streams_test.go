@@ -2,6 +2,7 @@ package stories
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -26,6 +27,11 @@ func (c client) begin(method string, request, first proto.Message) (next receive
 	return next, cancel, next(first)
 }
 
+func (c client) beginWatch(create *pb.WatchCreateRequest) (next receiver, end func(), err error) {
+	request := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}
+	return c.begin("Watch/Watch", request, &pb.WatchResponse{})
+}
+
 type watcher struct {
 	seen proc.Buffer
 	end  func()
@@ -41,8 +47,7 @@ func (c client) watch(args []string) (string, error) {
 	if len(args) > 0 {
 		create.StartRevision = max(1, now.Header.Revision+1-number(args[0]))
 	}
-	request := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}
-	next, end, err := c.begin("Watch/Watch", request, &pb.WatchResponse{})
+	next, end, err := c.beginWatch(create)
 	if err != nil {
 		return "", err
 	}
@@ -86,6 +91,32 @@ func (c client) events([]string) (said string, err error) {
 	}
 	c.watchers = nil
 	return said, err
+}
+
+// outrun compacts the history that a new watcher needs. It tries many times, because a busy machine is often too slow.
+func (c client) outrun([]string) (string, error) {
+	c.uncounted = true
+	for range 100 {
+		var put pb.PutResponse
+		if err := c.call("KV/Put", &pb.PutRequest{Key: []byte("x")}, &put); err != nil {
+			return "", err
+		}
+		create := &pb.WatchCreateRequest{Key: []byte("x"), StartRevision: put.Header.Revision - 1}
+		next, end, err := c.beginWatch(create)
+		if err == nil {
+			err = c.call("KV/Compact", &pb.CompactionRequest{Revision: put.Header.Revision}, &pb.CompactionResponse{})
+		}
+		var r pb.WatchResponse
+		if err == nil {
+			giveUp := time.AfterFunc(c.realPatience(), end)
+			err = next(&r)
+			giveUp.Stop()
+		}
+		if end(); err != nil || r.CompactRevision > 0 {
+			return "", cmp.Or[error](err, refusal("cancelled"))
+		}
+	}
+	return "caught up", nil
 }
 
 // beginSnapshot reads the first piece of a snapshot, and returns a function that reads and checks the rest.
