@@ -47,6 +47,13 @@ func (n *Node) CommittedIndex() uint64 { return n.indexes.committed.Load() }
 // AppliedIndex returns the index of the last entry that the state machine has applied.
 func (n *Node) AppliedIndex() uint64 { return n.indexes.applied.Load() }
 
+// AppliedTerm returns the term of the entry at AppliedIndex.
+func (n *Node) AppliedTerm() uint64 {
+	n.store.mu.Lock()
+	defer n.store.mu.Unlock()
+	return n.store.appliedTerm
+}
+
 // Status returns the state of the node. After the node has stopped, only the ID, the term and the indexes are set.
 func (n *Node) Status() Status {
 	st := Status{ID: n.cfg.ID, Term: n.Term(), Commit: n.CommittedIndex(), Applied: n.AppliedIndex()}

@@ -3,6 +3,12 @@ package main
 // answerMutations break the answers to requests, the handling of very high revisions, and the stopping of members.
 func answerMutations() []mutation {
 	return []mutation{{
+		what:    "answers: a new leader renews a lease that its predecessor has revoked",
+		file:    "server/internal/leases/leases.go",
+		old:     "l.Node.AppliedTerm() != l.Node.LeadingTerm()",
+		mutated: "false",
+		tests:   []suite{{"tests/simulation", "TestRenewalOvertakesRevocationOfFormerLeader"}},
+	}, {
 		what: "answers: answers about leases have the current revision instead of their own",
 		file: "server/rpc/propose.go",
 		old:  "			complete(a.GetHeader(), l.headers)\n",

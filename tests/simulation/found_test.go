@@ -1,12 +1,14 @@
 package simulation
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/server"
@@ -80,4 +82,27 @@ func TestReadDuringOnlineRestore(t *testing.T) {
 
 func recordOf(m *cluster.Member) string {
 	return filepath.Join(m.DataDir(), "member", "snap", "lineage.json")
+}
+
+// A leader appends the revocation of an expired lease, and fails before it is committed. The next leader must not renew
+// this lease before it has applied the revocation.
+func TestRenewalOvertakesRevocationOfFormerLeader(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		c.MoveLeader(c.Member(0))
+		lease, err := c.Client().Grant(t.Context(), 3)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2800 * time.Millisecond)
+		c.Mute(c.Member(1), c.Member(0))
+		c.Mute(c.Member(2), c.Member(0))
+		c.SlowLink(c.Member(1), c.Member(2), 20*time.Millisecond, 0)
+		time.Sleep(400 * time.Millisecond)
+		c.Member(0).Kill()
+		resp, err := c.NewLeader(c.Member(0)).Client().KeepAliveOnce(t.Context(), lease.ID)
+		if !errors.Is(err, rpctypes.ErrLeaseNotFound) {
+			t.Errorf("the renewal returns %v, %v", resp, err)
+		}
+	})
 }

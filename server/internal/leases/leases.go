@@ -52,7 +52,15 @@ func (l Service) Renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveRespons
 // If the lease exists, it is renewed without a linearizable read. Such a read waits until this member has applied its backlog of entries,
 // and the lease could expire in the meantime. However, the backlog may contain the revocation of the lease. Therefore the response header
 // contains the revision from before the renewal, at which the lease still existed.
+//
+// A new leader does wait for the entries of earlier terms. Its predecessor may have found the lease expired, and the
+// revocation would end the lease right after the client was promised a whole TTL.
 func (l Service) RenewHere(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
+	if l.Node.AppliedTerm() != l.Node.LeadingTerm() {
+		if err := l.Node.LinearizableRead(ctx); err != nil {
+			return nil, err
+		}
+	}
 	header := &pb.ResponseHeader{Revision: l.Store.Revision()}
 	ttl, err := l.Lessor.Renew(ctx, id)
 	if errors.Is(err, lease.ErrNotFound) {
