@@ -17,10 +17,14 @@ import (
 	"time"
 )
 
-// yieldEvery is the average number of locks that are taken between two yields.
-const yieldEvery = 32
+// yieldEvery is the average number of locks that are taken between two yields. It changes from time to time, because
+// some bugs need several yields in a row, and others a goroutine that gets far ahead.
+var yieldEvery = 32
 
 func mayYield() {
+	if rand.IntN(4096) == 0 {
+		yieldEvery = []int{2, 8, 64}[rand.IntN(3)]
+	}
 	if rand.IntN(yieldEvery) == 0 {
 		runtime.Gosched()
 	}

@@ -74,7 +74,8 @@ func (c *checker) checkWatch(w *Watch) {
 				w.ID, w.Watcher, w.Key, w.Start, b.Rev, describe([]Event{ev}), rev)
 			return
 		}
-		if b.Rev < last { // a client that continues after this revision would get events from before its start
+		// A client continues after this revision, so it would get events twice, or from before its start.
+		if b.Rev < last && (last >= start || w.Start > 0) {
 			c.violate("progress went backwards", "watch %d (%s): %d after %d", w.ID, w.Watcher, b.Rev, last)
 		}
 		last = max(last, b.Rev)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -22,6 +23,7 @@ type seen struct {
 	applied map[*server.Server]uint64
 	revs    map[*server.Server]int64
 	hashes  map[state]hashed
+	role    string // the newest one that was added
 	log     struct {
 		sync.Mutex
 		leaders   map[uint64]uint64 // by term
@@ -117,19 +119,29 @@ func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
 	}
 }
 
-// checkRoles compares the roles that the members have in memory. No hash of the history includes them.
+// addRole tries to add a role through any member but one. No hash of the history includes the roles.
+func (r *run) addRole(except *cluster.Member) {
+	others := slices.DeleteFunc(r.up(), func(m *cluster.Member) bool { return m == except })
+	if len(others) == 0 || r.backups != nil { // a restore would remove the role
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
+	defer cancel()
+	name := fmt.Sprint("role-", r.rng.Uint32())
+	if _, err := others[0].Client().RoleAdd(ctx, name); err == nil {
+		r.seen.role = name
+	}
+}
+
+// checkRoles checks that the voters of a healthy cluster have the newest role.
 func (r *run) checkRoles() {
 	r.t.Helper()
-	lists := map[string]string{}
 	for _, m := range r.up() {
-		if m.IsVoter() {
-			resp, err := m.Client().RoleList(r.t.Context())
-			r.must(err)
-			lists[fmt.Sprint(resp.Roles)] = m.Name
+		if r.seen.role != "" && m.IsVoter() {
+			if _, err := m.Client().RoleGet(r.t.Context(), r.seen.role); err != nil {
+				r.t.Fatalf("%s does not return %s: %v", m.Name, r.seen.role, err)
+			}
 		}
-	}
-	if len(lists) != 1 {
-		r.t.Errorf("the members have different roles: %v", lists)
 	}
 }
 

@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -41,20 +40,66 @@ func (r *run) lag(m *cluster.Member) {
 
 // isolate lets a member miss entries while its clients stay connected. One of the entries adds a role.
 func (r *run) isolate(m *cluster.Member) {
-	others := slices.DeleteFunc(r.up(), func(other *cluster.Member) bool { return other == m })
-	if len(others) == 0 {
+	if len(r.c.Members()) == 1 {
 		return
 	}
 	r.note("%s is cut off, and misses entries", m.Name)
 	r.c.Partition(m)
-	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
-	defer cancel()
-	_, _ = others[0].Client().RoleAdd(ctx, fmt.Sprint("role-", r.rng.Uint32())) // fails without a majority
-	time.Sleep(r.upTo(40 * r.pace.heartbeat))
+	time.Sleep(r.upTo(20 * r.pace.heartbeat))
+	r.addRole(m)
+	time.Sleep(r.upTo(30 * r.pace.heartbeat))
 	if r.rng.IntN(4) > 0 {
 		r.loseMessages(m)
 	}
+	if r.c.Heal(); r.rng.IntN(2) == 0 {
+		r.quiet()
+	}
+}
+
+// transferSlowly lets a member with a slow disk catch up while it defragments, and while the leader changes. If it
+// needs state transfers, they overlap with the defragmentation, and with each other.
+func (r *run) transferSlowly(m *cluster.Member) {
+	if len(r.c.Members()) < 3 || !slices.Contains(r.up(), m) || leads(m) {
+		return
+	}
+	r.note("%s defragments, misses entries, and catches up with a slow disk", m.Name)
+	ctx, cancel := context.WithTimeout(context.Background(), r.upTo(3*r.pace.heartbeat))
+	defer cancel()
+	_, _ = m.Client().Defragment(ctx, m.ClientURL()) // continues without its client
+	r.c.Partition(m)
+	r.addRole(m)
+	time.Sleep(r.upTo(30 * r.pace.heartbeat))
+	m.SlowDisk(r.upTo(8 * r.pace.heartbeat))
+	r.loseMessages(m)
 	r.c.Heal()
+	for range 6 {
+		time.Sleep(r.upTo(8 * r.pace.heartbeat))
+		r.passLeadership(oneOf(r.rng, r.without(m)...))
+	}
+	r.quiet()
+}
+
+// passLeadership asks the leader to hand over, if there is one.
+func (r *run) passLeadership(to *cluster.Member) {
+	if i := slices.IndexFunc(r.up(), leads); i >= 0 && to.Running() {
+		ctx, cancel := context.WithTimeout(context.Background(), 3*r.pace.heartbeat)
+		defer cancel()
+		_, err := r.up()[i].Client().MoveLeader(ctx, to.Server().ID())
+		r.note("move leadership to %s: %v", to.Name, err)
+	}
+}
+
+// starve slows down all links of a member. Answers then arrive when it has already sent further requests.
+func (r *run) starve(m *cluster.Member) {
+	delay := r.upTo(15 * r.pace.heartbeat)
+	r.note("the links of %s have a delay of %v", m.Name, delay)
+	for _, other := range r.without(m) {
+		r.c.SlowLink(m, other, delay/2, delay/2)
+	}
+	time.Sleep(r.upTo(40 * r.pace.heartbeat))
+	for _, other := range r.without(m) {
+		r.c.SlowLink(m, other, r.pace.delay/10, r.pace.delay)
+	}
 }
 
 func (r *run) loseMessages(m *cluster.Member) {
@@ -66,10 +111,12 @@ func (r *run) loseMessages(m *cluster.Member) {
 // reconnect breaks the connections of a member, and the next ones in the middle of their handshakes.
 func (r *run) reconnect(m *cluster.Member) {
 	r.note("%s loses its connections several times", m.Name)
-	r.c.Network().BreakEarly(m.Host, 6)
+	r.c.Network().BreakEarly(m.Host, 1+r.rng.IntN(6))
 	r.loseMessages(m)
 	time.Sleep(5 * r.pace.heartbeat)
-	r.c.Network().BreakEarly(m.Host, 0)
+	if r.c.Network().BreakEarly(m.Host, 0); r.rng.IntN(2) == 0 {
+		r.quiet() // the next break would free a stream that is stuck
+	}
 }
 
 // compactNow compacts at one of the newest revisions, which is often a deletion.
