@@ -20,5 +20,11 @@ func labMutations() []mutation {
 		old:     "turn: make(chan struct{}, 1)}",
 		mutated: "turn: make(chan struct{}, 2)}",
 		tests:   []suite{{"cmd/upkeep/learn/lab", "TestTwoViews"}},
+	}, {
+		what:    "labs: a command that the learner has typed is run again",
+		file:    "cmd/upkeep/learn/lab/session.go",
+		old:     "if s.hasEffect(ctx, a, line) {",
+		mutated: "if false {",
+		tests:   []suite{{"cmd/internal/playground", "TestLabNoticesEffects"}},
 	}}
 }

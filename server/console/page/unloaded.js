@@ -6,11 +6,10 @@ addEventListener("error", ({ target }) => {
   if (!address) return;
   // The event names only the first module, even if the fault is in one that it imports.
   const requests = /** @type {PerformanceResourceTiming[]} */ (performance.getEntriesByType("resource"));
-  const refused = requests.find((r) => r.responseStatus >= 400
-    && (isStyle ? r.name === address : r.name.endsWith(".js")));
+  const refused = !isStyle && requests.find((r) => r.responseStatus >= 400 && r.name.endsWith(".js"));
   const message = Object.assign(document.createElement("p"), { className: "problem", role: "alert" });
   message.textContent = (refused ? `${refused.name} cannot be loaded: status ${refused.responseStatus}.`
-    : `${address}, or a file that it needs, cannot be loaded.`)
+    : `${address}${isStyle ? "" : ", or a file that it needs,"} cannot be loaded.`)
     + " Reload the page. If that does not help, check that the web server has all files, and serves .js as JavaScript.";
   if (document.body) document.body.prepend(message);
   else addEventListener("DOMContentLoaded", () => document.body.prepend(message));

@@ -10,12 +10,13 @@ import (
 type attempt struct {
 	commands            []string // those that the lab has not taken yet
 	failed, interrupted bool
+	endpoint            string // of commands that name none
 }
 
 // take removes the first commands if they are the wanted ones, and returns their number. fails is set if the last
 // wanted command must fail.
 func (a *attempt) take(wanted []string, fails bool) (n int) {
-	for ; n < len(wanted) && len(a.commands) > 0 && sameCommand(a.commands[0], wanted[n]); n++ {
+	for ; n < len(wanted) && len(a.commands) > 0 && a.same(a.commands[0], wanted[n]); n++ {
 		mustFail := fails && n == len(wanted)-1
 		// A watch runs until something ends it: Ctrl-C, or the command timeout, which then reports a failure.
 		isEndless := !mustFail && (strings.HasPrefix(wanted[n], "timeout ") || strings.HasPrefix(wanted[n], "await "))
@@ -28,11 +29,11 @@ func (a *attempt) take(wanted []string, fails bool) (n int) {
 	return n
 }
 
-// sameCommand reports whether two lines are spellings of one command.
-func sameCommand(a, b string) bool {
-	x, errX := Words(a)
-	y, errY := Words(b)
-	return errX == nil && errY == nil && slices.Equal(plainWords(x), plainWords(y))
+// same reports whether two lines are spellings of one command.
+func (a *attempt) same(typed, wanted string) bool {
+	x, errX := Words(typed)
+	y, errY := Words(wanted)
+	return errX == nil && errY == nil && slices.Equal(a.plainWords(x), a.plainWords(y))
 }
 
 var (
@@ -47,8 +48,8 @@ var (
 )
 
 // plainWords returns a command in one fixed spelling: with sorted flags at the end, and without the words that only
-// limit its time. It does not matter which format -w selects.
-func plainWords(words []string) (plain []string) {
+// limit its time or name the usual endpoint. It does not matter which format -w selects.
+func (a *attempt) plainWords(words []string) (plain []string) {
 	if len(words) > 0 && words[0] == "ETCDCTL_API=3" {
 		words = words[1:]
 	}
@@ -70,8 +71,9 @@ func plainWords(words []string) (plain []string) {
 		if name == "--write-out" {
 			value = ""
 		}
-		if name != "--command-timeout" {
-			flags = append(flags, name+"="+plainAddress.Replace(value))
+		value = plainAddress.Replace(value)
+		if name != "--command-timeout" && (name != "--endpoints" || value != plainAddress.Replace(a.endpoint)) {
+			flags = append(flags, name+"="+value)
 		}
 	}
 	slices.Sort(flags)

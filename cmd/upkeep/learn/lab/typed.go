@@ -42,7 +42,10 @@ func (s *Session) Typed(ctx context.Context, line string, run func() error) erro
 	s.Notice(ctx)
 	before := s.revision(ctx)
 	err := run() // without the turn, because a watch may run for as long as the lab
-	typed := attempt{commands: Commands(s.Expand(line)), failed: err != nil, interrupted: ctx.Err() != nil}
+	typed := attempt{
+		commands: Commands(s.Expand(line)), endpoint: s.cluster.Variable("url1"),
+		failed: err != nil, interrupted: ctx.Err() != nil,
+	}
 	ctx = context.WithoutCancel(ctx) // Ctrl-C is the usual end of a watch
 	after := s.revision(ctx)
 	s.change(func() {
@@ -58,13 +61,12 @@ func (s *Session) Typed(ctx context.Context, line string, run func() error) erro
 		wanted := Commands(line)[parts:]
 		n := typed.take(wanted, a.Fails)
 		s.change(func() { s.mu.steps[index].parts += n })
-		if s.hasEffect(ctx, a, line) {
-			return true
-		}
-		if n > 0 {
+		shown := s.hasEffect(ctx, a, line)
+		// Side effects belong to the lab, too: the start of a member may commit a put that has timed out.
+		if n > 0 && (!shown || len(typed.commands) == 0) {
 			s.claim(before, after)
 		}
-		return n == len(wanted)
+		return shown || n == len(wanted)
 	})
 	return err
 }

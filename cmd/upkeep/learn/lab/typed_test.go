@@ -19,6 +19,8 @@ func TestTyped(t *testing.T) {
 		{"$ upkeepctl get k --rev=2", "etcdctl get k --rev=3", works, false},
 		{"$ upkeepctl get k -w fields", "etcdctl get k", works, false},
 		{"$ retry 60 upkeepctl get k --endpoints=$url1", "etcdctl get k --endpoints one", works, true},
+		{"$ upkeepctl defrag --endpoints=$url1", "etcdctl defrag", works, true},
+		{"$ upkeepctl defrag --endpoints=two", "etcdctl defrag", works, false},
 		{"$ upkeepctl get k", "etcdctl get k", fails, false},
 		{"! upkeepctl get k --command-timeout=1s", "etcdctl get k", fails, true},
 		{"! upkeepctl get k", "etcdctl get k", works, false},

@@ -2,7 +2,7 @@
 // @ts-check
 import { html } from "../ui.js";
 import { count, percent, plural, size } from "../format.js";
-import { changesOf, leavesOf, savedOf } from "./read.js";
+import { changesOf, leavesOf, savedOf, validOf } from "./read.js";
 import { isRewritten } from "./story.js";
 
 /**
@@ -34,7 +34,7 @@ export function Index({ now, before }) {
 /** @param {Story} story */
 export function Tree({ now, before }) {
   const { metas, root, branches } = now.tree, leaves = leavesOf(now), older = now.pages.leaves - leaves.length;
-  const valid = metas[1].commit > metas[0].commit ? 1 : 0, values = changesOf(now);
+  const valid = metas.indexOf(validOf(now.tree)), values = changesOf(now);
   const old = isRewritten({ now, before }) ? [] : leavesOf(before).map((leaf) => JSON.stringify(leaf));
   const isNew = (/** @type {object} */ leaf) => !old.includes(JSON.stringify(leaf));
   const path = leaves.some(isNew) ? "written" : "used"; // a commit copies all pages above a changed leaf

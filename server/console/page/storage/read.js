@@ -33,14 +33,28 @@ const mostLeaves = 3, mostRecords = 4, mostKeys = 300, mostCells = 200, valueByt
 /** @type {(pattern: RegExp, text?: string) => number} */
 const numberIn = (pattern, text = "") => Number(pattern.exec(text)?.[1] ?? 0);
 
-/** @type {(call: Call, known?: Stored) => Promise<Stored>} returns known if nothing has changed */
-export async function readStorage(call, known) {
-  const [metas, { revisions }] = await Promise.all([readMetas(call), call("inspect/raft", {})]);
-  const revision = Number(revisions.current), compacted = Math.max(0, Number(revisions.compacted ?? 0));
+/**
+ * readStorage returns known if nothing has changed. If the store changes between two of its requests, the parts may
+ * contradict each other, so it starts again, at most as often as retries says.
+ * @type {(call: Call, known: Stored | undefined, retries: number) => Promise<Stored>}
+ */
+export async function readStorage(call, known, retries) {
+  const head = await readHead(call), { metas, revision, compacted } = head;
   const file = JSON.stringify(metas) === JSON.stringify(known?.tree.metas) ? known : undefined;
   if (file?.revision === revision && file.compacted === compacted) return file;
   const tree = file?.tree ?? await readTree(call, metas);
-  return { revision, compacted, tree, ...await readIndex(call), pages: file?.pages ?? await readPages(call) };
+  const stored = { revision, compacted, tree, ...await readIndex(call), pages: file?.pages ?? await readPages(call) };
+  const isMixed = retries > 0 && JSON.stringify(await readHead(call)) !== JSON.stringify(head);
+  return isMixed ? readStorage(call, known, retries - 1) : stored;
+}
+
+/** @param {Pick<Tree, "metas">} tree returns the meta page of the latest commit */
+export const validOf = ({ metas }) => metas[metas[1].commit > metas[0].commit ? 1 : 0];
+
+/** @param {Call} call */
+async function readHead(call) {
+  const [metas, { revisions }] = await Promise.all([readMetas(call), call("inspect/raft", {})]);
+  return { metas, revision: Number(revisions.current), compacted: Math.max(0, Number(revisions.compacted ?? 0)) };
 }
 
 /** @param {Call} call */
@@ -84,7 +98,7 @@ async function readPages(call) {
 async function readTree(call, metas) {
   /** @type {(page: number) => Promise<{ elements: { text: string, child: string }[], [field: string]: any }>} */
   const read = async (page) => ({ elements: [], ...await call("inspect/page", { page, limit: 2000 }), page });
-  const { root } = metas[metas[1].commit > metas[0].commit ? 1 : 0];
+  const { root } = validOf({ metas });
   let list = await read(root);
   while (list.kind === "branch" && !list.bucket) {
     list = await read(Number(list.elements.filter((e, i) => i === 0 || e.text <= "from bucket key").at(-1)?.child));

@@ -1,7 +1,7 @@
 // Compares two states of a member's storage, and says what has happened in between.
 // @ts-check
 import { count, plural, size } from "../format.js";
-import { changesOf, savedOf } from "./read.js";
+import { changesOf, savedOf, validOf } from "./read.js";
 
 /**
  * @typedef {import("./read.js").Stored} Stored
@@ -10,8 +10,10 @@ import { changesOf, savedOf } from "./read.js";
 
 /** @type {(story: Story) => boolean} only a new file shrinks, or counts its commits from the start */
 export function isRewritten({ now, before }) {
-  const commitOf = (/** @type {Stored} */ { tree }) => Math.max(...tree.metas.map((m) => m.commit));
-  return now.pages.count < before.pages.count || commitOf(now) < commitOf(before);
+  const { commit, root } = validOf(now.tree);
+  // The playground reads from a copy of the cluster, which may have been one commit ahead.
+  if (before.tree.metas.some((m) => m.commit === commit && m.root === root)) return false;
+  return now.pages.count < before.pages.count || commit < validOf(before.tree).commit;
 }
 
 /**

@@ -4,6 +4,7 @@ import { html } from "../ui.js";
 import { Stale } from "../age.js";
 import { call } from "../api.js";
 import { useApp } from "../app.js";
+import { isFramed } from "../framed.js";
 import { Failure } from "../parts.js";
 import { usePoll } from "../poll.js";
 import { Files, Index, Strip, Tree } from "../storage/drawing.js";
@@ -15,13 +16,15 @@ import { caption, extend } from "../storage/story.js";
 /** @type {Map<number, import("../storage/story.js").Story>} by member; kept while another view is shown */
 const stories = new Map();
 
+const retries = isFramed ? 2 : 0; // a real cluster may never stand still
+
 export const Storage = () => html`<${MemberStorage} key=${useApp().member?.number} />`;
 
 function MemberStorage() {
   const app = useApp(), number = app.member?.number;
   const { value: story, error } = usePoll(async (/** @type {AbortSignal} */ signal) => {
     const known = stories.get(number);
-    const now = await readStorage((path, body) => app.call(path, body, { signal, timeout: 600000 }), known?.now);
+    const now = await readStorage((path, body) => app.call(path, body, { signal, timeout: 600000 }), known?.now, retries);
     if (now !== known?.now && !signal.aborted) stories.set(number, extend(known, now));
     return stories.get(number);
   }, [], 1000, 20); // counting the pages of a large file takes the member some seconds

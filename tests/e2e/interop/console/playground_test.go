@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -264,7 +265,7 @@ func playSceneLessons(p tab) {
 	}
 }
 
-// missingFiles removes one file after the other. The page must name each of them.
+// missingFiles removes one file after the other. The page must report each of them.
 func missingFiles(p tab, site string) {
 	for i, name := range []string{"console/vendor/htm.js", "contents.json", "course.json", "guide.js", "course.css"} {
 		if err := os.Remove(filepath.Join(site, name)); err != nil {
@@ -274,6 +275,11 @@ func missingFiles(p tab, site string) {
 		p.Eval(fmt.Sprintf(`fetch(%q, { cache: "reload" }).then((r) => r.text())`, name))
 		p.Open(fmt.Sprintf("%s?visit=%d#lesson=lab/1", sitePath, i))
 		text := "(document.body?.innerText + " + inner + "?.body?.innerText + '')"
-		p.until("a message about "+name, fmt.Sprintf("%s.includes(%q)", text, name+" cannot be loaded: status 404"))
+		// The name of an imported module is known only if the browser has already listed its request.
+		message := regexp.QuoteMeta(name)
+		if strings.HasSuffix(name, ".js") {
+			message += "|a file that it needs,"
+		}
+		p.until("a message about "+name, fmt.Sprintf("%s.match(%q)", text, "("+message+") cannot be loaded"))
 	}
 }

@@ -129,6 +129,8 @@ func phone(page *browser.Page) {
 		page.Wait("the tables", fmt.Sprintf(`document.querySelectorAll(".scroll tbody tr:first-child").length >= %d`, view.tables))
 		page.Wait(view.name+" to fit", `[...document.querySelectorAll("nav, main, .scroll")].every((e) => e.scrollWidth <= e.clientWidth)`)
 	}
+	page.Click("nav a", "Storage")
+	page.See("list of buckets")
 	page.Click("nav a", "Watchers")
 	page.Click("button", "Close")
 	page.Size(1280, 800, false)

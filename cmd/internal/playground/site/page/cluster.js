@@ -25,6 +25,7 @@ export class Cluster {
   #nextView = firstViewID;
   #secondsLeft = 0;
   #isTicking = false;
+  #taken = Promise.resolve(); // resolved when the worker has taken the last step of the user
   #observer;
 
   /** @param {Observer} observer */
@@ -87,7 +88,7 @@ export class Cluster {
    * @param {Receiver} [receive]
    */
   take(step, receive) {
-    this.replay(step, receive);
+    this.#taken = this.replay(step, receive);
     this.runClock(true);
     return this.steps.length - 1;
   }
@@ -117,6 +118,7 @@ export class Cluster {
     this.#isTicking = true;
     for (let last = Promise.resolve(); ;) {
       await Promise.all([last, new Promise((resolve) => setTimeout(resolve, 1000))]);
+      await this.#taken;
       if (!this.isClockRunning) break;
       if (this.isPatient && ![...this.#receivers.keys()].some((id) => id >= 0)) continue;
       this.#secondsLeft--;

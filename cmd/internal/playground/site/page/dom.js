@@ -25,12 +25,16 @@ export function element(tag, properties, ...children) {
   return created;
 }
 
+/** @param {string} line returns a command whose lines break only between words, and not at the dashes of a flag */
+export const commandText = (line) =>
+  element("code", {}, ...line.split(/( )/).map((word) => word === " " ? word : element("span", {}, word)));
+
 /**
  * marked returns the nodes for a text with **bold**, *emphasis* and `code`.
  * @param {string} text
  * @param {(text: string) => Node} [code] returns the node for a piece of code
  */
-export const marked = (text, code = (piece) => element("code", {}, piece)) =>
+export const marked = (text, code = commandText) =>
   text.split(/(`[^`]+`|\*\*[^*]+\*\*|\*\w+\*)/).map((piece, i) => {
     if (i % 2 === 0) return piece;
     if (piece.startsWith("`")) return code(piece.slice(1, -1));

@@ -1,5 +1,5 @@
 // The text of a lab or a mission. Its commands run in the terminal, where the lab notices them.
-import { byID, element, marked, paragraphs } from "./dom.js";
+import { byID, commandText, element, marked, paragraphs } from "./dom.js";
 
 /**
  * The first two types are those of cmd/upkeep/learn/lab/state.go.
@@ -124,7 +124,7 @@ export class Guide {
       this.#host.run(line);
     };
     const disabled = this.#isSending || this.#started !== "";
-    return element("p", { className: `command ${state}` }, element("code", {}, line),
+    return element("p", { className: `command ${state}` }, commandText(line),
       state === "due" ? element("button", { onclick, disabled, title: "Run it in the terminal" }, "Run") : "");
   }
 
@@ -159,10 +159,13 @@ export class Guide {
 
   /** @param {State} state */
   #end({ believed, files = [] }) {
+    // Each function of etcd follows its counterpart, to which its description may refer.
+    const pairs = files.map((f, i) => ({ ...f, i, pair: files.filter((other) => other.etcd === f.etcd).indexOf(f) }))
+      .sort((a, b) => a.pair - b.pair);
     return element("section", { className: "end" },
       note("right", believed && `This lab has disproved a common belief: ${believed}`),
       files.length ? element("h2", { className: "kicker" }, "In the source") : "",
-      ...files.map(({ etcd, func, does }, i) => element("p", {},
+      ...pairs.map(({ etcd, func, does, i }) => element("p", {},
         element("button", { className: "symbol", onclick: () => this.#host.run(`code ${i + 1}`) }, `code ${i + 1}`),
         ...marked(` ${etcd ? "etcd" : "Upkeep"}'s \`${func}\` ${does}.`))));
   }

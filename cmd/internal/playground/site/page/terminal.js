@@ -26,6 +26,9 @@ function withdraw(link) {
   link.parentElement?.remove();
 }
 
+/** @param {string} text only the lines of tables are not wrapped */
+const isTable = (text) => /\S {2,}\S| [|│] /.test(text);
+
 function fitInput() { input.rows = Math.min(mostRows, input.value.split("\n").length); }
 
 export class Terminal {
@@ -128,7 +131,7 @@ export class Terminal {
     const draw = () => {
       cancelAnimationFrame(frame);
       frame = 0;
-      this.#follow(() => { output.textContent = text; });
+      this.#follow(() => { Object.assign(output, { textContent: text, className: isTable(text) ? "" : "plain" }); });
     };
     return ({ chunk, ended }) => {
       const piece = decoder.decode(chunk, { stream: !ended });

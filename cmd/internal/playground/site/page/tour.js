@@ -1,5 +1,5 @@
 // The tour of docs/tour.md, which is the guide of a cluster without a lesson.
-import { byID, element, paragraphs } from "./dom.js";
+import { byID, commandText, element, paragraphs } from "./dom.js";
 import { forEtcd } from "./guide.js";
 
 /** @type {[text: string, line: string][]} */
@@ -46,5 +46,5 @@ export function showTour(steps, run) {
     element("div", { className: "prose" }, element("section", {}, ...paragraphs(introduction)),
       element("section", { id: "tour", hidden: !line },
         element("h2", { className: "kicker" }, `A tour · ${next + 1} of ${stops.length}`), element("p", {}, text),
-        element("p", { className: "command due" }, element("code", {}, line), button))));
+        element("p", { className: "command due" }, commandText(line), button))));
 }
