@@ -10,6 +10,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
@@ -148,6 +149,7 @@ func (r *Runner) write(ctx context.Context, c *shell.Call) error {
 				return struct{}{}, err
 			}
 			revision = put.Header.Revision
+			time.Sleep((time.Duration(w.Bytes) * r.ByteTime).Truncate(time.Millisecond))
 		}
 		return struct{}{}, nil
 	})

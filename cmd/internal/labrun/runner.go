@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"regexp"
 	"sync"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
@@ -44,6 +45,8 @@ type Runner struct {
 	Virtual bool
 	// Program runs one of lab.Programs.
 	Program shell.Command
+	// ByteTime is how long the command write pauses for each byte. It may be 0.
+	ByteTime time.Duration
 
 	services services
 	ids      struct {

@@ -94,7 +94,7 @@ func (c *cluster) allow(command verbs.Command) error {
 	return nil
 }
 
-// freeze hides all later events. It is called in the copy that answers the views, whose further events never happen in the original.
+// freeze hides all later events. It is called before the views are answered, whose effects are undone afterwards.
 func (c *cluster) freeze(ctx context.Context) error {
 	end, err := c.Events(ctx, math.MaxInt32)
 	c.mu.Lock()

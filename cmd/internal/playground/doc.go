@@ -21,5 +21,6 @@
 // address of the page, and its random numbers follow from the seed. The same steps therefore lead to the same memory, byte for byte.
 //
 // The views of the console send several requests per second, at times that depend on the browser. Each of them would change the order of all
-// later goroutines. So they go to a copy of the whole program, which is discarded at the next step (session.js).
+// later goroutines. So the worker saves the whole program before it answers them, and restores it before the next
+// step (session.js).
 package playground

@@ -88,7 +88,8 @@ func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
 		return fmt.Errorf("starting the cluster: %w", err)
 	}
 	t.runner = labrun.Runner{
-		Cluster: t.cluster.Cluster, Founders: t.lab.Members, Dir: t.Dir, Root: t.Root, Virtual: true, Program: program,
+		Cluster: t.cluster.Cluster, Founders: t.lab.Members, Dir: t.Dir, Root: t.Root, Virtual: true,
+		Program: program, ByteTime: byteTime,
 	}
 	t.session = lab.NewSession(t.lab, lesson.Number, &t.runner, false)
 	t.session.Virtual = true

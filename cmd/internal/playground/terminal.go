@@ -74,6 +74,9 @@ const (
 	startTime = 50 * time.Millisecond
 	// endTime is how long an interrupted program may clean up. Without a majority, that could take forever.
 	endTime = 500 * time.Millisecond
+	// byteTime makes the command write send 10 MB/s. Computing takes no time in a tab, so all values would otherwise be
+	// in memory before the first commit.
+	byteTime = 100 * time.Nanosecond
 )
 
 // program runs upkeepctl, which also has the commands of etcdctl and etcdutl.

@@ -42,5 +42,8 @@ func compile() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if program, err = countPages(program); err != nil {
+		return nil, err
+	}
 	return joinData(exportRegisters(program)), nil
 }

@@ -4,12 +4,10 @@ declare class Go {
   mem: DataView;
   exit: (code: number) => void;
   run(instance: WebAssembly.Instance): Promise<void>;
-  _pendingEvent: object | null;
   _values: unknown[];
   _goRefCounts: number[];
   _ids: Map<unknown, number>;
   _idPool: number[];
   _resume(): void;
-  _makeFuncWrapper(id: number): Function;
 }
 declare const process: object;

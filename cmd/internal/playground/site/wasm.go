@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -51,7 +53,7 @@ func section(program []byte, id byte) (before []byte, content reader, after []by
 }
 
 // exportRegisters exports all global variables of a program, as "register0" and so on. Go keeps its stack pointer and its current goroutine in
-// them, so the worker cannot copy a running program without them.
+// them, so the worker cannot save a running program without them.
 func exportRegisters(program []byte) []byte {
 	const kindGlobal = 3
 	_, globals, _ := section(program, globalSection)
@@ -65,6 +67,31 @@ func exportRegisters(program []byte) []byte {
 		exports = appendNumber(append(exports, kindGlobal), i)
 	}
 	return slices.Concat(appendNumber(slices.Clip(before), len(exports)), exports, after)
+}
+
+// countPages changes Go's function growMemory: it only adds the pages to a new, last global variable, and the worker
+// provides them. Memory cannot shrink, so a program that is restored again and again would otherwise grow without end.
+func countPages(program []byte) ([]byte, error) {
+	const typeI32, mutable, getGlobal, setGlobal, i32Add = 0x7f, 1, 0x23, 0x24, 0x6a
+	before, globals, after := section(program, globalSection)
+	count := globals.number()
+	added := slices.Concat(appendNumber(nil, count+1), globals, []byte{typeI32, mutable, i32Const, 0, end})
+	program = slices.Concat(appendNumber(slices.Clip(before), len(added)), added, after)
+
+	loadArgument, storeResult, index := []byte{0x28, 2, 8}, []byte{0x36, 2, 16}, appendNumber(nil, count)
+	grows := slices.Concat(loadArgument, []byte{0x40, 0}, storeResult)
+	counts := slices.Concat(loadArgument, []byte{getGlobal}, index, []byte{i32Add, setGlobal}, index,
+		[]byte{i32Const, 0}, storeResult)
+	before, functions, after := section(program, codeSection)
+	if bytes.Count(functions, grows) != 1 {
+		return nil, errors.New("this version of Go has another runtime.growMemory; adapt countPages")
+	}
+	code := appendNumber(nil, functions.number())
+	for len(functions) > 0 {
+		body := bytes.Replace(functions.bytes(functions.number()), grows, counts, 1)
+		code = append(appendNumber(code, len(body)), body...)
+	}
+	return slices.Concat(appendNumber(slices.Clip(before), len(code)), code, after), nil
 }
 
 // joinData replaces the segments of initial data with a single one. Go's linker makes 100,000 of them to leave out zeros, but their addresses

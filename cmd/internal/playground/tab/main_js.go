@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall/js"
 	"time"
+	"unsafe"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/grpclog"
@@ -19,7 +20,12 @@ import (
 )
 
 // gcPercent is low, because most of the heap consists of the buffers that replace memory maps. They are mostly unused, and cost nothing.
-const gcPercent = 15
+const gcPercent = 4
+
+// firstVariable is where the linker begins the variables of the program. Only constants are below it.
+//
+//go:linkname firstVariable runtime.noptrdata
+var firstVariable byte
 
 func main() {
 	time.Local = time.UTC // a replay must not depend on the time zone of the browser
@@ -53,6 +59,9 @@ func main() {
 			if stream := call.Get("stream"); stream.Truthy() {
 				r.Header.Set(control.StreamHeader, stream.String())
 			}
+			if r.URL.Path == "/freeze" {
+				debug.SetGCPercent(gcPercent + 2) // a collection that is nearly due would be repeated for all views
+			}
 			tab.ServeHTTP(w, r)
 		}()
 		return nil
@@ -63,7 +72,7 @@ func main() {
 		}
 		return nil
 	}
-	host.Call("connect", js.FuncOf(request), js.FuncOf(abort))
+	host.Call("connect", js.FuncOf(request), js.FuncOf(abort), uintptr(unsafe.Pointer(&firstVariable)))
 	select {}
 }
 

@@ -1,14 +1,16 @@
 // A file system in memory, with the functions of Node's module fs that Go calls, and with locks and memory maps for bbolt.
+import { free } from "./memory.js";
 
 export const constants = { O_WRONLY: 1, O_RDWR: 2, O_CREAT: 64, O_EXCL: 128, O_TRUNC: 512, O_APPEND: 1024, O_DIRECTORY: 65536 };
 
 const chunkBytes = 64 << 10;
 const mostChunks = (1 << 30) / chunkBytes;
 
+/** @typedef {Uint8Array | number} Chunk A mapped file is stored only in its map, so its chunks are addresses. */
 /**
  * @typedef {object} Inode
  * @property {Map<string, number> | null} entries of a directory; null for a file
- * @property {(Uint8Array | undefined)[]} chunks of a file; missing ones contain zeros
+ * @property {(Chunk | undefined)[]} chunks of a file; missing ones contain zeros
  * @property {number} size
  * @property {number} mode
  * @property {number} links
@@ -19,11 +21,15 @@ const mostChunks = (1 << 30) / chunkBytes;
 /** @type {(code: string) => never} */
 const fail = (code) => { throw Object.assign(new Error(code), { code }); };
 
+/** @type {(inodes: Map<number, Inode>) => Map<number, Inode>} the copies have the same chunks */
+const copyInodes = (inodes) =>
+  new Map([...inodes].map(([ino, n]) => [ino, { ...n, entries: n.entries && new Map(n.entries), chunks: [...n.chunks] }]));
+
 export class Disk {
   /** @type {Map<number, Inode>} */ #inodes = new Map();
   /** @type {Map<number, OpenFile>} */ #open = new Map();
   /** @type {Map<number, Mapping>} by address */ #mappings = new Map();
-  /** @type {Set<Uint8Array> | null} in a copy, the chunks that it does not share with the original */ #own = null;
+  /** @type {Map<Chunk, Uint8Array> | null} after save, the earlier contents of the changed chunks */ #undo = null;
   #last = 2; // of the numbers of inodes and descriptors
   #root = this.#create(true, 0o755);
   #chunks = 0;
@@ -33,25 +39,40 @@ export class Disk {
   /** @param {() => ArrayBuffer} memory returns the memory of the program */
   constructor(memory) { this.#memory = memory; }
 
-  /**
-   * copyFrom makes this disk a copy of another one. They share their data, so the copy must not be used after the original has changed.
-   * @param {Disk} original
-   */
-  copyFrom(original) {
-    this.#inodes = new Map([...original.#inodes].map(([ino, n]) => [ino, { ...n, entries: n.entries && new Map(n.entries), chunks: [...n.chunks] }]));
-    this.#open = structuredClone(original.#open);
-    this.#mappings = structuredClone(original.#mappings);
-    this.#own = new Set();
-    this.#last = original.#last;
-    this.#chunks = original.#chunks;
-    this.cwd = original.cwd;
+  /** save returns a function that restores the current files and ownMemory. It works until commit. */
+  save() {
+    const inodes = copyInodes(this.#inodes), undo = this.#undo = new Map();
+    /** @type {[Map<number, OpenFile>, Map<number, Mapping>, number, number]} */
+    const rest = structuredClone([this.#open, this.#mappings, this.#last, this.#chunks]);
+    return () => {
+      for (const [chunk, content] of undo) {
+        this.#bytes(chunk).set(content);
+        free(content);
+      }
+      undo.clear();
+      this.#inodes = copyInodes(inodes);
+      [this.#open, this.#mappings, this.#last, this.#chunks] = structuredClone(rest);
+    };
   }
 
-  /** @returns {[number, number][]} the ranges of the memory that belong to maps but have no data, in ascending order */
-  unusedMemory() {
-    return [...this.#mappings].sort(([a], [b]) => a - b).map(([address, { ino, length }]) =>
-      [address + Math.min(length, (this.#inodes.get(ino)?.chunks.length ?? 0) * chunkBytes), address + length]);
+  commit() { this.#undo = null; }
+
+  /** @returns {[number, number][]} the whole chunks in all maps, in ascending order. Only the disk changes them. */
+  ownMemory() {
+    return [...this.#mappings].sort(([a], [b]) => a - b).map(([at, { length }]) => [at, at + length - length % chunkBytes]);
   }
+
+  /** @param {Chunk} chunk */
+  #bytes(chunk) { return typeof chunk === "number" ? new Uint8Array(this.#memory(), chunk, chunkBytes) : chunk; }
+
+  /** @param {Chunk} chunk whose bytes are returned, and may be changed */
+  #change(chunk) {
+    if (this.#undo && !this.#undo.has(chunk)) this.#undo.set(chunk, this.#bytes(chunk).slice());
+    return this.#bytes(chunk);
+  }
+
+  /** @param {Chunk | undefined} chunk which its file no longer uses */
+  #drop(chunk) { if (typeof chunk === "object" && !this.#undo) free(chunk); }
 
   /** @type {(isDirectory: boolean, mode: number) => number} */
   #create(isDirectory, mode) {
@@ -105,13 +126,11 @@ export class Disk {
 
   /** @type {(inode: Inode, index: number) => Uint8Array} returns a chunk that may be changed */
   #writable(inode, index) {
-    let chunk = inode.chunks[index];
-    if (chunk && (!this.#own || this.#own.has(chunk))) return chunk;
-    if (!chunk && this.#chunks >= mostChunks) fail("ENOSPC");
-    if (!chunk) this.#chunks++;
-    chunk = inode.chunks[index] = chunk?.slice() ?? new Uint8Array(chunkBytes);
-    this.#own?.add(chunk);
-    return chunk;
+    const chunk = inode.chunks[index];
+    if (chunk) return this.#change(chunk);
+    if (this.#chunks >= mostChunks) fail("ENOSPC");
+    this.#chunks++;
+    return inode.chunks[index] = new Uint8Array(chunkBytes);
   }
 
   /** @type {(inode: Inode, into: Uint8Array, position: number) => void} */
@@ -119,24 +138,34 @@ export class Disk {
     for (let done = 0; done < into.length;) {
       const start = (position + done) % chunkBytes, length = Math.min(chunkBytes - start, into.length - done);
       const chunk = inode.chunks[Math.floor((position + done) / chunkBytes)];
-      if (chunk) into.set(chunk.subarray(start, start + length), done);
+      if (chunk) into.set(this.#bytes(chunk).subarray(start, start + length), done);
       else into.fill(0, done, done + length);
       done += length;
     }
   }
 
-  /** @type {(ino: number, from: number, to: number) => void} copies a range of a file into its maps */
+  /** @type {(ino: number, from: number, to: number) => void} moves a range of a file into its map, or copies it */
   #mirror(ino, from, to) {
+    const inode = this.#inode(ino);
     for (const [address, mapping] of this.#mappings) {
-      const end = Math.min(to, mapping.length);
-      if (mapping.ino === ino && from < end) this.#load(this.#inode(ino), new Uint8Array(this.#memory(), address + from, end - from), from);
+      const end = mapping.ino === ino ? Math.min(to, mapping.length) : 0;
+      for (let start = from - from % chunkBytes; start < end; start += chunkBytes) {
+        const chunk = inode.chunks[start / chunkBytes], place = address + start, room = mapping.length - start;
+        if (chunk === place) continue;
+        this.#load(inode, room < chunkBytes ? new Uint8Array(this.#memory(), place, room) : this.#change(place), start);
+        if (!chunk || room < chunkBytes) continue;
+        inode.chunks[start / chunkBytes] = place;
+        this.#drop(chunk);
+      }
     }
   }
 
   /** @type {(ino: number, size: number) => void} */
   #resize(ino, size) {
     const inode = this.#inode(ino), last = Math.floor(size / chunkBytes);
-    this.#chunks -= inode.chunks.splice(Math.ceil(size / chunkBytes)).filter(Boolean).length;
+    const dropped = inode.chunks.splice(Math.ceil(size / chunkBytes)).filter(Boolean);
+    dropped.forEach((chunk) => this.#drop(chunk));
+    this.#chunks -= dropped.length;
     if (size < inode.size && inode.chunks[last]) this.#writable(inode, last).fill(0, size % chunkBytes);
     inode.size = size;
   }
@@ -277,6 +306,9 @@ export class Disk {
     const { ino, length } = this.#mappings.get(address) ?? fail("EINVAL");
     this.#mappings.set(address, { ino: 0, length });
     this.#release(ino);
+    this.#inodes.get(ino)?.chunks.forEach((chunk, i, chunks) => {
+      if (chunk === address + i * chunkBytes) chunks[i] = this.#bytes(chunk).slice();
+    });
   }
 
   /** @param {number} ino */

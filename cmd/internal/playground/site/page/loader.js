@@ -1,4 +1,5 @@
 // A worker that downloads and compiles the WebAssembly program. It reports its progress as numbers from 0 to 1, and then the module or an error.
+import { free } from "./memory.js";
 import { unpack } from "./unpack.js";
 
 /**
@@ -21,7 +22,9 @@ async function load(build, layout) {
     loaded += value.length;
     if (loaded / packed.length > shown + 0.02) postMessage(shown = loaded / packed.length);
   }
-  return WebAssembly.compile(unpack(packed, layout));
+  const program = unpack(packed, layout);
+  free(packed);
+  return WebAssembly.compile(program).finally(() => free(program));
 }
 
 onmessage = ({ data }) => load(data.build, data.layout).then((module) => postMessage(module), (error) => postMessage(error));

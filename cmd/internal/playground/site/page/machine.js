@@ -1,17 +1,16 @@
 // A computer for the Go program, on which nothing happens by chance: it has its own clock, random numbers and disk, and no network.
-// A running machine can be copied. cmd/internal/playground/doc.go explains why.
+// A running machine can be saved and restored. cmd/internal/playground/doc.go explains why.
 import "./wasm_exec.js";
 import { constants, Disk } from "./disk.js";
+import { free, Memory } from "./memory.js";
 
 /** @typedef {{ method: string, path: string, body: string, user?: string, stream?: string }} Call an HTTP request */
 /** @typedef {{ id: number, status?: number, chunk?: Uint8Array, ended?: true }} Part a part of the response to the call with this ID */
 
 const firstSecond = Date.UTC(2026, 0, 1, 12) / 1000;
 const readingNanoseconds = 100; // how long it takes to read the clock; Go's runtime expects time to pass
-const mostMemoryBytes = 2 ** 31;
-const pageBytes = 64 << 10;
 
-/** @type {Machine} the machine whose program is being executed; the global objects below belong to it */
+/** @type {Machine} the only machine of this worker; the global objects below belong to it */
 let running;
 
 /** @type {Record<string, unknown>} */
@@ -30,7 +29,11 @@ Object.assign(globalThis, {
   fs,
   fetch: undefined, // without it, Go's HTTP client can reach only the network in its own memory
   host: {
-    connect: (/** @type {Function} */ request, /** @type {Function} */ abort) => { running.program = { request, abort }; },
+    /** @type {(request: Function, abort: Function, constantBytes: number) => void} */
+    connect(request, abort, constantBytes) {
+      running.program = { request, abort };
+      running.memory.constantBytes = constantBytes;
+    },
     head: (/** @type {number} */ id, /** @type {number} */ status) => running.receive({ id, status }),
     chunk: (/** @type {number} */ id, /** @type {Uint8Array} */ chunk) => running.receive({ id, chunk }),
     end: (/** @type {number} */ id) => running.receive({ id, ended: true }),
@@ -38,12 +41,9 @@ Object.assign(globalThis, {
 });
 Object.assign(process, { cwd: () => running.disk.cwd, chdir: (/** @type {string} */ path) => { running.disk.cwd = path; } });
 
-// A copy of a program has the callbacks of the original, so they must not be bound to one machine.
-Go.prototype._makeFuncWrapper = (/** @type {number} */ id) => /** @this {unknown} */ function (/** @type {unknown[]} */ ...args) {
-  const event = running.go._pendingEvent = { id, this: this, args, result: undefined };
-  running.go._resume();
-  return event.result;
-};
+/** @param {Pick<Go, "_values" | "_goRefCounts" | "_idPool" | "_ids">} go has the objects that the program refers to */
+const copyReferences = (go) =>
+  ({ _values: [...go._values], _goRefCounts: [...go._goRefCounts], _idPool: [...go._idPool], _ids: new Map(go._ids) });
 
 export class Machine {
   go = new Go();
@@ -56,7 +56,7 @@ export class Machine {
   #lastTimer = 0;
   /** @type {(() => void)[]} the results of calls to the disk */ #callbacks = [];
   #printed = "";
-  #copied = { bytes: 0, capacity: 0 }; // at the last copyFrom: the sizes of the memory of the original and of this machine
+  /** @type {Memory} */ memory;
   #instance;
   #respond;
 
@@ -86,19 +86,15 @@ export class Machine {
         for (let i = 0; i < bytes.length; i++) bytes[i] = this.#randomByte();
       },
       "runtime.resetMemoryDataView": () => {
-        if (this.memory.buffer.byteLength > mostMemoryBytes) throw new Error("the cluster needs more than 2 GiB of memory");
+        this.memory.grow();
         go.mem = new DataView(this.memory.buffer);
       },
     };
     Object.assign(go.importObject.gojs, imports);
     go.exit = () => { throw new Error(this.#printed.split("\n").slice(0, 30).join("\n") || "the program has ended"); };
     this.#instance = new WebAssembly.Instance(module, go.importObject);
+    this.memory = new Memory(this.#instance.exports);
   }
-
-  get memory() { return /** @type {WebAssembly.Memory} */ (this.#instance.exports.mem); }
-
-  /** isBloated reports whether a copy has so much more memory than its original that it should be replaced. Memory never shrinks. */
-  get isBloated() { return this.memory.buffer.byteLength - this.#copied.bytes > 256 << 20; }
 
   // #randomByte scrambles a counter with two rounds of multiplication. It is not meant to be secure.
   #randomByte() {
@@ -117,42 +113,24 @@ export class Machine {
     if (!this.program) await ended; // throws the reason
   }
 
-  /**
-   * copyFrom makes this machine a copy of another one. It must not be used after the original has run again.
-   * @param {Machine} original
-   */
-  copyFrom(original) {
-    const from = new Uint8Array(original.memory.buffer), capacity = this.memory.buffer.byteLength;
-    if (capacity < from.length) this.memory.grow((from.length - capacity) / pageBytes);
-    const to = new Uint8Array(this.memory.buffer);
-    // Go expects zeros in the memory that it has not used yet.
-    to.fill(0, from.length, this.#copied.bytes + capacity - this.#copied.capacity);
-    let next = 0;
-    for (const [start, end] of [...original.disk.unusedMemory(), [from.length, from.length]]) {
-      to.set(from.subarray(next, start), next);
-      next = end;
-    }
-    this.#copied = { bytes: from.length, capacity: to.length };
-    for (const [name, register] of Object.entries(this.#instance.exports)) {
-      if (register instanceof WebAssembly.Global) register.value = /** @type {WebAssembly.Global} */ (original.#instance.exports[name]).value;
-    }
-    const own = (/** @type {unknown} */ value) => value === original.go ? this.go : value;
-    Object.assign(this.go, {
-      _inst: this.#instance, mem: new DataView(to.buffer), exited: false, _pendingEvent: null, _values: original.go._values.map(own),
-      _goRefCounts: [...original.go._goRefCounts], _idPool: [...original.go._idPool], _ids: new Map([...original.go._ids].map(([value, id]) => [own(value), id])),
-    });
-    this.disk.copyFrom(original.disk);
-    this.program = original.program;
-    this.open = new Set();
-    this.nanoseconds = original.nanoseconds;
-    this.#random = original.#random;
-    this.#timers = new Map(original.#timers);
-    this.#lastTimer = original.#lastTimer;
+  /** save returns a function that returns to this moment, apart from the set open. It works until disk.commit. */
+  save() {
+    const restoreMemory = this.memory.save(this.disk.ownMemory()), restoreDisk = this.disk.save();
+    const references = copyReferences(this.go), { nanoseconds } = this;
+    const random = this.#random, timers = new Map(this.#timers), lastTimer = this.#lastTimer;
+    return () => {
+      restoreDisk(); // first, because a later map may lie in memory that was saved
+      restoreMemory();
+      Object.assign(this.go, copyReferences(references));
+      this.nanoseconds = nanoseconds;
+      this.#random = random;
+      this.#timers = new Map(timers);
+      this.#lastTimer = lastTimer;
+    };
   }
 
   /** @param {() => void} enter passes an event to the program, which then runs until it has to wait for time or for the next request */
   #execute(enter) {
-    running = this;
     for (let next = /** @type {(() => void) | undefined} */ (enter); next; next = this.#callbacks.shift()) next();
   }
 
@@ -185,7 +163,7 @@ export class Machine {
 
   /** @param {Part} part */
   receive(part) {
-    if (!this.open.has(part.id)) return; // a copy continues the calls of its original
+    if (!this.open.has(part.id)) return; // the calls of steps also continue while views are answered
     if (part.ended) this.open.delete(part.id);
     this.#respond(part);
   }
@@ -202,7 +180,10 @@ export class Machine {
     try {
       if (!method) throw Object.assign(new Error(name), { code: "ENOSYS" });
       const result = name === "write" && args[0] <= 2 ? this.print(args[1]) : method.apply(this.disk, args);
-      this.#callbacks.push(() => done(null, result));
+      this.#callbacks.push(() => {
+        done(null, result);
+        if (name === "read" || name === "write") free(args[1]); // Go makes a new buffer for each call
+      });
     } catch (error) {
       if (!(error instanceof Error && "code" in error)) throw error;
       this.#callbacks.push(() => done(error));

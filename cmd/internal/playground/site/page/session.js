@@ -13,15 +13,15 @@ const startID = -1, freezeID = -2;
 const usualPatience = 1, longPatience = 600, viewPatience = 10; // seconds
 const longScript = /^(fill|write [^&;|]*( && (wait \w+|status|kill \d))*|(retry|etcd) [^&;|]*)$/;
 
-// If more time than this has passed in the copy, it could show events that never happen.
+// If more time than this has passed for views, they could show events that never happen.
 const mostDriftNanoseconds = 10e6;
+const mostDriftBytes = 4 << 20; // of further memory, which the browser never gets back
 
 export class Session {
-  #module;
   #respond;
-  #original;
-  /** @type {Machine | undefined} answers the views */ #copy;
-  #isCopyCurrent = false;
+  #machine;
+  /** @type {{ restore: () => void, open: Set<number>, nanoseconds: number, size: number } | undefined} */
+  #saved; // the machine after the last step, once a view has changed it
   /** @type {Set<number>} the inodes of the files that newFiles has returned */ #seen = new Set();
 
   /**
@@ -29,14 +29,13 @@ export class Session {
    * @param {(part: Part) => void} respond
    */
   constructor(module, respond) {
-    this.#module = module;
     this.#respond = respond;
-    this.#original = new Machine(module, respond);
+    this.#machine = new Machine(module, (part) => part.id === freezeID || respond(part));
   }
 
   /** @type {(seed: number, lesson: string, snapshot?: Uint8Array) => Promise<void>} */
   async start(seed, lesson, snapshot) {
-    const machine = this.#original;
+    const machine = this.#machine;
     for (const dir of [home, "/tmp", "/opt", "/srv", "/var", "/var/lib"]) machine.disk.mkdir(dir, 0o700);
     if (snapshot) machine.disk.writeFile(`${home}/snapshot.db`, snapshot);
     await machine.boot(seed);
@@ -48,8 +47,13 @@ export class Session {
 
   /** @type {(id: number, step: Step) => void} id is the position of the step, and identifies its response */
   take(id, step) {
-    const machine = this.#original;
-    this.#isCopyCurrent = false;
+    const machine = this.#machine;
+    if (this.#saved) {
+      this.#saved.restore();
+      machine.open = this.#saved.open;
+      machine.disk.commit();
+      this.#saved = undefined;
+    }
     if ("wait" in step) {
       for (let i = 0; i < step.wait; i++) machine.pass(1); // one second at a time, as when the step was recorded
     } else if ("end" in step) {
@@ -70,20 +74,22 @@ export class Session {
 
   /** @type {(id: number, call: Call) => void} answers a call that changes nothing, without any effect on later steps */
   view(id, call) {
-    if (!this.#copy || !this.#isCopyCurrent || this.#copy.nanoseconds - this.#original.nanoseconds > mostDriftNanoseconds) {
-      if (!this.#copy || this.#copy.isBloated) this.#copy = new Machine(this.#module, (part) => part.id === freezeID || this.#respond(part));
-      this.#copy.copyFrom(this.#original);
-      this.#copy.request(freezeID, { method: "POST", path: "freeze", body: "" });
-      this.#isCopyCurrent = true;
+    const machine = this.#machine, saved = this.#saved;
+    const { open, nanoseconds, memory: { size } } = machine;
+    if (!saved || nanoseconds - saved.nanoseconds > mostDriftNanoseconds || size > saved.size + mostDriftBytes) {
+      if (saved) saved.restore();
+      else this.#saved = { restore: machine.save(), open, nanoseconds, size };
+      machine.open = new Set();
+      machine.request(freezeID, { method: "POST", path: "freeze", body: "" });
     }
-    this.#copy.request(id, call);
-    this.#copy.pass(viewPatience, id);
-    if (this.#copy.open.delete(id)) this.#respond({ id, status: 504, ended: true });
+    machine.request(id, call);
+    machine.pass(viewPatience, id);
+    if (machine.open.delete(id)) this.#respond({ id, status: 504, ended: true });
   }
 
   /** @returns {{ name: string, content: Uint8Array }[]} the files that have appeared in the working directory since the last call */
   newFiles() {
-    const { disk } = this.#original;
+    const { disk } = this.#machine;
     return disk.readdir(home).flatMap((name) => {
       const stat = disk.stat(`${home}/${name}`);
       // Skip the small texts that scripts write, and files that are not complete yet.
