@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,7 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
-const etcdHelp = `etcd FLAGS                restarts all members with these flags
+const etcdHelp = `etcd FLAGS                restarts the running members with these flags
 etcd --name m2 FLAGS      restarts m2
 etcd --data-dir=DIR       stops all members, and starts the first one from DIR
 etcd --force-new-cluster  stops all members, and starts the first one as a cluster of its own
@@ -47,18 +49,22 @@ func (r *Runner) etcd(ctx context.Context, c *shell.Call) error {
 	if err != nil {
 		return err
 	}
+	forced := slices.Contains(flags, "--force-new-cluster") || slices.Contains(flags, "--force-new-cluster=true")
+	alone := dir != "" || forced
 	if len(names) > 0 {
 		members = slices.DeleteFunc(members, func(m control.Member) bool { return m.Name != names[len(names)-1] })
 		if len(members) == 0 {
 			return fmt.Errorf("there is no member %q; status shows the names", names[len(names)-1])
 		}
+	} else if running := slices.DeleteFunc(slices.Clone(members), hasExited); len(running) > 0 && !alone {
+		members = running
 	}
-	if dir != "" || slices.Contains(flags, "--force-new-cluster") || slices.Contains(flags, "--force-new-cluster=true") {
+	if alone {
 		if err := r.checkUnused(dir, members[0].Number); err != nil {
 			return err
 		}
 		for _, m := range members {
-			if m.State == string(engine.Exited) {
+			if hasExited(m) {
 				continue
 			}
 			if err := r.do(ctx, verbs.Command{Verb: "stop", Member: m.Number}, c.Out); err != nil {
@@ -74,6 +80,8 @@ func (r *Runner) etcd(ctx context.Context, c *shell.Call) error {
 	}
 	return nil
 }
+
+func hasExited(m control.Member) bool { return m.State == string(engine.Exited) }
 
 // startWith executes start or restart with further flags, and with another data directory unless dir is "". The member
 // keeps both for later starts, unless this one fails.
@@ -119,6 +127,13 @@ func (r *Runner) memberFlags(c *shell.Call, given []string) (flags []string, dir
 		if dir, err = c.Path(dirs[len(dirs)-1]); err != nil {
 			return nil, "", err
 		}
+		if _, err := os.Stat(filepath.Join(dir, "member")); err != nil {
+			fmt.Fprintf(c.Err, "Note: %s has no data of a member.\n", dirs[len(dirs)-1])
+		}
 	}
-	return flags, dir, r.Cluster.CheckFurtherFlags(flags)
+	warnings, err := r.Cluster.CheckFurtherFlags(flags)
+	for _, warning := range warnings {
+		fmt.Fprintln(c.Err, "Note:", warning)
+	}
+	return flags, dir, err
 }

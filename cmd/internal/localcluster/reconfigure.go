@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // changes are the settings that commands have given a member.
@@ -68,13 +70,23 @@ func (c *Cluster) dirOf(number int, proposed string) string {
 var fixedFlag = regexp.MustCompile(`^--?(name|(data|wal)-dir|config-file|join|discovery[a-z-]*|[a-z-]+-urls|` +
 	`initial-cluster(-state)?|enable-distributed-tracing)(=|$)`)
 
-// CheckFurtherFlags returns an error if flags for Reconfigure are invalid, or would have no effect.
-func (c *Cluster) CheckFurtherFlags(flags []string) error {
+// CheckFurtherFlags returns an error if flags for Reconfigure are invalid, or would have no effect. It also returns the
+// warnings that they cause.
+func (c *Cluster) CheckFurtherFlags(flags []string) (warnings []string, err error) {
 	for _, flag := range flags {
 		if name := fixedFlag.FindStringSubmatch(flag); name != nil && c.config.Virtual {
-			return fmt.Errorf("--%s cannot be changed in this cluster; leave it out", name[1])
+			return nil, fmt.Errorf("--%s cannot be changed in this cluster; leave it out", name[1])
 		}
 	}
-	_, err := c.config.Parse(1, c.config.Environ, flags...)
-	return err
+	before, err := c.config.Parse(1, c.config.Environ)
+	after, invalid := c.config.Parse(1, c.config.Environ, flags...)
+	if err = cmp.Or(invalid, err); err != nil {
+		return nil, err
+	}
+	for _, w := range after.Warnings {
+		if !slices.ContainsFunc(before.Warnings, func(old config.Warning) bool { return old.String() == w.String() }) {
+			warnings = append(warnings, w.String())
+		}
+	}
+	return warnings, nil
 }

@@ -110,7 +110,7 @@ func (s *Shell) execute(ctx context.Context, args []string) error {
 // Run runs another command with the variables and streams of c. It prints errors, and returns a [Status].
 func (c Call) Run(ctx context.Context, words ...string) (err error) {
 	c.Name, c.Args = strings.TrimPrefix(words[0], notBuiltin), words[1:]
-	if command := c.shell.config.Commands[c.Name]; command != nil {
+	if command := c.shell.config.Commands[c.Name]; command != nil && !CutsText(words) {
 		err = command(ctx, &c)
 	} else if tool := tools()[c.Name]; tool != nil {
 		if err = tool(ctx, &c); err != nil {

@@ -25,9 +25,9 @@ func (c *Call) Locate(address string) (*url.URL, error) {
 	if c.shell.config.Addresses != nil {
 		members = c.shell.config.Addresses()
 	}
-	complete := address
+	complete := strings.Replace(address, "[127.0.0.1]", "127.0.0.1", 1) // as in guides to Kubernetes
 	if !strings.Contains(address, "://") {
-		complete = "http://" + address
+		complete = "http://" + complete
 	}
 	u, err := url.Parse(complete)
 	if err == nil && slices.Contains([]string{"", "localhost", "::1", "0.0.0.0"}, u.Hostname()) {

@@ -28,6 +28,11 @@ func tools() map[string]Command {
 // Has reports whether every shell has a command.
 func Has(name string) bool { return tools()[name] != nil || slices.Contains(builtins, name) }
 
+// CutsText reports whether a command is the tool cut, which always has an option. Clusters have a command cut, too.
+func CutsText(words []string) bool {
+	return len(words) > 1 && words[0] == "cut" && strings.HasPrefix(words[1], "-")
+}
+
 // Names returns the names of all commands, in no order.
 func (s *Shell) Names() []string {
 	return slices.Concat(builtins, slices.Collect(maps.Keys(tools())), slices.Collect(maps.Keys(s.config.Commands)))

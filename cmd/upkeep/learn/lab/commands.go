@@ -176,7 +176,7 @@ func (l *Lab) checkCommands(line string, notes map[string]bool) error {
 func (l *Lab) checkCommand(words []string) (err error) {
 	verb, rest := words[0], words[1:]
 	switch {
-	case slices.Contains(Programs, verb), verb == "etcd":
+	case slices.Contains(Programs, verb), verb == "etcd", shell.CutsText(words):
 		return nil
 	case IsCommand(verb) && strings.Contains(strings.Join(rest, " "), "$"):
 		return nil // the arguments are not known yet

@@ -49,6 +49,8 @@ func TestPlayground(t *testing.T) {
 		{"chapters", finishChapters},
 		{"scene", func(p tab) { tryScene(p, site) }},
 		{"after the scenes", playSceneLessons},
+		{"like bash", likeBash},
+		{"keyboard", useKeyboard},
 		{"missing files", func(p tab) { missingFiles(p, site) }},
 	} {
 		if !t.Run(part.name, func(t *testing.T) { part.play(tab{first.For(t), t}) }) {
