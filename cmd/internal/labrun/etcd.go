@@ -85,7 +85,9 @@ func hasExited(m control.Member) bool { return m.State == string(engine.Exited) 
 
 // startWith executes start or restart with further flags, and with another data directory unless dir is "". The member
 // keeps both for later starts, unless this one fails.
-func (r *Runner) startWith(ctx context.Context, command verbs.Command, flags []string, dir string, out io.Writer) error {
+func (r *Runner) startWith(
+	ctx context.Context, command verbs.Command, flags []string, dir string, out io.Writer,
+) error {
 	if command.Member <= 0 {
 		return errors.New("with flags, name the member by its number, as in: start 2 --pre-vote=false")
 	}

@@ -16,14 +16,16 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
 
-// Flags returns the flags for members of Upkeep in a lab. Automatic maintenance is off, because it would solve some labs
-// before the learner can. The members behave like etcd, unless the lab uses Upkeep's own maintenance.
+// Flags returns the flags for members of Upkeep in a lab. Automatic maintenance is off, because it would solve some
+// labs before the learner can. The members behave like etcd, unless the lab is about Upkeep's own maintenance.
 func Flags(l *lab.Lab) []string {
 	flags := []string{"--upkeep-defrag=false", "--upkeep-check-interval=0"}
 	text := fmt.Sprint(l.Flags, l.FlagsFor)
 	for _, step := range append([]lab.Step{{Actions: l.Before}}, l.Steps...) {
 		for _, action := range step.Actions {
-			text += "\n" + action.Command
+			if !step.OnlyUpkeep { // such a step is an aside in a lab about etcd
+				text += "\n" + action.Command
+			}
 		}
 	}
 	if len(l.Steps) > 0 && !ownMaintenance.MatchString(text) {

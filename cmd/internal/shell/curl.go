@@ -155,7 +155,8 @@ func (f fetch) send(c *Call, request *http.Request) (code int, err error) {
 		return curlNoConnection, err
 	}
 	defer response.Body.Close()
-	defer fmt.Fprint(c.Out, strings.NewReplacer("%{http_code}", strconv.Itoa(response.StatusCode), `\n`, "\n").Replace(f.summary))
+	variables := strings.NewReplacer("%{http_code}", strconv.Itoa(response.StatusCode), `\n`, "\n")
+	defer fmt.Fprint(c.Out, variables.Replace(f.summary))
 	if f.fail && response.StatusCode >= http.StatusBadRequest {
 		return curlRefused, fmt.Errorf("the member has answered %s", response.Status)
 	}

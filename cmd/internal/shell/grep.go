@@ -19,7 +19,8 @@ type search struct {
 func grep(ctx context.Context, c *Call) error {
 	var s search
 	flags := newFlags()
-	extended, fixed := flags.BoolP("extended-regexp", "E", c.Name == "egrep", ""), flags.BoolP("fixed-strings", "F", false, "")
+	extended := flags.BoolP("extended-regexp", "E", c.Name == "egrep", "")
+	fixed := flags.BoolP("fixed-strings", "F", false, "")
 	anyCase, words := flags.BoolP("ignore-case", "i", false, ""), flags.BoolP("word-regexp", "w", false, "")
 	whole, patterns := flags.BoolP("line-regexp", "x", false, ""), flags.StringArrayP("regexp", "e", nil, "")
 	flags.BoolVarP(&s.invert, "invert-match", "v", false, "")

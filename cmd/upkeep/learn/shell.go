@@ -121,7 +121,8 @@ func (t *terminal) serveMember(w http.ResponseWriter, r *http.Request) {
 
 // member sends the arguments of `member` to the program that started the shell, and returns the exit code.
 func member(address string, args []string, out io.Writer) (code int, err error) {
-	request, err := http.NewRequestWithContext(context.Background(), http.MethodPost, address, strings.NewReader(shell.Join(args...)))
+	line := strings.NewReader(shell.Join(args...))
+	request, err := http.NewRequestWithContext(context.Background(), http.MethodPost, address, line)
 	if err != nil {
 		return 1, err
 	}

@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 	"internal/machine":           {"proto", "internal/simdisk", "backend", "raftnode/memnet", "raftnode/wal", "server"},
 	"cmd/internal/shell":         {},
 	"cmd/internal/labrun":        {"proto", "cmd/internal/engine", "cmd/internal/shell", "cmd/upkeep/control", "server/config", "cmd/internal/localcluster", "cmd/internal/statustable", "server/etcdmembers", "cmd/upkeep/learn/lab", "cmd/upkeep/verbs"},
-	"cmd/internal/playground":    {"cmd/internal/engine", "cmd/internal/shell", "cmd/internal/labrun", "cmd/internal/localcluster", "server", "snapshot/backup", "cmd/internal/upstream", "cmd/upkeep", "cmd/upkeepctl/command"},
+	"cmd/internal/playground":    {"proto", "cmd/internal/engine", "cmd/internal/shell", "cmd/internal/labrun", "cmd/internal/localcluster", "server", "snapshot/backup", "cmd/internal/upstream", "cmd/upkeep", "cmd/upkeepctl/command"},
 	"cmd/internal/upstream":      {},
 	"cmd/internal/statustable":   {"cmd/upkeep/verbs"},
 	"internal/virtualtime":       {},

@@ -13,14 +13,16 @@ import (
 	"unsafe"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/grpclog"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/proto/buffers"
 )
 
 // gcPercent is low, because most of the heap consists of the buffers that replace memory maps. They are mostly unused, and cost nothing.
-const gcPercent = 4
+const gcPercent = 3
 
 // firstVariable is where the linker begins the variables of the program. Only constants are below it.
 //
@@ -31,7 +33,8 @@ func main() {
 	time.Local = time.UTC // a replay must not depend on the time zone of the browser
 	debug.SetGCPercent(gcPercent)
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
-	cobra.EnablePrefixMatching = true // as in upkeepctl
+	experimental.SetDefaultBufferPool(&buffers.Pool{}) // gRPC's own pool would use 1 MiB for a message of 33 KiB
+	cobra.EnablePrefixMatching = true                  // as in upkeepctl
 
 	host, tab := js.Global().Get("host"), &playground.Tab{Dir: "/home", Root: "/", BasePort: 2379}
 	cancels := map[int]context.CancelFunc{} // needs no lock, because goroutines are not preempted
@@ -60,7 +63,7 @@ func main() {
 				r.Header.Set(control.StreamHeader, stream.String())
 			}
 			if r.URL.Path == "/freeze" {
-				debug.SetGCPercent(gcPercent + 2) // a collection that is nearly due would be repeated for all views
+				debug.SetGCPercent(gcPercent + 1) // a collection that is nearly due would be repeated for all views
 			}
 			tab.ServeHTTP(w, r)
 		}()

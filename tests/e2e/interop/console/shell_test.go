@@ -45,7 +45,8 @@ func likeBash(p tab) {
 }
 
 func pairsIn(output string) []string {
-	return slices.DeleteFunc(strings.Split(output, "\n"), func(line string) bool { return !strings.HasPrefix(line, "pair ") })
+	lines := strings.Split(output, "\n")
+	return slices.DeleteFunc(lines, func(line string) bool { return !strings.HasPrefix(line, "pair ") })
 }
 
 func without(all, others []string) []string {

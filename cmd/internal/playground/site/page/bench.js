@@ -173,6 +173,8 @@ export class Bench {
     if (!this.#obstacle && (this.#obstacle = obstacleTo(this.#current))) this.#host.notify(this.#obstacle);
     share.disabled = Boolean(this.#obstacle);
     if (!this.#obstacle) history.replaceState(null, "", format(this.#current));
+    const showsTime = ["replication", "watchers"].includes(this.#picture.view);
+    if (this.#cluster.isResting && !showsTime) return;
     this.#picture.tell("visibilitychange");
     if (this.#guide?.isWatching) this.#guide.refresh();
   }

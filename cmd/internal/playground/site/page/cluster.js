@@ -24,6 +24,7 @@ export class Cluster {
   /** @type {(() => void)[]} one for each order that the worker has not completed */ #pending = [];
   #nextView = firstViewID;
   #secondsLeft = 0;
+  #quietSeconds = 0; // since the last step of the user, or the last write to a file
   #isTicking = false;
   #taken = Promise.resolve(); // resolved when the worker has taken the last step of the user
   #observer;
@@ -38,6 +39,7 @@ export class Cluster {
         if (data.part.ended) this.#receivers.delete(data.part.id);
         if (data.part.ended && data.part.id >= 0) observer.end();
       } else if ("file" in data) observer.file(data.file.name, data.file.content);
+      else if ("written" in data) this.#quietSeconds = 0;
       else if ("done" in data) this.#pending.shift()?.();
       else this.#fail(data.failure);
     };
@@ -107,9 +109,13 @@ export class Cluster {
 
   get isClockRunning() { return this.#secondsLeft > 0; }
 
+  /** isResting reports whether views can skip this second. They cost more than the cluster, and nothing happens. */
+  get isResting() { return this.isClockRunning && this.#quietSeconds > 3 && this.#quietSeconds % 5 > 0; }
+
   /** @param {boolean} on */
   runClock(on) {
     this.#secondsLeft = on ? idleSeconds : 0;
+    this.#quietSeconds = 0;
     this.#observer.change();
     if (!this.#isTicking) this.#tick();
   }
@@ -122,6 +128,7 @@ export class Cluster {
       if (!this.isClockRunning) break;
       if (this.isPatient && ![...this.#receivers.keys()].some((id) => id >= 0)) continue;
       this.#secondsLeft--;
+      this.#quietSeconds++;
       last = this.replay({ wait: 1 });
       this.#observer.change();
     }

@@ -22,8 +22,8 @@ const mostChunks = (1 << 30) / chunkBytes;
 const fail = (code) => { throw Object.assign(new Error(code), { code }); };
 
 /** @type {(inodes: Map<number, Inode>) => Map<number, Inode>} the copies have the same chunks */
-const copyInodes = (inodes) =>
-  new Map([...inodes].map(([ino, n]) => [ino, { ...n, entries: n.entries && new Map(n.entries), chunks: [...n.chunks] }]));
+const copyInodes = (inodes) => new Map([...inodes].map(([ino, n]) =>
+  [ino, { ...n, entries: n.entries && new Map(n.entries), chunks: [...n.chunks] }]));
 
 export class Disk {
   /** @type {Map<number, Inode>} */ #inodes = new Map();
@@ -35,6 +35,7 @@ export class Disk {
   #chunks = 0;
   #memory;
   cwd = "/";
+  writes = 0;
 
   /** @param {() => ArrayBuffer} memory returns the memory of the program */
   constructor(memory) { this.#memory = memory; }
@@ -59,7 +60,8 @@ export class Disk {
 
   /** @returns {[number, number][]} the whole chunks in all maps, in ascending order. Only the disk changes them. */
   ownMemory() {
-    return [...this.#mappings].sort(([a], [b]) => a - b).map(([at, { length }]) => [at, at + length - length % chunkBytes]);
+    return [...this.#mappings].sort(([a], [b]) => a - b)
+      .map(([at, { length }]) => [at, at + length - length % chunkBytes]);
   }
 
   /** @param {Chunk} chunk */
@@ -214,6 +216,7 @@ export class Disk {
   /** @type {(fd: number, buffer: Uint8Array, offset: number, length: number, position: number | null) => number} */
   write(fd, buffer, offset, length, position) {
     const file = this.#file(fd), inode = this.#inode(file.ino), from = file.appends ? inode.size : position ?? file.position;
+    this.writes++;
     const mirrored = inode.chunks.length * chunkBytes;
     for (let done = 0; done < length;) {
       const start = (from + done) % chunkBytes, part = Math.min(chunkBytes - start, length - done);

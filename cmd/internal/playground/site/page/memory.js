@@ -19,7 +19,7 @@ export class Memory {
 
   get buffer() { return this.#memory.buffer; }
 
-  /** size is what the program has asked for; see countPages in ../wasm.go. After a restore, the buffer may be larger. */
+  /** size is what the program has asked for (countPages in ../wasm.go). After a restore, the buffer may be larger. */
   get size() { return this.#firstBytes + this.#registers.at(-1)?.value * pageBytes; }
 
   grow() {

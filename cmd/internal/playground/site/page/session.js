@@ -45,9 +45,12 @@ export class Session {
     this.newFiles();
   }
 
-  /** @type {(id: number, step: Step) => void} id is the position of the step, and identifies its response */
+  /**
+   * take reports whether the step has written to a file, as each change of the replicated state does.
+   * @type {(id: number, step: Step) => boolean} id is the position of the step, and identifies its response
+   */
   take(id, step) {
-    const machine = this.#machine;
+    const machine = this.#machine, { writes } = machine.disk;
     if (this.#saved) {
       this.#saved.restore();
       machine.open = this.#saved.open;
@@ -70,6 +73,7 @@ export class Session {
       machine.request(id, { method: "POST", ...step.call });
       machine.pass(step.call.path.startsWith("lab/") ? longPatience : usualPatience, id);
     }
+    return machine.disk.writes > writes;
   }
 
   /** @type {(id: number, call: Call) => void} answers a call that changes nothing, without any effect on later steps */

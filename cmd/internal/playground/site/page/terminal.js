@@ -79,10 +79,11 @@ export class Terminal {
   /** @param {KeyboardEvent} event */
   #press(event) {
     const newest = this.#running.at(-1);
-    const before = input.value.slice(0, input.selectionStart), after = input.value.slice(input.selectionEnd);
+    const inFirstLine = !input.value.slice(0, input.selectionStart).includes("\n");
+    const inLastLine = !input.value.includes("\n", input.selectionEnd);
     if (isEnter(event)) {
       input.form?.requestSubmit();
-    } else if (event.key === "ArrowUp" && !before.includes("\n") || event.key === "ArrowDown" && !after.includes("\n")) {
+    } else if (event.key === "ArrowUp" && inFirstLine || event.key === "ArrowDown" && inLastLine) {
       if (this.#recalled === 0) this.#typed = input.value;
       this.#recalled = Math.max(0, Math.min(this.#history.length, this.#recalled + (event.key === "ArrowUp" ? 1 : -1)));
       input.value = this.#recalled ? this.#history[this.#history.length - this.#recalled] : this.#typed;
@@ -123,7 +124,8 @@ export class Terminal {
     this.#running.push(position);
     const stop = element("button", { className: "quiet stop", title: "Ctrl-C", onclick: () => this.#cluster.interrupt(position) }, "running… stop");
     const output = element("pre", {}), decoder = new TextDecoder();
-    this.#append(element("li", { className: "run" }, element("p", {}, element("code", {}, step.run), stop, back), output));
+    const command = element("code", {}, step.run.replace(/^\$ /, ""));
+    this.#append(element("li", { className: "run" }, element("p", {}, command, stop, back), output));
     log.scrollTop = log.scrollHeight;
     const send = (/** @type {string} */ lines) => this.#cluster.take({ input: lines, to: position });
     const answer = new Answer(output, input, send, () => this.#cluster.interrupt(position));

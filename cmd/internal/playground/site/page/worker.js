@@ -4,7 +4,8 @@ import { Session } from "./session.js";
 /**
  * @typedef {{ start: { module: WebAssembly.Module, seed: number, lesson: string, snapshot?: Uint8Array } }
  *   | { id: number, step: import("./link.js").Step } | { id: number, view: import("./machine.js").Call }} Order
- * @typedef {{ part: import("./machine.js").Part } | { file: { name: string, content: Uint8Array } } | { done: true } | { failure: string }} Report
+ * @typedef {{ part: import("./machine.js").Part } | { file: { name: string, content: Uint8Array } }
+ *   | { written: true } | { done: true } | { failure: string }} Report
  */
 
 /** @type {(report: Report) => void} */
@@ -19,7 +20,7 @@ async function execute(order) {
     session = new Session(order.start.module, (part) => report({ part }));
     await session.start(order.start.seed, order.start.lesson, order.start.snapshot);
   } else if ("step" in order) {
-    session.take(order.id, order.step);
+    if (session.take(order.id, order.step)) report({ written: true });
     for (const file of session.newFiles()) report({ file });
   } else {
     session.view(order.id, order.view);
