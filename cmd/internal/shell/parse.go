@@ -118,10 +118,14 @@ func assignedBy(node syntax.Node) (names []string) {
 	return names
 }
 
+// FirstWord returns the beginning of a line, up to a space or an operator.
+func FirstWord(line string) string { return line[:strings.IndexAny(line+" ", " \t\n;&|<>")] }
+
 // IsScript reports whether a line is meant for the shell, and is not an answer such as "true" or "for 5 seconds". It
 // does not know the commands in a Config.
 func IsScript(line string) bool {
-	first, rest, _ := strings.Cut(line, " ")
+	first := FirstWord(line)
+	rest := line[len(first):]
 	if tools()[first] != nil || first == "$" || rest != "" && slices.Contains(builtins, first) {
 		return true
 	}

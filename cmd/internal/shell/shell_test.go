@@ -154,7 +154,7 @@ func TestCurlReachesOnlyMembers(t *testing.T) {
 func TestIsScript(t *testing.T) {
 	for line, want := range map[string]bool{
 		"a": false, "true": false, "for 5 seconds": false, "it's 3": false, "(b)": false,
-		"x=1": true, "export A=1": true, "ls": true, "echo a": true, "for i in 1 2; do": true,
+		"x=1": true, "export A=1": true, "ls;du": true, "echo a": true, "for i in 1 2; do": true,
 	} {
 		if IsScript(line) != want {
 			t.Errorf("IsScript(%q) is not %v", line, want)

@@ -41,7 +41,7 @@ func (s *Session) Note(name string) (string, bool) { return s.noted(name) }
 
 // IsCommand reports whether a line is meant for the shell.
 func IsCommand(line string) bool {
-	word, _, _ := strings.Cut(strings.TrimSpace(line), " ")
+	word := shell.FirstWord(strings.TrimSpace(line))
 	return slices.Contains(Programs, word) || slices.Contains(labCommands, word) || IsVerb(word) ||
 		shell.IsScript(strings.TrimSpace(line))
 }
