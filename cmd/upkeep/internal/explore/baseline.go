@@ -19,10 +19,12 @@ type baseline struct {
 	causes []diagnosis.Cause
 	// realTime is set if a delay costs real time.
 	realTime bool
+	expires  bool // a lease expires
 }
 
 func newBaseline(first, second Outcome) *baseline {
 	b := &baseline{steady: wordsOf(first), lines: map[string]bool{}, causes: append(first.Causes(), second.Causes()...)}
+	b.expires = first.has(diagnosis.Expired)
 	again := wordsOf(second)
 	for w := range b.steady {
 		b.steady[w] = again[w]

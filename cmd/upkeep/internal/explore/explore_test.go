@@ -120,7 +120,7 @@ func TestVerdicts(t *testing.T) {
 	test := traffic("watch:a", "put:a")
 	put, lost, justCanceled := test[2], test[2], canceled("a")
 	lost.Error, justCanceled.At = "request timed out", time.Time{}.Add(time.Minute)
-	stale, plain := passing(test, canceled("a")), passing(test)
+	stale, plain := passing(test, canceled("a")), passing(test, diagnosis.Fact{Kind: diagnosis.Expired})
 	plain.Output = "1 connection"
 	for name, c := range map[string]struct {
 		fault   string
@@ -137,6 +137,7 @@ func TestVerdicts(t *testing.T) {
 		"fails at once":        {"gap", passing(test, justCanceled).failing("oops"), Excused},
 		"needs no watcher":     {"gap", stale, Survived},
 		"loses a lock":         {"expired", plain.failing("two holders"), Excused},
+		"sleeps for a TTL":     {"lost-leader", passing(test).failing("still there"), Excused},
 		"is impatient":         {"late", plain.failing("too slow"), Excused},
 		"is spared":            {"expired", passing(test, diagnosis.Fact{Kind: diagnosis.Spared}), Unexercised},
 	} {

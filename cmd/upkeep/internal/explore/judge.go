@@ -6,6 +6,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
 // Verdict is the result of a schedule or of a kind of fault.
@@ -43,7 +44,7 @@ func (b *baseline) judge(schedule faults.Schedule, o Outcome) Trial {
 	case o.Failure == "":
 		t.Verdict = Survived
 	case t.Cause.Rule != diagnosis.OneMember:
-		if t.Excuse = excuse(schedule, o, causes, said); t.Excuse != "" {
+		if t.Excuse = b.excuse(schedule, o, causes, said); t.Excuse != "" {
 			t.Verdict = Excused
 		}
 	}
@@ -57,25 +58,27 @@ const promptly = time.Second
 const passedOn = "the test stops at the error that it has received"
 
 // excuse returns the reason why a correct program might have failed in a run, or "".
-func excuse(schedule faults.Schedule, o Outcome, causes []diagnosis.Cause, said []string) string {
+func (b *baseline) excuse(schedule faults.Schedule, o Outcome, causes []diagnosis.Cause, said []string) string {
 	if _, gaveUp := find(causes, diagnosis.GaveUp); gaveUp || quotesError(o, said) {
 		return passedOn
 	}
-	has := func(match func(string) bool) bool {
-		return slices.ContainsFunc(schedule, func(f faults.ScheduledFault) bool { return match(f.Fault) })
+	has := func(kinds ...string) bool {
+		return slices.ContainsFunc(schedule, func(f faults.ScheduledFault) bool { return slices.Contains(kinds, f.Fault) })
 	}
 	ended, hasEnded := find(causes, diagnosis.EndedWatch)
 	lost, _ := find(causes, diagnosis.LostLease)
-	expired := o.any(func(f diagnosis.Fact) bool { return f.Kind == diagnosis.Expired })
+	delayed := has(verbs.Late, faults.Blocked)
 	switch {
 	case hasEnded && ended.Waited < promptly && causes[0].Rule == diagnosis.EndedWatch:
 		return "the test fails before its watcher has had time to recover"
-	case has(func(fault string) bool { return fault == faults.Expired }) && lost.Waited < 2*promptly,
-		has(delays) && expired:
+	case has(faults.Expired) && lost.Waited < 2*promptly,
+		delayed && o.has(diagnosis.Expired):
 		return "the test relies on a lease that has expired"
-	case len(causes) == 0 && o.any(func(f diagnosis.Fact) bool { return f.Kind == diagnosis.Overflowed }):
+	case len(causes) == 0 && o.has(diagnosis.Overflowed):
 		return "the test sends too many requests for a verdict; explore fewer tests at once"
-	case has(delays) && len(causes) == 0:
+	case len(causes) == 0 && b.expires && has(faults.LostLeader, faults.Restored):
+		return "the test waits for a lease to expire, but a new leader renews all leases"
+	case len(causes) == 0 && delayed:
 		return "the test does not allow for the delay"
 	}
 	return ""

@@ -23,6 +23,10 @@ func (o Outcome) any(match func(diagnosis.Fact) bool) bool {
 	return slices.ContainsFunc(o.Tests, func(t diagnosis.Test) bool { return slices.ContainsFunc(t, match) })
 }
 
+func (o Outcome) has(kind diagnosis.Kind) bool {
+	return o.any(func(f diagnosis.Fact) bool { return f.Kind == kind })
+}
+
 // HasRequests reports whether the command has sent a request that a schedule can affect.
 func (o Outcome) HasRequests() bool {
 	return o.any(func(f diagnosis.Fact) bool { return f.Number > 0 || f.Kind == diagnosis.Struck })

@@ -83,7 +83,7 @@ func quotesError(o Outcome, lines []string) bool {
 	return o.any(diagnosis.Fact.Failed) && callWords.MatchString(text) ||
 		o.any(func(f diagnosis.Fact) bool { return spaceWords.MatchString(f.Error) }) && spaceWords.MatchString(text) ||
 		o.any(diagnosis.Fact.Interrupts) && watchWords.MatchString(text) ||
-		o.any(func(f diagnosis.Fact) bool { return f.Kind == diagnosis.Expired }) && leaseWords.MatchString(text)
+		o.has(diagnosis.Expired) && leaseWords.MatchString(text)
 }
 
 // A report shows at most this many lines of the output, with this many characters.
