@@ -63,6 +63,7 @@ func TestRules(t *testing.T) {
 
 		"loses its lease":    {Test{registered}, expiry, LostLease, "the lease of svc/1 expired"},
 		"replaces its lease": {Test{registered}, append(expiry, change(Written, 4, 6)), Unexplained, ""},
+		"deregisters":        {Test{registered, call("delete", "svc/1", "")}, expiry, Unexplained, ""},
 		"lets a key expire":  {Test{registered}, expiry[:1], Unexplained, ""},
 		"loses its lock":     {Test{registered.but(func(f *Fact) { f.Conditional = true })}, expiry, Unexplained, ""},
 

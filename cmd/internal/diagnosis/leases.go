@@ -44,6 +44,10 @@ func (t Test) leaseCauses() []Cause {
 		if put < 0 || refused < 0 || t[put].Conditional {
 			return Cause{}
 		}
+		withdrawn := t.next(put, func(f Fact) bool { return f.Op == "delete" && f.has(t[put].Key) })
+		if withdrawn >= 0 && t[withdrawn].At.Sub(t[refused].At) < RecoveryTime/2 {
+			return Cause{} // the owner no longer wanted the key
+		}
 		c := Cause{Rule: LostLease, Subject: t[put].Keys.Text(), Recipe: leaseRecipe, Waited: t.remaining(refused)}
 		c.Text = fmt.Sprintf("the lease of %s expired, and its owner was notified, but did not write the key again",
 			c.Subject)

@@ -50,6 +50,8 @@ func (o observer) precede(ctx context.Context, c *call, f faults.Fault, a faults
 		}
 	case faults.Expired:
 		if a.Op == "put" && a.Lease != 0 { // its client begins to renew the lease only after the answer
+			delay(quietTime, never)
+			_ = o.injector.Gate.Drain(ctx) // an earlier read must not see the key; the put reports the end of ctx
 			o.spare(faults.Expired)
 			o.expiryDue.Store(true)
 		} else {

@@ -59,5 +59,14 @@ func (g *Gate) Close(ctx context.Context) error {
 	return nil
 }
 
+// Drain waits until the functions that have passed the gate so far have returned.
+func (g *Gate) Drain(ctx context.Context) error {
+	err := g.Close(ctx)
+	if err == nil {
+		g.Open()
+	}
+	return err
+}
+
 // Open opens the gate after Close.
 func (g *Gate) Open() { <-g.turn }
