@@ -191,6 +191,10 @@ lint: ## the linters of all languages, the types of all code on every system, an
 		$(GO) vet ./... && $(GO) -C $(CONFORMANCE) vet . && $(BIN)/staticcheck ./...
 	$(GO) test $(TESTED_BY_LINT)
 
+.PHONY: test-libraries
+test-libraries: build $(PEER)/etcd ## measure --explore on published libraries, and repeat its findings on etcd
+	PATH="$(abspath $(BIN)):$(abspath $(PEER)):$$PATH" $(GO) -C tests/libraries test -count=1 -timeout 1h -v $(TESTFLAGS) .
+
 record-api: ## after a release: let `make lint` keep the exported names of REV=HEAD
 	dir=$$(mktemp -d) && git archive $(REV) | tar -x -C $$dir && \
 		$(GO) test -count=1 -v -run '^TestCallersOfReleases$$' $(TESTED_BY_LINT) -release $$dir; status=$$?; rm -rf $$dir; exit $$status

@@ -33,6 +33,11 @@ func TestTypesOfPython(t *testing.T) {
 	checkKit(t, "python", runners.Python(t, "pytest", "mypy"), "-m", "mypy", "--strict", "--allow-untyped-decorators", "--cache-dir="+os.DevNull, ".")
 }
 
+func TestTypesOfLibraryTests(t *testing.T) {
+	checkTypes(t, filepath.Join(root, "tests", "libraries", "python"), runners.Python(t, "mypy"), "-m", "mypy",
+		"--strict", "--ignore-missing-imports", "--no-site-packages", "--cache-dir="+os.DevNull, ".")
+}
+
 // typeScript returns the command that checks types strictly, with further arguments.
 func typeScript(t *testing.T, args ...string) []string {
 	t.Helper()
