@@ -12,9 +12,9 @@ class Etcd3gw(unittest.TestCase):
         self.addCleanup(cancel)
         reader = ThreadPoolExecutor()
         client.put("svc/1", "a:80")
-        self.assertEqual(reader.submit(lambda: next(events)).result(3)["kv"]["value"], b"a:80")
+        self.assertEqual(reader.submit(events.__next__).result(3)["kv"]["value"], b"a:80")
         client.delete("svc/1")
-        self.assertEqual(reader.submit(lambda: next(events)).result(3)["type"], "DELETE")
+        self.assertEqual(reader.submit(events.__next__).result(3)["type"], "DELETE")
 
     def test_lock(self) -> None:
         client = Etcd3Client(HOST, PORT, api_path="/v3/")
