@@ -42,7 +42,10 @@ func (o observer) precede(ctx context.Context, c *call, f faults.Fault, a faults
 	case faults.Gap, faults.LostLeader, faults.Restored, verbs.Compacted:
 		if f.Named && a.Write {
 			delay(watcherTime, func() bool { return o.injector.Watches(a.Keys) })
+			// Another client may still be listing the keys that it will watch.
 			delay(quietTime, never)
+			_ = o.injector.Gate.Drain(ctx) // the request reports the end of ctx
+			delay(4*quietTime, never)
 		}
 		if f.Kind == verbs.Compacted {
 			o.injector.CancelWatchers()
