@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -84,4 +85,33 @@ func TestLikeEtcdIsBehindTheFaults(t *testing.T) {
 	if said := do(t, c, "timeline"); !strings.Contains(said, "request timed out") {
 		t.Errorf("the timeline lacks the timeout of the put:\n%s", said)
 	}
+}
+
+// Old events and compactions take time on etcd. A client that waits for them must not hang while the clock is frozen.
+func TestFrozenClockRunsForWaitingClients(t *testing.T) {
+	c, _ := start(t, frozenLikeEtcd)
+	client, ctx := connectTo(t, c, 1), request(t)
+	var puts []clientv3.Op
+	for i := range 100 {
+		puts = append(puts, clientv3.OpPut(fmt.Sprint(i), strings.Repeat("v", 200)))
+	}
+	var revision int64
+	for range 40 {
+		response, err := client.Txn(ctx).Then(puts...).Commit()
+		if err != nil {
+			t.Fatal(err)
+		}
+		revision = response.Header.Revision
+	}
+	if r := <-client.Watch(ctx, "0", clientv3.WithRev(revision)); len(r.Events) != 1 {
+		t.Fatalf("the watcher got %v", r)
+	}
+	_, err := client.Compact(ctx, revision)
+	for ; err == nil; time.Sleep(10 * time.Millisecond) {
+		var s *clientv3.StatusResponse
+		if s, err = client.Status(ctx, client.Endpoints()[0]); err == nil && s.DbSizeInUse < s.DbSize/4 {
+			return
+		}
+	}
+	t.Errorf("the compaction has not freed the pages: %v", err)
 }

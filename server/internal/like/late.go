@@ -27,8 +27,7 @@ type lateSender struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	// turn guards the stream and the following fields. Virtual time would stand still for a sync.Mutex.
-	turn    chan struct{}
+	mu      routine.Mutex // guards the stream and the following fields
 	waiting map[int64]*lateWatcher
 	// overtaken contains the watchers that the client knows as compacted. As in etcd, they exist until it cancels them.
 	overtaken map[int64]bool
@@ -45,7 +44,7 @@ type lateWatcher struct {
 func newLateSender(stream grpc.ServerStream, e *Etcd) *lateSender {
 	ctx, cancel := context.WithCancel(stream.Context())
 	return &lateSender{
-		stream: stream, etcd: e, ctx: ctx, cancel: cancel, turn: make(chan struct{}, 1),
+		stream: stream, etcd: e, ctx: ctx, cancel: cancel,
 		waiting: map[int64]*lateWatcher{}, overtaken: map[int64]bool{},
 	}
 }
@@ -55,14 +54,10 @@ func (s *lateSender) close() {
 	s.running.Wait()
 }
 
-func (s *lateSender) lock() (unlock func()) {
-	s.turn <- struct{}{}
-	return func() { <-s.turn }
-}
-
 // begin sends the response to the creation of a watcher, and later its history.
 func (s *lateSender) begin(past history, created *pb.WatchResponse) error {
-	defer s.lock()()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if !created.Canceled {
 		if len(s.waiting) == 0 {
 			s.running.Go(s.catchUp)
@@ -74,7 +69,8 @@ func (s *lateSender) begin(past history, created *pb.WatchResponse) error {
 
 // send sends a message of package rpc, unless its watcher is late.
 func (s *lateSender) send(message any) error {
-	defer s.lock()()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.err != nil {
 		return s.err
 	}
@@ -102,7 +98,8 @@ func (s *lateSender) catchUp() {
 	if routine.Sleep(s.ctx, config.LikeCatchUpDelay) != nil || s.etcd.block.await(s.ctx) != nil {
 		return
 	}
-	defer s.lock()()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(s.waiting)) {
 		if s.err == nil {
 			s.err = s.catchUpLocked(id, s.waiting[id])

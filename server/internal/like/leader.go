@@ -30,8 +30,7 @@ func (p proposer) proposeOnce(ctx context.Context, req *pb.InternalRaftRequest) 
 	if err := m.Node.CheckSize(req); err != nil {
 		return nil, err
 	}
-	lead := m.Node.Lead()
-	if lead == 0 || lead == m.ID || !m.ActiveSince(lead).IsZero() {
+	if !m.losesLeader(ctx) {
 		value, err := p.log.Propose(context.WithValue(ctx, onceKey{}, true), req)
 		if errors.Is(err, raftnode.ErrTransferring) {
 			return nil, errDropped
@@ -42,6 +41,27 @@ func (p proposer) proposeOnce(ctx context.Context, req *pb.InternalRaftRequest) 
 	}
 	err := routine.Sleep(ctx, m.Config.RequestTimeout()-time.Since(start))
 	return nil, cmp.Or(err, raftnode.ErrTimeout)
+}
+
+// losesLeader waits while this member has no connection to its leader. It reports whether the wait has ended without
+// one. etcd would have sent a command to this leader anyway.
+func (m *Member) losesLeader(ctx context.Context) bool {
+	changed, lead, end := m.Node.LeaderChanged(), m.Node.Lead(), time.Now().Add(m.Config.RequestTimeout())
+	for lead != 0 && lead != m.ID && m.ActiveSince(lead).IsZero() {
+		if routine.Sleep(ctx, 10*time.Millisecond) != nil || isClosed(changed) || time.Now().After(end) {
+			return true
+		}
+	}
+	return false
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 // reads fails the linearizable reads that are in progress when a new leader becomes known.
@@ -58,12 +78,10 @@ func (r reads) LinearizableRead(ctx context.Context) error {
 func underOneLeader(node *raftnode.Node, read func() error) error {
 	changed := node.LeaderChanged()
 	err := read()
-	select {
-	case <-changed:
-		return cmp.Or(err, raftnode.ErrLeaderChanged)
-	default:
-		return err
+	if err == nil && isClosed(changed) {
+		return raftnode.ErrLeaderChanged
 	}
+	return err
 }
 
 // ReadInRound precedes the listing of alarms, which etcd sends through the log.

@@ -37,6 +37,16 @@ func TestRecorded(t *testing.T) {
 	}
 }
 
+// On etcd, the relay blocks a member for the time that the command "defrag" names.
+func TestRelayBlocks(t *testing.T) {
+	t.Parallel()
+	steps, want := read(t, "testdata/blocked-member.story")
+	seen, err := stage{upkeep(t), proc.Peer(t, "etcd")}.play(t.Context(), steps, want)
+	if err != nil || !slices.Equal(seen, want) {
+		t.Errorf("got %q, %v, want\n%s", seen, err, steps.with(want))
+	}
+}
+
 func read(t *testing.T, file string) (steps story, seen []string) {
 	text, err := os.ReadFile(file)
 	if err != nil {
