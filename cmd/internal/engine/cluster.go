@@ -84,6 +84,8 @@ type Settings struct {
 
 // Cluster executes commands on virtual members or on processes. Its methods may be called concurrently.
 type Cluster struct {
+	handover handover
+
 	settings Settings
 	runner   Runner
 	kind     kind

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 )
 
 // Supports implements verbs.Cluster.
@@ -22,6 +23,10 @@ func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, e
 		return "", err
 	}
 	c.kind.prepare(ctx, command)
+	if command.Verb == "lead" && command.FromProgram && c.settings.LikeEtcd {
+		c.handover.from.Store(nil) // a schedule may have moved leadership
+		defer c.handover.linger(ctx, virtualtime.Real())
+	}
 	return c.command(ctx, func(ctx context.Context) (string, error) {
 		return c.chronicleCommand(command, func() (string, error) {
 			resolved, err := c.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {

@@ -80,6 +80,9 @@ func (o observer) answer(ctx context.Context, c *call, request any, method strin
 
 // execute lets the member handle a request, and records its effects.
 func (o observer) execute(ctx context.Context, c *call, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (response any, err error) {
+	if err := o.handover.drop(request, o.member); err != nil {
+		return nil, err
+	}
 	switch r := request.(type) {
 	case *pb.RangeRequest:
 		// The usual handler returns the pairs already encoded, so the timeline could not show them.

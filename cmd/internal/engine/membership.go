@@ -170,6 +170,7 @@ func (c *Cluster) lead(ctx context.Context, m *member, _ verbs.Command) (string,
 		if _, err := leader.Client().MoveLeader(ctx, v.ID); err != nil {
 			return "", verbs.Conflict("moving leadership from %s to %s: %v", leader.name, m.name, err)
 		}
+		c.handover.from.Store(leader)
 	}
 	return m.name + " is the leader", c.wait(ctx, "some members still follow another leader", func() bool { return c.agreedLeader(ctx) == m })
 }

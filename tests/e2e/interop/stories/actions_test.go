@@ -221,7 +221,7 @@ func (c client) during(args []string) (string, error) {
 	done := make(chan error, 1)
 	go func() { done <- c.command(args[0]) }()
 	var err error
-	for last := false; !last && err == nil; time.Sleep(10 * time.Millisecond) {
+	for last := false; !last && err == nil; time.Sleep(time.Millisecond) {
 		last = len(done) > 0 // so a write follows the command in any case
 		_, err = c.get(&pb.RangeRequest{})
 		err = cmp.Or(err, c.putMany(0, 1, 1))

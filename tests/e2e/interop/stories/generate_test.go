@@ -75,7 +75,8 @@ var grammar = map[string][]string{
 		"m1 churn; <shrink>; <rewrite>; m1 size",
 		"m1 fill; m1 size; <calm>; m<any> <by> <request>; m1 clear; /compact; <calm>; <rewrite>; /disarm; " +
 			"m1 <by> <write>; <calm>; m1 alarms",
-		"m1 load 7; m1 large; m1 clear; /compact; <rewrite>; /disarm; m1 large; <calm>; m1 alarms; <step>",
+		"m1 load 7; m1 large; m1 clear; /compact; <calm>; <rewrite>; /disarm; <calm>; " +
+			"m1 large; <calm>; m1 alarms; <step>",
 		"m1 load 3; m<this> stall; m<this> <by> briefly <upkeep>; <glance>; m1 finish; <calm>",
 		"m1 load 3; m<this> stall; m<this> <by> briefly defragment; <glance>; <glance>; m1 finish; <calm>",
 	},
