@@ -179,7 +179,7 @@ func TestLikeEtcdRestoreGoesBack(t *testing.T) {
 		restored := c.Restore(file)
 		got, err := client.Get(t.Context(), "k")
 		if err != nil || restored != saved || got.Header.Revision != saved || string(got.Kvs[0].Value) != "old" {
-			t.Errorf("Restore returned %d, and a read %v, %v; want the old value at revision %d", restored, got, err, saved)
+			t.Errorf("Restore returned %d, and a read %v, %v; want the old value at %d", restored, got, err, saved)
 		}
 	})
 }

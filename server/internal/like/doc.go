@@ -1,8 +1,8 @@
 // Package like makes a member behave like etcd where etcd is harder on its clients, for --like=etcd. A program whose tests pass on such a
 // member has met the behavior that it will meet in production. docs/compatibility.md marks the differences that are reproduced.
 //
-// The package works at the edge of the member: it intercepts calls, and wraps the interfaces through which package rpc reaches the rest,
-// and raft the state machine. Apply and the storage do not know about it. Without the flag, none of it is installed.
+// The package works at the edge of the member: it intercepts calls, and wraps the interfaces that package rpc and the
+// raft node call. Apply and the storage do not know about it. Without the flag, none of it is installed.
 //
 // For example, a client calls Defragment on m1, and another client sends a put and a range to m1 in the meantime:
 //

@@ -114,7 +114,8 @@ func (s *lateSender) catchUpLocked(id int64, w *lateWatcher) error {
 		s.overtaken[id] = true
 		header := proto.CloneOf(w.created.Header)
 		header.Revision = 0
-		return s.stream.SendMsg(&pb.WatchResponse{Header: header, WatchId: id, Canceled: true, CompactRevision: compacted})
+		end := &pb.WatchResponse{Header: header, WatchId: id, Canceled: true, CompactRevision: compacted}
+		return s.stream.SendMsg(end)
 	}
 	for _, r := range append(responses, w.later...) {
 		if err == nil {
