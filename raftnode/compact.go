@@ -109,12 +109,26 @@ func (c *trimmer) tick() {
 	c.makePlain()
 	durable := c.limitByHold(min(c.cfg.StateMachine.Durable(), c.applied.Load()))
 	limit := min(durable, c.raft.applied)
-	c.store.trim(limit, c.cfg.CatchUpEntries, min(keepLogBytes, c.cfg.LogMemoryBytes/4))
+	c.store.trim(limit, c.keptEntries(limit), min(keepLogBytes, c.cfg.LogMemoryBytes/4))
 	if c.store.size() > unneededLogBytes {
 		c.store.trim(min(limit, c.onAllMembers()), c.cfg.CatchUpEntries, unneededLogBytes)
 	}
 	c.record(durable)
 	c.keepForOthers()
+}
+
+// keptEntries returns how many entries up to limit should stay in memory. A member that receives the state needs all
+// later entries. If the files of the log do not keep them either, one slow transfer would otherwise follow the other.
+func (c *trimmer) keptEntries(limit uint64) uint64 {
+	kept := c.cfg.CatchUpEntries
+	if c.raft.role == raft.StateLeader && c.cfg.StateBytes == nil {
+		c.raft.raw.WithProgress(func(_ uint64, _ raft.ProgressType, pr tracker.Progress) {
+			if pr.State == tracker.StateSnapshot && pr.PendingSnapshot < limit {
+				kept = max(kept, limit-pr.PendingSnapshot)
+			}
+		})
+	}
+	return kept
 }
 
 // onAllMembers returns an index up to which all other members are known to have the log.

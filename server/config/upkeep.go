@@ -67,7 +67,7 @@ func scheduleOptions(c *Config) []*option {
 		truth("auto-recover-nospace", upkeepSection, preset.RecoverNoSpace, "Recover from the NOSPACE alarm automatically: compact, defragment, and lower the alarms once every member is below 90 % of its quota.", &u.RecoverNoSpace),
 		whole("upkeep-recover-keep-revisions", upkeepSection, strconv.FormatInt(preset.RecoverKeepRevisions, 10), "Number of revisions that --auto-recover-nospace keeps if --auto-compaction-retention is not set. 0 means that it does not compact.", &u.RecoverKeepRevisions),
 		span("upkeep-check-interval", upkeepSection, preset.CheckInterval, "Interval at which the data of all members is compared. A member whose data differs is reported and raises the CORRUPT alarm. 0 disables this.", &u.CheckInterval),
-		size("upkeep-keep-log-bytes", upkeepSection, "0", "Maximum size of the log that is kept on disk for members that are down. When they return, they catch up from this log instead of receiving the whole database. 0 means the size of the database. A negative number keeps no log for them.", &u.KeepLogBytes),
+		size("upkeep-keep-log-bytes", upkeepSection, "0", "Maximum size of the log that is kept on disk for members that are down. When they return, they catch up from this log instead of receiving the whole database. 0 means a quarter more than the database. A negative number keeps no log for them.", &u.KeepLogBytes),
 	}
 	options = append(options, backupOptions(u, preset)...)
 	for _, o := range options {

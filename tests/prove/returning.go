@@ -4,6 +4,12 @@ package main
 func returningMutations() []mutation {
 	feeds := []suite{{"raftnode", "TestLogIsKeptForAnAbsentMember|TestLogIsKeptWithinItsBound"}}
 	return []mutation{{
+		what:    "return: the entries after a state transfer are dropped before it ends",
+		file:    "raftnode/compact.go",
+		old:     "c.keptEntries(limit),",
+		mutated: "c.cfg.CatchUpEntries,",
+		tests:   []suite{{"tests/simulation", "TestSlowTransfersEnd"}},
+	}, {
 		what:    "return: no log is kept for stopped members",
 		file:    "raftnode/compact.go",
 		old:     "	needed := uint64(math.MaxUint64)\n	c.raft.raw.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {\n		switch {\n",

@@ -106,3 +106,26 @@ func TestRenewalOvertakesRevocationOfFormerLeader(t *testing.T) {
 		}
 	})
 }
+
+// No log is kept on the disk for a member that lags, and more entries are written during each transfer than usually stay
+// in memory. The member must still catch up.
+func TestSlowTransfersEnd(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Configure(func(c *config.Config) {
+			c.SnapshotCount, c.SnapshotCatchUpEntries, c.Upkeep.KeepLogBytes = 10, 3, -1
+		}))
+		c.MoveLeader(c.Member(0))
+		m := c.Member(2)
+		m.Stop()
+		m.SlowDisk(500 * time.Millisecond)
+		for i := range 300 {
+			c.Put("k", "v")
+			if time.Sleep(100 * time.Millisecond); i == 30 {
+				m.Launch()
+			}
+		}
+		if !isReady(m) {
+			t.Error("the member does not serve clients")
+		}
+	})
+}
