@@ -277,6 +277,7 @@ func (r *Restorer) commit(ctx context.Context, members []uint64, prepared snapsh
 	lastTerm := r.Node.Term() // of the last leader that can have added the command to the log
 	for end := time.Now().Add(outcomeTimeout); time.Now().Before(end) && routine.Sleep(ctx, outcomeLook) == nil; {
 		passed := r.Node.Reached().Term > lastTerm
+		latest, err := r.lastRestore()
 		// When a member applies the command, it renames the staged file. So if the file is gone here, the restore was applied.
 		if _, gone := os.Stat(r.Images.Staged(prepared.SHA256)); errors.Is(gone, os.ErrNotExist) {
 			if r.Node.LinearizableRead(ctx) == nil {
@@ -285,7 +286,11 @@ func (r *Restorer) commit(ctx context.Context, members []uint64, prepared snapsh
 			continue
 		}
 		// The file also remains if this member received the state instead of the command. The state then contains a later restore.
-		if latest, err := r.lastRestore(); passed && err == nil && latest == earlier {
+		// Waiting cannot show whether it is this one.
+		if err == nil && latest != earlier {
+			break
+		}
+		if passed && err == nil && latest == earlier {
 			return 0, errNotInLog
 		}
 	}

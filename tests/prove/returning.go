@@ -4,6 +4,12 @@ package main
 func returningMutations() []mutation {
 	feeds := []suite{{"raftnode", "TestLogIsKeptForAnAbsentMember|TestLogIsKeptWithinItsBound"}}
 	return []mutation{{
+		what:    "return: a restore keeps waiting for its command after a state transfer",
+		file:    "server/restore/restore.go",
+		old:     "err == nil && latest != earlier",
+		mutated: "false",
+		tests:   []suite{{"tests/simulation", "TestRestoreArrivesAsStateTransfer"}},
+	}, {
 		what:    "return: the entries after a state transfer are dropped before it ends",
 		file:    "raftnode/compact.go",
 		old:     "c.keptEntries(limit),",

@@ -129,3 +129,29 @@ func TestSlowTransfersEnd(t *testing.T) {
 		}
 	})
 }
+
+// The member that runs a restore misses its command, and receives the restored state instead. Its task must end before
+// the leader gives up on it and starts another one.
+func TestRestoreArrivesAsStateTransfer(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		first := c.Put("k", "1")
+		c.Put("k", "2")
+		c.WaitApplied()
+		leader, m, start := c.Leader(), c.Follower(), time.Now()
+		missCommand := func(phase string, _, _ int64) {
+			if phase == "commit" {
+				c.Network().Drop(leader.Host, m.Host)
+				time.AfterFunc(500*time.Millisecond, func() {
+					c.LoseMessages(leader, m)
+					c.Network().HealAll()
+				})
+			}
+		}
+		options := server.RestoreOnlineOptions{ToRevision: first, Report: missCommand}
+		_, err := m.Server().RestoreOnline(t.Context(), options)
+		if value, _ := c.Get("k"); value != "1" || err == nil || time.Since(start) > 20*time.Second {
+			t.Errorf("after %v, k is %q, and the restore returns %v", time.Since(start), value, err)
+		}
+	})
+}
