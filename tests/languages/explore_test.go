@@ -68,6 +68,7 @@ func TestExploreWithoutFinding(t *testing.T) {
 func TestExploreTakesSuitesAsTheyAre(t *testing.T) {
 	t.Parallel()
 	proc.Needs(t, "sh", "curl", "grep")
+	const patient = "export ETCDCTL_COMMAND_TIMEOUT=5m ETCDCTL_DIAL_TIMEOUT=5m; "
 	const put = `curl -sf "$URL/v3/kv/put" -d '{"key":"aw=="}'`
 	const expiry = `curl -sf "$URL/v3/lease/grant" -d '{"ID":1,"TTL":2}' || exit
 		until curl -s "$URL/v3/lease/timetolive" -d '{"ID":1}' | grep -q '"-1"'; do sleep 1; done`
@@ -87,7 +88,7 @@ func TestExploreTakesSuitesAsTheyAre(t *testing.T) {
 			report := t.TempDir() + "/report.xml"
 			out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1",
 				"--like=etcd", "--runs=1", "--env=URL=http://{host}:{port}", "--junit", report, c.flag,
-				"--", "sh", "-c", c.script).CombinedOutput()
+				"--", "sh", "-c", patient+c.script).CombinedOutput()
 			failed := strings.Contains(readFile(t, report), "<failure ")
 			if !strings.Contains(string(out), c.want) || (err != nil) != c.broken || failed != c.broken {
 				t.Errorf("%v\n%s\n%s", err, out, readFile(t, report))

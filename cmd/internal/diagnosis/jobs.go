@@ -11,8 +11,9 @@ type Space struct {
 	// Full lists the members that have not been defragmented after a compaction.
 	Full []string
 	// Raised is set until a client lowers NOSPACE.
-	Raised    bool
-	compacted bool
+	Raised bool
+	// Compacted is set once a client has compacted the history.
+	Compacted bool
 }
 
 // Follow applies the next fact of a test.
@@ -21,8 +22,8 @@ func (s *Space) Follow(f Fact) {
 	case f.Kind == Filled:
 		*s = Space{Full: slices.Clone(f.Members), Raised: true}
 	case f.Op == "compact" && (f.Applied || strings.Contains(f.Error, "compacted")):
-		s.compacted = true
-	case f.Op == "defragment" && f.Applied && s.compacted:
+		s.Compacted = true
+	case f.Op == "defragment" && f.Applied && s.Compacted:
 		s.Full = slices.DeleteFunc(s.Full, func(member string) bool { return member == f.Member })
 	case f.Op == "disarm" && f.Applied:
 		s.Raised = false
@@ -50,7 +51,7 @@ func (t Test) jobCauses() (causes []Cause) {
 		}
 	}
 	// A disarm without any other step is no job. It may be the test of a client's method.
-	if len(space.Full) > 0 && !space.Raised && (space.compacted || len(tried) > 0) {
+	if len(space.Full) > 0 && !space.Raised && (space.Compacted || len(tried) > 0) {
 		add(EarlyDisarm, "NOSPACE was disarmed without a compaction and then a defragmentation of %s, so the alarm "+
 			"returns with the next write", strings.Join(space.Full, ", "))
 	}

@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -9,6 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/internal/history"
+	"github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
 // scheduledSpace is the state of the fault "full". The files do not grow: the engine raises NOSPACE whenever a member
@@ -36,6 +39,21 @@ func (s *scheduledSpace) needsAlarm(a faults.Access) bool {
 	defer s.mu.Unlock()
 	s.state.Raised = s.state.Raised || a.Grows && len(s.state.Full) > 0
 	return s.state.Raised
+}
+
+// showIn lets the status of a full member report a full file, because many jobs defragment only large ones.
+func (s *scheduledSpace) showIn(response any, member string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	status, _ := response.(*etcdserverpb.StatusResponse)
+	if status == nil || !slices.Contains(s.state.Full, member) {
+		return
+	}
+	const defaultQuota = 2 << 30 // etcd 3.5 does not report its quota
+	status.DbSize = max(status.DbSize, cmp.Or(status.DbSizeQuota, defaultQuota))
+	if !s.state.Compacted {
+		status.DbSizeInUse = status.DbSize
+	}
 }
 
 // fill makes all members count as full.

@@ -163,6 +163,9 @@ func TestScheduledFullCluster(t *testing.T) {
 			disarm()
 			mustShow(t, c, "m3, so the alarm returns")
 			mustBeFull("before all members are defragmented")
+			if s := must(client.Status(request(t), endpoint)); s.DbSize < s.DbSizeQuota || s.DbSizeInUse > s.DbSize/2 {
+				t.Errorf("the status gives a job no reason to defragment: %v", s)
+			}
 			must(client.Defragment(request(t), endpoint))
 		}
 		mustBeFull("before the last disarm")

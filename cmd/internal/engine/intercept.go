@@ -67,6 +67,7 @@ func (o observer) answer(ctx context.Context, c *call, request any, method strin
 	if affected {
 		o.recordCall(ctx, c, a, f, applied, err)
 	}
+	o.space.showIn(response, o.member)
 	answer := history.AnswerText(response, rpc.Status(err))
 	switch {
 	case f.Kind != "" && applied && err != nil:

@@ -83,7 +83,11 @@ func (i *Injector) TakeUnused() (unused []string) {
 // For counts a request, and returns its fault. The test's own fault goes first.
 func (i *Injector) For(a Access) Fault {
 	number, scheduled := i.scheduled(a)
-	f := cmp.Or(i.next(a, false), scheduled, i.blocking(a, false))
+	own := i.next(a, false)
+	if own.Kind != "" && scheduled.Kind != "" {
+		i.Traffic.Add(diagnosis.Fact{Kind: diagnosis.Spared, Fault: scheduled.Kind})
+	}
+	f := cmp.Or(own, scheduled, i.blocking(a, false))
 	f.Number = number
 	return f
 }

@@ -143,6 +143,10 @@ func (i *Injector) scheduled(a Access) (int, Fault) {
 			continue
 		}
 		i.Traffic.Add(diagnosis.Fact{Kind: diagnosis.Struck, Fault: f.Fault})
+		if f.Fault == verbs.Compacted && f.Request != 0 { // the request itself may have another fault
+			i.CancelWatchers()
+			continue
+		}
 		if f.Fault != Blocked {
 			return number, Fault{Kind: f.Fault, Named: f.Request == 0, by: scheduledDelay}
 		}
