@@ -188,7 +188,7 @@ lint: ## the linters of all languages, the types of all code on every system, an
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
 	$(GO) build $(TOOLS) -ldflags='-s -w' -o $(BIN)/ honnef.co/go/tools/cmd/staticcheck
 	$(CHOOSE_RACE); export GOFLAGS="$$GOFLAGS $$race"; \
-		$(GO) vet ./... && $(GO) -C $(CONFORMANCE) vet . && $(BIN)/staticcheck ./...
+		$(GO) vet ./... && $(GO) -C $(CONFORMANCE) vet . && $(GO) -C tests/libraries vet ./... && $(BIN)/staticcheck ./...
 	$(GO) test $(TESTED_BY_LINT)
 
 .PHONY: test-libraries

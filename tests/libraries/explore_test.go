@@ -73,7 +73,6 @@ func prepare(t *testing.T) (string, map[string][]string) {
 	for _, command := range [][]string{
 		{"go", "test", "-c", "-o", compiled, "./go"},
 		{"npm", "--prefix=node", "ci", "--no-audit", "--no-fund", "--ignore-scripts"},
-		{"npm", "--prefix=node", "run", "types"},
 	} {
 		if out, err := run(t, work, command...); err != nil {
 			t.Fatalf("%s: %v\n%s", command, err, out)

@@ -38,6 +38,16 @@ func TestTypesOfLibraryTests(t *testing.T) {
 		"--strict", "--ignore-missing-imports", "--no-site-packages", "--cache-dir="+os.DevNull, ".")
 }
 
+// TestTypesOfLibraryTestsInNode works on a copy, because the types come with the packages.
+func TestTypesOfLibraryTestsInNode(t *testing.T) {
+	typeScript(t) // skips the test without npm
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(root, "tests", "libraries", "node"))); err != nil {
+		t.Fatal(err)
+	}
+	checkTypes(t, dir, "sh", "-c", "npm ci --no-audit --no-fund --ignore-scripts --prefer-offline && npm run types")
+}
+
 // typeScript returns the command that checks types strictly, with further arguments.
 func typeScript(t *testing.T, args ...string) []string {
 	t.Helper()
