@@ -193,9 +193,25 @@ func cp(ctx context.Context, c *Call) error {
 			return c.create(ctx, to, func(out io.Writer) error { return c.copyInputs(ctx, []string{from}, out) })
 		case !*recursive:
 			return fmt.Errorf("%s is a directory; use cp -r", from)
+		case countFiles(c.shell.config.Root)+countFiles(from) > mostFiles:
+			return fmt.Errorf("there is room for %d files and directories; remove some first", mostFiles)
 		}
 		return os.CopyFS(to, os.DirFS(from))
 	})
+}
+
+// mostFiles limits cp -r, which can double the number of files with each call.
+const mostFiles = 1000
+
+// countFiles counts the files and directories in a tree. It stops when it has found more than mostFiles.
+func countFiles(dir string) (n int) {
+	_ = fs.WalkDir(os.DirFS(dir), ".", func(string, fs.DirEntry, error) error { // members may remove files meanwhile
+		if n++; n > mostFiles {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return n
 }
 
 // transfer calls do for each source of mv or cp.

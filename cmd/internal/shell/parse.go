@@ -144,7 +144,7 @@ func Join(words ...string) string {
 	quoted := slices.Clone(words)
 	for i, word := range words {
 		if !needsNoQuotes.MatchString(word) {
-			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
 		}
 	}
 	return strings.Join(quoted, " ")

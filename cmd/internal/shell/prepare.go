@@ -3,13 +3,19 @@ package shell
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"mvdan.cc/sh/v3/interp"
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// refreshCommand sets the variables in its arguments from Config.Variable, and keeps $?.
+// refreshCommand sets the variables in its arguments from Config.Variable, and keeps $?. An argument NAME=
+// announces that the script assigns to the variable.
 const refreshCommand = ":refresh"
+
+// givenPrefix begins the name of a mark, which is 1 while a variable has its value from the configuration. The mark is
+// a variable, too, so a subshell changes only its own copy.
+const givenPrefix = "_given_"
 
 // prepare inserts refreshCommand before each statement that uses a variable of the configuration. It also inserts it
 // into each loop, so that even a loop without commands counts towards mostCommands.
@@ -33,24 +39,37 @@ func (s *Shell) prepare(root syntax.Node) {
 				*node = syntax.Stmt{Position: node.Position, Background: node.Background, Cmd: block}
 			}
 		}
-		for _, name := range assignedBy(node) {
-			s.assigned.Store(name, true)
-		}
 	}
 }
 
-// givenVariables returns the variables of the configuration that a statement may use, apart from nested statements.
-func (s *Shell) givenVariables(statement *syntax.Stmt) (names []string) {
+// givenVariables returns the arguments of refreshCommand for a statement, apart from nested statements.
+func (s *Shell) givenVariables(statement *syntax.Stmt) []string {
+	var used, assigned []string
 	syntax.Walk(statement, func(node syntax.Node) bool {
-		if name, ok := node.(*syntax.Lit); ok && s.config.Variable != nil && syntax.ValidName(name.Value) {
-			if _, own := s.assigned.Load(name.Value); !own && s.config.Variable(name.Value) != nil {
-				names = append(names, name.Value)
+		if name, ok := node.(*syntax.Lit); ok && s.isGiven(name.Value) {
+			used = append(used, name.Value)
+		}
+		_, isAssign := node.(*syntax.Assign)
+		for _, name := range assignedBy(node) {
+			if s.isGiven(name) && !(isAssign && assignsBriefly(statement.Cmd)) {
+				assigned = append(assigned, name+"=")
 			}
 		}
 		nested, isStatement := node.(*syntax.Stmt)
 		return !isStatement || nested == statement
 	})
-	return names
+	return append(used, assigned...)
+}
+
+func (s *Shell) isGiven(name string) bool {
+	return s.config.Variable != nil && syntax.ValidName(name) && s.config.Variable(name) != nil
+}
+
+// assignsBriefly reports whether the assignments of a command end with the command or with its function.
+func assignsBriefly(command syntax.Command) bool {
+	call, isCall := command.(*syntax.CallExpr)
+	declaration, declares := command.(*syntax.DeclClause)
+	return isCall && len(call.Args) > 0 || declares && declaration.Variant.Value == "local"
 }
 
 // refreshing returns the statement ":refresh NAMES && :". In this form, its status does not trigger set -e.
@@ -70,10 +89,19 @@ func statementOf(words ...string) *syntax.Stmt {
 func (s *Shell) refresh(ctx context.Context, names []string) error {
 	handler := interp.HandlerCtx(ctx)
 	for _, name := range names {
-		if s.config.Variable == nil || s.config.Variable(name) == nil {
+		name, assigns := strings.CutSuffix(name, "=")
+		if !s.isGiven(name) {
 			continue // the user has typed this command
 		}
-		if err := handler.Builtin(ctx, []string{"eval", name + "=" + Join(s.config.Variable(name)(ctx))}); err != nil {
+		v, mark := handler.Env.Get(name), givenPrefix+name
+		if v.Local || !assigns && v.IsSet() && handler.Env.Get(mark).Str != "1" {
+			continue
+		}
+		text := mark + "=0"
+		if !assigns {
+			text = mark + "=1 " + name + "=" + Join(s.config.Variable(name)(ctx))
+		}
+		if err := handler.Builtin(ctx, []string{"eval", text}); err != nil {
 			return err
 		}
 	}

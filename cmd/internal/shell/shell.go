@@ -23,7 +23,7 @@ type Config struct {
 	// Addresses returns the addresses that clients may connect to, such as 127.0.0.1:2379.
 	Addresses func() []string
 	// Variable returns a function for the current value of a variable such as $rev, or nil for any other name. Once a
-	// script assigns to such a variable, it is an ordinary one.
+	// script assigns to such a variable, it is an ordinary one in that shell or subshell, until it is unset.
 	Variable func(name string) func(context.Context) string
 }
 
@@ -42,8 +42,7 @@ type Terminal struct {
 // Shell keeps variables, functions and aliases from one script to the next. Scripts may run concurrently, as in several
 // terminals. Only the changes of the newest one are kept.
 type Shell struct {
-	config   Config
-	assigned sync.Map // has the names of the variables that scripts have assigned to
+	config Config
 
 	mu struct {
 		sync.Mutex

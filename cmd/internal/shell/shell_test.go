@@ -54,17 +54,21 @@ func TestScripts(t *testing.T) {
 		`echo '$revenue' "{\"n\":1}"; echo /app/*`:                                     "$revenue {\"n\":1}\n/app/*\n",
 		"# a guide\r\n$ echo a \\\r\n b\r\nIt's output\r\n$ cat <<E\n$ c\nE\n$ echo d": "a b\n$ c\nd\n",
 
-		`kill 1 | cat && echo $rev $((rev + 1)) ${rev}0`:        "2 3 20\n",
-		`rev=$rev; kill 1; echo $rev`:                           "1\n",
-		`false; echo $? $rev`:                                   "1 1\n",
-		`for ((i = 0; i < 2; i++)); do echo $i; false; done`:    "0\n1\n",
-		`sleep 1000 & kill $!; wait; echo $rev`:                 "1\n",
-		`export A=1; A=2 sudo B=3 sh -c 'echo $A$B$1' sh 4`:     "234\n",
-		`cat /dev/zero | head -c 3 | wc -c`:                     "3\n",
-		`echo 'a(1)+' | grep -o '(1)+\|a'`:                      "a\n(1)+\n",
-		`seq 9 | grep -n -A1 -m2 '[148]'`:                       "1:1\n2-2\n--\n4:4\n5-5\n",
-		`echo '{"id":18446744073709551615}' | jq .id`:           "18446744073709551615\n",
-		`mkdir d; head -c 1536 /dev/zero > f; mv f d; du -ah d`: "1.5K\td/f\n1.5K\td\n",
+		`kill 1 | cat && echo $rev $((rev + 1)) ${rev}0`:         "2 3 20\n",
+		`rev=$rev; kill 1; echo $rev`:                            "1\n",
+		`(rev=7; echo $rev); sh -c 'rev=8'; kill 1; echo $rev`:   "7\n2\n",
+		`rev=7 sh -c 'echo $rev'; kill 1; echo $rev`:             "7\n2\n",
+		`f() { local rev=7; echo $rev; }; f; kill 1; echo $rev`:  "7\n2\n",
+		`for rev in 7; do echo $rev; done; unset rev; echo $rev`: "7\n1\n",
+		`false; echo $? $rev`:                                    "1 1\n",
+		`for ((i = 0; i < 2; i++)); do echo $i; false; done`:     "0\n1\n",
+		`sleep 1000 & kill $!; wait; echo $rev`:                  "1\n",
+		`export A=1; A=2 sudo B=3 sh -c 'echo $A$B$1' sh 4`:      "234\n",
+		`cat /dev/zero | head -c 3 | wc -c`:                      "3\n",
+		`echo 'a(1)+' | grep -o '(1)+\|a'`:                       "a\n(1)+\n",
+		`seq 9 | grep -n -A1 -m2 '[148]'`:                        "1:1\n2-2\n--\n4:4\n5-5\n",
+		`echo '{"id":18446744073709551615}' | jq .id`:            "18446744073709551615\n",
+		`mkdir d; head -c 1536 /dev/zero > f; mv f d; du -ah d`:  "1.5K\td/f\n1.5K\td\n",
 	} {
 		prints(t, newShell(t), script, want)
 	}
@@ -77,6 +81,7 @@ func TestRefusals(t *testing.T) {
 		"rm -rf .": "working directory", "echo > f; cp f f": "contains the target", "seq 1 0 1": "use seq",
 		"dd if=/dev/zero bs=1M count=65": "at most 64 MiB", "cat /dev/zero > /dev/null": "at most 64 MiB",
 		`jq -n 'error("bad")'`: "bad", "jq -n 'last(repeat(1))'": "stopped after", "echo | tail -n +2": "not a number",
+		"set -e; mkdir a; for i in {1..12}; do cp -r a b; mv b a/$i; done": "remove some first",
 		"read a": "needs a pipe", strings.Repeat("x", mostScriptBytes+1): "run it in parts",
 	} {
 		refuses(t, newShell(t), script, want)

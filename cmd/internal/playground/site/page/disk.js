@@ -5,6 +5,7 @@ export const constants = { O_WRONLY: 1, O_RDWR: 2, O_CREAT: 64, O_EXCL: 128, O_T
 
 const chunkBytes = 64 << 10;
 const mostChunks = (1 << 30) / chunkBytes;
+const mostInodes = 10_000;
 
 /** @typedef {Uint8Array | number} Chunk A mapped file is stored only in its map, so its chunks are addresses. */
 /**
@@ -78,6 +79,7 @@ export class Disk {
 
   /** @type {(isDirectory: boolean, mode: number) => number} */
   #create(isDirectory, mode) {
+    if (this.#inodes.size >= mostInodes) fail("ENOSPC");
     this.#inodes.set(++this.#last, { entries: isDirectory ? new Map() : null, chunks: [], size: 0, mode, links: 1 });
     return this.#last;
   }
