@@ -48,9 +48,10 @@ func (s *Session) Typed(ctx context.Context, line string, run func() error) erro
 	}
 	ctx = context.WithoutCancel(ctx) // Ctrl-C is the usual end of a watch
 	after := s.revision(ctx)
+	blamed := before > 0 && mayWrite(line) // other clients and expiring leases also create revisions
 	s.change(func() {
 		first := max(before, s.mu.ledger.last) + 1
-		for r := first; before > 0 && r <= after && r < first+mostExtra; r++ {
+		for r := first; blamed && r <= after && r < first+mostExtra; r++ {
 			s.mu.ledger.extra[r] = true
 		}
 	})

@@ -64,3 +64,27 @@ func TestHints(t *testing.T) {
 		}
 	}
 }
+
+// busy is a cluster in which another client writes all the time.
+type busy struct {
+	fake
+	last int64
+}
+
+func (b *busy) LastRevision(context.Context) int64 { b.last++; return b.last }
+
+func (*busy) Effect(context.Context, []string, int64) (int64, bool) { return 0, false }
+
+func TestBackgroundWrites(t *testing.T) {
+	for line, want := range map[string]bool{
+		"sleep 1": false, "timeout 5 etcdctl watch k": false, "etcdctl -w json get k | jq .": false, "x=1": false,
+		"": true, "etcdctl put get 1": true, "echo $(etcdctl del k)": true, "sh f": true, "myalias": true,
+	} {
+		s, _ := begin(t, predicted)
+		s.cluster = &busy{}
+		err := s.Typed(t.Context(), line, func() error { return nil })
+		if blamed := len(s.mu.ledger.extra) > 0; err != nil || blamed != want {
+			t.Errorf("%q: the learner is blamed: %v, %v", line, blamed, err)
+		}
+	}
+}
