@@ -22,20 +22,39 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
-// Run implements lab.Cluster. Each line has a new shell, so the learner's variables do not affect it. Its programs talk
-// to the first member that runs.
+// Run implements lab.Cluster.
 func (r *Runner) Run(ctx context.Context, line string) (printed string, err error) {
 	var all bytes.Buffer
-	err = shell.New(r.shellConfig(r.RunningEndpoint)).Run(ctx, line, shell.Terminal{Out: &all})
-	return cut(withoutLogs(all.String())), err
+	out := &Limited{Out: &all}
+	err = r.run(ctx, line, r.Plain, out)
+	return cut(withoutLogs(all.String()), out.dropped), err
 }
 
-func (r *Runner) every(_ context.Context, c *shell.Call) error {
-	pause, err := lab.ParseEvery(c.Args)
-	if err == nil {
-		r.services.every(pause, func(ctx context.Context) { _, _ = r.Run(ctx, shell.Join(c.Args[1:]...)) })
+// run runs a line in a new shell, so the learner's variables do not affect it.
+func (r *Runner) run(ctx context.Context, line string, plain bool, out io.Writer) error {
+	sh := shell.New(r.shellConfig(r.RunningEndpoint))
+	if !plain {
+		return sh.Run(ctx, line, shell.Terminal{Out: out})
 	}
-	return err
+	for _, command := range lab.Commands(line) {
+		if err := RunPlain(ctx, sh, command, r.Endpoints(), out); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Runner) every(ctx context.Context, c *shell.Call) error {
+	pause, err := lab.ParseEvery(c.Args)
+	if err != nil {
+		return err
+	}
+	line, plain := shell.Join(c.Args[1:]...), isPlain(ctx)
+	if plain {
+		line = strings.Join(c.Args[1:], " ")
+	}
+	r.services.every(pause, func(ctx context.Context) { _ = r.run(ctx, line, plain, io.Discard) })
+	return nil
 }
 
 func (r *Runner) serve(_ context.Context, c *shell.Call) error {
@@ -114,11 +133,13 @@ func withoutLogs(printed string) string {
 	return out.String()
 }
 
-func cut(text string) string {
-	if len(text) <= mostPrinted {
+// cut shortens a text, of which some bytes may have been dropped already.
+func cut(text string, dropped int) string {
+	kept := min(len(text), mostPrinted)
+	if dropped += len(text) - kept; dropped == 0 {
 		return text
 	}
-	return fmt.Sprintf("%s\n… and %d more bytes\n", strings.ToValidUTF8(text[:mostPrinted], ""), len(text)-mostPrinted)
+	return fmt.Sprintf("%s\n… and %d more bytes\n", strings.ToValidUTF8(text[:kept], ""), dropped)
 }
 
 // Endpoints returns the client addresses of all founding members. It excludes spare members, because a lab may never
@@ -149,7 +170,9 @@ func (r *Runner) write(ctx context.Context, c *shell.Call) error {
 				return struct{}{}, err
 			}
 			revision = put.Header.Revision
-			time.Sleep((time.Duration(w.Bytes) * r.ByteTime).Truncate(time.Millisecond))
+			if !isPlain(ctx) { // a pause would let the next step of a link overtake this one
+				time.Sleep((time.Duration(w.Bytes) * r.ByteTime).Truncate(time.Millisecond))
+			}
 		}
 		return struct{}{}, nil
 	})

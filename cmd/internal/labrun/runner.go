@@ -17,7 +17,7 @@ import (
 )
 
 // Flags returns the flags for members of Upkeep in a lab. Automatic maintenance is off, because it would solve some
-// labs before the learner can. The members behave like etcd, unless the lab is about Upkeep's own maintenance.
+// labs before the learner can. In a lab with a shell, they behave like etcd, unless it is about Upkeep's maintenance.
 func Flags(l *lab.Lab) []string {
 	flags := []string{"--upkeep-defrag=false", "--upkeep-check-interval=0"}
 	text := fmt.Sprint(l.Flags, l.FlagsFor)
@@ -28,7 +28,7 @@ func Flags(l *lab.Lab) []string {
 			}
 		}
 	}
-	if len(l.Steps) > 0 && !ownMaintenance.MatchString(text) {
+	if l.Shell && !ownMaintenance.MatchString(text) {
 		flags = append(flags, "--like=etcd")
 	}
 	return append(flags, l.Flags...)
@@ -45,9 +45,11 @@ type Runner struct {
 	Dir, Root string
 	// Virtual is set if the members run in virtual time.
 	Virtual bool
+	// Plain is set if the lab has no shell.
+	Plain bool
 	// Program runs one of lab.Programs.
 	Program shell.Command
-	// ByteTime is how long the command write pauses for each byte. It may be 0.
+	// ByteTime is how long the command write pauses for each byte, except in a plain line. It may be 0.
 	ByteTime time.Duration
 
 	services services

@@ -70,13 +70,15 @@ func retry(ctx context.Context, c *shell.Call) error {
 	defer cancel()
 	for attempt := *c; ; {
 		var printed bytes.Buffer
-		attempt.Out = shell.Locked(&printed)
+		limited := &Limited{Out: &printed}
+		attempt.Out = shell.Locked(limited)
 		attempt.Err = attempt.Out
 		err := attempt.Run(ctx, c.Args[1:]...)
 		if err != nil && routine.Sleep(ctx, 200*time.Millisecond) == nil {
 			continue
 		}
 		_, _ = printed.WriteTo(c.Out) // errors of the terminal are ignored
+		limited.Explain(c.Err)
 		return err
 	}
 }
@@ -109,6 +111,7 @@ type lookout struct {
 func (l *lookout) Write(p []byte) (int, error) {
 	text := l.begun + string(p)
 	l.begun = text[strings.LastIndexByte(text, '\n')+1:]
+	l.begun = l.begun[:min(len(l.begun), len(l.wanted)+1)] // a longer line cannot match
 	if strings.Contains("\n"+text, "\n"+l.wanted+"\n") {
 		l.found = true
 		defer l.stop()

@@ -89,7 +89,7 @@ func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
 	}
 	t.runner = labrun.Runner{
 		Cluster: t.cluster.Cluster, Founders: t.lab.Members, Dir: t.Dir, Root: t.Root, Virtual: true,
-		Program: program, ByteTime: byteTime,
+		Program: program, ByteTime: byteTime, Plain: !t.lab.Shell,
 	}
 	t.session = lab.NewSession(t.lab, lesson.Number, &t.runner, false)
 	t.session.Virtual = true

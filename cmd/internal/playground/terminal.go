@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
@@ -59,11 +60,15 @@ func (t *Tab) help(ctx context.Context, c *shell.Call) (err error) {
 // terminal runs a script. The request has the number of its step, a space, and the script.
 func (t *Tab) terminal(ctx context.Context, request string, out io.Writer) error {
 	step, script, _ := strings.Cut(request, " ")
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	limited := &labrun.Limited{Out: out, Full: stop}
+	defer limited.Explain(out)
 	keys := &keyboard{ctx: ctx, out: out, typed: make(chan string, typeAhead)}
 	t.keyboards.Store(step, keys)
 	defer t.keyboards.Delete(step)
 	more := func(context.Context) (string, error) { return keys.readLine(askForMore) }
-	terminal := shell.Terminal{Out: out, Keyboard: keys, More: more, Around: t.session.Typed}
+	terminal := shell.Terminal{Out: limited, Keyboard: keys, More: more, Around: t.session.Typed}
 	_ = t.shell.Run(ctx, script, terminal) // the output has the errors
 	return nil
 }

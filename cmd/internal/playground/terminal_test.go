@@ -5,6 +5,9 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 )
 
 // user types into a tab, which runs without a browser.
@@ -71,8 +74,9 @@ func TestPrograms(t *testing.T) {
 func TestPlainLines(t *testing.T) {
 	u := openTab(t, "")
 	out := &screen{user: u}
+	u.runner.ByteTime = time.Hour // plain lines must not pause
 	err := u.plain(t.Context(), `upkeepctl put <a> 1;$rev && printf '\nget <a>\n\n\n' | upkeepctl txn && `+
-		`timeout 0.1 upkeepctl watch b && upkeepctl snapshot save s.db && upkeepctl defrag`, out)
+		`timeout 0.1 upkeepctl watch b && upkeepctl snapshot save s.db && upkeepctl defrag && write 1 k 1KB`, out)
 	if err != nil || !strings.Contains(out.text, "<a>\n1;1\n") || strings.Count(out.text, "Finished defrag") != 3 {
 		t.Errorf("%s: %v", out.text, err)
 	}
@@ -95,4 +99,19 @@ func TestOtherFlagsAndDirectories(t *testing.T) {
 
 func TestLabsBehaveLikeEtcd(t *testing.T) {
 	openTab(t, "lab/1").types("defrag 1 1s > /dev/null && echo blocked", "blocked")
+}
+
+func TestOutputIsLimited(t *testing.T) {
+	u := openTab(t, "")
+	for _, script := range []string{"while :; do cat /dev/zero; done", "retry 60 head -c 5000000 /dev/zero | wc -c"} {
+		var out strings.Builder
+		err := u.terminal(t.Context(), "7 "+script, &out)
+		if err != nil || out.Len() > labrun.MostOutput+100 || !strings.Contains(out.String(), "4 MiB of output") {
+			t.Errorf("%s has printed %d bytes: %v", script, out.Len(), err)
+		}
+	}
+	printed, err := u.runner.Run(t.Context(), "head -c 5016384 /dev/zero")
+	if err != nil || !strings.HasSuffix(printed, "and 5000000 more bytes\n") {
+		t.Errorf("%q: %v", strings.Trim(printed, "\x00"), err)
+	}
 }

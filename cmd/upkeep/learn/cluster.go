@@ -45,7 +45,7 @@ func startCluster(ctx context.Context, l *lab.Lab, s settings) (*cluster, error)
 		return nil, err
 	}
 	c := &cluster{programs: s.programs}
-	c.Runner = labrun.Runner{Dir: dir, Root: dir, Founders: l.Members, Virtual: !s.processes}
+	c.Runner = labrun.Runner{Dir: dir, Root: dir, Founders: l.Members, Virtual: !s.processes, Plain: !l.Shell}
 	flags := l.Flags
 	if !s.etcd {
 		flags = labrun.Flags(l)

@@ -145,17 +145,10 @@ var memberVariable = regexp.MustCompile(`^(url|peer|id|dir)([1-9])$`)
 // checkCommands returns an error if a command line of a lab is invalid. notes contains the names of the notes that are
 // defined above the line.
 func (l *Lab) checkCommands(line string, notes map[string]bool) error {
-	commands, assigned, err := shell.Outline(line)
-	switch _, quotes := Words(line); {
-	case err != nil:
-		return cmp.Or(quotes, err)
-	case len(commands) == 0:
-		return errors.New("the command is empty")
-	case len(commands) == 1 && commands[0][0] == "printf" && !strings.Contains(line, ">"):
-		_, _, err = Input(commands[0]) // says that no program reads the text
+	commands, assigned, err := l.outline(line)
+	if err != nil {
 		return err
 	}
-	assigned = append(assigned, "rev", "ENDPOINTS")
 	for _, name := range variable.FindAllStringSubmatch(line, -1) {
 		if m := memberVariable.FindStringSubmatch(name[1]); m != nil {
 			if err := l.checkMember(m[2]); err != nil {
@@ -173,12 +166,39 @@ func (l *Lab) checkCommands(line string, notes map[string]bool) error {
 	return nil
 }
 
+var errEmpty = errors.New("the command is empty")
+
+// outline returns the words of each command in a line, and the variables that the shell adds to those of the lab.
+func (l *Lab) outline(line string) (commands [][]string, assigned []string, err error) {
+	if !l.Shell {
+		for _, command := range Commands(line) {
+			words, err := Words(command)
+			if len(words) == 0 {
+				return nil, nil, cmp.Or(err, errEmpty)
+			}
+			commands = append(commands, words)
+		}
+		return commands, nil, nil
+	}
+	commands, assigned, err = shell.Outline(line)
+	switch _, quotes := Words(line); {
+	case err != nil:
+		err = cmp.Or(quotes, err)
+	case len(commands) == 0:
+		err = errEmpty
+	}
+	return commands, append(assigned, "rev", "ENDPOINTS"), err
+}
+
 func (l *Lab) checkCommand(words []string) (err error) {
 	verb, rest := words[0], words[1:]
 	switch {
-	case slices.Contains(Programs, verb), verb == "etcd", shell.CutsText(words):
+	case slices.Contains(Programs, verb), verb == "etcd", l.Shell && shell.CutsText(words):
 		return nil
-	case IsCommand(verb) && strings.Contains(strings.Join(rest, " "), "$"):
+	case !l.Shell && verb == "printf":
+		_, _, err = Input(words)
+		return err
+	case l.Shell && IsCommand(verb) && strings.Contains(strings.Join(rest, " "), "$"):
 		return nil // the arguments are not known yet
 	case IsVerb(verb):
 		return l.checkVerb(words)
@@ -200,9 +220,16 @@ func (l *Lab) checkCommand(words []string) (err error) {
 		}
 		err = l.checkCommand(rest[1:])
 	case "every":
-		if _, err = ParseEvery(rest); err == nil {
-			err = l.checkCommand(rest[1:])
+		if _, err = ParseEvery(rest); err != nil {
+			return err
 		}
+		repeated := rest[1:]
+		if !l.Shell { // the command may be in quotes
+			if repeated, err = Words(strings.Join(repeated, " ")); len(repeated) == 0 {
+				return cmp.Or(err, errEmpty)
+			}
+		}
+		err = l.checkCommand(repeated)
 	case "serve":
 		if len(rest) != 2 {
 			err = errors.New("serve needs the name of a service and the prefix that it watches, as in: serve packing orders/")
@@ -210,6 +237,8 @@ func (l *Lab) checkCommand(words []string) (err error) {
 	default:
 		if !shell.Has(verb) {
 			err = fmt.Errorf("unknown command %q; docs/labs.md lists the commands", verb)
+		} else if !l.Shell {
+			err = fmt.Errorf(`unknown command %q; it needs the setting "shell: bash"`, verb)
 		}
 	}
 	return err

@@ -15,6 +15,8 @@ type Lab struct {
 	// Flags are passed to every member. FlagsFor maps the number of a member to additional flags for this member.
 	Flags    []string
 	FlagsFor map[int][]string
+	// Shell is set if the commands have the syntax of bash. Otherwise, they are plain: see Commands and Words.
+	Shell bool
 	// Virtual is set if a command needs virtual time.
 	Virtual bool
 	// Before contains the commands that run before the learner sees the cluster.

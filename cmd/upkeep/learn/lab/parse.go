@@ -145,6 +145,10 @@ func (p *parser) setting(line string) {
 		number(&p.lab.Spare, 1, 4)
 	case ok && name == "minutes":
 		number(&p.lab.Minutes, 1, 60)
+	case ok && name == "shell":
+		if p.lab.Shell = value == "bash"; !p.lab.Shell {
+			p.fail(p.line, "shell must be bash; for commands without a shell, remove this line")
+		}
 	case ok && name == "flags":
 		p.lab.Flags = append(p.lab.Flags, p.flags(value)...)
 	case ok && strings.HasPrefix(name, "flags "):
@@ -160,7 +164,7 @@ func (p *parser) setting(line string) {
 		*p.open += " " + line
 		return
 	default:
-		p.fail(p.line, "unknown setting %q; the settings are about, believed, minutes, members, spare and flags, each followed by a colon; steps begin with ##", line)
+		p.fail(p.line, "unknown setting %q; the settings are about, believed, minutes, members, spare, shell and flags, each followed by a colon; steps begin with ##", line)
 	}
 	p.open = nil
 }

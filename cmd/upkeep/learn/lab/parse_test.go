@@ -104,6 +104,8 @@ func TestMistakes(t *testing.T) {
 		{"minutes: 7", "flags 5: --pre-vote", "x.md:9: there is no member 5"},
 		{"--pre-vote=false", "--pre-vow=false", "x.md:8: flag provided but not defined: --pre-vow"},
 		{"minutes: 7", "hours: 7", `x.md:9: unknown setting "hours: 7"`},
+		{"minutes: 7", "shell: zsh", "x.md:9: shell must be bash"},
+		{"note next = now + 1", "$ rm k", `x.md:24: unknown command "rm"; it needs the setting "shell: bash"`},
 		{"## Read", "## Reed", `x.md:11: unknown step "Reed"`},
 		{"A first", "# A first", "x.md:13: the lab already has a title"},
 		{"$ upkeepctl put", "$ upkeeptcl put", `x.md:21: unknown command "upkeeptcl"`},
