@@ -59,7 +59,7 @@ func (r *release) fill(tree string, p platform) error {
 
 var (
 	pictureOfManual = regexp.MustCompile(`\]\((docs/[^)]+\.(?:png|svg))\)`)
-	pageOfManual    = regexp.MustCompile(`\]\(((?:docs/|ARCHITECTURE\.md)[^)]*)\)`)
+	pageOfManual    = regexp.MustCompile(`\]\(((?:docs/|[A-Z]+\.md)[^)]*)\)`)
 )
 
 // linkToRepository points the links of the README to the manual of this version in the repository, because the archives do not contain the manual.
