@@ -81,8 +81,8 @@ func (b *Backend) AwaitRoom(ctx context.Context, bytes int64, patience time.Dura
 	return true
 }
 
-// CommitNear begins a commit if the pages for the pending changes may take the file to the given size. QuotaBytes counts
-// only their keys and values until then. CommitNear does not wait for the commit.
+// CommitNear begins a commit if the pages for the pending changes may take the file to the given size. QuotaBytes
+// counts only their keys and values until then. CommitNear does not wait for the commit.
 func (b *Backend) CommitNear(fileBytes int64) {
 	growth := pageFactor*b.pipeline.pendingBytes.Load() - b.sizes.free.Load()
 	if growth > 0 && b.sizes.file.Load()+growth >= fileBytes {

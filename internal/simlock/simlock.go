@@ -1,8 +1,8 @@
 // Package simlock has the locks that replace those of package sync when tests/internal/replay builds the simulation.
 // No program imports it. The locks differ in two ways:
 //
-//   - They panic if virtual time passes while they are held. Had another goroutine wanted the lock meanwhile, time would
-//     have stood still forever. Such code needs a routine.Mutex.
+//   - They panic if virtual time passes while they are held. Had another goroutine wanted the lock meanwhile, time
+//     would have stood still forever. Such code needs a routine.Mutex.
 //   - They sometimes let other goroutines run first. A replay has no preemption, so nothing else would ever happen
 //     between two critical sections of one goroutine.
 //

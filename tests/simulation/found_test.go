@@ -107,8 +107,8 @@ func TestRenewalOvertakesRevocationOfFormerLeader(t *testing.T) {
 	})
 }
 
-// No log is kept on the disk for a member that lags, and more entries are written during each transfer than usually stay
-// in memory. The member must still catch up.
+// No log is kept on the disk for a member that lags, and more entries are written during each transfer than usually
+// stay in memory. The member must still catch up.
 func TestSlowTransfersEnd(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Configure(func(c *config.Config) {
