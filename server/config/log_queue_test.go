@@ -53,6 +53,8 @@ func TestLogDoesNotBlockOnStuckOutput(t *testing.T) {
 		out := newGatedOutput()
 		lg, q := out.logger()
 		<-out.token
+		lg.Info("before")
+		synctest.Wait() // the goroutine is stuck in this line, and cannot empty the queue between the next ones
 		const written = 100
 		long := strings.Repeat("x", logQueueBytes/(written/2))
 		for i := range written {

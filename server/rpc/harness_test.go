@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"net"
 	"testing"
 	"time"
@@ -54,7 +55,8 @@ func startWith(t *testing.T, f *fake, deps Deps, opts Options) *harness {
 		cancel()
 		h.conn.Close()
 		stop()
-		if err := <-served; err != nil {
+		// A short test can end before Serve has begun.
+		if err := <-served; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			t.Error(err)
 		}
 		f.hub.Close()

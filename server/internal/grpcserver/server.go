@@ -119,8 +119,8 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, service any) {
 // GetServiceInfo returns the registered services by name. The caller must not modify the result.
 func (s *Server) GetServiceInfo() map[string]grpc.ServiceInfo { return s.services }
 
-// Serve serves the connections of l, and closes l when it returns. The result is nil if the server was stopped. If requests is nil,
-// large requests do not wait for memory.
+// Serve serves the connections of l, and closes l when it returns. It returns nil once the server is stopped, and
+// grpc.ErrServerStopped if that happened before the call. If requests is nil, large requests do not wait for memory.
 func (s *Server) Serve(l net.Listener, requests Requests) error {
 	closing := &closeOnce{Listener: l}
 	defer closing.Close()
