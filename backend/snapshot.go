@@ -43,7 +43,7 @@ type Snapshot struct {
 		release func()
 		shared  *sharedTx // transaction on that file; nil if the snapshot was moved to a copy
 	}
-	once   sync.Once
+	once   routine.Once
 	cancel context.CancelCauseFunc // ends the copying
 	joined chan struct{}
 }

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"io"
 	"os"
-	"sync"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/simdisk"
 )
 
@@ -52,7 +52,7 @@ func (p *RestorePlan) copyDatabase(ctx context.Context, path string, online bool
 		pieceBytes = onlinePieceBytes
 	}
 	pieces := make(chan int64, size/pieceBytes+1) // the copy never waits for the hash
-	verify := sync.OnceValue(func() error {
+	verify := routine.OnceValue(func() error {
 		if p.options.SkipHashCheck {
 			return nil
 		}

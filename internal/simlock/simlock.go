@@ -2,7 +2,7 @@
 // No program imports it. The locks differ in two ways:
 //
 //   - They panic if virtual time passes while they are held. Had another goroutine wanted the lock meanwhile, time
-//     would have stood still forever. Such code needs a routine.Mutex.
+//     would have stood still forever. Such code needs a routine.Mutex or a routine.Once.
 //   - They sometimes let other goroutines run first. A replay has no preemption, so nothing else would ever happen
 //     between two critical sections of one goroutine.
 //
@@ -26,7 +26,9 @@ func mayYield() {
 		yieldEvery = []int{2, 8, 64}[rand.IntN(3)]
 	}
 	if rand.IntN(yieldEvery) == 0 {
-		runtime.Gosched()
+		for range 1 << rand.IntN(4) { // a long pause also lets goroutines get ahead that yield themselves
+			runtime.Gosched()
+		}
 	}
 }
 
@@ -74,3 +76,15 @@ func (m *RWMutex) Unlock()        { m.held.end(); m.inner.Unlock() }
 func (m *RWMutex) RLock()         { mayYield(); m.inner.RLock(); m.held.begin() }
 func (m *RWMutex) TryRLock() bool { return m.inner.TryRLock() && m.held.begin() }
 func (m *RWMutex) RUnlock()       { m.held.end(); m.inner.RUnlock() }
+
+// Once replaces sync.Once, which holds a mutex during the first call.
+type Once struct{ inner sync.Once }
+
+func (o *Once) Do(f func()) {
+	o.inner.Do(func() {
+		var held holding
+		held.begin()
+		f()
+		held.end()
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
@@ -25,7 +26,7 @@ func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) erro
 	var same, other atomic.Int64
 	same.Add(1)
 	// own leaves out the entry of a bump, but the hash of a member of etcd includes it.
-	withBump := sync.OnceValue(func() integrity.Answer {
+	withBump := routine.OnceValue(func() integrity.Answer {
 		return w.cfg.Histories.Hash(ctx, integrity.Member{ID: w.cfg.MemberID}, own.HashRevision)
 	})
 	for _, m := range w.cfg.Histories.Members() {

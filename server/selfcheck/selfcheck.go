@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
@@ -58,8 +59,8 @@ type Checker struct {
 	Transport *transport.Transport
 
 	log      ownLog
-	lost     sync.Once // runs LoseLog
-	moved    sync.Once // runs adviseUpdate
+	lost     routine.Once // runs LoseLog
+	moved    sync.Once    // runs adviseUpdate
 	refusals refusals
 	// ownCalls counts the calls that this process has received from its own member ID. Only FindDuplicate makes such calls. If a call does
 	// not increase this number, another process has answered it.

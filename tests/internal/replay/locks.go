@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-var mutexType = regexp.MustCompile(`\bsync\.((RW)?Mutex)\b`)
+var mutexType = regexp.MustCompile(`\bsync\.((RW)?Mutex|Once)\b`)
 
 // replaceLocks lets the code of a member use the locks of package simlock. It writes the edited files to dir, and adds
 // them to replaced. If replaced already has a file, that version is edited. All lines keep their numbers.
