@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server"
@@ -24,7 +25,9 @@ type seen struct {
 	revs    map[*server.Server]int64
 	hashes  map[state]hashed
 	role    string // the newest one that was added
-	log     struct {
+	// transfers receives a value when a leader begins a state transfer, if a step is waiting for that.
+	transfers chan struct{}
+	log       struct {
 		sync.Mutex
 		leaders   map[uint64]uint64 // by term
 		revisions map[uint64]int64  // by index
@@ -41,6 +44,7 @@ type hashed struct {
 
 func newSeen() *seen {
 	s := &seen{applied: map[*server.Server]uint64{}, revs: map[*server.Server]int64{}, hashes: map[state]hashed{}}
+	s.transfers = make(chan struct{})
 	s.forgetCluster()
 	return s
 }
@@ -106,6 +110,8 @@ func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
 	defer s.Unlock()
 	switch {
 	case r.t.Failed():
+	case e.Kind == raftnode.Sending:
+		routine.Signal(r.seen.transfers)
 	case e.Kind == raftnode.Stood && e.Standing.Role == "leader":
 		if other, known := s.leaders[e.Standing.Term]; known && other != e.Node {
 			r.t.Errorf("term %d has two leaders: %x and %x", e.Standing.Term, other, e.Node)

@@ -24,6 +24,7 @@ var rareStates = []rareState{
 	{"a state transfer completes", "received and installed database snapshot"},
 	{"a state transfer continues on a new stream", "will resume database snapshot"},
 	{"a member catches up from the files of the leader's log", "sending missing log entries"},
+	{"a state transfer ends a defragmentation", "defragmentation failed, because the database was replaced"},
 	{"a defragmentation completes", "finished defragmenting"},
 	{"a commit succeeds after a full disk", "backend commits succeed again"},
 	{"the log waits for space", "the disk of the log is full"},

@@ -56,27 +56,41 @@ func (r *run) isolate(m *cluster.Member) {
 	}
 }
 
-// transferSlowly lets a member with a slow disk catch up while it defragments, and while the leader changes. If it
-// needs state transfers, they overlap with the defragmentation, and with each other.
+// transferSlowly lets a member with a slow disk catch up by state transfers. It defragments meanwhile, and the leader
+// changes during each transfer, so that the next one overlaps with it.
 func (r *run) transferSlowly(m *cluster.Member) {
-	if len(r.c.Members()) < 3 || !slices.Contains(r.up(), m) || leads(m) {
+	if len(r.c.Members()) < 3 || !slices.Contains(r.up(), m) {
 		return
 	}
-	r.note("%s defragments, misses entries, and catches up with a slow disk", m.Name)
-	ctx, cancel := context.WithTimeout(context.Background(), r.upTo(3*r.pace.heartbeat))
-	defer cancel()
-	_, _ = m.Client().Defragment(ctx, m.ClientURL()) // continues without its client
+	r.note("%s misses entries, defragments, and catches up with a slow disk", m.Name)
+	r.load.Rest(false)
 	r.c.Partition(m)
 	r.addRole(m)
-	time.Sleep(r.upTo(30 * r.pace.heartbeat))
-	m.SlowDisk(r.upTo(8 * r.pace.heartbeat))
+	time.Sleep(20*r.pace.heartbeat + r.upTo(20*r.pace.heartbeat)) // without a leader, it defragments at once
+	syncTime := r.upTo(oneOf(r.rng, r.pace.heartbeat, 8*r.pace.heartbeat))
+	m.SlowDisk(syncTime)
+	ctx, cancel := context.WithTimeout(context.Background(), r.upTo(2*r.pace.heartbeat))
+	defer cancel()
+	_, _ = m.Client().Defragment(ctx, m.ClientURL()) // continues without its client
 	r.loseMessages(m)
 	r.c.Heal()
-	for range 6 {
-		time.Sleep(r.upTo(8 * r.pace.heartbeat))
-		r.passLeadership(oneOf(r.rng, r.without(m)...))
+	for range 3 {
+		r.awaitTransfer(20 * r.pace.heartbeat)
+		time.Sleep(r.upTo(syncTime + 1))
+		followers := slices.DeleteFunc(r.without(m), leads)
+		if len(followers) > 0 {
+			r.passLeadership(oneOf(r.rng, followers...))
+		}
 	}
 	r.quiet()
+}
+
+// awaitTransfer waits until a leader begins a state transfer, but not longer than patience.
+func (r *run) awaitTransfer(patience time.Duration) {
+	select {
+	case <-r.seen.transfers:
+	case <-time.After(patience):
+	}
 }
 
 // passLeadership asks the leader to hand over, if there is one.
@@ -168,11 +182,16 @@ func (r *run) joinWithCuts(m *cluster.Member) {
 	replaces := len(r.c.Members()) > 2
 	if replaces {
 		r.remove(m)
+	} else if len(r.c.Members()) == 1 {
+		if _, err := m.Client().MemberRemove(r.t.Context(), m.Server().ID()); err == nil {
+			r.t.Fatalf("%s was removed, although it is the only member", m.Name)
+		}
 	}
 	client := r.c.Leader().Client()
 	added := r.c.Prepare()
 	if replaces && r.rng.IntN(2) == 0 {
-		r.takeAddress(added, m)
+		added.Host = m.Host
+		r.listMembersIn(added)
 	}
 	r.note("%s is added at %s", added.Name, added.Host)
 	_, err := client.MemberAddAsLearner(r.t.Context(), []string{added.PeerURL()})
@@ -187,9 +206,8 @@ func (r *run) joinWithCuts(m *cluster.Member) {
 	r.load.use(r.c.Members())
 }
 
-// takeAddress gives a member that has not started yet the address of one that was removed.
-func (r *run) takeAddress(m, removed *cluster.Member) {
-	m.Host = removed.Host
+// listMembersIn sets --initial-cluster of a member that is off to the current members.
+func (r *run) listMembersIn(m *cluster.Member) {
 	var initial []config.Member
 	for _, one := range r.c.Members() {
 		initial = append(initial, config.Member{Name: one.Name, PeerURLs: []string{one.PeerURL()}})

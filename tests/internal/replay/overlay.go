@@ -30,6 +30,8 @@ var edits = []edit{
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "randn(uint32(norder + 1))"},
 	{"runtime/proc.go", "if randomizeScheduler && next &&", "if next &&"},
 	{"runtime/proc.go", "func runqget(pp *p) (gp *g, inheritTime bool) {", "func runqget(pp *p) (gp *g, inheritTime bool) { replayShuffle(pp)"},
+	// A goroutine that yields may continue before all others have had their turn.
+	{"runtime/proc.go", "if preempted && sched.gcwaiting.Load() {", "if randn(2) == 0 {"},
 	// A goroutine keeps the processor until it blocks, even during a system call.
 	{"runtime/proc.go", "func retake(now int64) uint32 {", "func retake(now int64) uint32 { if true { return 0 }"},
 	// A mutex does not change its order when a goroutine has waited for long in real time.
