@@ -81,6 +81,7 @@ func serviceMutations() []mutation {
 		tests:   []suite{{"server/tlsconfig", "TestProbesAreNotReported"}},
 	}, {
 		what:    "service: the member makes a system call that its systemd unit forbids",
+		excuse:  needsOthers,
 		file:    "backend/inmemory_linux.go",
 		old:     "	return mode != 0\n",
 		mutated: "	return mode < 0\n",

@@ -52,6 +52,7 @@ func debtMutations() []mutation {
 		tests:   []suite{{"tests/virtual/maintenance", "TestRevocationsKeepUp"}},
 	}, {
 		what:    "debt: waiting compactions run one by one",
+		excuse:  onlyCosts,
 		file:    "mvcc/compactor.go",
 		old:     "case 2:",
 		mutated: "case -1:",
@@ -70,6 +71,7 @@ func debtMutations() []mutation {
 		tests:   []suite{{"mvcc/index", "TestDropAgreesWithCompact"}},
 	}, {
 		what:    "debt: a copy under load is larger than the original",
+		excuse:  onlyCosts,
 		file:    "backend/copy.go",
 		old:     " || bytes.Compare(k, c.loadUpTo) > 0",
 		mutated: "",

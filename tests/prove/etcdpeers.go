@@ -4,6 +4,7 @@ package main
 func etcdPeerMutations() []mutation {
 	return []mutation{{
 		what:    "etcd members: an update of a member's peer URLs closes its streams",
+		excuse:  needsOthers,
 		file:    "raftnode/transport/transport.go",
 		old:     "known.etcd.SetURLs(known.route.urls())",
 		mutated: "known.etcd.Close()",
@@ -22,6 +23,7 @@ func etcdPeerMutations() []mutation {
 		tests:   []suite{{"server/auth", "TestSimpleTokensLive"}},
 	}, {
 		what:    "etcd members: a leader of Upkeep never completes a downgrade of etcd",
+		excuse:  needsOthers,
 		file:    "server/membership/cluster_version.go",
 		old:     "return known && len(etcds) > 0",
 		mutated: "return false && len(etcds) > 0",

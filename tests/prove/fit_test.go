@@ -25,8 +25,8 @@ func TestMutationsFit(t *testing.T) {
 			t.Errorf("%s: %v", m.what, err)
 			continue
 		}
-		if n := strings.Count(string(text), m.old); n != 1 {
-			t.Errorf("%s: the code to replace occurs %d times in %s, want once:\n%s", m.what, n, m.file, m.old)
+		if _, err := m.apply(string(text)); err != nil {
+			t.Errorf("%s: %v", m.what, err)
 		}
 	}
 	t.Logf("%d mutations", len(all))

@@ -11,12 +11,14 @@ func identityMutations() []mutation {
 		tests:   []suite{{"server/boot", "TestLogOfAnotherHistory"}},
 	}, {
 		what:    "identity: without the ID of the log, it is applied to a restored database",
+		excuse:  needsOthers,
 		file:    "server/boot/belong.go",
 		old:     "if bounds.Current > highest {",
 		mutated: "if false {",
 		tests:   []suite{{"server/boot", "TestLogOfAnotherHistory"}},
 	}, {
 		what:    "identity: a member that an earlier release has readmitted does not start",
+		excuse:  needsOthers,
 		file:    "server/boot/belong.go",
 		old:     "if found == 0 && member != recovered.Metadata.GetNodeID() {",
 		mutated: "if found == 0 && member == 0 {",

@@ -77,6 +77,7 @@ func knownMutations() []mutation {
 		file:    "backend/replace.go",
 		old:     "b.defrag.takeOver(ctx, ErrReplaced)",
 		mutated: "func() {}, error(nil)",
+		also:    [][2]string{{"b.journals.each(func(j *journal) { j.drop(drop) })", ""}},
 		tests:   []suite{{"backend", "TestReplace.*"}},
 	}}
 }

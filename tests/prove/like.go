@@ -29,6 +29,7 @@ func likeMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestLikeEtcdWatchersCatchUpLate"}},
 	}, {
 		what:    "the quota does not count the pages of pending writes",
+		excuse:  onlyCosts,
 		file:    "backend/room.go",
 		old:     "b.pipeline.hurry()",
 		mutated: "_ = b.pipeline.hurry",

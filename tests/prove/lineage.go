@@ -23,6 +23,7 @@ func lineageMutations() []mutation {
 		tests:   identity("TestDataIsKeptUntilMajorityRuns"),
 	}, {
 		what:    "members: old data stays on a full disk",
+		excuse:  onlyCosts,
 		file:    "server/boot/aside.go",
 		old:     "free >= databaseBytes+roomForLog",
 		mutated: "free >= 0",
@@ -139,12 +140,14 @@ func lineageMutations() []mutation {
 		tests:   identity("TestRestoredAgainAndAgain"),
 	}, {
 		what:    "members: a running cluster of etcd is missed",
+		excuse:  needsOthers,
 		file:    "server/boot/lost_majority.go",
 		old:     `len(more) > asked`,
 		mutated: `asked < 0`,
 		tests:   []suite{{"server/boot", "TestRunningEtcdIsFound"}},
 	}, {
 		what:    "members: a start with sudo leaves files of root",
+		excuse:  needsOthers,
 		file:    "server/boot/disk.go",
 		old:     `vfs.Inheriting{}`,
 		mutated: `vfs.OS{}`,

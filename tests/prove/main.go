@@ -3,7 +3,7 @@
 //
 //	go run ./tests/prove [-only REGEXP] [-markdown]
 //	go run ./tests/prove -only REGEXP -overlay DIR
-//	go run ./tests/prove -simulation [-only REGEXP] [-every N]
+//	go run ./tests/prove -simulation [-only REGEXP] [-every N] [-sample N [-seed N]]
 //
 // Each mutation replaces a piece of one source file and names the tests that must fail. The change is made in an
 // overlay of `go test`, so the source tree stays untouched. prove first runs the named tests on the original code,
@@ -27,6 +27,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -44,10 +45,25 @@ type mutation struct {
 	what string
 	// known names the real bug that has the same effect, if there is one: an issue of etcd, or our commit that repairs it.
 	known string
-	file  string
+	// excuse is set if the simulation need not catch the mutation, although it is in the core.
+	excuse excuse
+	file   string
 	// old must occur exactly once in file. It is replaced by mutated.
 	old, mutated string
-	tests        []suite
+	// also contains further pairs of old and mutated code in file, for a fault that has several guards.
+	also  [][2]string
+	tests []suite
+}
+
+// apply returns the mutated text of the file.
+func (m mutation) apply(text string) (string, error) {
+	for _, edit := range append([][2]string{{m.old, m.mutated}}, m.also...) {
+		if count := strings.Count(text, edit[0]); count != 1 {
+			return "", fmt.Errorf("%s has the code to replace %d times, want once:\n%s", m.file, count, edit[0])
+		}
+		text = strings.Replace(text, edit[0], edit[1], 1)
+	}
+	return text, nil
 }
 
 // name returns the description, and the known bug in parentheses.
@@ -67,15 +83,19 @@ func main() {
 	overlay := flag.String("overlay", "", "write the overlay of the one chosen mutation to this directory, print its path, and run nothing")
 	simulation := flag.Bool("simulation", false, "run only the simulation, with the mutations of raft, storage and membership")
 	every := flag.Int("every", 1, "run only every nth of the mutations, as a sample")
+	size := flag.Int("sample", 0, "run only a random sample of this size, without the known bugs")
+	seed := flag.Uint64("seed", 1, "the seed of -sample")
 	flag.Parse()
 	pattern, err := regexp.Compile(*only)
 	if err != nil {
 		fail(fmt.Errorf("-only: %w", err))
 	}
 	chosen := slices.DeleteFunc(mutations(), func(m mutation) bool {
-		return !pattern.MatchString(m.name()) || *simulation && !m.isInCore()
+		return !pattern.MatchString(m.name()) || *simulation && !m.isForSimulation()
 	})
-	chosen = sample(chosen, *every)
+	if chosen = everyNth(chosen, *every); *size > 0 {
+		chosen = sample(chosen, *size, *seed)
+	}
 	if len(chosen) == 0 {
 		fail(fmt.Errorf("-only %q matches no mutation", *only))
 	}
@@ -101,11 +121,18 @@ func main() {
 	}
 }
 
-func sample(all []mutation, every int) (chosen []mutation) {
+func everyNth(all []mutation, every int) (chosen []mutation) {
 	for i := 0; i < len(all); i += max(1, every) {
 		chosen = append(chosen, all[i])
 	}
 	return chosen
+}
+
+// sample returns a random choice of n mutations. It omits the known bugs, because the simulation was tuned to them.
+func sample(all []mutation, n int, seed uint64) []mutation {
+	all = slices.DeleteFunc(all, func(m mutation) bool { return m.known != "" })
+	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all[:min(n, len(all))]
 }
 
 func fail(err error) {
@@ -216,11 +243,12 @@ func (p *prover) overlay(n int, m mutation) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if count := strings.Count(string(original), m.old); count != 1 {
-		return "", fmt.Errorf("%s has the code to replace %d times, want once", m.file, count)
+	mutated, err := m.apply(string(original))
+	if err != nil {
+		return "", err
 	}
 	broken := p.mutatedFile(n)
-	if err := os.WriteFile(broken, []byte(strings.Replace(string(original), m.old, m.mutated, 1)), 0o600); err != nil {
+	if err := os.WriteFile(broken, []byte(mutated), 0o600); err != nil {
 		return "", err
 	}
 	list, err := json.Marshal(map[string]map[string]string{"Replace": {source: broken}})

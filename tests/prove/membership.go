@@ -40,12 +40,14 @@ func membershipMutations() []mutation {
 		tests:   []suite{{"server/boot", "TestMemberIsAddedTwice"}},
 	}, {
 		what:    "membership: the removed leader does not transfer leadership",
+		excuse:  onlyCosts,
 		file:    "raftnode/succession.go",
 		old:     "!removes(lead, ents)",
 		mutated: "!removes(0, ents)",
 		tests:   []suite{{"raftnode", "TestWritesContinueWhileTheLeaderIsRemoved"}, {"tests/cluster", "TestTheLeaderIsRemoved"}},
 	}, {
 		what:    "membership: a transfer of leadership depends on a single message",
+		excuse:  onlyCosts,
 		file:    "raftnode/succession.go",
 		old:     "	s.callAgain()\n",
 		mutated: "",

@@ -6,12 +6,14 @@ func modelMutations() []mutation {
 	replaced := []suite{{"tests/virtual/integrity", "TestReplacedDatabaseFitsModel"}}
 	return []mutation{{
 		what:    "models: a new leader keeps no log for members that have not responded",
+		excuse:  onlyCosts,
 		file:    "raftnode/compact.go",
 		old:     "			needed = min(needed, pr.Match)\n",
 		mutated: "			if pr.Match > 0 {\n				needed = min(needed, pr.Match)\n			}\n",
 		tests:   dropped,
 	}, {
 		what:    "models: a member that has just started keeps no log for others",
+		excuse:  onlyCosts,
 		file:    "raftnode/node.go",
 		old:     "cfg.WAL.Keep(0, math.MaxInt64)",
 		mutated: "cfg.WAL.Keep(math.MaxInt64, 0)",
@@ -42,6 +44,7 @@ func modelMutations() []mutation {
 		tests:   replaced,
 	}, {
 		what:    "models: a log is reported as plain before the record that removes the other entries",
+		excuse:  needsOthers,
 		file:    "raftnode/compact.go",
 		old:     "if c.recorded >= last {",
 		mutated: "if c.raft.applied >= last {",

@@ -68,18 +68,21 @@ func logMutations() []mutation {
 		tests:   []suite{{"tests/crash", "TestLog"}},
 	}, {
 		what:    "log: the next segment is filled at every start",
+		excuse:  onlyCosts,
 		file:    "raftnode/wal/wal.go",
 		old:     "w.off >= full/fillFrom",
 		mutated: "w.off >= 0",
 		tests:   []suite{{"raftnode/wal", "TestIdleLogFillsNothing"}},
 	}, {
 		what:    "a log is cut off where the file system wrongly reports a hole",
+		excuse:  needsOthers,
 		file:    "raftnode/wal/segment.go",
 		old:     "if allZero(buf) {",
 		mutated: "if true {",
 		tests:   []suite{{"raftnode/wal", "TestReadSegmentWithHoles"}},
 	}, {
 		what:    "a log on a small disk has segments of 64 MB",
+		excuse:  onlyCosts,
 		file:    "raftnode/wal/wal.go",
 		old:     "max(share-share%pageBytes, leastSegmentBytes)",
 		mutated: "max(share, o.segmentBytes())",

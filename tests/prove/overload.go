@@ -10,6 +10,7 @@ func overloadMutations() []mutation {
 		tests:   []suite{{"server/apply", "TestUnansweredCommandsReadNothing"}},
 	}, {
 		what:    "overload: every member assumes that its clients wait for every result",
+		excuse:  onlyCosts,
 		file:    "raftnode/apply.go",
 		old:     "return a.waiters == nil || a.waiters.get(commandID(c)) == nil",
 		mutated: "return a.waiters == nil",
@@ -106,6 +107,7 @@ func overloadMutations() []mutation {
 		tests:   []suite{{"server/grpcconn", "TestLargeRequestsWait"}},
 	}, {
 		what:    "overload: a slow leader counts as fast whenever it catches up for a moment",
+		excuse:  onlyCosts,
 		file:    "raftnode/lag.go",
 		old:     "l.lastSlow = now",
 		mutated: "",

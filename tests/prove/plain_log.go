@@ -5,6 +5,7 @@ package main
 func plainLogMutations() []mutation {
 	return []mutation{{
 		what:    "plain log: a client's request for a plain log is ignored unless a member runs etcd",
+		excuse:  needsOthers,
 		file:    "server/member/cluster.go",
 		old:     " || c.mu.wish.Plain",
 		mutated: "",
@@ -17,6 +18,7 @@ func plainLogMutations() []mutation {
 		tests:   []suite{{"tests/cluster", "TestPlainLogSwitch"}},
 	}, {
 		what:    "plain log: an older etcd finds a newer cluster version in the log that it takes over",
+		excuse:  needsOthers,
 		file:    "raftnode/compact.go",
 		old:     "case field == versionField || field == downgradeField:",
 		mutated: "case false:",

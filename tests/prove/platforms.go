@@ -11,6 +11,7 @@ func platformMutations() []mutation {
 		tests:   tests,
 	}, {
 		what:    "Windows: a replaced database file is not deleted",
+		excuse:  needsOthers,
 		file:    "backend/file_windows.go",
 		old:     "	b.current.aside = aside\n",
 		mutated: "",

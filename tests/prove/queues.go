@@ -24,6 +24,7 @@ func queueMutations() []mutation {
 		tests:   tests,
 	}, {
 		what:    "downgrade: the cluster version does not change",
+		excuse:  needsOthers,
 		file:    "server/membership/cluster_version.go",
 		old:     "case downgrading && member.OlderVersion(target, version):",
 		mutated: "case false:",

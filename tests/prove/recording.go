@@ -5,6 +5,7 @@ func recordingMutations() []mutation {
 	truth := suite{"cmd/internal/engine", "TestRecordingIsTrue"}
 	return []mutation{{
 		what:    "recording: the log after a state transfer is not recorded",
+		excuse:  onlyCosts,
 		file:    "raftnode/event.go",
 		old:     "snapshot.GetIndex() > 0 {",
 		mutated: "false {",

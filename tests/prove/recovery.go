@@ -23,6 +23,7 @@ func recoveryMutations() []mutation {
 		tests:   []suite{{"server/boot", "TestLoneMemberRebuildsDamagedDatabase"}},
 	}, {
 		what:    "recovery: the members of a cluster of etcd 3.4 are taken from its database",
+		excuse:  needsOthers,
 		file:    "server/boot/etcd34.go",
 		old:     "members.load(start)",
 		mutated: "",
@@ -35,6 +36,7 @@ func recoveryMutations() []mutation {
 		tests:   []suite{{"server/boot", "TestUsersAndLearnersOfEtcd34"}},
 	}, {
 		what:    "recovery: a member joins others that run etcd 3.4",
+		excuse:  needsOthers,
 		file:    "server/boot/boot.go",
 		old:     "if err := b.refuseOldPeers(ctx, b.old.members.Members()); err != nil {",
 		mutated: "if err := error(nil); err != nil {",

@@ -17,18 +17,21 @@ func returningMutations() []mutation {
 		tests:   []suite{{"tests/simulation", "TestSlowTransfersEnd"}},
 	}, {
 		what:    "return: no log is kept for stopped members",
+		excuse:  onlyCosts,
 		file:    "raftnode/compact.go",
 		old:     "	needed := uint64(math.MaxUint64)\n	c.raft.raw.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {\n		switch {\n",
 		mutated: "	needed := uint64(math.MaxUint64)\n	c.raft.raw.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {\n		switch {\n		case true:\n",
 		tests:   feeds,
 	}, {
 		what:    "return: followers do not learn which part of the log is needed",
+		excuse:  onlyCosts,
 		file:    "raftnode/loop.go",
 		old:     "				l.trimmer.needed = m.GetIndex()\n",
 		mutated: "",
 		tests:   feeds,
 	}, {
 		what:    "return: the number of bytes in flight to a member is unlimited",
+		excuse:  onlyCosts,
 		file:    "raftnode/raft.go",
 		old:     "		MaxInflightBytes:         maxInflightBytes,\n",
 		mutated: "",

@@ -47,6 +47,7 @@ func securityMutations() []mutation {
 		tests:   []suite{{"server/tlsconfig", "TestHalfOpenHandshakes"}},
 	}, {
 		what:    "TLS: connections to an https peer URL are not encrypted",
+		excuse:  needsOthers,
 		file:    "raftnode/transport/address.go",
 		old:     "if err != nil || !isSecure(address) {",
 		mutated: "if err == nil || !isSecure(address) {",

@@ -17,8 +17,20 @@ var corePackages = []string{
 	"server/boot", "server/member", "server/membership", "server/selfcheck", "server/internal/founding", "server/internal/joining",
 }
 
-func (m mutation) isInCore() bool {
-	return m.known != "" || slices.Contains(corePackages, path.Dir(m.file))
+// excuse is a reason why the simulation need not catch a mutation.
+type excuse int
+
+const (
+	// onlyCosts means that the mutation harms neither safety nor progress. It costs time, memory or space, or changes
+	// a report.
+	onlyCosts excuse = iota + 1
+	// needsOthers means that the harm shows only with etcd, an earlier release, TLS or a real operating system.
+	needsOthers
+)
+
+// isForSimulation reports whether the simulation should catch the mutation.
+func (m mutation) isForSimulation() bool {
+	return m.known != "" || m.excuse == 0 && slices.Contains(corePackages, path.Dir(m.file))
 }
 
 // budget returns the processor time that the simulation gets. A busy machine therefore runs the same seeds.

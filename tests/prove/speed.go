@@ -16,6 +16,7 @@ func speedMutations() []mutation {
 		tests:   []suite{{"raftnode", "TestRepeatedAcknowledgement"}},
 	}, {
 		what:    "memory: entries that all members have stay in memory",
+		excuse:  onlyCosts,
 		file:    "raftnode/compact.go",
 		old:     "min(limit, c.onAllMembers())",
 		mutated: "0",
@@ -34,6 +35,7 @@ func speedMutations() []mutation {
 		tests:   []suite{{"backend/pace", "TestSlowSyncs"}},
 	}, {
 		what:    "pace: a defragmentation writes much at once",
+		excuse:  onlyCosts,
 		file:    "backend/copy.go",
 		old:     "Most: 1 << 20,",
 		mutated: "Most: 16 << 20,",
@@ -82,6 +84,7 @@ func speedMutations() []mutation {
 		tests:   []suite{{"raftnode", "TestCanceledCalls"}},
 	}, {
 		what:    "raft: calls never yield again after a single client has written",
+		excuse:  onlyCosts,
 		file:    "raftnode/propose.go",
 		old:     "c.lone.Store(0)",
 		mutated: "",
@@ -100,12 +103,14 @@ func speedMutations() []mutation {
 		tests:   []suite{{"mvcc/index", "TestLeavesShrink"}},
 	}, {
 		what:    "index: keys in descending order each start a leaf",
+		excuse:  onlyCosts,
 		file:    "mvcc/index/tree.go",
 		old:     `items[i-1].key+"\x00"`,
 		mutated: "it.key",
 		tests:   []suite{{"mvcc/index", "TestDescendingKeysShareLeaves"}},
 	}, {
 		what:    "index: a limited count reads the whole range",
+		excuse:  onlyCosts,
 		file:    "mvcc/index/count.go",
 		old:     " || c.found >= c.limit",
 		mutated: "",
@@ -130,6 +135,7 @@ func speedMutations() []mutation {
 		tests:   []suite{{"server/internal/grpcserver", "TestListsOfBuffersAreNotKept"}},
 	}, {
 		what:    "store: the pair of a change keeps its log entry in memory",
+		excuse:  onlyCosts,
 		file:    "mvcc/write.go",
 		old:     "\tkv.Key, kv.Value = nil, nil\n",
 		mutated: "",

@@ -10,6 +10,7 @@ func startMutations() []mutation {
 		tests:   []suite{{"raftnode", "TestReturningMembersDoNotCampaign"}},
 	}, {
 		what:    "start: a majority elects a leader before the last voter has connected",
+		excuse:  onlyCosts,
 		file:    "raftnode/opening.go",
 		old:     "len(connected)+1 < len(voters)",
 		mutated: "len(connected)+1 <= len(voters)/2",
@@ -22,12 +23,14 @@ func startMutations() []mutation {
 		tests:   []suite{{"raftnode/transport", "TestUselessURLIsLeft"}},
 	}, {
 		what:    "start: a voter that is behind keeps the others from campaigning",
+		excuse:  onlyCosts,
 		file:    "raftnode/opening.go",
 		old:     "o.last().Compare(Position{m.GetLogTerm(), m.GetIndex()}), ",
 		mutated: "",
 		tests:   []suite{{"raftnode", "TestFirstElection"}},
 	}, {
 		what:    "start: a member does not connect to a peer that has just connected to it",
+		excuse:  onlyCosts,
 		file:    "raftnode/transport/service.go",
 		old:     "		p.control.expect()\n",
 		mutated: "",

@@ -4,6 +4,7 @@ package main
 func storageMutations() []mutation {
 	return []mutation{{
 		what:    "backend: a child process keeps the lock of a file that was read",
+		excuse:  needsOthers,
 		file:    "backend/file.go",
 		old:     "unlock(f.file)",
 		mutated: "",
@@ -96,6 +97,7 @@ func storageMutations() []mutation {
 		tests:   []suite{{"tests/virtual/maintenance", "TestEveryFullDiskIsLogged"}},
 	}, {
 		what:    "disk: a commit is repeated although the disk is still full",
+		excuse:  onlyCosts,
 		file:    "backend/commit.go",
 		old:     "if err := b.lastFailure.check(&b.cfg); err != nil {",
 		mutated: "if err := error(nil); err != nil {",

@@ -28,6 +28,7 @@ func upkeepMutations() []mutation {
 		tests:   []suite{{"tests/virtual/integrity", "TestOnlineRestoreWithoutTheFile$"}},
 	}, {
 		what:    "restore: a command that was refused because the log is plain counts as possibly applied",
+		excuse:  onlyCosts,
 		file:    "raftnode/outcome.go",
 		old:     "ErrPlainLog, ErrRequestTooLarge",
 		mutated: "ErrRequestTooLarge",
@@ -52,6 +53,7 @@ func upkeepMutations() []mutation {
 		tests:   []suite{{"tests/virtual/integrity", "TestOnlineRestoreNotInTheLog"}},
 	}, {
 		what:    "log: a command that the leader refuses for a plain log ends with a timeout",
+		excuse:  onlyCosts,
 		file:    "raftnode/loop.go",
 		old:     "l.proposals.takeBack(m)",
 		mutated: "",
