@@ -146,6 +146,18 @@ func (t *Transport) admit(from uint64) error {
 	return nil
 }
 
+// peerConn is the connection for calls to a peer. If somebody else refuses a call, the peer counts as unavailable. The
+// refusal itself would reach the client of a forwarded request, which does not retry after such an error.
+type peerConn struct{ grpc.ClientConnInterface }
+
+func (c peerConn) Invoke(ctx context.Context, method string, req, reply any, options ...grpc.CallOption) error {
+	err := c.ClientConnInterface.Invoke(ctx, method, req, reply, options...)
+	if isElsewhere(err) {
+		return errStranger
+	}
+	return err
+}
+
 // strangerConn replaces the connection to a peer while somebody else answers at its address.
 type strangerConn struct{}
 

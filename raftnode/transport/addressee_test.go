@@ -48,6 +48,24 @@ func TestCallsNameTheirReceiver(t *testing.T) {
 	}
 }
 
+// A call that a member forwards must not end with the refusal of a stranger, because the client would not retry it.
+func TestRefusalOfStrangerMeansUnavailable(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		network := memnet.New(1)
+		caller := start(t, network, 1, nil)
+		start(t, network, 2, func(c *Config) { c.ClusterID++ })
+		network.Delay(hostOf(1), hostOf(2), time.Millisecond, 0) // so that no stream has shown who is there
+		caller.AddPeer(2, []string{urlOf(2)})
+		conn, err := caller.Conn(2)
+		if err == nil {
+			_, err = peerpb.NewPeerClient(conn).Members(t.Context(), &peerpb.MembersRequest{})
+		}
+		if !errors.Is(err, errStranger) {
+			t.Errorf("the call has ended with %v", err)
+		}
+	})
+}
+
 // A member of an earlier release checks only the hello of a stream. It must not get the other calls for the previous owner of its address.
 func TestNoCallToStrangerWithoutInterceptor(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

@@ -85,7 +85,7 @@ func (p *peer) caller() grpc.ClientConnInterface {
 	if p.etcd.Open() {
 		return p.etcdConn()
 	}
-	return p.connection()
+	return peerConn{p.connection()}
 }
 
 func (p *peer) newEtcdLink() *etcdpeer.Link {

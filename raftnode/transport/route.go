@@ -23,9 +23,9 @@ type route struct {
 		listed []string // from the member list; never empty
 		hints  []string // none of them is in listed
 		first  string   // the URL to dial next; if it is not in the lists, listed[0] is dialled
-		// conn is the newest connection, and via is its URL.
-		conn net.Conn
-		via  string
+		// conn is the newest connection. It was dialled at one URL, and may have been redirected to another one, via.
+		conn         net.Conn
+		dialled, via string
 		// unproven is the URL of the newest connection, until the peer has accepted a stream.
 		unproven string
 	}
@@ -99,7 +99,7 @@ func (r *route) dial(ctx context.Context, connect func(ctx context.Context, url 
 		conn, via, err := connect(ctx, url)
 		r.mu.Lock()
 		if err == nil {
-			r.mu.conn, r.mu.via, r.mu.first, r.mu.unproven = conn, via, url, url
+			r.mu.conn, r.mu.dialled, r.mu.via, r.mu.first, r.mu.unproven = conn, url, via, url, url
 			r.mu.Unlock()
 			return conn, nil
 		}
@@ -137,7 +137,7 @@ func (r *route) leave() bool {
 	if r.mu.conn == nil || slices.Equal(slices.Concat(r.mu.listed, r.mu.hints), []string{r.mu.via}) {
 		return false
 	}
-	r.skipLocked(r.mu.via)
+	r.skipLocked(r.mu.dialled)
 	r.mu.hints = slices.DeleteFunc(r.mu.hints, func(u string) bool { return u == r.mu.via })
 	r.mu.conn.Close()
 	return true

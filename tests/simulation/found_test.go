@@ -155,3 +155,25 @@ func TestRestoreArrivesAsStateTransfer(t *testing.T) {
 		}
 	})
 }
+
+// Both members have left the addresses in --initial-cluster, and m0 has taken that of m1. If m0 dials this address for
+// m1, it reaches itself. It must go on to the address from which m1 calls.
+func TestMovesOntoFormerAddresses(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(2))
+		m0, m1 := c.Member(0), c.Member(1)
+		for _, move := range []struct {
+			m  *cluster.Member
+			to string
+		}{{m1, "127.0.9.1"}, {m0, m1.Host}, {m1, m0.Host}} {
+			move.m.Stop()
+			move.m.Host = move.to
+			move.m.Restart()
+			_, err := move.m.Client().MemberUpdate(t.Context(), move.m.Server().ID(), []string{move.m.PeerURL()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.WaitApplied()
+		}
+	})
+}
