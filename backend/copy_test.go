@@ -185,7 +185,6 @@ func TestDeletionWhileLevelling(t *testing.T) {
 	const revisions = 2000 // each has 1000 bytes, so copying them takes several pieces
 	b := open(t, Config{NoSync: true})
 	defer closeAndCheck(t, b)
-	pieces := 0
 	ctx := &onAsk{context.Background(), func() {}}
 	c, err := b.newCopier(ctx, nil)
 	must(t, err)
@@ -196,8 +195,10 @@ func TestDeletionWhileLevelling(t *testing.T) {
 		put(b, i, strings.Repeat("v", 1000))
 	}
 	flush(t, b)
+	deleted := false
 	ctx.fn = func() {
-		if pieces++; pieces == 2 {
+		if !deleted && len(c.lastRevision) > 0 && bytes.Compare(c.lastRevision, revKey(revisions-1)) < 0 {
+			deleted = true
 			background(t, b, []Op{{Bucket: schema.Key, Key: revKey(revisions - 1), Delete: true}})
 		}
 	}
@@ -207,8 +208,8 @@ func TestDeletionWhileLevelling(t *testing.T) {
 		must(t, c.catchUpWith(source))
 		source.unref()
 	}
-	if pieces < 3 {
-		t.Fatalf("everything was copied in %d pieces; the test needs at least 3", pieces)
+	if !deleted {
+		t.Fatal("everything was copied in one piece; the test needs a deletion between two")
 	}
 	must(t, c.newDB.View(func(tx *bolt.Tx) error {
 		if last, _ := tx.Bucket(schema.Key.Bytes()).Cursor().Last(); !bytes.Equal(last, revKey(revisions-2)) {

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -214,4 +215,24 @@ func burn(begun chan<- int, stop *atomic.Bool, burnt chan<- struct{}) {
 	begun <- processor
 	for !stop.Load() {
 	}
+}
+
+// On a busy machine, every piece of TestPriorityBetweenPieces may count as a long one. In virtual time, none does.
+func TestPriorityAfterShortPiece(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := startThread()
+		if th == nil {
+			t.Skip("this system has no threads of low priority")
+		}
+		defer th.close()
+		if !th.raisable {
+			t.Skip("this user may not raise the priority of a thread")
+		}
+		if _, err := th.do(func() error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if now, err := unix.SchedGetAttr(th.os.id, 0); err != nil || now.Policy != policyNormal {
+			t.Errorf("the thread has the attributes %+v (%v), want policy %d", now, err, policyNormal)
+		}
+	})
 }

@@ -19,7 +19,7 @@ func processorMutations() []mutation {
 		file:    "backend/pace/thread.go",
 		old:     "	case <-done:\n",
 		mutated: "	case <-done:\n		return wasStarved, err\n",
-		tests:   []suite{{"backend/pace", "TestPriorityBetweenPieces"}},
+		tests:   []suite{{"backend/pace", "TestPriority(BetweenPieces|AfterShortPiece)"}},
 	}, {
 		what:    "processors: the Go runtime's timer thread wakes up too often",
 		file:    "cmd/upkeep/main.go",
