@@ -6,7 +6,8 @@
 // Of 20 seeds, 18 are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
 // linearizability. It takes a few kinds of steps, and many of them. Its limits are small, and background work takes
 // time, so that faults strike in the middle of it. Some steps leave a minority broken, and require that the others
-// serve clients and complete maintenance (progress_test.go).
+// serve clients and complete maintenance (progress_test.go). Others damage the files of a member (files_test.go), or
+// are mistakes of an operator, such as starting a copied disk (mistakes_test.go). Some swarms are started with --join.
 //
 // # An operator in a panic
 //
@@ -47,6 +48,7 @@
 //   - The hash of a history depends only on its last revision and its compacted revision. It is the same on all members
 //     and at all times.
 //   - When all members are asked to defragment, at most one is under maintenance at any moment.
+//   - A defragmentation never produces a copy that differs, and a compaction leaves no old revision in the file.
 //   - Each backup that was reported as complete is in the repository. Each backup in the repository can be verified and
 //     restored.
 //

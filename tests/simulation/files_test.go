@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -49,11 +51,15 @@ func (r *run) loseLog(m *cluster.Member) {
 func (r *run) loseDatabase(m *cluster.Member) {
 	r.t.Helper()
 	r.quiet()
-	if len(r.c.Members()) < 3 {
+	if len(r.c.Members()) == 2 {
 		return
 	}
 	r.note("%s loses its database", m.Name)
 	r.kill(m)
+	if len(r.c.Members()) == 1 {
+		r.startFromLog(m)
+		return
+	}
 	if r.rng.IntN(2) == 0 {
 		r.must(os.Remove(m.DatabaseFile()))
 	} else {
@@ -62,6 +68,54 @@ func (r *run) loseDatabase(m *cluster.Member) {
 	time.Sleep(r.upTo(30 * r.pace.heartbeat))
 	r.repair(m)
 }
+
+// startFromLog starts the only member without its database. If it refuses, it gets the database back. Otherwise, the
+// history shows whether its log was enough.
+func (r *run) startFromLog(m *cluster.Member) {
+	r.t.Helper()
+	away := filepath.Join(r.t.TempDir(), "db")
+	r.must(os.Rename(m.DatabaseFile(), away))
+	if err := m.TryStart(); err == nil {
+		delete(r.off, m)
+		return
+	}
+	r.must(os.Rename(away, m.DatabaseFile()))
+	r.launch(m)
+}
+
+// loseSector zeroes a sector of the log that was synced some time ago. This must not pass for a torn end, because
+// a start would then drop acknowledged entries. The member gets the sector back before it starts.
+func (r *run) loseSector(m *cluster.Member) {
+	r.t.Helper()
+	const sector = 512
+	r.quiet()
+	path := slices.Max(m.LogFiles())
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return // the file was just released
+	}
+	written := len(bytes.TrimRight(data, "\x00"))
+	for range 3 { // later syncs leave the proof of earlier ones
+		r.takesWrites(m)
+		r.quiet()
+	}
+	r.kill(m)
+	defer r.launch(m)
+	if data, err = os.ReadFile(path); err != nil || written < sector {
+		return
+	}
+	at := r.rng.IntN(written/sector) * sector
+	r.note("%s loses its power, and the sector at %d of its log", m.Name, at)
+	whole, err := wal.Load(vfs.OS{}, filepath.Dir(path))
+	r.must(err)
+	r.must(os.WriteFile(path, slices.Concat(data[:at], make([]byte, sector), data[at+sector:]), 0o600))
+	if left, err := wal.Load(vfs.OS{}, filepath.Dir(path)); err == nil && lastIndex(left) < lastIndex(whole) {
+		r.t.Errorf("the log of %s silently ends at %d instead of %d", m.Name, lastIndex(left), lastIndex(whole))
+	}
+	r.must(os.WriteFile(path, data, 0o600))
+}
+
+func lastIndex(log *wal.Recovered) uint64 { return log.Snapshot.GetIndex() + uint64(len(log.Entries)) }
 
 // repair runs a member that is off with --rebuild-from-peers until it votes. Then it restarts the member without this
 // flag, which could hide the damage of later power cuts.

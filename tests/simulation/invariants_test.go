@@ -31,6 +31,7 @@ type seen struct {
 		sync.Mutex
 		leaders   map[uint64]uint64 // by term
 		revisions map[uint64]int64  // by index
+		apart     map[*cluster.Member]bool
 	}
 }
 
@@ -44,7 +45,7 @@ type hashed struct {
 
 func newSeen() *seen {
 	s := &seen{applied: map[*server.Server]uint64{}, revs: map[*server.Server]int64{}, hashes: map[state]hashed{}}
-	s.transfers = make(chan struct{})
+	s.transfers, s.log.apart = make(chan struct{}), map[*cluster.Member]bool{}
 	s.forgetCluster()
 	return s
 }
@@ -54,6 +55,13 @@ func (s *seen) forgetCluster() {
 	s.log.Lock()
 	defer s.log.Unlock()
 	s.log.leaders, s.log.revisions = map[uint64]uint64{}, map[uint64]int64{}
+}
+
+// setApart tells checkEvent whether a machine has another log than the cluster.
+func (s *seen) setApart(m *cluster.Member, apart bool) {
+	s.log.Lock()
+	defer s.log.Unlock()
+	s.log.apart[m] = apart
 }
 
 // stopped reports whether a server has stopped on its own, as a removed member does.
@@ -109,7 +117,7 @@ func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
 	s.Lock()
 	defer s.Unlock()
 	switch {
-	case r.t.Failed():
+	case r.t.Failed() || s.apart[m]:
 	case e.Kind == raftnode.Sending:
 		routine.Signal(r.seen.transfers)
 	case e.Kind == raftnode.Stood && e.Standing.Role == "leader":

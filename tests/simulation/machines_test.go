@@ -27,8 +27,6 @@ const (
 type machines struct {
 	list      string // the file in --join, with the addresses of the oldest machines
 	hasPolicy bool
-	moves     int
-	free      string // an address that a machine has had, or ""
 }
 
 func (r *run) useJoin() []cluster.Option {
@@ -68,7 +66,7 @@ func (r *run) changeMachines() {
 		m = r.c.Leader()
 	}
 	r.kill(m)
-	switch r.rng.IntN(5) {
+	switch r.rng.IntN(7) {
 	case 0:
 		r.wipe(m)
 	case 1:
@@ -82,10 +80,16 @@ func (r *run) changeMachines() {
 	case 4:
 		r.c.Forget(m)
 		delete(r.off, m)
-		r.machines.free = m.Host
+		r.free = m.Host
 		old := m
 		m = r.addMachine()
 		r.note("%s is lost for good, and %s is a new machine", old.Name, m.Name)
+	case 5:
+		r.note("%s loses its log", m.Name)
+		r.must(os.RemoveAll(filepath.Join(m.DataDir(), "member", "wal")))
+	case 6:
+		r.note("%s loses its database", m.Name)
+		r.must(os.Remove(m.DatabaseFile()))
 	}
 	r.publish()
 	time.Sleep(r.upTo(r.replaceAfter() / 2))
@@ -110,13 +114,13 @@ func (r *run) wipe(m *cluster.Member) {
 
 // move gives a machine a new address, or one that another machine has had.
 func (r *run) move(m *cluster.Member) {
-	r.machines.moves++
-	host := fmt.Sprintf("127.0.%d.%d", 100+r.machines.moves/250, 1+r.machines.moves%250)
-	if r.rng.IntN(2) == 0 && r.machines.free != "" {
-		host = r.machines.free
+	r.moves++
+	host := fmt.Sprintf("127.0.%d.%d", 100+r.moves/250, 1+r.moves%250)
+	if r.rng.IntN(2) == 0 && r.free != "" {
+		host = r.free
 	}
 	r.note("%s moves from %s to %s", m.Name, m.Host, host)
-	m.Host, r.machines.free = host, m.Host
+	m.Host, r.free = host, m.Host
 }
 
 func (r *run) replaceAfter() time.Duration { return max(10*time.Second, 40*r.pace.heartbeat) }

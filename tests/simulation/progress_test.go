@@ -50,6 +50,20 @@ func (r *run) breakMinority(m *cluster.Member) {
 	})
 }
 
+// breakAllLinks cuts all members off from each other. Each must notice that it has no leader, or the clients that
+// require one would never look for another member.
+func (r *run) breakAllLinks(_, _ *cluster.Member) {
+	r.t.Helper()
+	r.quiet()
+	r.note("no member can reach another")
+	for _, m := range r.c.Members() {
+		r.c.Partition(m)
+	}
+	for _, m := range r.c.Members() {
+		r.c.Wait(m.Name+" to notice that it has no leader", func() bool { return m.Server().Leader() == 0 })
+	}
+}
+
 // expectProgress tries a request on one member after another, until it succeeds. It need not succeed on each of them:
 // a broken member may stay the leader, and be unable to reach one.
 func (r *run) expectProgress(on []*cluster.Member, name string, request func(context.Context, *cluster.Member) error) {

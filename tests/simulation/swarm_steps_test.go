@@ -206,6 +206,24 @@ func (r *run) joinWithCuts(m *cluster.Member) {
 	r.load.use(r.c.Members())
 }
 
+// relocate starts a member at another address. The member list is corrected afterwards.
+func (r *run) relocate(m *cluster.Member) {
+	r.t.Helper()
+	r.quiet()
+	r.removeLearners()
+	id := m.Server().ID()
+	r.kill(m)
+	r.move(m)
+	r.launch(m)
+	r.load.use(r.c.Members())
+	r.quiet()
+	if len(r.c.Members()) > 1 { // the only member corrects the list itself
+		_, err := m.Client().MemberUpdate(r.t.Context(), id, []string{m.PeerURL()})
+		r.must(err)
+		r.c.WaitApplied()
+	}
+}
+
 // listMembersIn sets --initial-cluster of a member that is off to the current members.
 func (r *run) listMembersIn(m *cluster.Member) {
 	var initial []config.Member

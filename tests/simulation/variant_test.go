@@ -12,6 +12,8 @@ type variant struct {
 	off      map[*cluster.Member]bool // the members that were stopped or killed
 	machines *machines                // nil unless the members were started with --join
 	backups  *backups                 // nil unless the run takes backups and restores them
+	moves    int
+	free     string // an address that a machine has had, or ""
 	// syncTime is the longest time that a sync takes on a healthy disk. If syncs take no time, a power cut between two of them loses nothing.
 	syncTime time.Duration
 	// padding makes some values larger than a page of the disk, so that a power cut can tear their records in the log.
