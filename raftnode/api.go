@@ -145,7 +145,7 @@ type Transport interface {
 	// with raft and must not be modified. Several goroutines may call Send concurrently.
 	Send(messages []*raftpb.Message)
 	// SendSnapshot streams s to the member m.To in the background, and reports the outcome to Handler.ReportSnapshot. It takes ownership of
-	// s and closes it. m is the MsgSnap with the metadata of s.
+	// s and closes it. m is the MsgSnap with the metadata of s. Of transfers that overlap, it reports only the last.
 	SendSnapshot(m *raftpb.Message, s Snapshot)
 	AddPeer(id uint64, urls []string)
 	UpdatePeer(id uint64, urls []string)

@@ -64,6 +64,8 @@ type peer struct {
 	route         *route
 	// stranger is set while the last attempt to open a stream has reached another member or cluster.
 	stranger atomic.Bool
+	// transfers is the number of state transfers to the peer that have not ended.
+	transfers atomic.Int32
 	// endAttempt closes attempted, when the first attempt to open the control stream has ended.
 	attempted  chan struct{}
 	endAttempt func()

@@ -33,7 +33,8 @@ const (
 	refusedPause = 3 * time.Second
 )
 
-// SendSnapshot implements raftnode.Transport.
+// SendSnapshot implements raftnode.Transport. If transfers to a member overlap, only the one that ends last is reported.
+// Raft would take an earlier report for the end of the newest transfer, and request yet another one, again and again.
 func (t *Transport) SendSnapshot(m *raftpb.Message, s raftnode.Snapshot) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -42,6 +43,9 @@ func (t *Transport) SendSnapshot(m *raftpb.Message, s raftnode.Snapshot) {
 		return
 	}
 	p := t.mu.peers[m.GetTo()]
+	if p != nil {
+		p.transfers.Add(1)
+	}
 	t.tasks.Go(func() {
 		err := fmt.Errorf("%w: %x", ErrUnknownPeer, m.GetTo())
 		if p != nil {
@@ -51,6 +55,9 @@ func (t *Transport) SendSnapshot(m *raftpb.Message, s raftnode.Snapshot) {
 		if status.Code(err) == codes.ResourceExhausted {
 			// Without this pause, raft would request another transfer at the next heartbeat.
 			_ = routine.Sleep(p.ctx, refusedPause) // ends early if the peer is closed
+		}
+		if p != nil && p.transfers.Add(-1) > 0 {
+			return
 		}
 		if handler := t.handler(); handler != nil {
 			handler.ReportSnapshot(m.GetTo(), err == nil)

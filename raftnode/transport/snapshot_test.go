@@ -89,6 +89,23 @@ func TestSnapshotTransfer(t *testing.T) {
 	}
 }
 
+// A leader that returns to its role starts a second transfer beside its first. Raft cannot tell their reports apart.
+func TestOverlappingTransfersAreReportedOnce(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		network := memnet.New(1)
+		a, b := start(t, network, 1, nil), start(t, network, 2, nil)
+		b.node.installing = func(string) error { time.Sleep(5 * time.Second); return nil }
+		connect(a, b)
+		a.SendSnapshot(snapshotOf(1, 2, 0x1f, randomImage(1000)))
+		time.Sleep(time.Second)
+		second := randomImage(1000)
+		a.SendSnapshot(snapshotOf(1, 2, 0x2f, second))
+		if !outcome(t, a, time.Minute) || !second.closed.Load() {
+			t.Error("the report is not that of the second transfer")
+		}
+	})
+}
+
 // The stream breaks several times, over a longer period than a transfer may take without progress. Each attempt must continue where the
 // previous one ended, so that little more than the size of the image is sent in total.
 func TestSnapshotResumes(t *testing.T) {

@@ -49,6 +49,12 @@ func returningMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"raftnode", "TestSnapshotFromFormerLeader"}},
 	}, {
+		what:    "return: the end of an earlier transfer counts as that of the newest one",
+		file:    "raftnode/transport/snapshot_send.go",
+		old:     "p.transfers.Add(-1) > 0",
+		mutated: "p.transfers.Add(-1) < 0",
+		tests:   []suite{{"raftnode/transport", "TestOverlappingTransfersAreReportedOnce"}},
+	}, {
 		what:    "return: the transfer of a new leader ends that of the old one",
 		file:    "raftnode/transport/snapshot_receive.go",
 		old:     "t != nil && t.hasStream &&",

@@ -22,6 +22,18 @@ func startMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"raftnode/transport", "TestUselessURLIsLeft"}},
 	}, {
+		what:    "start: a member that was redirected to a stranger never tries the next URL",
+		file:    "raftnode/transport/route.go",
+		old:     "r.skipLocked(r.mu.dialled)",
+		mutated: "r.skipLocked(r.mu.via)",
+		tests:   []suite{{"tests/simulation", "TestMovesOntoFormerAddresses"}},
+	}, {
+		what:    "members: a client gets the refusal of a stranger at the leader's address",
+		file:    "raftnode/transport/etcd.go",
+		old:     "return peerConn{p.connection()}",
+		mutated: "return p.connection()",
+		tests:   []suite{{"raftnode/transport", "TestRefusalOfStrangerMeansUnavailable"}},
+	}, {
 		what:    "start: a voter that is behind keeps the others from campaigning",
 		excuse:  onlyCosts,
 		file:    "raftnode/opening.go",
