@@ -105,12 +105,13 @@ func (r *run) passLeadership(to *cluster.Member) {
 
 // starve slows down all links of a member. Answers then arrive when it has already sent further requests.
 func (r *run) starve(m *cluster.Member) {
-	delay := r.upTo(15 * r.pace.heartbeat)
+	delay := 3*r.pace.heartbeat + r.upTo(12*r.pace.heartbeat)
+	r.load.Rest(false)
 	r.note("the links of %s have a delay of %v", m.Name, delay)
 	for _, other := range r.without(m) {
 		r.c.SlowLink(m, other, delay/2, delay/2)
 	}
-	time.Sleep(r.upTo(40 * r.pace.heartbeat))
+	time.Sleep(20*r.pace.heartbeat + r.upTo(40*r.pace.heartbeat))
 	for _, other := range r.without(m) {
 		r.c.SlowLink(m, other, r.pace.delay/10, r.pace.delay)
 	}
