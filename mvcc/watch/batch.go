@@ -3,9 +3,9 @@ package watch
 import (
 	"bytes"
 	"slices"
-	"sync"
 	"sync/atomic"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
 
@@ -25,9 +25,9 @@ type batch struct {
 	encoded [2]encoded
 
 	// prev caches the events with their previous pairs. The lock is held while a previous pair is read from the store,
-	// so that streams that need the same pair read it only once.
+	// so that streams that need the same pair read it only once. Such a read waits while the store is replaced.
 	prev struct {
-		sync.Mutex
+		routine.Mutex
 		events  []*mvccpb.Event
 		free    int64        // the part of batch.bytes that is for cached pairs
 		charged atomic.Int64 // memory of further cached pairs; see Hub.chargePrev
