@@ -122,16 +122,20 @@ const compactionStep = 100 * time.Millisecond
 
 // showSizes commits the latest writes of a virtual member, so that its sizes include them. A member does that within 100 ms by itself, but
 // they may never pass if the clock is frozen.
+//
+// Each commit leaves some unused pages. Like etcd, the members must reach their quotas at about the same time,
+// whichever of them a client asks. So in that mode, all of them commit.
 func (c *Cluster) showSizes(ctx context.Context, name string) {
 	if !c.leases.frozen() || c.bubble.Held() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Microsecond) // a commit takes no virtual time, unless the disk has a fault
-	defer cancel()
 	for _, m := range c.running() {
-		if s := m.machine.Server(); s != nil && m.name == name {
+		if s := m.machine.Server(); s != nil && (m.name == name || c.settings.LikeEtcd) {
+			// A commit takes no virtual time, unless the disk has a fault.
+			ctx, cancel := context.WithTimeout(ctx, time.Microsecond)
 			_ = s.Commit(ctx) // after an error, the sizes are those of the last commit
-			if c.settings.LikeEtcd && maintenance.Compacting(s.Figures()) {
+			cancel()
+			if m.name == name && c.settings.LikeEtcd && maintenance.Compacting(s.Figures()) {
 				c.bubble.Walk(compactionStep) // the client may be waiting for the free pages
 			}
 		}

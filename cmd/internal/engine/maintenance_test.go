@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -61,6 +62,21 @@ func TestSizesWithAFrozenClock(t *testing.T) {
 	do(t, c, "reset")
 	if size := status(t, c).Members[0].DBSize; size > 6<<20 {
 		t.Errorf("the next test begins with %d bytes", size)
+	}
+}
+
+// Otherwise, the file of the member that a client keeps asking would grow faster than the others.
+func TestStatusCommitsAllMembersLikeEtcd(t *testing.T) {
+	c, client := start(t, frozenLikeEtcd)
+	putMegabytes(t, client, 1)
+	for member := range 3 {
+		must(connectTo(t, c, member+1).Get(request(t), "k")) // until it has applied the put
+	}
+	must(client.Status(request(t), c.Endpoints()[0]))
+	for _, m := range c.members() {
+		if file := must(os.ReadFile(m.machine.DatabaseFile())); !bytes.Contains(file, bytes.Repeat([]byte("x"), 1<<10)) {
+			t.Errorf("%s has not committed the put", m.name)
+		}
 	}
 }
 
