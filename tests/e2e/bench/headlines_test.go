@@ -33,8 +33,8 @@ func TestHeadlines(t *testing.T) {
 	}
 	table := headlines.Find(read("docs/benchmarks.md"))
 	rows := headline.FindAllStringSubmatch(string(table), -1)
-	if len(rows) != 5 {
-		t.Fatalf("found %d headlines, want 5", len(rows))
+	if len(rows) != 6 {
+		t.Fatalf("found %d headlines, want 6", len(rows))
 	}
 	if !bytes.Contains(read("README.md"), table) {
 		t.Errorf("the README lacks this table:\n%s", table)
