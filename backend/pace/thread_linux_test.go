@@ -7,10 +7,11 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // TestWorked checks that the time for which a piece waits does not count as its work.
@@ -219,7 +220,7 @@ func burn(begun chan<- int, stop *atomic.Bool, burnt chan<- struct{}) {
 
 // On a busy machine, every piece of TestPriorityBetweenPieces may count as a long one. In virtual time, none does.
 func TestPriorityAfterShortPiece(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
 		th := startThread()
 		if th == nil {
 			t.Skip("this system has no threads of low priority")

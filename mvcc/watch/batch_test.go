@@ -3,10 +3,10 @@ package watch
 import (
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // replacedStore makes reads wait, as a store does while it is replaced.
@@ -19,7 +19,7 @@ func (replacedStore) PrevKV(key []byte, rev int64) *mvccpb.KeyValue {
 
 // Two streams need the same previous pair. Virtual time must pass while one of them waits for the other.
 func TestStreamsWaitForSlowPreviousPair(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
 		event := &mvccpb.Event{Kv: &mvccpb.KeyValue{Key: []byte("k"), CreateRevision: 2, ModRevision: 3}}
 		h, b := &Hub{store: replacedStore{}}, newBatch(&interest{prevKV: 1}, []*mvccpb.Event{event}, 3)
 		var streams sync.WaitGroup
