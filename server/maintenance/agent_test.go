@@ -222,6 +222,21 @@ func TestAgentStopsBeforeItsTaskIsClosed(t *testing.T) {
 	}
 }
 
+// A member that applies no entries never sees its first report. If it repeated the report forever, the others would
+// keep the task open.
+func TestAgentGivesUpItsFirstReport(t *testing.T) {
+	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, _ *Agent) {
+		f.set(func(*schedulepb.State) { f.cut = true })
+		f.begin(&schedulepb.Task{Member: 1})
+		time.Sleep(2 * DefaultTiming(time.Second).Abandon)
+		f.set(func(*schedulepb.State) { f.cut = false })
+		time.Sleep(time.Minute)
+		if expectOutcomes(t, f, "interrupted: "+errSilenced.Error()); w.runs != 0 {
+			t.Errorf("the worker has run %d times", w.runs)
+		}
+	})
+}
+
 func TestAgentStopsForAPause(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, _ *Agent) {
 		f.begin(&schedulepb.Task{Member: 1})

@@ -64,7 +64,7 @@ func (w *watch) firstReport(ctx context.Context) error {
 		w.lastSign = time.Now() // no report is needed, because this process has created the task itself
 		return nil
 	}
-	for {
+	for start := time.Now(); ; {
 		err := w.propose(ctx)
 		switch {
 		case err == nil:
@@ -80,6 +80,9 @@ func (w *watch) firstReport(ctx context.Context) error {
 			return errTakenAway
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case time.Since(start) >= w.agent.cfg.Timing.Abandon:
+			// This member may be unable to apply entries. The others still apply its reports, and would wait forever.
+			return errSilenced
 		}
 		_ = routine.Sleep(ctx, retryPropose)
 	}

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -175,5 +178,23 @@ func TestMovesOntoFormerAddresses(t *testing.T) {
 			}
 			c.WaitApplied()
 		}
+	})
+}
+
+// The disk of a member fills up as its backup begins. The task must end, because all other maintenance waits for it.
+func TestBackupEndsOnFullDisk(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		r := &run{t: t, rng: rand.New(rand.NewPCG(1, 1)), pace: pace{heartbeat: swarmHeartbeat, length: time.Minute}}
+		fill := func(m *cluster.Member, _ raftnode.Event) {
+			if s := m.Server(); s != nil && s.Revision() > 1 && s.Maintenance().GetOpen().GetKind() == schedulepb.Kind_BACKUP {
+				m.FillDisk()
+			}
+		}
+		c := cluster.Start(t, append(r.useRepository(), cluster.Members(1), cluster.Events(fill))...)
+		defer c.Member(0).Kill()
+		c.Put("k", "v")
+		c.Wait("the backup to fail", func() bool {
+			return strings.Contains(c.Member(0).Maintenance().String(), "cannot commit to its database")
+		})
 	})
 }
