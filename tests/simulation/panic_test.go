@@ -287,6 +287,7 @@ func (o *operator) followManual() map[string]bool {
 	if slices.ContainsFunc(o.machines, reportsRival) {
 		o.t.Error("a member still reports another cluster")
 	}
+	time.Sleep(time.Second) // keys is a serializable read, and the last write may have gone through another member
 	keys := o.keys(others[0])
 	for key := range wanted {
 		if !keys[key] {
