@@ -26,7 +26,7 @@ func mayYield() {
 		yieldEvery = []int{2, 8, 64}[rand.IntN(3)]
 	}
 	if rand.IntN(yieldEvery) == 0 {
-		for range 1 << rand.IntN(4) { // a long pause also lets goroutines get ahead that yield themselves
+		for range 1 << rand.IntN(7) { // a long pause also lets goroutines get ahead that yield themselves
 			runtime.Gosched()
 		}
 	}
