@@ -47,6 +47,7 @@
 //   - The applied index and the revision of a member never decrease while it runs.
 //   - The hash of a history depends only on its last revision and its compacted revision. It is the same on all members
 //     and at all times.
+//   - Without a fault, no request fails, even during maintenance or a transfer of leadership (answers_test.go).
 //   - When all members are asked to defragment, at most one is under maintenance at any moment.
 //   - A defragmentation never produces a copy that differs, and a compaction leaves no old revision in the file.
 //   - Each backup that was reported as complete is in the repository. Each backup in the repository can be verified and

@@ -99,6 +99,24 @@ func (r *run) changeMachines() {
 	r.revive(m)
 }
 
+// moveMachines restarts two or more machines at other addresses. They may take each other's.
+func (r *run) moveMachines(_, _ *cluster.Member) {
+	r.t.Helper()
+	r.quiet()
+	all := r.c.Members()
+	r.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	moving := all[:2+r.rng.IntN(len(all)-1)]
+	for _, m := range moving {
+		r.kill(m)
+		r.move(m)
+	}
+	r.publish()
+	for _, m := range moving {
+		r.launch(m)
+		time.Sleep(r.upTo(50 * r.pace.heartbeat))
+	}
+}
+
 // addMachine adds a machine that is off.
 func (r *run) addMachine() *cluster.Member {
 	m := r.c.PrepareJoined()

@@ -67,6 +67,9 @@ func (r *run) force(m *cluster.Member) (undo func()) {
 	r.must(os.CopyFS(saved, os.DirFS(m.DataDir())))
 	r.seen.setApart(m, true)
 	m.Reconfigure(func(c *config.Config) { c.ForceNewCluster = true })
+	if r.rng.IntN(2) == 0 {
+		r.startWithCutDuring(m, "a forced start", "", 8)
+	}
 	r.launch(m)
 	m.AwaitReady()
 	r.kill(m)

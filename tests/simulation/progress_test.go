@@ -28,13 +28,7 @@ func (r *run) breakMinority(m *cluster.Member) {
 		r.memberFault(m, oneOf(r.rng, healthy...))
 	}
 	time.Sleep(r.upTo(20 * r.pace.heartbeat))
-	r.expectProgress(healthy, "a write and a read", func(ctx context.Context, m *cluster.Member) error {
-		if _, err := m.Client().Grant(ctx, 1); err != nil { // a put would have to be in the history
-			return err
-		}
-		_, err := m.Client().Get(ctx, "k0")
-		return err
-	})
+	r.expectProgress(healthy, "a write and a read", writeAndRead)
 	r.expectProgress(healthy, "a compaction", func(ctx context.Context, m *cluster.Member) error {
 		rev := r.load.Watched()
 		r.load.mayCompact(rev)
@@ -48,6 +42,22 @@ func (r *run) breakMinority(m *cluster.Member) {
 		_, err := m.Client().Defragment(ctx, m.ClientURL())
 		return err
 	})
+}
+
+// slowLeader slows down the disk of the leader, or lets each sync hang for many seconds. Another member must take over.
+func (r *run) slowLeader(_, _ *cluster.Member) {
+	r.t.Helper()
+	if !r.settle(3) {
+		return
+	}
+	r.load.Rest(false)
+	m, delay := r.c.Leader(), oneOf(r.rng, 15*r.pace.heartbeat, 200*r.pace.heartbeat)
+	r.note("every sync and commit of the leader %s takes %v", m.Name, delay)
+	m.SlowDisk(delay)
+	r.c.WaitFor(progressTime, "another member to take over from "+m.Name, func() bool {
+		return slices.ContainsFunc(r.without(m), leads)
+	})
+	r.expectProgress(r.without(m), "a write and a read", writeAndRead)
 }
 
 // breakAllLinks cuts all members off from each other. Each must notice that it has no leader, or the clients that

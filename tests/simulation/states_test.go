@@ -40,7 +40,7 @@ var rareStates = []rareState{
 	{"two clusters meet", "there are two clusters"},
 	cutDuring("a commit"), cutDuring("a compaction"), cutDuring("a defragmentation"), cutDuring("a rebuild"),
 	cutDuring("a state transfer"), cutDuring("the restore"), cutDuring("the founding"),
-	cutDuring("the start of a new member"),
+	cutDuring("the start of a new member"), cutDuring("a forced start"),
 }
 
 func cutDuring(work string) rareState {

@@ -126,11 +126,24 @@ func (r *run) loseMessages(m *cluster.Member) {
 // reconnect breaks the connections of a member, and the next ones in the middle of their handshakes.
 func (r *run) reconnect(m *cluster.Member) {
 	r.note("%s loses its connections several times", m.Name)
-	r.c.Network().BreakEarly(m.Host, 1+r.rng.IntN(6))
+	r.c.Network().BreakEarly(m.Host, len(r.without(m))*oneOf(r.rng, 1, 1, 2))
 	r.loseMessages(m)
-	time.Sleep(5 * r.pace.heartbeat)
-	if r.c.Network().BreakEarly(m.Host, 0); r.rng.IntN(2) == 0 {
-		r.quiet() // the next break would free a stream that is stuck
+	time.Sleep(2 * r.pace.heartbeat)
+	r.c.Network().BreakEarly(m.Host, 0)
+}
+
+// reconnectOften breaks the connections of one member after another, and expects all to catch up in between. Otherwise,
+// the next break would free a stream that is stuck.
+func (r *run) reconnectOften(_, _ *cluster.Member) {
+	r.t.Helper()
+	r.quiet()
+	r.load.Rest(true)
+	defer r.load.Rest(false)
+	for range 60 {
+		m := oneOf(r.rng, r.c.Leader(), oneOf(r.rng, r.c.Members()...))
+		r.reconnect(m)
+		r.expectProgress(r.c.Members(), "a write and a read", writeAndRead)
+		r.c.WaitApplied()
 	}
 }
 
