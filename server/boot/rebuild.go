@@ -125,9 +125,14 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 			reason = err
 		}
 		r.Logger.Warn("cannot take the database of another member yet", zap.Error(err))
-		if routine.Sleep(patience, wait) != nil {
-			return reason
+		if routine.Sleep(patience, wait) == nil {
+			continue
 		}
+		// A long transfer may have failed because the others have replaced this member. With --join, it then starts anew.
+		if removed, ok := errors.AsType[*RemovedError](r.learnMembers(ctx, contacts)); ok {
+			return removed
+		}
+		return reason
 	}
 }
 

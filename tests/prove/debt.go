@@ -3,6 +3,18 @@ package main
 // debtMutations let maintenance fall behind the writes.
 func debtMutations() []mutation {
 	return []mutation{{
+		what:    "debt: a backup on a full disk blocks all other maintenance",
+		file:    "server/backups/stuck.go",
+		old:     "cancel(stuck)",
+		mutated: "",
+		tests:   []suite{{"tests/simulation", "TestBackupEndsOnFullDisk"}},
+	}, {
+		what:    "debt: a member that applies no entries keeps its task open",
+		file:    "server/maintenance/watch.go",
+		old:     "time.Since(start) >= w.agent.cfg.Timing.Abandon",
+		mutated: "time.Since(start) < 0",
+		tests:   []suite{{"server/maintenance", "TestAgentGivesUpItsFirstReport"}},
+	}, {
 		what:    "debt: the share of a job ignores the debt",
 		file:    "backend/pace/debt.go",
 		old:     ", g.ledger.pressure())",

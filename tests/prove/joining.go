@@ -15,6 +15,12 @@ func joiningMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"tests/cluster", "TestUnlistedMembersMove"}},
 	}, {
+		what:    "joining: a member that is removed during a long rebuild stops instead of joining again",
+		file:    "server/boot/rebuild.go",
+		old:     "(r.learnMembers(ctx, contacts)); ok {",
+		mutated: "(reason); ok {",
+		tests:   []suite{{"tests/simulation", "TestRemovedDuringRebuild"}},
+	}, {
 		what:    "joining: every machine restores --found-from, as a cluster of its own",
 		file:    "server/boot/newcomer.go",
 		old:     "first := slices.MinFunc(set, func(a, b founding.Founder) int { return slices.Compare(a.PeerURLs, b.PeerURLs) })",

@@ -198,3 +198,33 @@ func TestBackupEndsOnFullDisk(t *testing.T) {
 		})
 	})
 }
+
+// A member with --join is removed while it fetches a database. It must join again, although the transfer has taken
+// longer than it waits for the other members.
+func TestRemovedDuringRebuild(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined(), cluster.LogSegments(16<<10), cluster.Configure(func(c *config.Config) {
+			c.SnapshotCount, c.SnapshotCatchUpEntries, c.Upkeep.KeepLogBytes = 6, 2, -1 // the log cannot replace the file
+		}))
+		for range 30 {
+			c.Put("k", strings.Repeat("x", 100<<10))
+			time.Sleep(time.Second)
+		}
+		m := c.Follower()
+		id := m.Server().ID()
+		m.Stop()
+		if err := os.Remove(m.DatabaseFile()); err != nil {
+			t.Fatal(err)
+		}
+		c.NarrowLink(m, 100<<10)
+		m.Run()
+		time.Sleep(10 * time.Second)
+		if _, err := c.Leader().Client().MemberRemove(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitFor(5*time.Minute, "the member to join again", func() bool { return isReady(m) || m.Ended() != nil })
+		if err := m.Ended(); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
