@@ -14,7 +14,7 @@ func knownMutations() []mutation {
 		file:    "server/boot/boot.go",
 		old:     "b.Config.UnsafeNoFsync,",
 		mutated: "len(b.Config.InitialCluster) == 1,",
-		tests:   []suite{{"tests/simulation", "TestSimulation"}},
+		tests:   []suite{{"tests/cluster", "TestKillLosesWhatWasNotSynced"}},
 	}, {
 		known:   "etcd 15220",
 		what:    "watchers: a requested progress notification does not wait for the events before it",
