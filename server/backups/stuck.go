@@ -9,16 +9,18 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
 // stuckAfter is the interval at which a running backup is checked for progress.
 const stuckAfter = 10 * time.Second
 
-// unlessStuck runs work, and cancels it if it makes no progress while the commits of the database fail. A backup needs
-// a commit, so it would wait as long as the disk is full. Meanwhile, no other member could start any maintenance.
-func (w *Worker) unlessStuck(ctx context.Context, report pace.ProgressFunc,
-	work func(context.Context, pace.ProgressFunc) error,
-) error {
+// takeUnlessStuck is like take, but gives up if it makes no progress while the commits of the database fail. A backup
+// needs a commit, so it would wait as long as the disk is full. Meanwhile, no other member could start any maintenance.
+func (w *Worker) takeUnlessStuck(
+	ctx context.Context, settings maintenance.BackupSettings, reason string, report pace.ProgressFunc,
+) (*backup.Manifest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var advanced atomic.Bool
 	var stuck error
@@ -31,7 +33,7 @@ func (w *Worker) unlessStuck(ctx context.Context, report pace.ProgressFunc,
 			}
 		}
 	})
-	err := work(ctx, func(phase string, done, total int64) {
+	m, err := w.take(ctx, settings, reason, func(phase string, done, total int64) {
 		advanced.Store(true)
 		if report != nil {
 			report(phase, done, total)
@@ -39,7 +41,7 @@ func (w *Worker) unlessStuck(ctx context.Context, report pace.ProgressFunc,
 	})
 	cancel(nil)
 	if watching.Wait(); err != nil && stuck != nil {
-		return stuck
+		return nil, stuck
 	}
-	return err
+	return m, err
 }

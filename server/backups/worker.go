@@ -172,10 +172,7 @@ func (w *Worker) Run(ctx context.Context, task *schedulepb.Task, report pace.Pro
 	var m *backup.Manifest
 	settings, err := maintenance.ParseBackup(task.Parameters)
 	if err == nil {
-		err = w.unlessStuck(ctx, report, func(ctx context.Context, report pace.ProgressFunc) (err error) {
-			m, err = w.take(ctx, settings, task.Reason, report)
-			return err
-		})
+		m, err = w.takeUnlessStuck(ctx, settings, task.Reason, report)
 	}
 	if err != nil {
 		if w.cfg.Observer.Failed != nil {

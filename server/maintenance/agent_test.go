@@ -228,10 +228,11 @@ func TestAgentGivesUpItsFirstReport(t *testing.T) {
 	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, _ *Agent) {
 		f.set(func(*schedulepb.State) { f.cut = true })
 		f.begin(&schedulepb.Task{Member: 1})
-		time.Sleep(2 * DefaultTiming(time.Second).Abandon)
+		time.Sleep(2 * DefaultTiming(time.Second).Abandon) // longer than the agent repeats its report
 		f.set(func(*schedulepb.State) { f.cut = false })
-		time.Sleep(time.Minute)
-		if expectOutcomes(t, f, "interrupted: "+errSilenced.Error()); w.runs != 0 {
+		time.Sleep(time.Minute) // an agent that had not given up would start the worker meanwhile
+		expectOutcomes(t, f, "interrupted: "+errSilenced.Error())
+		if w.runs != 0 {
 			t.Errorf("the worker has run %d times", w.runs)
 		}
 	})

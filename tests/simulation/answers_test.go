@@ -64,7 +64,7 @@ func (r *run) expectAnswers(situation string, work func()) {
 					if err := writeAndRead(r.t.Context(), m); err != nil { // the member has its own timeout
 						r.t.Errorf("without any fault, %s has failed while %s: %v", m.Name, situation, err)
 					}
-					time.Sleep(2 * r.pace.heartbeat)
+					time.Sleep(2 * r.pace.heartbeat) // without a pause, virtual time might never advance
 				}
 			})
 		}

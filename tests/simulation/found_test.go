@@ -208,7 +208,7 @@ func TestRemovedDuringRebuild(t *testing.T) {
 		}))
 		for range 30 {
 			c.Put("k", strings.Repeat("x", 100<<10))
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) // so that the members commit, and release the start of their logs
 		}
 		m := c.Follower()
 		id := m.Server().ID()
@@ -218,7 +218,7 @@ func TestRemovedDuringRebuild(t *testing.T) {
 		}
 		c.NarrowLink(m, 100<<10)
 		m.Run()
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the transfer has begun, and takes about 30 s for these 3 MB
 		if _, err := c.Leader().Client().MemberRemove(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}

@@ -113,7 +113,7 @@ func (r *run) moveMachines(_, _ *cluster.Member) {
 	r.publish()
 	for _, m := range moving {
 		r.launch(m)
-		time.Sleep(r.upTo(50 * r.pace.heartbeat))
+		time.Sleep(r.upTo(50 * r.pace.heartbeat)) // it searches for the others while some are still off
 	}
 }
 

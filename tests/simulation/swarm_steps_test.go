@@ -128,7 +128,7 @@ func (r *run) reconnect(m *cluster.Member) {
 	r.note("%s loses its connections several times", m.Name)
 	r.c.Network().BreakEarly(m.Host, len(r.without(m))*oneOf(r.rng, 1, 1, 2))
 	r.loseMessages(m)
-	time.Sleep(2 * r.pace.heartbeat)
+	time.Sleep(2 * r.pace.heartbeat) // meanwhile, it dials again
 	r.c.Network().BreakEarly(m.Host, 0)
 }
 
