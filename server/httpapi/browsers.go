@@ -17,8 +17,8 @@ func (c Config) crossOrigin(next http.Handler) http.Handler {
 			h.Set("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE")
 			h.Set("Access-Control-Allow-Origin", origin)
 			h.Set("Access-Control-Allow-Headers", "accept, content-type, authorization")
-		} else if isForeignWebsocket(r) {
-			http.Error(w, "the pages of this site may not open websockets; to allow it, add its origin to --cors", http.StatusForbidden)
+		} else if isForeignCall(r) {
+			http.Error(w, "the pages of this site may not call the API; to allow it, add its origin to --cors", http.StatusForbidden)
 			return
 		}
 		if r.Method == http.MethodOptions {
@@ -39,12 +39,14 @@ func (c Config) allowedOrigin(r *http.Request) (string, bool) {
 	return origin, slices.Contains(c.Origins, origin)
 }
 
-// isForeignWebsocket reports whether a page of another site opens a websocket. Browsers do not check the CORS headers of websockets, so the
-// server has to refuse them. Clients other than browsers send no origin.
-func isForeignWebsocket(r *http.Request) bool {
+// isForeignCall reports whether a page of another site sends a request that can change data. Browsers send a plain POST
+// without asking, and only hide its response. They do not check the CORS headers of websockets at all. So the server
+// has to refuse both. Clients other than browsers send no origin.
+func isForeignCall(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
 	_, site, _ := strings.Cut(origin, "://")
-	return origin != "" && site != r.Host && strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
+	reads := slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, r.Method)
+	return origin != "" && site != r.Host && (!reads || strings.EqualFold(r.Header.Get("Upgrade"), "websocket"))
 }
 
 // misdirected is the response to a request for an unknown host name.

@@ -42,8 +42,8 @@ func TestOrigins(t *testing.T) {
 	}
 }
 
-// Browsers let any page open a websocket, so the server must refuse pages that may not call the API.
-func TestWebsocketOrigins(t *testing.T) {
+// Browsers let any page open a websocket or send a POST, so the server must refuse pages that may not call the API.
+func TestCallsOfPages(t *testing.T) {
 	some := []string{"http://a.example:80"}
 	for _, c := range []struct {
 		origins []string
@@ -57,15 +57,15 @@ func TestWebsocketOrigins(t *testing.T) {
 		{some, "http://evil.example", 403},
 		{some, "null", 403},
 	} {
-		request := httptest.NewRequest(http.MethodGet, "http://member/v3/watch", nil)
-		request.Header.Set("Upgrade", "websocket")
-		if c.origin != "" {
+		for method, upgrade := range map[string]string{http.MethodGet: "websocket", http.MethodPost: ""} {
+			request := httptest.NewRequest(method, "http://member/v3/watch", nil)
+			request.Header.Set("Upgrade", upgrade)
 			request.Header.Set("Origin", c.origin)
-		}
-		recorder := httptest.NewRecorder()
-		ClientHandler(Config{State: &fakeState{}, Origins: c.origins, Gateway: pathEcho}).ServeHTTP(recorder, request)
-		if recorder.Code != c.want {
-			t.Errorf("from %q, allowed %v: %d, want %d", c.origin, c.origins, recorder.Code, c.want)
+			recorder := httptest.NewRecorder()
+			ClientHandler(Config{State: &fakeState{}, Origins: c.origins, Gateway: pathEcho}).ServeHTTP(recorder, request)
+			if recorder.Code != c.want {
+				t.Errorf("%s from %q, allowed %v: %d, want %d", method, c.origin, c.origins, recorder.Code, c.want)
+			}
 		}
 	}
 }
