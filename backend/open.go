@@ -183,14 +183,18 @@ func boltOpen(path string, opts *bolt.Options) (*bolt.DB, error) {
 }
 
 // OpenCopy opens a copy of a member's database, for a tool that changes it. The memory map has a size of
-// at least mapBytes.
+// at least mapBytes, unless the address space is too small for that.
 //
 // walked is the result of File.Walk for this file. If it is nil, OpenCopy checks all pages itself.
 // Changes are synced only by DB.Sync. The caller must close the database with CloseBolt.
 func OpenCopy(path string, mapBytes int64, walked *Walk) (*bolt.DB, error) {
-	return openWritable(path, &bolt.Options{
+	db, err := openWritable(path, &bolt.Options{
 		NoFreelistSync: true, FreelistType: bolt.FreelistMapType, InitialMmapSize: int(min(mapBytes, MostBytes)), NoSync: true,
 	}, func(f *os.File) error { return boltfile.ListFree(f, walked, true) })
+	if errors.Is(err, syscall.ENOMEM) && mapBytes > 0 {
+		return OpenCopy(path, 0, nil)
+	}
+	return db, err
 }
 
 // prepare creates missing buckets and returns a sharedTx with the state of the file.

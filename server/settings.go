@@ -110,7 +110,7 @@ func (c settings) database(disk Disk, o *observers.Set) backend.Config {
 		Logger:           o.Logger,
 		BatchInterval:    c.BackendBatchInterval,
 		BatchLimit:       c.BackendBatchLimit,
-		InitialMmapBytes: initialMmapBytes(c.QuotaBackendBytes),
+		InitialMmapBytes: initialMmapBytes(disk, c.QuotaBackendBytes),
 		FreelistArray:    c.BackendFreelistArray,
 		NoSync:           c.UnsafeNoFsync || disk.NoSync,
 		Mlock:            c.MemoryMlock,
@@ -125,8 +125,8 @@ func (c settings) database(disk Disk, o *observers.Set) backend.Config {
 // outgrows the map, bbolt must map it again, which blocks until all readers are done.
 const defaultMmapBytes = 10 << 30
 
-func initialMmapBytes(quotaBytes int64) int64 {
-	return max(defaultMmapBytes, quotaBytes+quotaBytes/10)
+func initialMmapBytes(disk Disk, quotaBytes int64) int64 {
+	return max(cmp.Or(disk.LeastMapBytes, defaultMmapBytes), quotaBytes+quotaBytes/10)
 }
 
 // orNever returns d, or the longest duration if d is 0. In the configuration, 0 means never, but in rpc.Options it means the default.

@@ -133,6 +133,7 @@ func (m *Machine) Start(ctx context.Context, cfg *config.Config, o server.Option
 	o.Disk = server.Disk{
 		FS: m.disk, BeforeCommit: m.disk.beforeCommit, FreeBytes: m.disk.freeBytes, NoSync: m.disk.cache == nil,
 		LogSegmentBytes: cmp.Or(m.options.SegmentBytes, logSegmentBytes),
+		LeastMapBytes:   3 << 30, // enough for the default quota
 	}
 	if sent := o.Sent; m.disk.cache.audited() {
 		o.Sent = func(messages []*raftpb.Message) {

@@ -15,6 +15,9 @@ type Disk struct {
 	NoSync bool
 	// LogSegmentBytes is the size of the log's segments, which are allocated in advance. 0 means 64 MB, as in etcd.
 	LogSegmentBytes int64
+	// LeastMapBytes is the address space that the database needs even with a small quota. 0 means 10 GiB, as in etcd,
+	// which is too much for members that share a process with a limit.
+	LeastMapBytes int64
 }
 
 // Free returns the free space, in bytes, in the file system of dir.
