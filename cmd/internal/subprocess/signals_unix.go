@@ -4,16 +4,19 @@ package subprocess
 
 import (
 	"errors"
+	"runtime"
 	"syscall"
 	"time"
 )
 
 // signal sends a signal to the process and its children. It is not an error if the process has already ended.
 func (p *Process) signal(s syscall.Signal) error {
-	if err := syscall.Kill(-p.PID(), s); !errors.Is(err, syscall.ESRCH) {
-		return err
+	err := syscall.Kill(-p.PID(), s)
+	// macOS answers EPERM if all processes of the group have ended, but one has not been waited for yet.
+	if errors.Is(err, syscall.ESRCH) || runtime.GOOS == "darwin" && errors.Is(err, syscall.EPERM) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // Terminate makes the process stop gracefully. SIGCONT follows because a paused process does not handle SIGTERM.

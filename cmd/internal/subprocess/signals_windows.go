@@ -3,7 +3,9 @@ package subprocess
 import (
 	"errors"
 	"os"
+	"runtime"
 	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/windows"
 )
@@ -61,6 +63,19 @@ func (p *Process) WasKilled() bool { return p.cmd.ProcessState.ExitCode() == kil
 
 // Detached returns the attributes of a process that outlives this one and its terminal. It gets a hidden console,
 // because without one, each of its children would open a window.
+//
+// An SSH server ends the job object of a login with all its processes. So the process leaves the job if that is
+// allowed. Otherwise, asking for it would make the start fail.
 func Detached() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP | windows.CREATE_NO_WINDOW}
+	attributes := &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP | windows.CREATE_NO_WINDOW}
+	var limits windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION
+	var pinner runtime.Pinner // the call takes the address as a number, so limits must not be on a stack that moves
+	pinner.Pin(&limits)
+	defer pinner.Unpin()
+	err := windows.QueryInformationJobObject(0, windows.JobObjectExtendedLimitInformation, // 0 is the own job
+		uintptr(unsafe.Pointer(&limits)), uint32(unsafe.Sizeof(limits)), nil)
+	if err == nil && limits.BasicLimitInformation.LimitFlags&windows.JOB_OBJECT_LIMIT_BREAKAWAY_OK != 0 {
+		attributes.CreationFlags |= windows.CREATE_BREAKAWAY_FROM_JOB
+	}
+	return attributes
 }
