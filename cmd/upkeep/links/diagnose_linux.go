@@ -19,17 +19,18 @@ type request struct {
 }
 
 const (
-	// inodeAt is the offset of the inode in the response, at the end of the fixed part.
+	// inodeAt is the offset of the inode in the response, at the end of the fixed part. The user precedes it.
 	inodeAt  = unix.SizeofNlMsghdr + 68
+	stateAt  = unix.SizeofNlMsghdr + 1
 	noCookie = ^uint32(0)
 )
 
-// diagnose asks the kernel's socket diagnostics for the inode of a socket on loopback, given its ports. It returns ""
+// diagnose asks the kernel's socket diagnostics for a socket on loopback, given its ports. The result is empty
 // if there is no such socket or the kernel lacks the diagnostics.
-func diagnose(local, remote int) string {
+func diagnose(local, remote int) socket {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		return ""
+		return socket{}
 	}
 	defer unix.Close(fd)
 	loopback := [16]byte{127, 0, 0, 1}
@@ -43,15 +44,19 @@ func diagnose(local, remote int) string {
 	binary.BigEndian.PutUint16(ask.RemotePort[:], uint16(remote))
 	message, err := binary.Append(nil, binary.NativeEndian, ask)
 	if err != nil {
-		return ""
+		return socket{}
 	}
 	if err := unix.Sendto(fd, message, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
-		return ""
+		return socket{}
 	}
 	answer := make([]byte, 4096)
 	size, _, err := unix.Recvfrom(fd, answer, 0)
 	if err != nil || size < inodeAt+4 || binary.NativeEndian.Uint16(answer[4:]) != unix.SOCK_DIAG_BY_FAMILY {
-		return ""
+		return socket{}
 	}
-	return strconv.FormatUint(uint64(binary.NativeEndian.Uint32(answer[inodeAt:])), 10)
+	if answer[stateAt] == unix.BPF_TCP_LISTEN { // without such a connection, the kernel returns a listener on its port
+		return socket{}
+	}
+	number := func(at int) string { return strconv.FormatUint(uint64(binary.NativeEndian.Uint32(answer[at:])), 10) }
+	return socket{user: number(inodeAt - 4), inode: number(inodeAt)}
 }

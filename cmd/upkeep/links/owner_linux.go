@@ -7,20 +7,34 @@ import (
 	"strings"
 )
 
+// socket has the decimal IDs of a socket and of its user. Once a process has closed the socket, both may be "0".
+type socket struct{ user, inode string }
+
+// FromThisUser reports whether the other end of a connection on loopback belongs to the user of this process.
+func FromThisUser(c net.Conn) bool {
+	local, remote := c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr)
+	s := diagnose(local.Port, remote.Port)
+	if s.inode == "" {
+		s = inTable(local.Port, remote.Port)
+	}
+	// The ports identify a socket only together with the address that both lookups assume.
+	return local.IP.Equal(net.IPv4(127, 0, 0, 1)) && s.inode != "0" && s.user == fmt.Sprint(os.Geteuid())
+}
+
 // owner returns the name of the member whose process has the other end of the connection, or "" if it is not a member.
 func (n *Network) owner(c net.Conn) string {
 	inode := n.inodeOf(c.RemoteAddr().(*net.TCPAddr).Port, c.LocalAddr().(*net.TCPAddr).Port)
 	if inode == "" {
 		return ""
 	}
-	socket := "socket:[" + inode + "]"
+	target := "socket:[" + inode + "]"
 	for name, p := range n.running() {
 		fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p))
 		if err != nil {
 			continue
 		}
 		for _, fd := range fds {
-			if link, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p, fd.Name())); err == nil && link == socket {
+			if link, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", p, fd.Name())); err == nil && link == target {
 				return name
 			}
 		}
@@ -34,28 +48,28 @@ func (n *Network) owner(c net.Conn) string {
 // Some kernels do not support this request, and answer as if the socket did not exist. Until the request has succeeded
 // once, inodeOf therefore also reads the table.
 func (n *Network) inodeOf(local, remote int) string {
-	inode := diagnose(local, remote)
+	inode := diagnose(local, remote).inode
 	if inode != "" {
 		n.diagnosed.Store(true)
 	}
 	if n.diagnosed.Load() {
 		return inode
 	}
-	return inTable(local, remote)
+	return inTable(local, remote).inode
 }
 
-// inTable returns the inode of the socket according to /proc/net/tcp, or "" if the socket is not listed. The lines of
+// inTable returns a socket according to /proc/net/tcp. The result is empty if it is not listed. The lines of
 // that file have the format "number: local remote state queues timer retransmits uid timeout inode".
-func inTable(local, remote int) string {
+func inTable(local, remote int) socket {
 	table, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {
-		return ""
+		return socket{}
 	}
 	const loopback = "0100007F"
 	_, rest, _ := strings.Cut(string(table), fmt.Sprintf(" %s:%04X %s:%04X ", loopback, local, loopback, remote))
 	line, _, _ := strings.Cut(rest, "\n")
 	if f := strings.Fields(line); len(f) > 6 {
-		return f[6]
+		return socket{user: f[4], inode: f[6]}
 	}
-	return ""
+	return socket{}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -23,37 +24,41 @@ import (
 //	POST /local/banner      waits until the cluster serves clients
 //	POST /local/quit        ends the run; the connection closes once the members have stopped
 //
-// The URL of a cluster that outlasts a test ends with a secret. So other users cannot control the cluster, and a URL
-// from an earlier run never reaches another cluster that has got the same port. Requests from pages in a browser are
-// refused.
+// The URL ends with a secret. So other users cannot control the cluster, and a URL from an earlier run never reaches
+// another cluster that has got the same port. Requests from pages in a browser are refused.
 func (i *instance) serveControl() (err error) {
 	if i.api.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		return fmt.Errorf("control port: %w", err)
 	}
-	secret := ""
-	if i.w.dir != nil || !i.w.forProgram() {
-		secret = "/" + control.NewToken()
-	}
+	secret := "/" + control.NewToken()
 	i.url = i.api.url() + secret
 	if d := i.w.dir; d != nil {
 		if err := os.WriteFile(d.at(controlFile), []byte(i.url+"\n"), 0o600); err != nil {
 			return errors.Join(err, i.api.listener.Close())
 		}
 	}
-	routes := http.StripPrefix(secret, i.routes())
+	routes := i.routes()
 	i.api.serve(func(w http.ResponseWriter, r *http.Request) {
-		code, message := control.Refusal(r)
 		start := r.URL.Path[:min(len(secret), len(r.URL.Path))]
-		if code == 0 && subtle.ConstantTimeCompare([]byte(start), []byte(secret)) != 1 {
-			code, message = http.StatusUnauthorized, "this is not the control URL of the cluster at this port"
-		}
-		if code != 0 {
+		switch code, message := control.Refusal(r); {
+		case code != 0:
 			verbs.Refuse(w, &verbs.Error{Code: code, Message: message})
-			return
+		case subtle.ConstantTimeCompare([]byte(start), []byte(secret)) == 1:
+			http.StripPrefix(secret, routes).ServeHTTP(w, r)
+		case i.needsNoSecret(r):
+			routes.ServeHTTP(w, r)
+		default:
+			verbs.Refuse(w, &verbs.Error{Code: http.StatusUnauthorized,
+				Message: "this is not the control URL of the cluster at this port; use the whole URL, with its path"})
 		}
-		routes.ServeHTTP(w, r)
 	})
 	return nil
+}
+
+// needsNoSecret reports whether a request may come from the package for Python of release 0.5.0 or earlier, which
+// drops the path of the control URL. The system must confirm that the caller is the user who has started the cluster.
+func (i *instance) needsNoSecret(r *http.Request) bool {
+	return i.w.json && i.w.dir == nil && links.FromThisUser(connectionOf(r))
 }
 
 // description describes a running cluster to other processes.

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"sync"
@@ -18,8 +19,16 @@ func (s *httpServer) url() string { return "http://" + s.listener.Addr().String(
 
 func (s *httpServer) serve(handler http.HandlerFunc) {
 	s.server = &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: handler}
+	s.server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(ctx, connectionKey{}, c)
+	}
 	s.serving.Go(func() { _ = s.server.Serve(s.listener) }) // returns when stop closes the server
 }
+
+type connectionKey struct{}
+
+// connectionOf returns the connection on which an httpServer has received a request.
+func connectionOf(r *http.Request) net.Conn { return r.Context().Value(connectionKey{}).(net.Conn) }
 
 // stop closes the listener and all connections.
 func (s *httpServer) stop() {

@@ -56,7 +56,7 @@ class Cluster(Verbs):
             self.close()
             raise UpkeepError(f"{command[0]} has ended with status {self._process.returncode}; the reason is on standard error")
         addresses = json.loads(line)
-        self._control = urllib.parse.urlsplit(addresses["control"]).netloc
+        self._control = urllib.parse.urlsplit(addresses["control"])
         self.shared_endpoints: list[str] = addresses["endpoints"]
         """The addresses of the members themselves. They stay the same after reset."""
         self.tls: dict[str, str] | None = addresses.get("tls")
@@ -121,9 +121,9 @@ class Cluster(Verbs):
 
     def _request(self, method: str, path: str) -> dict[str, Any]:
         __tracebackhide__ = True  # pytest shows the line of the test instead
-        connection = http.client.HTTPConnection(self._control)  # unlike urllib, it ignores the settings for proxies
+        connection = http.client.HTTPConnection(self._control.netloc)  # unlike urllib, it uses no proxy
         try:
-            connection.request(method, path)
+            connection.request(method, self._control.path + path)
             response = connection.getresponse()
             answer: dict[str, Any] = json.load(response)
         except (OSError, http.client.HTTPException) as err:
