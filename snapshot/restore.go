@@ -61,6 +61,9 @@ type RestoreOptions struct {
 	InitialCluster string
 	// InitialClusterToken (default "etcd-cluster") makes the IDs of the cluster and its members unique.
 	InitialClusterToken string
+	// ClusterID, unless it is 0, replaces the ID that follows from the members and the token. A cluster that takes the
+	// place of another one needs its ID to continue its backups.
+	ClusterID uint64
 	// InitialAdvertisePeerURLs (default http://localhost:2380) must be the URLs of this member in InitialCluster.
 	InitialAdvertisePeerURLs []string
 	// SkipHashCheck accepts a file whose trailer, the hash at its end, is missing or wrong.
@@ -179,7 +182,7 @@ func (p *RestorePlan) planIdentity() error {
 	if err != nil {
 		return err
 	}
-	p.members, p.clusterID = members, clusterID
+	p.members, p.clusterID = members, cmp.Or(o.ClusterID, clusterID)
 	for _, m := range members {
 		if m.Name != o.Name {
 			continue

@@ -12,7 +12,7 @@ type Inheriting struct{ OS }
 func (i Inheriting) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	f, err := i.OS.OpenFile(name, flag, perm)
 	if err == nil && flag&os.O_CREATE != 0 {
-		inheritOwner(name)
+		InheritOwner(name)
 	}
 	return f, err
 }
@@ -25,7 +25,7 @@ func (i Inheriting) MkdirAll(name string, perm fs.FileMode) error {
 	_, missing := i.Stat(name)
 	err := i.OS.MkdirAll(name, perm)
 	if err == nil && missing != nil {
-		inheritOwner(name)
+		InheritOwner(name)
 	}
 	return err
 }

@@ -72,9 +72,9 @@ func changeOwner(dir, part string) error {
 	})
 }
 
-// inheritOwner gives a file or folder that root has just created to the owner of the directory that contains it. This
+// InheritOwner gives a file or folder that root has just created to the owner of the directory that contains it. This
 // is best effort, because root may lack the right to do so, as in a container.
-func inheritOwner(path string) {
+func InheritOwner(path string) {
 	if os.Geteuid() == 0 {
 		_ = changeOwner(filepath.Dir(path), filepath.Base(path))
 	}

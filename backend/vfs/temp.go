@@ -17,7 +17,7 @@ func CreateTemp(dir, pattern string) (*os.File, error) {
 		name := filepath.Join(dir, strings.Replace(pattern, "*", strconv.FormatUint(rand.Uint64(), 10), 1))
 		f, err := OpenShared(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 		if err == nil {
-			inheritOwner(name) // it may replace the database of another user
+			InheritOwner(name) // it may replace the database of another user
 		}
 		if !errors.Is(err, fs.ErrExist) {
 			return f, err

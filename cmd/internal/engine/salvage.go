@@ -11,51 +11,113 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/machine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
 // ErrMayLoseWrites means that the data of a stopped cluster is too incomplete to be sure of all acknowledged writes.
 var ErrMayLoseWrites = errors.New("the latest writes could be lost")
 
-// Salvage copies the newest data of a stopped cluster into the directory work. It returns the path of a database for
-// Restore, and the member that it comes from. The path is empty if no member has data. The members are only read.
+// Salvage creates the directories of founders from the newest data of a stopped cluster, and returns the name of the
+// member that has this data, or "" if none has any. The members are only read, and work is a directory for copies. The
+// founders keep the ID of the cluster, so that they can continue its backups.
 //
-// Among any majority, the newest log has all acknowledged writes. With force, Salvage also accepts fewer members, and
-// takes an older log if the newest one is unusable.
-func Salvage(ctx context.Context, members []Place, work string, force bool) (path string, from Place, err error) {
+// Among half of the voters, the newest log has all acknowledged writes. With force, Salvage also accepts fewer voters,
+// and takes an older log if the newest one is unusable.
+func Salvage(ctx context.Context, members, founders []Place, work string, force bool) (source string, err error) {
 	candidates, damage := newestFirst(members)
 	if len(candidates) == 0 {
-		return "", from, damage
+		return "", damage
 	}
-	if !force && 2*len(candidates) < len(members) {
-		err = fmt.Errorf("only %d of %d members have data, so %w", len(candidates), len(members), ErrMayLoseWrites)
-		return "", from, errors.Join(damage, err)
+	if !force && len(candidates) < len(members) {
+		if err := checkVoters(candidates); err != nil {
+			return "", errors.Join(damage, err)
+		}
 	}
 	for _, from := range candidates {
-		if path, err = applyLog(ctx, from, work); err == nil {
-			return path, from, detach(path, true)
+		path, err := applyLog(ctx, from.Place, work)
+		if err == nil {
+			if err = detach(path, true); err == nil {
+				o := snapshot.RestoreOptions{SnapshotPath: path, ClusterID: from.log.Metadata.GetClusterID()}
+				_, err = restoreFounders(ctx, o, founders)
+			}
+			return nameOf(from.Number), err
 		}
 		if ctx.Err() != nil {
-			return "", from, ctx.Err()
+			return "", ctx.Err()
 		}
 		if damage = errors.Join(damage, fmt.Errorf("copying %s: %w", from.DataDir, err)); !force {
-			return "", from, fmt.Errorf("%w; with the data of another member, %w", damage, ErrMayLoseWrites)
+			return "", fmt.Errorf("%w; with the data of another member, %w", damage, ErrMayLoseWrites)
 		}
 	}
-	return "", from, damage
+	return "", damage
+}
+
+// survivor is a stopped member whose log can be read.
+type survivor struct {
+	Place
+	log *wal.Recovered
+}
+
+// end returns the term and the index of the last entry.
+func (s survivor) end() []uint64 {
+	if n := len(s.log.Entries); n > 0 {
+		return []uint64{s.log.Entries[n-1].GetTerm(), s.log.Entries[n-1].GetIndex()}
+	}
+	return []uint64{s.log.Snapshot.GetTerm(), s.log.Snapshot.GetIndex()}
+}
+
+// checkVoters returns an error if a majority may have acknowledged a write without any of the survivors. The first
+// survivor has the newest log, which names the voters. If it does not show that a membership change is committed, the
+// voters before and after the change count.
+func checkVoters(survivors []survivor) (problem error) {
+	newest, voters := survivors[0].log, map[uint64]bool{}
+	for _, id := range newest.Snapshot.GetConfState().GetVoters() {
+		voters[id] = true
+	}
+	check := func() error {
+		present := 0
+		for _, s := range survivors {
+			if voters[s.log.Metadata.GetNodeID()] {
+				present++
+			}
+		}
+		if present > 0 && 2*present >= len(voters) {
+			return nil
+		}
+		return fmt.Errorf("only %d of %d voters have data, so %w", present, len(voters), ErrMayLoseWrites)
+	}
+	for _, e := range newest.Entries {
+		if !raftnode.ChangesMembership(e) {
+			continue
+		}
+		if e.GetIndex() > newest.HardState.GetCommit() {
+			problem = cmp.Or(problem, check())
+		}
+		switch change, err := raftnode.DecodeConfChange(e); {
+		case err != nil:
+			return fmt.Errorf("entry %d of %s: %w", e.GetIndex(), survivors[0].DataDir, err)
+		case change.GetType() == raftpb.ConfChangeAddNode:
+			voters[change.GetNodeId()] = true
+		case change.GetType() == raftpb.ConfChangeRemoveNode:
+			delete(voters, change.GetNodeId())
+		}
+	}
+	return cmp.Or(problem, check())
 }
 
 // newestFirst returns the members whose logs can be read, in the order in which raft prefers them as leaders.
-func newestFirst(members []Place) (readable []Place, damage error) {
-	ends := map[Place][]uint64{}
+func newestFirst(members []Place) (readable []survivor, damage error) {
 	for _, p := range members {
 		dir := filepath.Join(p.DataDir, "member", "wal")
 		if exists, err := wal.Exists(vfs.OS{}, dir); err == nil && !exists {
@@ -71,12 +133,9 @@ func newestFirst(members []Place) (readable []Place, damage error) {
 			damage = errors.Join(damage, fmt.Errorf("reading %s: %w", dir, err))
 			continue
 		}
-		readable, ends[p] = append(readable, p), []uint64{log.Snapshot.GetTerm(), log.Snapshot.GetIndex()}
-		if n := len(log.Entries); n > 0 {
-			ends[p] = []uint64{log.Entries[n-1].GetTerm(), log.Entries[n-1].GetIndex()}
-		}
+		readable = append(readable, survivor{p, log})
 	}
-	slices.SortStableFunc(readable, func(a, b Place) int { return slices.Compare(ends[b], ends[a]) })
+	slices.SortStableFunc(readable, func(a, b survivor) int { return slices.Compare(b.end(), a.end()) })
 	return readable, damage
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
-	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -173,24 +172,4 @@ func placesOf(members []*member) (places []Place) {
 		places = append(places, m.Place())
 	}
 	return places
-}
-
-// Restore creates the data directories of the founders of a cluster from a snapshot or a database, and returns their revision. Unless bump
-// is 0, it adds that number to the revision, and marks all earlier revisions as compacted.
-func Restore(ctx context.Context, path string, bump int64, founders []Place) (revision int64, err error) {
-	var initial []config.Member
-	for _, p := range founders {
-		initial = append(initial, config.Member{Name: nameOf(p.Number), PeerURLs: []string{p.PeerURL}})
-	}
-	for i, p := range founders {
-		result, err := snapshot.Restore(ctx, snapshot.RestoreOptions{
-			SnapshotPath: path, SkipHashCheck: true, BumpRevision: uint64(bump), MarkCompacted: bump > 0, //nolint:gosec // bump is not negative
-			Name: initial[i].Name, DataDir: p.DataDir, InitialCluster: config.FormatInitialCluster(initial), InitialAdvertisePeerURLs: initial[i].PeerURLs,
-		})
-		if err != nil {
-			return 0, fmt.Errorf("restoring %s: %w", initial[i].Name, err)
-		}
-		revision = result.Revision
-	}
-	return revision, nil
 }

@@ -32,6 +32,8 @@ const (
 // layout is what a run remembers for the next one.
 type layout struct {
 	localcluster.Plan
+	// HomePort is the base port to which the cluster returns, after a run for a program has found it taken.
+	HomePort     int    `json:"homePort,omitempty"`
 	ConsolePort  int    `json:"consolePort,omitempty"`
 	ConsoleToken string `json:"consoleToken,omitempty"`
 }
@@ -175,8 +177,23 @@ func (d *dataDir) isDeleted() bool {
 	return errors.Is(err, fs.ErrNotExist) || err == nil && ownErr == nil && !os.SameFile(own, found)
 }
 
+// keepOwner gives the files that a run as root has created to the owner of the directory.
+func (d *dataDir) keepOwner() {
+	paths, _ := memberDirs(d.path) // best effort, like the change itself
+	for _, pattern := range []string{
+		"tls", nextDir, previousDir, layoutFile, logName + "*", engine.RescuedFiles, ".gitignore",
+	} {
+		found, _ := vfs.Find(d.path, pattern)
+		paths = append(paths, found...)
+	}
+	for _, path := range paths {
+		vfs.InheritOwner(path)
+	}
+}
+
 func (d *dataDir) close() error {
 	if !d.isDeleted() {
+		d.keepOwner()
 		_ = os.Remove(d.at(controlFile)) // it does not count without the lock
 	}
 	return errors.Join(vfs.UnlockFile(d.file), d.file.Close())

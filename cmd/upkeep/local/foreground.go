@@ -69,9 +69,12 @@ func (o *options) runForUser(ctx context.Context, out *quietOutput, color bool, 
 }
 
 // awaitStart waits until the cluster serves clients. In the background, where nobody sees that members wait for one
-// that has exited, it gives up after a while.
+// that has exited, it gives up after a while, or at once if the command line asks for etcd.
 func (i *instance) awaitStart(ctx context.Context) error {
 	if exit := i.AwaitAll(ctx); exit != nil && i.w.mode == "start" {
+		if len(i.w.Programs) > 0 {
+			return exit
+		}
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, 2*i.w.patience, exit)
 		defer cancel()

@@ -16,7 +16,8 @@ import (
 )
 
 // Members store each other's addresses, and cannot change them without a majority. So a cluster that is forced, or gets
-// other ports or another size, is founded again from the newest data of its members:
+// other ports or another size, is founded again from the newest data of its members. So is one in which etcd replaces
+// Upkeep, because etcd cannot read every entry in the logs:
 //
 //  1. The new members are prepared in nextDir. Nothing else changes.
 //  2. Their layout is written to nextDir. From then on, the next run completes the change after a crash.
@@ -41,13 +42,12 @@ func (d *dataDir) prepareMembers(ctx context.Context, plan localcluster.Plan, fo
 	}
 	old, next := d.saved.Plan, d.saved
 	old.Dir, plan.Dir = d.path, d.at(nextDir)
-	path, from, err := engine.Salvage(ctx, old.Places(), d.at(nextDir, "work"), force)
+	source, err = engine.Salvage(ctx, old.Places(), plan.Places(), d.at(nextDir, "work"), force)
 	if errors.Is(err, engine.ErrMayLoseWrites) {
 		return "", fmt.Errorf("%w; to continue with the remaining data, add -- --force-new-cluster", err)
 	}
-	if err == nil && path != "" {
-		source = filepath.Base(from.DataDir)
-		_, err = engine.Restore(ctx, path, 0, plan.Places())
+	if err == nil && source != "" {
+		err = migrateForEtcd(ctx, plan)
 	}
 	if err != nil {
 		return "", err

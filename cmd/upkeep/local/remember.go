@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -21,7 +22,8 @@ func (o *options) after(last localcluster.Plan) (plan localcluster.Plan, moves b
 	keep(&plan.Like, last.Like, o.given["like"] || o.Like != "")
 	keep(&plan.Programs, last.Programs, o.given["etcd"])
 	keep(&plan.Flags, last.Flags, o.given["--"])
-	if o.force || plan.Members != len(last.Specs()) || plan.BasePort != last.BasePort || plan.TLS != last.TLS {
+	if o.force || plan.Members != len(last.Specs()) || plan.BasePort != last.BasePort || plan.TLS != last.TLS ||
+		gainsEtcd(last, plan) {
 		return plan, true
 	}
 	plan.Members, plan.Added, plan.Removed = last.Members, last.Added, last.Removed
@@ -55,10 +57,15 @@ func (w *workspace) useDataDir(ctx context.Context, notes io.Writer) error {
 			return fmt.Errorf("%s holds a cluster; to replace it, add --fresh to --from", w.Dir)
 		}
 		c.Plan, moves = w.after(w.dir.saved.Plan)
+		keep(&c.BasePort, cmp.Or(w.dir.saved.HomePort, c.BasePort), w.given["base-port"])
 		c.Patience = w.patience
 	}
-	if err := w.checkPlan(); err != nil {
+	home := c.BasePort
+	if err := w.checkPlan(ctx); err != nil {
 		return err
+	}
+	if w.dir.saved.HomePort = 0; c.Continues && c.BasePort != home {
+		w.dir.saved.HomePort = home
 	}
 	if c.Continues && c.BasePort != w.dir.saved.BasePort { // a program may have got other ports
 		c.Members, c.Added, c.Removed, moves = len(c.Specs()), 0, nil, true

@@ -13,7 +13,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
+	"github.com/upkeep-kv/upkeep/snapshot/backup/s3"
 )
 
 // gcPercent makes garbage collections rarer than by default, because the heap of a test is small, and the command
@@ -42,6 +44,9 @@ func (o *options) withWorkspace(ctx context.Context, notes io.Writer, run func(*
 	if err := w.prepare(ctx, notes); err != nil {
 		return err
 	}
+	if w.dir != nil {
+		w.dir.keepOwner() // this process may be killed
+	}
 	return run(w)
 }
 
@@ -67,7 +72,7 @@ func (w *workspace) prepare(ctx context.Context, notes io.Writer) (err error) {
 	if w.dir != nil && !w.Virtual {
 		err = w.useDataDir(ctx, notes)
 	} else {
-		err = w.useTempDir()
+		err = w.useTempDir(ctx)
 	}
 	if err == nil && w.config.TLS {
 		_, err = w.config.Certificates().Client()
@@ -90,7 +95,7 @@ func (w *workspace) setEngine() (err error) {
 	return followExplorer(s)
 }
 
-func (w *workspace) useTempDir() error {
+func (w *workspace) useTempDir(ctx context.Context) error {
 	create := tempDir
 	if w.Virtual {
 		debug.SetGCPercent(gcPercent)
@@ -102,11 +107,11 @@ func (w *workspace) useTempDir() error {
 	}
 	w.atEnd(remove)
 	w.config.Dir, w.config.Disposable = dir, true
-	return w.checkPlan()
+	return w.checkPlan(ctx)
 }
 
 // checkPlan returns an error if the members cannot start. For a program, it chooses free ports.
-func (w *workspace) checkPlan() error {
+func (w *workspace) checkPlan(ctx context.Context) error {
 	c := &w.config
 	c.Environ = memberEnv(os.Environ(), len(c.Specs()))
 	if c.Continues && !w.given["--"] && len(c.Flags) > 0 {
@@ -128,6 +133,9 @@ func (w *workspace) checkPlan() error {
 		}
 		l.Close()
 	}
+	if err := w.checkFounding(ctx); err != nil {
+		return err
+	}
 	switch free := w.forProgram() && !w.given["base-port"]; {
 	case c.Virtual && free:
 		c.BasePort = 0
@@ -135,9 +143,40 @@ func (w *workspace) checkPlan() error {
 	case !free:
 		return c.CheckPorts()
 	case !c.Continues || c.CheckPorts() != nil:
+		if c.Continues { // an earlier run may have moved the members already
+			if c.BasePort = w.dir.saved.BasePort; c.CheckPorts() == nil {
+				return nil
+			}
+		}
 		release, err := c.ChoosePorts()
 		w.atEnd(func() error { release(); return nil })
 		return err
+	}
+	return nil
+}
+
+// checkFounding finds the reasons why new processes would not serve clients, before --fresh deletes the old data.
+func (w *workspace) checkFounding(ctx context.Context) error {
+	if w.config.Continues || w.Virtual {
+		return nil
+	}
+	if w.fresh && !w.noConsole && !w.forProgram() {
+		page, err := openConsoleServer(w.consolePort, nil)
+		if page.stop(); err != nil {
+			return err
+		}
+	}
+	flags, err := w.config.Parse(1, w.config.Environ)
+	if err != nil || flags.Upkeep.BackupTo == "" {
+		return err
+	}
+	used, err := engine.HasBackups(ctx, flags.Upkeep.BackupTo, s3.Open)
+	if err != nil {
+		return fmt.Errorf("--upkeep-backup-to: %w", err)
+	}
+	if used {
+		return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster, and a new one needs a location of "+
+			"its own; move them away, or choose another location; nothing was changed", flags.Upkeep.BackupTo)
 	}
 	return nil
 }

@@ -117,7 +117,7 @@ func TestNewMembersKeepTheData(t *testing.T) {
 	d.run("upkeep local start --tls --base-port "+basePort(t)+"; ctl get k; ctl get k --rev 2",
 		"the data of m[23]", "A cluster of 3", "k\nnew", "k\nold")
 	d.run("upkeep local kill 1 2; upkeep local wipe 1 2; upkeep local stop")
-	d.exits(1, "upkeep local start --members 2", "unchanged: only 1 of 3 members have data", "--force-new-cluster")
+	d.exits(1, "upkeep local start --members 2", "unchanged: only 1 of 3 voters have data", "--force-new-cluster")
 	d.run("upkeep local start -- --force-new-cluster; ctl get k; ctl member list | grep -c started", "k\nnew\n3\n")
 	d.run("upkeep local stop; upkeep local start --members 1; ctl get k; upkeep local stop", "A cluster of 1", "k\nnew")
 

@@ -1,0 +1,39 @@
+package local
+
+import (
+	"os"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
+)
+
+func needsRoot(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can act for another user")
+	}
+}
+
+func TestControlNeedsItsSecret(t *testing.T) {
+	d := newDeveloper(t)
+	proc.Needs(t, "curl")
+	const ask, refused = `curl -s --noproxy "*" ${UPKEEP_CONTROL%/*}/status`, "not the control URL"
+	d.run("upkeep local exec --virtual --members 1 -- sh -c '"+ask+"'", refused)
+
+	d.environ = append(d.environ, "UPKEEP_CONTROL="+run(t, "--virtual", "--members=1").Control)
+	t.Cleanup(func() { d.environ = d.environ[:len(d.environ)-1] })
+	d.run(ask, "m1") // as earlier packages for Python do
+	needsRoot(t)
+	d.run("setpriv --reuid=65534 "+ask, refused)
+}
+
+func TestRootLeavesFilesToTheOwner(t *testing.T) {
+	needsRoot(t)
+	newDeveloper(t).run(`upkeep local start --members 1 --base-port $port; upkeep local stop; chown -R 65534 upkeep-local
+		upkeep local start --members 2 --tls; upkeep local add; upkeep local stop
+		echo "of root: $(find upkeep-local -user 0)."`, `of root: \.`)
+}
+
+func TestLimitedAddressSpace(t *testing.T) {
+	newDeveloper(t).run(`ulimit -v $((20 << 20)); upkeep local exec --virtual -- sh -ec '
+		upkeepctl put k v; upkeep local snapshot; upkeep local restore; upkeepctl defrag; upkeepctl get k'`, "k\nv")
+}
