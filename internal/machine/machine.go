@@ -6,7 +6,7 @@
 //	m.SlowDisk(time.Second)
 //	err = m.Kill(nil) // loses the writes that were not synced
 //
-// Machines work in virtual and in real time. The virtual members of package engine and those of package tests/cluster are machines.
+// Machines work in virtual and in real time. The virtual members of package fleet are machines.
 package machine
 
 import (

@@ -11,27 +11,27 @@ func engineMutations() []mutation {
 		tests:   []suite{{"cmd/internal/engine", "TestLeaseExpiresOnProcess"}},
 	}, {
 		what:    "processes: commands fail once a test has enabled authentication",
-		file:    dir + "relay.go",
-		old:     "\t\tr.observer.root.learn(request)\n",
+		file:    "cmd/internal/relay/relay.go",
+		old:     "\t\tr.Fleet.Root.Learn(request)\n",
 		mutated: "",
 		tests:   []suite{{"cmd/internal/engine", "TestCommandsLogInOnProcess"}},
 	}, {
 		what:    "processes: a command without the password of root names another cause",
-		file:    dir + "root.go",
+		file:    "internal/fleet/root.go",
 		old:     "\tu.refusals.Add(1)\n",
 		mutated: "",
 		tests:   []suite{{"cmd/internal/engine", "TestCommandsLogInOnProcess"}},
 	}, {
 		what:    "prompt: a change of the members waits for one that is stopped",
-		file:    dir + "membership.go",
+		file:    "internal/fleet/membership.go",
 		old:     "hopeless := absent > 0 &&",
 		mutated: "hopeless := absent < 0 &&",
 		tests:   []suite{{"cmd/internal/engine", "TestHopelessChange"}},
 	}, {
 		what:    "prompt: restore deletes the data before it checks the snapshot",
 		file:    dir + "snapshots.go",
-		old:     "\tif err == nil {\n\t\tpath, err = c.renameSnapshot(",
-		mutated: "\tif err = nil; err == nil {\n\t\tpath, err = c.renameSnapshot(",
+		old:     "\tif err == nil {\n\t\tpath, err = c.files.renameSnapshot(",
+		mutated: "\tif err = nil; err == nil {\n\t\tpath, err = c.files.renameSnapshot(",
 		tests:   []suite{{"cmd/internal/engine", "TestDamagedSnapshotLeavesTheCluster"}},
 	}}
 }

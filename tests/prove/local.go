@@ -22,8 +22,8 @@ func localMutations() []mutation {
 		tests:   []suite{{"cmd/upkeep/local", "TestNextRun"}},
 	}, {
 		what:    "local cluster: check trusts the requests that it has seen",
-		file:    "cmd/internal/engine/expect.go",
-		old:     "c.compareExpected(ctx, \"a request or an expiry\")",
+		file:    "cmd/internal/history/test.go",
+		old:     "t.Compare(ctx, \"a request or an expiry\")",
 		mutated: "",
 		tests:   []suite{{"cmd/internal/engine", "TestCheckReadsTheStore"}},
 	}, {

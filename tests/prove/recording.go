@@ -18,8 +18,8 @@ func recordingMutations() []mutation {
 		tests:   []suite{{"cmd/internal/engine", "TestForgottenEvents"}},
 	}, {
 		what:    "messages: a dropped message arrives",
-		file:    "cmd/internal/engine/post.go",
-		old:     "	p.mu.pending = slices.DeleteFunc(p.mu.pending, func(other *parcel) bool { return other == m })\n",
+		file:    "internal/fleet/messages.go",
+		old:     "	p.mu.pending = slices.DeleteFunc(p.mu.pending, func(other *Message) bool { return other == m })\n",
 		mutated: "",
 		tests:   []suite{{"cmd/internal/engine", "TestMessagesAreLostAndLate"}},
 	}, {

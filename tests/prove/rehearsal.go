@@ -11,13 +11,13 @@ func rehearsalMutations() []mutation {
 	}, {
 		what:    "rehearsal: expect misses a restore",
 		file:    "cmd/internal/engine/snapshots.go",
-		old:     `c.compareExpected(ctx, "a restore")`,
+		old:     `c.test.Compare(ctx, "a restore")`,
 		mutated: ``,
 		tests:   []suite{{"cmd/internal/engine", "TestRestore"}},
 	}, {
 		what:    "rehearsal: a gap leaves the watchers connected",
 		file:    "cmd/internal/engine/disturb.go",
-		old:     `o.breakWatches(ctx, faults.Gap)`,
+		old:     `d.breakWatches(ctx, faults.Gap)`,
 		mutated: ``,
 		tests:   []suite{{"cmd/internal/engine", "TestScheduledGap"}},
 	}, {

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
 )
@@ -49,7 +50,7 @@ func TestClockStandsWhileContenderWaits(t *testing.T) {
 				t.Fatal(err)
 			}
 			waiting := contend(t, connectTo(t, c, 2), method, newLease(t, client))
-			await(t.Context(), time.Minute, func() bool { return count(t, client, "q/") != 1 })
+			vclock.Await(t.Context(), time.Minute, func() bool { return count(t, client, "q/") != 1 })
 			for range 20 {
 				put(t, client, "k")
 				must(client.Delete(request(t), "k"))
@@ -74,14 +75,14 @@ func TestWaitingContenderEnds(t *testing.T) {
 		client := connectTo(t, c, 1)
 		put(t, client, "q/holder")
 		waiting := contend(t, dial(t, strings.Split(do(t, c, "client a"), ",")[1]), "Lock", newLease(t, client))
-		await(t.Context(), time.Minute, func() bool { return count(t, client, "q/") == 2 })
+		vclock.Await(t.Context(), time.Minute, func() bool { return count(t, client, "q/") == 2 })
 		do(t, c, "advance 1s")
 		do(t, c, line)
 		if err := <-waiting; err == nil {
 			t.Errorf("after %s, the contender has got the lock", line)
 		}
-		await(t.Context(), time.Minute, func() bool {
-			return c.changes.Listeners() == 0
+		vclock.Await(t.Context(), time.Minute, func() bool {
+			return c.test.Changes.Listeners() == 0
 		})
 		before := *status(t, c).Time
 		put(t, client, "k")
@@ -127,7 +128,7 @@ func TestLostRenewalsTakeNoTime(t *testing.T) {
 		}
 		must(stream.Recv())
 	}
-	if passed := status(t, c).Time.Sub(before); passed >= waitingCallTime {
+	if passed := status(t, c).Time.Sub(before); passed >= 100*time.Millisecond {
 		t.Errorf("%v passed", passed)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/clientpath"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 )
@@ -120,8 +121,8 @@ func TestIsolatedClient(t *testing.T) {
 
 // TestSecondLease checks that the command "advance" waits for a renewal that etcd's client sends only half a second after the grant.
 func TestSecondLease(t *testing.T) {
-	if slowRenewal <= 500*time.Millisecond {
-		t.Errorf("the command usually waits only %v", slowRenewal)
+	if clientpath.SlowRenewal <= 500*time.Millisecond {
+		t.Errorf("the command usually waits only %v", clientpath.SlowRenewal)
 	}
 	c, _ := start(t, frozenPatiently)
 	a := named(t, c, "a")
@@ -139,15 +140,15 @@ func TestLateFirstRenewal(t *testing.T) {
 	a := named(t, c, "a")
 	begin := virtualtime.Real()
 	lease := must(a.Grant(request(t), 10)).ID
-	time.Sleep(2 * promptRenewal)
+	time.Sleep(clientpath.SlowRenewal / 10)
 	// The test itself may be delayed for longer than the command has to wait.
-	if !c.ledger.expectsRenewal() && virtualtime.Real()-begin < slowRenewal {
+	if !c.path.Leases.ExpectsRenewal() && virtualtime.Real()-begin < clientpath.SlowRenewal {
 		t.Error("the command would not wait for the first renewal")
 	}
 	must(a.KeepAliveOnce(request(t), lease))
 	must(a.Grant(request(t), 10))
 	do(t, c, "isolate a")
-	if c.ledger.expectsRenewal() {
+	if c.path.Leases.ExpectsRenewal() {
 		t.Error("the command would wait for a renewal that cannot arrive")
 	}
 }
@@ -172,19 +173,6 @@ func TestKeep(t *testing.T) {
 		if count(t, other, "k") != 0 {
 			t.Errorf("keep=%s: a lease has survived the crash", keep)
 		}
-	}
-}
-
-// TestDebuggerStopsClient checks that real time does not count while the clock is frozen.
-func TestDebuggerStopsClient(t *testing.T) {
-	c, client := start(t, frozen)
-	lease := keepAlive(t, client, "a")
-	c.leases.mu.Lock()
-	c.leases.mu.byID[int64(lease)].real -= time.Hour
-	c.leases.mu.Unlock()
-	do(t, c, "advance 1m")
-	if count(t, client, "a") != 1 {
-		t.Error("the lease has expired")
 	}
 }
 

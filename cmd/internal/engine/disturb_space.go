@@ -6,12 +6,12 @@ import (
 	"slices"
 	"sync"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	etcdpb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/internal/history"
-	"github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
 // scheduledSpace is the state of the fault "full". The files do not grow: the engine raises NOSPACE whenever a member
@@ -45,7 +45,7 @@ func (s *scheduledSpace) needsAlarm(a faults.Access) bool {
 func (s *scheduledSpace) showIn(response any, member string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	status, _ := response.(*etcdserverpb.StatusResponse)
+	status, _ := response.(*pb.StatusResponse)
 	if status == nil || !slices.Contains(s.state.Full, member) {
 		return
 	}
@@ -57,27 +57,28 @@ func (s *scheduledSpace) showIn(response any, member string) {
 }
 
 // fill makes all members count as full.
-func (c *Cluster) fill() {
+func (d *disturber) fill() {
 	filled := diagnosis.Fact{Kind: diagnosis.Filled}
-	for _, m := range c.running() {
-		filled.Members = append(filled.Members, m.name)
+	for _, m := range d.fleet.Running() {
+		filled.Members = append(filled.Members, m.Name)
 	}
-	c.timeline.Note(history.ByCluster, "every member is full until it is compacted and defragmented")
-	c.traffic.Add(filled)
-	c.space.follow(filled)
+	d.test.Timeline.Note(history.ByCluster, "every member is full until it is compacted and defragmented")
+	d.test.Traffic.Add(filled)
+	d.space.follow(filled)
 }
 
 // raiseNoSpace raises NOSPACE, unless an alarm is already raised. It returns the function that undoes this.
-func (c *Cluster) raiseNoSpace(ctx context.Context) (lower func()) {
-	leader := c.agreedLeader(ctx)
-	if leader == nil || len(leader.glance(ctx).Alarms) > 0 {
+func (d *disturber) raiseNoSpace(ctx context.Context) (lower func()) {
+	leader := d.fleet.AgreedLeader(ctx)
+	if leader == nil || len(leader.Glance(ctx).Alarms) > 0 {
 		return func() {}
 	}
-	set := func(action pb.AlarmRequest_AlarmAction) {
-		request := &pb.AlarmRequest{Action: action, MemberID: leader.glance(ctx).ID, Alarm: pb.AlarmType_NOSPACE}
-		_, _ = pb.NewMaintenanceClient(c.client().ActiveConnection()).Alarm(ctx, request) // see disturbances
-		_ = c.settle(ctx)
-	}
-	set(pb.AlarmRequest_ACTIVATE)
-	return func() { set(pb.AlarmRequest_DEACTIVATE) }
+	_ = d.fleet.Operator().RaiseAlarm(ctx, leader, etcdpb.AlarmType_NOSPACE) // see disturbance
+	return func() { _ = d.fleet.Operator().Disarm(ctx) }
+}
+
+// Answered implements clientpath.Disturber.
+func (d *disturber) Answered(outcome diagnosis.Fact, response any) {
+	d.space.follow(outcome)
+	d.space.showIn(response, outcome.Member)
 }

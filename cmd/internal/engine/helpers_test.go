@@ -38,7 +38,7 @@ func connect(t *testing.T, c *Cluster) *clientv3.Client {
 // connectTo returns a client of one member.
 func connectTo(t *testing.T, c *Cluster, member int) *clientv3.Client {
 	t.Helper()
-	return dial(t, c.clientURL(nameOf(member)).Host)
+	return dial(t, c.clientURL(member).Host)
 }
 
 // dialTimeout also limits the wait for the first renewal of a lease, which is 5 s otherwise.

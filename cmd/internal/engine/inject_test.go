@@ -11,6 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 )
 
 func TestFaultsOfRequests(t *testing.T) {
@@ -65,7 +67,7 @@ func TestHangingRequest(t *testing.T) {
 		_, err := client.Put(request(t), "hangs", "")
 		failed <- err
 	}()
-	await(t.Context(), time.Minute, func() bool { return strings.Contains(do(t, c, "timeline"), `put hangs="" -> no answer yet`) })
+	vclock.Await(t.Context(), time.Minute, func() bool { return strings.Contains(do(t, c, "timeline"), `put hangs="" -> no answer yet`) })
 	if passed := status(t, c).Time.Sub(before); passed > time.Millisecond {
 		t.Errorf("%v passed for requests that hang", passed)
 	}

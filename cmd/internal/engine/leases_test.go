@@ -12,6 +12,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // keepAlive writes a key with a lease that the client keeps alive, and returns once the first renewal has been answered.
@@ -32,18 +34,6 @@ func keepAlive(t *testing.T, client *clientv3.Client, key string) clientv3.Lease
 	return lease.ID
 }
 
-// connections returns the number of connections through which a lease was used.
-func (l *leases) connections(id clientv3.LeaseID) (n int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, c := range l.mu.conns {
-		if c.used[int64(id)] {
-			n++
-		}
-	}
-	return n
-}
-
 // TestClientEndsAfterKill kills a member and then ends one of its clients, before the client has renewed its lease through another member.
 // This lease must expire. The leases of the member's other clients must survive.
 func TestClientEndsAfterKill(t *testing.T) {
@@ -51,8 +41,9 @@ func TestClientEndsAfterKill(t *testing.T) {
 	for round := range 12 {
 		stays, ends := connect(t, c), connect(t, c)
 		for key, client := range map[string]*clientv3.Client{"stays": stays, "ends": ends} {
-			for lease := keepAlive(t, client, key); c.leases.connections(lease) < 3; {
-				put(t, client, key, clientv3.WithLease(lease)) // each put goes to another member
+			lease := clientv3.WithLease(keepAlive(t, client, key))
+			for used := map[uint64]bool{}; len(used) < 3; { // each put goes to another member
+				used[must(client.Put(request(t), key, "", lease)).Header.MemberId] = true
 			}
 		}
 		victim := round%3 + 1
@@ -89,41 +80,60 @@ func TestClientMovesAfterKill(t *testing.T) {
 	}
 }
 
-// TestLeaseSurvivesAbsentMember makes one member unreachable for the others. A client must keep its lease, whichever member it renews it with.
-func TestLeaseSurvivesAbsentMember(t *testing.T) {
-	c, _ := start(t, frozen)
-	for _, fault := range [][]string{
-		{"cut 1"}, {"pause 1"}, {"cut 2"}, {"pause 2"}, {"slow-link 1 2 400ms", "slow-link 1 3 400ms"},
+// TestLeaseDuringOutage checks that a lease with a TTL of 10 s survives only if its client could have renewed it.
+func TestLeaseDuringOutage(t *testing.T) {
+	for steps, want := range map[string]int64{
+		"cut 3; advance 20s":                   1,
+		"cut 2; advance 5s":                    1,
+		"cut 2; advance 20s":                   0,
+		"pause 3; advance 20s; resume 3":       1,
+		"pause 2; advance 20s; resume 2":       0,
+		"kill 1; advance 20s":                  1,
+		"kill 1; kill 3; advance 2s; start 1":  1,
+		"kill 1; kill 3; advance 20s; start 1": 0,
+		"slow-link 1 2 400ms; advance 20s":     1,
+		"defrag member=2 by=5s; advance 6s":    1,
+		"defrag member=2 by=20s; advance 21s":  0,
+		"isolate a; advance 5s":                1,
+		"disconnect a; advance 5s":             1,
+		"restart 2":                            1,
 	} {
-		for member := 1; member <= 3; member++ {
-			do(t, c, "reset")
+		t.Run(steps, func(t *testing.T) {
+			c, _ := start(t, func(s *Settings) { frozenPatiently(s); s.LikeEtcd = true })
 			do(t, c, "lead 1")
-			client := connectTo(t, c, member)
+			client := dial(t, strings.Split(do(t, c, "client a"), ",")[1])
 			keepAlive(t, client, "kept")
-			for _, line := range fault {
+			for line := range strings.SplitSeq(steps+"; heal; advance 30s", "; ") {
 				do(t, c, line)
 			}
-			do(t, c, "advance 40s")
-			do(t, c, "heal")
-			if count(t, connectTo(t, c, 3), "kept") != 1 {
-				t.Errorf("%s: a client of m%d has lost its lease", fault, member)
+			if got := count(t, connectTo(t, c, 2), "kept"); got != want {
+				t.Errorf("%d keys, want %d\n%s", got, want, do(t, c, "timeline"))
 			}
-			client.Close()
-		}
+		})
 	}
 }
 
-func TestRenewerIsReachable(t *testing.T) {
-	c, _ := start(t, frozen)
-	for _, step := range [][2]string{{"lead 1", "m1"}, {"cut 1", "m2 m3"}, {"pause 2", "m3"}, {"kill 3", "m1"}} {
-		do(t, c, step[0])
-		for range 20 {
-			var name string
-			c.bubble.Run(func() { name = c.renewer().name })
-			if !strings.Contains(step[1], name) {
-				t.Fatalf("after %s, leases are renewed through %s", step[0], name)
-			}
-		}
+func TestRenewalNeedsPermission(t *testing.T) {
+	c, admin := start(t, func(s *Settings) { s.Speed, s.Configure = 0, func(c *config.Config) { c.BcryptCost = 4 } })
+	ctx := request(t)
+	for _, user := range []string{"root", "app"} {
+		must(admin.UserAdd(ctx, user, "x"))
+		must(admin.UserGrantRole(ctx, user, "root"))
+	}
+	must(admin.AuthEnable(ctx))
+	login := func(user string) *clientv3.Client {
+		cfg := clientv3.Config{Endpoints: c.Endpoints(), Username: user, Password: "x", DialTimeout: dialTimeout}
+		client := must(clientv3.New(cfg))
+		t.Cleanup(func() { client.Close() })
+		return client
+	}
+	keepAlive(t, login("app"), "kept")
+	if do(t, c, "advance 1m"); count(t, login("root"), "kept") != 1 {
+		t.Error("the lease has expired")
+	}
+	must(login("root").UserRevokeRole(ctx, "app", "root"))
+	if do(t, c, "advance 1m"); count(t, login("root"), "kept") != 0 {
+		t.Error("the lease was renewed for a user who may not renew it")
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -73,9 +74,9 @@ func TestStatusCommitsAllMembersLikeEtcd(t *testing.T) {
 		must(connectTo(t, c, member+1).Get(request(t), "k")) // until it has applied the put
 	}
 	must(client.Status(request(t), c.Endpoints()[0]))
-	for _, m := range c.members() {
-		if file := must(os.ReadFile(m.machine.DatabaseFile())); !bytes.Contains(file, bytes.Repeat([]byte("x"), 1<<10)) {
-			t.Errorf("%s has not committed the put", m.name)
+	for _, m := range c.fleet.All() {
+		if file := must(os.ReadFile(m.Machine.DatabaseFile())); !bytes.Contains(file, bytes.Repeat([]byte("x"), 1<<10)) {
+			t.Errorf("%s has not committed the put", m.Name)
 		}
 	}
 }
@@ -190,7 +191,7 @@ func TestSlowDownloadTakesNoTime(t *testing.T) {
 	putMegabytes(t, client, 4)
 	before := *status(t, c).Time
 	must(must(pb.NewMaintenanceClient(client.ActiveConnection()).Snapshot(request(t), &pb.SnapshotRequest{})).Recv())
-	await(t.Context(), time.Minute, func() (rests bool) {
+	vclock.Await(t.Context(), time.Minute, func() (rests bool) {
 		_, _ = c.command(t.Context(), func(context.Context) (string, error) { rests = c.bubble.Calls.Need(time.Now()) == 0; return "", nil })
 		return rests
 	})

@@ -2,93 +2,46 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 )
 
-func (c *Cluster) start(ctx context.Context, m *member, _ verbs.Command) (string, error) {
-	return c.startWithin(ctx, m, func() time.Duration { return c.patience })
+func startMember(ctx context.Context, f *fleet.Fleet, m *fleet.Member, _ verbs.Command) (string, error) {
+	return startWithin(ctx, m, func() time.Duration { return f.Patience })
 }
 
 // startWithin starts a member, and then calls limit to learn how long to wait until it serves clients.
-func (c *Cluster) startWithin(ctx context.Context, m *member, limit func() time.Duration) (string, error) {
-	if m.runs() {
-		return "", verbs.Conflict("%s is already running", m.name)
+func startWithin(ctx context.Context, m *fleet.Member, limit func() time.Duration) (string, error) {
+	if m.Runs() {
+		return "", verbs.Conflict("%s is already running", m.Name)
 	}
-	if err := c.launch(m); err != nil {
-		return "", verbs.Conflict("%s does not start: %v", m.name, err)
+	if err := m.Start(); err != nil {
+		return "", verbs.Conflict("%s does not start: %v", m.Name, err)
 	}
 	patience := limit()
 	if patience == 0 {
-		return "starting " + m.name, m.exitError()
+		return "starting " + m.Name, m.ExitError()
 	}
-	if err := c.waitFor(ctx, patience, "", m.hasStarted); err != nil {
-		return m.name + " is running, but does not serve clients because it has no quorum", ctx.Err()
+	if err := fleet.WaitFor(ctx, patience, "", m.HasStarted); err != nil {
+		return m.Name + " is running, but does not serve clients because it has no quorum", ctx.Err()
 	}
-	return m.name + " serves clients", m.exitError()
+	return m.Name + " serves clients", m.ExitError()
 }
 
-// launch starts a member that is not running.
-func (c *Cluster) launch(m *member) error {
-	if err := m.Start(); err != nil {
-		return err
-	}
-	m.closeClient() // it may have tried to connect while the member was stopped
-	m.launched = true
-	c.setDown(m, false)
-	return nil
-}
-
-// hasStarted reports whether a member that was launched serves clients or has exited.
-func (m *member) hasStarted() bool {
-	state, _ := m.State()
-	return state != Starting
-}
-
-// exitError returns an error with the reason if the member has exited.
-func (m *member) exitError() error {
-	if state, why := m.State(); state == Exited {
-		return verbs.Conflict("%s has exited: %v", m.name, why)
-	}
-	return nil
-}
-
-// end ends a member with its method Stop or Kill, unless it has not been launched.
-func (c *Cluster) end(m *member, how func() error) error {
-	c.setDown(m, true)
-	m.closeClient()
-	if !m.launched {
-		return nil
-	}
-	m.launched = false
-	m.blockedUntil.Store(0)
-	c.injector.Unblock(m.name)
-	defer m.paused.Store(false)
-	return how()
-}
-
-// killAll ends all members.
-func (c *Cluster) killAll() (err error) {
-	for _, m := range c.members() {
-		err = errors.Join(err, c.end(m, m.Kill))
-	}
-	return err
-}
-
-func (c *Cluster) stop(_ context.Context, m *member, _ verbs.Command) (string, error) {
-	if err := c.mustRun(m); err != nil {
+func stop(_ context.Context, _ *fleet.Fleet, m *fleet.Member, _ verbs.Command) (string, error) {
+	if err := m.MustRun(); err != nil {
 		return "", err
 	}
-	return m.name + " has stopped", c.end(m, m.Stop)
+	return m.Name + " has stopped", m.Stop()
 }
 
-func (c *Cluster) restart(ctx context.Context, m *member, command verbs.Command) (string, error) {
-	if m.runs() {
-		if said, err := c.perform(ctx, verbs.Command{Verb: "stop", Member: m.number}); err != nil {
+func restart(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
+	if m, err := memberOf(c.fleet, command.Member); err == nil && m.Runs() {
+		if said, err := c.perform(ctx, verbs.Command{Verb: "stop", Member: m.Number}); err != nil {
 			return said, err
 		}
 	}
@@ -96,102 +49,66 @@ func (c *Cluster) restart(ctx context.Context, m *member, command verbs.Command)
 	return c.perform(ctx, command)
 }
 
-func (c *Cluster) kill(_ context.Context, m *member, _ verbs.Command) (string, error) {
-	if !m.runs() {
-		return "", verbs.Conflict("%s is already stopped", m.name)
+func kill(_ context.Context, _ *fleet.Fleet, m *fleet.Member, _ verbs.Command) (string, error) {
+	if !m.Runs() {
+		return "", verbs.Conflict("%s is already stopped", m.Name)
 	}
-	return m.name + " was killed", c.end(m, m.Kill)
+	return m.Name + " was killed", m.Kill()
 }
 
-func (c *Cluster) pause(_ context.Context, m *member, _ verbs.Command) (string, error) {
-	if err := c.mustRun(m); err != nil {
+func pause(_ context.Context, _ *fleet.Fleet, m *fleet.Member, _ verbs.Command) (string, error) {
+	return m.Name + " is paused", m.Pause()
+}
+
+func resume(_ context.Context, _ *fleet.Fleet, m *fleet.Member, _ verbs.Command) (string, error) {
+	return m.Name + " continues", m.Resume()
+}
+
+func wipe(_ context.Context, f *fleet.Fleet, m *fleet.Member, _ verbs.Command) (string, error) {
+	if m.Runs() {
+		return "", verbs.Conflict("%s is running; stop or kill it first", m.Name)
+	}
+	f.Spoiled = true
+	return "the data of " + m.Name + " was deleted", os.RemoveAll(m.Place().DataDir)
+}
+
+func damage(_ context.Context, f *fleet.Fleet, m *fleet.Member, _ verbs.Command) (string, error) {
+	if _, err := os.Stat(m.Machine.DatabaseFile()); err != nil {
+		return "", verbs.Conflict("%s has no database: %v", m.Name, err)
+	}
+	f.Spoiled = true
+	offset, err := m.Machine.DamageAnyValue()
+	return fmt.Sprintf("a bit was flipped in the database of %s, at offset %d", m.Name, offset), err
+}
+
+func cut(_ context.Context, f *fleet.Fleet, m *fleet.Member, _ verbs.Command) (string, error) {
+	if m.IsCut() {
+		return "", verbs.Conflict("%s is already cut off", m.Name)
+	}
+	f.SetCut(m, true)
+	return m.Name + " is cut off from the others", nil
+}
+
+func join(_ context.Context, f *fleet.Fleet, m *fleet.Member, _ verbs.Command) (string, error) {
+	if !m.IsCut() {
+		return "", verbs.Conflict("%s is not cut off", m.Name)
+	}
+	f.SetCut(m, false)
+	return m.Name + " is connected to the others again", nil
+}
+
+func slowLink(_ context.Context, f *fleet.Fleet, m *fleet.Member, command verbs.Command) (string, error) {
+	other, err := peerOf(f, m, command.To)
+	if err != nil {
 		return "", err
 	}
-	if err := m.Pause(); err != nil {
-		return "", err
-	}
-	m.paused.Store(true)
-	return m.name + " is paused", nil
+	f.Runner.Slow(m.Name, other.Name, command.By)
+	return fmt.Sprintf("messages between %s and %s take %v", m.Name, other.Name, command.By), nil
 }
 
-func (c *Cluster) resume(_ context.Context, m *member, _ verbs.Command) (string, error) {
-	if !m.paused.Load() {
-		return "", verbs.Conflict("%s is not paused", m.name)
+func narrowLink(_ context.Context, f *fleet.Fleet, m *fleet.Member, command verbs.Command) (string, error) {
+	if f.Runner.Limit(m.Name, command.Rate); command.Rate == 0 {
+		return "the links of " + m.Name + " have no limit", nil
 	}
-	m.paused.Store(false)
-	return m.name + " continues", m.Resume()
-}
-
-func (c *Cluster) wipe(_ context.Context, m *member, _ verbs.Command) (string, error) {
-	if m.runs() {
-		return "", verbs.Conflict("%s is running; stop or kill it first", m.name)
-	}
-	c.spoiled = true
-	return "the data of " + m.name + " was deleted", os.RemoveAll(m.DataDir())
-}
-
-func (c *Cluster) cut(_ context.Context, m *member, _ verbs.Command) (string, error) {
-	if m.cut.Load() {
-		return "", verbs.Conflict("%s is already cut off", m.name)
-	}
-	m.cut.Store(true)
-	c.applyCuts()
-	return m.name + " is cut off from the others", nil
-}
-
-func (c *Cluster) join(_ context.Context, m *member, _ verbs.Command) (string, error) {
-	if !m.cut.Load() {
-		return "", verbs.Conflict("%s is not cut off", m.name)
-	}
-	m.cut.Store(false)
-	c.applyCuts()
-	return m.name + " is connected to the others again", nil
-}
-
-func (c *Cluster) heal(context.Context, verbs.Command) (string, error) {
-	c.healNetwork()
-	return "the network has no faults", nil
-}
-
-func (c *Cluster) healNetwork() {
-	c.injector.Heal()
-	for _, p := range c.programs() {
-		p.isolated.Store(false)
-		p.disconnected.Store(false)
-		c.network.Load().Rejoin(p.host)
-	}
-	c.healMembers()
-}
-
-// healMembers ends the faults of the network between the members.
-func (c *Cluster) healMembers() {
-	members := c.members()
-	for i, m := range members {
-		m.cut.Store(false)
-		c.runner.Limit(m.name, 0)
-		for _, other := range members[:i] {
-			c.runner.Slow(m.name, other.name, 0)
-		}
-	}
-	c.applyCuts()
-}
-
-// applyCuts tells the runner which members are cut off.
-func (c *Cluster) applyCuts() {
-	var names []string
-	for _, m := range c.members() {
-		if m.cut.Load() {
-			names = append(names, m.name)
-		}
-	}
-	c.runner.Isolate(names...)
-}
-
-func (c *Cluster) damage(_ context.Context, m *member, _ verbs.Command) (string, error) {
-	if _, err := os.Stat(m.machine.DatabaseFile()); err != nil {
-		return "", verbs.Conflict("%s has no database: %v", m.name, err)
-	}
-	c.spoiled = true
-	offset, err := m.machine.DamageAnyValue()
-	return fmt.Sprintf("a bit was flipped in the database of %s, at offset %d", m.name, offset), err
+	return fmt.Sprintf("each link of %s carries %d bytes per second", m.Name, command.Rate), nil
 }

@@ -18,14 +18,14 @@ var notInFileName = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
 
 const longestFileName = 100
 
-// savePage writes the recording as a page that plays without a cluster, and returns its path. It never replaces a file, because tests in
-// several processes may have the same name.
-func (c *Cluster) savePage(title string) (path string, err error) {
+// savePage writes the recording as a page that plays without a cluster, and returns its path. It never replaces a file,
+// because tests in several processes may have the same name.
+func savePage(c *Cluster, title string) (path string, err error) {
 	var file struct {
 		*Recording
 		Note string `json:"note"`
 	}
-	recorded, encode := c.recorded(0, c.recording.Keep)
+	recorded, encode := c.recorded(0, c.messages.Recorder.Keep)
 	encode()
 	file.Recording, file.Note, recorded.Clock = recorded, title, "held"
 	data, err := json.Marshal(map[string]any{"recording": file})
@@ -39,7 +39,7 @@ func (c *Cluster) savePage(title string) (path string, err error) {
 	name = cmp.Or(name[max(0, len(name)-longestFileName):], "recording")
 	for n, suffix := 2, ""; ; n, suffix = n+1, fmt.Sprint("-", n) {
 		path = filepath.Join(c.settings.RecordDir, name+suffix+".html")
-		out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644) //nolint:gosec // another user may collect the results of CI
+		out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644) //nolint:gosec // CI collects it
 		if errors.Is(err, fs.ErrExist) {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -54,7 +55,7 @@ func TestStep(t *testing.T) {
 	before := *status(t, c).Time
 	done := startPut(t, c, 1, "a")
 	p := newPlayer(t)
-	await(t.Context(), time.Minute, func() bool { return len(p.messages(c, "append")) == 2 })
+	vclock.Await(t.Context(), time.Minute, func() bool { return len(p.messages(c, "append")) == 2 })
 	if isDone(done, 300*time.Millisecond) {
 		t.Error("a write has succeeded while time was held")
 	}

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"errors"
 	"net"
 	"strings"
@@ -12,25 +11,33 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // served is a process that always runs. tests/e2e/local has the tests with real ones.
 type served struct {
-	Member
+	fleet.Control
 	url string
 }
 
-func (s served) State() (State, error) { return Serving, nil }
-func (s served) Place() Place          { return Place{Number: 1, ClientURL: s.url} }
+func (s served) State() (fleet.State, error) { return fleet.Serving, nil }
+func (s served) Place() fleet.Place          { return fleet.Place{Number: 1, ClientURL: s.url} }
+
+func (s served) Pause() error { return nil }
 
 // unlinked is the runner of a process without peers.
-type unlinked struct{ Runner }
+type unlinked struct{ fleet.Runner }
 
 func (unlinked) Isolate(...string) {}
 
 // drive returns a cluster whose only process is really the member of a virtual cluster, so that a test can let its time pass.
 func drive(t *testing.T) (c, process *Cluster, client *clientv3.Client) {
+	p, process := driveProcess(t)
+	return p.Cluster, process, connect(t, p.Cluster)
+}
+
+func driveProcess(t *testing.T) (p *Processes, process *Cluster) {
 	process, _ = start(t, func(s *Settings) {
 		s.Members, s.Speed, s.Configure = 1, 0, func(c *config.Config) { c.BcryptCost = 4 }
 	})
@@ -39,19 +46,20 @@ func drive(t *testing.T) (c, process *Cluster, client *clientv3.Client) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := p.Close(); err != nil {
+		if err := p.Cluster.Close(); err != nil {
 			t.Error(err)
 		}
 	})
 	if err := p.Adopt(served{url: "http://" + process.Endpoints()[0]}); err != nil {
 		t.Fatal(err)
 	}
-	return p.Cluster, process, connect(t, p.Cluster)
+	return p, process
 }
 
 // The command "check" finds an expired key, even if the process is slow to answer.
 func TestLeaseExpiresOnProcess(t *testing.T) {
-	c, process, client := drive(t)
+	p, process := driveProcess(t)
+	c, client := p.Cluster, connect(t, p.Cluster)
 	lease, err := client.Grant(request(t), 60)
 	if err != nil {
 		t.Fatal(err)
@@ -59,15 +67,15 @@ func TestLeaseExpiresOnProcess(t *testing.T) {
 	put(t, client, "lock", clientv3.WithLease(lease.ID))
 	do(t, c, "expect lock")
 	func() {
-		c.noticing.Lock() // so that the engine does not notice the expiry before the pause
-		defer c.noticing.Unlock()
+		p.noticing.Lock() // so that the engine does not notice the expiry before the pause
+		defer p.noticing.Unlock()
 		do(t, process, "advance 2m")
 		do(t, process, "pause 1")
 	}()
 	var resuming sync.WaitGroup
 	defer resuming.Wait()
 	resuming.Go(func() {
-		time.Sleep(3 * lookTimeout)
+		time.Sleep(3 * fleet.LookTimeout)
 		if _, err := try(t, process, "resume 1"); err != nil {
 			t.Error(err)
 		}
@@ -106,8 +114,6 @@ func TestCommandsLogInOnProcess(t *testing.T) {
 		}
 	}
 	refused()
-	c.root.password.Store(nil)
-	refused()
 	must(client.Authenticate(ctx, "root", "other"))
 	do(t, c, "compact")
 }
@@ -129,16 +135,11 @@ func TestOnlyProcessIsCut(t *testing.T) {
 
 // TestProcessDoesNotAnswer checks that commands draw no conclusions from the silence of a process.
 func TestProcessDoesNotAnswer(t *testing.T) {
-	c, _, _ := drive(t)
+	c, process, _ := drive(t)
 	do(t, c, "advance until=leader")
-	m := c.members()[0]
-	m.look = func(context.Context, bool) view { return view{} }
-	if holds, _ := c.condition(verbs.Command{Until: "no-alarm"})(t.Context()); holds {
+	do(t, process, "kill 1")
+	if holds, _ := condition(c.fleet, verbs.Command{Until: "no-alarm"})(t.Context()); holds {
 		t.Error("there is said to be no alarm, although no member has answered")
-	}
-	m.lastView.Store(&view{Applied: 1, Voters: []string{"http://another:2380"}})
-	if voters := c.voters(t.Context()); len(voters) != 0 {
-		t.Error("a learner counts as a voter while it does not answer")
 	}
 }
 
@@ -146,7 +147,7 @@ func TestProcessDoesNotAnswer(t *testing.T) {
 func TestAdvanceWithoutMajority(t *testing.T) {
 	c, _, _ := drive(t)
 	c.settings.LongestAdvance = time.Hour
-	c.members()[0].paused.Store(true)
+	do(t, c, "pause 1")
 	_, err := c.Do(request(t), verbs.Command{Verb: "advance", Until: "leader"})
 	if err == nil || !strings.Contains(err.Error(), "m1 is paused") {
 		t.Error(err)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/internal/recording"
 )
 
@@ -26,8 +26,8 @@ type Recording struct {
 	First   int              `json:"first"`
 	Last    int              `json:"last"`
 	Members []recordedMember `json:"members"`
-	// Events are the events after the requested one. If some of them were already dropped, Events begins with events that restore the state
-	// of all members.
+	// Events are the events after the requested one. If some of them were already dropped, Events begins with events
+	// that restore the state of all members.
 	Events []map[string]any `json:"events"`
 }
 
@@ -60,28 +60,30 @@ func (c *Cluster) Recording(ctx context.Context, after int) (*Recording, error) 
 	}
 }
 
-// record starts the recording if it has not started yet. It starts when it is read, or when virtual time is held for the first time.
+// record starts the recording if it has not started yet. It starts when it is read, or when virtual time is held for
+// the first time.
 func (c *Cluster) record() {
-	if c.recording.Start() {
-		c.post.show()
+	if c.messages.Recorder.Start() {
+		c.messages.Show()
 	}
 }
 
-// recorded returns the recording without its events, and a function that adds at most limit of them. The driver must not call that function,
-// because it takes too long.
+// recorded returns the recording without its events, and a function that adds at most limit of them. The driver must
+// not call that function, because it takes too long.
 func (c *Cluster) recorded(after, limit int) (out *Recording, encode func()) {
 	clock := strconv.FormatFloat(c.bubble.Speed(), 'g', -1, 64)
 	if c.bubble.Held() {
 		clock = "held"
 	}
 	c.record()
-	excerpt := c.recording.After(after, limit)
+	excerpt := c.messages.Recorder.After(after, limit)
 	out = &Recording{
-		Time: recording.Milliseconds(excerpt.Time), Clock: clock, Delay: recording.Milliseconds(c.post.delay()),
-		Election: recording.Milliseconds(time.Duration(c.election.Load())), First: excerpt.First, Last: excerpt.Last, Members: []recordedMember{},
+		Time: recording.Milliseconds(excerpt.Time), Clock: clock, Delay: recording.Milliseconds(c.messages.Delay()),
+		Election: recording.Milliseconds(c.flags.Load().ElectionTimeout),
+		First:    excerpt.First, Last: excerpt.Last, Members: []recordedMember{},
 	}
 	for _, number := range excerpt.Members {
-		out.Members = append(out.Members, recordedMember{number, nameOf(number)})
+		out.Members = append(out.Members, recordedMember{number, fleet.NameOf(number)})
 	}
 	return out, func() { out.Events = excerpt.Events() }
 }

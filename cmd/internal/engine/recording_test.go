@@ -244,11 +244,11 @@ func TestRecordingIsTrue(t *testing.T) {
 // that has received all events.
 func TestForgottenEvents(t *testing.T) {
 	c, _ := start(t, frozen)
-	c.recording.Keep = 2000
+	c.messages.Recorder.Keep = 2000
 	seesAll := newPlayer(t)
 	seesAll.read(c)
 	const extra = 9 // a member that exists only in the recording
-	step := func(e raftnode.Event) { c.recording.Observe(extra, e) }
+	step := func(e raftnode.Event) { c.messages.Recorder.Observe(extra, e) }
 	step(raftnode.Event{Kind: raftnode.Started, Node: extra})
 	step(raftnode.Event{Kind: raftnode.Replaced})
 	rng := rand.New(rand.NewPCG(1, 1))

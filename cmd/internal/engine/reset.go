@@ -1,44 +1,38 @@
 package engine
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"sync"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
-
+	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
+	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 )
 
 // ErrUnconfirmed is the answer to the first of the two commands that delete the data of a user.
 var ErrUnconfirmed = verbs.Conflict("to confirm, enter it again within a minute")
 
 // reset prepares the cluster for the next test. Usually, it only empties the running members, because starting new ones
-// takes longer. It starts a new cluster if it has a source of data, if members have lost data, if the membership has changed, if a
-// database has become too large, if a defragmentation blocks a member, or if emptying the members fails.
-func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, error) {
+// takes longer. It starts a new cluster if it has a source of data, if members have lost data, if the membership has
+// changed, if a database has become too large, if a defragmentation blocks a member, or if emptying the members fails.
+func reset(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
 	if c.settings.KeepsData && time.Since(c.resetAsked) > time.Minute {
 		c.resetAsked = time.Now()
 		return "", fmt.Errorf("reset deletes all data of the cluster in %s; %w", c.settings.DataDir, ErrUnconfirmed)
 	}
 	c.resetAsked = time.Time{}
 	c.bubble.SetSpeed(c.settings.Speed)
-	// Only a user looks at the messages. For a program, delayed messages would hold up watch events while the clock is frozen.
-	c.post.reset(!command.FromProgram)
-	c.removePrograms()
-	c.injector.Heal()
-	c.ledger.clear()
-	c.leases.forget()
+	// Only a user looks at the messages. For a program, delayed messages would hold up watch events while the clock is
+	// frozen.
+	c.messages.Reset(!command.FromProgram)
+	c.path.Reset()
 	c.roles.Forget()
-	c.forgetSnapshots()
-	unfit := c.settings.From != "" || c.spoiled || slices.ContainsFunc(c.members(), (*member).blocked)
-	if unfit || c.tooLarge(ctx) || !c.kind.repair(ctx) || c.empty(ctx) != nil || c.tooLarge(ctx) {
+	c.files.forgetSnapshots()
+	unfit := c.settings.From != "" || c.fleet.Spoiled || slices.ContainsFunc(c.fleet.All(), (*fleet.Member).Blocked)
+	if unfit || tooLarge(c, ctx) || empty(c, ctx) != nil || tooLarge(c, ctx) {
 		if err := c.found(ctx); err != nil {
 			return "", err
 		}
@@ -49,13 +43,13 @@ func (c *Cluster) reset(ctx context.Context, command verbs.Command) (string, err
 	return "the cluster is empty", nil
 }
 
-// tooLarge reports whether a database has grown so much that the next test might exceed the quota. The size lacks the latest writes until
-// they are committed.
-func (c *Cluster) tooLarge(ctx context.Context) bool {
+// tooLarge reports whether a database has grown so much that the next test might exceed the quota. The size lacks the
+// latest writes until they are committed.
+func tooLarge(c *Cluster, ctx context.Context) bool {
 	const largest = 64 << 20
-	for _, m := range c.running() {
-		c.showSizes(ctx, m.name)
-		if v := m.view(ctx); v.Size > largest || v.Quota > 0 && v.Size > v.Quota/2 {
+	for _, m := range c.fleet.Running() {
+		c.showSizes(ctx, m.Name)
+		if size, quota := m.View(ctx).Size, c.flags.Load().QuotaBackendBytes; size > largest || quota > 0 && size > quota/2 {
 			return true
 		}
 	}
@@ -63,168 +57,62 @@ func (c *Cluster) tooLarge(ctx context.Context) bool {
 }
 
 // empty removes all faults and deletes everything in the store.
-func (c *Cluster) empty(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, longestChange)
+func empty(c *Cluster, ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, fleet.LongestChange)
 	defer cancel()
-	for _, m := range c.members() {
-		if m.paused.Swap(false) {
-			if err := m.Resume(); err != nil {
-				return err
-			}
-		}
-	}
-	c.healNetwork()
-	if err := c.launchAll(ctx); err != nil {
+	if err := c.fleet.Repair(ctx); err != nil {
 		return err
 	}
-	client := c.client()
-	if _, err := client.AlarmDisarm(ctx, &clientv3.AlarmMember{}); err != nil {
-		return err
-	}
-	if err := removeUsers(ctx, client); err != nil {
-		return err
-	}
-	if err := revokeLeases(ctx, client); err != nil {
-		return err
-	}
-	deleted, err := client.Delete(ctx, "\x00", clientv3.WithFromKey())
-	if err != nil {
-		return err
-	}
-	c.timeline.Emptied.Store(deleted.Header.Revision)
-	// Until the compaction is complete, the sizes lack the latest writes, and the next test cannot use their pages.
-	_, err = client.Compact(ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
-	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
-		return err
-	}
-	return c.settle(ctx)
-}
-
-// launchAll starts the members that are stopped, and waits until all members serve clients and follow a leader.
-func (c *Cluster) launchAll(ctx context.Context) error {
-	members := c.members()
-	errs := make([]error, len(members))
-	// A member that started first would ask for votes before the others listen, and then wait for another election timeout.
-	var starts sync.WaitGroup
-	for i, m := range members {
-		if !m.runs() {
-			starts.Go(func() {
-				if err := c.launch(m); err != nil {
-					errs[i] = fmt.Errorf("starting %s: %w", m.name, err)
-				}
-			})
-		}
-	}
-	starts.Wait()
-	if err := cmp.Or(errs...); err != nil {
-		return err
-	}
-	for _, m := range members {
-		if err := cmp.Or(c.waitFor(ctx, longestChange, m.name+" does not serve clients", m.hasStarted), m.exitError()); err != nil {
-			return err
-		}
-	}
-	if _, err := c.leader(ctx); !errors.Is(err, errNoPassword) {
-		return err
-	}
-	return nil // a process serves clients only once it has a leader
-}
-
-func removeUsers(ctx context.Context, client *clientv3.Client) error {
-	status, err := client.AuthStatus(ctx)
-	if err != nil {
-		return err
-	}
-	if status.Enabled {
-		if _, err := client.AuthDisable(ctx); err != nil {
-			return err
-		}
-	}
-	users, err := client.UserList(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range users.Users {
-		if _, err := client.UserDelete(ctx, name); err != nil {
-			return err
-		}
-	}
-	roles, err := client.RoleList(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range roles.Roles {
-		if _, err := client.RoleDelete(ctx, name); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func revokeLeases(ctx context.Context, client *clientv3.Client) error {
-	leases, err := client.Leases(ctx)
-	if err != nil {
-		return err
-	}
-	var revoked sync.WaitGroup
-	for _, lease := range leases.Leases {
-		revoked.Go(func() { _, _ = client.Revoke(ctx, lease.ID) }) // fails if the lease has just expired
-	}
-	revoked.Wait()
-	return nil
-}
-
-// replace ends all members, and starts a new cluster on the same ports. If prepare is not nil, it is called before the start, and may fill the
-// data directories of the founders. The faults of clients remain. If replace fails, the next reset tries again.
-func (c *Cluster) replace(ctx context.Context, prepare func(founders []*member) error) error {
-	c.spoiled = true
-	defer c.holdArrivals()()
-	_ = c.killAll() // an error concerns files that are about to be deleted
-	founders, err := c.runner.Found()
-	if err != nil {
-		return err
-	}
-	for number := len(founders) + 1; number <= c.lastNumber; number++ {
-		c.closePort(nameOf(number))
-	}
-	if err := c.adoptOnly(founders); err != nil {
-		return err
-	}
-	c.healMembers()
-	for _, p := range c.programs() {
-		if p.isolated.Load() {
-			c.network.Load().Isolate(p.host) // the network may be new
-		}
-	}
-	if prepare != nil {
-		err = prepare(c.members())
-	}
-	if err == nil {
-		err = c.launchAll(ctx)
-	}
-	c.spoiled = err != nil
+	revision, err := c.fleet.Operator().Empty(ctx)
+	c.test.Timeline.Emptied.Store(revision)
 	return err
 }
 
-// adoptOnly replaces the list of members.
-func (c *Cluster) adoptOnly(founders []Member) error {
-	c.noticing.Lock() // noticeExpiries needs a member
-	defer c.noticing.Unlock()
-	c.lastNumber = 0
-	c.current.Store(new([]*member))
-	for _, founder := range founders {
-		if _, err := c.adopt(founder); err != nil {
-			return err
-		}
-	}
-	return nil
+// found starts a new cluster, with the data of Settings.From if there are any.
+func (c *Cluster) found(ctx context.Context) error {
+	c.founded = time.Now()
+	_, err := c.replace(ctx, c.settings.From, 0)
+	return err
 }
 
-// removeOldData deletes the data of replaced members in the background, because this can take longer than the rest of the reset on a busy disk.
-// It is called outside the bubble. It ignores errors, because the caller of Start deletes the whole directory in the end.
-func (c *Cluster) removeOldData() {
-	for _, dir := range c.oldData {
-		c.serving.Go(func() { _ = os.RemoveAll(dir) })
+// replace starts a new cluster on the same ports, from a snapshot unless path is empty. The faults of clients remain.
+func (c *Cluster) replace(ctx context.Context, path string, bump int64) (revision int64, err error) {
+	defer c.path.HoldArrivals()()
+	c.test.Timeline.Emptied.Store(0)
+	err = c.fleet.Replace(ctx, func(founders []*fleet.Member) error {
+		if c.path.CloseAfter(len(founders)); path != "" {
+			// The members have no data at this point, so an interruption must not end the restore.
+			revision, err = Restore(context.WithoutCancel(ctx), path, bump, fleet.Places(founders))
+		}
+		return err
+	})
+	return revision, err
+}
+
+// beginTest begins a new timeline, and a new recording if failures are recorded.
+func (c *Cluster) beginTest(ctx context.Context) {
+	processes := c.bubble.RealTime()
+	if !processes && !c.settings.BeginAtOnce {
+		time.Sleep(heartbeat - time.Since(c.founded)%heartbeat) // so that an election takes a whole election timeout
 	}
-	c.oldData = nil
+	began := diagnosis.Fact{
+		Kind: diagnosis.Began, LikeEtcd: c.settings.LikeEtcd || processes, RealTime: processes || c.settings.Speed > 0,
+	}
+	for number := 1; number <= c.settings.Members; number++ {
+		began.Members = append(began.Members, fleet.NameOf(number))
+	}
+	c.test.Reset(began)
+	c.path.Faults.BeginTest()
+	c.disturber.reset()
+	if len(c.settings.Schedule) > 0 {
+		c.test.Timeline.Note(history.ByCluster, "the schedule of faults is %s", c.settings.Schedule)
+	}
+	if c.settings.RecordDir != "" {
+		c.messages.Recorder.Restart()
+	}
+	for _, m := range c.status(ctx).Members {
+		if m.Role == "leader" {
+			c.test.Timeline.Note(m.Name, "leads")
+		}
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/internal/machine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -34,7 +35,7 @@ var ErrMayLoseWrites = errors.New("the latest writes could be lost")
 //
 // Among half of the voters, the newest log has all acknowledged writes. With force, Salvage also accepts fewer voters,
 // and takes an older log if the newest one is unusable.
-func Salvage(ctx context.Context, members, founders []Place, work string, force bool) (source string, err error) {
+func Salvage(ctx context.Context, members, founders []fleet.Place, work string, force bool) (source string, err error) {
 	candidates, damage := newestFirst(members)
 	if len(candidates) == 0 {
 		return "", damage
@@ -49,9 +50,10 @@ func Salvage(ctx context.Context, members, founders []Place, work string, force 
 		if err == nil {
 			if err = detach(path, true); err == nil {
 				o := snapshot.RestoreOptions{SnapshotPath: path, ClusterID: from.log.Metadata.GetClusterID()}
-				_, err = restoreFounders(ctx, o, founders)
+				o.SkipHashCheck = true
+				_, err = fleet.Restore(ctx, o, founders)
 			}
-			return nameOf(from.Number), err
+			return fleet.NameOf(from.Number), err
 		}
 		if ctx.Err() != nil {
 			return "", ctx.Err()
@@ -65,7 +67,7 @@ func Salvage(ctx context.Context, members, founders []Place, work string, force 
 
 // survivor is a stopped member whose log can be read.
 type survivor struct {
-	Place
+	fleet.Place
 	log *wal.Recovered
 }
 
@@ -117,7 +119,7 @@ func checkVoters(survivors []survivor) (problem error) {
 }
 
 // newestFirst returns the members whose logs can be read, in the order in which raft prefers them as leaders.
-func newestFirst(members []Place) (readable []survivor, damage error) {
+func newestFirst(members []fleet.Place) (readable []survivor, damage error) {
 	for _, p := range members {
 		dir := filepath.Join(p.DataDir, "member", "wal")
 		if exists, err := wal.Exists(vfs.OS{}, dir); err == nil && !exists {
@@ -144,8 +146,8 @@ const longestReplay = 5 * time.Minute
 
 // applyLog returns the path of a database with all entries of a member's log. After a crash, the member's own database
 // lacks the latest ones. So a copy of the member runs for a moment, alone and in a network in memory.
-func applyLog(ctx context.Context, p Place, work string) (path string, err error) {
-	m := machine.New(memnet.New(1), nameOf(p.Number), 0, filepath.Join(work, nameOf(p.Number)), machine.Options{})
+func applyLog(ctx context.Context, p fleet.Place, work string) (path string, err error) {
+	m := machine.New(memnet.New(1), fleet.NameOf(p.Number), 0, filepath.Join(work, fleet.NameOf(p.Number)), machine.Options{})
 	if err := os.CopyFS(filepath.Join(m.Dir, "member"), os.DirFS(filepath.Join(p.DataDir, "member"))); err != nil {
 		return "", err
 	}

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 )
 
 func withSnapshot(t *testing.T) *Cluster {
@@ -23,7 +25,7 @@ func TestInterruptedRestore(t *testing.T) {
 	_, err := c.command(t.Context(), func(ctx context.Context) (string, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		cancel()
-		return c.restoreAll(ctx, c.snapshots[defaultSnapshot], 0)
+		return c.restoreAll(ctx, c.files.snapshots[defaultSnapshot], 0)
 	})
 	if do(t, c, "restart 1"); count(t, connect(t, c), "saved") != 1 {
 		t.Errorf("the key is lost: %v", err)
@@ -32,7 +34,7 @@ func TestInterruptedRestore(t *testing.T) {
 
 func TestDamagedSnapshotLeavesTheCluster(t *testing.T) {
 	c := withSnapshot(t)
-	path := c.snapshots[defaultSnapshot]
+	path := c.files.snapshots[defaultSnapshot]
 	for _, damage := range []func() error{
 		func() error {
 			return os.WriteFile(path, []byte(strings.ReplaceAll(string(must(os.ReadFile(path))), "saved", "Saved")), 0o600)
@@ -54,11 +56,11 @@ func TestDamagedSnapshotLeavesTheCluster(t *testing.T) {
 
 // failingOnce is a runner that calls a function, and fails, instead of founding the next cluster.
 type failingOnce struct {
-	Runner
+	fleet.Runner
 	before func()
 }
 
-func (r *failingOnce) Found() ([]Member, error) {
+func (r *failingOnce) Found() ([]fleet.Control, error) {
 	if before := r.before; before != nil {
 		r.before = nil
 		before()
@@ -77,7 +79,7 @@ func TestSnapshotOutlastsItsRestore(t *testing.T) {
 		}
 	}
 	failRestore := func(want int) {
-		c.runner = &failingOnce{c.runner, func() { rescued(want) }}
+		c.fleet.Runner = &failingOnce{c.fleet.Runner, func() { rescued(want) }}
 		if said, err := try(t, c, "restore"); err == nil || !strings.Contains(err.Error(), "the snapshot is kept as") {
 			t.Fatalf("%q, %v", said, err)
 		}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
@@ -51,16 +51,6 @@ func restoreNewest(ctx context.Context, location string, open func(string) (back
 		_, err = plan.Run(ctx, o)
 	}
 	return err
-}
-
-// HasBackups reports whether a repository has backups, even if they cannot be read.
-func HasBackups(ctx context.Context, location string, open func(string) (backup.Store, error)) (bool, error) {
-	store, err := open(location)
-	if err != nil {
-		return false, err
-	}
-	found, err := backup.NewRepository(store).List(ctx)
-	return err == nil && len(found.Backups)+len(found.Unreadable) > 0, err
 }
 
 // detach removes the tasks and the policies from a database that concern the machines and the backups of the original cluster. Otherwise, the
@@ -104,28 +94,21 @@ func detach(path string, successor bool) error {
 	return errors.Join(err, backend.CloseBolt(db))
 }
 
-// Restore creates the data directories of the founders of a cluster from a snapshot or a database, and returns their revision. Unless bump
-// is 0, it adds that number to the revision, and marks all earlier revisions as compacted.
-func Restore(ctx context.Context, path string, bump int64, founders []Place) (revision int64, err error) {
-	o := snapshot.RestoreOptions{SnapshotPath: path, MarkCompacted: bump > 0}
-	o.BumpRevision = uint64(bump) //nolint:gosec // it is not negative
-	return restoreFounders(ctx, o, founders)
+// Restore creates the data directories of the founders of a cluster from a snapshot or a database, and returns their
+// revision. Unless bump is 0, it adds that number to the revision, and marks all earlier revisions as compacted.
+func Restore(ctx context.Context, path string, bump int64, founders []fleet.Place) (revision int64, err error) {
+	return fleet.Restore(ctx, snapshot.RestoreOptions{
+		SnapshotPath: path, SkipHashCheck: true,
+		BumpRevision: uint64(bump), MarkCompacted: bump > 0, //nolint:gosec // bump is not negative
+	}, founders)
 }
 
-// restoreFounders completes the options for each founder, and restores its directory.
-func restoreFounders(ctx context.Context, o snapshot.RestoreOptions, founders []Place) (revision int64, err error) {
-	var initial []config.Member
-	for _, p := range founders {
-		initial = append(initial, config.Member{Name: nameOf(p.Number), PeerURLs: []string{p.PeerURL}})
+// HasBackups reports whether a repository has backups, even if they cannot be read.
+func HasBackups(ctx context.Context, location string, open func(string) (backup.Store, error)) (bool, error) {
+	store, err := open(location)
+	if err != nil {
+		return false, err
 	}
-	o.SkipHashCheck, o.InitialCluster = true, config.FormatInitialCluster(initial)
-	for i, p := range founders {
-		o.Name, o.DataDir, o.InitialAdvertisePeerURLs = initial[i].Name, p.DataDir, initial[i].PeerURLs
-		result, err := snapshot.Restore(ctx, o)
-		if err != nil {
-			return 0, fmt.Errorf("restoring %s: %w", o.Name, err)
-		}
-		revision = result.Revision
-	}
-	return revision, nil
+	found, err := backup.NewRepository(store).List(ctx)
+	return err == nil && len(found.Backups)+len(found.Unreadable) > 0, err
 }

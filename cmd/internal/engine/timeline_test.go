@@ -121,7 +121,7 @@ func TestSavedPage(t *testing.T) {
 	do(t, c, "advance 1m")
 	must(c.Do(t.Context(), verbs.Command{Verb: "reset", FromProgram: true}))
 	put(t, client, "recorded")
-	if delay := c.post.delay(); delay != 0 {
+	if delay := c.messages.Delay(); delay != 0 {
 		t.Errorf("the recording delays messages by %v", delay)
 	}
 	for _, file := range []string{"a-script-b.html", "a-script-b-2.html"} {

@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -81,7 +81,7 @@ func (r *Runner) etcd(ctx context.Context, c *shell.Call) error {
 	return nil
 }
 
-func hasExited(m control.Member) bool { return m.State == string(engine.Exited) }
+func hasExited(m control.Member) bool { return m.State == string(fleet.Exited) }
 
 // startWith executes start or restart with further flags, and with another data directory unless dir is "". The member
 // keeps both for later starts, unless this one fails.

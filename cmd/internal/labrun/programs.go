@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 )
 
 func (r *Runner) firstEndpoint(context.Context) string { return r.Cluster.Endpoints()[0] }
@@ -17,7 +17,7 @@ func (r *Runner) firstEndpoint(context.Context) string { return r.Cluster.Endpoi
 func (r *Runner) RunningEndpoint(ctx context.Context) string {
 	members, _ := r.Cluster.Members(ctx) // fails only if ctx has ended
 	for _, m := range members {
-		if m.State == string(engine.Serving) || m.State == string(engine.Starting) {
+		if m.State == string(fleet.Serving) || m.State == string(fleet.Starting) {
 			return strings.TrimPrefix(m.ClientURL, "http://")
 		}
 	}

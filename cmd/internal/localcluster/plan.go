@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 )
 
 const (
@@ -81,16 +81,16 @@ func (p Plan) Specs() (specs []Spec) {
 }
 
 // Places describes the same members to the engine.
-func (p Plan) Places() (places []engine.Place) {
+func (p Plan) Places() (places []fleet.Place) {
 	for _, s := range p.Specs() {
 		places = append(places, s.place())
 	}
 	return places
 }
 
-func (s Spec) place() engine.Place {
+func (s Spec) place() fleet.Place {
 	client := s.scheme + reachable(s.servedAddress())
-	return engine.Place{Number: s.Number, PeerURL: s.PeerURL(), DataDir: s.DataDir, ClientURL: client}
+	return fleet.Place{Number: s.Number, PeerURL: s.PeerURL(), DataDir: s.DataDir, ClientURL: client}
 }
 
 // LastPort returns the highest port that the members use.

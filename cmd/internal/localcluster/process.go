@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/internal/subprocess"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 
@@ -37,7 +37,7 @@ func (s state) String() string {
 	return [...]string{"exited", "starting", "serving", "paused", "stopping"}[s]
 }
 
-// process is one member and its current process. It implements engine.Member.
+// process is one member and its current process. It implements fleet.Control.
 type process struct {
 	Spec
 	set *processes
@@ -55,20 +55,20 @@ type process struct {
 	wasEnded           bool     // its last process has not exited on its own
 }
 
-func (m *process) Place() engine.Place {
+func (m *process) Place() fleet.Place {
 	place := m.place()
 	place.DataDir = cmp.Or(m.set.changesOf(m.Number).dir, place.DataDir)
 	return place
 }
 
-func (m *process) State() (engine.State, error) {
+func (m *process) State() (fleet.State, error) {
 	switch {
 	case m.pid.Load() == 0:
-		return engine.Exited, m.exitReason()
+		return fleet.Exited, m.exitReason()
 	case m.healthy.Load():
-		return engine.Serving, nil
+		return fleet.Serving, nil
 	}
-	return engine.Starting, nil
+	return fleet.Starting, nil
 }
 
 // exitReason returns the last line that the member's process has printed.

@@ -67,7 +67,7 @@ func Start(cfg Config) (_ *Cluster, err error) {
 // processes is the memberSet with a process for each member.
 type processes struct {
 	*Cluster
-	driver  engine.Processes
+	driver  *engine.Processes
 	network *links.Network
 	spawner *subprocess.Spawner
 	tasks   sync.WaitGroup

@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
-// runner implements engine.Runner with processes.
+// runner implements fleet.Runner with processes.
 type runner struct {
 	*links.Network
 	set *processes
 }
 
-func (r runner) Found() (founders []engine.Member, err error) {
+func (r runner) Found() (founders []fleet.Control, err error) {
 	p, plan := r.set, r.set.Plan()
 	if p.life.Err() != nil {
 		return nil, errStopping
@@ -38,7 +38,7 @@ func (r runner) Found() (founders []engine.Member, err error) {
 	return founders, p.revise(func(plan *Plan) { plan.Members, plan.Added, plan.Removed = len(founders), 0, nil })
 }
 
-func (r runner) Add(number int, admit func(peerURL string) ([]config.Member, error)) (engine.Member, error) {
+func (r runner) Add(number int, admit func(peerURL string) ([]config.Member, error)) (fleet.Control, error) {
 	p, s := r.set, r.set.config.Spec(number)
 	if number > MaxMembers {
 		return nil, fmt.Errorf("upkeep local runs at most %d members", MaxMembers)

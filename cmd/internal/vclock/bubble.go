@@ -203,6 +203,9 @@ func (b *Bubble) Walk(atMost time.Duration) (end func()) {
 // Speed returns the number of virtual seconds per second.
 func (b *Bubble) Speed() float64 { return math.Float64frombits(b.speed.Load()) }
 
+// RealTime reports whether b comes from StartInRealTime.
+func (b *Bubble) RealTime() bool { return b.realTime }
+
 // Frozen reports whether time passes only for commands and for open calls.
 func (b *Bubble) Frozen() bool { return !b.realTime && b.Speed() == 0 }
 

@@ -1,0 +1,12 @@
+// Package clientpath is the way from clients in other processes to the members of a cluster:
+//
+//	client ── TCP ── endpoint ── link ── network in memory ── Observer ── member
+//
+// Each member has a [Port]. All clients share its main endpoint, and a [Client] with a name has one of its own. A link
+// carries the bytes of a connection into the bubble of package vclock. The member, which may be any gRPC server in the
+// network, installs the port's [Observer]. That asks package faults what each call suffers, and reports the call to
+// package history.
+//
+// Clients renew their leases in real time, so they would lose them when two virtual hours pass in a second. A stand-in
+// therefore sends the renewals that they would have sent (standin.go).
+package clientpath
