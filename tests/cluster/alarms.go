@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	upkeeppb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
@@ -45,14 +47,10 @@ func (c *Cluster) WaitAlarm(kind pb.AlarmType) *Member {
 func (m *Member) RaiseAlarm(kind pb.AlarmType) {
 	c := m.cluster
 	c.t.Helper()
-	id := m.mustRun("RaiseAlarm").ID()
-	ctx, cancel := c.context()
-	defer cancel()
-	request := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: id, Alarm: kind}
-	if _, err := pb.NewMaintenanceClient(c.writer().ActiveConnection()).Alarm(ctx, request); err != nil {
-		c.t.Fatalf("cluster: raising alarm %v of %s: %v", kind, m.Name, err)
-	}
-	c.waitConnected(fmt.Sprintf("alarm %v of %s", kind, m.Name), func(other *Member) bool { return other.knowsAlarm(m, kind) })
+	m.mustRun("RaiseAlarm")
+	c.operate(fmt.Sprintf("raising alarm %v of %s", kind, m.Name), func(o fleet.Operator, ctx context.Context) error {
+		return o.RaiseAlarm(ctx, m.core, kind)
+	})
 }
 
 // knowsAlarm reports whether m has applied an alarm of this kind for the given member, which may be m itself. Both

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 )
 
 // cuts records which connections between members Partition and Mute have cut, and in which direction. Faults that a
@@ -88,18 +90,5 @@ func (c *Cluster) waitConnected(what string, condition func(*Member) bool) {
 func (c *Cluster) catchUp() {
 	c.t.Helper()
 	c.settle()
-	var farthest uint64
-	for _, m := range c.connected() {
-		farthest = max(farthest, m.applied())
-	}
-	c.waitConnected("lagging members to catch up", func(m *Member) bool { return m.applied() >= farthest })
-	c.settle()
-}
-
-// applied returns the index of the last entry that the member has applied, or 0 while it is stopped.
-func (m *Member) applied() uint64 {
-	if s := m.Server(); s != nil {
-		return s.Applied()
-	}
-	return 0
+	c.operate("waiting for lagging members to catch up", fleet.Operator.Settle)
 }

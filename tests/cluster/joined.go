@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 
 	"github.com/upkeep-kv/upkeep/internal/machine"
 	"github.com/upkeep-kv/upkeep/server"
@@ -150,13 +149,5 @@ func (m *Member) IsVoter() bool {
 	ctx, cancel := c.context()
 	defer cancel()
 	list, err := c.Client().MemberList(ctx)
-	if err != nil {
-		return false
-	}
-	for _, one := range list.Members {
-		if slices.Equal(one.PeerURLs, []string{m.PeerURL()}) {
-			return !one.IsLearner
-		}
-	}
-	return false
+	return err == nil && m.core.In(list) != nil && !m.core.In(list).IsLearner
 }

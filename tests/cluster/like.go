@@ -7,7 +7,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -42,12 +41,7 @@ func (m *Member) DefragFor(d time.Duration) {
 	if m.config().Like == "" {
 		m.cluster.t.Fatal("cluster: DefragFor needs the option LikeEtcd, because a defragmentation of Upkeep does not block")
 	}
-	m.cluster.catchUp()
-	ctx, cancel := m.cluster.context()
-	defer cancel()
-	if _, err := m.Client().Defragment(metadata.AppendToOutgoingContext(ctx, config.DefragTimeKey, d.String()), m.ClientURL()); err != nil {
-		m.cluster.t.Fatalf("cluster: defragmenting %s: %v", m.Name, err)
-	}
+	m.defragment(d)
 }
 
 // skipOnEtcd skips a test that is meant to run on etcd. If it passed, it would seem to have done so.

@@ -3,11 +3,13 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"io"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -17,11 +19,9 @@ import (
 // not cut off.
 func (c *Cluster) Compact(rev int64) {
 	c.t.Helper()
-	ctx, cancel := c.context()
-	defer cancel()
-	if _, err := c.writer().Compact(ctx, rev, clientv3.WithCompactPhysical()); err != nil {
-		c.t.Fatalf("cluster: compacting at %d: %v", rev, err)
-	}
+	c.operate(fmt.Sprint("compacting at ", rev), func(o fleet.Operator, ctx context.Context) error {
+		return o.Compact(ctx, rev)
+	})
 	c.waitConnected(fmt.Sprintf("the compaction at revision %d", rev), func(m *Member) bool {
 		s := m.Server()
 		return s.CompactRevision() >= rev && !maintenance.Compacting(s.Figures())
@@ -33,12 +33,15 @@ func (c *Cluster) Compact(rev int64) {
 func (m *Member) Defrag() {
 	m.cluster.t.Helper()
 	m.mustRun("Defrag")
+	m.defragment(0)
+}
+
+func (m *Member) defragment(length time.Duration) {
+	m.cluster.t.Helper()
 	m.cluster.catchUp()
-	ctx, cancel := m.cluster.context()
-	defer cancel()
-	if _, err := m.Client().Defragment(ctx, m.ClientURL()); err != nil {
-		m.cluster.t.Fatalf("cluster: defragmenting %s: %v", m.Name, err)
-	}
+	m.cluster.operate("defragmenting "+m.Name, func(_ fleet.Operator, ctx context.Context) error {
+		return m.core.Defragment(ctx, length)
+	})
 }
 
 // UnderMaintenance reports whether the member's database is being defragmented now. This includes defragmentations
@@ -66,17 +69,13 @@ func (m *Member) Status() *clientv3.StatusResponse {
 func (m *Member) Snapshot(path string) {
 	m.cluster.t.Helper()
 	m.mustRun("Snapshot")
-	m.cluster.catchUp()
-	ctx, cancel := m.cluster.context()
-	defer cancel()
-	stream, err := m.Client().Snapshot(ctx)
-	if err == nil {
-		defer stream.Close()
-		_, err = snapshot.Save(ctx, snapshot.FromReader(stream), path, snapshot.SaveOptions{})
-	}
-	if err != nil {
-		m.cluster.t.Fatalf("cluster: snapshot of %s: %v", m.Name, err)
-	}
+	m.cluster.settle()
+	m.cluster.operate("snapshot of "+m.Name, func(o fleet.Operator, ctx context.Context) error {
+		return o.Snapshot(ctx, m.core, func(stream io.Reader) error {
+			_, err := snapshot.Save(ctx, snapshot.FromReader(stream), path, snapshot.SaveOptions{})
+			return err
+		})
+	})
 }
 
 // Alarms returns the alarms that are raised in the cluster.
@@ -97,19 +96,7 @@ func (c *Cluster) Alarms() []*pb.AlarmMember {
 func (c *Cluster) Disarm() {
 	c.t.Helper()
 	c.catchUp()
-	for _, a := range c.Alarms() {
-		c.disarm(a)
-	}
-	c.catchUp()
-}
-
-func (c *Cluster) disarm(a *pb.AlarmMember) {
-	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), c.options.patience)
-	defer cancel()
-	if _, err := c.Client().AlarmDisarm(ctx, (*clientv3.AlarmMember)(a)); err != nil {
-		c.t.Fatalf("cluster: disarming %v: %v", a, err)
-	}
+	c.operate("disarming", fleet.Operator.Disarm)
 }
 
 // SetQuota restarts the member with a new value of --quota-backend-bytes.

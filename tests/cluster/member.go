@@ -7,6 +7,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/internal/machine"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server"
@@ -19,6 +20,7 @@ type Member struct {
 	// Host is the member's address on the cluster's network.
 	Host    string
 	cluster *Cluster
+	core    *fleet.Member
 	machine *machine.Machine
 	state   config.ClusterState
 	initial []config.Member
@@ -31,7 +33,6 @@ type Member struct {
 
 	mu struct {
 		sync.Mutex
-		client  *clientv3.Client
 		process *process // nil unless the member was started with Run
 	}
 }
@@ -154,12 +155,7 @@ func (m *Member) WaitReady() {
 func (m *Member) Client() *clientv3.Client {
 	m.cluster.t.Helper()
 	m.mustRun("Client")
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.mu.client == nil {
-		m.mu.client = m.newClient()
-	}
-	return m.mu.client
+	return m.core.Client()
 }
 
 // NewClient returns a new client that stays open when the member restarts, for use in a goroutine of the test. It is
@@ -176,18 +172,8 @@ func (m *Member) newClient() *clientv3.Client {
 	return m.cluster.newClient(m)
 }
 
-// closeClient closes the shared client.
-func (m *Member) closeClient() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.mu.client != nil {
-		m.mu.client.Close()
-	}
-	m.mu.client = nil
-}
-
 func (m *Member) stop() error {
-	m.closeClient()
+	m.core.CloseClient()
 	return m.machine.Stop()
 }
 
@@ -211,7 +197,7 @@ func (m *Member) Kill() {
 	if m.Server() == nil && m.process() == nil && !m.machine.PowerFailed() {
 		m.cluster.t.Fatalf("cluster: Kill of %s: it is stopped", m.Name)
 	}
-	if err := m.machine.Kill(func() { m.endProcess(); m.closeClient() }); err != nil {
+	if err := m.machine.Kill(func() { m.endProcess(); m.core.CloseClient() }); err != nil {
 		m.cluster.t.Fatalf("cluster: killing %s: %v", m.Name, err)
 	}
 	m.checkAfterCut()

@@ -1,13 +1,10 @@
 package cluster
 
 import (
-	"errors"
+	"context"
 	"slices"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
-
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -17,14 +14,8 @@ func (c *Cluster) AddMember(learner bool) *Member {
 	c.t.Helper()
 	m := c.newMember(config.ClusterExisting)
 	m.learner = learner
-	c.change("adding a member", func(client *clientv3.Client) error {
-		add := client.MemberAdd
-		if learner {
-			add = client.MemberAddAsLearner
-		}
-		ctx, cancel := c.context()
-		defer cancel()
-		_, err := add(ctx, []string{m.PeerURL()})
+	c.change("adding a member", func(o fleet.Operator, ctx context.Context) error {
+		_, err := o.Add(ctx, m.Name, m.PeerURL(), learner)
 		return err
 	})
 	c.join(m)
@@ -68,11 +59,10 @@ func (c *Cluster) Refresh() {
 		c.t.Fatalf("cluster: listing the members: %v", err)
 	}
 	for _, m := range c.Members() {
-		at := slices.IndexFunc(list.Members, func(known *pb.Member) bool { return slices.Equal(known.PeerURLs, []string{m.PeerURL()}) })
-		if at < 0 {
+		if entry := m.core.In(list); entry == nil {
 			c.Forget(m)
 		} else {
-			m.learner = list.Members[at].IsLearner
+			m.learner = entry.IsLearner
 		}
 	}
 }
@@ -85,13 +75,8 @@ func (c *Cluster) drop(m *Member) {
 func (m *Member) Promote() {
 	c := m.cluster
 	c.t.Helper()
-	id := m.mustRun("Promote").ID()
-	c.change("promoting "+m.Name, func(client *clientv3.Client) error {
-		ctx, cancel := c.context()
-		defer cancel()
-		_, err := client.MemberPromote(ctx, id)
-		return err
-	})
+	m.mustRun("Promote")
+	c.change("promoting "+m.Name, func(o fleet.Operator, ctx context.Context) error { return o.Promote(ctx, m.core) })
 	m.learner = false
 	c.WaitApplied()
 }
@@ -103,57 +88,17 @@ func (c *Cluster) RemoveMember(m *Member) {
 	if len(c.members) == 1 {
 		c.t.Fatalf("cluster: RemoveMember of %s: it is the only member", m.Name)
 	}
-	var id uint64
-	c.change("removing "+m.Name, func(client *clientv3.Client) error {
-		ctx, cancel := c.context()
-		defer cancel()
-		if id == 0 {
-			list, err := client.MemberList(ctx)
-			if err != nil {
-				return err
-			}
-			for _, known := range list.Members {
-				if slices.Equal(known.PeerURLs, []string{m.PeerURL()}) {
-					id = known.ID
-				}
-			}
-		}
-		_, err := client.MemberRemove(ctx, id)
-		return err
-	})
+	c.change("removing "+m.Name, func(o fleet.Operator, ctx context.Context) error { return o.Remove(ctx, m.core) })
 	// Do not drop the member earlier: it may be the leader, which has to execute the change.
 	c.drop(m)
 	c.Forget(m)
-}
-
-// change runs a membership change, and retries it while the cluster is not ready for one.
-func (c *Cluster) change(what string, do func(*clientv3.Client) error) {
-	c.t.Helper()
-	c.mustHaveQuorum(what)
-	client := c.Leader().Client()
-	var last error
-	c.eventually(c.options.patience, func() bool {
-		last = do(client)
-		return !errors.Is(last, rpctypes.ErrUnhealthy) && !errors.Is(last, rpctypes.ErrMemberLearnerNotReady)
-	})
-	if last != nil {
-		c.t.Fatalf("cluster: %s: %v\n%s", what, last, c.describe())
-	}
 }
 
 // MoveLeader transfers leadership to a member and waits until all running members follow it.
 func (c *Cluster) MoveLeader(to *Member) {
 	c.t.Helper()
 	id := to.mustRun("MoveLeader").ID()
-	leader := c.Leader()
-	if leader == to {
-		return
-	}
-	ctx, cancel := c.context()
-	defer cancel()
-	if _, err := leader.Client().MoveLeader(ctx, id); err != nil {
-		c.t.Fatalf("cluster: moving leadership from %s to %s: %v", leader.Name, to.Name, err)
-	}
+	c.operate("MoveLeader", func(o fleet.Operator, ctx context.Context) error { _, err := o.Lead(ctx, to.core); return err })
 	c.Wait("all to follow "+to.Name, func() bool {
 		return !slices.ContainsFunc(c.reachable(), func(m *Member) bool { return m.Server().Leader() != id })
 	})

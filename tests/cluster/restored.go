@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -20,13 +21,9 @@ func (c *Cluster) restore(file string) {
 	c.t.Helper()
 	ctx, cancel := c.context()
 	defer cancel()
-	for _, m := range c.members {
-		if _, err := snapshot.Restore(ctx, snapshot.RestoreOptions{
-			SnapshotPath: file, Name: m.Name, DataDir: m.machine.Dir,
-			InitialCluster: config.FormatInitialCluster(c.initialCluster()), InitialAdvertisePeerURLs: []string{m.PeerURL()},
-		}); err != nil {
-			c.t.Fatalf("cluster: restoring %s for %s: %v", file, m.Name, err)
-		}
+	_, err := fleet.Restore(ctx, snapshot.RestoreOptions{SnapshotPath: file}, fleet.Places(cores(c.members)))
+	if err != nil {
+		c.t.Fatalf("cluster: %s: %v", file, err)
 	}
 }
 
