@@ -70,12 +70,18 @@ func (q *loopQueues) taken(m *raftpb.Message) {
 	}
 }
 
+// send queues v. ctx limits only the wait for room: it may have ended while a large message was being checked.
 func send[T any](ctx context.Context, life *lifetime, to chan<- T, v T) error {
 	select {
 	case to <- v:
 		return nil
 	case <-ctx.Done():
-		return ctx.Err()
+		select {
+		case to <- v:
+			return nil
+		default:
+			return ctx.Err()
+		}
 	case <-life.stopping:
 		return life.stopped()
 	}
