@@ -28,6 +28,8 @@ type logStore struct {
 	// Metadata of the applied state, which Snapshot returns.
 	applied, appliedTerm uint64
 	conf                 *raftpb.ConfState
+	// newTerm is closed when appliedTerm changes. It is nil if no caller waits for that.
+	newTerm chan struct{}
 }
 
 var _ raft.Storage = (*logStore)(nil)
@@ -201,7 +203,8 @@ func (s *logStore) reset(index, term uint64, conf *raftpb.ConfState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.base, s.baseTerm, s.ents, s.bytes = index, term, nil, 0
-	s.applied, s.appliedTerm, s.conf = index, term, conf
+	s.conf = conf
+	s.setAppliedLocked(index, term)
 }
 
 // cut drops the entries up to index, if the log contains that index.
@@ -219,11 +222,19 @@ func (s *logStore) cut(index uint64) {
 	s.base, s.baseTerm = index, term
 }
 
+func (s *logStore) setAppliedLocked(index, term uint64) {
+	if term != s.appliedTerm && s.newTerm != nil {
+		close(s.newTerm)
+		s.newTerm = nil
+	}
+	s.applied, s.appliedTerm = index, term
+}
+
 // publish records the applied index and its term. If conf is nil, the configuration is unchanged.
 func (s *logStore) publish(applied, term uint64, conf *raftpb.ConfState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.applied, s.appliedTerm = applied, term
+	s.setAppliedLocked(applied, term)
 	if conf != nil {
 		s.conf = conf
 	}

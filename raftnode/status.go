@@ -54,6 +54,16 @@ func (n *Node) AppliedTerm() uint64 {
 	return n.store.appliedTerm
 }
 
+// AppliedTermChanged returns a channel that is closed at the next change of AppliedTerm.
+func (n *Node) AppliedTermChanged() <-chan struct{} {
+	n.store.mu.Lock()
+	defer n.store.mu.Unlock()
+	if n.store.newTerm == nil {
+		n.store.newTerm = make(chan struct{})
+	}
+	return n.store.newTerm
+}
+
 // Status returns the state of the node. After the node has stopped, only the ID, the term and the indexes are set.
 func (n *Node) Status() Status {
 	st := Status{ID: n.cfg.ID, Term: n.Term(), Commit: n.CommittedIndex(), Applied: n.AppliedIndex()}

@@ -122,12 +122,17 @@ func (l Service) Keys(id int64) []string {
 	return keys
 }
 
-// FollowLeadership makes the lessor expire leases, by this member's clock, while this member leads.
+// FollowLeadership makes the lessor expire leases, by this member's clock, while this member leads. The clocks start
+// once it has applied the entries of earlier terms, because RenewHere renews nothing before that.
 func (l Service) FollowLeadership(ctx context.Context) {
 	leading := uint64(0) // the term in which this member leads, or 0
 	for {
-		changed := l.Node.LeaderChanged()
-		if now := l.Node.LeadingTerm(); now != leading {
+		changed, applied := l.Node.LeaderChanged(), l.Node.AppliedTermChanged()
+		now := l.Node.LeadingTerm()
+		if l.Node.AppliedTerm() < now {
+			now = 0
+		}
+		if now != leading {
 			leading = now
 			if leading != 0 {
 				l.Lessor.Promote(leading, l.Leadership.ElectionTimeout)
@@ -135,7 +140,10 @@ func (l Service) FollowLeadership(ctx context.Context) {
 				l.Lessor.Demote()
 			}
 		}
-		if routine.Await(ctx, changed) != nil {
+		select {
+		case <-changed:
+		case <-applied:
+		case <-ctx.Done():
 			return
 		}
 	}
