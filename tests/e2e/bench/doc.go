@@ -28,6 +28,8 @@
 //	defrag       requests at a fixed rate during a defragmentation
 //	disk         snapshot save, snapshot restore and defragmentation on an idle member, beside a synced copy of as many bytes
 //	waits        the longest wait of a put during a defragmentation, with and without the standstills of the machine
+//	growth       the growth of the file by a compaction of uneven data
+//	modest       maintenance of uneven data under a light load, also with slow syncs and beside busy loops
 //	console      requests at a fixed rate while a view of the console is open in a browser, on a member with --keys keys
 //	cycle        three members are defragmented one after another; leadership moves before the leader's turn
 //	return       a member that was down while --missed of data was written catches up over a slow link

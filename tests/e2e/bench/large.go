@@ -47,7 +47,7 @@ func storeSteps(s synthetic) []storeStep {
 		{"status", statusOnce},
 		{"hash of the history", hashKV},
 		{"space by prefix", inspectUsage},
-		{"snapshot to a client", saveSnapshot},
+		{"snapshot to a client", saveSnapshot(lowPriority)},
 		{"second member", addAndRemove},
 		{"compaction of nine tenths", compactShare(int64(float64(s.revisions) * compactedShare))},
 		{"defragmentation", defragment},

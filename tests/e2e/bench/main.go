@@ -73,7 +73,7 @@ var (
 	allRows = []string{
 		"put", "txn", "get", "range", "single", "stages", "kubernetes", "watch", "crowd", "memory", "restart", "local",
 		"hash", "snapshot", "backup", "inspect", "compaction", "defrag", "disk", "waits",
-		"kept", "pressed", "console", "cycle", "return", "tests",
+		"kept", "growth", "modest", "pressed", "console", "cycle", "return", "tests",
 	}
 	// moreRows are measured only on request, because they take a long time.
 	moreRows = []string{"mixed", "defrag-large", "scale", "large", "overload", "sustained"}
@@ -102,6 +102,9 @@ round of a row takes about:
   disk          20 s, after 15 s to prepare a file of --file-size once
   waits         20 s, with the same file
   kept          a minute: compactions of 10,000 revisions among 10,000 keys, and among --keys
+  growth        a minute: the growth of the file by a compaction, with six kinds of uneven data
+  modest        twelve times --warmup and --duration, and a minute: maintenance under a light load,
+                also with slow syncs (needs strace) and beside busy loops
   pressed       five times --warmup and --duration, and half a minute: snapshot and defragmentation
                 at the highest rate of puts, and at half of it
   console       a minute to write --keys once, and six times --duration, twice
@@ -357,6 +360,8 @@ func (b *bench) all(ctx context.Context) error {
 		{[]string{"hash", "snapshot", "backup", "inspect", "compaction", "defrag"}, b.maintenance},
 		{[]string{"disk", "waits"}, b.disk},
 		{[]string{"kept"}, b.kept},
+		{[]string{"growth"}, b.growth},
+		{[]string{"modest"}, b.modest},
 		{[]string{"pressed"}, b.pressed},
 		{[]string{"console"}, b.console},
 		{[]string{"cycle"}, b.cycle},

@@ -8,8 +8,6 @@ import (
 	"os"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -19,14 +17,7 @@ var pressedLoad = sustainedLoad{members: 1, keys: 200_000, valueBytes: 1000, win
 // pressed measures defragmentations and snapshots at the highest rate of puts that each server reaches, and at half of
 // this rate.
 func (b *bench) pressed(ctx context.Context) error {
-	// Unlike in saveSnapshot, the receiver needs a normal priority, because no processor is idle.
-	save := func(ctx context.Context, c *cluster, _ *clientv3.Client) error {
-		self, err := os.Executable()
-		if err != nil {
-			return err
-		}
-		return runTool(ctx, self, receiveCommand, c.endpoints[0], os.DevNull)
-	}
+	save := saveSnapshot(normalPriority) // no processor is idle
 	return b.turns(func(_ int, server contender) error {
 		c, err := b.startFilled(ctx, server, pressedLoad)
 		if err != nil {
@@ -73,8 +64,9 @@ func (b *bench) press(ctx context.Context, c *cluster, row string, rate int, put
 	var load routine.Loop
 	load.Start(writers...)
 	routine.Sleep(ctx, b.warmup+b.duration)
-	limited, cancel := context.WithTimeout(ctx, b.limit)
+	limited, cancel := context.WithCancel(ctx) // like an automatic task, the operation has no deadline to hurry for
 	defer cancel()
+	defer time.AfterFunc(b.limit, cancel).Stop()
 	start := time.Now()
 	err = operation(limited, c, clients[0])
 	end := time.Now()

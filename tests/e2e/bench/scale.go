@@ -83,7 +83,7 @@ func (b *bench) scaleTo(ctx context.Context, server contender, keys int) error {
 		do     func() error
 	}{
 		{metricCompaction, func() error { return compactAll(ctx, operator) }},
-		{metricSnapshot, func() error { return receive(ctx, c.endpoints[0], os.DevNull) }},
+		{metricSnapshot, func() error { return receive(ctx, lowPriority, c.endpoints[0], os.DevNull) }},
 		{metricNewMember, func() error { return c.addMember(ctx, operator) }},
 	} {
 		start := time.Now()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -98,14 +99,11 @@ func (b *bench) sustain(ctx context.Context, server contender, l sustainedLoad) 
 		return err
 	}
 	defer c.remove()
-	for range l.busyLoops {
-		loop := normalPriority(ctx, "sh", "-c", "while :; do :; done")
-		loop.SysProcAttr = child.Attributes(false)
-		if err := loop.Start(); err != nil {
-			return err
-		}
-		defer func() { _, _ = loop.Process.Kill(), loop.Wait() }()
+	stop, err := startBusyLoops(ctx, l.busyLoops)
+	if err != nil {
+		return err
 	}
+	defer stop()
 	clients, closeClients, err := dialMany(c.endpoints, l.members)
 	if err != nil {
 		return err
@@ -141,6 +139,26 @@ func (b *bench) sustain(ctx context.Context, server contender, l sustainedLoad) 
 	growth := float64(all.memory+all.log) / float64(early.memory+early.log)
 	b.record(server, row, "growth of both in the last third", growth)
 	return nil
+}
+
+// startBusyLoops starts n processes that use all the processor time that they get.
+func startBusyLoops(ctx context.Context, n int) (stop func(), err error) {
+	var loops []*exec.Cmd
+	stop = func() {
+		for _, loop := range loops {
+			_, _ = loop.Process.Kill(), loop.Wait()
+		}
+	}
+	for range n {
+		loop := normalPriority(ctx, "sh", "-c", "while :; do :; done")
+		loop.SysProcAttr = child.Attributes(false)
+		if err := loop.Start(); err != nil {
+			stop()
+			return nil, err
+		}
+		loops = append(loops, loop)
+	}
+	return stop, nil
 }
 
 // level describes a cluster at one moment. Memory is the average of the members, without the page cache. The other

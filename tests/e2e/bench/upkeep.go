@@ -37,8 +37,8 @@ func (b *bench) upkeepRows(keys int) []struct {
 		do   maintain
 	}{
 		{"hash", b.again(hashKV)},
-		{"snapshot", b.again(saveSnapshot)},
-		{"backup", b.again(b.verifiedBackup)},
+		{"snapshot", b.again(saveSnapshot(lowPriority))},
+		{"backup", b.again(b.verifiedBackup(lowPriority))},
 		{"inspect", b.again(inspectUsage)},
 		{"compaction", b.compaction},
 		{"defrag", defragment},
@@ -193,26 +193,31 @@ func defragment(ctx context.Context, c *cluster, operator *clientv3.Client) erro
 }
 
 // saveSnapshot receives a snapshot and discards it. Writing it to the local disk would affect the measurement.
-func saveSnapshot(ctx context.Context, c *cluster, _ *clientv3.Client) error {
-	return receive(ctx, c.endpoints[0], os.DevNull)
+func saveSnapshot(receiver priority) maintain {
+	return func(ctx context.Context, c *cluster, _ *clientv3.Client) error {
+		return receive(ctx, receiver, c.endpoints[0], os.DevNull)
+	}
 }
 
 // verifiedBackup takes a backup and verifies it by restoring it. Upkeep does both on its own. For etcd, the operator
 // needs a script with etcdutl.
-func (b *bench) verifiedBackup(ctx context.Context, c *cluster, operator *clientv3.Client) error {
-	// The backup is below the directory of the cluster. Both are deleted together, after the measurement.
-	dir, err := os.MkdirTemp(c.dir, "backup")
-	if err != nil {
-		return err
+func (b *bench) verifiedBackup(receiver priority) maintain {
+	return func(ctx context.Context, c *cluster, operator *clientv3.Client) error {
+		// The backup is below the directory of the cluster. Both are deleted together, after the measurement.
+		dir, err := os.MkdirTemp(c.dir, "backup")
+		if err != nil {
+			return err
+		}
+		if c.server.ours {
+			parameters := map[string]string{"destination": dir, "backup": "full"}
+			return runMaintenance(ctx, operator, schedulepb.Kind_BACKUP, parameters)
+		}
+		file := filepath.Join(dir, "snapshot.db")
+		if err := receive(ctx, receiver, c.endpoints[0], file); err != nil {
+			return err
+		}
+		return runTool(ctx, b.etcdutl, "snapshot", "restore", file, "--data-dir", filepath.Join(dir, "restored"))
 	}
-	if c.server.ours {
-		return runMaintenance(ctx, operator, schedulepb.Kind_BACKUP, map[string]string{"destination": dir, "backup": "full"})
-	}
-	file := filepath.Join(dir, "snapshot.db")
-	if err := receive(ctx, c.endpoints[0], file); err != nil {
-		return err
-	}
-	return runTool(ctx, b.etcdutl, "snapshot", "restore", file, "--data-dir", filepath.Join(dir, "restored"))
 }
 
 // revise writes many revisions of a few keys, one per request.

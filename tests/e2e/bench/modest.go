@@ -1,0 +1,121 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/tests/internal/uneven"
+)
+
+// The rows modest and growth have modestBytes of uneven data. The former sends modestRate puts per second.
+const modestBytes, modestRate = 100_000_000, 300
+
+// slowSyncs is a command that adds 10 ms to each sync of a program, as on many cloud disks.
+var slowSyncs = strings.Fields("strace -D -f --seccomp-bpf -o " + os.DevNull +
+	" -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=10000")
+
+// modestMachine is a way to make this machine slower.
+type modestMachine struct {
+	name      string
+	wrapper   []string
+	busyLoops int
+}
+
+// modest measures maintenance under a light load, also on a slow disk and on a busy machine.
+func (b *bench) modest(ctx context.Context) error {
+	for _, m := range []modestMachine{{"plain", nil, 0}, {"syncs of 10 ms", slowSyncs, 0}, {"4 busy loops", nil, 4}} {
+		if err := b.turns(func(_ int, server contender) error { return b.maintainOn(ctx, server, m) }); err != nil {
+			return fmt.Errorf("%s: %w", m.name, err)
+		}
+	}
+	return nil
+}
+
+func (b *bench) maintainOn(ctx context.Context, server contender, m modestMachine) error {
+	c, err := b.startUneven(ctx, server, 1)
+	if err != nil {
+		return err
+	}
+	defer c.remove()
+	c.stop()
+	c.server.command = slices.Concat(m.wrapper, c.server.command)
+	if _, _, _, err := c.startTimed(ctx); err != nil {
+		return err
+	}
+	stop, err := startBusyLoops(ctx, m.busyLoops)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	measure := func(name string, operation maintain) error {
+		writeAll()
+		return b.press(ctx, c, name+", "+m.name, modestRate, putOne(1000), operation)
+	}
+	return errors.Join(
+		measure("hash", hashKV), measure("snapshot", saveSnapshot(normalPriority)),
+		measure("backup", b.verifiedBackup(normalPriority)), measure("defragmentation", defragment),
+	)
+}
+
+// startUneven starts a member with the data of a seed.
+func (b *bench) startUneven(ctx context.Context, server contender, seed uint64) (*cluster, error) {
+	c, err := b.startFilled(ctx, server, sustainedLoad{members: 1, keys: 1, valueBytes: valueBytes})
+	if err != nil {
+		return nil, err
+	}
+	err = inParallel(ctx, c, 1, 1, func(ctx context.Context, client *clientv3.Client, _ int) error {
+		return uneven.New(seed, modestBytes).Fill(ctx, client)
+	})
+	if err != nil {
+		c.remove()
+		return nil, err
+	}
+	return c, nil
+}
+
+// growth measures how much a compaction adds to the file, with each kind of uneven data.
+func (b *bench) growth(ctx context.Context) error {
+	return b.turns(func(_ int, server contender) error {
+		for seed := range uint64(uneven.Kinds) {
+			if err := b.growthOf(ctx, server, seed); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (b *bench) growthOf(ctx context.Context, server contender, seed uint64) error {
+	c, err := b.startUneven(ctx, server, seed)
+	if err != nil {
+		return err
+	}
+	defer c.remove()
+	clients, closeClients, err := dialMany(c.endpoints, 1)
+	if err != nil {
+		return err
+	}
+	defer closeClients()
+	routine.Sleep(ctx, time.Second) // until the data is in the file
+	before, err := c.level(ctx, clients)
+	if err := errors.Join(err, compactAll(ctx, clients[0])); err != nil {
+		return err
+	}
+	after, err := c.level(ctx, clients)
+	if err != nil {
+		return err
+	}
+	row := fmt.Sprint("compaction, ", uneven.New(seed, modestBytes))
+	b.record(server, row, "file before, MiB", float64(before.file)/(1<<20))
+	b.record(server, row, "growth MiB", float64(after.file-before.file)/(1<<20))
+	b.record(server, row, metricSeconds, after.at.Sub(before.at).Seconds())
+	return nil
+}
