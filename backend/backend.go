@@ -141,7 +141,6 @@ type Backend struct {
 	accounts    pageAccounts
 	failing     bool // the last commit failed and will be retried
 	lastFailure failedCommit
-	lowered     *pace.Lowered
 
 	defrag defragSlot
 	jobs   jobs // long-running calls, which Close cancels
@@ -154,7 +153,7 @@ type applied struct{ index, term uint64 }
 // error is a *LockedError. If the file is not a valid store, the error matches ErrCorrupt.
 func Open(cfg Config) (*Backend, error) {
 	cfg.setDefaults()
-	b := &Backend{cfg: cfg, reaper: newReaper(), lowered: cfg.Pace.Lowered()}
+	b := &Backend{cfg: cfg, reaper: newReaper()}
 	db, err := openBolt(cfg.Path, &cfg)
 	if err != nil {
 		return nil, err
@@ -285,7 +284,7 @@ func (b *Backend) Background(ctx context.Context, ops []Op) (worked time.Duratio
 			return 0, fmt.Errorf("backend: invalid operation on bucket %d, key %q", o.Bucket, o.Key)
 		}
 	}
-	return b.pipeline.writeBackground(ctx, ops)
+	return b.pipeline.writeBackground(ctx, &backgroundWrite{ops: ops})
 }
 
 // Durable returns the index and term of the last log entry that the file durably contains. The raft
@@ -338,7 +337,6 @@ func (b *Backend) Close() error {
 		return ErrClosed
 	}
 	err := b.pipeline.close()
-	b.lowered.Close()
 	b.pipeline.mu.Lock()
 	s := b.state.Swap(nil)
 	b.pipeline.mu.Unlock()

@@ -18,17 +18,13 @@ import (
 // maxGrowthBytes is the largest result of growthBytes. It is the default of bbolt's DB.AllocSize.
 const maxGrowthBytes = 16 << 20
 
-// write commits a job. A job with background operations takes longer, so it runs on a thread of low
-// priority. Meanwhile the apply goroutine fills the open batch, and waits for the commit only if that
-// batch becomes full.
-func (b *Backend) write(j *job) error {
+// write commits a job, and measures the processor time if it has background operations.
+func (b *Backend) write(j *job) (err error) {
 	if len(j.background) == 0 {
 		return b.writeNow(j)
 	}
-	return b.lowered.DoAwaited(func() (err error) {
-		j.worked, err = pace.Worked(func() error { return b.writeNow(j) })
-		return err
-	})
+	j.worked, err = pace.Worked(func() error { return b.writeNow(j) })
+	return err
 }
 
 // writeNow commits a job in one transaction: the revisions of the batch in ascending order, the
@@ -58,13 +54,18 @@ func (b *Backend) writeNow(j *job) (err error) {
 			_ = tx.Rollback() // if Commit has failed, this returns ErrTxClosed, which does not matter
 		}
 	}()
+	if err := b.cutPieces(tx, j); err != nil {
+		return err
+	}
 	small := smallOps(j)
 	if err := writeJob(tx, j, small); err != nil {
 		return err
 	}
 	id := tx.ID()
 	err = b.cfg.commit(tx)
-	b.lastFailure.ended(&b.cfg, tx, started, err)
+	if err == nil || !j.hasPiece() { // otherwise, the next attempt is without the piece, and need not wait
+		b.lastFailure.ended(&b.cfg, tx, started, err)
+	}
 	if err != nil {
 		return b.afterFailedCommit(id, err)
 	}

@@ -1,6 +1,9 @@
 package backend
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // run is the committer goroutine. It returns when the pipeline is closing and has nothing left to
 // do: either all sealed entries are durable, or commits have failed permanently.
@@ -68,6 +71,9 @@ func (p *pipeline) next() step {
 	}
 	if p.mu.frozen != nil || len(p.mu.background) > 0 {
 		j := &job{batch: p.mu.frozen, background: p.mu.background}
+		if j.batch != nil && p.mu.lastError != nil && j.hasPiece() { // the batch may succeed without the piece
+			return step{job: &job{batch: j.batch}}
+		}
 		p.mu.background = nil
 		return step{job: j}
 	}
@@ -81,7 +87,7 @@ func (p *pipeline) next() step {
 }
 
 // commit writes a job. If that fails, the batch stays frozen and the background writes return to
-// the head of their queue, so that the next attempt writes the same job.
+// the head of their queue. Only pieces return to their callers, which make them smaller.
 func (p *pipeline) commit(j *job) {
 	err := p.env.write(j)
 	p.mu.Lock()
@@ -113,11 +119,19 @@ func (p *pipeline) commit(j *job) {
 }
 
 func (p *pipeline) failedLocked(j *job, err error) (retryIn time.Duration) {
-	p.mu.background = append(j.background, p.mu.background...)
+	p.mu.background = slices.Concat(j.background, p.mu.background)
 	if isPermanent(err) || p.mu.closing {
 		p.failLocked(err)
 		return 0
 	}
+	p.mu.background = slices.DeleteFunc(p.mu.background, func(w *backgroundWrite) bool {
+		failed := w.piece != nil && slices.Contains(j.background, w)
+		if failed {
+			w.worked, w.err = j.worked, errPieceFailed
+			close(w.done)
+		}
+		return failed
+	})
 	p.mu.backoff = min(max(2*p.mu.backoff, minBackoff), maxBackoff)
 	p.mu.retryAt = time.Now().Add(p.mu.backoff)
 	return p.mu.backoff

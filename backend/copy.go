@@ -20,8 +20,18 @@ import (
 // copySizes limits the size of one piece of a copy, in bytes of keys and values. Pieces stay small, because a
 // sync of the log may have to wait until the disk has written the piece. For a disk that suddenly writes only 15
 // MB/s, the size of a piece while there are requests is the work of 17 ms.
-var copySizes = pace.Sizes{
-	First: 256 << 10, Least: 128 << 10, Most: 1 << 20, Busy: 256 << 10, Share: 0.25, Urgent: 1 << 20,
+var copySizes = pace.Sizes{First: 256 << 10, Most: 1 << 20}
+
+// cacheBytes is the amount of a copy after which the disk has to write its cache; see vfs.WriteCache. This takes a
+// sync, which would cost too much for each piece on a slow disk.
+const cacheBytes = 4 << 20
+
+// writeCache is called after a job has advanced a copy of source from one size to another.
+func (b *Backend) writeCache(job *pace.Job, source *sharedTx, from, to int64) error {
+	if b.cfg.NoSync || job.Urgent() || from/cacheBytes == to/cacheBytes {
+		return nil
+	}
+	return vfs.WriteCache(source.file)
 }
 
 const (
@@ -268,12 +278,10 @@ func (c *copier) piece() (moved int, atEnd bool, err error) {
 		return 0, false, err
 	}
 	defer source.unref()
-	err = c.job.Do(func() error {
-		if moved, atEnd, err = c.write(source); err != nil || c.b.cfg.NoSync || c.job.Urgent() {
-			return err
-		}
-		return vfs.WriteCache(source.file)
-	})
+	before := c.copied
+	if moved, atEnd, err = c.write(source); err == nil {
+		err = c.b.writeCache(c.job, source, before, c.copied)
+	}
 	c.journal.reached(c.lastRevision, len(c.backlog))
 	return moved, atEnd, err
 }
@@ -355,12 +363,7 @@ func (c *copier) write(source *sharedTx) (moved int, atEnd bool, err error) {
 	if c.debt.Pay((c.copied - before) / copyLead); atEnd {
 		c.debt.Round()
 	}
-	// Pieces are this large only if the copy is urgent, or if there are no requests. The next piece is then prepared
-	// while the disk writes this one. A request still finds at most one piece in the queue of the disk.
-	if c.job.Size() > copySizes.Busy {
-		return moved, atEnd, vfs.StartWriteBack(c.file)
-	}
-	return moved, atEnd, vfs.WriteBack(c.file)
+	return moved, atEnd, vfs.StartWriteBack(c.file) // the disk writes this piece while the job rests
 }
 
 // loadFrom passes the next revisions to the loader. After the last one, it completes the file.

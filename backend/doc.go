@@ -90,7 +90,7 @@
 //
 // Defragmentations, snapshots, hashes and the Census work in pieces whose size and frequency
 // package pace controls. None of them holds a lock that a request needs. Compactions delete old
-// revisions through the method Background.
+// revisions through the method BackgroundPiece.
 //
 // # Lock order
 //

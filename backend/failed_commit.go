@@ -1,12 +1,16 @@
 package backend
 
 import (
+	"context"
+	"fmt"
 	"path/filepath"
+	"sync"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // failedCommit describes the last commit if it has failed because the disk was full, and decides when the next attempt is
@@ -55,4 +59,24 @@ func (f *failedCommit) ended(cfg *Config, tx *bolt.Tx, started time.Time, err er
 	free, _ := cfg.FreeBytes(filepath.Dir(cfg.Path)) // after an error, check gets the same error
 	f.free = min(f.before, free)
 	f.until = time.Now().Add(min(failedCommitRest*time.Since(started), maxCommitRest))
+}
+
+// AwaitCommits calls wait, which waits for commits, such as Flush. If they keep failing, it cancels the wait and
+// returns their error. Maintenance tasks use it, because a task that waited for a full disk would block all others.
+func (b *Backend) AwaitCommits(ctx context.Context, wait func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var failure error
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		defer cancel()
+		for failure == nil && routine.Sleep(ctx, 2*maxBackoff) == nil {
+			failure = b.Err()
+		}
+	})
+	err := wait(ctx)
+	cancel()
+	if watching.Wait(); err != nil && failure != nil {
+		return fmt.Errorf("this member cannot commit to its database; check its disk: %w", failure)
+	}
+	return err
 }

@@ -219,6 +219,8 @@ func scanBolt(b *bolt.Bucket, warm *warmer, start, end []byte, fn func(k, v []by
 // which the committer may hold while it writes to the disk. A reader that closes a view must not
 // wait for these locks.
 type reaper struct {
+	nameless namelessFiles
+
 	wake  chan struct{}
 	done  chan struct{}
 	hurry chan struct{} // closing this makes pause return at once
@@ -264,6 +266,7 @@ func (r *reaper) closed(err error) {
 func (r *reaper) release(f *os.File) {
 	unlinked, err := vfs.Unlinked(f)
 	if unlinked {
+		r.nameless.add(f)
 		go func() { r.closed(errors.Join(vfs.Shrink(f, r.pause), f.Close())) }()
 		return
 	}

@@ -17,7 +17,7 @@ import (
 const hashCheckEvery = 4096
 
 // hashSizes limits the size of one piece of a hash, in bytes of keys and values.
-var hashSizes = pace.Sizes{First: 1 << 20, Least: 128 << 10, Most: 16 << 20}
+var hashSizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
 
 // Hash returns the same value as etcd's Maintenance.Hash: a CRC-32C over the name, keys and values
 // of every bucket in order, including pending writes. It omits the applied index and term, the
@@ -75,7 +75,7 @@ func (b *Backend) untilHeld(ctx context.Context) (_ context.Context, stop func()
 }
 
 func (b *Backend) hashFile(ctx context.Context, until deriveContext) (uint32, error) {
-	if err := b.Flush(ctx); err != nil {
+	if err := b.AwaitCommits(ctx, b.Flush); err != nil {
 		return 0, err
 	}
 	shared, err := b.pin()
@@ -108,8 +108,8 @@ func hashBuckets(ctx context.Context, g *pace.Governor, tx *bolt.Tx, warm *warme
 	job := g.Start(hashSizes)
 	defer job.Close()
 	for {
-		if err := job.Do(func() error { h.piece(tx, job.Size()); return nil }); err != nil || h.name == nil {
-			return h.sum, err
+		if h.piece(tx, job.Size()); h.name == nil {
+			return h.sum, nil
 		}
 		if err := job.Rest(ctx); err != nil {
 			return 0, err

@@ -28,7 +28,7 @@ const (
 )
 
 // censusSizes limits the number of pages in one piece of a census.
-var censusSizes = pace.Sizes{First: 1000, Least: 100, Most: 20000}
+var censusSizes = pace.Sizes{First: 1000, Most: 20000}
 
 // Census visits every page and counts it. It also divides the file into about the given number of parts,
 // the cells, and counts the pages in each. If cells is 0, this is omitted.
@@ -52,11 +52,7 @@ func (b *Backend) Census(ctx context.Context, cells int) (Census, error) {
 		if shared.handle != of { // a defragmentation has replaced the file, so start again
 			of, counted = shared.handle, boltfile.NewCounter(cells)
 		}
-		whole := false
-		err = job.Do(func() error {
-			whole, err = counted.Piece(shared.tx, shared.file, job.Size())
-			return err
-		})
+		whole, err := counted.Piece(shared.tx, shared.file, job.Size())
 		free := int64(shared.handle.db.Stats().FreePageN)
 		shared.unref()
 		if err != nil {

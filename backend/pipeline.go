@@ -82,8 +82,11 @@ type job struct {
 	worked     time.Duration // processor time, set by env.write if background is not empty
 }
 
-// workedFor returns the part of the processor time that is due to a background write. If the batch counted, too, pieces
-// would become smaller the more clients write.
+func (j *job) hasPiece() bool {
+	return slices.ContainsFunc(j.background, func(w *backgroundWrite) bool { return w.piece != nil })
+}
+
+// workedFor returns the part of the processor time that is due to a background write.
 func (j *job) workedFor(w *backgroundWrite) time.Duration {
 	if j.batch == nil || len(w.ops) == 0 {
 		return j.worked
@@ -96,6 +99,7 @@ func (j *job) workedFor(w *backgroundWrite) time.Duration {
 const opBytes = 1 << 10
 
 type backgroundWrite struct {
+	piece  *piece // if it is set, env.write sets ops
 	ops    []Op
 	done   chan struct{}
 	worked time.Duration
@@ -258,8 +262,8 @@ func (p *pipeline) unusableLocked() error {
 }
 
 // writeBackground queues background operations and waits until they are durable.
-func (p *pipeline) writeBackground(ctx context.Context, ops []Op) (worked time.Duration, err error) {
-	w := &backgroundWrite{ops: ops, done: make(chan struct{})}
+func (p *pipeline) writeBackground(ctx context.Context, w *backgroundWrite) (worked time.Duration, err error) {
+	w.done = make(chan struct{})
 	p.mu.Lock()
 	if err := p.unusableLocked(); err != nil {
 		p.mu.Unlock()

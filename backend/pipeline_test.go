@@ -168,7 +168,7 @@ func (f *fakeDisk) command(t *testing.T, d *datadriven.TestData, entry **Batch) 
 	case "background":
 		var key string
 		d.ScanArgs(t, "key", &key)
-		_, err = f.p.writeBackground(ctx, []Op{{Bucket: schema.Meta, Key: []byte(key)}})
+		_, err = f.p.writeBackground(ctx, &backgroundWrite{ops: []Op{{Bucket: schema.Meta, Key: []byte(key)}}})
 	case "sleep":
 		var length string
 		d.ScanArgs(t, "d", &length)
@@ -302,7 +302,7 @@ func TestPermanentFailure(t *testing.T) {
 			t.Fatalf("flush: %v", err)
 		}
 		<-f.p.failed
-		if _, err := f.p.writeBackground(context.Background(), nil); !errors.Is(err, ErrCorrupt) {
+		if _, err := f.p.writeBackground(context.Background(), &backgroundWrite{}); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("writeBackground: %v", err)
 		}
 		done := make(chan struct{})

@@ -36,8 +36,7 @@ func (b *Backend) room() int64 {
 
 // unused returns the part of the quota that writes can still fill, including the reserve.
 func (b *Backend) unused() int64 {
-	reusable := b.sizes.free.Load() - b.sizes.gaps.Load()
-	return b.cfg.QuotaBytes - b.sizes.file.Load() + reusable - pageFactor*b.pipeline.pendingBytes.Load()
+	return b.cfg.QuotaBytes - b.sizes.file.Load() + b.sizes.reusable() - pageFactor*b.pipeline.pendingBytes.Load()
 }
 
 // nextReserve returns the reserve for a task that begins now. It leaves half of the unused space to writes. Otherwise,

@@ -36,6 +36,9 @@ type sizeGauges struct {
 	gaps atomic.Int64
 }
 
+// reusable returns the size of the free pages that new data can probably use.
+func (s *sizeGauges) reusable() int64 { return s.free.Load() - s.gaps.Load() }
+
 // pageAccounts counts the pages of a file by their use. The reachable pages belong to the trees of the
 // current state. Other pages are free, unless an open view of an older state still needs them.
 //

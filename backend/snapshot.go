@@ -83,16 +83,12 @@ func (b *Backend) awaitHeld(ctx context.Context, size int64) error {
 
 // streamSizes limits the number of bytes read at a time. The limit is low while there are requests,
 // because the receiver may process the bytes on the same machine, and nothing paces that work.
-var streamSizes = pace.Sizes{First: 256 << 10, Least: 64 << 10, Most: 4 << 20, Busy: 256 << 10, Share: 0.25}
-
-// sendNanos is the estimated processor time, in nanoseconds, that each byte costs after it was
-// passed to the writer. Other threads put the bytes into packets, and the kernel copies them.
-const sendNanos = 1
+var streamSizes = pace.Sizes{First: 256 << 10, Most: 4 << 20}
 
 // Snapshot writes all pending changes to the file and returns a snapshot of the state. The caller
 // must close the snapshot. Backend.Close waits for this.
 func (b *Backend) Snapshot(ctx context.Context) (*Snapshot, error) {
-	if err := b.Flush(ctx); err != nil {
+	if err := b.AwaitCommits(ctx, b.Flush); err != nil {
 		return nil, err
 	}
 	shared, err := b.pin()
@@ -180,7 +176,7 @@ func (b *Backend) CompactSnapshot(ctx context.Context, progress pace.ProgressFun
 // snapshot makes the copy and returns a snapshot that is read from it.
 func (c *copier) snapshot() (*Snapshot, error) {
 	c.b.cfg.step("snapshot copy", c.path)
-	if err := c.b.Flush(c.ctx); err != nil {
+	if err := c.b.AwaitCommits(c.ctx, c.b.Flush); err != nil {
 		return nil, err
 	}
 	if err := c.copyAndCatchUp("copy", "catch up"); err != nil {
@@ -205,6 +201,7 @@ func (c *copier) snapshot() (*Snapshot, error) {
 	// The copy needs no name. If the system cannot remove a mapped file, discard removes it later.
 	if os.Remove(c.path) == nil {
 		c.path = ""
+		c.b.reaper.nameless.add(c.file)
 	}
 	shared, err := sharedTxOf(c.newDB, c.file)
 	if err != nil {
@@ -250,21 +247,15 @@ func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64) (writt
 	buffer := make([]byte, streamSizes.Most)
 	for at < s.size {
 		piece := buffer[:min(int64(job.Size()), s.size-at)]
-		worked, err := job.Worked(func() error { // most of the time is spent on the checksum that w computes
-			if err := s.readAt(piece, at); err != nil {
-				return err
-			}
-			return job.MayWait(func() error {
-				n, err := w.Write(piece)
-				written, at = written+int64(n), at+int64(n)
-				return err
-			})
-		})
-		if err != nil {
+		if err := s.readAt(piece, at); err != nil {
+			return written, err
+		}
+		n, err := w.Write(piece)
+		if written, at = written+int64(n), at+int64(n); err != nil {
 			return written, err
 		}
 		job.Progress(float64(at) / float64(s.size))
-		if err := job.RestAfter(ctx, worked+time.Duration(len(piece)*sendNanos)); err != nil {
+		if err := job.Rest(ctx); err != nil {
 			return written, err
 		}
 	}
@@ -348,6 +339,7 @@ func (s *Snapshot) copyImage(ctx context.Context, debt *pace.Debt) (_ *os.File, 
 	}
 	s.b.cfg.step("snapshot image", file.Name())
 	err = os.Remove(file.Name())
+	s.b.reaper.nameless.add(file)
 	defer func() {
 		if err != nil {
 			s.b.reaper.opened()
@@ -372,10 +364,8 @@ func (s *Snapshot) copyImage(ctx context.Context, debt *pace.Debt) (_ *os.File, 
 		if err = vfs.WriteBack(file); err != nil {
 			break
 		}
-		if !s.b.cfg.NoSync && !job.Urgent() {
-			if err = vfs.WriteCache(s.source.shared.file); err != nil {
-				break
-			}
+		if err = s.b.writeCache(job, s.source.shared, at-int64(len(piece)), at); err != nil {
+			break
 		}
 		if err = s.b.stillHasRoom(s.size - at); err == nil {
 			err = job.Rest(ctx)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -163,8 +164,11 @@ func TestStalledSnapshot(t *testing.T) {
 			written <- errors.Join(err, to.Close())
 		}()
 		time.Sleep(time.Second)
-		if n := governor.Stats().Jobs; n != 0 {
-			t.Errorf("%d jobs share the time, want none", n)
+		governor.Begin()
+		other, start := governor.Start(copySizes), time.Now()
+		must(t, other.RestAfter(t.Context(), 5*time.Millisecond))
+		if other.Close(); time.Since(start) > 5*time.Millisecond {
+			t.Errorf("another job has rested for %v after a piece of 5 ms", time.Since(start))
 		}
 		n, err := io.Copy(io.Discard, from)
 		if must(t, errors.Join(err, <-written)); n != s.Size() {
@@ -251,5 +255,20 @@ func TestReplaceEndsCompactSnapshot(t *testing.T) {
 	})
 	if !errors.Is(err, ErrReplaced) {
 		t.Errorf("CompactSnapshot: %v, want ErrReplaced", err)
+	}
+}
+
+func TestNamelessBytes(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("a mapped copy keeps its name")
+	}
+	b := open(t, Config{NoSync: true})
+	put(b, 2, strings.Repeat("v", 1<<20))
+	s, err := b.CompactSnapshot(t.Context(), nil)
+	must(t, err)
+	during := b.NamelessBytes()
+	must(t, s.Close())
+	if closeAndCheck(t, b); during < s.Size() || b.NamelessBytes() != 0 {
+		t.Errorf("%d bytes during a snapshot of %d, and %d afterwards", during, s.Size(), b.NamelessBytes())
 	}
 }

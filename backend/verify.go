@@ -52,7 +52,7 @@ func (c *copier) verifyStructure() error {
 		return err
 	}
 	for more := true; more && err == nil; {
-		_ = c.job.Do(func() error { more = w.Step(boltfile.WalkPages); return nil })
+		more = w.Step(boltfile.WalkPages)
 		done, total := w.Progress()
 		c.report("verify structure", done, total)
 		err = c.job.Rest(c.ctx)
@@ -86,16 +86,14 @@ func (v *verifier) piece() (done bool, err error) {
 	}
 	// However fast the database grows, the comparison must come closer to its end.
 	budget := comparedPerCopied * (v.job.Size() + int(v.copied-before))
-	err = v.job.Do(func() (err error) {
-		defer func() {
-			if r := recover(); r != nil {
-				err = fmt.Errorf("%w: %v", ErrCopyDiffers, r)
-			}
-		}()
-		return v.newDB.View(func(tx *bolt.Tx) error {
-			done, err = v.compare(source, tx, budget)
-			return err
-		})
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("%w: %v", ErrCopyDiffers, r)
+		}
+	}()
+	err = v.newDB.View(func(tx *bolt.Tx) error {
+		done, err = v.compare(source, tx, budget)
+		return err
 	})
 	return done, err
 }

@@ -33,7 +33,7 @@ type Histories struct {
 }
 
 // lookSizes bounds the keys that Store.Histories visits in one piece.
-var lookSizes = pace.Sizes{First: 10000, Least: 1000, Most: 100000}
+var lookSizes = pace.Sizes{First: 10000, Most: 100000}
 
 // Histories returns the changes that the index has for a range of keys. It visits every key in the range, at the pace
 // of background work. It does not delay compactions, so some of the returned changes may already be deleted.

@@ -133,13 +133,12 @@ func (s *Store) compactIndex(ctx context.Context, job *compaction, d *deletion) 
 }
 
 // indexSizes bounds the keys that a walk through the index visits in one piece.
-var indexSizes = pace.Sizes{First: 10_000, Least: 1000, Most: 200_000}
+var indexSizes = pace.Sizes{First: 10_000, Most: 200_000}
 
 // pause is called between two holds of the index's lock, with the number of keys visited.
 type pause = func(keys int) error
 
-// walkIndex runs a walk through the index at the pace of background work. Sorting the result is paced, too,
-// because it takes half a second for a million revisions.
+// walkIndex runs a walk through the index at the pace of background work. It sorts the result.
 func walkIndex[R interface{ Sort() }](ctx context.Context, s *Store, walk func(rest pause) (R, error)) (R, error) {
 	job := s.cfg.Pace.Start(indexSizes)
 	defer job.Close()
@@ -155,7 +154,8 @@ func walkIndex[R interface{ Sort() }](ctx context.Context, s *Store, walk func(r
 	if err != nil {
 		return result, err
 	}
-	return result, job.Do(func() error { result.Sort(); return nil })
+	result.Sort()
+	return result, nil
 }
 
 // awaitScheduled waits until the database durably records that a compaction at rev is scheduled. All changes up to rev

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
@@ -15,11 +16,11 @@ import (
 )
 
 // pieceSizes bounds the number of changes that one piece of a compaction examines. While there are requests, pieces are
-// short and take a small share of the time, unless the compaction falls behind.
-var pieceSizes = pace.Sizes{First: 2000, Least: 200, Most: 50_000, Busy: 2000, Share: 0.3}
+// short, unless the compaction falls behind.
+var pieceSizes = pace.Sizes{First: 2000, Most: 50_000}
 
-// pieceBytes bounds the total size of the changes in one piece. Large changes take long to hash, and bbolt rewrites
-// their neighbors. Each piece waits for a commit or two, so an urgent one must delete more than these commits add.
+// pieceBytes bounds the total size of the changes in one piece. Large changes take long to hash. Each piece waits for
+// a commit or two, so an urgent one must delete more than these commits add.
 const pieceBytes, urgentPieceBytes = 16 << 20, 96 << 20
 
 // deletion deletes the changes of one compaction from the file, in pieces. It takes a new view for each piece, so that
@@ -66,19 +67,16 @@ func (d *deletion) run(ctx context.Context) (err error) {
 			return err
 		}
 		from := time.Now()
-		worked, err := d.step(ctx, job, limits)
-		if err != nil {
+		if err := d.step(ctx, job, limits); err != nil {
 			return err
 		}
-		d.debt.Pay(d.bytes)
 		if d.report(time.Since(started), time.Since(from)); d.done {
 			return nil
 		}
 		if cfg.CompactionSleep > 0 && len(d.ops) > 0 {
 			err = d.debt.Excuse(func() error { return routine.Sleep(ctx, cfg.CompactionSleep) })
 		} else {
-			// The length of the pause depends on the time worked, not on the time spent waiting.
-			err = job.RestAfter(ctx, worked)
+			err = job.Rest(ctx)
 		}
 		if err != nil {
 			return err
@@ -114,25 +112,36 @@ func (d *deletion) report(took, pieceTook time.Duration) {
 	d.store.cfg.OnCompactionPiece(p)
 }
 
-// step deletes the changes of the next piece, and returns the processor time used. With the last piece, it records that
-// the compaction is finished.
-func (d *deletion) step(ctx context.Context, job *pace.Job, limits pieceLimits) (worked time.Duration, err error) {
+// step deletes the changes of the next piece. With the last piece, it records that the compaction is finished. If the
+// deletions rewrite many pages, the backend takes them in several commits.
+func (d *deletion) step(ctx context.Context, job *pace.Job, limits pieceLimits) error {
 	view := d.store.backend.View()
-	worked, err = job.Worked(func() error { return d.scan(view, limits) })
-	view.Close()
-	if err != nil {
-		return 0, err
+	err := d.scan(view, limits)
+	if view.Close(); err != nil {
+		return err
 	}
 	ops := d.ops
+	if d.bump != nil { // the entry of an earlier bump may be out of order
+		slices.SortFunc(ops, func(a, b backend.Op) int { return bytes.Compare(a.Key, b.Key) })
+	}
 	if d.done {
 		finished := []byte(schema.MetaFinishedCompaction)
 		ops = append(ops, backend.Op{Bucket: schema.Meta, Key: finished, Value: revision.Start(d.lastRev)})
 	}
-	if len(ops) == 0 {
-		return worked, ctx.Err()
+	for all := int64(len(ops)); len(ops) > 0; {
+		done, err := d.store.backend.BackgroundPiece(ctx, ops)
+		if err != nil {
+			return err
+		}
+		d.debt.Pay(d.bytes * int64(done) / all)
+		if ops = ops[done:]; len(ops) == 0 {
+			return nil
+		}
+		if err := job.Rest(ctx); err != nil {
+			return err
+		}
 	}
-	committing, err := d.store.backend.Background(ctx, ops)
-	return worked + committing, err
+	return ctx.Err()
 }
 
 // scan reads the next piece, and collects its deletions.

@@ -105,7 +105,7 @@ func (s *Store) CompactionHashes() []HashKVResult {
 
 // hashSizes bounds the bytes that are hashed in one piece. Each change counts with the size of its key and its value,
 // plus keyOverhead.
-var hashSizes = pace.Sizes{First: 1 << 20, Least: 128 << 10, Most: 16 << 20}
+var hashSizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
 
 const keyOverhead = 64
 

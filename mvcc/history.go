@@ -108,14 +108,12 @@ func (s *Store) walkPiece(job *pace.Job, w *historyWalk) error {
 	view := s.backend.View()
 	defer view.Close()
 	left := job.Size()
-	return job.Do(func() error {
-		return w.piece(view, w.scan, func(r record) error {
-			if left <= 0 {
-				return errStop
-			}
-			cost, err := w.visit(r)
-			left -= cost
-			return err
-		})
+	return w.piece(view, w.scan, func(r record) error {
+		if left <= 0 {
+			return errStop
+		}
+		cost, err := w.visit(r)
+		left -= cost
+		return err
 	})
 }

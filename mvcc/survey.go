@@ -57,7 +57,7 @@ func (s *Store) Survey(ctx context.Context, wanted func(key []byte) bool, fn fun
 }
 
 // surveySizes bounds the bytes of keys and values that a survey reads in one piece.
-var surveySizes = pace.Sizes{First: 256 << 10, Least: 32 << 10, Most: 4 << 20}
+var surveySizes = pace.Sizes{First: 256 << 10, Most: 4 << 20}
 
 // pageBytes limits how much one value adds to the size of a piece (see surveySizes). A survey reads only the start of
 // each value, where the key is, so a larger value takes no more time.

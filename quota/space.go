@@ -81,11 +81,10 @@ func (s *DiskSpace) update(refused bool) bool {
 	if last := s.full.Load(); last != nil {
 		was = *last
 	}
-	sizes := database.Sizes()
-	now := s.findFull(sizes, refused || len(was) > 0)
+	now := s.findFull(database, refused || len(was) > 0)
 	if len(was) == 0 && len(now) > 0 {
 		// Writes are refused from now on. Measure again to get the amount of free space that is required before they are accepted again.
-		now = s.findFull(sizes, true)
+		now = s.findFull(database, true)
 	}
 	s.full.Store(&now)
 	for _, d := range now {
@@ -111,12 +110,13 @@ func (d *Disk) Fields() []zap.Field {
 }
 
 // findFull returns the disks that have too little free space. It ignores a disk whose free space is unknown.
-func (s *DiskSpace) findFull(sizes backend.Sizes, refused bool) (full []Disk) {
+func (s *DiskSpace) findFull(database *backend.Backend, refused bool) (full []Disk) {
+	sizes := database.Sizes()
 	if free, err := s.free(s.dataDir); err == nil {
 		space := DatabaseSpace{Reusable: sizes.File - sizes.InUse, Pending: sizes.Pending}
 		d := DatabaseDisk(s.dataDir, free, space, refused)
 		if d.Full() {
-			space.Temporary = temporaryBytes(s.dataDir)
+			space.Temporary = temporaryBytes(s.dataDir) + database.NamelessBytes()
 			d = DatabaseDisk(s.dataDir, free, space, refused)
 		}
 		if d.Full() {

@@ -25,7 +25,8 @@ func (s *Server) startLoops() {
 	s.life.Run(
 		s.join, s.publication.Renew, s.selfCheck.FindDuplicate, version.Follow,
 		s.leases.FollowLeadership, s.leases.RevokeExpired, s.leases.Checkpoint,
-		func(ctx context.Context) { s.space.Run(ctx, s.maintainer.SparesDisk, s.leadership.HandOver) }, s.space.WatchDisk,
+		func(ctx context.Context) { s.space.WatchDisk(ctx, s.maintainer.SparesDisk, s.leadership.HandOver) },
+		s.space.WatchQuota,
 		s.followMemory, s.snapFiles.Purge, failures.WatchNode, failures.WatchBackend,
 		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
 		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },

@@ -30,7 +30,7 @@ import (
 func (s *Server) openServices() {
 	r := &s.replica
 	s.log = proposal.Log{Node: s.node, Auth: r.Auth, Cluster: r.Cluster, Alarms: r.Alarms, Metrics: s.metrics}
-	s.space.ID, s.space.Log, s.space.Backend = s.id, s.log, s.replica.Backend
+	s.space.ID, s.space.Log, s.space.Backend, s.space.Files = s.id, s.log, s.replica.Backend, s.disk.Files()
 	s.tokenUses = logins.Tokens{ID: s.id, Auth: r.Auth, Cluster: r.Cluster, Peers: s.transport}
 	s.leadership = &membership.Leadership{
 		ID: s.id, Node: s.node, Transport: s.transport, Cluster: r.Cluster, Stopping: s.life.Stopping, Logger: s.logger,

@@ -11,11 +11,9 @@ const (
 	// A write gives background work a claim to changeClaim of time for each changed key, and to byteClaim for each
 	// byte. So 2000 small writes in a second claim half of this second, and so do 20 MB.
 	changeClaim, byteClaim = 250 * time.Microsecond, 25 * time.Nanosecond
-	// The claims give a job at most mostPerJob of the time, so that requests which have queued up during a piece are
-	// served before the next one. Only a debt leads to more. All jobs together get at most mostClaimed.
-	mostPerJob, mostClaimed = 0.7, 2
-	// claimMemory is the time over which the claims are averaged.
-	claimMemory = 250 * time.Millisecond
+	// The claims give jobs at most mostClaimed of the time, so that requests which have queued up during a piece are
+	// served before the next one. Only a debt leads to more.
+	mostClaimed = 0.7
 
 	// The allowed debt is a tenth of the data in the database, but at least smallDebt. Near the quota, it is only a
 	// quarter of the remaining room, but at least leastDebt.
@@ -31,7 +29,7 @@ const (
 // ledger compares the writes of clients with the progress of background work.
 type ledger struct {
 	written atomic.Int64 // size of all writes so far, in bytes
-	claimed atomic.Int64 // time that these writes have claimed, in nanoseconds
+	claimed rate         // time that these writes have claimed, in nanoseconds
 	delayed atomic.Int64 // time for which they were delayed, in nanoseconds
 	// undelayed is the part of claimed for which Delay has not been called yet.
 	undelayed atomic.Int64
@@ -40,11 +38,6 @@ type ledger struct {
 	mu struct {
 		sync.Mutex
 		debts *Debt // the head of a list; with a slice, a Governor would not be comparable
-		// share is the share of the time that recent writes have claimed. It was computed at the time measured, when
-		// ledger.claimed had the value claimed.
-		share    float64
-		measured time.Time
-		claimed  int64
 	}
 }
 
@@ -63,7 +56,7 @@ func (g *Governor) Wrote(changes int, bytes int64) {
 	}
 	claim := int64(changes)*int64(changeClaim) + bytes*int64(byteClaim)
 	g.ledger.written.Add(bytes)
-	g.ledger.claimed.Add(claim)
+	g.ledger.claimed.sum.Add(claim)
 	g.ledger.undelayed.Add(claim)
 }
 
@@ -204,35 +197,11 @@ func (l *ledger) largest() (bytes int64) {
 	return bytes
 }
 
-// claimedShare returns the share of the time that recent writes have claimed. It may be more than 1.
-func (l *ledger) claimedShare() float64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now, claimed := time.Now(), l.claimed.Load()
-	switch since := now.Sub(l.mu.measured); {
-	case since < window:
-		return l.mu.share
-	case since > 2*mostRest:
-		l.mu.share = 0 // no job has asked for a while, so the writes may be old
-	default:
-		latest := min(float64(claimed-l.mu.claimed)/float64(since), mostClaimed)
-		l.mu.share += min(1, float64(since)/float64(claimMemory)) * (latest - l.mu.share)
-	}
-	l.mu.measured, l.mu.claimed = now, claimed
-	return l.mu.share
-}
-
-// need returns the share of the time that each job needs to keep up with the writes, from 0 to 1.
+// need returns the share of the time that background work needs to keep up with the writes, from 0 to 1.
 func (g *Governor) need() float64 {
 	if g == nil {
 		return 0
 	}
-	g.mu.Lock()
-	jobs := max(g.mu.jobs, 1)
-	g.mu.Unlock()
-	need := max(min(g.ledger.claimedShare()/float64(jobs), mostPerJob), g.ledger.pressure())
-	if need < firstShare {
-		return 0 // so that jobs can rest for as long as slow syncs require
-	}
-	return min(need, 1)
+	claimed := min(g.ledger.claimed.perSecond()/float64(time.Second), mostClaimed)
+	return min(max(claimed, g.ledger.pressure()), 1)
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// writer applies an entry of entryBytes every 10 ms, unless it is delayed. Each piece of background work makes its
-// requests much slower, so the latencies alone would leave the work only its smallest share.
+// writer applies an entry of entryBytes every 10 ms, unless it is delayed.
 type writer struct {
 	written, longestDelay atomic.Int64
 }
@@ -28,7 +27,7 @@ func startWriter(t *testing.T, g *Governor, changes int, entryBytes int64) *writ
 			w.longestDelay.Store(max(w.longestDelay.Load(), int64(time.Since(start))))
 			g.Wrote(changes, entryBytes)
 			w.written.Add(entryBytes)
-			g.End(Write, 100*time.Microsecond+time.Duration(g.working.Load())*4*time.Millisecond)
+			g.End(Write, 0)
 		}
 	})
 	return w
@@ -53,7 +52,7 @@ func TestDebtLevelsOff(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				g := New(false)
 				g.SetSpace(func() (data, room int64) { return 0, c.room })
-				debt, job := g.NewDebt(0), g.Start(Sizes{First: 1000, Least: 1000, Most: mb})
+				debt, job := g.NewDebt(0), g.Start(Sizes{First: 1000, Most: 4000})
 				defer debt.Close()
 				defer job.Close()
 				w := startWriter(t, g, 1, mb/100)
@@ -82,12 +81,13 @@ func TestDebtLevelsOff(t *testing.T) {
 
 // TestWritesClaimTime checks that a job without a debt gets the more time, the more clients write.
 func TestWritesClaimTime(t *testing.T) {
-	for perSecond, want := range map[int][2]int{200: {0, 200_000}, 2000: {450_000, 600_000}, 8000: {650_000, 710_000}} {
+	wanted := map[int][2]int{200: {490_000, 510_000}, 2400: {570_000, 610_000}, 8000: {650_000, 710_000}}
+	for perSecond, want := range wanted {
 		virtual.Test(t, func(t *testing.T) {
 			g := New(false)
 			startWriter(t, g, perSecond/100, 100)
 			time.Sleep(time.Second)
-			if units, _ := work(g, 10*time.Second, thousand); units < want[0] || units > want[1] {
+			if units, _ := work(g, 10*time.Second, Sizes{First: 200, Most: 400}); units < want[0] || units > want[1] {
 				t.Errorf("beside %d writes per second: %d units in 10s, want %v", perSecond, units, want)
 			}
 			if delayed := g.Stats().Delayed; delayed > 0 {
@@ -156,9 +156,9 @@ func TestDeadlineOfContext(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		g := New(false)
 		g.Begin()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 1600*time.Millisecond)
 		defer cancel()
-		job := g.Start(thousand)
+		job := g.Start(pieces)
 		defer job.Close()
 		for done := 1; done <= 1000; done++ {
 			time.Sleep(time.Millisecond)

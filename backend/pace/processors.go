@@ -7,8 +7,7 @@ import (
 )
 
 // On a machine with a single processor, Go runs only one goroutine at a time. A goroutine with
-// background work then delays requests by up to 10 ms. A thread of low priority does not help: even
-// while the kernel suspends it, Go starts no other goroutine in its place.
+// background work then delays requests by up to 10 ms.
 //
 // secondProcessor therefore raises GOMAXPROCS to 2 while there is background work. Go then runs two
 // threads, and the kernel divides the time of the processor between them. With several processors,
@@ -21,7 +20,7 @@ var secondProcessor struct {
 
 // needProcessor must be called when background work begins, and releaseProcessor when it has ended.
 func (g *Governor) needProcessor() {
-	if !g.threads {
+	if !g.ownProcess {
 		return
 	}
 	secondProcessor.Lock()
@@ -33,7 +32,7 @@ func (g *Governor) needProcessor() {
 }
 
 func (g *Governor) releaseProcessor() {
-	if !g.threads {
+	if !g.ownProcess {
 		return
 	}
 	secondProcessor.Lock()

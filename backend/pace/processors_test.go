@@ -23,12 +23,6 @@ func TestSecondProcessor(t *testing.T) {
 	expect("one job", 2)
 	other.Close()
 	expect("no job", 1)
-	lowered := g.Lowered()
-	if err := lowered.Do(func() error { expect("a piece without a job", 2); return nil }); err != nil {
-		t.Error(err)
-	}
-	lowered.Close()
-	expect("after the piece", 1)
 	shared := New(false).Start(Sizes{First: 1, Most: 1})
 	expect("a job in a process that has other work, too", 1)
 	shared.Close()

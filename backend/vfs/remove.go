@@ -10,13 +10,11 @@ import (
 
 // Freeing gigabytes at once keeps the journal of the file system and the disk busy. Syncs of a log
 // on the same disk have to wait meanwhile: in a measurement, 60 ms for 800 MiB. Shrink therefore
-// frees the space in steps of shrinkBytes. After each step, it pauses for shrinkPause, or for
-// shrinkRest times the duration of the step if that is longer. Steps of 8 MiB with pauses of 10 ms
+// frees the space in steps of shrinkBytes. After each step, it pauses for shrinkPause. Steps of 8 MiB
 // still double the duration of one sync in ten.
 const (
 	shrinkBytes = 2 << 20
 	shrinkPause = 10 * time.Millisecond
-	shrinkRest  = 5
 )
 
 // Shrink truncates an unlinked file in steps of shrinkBytes and calls the function pause after each
@@ -28,12 +26,11 @@ func Shrink(f *os.File, pause func(time.Duration)) error {
 	}
 	for size := info.Size(); size > shrinkBytes; {
 		size -= shrinkBytes
-		began := time.Now()
 		// The sync makes the file system free the space now. Otherwise it would free all of it at once later.
 		if err := errors.Join(f.Truncate(size), f.Sync()); err != nil {
 			return err
 		}
-		pause(max(shrinkPause, shrinkRest*time.Since(began)))
+		pause(shrinkPause)
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (s *Source) Entries(ctx context.Context, after, to int64, fn func(k, v []by
 
 // Tables implements backup.Source. It reads all buckets as of the same commit.
 func (s *Source) Tables(ctx context.Context, fn func(at backup.Position, scan backup.Scan) error) error {
-	if err := s.Backend.Flush(ctx); err != nil {
+	if err := s.Backend.AwaitCommits(ctx, s.Backend.Flush); err != nil {
 		return err
 	}
 	view := s.Backend.View()

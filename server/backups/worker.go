@@ -44,7 +44,7 @@ type Config struct {
 	Timeline *apply.Timeline
 	// Histories requests the hashes of all members, which are compared before a backup is taken.
 	Histories integrity.Cluster
-	// Pace slows the verification of backups down while requests are slow.
+	// Pace slows the verification of backups down while there are requests.
 	Pace     *pace.Governor
 	Logger   *zap.Logger
 	Observer Observer
@@ -172,7 +172,7 @@ func (w *Worker) Run(ctx context.Context, task *schedulepb.Task, report pace.Pro
 	var m *backup.Manifest
 	settings, err := maintenance.ParseBackup(task.Parameters)
 	if err == nil {
-		m, err = w.takeUnlessStuck(ctx, settings, task.Reason, report)
+		m, err = w.take(ctx, settings, task.Reason, report)
 	}
 	if err != nil {
 		if w.cfg.Observer.Failed != nil {

@@ -56,8 +56,8 @@ type Config struct {
 	DataDir string // Complete replaces "" by "<Name>.etcd"
 	WALDir  string // "" means inside DataDir
 
-	// OwnProcess is true if the process runs no other member. Maintenance may then use threads with another priority. There is no flag for
-	// this.
+	// OwnProcess is true if the process runs no other member. Maintenance may then raise GOMAXPROCS from 1 to 2.
+	// There is no flag for this.
 	OwnProcess bool
 	// JoinIsComplete is true if no member can exist outside of --join. A cluster is then founded without waiting for such a member to call.
 	// Only upkeep local knows this, so there is no flag for it.

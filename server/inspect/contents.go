@@ -39,6 +39,7 @@ var partsOf = []struct{ pattern, holds string }{
 	{"member/snap/*.snap", "raft snapshots: each names a log entry up to which everything was applied, and contains no keys"},
 	{"member/snap/users-file.mark", "the last version of --users-file that this member has had"},
 	{"member/snap/lineage.json", "which of several clusters with the same ID this member belongs to, and how it was last started"},
+	{"member/snap/full-disk.mark", "a sign that this member has raised NOSPACE for its disk, and will lower it"},
 	{"member/snap/log.id", "the ID of the log to which the database belongs"},
 	{"member/snap/index.checkpoint", "the revisions of each key, so that a start need not read the whole database"},
 	{"member/snap/*.restore.db", "the database for an online restore"},

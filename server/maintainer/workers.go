@@ -127,7 +127,9 @@ func (w workers) compactAndWait(ctx context.Context, rev int64) error {
 	if !ok || result.Done() == nil {
 		return nil
 	}
-	return routine.Await(ctx, result.Done())
+	return w.State.Backend.AwaitCommits(ctx, func(ctx context.Context) error {
+		return routine.Await(ctx, result.Done())
+	})
 }
 
 // moveLeader transfers leadership to the member that the task names. It also succeeds if this member is no longer the leader.

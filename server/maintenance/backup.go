@@ -32,7 +32,8 @@ const (
 )
 
 // BackupPlanner decides when to take a backup, and on which member. It chooses a healthy follower that has caught up. The leader is backed
-// up only if no other member has ever been started, or if a requested run names it. The other members need not be healthy.
+// up only if no other member has ever been started, if their disks are full, or if a requested run names it. The other
+// members need not be healthy. A member with a full disk is the last choice.
 type BackupPlanner struct{}
 
 // Plan implements Planner.
@@ -201,9 +202,12 @@ func backupMember(in PlanInput, named []uint64) (chosen *schedulepb.Figures, why
 		return nil, noLeader, next
 	}
 	alone := leaderIsAlone(in.Members)
+	spareLeader := slices.ContainsFunc(in.Members, func(f *schedulepb.Figures) bool {
+		return !f.IsLeader && !f.NotStarted && f.FullDisk == nil
+	})
 	blocked := "there is no follower; the leader is backed up only if it is the only member or is named in the request"
 	for _, f := range in.Members {
-		if len(named) > 0 && !slices.Contains(named, f.Member) || len(named) == 0 && f.IsLeader && !alone {
+		if len(named) > 0 && !slices.Contains(named, f.Member) || len(named) == 0 && f.IsLeader && spareLeader {
 			continue
 		}
 		until, reason := unfitForBackup(in, f, leader)
@@ -225,6 +229,8 @@ func backupMember(in PlanInput, named []uint64) (chosen *schedulepb.Figures, why
 		why = "is the only member"
 	case chosen.IsLeader && alone:
 		why = "is the only member that has been started"
+	case chosen.IsLeader && len(named) == 0:
+		why = "leads, and the disks of the others are full"
 	case chosen.IsLeader:
 		why = "leads, and was requested"
 	default:
@@ -261,10 +267,12 @@ func unfitForBackup(in PlanInput, f, leader *schedulepb.Figures) (until time.Tim
 		ResultName(o.Result), o.Message, until.UTC().Format("15:04:05 MST"))
 }
 
-// betterForBackup reports whether a should be backed up rather than b. It prefers voters, then the higher applied index, then the smaller
-// ID.
+// betterForBackup reports whether a should be backed up rather than b. It prefers a disk that is not full, then
+// voters, then the higher applied index, then the smaller ID.
 func betterForBackup(a, b *schedulepb.Figures) bool {
 	switch {
+	case fit(a) != fit(b):
+		return fit(a)
 	case a.IsLearner != b.IsLearner:
 		return b.IsLearner
 	case a.Applied != b.Applied:

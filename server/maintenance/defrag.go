@@ -81,7 +81,7 @@ func intervalOver(in PlanInput, f *schedulepb.Figures) bool {
 func soonDue(in PlanInput) string {
 	leader := leaderOf(in.Members)
 	for _, f := range in.Members {
-		if leader == nil || f.IsLeader || f.Unhealthy != "" || !intervalOver(in, f) {
+		if leader == nil || f.IsLeader || !fit(f) || !intervalOver(in, f) {
 			continue
 		}
 		if freesMore(f, leader) && !f.CompactionWaits {
@@ -171,7 +171,7 @@ func (d *defragSteps) defrag(f *schedulepb.Figures, reason string, afterCompacti
 			}
 		}
 	}
-	if p.Blocked != "" && d.waits == "" {
+	if p.Blocked != "" && d.waits == "" && room(f) == "" { // only an operator can make room
 		d.waits = NameOf(f)
 	}
 	d.steps = append(d.steps, p)
@@ -182,7 +182,7 @@ func (d *defragSteps) defrag(f *schedulepb.Figures, reason string, afterCompacti
 func (d *defragSteps) move(leader *schedulepb.Figures) (Proposal, bool) {
 	var target *schedulepb.Figures
 	for _, f := range d.in.Members {
-		if f.IsLearner || f.IsLeader || f.Unhealthy != "" {
+		if f.IsLearner || f.IsLeader || !fit(f) {
 			continue
 		}
 		if target == nil || compareShare(f, target) < 0 {

@@ -27,6 +27,7 @@ const (
 
 // Gate returns the reason why no member may be under maintenance now, or "" if maintenance may start. All members must be healthy and
 // must have caught up. Members that were added but never started are ignored, because they may stay in that state forever.
+// A member with a full disk may lag, unless some members may run etcd, whose maintenance blocks them.
 //
 // A full quota does not block maintenance, because maintenance frees space. A CORRUPT alarm blocks it, because maintenance could spread or
 // hide the damage.
@@ -37,7 +38,7 @@ func Gate(in PlanInput) string {
 		case f.NotStarted:
 		case slices.Contains(corrupt, f):
 			return fmt.Sprintf("%s has raised CORRUPT", NameOf(f))
-		case f.Unhealthy != "":
+		case f.Unhealthy != "" && (f.FullDisk == nil || in.PlainLog):
 			return fmt.Sprintf("%s %s", NameOf(f), f.Unhealthy)
 		case f.Busy != "":
 			return fmt.Sprintf("%s is busy: %s", NameOf(f), f.Busy)
@@ -48,6 +49,9 @@ func Gate(in PlanInput) string {
 	}
 	return ""
 }
+
+// fit reports whether a member can take on work.
+func fit(f *schedulepb.Figures) bool { return f.Unhealthy == "" && f.FullDisk == nil }
 
 const noLeader = "there is no leader"
 
@@ -124,7 +128,7 @@ func backOff(in PlanInput, kind schedulepb.Kind, member uint64) (until time.Time
 // room returns a message if the disk has no space for a copy of the database. It returns "" if there is enough space, or if that is
 // unknown.
 func room(f *schedulepb.Figures) string {
-	if need := f.InUse + copyMargin; f.DiskFree >= 0 && f.DiskFree < need {
+	if need := f.InUse + copyMargin; f.FullDisk != nil || f.DiskFree >= 0 && f.DiskFree < need {
 		return fmt.Sprintf("%s does not have enough free disk space for a copy of its database", NameOf(f))
 	}
 	return ""

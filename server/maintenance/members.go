@@ -82,7 +82,7 @@ func (MembersPlanner) Plan(in PlanInput) []Proposal {
 		}
 	}
 	for _, f := range byName(in.Members) {
-		if f.IsLearner && plan.caresFor(f) && f.Unhealthy == "" && f.FullDisk == nil {
+		if f.IsLearner && plan.caresFor(f) && fit(f) {
 			plan.standbys = append(plan.standbys, f)
 		}
 	}

@@ -196,7 +196,7 @@ func worthIt(f *schedulepb.Figures) bool {
 // worthwhile. It returns "" if there is none.
 func (r *recoverSteps) soonWorthIt() string {
 	for _, f := range r.in.Members {
-		if full(f) && !worthIt(f) && freesMore(f, r.leader) {
+		if full(f) && f.FullDisk == nil && !worthIt(f) && freesMore(f, r.leader) {
 			return NameOf(f)
 		}
 	}

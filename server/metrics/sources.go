@@ -15,7 +15,7 @@ type Sources struct {
 	StalledWatchers                        func() int64
 	WatchQueueBytes                        func() int64
 	Leases                                 func() int64
-	PaceShare, PacePiece                   func() float64 // share of the time that maintenance may use; intended duration of a piece in seconds
+	PaceShare, PacePiece                   func() float64 // share of the time that maintenance may use; pace.Stats.Piece
 	Debt, AllowedDebt                      func() int64   // of maintenance, in bytes
 	WriteDelay                             func() float64 // total delay of writes because of the debt, in seconds
 	AuthRevision                           func() uint64
@@ -62,7 +62,7 @@ func (m *Metrics) Observe(s Sources) {
 	level(r, "upkeep_watch_stalled_watchers", "Watchers that get no events until their clients read.", s.StalledWatchers)
 	level(r, "upkeep_watch_queue_bytes", "Memory of events that wait for their clients, or are being sent.", s.WatchQueueBytes)
 	level(r, "upkeep_pace_share", "Share of the time that maintenance may work in, by what requests feel.", s.PaceShare)
-	level(r, "upkeep_pace_piece_seconds", "How long a piece of maintenance may last, by what requests feel.", s.PacePiece)
+	level(r, "upkeep_pace_piece_seconds", "Longest time for which maintenance rests after one piece.", s.PacePiece)
 	level(r, "upkeep_pace_debt_bytes", "How far maintenance has fallen behind the writes.", s.Debt)
 	level(r, "upkeep_pace_allowed_debt_bytes", "Debt of maintenance above which writes slow down.", s.AllowedDebt)
 	if s.WriteDelay != nil {

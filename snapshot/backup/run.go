@@ -209,7 +209,7 @@ func (o *Options) hash(ctx context.Context, rev int64) (snapshot.KVHash, error) 
 const discardPatience = 30 * time.Second
 
 // verifySizes are the sizes of the pieces in which a verification reads.
-var verifySizes = pace.Sizes{First: 512 << 10, Least: 128 << 10, Most: 16 << 20, Busy: 1 << 20, Share: 0.25}
+var verifySizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
 
 // verification verifies the uploaded data: a full backup by restoring it, an incremental one by reading it. Problems
 // with the backup are part of the result. An error, such as a full disk, means that the backup could not be verified.

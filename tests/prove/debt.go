@@ -4,8 +4,8 @@ package main
 func debtMutations() []mutation {
 	return []mutation{{
 		what:    "debt: a backup on a full disk blocks all other maintenance",
-		file:    "server/backups/stuck.go",
-		old:     "cancel(stuck)",
+		file:    "backend/failed_commit.go",
+		old:     "failure = b.Err()",
 		mutated: "",
 		tests:   []suite{{"tests/simulation", "TestBackupEndsOnFullDisk"}},
 	}, {
@@ -23,7 +23,7 @@ func debtMutations() []mutation {
 	}, {
 		what:    "debt: writes claim no time",
 		file:    "backend/pace/debt.go",
-		old:     "\tg.ledger.claimed.Add(claim)\n",
+		old:     "\tg.ledger.claimed.sum.Add(claim)\n",
 		mutated: "",
 		tests:   []suite{{"backend/pace", "TestWritesClaimTime"}},
 	}, {
@@ -88,5 +88,29 @@ func debtMutations() []mutation {
 		old:     " || bytes.Compare(k, c.loadUpTo) > 0",
 		mutated: "",
 		tests:   []suite{{"backend", "TestCopyReusesPages"}},
+	}, {
+		what:    "harm: a piece of a compaction rewrites any number of pages",
+		file:    "backend/piece.go",
+		old:     "n < len(keys)",
+		mutated: "n < 0",
+		tests:   []suite{{"backend", "TestPiecesFit"}},
+	}, {
+		what:    "harm: a piece that has failed keeps its size",
+		file:    "backend/piece.go",
+		old:     ">>w.piece.failures",
+		mutated: "",
+		tests:   []suite{{"backend", "TestFailedPieceGetsSmaller"}},
+	}, {
+		what:    "harm: leases expire during the backlog of a new leader",
+		file:    "server/internal/leases/leases.go",
+		old:     "l.Node.AppliedTerm() < now",
+		mutated: "false",
+		tests:   []suite{{"tests/simulation", "TestUnevenData"}},
+	}, {
+		what:    "harm: a restart forgets that the alarm was for the disk",
+		file:    "server/internal/nospace/disk.go",
+		old:     "g.forDisk.Store(true)",
+		mutated: "",
+		tests:   []suite{{"tests/virtual/maintenance", "TestAlarmEndsWithTheFullDisk"}},
 	}}
 }

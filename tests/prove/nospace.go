@@ -22,7 +22,7 @@ func noSpaceMutations() []mutation {
 		tests:   []suite{{"tests/virtual/maintenance", "TestDisarmOvertakesAnAlarm"}},
 	}, {
 		what:    "nospace: a disarm of another alarm lowers that of a full disk",
-		file:    "server/internal/nospace/nospace.go",
+		file:    "server/internal/nospace/disk.go",
 		old:     "g.Disk.Measure, g.Disk.Measure",
 		mutated: "g.Disk.Measure, g.outgrown",
 		tests:   []suite{{"tests/virtual/maintenance", "TestDisarmOvertakesTheAlarmOfADisk"}},

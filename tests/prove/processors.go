@@ -15,12 +15,6 @@ func processorMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"backend/pace", "TestSecondProcessor"}},
 	}, {
-		what:    "processors: a thread keeps the lowest priority between pieces",
-		file:    "backend/pace/thread.go",
-		old:     "	case <-done:\n",
-		mutated: "	case <-done:\n		return wasStarved, err\n",
-		tests:   []suite{{"backend/pace", "TestPriority(BetweenPieces|AfterShortPiece)"}},
-	}, {
 		what:    "processors: the Go runtime's timer thread wakes up too often",
 		file:    "cmd/upkeep/main.go",
 		old:     "memoryErr := p.prepare()",

@@ -28,17 +28,17 @@ func speedMutations() []mutation {
 		mutated: "",
 		tests:   []suite{{"cmd/upkeep/memory", "TestHeadroomFollowsTheLoad"}},
 	}, {
-		what:    "pace: background work continues while syncs of the log are slow",
+		what:    "pace: a job rests for the time that it has waited",
 		file:    "backend/pace/governor.go",
-		old:     "g.slowness.Add(excess)",
-		mutated: "g.slowness.Add(0)",
-		tests:   []suite{{"backend/pace", "TestSlowSyncs"}},
+		old:     "	worked = min(worked, mostPiece)\n",
+		mutated: "",
+		tests:   []suite{{"backend/pace", "TestFixedCost"}},
 	}, {
 		what:    "pace: a defragmentation writes much at once",
 		excuse:  onlyCosts,
 		file:    "backend/copy.go",
-		old:     "Most: 1 << 20,",
-		mutated: "Most: 16 << 20,",
+		old:     "Most: 1 << 20}",
+		mutated: "Most: 16 << 20}",
 		tests:   []suite{{"backend", "TestPiecesAreSmall"}},
 	}, {
 		what:    "restore: the hash of the copy is ignored",
@@ -46,12 +46,6 @@ func speedMutations() []mutation {
 		old:     "cmp.Or(err, verify(), contentErr)",
 		mutated: "cmp.Or(err, contentErr)",
 		tests:   []suite{{"snapshot", "TestRestoreChecksItsCopy"}},
-	}, {
-		what:    "pace: a few requests a second slow background work down as much as many do",
-		file:    "backend/pace/governor.go",
-		old:     "		share += (1 - g.mu.load) * (fewShare - share)\n",
-		mutated: "",
-		tests:   []suite{{"backend/pace", "TestFewRequests"}},
 	}, {
 		what:    "raft: a sole voter reads before it has applied its committed entries",
 		file:    "raftnode/read.go",

@@ -24,8 +24,8 @@ func storageMutations() []mutation {
 	}, {
 		what:    "defragmentation: keys that are deleted between two pieces stay in the copy",
 		file:    "backend/copy.go",
-		old:     "	return moved, atEnd, vfs.WriteBack(c.file)",
-		mutated: "	c.journal.reached(c.lastRevision, 0)\n	return moved, atEnd, vfs.WriteBack(c.file)",
+		old:     "	return moved, atEnd, vfs.StartWriteBack(c.file)",
+		mutated: "	c.journal.reached(c.lastRevision, 0)\n	return moved, atEnd, vfs.StartWriteBack(c.file)",
 		tests:   []suite{{"backend", "TestDeletionWhileLevelling"}},
 	}, {
 		what:    "disk: free space is computed from the wrong block size",
@@ -91,7 +91,7 @@ func storageMutations() []mutation {
 		tests:   []suite{{"snapshot/backup", "TestManifestWithUnknownOutcome"}},
 	}, {
 		what:    "disk: only the first full disk is logged",
-		file:    "server/internal/nospace/nospace.go",
+		file:    "server/internal/nospace/disk.go",
 		old:     "			spared, needed = false, time.Time{}\n",
 		mutated: "			needed = time.Time{}\n",
 		tests:   []suite{{"tests/virtual/maintenance", "TestEveryFullDiskIsLogged"}},

@@ -1,9 +1,9 @@
 // Package simulation runs whole clusters in virtual time. It injects random faults and random maintenance, and checks a
-// list of invariants after every step. A seed selects one of three kinds of runs.
+// list of invariants after every step. A seed selects one of four kinds of runs.
 //
 // # Swarms
 //
-// Of 20 seeds, 18 are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
+// Of 20 seeds, 17 are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
 // linearizability. It takes a few kinds of steps, and many of them. Its limits are small, and background work takes
 // time, so that faults strike in the middle of it. Some steps leave a minority broken, and require that the others
 // serve clients and complete maintenance (progress_test.go). Others damage the files of a member (files_test.go), or
@@ -12,6 +12,12 @@
 // # An operator in a panic
 //
 // One seed in 20 forces, restores, copies and adds members in any order (panic_test.go).
+//
+// # Uneven data on slow disks
+//
+// One seed in 20 maintains the data of package uneven while each sync takes 10 ms or more (uneven_test.go). A
+// compaction must not grow the file by more than its pieces need, a task must end within a time that follows from the
+// size of the file, and a lease that is renewed in time must not expire.
 //
 // # Runs with all kinds of steps
 //

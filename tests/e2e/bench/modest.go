@@ -50,6 +50,11 @@ func (b *bench) maintainOn(ctx context.Context, server contender, m modestMachin
 	if _, _, _, err := c.startTimed(ctx); err != nil {
 		return err
 	}
+	// Only etcd reads the whole file at its start. A first hash gives both servers a warm memory map.
+	warm := func(ctx context.Context, client *clientv3.Client, _ int) error { return hashKV(ctx, c, client) }
+	if err := inParallel(ctx, c, 1, 1, warm); err != nil {
+		return err
+	}
 	stop, err := startBusyLoops(ctx, m.busyLoops)
 	if err != nil {
 		return err

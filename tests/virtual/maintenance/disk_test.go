@@ -206,3 +206,25 @@ func TestDisarmOvertakesTheAlarmOfADisk(t *testing.T) {
 		}
 	})
 }
+
+// An alarm for the disk ends by itself, even across a restart. A later alarm of an operator stays.
+func TestAlarmEndsWithTheFullDisk(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), withoutRecovery())
+		m := c.Member(0)
+		for _, makeRoom := range []func(){m.EmptyDisk, func() { m.Kill(); m.EmptyDisk(); m.Restart() }} {
+			m.LeaveOnDisk(10 << 20)
+			c.Wait("the alarm", func() bool { return len(c.Alarms()) == 1 })
+			makeRoom()
+			time.Sleep(3 * time.Second)
+			c.Put("k", "v")
+		}
+		m.RaiseAlarm(pb.AlarmType_NOSPACE)
+		m.LeaveOnDisk(10 << 20)
+		time.Sleep(time.Minute)
+		m.EmptyDisk()
+		if time.Sleep(time.Minute); len(c.Alarms()) != 1 {
+			t.Error("the member has lowered an alarm that it had not raised")
+		}
+	})
+}

@@ -1,0 +1,19 @@
+package pace
+
+import (
+	"runtime"
+	"time"
+)
+
+// Worked runs a piece and returns the processor time that it used. In virtual time, the result is 0, so that the speed
+// of the machine has no influence on a simulation.
+func Worked(piece func() error) (worked time.Duration, err error) {
+	if now := time.Now(); now == now.Round(0) { // only the clock of a synctest bubble has no monotonic reading
+		return 0, piece()
+	}
+	runtime.LockOSThread() // because processorTime measures the thread
+	defer runtime.UnlockOSThread()
+	before := processorTime()
+	err = piece()
+	return processorTime() - before, err
+}

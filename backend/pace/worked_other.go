@@ -1,0 +1,10 @@
+//go:build !linux && !darwin
+
+package pace
+
+import "time"
+
+var started = time.Now()
+
+// processorTime returns the elapsed time, because this system does not measure threads precisely enough.
+func processorTime() time.Duration { return time.Since(started) }

@@ -1,0 +1,94 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	bolt "go.etcd.io/bbolt"
+
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/routine"
+)
+
+const (
+	// A piece may rewrite leastPieceBytes of pages, or a 400th of the file if that is more.
+	leastPieceBytes, piecesInFile = 2 << 20, 400
+	// A piece takes at most a quarter of the room. bbolt reuses a page only in the second commit after the one that has
+	// freed it, so two pieces need room at a time, and writes need some, too.
+	piecesInRoom = 4
+)
+
+// errPieceFailed ends a piece whose commit has failed, if a later commit may succeed.
+var errPieceFailed = errors.New("backend: the commit of a piece has failed")
+
+// piece is a background write of which the committer chooses a part.
+type piece struct {
+	ops      []Op
+	failures int // of the previous attempts
+}
+
+// BackgroundPiece is like Background, but commits only the first operations, and returns their number. ops must begin
+// with its deletions of revisions, in ascending order.
+//
+// Deletions need new pages before they free any. A piece therefore ends before it would grow the file much, or exceed
+// the room below the quota or on the disk. It always has the deletions of one leaf, or a full database would stay full.
+// If its commit fails, the changes of clients are committed without it, and a smaller piece is tried later.
+func (b *Backend) BackgroundPiece(ctx context.Context, ops []Op) (done int, err error) {
+	for failures, pause := 0, minBackoff; ; failures, pause = failures+1, min(2*pause, maxBackoff) {
+		w, size := &backgroundWrite{piece: &piece{ops, failures}}, b.sizes.file.Load()
+		worked, err := b.pipeline.writeBackground(ctx, w)
+		if err == nil && b.sizes.file.Load() > size && b.pipeline.pendingBytes.Load() == 0 {
+			// After one more commit, the next piece can use the pages that this one has freed.
+			_, err = b.Background(ctx, nil)
+		}
+		if err == nil {
+			return len(w.ops), nil
+		}
+		if err == errPieceFailed {
+			err = routine.Sleep(ctx, max(pause, min(failedCommitRest*worked, maxCommitRest)))
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+}
+
+// cutPieces chooses the operations of the pieces in a job. tx must still be unchanged.
+func (b *Backend) cutPieces(tx *bolt.Tx, j *job) error {
+	for _, w := range j.background {
+		if w.piece == nil {
+			continue
+		}
+		var keys [][]byte
+		for _, o := range w.piece.ops {
+			if !o.deletesRevision() {
+				break
+			}
+			keys = append(keys, o.Key)
+		}
+		revisions := tx.Bucket(schema.Key.Bytes())
+		n, err := boltfile.Deletable(revisions, b.current.file, keys, b.pieceBytes()>>w.piece.failures)
+		if err != nil {
+			return err
+		}
+		if w.ops = w.piece.ops; n < len(keys) {
+			w.ops = w.ops[:n]
+		}
+	}
+	return nil
+}
+
+// pieceBytes returns the size of the pages that the next piece may rewrite.
+func (b *Backend) pieceBytes() int64 {
+	file := b.sizes.file.Load()
+	most := max(leastPieceBytes, file/piecesInFile)
+	if file < b.cfg.QuotaBytes { // beyond the quota, small pieces would only delay the recovery
+		most = min(most, (b.cfg.QuotaBytes-file+b.sizes.reusable())/piecesInRoom)
+	}
+	if free, err := b.cfg.FreeBytes(filepath.Dir(b.cfg.Path)); err == nil {
+		most = min(most, free/piecesInRoom+b.sizes.reusable()/piecesInRoom)
+	}
+	return most
+}
