@@ -102,7 +102,11 @@ type copier struct {
 // call discard, which removes the file. To keep the file, set c.path to "" first.
 func (b *Backend) newCopier(ctx context.Context, report pace.ProgressFunc) (*copier, error) {
 	sizes := b.Sizes()
-	if err := b.checkRoom(sizes.Live() + sizes.Pending); err != nil {
+	fill, err := b.Sample(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	if err := b.checkRoom(int64(fill.Copy*float64(sizes.Live())) + sizes.Pending); err != nil {
 		return nil, err
 	}
 	if report == nil {

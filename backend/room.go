@@ -39,6 +39,9 @@ func (b *Backend) unused() int64 {
 	return b.cfg.QuotaBytes - b.sizes.file.Load() + b.sizes.reusable() - pageFactor*b.pipeline.pendingBytes.Load()
 }
 
+// ReusableBytes returns the size of the free pages that writes can probably use before the file has to grow.
+func (b *Backend) ReusableBytes() int64 { return b.sizes.reusable() }
+
 // nextReserve returns the reserve for a task that begins now. It leaves half of the unused space to writes. Otherwise,
 // each compaction of a nearly full database would stop them.
 func (b *Backend) nextReserve() int64 {

@@ -70,6 +70,7 @@ type Store struct {
 	walks       hashWalks
 	compactor   compactor
 	checkpoints checkpointer
+	accountant  accountant
 	txn         WriteTxn // the one write transaction; apply goroutine only
 	buffers     sync.Pool
 }
@@ -94,12 +95,14 @@ func Open(b *backend.Backend, cfg Config) (*Store, error) {
 	}
 	s.compactor.start()
 	s.checkpoints.start()
+	s.accountant.start(s)
 	return s, nil
 }
 
 // Close stops the background work. It writes a checkpoint of the index if that makes the next start faster. A
 // compaction that is not finished continues when the store is opened again.
 func (s *Store) Close() {
+	s.accountant.loop.Stop()
 	s.checkpoints.stop()
 	s.compactor.stop()
 	s.compactor.drop()

@@ -60,6 +60,14 @@ func (g *Governor) Wrote(changes int, bytes int64) {
 	g.ledger.undelayed.Add(claim)
 }
 
+// Written returns the size of all writes so far, in bytes.
+func (g *Governor) Written() int64 {
+	if g == nil {
+		return 0
+	}
+	return g.ledger.written.Load()
+}
+
 // Delay slows down writes while a debt is larger than allowed. The writer calls it before each log entry. The delay is
 // proportional to the writes since the last delay, and grows with the square of the excess. At twice the allowed debt,
 // a write is delayed for the time that it has claimed.

@@ -75,6 +75,28 @@ func (x *Index) Get(key []byte, main int64) (f Found, ok bool) {
 	return f, it.entry.find(main, &f)
 }
 
+// ReplacedAt returns the main revision at which the put of key at rev was overwritten or deleted, or 0 if it is the
+// current value. If a compaction has dropped the put, the result is rev.Main. ReplacedAt does not unpack a leaf.
+func (x *Index) ReplacedAt(key []byte, rev revision.Revision) int64 {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	replaced := rev.Main
+	x.tree.ascend(alias(key), false, func(it item) bool {
+		var f Found
+		switch next, older := it.entry.at(rev.Main)+1, it.entry.history(); {
+		case it.key != alias(key) || !it.entry.find(rev.Main, &f) || f.Rev != rev:
+		case next < len(older):
+			replaced = older[next].main
+		case next == len(older):
+			replaced = it.entry.newest.Main
+		default:
+			replaced = 0
+		}
+		return false
+	})
+	return replaced
+}
+
 // Collect appends to dst up to limit keys of the span that exist at revision main, in ascending order. It visits a
 // bounded number of keys and advances the span past them. Call it again until the span is Done or there are enough
 // keys.

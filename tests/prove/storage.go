@@ -36,8 +36,8 @@ func storageMutations() []mutation {
 	}, {
 		what:    "disk: a defragmentation requires space for compacted pages",
 		file:    "backend/copy.go",
-		old:     "b.checkRoom(sizes.Live() + sizes.Pending)",
-		mutated: "b.checkRoom(sizes.InUse + sizes.Pending)",
+		old:     "fill.Copy*float64(sizes.Live())",
+		mutated: "fill.Copy*float64(sizes.InUse)",
 		tests:   []suite{{"backend", "TestCopyNeedsRoomForLivePagesOnly"}},
 	}, {
 		what:    "disk: writes are accepted until it is full",

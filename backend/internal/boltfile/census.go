@@ -137,7 +137,7 @@ func (c *Counter) position(name string) int {
 // of the subtree, visit returns true and sets c.next to the key at which to continue.
 func (c *Counter) visit(p *pages, id uint64, bucket, depth int) (more bool, err error) {
 	if depth > maxDepth {
-		return false, Corruptf("page %d: the tree is deeper than %d pages", id, maxDepth)
+		return false, tooDeep(id)
 	}
 	pg, err := p.read(id)
 	if err != nil {

@@ -64,24 +64,21 @@ func NewLoader(file io.WriterAt, pageSize int) *Loader {
 // Add adds a key. The key and its value must not change until the next Flush.
 func (l *Loader) Add(key, value []byte) {
 	size := elementBytes + len(key) + len(value)
-	if l.leafIsFull(size) {
+	if leafIsFull(l.leafSize, size, l.pageSize) {
 		l.closeLeaf()
 	}
 	l.leaf = append(l.leaf, item{key: key, value: value})
 	l.leafSize += size
 }
 
-// leafIsFull reports whether a key of the given size should start a new leaf.
-func (l *Loader) leafIsFull(size int) bool {
-	if len(l.leaf) == 0 {
-		return false
-	}
-	pages := l.pagesOf(l.leafSize)
-	fill := float64(l.leafSize) / float64(pages*l.pageSize)
-	return fill >= leafFill || fill >= nearlyFull && l.pagesOf(l.leafSize+size) > pages || pages >= mostLeafPages
+// leafIsFull reports whether a key of the given size should start a new leaf, after one of leafSize bytes.
+func leafIsFull(leafSize, size, pageSize int) bool {
+	pages := pagesOf(leafSize, pageSize)
+	fill := float64(leafSize) / float64(pages*pageSize)
+	return fill >= leafFill || fill >= nearlyFull && pagesOf(leafSize+size, pageSize) > pages || pages >= mostLeafPages
 }
 
-func (l *Loader) pagesOf(size int) int { return (size + l.pageSize - 1) / l.pageSize }
+func pagesOf(size, pageSize int) int { return (size + pageSize - 1) / pageSize }
 
 // Flush writes all pages, including the current leaf, even if that has room for more keys. After
 // Flush, the loader no longer refers to the keys and values passed to Add.
@@ -181,7 +178,7 @@ func (l *Loader) root() uint64 {
 // page appends an encoded page to the buffer and returns its ID. size is the number of bytes that the
 // page needs for its header and items.
 func (l *Loader) page(flags uint16, items []item, size int) uint64 {
-	id, pages := l.next, l.pagesOf(size)
+	id, pages := l.next, pagesOf(size, l.pageSize)
 	p := l.extend(pages)
 	page{id: id, flags: flags, count: uint64(len(items)), overflow: uint64(pages - 1), data: p}.putHeader()
 	data := pageHeaderBytes + len(items)*elementBytes

@@ -66,6 +66,10 @@ func (p *pages) read(id uint64) (page, error) {
 	return pg, nil
 }
 
+func tooDeep(id uint64) error {
+	return Corruptf("page %d: the tree is deeper than %d pages", id, maxDepth)
+}
+
 // used returns the number of bytes in use in the page and its overflow pages.
 func (pg *page) used() uint64 {
 	if pg.count == 0 {

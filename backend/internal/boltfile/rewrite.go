@@ -40,7 +40,7 @@ func (r *rewrite) visit(id uint64, keys [][]byte, neighbor uint64, depth int) (e
 	case err != nil:
 		return false, err
 	case depth > maxDepth:
-		return false, Corruptf("page %d: the tree is deeper than %d pages", id, maxDepth)
+		return false, tooDeep(id)
 	case header.branch:
 		r.left -= header.bytes
 		return false, r.visitChildren(id, keys, depth)
