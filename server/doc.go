@@ -6,7 +6,7 @@
 // tests/internal/tidy reads this table, and enforces it. Some of the packages are in the directory internal.
 //
 //	api           listen endpoints grpcserver grpcconn intake rpc reader gateway httpapi console like peercalls observers
-//	maintenance   maintenance maintainer upkeep backups restore rebuild etcdmembers
+//	maintenance   maintenance maintainer upkeep backups restore rebuild etcdmembers forecast
 //	cluster       startup boot discovery founding joining lineage statefulset selfcheck lifetime membership peers integrity leases
 //	              logins snapdir migrate
 //	state         proposal apply replica auth usersfile member schedule nospace inspect contract

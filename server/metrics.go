@@ -33,6 +33,12 @@ func (s *Server) observeLevels() {
 		PendingEvents: func() int64 { return int64(s.replica.Hub.Stats().Pending) },
 		Leases:        func() int64 { return int64(s.replica.Lessor.Len()) },
 
+		DBData:           func() int64 { return s.maintainer.Account().Data },
+		DBHistory:        func() int64 { return s.maintainer.Account().History },
+		DBUnused:         func() int64 { return s.maintainer.Account().Unused },
+		DBPacked:         func() int64 { return s.maintainer.Account().Packed },
+		SecondsUntilFull: s.maintainer.SecondsUntilFull,
+
 		ClientConnections:        s.listeners.Clients.Open,
 		MaxClientConnections:     s.listeners.Clients.Max,
 		RefusedClientConnections: s.listeners.Clients.Refused,

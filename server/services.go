@@ -51,6 +51,7 @@ func (s *Server) openServices() {
 		Moved: &atomic.Pointer[[]string]{},
 	}
 	s.maintainer = maintainer.Open(s.maintained())
+	s.space.MakesRoom = s.maintainer.MakesRoom
 }
 
 // maintained returns the parts of this member that package maintainer needs.
@@ -177,6 +178,7 @@ func (s *Server) inspect() inspect.Member {
 	return inspect.New(inspect.Parts{
 		ClusterID: s.clusterID, MemberID: s.id, Name: s.cfg.Name, Version: Version, QuotaBytes: max(0, s.space.Limit.Bytes()),
 		Backend: r.Backend, Store: r.Store, Hub: r.Hub, Lessor: r.Lessor, Node: s.node, Cluster: r.Cluster,
+		Account:   s.maintainer.Account,
 		Revisions: &r.Machine.Revisions, Writers: s.maintainer.Writers, LeaderlessSince: s.observers.LeaderlessSince.Load,
 		ActiveSince: s.transport.ActiveSince, Files: s.disk.Files(), LogDir: s.dir.WAL, SnapDir: s.dir.Snap, Pace: s.observers.Governor,
 	})

@@ -32,7 +32,7 @@ groups:
         annotations:
           summary: "Member {{ $labels.Remote }} of {{ $labels.job }} is not connected to {{ $value }} of the other members."
           description: Start the member, or repair its network. Remove it from the cluster if it is lost for good.
-          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#members-that-were-down
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/sizing.md#members-that-were-down
 
       # The applied index is compared with the commit index of two minutes ago. So the limit is a time, and does not depend on the rate of
       # writes.
@@ -45,7 +45,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not applied entries that the cluster committed two minutes ago."
           description: Compare its disk and network with those of the other members. If they are fast enough, it catches up automatically.
-          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#members-that-were-down
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/sizing.md#members-that-were-down
 
       - alert: UpkeepQuotaNearlyUsed
         expr: etcd_mvcc_db_total_size_in_bytes / (etcd_server_quota_backend_bytes > 0) > 0.8
@@ -120,6 +120,15 @@ groups:
           summary: "A maintenance task of the kind {{ $labels.kind }} has failed on {{ $labels.instance }}."
           description: "`upkeepctl maintenance history` shows the reason. Tasks that are still due are retried automatically."
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#results-and-events
+
+      - alert: UpkeepDatabaseFillsUp
+        expr: upkeep_backend_full_in_seconds <= 24 * 3600
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The database of {{ $labels.instance }} will reach its quota in {{ $value | humanizeDuration }}."
+          description: "`upkeepctl maintenance status` shows what fills it, and which retention would fit."
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#when-the-database-is-full
 
       # Slower writes usually stop the growth within seconds.
       - alert: UpkeepMaintenanceDebtGrows

@@ -1123,7 +1123,9 @@ type FileResponse struct {
 	// The map, in file order.
 	Cells []*Cell `protobuf:"bytes,15,rep,name=cells,proto3" json:"cells,omitempty"`
 	// The number of pages for which each cell of the map stands.
-	CellPages     int64 `protobuf:"varint,16,opt,name=cell_pages,json=cellPages,proto3" json:"cell_pages,omitempty"`
+	CellPages int64 `protobuf:"varint,16,opt,name=cell_pages,json=cellPages,proto3" json:"cell_pages,omitempty"`
+	// The parts of the file; absent unless a running member answers.
+	Account       *schedulepb.Account `protobuf:"bytes,17,opt,name=account,proto3" json:"account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1268,6 +1270,13 @@ func (x *FileResponse) GetCellPages() int64 {
 		return x.CellPages
 	}
 	return 0
+}
+
+func (x *FileResponse) GetAccount() *schedulepb.Account {
+	if x != nil {
+		return x.Account
+	}
+	return nil
 }
 
 type Bucket struct {
@@ -2963,7 +2972,7 @@ const file_proto_inspectpb_inspect_proto_rawDesc = "" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x18\n" +
 	"\amissing\x18\x04 \x03(\tR\amissing\"#\n" +
 	"\vFileRequest\x12\x14\n" +
-	"\x05cells\x18\x01 \x01(\x05R\x05cells\"\xf7\x03\n" +
+	"\x05cells\x18\x01 \x01(\x05R\x05cells\"\xad\x04\n" +
 	"\fFileResponse\x121\n" +
 	"\x06member\x18\x01 \x01(\v2\x19.upkeep.inspect.v1.MemberR\x06member\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1b\n" +
@@ -2985,7 +2994,8 @@ const file_proto_inspectpb_inspect_proto_rawDesc = "" +
 	"quotaBytes\x12-\n" +
 	"\x05cells\x18\x0f \x03(\v2\x17.upkeep.inspect.v1.CellR\x05cells\x12\x1d\n" +
 	"\n" +
-	"cell_pages\x18\x10 \x01(\x03R\tcellPages\"\xd6\x01\n" +
+	"cell_pages\x18\x10 \x01(\x03R\tcellPages\x124\n" +
+	"\aaccount\x18\x11 \x01(\v2\x1a.upkeep.schedulepb.AccountR\aaccount\"\xd6\x01\n" +
 	"\x06Bucket\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05holds\x18\x02 \x01(\tR\x05holds\x12\x12\n" +
@@ -3153,41 +3163,42 @@ func file_proto_inspectpb_inspect_proto_rawDescGZIP() []byte {
 
 var file_proto_inspectpb_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_proto_inspectpb_inspect_proto_goTypes = []any{
-	(*Member)(nil),            // 0: upkeep.inspect.v1.Member
-	(*Revisions)(nil),         // 1: upkeep.inspect.v1.Revisions
-	(*Change)(nil),            // 2: upkeep.inspect.v1.Change
-	(*KeyRequest)(nil),        // 3: upkeep.inspect.v1.KeyRequest
-	(*KeyResponse)(nil),       // 4: upkeep.inspect.v1.KeyResponse
-	(*HistoryRequest)(nil),    // 5: upkeep.inspect.v1.HistoryRequest
-	(*HistoryResponse)(nil),   // 6: upkeep.inspect.v1.HistoryResponse
-	(*KeyHistory)(nil),        // 7: upkeep.inspect.v1.KeyHistory
-	(*UsageRequest)(nil),      // 8: upkeep.inspect.v1.UsageRequest
-	(*UsageResponse)(nil),     // 9: upkeep.inspect.v1.UsageResponse
-	(*Usage)(nil),             // 10: upkeep.inspect.v1.Usage
-	(*WritersRequest)(nil),    // 11: upkeep.inspect.v1.WritersRequest
-	(*WritersResponse)(nil),   // 12: upkeep.inspect.v1.WritersResponse
-	(*FileRequest)(nil),       // 13: upkeep.inspect.v1.FileRequest
-	(*FileResponse)(nil),      // 14: upkeep.inspect.v1.FileResponse
-	(*Bucket)(nil),            // 15: upkeep.inspect.v1.Bucket
-	(*Cell)(nil),              // 16: upkeep.inspect.v1.Cell
-	(*PageRequest)(nil),       // 17: upkeep.inspect.v1.PageRequest
-	(*PageResponse)(nil),      // 18: upkeep.inspect.v1.PageResponse
-	(*Element)(nil),           // 19: upkeep.inspect.v1.Element
-	(*LogRequest)(nil),        // 20: upkeep.inspect.v1.LogRequest
-	(*LogResponse)(nil),       // 21: upkeep.inspect.v1.LogResponse
-	(*LogEntry)(nil),          // 22: upkeep.inspect.v1.LogEntry
-	(*LogCommand)(nil),        // 23: upkeep.inspect.v1.LogCommand
-	(*LogFile)(nil),           // 24: upkeep.inspect.v1.LogFile
-	(*RaftRequest)(nil),       // 25: upkeep.inspect.v1.RaftRequest
-	(*RaftResponse)(nil),      // 26: upkeep.inspect.v1.RaftResponse
-	(*Peer)(nil),              // 27: upkeep.inspect.v1.Peer
-	(*WatchersRequest)(nil),   // 28: upkeep.inspect.v1.WatchersRequest
-	(*WatchersResponse)(nil),  // 29: upkeep.inspect.v1.WatchersResponse
-	(*Watcher)(nil),           // 30: upkeep.inspect.v1.Watcher
-	(*LeasesRequest)(nil),     // 31: upkeep.inspect.v1.LeasesRequest
-	(*LeasesResponse)(nil),    // 32: upkeep.inspect.v1.LeasesResponse
-	(*Lease)(nil),             // 33: upkeep.inspect.v1.Lease
-	(*schedulepb.Writer)(nil), // 34: upkeep.schedulepb.Writer
+	(*Member)(nil),             // 0: upkeep.inspect.v1.Member
+	(*Revisions)(nil),          // 1: upkeep.inspect.v1.Revisions
+	(*Change)(nil),             // 2: upkeep.inspect.v1.Change
+	(*KeyRequest)(nil),         // 3: upkeep.inspect.v1.KeyRequest
+	(*KeyResponse)(nil),        // 4: upkeep.inspect.v1.KeyResponse
+	(*HistoryRequest)(nil),     // 5: upkeep.inspect.v1.HistoryRequest
+	(*HistoryResponse)(nil),    // 6: upkeep.inspect.v1.HistoryResponse
+	(*KeyHistory)(nil),         // 7: upkeep.inspect.v1.KeyHistory
+	(*UsageRequest)(nil),       // 8: upkeep.inspect.v1.UsageRequest
+	(*UsageResponse)(nil),      // 9: upkeep.inspect.v1.UsageResponse
+	(*Usage)(nil),              // 10: upkeep.inspect.v1.Usage
+	(*WritersRequest)(nil),     // 11: upkeep.inspect.v1.WritersRequest
+	(*WritersResponse)(nil),    // 12: upkeep.inspect.v1.WritersResponse
+	(*FileRequest)(nil),        // 13: upkeep.inspect.v1.FileRequest
+	(*FileResponse)(nil),       // 14: upkeep.inspect.v1.FileResponse
+	(*Bucket)(nil),             // 15: upkeep.inspect.v1.Bucket
+	(*Cell)(nil),               // 16: upkeep.inspect.v1.Cell
+	(*PageRequest)(nil),        // 17: upkeep.inspect.v1.PageRequest
+	(*PageResponse)(nil),       // 18: upkeep.inspect.v1.PageResponse
+	(*Element)(nil),            // 19: upkeep.inspect.v1.Element
+	(*LogRequest)(nil),         // 20: upkeep.inspect.v1.LogRequest
+	(*LogResponse)(nil),        // 21: upkeep.inspect.v1.LogResponse
+	(*LogEntry)(nil),           // 22: upkeep.inspect.v1.LogEntry
+	(*LogCommand)(nil),         // 23: upkeep.inspect.v1.LogCommand
+	(*LogFile)(nil),            // 24: upkeep.inspect.v1.LogFile
+	(*RaftRequest)(nil),        // 25: upkeep.inspect.v1.RaftRequest
+	(*RaftResponse)(nil),       // 26: upkeep.inspect.v1.RaftResponse
+	(*Peer)(nil),               // 27: upkeep.inspect.v1.Peer
+	(*WatchersRequest)(nil),    // 28: upkeep.inspect.v1.WatchersRequest
+	(*WatchersResponse)(nil),   // 29: upkeep.inspect.v1.WatchersResponse
+	(*Watcher)(nil),            // 30: upkeep.inspect.v1.Watcher
+	(*LeasesRequest)(nil),      // 31: upkeep.inspect.v1.LeasesRequest
+	(*LeasesResponse)(nil),     // 32: upkeep.inspect.v1.LeasesResponse
+	(*Lease)(nil),              // 33: upkeep.inspect.v1.Lease
+	(*schedulepb.Writer)(nil),  // 34: upkeep.schedulepb.Writer
+	(*schedulepb.Account)(nil), // 35: upkeep.schedulepb.Account
 }
 var file_proto_inspectpb_inspect_proto_depIdxs = []int32{
 	0,  // 0: upkeep.inspect.v1.KeyResponse.member:type_name -> upkeep.inspect.v1.Member
@@ -3207,46 +3218,47 @@ var file_proto_inspectpb_inspect_proto_depIdxs = []int32{
 	0,  // 14: upkeep.inspect.v1.FileResponse.member:type_name -> upkeep.inspect.v1.Member
 	15, // 15: upkeep.inspect.v1.FileResponse.buckets:type_name -> upkeep.inspect.v1.Bucket
 	16, // 16: upkeep.inspect.v1.FileResponse.cells:type_name -> upkeep.inspect.v1.Cell
-	0,  // 17: upkeep.inspect.v1.PageResponse.member:type_name -> upkeep.inspect.v1.Member
-	19, // 18: upkeep.inspect.v1.PageResponse.elements:type_name -> upkeep.inspect.v1.Element
-	0,  // 19: upkeep.inspect.v1.LogResponse.member:type_name -> upkeep.inspect.v1.Member
-	1,  // 20: upkeep.inspect.v1.LogResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
-	22, // 21: upkeep.inspect.v1.LogResponse.entries:type_name -> upkeep.inspect.v1.LogEntry
-	24, // 22: upkeep.inspect.v1.LogResponse.files:type_name -> upkeep.inspect.v1.LogFile
-	23, // 23: upkeep.inspect.v1.LogEntry.commands:type_name -> upkeep.inspect.v1.LogCommand
-	0,  // 24: upkeep.inspect.v1.RaftResponse.member:type_name -> upkeep.inspect.v1.Member
-	1,  // 25: upkeep.inspect.v1.RaftResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
-	27, // 26: upkeep.inspect.v1.RaftResponse.peers:type_name -> upkeep.inspect.v1.Peer
-	0,  // 27: upkeep.inspect.v1.WatchersResponse.member:type_name -> upkeep.inspect.v1.Member
-	1,  // 28: upkeep.inspect.v1.WatchersResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
-	30, // 29: upkeep.inspect.v1.WatchersResponse.watchers:type_name -> upkeep.inspect.v1.Watcher
-	0,  // 30: upkeep.inspect.v1.LeasesResponse.member:type_name -> upkeep.inspect.v1.Member
-	33, // 31: upkeep.inspect.v1.LeasesResponse.leases:type_name -> upkeep.inspect.v1.Lease
-	3,  // 32: upkeep.inspect.v1.Inspect.Key:input_type -> upkeep.inspect.v1.KeyRequest
-	5,  // 33: upkeep.inspect.v1.Inspect.History:input_type -> upkeep.inspect.v1.HistoryRequest
-	8,  // 34: upkeep.inspect.v1.Inspect.Usage:input_type -> upkeep.inspect.v1.UsageRequest
-	11, // 35: upkeep.inspect.v1.Inspect.Writers:input_type -> upkeep.inspect.v1.WritersRequest
-	13, // 36: upkeep.inspect.v1.Inspect.File:input_type -> upkeep.inspect.v1.FileRequest
-	17, // 37: upkeep.inspect.v1.Inspect.Page:input_type -> upkeep.inspect.v1.PageRequest
-	20, // 38: upkeep.inspect.v1.Inspect.Log:input_type -> upkeep.inspect.v1.LogRequest
-	25, // 39: upkeep.inspect.v1.Inspect.Raft:input_type -> upkeep.inspect.v1.RaftRequest
-	28, // 40: upkeep.inspect.v1.Inspect.Watchers:input_type -> upkeep.inspect.v1.WatchersRequest
-	31, // 41: upkeep.inspect.v1.Inspect.Leases:input_type -> upkeep.inspect.v1.LeasesRequest
-	4,  // 42: upkeep.inspect.v1.Inspect.Key:output_type -> upkeep.inspect.v1.KeyResponse
-	6,  // 43: upkeep.inspect.v1.Inspect.History:output_type -> upkeep.inspect.v1.HistoryResponse
-	9,  // 44: upkeep.inspect.v1.Inspect.Usage:output_type -> upkeep.inspect.v1.UsageResponse
-	12, // 45: upkeep.inspect.v1.Inspect.Writers:output_type -> upkeep.inspect.v1.WritersResponse
-	14, // 46: upkeep.inspect.v1.Inspect.File:output_type -> upkeep.inspect.v1.FileResponse
-	18, // 47: upkeep.inspect.v1.Inspect.Page:output_type -> upkeep.inspect.v1.PageResponse
-	21, // 48: upkeep.inspect.v1.Inspect.Log:output_type -> upkeep.inspect.v1.LogResponse
-	26, // 49: upkeep.inspect.v1.Inspect.Raft:output_type -> upkeep.inspect.v1.RaftResponse
-	29, // 50: upkeep.inspect.v1.Inspect.Watchers:output_type -> upkeep.inspect.v1.WatchersResponse
-	32, // 51: upkeep.inspect.v1.Inspect.Leases:output_type -> upkeep.inspect.v1.LeasesResponse
-	42, // [42:52] is the sub-list for method output_type
-	32, // [32:42] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	35, // 17: upkeep.inspect.v1.FileResponse.account:type_name -> upkeep.schedulepb.Account
+	0,  // 18: upkeep.inspect.v1.PageResponse.member:type_name -> upkeep.inspect.v1.Member
+	19, // 19: upkeep.inspect.v1.PageResponse.elements:type_name -> upkeep.inspect.v1.Element
+	0,  // 20: upkeep.inspect.v1.LogResponse.member:type_name -> upkeep.inspect.v1.Member
+	1,  // 21: upkeep.inspect.v1.LogResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
+	22, // 22: upkeep.inspect.v1.LogResponse.entries:type_name -> upkeep.inspect.v1.LogEntry
+	24, // 23: upkeep.inspect.v1.LogResponse.files:type_name -> upkeep.inspect.v1.LogFile
+	23, // 24: upkeep.inspect.v1.LogEntry.commands:type_name -> upkeep.inspect.v1.LogCommand
+	0,  // 25: upkeep.inspect.v1.RaftResponse.member:type_name -> upkeep.inspect.v1.Member
+	1,  // 26: upkeep.inspect.v1.RaftResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
+	27, // 27: upkeep.inspect.v1.RaftResponse.peers:type_name -> upkeep.inspect.v1.Peer
+	0,  // 28: upkeep.inspect.v1.WatchersResponse.member:type_name -> upkeep.inspect.v1.Member
+	1,  // 29: upkeep.inspect.v1.WatchersResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
+	30, // 30: upkeep.inspect.v1.WatchersResponse.watchers:type_name -> upkeep.inspect.v1.Watcher
+	0,  // 31: upkeep.inspect.v1.LeasesResponse.member:type_name -> upkeep.inspect.v1.Member
+	33, // 32: upkeep.inspect.v1.LeasesResponse.leases:type_name -> upkeep.inspect.v1.Lease
+	3,  // 33: upkeep.inspect.v1.Inspect.Key:input_type -> upkeep.inspect.v1.KeyRequest
+	5,  // 34: upkeep.inspect.v1.Inspect.History:input_type -> upkeep.inspect.v1.HistoryRequest
+	8,  // 35: upkeep.inspect.v1.Inspect.Usage:input_type -> upkeep.inspect.v1.UsageRequest
+	11, // 36: upkeep.inspect.v1.Inspect.Writers:input_type -> upkeep.inspect.v1.WritersRequest
+	13, // 37: upkeep.inspect.v1.Inspect.File:input_type -> upkeep.inspect.v1.FileRequest
+	17, // 38: upkeep.inspect.v1.Inspect.Page:input_type -> upkeep.inspect.v1.PageRequest
+	20, // 39: upkeep.inspect.v1.Inspect.Log:input_type -> upkeep.inspect.v1.LogRequest
+	25, // 40: upkeep.inspect.v1.Inspect.Raft:input_type -> upkeep.inspect.v1.RaftRequest
+	28, // 41: upkeep.inspect.v1.Inspect.Watchers:input_type -> upkeep.inspect.v1.WatchersRequest
+	31, // 42: upkeep.inspect.v1.Inspect.Leases:input_type -> upkeep.inspect.v1.LeasesRequest
+	4,  // 43: upkeep.inspect.v1.Inspect.Key:output_type -> upkeep.inspect.v1.KeyResponse
+	6,  // 44: upkeep.inspect.v1.Inspect.History:output_type -> upkeep.inspect.v1.HistoryResponse
+	9,  // 45: upkeep.inspect.v1.Inspect.Usage:output_type -> upkeep.inspect.v1.UsageResponse
+	12, // 46: upkeep.inspect.v1.Inspect.Writers:output_type -> upkeep.inspect.v1.WritersResponse
+	14, // 47: upkeep.inspect.v1.Inspect.File:output_type -> upkeep.inspect.v1.FileResponse
+	18, // 48: upkeep.inspect.v1.Inspect.Page:output_type -> upkeep.inspect.v1.PageResponse
+	21, // 49: upkeep.inspect.v1.Inspect.Log:output_type -> upkeep.inspect.v1.LogResponse
+	26, // 50: upkeep.inspect.v1.Inspect.Raft:output_type -> upkeep.inspect.v1.RaftResponse
+	29, // 51: upkeep.inspect.v1.Inspect.Watchers:output_type -> upkeep.inspect.v1.WatchersResponse
+	32, // 52: upkeep.inspect.v1.Inspect.Leases:output_type -> upkeep.inspect.v1.LeasesResponse
+	43, // [43:53] is the sub-list for method output_type
+	33, // [33:43] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_proto_inspectpb_inspect_proto_init() }

@@ -2719,8 +2719,12 @@ type Figures struct {
 	AllowedDebt int64 `protobuf:"varint,41,opt,name=allowed_debt,json=allowedDebt,proto3" json:"allowed_debt,omitempty"`
 	// Whether another compaction waits for the one that is running.
 	CompactionWaits bool `protobuf:"varint,42,opt,name=compaction_waits,json=compactionWaits,proto3" json:"compaction_waits,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The parts of the file; absent for members of etcd and of earlier releases.
+	Account *Account `protobuf:"bytes,50,opt,name=account,proto3" json:"account,omitempty"`
+	// A warning that the file will reach its quota, with the cause and a remedy; "" if it is not expected to.
+	Forecast      string `protobuf:"bytes,51,opt,name=forecast,proto3" json:"forecast,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Figures) Reset() {
@@ -2984,6 +2988,121 @@ func (x *Figures) GetCompactionWaits() bool {
 	return false
 }
 
+func (x *Figures) GetAccount() *Account {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *Figures) GetForecast() string {
+	if x != nil {
+		return x.Forecast
+	}
+	return ""
+}
+
+// Account divides a database file into four parts, and predicts its size after maintenance. All figures are in bytes,
+// and most come from a sample of the pages.
+type Account struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The current values of the keys, and state such as leases and users.
+	Data int64 `protobuf:"varint,1,opt,name=data,proto3" json:"data,omitempty"`
+	// Overwritten and deleted values, and tombstones.
+	History int64 `protobuf:"varint,2,opt,name=history,proto3" json:"history,omitempty"`
+	// The unused space inside the pages that are in use.
+	Unused int64 `protobuf:"varint,3,opt,name=unused,proto3" json:"unused,omitempty"`
+	// The free pages.
+	Free int64 `protobuf:"varint,4,opt,name=free,proto3" json:"free,omitempty"`
+	// The size of the file after a defragmentation.
+	Packed int64 `protobuf:"varint,5,opt,name=packed,proto3" json:"packed,omitempty"`
+	// The same after a compaction that keeps only the history which the retention requires.
+	PackedRetained int64 `protobuf:"varint,6,opt,name=packed_retained,json=packedRetained,proto3" json:"packed_retained,omitempty"`
+	// The same after a compaction of the whole history.
+	PackedData    int64 `protobuf:"varint,7,opt,name=packed_data,json=packedData,proto3" json:"packed_data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Account) Reset() {
+	*x = Account{}
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Account) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Account) ProtoMessage() {}
+
+func (x *Account) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Account.ProtoReflect.Descriptor instead.
+func (*Account) Descriptor() ([]byte, []int) {
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Account) GetData() int64 {
+	if x != nil {
+		return x.Data
+	}
+	return 0
+}
+
+func (x *Account) GetHistory() int64 {
+	if x != nil {
+		return x.History
+	}
+	return 0
+}
+
+func (x *Account) GetUnused() int64 {
+	if x != nil {
+		return x.Unused
+	}
+	return 0
+}
+
+func (x *Account) GetFree() int64 {
+	if x != nil {
+		return x.Free
+	}
+	return 0
+}
+
+func (x *Account) GetPacked() int64 {
+	if x != nil {
+		return x.Packed
+	}
+	return 0
+}
+
+func (x *Account) GetPackedRetained() int64 {
+	if x != nil {
+		return x.PackedRetained
+	}
+	return 0
+}
+
+func (x *Account) GetPackedData() int64 {
+	if x != nil {
+		return x.PackedData
+	}
+	return 0
+}
+
 // Contact describes whether one member reaches another one.
 type Contact struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3003,7 +3122,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[28]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3015,7 +3134,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[28]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3028,7 +3147,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{28}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Contact) GetMember() uint64 {
@@ -3092,7 +3211,7 @@ type Writer struct {
 
 func (x *Writer) Reset() {
 	*x = Writer{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3104,7 +3223,7 @@ func (x *Writer) String() string {
 func (*Writer) ProtoMessage() {}
 
 func (x *Writer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3117,7 +3236,7 @@ func (x *Writer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Writer.ProtoReflect.Descriptor instead.
 func (*Writer) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{29}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Writer) GetPrefix() []byte {
@@ -3191,7 +3310,7 @@ type FullDisk struct {
 
 func (x *FullDisk) Reset() {
 	*x = FullDisk{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3322,7 @@ func (x *FullDisk) String() string {
 func (*FullDisk) ProtoMessage() {}
 
 func (x *FullDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3335,7 @@ func (x *FullDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FullDisk.ProtoReflect.Descriptor instead.
 func (*FullDisk) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{30}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FullDisk) GetPath() string {
@@ -3257,7 +3376,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3269,7 +3388,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3282,7 +3401,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{31}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Job) GetJob() string {
@@ -3332,7 +3451,7 @@ type FiguresRequest struct {
 
 func (x *FiguresRequest) Reset() {
 	*x = FiguresRequest{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3344,7 +3463,7 @@ func (x *FiguresRequest) String() string {
 func (*FiguresRequest) ProtoMessage() {}
 
 func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3357,7 +3476,7 @@ func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FiguresRequest.ProtoReflect.Descriptor instead.
 func (*FiguresRequest) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{32}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FiguresRequest) GetLimits() bool {
@@ -3617,7 +3736,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1c.upkeep.schedulepb.Run.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\"6\n" +
 	"\x04Note\x12.\n" +
-	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xa2\b\n" +
+	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xf4\b\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -3655,7 +3774,18 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\fvoters_known\x18\x1e \x01(\x03R\vvotersKnown\x12\x12\n" +
 	"\x04debt\x18( \x01(\x03R\x04debt\x12!\n" +
 	"\fallowed_debt\x18) \x01(\x03R\vallowedDebt\x12)\n" +
-	"\x10compaction_waits\x18* \x01(\bR\x0fcompactionWaits\"\x8f\x01\n" +
+	"\x10compaction_waits\x18* \x01(\bR\x0fcompactionWaits\x124\n" +
+	"\aaccount\x182 \x01(\v2\x1a.upkeep.schedulepb.AccountR\aaccount\x12\x1a\n" +
+	"\bforecast\x183 \x01(\tR\bforecast\"\xc5\x01\n" +
+	"\aAccount\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\x03R\x04data\x12\x18\n" +
+	"\ahistory\x18\x02 \x01(\x03R\ahistory\x12\x16\n" +
+	"\x06unused\x18\x03 \x01(\x03R\x06unused\x12\x12\n" +
+	"\x04free\x18\x04 \x01(\x03R\x04free\x12\x16\n" +
+	"\x06packed\x18\x05 \x01(\x03R\x06packed\x12'\n" +
+	"\x0fpacked_retained\x18\x06 \x01(\x03R\x0epackedRetained\x12\x1f\n" +
+	"\vpacked_data\x18\a \x01(\x03R\n" +
+	"packedData\"\x8f\x01\n" +
 	"\aContact\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x16\n" +
 	"\x06silent\x18\x02 \x01(\x03R\x06silent\x12\x14\n" +
@@ -3711,7 +3841,7 @@ func file_proto_schedulepb_schedule_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_schedulepb_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_proto_schedulepb_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_proto_schedulepb_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_proto_schedulepb_schedule_proto_goTypes = []any{
 	(Kind)(0),               // 0: upkeep.schedulepb.Kind
 	(Outcome_Result)(0),     // 1: upkeep.schedulepb.Outcome.Result
@@ -3745,11 +3875,12 @@ var file_proto_schedulepb_schedule_proto_goTypes = []any{
 	(*EndRun)(nil),          // 29: upkeep.schedulepb.EndRun
 	(*Note)(nil),            // 30: upkeep.schedulepb.Note
 	(*Figures)(nil),         // 31: upkeep.schedulepb.Figures
-	(*Contact)(nil),         // 32: upkeep.schedulepb.Contact
-	(*Writer)(nil),          // 33: upkeep.schedulepb.Writer
-	(*FullDisk)(nil),        // 34: upkeep.schedulepb.FullDisk
-	(*Job)(nil),             // 35: upkeep.schedulepb.Job
-	(*FiguresRequest)(nil),  // 36: upkeep.schedulepb.FiguresRequest
+	(*Account)(nil),         // 32: upkeep.schedulepb.Account
+	(*Contact)(nil),         // 33: upkeep.schedulepb.Contact
+	(*Writer)(nil),          // 34: upkeep.schedulepb.Writer
+	(*FullDisk)(nil),        // 35: upkeep.schedulepb.FullDisk
+	(*Job)(nil),             // 36: upkeep.schedulepb.Job
+	(*FiguresRequest)(nil),  // 37: upkeep.schedulepb.FiguresRequest
 }
 var file_proto_schedulepb_schedule_proto_depIdxs = []int32{
 	0,  // 0: upkeep.schedulepb.Task.kind:type_name -> upkeep.schedulepb.Kind
@@ -3795,16 +3926,17 @@ var file_proto_schedulepb_schedule_proto_depIdxs = []int32{
 	7,  // 40: upkeep.schedulepb.OpenRun.run:type_name -> upkeep.schedulepb.Run
 	2,  // 41: upkeep.schedulepb.EndRun.state:type_name -> upkeep.schedulepb.Run.State
 	8,  // 42: upkeep.schedulepb.Note.event:type_name -> upkeep.schedulepb.Event
-	35, // 43: upkeep.schedulepb.Figures.jobs:type_name -> upkeep.schedulepb.Job
+	36, // 43: upkeep.schedulepb.Figures.jobs:type_name -> upkeep.schedulepb.Job
 	18, // 44: upkeep.schedulepb.Figures.limits:type_name -> upkeep.schedulepb.LimitUse
-	34, // 45: upkeep.schedulepb.Figures.full_disk:type_name -> upkeep.schedulepb.FullDisk
-	33, // 46: upkeep.schedulepb.Figures.writers:type_name -> upkeep.schedulepb.Writer
-	32, // 47: upkeep.schedulepb.Figures.contacts:type_name -> upkeep.schedulepb.Contact
-	48, // [48:48] is the sub-list for method output_type
-	48, // [48:48] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	35, // 45: upkeep.schedulepb.Figures.full_disk:type_name -> upkeep.schedulepb.FullDisk
+	34, // 46: upkeep.schedulepb.Figures.writers:type_name -> upkeep.schedulepb.Writer
+	33, // 47: upkeep.schedulepb.Figures.contacts:type_name -> upkeep.schedulepb.Contact
+	32, // 48: upkeep.schedulepb.Figures.account:type_name -> upkeep.schedulepb.Account
+	49, // [49:49] is the sub-list for method output_type
+	49, // [49:49] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_proto_schedulepb_schedule_proto_init() }
@@ -3831,7 +3963,7 @@ func file_proto_schedulepb_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_schedulepb_schedule_proto_rawDesc), len(file_proto_schedulepb_schedule_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -11,7 +11,7 @@ import (
 
 // DefaultDefragRule is the default rule for automatic defragmentation. It matches if defragmentation frees enough space to justify copying
 // the rest of the file.
-const DefaultDefragRule = "free > 100MiB && fragmented > 45%"
+const DefaultDefragRule = policy.DefaultDefragRule
 
 // Upkeep contains the settings of automatic maintenance. A policy that is set for the whole cluster overrides them.
 type Upkeep struct {
@@ -28,6 +28,8 @@ type Upkeep struct {
 	// configured, the server compacts the history to the last RecoverKeepRevisions revisions; 0 means no compaction.
 	RecoverNoSpace       bool
 	RecoverKeepRevisions int64
+	// MinRetention is the shortest time window of history to keep if the configured one does not fit. 0 disables this.
+	MinRetention time.Duration
 	// CheckInterval is the interval at which the histories of all members are compared. 0 disables this.
 	CheckInterval time.Duration
 	// KeepLogBytes is the maximum size of the log that is kept on disk for members that are down. 0 means the size of the database. With a
@@ -58,14 +60,21 @@ func scheduleOptions(c *Config) []*option {
 	u, preset := &c.Upkeep, defaultUpkeep()
 	options := []*option{
 		truth("upkeep-defrag", upkeepSection, preset.Defrag, "Defragment members automatically, one at a time, when --upkeep-defrag-rule matches.", &u.Defrag),
-		text("upkeep-defrag-rule", upkeepSection, preset.DefragRule, "Condition for defragmenting a member, in terms of free, fragmented, file, in_use, quota, quota_used, quota_left and disk_free.", &u.DefragRule),
+		text("upkeep-defrag-rule", upkeepSection, preset.DefragRule,
+			"Condition for defragmenting a member, in terms of gain, gain_share, free, fragmented, file, in_use, "+
+				"quota, quota_used, quota_left and disk_free.", &u.DefragRule),
 		span("upkeep-defrag-min-interval", upkeepSection, preset.DefragMinInterval, "Minimum time between two defragmentations of the same member.", &u.DefragMinInterval),
 		truth("upkeep-defrag-move-leader", upkeepSection, preset.DefragMoveLeader, "Transfer leadership to another member before the leader is defragmented.", &u.DefragMoveLeader),
 		truth("upkeep-defrag-compact-first", upkeepSection, preset.DefragCompactFirst, "Before members are defragmented, delete all history that --auto-compaction-retention does not keep.", &u.DefragCompactFirst),
 		text("upkeep-window", upkeepSection, preset.Window, "Time window in which members may be defragmented, such as 'Mon-Fri 01:00-05:00 UTC; Sat,Sun 00:00-24:00'. Empty means any time.", &u.Window),
 		span("upkeep-settle", upkeepSection, preset.Settle, "Pause between two maintenance tasks. The next task starts only if all members are healthy then.", &u.Settle),
-		truth("auto-recover-nospace", upkeepSection, preset.RecoverNoSpace, "Recover from the NOSPACE alarm automatically: compact, defragment, and lower the alarms once every member is below 90 % of its quota.", &u.RecoverNoSpace),
+		truth("auto-recover-nospace", upkeepSection, preset.RecoverNoSpace,
+			"Defragment before the quota is reached, so that data which fits raises no NOSPACE alarm. After an alarm, "+
+				"compact, defragment, and lower it once the members are below 90 % of their quota.", &u.RecoverNoSpace),
 		whole("upkeep-recover-keep-revisions", upkeepSection, strconv.FormatInt(preset.RecoverKeepRevisions, 10), "Number of revisions that --auto-recover-nospace keeps if --auto-compaction-retention is not set. 0 means that it does not compact.", &u.RecoverKeepRevisions),
+		span("upkeep-min-retention", upkeepSection, 0,
+			"Shortest time to which --auto-recover-nospace may reduce --auto-compaction-retention if the history "+
+				"does not fit into the quota. 0 means that the retention is never reduced.", &u.MinRetention),
 		span("upkeep-check-interval", upkeepSection, preset.CheckInterval, "Interval at which the data of all members is compared. A member whose data differs is reported and raises the CORRUPT alarm. 0 disables this.", &u.CheckInterval),
 		size("upkeep-keep-log-bytes", upkeepSection, "0", "Maximum size of the log that is kept on disk for members that are down. When they return, they catch up from this log instead of receiving the whole database. 0 means a quarter more than the database. A negative number keeps no log for them.", &u.KeepLogBytes),
 	}
@@ -113,6 +122,13 @@ func (c *Config) checkUpkeep() error {
 	var errs []error
 	for _, fault := range policy.Check(c.Upkeep.Policy()) {
 		errs = append(errs, fault.Flags)
+	}
+	switch least := c.Upkeep.MinRetention; {
+	case least == 0:
+	case least < 0 || least >= c.AutoCompaction.Period:
+		errs = append(errs, errors.New("--upkeep-min-retention must be a shorter time than --auto-compaction-retention"))
+	case !c.Upkeep.RecoverNoSpace:
+		errs = append(errs, errors.New("--upkeep-min-retention has no effect without --auto-recover-nospace: set both"))
 	}
 	return errors.Join(errs...)
 }

@@ -30,6 +30,9 @@ func (m Member) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.
 			return nil, err
 		}
 		resp.QuotaBytes = m.QuotaBytes
+		if m.Account != nil {
+			resp.Account = m.Account()
+		}
 		return resp, nil
 	})
 }

@@ -36,6 +36,8 @@ type Parts struct {
 	LeaderlessSince func() int64
 	// Writers returns the clients that have written to any member in the last hour, and the names of the members that did not answer.
 	Writers func(context.Context) (writers []*schedulepb.Writer, missing []string)
+	// Account returns the parts of the file. It may be nil.
+	Account func() *schedulepb.Account
 
 	Files           vfs.FS
 	LogDir, SnapDir string // LogDir contains the log segments, SnapDir the database and the .snap files

@@ -183,6 +183,11 @@ func (v clusterView) Retained(now time.Time) maintenance.Retained {
 	return r
 }
 
+// compactable returns the newest revision that is compacted, or that the retention allows to compact.
+func (v clusterView) compactable() int64 {
+	return max(v.Retained(v.Now()).Revision, v.State.Store.CompactRevision())
+}
+
 // SparesDisk reports whether the cluster can accept writes even if the disk of this member is full. This is the case if the other voters
 // that answer and have free disk space are a majority.
 func (m *Maintainer) SparesDisk(ctx context.Context) bool {

@@ -6,21 +6,25 @@ import (
 	"errors"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/server/internal/forecast"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
 // memberFigures collects the figures of this member, which the leader uses to plan maintenance.
 type memberFigures struct {
 	*host
-	defrag *defragmenter
-	agent  *maintenance.Agent
-	syncs  syncTimer
+	defrag   *defragmenter
+	agent    *maintenance.Agent
+	syncs    syncTimer
+	account  func() *schedulepb.Account
+	forecast atomic.Pointer[forecast.Warning] // nil if there is none
 	// silence returns how long another member has been unreachable; see transport.Transport.Silence.
 	silence func(id uint64) (silent time.Duration, heard, known bool)
 	// activeSince returns the start of the current connection to another member; see transport.Transport.ActiveSince.
@@ -38,6 +42,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	// Check for a running compaction before reading the sizes. If there is none, the sizes already show all the space that the last
 	// compaction has freed.
 	compacting := m.State.Store.Compacting()
+	account := m.account()
 	sizes, raft := m.State.Backend.Sizes(), m.Node.Status()
 	free, err := m.Disk.Free(m.Dir.Snap)
 	f := &schedulepb.Figures{
@@ -49,6 +54,10 @@ func (m *memberFigures) read() *schedulepb.Figures {
 		Corrupt: m.raised(m.ID, pb.AlarmType_CORRUPT),
 	}
 	f.KnowsLimits, f.Time, f.FullDisk = true, m.Now().UnixNano(), fullDisk(m.Space)
+	f.Account = account
+	if warning := m.forecast.Load(); warning != nil && len(m.Alarms()) == 0 {
+		f.Forecast = warning.Text
+	}
 	f.LogKept, f.LogLimit = m.Node.KeptLog()
 	paced := m.Pace.Stats()
 	f.Debt, f.AllowedDebt, f.CompactionWaits = paced.Debt, paced.AllowedDebt, m.State.Store.CompactionWaits()

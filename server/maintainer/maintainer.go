@@ -107,6 +107,7 @@ type Maintainer struct {
 	agent     *maintenance.Agent
 	plainLog  plainLogSwitch
 	plain     *plainSchedule
+	room      *roomMaker
 
 	// These are nil until Plan is called.
 	compactor   *maintenance.Compactor
@@ -123,6 +124,7 @@ func Open(of Member) *Maintainer {
 	h := newHost(&of)
 	m := &Maintainer{member: &of, host: h, schedule: h.schedule(), limiter: limiter{h}, defrag: &defragmenter{host: h}}
 	m.figures = &memberFigures{host: h, defrag: m.defrag, silence: of.Transport.Silence, activeSince: of.Transport.ActiveSince}
+	m.figures.account = m.Account
 	m.view = clusterView{
 		host: h, samples: samples{r.Timeline, &apply.Timeline{}}, own: m.figures,
 		etcd: &etcdmembers.Caller{Secure: of.SecureClient, Token: newRootTokens(h).get},
@@ -143,6 +145,10 @@ func Open(of Member) *Maintainer {
 		Timing: maintenance.DefaultTiming(cfg.ElectionTimeout), Logger: logger, Observer: of.Observer.Tasks,
 	})
 	m.figures.agent = m.agent
+	m.room = &roomMaker{
+		host: h, workers: m.workers, agent: m.agent, flags: cfg.Upkeep.Policy(),
+		wakeDefrag: make(chan struct{}, 1), wakeTrim: make(chan struct{}, 1),
+	}
 	m.plain = &plainSchedule{host: h, workers: m.workers, view: m.view}
 	m.restorer = restore.New(restore.Config{
 		MemberID: of.ID, SnapDir: of.Dir.Snap, SafetyDir: of.Dir.Safety(), FreeBytes: of.Disk.Free,
@@ -176,7 +182,10 @@ func (m *Maintainer) Plan() {
 
 // Loops returns functions that the caller must run in the background. They return when their context ends.
 func (m *Maintainer) Loops() []func(context.Context) {
-	loops := []func(context.Context){m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders, m.logLostLeader}
+	loops := []func(context.Context){
+		m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders, m.logLostLeader,
+		m.room.defragment, m.room.trim, m.forecast,
+	}
 	if compact := m.member.Compactor; compact != nil {
 		loops = append(loops, func(ctx context.Context) { compact(ctx, retention{m.host, m.view.samples}) })
 	}

@@ -157,6 +157,7 @@ func (m *testMember) view(t *testing.T) clusterView {
 	t.Cleanup(agent.Close)
 	own := &memberFigures{
 		host: m.host, defrag: &defragmenter{host: m.host}, agent: agent,
+		account: func() *schedulepb.Account { return nil },
 		silence: func(uint64) (time.Duration, bool, bool) { return 0, false, false },
 	}
 	return clusterView{host: m.host, own: own}

@@ -98,6 +98,9 @@ func WayOut(in PlanInput) string {
 	if slices.ContainsFunc(steps, func(p Proposal) bool { return p.Blocked == "" }) {
 		out = "the cluster recovers automatically; `upkeepctl maintenance plan` shows the steps"
 	}
+	if text := prospect(in.Members); text != "" {
+		out += "; " + text
+	}
 	if in.State.GetPaused() != nil {
 		return "maintenance is paused: first use `upkeepctl maintenance resume`; " + out
 	}

@@ -241,11 +241,12 @@ func WithFlags(fromOperators, flags *schedulepb.Policy) *schedulepb.Policy {
 
 // Settling returns the time until the end of the pause after the last task. If the pause has ended, the result is 0 or negative.
 func Settling(s *schedulepb.State, policy *schedulepb.Policy, now time.Time) time.Duration {
-	if len(s.Outcomes) == 0 {
-		return 0
+	for _, last := range slices.Backward(s.Outcomes) {
+		if Parameter(last.Details, DetailForRoom) == "" {
+			return time.Duration(policy.GetSettle()) - now.Sub(Passed(now, time.Unix(0, last.Ended)))
+		}
 	}
-	last := s.Outcomes[len(s.Outcomes)-1]
-	return time.Duration(policy.GetSettle()) - now.Sub(Passed(now, time.Unix(0, last.Ended)))
+	return 0
 }
 
 // Gather collects the figures of all members and returns the input for planners.

@@ -25,6 +25,10 @@ const (
 	ParamRevision = "revision"
 )
 
+// DetailForRoom marks the outcome of a defragmentation that a member has started because its quota was near. No pause
+// follows it, because frequent ones would otherwise keep all planned tasks from starting.
+const DetailForRoom = "for-room"
+
 // DefragPlanner decides when to defragment which member.
 type DefragPlanner struct{}
 

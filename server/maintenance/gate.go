@@ -72,7 +72,7 @@ func RuleFigures(f *schedulepb.Figures) rule.Figures {
 	if free < 0 {
 		free = math.MaxInt64
 	}
-	return rule.Figures{File: f.File, InUse: f.InUse, Quota: f.Quota, DiskFree: free}
+	return rule.Figures{File: f.File, InUse: f.InUse, Quota: f.Quota, DiskFree: free, Gain: gain(f)}
 }
 
 // interval returns the time after which a successful task is due again. least is the minimum that the policy requires, in nanoseconds. The
@@ -128,7 +128,7 @@ func backOff(in PlanInput, kind schedulepb.Kind, member uint64) (until time.Time
 // room returns a message if the disk has no space for a copy of the database. It returns "" if there is enough space, or if that is
 // unknown.
 func room(f *schedulepb.Figures) string {
-	if need := f.InUse + copyMargin; f.FullDisk != nil || f.DiskFree >= 0 && f.DiskFree < need {
+	if need := packed(f) + copyMargin; f.FullDisk != nil || f.DiskFree >= 0 && f.DiskFree < need {
 		return fmt.Sprintf("%s does not have enough free disk space for a copy of its database", NameOf(f))
 	}
 	return ""
@@ -149,7 +149,7 @@ func freesMore(f, leader *schedulepb.Figures) bool {
 }
 
 // inTurn returns the members in the order of their maintenance: learners, then followers, then the leader. Within each group, members
-// with a larger free share of their file come first.
+// that gain more come first.
 func inTurn(members []*schedulepb.Figures) []*schedulepb.Figures {
 	rank := func(f *schedulepb.Figures) int {
 		switch {
@@ -163,16 +163,6 @@ func inTurn(members []*schedulepb.Figures) []*schedulepb.Figures {
 	return slices.SortedStableFunc(slices.Values(members), func(a, b *schedulepb.Figures) int { return cmp.Or(rank(a)-rank(b), compareShare(b, a)) })
 }
 
-// compareShare compares two members by the free share of their files.
-func compareShare(a, b *schedulepb.Figures) int { return cmp.Compare(freeShare(a), freeShare(b)) }
-
-func freeShare(f *schedulepb.Figures) float64 {
-	if f.File <= 0 {
-		return 0
-	}
-	return float64(f.File-f.InUse) / float64(f.File)
-}
-
 func leaderOf(members []*schedulepb.Figures) *schedulepb.Figures {
 	for _, f := range members {
 		if f.IsLeader {
@@ -180,20 +170,4 @@ func leaderOf(members []*schedulepb.Figures) *schedulepb.Figures {
 		}
 	}
 	return nil
-}
-
-// sizeText formats a number of bytes with a unit.
-func sizeText(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%.0f MiB", float64(n)/(1<<20))
-	}
-	return fmt.Sprintf("%d KiB", n>>10)
-}
-
-// FreeText describes how much of a member's database file is free.
-func FreeText(f *schedulepb.Figures) string {
-	return fmt.Sprintf("%s of %s are free (%.0f %%)", sizeText(f.File-f.InUse), sizeText(f.File), 100*freeShare(f))
 }

@@ -15,9 +15,11 @@ import (
 const (
 	// The NOSPACE alarms are lowered once every member's file is smaller than this percentage of its quota.
 	recoveredPercent = 90
-	// If the free pages are not enough to get below recoveredPercent, a defragmentation is still tried if more than this percentage of the
-	// file is free. It may free enough, because it also merges half-empty pages.
+	// A member without an account is also defragmented if more than this percentage of its file is free. That may be
+	// enough, because a defragmentation also merges half-empty pages.
 	worthPercent = 10
+	// A gain above both of these is more than the error of an account.
+	certainPercent, certainBytes = 4, 128 << 10
 )
 
 // ParamAlarm is a parameter of RECOVER. The value "CORRUPT" lowers alarms of that type. Without it, NOSPACE alarms are lowered.
@@ -37,7 +39,9 @@ type RecoverPlanner struct{}
 // Plan implements Planner. While writes are refused, it returns at least one step. A run succeeds when no steps are left, so it cannot
 // succeed before writes are accepted. If recovery is blocked, the step explains what the operator can do.
 func (p RecoverPlanner) Plan(in PlanInput) []Proposal {
-	why := refused(in)
+	why := AlarmsText(in.Alarms, in.Members)
+	in.Members = recovering(in)
+	why = cmp.Or(why, refused(in))
 	switch {
 	case why == "":
 		return nil
@@ -69,11 +73,22 @@ func (p RecoverPlanner) Plan(in PlanInput) []Proposal {
 	return plan.steps
 }
 
-// refused returns the reason why writes are refused, or "" if they are accepted. In a requested run, a full member is also a reason: it may
-// not have raised an alarm yet, but will do so at the next write.
+// recovering returns the members that must have room before writes are accepted again. With automatic recovery, a
+// member that is down, or that the others do without because of its disk, makes room by itself when it returns.
+func recovering(in PlanInput) []*schedulepb.Figures {
+	if !in.Policy.GetRecover().GetAutoRecoverNospace() || in.PlainLog || len(in.raised(pb.AlarmType_CORRUPT)) > 0 {
+		return in.Members
+	}
+	return slices.DeleteFunc(slices.Clone(in.Members), func(f *schedulepb.Figures) bool {
+		return !f.IsLeader && (f.Unhealthy == NoAnswer || f.FullDisk != nil && !f.NoSpace)
+	})
+}
+
+// refused returns the reason why a requested run is needed although no alarm is raised, or "" if there is none. A full
+// member would raise an alarm at the next write.
 func refused(in PlanInput) string {
-	if text := AlarmsText(in.Alarms, in.Members); text != "" || in.Run == nil {
-		return text
+	if in.Run == nil {
+		return ""
 	}
 	for _, f := range in.Members {
 		if f.Quota > 0 && f.File >= f.Quota {
@@ -189,7 +204,7 @@ func (r *recoverSteps) compact() {
 
 // worthIt reports whether a defragmentation is likely to bring a member below recoveredPercent.
 func worthIt(f *schedulepb.Figures) bool {
-	return f.InUse*100 < f.Quota*recoveredPercent || 100*freeShare(f) > worthPercent
+	return recovered(f, packed(f)) || f.Account == nil && 100*gainShare(f) > worthPercent
 }
 
 // soonWorthIt returns the name of a member that is too full, but must delete its compacted revisions before a defragmentation is
@@ -235,6 +250,9 @@ func (r *recoverSteps) pointless(f *schedulepb.Figures) (time.Time, string) {
 	if o.SizeAfter > 0 && f.File*100 > o.SizeAfter*(100+worthPercent) {
 		return time.Time{}, "" // the file has grown since that defragmentation
 	}
+	if f.Account != nil && gain(f) > max(f.File*certainPercent/100, certainBytes) {
+		return time.Time{}, "" // the file has changed since then
+	}
 	outcomes := r.in.State.Outcomes // in the order in which the tasks ended
 	compacted := newestOutcome(r.in.State, schedulepb.Kind_COMPACT)
 	if compacted != nil && compacted.Result == schedulepb.Outcome_DONE && slices.Index(outcomes, compacted) > slices.Index(outcomes, o) {
@@ -247,8 +265,11 @@ func (r *recoverSteps) pointless(f *schedulepb.Figures) (time.Time, string) {
 }
 
 // full reports whether a member's file has reached recoveredPercent of its quota.
-func full(f *schedulepb.Figures) bool {
-	return f.Quota > 0 && f.File*100 >= f.Quota*recoveredPercent
+func full(f *schedulepb.Figures) bool { return !recovered(f, f.File) }
+
+// recovered reports whether a file of the given size would be small enough for a member.
+func recovered(f *schedulepb.Figures, size int64) bool {
+	return f.Quota <= 0 || size*100 < f.Quota*recoveredPercent
 }
 
 // fullDisks returns a text with the disks that have too little free space for writes, or "" if there are none. The text does not contain
@@ -283,7 +304,7 @@ func (r *recoverSteps) disarm() {
 			continue
 		}
 		tooFull = append(tooFull, NameOf(f))
-		if f.InUse*100 >= f.Quota*recoveredPercent {
+		if !recovered(f, packed(f)) {
 			hopeless = append(hopeless, NameOf(f))
 		}
 	}
@@ -341,7 +362,13 @@ func (r *recoverSteps) advice(tooFull, hopeless []string) string {
 		why += ", and no compaction is allowed, because no retention is configured (--auto-compaction-retention, " +
 			"--upkeep-recover-keep-revisions)"
 	}
-	why += "; delete keys and compact with `upkeepctl compaction REVISION`, or raise --quota-backend-bytes"
+	step := "delete keys and compact"
+	if a := r.leader.Account; a != nil && !slices.ContainsFunc(r.in.Members, func(f *schedulepb.Figures) bool {
+		return !recovered(f, a.PackedData)
+	}) {
+		step = "compact"
+	}
+	why += "; " + step + " with `upkeepctl compaction REVISION`, or raise --quota-backend-bytes"
 	if r.in.Run != nil {
 		why += "; then " + commandRecover
 	}

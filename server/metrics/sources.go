@@ -29,6 +29,10 @@ type Sources struct {
 	WantedVoters, RunningVoters         func() int64
 	ToleratedLosses                     func() int64
 
+	// DBData, DBHistory and DBUnused are the parts of DBInUse, and DBPacked is the size after a defragmentation.
+	DBData, DBHistory, DBUnused, DBPacked func() int64
+	SecondsUntilFull                      func() float64
+
 	Limits func() []Limit
 	Budget func() Budget
 }
@@ -50,6 +54,11 @@ func (m *Metrics) Observe(s Sources) {
 	level(r, "etcd_server_quota_backend_bytes", "Quota of the database in bytes.", s.QuotaBytes)
 	level(r, "etcd_mvcc_db_total_size_in_bytes", "Allocated size of the database in bytes.", s.DBSize)
 	level(r, "etcd_mvcc_db_total_size_in_use_in_bytes", "Size of the database in bytes without free pages.", s.DBInUse)
+	level(r, "upkeep_backend_data_bytes", "Current data in the database.", s.DBData)
+	level(r, "upkeep_backend_history_bytes", "Overwritten and deleted values in the database.", s.DBHistory)
+	level(r, "upkeep_backend_unused_bytes", "Unused space inside the pages that are in use.", s.DBUnused)
+	level(r, "upkeep_backend_packed_bytes", "Expected size of the database after a defragmentation.", s.DBPacked)
+	level(r, "upkeep_backend_full_in_seconds", "Expected time until NOSPACE; +Inf beyond a day.", s.SecondsUntilFull)
 	level(r, "upkeep_backend_pending_bytes", "Bytes that are applied but not yet committed to the database.", s.DBPending)
 	level(r, "etcd_mvcc_db_open_read_transactions", "Open read transactions of the database.", s.DBReadTxs)
 	level(r, "etcd_debugging_mvcc_keys_total", "Keys.", s.Keys)

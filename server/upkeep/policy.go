@@ -2,6 +2,8 @@ package upkeep
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -29,7 +31,11 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		if err != nil {
 			return nil, err
 		}
-		if resp.Trials, err = s.tryPolicy(resp.Policy, s.View.Figures(ctx)); err != nil {
+		members := s.View.Figures(ctx)
+		if err := suitRule(policy.Defrag, members); err != nil {
+			return nil, err
+		}
+		if resp.Trials, err = s.tryPolicy(resp.Policy, members); err != nil {
 			return nil, err
 		}
 		resp.Source, summary = "set", policySummary(resp.Policy)
@@ -38,6 +44,21 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		SetPolicy: &schedulepb.SetPolicy{Policy: policy, Summary: summary},
 	}})
 	return resp, err
+}
+
+// suitRule keeps the figures for the gain out of a policy while a member does not know them. As the leader, this member
+// would never defragment. A client sends the default rule along with any other setting, so that rule is translated.
+func suitRule(p *schedulepb.DefragPolicy, members []*schedulepb.Figures) error {
+	earlier := slices.IndexFunc(members, func(f *schedulepb.Figures) bool { return f.File > 0 && f.Account == nil })
+	switch {
+	case earlier < 0 || !strings.Contains(p.GetRule(), "gain"):
+	case p.Rule == policy.DefaultDefragRule:
+		p.Rule = strings.NewReplacer("gain_share", "fragmented", "gain", "free").Replace(p.Rule)
+	default:
+		return bad("%s does not know gain and gain_share: upgrade it, or use free and fragmented",
+			maintenance.NameOf(members[earlier]))
+	}
+	return nil
 }
 
 // withMembers adds the part about members that the leader would add to a policy in the next moment.

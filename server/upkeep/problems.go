@@ -76,6 +76,11 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 				maintenance.NameOf(f), f.DiskFree>>20)
 		}
 	}
+	for _, f := range members {
+		if f.Forecast != "" {
+			found = append(found, f.Forecast)
+		}
+	}
 	for _, w := range maintenance.WrongClocks(members) {
 		found = append(found, w.String())
 	}

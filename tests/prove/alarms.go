@@ -29,11 +29,12 @@ func alarmMutations() []mutation {
 		mutated: "return nil",
 		tests:   []suite{scripts, {"tests/virtual/maintenance", "TestAlarmOfARemovedMemberIsLowered"}},
 	}, {
-		what:    "alarms: recovery succeeds while a CORRUPT alarm still refuses writes",
-		file:    "server/maintenance/recover.go",
-		old:     "	why := refused(in)\n",
-		mutated: "	why := refused(in)\n	if len(in.raised(pb.AlarmType_NOSPACE)) == 0 {\n		why = \"\"\n	}\n",
-		tests:   []suite{scripts, {"tests/virtual/maintenance", "TestRecoveryLeavesACorruptMember"}},
+		what: "alarms: recovery succeeds while a CORRUPT alarm still refuses writes",
+		file: "server/maintenance/recover.go",
+		old:  "	why = cmp.Or(why, refused(in))\n",
+		mutated: "	why = cmp.Or(why, refused(in))\n" +
+			"	if len(in.raised(pb.AlarmType_NOSPACE)) == 0 {\n		why = \"\"\n	}\n",
+		tests: []suite{scripts, {"tests/virtual/maintenance", "TestRecoveryLeavesACorruptMember"}},
 	}, {
 		what:    "alarms: recovery succeeds while a member exceeds its quota",
 		file:    "server/maintenance/recover.go",

@@ -112,5 +112,29 @@ func debtMutations() []mutation {
 		old:     "g.forDisk.Store(true)",
 		mutated: "",
 		tests:   []suite{{"tests/virtual/maintenance", "TestAlarmEndsWithTheFullDisk"}},
+	}, {
+		what:    "room: a member raises the alarm although its data fits",
+		file:    "server/internal/nospace/nospace.go",
+		old:     "g.outgrown() && !g.MakesRoom(ctx, 0)",
+		mutated: "g.outgrown()",
+		tests:   []suite{{"tests/virtual/maintenance", "TestWritesThatFit"}},
+	}, {
+		what:    "room: a member that is down blocks the recovery",
+		file:    "server/maintenance/recover.go",
+		old:     "(f.Unhealthy == NoAnswer || ",
+		mutated: "(",
+		tests:   []suite{{"tests/virtual/maintenance", "TestRecoveryWithAMemberDown"}},
+	}, {
+		what:    "room: a pause is ignored",
+		file:    "server/maintainer/room.go",
+		old:     " && s.Paused == nil",
+		mutated: "",
+		tests:   []suite{{"tests/virtual/maintenance", "TestNoRoomIsMadeInAPause"}},
+	}, {
+		what:    "room: the account misses the space inside pages",
+		file:    "backend/sample.go",
+		old:     "1 - unused + s.UnusedInCopy/float64(live)",
+		mutated: "1",
+		tests:   []suite{{"mvcc", "TestAccount"}},
 	}}
 }

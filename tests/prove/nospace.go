@@ -5,8 +5,8 @@ func noSpaceMutations() []mutation {
 	return []mutation{{
 		what:    "nospace: a request is refused before the alarm is raised",
 		file:    "server/internal/nospace/nospace.go",
-		old:     "g.raiseForQuota(ctx, func() bool { fits = g.Limit.Admit(req) == nil; return !fits })",
-		mutated: "go g.raiseForQuota(context.WithoutCancel(ctx), func() bool { return true })",
+		old:     "\t\tg.raiseForQuota(ctx, due)",
+		mutated: "go g.raiseForQuota(context.WithoutCancel(ctx), func() bool { return due != nil })",
 		tests:   []suite{{"tests/virtual/maintenance", "TestAlarmComesBeforeTheRefusal"}},
 	}, {
 		what:    "nospace: growth from before a disarm raises the alarm again",

@@ -36,6 +36,9 @@ func (p *Inspect) File(r *inspectpb.FileResponse) error {
 	p.line("%s is %s large and has %s pages of %s.", r.Path, sizeText(r.FileBytes), humanize.Comma(r.Pages), sizeText(int64(r.PageSize)))
 	p.line("%s are in use. %s (%s) are free, and a defragmentation would release them.",
 		sizeText(r.InUseBytes), sizeText(r.Free*int64(r.PageSize)), percent(r.Free, r.Pages))
+	if r.Account != nil {
+		p.line("The file has %s.", accountText(r.Account))
+	}
 	if r.Pending > 0 {
 		p.line("%s more will be free once no reader needs them.", sizeText(r.Pending*int64(r.PageSize)))
 	}

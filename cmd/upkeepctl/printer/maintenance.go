@@ -305,8 +305,19 @@ func (m *Maintenance) members(r *upkeeppb.StatusResponse) {
 	}
 }
 
+// leastAccounted is the smallest file whose parts are worth a line in the status.
+const leastAccounted = 1 << 20
+
+func accountText(a *schedulepb.Account) string {
+	return fmt.Sprintf("%s of data, %s of history, %s unused inside pages; about %s after a defragmentation",
+		sizeText(a.Data), sizeText(a.History), sizeText(a.Unused), sizeText(a.Packed))
+}
+
 func remarks(f *schedulepb.Figures) []string {
 	var out []string
+	if a := f.Account; a != nil && f.File >= leastAccounted {
+		out = append(out, accountText(a))
+	}
 	if f.NoSpace {
 		out = append(out, "has raised NOSPACE")
 	}

@@ -28,6 +28,8 @@ type Guard struct {
 	Log     proposal.Log
 	Backend *backend.Backend
 	Files   vfs.FS
+	// MakesRoom reports whether maintenance will make room for a write of the given cost, and asks it to.
+	MakesRoom func(ctx context.Context, cost int64) bool
 
 	logger *zap.Logger
 	// exceed wakes WatchQuota, and full wakes WatchDisk. Both have capacity 1.
@@ -65,14 +67,17 @@ const raiseTimeout = 5 * time.Second
 // to reach etcdctl, which waits for 5 s.
 const leaderlessTimeout = 3 * time.Second
 
-// roomTimeout limits the time for which a request waits until a compaction has made room.
-const roomTimeout = 4 * time.Second
+const (
+	// roomTimeout limits the time for which a request waits for room, and roomLook is the interval at which it looks.
+	roomTimeout, roomLook = 4 * time.Second, 10 * time.Millisecond
+	// While a member waits for its defragmentation, its requests may take the file a quarter beyond the quota.
+	overdraftPart = 4
+)
 
 // Admit returns an error if a request would exceed the quota. It returns when the alarm has been applied, so the client finds the alarm,
 // and cannot disarm it too early. If the alarm cannot be raised, the request is refused anyway, and the next one tries again.
 //
-// Near the quota, a request first waits for the pages that a running compaction frees. If that takes too long, the
-// request is refused without an alarm.
+// Near the quota, a request first waits for the room that maintenance makes; see awaitRoom.
 //
 // If this member is the only voter, Admit also refuses requests that need space while a disk is nearly full. If there are other voters,
 // WatchDisk decides whether the cluster can continue without this member.
@@ -81,13 +86,15 @@ func (g *Guard) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
 	if limit := g.Limit.Bytes(); cost > 0 && limit >= 0 {
 		g.Backend.CommitNear(limit)
 	}
-	if cost > 0 && g.Log.Alarms.Check(req) == nil && !g.Backend.AwaitRoom(ctx, cost, roomTimeout) {
-		return cmp.Or(ctx.Err(), raftnode.ErrTooManyRequests)
+	promised, err := g.awaitRoom(ctx, req, cost)
+	if err != nil {
+		return err
 	}
-	if g.Limit.Admit(req) != nil {
+	if !promised && g.Limit.Admit(req) != nil {
 		// A defragmentation may make room while the request waits. The request is then admitted.
 		fits := false
-		g.raiseForQuota(ctx, func() bool { fits = g.Limit.Admit(req) == nil; return !fits })
+		due := func() bool { fits = g.Limit.Admit(req) == nil || g.MakesRoom(ctx, cost); return !fits }
+		g.raiseForQuota(ctx, due)
 		if !fits {
 			return quota.ErrNoSpace
 		}
@@ -97,6 +104,30 @@ func (g *Guard) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
 		return quota.ErrNoSpace
 	}
 	return nil
+}
+
+// awaitRoom waits for the pages that a running compaction frees, and for a defragmentation if MakesRoom promises one.
+// If that takes too long, a request with this promise may exceed the quota. Others are refused without an alarm.
+func (g *Guard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest, cost int64) (promised bool, err error) {
+	if cost == 0 || g.Log.Alarms.Check(req) != nil {
+		return false, nil
+	}
+	start := time.Now()
+	if !g.Backend.AwaitRoom(ctx, cost, roomTimeout) && !g.MakesRoom(ctx, cost) {
+		return false, cmp.Or(ctx.Err(), raftnode.ErrTooManyRequests)
+	}
+	for limit := g.Limit.Bytes(); limit >= 0 && g.Limit.Size()+cost >= limit && g.MakesRoom(ctx, cost); {
+		if time.Since(start) >= roomTimeout {
+			if g.Limit.Size()+cost-limit > limit/overdraftPart {
+				return false, raftnode.ErrTooManyRequests
+			}
+			return true, nil
+		}
+		if routine.Sleep(ctx, roomLook) != nil {
+			return false, ctx.Err()
+		}
+	}
+	return false, nil
 }
 
 // Raise raises the alarm for the quota, if due still returns true when this member has caught up.
@@ -174,7 +205,7 @@ func AlarmOf(member uint64) quota.Alarm {
 // WatchQuota raises NOSPACE when the database has grown beyond the quota, because other members admitted requests.
 func (g *Guard) WatchQuota(ctx context.Context) {
 	for range routine.Each(ctx, g.exceed) {
-		if !g.raiseForQuota(ctx, g.outgrown) {
+		if !g.raiseForQuota(ctx, func() bool { return g.outgrown() && !g.MakesRoom(ctx, 0) }) {
 			routine.Signal(g.exceed)
 			_ = routine.Sleep(ctx, proposal.RetryInterval) // the loop checks ctx
 		}

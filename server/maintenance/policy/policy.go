@@ -15,6 +15,9 @@ import (
 	"github.com/upkeep-kv/upkeep/server/maintenance/window"
 )
 
+// DefaultDefragRule is the rule of a member whose flags set none.
+const DefaultDefragRule = "gain > 100MiB && gain_share > 45%"
+
 // Fault is one error in a policy. Flags describes it with the name of the flag, and Policy with the name of the field.
 type Fault struct{ Flags, Policy error }
 

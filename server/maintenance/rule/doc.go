@@ -13,7 +13,7 @@
 //	amount     = number unit                   such as 100MiB, 1.5GB, 45%
 //	unit       = "B" | "KiB" | "MiB" | "GiB" | "TiB" | "KB" | "MB" | "GB" | "TB" | "%"
 //
-// A figure is either a size in bytes (file, in_use, free, quota, quota_left, disk_free) or a percentage (fragmented, quota_used). Figures
+// A figure is either a size in bytes or a percentage; [Names] lists them. Figures
 // and amounts can only be compared if they are of the same kind. Every amount except 0 needs a unit, because a number such as 100 would
 // be ambiguous. Errors are of type [Error], which contains the column.
 package rule

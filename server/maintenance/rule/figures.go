@@ -8,6 +8,8 @@ import (
 // Figures are the values with which a rule is evaluated, in bytes. There is no quota if Quota is 0 or less.
 type Figures struct {
 	File, InUse, Quota, DiskFree int64
+	// Gain is the amount by which a defragmentation would shrink the file.
+	Gain int64
 }
 
 // dimension is the kind of value that a figure has: a size or a percentage.
@@ -36,6 +38,8 @@ func table() []figure {
 		{"quota_used", percentOf, func(f Figures) float64 { return percent(f.File, f.Quota) }},
 		{"quota_left", bytesOf, func(f Figures) float64 { return float64(max(0, f.Quota-f.File)) }},
 		{"disk_free", bytesOf, func(f Figures) float64 { return float64(f.DiskFree) }},
+		{"gain", bytesOf, func(f Figures) float64 { return float64(f.Gain) }},
+		{"gain_share", percentOf, func(f Figures) float64 { return percent(f.Gain, f.File) }},
 	}
 }
 

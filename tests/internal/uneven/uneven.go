@@ -73,9 +73,10 @@ func (g *Generator) String() string {
 // Write is one transaction.
 type Write struct {
 	// Bytes is about the size that the transaction adds to the history, without the tombstones of a mass deletion.
-	Bytes   int64
-	ops     []clientv3.Op
-	session string // a key that is written with a new lease, and left to expire; "" for none
+	Bytes      int64
+	dataBefore int64
+	ops        []clientv3.Op
+	session    string // a key that is written with a new lease, and left to expire; "" for none
 }
 
 // Send executes the write.
@@ -103,10 +104,12 @@ func (g *Generator) Fill(ctx context.Context, client *clientv3.Client) error {
 
 // Next returns the next write.
 func (g *Generator) Next() (w Write) {
+	w.dataBefore = g.data
 	if g.data >= g.limit {
 		group := g.rng.IntN(groups)
 		g.data, g.objects[group] = g.data-g.objects[group], 0
-		return Write{ops: []clientv3.Op{clientv3.OpDelete(fmt.Sprintf("objects/%d/", group), clientv3.WithPrefix())}}
+		w.ops = append(w.ops, clientv3.OpDelete(fmt.Sprintf("objects/%d/", group), clientv3.WithPrefix()))
+		return w
 	}
 	if g.rng.IntN(20) == 0 {
 		w.session, w.Bytes = fmt.Sprint("sessions/", g.serial), 2*overhead

@@ -98,7 +98,7 @@ func TestAlarmOfARemovedMemberIsLowered(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c, full := fullMember(t)
 		id := full.Server().ID()
-		refuses(t, c.Leader(), "NOSPACE is raised for m1", "delete keys and compact")
+		refuses(t, c.Leader(), "NOSPACE is raised for m1", "; compact with")
 		c.RemoveMember(full)
 		for _, m := range c.Members() {
 			refuses(t, m, fmt.Sprintf("NOSPACE is raised for %x (not in the cluster)", id), commandRecover)
@@ -121,11 +121,11 @@ func TestAlarmOfARemovedMemberIsLoweredByItself(t *testing.T) {
 	})
 }
 
-// A member that has raised an alarm is down for a long time. It may still exceed its quota when it returns, so the
-// alarm stays until the member answers or is removed. The status tells operators to do one of these.
+// A member that has raised an alarm is down for a long time. Without automatic recovery, it would raise the alarm again
+// when it returns, so the alarm stays until the member answers or is removed. The status says so.
 func TestAlarmOfASilentMember(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
-		c, full := fullMember(t, cluster.Upkeep(recovers))
+		c, full := fullMember(t)
 		id := full.Server().ID()
 		full.Stop()
 		time.Sleep(time.Hour)
@@ -135,6 +135,7 @@ func TestAlarmOfASilentMember(t *testing.T) {
 			t.Errorf("the run ended as %v", run)
 		}
 		c.RemoveMember(full)
+		recoverNow(t, c, 0)
 		c.WaitFor(10*time.Minute, "the alarm to be disarmed", func() bool { return len(c.Alarms()) == 0 })
 		c.Put("again", "v")
 	})

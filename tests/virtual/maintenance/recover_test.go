@@ -40,6 +40,19 @@ func fill(c *cluster.Cluster, distinct bool) error {
 	return err
 }
 
+// fillInPause fills a cluster that would otherwise make room in time.
+func fillInPause(t *testing.T, c *cluster.Cluster) error {
+	operator := c.Leader().UpkeepClient()
+	if _, err := operator.Pause(t.Context(), &upkeeppb.PauseRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	refusal := fill(c, false)
+	if _, err := operator.Resume(t.Context(), &upkeeppb.ResumeRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	return refusal
+}
+
 func recovers(u *config.Upkeep) { u.RecoverNoSpace = true }
 
 // With --auto-recover-nospace and a retention, a full cluster recovers on its own: it compacts, defragments its members
@@ -50,7 +63,7 @@ func TestRecoversFromNoSpace(t *testing.T) {
 			cluster.Configure(func(cfg *config.Config) {
 				cfg.AutoCompaction = config.Retention{Mode: config.CompactRevision, Revisions: 5}
 			}))
-		if err := fill(c, false); err == nil || !strings.Contains(err.Error(), "database space exceeded") {
+		if err := fillInPause(t, c); err == nil || !strings.Contains(err.Error(), "database space exceeded") {
 			t.Fatalf("writes ended with %v", err)
 		}
 		// Only the first member is certain to have applied the alarm, because fill wrote through it. Another member
@@ -87,7 +100,7 @@ func TestRecoversWhileKeysAreDeleted(t *testing.T) {
 				for i := range deletions {
 					c.Put(fmt.Sprint("old", i), "v")
 				}
-				if err := fill(c, false); err == nil {
+				if err := fillInPause(t, c); err == nil {
 					t.Fatal("no write exceeded the quota")
 				}
 				if !automatic {
@@ -136,7 +149,7 @@ func TestSaysWhyItCannotRecover(t *testing.T) {
 		c.Wait("the run to fail", func() bool {
 			for _, r := range c.Leader().Maintenance().Runs {
 				if r.Id == run.Run && r.State == schedulepb.Run_FAILED {
-					return strings.Contains(r.Message, "delete keys and compact")
+					return strings.Contains(r.Message, "; compact with")
 				}
 			}
 			return false

@@ -8,7 +8,7 @@ import { compactedOf, revisionOf } from "../cluster.js";
 import { Stale } from "../age.js";
 import { Bar, Failure, useLargest } from "../parts.js";
 import { PageMap } from "./pagemap.js";
-import { Fill, nameOf, problemOf, sorted, tooFull } from "./space.js";
+import { Fill, nameOf, partsOf, problemOf, sorted, tooFull } from "./space.js";
 import { Usage } from "./usage.js";
 import { Writers } from "./writers.js";
 
@@ -33,10 +33,14 @@ function MemberFile() {
 function Sizes({ file }) {
   const bytes = Number(file.file_bytes || 0), used = Number(file.in_use_bytes || 0), quota = Number(file.quota_bytes || 0);
   const largest = useLargest(bytes), free = bytes - used, full = quota > 0 && bytes >= 0.9 * quota;
+  const parts = partsOf(file.account, bytes, used);
   return html`<div class="sizes">
       ${quota > 0 && html`<span>quota</span><${Bar} whole=${quota} label=${`${percent(bytes, quota)} of the quota`} parts=${[{ value: bytes, kind: full ? "full" : "used", title: size(bytes) }]} /><span>${size(quota)}, ${percent(bytes, quota)} used</span>`}
-      <span>file</span><${Bar} whole=${largest} label=${`${percent(used, bytes)} of the file in use`} parts=${[{ value: used, kind: "used", title: `${size(used)} in use` }, { value: free, kind: "free", title: `${size(free)} free` }]} /><span>${size(bytes)}, ${percent(free, bytes)} free</span>
+      <span>file</span><${Bar} whole=${largest} label=${`${percent(used, bytes)} of the file in use`}
+        parts=${parts} /><span>${size(bytes)}, ${percent(free, bytes)} free</span>
     </div>
+    ${file.account && html`<p>From the left: ${list(parts.map((part) => part.title))}.
+      ${" "}A defragmentation would leave about ${size(file.account.packed)}.</p>`}
     ${free > bytes / 10 && html`<p>${full ? html`<strong>The quota counts the whole file</strong>, with its free pages. So this file is full, although ${percent(free, bytes)} of it is free.` : "Later writes reuse the free pages."}
       ${" "}Only a defragmentation makes the file smaller.</p>`}
     <p class="muted">${plural(file.pages || 0, "page")} of ${size(file.page_size)}: ${count(file.leaf)} with keys and values, ${count(file.overflow)} with the rest of large values, ${plural(file.branch || 0, "branch page")}, ${count(Number(file.free || 0) + Number(file.pending || 0))} free.</p>`;

@@ -7,7 +7,7 @@ import { word } from "../shell.js";
 import { decode, show } from "../bytes.js";
 import { Stale } from "../age.js";
 import { Bar, Failure, Line, Marked, Table, useLargest } from "../parts.js";
-import { fullness, isOpen, Problem, problemOf, sorted } from "./space.js";
+import { fullness, isOpen, partsOf, Problem, problemOf, sorted } from "./space.js";
 
 const kinds = { DEFRAG: "defragment", COMPACT: "compact", MOVE_LEADER: "move leadership", RECOVER: "recover", BACKUP: "backup", CHECK: "check", REBUILD: "rebuild", RESTORE: "restore" };
 const kind = (k) => kinds[k] || "maintenance";
@@ -79,7 +79,10 @@ function Figures({ members }) {
       const file = Number(m.file || 0), used = Number(m.in_use || 0);
       const jobs = (m.jobs || []).map((j) => `${j.job}${Number(j.total) ? ` ${percent(Number(j.done || 0), Number(j.total))}` : ""}`).join(", ");
       return html`<tr><th>${m.name || hex(m.member)}${m.is_leader ? " ◆" : ""}</th>
-        <td>${fullness(m) ? html`<strong class="alarm">▲ ${fullness(m)}</strong>` : m.unhealthy || jobs || m.busy || "healthy"}</td><td class="bars"><${Bar} label=${`${size(file)}, ${percent(file - used, file)} free`} whole=${largest} parts=${[{ value: used, kind: "used" }, { value: file - used, kind: "free" }]} /></td>
+        <td>${fullness(m) ? html`<strong class="alarm">▲ ${fullness(m)}</strong>`
+          : m.unhealthy || jobs || m.busy || "healthy"}</td>
+        <td class="bars"><${Bar} label=${`${size(file)}, ${percent(file - used, file)} free`} whole=${largest}
+          parts=${partsOf(m.account, file, used)} /></td>
         ${!file ? html`<td class="number" colspan="4">–</td>` : html`<td class="number">${size(file)}</td><td class="number">${percent(file - used, file)}</td><td class="number">${Number(m.quota) > 0 ? percent(file, Number(m.quota)) + " used" : "none"}</td><td class="number">${Number(m.disk_free) < 0 ? "–" : size(m.disk_free)}</td>`}</tr>`;
     })}</tbody></${Table}></div>`;
 }

@@ -1,7 +1,7 @@
 // The effect of full members on the cluster, and how to make the cluster accept writes again.
 import { html } from "../ui.js";
 import { useApp } from "../app.js";
-import { hex, list, percent } from "../format.js";
+import { hex, list, percent, size } from "../format.js";
 import { compactedOf, revisionOf } from "../cluster.js";
 import { Marked } from "../parts.js";
 
@@ -13,6 +13,28 @@ export const shareOf = (m) => Number(m.quota) > 0 ? Number(m.file || 0) / Number
 // fullness returns "full", "nearly full", the name of a raised alarm, or "".
 export const fullness = (m) => m.full_disk || shareOf(m) >= (m.no_space ? enough : 1) ? "full" : shareOf(m) >= enough ? "nearly full" : m.no_space ? "NOSPACE" : "";
 export const tooFull = (members) => members.filter((m) => shareOf(m) >= enough);
+
+/** @typedef {{data?: string, history?: string, unused?: string, free?: string, packed?: string}} Account */
+
+/**
+ * packedOf returns the size of a member's file after a defragmentation.
+ * @param {{account?: Account, in_use?: string}} m
+ */
+const packedOf = (m) => Number(m.account?.packed ?? m.in_use ?? 0);
+
+/**
+ * partsOf returns the parts of a file for a Bar. Members of etcd have no account, so only two parts are known.
+ * @param {Account | undefined} account
+ * @param {number} bytes
+ * @param {number} used
+ */
+export function partsOf(account, bytes, used) {
+  const parts = account
+    ? [["used", "of data", account.data], ["history", "of history", account.history],
+      ["unused", "unused inside pages", account.unused], ["free", "in free pages", account.free]]
+    : [["used", "in use", used], ["free", "free", bytes - used]];
+  return parts.map(([kind, name, n = 0]) => ({ kind, value: Number(n), title: `${size(Number(n))} ${name}` }));
+}
 
 // raised returns the names of the members for which an alarm is raised.
 const raised = (status, type) => (status.alarms || []).filter((a) => a.type === type).map((a) => nameOf(status.members.find((m) => m.member === a.member) || { member: a.member })).sort();
@@ -37,7 +59,7 @@ export function Problem({ status, again }) {
   const failed = (status.runs || []).findLast((r) => r.kind === "RECOVER");
   // Without a compaction, the pages in use would fill the file again.
   const revision = Math.max(...cluster.members.map(revisionOf)), compacted = Math.max(...cluster.members.map(compactedOf));
-  const compacts = revision > compacted && members.some((m) => Number(m.in_use || 0) >= enough * Number(m.quota || Infinity));
+  const compacts = revision > compacted && members.some((m) => packedOf(m) >= enough * Number(m.quota || Infinity));
   const recover = async () => {
     await perform({ line: `${compacts ? `${ctl} compact ${revision} && ` : ""}${ctl} maintenance run recover`, run: async () => {
       if (compacts) await call("kv/compaction", { revision: String(revision), physical: true }, { timeout: 60000 });

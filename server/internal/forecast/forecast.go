@@ -1,0 +1,147 @@
+// Package forecast predicts when a database file reaches its quota.
+//
+// Growth alone proves nothing, because the history stops growing once it is as old as the retention. Suppose that 10 MB
+// of data are overwritten at 1 MB a minute, in a quota of 100 MB. With a retention of an hour, the file levels off at
+// 76 MB, and there is no warning. With two hours, it is full after 90 minutes. A file is therefore full at the later of
+// two times: when its growth has used up the room, and when its data and the history of a whole window no longer fit.
+package forecast
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+)
+
+// Interval is the time between two points of a Series. All rates in this package are per Interval.
+const Interval = time.Minute
+
+const (
+	// These are the numbers of points over which a rate is measured. The hour is tried first. The short span notices a
+	// sudden change, and the day a slow one.
+	short, hour, day = 8, 60, 24 * 60
+	// A rate is trusted for reach times as long as it was measured, and for at most a day.
+	reach = 24
+	// noise is the share of the file by which the data of two samples may differ by chance.
+	noise = 0.05
+	// revisionsLag is the number of points between two compactions, if the retention is a number of revisions.
+	revisionsLag = 5
+)
+
+// Point describes the file at one moment. Sizes are in bytes.
+type Point struct {
+	Used, Data float64 // the pages in use, and the part of them that is due to the current data
+	Written    float64 // the size of all writes so far
+	Revision   float64
+	Compacted  int64
+}
+
+// Series has the points of the last day, oldest first.
+type Series []Point
+
+// Add returns the series with a new point.
+func (s Series) Add(p Point) Series { return append(s[max(0, len(s)+1-day):], p) }
+
+// File describes the file at the time of the last point.
+type File struct {
+	Member  string
+	Account mvcc.Account
+	Prefix  string // has most of the history; "" for none
+	Room    int64  // by how much Point.Used can grow before writes are refused
+	// At most one kind of retention is set.
+	Window    time.Duration
+	Revisions int64
+}
+
+// Warning says that a file will be full.
+type Warning struct {
+	Left time.Duration
+	Text string
+}
+
+// outlook is the forecast from one span of points.
+type outlook struct {
+	File
+	points         int
+	last           Point
+	data, history  float64 // the growth of the data, and the rate at which writes add history
+	kept           float64 // the size at which the history levels off; infinite if nothing compacts
+	capacity, left float64 // the most that may be used, and the number of intervals until then
+}
+
+// Warn returns a warning if the file will be full within a day, and nil otherwise.
+func (s Series) Warn(f File) *Warning {
+	if len(s) < short {
+		return nil
+	}
+	for _, span := range []int{hour, short, day} {
+		o := s.look(f, s[max(0, len(s)-span):])
+		if o.left <= float64(min(reach*o.points, day)) {
+			return &Warning{Left: intervals(o.left), Text: o.String()}
+		}
+	}
+	return nil
+}
+
+func intervals(n float64) time.Duration { return time.Duration(n * float64(Interval)) }
+
+// look makes a forecast with the rates of the recent points.
+func (s Series) look(f File, recent Series) outlook {
+	last, quarter := s[len(s)-1], float64(len(recent)/4)
+	o := outlook{File: f, points: len(recent), last: last, capacity: last.Used + float64(f.Room), left: math.Inf(1)}
+	growth := recent.rate(func(p Point) float64 { return p.Used })
+	if growth == 0 {
+		return o
+	}
+	o.data = recent.rate(func(p Point) float64 { return p.Data })
+	if 3*quarter*o.data < noise*last.Used/math.Sqrt(quarter) {
+		o.data = 0
+	}
+	written := recent.rate(func(p Point) float64 { return p.Written })
+	o.history = max(0, max(growth, written*last.Used/float64(max(f.Account.Data+f.Account.History, 1)))-o.data)
+	switch {
+	case f.Window > 0:
+		o.kept = o.history * float64(f.Window+maintenance.SampleInterval(f.Window)) / float64(Interval)
+	case f.Revisions > 0:
+		revisions := recent.rate(func(p Point) float64 { return p.Revision })
+		o.kept = o.history * (float64(f.Revisions)/max(revisions, 1.0/day) + revisionsLag)
+	default:
+		o.kept = s.keptByClients(o.history)
+	}
+	o.left = max(0, float64(f.Room)/growth)
+	if spare := o.capacity - last.Data - o.kept; spare > 0 {
+		o.left = max(o.left, spare/o.data) // infinite if the data does not grow
+	}
+	return o
+}
+
+// rate returns the growth of a figure that has lasted for the whole series: the smallest step between the averages of
+// its quarters. So neither an import that has ended nor the ups and downs between compactions count.
+func (s Series) rate(figure func(Point) float64) float64 {
+	n := len(s) / 4
+	var sums [4]float64
+	for i, p := range s[len(s)-4*n:] {
+		sums[i/n] += figure(p)
+	}
+	return max(0, min(sums[1]-sums[0], sums[2]-sums[1], sums[3]-sums[2])) / float64(n*n)
+}
+
+// keptByClients returns the size at which the history levels off if clients continue to compact it, as Kubernetes does.
+// It is infinite if there was no compaction, or if the next one is overdue.
+func (s Series) keptByClients(rate float64) float64 {
+	period, last := 0, 0 // the longest time between two compactions, and the point of the last one
+	for i := 1; i < len(s); i++ {
+		if s[i].Compacted > s[i-1].Compacted {
+			if last > 0 {
+				period = max(period, i-last)
+			}
+			last = i
+		}
+	}
+	if period = cmp.Or(period, last); len(s)-1-last > period+period/2 {
+		return math.Inf(1)
+	}
+	return s[last].Used - s[last].Data + rate*float64(period)
+}
