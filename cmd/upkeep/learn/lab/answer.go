@@ -68,7 +68,7 @@ const unchecked = "The prediction could not be checked: "
 // prediction was right. It returns "" if the choices have no conditions.
 func (s *Session) verdict(ctx context.Context) string {
 	s.mu.Lock()
-	predicted, choices, extra := s.mu.predicted, s.mu.choices, len(s.mu.ledger.extra)
+	predicted, choices, extra := s.mu.predicted, s.mu.choices, len(s.mu.authorship.extra)
 	s.mu.Unlock()
 	if !slices.ContainsFunc(choices, func(c Choice) bool { return c.Right.Operator != "" }) {
 		return ""

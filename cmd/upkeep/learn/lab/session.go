@@ -43,12 +43,12 @@ type Session struct {
 		notes   map[string]string
 		// predicted is the answer to the last Predict step, and choices contains all possible answers to its question.
 		// Once the prediction has been checked, choices is nil.
-		predicted string
-		choices   []Choice
-		score     Score
-		hints     int // number of revealed hints
-		ledger    ledger
-		changed   chan struct{} // closed and replaced with every change
+		predicted  string
+		choices    []Choice
+		score      Score
+		hints      int // number of revealed hints
+		authorship authorship
+		changed    chan struct{} // closed and replaced with every change
 	}
 }
 
@@ -73,7 +73,7 @@ func NewSession(l *Lab, number int, cluster Cluster, etcd bool) *Session {
 	s := &Session{lab: &shown, number: number, cluster: cluster, turn: make(chan struct{}, 1)}
 	s.mu.steps = make([]progress, len(shown.Steps))
 	s.mu.notes = map[string]string{}
-	s.mu.ledger.extra = map[int64]bool{}
+	s.mu.authorship.extra = map[int64]bool{}
 	s.mu.changed = make(chan struct{})
 	return s
 }

@@ -64,7 +64,7 @@ func (s *Session) State() State {
 	state := State{
 		Number: s.number, Title: s.lab.Title, About: s.lab.About, Minutes: s.lab.Minutes,
 		Step: s.mu.current, Finished: s.mu.current == len(steps), Mission: s.lab.Mission(), Virtual: s.Virtual,
-		Strayed: len(s.mu.ledger.extra) > 0,
+		Strayed: len(s.mu.authorship.extra) > 0,
 	}
 	if state.Mission {
 		hints := s.lab.Steps[0].Hints

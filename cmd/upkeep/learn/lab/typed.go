@@ -15,8 +15,8 @@ type witness interface {
 	Effect(ctx context.Context, words []string, since int64) (revision int64, ok bool)
 }
 
-// ledger separates the changes that a lab asks for from the other changes of the learner.
-type ledger struct {
+// authorship separates the changes that a lab asks for from the other changes of the learner.
+type authorship struct {
 	opened bool
 	// last is the revision of the latest change that belongs to the lab.
 	last int64
@@ -24,7 +24,7 @@ type ledger struct {
 	extra map[int64]bool
 }
 
-// mostExtra limits the revisions that one command adds to the ledger. A restore can skip billions of them.
+// mostExtra limits the revisions that one command adds to the authorship. A restore can skip billions of them.
 const mostExtra = 1000
 
 // errNotDone means that the learner has not run the next command of the lab yet.
@@ -50,9 +50,9 @@ func (s *Session) Typed(ctx context.Context, line string, run func() error) erro
 	after := s.revision(ctx)
 	blamed := before > 0 && mayWrite(line) // other clients and expiring leases also create revisions
 	s.change(func() {
-		first := max(before, s.mu.ledger.last) + 1
+		first := max(before, s.mu.authorship.last) + 1
 		for r := first; blamed && r <= after && r < first+mostExtra; r++ {
-			s.mu.ledger.extra[r] = true
+			s.mu.authorship.extra[r] = true
 		}
 	})
 	s.follow(ctx, func(index int, a Action, line string) bool {
@@ -109,7 +109,7 @@ func (s *Session) hasEffect(ctx context.Context, a Action, line string) bool {
 		return false
 	}
 	s.mu.Lock()
-	since := s.mu.ledger.last
+	since := s.mu.authorship.last
 	s.mu.Unlock()
 	revision, ok := w.Effect(ctx, words, since)
 	if ok && revision > 0 {
@@ -133,10 +133,10 @@ func (s *Session) claim(before, after int64) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.ledger.last = after
-	for r := range s.mu.ledger.extra {
+	s.mu.authorship.last = after
+	for r := range s.mu.authorship.extra {
 		if 0 < before && before < r && r <= after {
-			delete(s.mu.ledger.extra, r)
+			delete(s.mu.authorship.extra, r)
 		}
 	}
 }
@@ -144,15 +144,15 @@ func (s *Session) claim(before, after int64) {
 // openLedger claims the changes that have prepared the cluster. The caller holds the turn.
 func (s *Session) openLedger(ctx context.Context) {
 	s.mu.Lock()
-	opened := s.mu.ledger.opened
-	s.mu.ledger.opened = true
+	opened := s.mu.authorship.opened
+	s.mu.authorship.opened = true
 	s.mu.Unlock()
 	if !opened {
 		s.claim(0, s.revision(ctx))
 	}
 }
 
-// revision returns the revision of the store. It returns 0 if that is unknown, and in missions, which need no ledger.
+// revision returns the revision of the store. It returns 0 if that is unknown, and in missions, which need no authorship.
 func (s *Session) revision(ctx context.Context) int64 {
 	if w, ok := s.cluster.(witness); ok && !s.lab.Mission() {
 		return w.LastRevision(ctx)

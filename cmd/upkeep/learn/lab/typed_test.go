@@ -83,7 +83,7 @@ func TestBackgroundWrites(t *testing.T) {
 		s, _ := begin(t, predicted)
 		s.cluster = &busy{}
 		err := s.Typed(t.Context(), line, func() error { return nil })
-		if blamed := len(s.mu.ledger.extra) > 0; err != nil || blamed != want {
+		if blamed := len(s.mu.authorship.extra) > 0; err != nil || blamed != want {
 			t.Errorf("%q: the learner is blamed: %v, %v", line, blamed, err)
 		}
 	}

@@ -19,7 +19,7 @@
 // # Chance
 //
 // Raft chooses its election timeouts at random, and a script does not interfere with that. If another member wins than the story needs, the
-// take is discarded, and the script starts again on a new cluster. Only the times differ between two recordings of a scene.
+// attempt is discarded, and the script starts again on a new cluster. Only the times differ between two recordings of a scene.
 //
 // # Tests
 //

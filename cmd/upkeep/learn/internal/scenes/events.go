@@ -38,14 +38,14 @@ func (e event) matches(pattern string) bool {
 func (e event) at() float64 { return e["at"].(float64) }
 
 // fetch updates the recording in the footage.
-func (t *take) fetch() {
+func (t *attempt) fetch() {
 	recording, err := t.cluster.Events(t.ctx, 0)
 	t.check(err)
 	t.footage.Recording = recording
 }
 
 // find returns the events that match the pattern, from the time that the story has reached.
-func (t *take) find(pattern string) (found []event) {
+func (t *attempt) find(pattern string) (found []event) {
 	t.fetch()
 	for _, fields := range t.footage.Recording.Events {
 		if e := event(fields); e.at() >= t.seen && e.matches(pattern) {
@@ -56,12 +56,12 @@ func (t *take) find(pattern string) (found []event) {
 }
 
 // reach moves the story to a number of milliseconds after an event.
-func (t *take) reach(e event, after int) {
+func (t *attempt) reach(e event, after int) {
 	t.seen, t.next = e.at(), cue{Event: e["n"].(int), From: after, Until: after}
 }
 
 // await lets messages arrive until an event matches the pattern, and moves the story to this event.
-func (t *take) await(pattern string) event {
+func (t *attempt) await(pattern string) event {
 	for arrivals := 0; ; arrivals++ {
 		if found := t.find(pattern); len(found) > 0 {
 			t.reach(found[0], 0)
@@ -73,27 +73,27 @@ func (t *take) await(pattern string) event {
 }
 
 // sayInFlight is like say, but the picture moves on until the messages that were just sent are half-way.
-func (t *take) sayInFlight(text string) {
+func (t *attempt) sayInFlight(text string) {
 	t.next.Until += midFlight
 	t.say(text)
 }
 
 // sayJustBefore is like say, but for the last moment before the event that the story has reached.
-func (t *take) sayJustBefore(text string) {
+func (t *attempt) sayJustBefore(text string) {
 	t.pass(-1)
 	t.say(text)
 	t.pass(1)
 }
 
 // pass moves the story on by a number of milliseconds.
-func (t *take) pass(ms int) {
+func (t *attempt) pass(ms int) {
 	t.next.From += ms
 	t.next.Until += ms
 }
 
 // begin starts the recording of a cluster that m1 leads, and whose logs contain a put of each key. The story begins shortly after a
 // heartbeat.
-func (t *take) begin(keys ...string) {
+func (t *attempt) begin(keys ...string) {
 	for _, key := range keys {
 		t.put(key, "ripe")
 	}
@@ -109,15 +109,15 @@ func (t *take) begin(keys ...string) {
 }
 
 // rest lets the messages that are under way arrive. It is long enough for the page to show the way of the next request, too.
-func (t *take) rest() {
+func (t *attempt) rest() {
 	t.do("advance 250ms")
 	t.fetch()
 }
 
 // request sends a put to a member, and moves the story to the moment at which it leaves the client. The channel receives its result.
-func (t *take) request(member int, key string) <-chan error {
+func (t *attempt) request(member int, key string) <-chan error {
 	result := make(chan error, 1)
-	go func() { // ends with the take at the latest
+	go func() { // ends with the attempt at the latest
 		_, err := pb.NewKVClient(t.conns[member-1]).Put(t.ctx, &pb.PutRequest{Key: []byte(key), Value: []byte("ripe")})
 		result <- err
 	}()
@@ -138,14 +138,14 @@ func (t *take) request(member int, key string) <-chan error {
 }
 
 // succeeds moves the story to the moment at which the client has the answer to its put.
-func (t *take) succeeds(member int, result <-chan error) {
+func (t *attempt) succeeds(member int, result <-chan error) {
 	t.reach(t.await(fmt.Sprintf("apply member=%d", member)), flight)
 	t.rest()
 	t.check(<-result)
 }
 
-// candidates moves the story to the start of the next election. It discards the take unless exactly the given members are candidates.
-func (t *take) candidates(term int, members ...int) {
+// candidates moves the story to the start of the next election. It discards the attempt unless exactly the given members are candidates.
+func (t *attempt) candidates(term int, members ...int) {
 	pattern := fmt.Sprintf("role role=candidate term=%d", term)
 	t.await(pattern)
 	var are []int
@@ -160,7 +160,7 @@ func (t *take) candidates(term int, members ...int) {
 
 // hasOtherElection reports whether the recording has an election that the story does not tell. For example, a member that returns may start
 // one before the leader has connected to it again.
-func (t *take) hasOtherElection() bool {
+func (t *attempt) hasOtherElection() bool {
 	if t.footage.Recording == nil {
 		return false
 	}

@@ -15,12 +15,12 @@ import (
 )
 
 // settle waits for the writes with which a member starts, and then holds its time. So it commits only when the script says so.
-func (t *take) settle() {
+func (t *attempt) settle() {
 	t.do("advance 3s")
 	t.do("hold")
 }
 
-func pagesOfFile(t *take) {
+func pagesOfFile(t *attempt) {
 	value := strings.Repeat("x", os.Getpagesize()/6) // five fit into a page
 	fruits := []string{"apple", "pear", "plum"}
 	t.settle()
@@ -62,7 +62,7 @@ func pagesOfFile(t *take) {
 }
 
 // largeValues repeats the puts of docs/tour.md, and adds a reader.
-func largeValues(t *take) {
+func largeValues(t *attempt) {
 	t.start(engine.Settings{})
 	t.settle()
 	file := t.readStorage()
@@ -94,7 +94,7 @@ func largeValues(t *take) {
 }
 
 // beginBackup requests a snapshot, and reads only its beginning. When end returns, the member has closed the snapshot.
-func (t *take) beginBackup() (end func()) {
+func (t *attempt) beginBackup() (end func()) {
 	conn := t.dial(grpc.WithStaticStreamWindowSize(64 << 10)) // so the member can send only a small part of the file
 	ctx, cancel := context.WithCancel(t.ctx)
 	download, err := pb.NewMaintenanceClient(conn).Snapshot(ctx, &pb.SnapshotRequest{})
@@ -115,7 +115,7 @@ func (t *take) beginBackup() (end func()) {
 	}
 }
 
-func defragmentation(t *take) {
+func defragmentation(t *attempt) {
 	etcd := t.fragmented("as in etcd", true)
 	t.say("After a compaction, much of this file is free. A defragmentation copies the rest to a new file. This member behaves like etcd.")
 	etcd.defragment()
@@ -139,9 +139,9 @@ func defragmentation(t *take) {
 	t.answer("None", "So etcd is defragmented one member at a time, while clients use the others. Upkeep avoids the pause, but must track what changes during the copy.")
 }
 
-// fragmented continues the take on a new member, and shows its file, which has 4 MiB of values and about twice as much free space.
-func (t *take) fragmented(name string, likeEtcd bool) *desk {
-	d := t.openDesk(name, likeEtcd)
+// fragmented continues the attempt on a new member, and shows its file, which has 4 MiB of values and about twice as much free space.
+func (t *attempt) fragmented(name string, likeEtcd bool) *waitMeter {
+	d := t.newWaitMeter(name, likeEtcd)
 	const keys, valueBytes = 32, 128 << 10
 	for i := range 3 * keys {
 		t.put(fmt.Sprint("photo", i%keys), strings.Repeat("x", valueBytes))
@@ -157,14 +157,14 @@ func (t *take) fragmented(name string, likeEtcd bool) *desk {
 const sixth = 4 << 20 / 6
 
 // defragment starts a defragmentation, and shows its beginning.
-func (d *desk) defragment() {
+func (d *waitMeter) defragment() {
 	d.send("defragment", pb.Maintenance_Defragment_FullMethodName, &pb.DefragmentRequest{}, &pb.DefragmentResponse{})
 	d.wait(sixth)
 	d.show()
 }
 
 // serveClients sends three requests during the copy.
-func (d *desk) serveClients() {
+func (d *waitMeter) serveClients() {
 	for i, key := range []string{"apple", "pear"} {
 		d.send("put "+key, pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte(key), Value: []byte("ripe")}, &pb.PutResponse{})
 		d.wait(int64(2+i) * sixth)
@@ -177,7 +177,7 @@ func (d *desk) serveClients() {
 }
 
 // finish waits for the end of the defragmentation.
-func (d *desk) finish() {
+func (d *waitMeter) finish() {
 	before := d.SizeBytes
 	d.wait(math.MaxInt64)
 	d.measure()

@@ -76,10 +76,10 @@ type file struct {
 // allKeys is both ends of the range that contains all keys.
 var allKeys = []byte{0}
 
-func (t *take) kv() pb.KVClient { return pb.NewKVClient(t.conns[0]) }
+func (t *attempt) kv() pb.KVClient { return pb.NewKVClient(t.conns[0]) }
 
 // responded notes a request and its response for the next frame.
-func (t *take) responded(request, answer string, err error) {
+func (t *attempt) responded(request, answer string, err error) {
 	t.shown.Sender, t.shown.Request, t.shown.Answer, t.shown.Refused, t.shown.Read = "client", request, answer, err != nil, nil
 	if err != nil {
 		t.shown.Answer = strings.TrimPrefix(strings.TrimPrefix(status.Convert(err).Message(), "etcdserver: "), "mvcc: ")
@@ -87,7 +87,7 @@ func (t *take) responded(request, answer string, err error) {
 }
 
 // tryPut sends a put, and returns its error.
-func (t *take) tryPut(key, value string) error {
+func (t *attempt) tryPut(key, value string) error {
 	_, err := t.kv().Put(t.ctx, &pb.PutRequest{Key: []byte(key), Value: []byte(value)})
 	if len(value) >= 1<<10 {
 		value = fmt.Sprintf("(%d KiB)", len(value)>>10)
@@ -98,9 +98,9 @@ func (t *take) tryPut(key, value string) error {
 	return err
 }
 
-func (t *take) put(key, value string) { t.check(t.tryPut(key, value)) }
+func (t *attempt) put(key, value string) { t.check(t.tryPut(key, value)) }
 
-func (t *take) delete(key string) {
+func (t *attempt) delete(key string) {
 	_, err := t.kv().DeleteRange(t.ctx, &pb.DeleteRangeRequest{Key: []byte(key)})
 	t.check(err)
 	t.responded("delete "+key, "OK", nil)
@@ -108,8 +108,8 @@ func (t *take) delete(key string) {
 
 const notFound = "not found"
 
-// get reads a key at a revision, or at the current one if revision is 0. The take ends unless the result is want.
-func (t *take) get(key string, revision int64, want string) {
+// get reads a key at a revision, or at the current one if revision is 0. The attempt ends unless the result is want.
+func (t *attempt) get(key string, revision int64, want string) {
 	response, err := t.kv().Range(t.ctx, &pb.RangeRequest{Key: []byte(key), Revision: revision})
 	t.check(err)
 	request, got := fmt.Sprintf("get %s at revision %d", key, revision), notFound
@@ -125,14 +125,14 @@ func (t *take) get(key string, revision int64, want string) {
 }
 
 // maintain executes a command of the cluster, and shows it as the given request of an operator.
-func (t *take) maintain(command, request string) {
+func (t *attempt) maintain(command, request string) {
 	t.do(command)
 	t.responded(request, "OK", nil)
 	t.shown.Sender = "operator"
 }
 
 // watch connects the watcher. It asks for all changes from its next revision on.
-func (t *take) watch() {
+func (t *attempt) watch() {
 	w := t.shown.Watcher
 	ctx, cancel := context.WithCancel(t.ctx)
 	w.cancel = cancel
@@ -146,7 +146,7 @@ func (t *take) watch() {
 }
 
 // receive lets the watcher handle the next response of its watch.
-func (t *take) receive() {
+func (t *attempt) receive() {
 	w := t.shown.Watcher
 	t.do("advance 1s")
 	response, err := w.stream.Recv()
@@ -164,14 +164,14 @@ func (t *take) receive() {
 	}
 }
 
-func (t *take) disconnect() {
+func (t *attempt) disconnect() {
 	w := t.shown.Watcher
 	w.cancel()
 	w.stream, w.State = nil, "offline"
 }
 
 // readAll replaces the copy of the watcher with the current keys.
-func (t *take) readAll() {
+func (t *attempt) readAll() {
 	response, err := t.kv().Range(t.ctx, &pb.RangeRequest{Key: allKeys, RangeEnd: allKeys})
 	t.check(err)
 	revision := response.Header.Revision
@@ -183,7 +183,7 @@ func (t *take) readAll() {
 }
 
 // showHistory adds a frame with the history that the store has, and moves the story to it.
-func (t *take) showHistory() {
+func (t *attempt) showHistory() {
 	response, err := inspectpb.NewInspectClient(t.conns[0]).History(t.ctx, &inspectpb.HistoryRequest{Key: allKeys, RangeEnd: allKeys})
 	t.check(err)
 	h := &history{Current: response.Revisions.Current, Compacted: max(0, response.Revisions.Compacted), Changes: []change{}}
@@ -197,7 +197,7 @@ func (t *take) showHistory() {
 }
 
 // showFiles adds a frame with the database files of all members, and moves the story to it.
-func (t *take) showFiles() {
+func (t *attempt) showFiles() {
 	t.do("advance 1s") // the members commit their batches
 	t.shown.Files = nil
 	for i, conn := range t.conns {
@@ -211,7 +211,7 @@ func (t *take) showFiles() {
 	t.addFrame()
 }
 
-func (t *take) addFrame() {
+func (t *attempt) addFrame() {
 	f := t.shown
 	if f.Watcher != nil {
 		w := *f.Watcher

@@ -36,11 +36,11 @@ const (
 	queueTick = 50 * time.Millisecond
 )
 
-// desk sends requests to a member whose time is held, and observes how long they wait.
+// waitMeter sends requests to a member whose time is held, and observes how long they wait.
 //
-// The requests travel in real time. To know that they and their responses have arrived, desk follows them with a roundTrip.
-type desk struct {
-	*take
+// The requests travel in real time. To know that they and their responses have arrived, waitMeter follows them with a roundTrip.
+type waitMeter struct {
+	*attempt
 	queue
 	conn   *grpc.ClientConn
 	calls  []*call // one for each element of Requests
@@ -53,9 +53,9 @@ type call struct {
 	ended    atomic.Bool // the last frame of the response has arrived
 }
 
-// openDesk continues the take on a new member.
-func (t *take) openDesk(name string, likeEtcd bool) *desk {
-	d := &desk{take: t, queue: queue{Name: name, Requests: []waiter{}}}
+// newWaitMeter continues the attempt on a new member.
+func (t *attempt) newWaitMeter(name string, likeEtcd bool) *waitMeter {
+	d := &waitMeter{attempt: t, queue: queue{Name: name, Requests: []waiter{}}}
 	t.start(engine.Settings{LikeEtcd: likeEtcd, Copied: func(done, _ int64) {
 		time.Sleep(time.Duration(done-d.copied.Load()) * time.Second / copyRate)
 		d.copied.Store(done)
@@ -66,14 +66,14 @@ func (t *take) openDesk(name string, likeEtcd bool) *desk {
 }
 
 // measure reads the sizes of the file.
-func (d *desk) measure() {
+func (d *waitMeter) measure() {
 	f, err := d.inspect().File(d.ctx, &inspectpb.FileRequest{})
 	d.check(err)
 	d.SizeBytes, d.InUseBytes = f.FileBytes, f.InUseBytes
 }
 
 // send sends a request without waiting for its response.
-func (d *desk) send(text, method string, request, response any) {
+func (d *waitMeter) send(text, method string, request, response any) {
 	c := &call{response: response}
 	var err error
 	c.stream, err = d.conn.NewStream(context.WithValue(d.ctx, endings{}, c), &grpc.StreamDesc{}, method)
@@ -86,7 +86,7 @@ func (d *desk) send(text, method string, request, response any) {
 }
 
 // collect notes the responses that the member has sent.
-func (d *desk) collect() {
+func (d *waitMeter) collect() {
 	d.roundTrip(d.conn)
 	for i, c := range d.calls {
 		if !d.Requests[i].Answered && c.ended.Load() {
@@ -97,7 +97,7 @@ func (d *desk) collect() {
 }
 
 // wait lets time pass until the copy has a certain size, or until all requests are answered.
-func (d *desk) wait(copiedBytes int64) {
+func (d *waitMeter) wait(copiedBytes int64) {
 	for passed := time.Duration(0); d.copied.Load() < copiedBytes && d.waiting() > 0; passed += queueTick {
 		d.expect(passed < time.Minute, "%d requests still wait", d.waiting())
 		d.do("advance " + queueTick.String())
@@ -111,7 +111,7 @@ func (d *desk) wait(copiedBytes int64) {
 }
 
 // waiting returns the number of requests without a response.
-func (d *desk) waiting() (n int) {
+func (d *waitMeter) waiting() (n int) {
 	for _, r := range d.Requests {
 		if !r.Answered {
 			n++
@@ -121,7 +121,7 @@ func (d *desk) waiting() (n int) {
 }
 
 // show adds a frame with the state of this member, next to the last state of the previous one.
-func (d *desk) show() {
+func (d *waitMeter) show() {
 	q := d.queue
 	if q.Requests = slices.Clone(q.Requests); d.waiting() > 0 {
 		q.CopiedBytes = min(d.copied.Load(), q.InUseBytes)

@@ -2,7 +2,7 @@ package scenes
 
 import "fmt"
 
-func put(t *take) {
+func put(t *attempt) {
 	t.begin()
 	t.say("Three servers, the members m1, m2 and m3, keep copies of the same data. m1 is the leader: it decides the order of all writes.")
 	t.say("Each member has a log, a numbered list of all writes. The logs are on the right. The thin mark in each stands for its older entries.")
@@ -25,7 +25,7 @@ func put(t *take) {
 	t.answer("When two members have it", "A majority is enough. If any one member fails, another one still has the entry. And one slow member delays nobody.")
 }
 
-func deadLeader(t *take) {
+func deadLeader(t *attempt) {
 	t.begin("apple")
 	t.say("Three members keep the same log of writes. m1 is the leader: it accepts the writes of clients, and copies them to the two followers.")
 	t.await("send type=heartbeat from=1")
@@ -51,7 +51,7 @@ func deadLeader(t *take) {
 	t.answer("It elects a new leader", "This takes a second or two, and no committed write is lost. It works as long as a majority of the members is alive.")
 }
 
-func lostWrite(t *take) {
+func lostWrite(t *attempt) {
 	t.begin("apple")
 	t.say("Three members keep the same log of writes. m1 is the leader. An entry is committed, which means final, once two of the three have it.")
 	t.do("cut 1")
@@ -88,7 +88,7 @@ func lostWrite(t *take) {
 	t.answer("It is thrown away", "An entry in the leader's log is not safe until a majority has it. No promise was broken: a client gets its OK only for a committed entry.")
 }
 
-func splitVote(t *take) {
+func splitVote(t *attempt) {
 	t.begin("apple")
 	t.say("Three members, and m1 is the leader. The ring around a follower is a timer. If it runs out before the leader's next message, an election begins.")
 	t.do("kill 1")
@@ -114,7 +114,7 @@ func splitVote(t *take) {
 	t.answer("Nobody", "Term 3 had no leader. And no term can ever have two: each would need a majority, so one member would have to vote twice.")
 }
 
-func returningMember(t *take) {
+func returningMember(t *attempt) {
 	t.begin("apple")
 	t.say("Three members keep the same log of writes. m1 is the leader. An entry is committed, which means final, once two of the three have it.")
 	t.do("kill 3")

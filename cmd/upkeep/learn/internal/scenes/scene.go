@@ -50,7 +50,7 @@ type script struct {
 	name, title, about string
 	members            int
 	quotaBytes         int64 // 0 for the default
-	play               func(*take)
+	play               func(*attempt)
 }
 
 var scripts = []script{
@@ -69,11 +69,11 @@ var scripts = []script{
 // MostMembers is the size of the largest cluster that Record starts.
 const MostMembers = 3
 
-// mostTakes limits the attempts to record a scene. The rarest story, the split vote, occurs in about one take of fifteen, so
+// mostAttempts limits the attempts to record a scene. The rarest story, the split vote, occurs in about one attempt of fifteen, so
 // chance alone exhausts them less than once in a billion recordings.
-const mostTakes = 400
+const mostAttempts = 400
 
-// errChance ends a take in which the random timeouts of raft have led to another story.
+// errChance ends an attempt in which the random timeouts of raft have led to another story.
 var errChance = errors.New("the election did not go as the story needs")
 
 // Record plays all scripts, each on a cluster of its own. The clusters keep their data below dir, which must exist.
@@ -89,10 +89,10 @@ func Record(ctx context.Context, dir string) ([]Scene, error) {
 	return all, nil
 }
 
-// record repeats the script until a take has the elections that the story needs.
+// record repeats the script until an attempt has the elections that the story needs.
 func (s script) record(ctx context.Context, dir string) (scene Scene, err error) {
-	for range mostTakes {
-		if scene, err = s.take(ctx, dir); !errors.Is(err, errChance) || ctx.Err() != nil {
+	for range mostAttempts {
+		if scene, err = s.try(ctx, dir); !errors.Is(err, errChance) || ctx.Err() != nil {
 			break
 		}
 	}

@@ -11,10 +11,10 @@ import (
 
 // TestFalseStory: a script that the cluster does not follow is an error, and leaves no files behind.
 func TestFalseStory(t *testing.T) {
-	for want, play := range map[string]func(*take){
-		`step 1: the event "end member=1" did not occur`:  func(t *take) { t.await("end member=1") },
-		`step 2: get k returned "v" instead of "w"`:       func(t *take) { t.put("k", "v"); t.say("k is v."); t.get("k", 0, "w") },
-		`step 2: the answer "c" is not among the choices`: func(t *take) { t.ask("Which?", "a", "b"); t.answer("c", "So it is.") },
+	for want, play := range map[string]func(*attempt){
+		`step 1: the event "end member=1" did not occur`:  func(t *attempt) { t.await("end member=1") },
+		`step 2: get k returned "v" instead of "w"`:       func(t *attempt) { t.put("k", "v"); t.say("k is v."); t.get("k", 0, "w") },
+		`step 2: the answer "c" is not among the choices`: func(t *attempt) { t.ask("Which?", "a", "b"); t.answer("c", "So it is.") },
 	} {
 		dir := t.TempDir()
 		if _, err := (script{members: 1, play: play}).record(t.Context(), dir); err == nil || err.Error() != want {

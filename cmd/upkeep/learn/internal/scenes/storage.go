@@ -81,16 +81,16 @@ func covers(runs []run, page int64) bool {
 	return slices.ContainsFunc(runs, func(r run) bool { return r.Page <= page && page < r.Page+r.Count })
 }
 
-func (t *take) inspect() inspectpb.InspectClient { return inspectpb.NewInspectClient(t.conns[0]) }
+func (t *attempt) inspect() inspectpb.InspectClient { return inspectpb.NewInspectClient(t.conns[0]) }
 
-func (t *take) page(id int64) *inspectpb.PageResponse {
+func (t *attempt) page(id int64) *inspectpb.PageResponse {
 	page, err := t.inspect().Page(t.ctx, &inspectpb.PageRequest{Page: id})
 	t.check(err)
 	return page
 }
 
 // readStorage reads the index and all pages of m1.
-func (t *take) readStorage() *storage {
+func (t *attempt) readStorage() *storage {
 	const mostCells = 16384 // more than the file has pages, so each cell is one page
 	f, err := t.inspect().File(t.ctx, &inspectpb.FileRequest{Cells: mostCells})
 	t.check(err)
@@ -130,7 +130,7 @@ func (t *take) readStorage() *storage {
 }
 
 // readLevel reads pages of the bucket "key", and returns them together with the numbers of their children.
-func (t *take) readLevel(pages []int64) (level []node, children []int64) {
+func (t *attempt) readLevel(pages []int64) (level []node, children []int64) {
 	for _, id := range pages {
 		page, n := t.page(id), node{Page: id}
 		if page.Kind == "leaf" {
@@ -145,7 +145,7 @@ func (t *take) readLevel(pages []int64) (level []node, children []int64) {
 	return level, children
 }
 
-func (t *take) revisionOf(e *inspectpb.Element) (revision int64) {
+func (t *attempt) revisionOf(e *inspectpb.Element) (revision int64) {
 	_, err := fmt.Sscanf(e.Text, "revision %d", &revision)
 	t.check(err)
 	return revision
@@ -153,7 +153,7 @@ func (t *take) revisionOf(e *inspectpb.Element) (revision int64) {
 
 // commit lets m1 commit its batch, and returns the file afterwards. Its runs show how it differs from the file before, and which pages only
 // a reader of the given runs needs.
-func (t *take) commit(before *storage, reading []run) *storage {
+func (t *attempt) commit(before *storage, reading []run) *storage {
 	t.do("advance 200ms")
 	s := t.readStorage()
 	t.expect(s.commit() == before.commit()+1, "commit %d has followed commit %d", s.commit(), before.commit())
@@ -179,7 +179,7 @@ func (t *take) commit(before *storage, reading []run) *storage {
 }
 
 // showStorage adds a frame with the index and the file, and moves the story to it.
-func (t *take) showStorage(s *storage, focus string) {
+func (t *attempt) showStorage(s *storage, focus string) {
 	focused := *s
 	focused.Focus = focus
 	t.shown.Storage = &focused

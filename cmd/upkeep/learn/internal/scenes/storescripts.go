@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-func revisions(t *take) {
+func revisions(t *attempt) {
 	t.showHistory()
 	t.say("The store keeps values under keys. It numbers all changes, and these numbers are called revisions. An empty store is at revision 1.")
 	t.put("color", "red")
@@ -36,7 +36,7 @@ func revisions(t *take) {
 	t.answer("It stays in the store", "No change overwrites anything. Old values stay in the history, and can be read by their revision, until a compaction deletes them.")
 }
 
-func compaction(t *take) {
+func compaction(t *attempt) {
 	t.put("color", "red")
 	t.showHistory()
 	t.say("The store numbers its changes. These numbers are called revisions. It keeps a record of each change: its history.")
@@ -78,7 +78,7 @@ func compaction(t *take) {
 	t.answer("An error", "The store never skips changes silently. After this error, a client reads the current keys, and watches from the next revision.")
 }
 
-func fullDatabase(t *take) {
+func fullDatabase(t *attempt) {
 	const mostRounds = 20
 	t.showFiles()
 	t.say("Each of three members keeps all data in a database file of its own. A file may grow up to a limit, the quota.")
@@ -113,7 +113,7 @@ func fullDatabase(t *take) {
 }
 
 // overwrite puts values of 1 MiB in total to one key, and shows the files. It stops at the first error.
-func (t *take) overwrite() (err error) {
+func (t *attempt) overwrite() (err error) {
 	const puts = 32
 	photo := strings.Repeat("x", 1<<20/puts)
 	for i := 0; i < puts && err == nil; i++ {
@@ -126,7 +126,7 @@ func (t *take) overwrite() (err error) {
 }
 
 // refused shows a small put, which must fail.
-func (t *take) refused() {
+func (t *attempt) refused() {
 	t.expect(t.tryPut("note", "hi") != nil, "a put has succeeded despite the alarm")
 	t.showFiles()
 }

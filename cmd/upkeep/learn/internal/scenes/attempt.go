@@ -18,9 +18,9 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
-// take is one attempt to record a script. Its methods return no errors, so that a script reads like its story. Instead, they end the take
-// by a panic with a failure, which script.take recovers.
-type take struct {
+// attempt is one try at recording a script. Its methods return no errors, so that a script reads like its story. Instead, they end the attempt
+// by a panic with a failure, which script.try recovers.
+type attempt struct {
 	Scene
 	ctx     context.Context
 	script  script
@@ -40,18 +40,18 @@ type take struct {
 
 type failure struct{ error }
 
-// longestTake ends a take that waits for a response that never comes.
-const longestTake = 5 * time.Minute
+// longestAttempt ends an attempt that waits for a response that never comes.
+const longestAttempt = 5 * time.Minute
 
-// take plays the script on a new cluster, whose time passes only for commands and requests.
-func (s script) take(ctx context.Context, parent string) (scene Scene, err error) {
+// try plays the script on a new cluster, whose time passes only for commands and requests.
+func (s script) try(ctx context.Context, parent string) (scene Scene, err error) {
 	dir, err := os.MkdirTemp(parent, s.name)
 	if err != nil {
 		return Scene{}, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer time.AfterFunc(longestTake, cancel).Stop() // a deadline would reach the members, and run out in their virtual time
-	t := &take{ctx: ctx, script: s, dir: dir, Scene: Scene{story: story{Name: s.name, Title: s.title, About: s.about}}}
+	defer time.AfterFunc(longestAttempt, cancel).Stop() // a deadline would reach the members, and run out in their virtual time
+	t := &attempt{ctx: ctx, script: s, dir: dir, Scene: Scene{story: story{Name: s.name, Title: s.title, About: s.about}}}
 	defer func() {
 		cancel()
 		err = errors.Join(err, t.stop(), os.RemoveAll(dir))
@@ -73,8 +73,8 @@ func (s script) take(ctx context.Context, parent string) (scene Scene, err error
 	return t.Scene, nil
 }
 
-// start continues the take on a new cluster. It adds the settings of the script to the given ones.
-func (t *take) start(s engine.Settings) {
+// start continues the attempt on a new cluster. It adds the settings of the script to the given ones.
+func (t *attempt) start(s engine.Settings) {
 	t.check(t.stop())
 	var err error
 	s.DataDir, err = os.MkdirTemp(t.dir, "cluster")
@@ -95,7 +95,7 @@ func (t *take) start(s engine.Settings) {
 }
 
 // dial returns a further connection to m1. It is closed with the cluster.
-func (t *take) dial(option grpc.DialOption) *grpc.ClientConn {
+func (t *attempt) dial(option grpc.DialOption) *grpc.ClientConn {
 	address := strings.TrimPrefix(t.cluster.Endpoints()[0], "http://")
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()), option)
 	t.check(err)
@@ -104,13 +104,13 @@ func (t *take) dial(option grpc.DialOption) *grpc.ClientConn {
 }
 
 // roundTrip makes a call that a member always answers at once. Afterwards, both sides have received what the other one sent before.
-func (t *take) roundTrip(conn *grpc.ClientConn) {
+func (t *attempt) roundTrip(conn *grpc.ClientConn) {
 	_, err := pb.NewClusterClient(conn).MemberList(t.ctx, &pb.MemberListRequest{})
 	t.check(err)
 }
 
 // stop ends the cluster, if there is one.
-func (t *take) stop() (err error) {
+func (t *attempt) stop() (err error) {
 	for _, conn := range slices.Concat(t.conns, t.further) {
 		conn.Close()
 	}
@@ -121,47 +121,49 @@ func (t *take) stop() (err error) {
 	return err
 }
 
-// check ends the take if err is not nil.
-func (t *take) check(err error) {
+// check ends the attempt if err is not nil.
+func (t *attempt) check(err error) {
 	if err != nil {
 		panic(failure{err})
 	}
 }
 
-// expect ends the take unless the cluster has behaved as the story says.
-func (t *take) expect(holds bool, format string, args ...any) {
+// expect ends the attempt unless the cluster has behaved as the story says.
+func (t *attempt) expect(holds bool, format string, args ...any) {
 	if !holds {
 		t.check(fmt.Errorf(format, args...))
 	}
 }
 
-// byChance discards the take unless raft's random timeouts have had the result that the story needs.
-func (t *take) byChance(holds bool) {
+// byChance discards the attempt unless raft's random timeouts have had the result that the story needs.
+func (t *attempt) byChance(holds bool) {
 	if !holds {
 		t.check(errChance)
 	}
 }
 
 // do executes a command of the cluster, such as "kill 1".
-func (t *take) do(line string) {
+func (t *attempt) do(line string) {
 	_, err := t.cluster.Command(t.ctx, line)
 	t.check(err)
 }
 
-func (t *take) add(s step) {
+func (t *attempt) add(s step) {
 	t.story.Steps = append(t.story.Steps, s)
 	t.footage.Cues = append(t.footage.Cues, t.next)
 	t.next.From = t.next.Until
 }
 
 // say adds a sentence about the moment that the story has reached.
-func (t *take) say(text string) { t.add(step{Text: text}) }
+func (t *attempt) say(text string) { t.add(step{Text: text}) }
 
 // ask adds the question of the scene.
-func (t *take) ask(question string, choices ...string) { t.add(step{Text: question, Choices: choices}) }
+func (t *attempt) ask(question string, choices ...string) {
+	t.add(step{Text: question, Choices: choices})
+}
 
 // answer ends the scene with the right choice and its explanation.
-func (t *take) answer(right, why string) {
+func (t *attempt) answer(right, why string) {
 	asked := slices.ContainsFunc(t.story.Steps, func(s step) bool { return slices.Contains(s.Choices, right) })
 	t.expect(asked, "the answer %q is not among the choices", right)
 	t.add(step{Text: why, Right: right})
