@@ -1,10 +1,8 @@
 package replay
 
 import (
-	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -128,33 +126,6 @@ func TestStuck(t *testing.T) {
 				t.Errorf("with the limit %v, the run is ended after %v, want %v", limit, took, want)
 			}
 		})
-	}
-}
-
-// In a simulation, leaving out one part can make another one unnecessary, or necessary. So the results here are random.
-func TestMinimize(t *testing.T) {
-	for seed := range uint64(200) {
-		rng := rand.New(rand.NewPCG(seed, 0))
-		var parts []Part
-		for n := range rng.IntN(20) {
-			parts = append(parts, Part{Step, n + 1})
-		}
-		known := map[string]bool{formatParts(parts): true}
-		fails := func(only []Part) (bool, error) {
-			if _, ok := known[formatParts(only)]; !ok {
-				known[formatParts(only)] = rng.IntN(4) == 0
-			}
-			return known[formatParts(only)], nil
-		}
-		left, _ := minimize(parts, fails)
-		if !known[formatParts(left)] {
-			t.Fatalf("seed %d: %v does not fail", seed, left)
-		}
-		for i := range left {
-			if failed, _ := fails(slices.Delete(slices.Clone(left), i, i+1)); failed {
-				t.Fatalf("seed %d: %v is not needed in %v", seed, left[i], left)
-			}
-		}
 	}
 }
 

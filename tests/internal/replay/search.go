@@ -3,9 +3,10 @@ package replay
 import (
 	"context"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/shrink"
 )
 
 // Search runs the seeds from first on, one on each processor, and returns the result of the first run that fails. It calls the function passed after
@@ -46,32 +47,17 @@ func (p *Program) Search(ctx context.Context, first uint64, passed func(Result) 
 // fail like that. parts are the parts of the failed run.
 func (p *Program) Shrink(ctx context.Context, failed Result, parts []Part) (Result, error) {
 	smallest := failed
-	_, err := minimize(parts, func(only []Part) (bool, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	shrink.Steps(ctx, parts, func(only []Part) bool {
 		result, err := p.Run(ctx, Plan{Seed: failed.Plan.Seed, Only: only}, Options{})
-		if err != nil || !result.Failed || result.kind() != failed.kind() {
-			return false, err
+		if err != nil {
+			cancel(err)
+		} else if result.Failed && result.kind() == failed.kind() {
+			smallest = result
+			return true
 		}
-		smallest = result
-		return true, nil
+		return false
 	})
-	return smallest, err
-}
-
-// minimize returns a subset of parts that fails, and from which no single part can be removed. It tries to remove large pieces first.
-func minimize(parts []Part, fails func([]Part) (bool, error)) ([]Part, error) {
-	for size := (len(parts) + 1) / 2; len(parts) > 0; size = (size + 1) / 2 {
-		before := len(parts)
-		for end := len(parts); end > 0; end -= size {
-			fewer := slices.Delete(slices.Clone(parts), max(0, end-size), end)
-			if failed, err := fails(fewer); err != nil {
-				return nil, err
-			} else if failed {
-				parts = fewer
-			}
-		}
-		if size == 1 && len(parts) == before {
-			break
-		}
-	}
-	return parts, nil
+	return smallest, context.Cause(ctx)
 }

@@ -2,32 +2,22 @@
 package shrink
 
 import (
+	"context"
 	"slices"
-	"time"
 )
 
 // Steps returns a shorter list of steps that still fails. It follows Zeller's delta debugging: it removes smaller and
-// smaller groups of steps until no single step can be removed, or until the deadline. fails must run each list that it
+// smaller groups of steps until no single step can be removed, or until ctx ends. fails must run each list that it
 // receives on new clusters.
-func Steps[T any](steps []T, deadline time.Time, fails func(part []T) bool) []T {
-	for size := (len(steps) + 1) / 2; size > 0; {
-		left := false
-		for from := 0; from < len(steps); {
-			part := slices.Concat(steps[:from], steps[min(from+size, len(steps)):])
-			if time.Now().After(deadline) {
-				return steps
-			}
-			if len(part) < len(steps) && fails(part) {
-				steps, left = part, true
-			} else {
-				from += size
+func Steps[T any](ctx context.Context, steps []T, fails func(part []T) bool) []T {
+	for size := (len(steps) + 1) / 2; len(steps) > 0; size = (size + 1) / 2 {
+		before := len(steps)
+		for end := len(steps); end > 0 && ctx.Err() == nil; end -= size {
+			if fewer := slices.Delete(slices.Clone(steps), max(0, end-size), end); fails(fewer) {
+				steps = fewer
 			}
 		}
-		if size == 1 && !left {
-			break
-		}
-		size = max(1, min(size/2, (len(steps)+1)/2))
-		if len(steps) == 0 {
+		if size == 1 && len(steps) == before {
 			break
 		}
 	}

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -157,7 +158,9 @@ func (r round) shrunk(t *testing.T, steps []step) string {
 		return ""
 	}
 	var last error
-	short := shrink.Steps(steps, time.Now().Add(limit), func(part []step) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	short := shrink.Steps(ctx, steps, func(part []step) bool {
 		if err := r.again(t, part); err != nil {
 			last = err
 			return true

@@ -1,6 +1,7 @@
 package stories
 
 import (
+	"context"
 	"flag"
 	"slices"
 	"sync"
@@ -95,7 +96,9 @@ func last(list []string) string { return list[len(list)-1] }
 // shrink removes steps between the first and the last one, as long as the last one differs.
 func (s search) shrink(d difference) difference {
 	whole := d.story
-	shrink.Steps(whole[1:len(whole)-1], time.Now().Add(*shrinkTime), func(part []string) bool {
+	ctx, cancel := context.WithTimeout(s.t.Context(), *shrinkTime)
+	defer cancel()
+	shrink.Steps(ctx, whole[1:len(whole)-1], func(part []string) bool {
 		steps := slices.Concat(whole[:1], part, story{last(whole)})
 		seen, err := s.like.play(s.t.Context(), steps, nil)
 		if err != nil || same(last(seen), last(d.onEtcd)) {
