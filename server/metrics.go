@@ -1,8 +1,6 @@
 package server
 
-import (
-	"github.com/upkeep-kv/upkeep/server/metrics"
-)
+import "github.com/upkeep-kv/upkeep/server/metrics"
 
 // observeLevels registers functions that read the current state of the parts at each scrape.
 func (s *Server) observeLevels() {
@@ -18,7 +16,7 @@ func (s *Server) observeLevels() {
 		DBInUse:         func() int64 { return s.replica.Backend.Sizes().Live() },
 		DBPending:       func() int64 { return s.replica.Backend.Sizes().Pending },
 		DBReadTxs:       func() int64 { return int64(s.replica.Backend.Sizes().OpenReadTxs) },
-		Keys:            func() int64 { return int64(s.replica.Store.Stats().Keys) },
+		Keys:            s.replica.LiveKeys,
 		CurrentRevision: s.replica.Store.Revision,
 		AuthRevision:    s.replica.Auth.Revision,
 		CompactRevision: s.replica.Store.CompactRevision,

@@ -30,6 +30,9 @@ func (m *Machine) leaseRevoke(batch *backend.Batch, r *pb.LeaseRevokeRequest) (a
 	}
 	m.Lessor.Remove(batch, r.ID)
 	m.end(w)
+	if m.KeysRevoked != nil && !m.again {
+		m.KeysRevoked(len(keys))
+	}
 	return &pb.LeaseRevokeResponse{Header: &pb.ResponseHeader{}}, nil
 }
 

@@ -46,6 +46,8 @@ type Config struct {
 	// removed. It is called on the apply goroutine.
 	MembershipChanged func()
 	Observer          Observer
+	// KeysRevoked, if not nil, is called with the number of keys that were deleted with their lease, for metrics.
+	KeysRevoked func(n int)
 }
 
 // Observer is notified of applied entries, on the apply goroutine. It must not influence the state. So unlike the Machine, it may read the

@@ -1,11 +1,13 @@
 package replica
 
 import (
+	"context"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/apply"
@@ -134,6 +136,15 @@ func (o *observer) showVersion() {
 	if version := o.state.Cluster.Version(); version != "" {
 		o.metrics.SetClusterVersion(strings.TrimSuffix(member.MinorVersion(version, 0), ".0"))
 	}
+}
+
+// LiveKeys returns the number of keys that exist, or 0 if the store cannot be read. It uses the counts of the index.
+func (s *State) LiveKeys() int64 {
+	all, err := s.Store.Range(context.Background(), []byte{0}, []byte{0}, mvcc.RangeOptions{CountOnly: true})
+	if err != nil {
+		return 0
+	}
+	return all.Count
 }
 
 // showAlarms sets the metrics for all raised alarms. It is called after a state was loaded. Later, these metrics change only when a command

@@ -126,7 +126,7 @@ func (r *State) Load(c Config) (err error) {
 	a.Backend, a.Store, a.Hub, a.Lessor = r.Backend, r.Store, r.Hub, r.Lessor
 	a.Alarms, a.Auth, a.Members, a.Timeline, a.Schedule, a.Limits = r.Alarms, r.Auth, r.Cluster, r.Timeline, r.Schedule, r.Limits
 	o := &observer{state: r, metrics: c.Metrics, logger: c.Logger, warn: c.WarnApply}
-	a.Observer = o
+	a.Observer, a.KeysRevoked = o, o.metrics.Deleted
 	a.MembershipChanged = func() {
 		c.Apply.MembershipChanged()
 		o.published()
