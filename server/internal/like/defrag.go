@@ -87,10 +87,10 @@ func (e *Etcd) awaitApply(ctx context.Context, start time.Time) error {
 	return e.block.await(ctx)
 }
 
-// AwaitRenewal blocks a renewal that another member has forwarded, if the log has grown during a defragmentation. etcd would first have to
-// apply the new entries.
+// AwaitRenewal blocks a renewal, or a request for a TTL, that another member has forwarded, if the log has grown during
+// a defragmentation. etcd would first have to apply the new entries. e may be nil.
 func (e *Etcd) AwaitRenewal(ctx context.Context) error {
-	if e.member.Node.CommittedIndex() <= e.block.index.Load() {
+	if e == nil || e.member.Node.CommittedIndex() <= e.block.index.Load() {
 		return nil
 	}
 	return e.awaitApply(ctx, time.Now())

@@ -60,16 +60,17 @@ func (p Service) Members(context.Context, *peerpb.MembersRequest) (*peerpb.Membe
 
 // LeaseKeepAlive renews a lease. It fails unless this member is the leader.
 func (p Service) LeaseKeepAlive(ctx context.Context, req *pb.LeaseKeepAliveRequest) (*pb.LeaseKeepAliveResponse, error) {
-	if p.Like != nil {
-		if err := p.Like.AwaitRenewal(ctx); err != nil {
-			return nil, contract.Status(err)
-		}
+	if err := p.Like.AwaitRenewal(ctx); err != nil {
+		return nil, contract.Status(err)
 	}
 	return membership.LeaderOnly(ctx, p.Leadership, req.ID, p.Leases.RenewHere)
 }
 
 // LeaseTimeToLive returns the remaining time of a lease. It fails unless this member is the leader.
 func (p Service) LeaseTimeToLive(ctx context.Context, req *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
+	if err := p.Like.AwaitRenewal(ctx); err != nil {
+		return nil, contract.Status(err)
+	}
 	return membership.LeaderOnly(ctx, p.Leadership, req, p.Leases.TimeToLiveHere)
 }
 
