@@ -67,11 +67,17 @@ class Cluster extends Verbs {
     this.tls = addresses.tls;
   }
 
-  async close() {
+  /** @param {{ check?: boolean }} [options] */
+  async close({ check = true } = {}) {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
     this.#child.ref();
-    this.#child.stdin.destroy();
-    await once(this.#child, 'exit');
+    const exited = once(this.#child, 'exit');
+    try {
+      if (check && !this.#child.stdin.destroyed) await this.send('check/after-cleanup');
+    } finally {
+      this.#child.stdin.destroy();
+      await exited;
+    }
   }
 
   async client(name, options) { return (await this.send('client', { ...options, name })).split(','); }

@@ -46,8 +46,8 @@ export class Cluster extends Verbs {
   readonly sharedEndpoints: string[];
   /** With --tls, the paths of the files for clients. */
   readonly tls?: { ca: string; cert: string; key: string };
-  /** Ends the cluster, and deletes its data. */
-  close(): Promise<void>;
+  /** Ends the cluster, and deletes its data. Unless check is false, it rejects if an expect or a fail was not met. */
+  close(options?: { check?: boolean }): Promise<void>;
   /**
    * Returns endpoints for one client, as host:port. They are closed by reset. keep says which leases survive advance: those with an open
    * stream of renewals, which is the default, those that were renewed at least once, or all.

@@ -16,7 +16,7 @@ async function take(flags) {
     await found.cluster.reset();
     return found.cluster;
   } catch { // the last test has closed the cluster
-    await found.cluster.close();
+    await found.cluster.close({ check: false });
     return Cluster.start(flags);
   }
 }
@@ -25,7 +25,7 @@ function giveBack(flags, cluster) {
   const entry = { flags: JSON.stringify(flags), cluster };
   entry.timer = setTimeout(() => {
     idle.delete(entry);
-    cluster.close();
+    cluster.close({ check: false });
   }, idleTime).unref();
   idle.add(entry);
 }

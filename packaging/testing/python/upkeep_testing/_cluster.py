@@ -53,7 +53,7 @@ class Cluster(Verbs):
         with self._process.stdout as output:
             line = output.readline()
         if not line:
-            self.close()
+            self.close(check=False)
             raise UpkeepError(f"{command[0]} has ended with status {self._process.returncode}; the reason is on standard error")
         addresses = json.loads(line)
         self._control = urllib.parse.urlsplit(addresses["control"])
@@ -65,16 +65,20 @@ class Cluster(Verbs):
     def __enter__(self) -> Cluster:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, raised: object, *_: object) -> None:
+        self.close(check=raised is None)
 
-    def close(self) -> None:
-        """End the cluster, and delete its data."""
+    def close(self, *, check: bool = True) -> None:
+        """End the cluster, and delete its data. With check, raise UpkeepError if an expect or a fail was not met."""
         assert self._process.stdin
-        self._process.stdin.close()
-        if os.name == "posix":
-            self._process.terminate()  # a forked process may keep the input open
-        self._process.wait()
+        try:
+            if check and not self._process.stdin.closed:
+                self._send("check/after-cleanup")
+        finally:
+            self._process.stdin.close()
+            if os.name == "posix":
+                self._process.terminate()  # a forked process may keep the input open
+            self._process.wait()
 
     @property
     def endpoints(self) -> list[str]:

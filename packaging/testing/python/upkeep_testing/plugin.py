@@ -23,15 +23,17 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.fixture(scope="session")
 def upkeep_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     """The cluster of this process. Tests use the fixture etcd, which empties it."""
-    with Cluster(*shlex.split(pytestconfig.getini("upkeep_flags"))) as cluster:
-        yield cluster
+    cluster = Cluster(*shlex.split(pytestconfig.getini("upkeep_flags")))
+    yield cluster
+    cluster.close(check=False)  # each test has had its own check
 
 
 @pytest.fixture(scope="session")
 def upkeep_cluster_like_etcd(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     """The cluster for the tests with the marker like_etcd."""
-    with Cluster(*shlex.split(pytestconfig.getini("upkeep_flags")), like="etcd") as cluster:
-        yield cluster
+    cluster = Cluster(*shlex.split(pytestconfig.getini("upkeep_flags")), like="etcd")
+    yield cluster
+    cluster.close(check=False)  # each test has had its own check
 
 
 @pytest.fixture

@@ -60,6 +60,8 @@ class PackageTest {
     try (var etcd = Cluster.launch("--members=1", "--tls")) {
       assertEquals("https", etcd.sharedEndpoints().get(0).getScheme());
       assertTrue(Files.exists(etcd.tls().orElseThrow().ca()));
+      etcd.fail("hang");
+      assertTrue(assertThrows(UpkeepException.class, etcd::close).getMessage().contains("no request has suffered it"));
     }
   }
 }

@@ -31,5 +31,8 @@ test('passes', withCluster(async etcd => {
 
 test('passes without a cluster', async () => {
   await assert.rejects(Cluster.start(['--members=0']), /has ended with status 1/);
-  await (await Cluster.start(['--members=1'])).close();
+  const etcd = await Cluster.start(['--members=1']);
+  await etcd.fail('hang');
+  await assert.rejects(etcd.close(), /no request has suffered it/);
+  await etcd.close();
 });

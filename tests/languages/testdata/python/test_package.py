@@ -48,6 +48,8 @@ def test_passes(etcd):
 def test_passes_without_a_cluster(monkeypatch):
     with pytest.raises(UpkeepError, match="has ended with status 1"):
         Cluster("--members=0")
+    with pytest.raises(UpkeepError, match="no request has suffered it"), Cluster("--members=1") as etcd:
+        etcd.fail("hang")
     monkeypatch.setenv("UPKEEP", "missing")
     with pytest.raises(UpkeepError, match="UPKEEP is missing"):
         Cluster()

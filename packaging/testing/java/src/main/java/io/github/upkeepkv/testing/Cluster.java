@@ -63,9 +63,19 @@ public final class Cluster extends Verbs implements AutoCloseable {
     }
   }
 
-  /** Ends the cluster, and deletes its data. */
+  /** Ends the cluster, and deletes its data. It throws if an {@code expect} or a {@code fail} was not met. */
   @Override
   public void close() {
+    try {
+      if (isAlive()) {
+        send("check/after-cleanup", NONE);
+      }
+    } finally {
+      end();
+    }
+  }
+
+  private void end() {
     try {
       process.getOutputStream().close();
     } catch (IOException e) {
