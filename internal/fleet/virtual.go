@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/internal/machine"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 	"github.com/upkeep-kv/upkeep/server"
@@ -82,6 +83,10 @@ func (m *Virtual) look(_ context.Context, complete bool) View {
 func (m *Virtual) busy(context.Context) bool {
 	s := m.Machine.Server()
 	return s != nil && (s.UnderMaintenance() || m.working.Load() || s.Maintenance().Open != nil)
+}
+
+func (m *Virtual) schedule(context.Context) *schedulepb.State {
+	return m.Machine.Server().Maintenance()
 }
 
 func (*Virtual) runsEtcd(context.Context) bool { return false }

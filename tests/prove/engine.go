@@ -1,6 +1,6 @@
 package main
 
-// engineMutations break the commands for clusters of processes.
+// engineMutations break the commands for local clusters.
 func engineMutations() []mutation {
 	const dir = "cmd/internal/engine/"
 	return []mutation{{
@@ -33,5 +33,29 @@ func engineMutations() []mutation {
 		old:     "\tif err == nil {\n\t\tpath, err = c.files.renameSnapshot(",
 		mutated: "\tif err = nil; err == nil {\n\t\tpath, err = c.files.renameSnapshot(",
 		tests:   []suite{{"cmd/internal/engine", "TestDamagedSnapshotLeavesTheCluster"}},
+	}, {
+		what:    "renewals: they use a member that the client does not know",
+		file:    "cmd/internal/clientpath/routes.go",
+		old:     `if c.port == port && (`,
+		mutated: `if (`,
+		tests:   []suite{{"cmd/internal/clientpath", "TestStandIn"}},
+	}, {
+		what:    "renewals: a client never gives up",
+		file:    "cmd/internal/clientpath/standin.go",
+		old:     `s.leases.setFate(id, gaveUp)`,
+		mutated: ``,
+		tests:   []suite{{"cmd/internal/clientpath", "TestStandIn"}},
+	}, {
+		what:    "renewals: they have the permissions of root",
+		file:    "cmd/internal/clientpath/calls.go",
+		old:     `users[0]`,
+		mutated: `users[len(users)-1]`,
+		tests:   []suite{{"cmd/internal/engine", "TestRenewalNeedsPermission"}},
+	}, {
+		what:    "reset: the automatic compaction keeps its phase",
+		file:    "cmd/internal/engine/reset.go",
+		old:     `flags.AutoCompaction.Enabled() || `,
+		mutated: ``,
+		tests:   []suite{{"cmd/internal/engine", "TestResetRestartsCompaction"}},
 	}}
 }

@@ -58,12 +58,13 @@ type (
 
 // call is one call of a client.
 type call struct {
-	stays  bool // the call is a stream that stays open until the client ends it
-	keeps  bool // the call is a stream on which the client renews leases
-	atMost time.Duration
-	from   *Client
-	port   *Port
-	conn   *conn // nil for calls through the gateway
+	stays    bool // the call is a stream that stays open until the client ends it
+	keeps    bool // the call is a stream on which the client renews leases
+	atMost   time.Duration
+	from     *Client
+	renewals *renewalStream // nil unless keeps is set
+	port     *Port
+	conn     *conn // nil for calls through the gateway
 
 	// A stream is read and written on different goroutines, and may still be read when its handler has returned.
 	mu struct {

@@ -155,7 +155,7 @@ func (o Observer) execute(
 	if granted, ok := response.(*pb.LeaseGrantResponse); ok {
 		o.path.Leases.granted(granted.ID, c.from, o.firstRenewalDelay(ctx, c))
 		if c.from.keep == verbs.KeepGranted {
-			o.path.standIn.answered(ctx, c, o.port, granted.ID, granted.TTL)
+			o.path.standIn.answered(ctx, c, granted.ID, granted.TTL)
 		}
 	}
 	return response, nil
@@ -207,7 +207,7 @@ func (o Observer) stream(
 		defer c.from.streams.Add(-1)
 		renewals := &renewalStream{ServerStream: stream, o: o, call: c, turn: make(chan struct{}, 1)}
 		defer renewals.end()
-		stream = renewals
+		stream, c.renewals = renewals, renewals
 	}
 	return handler(service, stream)
 }

@@ -127,27 +127,23 @@ func (l *Leases) fateOf(id int64) fate {
 	return l.fates[id]
 }
 
-// setFate returns a function that tells the owner that it has lost the lease, if the owner still listens.
-func (l *Leases) setFate(id int64, f fate) (notify func()) {
+func (l *Leases) setFate(id int64, f fate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.fates[id] = f
-	if g := l.leases[id]; g != nil && g.stream != nil {
-		stream := g.stream
-		return func() { stream.refuse(id) }
-	}
-	return func() {}
 }
 
 // Expire ends a lease with the function revoke, as if its owner had been disconnected for a whole TTL.
 func (l *Leases) Expire(id int64, revoke func() error) error {
-	notify := l.setFate(id, disconnected)
+	var stream *renewalStream
+	l.update(id, func(g *grant) { stream = g.stream })
+	l.setFate(id, disconnected)
 	if err := revoke(); err != nil {
 		l.setFate(id, "")
 		return err
 	}
 	l.Ended(id)
-	notify()
+	stream.refuse(id)
 	return nil
 }
 
@@ -224,9 +220,11 @@ func (s *renewalStream) RecvMsg(message any) error {
 	}
 }
 
-// refuse sends the response for a lease that has expired, unless the stream has ended.
+// refuse sends the response for a lease that has expired, unless the stream is nil or has ended.
 func (s *renewalStream) refuse(id int64) {
-	_ = s.SendMsg(&pb.LeaseKeepAliveResponse{Header: cmp.Or(s.header.Load(), &pb.ResponseHeader{}), ID: id})
+	if s != nil {
+		_ = s.SendMsg(&pb.LeaseKeepAliveResponse{Header: cmp.Or(s.header.Load(), &pb.ResponseHeader{}), ID: id})
+	}
 }
 
 func (s *renewalStream) SendMsg(message any) error {
@@ -237,7 +235,7 @@ func (s *renewalStream) SendMsg(message any) error {
 	}
 	if r, ok := message.(*pb.LeaseKeepAliveResponse); ok {
 		s.header.Store(r.Header)
-		s.o.path.standIn.answered(s.Context(), s.call, s.o.port, r.ID, r.TTL)
+		s.o.path.standIn.answered(s.Context(), s.call, r.ID, r.TTL)
 		if r.TTL > 0 {
 			s.o.path.Leases.update(r.ID, func(g *grant) { g.stream = s })
 		} else {

@@ -50,12 +50,13 @@ const (
 
 // keptLease is a lease that a client keeps alive. standIn.mu guards it.
 type keptLease struct {
-	owner *call // the client's stream of renewals; nil after a fault has ended it
-	from  *Client
-	user  string
-	route *Port // gets the next renewal
-	ttl   time.Duration
-	stop  context.CancelFunc
+	owner  *call          // the client's stream of renewals; nil after a fault has ended it
+	stream *renewalStream // has answered the last renewal, or is nil
+	from   *Client
+	user   string
+	route  *Port // gets the next renewal
+	ttl    time.Duration
+	stop   context.CancelFunc
 	// confirmed is the time of the last successful renewal, by the client or the stand-in.
 	confirmed time.Time
 	// real and virtual are the times of the client's own last success, and asked is the real time of its last attempt.
@@ -85,7 +86,7 @@ func (s *standIn) renewed(id int64) {
 }
 
 // answered records the answer to a client's renewal, and starts to keep the lease if it is new.
-func (s *standIn) answered(ctx context.Context, c *call, port *Port, id, ttl int64) {
+func (s *standIn) answered(ctx context.Context, c *call, id, ttl int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	closed := c.conn != nil && s.mu.conns[c.conn.address] != c.conn && c.from.keep == verbs.KeepStreamed
@@ -102,9 +103,9 @@ func (s *standIn) answered(ctx context.Context, c *call, port *Port, id, ttl int
 		s.mu.byID[id] = k
 		go s.keep(keeping, id, k)
 	}
-	k.owner, k.from, k.user, k.route = c, c.from, c.from.logins.userOf(ctx), port
+	k.owner, k.from, k.user, k.route = c, c.from, c.from.logins.userOf(ctx), c.port
 	k.real, k.virtual = virtualtime.Real(), time.Now()
-	k.asked, k.confirmed = k.real, k.virtual
+	k.asked, k.confirmed, k.stream = k.real, k.virtual, c.renewals
 }
 
 func (s *standIn) dropLocked(id int64) {
@@ -159,7 +160,8 @@ func (s *standIn) attend(ctx context.Context, id int64, k *keptLease, stream *ow
 	case patience <= 0:
 		s.dropLocked(id)
 		s.Test.Timeline.Note(k.from.name, "gives up lease %x: %s has not renewed it for %v", id, k.route.name, k.ttl)
-		go s.leases.setFate(id, gaveUp)()
+		s.leases.setFate(id, gaveUp)
+		go k.stream.refuse(id)
 	case !k.from.isolated.Load() && s.reachesLocked(id, k.route):
 		route, user := k.route, k.user
 		s.mu.Unlock()
@@ -172,7 +174,7 @@ func (s *standIn) attend(ctx context.Context, id int64, k *keptLease, stream *ow
 			return k.ttl / 3
 		case err == nil:
 			s.dropLocked(id)
-			go s.leases.setFate(id, s.leases.fateOf(id))()
+			go k.stream.refuse(id)
 		case k.needsStream() && time.Since(k.confirmed) >= k.ttl:
 			return 0
 		case k.route == route:

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"testing"
 	"time"
@@ -44,7 +45,24 @@ func TestUnusedFault(t *testing.T) {
 		do(t, c, line)
 	}
 	put(t, client, "k")
+	refused(t, c, "check", "has spared all 1 that matched")
+	do(t, c, "fail late 1s share=1")
+	for range 5 {
+		put(t, client, "k")
+	}
 	do(t, c, "check")
+}
+
+func TestKeyGoneOfALock(t *testing.T) {
+	c, client := start(t, frozen)
+	for key, ttl := range []int64{20, 3600} {
+		put(t, client, fmt.Sprint("lock/", key), clientv3.WithLease(must(client.Grant(request(t), ttl)).ID))
+	}
+	if do(t, c, "advance key-gone lock"); count(t, client, "lock/") != 1 {
+		t.Error("the command has not waited for exactly the first holder")
+	}
+	put(t, client, "jobs/1")
+	do(t, c, "advance key-gone jobs") // this is no lock
 }
 
 // With processes, a key that stays fails the test. Only a lease that is too long to wait for skips it.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -98,6 +99,10 @@ func TestCommandsLogInOnProcess(t *testing.T) {
 	must(client.UserAdd(ctx, "root", "secret"))
 	must(client.UserGrantRole(ctx, "root", "root"))
 	must(client.AuthEnable(ctx))
+	// The first call is a stream, as on etcd 3.4, whose status needs no login.
+	download, err := c.fleet.Client().Snapshot(ctx)
+	must(download, err)
+	must(io.ReadAll(download))
 	do(t, c, "expect k")
 
 	// The password is changed past the relay.

@@ -16,8 +16,7 @@ import (
 var ErrUnconfirmed = verbs.Conflict("to confirm, enter it again within a minute")
 
 // reset prepares the cluster for the next test. Usually, it only empties the running members, because starting new ones
-// takes longer. It starts a new cluster if it has a source of data, if members have lost data, if the membership has
-// changed, if a database has become too large, if a defragmentation blocks a member, or if emptying the members fails.
+// takes longer. It starts a new cluster whenever the next test could otherwise notice the earlier ones.
 func reset(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
 	if c.settings.KeepsData && time.Since(c.resetAsked) > time.Minute {
 		c.resetAsked = time.Now()
@@ -32,7 +31,7 @@ func reset(c *Cluster, ctx context.Context, command verbs.Command) (string, erro
 	c.roles.Forget()
 	c.files.forgetSnapshots()
 	unfit := c.settings.From != "" || c.fleet.Spoiled || slices.ContainsFunc(c.fleet.All(), (*fleet.Member).Blocked)
-	if unfit || tooLarge(c, ctx) || empty(c, ctx) != nil || tooLarge(c, ctx) {
+	if unfit || worn(c, ctx) || empty(c, ctx) != nil || worn(c, ctx) {
 		if err := c.found(ctx); err != nil {
 			return "", err
 		}
@@ -43,17 +42,18 @@ func reset(c *Cluster, ctx context.Context, command verbs.Command) (string, erro
 	return "the cluster is empty", nil
 }
 
-// tooLarge reports whether a database has grown so much that the next test might exceed the quota. The size lacks the
-// latest writes until they are committed.
-func tooLarge(c *Cluster, ctx context.Context) bool {
-	const largest = 64 << 20
-	for _, m := range c.fleet.Running() {
+// largestEmpty is the largest database that a reset keeps. A few small writes make a new one as large as that.
+const largestEmpty = 64 << 10
+
+// worn reports whether the members have state that outlasts their keys: the phase of the automatic compaction, a file
+// that has grown, or changes to the schedule of maintenance.
+func worn(c *Cluster, ctx context.Context) bool {
+	flags := c.flags.Load()
+	return flags.AutoCompaction.Enabled() || slices.ContainsFunc(c.fleet.Running(), func(m *fleet.Member) bool {
 		c.showSizes(ctx, m.Name)
-		if size, quota := m.View(ctx).Size, c.flags.Load().QuotaBackendBytes; size > largest || quota > 0 && size > quota/2 {
-			return true
-		}
-	}
-	return false
+		size, quota := m.View(ctx).Size, flags.QuotaBackendBytes
+		return size > largestEmpty || quota > 0 && size > quota/2 || m.WasMaintained(ctx)
+	})
 }
 
 // empty removes all faults and deletes everything in the store.

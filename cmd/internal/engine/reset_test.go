@@ -2,10 +2,15 @@ package engine
 
 import (
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 func TestReset(t *testing.T) {
@@ -43,6 +48,42 @@ func TestReset(t *testing.T) {
 			if m.State != "serving" || m.Cut || len(m.Alarms) > 0 || *s.Speed != 1 {
 				t.Errorf("after %s and a reset: %+v", fault, m)
 			}
+		}
+	}
+}
+
+func TestResetForgetsMaintenance(t *testing.T) {
+	c, _ := start(t, func(s *Settings) { s.Speed, s.Members = 0, 1 })
+	for round := range int64(20) { // small tests keep their members
+		if revision := put(t, connect(t, c), "a"); revision < 2*round {
+			t.Fatalf("reset %d has replaced the member", round)
+		}
+		do(t, c, "reset")
+	}
+	must(connect(t, c).Put(request(t), "a", strings.Repeat("x", 200<<10)))
+	if do(t, c, "reset"); status(t, c).Members[0].DBSize > largestEmpty {
+		t.Error("the file is still large")
+	}
+	operator := func() upkeeppb.UpkeepClient { return upkeeppb.NewUpkeepClient(connect(t, c).ActiveConnection()) }
+	must(operator().Pause(request(t), &upkeeppb.PauseRequest{}))
+	if do(t, c, "reset"); must(operator().Status(request(t), &upkeeppb.StatusRequest{})).Paused != nil {
+		t.Error("maintenance is still paused")
+	}
+}
+
+func TestResetRestartsCompaction(t *testing.T) {
+	c, _ := start(t, func(s *Settings) {
+		s.Speed, s.Members, s.LikeEtcd = 0, 1, true
+		s.Configure = func(c *config.Config) { c.AutoCompaction.Period = time.Minute }
+	})
+	for range 3 {
+		do(t, c, "reset")
+		client := connect(t, c)
+		old := put(t, client, "a")
+		put(t, client, "a")
+		do(t, c, "advance 100s")
+		if _, err := client.Get(request(t), "a", clientv3.WithRev(old)); err != nil {
+			t.Error(err)
 		}
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/fleet"
 	"github.com/upkeep-kv/upkeep/internal/routine"
@@ -83,10 +81,10 @@ func condition(f *fleet.Fleet, command verbs.Command) func(context.Context) (boo
 	return keyGone(f, command.Key)
 }
 
-// keyGone returns a function that reports whether a key no longer exists. To save requests, the function reads the key
-// only if the store has changed since the last call.
-func keyGone(f *fleet.Fleet, key string) func(context.Context) (bool, error) {
-	read := int64(-1)
+// keyGone returns a function that reports whether a key no longer exists, or whether the holder that a lock had at
+// first has lost it. To save requests, the function reads only if the store has changed since the last call.
+func keyGone(f *fleet.Fleet, named string) func(context.Context) (bool, error) {
+	read, awaited := int64(0), ""
 	return func(ctx context.Context) (bool, error) {
 		var revision int64
 		for _, m := range f.Connected() {
@@ -95,13 +93,12 @@ func keyGone(f *fleet.Fleet, key string) func(context.Context) (bool, error) {
 		if revision == read || revision == 0 {
 			return false, nil
 		}
-		ctx, cancel := context.WithTimeout(ctx, f.Patience)
-		defer cancel()
-		response, err := f.Client().Get(ctx, key, clientv3.WithCountOnly())
-		if err != nil {
-			return false, nil // there may be no leader at the moment
+		pair, err := f.Holder(ctx, named)
+		if err != nil || pair == nil {
+			return err == nil, nil // after an error, there may be no leader at the moment
 		}
-		read = response.Header.Revision
-		return response.Count == 0, nil
+		key := string(pair.Key)
+		read, awaited = revision, cmp.Or(awaited, key)
+		return key != awaited || key != named && pair.Lease == 0, nil // the key of a lock has a lease
 	}
 }

@@ -67,13 +67,18 @@ func (i *Injector) BeginTest() {
 	i.requests, i.matches = 0, map[Moment]int{}
 }
 
-// TakeUnused describes the faults that were ordered since its last call, and that no request has matched.
+// TakeUnused describes the faults that were ordered since its last call, and that no request has suffered.
 func (i *Injector) TakeUnused() (unused []string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	for _, r := range i.ordered {
 		if !r.used {
-			unused = append(unused, fmt.Sprintf("the test has ordered %q, but no request has suffered it", r.Command))
+			text := fmt.Sprintf("the test has ordered %q, but no request has suffered it", r.Command)
+			if r.spared > 0 {
+				text += fmt.Sprintf("; seed %d has spared all %d that matched, so raise the share, or send more",
+					i.Seed, r.spared)
+			}
+			unused = append(unused, text)
 		}
 	}
 	i.ordered = nil
@@ -98,7 +103,8 @@ type rule struct {
 	from   Client // nil for all clients
 	left   int    // the number of further faults; negative if there is no limit
 	random *rand.Rand
-	used   bool // a request has matched; with a share, chance may have spared it
+	used   bool // a request has suffered the fault
+	spared int  // counts the requests that have matched, but were not among the share
 }
 
 // strikes reports whether the rule causes a fault for an access, and counts that fault.
@@ -112,10 +118,11 @@ func (r *rule) strikes(a Access) bool {
 		!a.Write && r.What == verbs.LostAnswer && r.Only != "snapshot":
 		return false
 	}
-	if r.used = true; r.Share != 0 && r.random.Float64() >= r.Share {
+	if r.Share != 0 && r.random.Float64() >= r.Share {
+		r.spared++
 		return false
 	}
-	r.left--
+	r.left, r.used = r.left-1, true
 	return true
 }
 
