@@ -81,6 +81,10 @@ var actions = map[string]action{
 		text, err := c.page("/metrics")
 		return strings.Join(gauges.FindAllString(text, -1), ", "), err
 	},
+	"counts": func(c client, _ []string) (string, error) {
+		text, err := c.page("/metrics")
+		return strings.Join(counts.FindAllString(text, -1), ", "), err
+	},
 	"alarms": func(c client, _ []string) (string, error) {
 		var r pb.AlarmResponse
 		err := c.call("Maintenance/Alarm", &pb.AlarmRequest{}, &r)
@@ -140,9 +144,13 @@ var actions = map[string]action{
 	"watch": client.watch, "events": client.events, "outrun": client.outrun,
 	"save": client.save, "stall": client.stall, "finish": client.finish,
 	"during": client.during,
+
+	"hold": client.hold, "held": client.held, "release": client.release,
+	"protect": client.protect, "login": client.login, "forbid": client.forbid,
 }
 
 var gauges = regexp.MustCompile(`(?m)^etcd_(server_has_leader|server_quota_backend_bytes|disk_defrag_inflight) .*`)
+var counts = regexp.MustCompile(`(?m)^etcd_(debugging_mvcc_keys|mvcc_delete)_total .*`)
 
 func number(text string) int64 {
 	n, err := strconv.ParseInt(text, 10, 64)

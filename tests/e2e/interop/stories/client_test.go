@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -38,7 +39,7 @@ var routes = map[string]string{
 	"Lease/LeaseKeepAlive": "lease/keepalive", "Lease/LeaseTimeToLive": "lease/timetolive",
 	"Maintenance/Status": "maintenance/status", "Maintenance/Alarm": "maintenance/alarm",
 	"Maintenance/Defragment": "maintenance/defragment", "Maintenance/Snapshot": "maintenance/snapshot",
-	"Maintenance/MoveLeader": "maintenance/transfer-leadership",
+	"Maintenance/MoveLeader": "maintenance/transfer-leadership", "Auth/Authenticate": "auth/authenticate",
 }
 
 // realPatience returns how long the client waits in real time.
@@ -79,6 +80,9 @@ func broken(err error) receiver { return func(proto.Message) error { return err 
 
 // open sends a request. The connection lasts until ctx ends.
 func (c client) open(ctx context.Context, method string, request proto.Message) receiver {
+	if c.token != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "token", c.token)
+	}
 	if c.json {
 		return c.openJSON(ctx, method, request)
 	}
@@ -158,6 +162,8 @@ func send(ctx context.Context, method, url string, body []byte) (*http.Response,
 	if err != nil {
 		return nil, err
 	}
+	md, _ := metadata.FromOutgoingContext(ctx)
+	request.Header["Authorization"] = md["token"]
 	return transport.RoundTrip(request)
 }
 

@@ -15,8 +15,9 @@
 // etcd's observations depend on races, so a story that differs is played on etcd several times. --like=etcd may report
 // a failure if etcd has reported it once, but a success only if etcd fails in at most half of the plays.
 //
-// The relay in front of etcd translates JSON, and imitates the length of "/defrag?by=". A stalled snapshot causes a
-// long defragmentation in etcd itself.
+// Clients reach etcd's own ports, unless a story has a command that needs the relay, such as "/fail" or "/defrag?by=".
+// A stalled snapshot causes a long defragmentation in etcd itself. Locks and elections are held by etcd's Go client
+// (session_test.go).
 //
 // TestSearch runs in `make test-long`. It generates stories from seeds, and shrinks and prints those that differ:
 //

@@ -37,6 +37,27 @@ var grammar = map[string][]string{
 	"end":     {"kill", "stop"},
 	"calm":    {"/advance?by=500ms"},
 
+	// A session with a TTL of 8 s clearly survives the short outage, and clearly not the long one.
+	"lock":    {"mutex", "election"},
+	"roaming": {"", "roaming"},
+	"hold":    {"m<this> hold <lock> 8 <roaming>"},
+	"while":   {"/advance?by=1s", "/advance?by=12s"},
+	"verdict": {"/advance?by=12s; m1 held; m1 release"},
+	"outage": {
+		"<steps>", "/defrag?member=<this>&by=2s", "/defrag?member=<this>&by=12s; /advance?until=idle",
+		"/isolate?client=c; <while>; /heal", "/disconnect?client=c; <while>; /heal",
+		"/kill/<this>; <while>; /start/<this>; /lead/1", "/pause/<this>; <while>; /resume/<this>; /lead/1",
+	},
+	"outage of three": {
+		"/cut/<follower>; <while>; /heal", "/lead/<follower>; <while>; /lead/1",
+		"/kill/1; <while>; /start/1; /lead/1",
+		"/kill/2; /kill/3; /advance?by=14s; /start/2; /start/3; /lead/1",
+		"/defrag?member=1&by=12s; m2 put a <n>; /advance?until=idle",
+	},
+	"session": {"m1 events; <hold>; <outage>; <verdict>"},
+	"user":    {"root", "app", "app", "guest"},
+	"protect": {"m1 events; m1 protect; <calm>"},
+
 	"episode": {
 		"<steps>; <steps>",
 		"m1 put a <n>; m1 put b <n>; m<any> <by> watch 2; m<any> <by> <write>; <calm>; <step>; m1 events",
@@ -72,6 +93,10 @@ var grammar = map[string][]string{
 	},
 	// A story has at most one of the following episodes, as its last one.
 	"finale": {
+		"<protect>; <step>; m<any> <by> login <user>; <steps>; <steps>",
+		"<protect>; m1 login app; <hold>; <steps>; <verdict>",
+		"<protect>; m1 login app; <hold>; m1 login root; m1 forbid; <verdict>",
+		"m1 load 3; <hold>; m<this> stall; m<this> briefly defragment; <while>; m1 finish; <verdict>",
 		"m1 churn; <shrink>; <rewrite>; m1 size",
 		"m1 fill; m1 size; <calm>; m<any> <by> <request>; m1 clear; /compact; <calm>; <rewrite>; /disarm; " +
 			"m1 <by> <write>; <calm>; m1 alarms",
@@ -95,10 +120,8 @@ func generate(seed uint64) story {
 	g := generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 	g.members = 1 + 2*g.IntN(2)
 	s := story{fmt.Sprint("members ", g.members)}
-	parts := []string{"m1 grant 600; <steps>", "<episode>; <step>", "<episode>; <step>"}
-	if g.IntN(4) == 0 {
-		parts[2] = "<finale>"
-	}
+	parts := []string{"m1 grant 600; <steps>; m1 get; m1 counts", "<episode>; <step>", "<episode>; <step>"}
+	parts[2] = []string{parts[2], "<finale>", "<session>"}[g.IntN(3)]
 	for _, part := range append(parts, "m<any> <by> get; m1 events") {
 		g.this = 1 + g.IntN(g.members)
 		for step := range strings.SplitSeq(g.expand(part), ";") {

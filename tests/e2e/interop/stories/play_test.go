@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,7 +46,13 @@ type play struct {
 	stage
 	ctx       context.Context // ends with the story
 	control   string
-	endpoints []string
+	shared    []string // the endpoints that the cluster has announced
+	endpoints []string // those that the steps use
+	// plain is set if the steps bypass the relays, and reach the ports of etcd itself.
+	plain bool
+
+	user, token string
+	holder      *holder
 
 	watchers []*watcher
 	download func() error // reads the rest of a stalled snapshot; nil if there is none
@@ -52,11 +60,14 @@ type play struct {
 	uncounted bool
 }
 
+// needsRelay matches the steps that etcd alone cannot play.
+var needsRelay = regexp.MustCompile(`^/(fail|crash|isolate|disconnect|expect|defrag.*by=)`)
+
 // play plays a story on a new cluster, and returns the observations. If the expected ones are given, clients wait long
 // for expected answers, so that a slow machine does not change the result.
 func (s stage) play(ctx context.Context, steps story, expected []string) (seen []string, err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	p := &play{stage: s, ctx: ctx}
+	p := &play{stage: s, ctx: ctx, plain: s.etcd != "" && !slices.ContainsFunc(steps, needsRelay.MatchString)}
 	stop, err := p.start(strings.TrimPrefix(steps[0], "members "))
 	defer stop()
 	defer cancel()
@@ -82,7 +93,8 @@ var errBadStep = errors.New("invalid step")
 
 func (p *play) start(members string) (stop func(), err error) {
 	cmd := exec.Command(p.upkeep, "local", "--json", "--virtual", "--clock=0", "--like=etcd", "--members="+members,
-		"--", fmt.Sprint("--quota-backend-bytes=", quotaBytes), fmt.Sprint("--max-txn-ops=", maxTxnOps))
+		"--", fmt.Sprint("--quota-backend-bytes=", quotaBytes), fmt.Sprint("--max-txn-ops=", maxTxnOps),
+		"--bcrypt-cost=4")
 	if p.etcd != "" {
 		cmd.Args = append(cmd.Args, "--unsafe-no-fsync")
 	}
@@ -98,11 +110,14 @@ func (p *play) start(members string) (stop func(), err error) {
 		defer time.AfterFunc(long, func() { _ = cmd.Process.Kill() }).Stop()
 		_ = cmd.Wait() // the observations are complete
 	}
-	var announced struct{ Control string }
+	var announced struct {
+		Control   string
+		Endpoints []string
+	}
 	if err := json.NewDecoder(output).Decode(&announced); err != nil {
 		return stop, fmt.Errorf("starting %v: %w\n%s", cmd, err, complaints.String())
 	}
-	p.control = announced.Control
+	p.control, p.shared = announced.Control, announced.Endpoints
 	if p.etcd != "" { // otherwise its timers would fire at the same steps in each play
 		time.Sleep(rand.N(100 * time.Millisecond))
 	}
@@ -157,8 +172,26 @@ func (p *play) command(path string) error {
 		return fmt.Errorf("%w: %s", errBadStep, answer.Error)
 	case response.StatusCode != http.StatusOK:
 		return refusal(response.Status)
+	case strings.HasPrefix(path, "/client") && p.plain:
+		return p.findOwnPorts()
 	case strings.HasPrefix(path, "/client"):
 		p.endpoints = strings.Split(answer.Message, ",")
+	}
+	return nil
+}
+
+var ownPort = regexp.MustCompile(`--listen-client-urls=http://([\d.:]+)`)
+
+// findOwnPorts takes the endpoints from the command lines of the processes.
+func (p *play) findOwnPorts() error {
+	p.endpoints = nil
+	for _, address := range p.shared {
+		text, err := client{play: p, address: address, patience: long}.page("/debug/vars")
+		found := ownPort.FindStringSubmatch(text)
+		if found == nil {
+			return fmt.Errorf("%w: %s does not show its port: %v", errBadStep, address, err)
+		}
+		p.endpoints = append(p.endpoints, found[1])
 	}
 	return nil
 }

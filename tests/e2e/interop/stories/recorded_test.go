@@ -40,10 +40,12 @@ func TestRecorded(t *testing.T) {
 // On etcd, the relay blocks a member for the time that the command "defrag" names.
 func TestRelayBlocks(t *testing.T) {
 	t.Parallel()
-	steps, want := read(t, "testdata/blocked-member.story")
-	seen, err := stage{upkeep(t), proc.Peer(t, "etcd")}.play(t.Context(), steps, want)
-	if err != nil || !slices.Equal(seen, want) {
-		t.Errorf("got %q, %v, want\n%s", seen, err, steps.with(want))
+	for _, name := range []string{"blocked-member", "blocked-leader"} {
+		steps, want := read(t, "testdata/"+name+".story")
+		seen, err := stage{upkeep(t), proc.Peer(t, "etcd")}.play(t.Context(), steps, want)
+		if err != nil || !slices.Equal(seen, want) {
+			t.Errorf("got %q, %v, want\n%s", seen, err, steps.with(want))
+		}
 	}
 }
 

@@ -82,7 +82,8 @@ func (s search) try(seed uint64) {
 		at = firstDifference(seen, onEtcd)
 	}
 	if at < 0 {
-		s.t.Logf("seed %d: no difference in %d steps; plays on etcd: %d", seed, len(steps), len(onEtcd))
+		s.t.Logf("seed %d: no difference in %d steps; plays on etcd: %d; relayed: %v",
+			seed, len(steps), len(onEtcd), slices.ContainsFunc(steps, needsRelay.MatchString))
 		return
 	}
 	other := onEtcd[slices.IndexFunc(onEtcd, func(other []string) bool { return !same(other[at], seen[at]) })]

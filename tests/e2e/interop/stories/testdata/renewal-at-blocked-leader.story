@@ -1,0 +1,10 @@
+members 3                                => ok
+m1 grant 600                             => TTL 600
+m1 load 3                                => ok
+m1 stall                                 => ok
+m1 briefly defragment                    => failed: no answer
+m2 renew                                 => TTL 600
+m2 put a 1                               => revision 5
+m2 renew                                 => failed: Unavailable: etcdserver: request timed out
+m2 ttl                                   => failed: Unavailable: etcdserver: request timed out
+m1 finish                                => ok
