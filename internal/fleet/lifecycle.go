@@ -73,8 +73,9 @@ func (m *Member) Resume() error {
 func (m *Member) Block(ctx context.Context, length time.Duration) error {
 	if length > 0 && m.Blocked() {
 		return fmt.Errorf("%s is still being defragmented; let the time pass first", m.Name)
+	} else if length > 0 {
+		m.Glance(ctx) // see lastView
 	}
-	m.Glance(ctx) // see lastView
 	end := time.Now().Add(length)
 	if err := m.Defragment(ctx, length); err != nil {
 		return fmt.Errorf("defragmenting %s: %w", m.Name, err)
