@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -151,6 +152,20 @@ func TestLateFirstRenewal(t *testing.T) {
 	if c.path.Leases.ExpectsRenewal() {
 		t.Error("the command would wait for a renewal that cannot arrive")
 	}
+}
+
+func TestIsolatedClientConnects(t *testing.T) {
+	c, _ := start(t, frozen)
+	a := named(t, c, "a")
+	do(t, c, "isolate a")
+	impatient := http.Client{Timeout: 300 * time.Millisecond}
+	if response, err := impatient.Get("http://" + a.Endpoints()[0] + "/version"); err == nil {
+		response.Body.Close()
+		t.Error("an isolated client has got an answer")
+	}
+	do(t, c, "advance 1s")
+	do(t, c, "heal")
+	put(t, a, "k")
 }
 
 func TestKeep(t *testing.T) {

@@ -59,8 +59,10 @@ func newCluster(s Settings, bubble *vclock.Bubble, own map[string]commandFunc) (
 	c.fleet, c.messages = &fleet.Fleet{Imitates: s.LikeEtcd, TLS: s.ClientTLS}, fleet.NewMessages(recording.New())
 	c.files = files{dir: s.DataDir, durable: s.KeepsData, snapshots: map[string]string{}}
 	c.test = history.NewTest(c.fleet.Holder, s.Observed)
+	var network *memnet.Network
+	bubble.Run(func() { network = memnet.New(1) }) // waiting for a channel from outside would stop virtual time
 	c.path = clientpath.New(clientpath.Config{
-		Bubble: bubble, Network: memnet.New(1), Test: c.test, Disturber: &c.disturber, ShowSizes: c.showSizes,
+		Bubble: bubble, Network: network, Test: c.test, Disturber: &c.disturber, ShowSizes: c.showSizes,
 		Listen: s.Listen, StrictLeases: s.StrictLeases, LikeEtcd: s.LikeEtcd,
 		HangUpTime: s.hangUpTime, ClientTime: s.clientTime,
 		Faults: faults.New(faults.Config{
