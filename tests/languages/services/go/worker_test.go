@@ -51,10 +51,10 @@ func TestTakesOverAfterACrash(t *testing.T) {
 	mustLead(t, b)
 }
 
-func TestKeepsLeadingDuringAPartition(t *testing.T) {
+func TestKeepsLeadingWhenAnotherMemberLeads(t *testing.T) {
 	etcd, a, _ := start(t)
 	etcd.Expect("election")
-	etcd.Cut("leader")
+	etcd.Lead("follower")
 	etcd.Advance(time.Minute)
 	mustLead(t, a)
 }

@@ -20,9 +20,9 @@ test('takes over after a crash', withWorkers(async (etcd, a, b) => {
   assert(await b.leads());
 }));
 
-test('keeps leading during a partition', withWorkers(async (etcd, a) => {
+test('keeps leading when another member leads', withWorkers(async (etcd, a) => {
   await etcd.expect('election');
-  await etcd.cut('leader');
+  await etcd.lead('follower');
   await etcd.advance('1m');
   assert(await a.leads());
 }));

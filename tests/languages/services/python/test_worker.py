@@ -37,9 +37,9 @@ def test_job_of_a_crashed_worker_is_claimed_again(etcd, workers):
     assert b.claim() == "report"
 
 
-def test_keeps_leading_during_a_partition(etcd, workers):
+def test_keeps_leading_when_another_member_leads(etcd, workers):
     etcd.expect("election")
-    etcd.cut("leader")
+    etcd.lead("follower")
     etcd.advance("1m")
     assert workers[0].leads
 
