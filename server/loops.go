@@ -31,7 +31,7 @@ func (s *Server) startLoops() {
 		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
 		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
 		func(ctx context.Context) { s.selfCheck.WatchStart(ctx, s.joining.Survey) },
-		func(ctx context.Context) { s.lineage.WatchFlag(ctx, s.node, s.cfg.ElectionTimeout) },
+		s.lineage.ExpireRequest, s.joining.Inherit,
 		func(ctx context.Context) { s.endpoints.ServeBesideRival(ctx, s.rival) }, s.joining.CallStrangers,
 	)
 	if s.like != nil {

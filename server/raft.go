@@ -42,6 +42,9 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		return err
 	}
 	s.selfCheck.Transport = s.transport
+	if len(s.lineage.Successors) > 0 {
+		s.selfCheck.SuspectSuccessor()
+	}
 	s.gone = o.Gone
 	s.connect(s.selfCheck.Contacts)
 	if s.cfg.Gates.InitialCorruptCheck && s.selfCheck.Restarted && s.replica.Applied() > 0 {

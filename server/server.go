@@ -261,7 +261,7 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 		PeerURLs: s.cfg.PeerURLs(), Contacts: o.Contacts, Cluster: s.replica.Cluster, Logger: s.logger,
 		Note: s.notes.Leave, IsReady: s.life.IsReady, Fail: s.life.Fail, Removed: s.removedByOthers,
 		Joins: s.cfg.Joins(), StaysOut: startup.StaysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,
-		ElectionTimeout: s.cfg.ElectionTimeout, ChangeRecord: s.lineage.Change,
+		ElectionTimeout: s.cfg.ElectionTimeout, ChangeRecord: s.lineage.Change, KnownSuccessors: s.lineage.Successors,
 	}
 	if known := s.replica.Cluster.Members(); len(known) > 0 {
 		c.Contacts = known

@@ -62,7 +62,7 @@ func (s *Server) maintained() maintainer.Member {
 		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images,
 		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.space.Limit, Space: s.space.Disk,
 		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
-		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping,
+		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
 		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
 		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger,
@@ -101,6 +101,7 @@ func (s *Server) openJoining() error {
 		Lineage:     s.selfCheck.Lineage, SuspectRemoval: s.selfCheck.SuspectRemoval, Add: s.members.AdmitJoining, Move: s.move,
 		Record: s.lineage.Record, Revision: s.replica.Store.Revision, LogReaches: s.selfCheck.LogReaches,
 		SuspectSuccessor: s.selfCheck.SuspectSuccessor, Gone: s.gone,
+		Successors: s.selfCheck.Successors, ChangeRecord: s.lineage.Change,
 	})
 	return nil
 }

@@ -183,7 +183,8 @@ type JoiningAnswer struct {
 	Founded *Founders `protobuf:"bytes,3,opt,name=founded,proto3" json:"founded,omitempty"`
 	// The reason if the called machine has not confirmed the founders or added the caller, or if its cluster has removed the caller.
 	Refusal string `protobuf:"bytes,4,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// The ID of the caller after it was added. The members of the cluster are also sent to a caller that is a member already.
+	// The ID of the caller after it was added. The members of the cluster are also sent to a caller that is a member already,
+	// or whose cluster this one succeeds.
 	YourId  uint64                 `protobuf:"varint,5,opt,name=your_id,json=yourId,proto3" json:"your_id,omitempty"`
 	Members []*etcdserverpb.Member `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
 	// Whether the caller replaces a voter at its address. It may be set together with a refusal, because the voter may have
@@ -317,10 +318,14 @@ type JoiningMachine struct {
 	LogIndex uint64 `protobuf:"varint,14,opt,name=log_index,json=logIndex,proto3" json:"log_index,omitempty"`
 	// Whether the member has not served clients since its start.
 	Starting bool `protobuf:"varint,15,opt,name=starting,proto3" json:"starting,omitempty"`
-	// The lineages that the member has left because it was forced.
+	// The lineages that the member's cluster has left because it was forced.
 	Ancestors []uint64 `protobuf:"fixed64,16,rep,packed,name=ancestors,proto3" json:"ancestors,omitempty"`
 	// The revision of the snapshot from which the member was restored, or 0.
-	Restored      int64 `protobuf:"varint,17,opt,name=restored,proto3" json:"restored,omitempty"`
+	Restored int64 `protobuf:"varint,17,opt,name=restored,proto3" json:"restored,omitempty"`
+	// The ID of the member that was forced last, or 0.
+	Survivor uint64 `protobuf:"varint,18,opt,name=survivor,proto3" json:"survivor,omitempty"`
+	// The peer URLs of the members that were left behind. A copy at another address sends none.
+	Former        []string `protobuf:"bytes,19,rep,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -474,6 +479,20 @@ func (x *JoiningMachine) GetRestored() int64 {
 	return 0
 }
 
+func (x *JoiningMachine) GetSurvivor() uint64 {
+	if x != nil {
+		return x.Survivor
+	}
+	return 0
+}
+
+func (x *JoiningMachine) GetFormer() []string {
+	if x != nil {
+		return x.Former
+	}
+	return nil
+}
+
 type Founders struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Founders      []*JoiningMachine      `protobuf:"bytes,1,rep,name=founders,proto3" json:"founders,omitempty"`
@@ -543,7 +562,7 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\amembers\x18\x06 \x03(\v2\x1b.upkeep.etcdserverpb.MemberR\amembers\x12\x1b\n" +
 	"\twas_voter\x18\a \x01(\bR\bwasVoter\x12\x12\n" +
 	"\x04left\x18\b \x01(\bR\x04left\x12\x18\n" +
-	"\aawaited\x18\t \x01(\bR\aawaited\"\xd2\x03\n" +
+	"\aawaited\x18\t \x01(\bR\aawaited\"\x86\x04\n" +
 	"\x0eJoiningMachine\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x12\n" +
@@ -564,7 +583,9 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\tlog_index\x18\x0e \x01(\x04R\blogIndex\x12\x1a\n" +
 	"\bstarting\x18\x0f \x01(\bR\bstarting\x12\x1c\n" +
 	"\tancestors\x18\x10 \x03(\x06R\tancestors\x12\x1a\n" +
-	"\brestored\x18\x11 \x01(\x03R\brestored\"E\n" +
+	"\brestored\x18\x11 \x01(\x03R\brestored\x12\x1a\n" +
+	"\bsurvivor\x18\x12 \x01(\x04R\bsurvivor\x12\x16\n" +
+	"\x06former\x18\x13 \x03(\tR\x06former\"E\n" +
 	"\bFounders\x129\n" +
 	"\bfounders\x18\x01 \x03(\v2\x1d.upkeep.peerpb.JoiningMachineR\bfounders2R\n" +
 	"\aJoining\x12G\n" +

@@ -17,6 +17,9 @@ type census struct {
 
 func (c census) isLost() bool { return c.lost > 0 && 2*c.lost >= c.voters }
 
+// needsThis reports whether every majority contains this member.
+func (c census) needsThis() bool { return c.present > c.others && c.voters <= 2 }
+
 func (r *resting) count(replies []reply, members []member.Member) (c census) {
 	for _, m := range members {
 		if m.IsLearner {

@@ -33,7 +33,7 @@ func CheckPlace(ctx context.Context, o Options, listen Listen) error {
 				r.Logger.Warn("this data directory is a copy, and its original cluster runs elsewhere; the copies form a cluster of their own",
 					zap.Strings("join-before", record.Join), zap.Strings("join", list))
 				next := r.record
-				next.Lineage, next.Join = ofCopies, list
+				next.Lineage, next.Join, next.Successors = ofCopies, list, nil
 				return next.Write(r.Disk.Files(), r.dir.Snap)
 			}
 			original := r.findOriginal(replies, list)

@@ -22,17 +22,30 @@ import (
 // MayForce reports whether --force-new-cluster acts at this start. It may first wait for the other members.
 func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err error) {
 	err = whileResting(o, listen, false, func(r *resting) error {
-		flag := lineage.NewFlag
-		switch {
-		case r.record.Forgotten:
-			flag = lineage.ForgottenFlag
-		case r.record.Forced:
-			flag = lineage.KeptFlag
-		}
-		may, err = r.decideForcing(ctx, flag, "--force-new-cluster")
+		may, err = r.decideForcing(ctx, r.record.Flag(), "--force-new-cluster")
 		return err
 	})
 	return may, err
+}
+
+// ForgetFlag records that this start lacks --force-new-cluster, so that the flag counts as new at the next one. This
+// must work even if the member never gets to open its log.
+func ForgetFlag(o Options) error {
+	b := New(o)
+	defer b.Close()
+	record, _ := lineage.Read(b.Disk.Files(), b.dir.Snap) // the start reports an error
+	if !record.Forced {
+		return nil
+	}
+	if err := b.Lock(); err != nil {
+		return err
+	}
+	record, err := lineage.Read(b.Disk.Files(), b.dir.Snap) // the last owner of the lock may have changed it
+	if err == nil {
+		record.Forced = false
+		_ = record.Write(b.Disk.Files(), b.dir.Snap) // a member must start on a full disk
+	}
+	return err
 }
 
 // MajorityIsLost is MayForce for --force-new-cluster-on.
@@ -61,23 +74,18 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 		switch {
 		case verdict == lineage.Ignore:
 			r.Logger.Warn("ignoring "+name+", because it is not needed or could lose writes; remove the flag. To "+
-				"force this member anyway, stop the others and restart it", zap.String("reason", reason))
+				"force this member anyway, stop the others, "+lineage.AskAgain, zap.String("reason", reason))
 			// The member may wait for long before it starts, and stores its record.
-			next.Forced, next.Forgotten = flag != lineage.SharedFlag, r.record.Forgotten
-			next.ForcedIn = r.dir.Absolute()
+			next.Forced, next.Pending = flag != lineage.SharedFlag, flag.IsRequest()
+			next.Preset, next.ForcedIn = flag == lineage.PresetFlag, r.dir.Absolute()
 			_ = next.Write(r.Disk.Files(), r.dir.Snap) // a member must start on a full disk
 			return false, nil
 		case verdict != lineage.Wait:
 			r.Logger.Warn(name+" takes effect", zap.String("reason", reason))
 			// If this start is interrupted, the flag counts as new at the next one, which completes the change.
-			next.Forced, next.Forgotten, next.Parting = false, false, r.parting(verdict, facts.Place, replies)
+			next.Forced, next.Parting = false, r.parting(verdict, facts.Place, replies)
 			return true, next.Write(r.Disk.Files(), r.dir.Snap)
 		case !waits:
-			if next.Forgotten {
-				reason += "; if they are lost, restart this member, which then waits only for seconds"
-				next.Forgotten = false
-				_ = next.Write(r.Disk.Files(), r.dir.Snap) // otherwise, the next start waits as long as this one
-			}
 			r.Logger.Warn("waiting before "+name+" takes effect", zap.String("reason", reason),
 				zap.Duration("at-most", facts.Patience()))
 		}
@@ -87,10 +95,10 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 	}
 }
 
-// askWidely is askAround, and also asks the members in --initial-cluster and in the answers. This member may have
-// missed their addition, and members of etcd do not reveal themselves by their calls.
+// askWidely is askAround, and also asks successors, and the members in --initial-cluster and in the answers. This member
+// may have missed their addition, and members of etcd do not reveal themselves by their calls.
 func (r *resting) askWidely(ctx context.Context) []reply {
-	var more []string
+	more := r.record.Successors.URLs()
 	for _, m := range r.Config.InitialCluster {
 		if !r.Config.Joins() && m.Name != r.Config.Name && !r.isListed() {
 			more = append(more, m.PeerURLs...)
@@ -119,6 +127,7 @@ func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Dura
 		Flag: flag, Place: r.place(replies), Waited: waited, LostLog: r.lostLog,
 		Unheard:   !r.isListed() && waited < r.Config.ElectionTimeout+callTimeout,
 		HalfEmpty: c.isLost() && pending.isLost(),
+		Needed:    c.needsThis() && pending.needsThis(),
 	}
 	if pending.voters > c.voters { // the member will need the larger majority once it has applied its log
 		c = pending
@@ -181,6 +190,7 @@ func (r *resting) listedURLs() []string {
 // parting returns what a member that is forced must remember about its cluster.
 func (r *resting) parting(verdict lineage.Verdict, place lineage.Place, replies []reply) lineage.Parting {
 	p := r.record.Parting
+	p.Survivor = r.id
 	p.Ancestors = lineage.Remember(p.Ancestors, cmp.Or(r.record.Lineage, r.clusterID))
 	for _, m := range slices.Concat(r.members, r.pending) {
 		if m.ID != r.id {

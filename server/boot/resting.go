@@ -93,9 +93,6 @@ func (r *resting) recall() (err error) {
 	if r.record.Cluster != r.clusterID {
 		r.record = lineage.Record{Cluster: r.clusterID}
 	}
-	if r.record.Forced && r.record.ForcedIn == "" { // Upkeep 0.4.0 ignored a flag that stayed, so it may be very old
-		r.record.Forgotten, r.record.ForcedIn = true, r.dir.Absolute()
-	}
 	known, after := r.membersBefore(log), log.Snapshot.GetIndex()
 	if file, err := backend.OpenFile(context.Background(), r.dir.DB); err == nil {
 		stored := member.New(0, 0)
@@ -165,7 +162,7 @@ func (r *resting) describe() *peerpb.JoiningMachine {
 	list, _ := r.Config.Machines() // none if the list cannot be read
 	return &peerpb.JoiningMachine{
 		Run: r.run, Name: r.Config.Name, ClusterId: r.clusterID, Lineage: r.record.Lineage, MemberId: r.id, List: list, Thorough: true,
-		Ancestors: r.record.Ancestors,
+		Ancestors: r.record.Ancestors, Survivor: r.record.Survivor,
 	}
 }
 

@@ -212,7 +212,7 @@ func tuningOptions(c *Config, r *raw) []*option {
 			set: func(text string) error { c.BackendFreelistArray = strings.ToLower(text) == "array"; return nil }},
 		truth("memory-mlock", tuningSection, false, "Lock the pages of the database in memory, so that they are not swapped out.", &c.MemoryMlock),
 		span("watch-progress-notify-interval", tuningSection, DefaultWatchProgressInterval, "Interval between progress notifications for idle watches, at least 100ms.", &c.WatchProgressNotifyInterval),
-		truth("force-new-cluster", unsafeSection, false, "Start a new cluster of one member with the data of this one. Use it only after the other members are lost for good: none of them may run any more. It has no effect on a member whose cluster has a running majority.", &c.ForceNewCluster),
+		truth("force-new-cluster", unsafeSection, false, "Start a new cluster of one member with the data of this one. Use it only after the other members are lost for good: none of them may run any more. It has no effect on a member whose cluster has a running majority. Remove it after it has acted.", &c.ForceNewCluster),
 		truth("unsafe-no-fsync", unsafeSection, false, "Do not sync files to the disk. A power failure loses acknowledged writes.", &c.UnsafeNoFsync),
 		likeOption(c),
 	}

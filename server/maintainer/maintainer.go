@@ -69,6 +69,8 @@ type Member struct {
 	WantedVoters func() int
 	// Rival returns an error while there is another cluster beside this one.
 	Rival func() error
+	// LeaderlessAdvice is added to the status while there is no leader. It may be empty.
+	LeaderlessAdvice string
 	// Compactor replaces the automatic compaction. It runs until ctx ends.
 	Compactor func(ctx context.Context, cluster maintenance.Cluster)
 

@@ -32,6 +32,9 @@ func (m etcdService) Status() *pb.StatusResponse {
 			problems = append(problems, "there are two clusters: "+rival.Error())
 		}
 	}
+	if raft.Lead == 0 && m.LeaderlessAdvice != "" {
+		problems = append(problems, m.LeaderlessAdvice)
+	}
 	return &pb.StatusResponse{
 		Errors:           problems,
 		Version:          m.apiVersion,

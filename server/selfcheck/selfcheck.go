@@ -37,6 +37,8 @@ type Config struct {
 	Logger           *zap.Logger
 	ElectionTimeout  time.Duration
 
+	// KnownSuccessors is from the data directory.
+	KnownSuccessors lineage.Successors
 	// ChangeRecord changes the stored record of the lineage.
 	ChangeRecord func(func(*lineage.Record)) error
 	// Note writes a note to the data directory, for the next start.
@@ -80,6 +82,7 @@ type Checker struct {
 func New(c Config) *Checker {
 	checker := &Checker{Config: c, suspected: make(chan struct{}, 1), started: time.Now()}
 	checker.hold.suspected, checker.hold.released = make(chan struct{}, 1), make(chan struct{}, 1)
+	checker.hold.successors.Store(&c.KnownSuccessors)
 	checker.lineage.Store(c.KnownLineage)
 	checker.log.raise(c.LogEnd)
 	return checker

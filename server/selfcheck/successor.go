@@ -1,18 +1,19 @@
 package selfcheck
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 )
 
 // A member that starts beside a forced successor of its cluster is held: it exchanges no raft messages, so it gives no
@@ -20,9 +21,13 @@ import (
 //
 //	a peer refuses the member's stream, because it has another lineage   the member is held at once, and asks around
 //	that peer is no successor, or a majority runs without this member    it is released
-//	the successor has stopped                                            it is released after successorPatience
+//	it is a successor                                                    the member stores the successor's members
+//	all of these have stopped                                            it is released after successorPatience
+//	one of them answers again                                            it is held again
+//	an operator removes the forced member from this cluster              it forgets them
 //
-// A member that has served clients is never held, so neither a forced member nor a copy can stop a running majority.
+// Only a member that remembers a successor is held after it has served clients. So neither a forced member nor a copy
+// can stop a majority that has never waited for it.
 
 const (
 	// attemptPatience is the time after its start for which a member waits to hear who has the addresses of its peers.
@@ -36,11 +41,16 @@ const (
 var errUnidentified = errors.New("this member takes no writes, because a cluster with the same ID runs at the " +
 	"address of a peer, and does not say whether it was forced. Stop it, or give it the same --join-token-file")
 
+var errRemembered = errors.New("this member takes no writes yet, because it has met a cluster that " +
+	"--force-new-cluster has made from this one. It continues if no member of that cluster answers")
+
 // hold says whether a member is held.
 type hold struct {
 	suspected chan struct{} // has capacity 1; asks for a survey
 	released  chan struct{} // has capacity 1
-	mu        struct {
+	// successors is replaced by WatchStart, and never changed in place.
+	successors atomic.Pointer[lineage.Successors]
+	mu         struct {
 		sync.Mutex
 		held, cleared bool  // at most one is set; cleared is final
 		reason        error // nil until a survey has confirmed the suspicion
@@ -57,6 +67,9 @@ func (c *Checker) SuspectSuccessor() {
 		routine.Signal(c.hold.suspected)
 	}
 }
+
+// Successors returns the successors that this member remembers. The caller must not change the result.
+func (c *Checker) Successors() lineage.Successors { return *c.hold.successors.Load() }
 
 // Held returns the reason if this member is held.
 func (c *Checker) Held() error {
@@ -94,10 +107,11 @@ func (c *Checker) setHold(reason error) bool {
 	switch before := c.hold.mu.reason; {
 	case c.hold.mu.cleared:
 		return false
-	case reason != nil && (before == nil || before == errUnidentified && reason != before):
+	case reason != nil && (before == nil || reason != before && (before == errUnidentified || before == errRemembered)):
 		c.Logger.Error("there are two clusters", zap.Error(reason))
 	case reason == nil && before != nil:
-		c.Logger.Warn("this member continues, because the forced cluster has stopped or its own one runs")
+		c.Logger.Warn("this member continues, because the forced cluster has stopped or its own one runs. To keep " +
+			"this side for good, remove the forced member with `upkeepctl member remove`")
 	}
 	c.hold.mu.held, c.hold.mu.reason = reason != nil, reason
 	c.Transport.Mute(reason != nil)
@@ -105,51 +119,106 @@ func (c *Checker) setHold(reason error) bool {
 	return true
 }
 
-// WatchStart asks the other machines from the first suspicion on, until this member serves clients or ctx ends.
+// WatchStart asks the other machines from the first suspicion on. It ends with ctx, or once this member serves clients
+// and remembers no successor.
 func (c *Checker) WatchStart(ctx context.Context, survey func(context.Context) joining.Survey) {
 	if routine.Await(ctx, c.hold.suspected) != nil {
 		return
 	}
-	successors := map[string]time.Time{} // the last time at which each may have been running, by URL
-	var choice error
-	for {
+	v := vigil{Checker: c, stored: c.Successors(), running: map[string]bool{}, choice: errRemembered}
+	if len(v.stored) > 0 {
+		v.lastSeen = time.Now() // after a power cut, the successor may only boot later
+	}
+	for !c.isCleared() || len(c.Successors()) > 0 {
 		outrun := c.outrun.Load()
 		s := survey(ctx)
 		if ctx.Err() != nil || c.settleRestore(s, outrun) {
 			return
 		}
-		c.trackSuccessors(ctx, s, successors)
-		var reason error
-		switch choice = cmp.Or(s.Choice, choice); {
-		case s.Runs:
-		case len(successors) > 0:
-			reason = choice
-		case slices.ContainsFunc(c.ofOtherLineage(), func(peer uint64) bool { return c.isSilent(s, peer) }):
-			reason = errUnidentified
-		}
 		if outrun != c.outrun.Load() {
 			continue
 		}
-		if !c.setHold(reason) || routine.Sleep(ctx, max(surveyInterval, c.ElectionTimeout)) != nil {
+		wasHeld := len(c.Successors()) > 0
+		if s.Runs && !wasHeld {
+			s.Successors = nil
+		}
+		isStarting := c.setHold(v.reasonToHold(ctx, s))
+		if isStarting || wasHeld {
+			v.remember(s)
+		}
+		if !isStarting && wasHeld && len(s.Successors) > 0 {
+			// A new start also ends the watches and the reads of its clients, and the writes of an only voter.
+			c.Transport.Mute(true)
+			c.Fail(startAgainError("the forced cluster has returned, and this member waits beside it"))
+			return
+		}
+		if routine.Sleep(ctx, max(surveyInterval, c.ElectionTimeout)) != nil {
 			return
 		}
 	}
 }
 
-// trackSuccessors adds the successors in a survey, and forgets those that have stopped. One that is only unreachable
-// stays, because it may still take writes.
-func (c *Checker) trackSuccessors(ctx context.Context, s joining.Survey, successors map[string]time.Time) {
-	for _, u := range s.Successors {
-		successors[u] = time.Now()
+func (c *Checker) isCleared() bool {
+	c.hold.mu.Lock()
+	defer c.hold.mu.Unlock()
+	return c.hold.mu.cleared
+}
+
+// vigil is the state of WatchStart.
+type vigil struct {
+	*Checker
+	stored lineage.Successors // the version on the disk
+	// running contains the URLs of successors that were found since the start, and are not known to have stopped. One
+	// that is only unreachable stays, because it may still take writes.
+	running  map[string]bool
+	lastSeen time.Time // the last time at which a successor may have been running
+	choice   error     // the last Survey.Choice
+}
+
+// reasonToHold returns nil if this member may take part in its cluster.
+func (v *vigil) reasonToHold(ctx context.Context, s joining.Survey) error {
+	if len(s.Successors) > 0 {
+		for u := range s.Successors {
+			v.running[u] = true
+		}
+		v.lastSeen, v.choice = time.Now(), s.Choice
+		return v.choice
 	}
-	for _, u := range slices.Sorted(maps.Keys(successors)) {
-		switch {
-		case !slices.Contains(s.Answered, u) && !c.Transport.IsClosed(ctx, u):
-			successors[u] = time.Now()
-		case time.Since(successors[u]) > successorPatience:
-			delete(successors, u)
+	for _, u := range slices.Sorted(maps.Keys(v.running)) {
+		if slices.Contains(s.Answered, u) || v.Transport.IsClosed(ctx, u) {
+			delete(v.running, u)
+		} else {
+			v.lastSeen = time.Now()
 		}
 	}
+	switch {
+	case s.Runs:
+	case len(v.Successors()) > 0 && time.Since(v.lastSeen) <= successorPatience:
+		return v.choice
+	case slices.ContainsFunc(v.ofOtherLineage(), func(peer uint64) bool { return v.isSilent(s, peer) }):
+		return errUnidentified
+	}
+	return nil
+}
+
+// remember stores the successors in a survey. It forgets those against which the operator has decided, and the machines
+// that belong to this cluster again.
+func (v *vigil) remember(s joining.Survey) {
+	next := lineage.Successors{}
+	maps.Copy(next, v.Successors())
+	maps.Copy(next, s.Successors)
+	maps.DeleteFunc(next, func(u string, survivor uint64) bool {
+		return v.Cluster.HasLeft(survivor) || slices.Contains(s.Fellows, u)
+	})
+	v.hold.successors.Store(&next)
+	if maps.Equal(next, v.stored) {
+		return
+	}
+	if err := v.ChangeRecord(func(r *lineage.Record) { r.Successors = next }); err != nil {
+		v.Logger.Warn("failed to store the members of the forced cluster", zap.Error(err))
+		return
+	}
+	v.stored = next
 }
 
 // isSilent reports whether a survey has got no answer at any URL of a peer.

@@ -54,6 +54,9 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		}
 		add("there is no leader and writes fail, because %s reaches %d of %d voters and %d are needed: %s; if that is impossible, restart "+
 			"one member with --force-new-cluster", s.Name, reached, voters, majority, strings.Join(remedies, "; "))
+		if s.LeaderlessAdvice != "" {
+			add("%s", s.LeaderlessAdvice)
+		}
 	}
 	if sync >= slowSync {
 		add("the disk of %s is slow: a sync takes %v, and every write waits for one; stop other programs that use the disk, or move the "+

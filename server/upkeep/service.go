@@ -40,6 +40,7 @@ type Service struct {
 	Restorer            *restore.Restorer
 	PlainLog            PlainLog
 	Rival               func() error // returns an error while there is another cluster beside this one; may be nil
+	LeaderlessAdvice    string       // one more problem while no majority answers; may be empty
 	LimitCalls
 	Stopping <-chan struct{} // closed when this member stops
 	// DefaultMembers returns the policy for members that follows from --join, or nil. It may be nil itself.

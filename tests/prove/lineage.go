@@ -77,19 +77,17 @@ func lineageMutations() []mutation {
 		mutated: `case false:`,
 		tests:   identity("TestForcingFlagIsForgotten"),
 	}, {
-		what:    "members: a forgotten flag does not wait for machines that boot",
+		what:    "members: an ignored flag remains a request forever",
 		file:    "server/internal/startup/lineage.go",
-		old:     `r.Forgotten = !forgotten`,
-		mutated: `r.Forgotten = false`,
+		old:     `r.Pending = false`,
+		mutated: `r.Pending = true`,
 		tests:   identity("TestForcingFlagIsForgotten"),
 	}, {
-		what: "members: --force-new-cluster acts only once",
-		file: "server/internal/lineage/forcing.go",
-		old: `case f.Flag == SharedFlag:
-		return Ignore`,
-		mutated: `case f.Flag != NewFlag:
-		return Ignore`,
-		tests: identity("TestForcingTwice"),
+		what:    "members: --force-new-cluster acts only once",
+		file:    "server/internal/lineage/forcing.go",
+		old:     `&& f.Needed &&`,
+		mutated: `&& false &&`,
+		tests:   identity("TestForcingTwice"),
 	}, {
 		what:    "members: an emptied member keeps a survivor from being forced",
 		file:    "server/boot/census.go",
@@ -105,15 +103,45 @@ func lineageMutations() []mutation {
 	}, {
 		what:    "members: old members take writes beside a forced one",
 		file:    "server/selfcheck/successor.go",
-		old:     `reason = choice`,
-		mutated: `reason = nil`,
+		old:     `if s.Runs && !wasHeld {`,
+		mutated: `if !wasHeld {`,
 		tests:   identity("TestMajorityReturnsBesideForcedMember"),
 	}, {
 		what:    "members: a forced member that is cut off counts as stopped",
 		file:    "server/selfcheck/successor.go",
-		old:     `!c.Transport.IsClosed(ctx, u)`,
-		mutated: `false`,
+		old:     `v.Transport.IsClosed(ctx, u)`,
+		mutated: `true`,
 		tests:   identity("TestMajorityReturnsBesideForcedMember"),
+	}, {
+		what:    "members: a forgotten flag acts on silence",
+		file:    "server/boot/census.go",
+		old:     ` && c.voters <= 2`,
+		mutated: ``,
+		tests:   identity("TestSilenceDoesNotForceAgain"),
+	}, {
+		what:    "members: a power cut makes a member forget its successor",
+		file:    "server/selfcheck/successor.go",
+		old:     `r.Successors = next`,
+		mutated: `r.Successors = nil`,
+		tests:   identity("TestSuccessorIsRememberedUntilOperatorChooses"),
+	}, {
+		what:    "members: a member continues when its successor returns",
+		file:    "server/selfcheck/successor.go",
+		old:     `if !isStarting && wasHeld &&`,
+		mutated: `if false &&`,
+		tests:   identity("TestSuccessorIsRememberedUntilOperatorChooses"),
+	}, {
+		what:    "members: a successor does not name its members",
+		file:    "server/internal/joining/member.go",
+		old:     `a.Members = m.heirs()`,
+		mutated: ``,
+		tests:   identity("TestOldMembersBesideRegrownCluster"),
+	}, {
+		what:    "members: only the forced member knows whom it succeeds",
+		file:    "server/internal/joining/succession.go",
+		old:     `m.parting.Store(&p)`,
+		mutated: ``,
+		tests:   identity("TestOldMembersBesideRegrownCluster"),
 	}, {
 		what:    "members: a member that is held votes",
 		file:    "server/selfcheck/successor.go",
@@ -123,8 +151,8 @@ func lineageMutations() []mutation {
 	}, {
 		what:    "members: two forced members never notice each other",
 		file:    "server/internal/joining/strangers.go",
-		old:     `overlap(m.Settings.PeerURLs(), m.Record.Home)`,
-		mutated: `false`,
+		old:     `urls = append(urls, m.former()...)`,
+		mutated: ``,
 		tests:   identity("TestTwoForcedMembers"),
 	}, {
 		what:    "members: a cluster does not report another one that calls it",

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -57,6 +58,10 @@ type MemberConfig struct {
 	SuspectRemoval func()
 	// SuspectSuccessor is called when a member of a forced successor of this cluster answers. It does not block.
 	SuspectSuccessor func()
+	// Successors returns the successors that this member remembers.
+	Successors func() lineage.Successors
+	// ChangeRecord changes the stored Record.
+	ChangeRecord func(func(*lineage.Record)) error
 }
 
 // Member answers the questions of other machines for a member of a cluster. It also keeps the addresses of the members up to date.
@@ -65,6 +70,10 @@ type Member struct {
 	run     string // random ID of this process
 	asker   Asker
 	refused recent // machines that were not added to the cluster
+	// parting is that of Record, until Inherit replaces it.
+	parting atomic.Pointer[lineage.Parting]
+	// successor is the last member of a successor that has called, until Survey takes it.
+	successor atomic.Pointer[peerpb.JoiningMachine]
 
 	mu struct {
 		sync.Mutex
@@ -83,6 +92,7 @@ type Member struct {
 func NewMember(c MemberConfig) *Member {
 	m := &Member{MemberConfig: c, run: rand.Text(), asker: Asker{Transport: c.Transport, Secret: c.Secret}}
 	m.mu.peerURLs, m.mu.claimed = c.Settings.PeerURLs(), map[uint64][]string{}
+	m.parting.Store(&m.Record.Parting)
 	return m
 }
 
@@ -93,14 +103,14 @@ func (m *Member) Service() *Service {
 
 func (m *Member) describe() *peerpb.JoiningMachine {
 	list, _ := m.Settings.Machines() // none if the list cannot be read
-	reaches, revision := m.LogReaches(), m.Revision()
+	reaches, revision, parting := m.LogReaches(), m.Revision(), m.parting.Load()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return &peerpb.JoiningMachine{
 		Run: m.run, Name: m.Settings.Name, PeerUrls: m.mu.peerURLs, ClusterId: m.ClusterID, Lineage: m.Lineage(), MemberId: m.ID,
 		HasLeader: m.HasLeader(), List: list, Thorough: true, Starting: !m.IsReady(),
 		Revision: revision, LogTerm: reaches.Term, LogIndex: reaches.Index,
-		Ancestors: m.Record.Ancestors, Restored: m.Record.Restored,
+		Ancestors: parting.Ancestors, Survivor: parting.Survivor, Former: m.former(), Restored: m.Record.Restored,
 	}
 }
 
@@ -125,7 +135,11 @@ func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuest
 		a.Refusal, a.Left = transport.ErrOtherLineage.Error(), m.Cluster.IsLeftBehind(from.MemberId)
 		known, found := m.Cluster.Member(from.MemberId)
 		a.Awaited = found && len(known.ClientURLs) == 0 && known.LogTerm == 0
+		if Succeeds(a, from.ClusterId, from.Lineage) {
+			a.Members = m.heirs()
+		}
 		m.noteCaller(from)
+		m.noteSuccessor(from)
 	case from.ClusterId != 0 && from.ClusterId != m.ClusterID:
 		// The caller may also be looking for a lost member, whose address this machine has got.
 		if q.Expected != "" && q.Expected == a.From.Name || overlap(from.List, a.From.List) {
@@ -386,7 +400,7 @@ func (m *Member) askAll(ctx context.Context, urls []string, verify bool, answers
 
 // askEverybody asks all known addresses who answers there, and then the addresses that these members know. It returns the answers by URL.
 func (m *Member) askEverybody(ctx context.Context, verify bool) map[string]*peerpb.JoiningAnswer {
-	var urls []string
+	urls := m.Successors().URLs()
 	if machines, err := m.Settings.Machines(); err == nil {
 		for _, machine := range machines {
 			urls = append(urls, m.urlOf(machine))

@@ -2,7 +2,6 @@ package joining
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,8 +11,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
-	"github.com/upkeep-kv/upkeep/raftnode/transport"
-	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 )
 
 // Rival returns an error while another cluster runs on one of this cluster's machines, or counts this machine as its
@@ -125,72 +122,4 @@ func revisionOf(m *peerpb.JoiningMachine) string {
 		return "does not report its revision"
 	}
 	return fmt.Sprint("has revision ", m.Revision)
-}
-
-// Succeeds reports whether an answer comes from a cluster that was forced out of the given cluster and lineage.
-func Succeeds(a *peerpb.JoiningAnswer, cluster, of uint64) bool {
-	leftBehind := a.Left && a.Refusal == transport.ErrOtherLineage.Error()
-	return a.From.ClusterId == cluster && !IsFrom(a, cluster, of) &&
-		(leftBehind || slices.Contains(a.From.Ancestors, of))
-}
-
-// isSucceededBy is Succeeds for this member. If two members were forced, neither succeeds the other.
-func (m *Member) isSucceededBy(a *peerpb.JoiningAnswer) bool {
-	list, _ := m.Settings.Machines() // none if the list cannot be read
-	isElsewhere := len(list) > 0 && len(a.From.List) > 0 && !overlap(list, a.From.List)
-	if isElsewhere && !slices.Contains(a.From.Ancestors, m.Lineage()) {
-		return false // this member is a copy, and only its original was left behind
-	}
-	id := a.From.MemberId
-	return Succeeds(a, m.ClusterID, m.Lineage()) && !m.Cluster.IsLeftBehind(id) && !slices.Contains(m.Gone, id)
-}
-
-// Survey is what a member that is starting finds at the addresses of its cluster.
-type Survey struct {
-	Answered []string // the URLs at which a machine has answered
-	Silent   []string // the other URLs; with --join, only those in the list, because a copy still knows its original
-	// Successors are the URLs of the members of a forced successor, and Choice explains how to keep either side.
-	Successors []string
-	Choice     error
-	// Runs means that a member of this cluster serves clients, and has just been answered by a majority.
-	Runs bool
-
-	// The other fields are for a member that was just restored.
-
-	HasRun  bool   // a leader has written to the log of a member with the same lineage
-	Later   uint64 // the lineage of the latest cluster that was restored from the same snapshot after this one, or 0
-	Awaited bool   // a running cluster that knows of no restore lists this member, and has never heard from it
-}
-
-// Survey asks all machines that this member can find.
-func (m *Member) Survey(ctx context.Context) (s Survey) {
-	answers := m.askEverybody(ctx, true)
-	for _, u := range slices.Sorted(maps.Keys(answers)) {
-		a := answers[u]
-		if a == nil {
-			if !m.Settings.Joins() || m.isInJoin(u) {
-				s.Silent = append(s.Silent, u)
-			}
-			continue
-		}
-		s.Answered = append(s.Answered, u)
-		switch from := a.From; {
-		case from.ClusterId != m.ClusterID || from.Run == m.run:
-		case m.isSucceededBy(a):
-			s.Successors = append(s.Successors, u)
-			s.Choice = fmt.Errorf("this member takes no writes, because %s runs in a cluster that --force-new-cluster "+
-				"has made from this one. The forced cluster %s, and this member %s. To keep the forced cluster, stop "+
-				"this member, move --data-dir %q away, and add it there. To keep the old cluster, stop the members of "+
-				"the forced one, and restart this member if it does not continue by itself",
-				u, revisionOf(from), revisionOf(m.describe()), m.Settings.DataDir)
-		case m.isFellow(a):
-			s.Runs = s.Runs || from.HasLeader && from.Thorough && !from.Starting
-			s.HasRun = s.HasRun || from.Lineage != 0 && from.LogTerm != 1
-		case from.Lineage == m.ClusterID:
-			s.Awaited = s.Awaited || a.Awaited && from.HasLeader
-		case m.Record.Restored != 0 && lineage.IsLater(from.Lineage, cmp.Or(s.Later, m.Lineage())):
-			s.Later = from.Lineage
-		}
-	}
-	return s
 }

@@ -50,13 +50,11 @@ func (m *Member) strangers() (urls []string) {
 		urls = append(urls, m.urlOf(machine))
 	}
 	for _, one := range m.Cluster.Members() {
-		switch {
-		case m.Transport.MeetsStranger(one.ID):
+		if m.Transport.MeetsStranger(one.ID) {
 			urls = append(urls, one.PeerURLs...)
-		case one.ID == m.ID && overlap(m.Settings.PeerURLs(), m.Record.Home):
-			urls = append(urls, m.Record.Former...) // if one of them was forced, too, it does not call this member
 		}
 	}
+	urls = append(urls, m.former()...) // they may not know this member, or may have been forced, too
 	return slices.DeleteFunc(urls, func(u string) bool { return hasURL(reached, u) })
 }
 

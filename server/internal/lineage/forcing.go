@@ -11,13 +11,22 @@ type Flag int
 const (
 	// NewFlag is --force-new-cluster, which the last start did not have.
 	NewFlag Flag = iota
-	// KeptFlag is --force-new-cluster, which the last start had, too.
+	// KeptFlag is a NewFlag that has just been ignored: the operator has stopped the other members, and tries again.
 	KeptFlag
-	// ForgottenFlag is a KeptFlag on a member whose cluster was working when it stopped; see Record.Forgotten.
+	// ForgottenFlag is --force-new-cluster that has stayed in the settings. It is no request of an operator.
 	ForgottenFlag
+	// PresetFlag is --force-new-cluster that the machine already had without data. The others probably have it, too.
+	PresetFlag
 	// SharedFlag is --force-new-cluster-on with the name of this member.
 	SharedFlag
 )
+
+// IsRequest reports whether an operator has just asked for forcing. Only an operator can know that silent members are
+// lost, and not cut off or still booting.
+func (f Flag) IsRequest() bool { return f == NewFlag || f == KeptFlag }
+
+// AskAgain says how an operator turns --force-new-cluster into a NewFlag.
+const AskAgain = "restart this member once without --force-new-cluster, and then with it"
 
 // Place says where a data directory is started.
 type Place int
@@ -42,6 +51,8 @@ type Facts struct {
 	Voters  int  // in its member list
 	Votes   bool // it is one of them
 	LostLog bool // it knows that it has lost log entries
+	// Needed means that it is one of at most two voters, before and after any change that is in its log.
+	Needed bool
 	// Unheard means that it may know only former members, and that the current ones have not had the time to call it.
 	Unheard bool
 
@@ -87,10 +98,14 @@ func (f Facts) Decide() (verdict Verdict, reason string) {
 		return Force, "at least half of the voters run without data"
 	case isPatient || f.Unheard:
 		return Wait, "the other voters may be starting, too"
-	case f.Flag == SharedFlag:
-		return Ignore, "it applies only if at least half of the voters run without data"
+	case f.actsOnSilence():
+		return Force, "no majority of the voters answers"
 	}
-	return Force, "no majority of the voters answers"
+	return Ignore, "the flag has stayed in the settings, and the silent voters may still have their data"
+}
+
+func (f Facts) actsOnSilence() bool {
+	return f.Flag.IsRequest() || f.Flag == ForgottenFlag && f.Needed && !f.LostLog
 }
 
 // obstacle returns the reason why the cluster must not be replaced, or "".
@@ -112,17 +127,13 @@ func (f Facts) obstacle() string {
 	return ""
 }
 
-// Patience returns how long the member waits for voters that do not answer. Silence does not show whether they are lost
-// or only start later, so it waits the longer, the less likely it is that an operator has just asked for forcing.
+// Patience returns how long the member waits for machines that start at the same time.
 func (f Facts) Patience() time.Duration {
-	hasAllWrites := f.Votes && f.Voters <= 2 && !f.LostLog // it belongs to every majority
 	switch {
-	case f.Flag == NewFlag:
-		return 2 * time.Second
 	case f.Flag == SharedFlag:
 		return 30 * time.Second
-	case f.Flag == ForgottenFlag && !hasAllWrites:
-		return 10 * time.Minute
+	case f.Flag != NewFlag && f.actsOnSilence():
+		return 15 * time.Second
 	}
-	return 15 * time.Second
+	return 2 * time.Second
 }

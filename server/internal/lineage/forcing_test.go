@@ -31,10 +31,11 @@ func TestDecide(t *testing.T) {
 
 		{"a second attempt begins", Facts{Flag: KeptFlag, Waited: 10 * time.Second}, false, Wait},
 		{"a second attempt", Facts{Flag: KeptFlag, Waited: short}, false, Force},
-		{"forgotten, the others boot", Facts{Flag: ForgottenFlag, Waited: 9 * time.Minute}, false, Wait},
-		{"forgotten, one has booted", Facts{Flag: ForgottenFlag, Answering: 1}, false, Ignore},
-		{"forgotten, the others are lost", Facts{Flag: ForgottenFlag, Waited: long}, false, Force},
-		{"forgotten, one of two", Facts{Flag: ForgottenFlag, Voters: 2, Waited: short}, false, Force},
+		{"forgotten, the others are silent", Facts{Flag: ForgottenFlag, Waited: long}, false, Ignore},
+		{"forgotten, the others are empty", Facts{Flag: ForgottenFlag, HalfEmpty: true}, false, Force},
+		{"forgotten, one of two", Facts{Flag: ForgottenFlag, Voters: 2, Needed: true, Waited: short}, false, Force},
+		{"forgotten, an old copy", Facts{Flag: ForgottenFlag, Needed: true, LostLog: true, Waited: long}, false, Ignore},
+		{"preset on both of two", Facts{Flag: PresetFlag, Voters: 2, Needed: true, Waited: long}, false, Ignore},
 		{"forgotten, and it has moved", Facts{Flag: ForgottenFlag, Place: Away, Runs: runs}, false, Ignore},
 
 		{"a copy", Facts{Place: Away, Runs: runs}, false, ForceCopy},

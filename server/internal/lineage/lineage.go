@@ -25,6 +25,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -55,15 +56,40 @@ type Record struct {
 	Forced bool `json:"forced,omitempty"`
 	// ForcedIn is the absolute path that the data directory had at that start. "" means unknown.
 	ForcedIn string `json:"forcedIn,omitempty"`
-	// Forgotten means that the member has run with this flag for a while, and had a leader until it stopped.
-	Forgotten bool `json:"forgotten,omitempty"`
+	// Pending and Preset say that this flag is a KeptFlag or a PresetFlag.
+	Pending bool `json:"pending,omitempty"`
+	Preset  bool `json:"preset,omitempty"`
 	Parting
+
+	// Successors contains the members of the forced clusters beside which this member was held.
+	Successors Successors `json:"successors,omitempty"`
 }
 
-// Parting describes the clusters that a member has left because it was forced.
+// Flag returns the meaning that --force-new-cluster has at the next start.
+func (r Record) Flag() Flag {
+	switch {
+	case !r.Forced:
+		return NewFlag
+	case r.Pending:
+		return KeptFlag
+	case r.Preset:
+		return PresetFlag
+	}
+	return ForgottenFlag
+}
+
+// Successors maps the peer URLs of the members of forced clusters to the Parting.Survivor of each cluster.
+type Successors map[string]uint64
+
+// URLs returns the sorted peer URLs.
+func (s Successors) URLs() []string { return slices.Sorted(maps.Keys(s)) }
+
+// Parting describes the clusters that a member has left because it was forced. Members that join it later inherit this.
 type Parting struct {
 	// Ancestors are their lineages.
 	Ancestors []uint64 `json:"ancestors,omitempty"`
+	// Survivor is the ID of the member that was forced last. 0 means unknown.
+	Survivor uint64 `json:"survivor,omitempty"`
 	// Home contains the peer URLs that this member had in them, and Former those of their other members. While the
 	// member runs at Home, it looks for a second cluster at Former.
 	Home   []string `json:"home,omitempty"`

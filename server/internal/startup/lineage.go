@@ -12,7 +12,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/replica"
@@ -77,7 +76,17 @@ func OpenLineage(o *boot.Opened, state *replica.State, files vfs.FS, hasFlag boo
 		l.Record = before
 	}
 	l.Cluster, l.Lineage, l.Next, l.WAL = o.ClusterID, before.After(start), 0, lineage.WALOf(o.Config.WALDir)
-	l.Forced, l.Forgotten, l.ForcedIn = hasFlag, l.Forgotten && hasFlag, ""
+	switch {
+	case !hasFlag || start.Forced:
+		l.Pending, l.Preset = false, false
+	case !l.Forced: // boot.MayForce has not seen the flag, because there was no data
+		foundsAlone := o.Founds() && o.End().Index == 1
+		l.Pending, l.Preset = false, !foundsAlone
+	}
+	if l.Lineage != before.Lineage {
+		l.Successors = nil
+	}
+	l.Forced, l.ForcedIn = hasFlag, ""
 	if hasFlag {
 		l.ForcedIn = dir.Absolute()
 	}
@@ -135,27 +144,24 @@ func (l Lineage) Change(change func(*lineage.Record)) error {
 	return record.Write(l.files, l.dir)
 }
 
-// forgottenAfter is how long a member must have had a leader before its --force-new-cluster counts as forgotten.
-const forgottenAfter = time.Minute
+// requestLifetime is how long a member runs with a --force-new-cluster that it has ignored, until the flag counts as
+// forgotten. Time can only take the effect of a flag away, and never gives it back.
+const requestLifetime = time.Minute
 
-// WatchFlag keeps Record.Forgotten up to date until ctx ends. election is the election timeout.
-func (l Lineage) WatchFlag(ctx context.Context, node *raftnode.Node, election time.Duration) {
-	for forgotten := l.Forgotten; l.Forced && ctx.Err() == nil; {
-		changed := node.LeaderChanged()
-		var lasted <-chan time.Time
-		switch hasLeader := node.Lead() != 0; {
-		case hasLeader && !forgotten:
-			lasted = time.After(forgottenAfter)
-		case !hasLeader && forgotten:
-			lasted = time.After(3 * election)
-		}
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		case <-lasted:
-			if l.Change(func(r *lineage.Record) { r.Forgotten = !forgotten }) == nil {
-				forgotten = !forgotten
-			}
+// ExpireRequest clears Record.Pending after requestLifetime, unless ctx ends first.
+func (l Lineage) ExpireRequest(ctx context.Context) {
+	for pause := requestLifetime; l.Pending && routine.Sleep(ctx, pause) == nil; pause = owedRecordInterval {
+		if l.Change(func(r *lineage.Record) { r.Pending = false }) == nil {
+			return
 		}
 	}
+}
+
+// FlagAdvice returns what the status says about --force-new-cluster while there is no leader, or "".
+func (l Lineage) FlagAdvice() string {
+	if !l.Forced {
+		return ""
+	}
+	return "--force-new-cluster has stayed in the settings, and does not act because members are silent. If they are " +
+		"lost for good, " + lineage.AskAgain
 }

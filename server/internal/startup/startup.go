@@ -48,6 +48,11 @@ func (s *Starter) Run(ctx context.Context) error {
 			return err
 		}
 	}
+	if !cfg.ForceNewCluster {
+		if err := boot.ForgetFlag(s.Options); err != nil {
+			return err
+		}
+	}
 	if cfg.Joins() {
 		return s.startJoined(ctx)
 	}

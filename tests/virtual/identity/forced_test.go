@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,7 +29,7 @@ func bothKinds(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
 }
 
 // The flag has no effect while the cluster runs. After a power failure, the member that has it lacks a write, and boots
-// minutes before the others.
+// long before the others.
 func TestForcingFlagIsForgotten(t *testing.T) {
 	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
 		m, others := c.Member(0), c.Members()[1:]
@@ -38,7 +39,7 @@ func TestForcingFlagIsForgotten(t *testing.T) {
 		c.Put("acknowledged", "1")
 		kill(others...)
 		m.Run()
-		time.Sleep(5 * time.Minute)
+		time.Sleep(30 * time.Second)
 		others[0].Run()
 		if m.AwaitReady(); !has(t, m, "acknowledged") {
 			t.Fatal("the member was forced")
@@ -46,8 +47,7 @@ func TestForcingFlagIsForgotten(t *testing.T) {
 	})
 }
 
-// Upkeep 0.4.0 recorded only that the member has the flag. The first start after the upgrade must wait as it does for a
-// forgotten flag, and a restart must shorten this wait.
+// Earlier releases recorded only that the member has the flag, or took back that it was forgotten.
 func TestFlagWasForgottenBeforeUpgrade(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
@@ -61,39 +61,69 @@ func TestFlagWasForgottenBeforeUpgrade(t *testing.T) {
 		succeed(t, os.WriteFile(file, bytes.Replace(record, []byte("{"), []byte(`{"forced":true,`), 1), 0o600))
 		m.Reconfigure(force)
 		m.Run()
-		if time.Sleep(5 * time.Minute); accepts(m, "early") {
-			t.Fatal("the member was forced while the others may be booting")
-		}
-		m.Kill()
-		m.Run()
-		if time.Sleep(25 * time.Second); !accepts(m, "alone") {
-			t.Error("the member was not forced after a restart")
-		}
+		expectAskedAgain(t, m)
 	})
 }
 
-// The flag was ignored, and has stayed for a while. It acts soon if the member has seen the loss, or is restarted.
-func TestIgnoredFlagActsLater(t *testing.T) {
-	for name, seesLoss := range map[string]bool{"it sees the loss": true, "it is restarted": false} {
-		t.Run(name, func(t *testing.T) {
-			virtual.Test(t, func(t *testing.T) {
-				c := cluster.Start(t)
-				m := c.Member(0)
-				m.Reconfigure(force)
-				time.Sleep(70 * time.Second)
-				if kill(c.Members()[1:]...); !seesLoss {
-					m.Kill()
-					m.Run()
-				}
-				time.Sleep(10 * time.Second)
-				m.Kill()
-				m.Run()
-				if time.Sleep(25 * time.Second); !accepts(m, "alone") {
-					t.Error("the member was not forced")
-				}
-			})
-		})
+// expectAskedAgain checks that the flag of a member does not act, until the operator does what the status says.
+func expectAskedAgain(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	for range 2 {
+		m.Kill()
+		m.Run()
+		if time.Sleep(20 * time.Second); accepts(m, "early") {
+			t.Fatal("the member was forced because the others are silent")
+		}
 	}
+	const step = "once without --force-new-cluster"
+	expectProblem(t, m, step)
+	if got := strings.Join(m.Status().Errors, "\n"); !strings.Contains(got, step) {
+		t.Errorf("the status has the errors %q", got)
+	}
+	for _, hasFlag := range []bool{false, true} {
+		m.Kill()
+		m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = hasFlag })
+		m.Run()
+		time.Sleep(5 * time.Second)
+	}
+	if !accepts(m, "alone") {
+		t.Error("the member was not forced")
+	}
+}
+
+// The flag has acted, and the cluster has grown again. Then the member is cut off, and loses its leader.
+func TestSilenceDoesNotForceAgain(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		m := c.Member(0)
+		m.Reconfigure(force)
+		others := []*cluster.Member{c.AddMember(false), c.AddMember(false)}
+		c.Partition(m)
+		time.Sleep(10 * time.Second)
+		expectAskedAgain(t, m)
+		kill(others...)
+	})
+}
+
+// If the flag acted on one of two voters, it would act on both.
+func TestFlagOnAllMachinesFromTheStart(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(2), cluster.Configure(force))
+		time.Sleep(time.Second)
+		c.Member(1).Kill()
+		expectAskedAgain(t, c.Member(0))
+	})
+}
+
+// The operator sees that the flag was ignored, stops the others, and tries again.
+func TestIgnoredFlagActsAtSecondAttempt(t *testing.T) {
+	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
+		m := c.Member(0)
+		m.Reconfigure(force)
+		kill(c.Members()...)
+		m.Restart()
+		write(t, m, "alone")
+	})
 }
 
 func TestForcingTwice(t *testing.T) {

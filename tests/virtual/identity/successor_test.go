@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,6 +63,91 @@ func TestMajorityReturnsBesideForcedMember(t *testing.T) {
 		}
 		expectKept(t, old...)
 		expectRival(t, "", old...)
+	})
+}
+
+// forceFirst stops all members, and forces the first one. The cluster no longer counts the others as its members.
+func forceFirst(c *cluster.Cluster) (forced *cluster.Member, old []*cluster.Member) {
+	forced, old = c.Member(0), c.Members()[1:]
+	kill(c.Members()...)
+	for _, m := range old {
+		c.Forget(m)
+	}
+	forced.Reconfigure(force)
+	forced.Restart()
+	return forced, old
+}
+
+// expectWaiting lets time pass, and checks that the members are held.
+func expectWaiting(t *testing.T, after time.Duration, members ...*cluster.Member) {
+	t.Helper()
+	time.Sleep(after)
+	if slices.ContainsFunc(members, isReady) {
+		t.Fatal("an old member serves clients")
+	}
+	expectRival(t, "takes no writes", members...)
+}
+
+// The forced cluster has grown on other machines, and continues without the member that was forced.
+func TestOldMembersBesideRegrownCluster(t *testing.T) {
+	for name, haveMet := range map[string]bool{"they have met the forced member": true, "they have not": false} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				c := cluster.Start(t)
+				time.Sleep(time.Second)
+				forced, old := forceFirst(c)
+				heirs := []*cluster.Member{c.AddMember(false), c.AddMember(false)}
+				if time.Sleep(5 * time.Second); haveMet {
+					for _, heir := range heirs { // so that only the forced member can tell of them
+						c.Mute(heir, old[0])
+					}
+					run(t, old[0])
+					time.Sleep(10 * time.Second)
+					forced.Stop()
+				} else {
+					forced.Stop()
+					run(t, old[0])
+				}
+				expectWaiting(t, 30*time.Second, old[0])
+				c.Heal()
+				run(t, old[1])
+				expectWaiting(t, 20*time.Second, old...)
+				expectRival(t, "this one was forced", heirs...)
+			})
+		})
+	}
+}
+
+func TestSuccessorIsRememberedUntilOperatorChooses(t *testing.T) {
+	bothKinds(t, func(t *testing.T, c *cluster.Cluster) {
+		forced, old := forceFirst(c)
+		id := forced.Server().ID()
+		restartOld := func() {
+			kill(old...)
+			for _, m := range old {
+				m.Run()
+			}
+		}
+		run(t, old...)
+		expectWaiting(t, 5*time.Second, old...)
+		forced.Kill()
+		restartOld()
+		expectWaiting(t, 10*time.Second, old...)
+		old[0].AwaitReady()
+		write(t, old[0], "in its absence")
+		forced.Restart()
+		expectWaiting(t, 10*time.Second, old...)
+
+		forced.Kill()
+		old[0].AwaitReady()
+		_, err := old[0].Client().MemberRemove(t.Context(), id)
+		succeed(t, err)
+		time.Sleep(3 * time.Second)
+		forced.Restart()
+		restartOld()
+		if time.Sleep(10 * time.Second); !accepts(old[0], "chosen") || !has(t, old[1], "in its absence") {
+			t.Error("the side that the operator has chosen does not continue")
+		}
 	})
 }
 

@@ -1,0 +1,98 @@
+package joining
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/server/internal/lineage"
+)
+
+// Succeeds reports whether an answer comes from a cluster that was forced out of the given cluster and lineage.
+func Succeeds(a *peerpb.JoiningAnswer, cluster, of uint64) bool {
+	leftBehind := a.Left && a.Refusal == transport.ErrOtherLineage.Error()
+	return a.From.ClusterId == cluster && !IsFrom(a, cluster, of) &&
+		(leftBehind || slices.Contains(a.From.Ancestors, of))
+}
+
+// isSucceededBy is Succeeds for this member. If two members were forced, neither succeeds the other. An
+// operator who removes the forced member from this cluster has chosen this side.
+func (m *Member) isSucceededBy(a *peerpb.JoiningAnswer) bool {
+	list, _ := m.Settings.Machines() // none if the list cannot be read
+	isElsewhere := len(list) > 0 && len(a.From.List) > 0 && !overlap(list, a.From.List)
+	if isElsewhere && !slices.Contains(a.From.Ancestors, m.Lineage()) {
+		return false // this member is a copy, and only its original was left behind
+	}
+	id := survivorOf(a.From)
+	return Succeeds(a, m.ClusterID, m.Lineage()) && !m.Cluster.HasLeft(id) && !slices.Contains(m.Gone, id)
+}
+
+// survivorOf returns the ID of the member that was forced. Upkeep 0.5.0 does not send it.
+func survivorOf(m *peerpb.JoiningMachine) uint64 { return cmp.Or(m.Survivor, m.MemberId) }
+
+// noteSuccessor is called with a caller of another lineage. This member may know no address of its successor.
+func (m *Member) noteSuccessor(from *peerpb.JoiningMachine) {
+	own, _ := m.Cluster.Member(m.ID)
+	seeksThis := len(from.PeerUrls) > 0 && overlap(from.Former, own.PeerURLs)
+	if seeksThis && m.isSucceededBy(&peerpb.JoiningAnswer{From: from}) {
+		m.successor.Store(from)
+		m.SuspectSuccessor()
+	}
+}
+
+// heirs returns the members of this cluster, for a caller whose cluster it succeeds.
+func (m *Member) heirs() (members []*pb.Member) {
+	if !m.IsReady() { // it may still be applying the log of the old cluster
+		return nil
+	}
+	for _, one := range m.Cluster.Members() {
+		members = append(members, &pb.Member{ID: one.ID, PeerURLs: one.PeerURLs})
+	}
+	return members
+}
+
+// former returns the peer URLs of the members that this cluster has left behind, unless it is a copy.
+func (m *Member) former() []string {
+	p := m.parting.Load()
+	if !overlap(m.Settings.PeerURLs(), p.Home) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.Former), func(u string) bool { return slices.Contains(p.Shunned, u) })
+}
+
+// Inherit learns from the other members whom this cluster succeeds, so that it does not depend on the one that was
+// forced. It returns once it knows, or when ctx ends.
+func (m *Member) Inherit(ctx context.Context) {
+	for pause := searchInterval / 10; routine.Sleep(ctx, pause) == nil; pause = min(2*pause, checkInterval) {
+		switch own := m.Lineage(); {
+		case own == m.ClusterID || len(m.Record.Ancestors) > 0:
+			return
+		case own != 0 && m.IsReady() && m.tryInherit(ctx):
+			return
+		}
+	}
+}
+
+// tryInherit returns false if it must be repeated.
+func (m *Member) tryInherit(ctx context.Context) bool {
+	answers, answered := m.askEverybody(ctx, false), map[uint64]bool{m.ID: true}
+	for _, u := range slices.Sorted(maps.Keys(answers)) {
+		from := answers[u].GetFrom()
+		if from.GetLineage() != m.Lineage() || len(from.PeerUrls) == 0 { // without URLs, it does not run yet
+			continue
+		}
+		if answered[from.MemberId] = true; len(from.Ancestors) > 0 {
+			p := lineage.Parting{
+				Ancestors: from.Ancestors, Survivor: survivorOf(from), Former: from.Former, Home: m.Settings.PeerURLs(),
+			}
+			m.parting.Store(&p)
+			return m.ChangeRecord(func(r *lineage.Record) { r.Parting = p }) == nil
+		}
+	}
+	return len(answered) >= len(m.Cluster.Members())
+}
