@@ -8,8 +8,11 @@
  *   WRITES    A cluster that has the disks of a majority of its voters never loses this majority because a member sets its data aside.
  *   VOTER     A voter never counts as answering because another machine has its address, or another cluster has its ID.
  *   FORCING   A member is forced only if no majority answers, and with --force-new-cluster-on only if none is intact.
- *   RECOVERY  --force-new-cluster acts if no other machine answers, however often the member has started with it.
+ *   RECOVERY  --force-new-cluster acts if no other machine answers, also at the operator's second attempt.
+ *   SILENCE   A forgotten flag acts only if the other voters cannot be a majority, whichever machines are silent.
  *   SPLIT     Members that start beside their forced successor give the old cluster no majority.
+ *   MEMORY    A member that was held takes no writes while a member that its successor had at that time answers,
+ *             unless its own side has removed the forced member.
  *   RUNNING   A forced copy at another address holds no member back.
  *   CONSENT   A machine becomes a member only of a cluster that it was told to join, and that admits machines.
  *
@@ -19,9 +22,9 @@
  *
  *   - Raft is a single step, in which a majority changes the voters. There are no entries: a cluster stands for one history of acknowledged
  *     writes, and every majority of its voters has all of them. There are no learners, so a machine votes as soon as it has joined.
- *   - There is no clock, and no machine stops. Any machines may be silent when a member is to be forced. In all other steps, all machines
- *     answer, because silence could only prevent the step. For the same reason, a member may believe the successors of its voters even
- *     while it reaches a majority.
+ *   - There is no clock. A machine that is off or cut off is silent. Any machines may be silent when a member is to be
+ *     forced, or looks for its successor. In all other steps, all machines answer, because silence could only prevent
+ *     the step. For the same reason, a member may believe the successors of its voters even while it reaches a majority.
  *     The time for which a flag waits for silent machines makes forcing rarer, and is left out.
  *   - A member that believes that an operator has removed it stops, and keeps its data. This is like a member that takes no more steps.
  *   - Copied disks that run elsewhere are like restored ones: they have the old IDs and another lineage. A different secret is like a
@@ -62,6 +65,8 @@ byte leftBehind;  /* the members that the forcing has removed */
 bool byEarlier;   /* an earlier release has forced, so this removal looks like one by an operator */
 bool admits;      /* the members were started with --join, or the policy wants a number of voters */
 byte faults, changes, joined;
+byte remembered;  /* the machines of the successor, according to the disk of machine 2 */
+byte met;         /* the same in reality, as of the times at which machine 2 was held */
 
 byte heard = 15;  /* the machines that answer in this step */
 byte answering;   /* the result of call */
@@ -164,19 +169,23 @@ inline force(m, new) {
 
 /* Rule 3: forcing makes a new lineage. The flag acts unless a majority answers, and always on a copy. */
 bool flag, kept;
+bool forgotten; /* the flag has made the original cluster, or has stayed while this one worked */
+bool asked;     /* the member takes the flag for a request of the operator */
 #define present(o, m) (fellow(o, m) && runs(o))
 #define awake(o, c)   (has(heard, o) && intact(o, c))
 #define hasLeader     most(ids(awake, ORIGINAL) & ~bit(id[1]), voters[ORIGINAL])
 #define running       (hasLeader || size(known[1]) > 1 && most(ids(present, 1), known[1]))
+#define othersSuffice most(ids(intact, ORIGINAL) & ~bit(id[1]), voters[ORIGINAL])
 inline startWithFlag(m) {
-	flag -> printf("%d starts with --force-new-cluster\n", m);
+	flag && (asked || m != 1) -> printf("%d starts with --force-new-cluster\n", m);
 	if
 	:: m == 1 && running ->
 		printf("1 ignores the flag\n"); kept = true;
 		assert(heard != bit(1)) /* RECOVERY */
 	:: else ->
 		v = m != 1 || !hasLeader && (outdated(1) || size(known[1]) == 1 || !most(ids(awake, ORIGINAL), known[1]));
-		force(m, FORCED); kept = false;
+		assert(m != 1 || !forgotten || !othersSuffice); /* SILENCE */
+		force(m, FORCED); kept = false; asked = false; forgotten = false;
 		assert(v) /* FORCING */
 	fi
 }
@@ -210,6 +219,39 @@ inline startWithFlagOn(m) {
 	assert(v) /* FORCING */
 }
 
+/* Rule 3: a forgotten flag acts if half of the voters are empty, as above, or on one of at most two voters.
+ * These cannot change without an entry in its log, so it knows of the change even if it has not applied it. */
+#define inEveryMajority(set) (size(set) <= 2 && has(set, id[1]))
+inline startWithForgottenFlag(m) {
+	m == 1 && flag && !asked && !running ->
+	if
+	:: inEveryMajority(known[1]) && inEveryMajority(voters[ORIGINAL]) ->
+		printf("1 starts with a forgotten flag\n");
+		assert(!othersSuffice); /* SILENCE */
+		force(1, FORCED); forgotten = false
+	:: else -> printf("1 starts as usual, despite its flag\n")
+	fi
+}
+inline forgetFlag() {
+	!EARLIER && asked && proves(1) -> forgotten = true; asked = false; kept = false; printf("the flag is forgotten\n")
+}
+inline loseLeader() { forgotten && !running -> printf("1 is cut off, and loses its leader\n") }
+
+/* Rule 3: machine 2 looks for a successor, at a start or while it serves clients. Machine 3 would do the same. */
+#define isHeir(n)    (cluster[n] == FORCED && runs(n))
+#define heirs        (isHeir(1) * bit(1) | isHeir(3) * bit(3) | isHeir(4) * bit(4))
+#define peersOf2     (expects(2, 1) * bit(1) | expects(2, 3) * bit(3) | expects(2, 4) * bit(4))
+#define mayLook      (!EARLIER && voters[FORCED] != 0 && intact(2, ORIGINAL) && !has(removed[2], 1))
+inline look(starts) {
+	if :: starts -> printf("2 starts after a power cut\n"); v = peersOf2 | remembered :: else -> v = remembered fi;
+	if
+	:: (v & heard & heirs) != 0 -> remembered = remembered | heirs; met = met | heirs; printf("2 is held\n")
+	:: else ->
+		printf("2 takes writes\n");
+		assert((met & heard & heirs) == 0) /* MEMORY */
+	fi
+}
+
 /* An earlier release forces at every start with the flag, and makes no lineage. Afterwards, it may be upgraded. */
 inline startEarlier(m) {
 	EARLIER && mayForce(m) && flag -> printf("%d starts with --force-new-cluster on an earlier release\n", m); byEarlier = true; force(m, 0)
@@ -217,7 +259,7 @@ inline startEarlier(m) {
 
 /* The faults. Limit: without lineages, members cannot recognize a restored cluster, and one with a lost log cannot recognize a forced one. */
 #define mayFail (faults < FAULTS)
-inline setFlag()   { mayFail && !flag -> faults++; flag = true }
+inline setFlag()   { mayFail && !flag -> faults++; flag = true; asked = true }
 inline loseDisk(m) { mayFail && cluster[m] != 0 -> faults++; wipe(m); printf("%d loses its disk\n", m) }
 inline loseLog(m)  { mayFail && !EARLIER && runs(m) -> faults++; damaged[m] = true; printf("%d loses log entries\n", m) }
 inline restore(m) {
@@ -248,16 +290,24 @@ init {
 		any(x);
 		if
 		:: d_step { loseDisk(x) } :: d_step { loseLog(x) } :: d_step { restore(x) } :: d_step { giveAway(x) } :: d_step { found(x) }
-		:: d_step { setFlag() } :: d_step { startEarlier(x) } :: d_step { restartAll() }
+		:: d_step { setFlag() } :: d_step { startEarlier(x) } :: d_step { restartAll() } :: d_step { forgetFlag() }
+		:: x == 2 && mayLook -> silent(1); silent(3); silent(4);
+			if :: d_step { look(true) } :: d_step { look(false) } fi
 		:: mayForce(x) -> silent(2); silent(3); silent(4);
-			if :: d_step { startWithFlag(x) } :: d_step { startWithFlagOn(x) } :: skip fi
+			if
+			:: d_step { startWithFlag(x) } :: d_step { startWithFlagOn(x) } :: d_step { startWithForgottenFlag(x) }
+			:: d_step { loseLeader() } :: skip
+			fi
 		:: any(y);
 			if
 			:: d_step { remove(x, y) } :: d_step { remove(x, y + 4) } :: d_step { catchUp(x, y) }
 			:: d_step { join(x, y) } :: d_step { setAside(x, y) } :: skip
 			fi
 		fi;
-		d_step { x = 0; y = 0; v = 0; heard = 15; answering = 0 }
+		d_step {
+			x = 0; y = 0; v = 0; heard = 15; answering = 0;
+			if :: !mayLook -> remembered = 0; met = 0 :: else fi
+		}
 	}
 	od
 }

@@ -137,6 +137,31 @@ func knownMembers() model {
 			old:       " && !held(v) ->",
 			mutated:   " ->",
 		}, {
+			what:      "rule 3: a second restart renews a forgotten flag",
+			invariant: "SILENCE",
+			old:       `printf("1 starts as usual`,
+			mutated:   `asked = true; printf("1 starts as usual`,
+		}, {
+			what:      "rule 3: the loss of the leader renews a forgotten flag",
+			invariant: "SILENCE",
+			old:       `printf("1 is cut off`,
+			mutated:   `asked = true; printf("1 is cut off`,
+		}, {
+			what:      "rule 3: a forgotten flag acts on one of two voters whose removal is in its log",
+			invariant: "SILENCE",
+			old:       `inEveryMajority(voters[ORIGINAL])`,
+			mutated:   `size(voters[ORIGINAL]) <= 2`,
+		}, {
+			what:      "rule 3: a member that is held remembers only the forced member",
+			invariant: "MEMORY",
+			old:       `remembered | heirs`,
+			mutated:   `remembered | v & heirs`,
+		}, {
+			what:      "rule 3: a member forgets its successor in a power cut",
+			invariant: "MEMORY",
+			old:       `v = peersOf2 | remembered`,
+			mutated:   `v = peersOf2; remembered = 0`,
+		}, {
 			what:      "rule 3: a forced copy counts as a successor",
 			invariant: "RUNNING",
 			old:       "(expects(o, n) && cluster[n]",

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -19,10 +20,11 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/internal/replay"
 )
 
-// panic is the run of an operator who stops, forces, restores, copies, adds and starts members in any order. It checks
-// that
+// panic is the run of an operator who stops, forces, restores, copies, adds and starts members in any order, and
+// forgets flags, while the power and the network fail. It checks that
 //
 //   - if several clusters acknowledge writes on these machines, each of them says so;
+//   - members do not guess; see guesses_test.go;
 //   - the steps in docs/members.md then lead to one cluster with all the data of the member that the operator chooses;
 //   - every other acknowledged write can be read from a directory that was moved away.
 func (r *run) panic(plan replay.Plan) {
@@ -40,20 +42,26 @@ func (r *run) panic(plan replay.Plan) {
 	o.expectWrites(o.followManual())
 }
 
-// operator has the three machines of a cluster.
+// An operator begins with the machines of the founders, and may get more.
+const founders, mostMachines = 3, 5
+
+// operator has the machines of a cluster.
 type operator struct {
 	*run
 	joins    bool
 	machines []*cluster.Member
 	on       map[*cluster.Member]bool
+	survivor *cluster.Member // of the last recovery
 	snapshot string
 	moved    []string        // the directories that the operator has moved away
 	written  map[string]bool // the keys whose writes were acknowledged
 	attempts int             // to write
+	guesses
 }
 
 func newOperator(r *run, seed uint64) *operator {
 	o := &operator{run: r, joins: seed/cycle%2 == 1, on: map[*cluster.Member]bool{}, written: map[string]bool{}}
+	o.guesses = newGuesses()
 	// The machines have several logs, so checkEvent does not apply.
 	options := []cluster.Option{cluster.Events(r.journal.observe), cluster.LogSegments(64 << 10)}
 	if o.joins {
@@ -78,7 +86,7 @@ func newOperator(r *run, seed uint64) *operator {
 func (o *operator) note(m *cluster.Member, what string) { o.run.note("%s %s", m.Name, what) }
 
 func (o *operator) act() {
-	switch m := o.machines[o.rng.IntN(len(o.machines))]; o.rng.IntN(10) {
+	switch m := o.machines[o.rng.IntN(len(o.machines))]; o.rng.IntN(16) {
 	case 0:
 		o.stop(m)
 	case 1:
@@ -86,20 +94,13 @@ func (o *operator) act() {
 	case 2:
 		o.start(m, false)
 	case 3:
-		for _, one := range o.machines {
-			if !o.on[one] || one.Ended() != nil {
-				o.restart(one)
-			}
-		}
+		o.startRest()
 	case 4, 5:
 		o.start(m, true)
 	case 6:
-		o.note(m, "is cut off for a moment")
-		o.c.Partition(m)
-		o.start(m, true)
-		time.Sleep(10 * time.Second)
-		o.c.Heal()
+		o.cutOff(m, func() { o.start(m, true) })
 	case 7:
+		m = o.machines[o.rng.IntN(founders)]
 		o.moveAway(m)
 		o.note(m, "is restored")
 		o.restore(m)
@@ -114,10 +115,90 @@ func (o *operator) act() {
 			o.moveAway(m)
 			o.add(m, sides[0][0])
 		}
+	case 10, 11:
+		o.recoverWith(m)
+	case 12, 13:
+		o.cutPower()
+	case 14:
+		m = cmp.Or(o.survivor, m)
+		o.cutOff(m, func() { o.restart(m) })
+	case 15:
+		o.stop(cmp.Or(o.survivor, m))
+		time.Sleep(20 * time.Second)
 	}
 	time.Sleep([]time.Duration{0, time.Second, 5 * time.Second, 20 * time.Second}[o.rng.IntN(4)])
+	o.observe()
 	if len(o.sides()) > 1 {
 		o.expectNoSecret()
+	}
+}
+
+// recoverWith forces m, adds up to two machines, and forgets the flag. Then the other machines return with their data.
+func (o *operator) recoverWith(m *cluster.Member) {
+	o.stop(o.machines...)
+	o.askForForcing(m)
+	time.Sleep(10 * time.Second)
+	o.observe()
+	o.survivor = m
+	buys := o.rng.IntN(2) == 0
+	for _, added := range o.except(m)[:oneOf(o.rng, 0, 1, 2, 2)] {
+		if !isReady(m) {
+			break
+		}
+		if buys && len(o.machines) < mostMachines {
+			added = o.c.PrepareJoined()
+			o.machines = append(o.machines, added)
+		}
+		o.moveAway(added)
+		o.add(added, m)
+	}
+	time.Sleep(oneOf(o.rng, 10*time.Second, 70*time.Second))
+	o.startRest()
+	time.Sleep(5 * time.Second)
+}
+
+func (o *operator) except(m *cluster.Member) []*cluster.Member {
+	return slices.DeleteFunc(slices.Clone(o.machines), func(one *cluster.Member) bool { return one == m })
+}
+
+// askForForcing starts m with a flag that is new to it.
+func (o *operator) askForForcing(m *cluster.Member) {
+	o.start(m, false)
+	time.Sleep(time.Second)
+	o.start(m, true)
+}
+
+// cutPower restarts all machines. One of them boots long before or after the others, and perhaps twice.
+func (o *operator) cutPower() {
+	o.stop(o.machines...)
+	odd := o.machines[o.rng.IntN(len(o.machines))]
+	odd = oneOf(o.rng, odd, cmp.Or(o.survivor, odd))
+	isFirst := o.rng.IntN(2) == 0
+	for range 1 + o.rng.IntN(2) {
+		for _, m := range o.machines {
+			if (m == odd) == isFirst {
+				o.restart(m)
+			}
+		}
+		time.Sleep(oneOf(o.rng, 5*time.Second, 25*time.Second))
+	}
+	o.startRest()
+}
+
+func (o *operator) cutOff(m *cluster.Member, meanwhile func()) {
+	o.note(m, "is cut off for a moment")
+	o.c.Partition(m)
+	time.Sleep(oneOf(o.rng, 0, 10*time.Second))
+	meanwhile()
+	time.Sleep(25 * time.Second)
+	o.c.Heal()
+}
+
+func (o *operator) startRest() {
+	for _, m := range o.machines {
+		if !o.on[m] || m.Ended() != nil {
+			o.restart(m)
+		}
 	}
 }
 
@@ -143,6 +224,9 @@ func (o *operator) start(m *cluster.Member, forced bool) {
 	o.stop(m)
 	o.note(m, fmt.Sprint("gets --force-new-cluster=", forced))
 	m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = forced })
+	if o.hasFlag[m] = forced; !forced {
+		delete(o.spent, m)
+	}
 	o.restart(m)
 }
 
@@ -155,12 +239,14 @@ func (o *operator) moveAway(m *cluster.Member) {
 		o.must(os.CopyFS(o.moved[len(o.moved)-1], os.DirFS(dir)))
 	}
 	m.Wipe()
+	o.forgetData(m)
 }
 
 // add starts a machine without data as a new member of the cluster of another one. It reports whether that cluster has
 // accepted the commands.
 func (o *operator) add(m, to *cluster.Member) bool {
 	o.note(m, "is added to "+to.Name)
+	o.chooseSide(to)
 	if o.joins {
 		o.start(m, false)
 		return true
@@ -227,6 +313,7 @@ func (o *operator) expectNoSecret() {
 	before := o.sides()
 	time.Sleep(15 * time.Second)
 	if sides := o.sides(); len(sides) > 1 && slices.EqualFunc(before, sides, slices.Equal) {
+		o.expectHeld(slices.Concat(sides...))
 		for _, side := range sides {
 			o.note(side[0], "belongs to one of several clusters")
 			if !slices.ContainsFunc(side, reportsRival) {
@@ -261,18 +348,19 @@ func (o *operator) read(dir string) map[string]bool {
 // followManual continues with any member that has data, and returns the keys of the resulting cluster.
 func (o *operator) followManual() map[string]bool {
 	o.stop(o.machines...)
-	o.rng.Shuffle(len(o.machines), func(i, j int) { o.machines[i], o.machines[j] = o.machines[j], o.machines[i] })
-	survivor, others := o.machines[0], o.machines[1:]
+	survivor := o.machines[o.rng.IntN(len(o.machines))]
 	wanted := o.read(filepath.Join(survivor.DataDir(), "member"))
 	if len(wanted) == 0 {
+		survivor = o.machines[0]
 		o.moveAway(survivor)
 		o.restore(survivor)
 	}
+	others := o.except(survivor) // the machines in --join come first
 	for _, m := range others {
 		o.moveAway(m)
 	}
-	o.start(survivor, true)
-	o.c.WaitFor(11*time.Minute, "the forced member to serve clients", func() bool { return isReady(survivor) })
+	o.askForForcing(survivor)
+	o.c.WaitFor(time.Minute, "the forced member to serve clients", func() bool { return isReady(survivor) })
 	o.start(survivor, false)
 	survivor.AwaitReady()
 	for _, m := range others {
@@ -313,7 +401,7 @@ func (o *operator) expectWrites(found map[string]bool) {
 func (o *operator) restore(m *cluster.Member) {
 	_, err := snapshot.Restore(o.t.Context(), snapshot.RestoreOptions{
 		SnapshotPath: o.snapshot, Name: m.Name, DataDir: m.DataDir(), InitialAdvertisePeerURLs: []string{m.PeerURL()},
-		InitialCluster: config.FormatInitialCluster(cluster.Founders(len(o.machines))),
+		InitialCluster: config.FormatInitialCluster(cluster.Founders(founders)),
 	})
 	o.must(err)
 }
