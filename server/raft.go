@@ -25,7 +25,7 @@ const (
 )
 
 // startNode opens the transport and starts the raft node, which applies the log to the state machine.
-func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan time.Time, func())) error {
+func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) error {
 	var err error
 	s.transport, err = transport.New(transport.Config{
 		ID: s.id, ClusterID: s.clusterID, Version: Version, EtcdVersion: APIVersion, PeerURLs: s.cfg.PeerURLs(),
@@ -33,6 +33,7 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		Downgrading: func() bool { return s.replica.Cluster.Downgrade().Enabled },
 		Correct:     boot.CorrectMembers,
 		Dial:        s.boot.Dial, Secure: s.certificates.SecurePeer, FS: s.disk.Files(), SnapDir: s.dir.Snap, FreeBytes: s.disk.Free,
+		AwaitName:     s.boot.AwaitName,
 		ProbeInterval: max(minProbeInterval, heartbeatsPerProbe*s.cfg.HeartbeatInterval),
 		Admit:         s.selfCheck.Admit, Refused: s.selfCheck.Refused,
 		Known: s.selfCheck.Known, Recognize: s.selfCheck.Recognize, Spare: s.observers.Governor.Spare,
@@ -48,6 +49,7 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 	s.gone = o.Gone
 	s.connect(s.selfCheck.Contacts)
 	if s.cfg.Gates.InitialCorruptCheck && s.selfCheck.Restarted && s.replica.Applied() > 0 {
+		s.transport.AwaitNames(ctx)
 		if err := maintainer.CheckInitially(s.maintained()); err != nil {
 			return err
 		}
@@ -74,7 +76,8 @@ func (s *Server) startNode(o *boot.Opened, newTicker func(time.Duration) (<-chan
 		ID: s.id, ClusterID: s.clusterID,
 		WAL: o.WAL, Recovered: o.Recovered, ConfState: confState, Applied: applied, Barrier: barrier,
 		StateMachine: s.replica.Machine, Transport: s.raftTransport(s.transport), StateBytes: stateBytes, KeepLogBytes: s.cfg.Upkeep.KeepLogBytes,
-		TickInterval: s.cfg.HeartbeatInterval, ElectionTicks: s.cfg.ElectionTicks(), NewTicker: newTicker, PreVote: s.cfg.PreVote,
+		TickInterval: s.cfg.HeartbeatInterval, ElectionTicks: s.cfg.ElectionTicks(),
+		NewTicker: opts.NewTicker, PreVote: s.cfg.PreVote,
 		InitialElectionTickAdvance: s.cfg.InitialElectionTickAdvance,
 		PollAtStart:                !s.cfg.likeEtcd(),
 		LearnerForgetsLeader:       s.cfg.Joins(),

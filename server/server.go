@@ -190,7 +190,7 @@ func (s *Server) open(ctx context.Context, a startup.Attempt, opts Options) erro
 		return err
 	}
 	s.selfCheck = s.newSelfCheck(o)
-	if err := s.startNode(o, opts.NewTicker); err != nil {
+	if err := s.startNode(ctx, o, opts); err != nil {
 		return err
 	}
 	s.openServices()
@@ -262,6 +262,7 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 		Note: s.notes.Leave, IsReady: s.life.IsReady, Fail: s.life.Fail, Removed: s.removedByOthers,
 		Joins: s.cfg.Joins(), StaysOut: startup.StaysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,
 		ElectionTimeout: s.cfg.ElectionTimeout, ChangeRecord: s.lineage.Change, KnownSuccessors: s.lineage.Successors,
+		LookupDelay: s.boot.LookupDelay,
 	}
 	if known := s.replica.Cluster.Members(); len(known) > 0 {
 		c.Contacts = known

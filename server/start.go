@@ -38,7 +38,7 @@ type Options struct {
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
 	Disk   Disk
 	Limits Limits
-	// Resolver looks up SRV records and addresses for --discovery-srv. If nil, the system's resolver is used.
+	// Resolver looks up SRV records and the addresses of members. If nil, the system's resolver is used.
 	Resolver *net.Resolver
 	// Changed, if not nil, is called after the applied index, the committed database or the leader has changed. It is called from several
 	// goroutines, possibly concurrently, and must not block.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/hostnames"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
@@ -64,7 +66,8 @@ type RestoreOptions struct {
 	// ClusterID, unless it is 0, replaces the ID that follows from the members and the token. A cluster that takes the
 	// place of another one needs its ID to continue its backups.
 	ClusterID uint64
-	// InitialAdvertisePeerURLs (default http://localhost:2380) must be the URLs of this member in InitialCluster.
+	// InitialAdvertisePeerURLs (default http://localhost:2380) must be the URLs of this member in InitialCluster,
+	// after host names are resolved.
 	InitialAdvertisePeerURLs []string
 	// SkipHashCheck accepts a file whose trailer, the hash at its end, is missing or wrong.
 	SkipHashCheck bool
@@ -188,7 +191,8 @@ func (p *RestorePlan) planIdentity() error {
 			continue
 		}
 		p.self = m
-		if identity.Match(m.PeerURLs, o.InitialAdvertisePeerURLs) {
+		advertised, err := identity.ParseURLs(o.InitialAdvertisePeerURLs)
+		if err == nil && hostnames.SameURLs(context.Background(), net.DefaultResolver, m.PeerURLs, advertised) {
 			return nil
 		}
 		return fmt.Errorf("--initial-cluster has %s but missing from --initial-advertise-peer-urls=%s (resolved urls: %q != %q)",

@@ -144,6 +144,7 @@ func (l *lane) run() {
 			}
 			continue
 		}
+		l.peer.transport.awaitNames(l.peer.ctx, l.peer.route.urls()[0])
 		began := time.Now()
 		accepted, err := l.stream()
 		l.setConnected(false)

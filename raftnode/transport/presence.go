@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -61,4 +62,36 @@ func (t *Transport) IsClosed(ctx context.Context, peerURL string) bool {
 		conn.Close()
 	}
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, refusedOnWindows) || errors.Is(err, syscall.ENOENT)
+}
+
+// AwaitNames blocks until the host names of all peers have been looked up once, or until ctx ends.
+func (t *Transport) AwaitNames(ctx context.Context) {
+	var urls []string
+	t.mu.RLock()
+	for _, p := range t.mu.peers {
+		urls = append(urls, p.route.urls()...)
+	}
+	t.mu.RUnlock()
+	t.awaitNames(ctx, urls...)
+}
+
+func (t *Transport) awaitNames(ctx context.Context, urls ...string) {
+	for _, text := range urls {
+		if u, err := url.Parse(text); err == nil && t.config.AwaitName != nil {
+			if network, address := identity.Address(u); network == "tcp" {
+				t.config.AwaitName(ctx, address)
+			}
+		}
+	}
+}
+
+// WithTimeout is context.WithTimeout for a call on a new connection to peer URLs. Slow name servers must not make a
+// member look dead. So it first blocks until the names are looked up, and adds time for the look-ups of a TLS handshake.
+func (t *Transport) WithTimeout(ctx context.Context, d time.Duration, urls ...string,
+) (context.Context, context.CancelFunc) {
+	t.awaitNames(ctx, urls...)
+	if slices.ContainsFunc(urls, isSecure) {
+		d += secureTimeout
+	}
+	return context.WithTimeout(ctx, d)
 }

@@ -49,6 +49,8 @@ type Config struct {
 	Downgrading func() bool
 	// Dial connects to "host:port" or "unix:path". If nil, DialNetwork is used. It may return a *Redirected.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// AwaitName, if not nil, blocks until Dial no longer has to wait for the look-up of the host in "host:port".
+	AwaitName func(ctx context.Context, address string)
 	// Secure performs the TLS handshake on a connection to a peer URL with the scheme https or unixs. protocol is "h2" or "http/1.1". If
 	// nil, such URLs are refused.
 	Secure func(ctx context.Context, conn net.Conn, peer *url.URL, protocol string) (net.Conn, error)
@@ -322,7 +324,8 @@ func (t *Transport) Answers(ctx context.Context, id uint64) bool {
 
 // Silence returns how long a member has been unreachable, or 0 if it is reachable. heard reports whether it was reachable at any time since
 // this process started to connect to it. known is false if the member is not a peer. A contact that ended within a few seconds does not
-// count, because a member that fails at every start is as useless as one that is off.
+// count, because a member that fails at every start is as useless as one that is off. A member is reachable while it
+// receives an image, although it may not have started.
 func (t *Transport) Silence(id uint64) (silent time.Duration, heard, known bool) {
 	p := t.peer(id)
 	if p == nil {

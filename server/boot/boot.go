@@ -14,6 +14,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/hostnames"
 	"github.com/upkeep-kv/upkeep/internal/simdisk"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -30,7 +31,7 @@ type Options struct {
 	// Version is the version of the program. ClusterVersion is the newest version of a data directory that it supports.
 	Version, ClusterVersion string
 
-	// Resolver looks up SRV records and addresses for --discovery-srv. If nil, the resolver of the machine is used.
+	// Resolver looks up SRV records and the addresses of members. If nil, the resolver of the machine is used.
 	Resolver *net.Resolver
 	// Dial connects to the address of a peer, "host:port" or "unix:path". If nil, the network is used directly.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
@@ -55,6 +56,9 @@ type Options struct {
 type Boot struct {
 	Options // discovery replaces Config with a copy that contains the founders
 	dir     Dir
+	names   *hostnames.Cache
+	// AwaitName is for transport.Config. It is nil if the caller has set Options.Dial, which then resolves names itself.
+	AwaitName func(ctx context.Context, address string)
 
 	id, clusterID uint64
 	lock          io.Closer // lock of the log; nil until Lock or Open has locked it
@@ -70,10 +74,13 @@ type Boot struct {
 
 // New returns a Boot without open files.
 func New(o Options) *Boot {
+	b := &Boot{Options: o, dir: NewDir(o.Config), names: hostnames.NewCache(o.Resolver)}
 	if o.Dial == nil {
-		o.Dial = dialPeers(o.Config)
+		dial := dialPeers(o.Config)
+		b.Dial = func(ctx context.Context, address string) (net.Conn, error) { return b.names.Dial(ctx, address, dial) }
+		b.AwaitName = b.names.Await
 	}
-	return &Boot{Options: o, dir: NewDir(o.Config)}
+	return b
 }
 
 // Opened contains the IDs, the open log and the open database of a member. The database includes all entries before the start of the log,
@@ -132,6 +139,7 @@ func (b *Boot) Open(ctx context.Context) (*Opened, error) {
 
 // Close makes the database durable and releases the directory.
 func (b *Boot) Close() error {
+	b.names.Close()
 	var err error
 	if b.lock != nil {
 		err = b.lock.Close()

@@ -37,7 +37,13 @@ func (n *newcomer) untilCalled(list []string) time.Duration {
 	if config.AreLocal(list) {
 		return n.Config.ElectionTimeout * 6 / 10
 	}
-	return n.Config.ElectionTimeout + callTimeout
+	return n.untilCalledFromAfar()
+}
+
+// untilCalledFromAfar is untilCalled for members on other machines. If this one has a new address, they must complete a
+// look-up that still finds the old one, and then another one.
+func (b *Boot) untilCalledFromAfar() time.Duration {
+	return b.Config.ElectionTimeout + callTimeout + 2*b.names.Delay()
 }
 
 func (c *callers) note(peerURLs []string) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/discovery"
 )
@@ -67,7 +68,7 @@ func (b *Boot) discoveryService() *discovery.Service {
 // returns nil if there is no such URL, or if the feature gate SetMemberLocalAddr is off. The system then chooses the local address.
 func dialPeers(c *config.Config) func(ctx context.Context, address string) (net.Conn, error) {
 	if !c.Gates.SetMemberLocalAddr {
-		return nil
+		return transport.DialNetwork
 	}
 	for _, u := range c.AdvertisePeerURLs {
 		if ip := net.ParseIP(u.Hostname()); ip != nil && !ip.IsUnspecified() {
@@ -80,5 +81,5 @@ func dialPeers(c *config.Config) func(ctx context.Context, address string) (net.
 			}
 		}
 	}
-	return nil
+	return transport.DialNetwork
 }

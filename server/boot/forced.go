@@ -93,7 +93,7 @@ func (o *Opened) ForceNewCluster(known []member.Member, logger *zap.Logger) erro
 func (o *Opened) moveTo(own member.Member) (member.Change, bool) {
 	urls := o.Config.PeerURLs()
 	isDefault := identity.Match(urls, []string{config.DefaultListenPeerURL})
-	if identity.Match(urls, own.PeerURLs) || isDefault && len(own.PeerURLs) > 0 {
+	if identity.Match(urls, own.PeerURLs) || isDefault && len(own.PeerURLs) > 0 || o.Config.IsAlias(own.PeerURLs) {
 		return member.Change{}, false
 	}
 	return member.Change{Type: raftpb.ConfChangeUpdateNode, Member: member.Member{ID: own.ID, PeerURLs: urls}}, true

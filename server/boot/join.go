@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/hostnames"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
@@ -62,7 +63,7 @@ func (b *Boot) joinCluster(ctx context.Context) ([]member.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.clusterID, b.id = resp.ClusterId, b.ownID(resp)
+	b.clusterID, b.id = resp.ClusterId, b.ownID(ctx, resp)
 	if b.id == 0 {
 		return nil, fmt.Errorf("--initial-advertise-peer-urls %v: no member of cluster %s has these; add it first with "+
 			"`etcdctl member add`", b.Config.PeerURLs(), identity.Hex(resp.ClusterId))
@@ -106,6 +107,7 @@ func (b *Boot) newProbe() (*transport.Transport, error) {
 	return transport.New(transport.Config{
 		ClusterID: b.clusterID, Lineage: b.storedLineage(),
 		Dial: b.Dial, Secure: b.Secure, FS: b.Disk.Files(), SnapDir: b.dir.Snap, Version: b.Version, Logger: b.Logger,
+		AwaitName: b.AwaitName,
 	})
 }
 
@@ -127,13 +129,13 @@ func (b *Boot) askMembers(ctx context.Context, probe *transport.Transport) (*pee
 		if m.Name == b.Config.Name {
 			continue
 		}
-		once, cancel := context.WithTimeout(ctx, b.Config.RequestTimeout())
+		once, cancel := probe.WithTimeout(ctx, b.Config.RequestTimeout(), m.PeerURLs...)
 		resp, err := askMembersAt(once, probe, m.PeerURLs)
 		cancel()
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("%s: %w", m.Name, err))
-		case b.ownID(resp) != 0:
+		case b.ownID(ctx, resp) != 0:
 			return resp, nil
 		default:
 			stranger = resp
@@ -149,9 +151,14 @@ func (b *Boot) askMembers(ctx context.Context, probe *transport.Transport) (*pee
 }
 
 // ownID returns the ID that the cluster has assigned to this member, or 0 if no member of the cluster has the peer URLs of this member.
-func (b *Boot) ownID(resp *peerpb.MembersResponse) uint64 {
+func (b *Boot) ownID(ctx context.Context, resp *peerpb.MembersResponse) uint64 {
 	for _, m := range resp.Members {
 		if identity.Match(m.PeerURLs, b.Config.PeerURLs()) {
+			return m.ID
+		}
+	}
+	for _, m := range resp.Members {
+		if hostnames.SameURLs(ctx, b.Resolver, m.PeerURLs, b.Config.PeerURLs()) {
 			return m.ID
 		}
 	}

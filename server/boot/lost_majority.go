@@ -125,7 +125,7 @@ func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Dura
 	c, pending := r.count(replies, r.members), r.count(replies, r.pending)
 	f := lineage.Facts{
 		Flag: flag, Place: r.place(replies), Waited: waited, LostLog: r.lostLog,
-		Unheard:   !r.isListed() && waited < r.Config.ElectionTimeout+callTimeout,
+		Unheard:   !r.isListed() && waited < r.untilCalledFromAfar(),
 		HalfEmpty: c.isLost() && pending.isLost(),
 		Needed:    c.needsThis() && pending.needsThis(),
 	}
@@ -163,7 +163,7 @@ func (r *resting) place(replies []reply) lineage.Place {
 		return lineage.AtHome
 	case slices.ContainsFunc(replies, r.isDuplicate):
 		return lineage.Copy
-	case !r.isListed() || identity.Match(r.listedURLs(), r.Config.PeerURLs()):
+	case !r.isListed() || identity.Match(r.listedURLs(), r.Config.PeerURLs()) || r.Config.IsAlias(r.listedURLs()):
 		return lineage.AtHome
 	case r.record.ForcedIn != "" && r.record.ForcedIn != r.dir.Absolute():
 		return lineage.Copy

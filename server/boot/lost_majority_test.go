@@ -64,7 +64,8 @@ func TestRunningEtcdIsFound(t *testing.T) {
 // With a long election timeout, the present members call a new one later than the flag alone would wait.
 func TestNewMemberWaitsForCalls(t *testing.T) {
 	cfg := &config.Config{ElectionTimeout: time.Minute}
-	r := &resting{Boot: &Boot{Options: Options{Config: cfg}, id: 4}, members: []member.Member{{ID: 1}}}
+	r := &resting{Boot: New(Options{Config: cfg}), members: []member.Member{{ID: 1}}}
+	r.id = 4
 	for waited, want := range map[time.Duration]lineage.Verdict{time.Minute: lineage.Wait, time.Hour: lineage.Force} {
 		if got, reason := r.factsFrom(nil, lineage.NewFlag, waited).Decide(); got != want {
 			t.Errorf("after %v: verdict %d because %s, want %d", waited, got, reason, want)

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/hostnames"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -80,12 +81,7 @@ func addressOf(u *url.URL) string {
 	return address
 }
 
-type dialFunc = func(ctx context.Context, address string) (net.Conn, error)
-
-func redirect(dial dialFunc, moved map[string][]*url.URL) dialFunc {
-	if dial == nil {
-		dial = transport.DialNetwork
-	}
+func redirect(dial hostnames.DialFunc, moved map[string][]*url.URL) hostnames.DialFunc {
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		others := moved[address]
 		if len(others) == 0 {

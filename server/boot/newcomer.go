@@ -71,6 +71,7 @@ const (
 // of an earlier one. With --found-from, Join returns a RestoreError on one of the machines instead of founding a cluster.
 func Join(ctx context.Context, o Options, listen Listen, mayFound func(context.Context) error) error {
 	b := New(o)
+	defer b.names.Close()
 	if err := b.CheckDirectory(); err != nil {
 		return err
 	}
@@ -248,7 +249,7 @@ func (n *newcomer) ask(ctx context.Context, to address) founding.Answer {
 	if to.err != nil {
 		return result
 	}
-	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
+	ctx, cancel := n.asker.Transport.WithTimeout(ctx, peers.ReachTimeout, to.url)
 	defer cancel()
 	a, err := n.asker.Ask(ctx, to.url, &peerpb.JoiningQuestion{From: n.describe()})
 	if err != nil && slices.Contains(n.Config.PeerURLs(), to.url) { // this machine, which cannot reach itself at its public address
@@ -299,7 +300,7 @@ func (n *newcomer) foundTogether(ctx context.Context, addresses []address, set f
 		if to.unlisted {
 			continue
 		}
-		once, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
+		once, cancel := n.asker.Transport.WithTimeout(ctx, peers.ReachTimeout, to.url)
 		a, err := n.asker.Ask(once, to.url, &peerpb.JoiningQuestion{From: n.describe(), Confirm: joining.FromSet(set)})
 		cancel()
 		switch {

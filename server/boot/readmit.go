@@ -50,7 +50,7 @@ func (r *rebuild) readmitAt(ctx context.Context, probe *transport.Transport, url
 		return err
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, r.Config.RequestTimeout())
+	ctx, cancel := probe.WithTimeout(ctx, r.Config.RequestTimeout(), urls...)
 	defer cancel()
 	peer := peerpb.NewPeerClient(conn)
 	before, err := peer.Members(ctx, &peerpb.MembersRequest{})
@@ -66,7 +66,7 @@ func (r *rebuild) readmitAt(ctx context.Context, probe *transport.Transport, url
 	if err != nil {
 		return err
 	}
-	if r.id = r.ownID(after); r.id == 0 {
+	if r.id = r.ownID(ctx, after); r.id == 0 {
 		return fmt.Errorf("no member has the peer URLs %v", r.Config.PeerURLs())
 	}
 	r.Logger.Warn("this member was removed and added anew", zap.String("removed-member-id", identity.Hex(r.note.Readmit)), r.logField())

@@ -63,6 +63,7 @@ type Listen = func() ([]net.Listener, error)
 // reason. If there are other members, Rebuild calls the function listen, which must load the certificates and open the ports for peers.
 func Rebuild(ctx context.Context, o Options, note Note, listen Listen) error {
 	b := New(o)
+	defer b.Close()
 	b.Logger.Warn("taking the database of another member", zap.String("reason", note.Reason))
 	images := peers.NewImages(b.dir.Snap, b.Disk.Files(), b.Config.RequestTimeout(), nil, b.Logger)
 	err := (&rebuild{Boot: b, note: note, images: images}).run(ctx, listen)
@@ -105,7 +106,7 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 	r.transport, err = transport.New(transport.Config{
 		ID: r.id, ClusterID: r.clusterID, Lineage: r.storedLineage(), Version: r.Version,
 		Dial: r.Dial, Secure: r.Secure, FS: r.Disk.Files(), SnapDir: r.dir.Snap, FreeBytes: r.Disk.Free,
-		Logger: r.Logger,
+		AwaitName: r.AwaitName, Logger: r.Logger,
 	})
 	if err != nil {
 		return err
@@ -185,7 +186,7 @@ func (r *rebuild) contactsOf() ([][]string, error) {
 func (r *rebuild) learnMembers(ctx context.Context, contacts [][]string) error {
 	var errs []error
 	for _, urls := range contacts {
-		once, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
+		once, cancel := r.transport.WithTimeout(ctx, peers.ReachTimeout, urls...)
 		resp, err := askMembersAt(once, r.transport, urls)
 		cancel()
 		switch {
@@ -216,6 +217,7 @@ func (r *rebuild) fetch(ctx, patience context.Context, contacts [][]string) (pee
 	if err := r.learnMembers(patience, contacts); err != nil {
 		return peers.Image{}, err
 	}
+	r.transport.AwaitNames(ctx)
 	sources, err := r.sources(ctx)
 	if err != nil {
 		return peers.Image{}, err

@@ -1,7 +1,6 @@
 package boot
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -10,8 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
-
-	"github.com/upkeep-kv/upkeep/server/peers"
+	"time"
 )
 
 // address is a peer URL at which a machine in the list may answer.
@@ -66,12 +64,13 @@ func isOwnName(machine, own string) bool {
 	return net.ParseIP(host) != nil || host == "localhost" || first == own
 }
 
+// LookupDelay returns how long it currently takes to look up the host names of members.
+func (b *Boot) LookupDelay() time.Duration { return b.names.Delay() }
+
 // lookup returns the addresses at which other machines reach a host: those of IPv4, or if there are none, those of IPv6. The result is
 // empty if the host has only loopback addresses. On many systems, /etc/hosts contains one for the name of the machine itself.
 func (b *Boot) lookup(ctx context.Context, host string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
-	defer cancel()
-	found, err := cmp.Or(b.Resolver, net.DefaultResolver).LookupNetIP(ctx, "ip", host)
+	found, err := b.names.Lookup(ctx, host)
 	if err != nil {
 		return nil, err
 	}

@@ -221,7 +221,7 @@ func (r *resting) askAround(ctx context.Context, more ...string) []reply {
 // ask returns nil if there is no answer. A member that takes no questions, such as one of etcd, reveals only its
 // cluster and its member list. If this list lacks the URL, it is assumed to be the expected member.
 func (r *resting) ask(ctx context.Context, url string, expected uint64) *peerpb.JoiningAnswer {
-	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
+	ctx, cancel := r.asker.Transport.WithTimeout(ctx, peers.ReachTimeout, url)
 	defer cancel()
 	a, err := r.asker.Ask(ctx, url, &peerpb.JoiningQuestion{From: r.describe(), Verify: true})
 	if !errors.Is(err, joining.ErrForeign) && !errors.Is(err, joining.ErrOtherSecret) {

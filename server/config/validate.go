@@ -1,12 +1,16 @@
 package config
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
 	"slices"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/hostnames"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
 
 const maxElectionTimeout = 50 * time.Second
@@ -126,7 +130,8 @@ func (c *Config) CheckBootstrap() error {
 	}
 	advertised := URLStrings(c.AdvertisePeerURLs)
 	slices.Sort(advertised)
-	if advertised = slices.Compact(advertised); sameAddresses(advertised, c.InitialCluster[at].PeerURLs) {
+	advertised = slices.Compact(advertised)
+	if hostnames.SameURLs(context.Background(), net.DefaultResolver, advertised, c.InitialCluster[at].PeerURLs) {
 		return nil
 	}
 	err := fmt.Errorf("--initial-cluster has %s but --initial-advertise-peer-urls has %v",
@@ -138,26 +143,9 @@ func (c *Config) CheckBootstrap() error {
 	return err
 }
 
-// sameAddresses reports whether two sorted lists of URLs are the same, directly or after resolving host names. For example, one may contain
-// localhost and the other 127.0.0.1.
-func sameAddresses(a, b []string) bool {
-	return slices.Equal(a, b) || slices.Equal(resolved(a), resolved(b))
-}
-
-// resolved replaces each host name by its first address, and sorts the result.
-func resolved(urls []string) []string {
-	out := slices.Clone(urls)
-	for i, text := range urls {
-		u, err := url.Parse(text)
-		if err != nil || u.Hostname() == "" {
-			continue
-		}
-		if found, err := net.LookupHost(u.Hostname()); err == nil && len(found) > 0 {
-			slices.Sort(found)
-			u.Host = net.JoinHostPort(found[0], u.Port())
-			out[i] = u.String()
-		}
-	}
-	slices.Sort(out)
-	return slices.Compact(out)
+// IsAlias reports whether --initial-cluster gives this member the peer URLs, and they lead to the same addresses as
+// --initial-advertise-peer-urls. It may look up host names.
+func (c *Config) IsAlias(peerURLs []string) bool {
+	isOwn := func(m Member) bool { return m.Name == c.Name && identity.Match(m.PeerURLs, peerURLs) }
+	return slices.ContainsFunc(c.InitialCluster, isOwn) && c.CheckBootstrap() == nil
 }

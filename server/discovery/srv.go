@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/internal/hostnames"
 )
 
 // Founder is one of the founding members of a cluster.
@@ -51,10 +52,9 @@ func BySRV(ctx context.Context, resolver *net.Resolver, domain, suffix string, s
 
 // name assigns names to the members: self keeps its own, and the others are numbered.
 func name(ctx context.Context, resolver *net.Resolver, found []string, self Founder) ([]Founder, error) {
-	addresses := addressesOf(ctx, resolver, self.PeerURLs)
 	founders := []Founder{{Name: self.Name}}
 	for _, u := range found {
-		if slices.Contains(self.PeerURLs, u) || sharesAddress(addresses, addressesOf(ctx, resolver, []string{u})) {
+		if slices.ContainsFunc(self.PeerURLs, func(own string) bool { return hostnames.SameURL(ctx, resolver, own, u) }) {
 			founders[0].PeerURLs = append(founders[0].PeerURLs, u)
 			continue
 		}
@@ -69,28 +69,4 @@ func name(ctx context.Context, resolver *net.Resolver, found []string, self Foun
 			strings.Join(found, ", "), strings.Join(self.PeerURLs, ", "))
 	}
 	return founders, nil
-}
-
-// addressesOf returns scheme://ip:port for each address of the hosts in urls. It omits hosts that cannot be resolved, because they cannot
-// be this member.
-func addressesOf(ctx context.Context, resolver *net.Resolver, urls []string) []string {
-	var out []string
-	for _, text := range urls {
-		u, err := url.Parse(text)
-		if err != nil {
-			continue
-		}
-		ips, err := resolver.LookupHost(ctx, u.Hostname())
-		if err != nil {
-			continue
-		}
-		for _, ip := range ips {
-			out = append(out, u.Scheme+"://"+net.JoinHostPort(ip, u.Port()))
-		}
-	}
-	return out
-}
-
-func sharesAddress(a, b []string) bool {
-	return slices.ContainsFunc(a, func(address string) bool { return slices.Contains(b, address) })
 }

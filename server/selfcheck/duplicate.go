@@ -69,7 +69,7 @@ func (c *Checker) callItself(ctx context.Context, urls []string) error {
 		return err
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
+	ctx, cancel := c.Transport.WithTimeout(ctx, peers.ReachTimeout, urls...)
 	defer cancel()
 	_, err = peerpb.NewPeerClient(conn).SnapshotOffset(ctx, &peerpb.SnapshotHeader{Hello: c.Transport.Hello(c.ID)})
 	return err

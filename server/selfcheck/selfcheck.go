@@ -37,6 +37,8 @@ type Config struct {
 	Logger           *zap.Logger
 	ElectionTimeout  time.Duration
 
+	// LookupDelay returns how long it takes to look up the host names of the peers. It may be nil.
+	LookupDelay func() time.Duration
 	// KnownSuccessors is from the data directory.
 	KnownSuccessors lineage.Successors
 	// ChangeRecord changes the stored record of the lineage.

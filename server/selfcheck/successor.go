@@ -81,7 +81,12 @@ func (c *Checker) Held() error {
 // AwaitClearance blocks until this member may serve clients. It returns false if ctx ends first.
 func (c *Checker) AwaitClearance(ctx context.Context) bool {
 	if c.Restarted {
-		attempts, cancel := context.WithDeadline(ctx, c.started.Add(attemptPatience))
+		c.Transport.AwaitNames(ctx)
+		end := c.started.Add(attemptPatience)
+		if c.LookupDelay != nil {
+			end = end.Add(c.LookupDelay())
+		}
+		attempts, cancel := context.WithDeadline(ctx, end)
 		defer cancel()
 		c.Transport.AwaitAttempts(attempts)
 	}

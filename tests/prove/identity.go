@@ -40,7 +40,7 @@ func identityMutations() []mutation {
 	}, {
 		what:    "identity: a new member that knows only former members is forced beside its cluster",
 		file:    "server/boot/lost_majority.go",
-		old:     "r.Config.ElectionTimeout+callTimeout",
+		old:     "r.untilCalledFromAfar()",
 		mutated: "0",
 		tests:   []suite{{"server/boot", "TestNewMemberWaitsForCalls"}},
 	}, {

@@ -220,7 +220,7 @@ func (m *Member) admit(ctx context.Context, from *peerpb.JoiningMachine, a *peer
 		return fmt.Errorf("the cluster has no leader")
 	}
 	for _, u := range from.PeerUrls {
-		once, cancel := context.WithTimeout(ctx, reachTimeout)
+		once, cancel := m.Transport.WithTimeout(ctx, reachTimeout, u)
 		back, err := m.asker.Ask(once, u, &peerpb.JoiningQuestion{From: m.describe()})
 		cancel()
 		if err != nil {
@@ -367,7 +367,7 @@ func (m *Member) ask(ctx context.Context, to string, verify bool) *peerpb.Joinin
 	if !isPeer && slices.Contains(m.Record.Shunned, to) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	ctx, cancel := m.Transport.WithTimeout(ctx, reachTimeout, to)
 	defer cancel()
 	a, err := m.asker.Ask(ctx, to, &peerpb.JoiningQuestion{From: m.describe(), Verify: verify, Expected: expected.Name})
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/net/dns/dnsmessage"
@@ -18,8 +19,9 @@ import (
 
 // names is a small DNS server with the given records.
 type names struct {
-	srv map[string][]dnsmessage.SRVResource
-	a   map[string][4]byte
+	srv   map[string][]dnsmessage.SRVResource
+	a     map[string][4]byte
+	delay time.Duration // of each answer
 }
 
 // serve answers queries on a loopback port until the test ends. It returns a resolver that uses this server.
@@ -37,7 +39,7 @@ func (n names) serve(t *testing.T) *net.Resolver {
 				return
 			}
 			if answer, err := n.answer(buf[:size]); err == nil {
-				_, _ = conn.WriteTo(answer, from)
+				time.AfterFunc(n.delay, func() { _, _ = conn.WriteTo(answer, from) })
 			}
 		}
 	}()
@@ -128,17 +130,7 @@ func TestFoundBySRV(t *testing.T) {
 			"--listen-client-urls", client, "--advertise-client-urls", client,
 		}, nil)
 		check(t, err)
-		s, err := server.Start(deadline(t), cfg, server.Options{Logger: zap.NewNop(), Resolver: resolver, Dial: func(ctx context.Context, address string) (net.Conn, error) {
-			host, port, err := net.SplitHostPort(address)
-			if err != nil {
-				return nil, err
-			}
-			found, err := resolver.LookupHost(ctx, host)
-			if err != nil {
-				return nil, err
-			}
-			return new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(found[0], port))
-		}})
+		s, err := server.Start(deadline(t), cfg, server.Options{Logger: zap.NewNop(), Resolver: resolver})
 		check(t, err)
 		t.Cleanup(func() { check(t, s.Close()) })
 		members = append(members, s)
