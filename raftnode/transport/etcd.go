@@ -83,7 +83,7 @@ func (p *peer) caller() grpc.ClientConnInterface {
 		return strangerConn{}
 	}
 	if p.etcd.Open() {
-		return p.etcdConn()
+		return peerConn{p.etcdConn()}
 	}
 	return peerConn{p.connection()}
 }

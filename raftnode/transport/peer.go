@@ -66,6 +66,8 @@ type peer struct {
 	stranger atomic.Bool
 	// transfers is the number of state transfers to the peer that have not ended.
 	transfers atomic.Int32
+	// images is the number of images that are being sent to the peer.
+	images atomic.Int32
 	// endAttempt closes attempted, when the first attempt to open the control stream has ended.
 	attempted  chan struct{}
 	endAttempt func()
@@ -180,10 +182,17 @@ func (p *peer) activeSince() time.Time {
 func (p *peer) silence() (silent time.Duration, heard bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.mu.since.IsZero() {
+	if !p.mu.since.IsZero() || p.images.Load() > 0 {
 		return 0, true
 	}
 	return time.Since(p.mu.silent), p.mu.heard
+}
+
+// noteLife restarts the silence of a peer that has shown in another way that it works.
+func (p *peer) noteLife() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.silent, p.mu.heard = time.Now(), true
 }
 
 // becomeActive is called when the peer has accepted the control stream.

@@ -88,10 +88,13 @@ func (t *Transport) SendImage(ctx context.Context, to uint64, image string, s ra
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
+	p.images.Add(1)
+	defer p.images.Add(-1)
 	if err := p.trySnapshot(ctx, m, image, s); err != nil {
 		p.log.Warn("failed to send a database image", append(fields, zap.Error(err))...)
 		return err
 	}
+	p.noteLife()
 	p.log.Info("sent a database image", append(fields, zap.Duration("took", time.Since(start)))...)
 	return nil
 }

@@ -64,8 +64,8 @@ func (b *Boot) discoveryService() *discovery.Service {
 	}
 }
 
-// dialPeers returns a function that connects to other members from the IP address in the first advertised peer URL that has one. It
-// returns nil if there is no such URL, or if the feature gate SetMemberLocalAddr is off. The system then chooses the local address.
+// dialPeers returns a function that connects to other members from the IP address in the first advertised peer URL that has one. If
+// there is no such URL, or if the feature gate SetMemberLocalAddr is off, the system chooses the local address.
 func dialPeers(c *config.Config) func(ctx context.Context, address string) (net.Conn, error) {
 	if !c.Gates.SetMemberLocalAddr {
 		return transport.DialNetwork

@@ -3,6 +3,7 @@ package boot
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -18,11 +19,13 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/integrity"
+	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
@@ -48,7 +51,8 @@ type rebuild struct {
 	images *peers.Images
 	peers  []member.Member // the other members, according to one of them
 
-	transport *transport.Transport
+	transport    *transport.Transport
+	transferring time.Duration // the total time of all transfers
 }
 
 // maxRebuildPause is the longest pause between two attempts.
@@ -96,9 +100,9 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 	if err := r.dir.removeLeftovers(); err != nil {
 		return err
 	}
-	patience, cancel := context.WithTimeout(ctx, joinTimeout)
-	defer cancel()
 	if r.note.Readmit != 0 {
+		patience, cancel := context.WithTimeout(ctx, joinTimeout)
+		defer cancel()
 		if err := r.readmit(patience, contacts); err != nil {
 			return err
 		}
@@ -113,27 +117,32 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 	}
 	defer r.transport.Close()
 	r.transport.Attach(nil, absentService{r.images}) // peers can only send an image
-	defer r.servePeers(r.transport.NewServer(), ports)()
+	secret, err := joining.ReadSecret(r.Config.JoinTokenFile)
+	if err != nil {
+		return err
+	}
+	server, self := r.transport.NewServer(), &resting{Boot: r.Boot, run: rand.Text(), lostLog: r.note.Readmit != 0}
+	self.record.Lineage = r.storedLineage()()
+	peerpb.RegisterJoiningServer(server, &joining.Service{Secret: secret, Answer: self.answer, Logger: r.Logger})
+	defer r.servePeers(server, ports)()
+	return r.retry(ctx, contacts)
+}
 
-	var reason error
-	for wait := askInterval; ; wait = min(2*wait, maxRebuildPause) {
-		got, err := r.fetch(ctx, patience, contacts)
+// retry fetches and installs a database. It gives up after joinTimeout, but the time of transfers does not count.
+func (r *rebuild) retry(ctx context.Context, contacts [][]string) error {
+	for began, wait := time.Now(), askInterval; ; wait = min(2*wait, maxRebuildPause) {
+		got, err := r.fetch(ctx, contacts)
 		if err == nil {
 			return r.install(ctx, got)
 		}
-		// After the timeout, err says only that the time ran out. The previous error shows the cause, so keep it.
-		if reason == nil || patience.Err() == nil {
-			reason = err
-		}
 		r.Logger.Warn("cannot take the database of another member yet", zap.Error(err))
-		if routine.Sleep(patience, wait) == nil {
-			continue
+		if time.Since(began)-r.transferring+wait > joinTimeout || routine.Sleep(ctx, wait) != nil {
+			// The others may have replaced this member during the last transfer. With --join, it starts anew.
+			if removed, ok := errors.AsType[*RemovedError](r.learnMembers(ctx, contacts)); ok {
+				return removed
+			}
+			return err
 		}
-		// A long transfer may have failed because the others have replaced this member. With --join, it then starts anew.
-		if removed, ok := errors.AsType[*RemovedError](r.learnMembers(ctx, contacts)); ok {
-			return removed
-		}
-		return reason
 	}
 }
 
@@ -211,10 +220,9 @@ func (r *rebuild) learnMembers(ctx context.Context, contacts [][]string) error {
 	return errors.Join(errs...)
 }
 
-// fetch receives the state of a healthy member. The context patience limits only the time for reaching the other members, and not the
-// transfer.
-func (r *rebuild) fetch(ctx, patience context.Context, contacts [][]string) (peers.Image, error) {
-	if err := r.learnMembers(patience, contacts); err != nil {
+// fetch receives the state of a healthy member.
+func (r *rebuild) fetch(ctx context.Context, contacts [][]string) (peers.Image, error) {
+	if err := r.learnMembers(ctx, contacts); err != nil {
 		return peers.Image{}, err
 	}
 	r.transport.AwaitNames(ctx)
@@ -224,7 +232,9 @@ func (r *rebuild) fetch(ctx, patience context.Context, contacts [][]string) (pee
 	}
 	var errs []error
 	for _, m := range sources {
+		began := time.Now()
 		got, err := r.fetchFrom(ctx, m.ID)
+		r.transferring += time.Since(began)
 		if err == nil {
 			r.Logger.Info("received another member's database", zap.String("from", identity.Hex(m.ID)), zap.Uint64("index", got.Index),
 				zap.Int64("size-bytes", got.SizeBytes))

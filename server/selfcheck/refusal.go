@@ -49,10 +49,15 @@ func saysRemoved(reason error) bool {
 
 func saysOtherLineage(reason error) bool { return errors.Is(reason, transport.ErrOtherLineage) }
 
+func saysOtherCluster(reason error) bool {
+	return strings.Contains(reason.Error(), "cluster ID mismatch")
+}
+
 // Refused is called when a peer rejects this member's stream. If the peer says that this member was removed, an inquiry begins; see
 // WatchRemoval. Otherwise, Refused stops the member if it has never been ready, and the voters that have not rejected it are too few for a
-// quorum. The member then has the data or the addresses of another cluster, and would wait forever.
-// A member with data that meets another lineage does wait, because the operator may choose its side; see WatchStart.
+// quorum. The member then has wrong addresses, and would wait forever. Without --join, it does wait beside another
+// cluster, whose members the operator may be replacing one by one.
+// A member with data that meets another lineage waits, too, because the operator may choose its side; see WatchStart.
 //
 // With --join, machines may exchange their addresses, also with those of another cluster. So it means nothing if another member answers at
 // the address of the peer. No refusal stops a new member that replays the log: it knows former members, whose addresses may be in use again.
@@ -97,6 +102,11 @@ func (c *Checker) Refused(peer uint64, err error) {
 		return
 	}
 	stranger := c.strangerError(peer, err)
+	if !c.Joins && len(c.refusals.peers(saysOtherCluster)) > 0 {
+		c.Logger.Error("this member waits, because another cluster runs at the addresses of its peers. If you are "+
+			"restoring or replacing all members, continue with the next one", zap.NamedError("otherwise", stranger))
+		return
+	}
 	if c.Joins {
 		if !isEmpty {
 			return // the addresses now belong to another cluster, and this member looks for its own one

@@ -143,6 +143,18 @@ func lineageMutations() []mutation {
 		mutated: ``,
 		tests:   identity("TestOldMembersBesideRegrownCluster"),
 	}, {
+		what:    "members: a member that fetches a database counts as lost",
+		file:    "raftnode/transport/peer.go",
+		old:     ` || p.images.Load() > 0`,
+		mutated: ``,
+		tests:   identity("TestFetchingMemberIsNotReplaced"),
+	}, {
+		what:    "members: a long transfer that fails is not repeated",
+		file:    "server/boot/rebuild.go",
+		old:     `-r.transferring`,
+		mutated: ``,
+		tests:   identity("TestFailedFetchIsRepeated"),
+	}, {
 		what:    "members: a member that is held votes",
 		file:    "server/selfcheck/successor.go",
 		old:     `c.Transport.Mute(reason != nil)`,

@@ -65,9 +65,13 @@ func TestForeignDirectory(t *testing.T) {
 	t.Run("of another cluster", func(t *testing.T) {
 		other := proc.Prepare(t, upkeep(t), m.Name, filepath.Join(t.TempDir(), "data"), m.PeerURL,
 			"--initial-cluster", c.InitialCluster(), "--initial-cluster-token", "another")
-		fails(t, other, `refuses this .*member: .*cluster ID mismatch`, `--initial-cluster-token|--data-dir`)
+		for range 2 { // it waits, because the other members may get the new token, too
+			output := launch(other)
+			wait.Until(t, "the advice", func() bool { return strings.Contains(output(), "continue with the next one") })
+			other.Stop()
+		}
 		mustMatch(t, other.Output(), `refuses this new member.*--initial-cluster-token`)
-		// The member was started twice. The second start must refuse the data directory of the first one.
+		// The member was started twice. The second start must name the data directory of the first one.
 		mustMatch(t, other.Output(), `--data-dir .* belongs to member [0-9a-f]+ of cluster [0-9a-f]+`)
 	})
 	t.Run("database of another cluster", func(t *testing.T) {

@@ -115,3 +115,28 @@ func TestRestoredMemberStartsAfterUpgrade(t *testing.T) {
 		}
 	})
 }
+
+// The first restored member meets only members of the old cluster. Its URL is spelled in two ways.
+func TestRestoredOneByOneWithNewToken(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		file := save(t, c, "saved")
+		for _, m := range c.Members() {
+			m.Kill()
+			m.Wipe()
+			_, err := snapshot.Restore(t.Context(), snapshot.RestoreOptions{
+				SnapshotPath: file, Name: m.Name, DataDir: m.DataDir(), InitialClusterToken: "new",
+				InitialCluster:           config.FormatInitialCluster(cluster.Founders(3)),
+				InitialAdvertisePeerURLs: []string{"http://[::ffff:" + m.Host + "]:2380"},
+			})
+			succeed(t, err)
+			m.Run()
+			time.Sleep(10 * time.Second)
+		}
+		for _, m := range c.Members() {
+			if m.AwaitReady(); !has(t, m, "saved") {
+				t.Errorf("%s does not have the restored keys", m.Name)
+			}
+		}
+	})
+}
