@@ -152,7 +152,7 @@ test-long: build peer ## run the random tests for SECONDS=600 in total
 SUITES := $(BIN)/suites
 COMPILE_SUITES = $(GO) test -c -vet=off -ldflags='-s -w' -o $(CURDIR)/$(SUITES)/
 test-suites: build $(addprefix $(PEER)/,etcdctl etcdutl) ## run the tests of etcd and Kubernetes against Upkeep
-	cd tests/e2e/interop/suites/etcd && $(COMPILE_SUITES) -tags e2e go.etcd.io/etcd/tests/v3/common
+	cd tests/e2e/interop/suites/etcd && $(COMPILE_SUITES) -tags e2e $(addprefix go.etcd.io/etcd/tests/v3/,common e2e)
 	cd tests/e2e/interop/suites/kubernetes && $(COMPILE_SUITES) -gcflags='k8s.io/api/...=$(PLAIN)' -gcflags='k8s.io/client-go/...=$(PLAIN)' \
 		$(addprefix k8s.io/apiserver/pkg/storage/,cacher etcd3 storagebackend/factory)
 	$(GO) test -tags suites -count=1 -parallel 4 -timeout 2h ./tests/e2e/interop/suites $(TESTFLAGS)

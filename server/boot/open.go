@@ -56,7 +56,12 @@ func (b *Boot) openBackend(ctx context.Context) error {
 // --bootstrap-defrag-threshold-megabytes.
 func (b *Boot) defragAtBoot(ctx context.Context) error {
 	sizes, threshold := b.backend.Sizes(), int64(b.Config.BootstrapDefragThresholdMBytes)<<20
-	if threshold == 0 || sizes.File-sizes.InUse < threshold {
+	if threshold == 0 {
+		return nil
+	}
+	if free := sizes.File - sizes.InUse; free < threshold {
+		b.Logger.Info("Skipping defragmentation", // etcd's text
+			zap.Int64("free-bytes", free), zap.Int64("threshold-bytes", threshold))
 		return nil
 	}
 	result, err := b.backend.Defrag(ctx, backend.DefragOptions{})

@@ -106,6 +106,7 @@ func (c *Checker) compareNow(ctx context.Context) error {
 // compareCompactions compares the hashes of the latest compaction whose hash all members still have. It skips compactions that were already
 // compared.
 func (c *Checker) compareCompactions(ctx context.Context) error {
+	defer c.config.Logger.Info("finished compaction hash check") // etcd's text
 	for _, own := range slices.Backward(c.cluster.CompactionHashes()) {
 		if own.Revision <= c.checkedUpTo {
 			return nil

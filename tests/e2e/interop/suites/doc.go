@@ -1,4 +1,5 @@
-// Package suites runs the tests of other projects against Upkeep: the package common of etcd's tests, and the storage tests of Kubernetes.
+// Package suites runs the tests of other projects against Upkeep: the package common of etcd's tests, the tests of
+// maintenance and recovery in its package e2e, and the storage tests of Kubernetes.
 //
 //	make test-suites
 //	make test-suites TESTFLAGS='-v -run TestSuites/common/TestAuthAlarm'
@@ -13,12 +14,6 @@
 //
 //	make peer test-suites TESTFLAGS='-run TestSuites/common/TestAuthAlarm -server ../../../../bin/peer/etcd'
 //
-// # The package e2e of etcd
-//
-// To run it by hand, make a writable copy of the module, remove the replace lines from its go.mod, and put etcdctl, etcdutl, and upkeep under the
-// name etcd into a directory. Then run `go test -mod=mod -p 1 ./e2e -bin-dir=DIR`. Some of these tests expect etcd's log lines, its metrics, or
-// another of the differences in docs/compatibility.md. In version 3.7.3, these fail: TestConnectionMultiplexing/ServerTLSAndNonTLS,
-// TestV3MetricsSecure, TestV3MetricsInsecure, TestNoMetricsMissing, TestCurlV3MaintenanceDefragment, TestServerJsonLogging and
-// TestBreakConsistentIndexNewerThanSnapshot. The list may be incomplete for the tests of versions, corruption, configuration, discovery, proxies
-// and membership.
+// Tests in e2e skip themselves if they need etcd's failpoints or its last release. To run other tests of that package,
+// extend maintenanceAndRecovery. Many of them expect etcd's log lines or metrics.
 package suites

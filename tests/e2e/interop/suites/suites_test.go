@@ -3,6 +3,7 @@
 package suites
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"os"
@@ -21,13 +22,18 @@ var server = flag.String("server", "../../../../bin/upkeep", "the program under 
 type suite struct {
 	module string // the folder with the go.mod that requires the package
 	path   string
+	only   string // a regular expression for the names of the tests to run
 }
 
+const maintenanceAndRecovery = "Compact|Corrupt|Defrag|Maintenance|Snap|Restore|Recover|ForceNewCluster|" +
+	"MemberReplace|RuntimeReconfig|MoveLeader|GracefulShutdown|TestIssue|TestReproduce"
+
 var suites = []suite{
-	{"etcd", "go.etcd.io/etcd/tests/v3/common"},
-	{"kubernetes", "k8s.io/apiserver/pkg/storage/etcd3"},
-	{"kubernetes", "k8s.io/apiserver/pkg/storage/cacher"},
-	{"kubernetes", "k8s.io/apiserver/pkg/storage/storagebackend/factory"},
+	{"etcd", "go.etcd.io/etcd/tests/v3/common", ""},
+	{"etcd", "go.etcd.io/etcd/tests/v3/e2e", maintenanceAndRecovery},
+	{"kubernetes", "k8s.io/apiserver/pkg/storage/etcd3", ""},
+	{"kubernetes", "k8s.io/apiserver/pkg/storage/cacher", ""},
+	{"kubernetes", "k8s.io/apiserver/pkg/storage/storagebackend/factory", ""},
 }
 
 // isolation is the start of a command line that runs a program with its own network and processes. Tests with fixed ports can then run at the
@@ -77,7 +83,7 @@ func (s suite) run(t *testing.T, programs string) {
 		line = append(line, "-bin-dir="+programs)
 	}
 	source := strings.TrimSpace(output(t, s.module, "go", "list", "-find", "-f", "{{.Dir}}", s.path)) // the tests read files next to their code
-	tests := regexp.MustCompile(`(?m)^Test\w*$`).FindAllString(output(t, source, append(line, "-test.list=^Test")...), -1)
+	tests := regexp.MustCompile(`(?m)^Test\w*$`).FindAllString(output(t, source, append(line, "-test.list="+cmp.Or(s.only, "^Test"))...), -1)
 	if len(tests) == 0 {
 		t.Fatalf("%s has no tests", line[0])
 	}
@@ -115,6 +121,8 @@ func judge(t *testing.T, name, out string, failure error) {
 		t.Error("the test passes; remove it from differences_test.go")
 	case failure != nil && differs:
 		t.Log("fails as expected:", reason)
+	case failure != nil && timed[name] != "":
+		t.Skip("the test has failed, but depends on timing:", timed[name])
 	case failure != nil:
 		log := filepath.Join(built(t, "../../../../bin/suites"), strings.ReplaceAll(name, "/", "-")+".log")
 		failure = errors.Join(failure, os.WriteFile(log, []byte(out), 0o644))

@@ -5,5 +5,6 @@ package imports
 
 import (
 	_ "go.etcd.io/etcd/tests/v3/common"
+	_ "go.etcd.io/etcd/tests/v3/e2e"
 	_ "go.etcd.io/etcd/tests/v3/framework"
 )
