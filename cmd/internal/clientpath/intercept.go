@@ -35,7 +35,7 @@ type Disturber interface {
 	// Around executes a request, with the maintenance that its fault stands for, if any.
 	Around(ctx context.Context, fault string, a faults.Access, execute func() (any, error)) (any, error)
 	// Answered is called with the outcome of each request, and may change the response. For a request that never
-	// suffers a fault, the outcome has only the member.
+	// suffers a fault, the outcome has only the member. It is also called for each changed key, without a response.
 	Answered(outcome diagnosis.Fact, response any)
 }
 

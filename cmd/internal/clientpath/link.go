@@ -3,6 +3,7 @@ package clientpath
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,8 @@ type link struct {
 	path   *Path
 	at     *endpoint
 	tcp    net.Conn
+	// data is tcp, or the TLS connection inside it.
+	data net.Conn
 	// notices is set for gRPC clients, which notice at once that a connection has ended. HTTP/1 clients notice it only
 	// with their next request.
 	notices bool
@@ -54,8 +57,12 @@ type link struct {
 }
 
 func newLink(at *endpoint, tcp net.Conn) *link {
+	data := tcp
+	if config := at.to.path.PortTLS; config != nil {
+		data = tls.Server(tcp, config)
+	}
 	return &link{
-		bubble: at.to.path.Bubble, path: at.to.path, at: at, tcp: tcp,
+		bubble: at.to.path.Bubble, path: at.to.path, at: at, tcp: tcp, data: data,
 		room: make(chan struct{}, chunks), toClient: make(chan []byte, chunks), pings: make(chan struct{}, 1),
 	}
 }
@@ -67,7 +74,7 @@ func (l *link) carry() {
 	buffer := make([]byte, chunkBytes)
 	// Dial only after the client has sent something. The member closes silent connections after a timeout, which may
 	// pass very fast in virtual time.
-	n, err := tcp.Read(buffer)
+	n, err := l.data.Read(buffer)
 	if err != nil {
 		return
 	}
@@ -91,7 +98,7 @@ func (l *link) carry() {
 		if l.plainHTTP2.Load() {
 			sent.read(data, l.noticeFrame)
 		}
-		n, err = tcp.Read(buffer)
+		n, err = l.data.Read(buffer)
 	}
 	b.Do(func() {
 		// A paused member does not notice the end of the connection.
@@ -155,7 +162,7 @@ func (l *link) write() {
 		select {
 		case data = <-l.toClient:
 		case <-pings:
-			_, _ = l.tcp.Write(pingFrame) // an error means that the client has disconnected, which carry notices
+			_, _ = l.data.Write(pingFrame) // an error means that the client has disconnected, which carry notices
 			continue
 		case <-l.bubble.Ended():
 		}
@@ -165,7 +172,7 @@ func (l *link) write() {
 		if l.plainHTTP2.Load() {
 			received.read(data, nil)
 		}
-		if _, err := l.tcp.Write(data); err != nil {
+		if _, err := l.data.Write(data); err != nil {
 			l.tcp.Close() // the client has disconnected; the remaining data is discarded
 		}
 		// Give credit for several chunks at once, so that the driver has fewer functions to execute.
@@ -183,6 +190,9 @@ func (l *link) write() {
 // hangUp tells the client that the member has closed the connection. A gRPC client then has hangUpTime to close its
 // side.
 func (l *link) hangUp() {
+	if secure, ok := l.data.(*tls.Conn); ok {
+		_ = secure.CloseWrite() // fails only if the connection has ended
+	}
 	tcp, ok := l.tcp.(*net.TCPConn)
 	if !ok || !l.notices || tcp.CloseWrite() != nil || tcp.SetReadDeadline(time.Now().Add(l.path.HangUpTime)) != nil {
 		l.tcp.Close()

@@ -3,6 +3,7 @@ package clientpath
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"maps"
 	"net"
@@ -30,6 +31,7 @@ type Config struct {
 	ShowSizes func(ctx context.Context, member string)
 
 	Listen                 func(number int) (net.Listener, error)
+	PortTLS                *tls.Config
 	StrictLeases, LikeEtcd bool
 	// HangUpTime and ClientTime replace the limits of the waits for clients, unless they are 0.
 	HangUpTime, ClientTime time.Duration

@@ -69,4 +69,5 @@ func (o Observer) recordChanges(change diagnosis.Fact, request, response any) {
 		return
 	}
 	o.path.Test.Traffic.Add(change)
+	o.path.Disturber.Answered(change, nil)
 }

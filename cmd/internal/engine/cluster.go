@@ -63,7 +63,7 @@ func newCluster(s Settings, bubble *vclock.Bubble, own map[string]commandFunc) (
 	bubble.Run(func() { network = memnet.New(1) }) // waiting for a channel from outside would stop virtual time
 	c.path = clientpath.New(clientpath.Config{
 		Bubble: bubble, Network: network, Test: c.test, Disturber: &c.disturber, ShowSizes: c.showSizes,
-		Listen: s.Listen, StrictLeases: s.StrictLeases, LikeEtcd: s.LikeEtcd,
+		Listen: s.Listen, PortTLS: s.PortTLS, StrictLeases: s.StrictLeases, LikeEtcd: s.LikeEtcd,
 		HangUpTime: s.hangUpTime, ClientTime: s.clientTime,
 		Faults: faults.New(faults.Config{
 			Timeline: &c.test.Timeline, Traffic: c.test.Traffic,

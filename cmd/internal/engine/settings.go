@@ -37,6 +37,8 @@ type Settings struct {
 	// 127.0.1.1, 127.0.1.2 and so on.
 	MemberTLS tlsconfig.Settings
 	ClientTLS *tls.Config
+	// PortTLS makes the ports of clients use TLS, although the members do not.
+	PortTLS *tls.Config
 	// Identities are the certificates that clients of processes may have. A relay presents the one that its client has
 	// presented, and otherwise the first, which must have no common name.
 	Identities []tls.Certificate

@@ -71,7 +71,7 @@ func (c *Cluster) row(m *fleet.Member) verbs.MemberStatus {
 // clientURL returns the URL at which clients reach a member. It has no host if a reset has just removed the member.
 func (c *Cluster) clientURL(number int) *url.URL {
 	u := &url.URL{Scheme: "http"}
-	if c.settings.ClientTLS != nil {
+	if c.settings.ClientTLS != nil || c.settings.PortTLS != nil {
 		u.Scheme = "https"
 	}
 	if port := c.path.Port(number); port != nil && c.settings.Listen != nil {
