@@ -26,12 +26,19 @@ exec 3>"$0/in"
 ETCDCTL_ENDPOINTS=$(head -n 1 "$0/out" | cut -d '"' -f 4)
 rm "$0/in" "$0/out"`
 
+// exploring returns a command line that explores a single member. It leaves port 2379 to the user of this machine.
+func exploring(t *testing.T, args ...string) *exec.Cmd {
+	flags := []string{"local", "--virtual", "--explore", "--members=1", "--base-port=0"}
+	return exec.CommandContext(t.Context(), "upkeep", append(flags, args...)...)
+}
+
 func TestExplore(t *testing.T) {
 	t.Parallel()
 	proc.Needs(t, "sh", "curl")
 	for name, prepare := range map[string]string{"offered cluster": "", "own cluster": ownCluster} {
 		script := strings.Replace(counter, "PREPARE", prepare, 1)
-		out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--faults=late,lost-answer,unavailable", "--", "sh", "-c", script, t.TempDir()).CombinedOutput()
+		out, err := exploring(t, "--faults=late,lost-answer,unavailable",
+			"--", "sh", "-c", script, t.TempDir()).CombinedOutput()
 		repeat := regexp.MustCompile(`(?s)it's written twice.*To repeat it:\s+` +
 			`(UPKEEP_FAULTS=put:k:lost-answer upkeep .*?)\n\nupkeep local: `).FindSubmatch(out)
 		if err == nil || repeat == nil || prepare == "" && !strings.Contains(string(out), "[fault: lost-answer; it was applied]") {
@@ -57,7 +64,7 @@ func TestExploreWithoutFinding(t *testing.T) {
 		"does not start":       {"--", "./missing"},
 		"needs a test command": nil,
 	} {
-		out, err := exec.CommandContext(t.Context(), "upkeep", append([]string{"local", "--virtual", "--explore", "--members=1"}, args...)...).CombinedOutput()
+		out, err := exploring(t, args...).CombinedOutput()
 		if !strings.Contains(string(out), want) || (err == nil) != strings.Contains(want, "passed") {
 			t.Errorf("%s: %v\n%s", args, err, out)
 		}
@@ -77,17 +84,16 @@ func TestExploreTakesSuitesAsTheyAre(t *testing.T) {
 		flag, script, want string
 		broken             bool
 	}{
-		"error":        {"--seed=1", put, "note           lost-answer: the test stops at the error", false},
+		"error":        {"--seed=1", put, "note           lost-answer 1/1: the test fails after", false},
 		"chosen error": {"--faults=unavailable", put, "BROKEN         unavailable", true},
 		"tls":          {"--tls", "upkeepctl put k v", "note           lost-answer", false},
 		"expiry":       {"--seed=1", expiry, "Trying --clock=1", false},
-		"job":          {"--faults=full", job, "The tests do not notice this", true},
+		"job":          {"--faults=full", job, "reports success nevertheless", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			report := t.TempDir() + "/report.xml"
-			out, err := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1",
-				"--like=etcd", "--runs=1", "--env=URL=http://{host}:{port}", "--junit", report, c.flag,
+			out, err := exploring(t, "--like=etcd", "--runs=1", "--env=URL=http://{host}:{port}", "--junit", report, c.flag,
 				"--", "sh", "-c", patient+c.script).CombinedOutput()
 			failed := strings.Contains(readFile(t, report), "<failure ")
 			if !strings.Contains(string(out), c.want) || (err != nil) != c.broken || failed != c.broken {

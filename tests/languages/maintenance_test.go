@@ -85,7 +85,7 @@ func TestCatalog(t *testing.T) {
 	t.Run("explore", func(t *testing.T) {
 		t.Parallel()
 		proc.Needs(t, "sh")
-		explore := []string{"upkeep", "local", "--virtual", "--explore", "--members=1"} // the tests start clusters of their own
+		explore := exploring(t).Args // the tests start clusters of their own
 		runs := map[bool]string{false: "--runs=12", true: "--runs=50"}[*exploreAll]
 		var searches sync.WaitGroup
 		searches.Go(func() {

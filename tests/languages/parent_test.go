@@ -83,7 +83,7 @@ func TestExploreEndsBackgroundProcesses(t *testing.T) {
 	reader, err := syscall.Open(held, syscall.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	check(t, err)
 	defer syscall.Close(reader)
-	cmd := exec.CommandContext(t.Context(), "upkeep", "local", "--virtual", "--explore", "--members=1", "--", "sh", "-c", leaving, held, input)
+	cmd := exploring(t, "--", "sh", "-c", leaving, held, input)
 	cmd.Env = append(cmd.Environ(), "UPKEEP_FAULTS=1:late") // a single run
 	proc.Run(t, cmd)
 	// A read fails with EAGAIN as long as a process has the FIFO open for writing.

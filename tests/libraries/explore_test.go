@@ -1,5 +1,7 @@
 // Package libraries measures --explore on published libraries. Run it with `make test-libraries`.
 //
+// TestSuites explores the libraries' own tests, and TestJobs scripts for maintenance.
+//
 // The directories go, node and python have ordinary tests, which cause no faults and stop at their first error. Each
 // bug in the table was found by reading the library's source. A restore without a bump also leaves most of these
 // watchers stale; the table does not count that, because the tests stop at the error of the undone write.
@@ -60,6 +62,8 @@ func run(t *testing.T, dir string, command ...string) (string, error) {
 	return string(out), err
 }
 
+func unwrapped(report string) string { return strings.Join(strings.Fields(report), " ") }
+
 // prepare returns a copy of this directory, and the command for each language, which takes the name of a test.
 func prepare(t *testing.T) (string, map[string][]string) {
 	if out, err := run(t, ".", python, "-c", pythonVersions); err != nil {
@@ -92,11 +96,11 @@ func TestLibraries(t *testing.T) {
 	for _, p := range programs {
 		t.Run(p.test, func(t *testing.T) {
 			t.Parallel()
-			explore := append([]string{"upkeep", "local", "--virtual", "--explore", "--"}, commands[p.language]...)
+			explore := append(strings.Fields("upkeep local --virtual --explore --base-port=0 --"), commands[p.language]...)
 			dir := filepath.Join(work, p.language)
 			report, err := run(t, dir, append(explore, p.test)...)
 			t.Log(report)
-			if (err == nil) != (p.cause == correct) || !strings.Contains(strings.Join(strings.Fields(report), " "), p.cause) {
+			if (err == nil) != (p.cause == correct) || !strings.Contains(unwrapped(report), p.cause) {
 				t.Fatalf("%v; want the cause %q", err, p.cause)
 			}
 			for _, found := range repetition.FindAllStringSubmatch(report, -1) {

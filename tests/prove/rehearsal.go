@@ -29,8 +29,14 @@ func rehearsalMutations() []mutation {
 	}, {
 		what:    "rehearsal: a test that prints an injected error is accused",
 		file:    "cmd/upkeep/internal/explore/judge.go",
-		old:     ` || quotesError(o, said)`,
-		mutated: ``,
+		old:     `case quotesError(e.Outcome, e.said):`,
+		mutated: `case false:`,
+		tests:   []suite{{"cmd/upkeep/internal/explore", "TestVerdicts"}},
+	}, {
+		what:    "rehearsal: the next test counts as a recovery",
+		file:    "cmd/upkeep/internal/explore/judge.go",
+		old:     `e.surplus(e.plain.label(*d.Repair)) < damaged`,
+		mutated: `false`,
 		tests:   []suite{{"cmd/upkeep/internal/explore", "TestVerdicts"}},
 	}, {
 		what:    "rehearsal: a copy keeps the policy for backups",

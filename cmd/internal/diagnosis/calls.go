@@ -28,9 +28,9 @@ func (t Test) callCauses() []Cause { return t.examine(Fact.Failed, t.afterError)
 // afterError examines what a client has done after the call in fact i has failed.
 func (t Test) afterError(i int) Cause {
 	call := t[i]
-	c := Cause{Subject: call.Text(), Recipe: retryRecipe}
+	c := Cause{Subject: call.Text(), Recipe: retryRecipe, Since: call.At, Waited: t.remaining(i)}
 	if again := t.next(i, call.sameCall); again >= 0 {
-		if call.Write && call.Applied && call.Fault != "restore" && t[again].Applied {
+		if call.Grows && call.Applied && call.Fault != "restore" && t[again].Applied {
 			c.Rule = RepeatedWrite
 			c.Text = fmt.Sprintf("the %s was applied despite the error %q, and its client sent it again", c.Subject, call.Error)
 		}

@@ -25,6 +25,7 @@ const (
 	RepeatedWrite      // a write is repeated, although it was applied
 	Relisted           // only a new list shows that a key was deleted
 	LateWatch          // a key changes between a list and the start of its watcher
+	StillFull          // a job leaves a full cluster as it was, or with its alarm
 	LeftOut            // a job does not defragment every member
 	AllAtOnce          // a job defragments several members at once
 )
@@ -43,6 +44,9 @@ const (
 	jobRecipe     = manual + "a-maintenance-job"
 	leaseRecipe   = manual + "a-lost-lease"
 	retryRecipe   = manual + "a-lost-answer"
+
+	// SuiteRecipe says how to adapt a suite whose requests do not reach the cluster.
+	SuiteRecipe = manual + "which-suites-work"
 )
 
 // Cause is a match of a rule.
@@ -52,7 +56,9 @@ type Cause struct {
 	Subject string
 	// Text is one sentence, and Recipe is a URL.
 	Text, Recipe string
-	// Waited is the real time that the client has had for the step that it has left out.
+	// Since is the time from which the client could have taken the step that it has left out. Waited is the real time
+	// that it has had for this step.
+	Since  time.Time
 	Waited time.Duration
 }
 

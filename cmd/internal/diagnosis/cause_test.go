@@ -21,7 +21,7 @@ func change(kind Kind, revision, lease int64) Fact {
 }
 
 func call(op, key, failure string) Fact {
-	r := Request{Op: op, Keys: Keys{Key: []byte(key)}, Write: op != "get"}
+	r := Request{Op: op, Keys: Keys{Key: []byte(key)}, Write: op != "get", Grows: op == "put"}
 	return Fact{Kind: Call, Request: r, Member: "m1", Error: failure, Applied: failure == ""}
 }
 
@@ -32,6 +32,7 @@ func TestRules(t *testing.T) {
 	list := Fact{Kind: Call, Request: Request{Op: "get", Keys: prefix}}
 	away := Test{watch(1, 0, 6), end(1, ByConnection), change(Deleted, 7, 0)}
 	retry := Test{watch(2, 7, 9), end(2, ByCompaction)}
+	refusal := retry[1].but(func(f *Fact) { f.Revision = 7 })
 	gap := slices.Concat(away, retry)
 	expiry := Test{change(Expired, 0, 5), change(Refused, 0, 5)}
 	registered, put := change(Written, 2, 5), call("put", "k", "")
@@ -41,6 +42,9 @@ func TestRules(t *testing.T) {
 	full, compact, disarm := Fact{Kind: Filled, Members: members}, call("compact", "", ""), call("disarm", "", "")
 	first, begins := call("defragment", "", ""), Fact{Kind: Defragging, Member: "m1"}
 	second, refused := first.but(atSecond), call("put", "k", "database space exceeded")
+	history := Test{change(Written, 2, 0), change(Written, 3, 0), change(Written, 4, 0)}
+	compactAt := func(revision int64) Fact { return compact.but(func(f *Fact) { f.Revision = revision }) }
+	lock := registered.but(func(f *Fact) { f.Key, f.Conditional = []byte("lock"), true })
 
 	for name, c := range map[string]struct {
 		before, after Test
@@ -54,6 +58,8 @@ func TestRules(t *testing.T) {
 		"ends":              {gap, nil, EndedWatch, "not started again, so it never learned that svc/1 was deleted"},
 		"ends at the limit": {gap, Test{{Kind: Overflowed}}, Unexplained, ""},
 		"lists again":       {gap, Test{list, watch(3, 10, 9)}, Relisted, "must drop the keys"},
+		"lists too late":    {gap, Test{change(Written, 10, 0), list, watch(3, 0, 10)}, SkippedGap, "was written again"},
+		"backs off":         {away, slices.Repeat(Test{retry[0], refusal}, 3), EndedWatch, "keeps asking for revision 7"},
 		"loops":             {gap, slices.Repeat(retry, 50), WatchLoop, "keeps asking for revision 7"},
 		"many watchers":     {slices.Repeat(away[:1], 50), slices.Repeat(retry, 50), EndedWatch, ""},
 		"is closed":         {away[:1], Test{end(1, "")}, Unexplained, ""},
@@ -65,7 +71,8 @@ func TestRules(t *testing.T) {
 		"replaces its lease": {Test{registered}, append(expiry, change(Written, 4, 6)), Unexplained, ""},
 		"deregisters":        {Test{registered, call("delete", "svc/1", "")}, expiry, Unexplained, ""},
 		"lets a key expire":  {Test{registered}, expiry[:1], Unexplained, ""},
-		"loses its lock":     {Test{registered.but(func(f *Fact) { f.Conditional = true })}, expiry, Unexplained, ""},
+		"loses its lock":     {Test{lock}, expiry, Unexplained, ""},
+		"was the holder":     {Test{lock, registered}, expiry, Unexplained, ""},
 
 		"gives up":      {nil, Test{timeout}, GaveUp, "the put of k failed"},
 		"retries":       {nil, Test{timeout, put}, Unexplained, ""},
@@ -77,7 +84,10 @@ func TestRules(t *testing.T) {
 		"stops halfway": {nil, Test{read, call("delete", "a", ""), refused, read}, HalfDone, ""},
 
 		"recovers":         {nil, Test{full, compact, first, disarm, second}, Unexplained, ""},
-		"only disarms":     {nil, Test{full, disarm}, Unexplained, ""},
+		"only disarms":     {nil, Test{full, disarm}, StillFull, "of m1, m2,"},
+		"never disarms":    {nil, Test{full, compact, first, second}, StillFull, "not disarmed"},
+		"frees nothing":    {history, Test{full, compactAt(2), first, second, disarm}, EarlyDisarm, "freed nothing"},
+		"keeps some":       {history, Test{full, compactAt(3), first, second, disarm}, Unexplained, ""},
 		"disarms early":    {nil, Test{full, compact, first, disarm}, EarlyDisarm, "defragmentation of m2,"},
 		"compacts late":    {nil, Test{full, first, second, compact, disarm}, EarlyDisarm, "of m1, m2,"},
 		"leaves one out":   {nil, Test{first}, LeftOut, "left out m2"},

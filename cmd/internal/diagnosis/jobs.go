@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,17 +13,21 @@ type Space struct {
 	Full []string
 	// Raised is set until a client lowers NOSPACE.
 	Raised bool
-	// Compacted is set once a client has compacted the history.
+	// Compacted is set once a client has compacted some of the history.
 	Compacted bool
+	// first and last are the revisions of the first and the last change of the test.
+	first, last int64
 }
 
 // Follow applies the next fact of a test.
 func (s *Space) Follow(f Fact) {
 	switch {
 	case f.Kind == Filled:
-		*s = Space{Full: slices.Clone(f.Members), Raised: true}
+		s.Full, s.Raised, s.Compacted = slices.Clone(f.Members), true, false
+	case f.Kind == Written, f.Kind == Deleted:
+		s.first, s.last = cmp.Or(s.first, f.Revision), f.Revision
 	case f.Op == "compact" && (f.Applied || strings.Contains(f.Error, "compacted")):
-		s.Compacted = true
+		s.Compacted = s.Compacted || f.Revision > s.first || f.Revision >= s.last
 	case f.Op == "defragment" && f.Applied && s.Compacted:
 		s.Full = slices.DeleteFunc(s.Full, func(member string) bool { return member == f.Member })
 	case f.Op == "disarm" && f.Applied:
@@ -50,10 +55,20 @@ func (t Test) jobCauses() (causes []Cause) {
 			tried = append(tried, f.Member)
 		}
 	}
-	// A disarm without any other step is no job. It may be the test of a client's method.
-	if len(space.Full) > 0 && !space.Raised && (space.Compacted || len(tried) > 0) {
-		add(EarlyDisarm, "NOSPACE was disarmed without a compaction and then a defragmentation of %s, so the alarm "+
-			"returns with the next write", strings.Join(space.Full, ", "))
+	const early = "NOSPACE was disarmed without a compaction and then a defragmentation of %s, so the alarm returns " +
+		"with the next write"
+	compacts := t.previous(len(t), func(f Fact) bool { return f.succeeded("compact") })
+	switch works := compacts >= 0 || len(tried) > 0; {
+	case space.Raised && works:
+		add(StillFull, "NOSPACE was not disarmed, so the cluster still refuses writes")
+	case space.Raised || len(space.Full) == 0:
+	case compacts >= 0 && !space.Compacted && t[:compacts].Has(Filled):
+		add(EarlyDisarm, "the compaction at revision %d of %d freed nothing, so NOSPACE returns with the next write",
+			t[compacts].Revision, space.last)
+	case works:
+		add(EarlyDisarm, early, strings.Join(space.Full, ", "))
+	default: // it may be the test of a client's method
+		add(StillFull, early, strings.Join(space.Full, ", "))
 	}
 	left := slices.DeleteFunc(slices.Clone(t[0].Members), func(m string) bool { return slices.Contains(tried, m) })
 	if len(tried) > 0 && len(left) > 0 {

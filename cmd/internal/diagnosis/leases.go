@@ -9,7 +9,8 @@ import (
 // Leased maps each key that has a lease to the fact that has written it.
 //
 // A key that was written under a condition on itself counts as a lock, which another client may hold once the lease
-// has expired. Any other key counts as a registration, which its owner should write again.
+// has expired. So do the other keys of its lease. Any other key counts as a registration, which its owner should write
+// again.
 type Leased map[string]Fact
 
 // Follow applies the next fact of a test.
@@ -41,14 +42,16 @@ func (t Test) leaseCauses() []Cause {
 		lease := t[i].Lease
 		put := t.previous(i, func(f Fact) bool { return f.Kind == Written && f.Lease == lease })
 		refused := t.next(put, func(f Fact) bool { return f.Kind == Refused && f.Lease == lease })
-		if put < 0 || refused < 0 || t[put].Conditional {
+		locks := func(f Fact) bool { return f.Kind == Written && f.Lease == lease && f.Conditional }
+		if put < 0 || refused < 0 || t.any(locks) {
 			return Cause{}
 		}
 		withdrawn := t.next(put, func(f Fact) bool { return f.Op == "delete" && f.has(t[put].Key) })
 		if withdrawn >= 0 && t[withdrawn].At.Sub(t[refused].At) < RecoveryTime/2 {
 			return Cause{} // the owner no longer wanted the key
 		}
-		c := Cause{Rule: LostLease, Subject: t[put].Keys.Text(), Recipe: leaseRecipe, Waited: t.remaining(refused)}
+		c := Cause{Rule: LostLease, Subject: t[put].Keys.Text(), Recipe: leaseRecipe}
+		c.Since, c.Waited = t[refused].At, t.remaining(refused)
 		c.Text = fmt.Sprintf("the lease of %s expired, and its owner was notified, but did not write the key again",
 			c.Subject)
 		// The new key may have another name, because names often contain the lease.

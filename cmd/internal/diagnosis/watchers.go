@@ -9,6 +9,8 @@ import (
 // loopAttempts is the number of hopeless attempts that make a loop.
 const loopAttempts = 20
 
+const keepsAsking = "keeps asking for revision %d, which will never return"
+
 // watchLoops finds watchers that keep asking for the same compacted revision.
 func (t Test) watchLoops() (causes []Cause) {
 	type attempt struct {
@@ -27,7 +29,7 @@ func (t Test) watchLoops() (causes []Cause) {
 			}
 			if left[a]--; left[a] == 0 {
 				causes = append(causes, Cause{Rule: WatchLoop, Subject: a.subject, Recipe: watcherRecipe, Text: fmt.Sprintf(
-					"the watcher of %s %s, and keeps asking for revision %d, which will never return",
+					"the watcher of %s %s, and "+keepsAsking,
 					a.subject, ByCompaction, a.revision)})
 			}
 		}
@@ -84,7 +86,7 @@ const slowRestart = 2 * time.Second
 // afterInterruption examines what a client has done after fact i has ended its watcher.
 func (t Test) afterInterruption(i int) Cause {
 	end := t[i]
-	c := Cause{Subject: end.Keys.Text(), Recipe: watcherRecipe}
+	c := Cause{Subject: end.Keys.Text(), Recipe: watcherRecipe, Since: end.At}
 	c.Text = fmt.Sprintf("the watcher of %s %s, and ", c.Subject, end.Error)
 	// A watcher that begins at a compacted revision also lacks changes from before its start.
 	unseen, from := t[i:], int64(0)
@@ -93,6 +95,11 @@ func (t Test) afterInterruption(i int) Cause {
 		unseen, from = t, t[start].Revision
 	}
 	listed, next := t[i:].any(end.listedBy), t.next(i, end.sameWatch)
+	if first, attempts := t.refusals(i); next < 0 && attempts > 2 && !listed { // a loop that backs off
+		c.Rule, c.Since, c.Waited = EndedWatch, t[first].At, t.remaining(first)
+		c.Text += fmt.Sprintf(keepsAsking, end.Revision)
+		return c
+	}
 	if next < 0 {
 		c.Rule, c.Waited, c.Text = EndedWatch, t.remaining(i), c.Text+"was not started again"
 		if !listed {
@@ -109,12 +116,32 @@ func (t Test) afterInterruption(i int) Cause {
 	case waited > slowRestart:
 		c.Rule, c.Waited = EndedWatch, waited
 		c.Text += fmt.Sprintf("was not started again for %v", waited.Truncate(time.Second))
+	case missed.Kind == Deleted && t[i:t.next(i, end.listedBy)].any(missed.undoneBy):
+		c.Rule = SkippedGap // the list may belong to the next test
+		c.Text += "no list followed before the key was written again" + neverLearned(missed)
 	case missed.Kind == Deleted:
 		c.Rule = Relisted
 		c.Text += fmt.Sprintf("no event said that %s was deleted; its client must drop the keys that its new list lacks",
 			missed.Keys.Text())
 	}
 	return c
+}
+
+// refusals counts the watchers like the one that ends in fact i that have asked for the same compacted revision, each
+// after the end of the one before. first is the index of the earliest end.
+func (t Test) refusals(i int) (first, count int) {
+	end := t[i]
+	same := func(f Fact) bool { return f.Error == ByCompaction && f.equal(end.Keys) && f.Revision == end.Revision }
+	for ; i >= 0 && end.Revision > 0 && same(t[i]); count++ {
+		first = i
+		i = t.previous(t.previous(i, func(f Fact) bool { return f.Kind == Watch && f.Watcher == t[first].Watcher }), same)
+	}
+	return first, count
+}
+
+// undoneBy reports whether the other fact writes a key that f has deleted.
+func (f Fact) undoneBy(other Fact) bool {
+	return other.Kind == Written && other.Revision > f.Revision && f.has(other.Key)
 }
 
 // change returns a change of the keys with a revision in [from, to), or nil. It prefers a deletion, and then the last.

@@ -102,6 +102,7 @@ var flagName = regexp.MustCompile(`^--?([a-z][^=]*)`)
 // mistake is reported only once. It also refuses flags that upkeep local must set itself, such as the addresses of the
 // members.
 func (p Plan) CheckFlags(environ []string) error {
+	p.BasePort = cmp.Or(p.BasePort, DefaultPort)
 	for _, s := range p.Specs() {
 		cfg, err := p.Parse(s.Number, environ)
 		switch {

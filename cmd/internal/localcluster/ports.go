@@ -81,10 +81,18 @@ func (p Plan) Listen(number int) (net.Listener, error) {
 		s.clientPort = 0
 	}
 	l, err := s.listen(s.publicAddress())
-	if err == nil && net.ParseIP(p.Host).IsUnspecified() {
-		l = everywhere{l}
+	if err != nil {
+		return nil, err
 	}
-	return l, err
+	return Dialable(l), nil
+}
+
+// Dialable returns a TCP listener like l whose address is never that of all interfaces.
+func Dialable(l net.Listener) net.Listener {
+	if l.Addr().(*net.TCPAddr).IP.IsUnspecified() {
+		return everywhere{l}
+	}
+	return l
 }
 
 // everywhere is a listener on all interfaces that names an address which clients can dial.

@@ -22,6 +22,7 @@ import (
 //	GET  /local/describe    a description
 //	POST /local/line        executes the words in the parameters "word"
 //	POST /local/banner      waits until the cluster serves clients
+//	POST /local/vacate      closes etcd's usual port, if --explore has opened it
 //	POST /local/quit        ends the run; the connection closes once the members have stopped
 //
 // The URL ends with a secret. So other users cannot control the cluster, and a URL from an earlier run never reaches
@@ -106,6 +107,9 @@ func (i *instance) routes() http.Handler {
 		}
 		answer(w, i.banner(r.Context(), localcluster.Palette{}), nil)
 	})
+	if usual := i.w.usual; usual != nil {
+		mux.HandleFunc("POST /local/vacate", func(w http.ResponseWriter, _ *http.Request) { answer(w, "", usual.close()) })
+	}
 	mux.HandleFunc("POST /local/quit", func(w http.ResponseWriter, r *http.Request) {
 		if i.w.quit == nil {
 			answer(w, "", errors.New("this cluster stops when the command ends for which it was started"))

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
 )
 
@@ -39,7 +40,10 @@ func memberEnv(environ []string, members int) []string {
 	environ = slices.DeleteFunc(slices.Clone(environ), named("ETCD_CONFIG_FILE"))
 	environ = slices.DeleteFunc(environ, named(likeVariable))  // the members get the flag
 	environ = slices.DeleteFunc(environ, named(forceVariable)) // see takeForce
-	for _, own := range []string{recordVariable, faultsVariable, requestsVariable, controlVariable, etcdVariable, longestAdvanceVariable} {
+	for _, own := range []string{
+		recordVariable, faultsVariable, requestsVariable, controlVariable, etcdVariable, longestAdvanceVariable,
+		standInVariable, explore.TestVariable,
+	} {
 		environ = slices.DeleteFunc(environ, named(own)) // a member would report it as an unknown setting
 	}
 	for _, shared := range []string{

@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
@@ -50,15 +49,24 @@ func (o *options) setFaults(list string) error {
 type explorer struct {
 	*workspace
 	progress progress
-	count    int
-	// limit is how long a run may take. It is 0 until a run has passed.
-	limit time.Duration
+	runner   explore.Runner
+	// tools is a directory for programs. That of the cluster may be in a file system that cannot run any.
+	tools  string
+	count  int
+	warned map[string]bool
 }
 
 // runExplorer searches for faults under which the command fails. If the environment has a schedule, it runs only that.
 func (o *options) runExplorer(ctx context.Context) error {
 	return o.withWorkspace(ctx, os.Stderr, func(w *workspace) error {
-		e := &explorer{workspace: w, progress: newProgress()}
+		tools, remove, err := tempDir()
+		if err != nil {
+			return err
+		}
+		w.atEnd(remove)
+		e := &explorer{workspace: w, progress: newProgress(), tools: absolute(tools), warned: map[string]bool{}}
+		e.runner = explore.RunnerOf(o.command, e.tools)
+		e.openUsualPort()
 		if schedule := w.config.Engine.Schedule; schedule != nil {
 			return e.repeat(ctx, schedule)
 		}
@@ -74,11 +82,10 @@ func (e *explorer) search(ctx context.Context) error {
 	e.progress.show("Running the command without faults.")
 	result, err := explore.Search{
 		Runs: e.runs, Seed: e.seed, Faults: e.faults, Strict: e.given["faults"],
-		Run:      func(s faults.Schedule) (explore.Outcome, error) { return e.runOrThaw(ctx, s) },
-		Progress: func(n int, t explore.Trial) { e.progress.tried(n, e.runs, t) },
-	}.Do()
+		Run: e.runOrThaw, Progress: e.progress.tried,
+	}.Do(ctx)
 	e.progress.erase()
-	if len(result.Kinds) > 0 {
+	if len(result.Trials) > 0 {
 		fmt.Printf("\n%s\n", result.Report(e.commandToRepeat))
 	}
 	err = errors.Join(err, e.writeJUnit(result, err))
@@ -93,8 +100,12 @@ func (e *explorer) search(ctx context.Context) error {
 	return err
 }
 
-func (e *explorer) commandToRepeat(s faults.Schedule) string {
-	return fmt.Sprintf("%s=%s upkeep local %s", faultsVariable, quoted(s.String()), shellWords(e.args))
+func (e *explorer) commandToRepeat(t explore.Trial) string {
+	variables := faultsVariable + "=" + quoted(t.Schedule.String())
+	if t.Test != "" {
+		variables += " " + explore.TestVariable + "=" + quoted(t.Test)
+	}
+	return variables + " upkeep local " + shellWords(e.args)
 }
 
 func (e *explorer) writeJUnit(result explore.Result, ended error) error {
@@ -110,7 +121,7 @@ func (e *explorer) writeJUnit(result explore.Result, ended error) error {
 
 // repeat runs the command once, and prints its whole output.
 func (e *explorer) repeat(ctx context.Context, schedule faults.Schedule) error {
-	outcome, err := e.run(ctx, schedule, &activity{})
+	outcome, err := e.run(ctx, explore.Attempt{Test: os.Getenv(explore.TestVariable), Schedule: schedule}, &activity{})
 	if fmt.Print(outcome.Output); err != nil {
 		return err
 	}
@@ -121,6 +132,9 @@ func (e *explorer) repeat(ctx context.Context, schedule faults.Schedule) error {
 	}
 	if causes := outcome.Causes(); len(causes) > 0 && (outcome.Failure != "" || causes[0].Rule.Sure()) {
 		outcome.Failure = strings.TrimPrefix(outcome.Failure+"; "+causes[0].Text, "; ")
+	}
+	if cause, neglects := outcome.Neglect(); neglects {
+		outcome.Failure = cause.Text
 	}
 	if outcome.Failure != "" {
 		return fmt.Errorf("the command fails with %s=%s (%s)", faultsVariable, schedule, outcome.Failure)

@@ -12,8 +12,9 @@ import (
 
 // progress shows the progress of a search on standard error. In a terminal, each line replaces the last one.
 type progress struct {
-	begin time.Time
-	width int // of the terminal, or 0
+	begin    time.Time
+	width    int // of the terminal, or 0
+	findings int // the number that has been shown
 }
 
 func newProgress() progress {
@@ -43,10 +44,18 @@ func (p progress) keep(line string) {
 
 func (p progress) warn(text string) { p.keep("upkeep local: warning: " + text) }
 
-// tried shows a schedule. Without a terminal, it shows only every tenth, and those that have broken the command.
-func (p progress) tried(number, limit int, t explore.Trial) {
-	if p.width == 0 && number%10 != 1 && t.Verdict != explore.Broken {
-		return
+// tried shows the last schedule, and a new finding. Without a terminal, it shows only every tenth schedule.
+func (p *progress) tried(r explore.Result) {
+	number, passed := len(r.Trials), time.Since(p.begin).Round(time.Second)
+	if r.Limit > 0 && number == 1 {
+		p.keep(fmt.Sprintf("The search takes at most %v. Ctrl-C gives the report so far.", r.Limit))
 	}
-	p.show(fmt.Sprintf("%3d/%d %4.0fs  %-13s  %s", number, limit, time.Since(p.begin).Seconds(), t.Verdict, t.Schedule))
+	t := r.Trials[number-1]
+	line := fmt.Sprintf("%3d %6s  %-13s  %s", number, passed, t.Verdict, t.Where())
+	if len(r.Findings) > p.findings {
+		p.keep(line + ": " + t.Cause.Text)
+	} else if p.width > 0 || number%10 == 1 {
+		p.show(line)
+	}
+	p.findings = len(r.Findings)
 }

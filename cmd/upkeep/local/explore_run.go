@@ -7,11 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
-	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/internal/subprocess"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -21,52 +22,71 @@ import (
 var errNoRequest = errors.New("the command has passed without sending a request; if it caches results, turn that " +
 	"off, as with go test -count=1")
 
-// A run has failed if it takes slowdown times as long as the first one, and at least shortestLimit.
-const slowdown, shortestLimit = 10, 30 * time.Second
+// factsSuffix turns the name of the directory of a run into that of its file of facts.
+const factsSuffix = ".facts"
 
 // runOrThaw is a run of the search. If the first one seems to fail because no lease expires, it lets the clock run.
-func (e *explorer) runOrThaw(ctx context.Context, schedule faults.Schedule) (explore.Outcome, error) {
+func (e *explorer) runOrThaw(ctx context.Context, at explore.Attempt) (explore.Outcome, error) {
 	first := e.count == 0
 	a := &activity{mayThaw: first && e.Virtual && !e.given["clock"]}
-	outcome, err := e.run(ctx, schedule, a)
+	outcome, err := e.run(ctx, at, a)
 	if err == nil && outcome.Failure != "" && a.mayThaw && a.hasLeases() {
 		e.progress.keep("The tests may be waiting for a lease to expire, while the clock is frozen. Trying --clock=1.")
 		e.config.Engine.Speed, e.args = 1, append([]string{"--clock=1"}, e.args...)
-		outcome, err = e.run(ctx, schedule, &activity{})
+		outcome, err = e.run(ctx, at, &activity{})
 	}
 	switch {
 	case first && ctx.Err() != nil:
 		fmt.Print(explore.Clip(outcome.Output))
-	case err == nil && !first && outcome.Failure == "" && !outcome.HasRequests():
+	case err == nil && !first && len(outcome.Cases) == 0 && outcome.Failure == "" && !outcome.HasRequests():
 		err = errNoRequest
 	}
 	return outcome, err
 }
 
-// run runs the command once. It offers the command a new cluster, and adds its timeline to the output if the command
-// has used it and fails.
-func (e *explorer) run(ctx context.Context, schedule faults.Schedule, a *activity) (o explore.Outcome, err error) {
+// run runs the command. It starts over if the command's own etcd has taken the usual port, because the offered cluster
+// may have answered in its place until then.
+func (e *explorer) run(ctx context.Context, at explore.Attempt, a *activity) (explore.Outcome, error) {
+	served := e.usual.isOpen()
+	o, err := e.runOnce(ctx, at, a)
+	if err == nil && served && !e.usual.isOpen() {
+		return e.runOnce(ctx, at, a)
+	}
+	if served && e.count == 1 && o.Failure != "" && !o.HasRequests() && strings.Contains(o.Output, "2379") {
+		e.progress.warn("if the command needs port 2379 for a server of its own, add --base-port=0")
+	}
+	return o, err
+}
+
+// runOnce offers the command a new cluster, and adds its timeline to the output if the command has used it and fails.
+func (e *explorer) runOnce(ctx context.Context, at explore.Attempt, a *activity) (o explore.Outcome, err error) {
 	e.count++
 	config := e.config
 	config.Dir = filepath.Join(config.Dir, fmt.Sprint(e.count))
-	a.file = config.Dir + ".facts"
-	if err := os.WriteFile(a.file, nil, 0o600); err != nil {
+	a.file = config.Dir + factsSuffix
+	if err := errors.Join(os.Mkdir(config.Dir, 0o700), os.WriteFile(a.file, nil, 0o600)); err != nil {
 		return o, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(config.Dir), os.Remove(a.file)) }()
-	config.Engine.Schedule, config.Engine.Observed = schedule, a.observe
+	config.Engine.Schedule, config.Engine.Observed = at.Schedule, a.observe
+	config.Engine.Listen = e.usual.extend(config.Listen)
 	offered, err := e.launchForProgram(ctx, config)
 	if err != nil {
 		return o, err
 	}
 	defer func() { err = errors.Join(err, offered.stop()) }()
-	environ := append(offered.commandEnviron(), faultsVariable+"="+schedule.String(), requestsVariable+"="+a.file)
-	if o, err = e.execute(ctx, environ, a); err != nil {
+	own := []string{faultsVariable + "=" + at.Schedule.String(), requestsVariable + "=" + a.file}
+	path, err := e.offerEtcd(append(own, controlVariable+"="+offered.url))
+	if err != nil {
+		return o, err
+	}
+	defer e.showRefusals()
+	if o, err = e.execute(ctx, at, slices.Concat(offered.commandEnviron(), own, path), a); err != nil {
 		return o, err
 	}
 	end := time.Now()
 	if o.Failure != "" && a.isUsed() {
-		timeline, err := offered.Do(ctx, verbs.Command{Verb: "timeline", Name: schedule.String()})
+		timeline, err := offered.Do(ctx, verbs.Command{Verb: "timeline", Name: at.Schedule.String()})
 		if err != nil {
 			return o, err
 		}
@@ -77,26 +97,33 @@ func (e *explorer) run(ctx context.Context, schedule faults.Schedule, a *activit
 }
 
 // execute runs the command in the given environment.
-func (e *explorer) execute(ctx context.Context, environ []string, a *activity) (o explore.Outcome, err error) {
+func (e *explorer) execute(
+	ctx context.Context, at explore.Attempt, environ []string, a *activity,
+) (o explore.Outcome, err error) {
+	words, more, err := e.runner.Prepare(at.Test)
+	if err != nil {
+		return o, err
+	}
 	limited, end := context.WithCancelCause(ctx)
 	var supervising sync.WaitGroup
-	supervising.Go(func() { end(e.supervise(limited, a)) })
-	cmd := exec.CommandContext(limited, e.command[0], e.command[1:]...) //nolint:gosec // the user has asked for it
-	cmd.Env = environ
+	supervising.Go(func() { end(e.supervise(limited, at.Limit, a)) })
+	cmd := exec.CommandContext(limited, words[0], words[1:]...) //nolint:gosec // the user has asked for it
+	cmd.Env = append(environ, more...)
 	begin := time.Now()
 	output, err := subprocess.RunGroup(cmd)
 	stopped := context.Cause(limited)
 	end(nil)
 	supervising.Wait()
-	switch o.Output = string(output); {
+	o.Output, o.Took = string(output), time.Since(begin)
+	if err := e.runner.Read(&o); err != nil {
+		return o, err
+	}
+	switch {
 	case ctx.Err() != nil:
 		return o, errors.New("interrupted")
 	case cmd.ProcessState == nil:
 		return o, fmt.Errorf("the command of --explore does not start: %w", err)
 	case cmd.ProcessState.Success():
-		if e.limit == 0 {
-			e.limit = max(shortestLimit, slowdown*time.Since(begin))
-		}
 	case stopped != nil:
 		o.Failure = stopped.Error()
 	default:
@@ -109,15 +136,15 @@ func (e *explorer) execute(ctx context.Context, environ []string, a *activity) (
 const firstReminder = 15 * time.Second
 
 // supervise returns the reason to end the running command, or nil when ctx has ended.
-func (e *explorer) supervise(ctx context.Context, a *activity) error {
+func (e *explorer) supervise(ctx context.Context, limit time.Duration, a *activity) error {
 	begin, reminder := time.Now(), firstReminder
 	for routine.Sleep(ctx, 200*time.Millisecond) == nil {
 		switch passed := time.Since(begin); {
-		case e.limit > 0 && passed > e.limit:
-			return fmt.Errorf("it has not ended within %v", e.limit.Round(time.Second))
+		case limit > 0 && passed > limit:
+			return fmt.Errorf("it has not ended within %v", limit.Round(time.Second))
 		case a.mayThaw && a.awaitsExpiry(time.Now()):
 			return errors.New("it waits for a lease to expire")
-		case e.limit == 0 && passed > reminder:
+		case limit == 0 && passed > reminder:
 			e.progress.keep(fmt.Sprintf("The first run has not ended after %v, and may hang. %s Ctrl-C shows its output.",
 				reminder, a.lastRequest()))
 			reminder *= 4
@@ -184,7 +211,7 @@ func (a *activity) lastRequest() string {
 		}
 	}
 	if last.Kind == "" {
-		return "It has sent no request; if it does not read ETCDCTL_ENDPOINTS, use --env or --base-port."
+		return "It has sent no request, so it is still starting, or needs --env or --base-port."
 	}
 	return fmt.Sprintf("Its last request was the %s, %v ago.", last.Text(), time.Since(last.At).Round(time.Second))
 }

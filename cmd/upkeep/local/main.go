@@ -43,6 +43,9 @@ func (exitStatus) Error() string { return "" }
 
 func runLocal(args []string) error {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
+	if os.Getenv(standInVariable) != "" {
+		return runAsEtcd(args)
+	}
 	o, err := parseOptions(args)
 	switch {
 	case err != nil:

@@ -57,6 +57,8 @@ Environment, with --json, exec and --explore:
     Directory in which the command timeline saves the recording as a web page.
   UPKEEP_FAULTS
     Schedule of faults that each test suffers, as --explore reports it.
+  UPKEEP_EXPLORE_TEST
+    With UPKEEP_FAULTS, the only test of go test or pytest that --explore runs.
   UPKEEP_ETCD
     Path of etcd. The members are then processes of it, in real time.
   UPKEEP_LONGEST_ADVANCE
@@ -115,7 +117,7 @@ func Flags() (*flag.FlagSet, string) {
 func defaultOptions() *options {
 	return &options{
 		Plan: localcluster.Plan{Members: 3, BasePort: localcluster.DefaultPort, Dir: "upkeep-local"}, shell: defaultShell,
-		color: "auto", speed: 1, seed: 1, runs: 50, faults: faults.Schedulable, instances: 1, given: map[string]bool{},
+		color: "auto", speed: 1, seed: 1, faults: faults.Schedulable, instances: 1, given: map[string]bool{},
 		patience: slowStart,
 	}
 }
@@ -133,7 +135,7 @@ func (o *options) flags() *helptext.Flags {
 	f := helptext.NewFlags("upkeep local")
 	f.Add("members", &o.Members, "Number of members.")
 	f.Add("base-port", &o.BasePort, "Client port of the first member. Its peer port is the next one. The ports of each further member are "+
-		"10 higher.")
+		"10 higher. --explore uses free ports and 2379; with 0, only free ones.")
 	f.Add("data-dir ./upkeep-local", &o.Dir, "Directory for the data of all members.")
 	f.Add("host 127.0.0.1", &o.Host, "IP address on which the members listen for clients. With 0.0.0.0, "+
 		"containers and other machines can reach them.")
@@ -161,7 +163,8 @@ func (o *options) flags() *helptext.Flags {
 		"default, leases that a client keeps alive survive.")
 	f.Add("seed", &o.seed, "With --virtual, determines the random faults. The same seed repeats them.")
 	f.Add("explore", &o.explore, "With --virtual, search for faults under which the command after -- fails. The default of --clock is then 0.")
-	f.Add("runs", &o.runs, "With --explore, number of schedules to try.")
+	f.Add("runs", &o.runs, "With --explore, number of schedules to try. By default, a search ends after five minutes, "+
+		"or after twenty times the duration of the tests if that is longer.")
 	f.Add("faults", o.setFaults, "With --explore, the faults to try, separated by commas. A test that stops at "+
 		"their errors then counts as broken. The default is all: "+strings.Join(faults.Schedulable, ", ")+".")
 	f.Add("junit", &o.junit, "With --explore, also write the report to this file, as JUnit XML.")
@@ -200,7 +203,7 @@ func (o *options) check() error {
 	switch {
 	case o.Members < 1 || o.Members > localcluster.MaxMembers:
 		return fmt.Errorf("--members must be 1 to %d (set to %d)", localcluster.MaxMembers, o.Members)
-	case o.BasePort < 1 || o.LastPort() > 65535:
+	case o.BasePort < 0 || o.BasePort == 0 && !o.explore || o.LastPort() > 65535:
 		return fmt.Errorf("--base-port %d is too high for the ports of %d members", o.BasePort, o.Members)
 	case len(o.Programs) > 0 && slices.Max(slices.Collect(maps.Keys(o.Programs))) > o.Members:
 		return fmt.Errorf("--etcd names a member that does not exist: there are %d", o.Members)
@@ -257,7 +260,7 @@ func (o *options) checkVirtual() error {
 		return errors.New("--runs needs --explore")
 	case o.given["faults"] && !o.explore:
 		return errors.New("--faults needs --explore")
-	case o.runs < 1:
+	case o.given["runs"] && o.runs < 1:
 		return fmt.Errorf("--runs must be at least 1 (set to %d)", o.runs)
 	case o.logs && o.explore:
 		return errors.New("--logs cannot be combined with --explore")

@@ -13,6 +13,9 @@ import (
 // clientEnviron returns the variables with which etcdctl and upkeepctl reach the cluster.
 func (i *instance) clientEnviron() []string {
 	a := i.addresses()
+	if i.w.config.Engine.PortTLS != nil { // the user knows the files for its own certificate
+		return []string{"ETCDCTL_ENDPOINTS=https://" + strings.Join(a.Endpoints, ",https://")}
+	}
 	if a.TLS == nil {
 		return []string{"ETCDCTL_ENDPOINTS=" + strings.Join(a.Endpoints, ",")}
 	}

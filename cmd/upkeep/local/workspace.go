@@ -26,8 +26,9 @@ const gcPercent = 400
 type workspace struct {
 	*options
 	config localcluster.Config
-	dir    *dataDir // nil if the run does not use --data-dir
-	log    *logFile // nil for virtual members of a program, which are faster without a log
+	dir    *dataDir   // nil if the run does not use --data-dir
+	log    *logFile   // nil for virtual members of a program, which are faster without a log
+	usual  *morePorts // etcd's usual port; nil without --explore
 	// quit ends the run. It is nil if the run ends with its command.
 	quit     func()
 	cleanups []func() error
@@ -55,7 +56,7 @@ func (w *workspace) atEnd(cleanup func() error) { w.cleanups = append(w.cleanups
 func (w *workspace) prepare(ctx context.Context, notes io.Writer) (err error) {
 	// Check the flags and the source before anything changes in the data directory.
 	environ := memberEnv(os.Environ(), w.Members)
-	if err := cmp.Or(w.CheckFlags(environ), w.setEngine()); err != nil {
+	if err := cmp.Or(w.takeCertificate(environ), w.config.CheckFlags(environ), w.setEngine()); err != nil {
 		return err
 	}
 	if w.from != "" {
@@ -136,7 +137,7 @@ func (w *workspace) checkPlan(ctx context.Context) error {
 	if err := w.checkFounding(ctx); err != nil {
 		return err
 	}
-	switch free := w.forProgram() && !w.given["base-port"]; {
+	switch free := w.forProgram() && (!w.given["base-port"] || w.BasePort == 0); {
 	case c.Virtual && free:
 		c.BasePort = 0
 	case c.Virtual:

@@ -4,39 +4,69 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
-// baseline describes the behavior of the command without faults.
+// baseline describes the behavior of a test, or of the whole command, without faults.
 type baseline struct {
 	moments []moment
-	// steady contains the words that keys have in both runs. Other words are random, such as the ID of a lease.
+	// steady contains the words that keys have in all runs. Other words are random, such as the ID of a lease.
 	steady map[string]bool
 	lines  map[string]bool // the shapes of the lines of the output
 	causes []diagnosis.Cause
+	// tally and span are those of the last run.
+	tally map[string]int
+	span  time.Duration
+	// single is set if the traffic is known to be that of one test.
+	single bool
 	// realTime is set if a delay costs real time.
 	realTime bool
 	expires  bool // a lease expires
 }
 
-func newBaseline(first, second Outcome) *baseline {
-	b := &baseline{steady: wordsOf(first), lines: map[string]bool{}, causes: append(first.Causes(), second.Causes()...)}
-	b.expires = first.has(diagnosis.Expired)
-	again := wordsOf(second)
+// newBaseline describes some runs. first is an earlier run, which may have had further tests.
+func newBaseline(first Outcome, runs ...Outcome) *baseline {
+	last := runs[len(runs)-1]
+	b := &baseline{steady: wordsOf(last), lines: map[string]bool{}, span: last.span(), single: len(last.Cases) == 1}
+	before := wordsOf(first)
 	for w := range b.steady {
-		b.steady[w] = again[w]
+		b.steady[w] = before[w]
 	}
-	for line := range strings.Lines(first.Output + "\n" + second.Output) {
-		b.lines[shape(line)] = true
-	}
-	for _, t := range slices.Concat(first.Tests, second.Tests) {
-		found := b.momentsOf(t)
-		b.moments, b.realTime = append(b.moments, found...), b.realTime || len(found) > 0 && t[0].RealTime
+	b.expires, b.tally = last.has(diagnosis.Expired), b.tallyOf(last)
+	for _, o := range runs {
+		b.causes = append(b.causes, o.Causes()...)
+		for line := range strings.Lines(o.Output) {
+			b.lines[shape(line)] = true
+		}
+		for _, t := range o.Tests {
+			found := b.momentsOf(t)
+			b.moments, b.realTime = append(b.moments, found...), b.realTime || len(found) > 0 && t[0].RealTime
+		}
 	}
 	return b
+}
+
+// label returns a text that is the same for equal facts of different runs.
+func (b *baseline) label(f diagnosis.Fact) string {
+	return string(f.Kind) + " " + f.Op + " " + b.pattern(faults.EscapeKey(f.Key))
+}
+
+// tallyOf counts the facts of a run by their labels.
+func (b *baseline) tallyOf(o Outcome) map[string]int {
+	tally := map[string]int{}
+	for _, f := range o.facts() {
+		tally[b.label(f)]++
+	}
+	for _, t := range o.Tests {
+		for _, d := range t.Damages() {
+			tally["damaged "+b.label(d.Fact)]++
+		}
+	}
+	return tally
 }
 
 // word matches a word, or an escaped byte, which is never split.
@@ -72,7 +102,7 @@ func (b *baseline) newCauses(o Outcome) (causes []diagnosis.Cause) {
 	for _, c := range o.Causes() {
 		c.Subject = b.pattern(c.Subject)
 		same := func(old diagnosis.Cause) bool { return old.Rule == c.Rule && b.pattern(old.Subject) == c.Subject }
-		if c.Rule == diagnosis.GaveUp || !slices.ContainsFunc(b.causes, same) {
+		if !slices.ContainsFunc(b.causes, same) {
 			causes = append(causes, c)
 		}
 	}

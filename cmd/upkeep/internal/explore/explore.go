@@ -1,10 +1,12 @@
 package explore
 
 import (
+	"cmp"
+	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
@@ -12,26 +14,36 @@ import (
 
 // Search configures a search.
 type Search struct {
-	// Runs is the maximum number of schedules to try. Confirming a finding takes further runs.
+	// Runs is the maximum number of schedules to try. Confirming a finding takes further runs. If it is 0,
+	// the time is limited instead.
 	Runs int
 	Seed uint64
 	// Faults are the faults that schedules may contain.
 	Faults []string
 	// Strict means that the user has chosen the faults, and so every failure is a finding.
 	Strict bool
-	// Run runs the command under a schedule. An error ends the search.
-	Run func(faults.Schedule) (Outcome, error)
-	// Progress is called for each schedule that was tried, with its number. It may be nil.
-	Progress func(int, Trial)
+	// Run runs the command. An error ends the search.
+	Run func(context.Context, Attempt) (Outcome, error)
+	// Progress is called for each schedule that was tried, with the result so far. It may be nil.
+	Progress func(Result)
+}
+
+// Attempt describes a run.
+type Attempt struct {
+	Test     string // the ID of a Case, or "" for the whole command
+	Schedule faults.Schedule
+	// Limit is the time after which the run has failed. The first run has none.
+	Limit time.Duration
 }
 
 // Trial is a schedule that was tried.
 type Trial struct {
+	Test     string
 	Schedule faults.Schedule
 	Verdict  Verdict
 	Cause    diagnosis.Cause
-	// Excuse says why a correct program might have failed, too.
-	Excuse string
+	// Reason explains the verdicts Excused, Unchecked and Unsteady.
+	Reason string
 	// Failure is that of the outcome, and Excerpt has a few lines of its output.
 	Failure string
 	Excerpt []string
@@ -47,114 +59,105 @@ func (t Trial) sameBug(other Trial) bool {
 type search struct {
 	Search
 	Result
-	plain  *baseline
+	ctx    context.Context
+	kinds  []kind
+	first  Outcome
+	units  []*unit
 	random *rand.Rand
-	tried  map[string]bool
+	runs   int
+	turns  map[string]int // see rank
 }
 
-// ErrUnsteady is the error of a search whose command fails only sometimes without faults.
-var ErrUnsteady = errors.New("the command is unsteady: without any fault, it has passed and then failed")
+// Without Runs, a search takes at most shortestSearch, or searchFactor times as long as the tests, if that is longer.
+// It combines faults only until it has tried usualRuns schedules.
+const shortestSearch, searchFactor, usualRuns = 5 * time.Minute, 20, 50
 
 // Do runs the search. After an error, the result has the schedules that were tried until then.
-func (config Search) Do() (Result, error) {
-	s := &search{Search: config, tried: map[string]bool{}}
+func (config Search) Do(ctx context.Context) (Result, error) {
+	s := &search{Search: config, ctx: ctx, turns: map[string]int{}}
+	s.kinds = slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool { return !slices.Contains(s.Faults, k.fault) })
 	s.random = rand.New(rand.NewPCG(s.Seed, 0)) //nolint:gosec // the seed must repeat the search
-	err := s.learn()
-	if err == nil {
-		err = s.trySingles()
+	if err := s.learn(); err != nil {
+		return Result{}, err
 	}
-	if err == nil {
-		err = s.tryCombinations()
+	if s.Runs == 0 {
+		var cancel context.CancelFunc
+		s.Limit = max(shortestSearch, searchFactor*s.duration()).Round(time.Second)
+		s.ctx, cancel = context.WithTimeout(ctx, s.Limit-s.duration())
+		defer cancel()
+	}
+	err := s.tryAll()
+	if s.TimedOut = err != nil && s.ctx.Err() != nil && ctx.Err() == nil; s.TimedOut {
+		if err = nil; slices.ContainsFunc(s.Trials, func(t Trial) bool { return t.Reason == unconfirmed }) {
+			err = errors.New("the time has run out before a failure was confirmed; search again with --runs")
+		}
 	}
 	if err == nil && !slices.ContainsFunc(s.Trials, func(t Trial) bool { return t.Verdict != Unexercised }) {
-		err = errors.New("none of the chosen faults applies to a request of the command")
+		err = errors.New("none of the chosen faults has affected a request of the command")
+	}
+	for _, k := range s.kinds {
+		counted := KindResult{Fault: k.fault, Lack: k.lack}
+		for _, u := range s.units {
+			counted.Moments += u.moments[k.fault]
+		}
+		s.Kinds = append(s.Kinds, counted)
 	}
 	return s.Result, err
 }
 
-// learn runs the command without faults.
-func (s *search) learn() error {
-	first, err := s.Run(nil)
-	switch {
-	case err != nil:
-		return err
-	case first.Failure != "":
-		return fmt.Errorf("%s\nthe command fails without any fault (%s); repair that first",
-			Clip(first.Output), first.Failure)
-	case !first.HasRequests():
-		return errors.New("the command has sent no request; it must use the endpoints in ETCDCTL_ENDPOINTS, or start " +
-			"upkeep local --virtual --json; --env and --base-port offer the cluster in other ways")
+func (s *search) tryAll() error {
+	err := s.trySingles()
+	sends := func(u *unit) bool { return u.plain != nil && len(u.plain.moments) > 0 }
+	if err == nil && s.runs == 0 && !slices.ContainsFunc(s.units, sends) {
+		if err = s.useWhole(); err == nil {
+			err = s.trySingles()
+		}
 	}
-	second, err := s.runPlain()
-	if err == nil {
-		s.plain = newBaseline(first, second)
-		s.Advice = s.plain.advice()
+	for _, u := range slices.Clone(s.units) {
+		if err == nil {
+			err = unlessSetAside(s.tryCombinations(u))
+		}
 	}
 	return err
 }
 
-// runPlain runs the command without faults, after it has passed once.
-func (s *search) runPlain() (Outcome, error) {
-	o, err := s.Run(nil)
-	if err == nil && o.Failure != "" {
-		err = fmt.Errorf("%s\n%w (%s); repair that first", Clip(o.Output), ErrUnsteady, o.Failure)
+func unlessSetAside(err error) error {
+	if errors.Is(err, errSetAside) {
+		return nil
 	}
-	return o, err
+	return err
 }
 
-// trySingles tries one fault at a time. The silent ones get up to half of the runs before the others begin.
-func (s *search) trySingles() error {
-	var silent, others []candidate
-	for _, k := range kinds {
-		if !slices.Contains(s.Faults, k.fault) {
-			continue
+// trySingles tries one fault at a time.
+func (s *search) trySingles() (err error) {
+	for err == nil && (s.Runs == 0 || s.runs < s.Runs) {
+		switch u, i := s.next(); {
+		case u == nil:
+			return nil
+		case u.plain == nil:
+			err = s.study(u)
+		default:
+			err = s.tryCandidate(u, i)
 		}
-		found := k.candidates(s.plain, s.Strict, s.random)
-		s.Kinds = append(s.Kinds, KindResult{Fault: k.fault, Moments: len(found), Lack: k.lack})
-		if k.silent {
-			silent = append(silent, found...)
-		} else {
-			others = append(others, found...)
-		}
+		err = unlessSetAside(err)
 	}
-	byTurn := func(a, b candidate) int { return a.turn - b.turn }
-	slices.SortStableFunc(silent, byTurn)
-	head := min(len(silent), (s.Runs+1)/2)
-	rest := slices.Concat(silent[head:], others)
-	slices.SortStableFunc(rest, byTurn)
-	for _, c := range slices.Concat(silent[:head], rest) {
-		if len(s.Trials) == s.Runs || s.isSettled(c) {
-			continue
-		}
-		if err := s.try(faults.Schedule{c.ScheduledFault}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// isSettled reports whether the fault of a candidate has already broken all watchers or leases that it aims at.
-func (s *search) isSettled(c candidate) bool {
-	return len(c.targets) > 0 && !slices.ContainsFunc(c.targets, func(target string) bool {
-		return !slices.ContainsFunc(s.Trials, func(t Trial) bool {
-			return t.Verdict == Broken && t.Schedule[0].Fault == c.Fault && t.Cause.Subject == target
-		})
-	})
+	return err
 }
 
 // mostFaults is the maximum number of faults in a schedule.
 const mostFaults = 3
 
-// tryCombinations combines faults that the command has survived, until there is a finding.
-func (s *search) tryCombinations() error {
+// tryCombinations combines faults that a unit has survived, until there is a finding.
+func (s *search) tryCombinations(u *unit) error {
 	var pool faults.Schedule
 	for _, t := range s.Trials {
-		if f := t.Schedule[0]; t.Verdict == Survived && s.plain.combines(f.Fault) {
+		if f := t.Schedule[0]; t.Test == u.id && t.Verdict == Survived && u.plain.combines(f.Fault) {
 			pool = append(pool, f)
 		}
 	}
+	tried, most := map[string]bool{}, cmp.Or(s.Runs, usualRuns)
 	// A short test has fewer schedules than there are runs, so the search ends if the draws only repeat themselves.
-	for repeats := 0; len(s.Trials) < s.Runs && len(s.Findings) == 0 && len(pool) > 1 && repeats < 1000; repeats++ {
+	for repeats := 0; s.runs < most && len(s.Findings) == 0 && len(pool) > 1 && repeats < 1000; repeats++ {
 		drawn := s.random.Perm(len(pool))[:min(len(pool), 2+s.random.IntN(mostFaults-1))]
 		slices.Sort(drawn)
 		var schedule faults.Schedule
@@ -163,64 +166,73 @@ func (s *search) tryCombinations() error {
 				schedule = append(schedule, pool[i])
 			}
 		}
-		if s.tried[schedule.String()] {
+		if len(schedule) == 1 || tried[schedule.String()] {
 			continue
 		}
-		if err := s.try(schedule); err != nil {
+		if err := s.try(u, schedule); err != nil {
 			return err
 		}
-		repeats = 0
+		repeats, tried[schedule.String()] = 0, true
 	}
 	return nil
 }
 
+const unconfirmed = "could not be confirmed before the search ended"
+
 // try runs a schedule, and adds it to the result.
-func (s *search) try(schedule faults.Schedule) error {
-	s.tried[schedule.String()] = true
-	t, err := s.run(schedule)
-	isNew := t.Verdict == Broken && !slices.ContainsFunc(s.Findings, t.sameBug)
-	if isNew && err == nil {
-		t, err = s.shrink(t)
-	}
-	if isNew && err == nil {
-		t.Verdict, err = s.confirm(t)
-	}
-	if t.Verdict == Unsteady && err == nil {
-		_, err = s.runPlain() // the command may have stopped working altogether
-	}
+func (s *search) try(u *unit, schedule faults.Schedule) error {
+	s.runs++
+	t, err := s.run(u, schedule)
 	if err != nil {
 		return err
 	}
+	isNew := t.Verdict == Broken && !slices.ContainsFunc(s.Findings, t.sameBug)
+	if isNew {
+		t.Verdict, err = s.confirm(u, t)
+	}
 	if isNew && t.Verdict == Broken {
+		t, err = s.shrink(u, t)
 		s.Findings = append(s.Findings, t)
 	}
-	if s.Trials = append(s.Trials, t); s.Progress != nil {
-		s.Progress(len(s.Trials), t)
+	if t.Verdict == Unsteady {
+		if t.Reason = unconfirmed; err == nil {
+			t.Reason = "has not repeated"
+			_, err = s.runPlain(u) // the command may have stopped working altogether
+		}
 	}
-	return nil
+	if errors.Is(err, errSetAside) {
+		return err
+	}
+	if s.Trials = append(s.Trials, t); s.Progress != nil {
+		s.Progress(s.Result)
+	}
+	return err
 }
 
-func (s *search) run(schedule faults.Schedule) (Trial, error) {
-	o, err := s.Run(schedule)
+func (s *search) run(u *unit, schedule faults.Schedule) (Trial, error) {
+	o, err := s.Run(s.ctx, Attempt{u.id, schedule, u.limit})
 	if err != nil {
 		return Trial{}, err
 	}
-	t := s.plain.judge(schedule, o)
-	if s.Strict && t.Verdict == Excused {
-		t.Verdict, t.Cause.Subject = Broken, t.Excuse // one finding for all requests at which the tests stop
+	t := u.plain.judge(schedule, o)
+	// A job that reports a full cluster has done its duty, even if the user has asked for this fault.
+	if t.Test = u.id; s.Strict && t.Verdict == Excused && schedule[0].Fault != faults.Full {
+		t.Verdict, t.Cause.Subject = Broken, t.Reason // one finding for all requests at which the tests stop
 		if t.Cause.Rule == diagnosis.Unexplained {
-			t.Cause.Text = t.Excuse
+			t.Cause.Text = t.Reason
 		}
 	}
 	return t, nil
 }
 
 // shrink removes a fault from the schedule of a trial if the others are enough. Each single fault was survived.
-func (s *search) shrink(t Trial) (Trial, error) {
+func (s *search) shrink(u *unit, t Trial) (Trial, error) {
 	for i := 0; i < len(t.Schedule) && len(t.Schedule) > 2; i++ {
-		smaller, err := s.run(slices.Delete(slices.Clone(t.Schedule), i, i+1))
-		if err != nil || smaller.Verdict == Broken {
-			return smaller, err
+		switch smaller, err := s.run(u, slices.Delete(slices.Clone(t.Schedule), i, i+1)); {
+		case err != nil:
+			return t, err
+		case smaller.Verdict == Broken:
+			return smaller, nil
 		}
 	}
 	return t, nil
@@ -228,16 +240,16 @@ func (s *search) shrink(t Trial) (Trial, error) {
 
 // confirm repeats a broken trial, in turns with runs without faults. It demands more repetitions if no rule explains
 // the failure, or if another failure has not repeated.
-func (s *search) confirm(t Trial) (Verdict, error) {
+func (s *search) confirm(u *unit, t Trial) (Verdict, error) {
 	repetitions := 2
 	if t.Cause.Rule == diagnosis.Unexplained || len(s.with(Unsteady, "")) > 0 {
 		repetitions = 4
 	}
 	for range repetitions {
-		if _, err := s.runPlain(); err != nil {
+		if _, err := s.runPlain(u); err != nil {
 			return Unsteady, err
 		}
-		if again, err := s.run(t.Schedule); err != nil || again.Verdict != Broken {
+		if again, err := s.run(u, t.Schedule); err != nil || again.Verdict != Broken {
 			return Unsteady, err
 		}
 	}

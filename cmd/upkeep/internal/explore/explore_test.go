@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"context"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -40,15 +41,27 @@ func (o Outcome) failing(output string) Outcome {
 	return o
 }
 
+func scheduled(run func(faults.Schedule) Outcome) func(context.Context, Attempt) (Outcome, error) {
+	return func(_ context.Context, a Attempt) (Outcome, error) { return run(a.Schedule), nil }
+}
+
+// retried returns a call that fails and is repeated, unless the schedule is empty.
+func retried(s faults.Schedule) diagnosis.Test {
+	t := traffic("get:z", "get:z")[1:]
+	t[0].Error = "no leader"
+	return t[:2*min(len(s), 1)]
+}
+
 // explore explores a test that fails if the text of the schedule contains all causes.
 func explore(seed uint64, t diagnosis.Test, causes ...string) (r Result, schedules []string, err error) {
-	r, err = Search{Runs: 1000, Seed: seed, Faults: faults.Schedulable[:5], Run: func(s faults.Schedule) (Outcome, error) {
+	kinds := faults.Schedulable[:5]
+	r, err = Search{Runs: 1000, Seed: seed, Faults: kinds, Run: scheduled(func(s faults.Schedule) Outcome {
 		schedules = append(schedules, s.String())
 		if slices.ContainsFunc(causes, func(cause string) bool { return !strings.Contains(s.String(), cause) }) {
-			return passing(t), nil
+			return passing(t, retried(s)...)
 		}
-		return passing(t).failing(s.String()), nil
-	}, Strict: true}.Do()
+		return passing(t).failing(s.String())
+	}), Strict: true}.Do(context.Background())
 	return r, schedules, err
 }
 
@@ -85,7 +98,7 @@ func TestUnsuitableCommands(t *testing.T) {
 	if _, _, err := explore(1, traffic("put:a")); err == nil || !strings.Contains(err.Error(), "fails without any fault") {
 		t.Error(err)
 	}
-	_, err := Search{Run: func(faults.Schedule) (Outcome, error) { return Outcome{}, nil }}.Do()
+	_, err := Search{Run: scheduled(func(faults.Schedule) Outcome { return Outcome{} })}.Do(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "has sent no request") {
 		t.Error(err)
 	}
@@ -94,12 +107,12 @@ func TestUnsuitableCommands(t *testing.T) {
 // TestWorstMoments checks that a long test soon gets each kind of maintenance where it matters.
 func TestWorstMoments(t *testing.T) {
 	var tried []string
-	_, err := Search{Runs: 10, Faults: faults.Schedulable, Run: func(s faults.Schedule) (Outcome, error) {
+	_, err := Search{Runs: 12, Faults: faults.Schedulable, Run: scheduled(func(s faults.Schedule) Outcome {
 		tried = append(tried, s.String())
 		requests, random := slices.Repeat([]string{"delete:a"}, 200), fmt.Sprint("lock/", len(tried))
 		requests[30], requests[71], requests[72], requests[90] = "delete:lock/x", "watch:"+random, "delete:"+random, "put:b"
-		return passing(traffic(requests...)), nil
-	}}.Do()
+		return passing(traffic(requests...), retried(s)...)
+	})}.Do(t.Context())
 	if err != nil || tried[2] != "delete:lock/*#2:gap" {
 		t.Fatalf("%q: %v", tried, err)
 	}
@@ -122,6 +135,14 @@ func TestVerdicts(t *testing.T) {
 	lost.Error, justCanceled.At = "request timed out", time.Time{}.Add(time.Minute)
 	stale, plain := passing(test, canceled("a")), passing(test, diagnosis.Fact{Kind: diagnosis.Expired})
 	plain.Output = "1 connection"
+	list, disconnected := traffic("get:a")[1], canceled("a")
+	disconnected.Error = diagnosis.ByConnection
+	waits, reported := passing(test, lost), stale.failing("a_test.go:1: closed")
+	waits.Tests[0][len(waits.Tests[0])-1].At = time.Time{}.Add(2 * time.Minute)
+	reported.Cases = []Case{{Reports: []Report{{time.Time{}.Add(time.Millisecond), reported.Output}}}}
+	job := passing(traffic("put:a"), diagnosis.Fact{Kind: diagnosis.Filled, Members: []string{"m1"}}, traffic("disarm")[1])
+	method := job
+	method.Cases = []Case{{}}
 	for name, c := range map[string]struct {
 		fault   string
 		outcome Outcome
@@ -133,9 +154,18 @@ func TestVerdicts(t *testing.T) {
 		"stale":                {"gap", stale.failing("--- FAIL: TestCompacted\n  0.100s  a  compacted"), Broken},
 		"only logs":            {"gap", stale.failing("level=warn compacted\ngot 1, want 2"), Broken},
 		"logs and exits":       {"gap", stale.failing("2026/01/01 compacted\nexit status 1"), Excused},
-		"reports its watcher":  {"gap", stale.failing("the channel is closed"), Excused},
+		"reports its watcher":  {"gap", reported, Excused},
 		"fails at once":        {"gap", passing(test, justCanceled).failing("oops"), Excused},
-		"needs no watcher":     {"gap", stale, Survived},
+		"needs no watcher":     {"gap", stale, Unchecked},
+		"watches again":        {"gap", passing(test, canceled("a"), list, test[1]), Survived},
+		"next test watches":    {"lost-leader", passing(test[:1], put, disconnected, test[1]), Unchecked},
+		"retries":              {"lost-answer", passing(test[:2], lost, put), Survived},
+		"ignores an error":     {"lost-answer", passing(test[:2], lost), Unchecked},
+		"swallows an error":    {"lost-answer", waits.failing("nobody leads"), Broken},
+		"ends slowly":          {"lost-answer", waits.failing("request timed out"), Excused},
+		"job only disarms":     {"full", job, Broken},
+		"job reports":          {"full", job.failing("still full"), Excused},
+		"test only disarms":    {"full", method, Unchecked},
 		"loses a lock":         {"expired", plain.failing("two holders"), Excused},
 		"sleeps for a TTL":     {"lost-leader", passing(test).failing("still there"), Excused},
 		"is impatient":         {"late", plain.failing("too slow"), Excused},
@@ -150,13 +180,13 @@ func TestVerdicts(t *testing.T) {
 func TestUnsteadyCommands(t *testing.T) {
 	for lastFailure, want := range map[int]error{3: nil, 4: ErrUnsteady} {
 		runs := 0
-		r, err := Search{Runs: 1, Faults: []string{"unavailable"}, Run: func(faults.Schedule) (Outcome, error) {
+		r, err := Search{Runs: 1, Faults: []string{"unavailable"}, Run: scheduled(func(faults.Schedule) Outcome {
 			if runs++; runs >= 3 && runs <= lastFailure {
-				return passing(traffic("put:a")).failing(""), nil
+				return passing(traffic("put:a")).failing("")
 			}
-			return passing(traffic("put:a")), nil
-		}}.Do()
-		if !errors.Is(err, want) || r.Findings != nil || err == nil && !strings.HasPrefix(r.Report(nil), "unsteady") {
+			return passing(traffic("put:a"))
+		})}.Do(t.Context())
+		if !errors.Is(err, want) || r.Findings != nil || err == nil && !strings.Contains(r.Report(nil), "\nunsteady") {
 			t.Errorf("%+v, %v", r, err)
 		}
 	}
@@ -164,12 +194,12 @@ func TestUnsteadyCommands(t *testing.T) {
 
 func TestCommandStopsWorking(t *testing.T) {
 	runs := 0
-	_, err := Search{Runs: 50, Faults: faults.Schedulable, Run: func(faults.Schedule) (Outcome, error) {
+	_, err := Search{Runs: 50, Faults: faults.Schedulable, Run: scheduled(func(faults.Schedule) Outcome {
 		if runs++; runs > 2 {
-			return Outcome{}.failing("no such file"), nil
+			return Outcome{}.failing("no such file")
 		}
-		return passing(traffic("put:a")), nil
-	}}.Do()
+		return passing(traffic("put:a"))
+	})}.Do(t.Context())
 	if !errors.Is(err, ErrUnsteady) {
 		t.Error(err)
 	}
@@ -179,23 +209,23 @@ func TestCommandStopsWorking(t *testing.T) {
 func TestReport(t *testing.T) {
 	test := traffic("watch:a", "watch:b", "put:a", "put:b")
 	output := strings.Repeat("error: <\x1b[31m\x00"+strings.Repeat("x", 100_000)+"\n", 10)
-	r, err := Search{Runs: 50, Faults: faults.Schedulable, Run: func(s faults.Schedule) (Outcome, error) {
+	r, err := Search{Runs: 50, Faults: faults.Schedulable, Run: scheduled(func(s faults.Schedule) Outcome {
 		if len(s) > 0 && (s[0].Fault == faults.Gap || s[0].Fault == faults.LostLeader) {
-			return passing(test, canceled(s[0].At.Key)).failing(output), nil
+			return passing(test, canceled(s[0].At.Key)).failing(output)
 		}
-		return passing(test), nil
-	}}.Do()
-	report := r.Report(faults.Schedule.String)
+		return passing(test, retried(s)...)
+	})}.Do(t.Context())
+	report := r.Report(Trial.Where)
 	if err != nil || len(report) > 2000 || strings.Contains(report, "\x1b") {
 		t.Fatalf("%v\n%s", err, report)
 	}
-	for _, want := range []string{"gap, lost-leader: findings 1, 2\n", "not exercised  full: no test", "it: put:b:gap"} {
+	for _, want := range []string{"gap 2/2, lost-leader 2/2: findings 1, 2\n", "exercised  full: no test", "it: put:b:"} {
 		if !strings.Contains(report, want) {
 			t.Errorf("no %q in\n%s", want, report)
 		}
 	}
 	var suite junitSuite
-	text, err := r.JUnit(faults.Schedule.String, nil)
+	text, err := r.JUnit(Trial.Where, nil)
 	err = errors.Join(err, xml.Unmarshal(text, &suite))
 	if err != nil || len(suite.Cases) != len(faults.Schedulable) || suite.Failures != 2 || suite.Skipped != 2 {
 		t.Errorf("%v\n%s", err, text)

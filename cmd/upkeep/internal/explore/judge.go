@@ -14,8 +14,11 @@ type Verdict string
 
 // The verdicts.
 const (
+	// Survived means that the command has passed, and that the cluster has seen its clients recover.
 	Survived Verdict = "survived"
-	Broken   Verdict = "BROKEN"
+	// Unchecked means that the command has passed without such a recovery.
+	Unchecked Verdict = "not checked"
+	Broken    Verdict = "BROKEN"
 	// Excused means that the command has failed, but that a correct program might have failed, too.
 	Excused Verdict = "note"
 	// Unsteady means that a failure has not repeated.
@@ -23,17 +26,17 @@ const (
 	Unexercised Verdict = "not exercised"
 )
 
-// judge decides whether a run shows a bug. If in doubt, it does not accuse.
+// judge decides whether a run shows a bug. If in doubt, it neither accuses nor praises.
 func (b *baseline) judge(schedule faults.Schedule, o Outcome) Trial {
-	t, causes := Trial{Schedule: schedule, Verdict: Broken, Failure: o.Failure}, b.newCauses(o)
-	if len(causes) > 0 {
-		t.Cause = causes[0]
+	t := Trial{Schedule: schedule, Verdict: Broken, Failure: o.Failure}
+	e := evidence{b, o, schedule, b.newCauses(o), b.newLines(o.Output), b.tallyOf(o)}
+	if len(e.causes) > 0 {
+		t.Cause = e.causes[0]
 	} else {
 		t.Cause = diagnosis.Cause{Subject: schedule[0].Fault, Text: "the command fails, and its traffic does not show why"}
 	}
-	said := b.newLines(o.Output)
 	if o.Failure != "" {
-		t.Excerpt = excerpt(said, o.Output)
+		t.Excerpt = excerpt(e.said, o)
 	}
 	switch {
 	case t.Cause.Rule.Sure():
@@ -42,43 +45,133 @@ func (b *baseline) judge(schedule faults.Schedule, o Outcome) Trial {
 	case !o.Struck():
 		t.Verdict = Unsteady
 	case o.Failure == "":
-		t.Verdict = Survived
-	case t.Cause.Rule != diagnosis.OneMember:
-		if t.Excuse = b.excuse(schedule, o, causes, said); t.Excuse != "" {
+		if c, bad := o.Neglect(); bad {
+			t.Cause = c
+		} else {
+			t.Verdict, t.Reason = e.recovery()
+		}
+	case t.Cause.Rule == diagnosis.OneMember:
+	case e.swallowed():
+		t.Cause.Text += "; the test does not print this error, but waits in vain"
+	default:
+		if t.Reason = e.excuse(); t.Reason != "" {
 			t.Verdict = Excused
 		}
 	}
 	return t
 }
 
-// promptly is the real time within which a test ends if it has received an error. A test whose watcher or lease was
+// Neglect returns the mistake of a maintenance job that reports success, but has left its work undone. Tests are no
+// jobs, because they may try a single method of a client.
+func (o Outcome) Neglect() (diagnosis.Cause, bool) {
+	if o.Failure != "" || len(o.Cases) > 0 {
+		return diagnosis.Cause{}, false
+	}
+	for _, c := range o.Causes() {
+		undone := func(f diagnosis.Fact) bool {
+			return f.Failed() && f.At.Equal(c.Since) && !f.Applied && (f.Op == "defragment" || f.Op == "snapshot")
+		}
+		if c.Rule == diagnosis.StillFull || c.Rule == diagnosis.GaveUp && o.any(undone) {
+			return c, true
+		}
+	}
+	return diagnosis.Cause{}, false
+}
+
+// evidence is what is known about a run with faults.
+type evidence struct {
+	plain *baseline
+	Outcome
+	schedule faults.Schedule
+	// causes and said are the causes and the lines of output that runs without faults do not have.
+	causes []diagnosis.Cause
+	said   []string
+	tally  map[string]int
+}
+
+func (e evidence) suffers(kinds ...string) bool {
+	return slices.ContainsFunc(e.schedule, func(f faults.ScheduledFault) bool { return slices.Contains(kinds, f.Fault) })
+}
+
+// surplus returns how many more facts have a label than without faults. Only such facts can be reactions to a fault.
+func (e evidence) surplus(label string) int { return e.tally[label] - e.plain.tally[label] }
+
+// recovery returns the verdict for a run that has passed.
+func (e evidence) recovery() (_ Verdict, lack string) {
+	if e.has(diagnosis.Overflowed) {
+		return Unchecked, tooManyRequests
+	}
+	verdict := Unexercised
+	if e.suffers(verbs.Late, faults.Blocked) {
+		verdict = Survived // unless a call has failed, the client has waited for its answer
+	}
+	for _, t := range e.Tests {
+		for _, d := range t.Damages() {
+			switch damaged := e.surplus("damaged " + e.plain.label(d.Fact)); {
+			case damaged <= 0: // the test itself causes this
+			case d.Repair == nil, d.Fact.Kind != diagnosis.Filled && e.surplus(e.plain.label(*d.Repair)) < damaged:
+				return Unchecked, d.Lack
+			default:
+				verdict = Survived
+			}
+		}
+	}
+	return verdict, ""
+}
+
+// promptly is the real time within which a test fails if it has received an error. A test whose watcher or lease was
 // lost silently waits for longer.
 const promptly = time.Second
 
-const passedOn = "the test stops at the error that it has received"
+// waited returns the time for which the test has waited, without a complaint, for the step that a client has left out.
+func (e evidence) waited(c diagnosis.Cause) time.Duration {
+	for _, test := range e.Cases {
+		for _, r := range test.Reports {
+			if r.At.After(c.Since) && !e.plain.lines[shape(r.Text)] {
+				return min(c.Waited, r.At.Sub(c.Since))
+			}
+		}
+	}
+	return c.Waited
+}
+
+// swallowed reports whether a client has neither repeated a failed call nor told the test, which then takes much longer
+// than usual. Faults that take time themselves prove nothing.
+func (e evidence) swallowed() bool {
+	return len(e.causes) > 0 && e.causes[0].Rule == diagnosis.GaveUp && !quotesError(e.Outcome, e.said) &&
+		!e.suffers(verbs.Late, faults.Blocked, faults.Restored, faults.Expired, faults.Full) &&
+		e.waited(e.causes[0]) > 2*promptly && e.span() > e.plain.span*5/4+2*promptly
+}
+
+// repeats reports whether a client has certainly repeated a failed call. The next test may also send the same one.
+func (e evidence) repeats() bool {
+	return e.plain.single || e.any(func(f diagnosis.Fact) bool { return f.Failed() && e.surplus(e.plain.label(f)) > 0 })
+}
+
+const tooManyRequests = "the test sends too many requests for a verdict; explore fewer tests at once"
 
 // excuse returns the reason why a correct program might have failed in a run, or "".
-func (b *baseline) excuse(schedule faults.Schedule, o Outcome, causes []diagnosis.Cause, said []string) string {
-	if _, gaveUp := find(causes, diagnosis.GaveUp); gaveUp || quotesError(o, said) {
-		return passedOn
-	}
-	has := func(kinds ...string) bool {
-		return slices.ContainsFunc(schedule, func(f faults.ScheduledFault) bool { return slices.Contains(kinds, f.Fault) })
-	}
-	ended, hasEnded := find(causes, diagnosis.EndedWatch)
-	lost, _ := find(causes, diagnosis.LostLease)
-	delayed := has(verbs.Late, faults.Blocked)
+func (e evidence) excuse() string {
+	best := append(e.causes, diagnosis.Cause{})[0]
+	_, gaveUp := find(e.causes, diagnosis.GaveUp)
+	lost, _ := find(e.causes, diagnosis.LostLease)
+	unexplained, delayed := best.Rule == diagnosis.Unexplained, e.suffers(verbs.Late, faults.Blocked)
 	switch {
-	case hasEnded && ended.Waited < promptly && causes[0].Rule == diagnosis.EndedWatch:
+	case e.suffers(faults.Full):
+		return "the command reports a failure while the cluster is full"
+	case quotesError(e.Outcome, e.said):
+		return "the test fails, and prints the error that its client has received"
+	case gaveUp, unexplained && e.any(diagnosis.Fact.Failed), best.Rule == diagnosis.RepeatedWrite && !e.repeats():
+		return "the test fails after its client has received an error"
+	case best.Rule == diagnosis.EndedWatch && e.waited(best) < promptly:
 		return "the test fails before its watcher has had time to recover"
-	case has(faults.Expired) && lost.Waited < 2*promptly,
-		delayed && o.has(diagnosis.Expired):
+	case e.suffers(faults.Expired) && e.waited(lost) < 2*promptly, delayed && e.has(diagnosis.Expired):
 		return "the test relies on a lease that has expired"
-	case len(causes) == 0 && o.has(diagnosis.Overflowed):
-		return "the test sends too many requests for a verdict; explore fewer tests at once"
-	case len(causes) == 0 && b.expires && has(faults.LostLeader, faults.Restored):
+	case unexplained && e.has(diagnosis.Overflowed):
+		return tooManyRequests
+	case unexplained && e.plain.expires && e.suffers(faults.LostLeader, faults.Restored):
 		return "the test waits for a lease to expire, but a new leader renews all leases"
-	case len(causes) == 0 && delayed:
+	case unexplained && delayed:
 		return "the test does not allow for the delay"
 	}
 	return ""

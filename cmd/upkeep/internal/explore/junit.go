@@ -3,8 +3,6 @@ package explore
 import (
 	"encoding/xml"
 	"fmt"
-
-	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
 )
 
 type junitSuite struct {
@@ -31,7 +29,7 @@ type junitMessage struct {
 }
 
 // JUnit returns the report as JUnit XML, with a test case for each kind of fault. ended is the error of the search.
-func (r Result) JUnit(repeat func(faults.Schedule) string, ended error) ([]byte, error) {
+func (r Result) JUnit(repeat func(Trial) string, ended error) ([]byte, error) {
 	suite := junitSuite{Name: "upkeep.explore"}
 	for _, k := range r.Kinds {
 		c := junitCase{Class: suite.Name, Name: k.Fault}
@@ -49,6 +47,11 @@ func (r Result) JUnit(repeat func(faults.Schedule) string, ended error) ([]byte,
 			suite.Skipped++
 		}
 		suite.Cases = append(suite.Cases, c)
+	}
+	for _, a := range r.SetAside {
+		skipped := &junitMessage{Message: "set aside: it " + a.Reason}
+		suite.Cases = append(suite.Cases, junitCase{Class: suite.Name, Name: a.Test, Skipped: skipped})
+		suite.Skipped++
 	}
 	if ended != nil {
 		problem := &junitMessage{Message: "the search is incomplete", Text: ended.Error()}

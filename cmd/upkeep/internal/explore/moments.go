@@ -2,6 +2,7 @@ package explore
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -35,7 +36,11 @@ func (b *baseline) momentsOf(t diagnosis.Test) (moments []moment) {
 	counts, wild := map[faults.Moment]int{}, b.wildNames(t)
 	hasJob := slices.ContainsFunc(t, func(f diagnosis.Fact) bool { return f.Op == "alarm" || f.Op == "disarm" })
 	var changes diagnosis.Test // of the request whose answer comes next
-	for _, f := range t {
+	early := listsOfWatchers(t)
+	for i, f := range t {
+		if w, begins := early[i]; begins && len(watchers) < mostTargets {
+			watchers[w.Watcher] = w.Keys
+		}
 		switch {
 		case f.Client == faults.SparedClient:
 		case f.Kind == diagnosis.Watch && len(watchers) < mostTargets:
@@ -69,6 +74,23 @@ func (b *baseline) momentsOf(t diagnosis.Test) (moments []moment) {
 		}
 	}
 	return moments
+}
+
+// listsOfWatchers maps the index of a list to the watcher of the same range that follows it. Many clients start this
+// watcher in the background, and so chance decides whether the next write comes first. A fault waits for the watcher.
+func listsOfWatchers(t diagnosis.Test) map[int]diagnosis.Fact {
+	watchers, lists := map[int]diagnosis.Fact{}, map[string]int{}
+	for i, f := range t {
+		if len(f.End) == 0 || f.Client == faults.SparedClient {
+			continue
+		}
+		if list, found := lists[f.Keys.Text()]; found && f.Kind == diagnosis.Watch {
+			watchers[list] = f
+		} else if f.Op == "get" {
+			lists[f.Keys.Text()] = i
+		}
+	}
+	return watchers
 }
 
 // longestName limits the key in the name of a moment, which has to fit into a command line.
@@ -169,8 +191,8 @@ func rank(possible bool, worse ...bool) int {
 type candidate struct {
 	faults.ScheduledFault
 	harm int
-	// turn is its position among the candidates of its kind. The kinds take turns.
-	turn int
+	// class is the same for candidates that probably reach the same code of a client.
+	class string
 	// targets are the subjects of the watchers or leases that it aims at.
 	targets []string
 }
@@ -187,7 +209,11 @@ func (k kind) candidates(b *baseline, chosen bool, random *rand.Rand) (all []can
 				c.targets = m.registrations
 			}
 		case faults.Full, faults.NoSpaceStored: // any put will do, for example if its error starts a job
-			c.harm = 2*c.harm + rank(chosen && m.Grows)
+			c.harm = 2*c.harm + rank(chosen && (m.Grows || k.fault == faults.Full && m.Op == "compact"))
+		}
+		c.class = fmt.Sprint(k.fault, m.Op, m.Conditional, m.Lease != 0, len(m.End) > 0)
+		if k.silent {
+			c.class += fmt.Sprint(slices.Compact(slices.Sorted(slices.Values(c.targets))))
 		}
 		// A test that polls has hundreds of equal reads, and the first two stand for all.
 		if polls := !m.Write && m.Op == m.before.Op && m.Overlaps(m.before.Keys); c.harm > 0 && (!polls || m.name.Nth < 3) {
@@ -197,16 +223,9 @@ func (k kind) candidates(b *baseline, chosen bool, random *rand.Rand) (all []can
 	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Or(b.harm-a.harm, a.At.Nth-b.At.Nth) })
 	seen := map[faults.Moment]bool{}
-	all = slices.DeleteFunc(all, func(c candidate) bool {
+	return slices.DeleteFunc(all, func(c candidate) bool {
 		duplicate := seen[c.At]
 		seen[c.At] = true
 		return duplicate
 	})
-	if b.realTime && delays(k.fault) && !chosen {
-		all = all[:min(len(all), 1)]
-	}
-	for i := range all {
-		all[i].turn = i
-	}
-	return all
 }

@@ -17,6 +17,36 @@ type Outcome struct {
 	Output  string
 	// Tests has the traffic of all clusters of the run. For a cluster that is never reset, the run is one test.
 	Tests []diagnosis.Test
+	// Cases are the tests that the command has run, if its Runner is known.
+	Cases []Case
+	Took  time.Duration
+}
+
+// facts returns the facts of all clusters.
+func (o Outcome) facts() diagnosis.Test { return slices.Concat(o.Tests...) }
+
+// during returns the traffic between two times.
+func (o Outcome) during(begin, end time.Time) (part Outcome) {
+	for _, t := range o.Tests {
+		kept := diagnosis.Test{t[0]}
+		for _, f := range t[1:] {
+			if !f.At.Before(begin) && !f.At.After(end) {
+				kept = append(kept, f)
+			}
+		}
+		part.Tests = append(part.Tests, kept)
+	}
+	return part
+}
+
+// span returns the time from the first request to the end of the traffic. Unlike Took, it has no time for builds.
+func (o Outcome) span() (total time.Duration) {
+	for _, t := range o.Tests {
+		if i := slices.IndexFunc(t, func(f diagnosis.Fact) bool { return f.Kind == diagnosis.Call }); i >= 0 {
+			total += t[len(t)-1].At.Sub(t[i].At)
+		}
+	}
+	return total
 }
 
 func (o Outcome) any(match func(diagnosis.Fact) bool) bool {

@@ -22,20 +22,10 @@ var (
 		`|:\d+:\d+\)$|\.go:\d+ \+0x`)
 	// logged matches the lines of a log. A library that only logs an error has not passed it on.
 	logged = regexp.MustCompile(`"level":|\blevel=|\b(DEBUG|INFO|WARN|WARNING)\b|^\W?\d{4}[-/]\d\d[-/]\d\d|^[IWE]\d{4} `)
+	// echo matches the names of tests, which may mention an error.
+	echo = regexp.MustCompile(`\b[Tt]est\w+`)
 	// complaint matches the lines that most likely say why a test has failed.
 	complaint = regexp.MustCompile(`(?i)fail|error|assert|expected|want|wrong|not ok|_test\.go:\d`)
-)
-
-// Libraries describe errors in their own words. These are the usual ones for each kind of error.
-var (
-	callWords = regexp.MustCompile(`(?i)etcdserver|rpc error|unavailable|deadline|connection|ECONN|exhausted|` +
-		`too many requests|compacted|out.?of.?range|request timed out|no leader|internal ?server|bad request`)
-	spaceWords = regexp.MustCompile(`(?i)\b(no)?space\b|quota`)
-	watchWords = regexp.MustCompile(`(?i)etcdserver|rpc error|unavailable|connection|ECONN|compacted|no leader|` +
-		`\b(cancell?ed|closed|stopped|disconnected)\b`)
-	leaseWords = regexp.MustCompile(`(?i)(lease|session|lock|keep.?alive).*(expired|lost|not found|invalid|closed|done)|` +
-		`\blost\b.*(lease|session|lock)`)
-	testName = regexp.MustCompile(`\b[Tt]est\w+`)
 )
 
 // shape returns a line without the parts that differ between runs.
@@ -77,26 +67,60 @@ func (b *baseline) newLines(output string) (lines []string) {
 	return lines
 }
 
-// quotesError reports whether the lines describe an error that a client has received.
+// watchErrors has the texts that the cluster sends when it ends a watcher.
+var watchErrors = map[string]string{
+	diagnosis.ByCompaction: "compacted", diagnosis.ByConnection: "connection has broken", diagnosis.ByElection: "no leader",
+}
+
+// quotesError reports whether the lines contain the end of an error that the cluster has sent in this run.
 func quotesError(o Outcome, lines []string) bool {
-	text := testName.ReplaceAllString(strings.Join(lines, "\n"), "")
-	return o.any(diagnosis.Fact.Failed) && callWords.MatchString(text) ||
-		o.any(func(f diagnosis.Fact) bool { return spaceWords.MatchString(f.Error) }) && spaceWords.MatchString(text) ||
-		o.any(diagnosis.Fact.Interrupts) && watchWords.MatchString(text) ||
-		o.has(diagnosis.Expired) && leaseWords.MatchString(text)
+	text := strings.ToLower(echo.ReplaceAllString(strings.Join(lines, "\n"), ""))
+	return o.any(func(f diagnosis.Fact) bool {
+		switch {
+		case f.Interrupts():
+			return strings.Contains(text, watchErrors[f.Error])
+		case !f.Failed():
+			return false
+		case strings.HasSuffix(f.Error, "compacted"): // watchers and reads have the same error in most libraries
+			return strings.Contains(text, "compacted")
+		}
+		return strings.Contains(text, strings.TrimSpace(f.Error[strings.LastIndex(f.Error, ":")+1:]))
+	})
 }
 
 // A report shows at most this many lines of the output, with this many characters.
 const excerptLines, excerptWidth = 3, 150
 
-// excerpt returns the lines that best describe a failure, and the first fault in the timeline.
-func excerpt(said []string, output string) []string {
-	lines := slices.DeleteFunc(slices.Clone(said), func(line string) bool { return !complaint.MatchString(line) })
-	if len(lines) == 0 {
-		lines = slices.Clone(said[max(0, len(said)-excerptLines):])
+// assertion returns the lines that best describe a failure, beginning with the most important one.
+func assertion(said []string, cases []Case) []string {
+	matching := func(pattern *regexp.Regexp) []string {
+		return slices.DeleteFunc(slices.Clone(said), func(line string) bool { return !pattern.MatchString(line) })
 	}
-	lines = lines[:min(len(lines), excerptLines)]
-	for line := range strings.Lines(output) {
+	last := func(lines []string) []string { return lines[max(0, len(lines)-excerptLines):] }
+	if i := slices.IndexFunc(cases, func(c Case) bool { return c.Assertion != nil }); i >= 0 {
+		return cases[i].Assertion
+	}
+	// testify prints a place, a stack, and then the assertion.
+	if i := slices.IndexFunc(said, func(line string) bool { return strings.HasPrefix(line, "Error:  ") }); i >= 0 {
+		return said[i:]
+	}
+	if reports := matching(goReport); len(reports) > 0 {
+		return last(reports) // those of t.Log look the same, but none follows t.Fatal
+	}
+	if complaints := matching(complaint); len(complaints) > 0 {
+		return complaints
+	}
+	return last(said)
+}
+
+// excerpt returns the assertion that has failed, and the first fault in the timeline.
+func excerpt(said []string, o Outcome) (lines []string) {
+	for _, line := range assertion(said, o.Cases) {
+		if len(lines) < excerptLines {
+			lines = append(lines, clean(line))
+		}
+	}
+	for line := range strings.Lines(o.Output) {
 		if strings.Contains(line, "; it was applied]") {
 			lines = append(lines, clean(line))
 			break
@@ -110,9 +134,12 @@ func excerpt(said []string, output string) []string {
 	return lines
 }
 
-// Clip returns the beginning and the end of a long output.
+// Clip returns the beginning and the end of a long output. It omits timelines first.
 func Clip(output string) string {
 	const kept = 2 << 10
+	if len(output) > 3*kept {
+		output = strings.Join(slices.DeleteFunc(strings.SplitAfter(output, "\n"), ours.MatchString), "")
+	}
 	if len(output) <= 3*kept {
 		return output
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -18,7 +19,30 @@ type Result struct {
 	// Findings has the first broken trial for each cause.
 	Findings []Trial
 	// Advice lists mistakes in the runs without faults.
-	Advice []diagnosis.Cause
+	Advice   []diagnosis.Cause
+	SetAside []Aside
+	// Limit is the time that the search may take, or 0. TimedOut is set if that was not enough.
+	Limit    time.Duration
+	TimedOut bool
+}
+
+// Aside is a test that the search has left out.
+type Aside struct{ Test, Reason string }
+
+// shortName returns the ID of a test without its directories.
+func shortName(id string) string {
+	file, _, _ := strings.Cut(id, "::")
+	return strings.TrimPrefix(id[strings.LastIndex(file, "/")+1:], "::")
+}
+
+// Where returns the schedule of a trial, and its test.
+func (t Trial) Where() string { return t.Schedule.String() + t.in() }
+
+func (t Trial) in() string {
+	if t.Test == "" {
+		return ""
+	}
+	return " in " + shortName(t.Test)
 }
 
 // KindResult says how often the command has offered a moment for a fault. Lack is the reason if it has not.
@@ -28,12 +52,12 @@ type KindResult struct {
 	Lack    string
 }
 
-// with returns the trials with a verdict and, unless it is empty, with a fault. An excuse for several faults at once
-// counts for none of them.
+// with returns the trials with a verdict and, unless it is empty, with a fault. Several faults at once count only
+// if they break something.
 func (r Result) with(v Verdict, fault string) []Trial {
 	return slices.DeleteFunc(slices.Clone(r.Trials), func(t Trial) bool {
 		has := slices.ContainsFunc(t.Schedule, func(f faults.ScheduledFault) bool { return f.Fault == fault })
-		return t.Verdict != v || fault != "" && (!has || len(t.Schedule) > 1 && (v == Excused || v == Survived))
+		return t.Verdict != v || fault != "" && (!has || len(t.Schedule) > 1 && v != Broken && v != Unsteady)
 	})
 }
 
@@ -54,30 +78,47 @@ func (r Result) verdict(k KindResult) (Verdict, string) {
 		numbers = append(numbers, fmt.Sprint(i+1))
 	}
 	unsteady, excused, survived := r.with(Unsteady, k.Fault), r.with(Excused, k.Fault), len(r.with(Survived, k.Fault))
+	unchecked := r.with(Unchecked, k.Fault)
 	switch {
 	case len(numbers) > 0:
 		return Broken, english.PluralWord(len(numbers), "finding", "") + " " + strings.Join(numbers, ", ")
 	case len(unsteady) > 0:
-		return Unsteady, fmt.Sprintf("a failure with %s has not repeated", unsteady[0].Schedule)
+		return Unsteady, fmt.Sprintf("a failure with %s %s", unsteady[0].Where(), unsteady[0].Reason)
 	case len(excused) > 0:
-		return Excused, excused[0].Excuse
+		return Excused, excused[0].Reason
+	case len(unchecked) > 0:
+		return Unchecked, strings.TrimLeft(unchecked[0].in()+", ", ", ") + unchecked[0].Reason
 	case survived > 0:
 		return Survived, ""
 	case k.Moments > 0 && len(r.with(Unexercised, k.Fault)) == 0:
 		return Unexercised, "the search has ended before its turn; see --runs"
 	case k.Moments > 0 && k.Fault != faults.Expired:
 		return Unexercised, "its requests have not come again, or the state of the cluster has not allowed it"
+	case len(r.SetAside) > 0:
+		return Unexercised, strings.Replace(k.Lack, "no test", "no remaining test", 1)
 	}
 	return Unexercised, k.Lack
 }
 
-// shownFindings is the number of findings that a report describes in full, so that it fits on a screen.
-const shownFindings = 3
+// counted returns the name of a fault, with the numbers of the moments that were tried and that exist.
+func (r Result) counted(k KindResult) string {
+	if k.Moments == 0 {
+		return k.Fault
+	}
+	tried := 0
+	for _, t := range r.Trials {
+		if len(t.Schedule) == 1 && t.Schedule[0].Fault == k.Fault {
+			tried++
+		}
+	}
+	return fmt.Sprintf("%s %d/%d", k.Fault, tried, k.Moments)
+}
 
-// Report returns the report for a user. repeat returns the command line for a schedule.
-func (r Result) Report(repeat func(faults.Schedule) string) string {
+// Report returns the report for a user. repeat returns the command line for a trial.
+func (r Result) Report(repeat func(Trial) string) string {
 	var b strings.Builder
-	for _, v := range []Verdict{Broken, Unsteady, Survived, Excused, Unexercised} {
+	b.WriteString("verdict        fault, and its moments: tried/all\n")
+	for _, v := range []Verdict{Broken, Unsteady, Survived, Unchecked, Excused, Unexercised} {
 		var details []string
 		names := map[string][]string{}
 		for _, k := range r.Kinds {
@@ -85,7 +126,7 @@ func (r Result) Report(repeat func(faults.Schedule) string) string {
 				if names[detail] == nil {
 					details = append(details, detail)
 				}
-				names[detail] = append(names[detail], k.Fault)
+				names[detail] = append(names[detail], r.counted(k))
 			}
 		}
 		for _, detail := range details {
@@ -93,38 +134,40 @@ func (r Result) Report(repeat func(faults.Schedule) string) string {
 			b.WriteString(wrap(fmt.Sprintf("%-15s", v), line))
 		}
 	}
+	for _, a := range r.SetAside {
+		b.WriteString(wrap(fmt.Sprintf("%-15s", "set aside"), shortName(a.Test)+" "+a.Reason))
+	}
 	for _, c := range r.Advice {
 		fmt.Fprintf(&b, "%s%15s%s\n", wrap(fmt.Sprintf("%-15s", "advice"), c.Text), "", c.Recipe)
 	}
+	if r.TimedOut {
+		fmt.Fprintf(&b, "The search has ended at its limit of %v. With --runs, it has none.\n", r.Limit)
+	}
 	for i, t := range r.Findings {
-		if label := fmt.Sprint(i+1, ". "); i < shownFindings {
-			b.WriteString("\n" + t.describe(label, repeat))
-		} else {
-			b.WriteString(wrap(label, fmt.Sprintf("With %s, %s.", t.Schedule, t.Cause.Text)))
-		}
+		b.WriteString("\n" + t.describe(fmt.Sprint(i+1, ". "), repeat))
 	}
 	return b.String()
 }
 
 // describe returns the paragraph for a finding.
-func (t Trial) describe(label string, repeat func(faults.Schedule) string) string {
+func (t Trial) describe(label string, repeat func(Trial) string) string {
 	var when []string
 	for _, f := range t.Schedule {
 		when = append(when, fmt.Sprintf("%q at %s", f.Fault, f.At.Text()))
 	}
-	text := wrap(label, fmt.Sprintf("With %s, %s.", strings.Join(when, " and "), t.Cause.Text))
+	text := wrap(label, fmt.Sprintf("With %s%s, %s.", strings.Join(when, " and "), t.in(), t.Cause.Text))
 	for _, line := range t.Excerpt {
 		text += "   | " + line + "\n"
 	}
 	if t.Failure == "" {
-		text += "   The tests do not notice this.\n"
+		text += "   The command reports success nevertheless.\n"
 	} else if len(t.Excerpt) == 0 || !strings.HasPrefix(t.Failure, "exit status") {
 		text += "   The command has failed: " + t.Failure + ".\n"
 	}
 	if t.Cause.Recipe != "" {
 		text += "   To repair it: " + t.Cause.Recipe + "\n"
 	}
-	return text + "   To repeat it: " + repeat(t.Schedule) + "\n"
+	return text + "   To repeat it: " + repeat(t) + "\n"
 }
 
 // wrap returns text as lines to the right of a label.
@@ -142,8 +185,9 @@ func wrap(label, text string) string {
 
 // Summary returns the last sentence of a search without findings.
 func (r Result) Summary(seed uint64) string {
-	text := fmt.Sprintf("The command has passed under %d schedules of faults, with seed %d.",
-		len(r.with(Survived, "")), seed)
+	survived := len(r.with(Survived, ""))
+	text := fmt.Sprintf("The command has passed under %s of faults, with seed %d. It was seen to recover from %d.",
+		english.Plural(survived+len(r.with(Unchecked, "")), "schedule", ""), seed, survived)
 	if n := len(r.with(Excused, "")); n > 0 {
 		text += fmt.Sprintf("\nUnder %d more, it has failed as a correct program may. To count that, name the fault in "+
 			"--faults.", n)
