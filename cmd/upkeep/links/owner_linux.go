@@ -14,7 +14,7 @@ type socket struct{ user, inode string }
 func FromThisUser(c net.Conn) bool {
 	local, remote := c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr)
 	s := diagnose(local.Port, remote.Port)
-	if s.inode == "" {
+	for try := 0; try < 3 && s.inode == ""; try++ { // the table may skip a line while other sockets close
 		s = inTable(local.Port, remote.Port)
 	}
 	// The ports identify a socket only together with the address that both lookups assume.
@@ -61,15 +61,14 @@ func (n *Network) inodeOf(local, remote int) string {
 // inTable returns a socket according to /proc/net/tcp. The result is empty if it is not listed. The lines of
 // that file have the format "number: local remote state queues timer retransmits uid timeout inode".
 func inTable(local, remote int) socket {
-	table, err := os.ReadFile("/proc/net/tcp")
-	if err != nil {
-		return socket{}
-	}
-	const loopback = "0100007F"
-	_, rest, _ := strings.Cut(string(table), fmt.Sprintf(" %s:%04X %s:%04X ", loopback, local, loopback, remote))
-	line, _, _ := strings.Cut(rest, "\n")
-	if f := strings.Fields(line); len(f) > 6 {
-		return socket{user: f[4], inode: f[6]}
+	// Java connects through sockets of IPv6, which have a table of their own.
+	for _, t := range [][2]string{{"tcp", "0100007F"}, {"tcp6", "0000000000000000FFFF00000100007F"}} {
+		table, _ := os.ReadFile("/proc/net/" + t[0]) // after an error, the socket is not found
+		_, rest, _ := strings.Cut(string(table), fmt.Sprintf(" %s:%04X %s:%04X ", t[1], local, t[1], remote))
+		line, _, _ := strings.Cut(rest, "\n")
+		if f := strings.Fields(line); len(f) > 6 {
+			return socket{user: f[4], inode: f[6]}
+		}
 	}
 	return socket{}
 }

@@ -1,6 +1,8 @@
 package local
 
 import (
+	"runtime"
+	"sync"
 	"context"
 	"crypto/subtle"
 	"encoding/json"
@@ -46,7 +48,7 @@ func (i *instance) serveControl() (err error) {
 			verbs.Refuse(w, &verbs.Error{Code: code, Message: message})
 		case subtle.ConstantTimeCompare([]byte(start), []byte(secret)) == 1:
 			http.StripPrefix(secret, routes).ServeHTTP(w, r)
-		case i.needsNoSecret(r):
+		case i.trustsUser() && links.FromThisUser(connectionOf(r)):
 			routes.ServeHTTP(w, r)
 		default:
 			verbs.Refuse(w, &verbs.Error{Code: http.StatusUnauthorized,
@@ -56,11 +58,29 @@ func (i *instance) serveControl() (err error) {
 	return nil
 }
 
-// needsNoSecret reports whether a request may come from the package for Python of release 0.5.0 or earlier, which
-// drops the path of the control URL. The system must confirm that the caller is the user who has started the cluster.
-func (i *instance) needsNoSecret(r *http.Request) bool {
-	return i.w.json && i.w.dir == nil && links.FromThisUser(connectionOf(r))
-}
+// trustsUser reports whether the user who has started the cluster needs no secret. Many callers of --json keep only the
+// host and the port of the control URL, such as the package for Python of release 0.5.0.
+func (i *instance) trustsUser() bool { return i.w.json && i.w.dir == nil }
+
+// knowsUsers reports whether the system names the user of a connection, and does so fast enough for every request.
+var knowsUsers = sync.OnceValue(func() bool {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return false
+	}
+	defer l.Close()
+	dialed, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		return false
+	}
+	defer dialed.Close()
+	accepted, err := l.Accept()
+	if err != nil {
+		return false
+	}
+	defer accepted.Close()
+	return runtime.GOOS == "linux" && links.FromThisUser(accepted)
+})
 
 // description describes a running cluster to other processes.
 type description struct {

@@ -18,6 +18,8 @@ type addresses struct {
 	Endpoints []string `json:"endpoints"`
 	// Control is the URL for the commands of package verbs. Their paths, such as /kill/2, are appended to it.
 	Control string `json:"control"`
+	// SecretControl is a URL like Control that also works for other users.
+	SecretControl string `json:"secretControl"`
 	// TLS lists the files that clients need with --tls.
 	TLS *clientFiles `json:"tls,omitempty"`
 }
@@ -32,7 +34,10 @@ type clientFiles struct {
 var errInputClosed = errors.New("standard input is closed; with --json, keep it open for as long as the cluster is needed")
 
 func (i *instance) addresses() addresses {
-	a := addresses{Endpoints: i.Endpoints(), Control: i.url}
+	a := addresses{Endpoints: i.Endpoints(), Control: i.url, SecretControl: i.url}
+	if i.trustsUser() && knowsUsers() {
+		a.Control = i.api.url()
+	}
 	if plan := i.Plan(); plan.TLS {
 		files := plan.Certificates()
 		a.TLS = &clientFiles{absolute(files.Authority), absolute(files.ClientCert), absolute(files.ClientKey)}

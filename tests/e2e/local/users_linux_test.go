@@ -16,12 +16,11 @@ func needsRoot(t *testing.T) {
 func TestControlNeedsItsSecret(t *testing.T) {
 	d := newDeveloper(t)
 	proc.Needs(t, "curl")
-	const ask, refused = `curl -s --noproxy "*" ${UPKEEP_CONTROL%/*}/status`, "not the control URL"
-	d.run("upkeep local exec --virtual --members 1 -- sh -c '"+ask+"'", refused)
+	const curl, refused = `curl -s --noproxy "*" `, "not the control URL"
+	d.run("upkeep local exec --virtual --members 1 -- sh -c '"+curl+"${UPKEEP_CONTROL%/*}/status'", refused)
 
-	d.environ = append(d.environ, "UPKEEP_CONTROL="+run(t, "--virtual", "--members=1").Control)
-	t.Cleanup(func() { d.environ = d.environ[:len(d.environ)-1] })
-	d.run(ask, "m1") // as earlier packages for Python do
+	ask := curl + run(t, "--virtual", "--members=1").Control + "/status"
+	d.run(ask, "m1")
 	needsRoot(t)
 	d.run("setpriv --reuid=65534 "+ask, refused)
 }
