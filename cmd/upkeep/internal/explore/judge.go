@@ -120,8 +120,11 @@ func (e evidence) recovery() (_ Verdict, lack string) {
 }
 
 // promptly is the real time within which a test fails if it has received an error. A test whose watcher or lease was
-// lost silently waits for longer.
-const promptly = time.Second
+// lost silently waits for longer, often for exactly a second.
+const promptly = 750 * time.Millisecond
+
+// inVain is the real time after which a test was clearly waiting for a request that never came.
+const inVain = 2 * time.Second
 
 // waited returns the time for which the test has waited, without a complaint, for the step that a client has left out.
 func (e evidence) waited(c diagnosis.Cause) time.Duration {
@@ -140,7 +143,7 @@ func (e evidence) waited(c diagnosis.Cause) time.Duration {
 func (e evidence) swallowed() bool {
 	return len(e.causes) > 0 && e.causes[0].Rule == diagnosis.GaveUp && !quotesError(e.Outcome, e.said) &&
 		!e.suffers(verbs.Late, faults.Blocked, faults.Restored, faults.Expired, faults.Full) &&
-		e.waited(e.causes[0]) > 2*promptly && e.span() > e.plain.span*5/4+2*promptly
+		e.waited(e.causes[0]) > inVain && e.span() > e.plain.span*5/4+inVain
 }
 
 // repeats reports whether a client has certainly repeated a failed call. The next test may also send the same one.
@@ -165,7 +168,7 @@ func (e evidence) excuse() string {
 		return "the test fails after its client has received an error"
 	case best.Rule == diagnosis.EndedWatch && e.waited(best) < promptly:
 		return "the test fails before its watcher has had time to recover"
-	case e.suffers(faults.Expired) && e.waited(lost) < 2*promptly, delayed && e.has(diagnosis.Expired):
+	case e.suffers(faults.Expired) && e.waited(lost) < inVain, delayed && e.has(diagnosis.Expired):
 		return "the test relies on a lease that has expired"
 	case unexplained && e.has(diagnosis.Overflowed):
 		return tooManyRequests
