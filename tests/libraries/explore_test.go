@@ -67,7 +67,8 @@ func unwrapped(report string) string { return strings.Join(strings.Fields(report
 // prepare returns a copy of this directory, and the command for each language, which takes the name of a test.
 func prepare(t *testing.T) (string, map[string][]string) {
 	if out, err := run(t, ".", python, "-c", pythonVersions); err != nil {
-		t.Fatalf("%s\non Debian 12, install python3-etcd python3-etcd3 python3-etcd3gw python3-tooz patroni", out)
+		t.Fatalf("%s\non Debian 12, install python3-etcd python3-etcd3 python3-etcd3gw python3-tooz patroni "+
+			"python3-pytest python3-oslotest", out)
 	}
 	work := t.TempDir() // keeps the packages of npm out of the repository
 	if err := os.CopyFS(work, os.DirFS(".")); err != nil {

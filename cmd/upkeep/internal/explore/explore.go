@@ -88,8 +88,8 @@ func (config Search) Do(ctx context.Context) (Result, error) {
 	}
 	err := s.tryAll()
 	if s.TimedOut = err != nil && s.ctx.Err() != nil && ctx.Err() == nil; s.TimedOut {
-		if err = nil; slices.ContainsFunc(s.Trials, func(t Trial) bool { return t.Reason == unconfirmed }) {
-			err = errors.New("the time has run out before a failure was confirmed; search again with --runs")
+		if err = nil; len(s.Trials) == 0 || s.Trials[len(s.Trials)-1].Reason == unconfirmed {
+			err = errors.New("the time has run out before there was a verdict; search again with --runs")
 		}
 	}
 	if err == nil && !slices.ContainsFunc(s.Trials, func(t Trial) bool { return t.Verdict != Unexercised }) {

@@ -69,7 +69,9 @@ func (b *baseline) newLines(output string) (lines []string) {
 
 // watchErrors has the texts that the cluster sends when it ends a watcher.
 var watchErrors = map[string]string{
-	diagnosis.ByCompaction: "compacted", diagnosis.ByConnection: "connection has broken", diagnosis.ByElection: "no leader",
+	diagnosis.ByCompaction: "compacted",
+	diagnosis.ByConnection: "connection has broken",
+	diagnosis.ByElection:   "no leader",
 }
 
 // quotesError reports whether the lines contain the end of an error that the cluster has sent in this run.
