@@ -1,8 +1,6 @@
 package local
 
 import (
-	"runtime"
-	"sync"
 	"context"
 	"crypto/subtle"
 	"encoding/json"
@@ -11,6 +9,8 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"runtime"
+	"sync"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
