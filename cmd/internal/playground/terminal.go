@@ -26,7 +26,8 @@ code 1              in a lab: shows a function of etcd next to that of Upkeep
 
 const shellHelp = `
 This shell has the syntax of bash, and these tools: base64 cat clear cp curl
-cut dd du grep head jq ls mkdir mv rm seq sleep tail timeout tr wc.
+cut date dd du grep head jq ls mkdir mv rm seq sleep sort tail timeout tr
+uniq wc.
 $rev is the current revision, $url2 the address of m2, and $ENDPOINTS has all.
 Tab completes a word, and Ctrl-C ends a command. You can paste several lines.
 `

@@ -84,6 +84,13 @@ func (s *Shell) admit(ctx context.Context, args []string) ([]string, error) {
 		return nil, errors.New("read needs a pipe or a file in this shell")
 	case name == "alias" && slices.ContainsFunc(args, func(arg string) bool { return strings.ContainsAny(arg, "(`;\n") }):
 		return nil, errors.New("an alias can have only one command in this shell; define a function")
+	case name == "printf":
+		formatted, err := withNumbersFormatted(args[1:])
+		if err != nil {
+			fmt.Fprintln(interp.HandlerCtx(ctx).Stderr, err)
+			return []string{"false"}, nil // an error would end the script
+		}
+		return append([]string{name}, formatted...), nil
 	case name == "wait" && len(args) == 1, (name == "wait" || name == "kill") && job.MatchString(args[len(args)-1]):
 	case interp.IsBuiltin(name) && (s.config.Commands[name] != nil || !slices.Contains(builtins, name)):
 		return append([]string{notBuiltin + name}, args[1:]...), nil

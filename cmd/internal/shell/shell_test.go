@@ -74,6 +74,33 @@ func TestScripts(t *testing.T) {
 	}
 }
 
+// TestLikeBash has the outputs of bash 5.2 and of the GNU tools, with LC_ALL=C and TZ=UTC.
+func TestLikeBash(t *testing.T) {
+	const members = `printf '%s\n' 'm2, 10' 'm3, 9' 'm1, 10' | `
+	for script, want := range map[string]string{
+		`printf '%x %s\n' 11899211072982767986 11899211072982767986`: "a5227d6d18885972 11899211072982767986\n",
+
+		`printf '%u' 0xffffffffffffffff`:       "18446744073709551615",
+		`printf '%x %d%% %03d|' -1 -1 7 255`:   "ffffffffffffffff -1% 007|ff 0% 000|",
+		`printf '%-3s%X %i' a 255`:             "a  FF 0",
+		members + `sort`:                       "m1, 10\nm2, 10\nm3, 9\n",
+		members + `sort -t, -k2 -n`:            "m3, 9\nm1, 10\nm2, 10\n",
+		members + `sort -rn -k2`:               "m2, 10\nm1, 10\nm3, 9\n",
+		members + `sort -k2,2nr`:               "m1, 10\nm2, 10\nm3, 9\n",
+		members + `sort -u -k2`:                "m2, 10\nm3, 9\n",
+		`printf '\na\na\nb\na' | uniq -c`:      "      1 \n      2 a\n      1 b\n      1 a\n",
+		`printf 'a\na\nb\n' | uniq -d`:         "a\n",
+		`printf 'a\na\nb\n' | uniq -u`:         "b\n",
+		`date -d @86400`:                       "Fri Jan  2 00:00:00 UTC 1970\n",
+		`date -u -Iseconds -d 2026-01-31`:      "2026-01-31T00:00:00+00:00\n",
+		`date -d @61 +%Y%m%d-%H%M%S.%3N-%s%%N`: "19700101-000101.000-61%N\n",
+
+		`printf '%s\n' 10000000000000000001 010000000000000000002 | sort -rn | head -1`: "010000000000000000002\n",
+	} {
+		prints(t, newShell(t), script, want)
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	for script, want := range map[string]string{
 		"awk 1": "use cut", "eval true": `unknown command "eval"`, "grep -P a": "grep has the options",
@@ -82,6 +109,8 @@ func TestRefusals(t *testing.T) {
 		"dd if=/dev/zero bs=1M count=65": "at most 64 MiB", "cat /dev/zero > /dev/null": "at most 64 MiB",
 		`jq -n 'error("bad")'`: "bad", "jq -n 'last(repeat(1))'": "stopped after", "echo | tail -n +2": "not a number",
 		"set -e; mkdir a; for i in {1..12}; do cp -r a b; mv b a/$i; done": "remove some first",
+		"printf %d 0xffffffffffffffff":                                     "use %u", "printf %u ff": "begins with 0x", "date -d soon": "not a time",
+		"printf %x 99999999999999999999": "64 bits", "echo | sort -k1.2": "one key", "date 0101": "one format",
 		"read a": "needs a pipe", strings.Repeat("x", mostScriptBytes+1): "run it in parts",
 	} {
 		refuses(t, newShell(t), script, want)

@@ -20,7 +20,7 @@ func tools() map[string]Command {
 	return map[string]Command{
 		"cat": cat, "cp": cp, "dd": dd, "du": du, "ls": ls, "mkdir": mkdir, "mv": mv, "rm": rm,
 		"base64": base64Tool, "cut": cut, "head": headOrTail, "seq": seq, "tail": headOrTail, "tr": tr, "wc": wc,
-		"grep": grep, "egrep": grep, "jq": jq, "curl": curl,
+		"grep": grep, "egrep": grep, "jq": jq, "curl": curl, "sort": sortLines, "uniq": uniq, "date": date,
 		"clear": clearScreen, "env": env, "sudo": env, "sh": sh, "bash": sh, "sleep": sleep,
 	}
 }
