@@ -78,7 +78,5 @@ func (m Member) section(ctx context.Context, r *inspectpb.LogRequest, resp *insp
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	lowered := m.Pace.Lowered()
-	defer lowered.Close()
-	return log, lowered.Do(read)
+	return log, read()
 }
