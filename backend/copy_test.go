@@ -229,8 +229,14 @@ func TestCopyNeedsRoomForLivePagesOnly(t *testing.T) {
 	if sizes.Freed < 4<<20 || sizes.Live() > 1<<20 {
 		t.Fatalf("almost all pages should have been freed: %+v", sizes)
 	}
-	free = sizes.Live() + sizes.Pending + copySpare - 1
-	_, err := b.Defrag(context.Background(), DefragOptions{})
+	fill, err := b.Sample(t.Context(), nil)
+	must(t, err)
+	packed := int64(fill.Copy * float64(sizes.Live()))
+	if packed < 10*1000 || packed > sizes.Live() {
+		t.Fatalf("a copy of ten values needs %d bytes: %+v", packed, sizes)
+	}
+	free = packed + sizes.Pending + copySpare - 1
+	_, err = b.Defrag(context.Background(), DefragOptions{})
 	var refused *SpaceError
 	if !errors.As(err, &refused) || !errors.Is(err, ErrNoDiskSpace) || refused.FreeBytes != free || refused.NeededBytes != free+1 {
 		t.Errorf("with one byte too little: %v", err)
