@@ -22,11 +22,12 @@ func TestMutationsFit(t *testing.T) {
 	for _, m := range all {
 		text, err := os.ReadFile(filepath.Join("..", "..", m.file))
 		if err != nil {
-			t.Errorf("%s: %v", m.what, err)
+			t.Errorf("%s: %v; find this mutation in tests/prove by its description, and correct its field file", m.what, err)
 			continue
 		}
 		if _, err := m.apply(string(text)); err != nil {
-			t.Errorf("%s: %v", m.what, err)
+			t.Errorf("%s: %v; find this mutation in tests/prove by its description, and adapt its fields old and mutated "+
+				"to the code in %s", m.what, err, m.file)
 		}
 	}
 	t.Logf("%d mutations", len(all))

@@ -252,7 +252,8 @@ func checkImports(t *testing.T, file *ast.File, rel string) {
 	dir := filepath.Dir(rel)
 	part := partOf(dir)
 	if part == "" {
-		t.Errorf("%s belongs to no part of the code that mayImport lists", rel)
+		t.Errorf("%s belongs to no part of the code; add %q and the parts that it may import to mayImport in "+
+			"tests/internal/tidy/tidy_test.go", rel, dir)
 		return
 	}
 	for _, spec := range file.Imports {
@@ -261,7 +262,8 @@ func checkImports(t *testing.T, file *ast.File, rel string) {
 			continue
 		}
 		if !allowed(mayImport[part], imported) {
-			t.Errorf("%s: packages in %s must not import %s", rel, part, imported)
+			t.Errorf("%s: packages in %s must not import %s; if this import is intended, add it to the entry of %[2]q "+
+				"in mayImport, in tests/internal/tidy/tidy_test.go", rel, part, imported)
 		}
 	}
 }
