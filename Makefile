@@ -72,7 +72,7 @@ scenes: ## record the scenes, and update their pages in docs/scenes
 
 playground: ## write the cluster that runs in a browser tab to bin/playground, for any web server
 	rm -rf $(BIN)/playground
-	$(GO) run ./cmd/internal/playground/site $(BIN)/playground
+	$(GO) run ./cmd/upkeep learn --browser --save $(BIN)/playground
 
 # Pairs of GOOS/GOARCH.
 PLATFORMS ?= linux/amd64 linux/arm64 linux/arm linux/386 darwin/amd64 darwin/arm64 windows/amd64

@@ -62,15 +62,15 @@ func run(out string, names []string) error {
 		return fmt.Errorf("%s is not empty", out)
 	}
 	defer os.RemoveAll(r.work)
+	if err := r.addPlayground(); err != nil {
+		return err
+	}
 	for _, p := range platforms {
 		if err := r.make(p); err != nil {
 			return fmt.Errorf("%s: %w", p, err)
 		}
 	}
 	if err := r.addChart(); err != nil {
-		return err
-	}
-	if err := r.addPlayground(); err != nil {
 		return err
 	}
 	if err := r.kits(platforms); err != nil {

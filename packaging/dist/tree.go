@@ -23,6 +23,7 @@ import (
 //	man/                   a manual page for each program
 //	completion/            scripts for bash, fish, zsh and PowerShell
 //	monitoring/            alerts for Prometheus and a dashboard for Grafana
+//	playground/            the course for browsers, which `upkeep learn --browser` serves
 //	service/               Linux only: a systemd unit, its configuration, and a static pod for Kubernetes
 //	LICENSE README.md
 func (r *release) fill(tree string, p platform) error {
@@ -53,6 +54,9 @@ func (r *release) fill(tree string, p platform) error {
 		if err := write(filepath.Join(tree, name), text, 0o644); err != nil {
 			return err
 		}
+	}
+	if err := os.CopyFS(filepath.Join(tree, "playground"), os.DirFS(r.playground())); err != nil {
+		return err
 	}
 	return r.dateAll(tree)
 }

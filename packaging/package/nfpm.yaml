@@ -31,6 +31,7 @@ contents:
   - {src: completion/_upkeepctl, dst: /usr/share/zsh/site-functions/_upkeepctl, packager: rpm}
   - {src: monitoring/alerts.yaml, dst: /usr/share/upkeep/monitoring/alerts.yaml}
   - {src: monitoring/dashboard.json, dst: /usr/share/upkeep/monitoring/dashboard.json}
+  - {src: playground, dst: /usr/share/upkeep/playground, type: tree}
   - {src: LICENSE, dst: /usr/share/doc/upkeep/copyright}
 scripts:
   postinstall: ../package/installed.sh

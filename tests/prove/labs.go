@@ -9,6 +9,18 @@ func labMutations() []mutation {
 		mutated: "return err == nil && ok || got == want",
 		tests:   []suite{{"cmd/upkeep/learn/lab", "TestSession"}},
 	}, {
+		what:    "labs: the learner's experiments change the right answer",
+		file:    "cmd/upkeep/learn/lab/answer.go",
+		old:     `case q.Answer != "":`,
+		mutated: "case false:",
+		tests:   []suite{{"cmd/upkeep/learn/lab", "TestOneAnswer"}},
+	}, {
+		what:    "labs: the last goal alone ends a mission",
+		file:    "cmd/upkeep/learn/lab/mission.go",
+		old:     "all = all && state.Reached;",
+		mutated: "all = state.Reached;",
+		tests:   []suite{{"cmd/upkeep/learn/lab", "TestGoals"}},
+	}, {
 		what:    "labs: the result of a command is not checked",
 		file:    "cmd/upkeep/learn/lab/session.go",
 		old:     "if (err != nil) != a.Fails {",

@@ -68,7 +68,7 @@ func (c *Cluster) dirOf(number int, proposed string) string {
 
 // fixedFlag matches the flags for the names, the addresses and the files that virtual members get from the engine.
 var fixedFlag = regexp.MustCompile(`^--?(name|(data|wal)-dir|config-file|join|discovery[a-z-]*|[a-z-]+-urls|` +
-	`initial-cluster(-state)?|enable-distributed-tracing)(=|$)`)
+	`initial-cluster|enable-distributed-tracing)(=|$)`)
 
 // CheckFurtherFlags returns an error if flags for Reconfigure are invalid, or would have no effect. It also returns the
 // warnings that they cause.

@@ -3,6 +3,8 @@ package localcluster
 import (
 	"cmp"
 	"context"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -36,6 +38,8 @@ func StartVirtual(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
+var stateFlag = regexp.MustCompile(`^--?initial-cluster-state(=|$)`)
+
 // useFlags makes the engine configure each member from its flags.
 func (c *Cluster) useFlags(s *engine.Settings) error {
 	common, err := c.config.Parse(1, c.config.Environ)
@@ -52,6 +56,10 @@ func (c *Cluster) useFlags(s *engine.Settings) error {
 		own, _ := c.ownConfig(number) // the command that starts the member has checked its flags
 		engine.UseFlags(cfg, cmp.Or(own, common))
 		cfg.DataDir = c.dirOf(number, cfg.DataDir)
+		// With this flag, a founder that has lost its disk can join again.
+		if own != nil && slices.ContainsFunc(c.flagsFor(number), stateFlag.MatchString) {
+			cfg.InitialClusterState = own.InitialClusterState
+		}
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // TestLabNoticesEffects types a script at the start of a lab, and then lets the lab run up to its first question. It
-// must repeat no change, and must not judge a prediction on a cluster with other changes.
+// must repeat no change, and must notice other changes.
 func TestLabNoticesEffects(t *testing.T) {
 	const puts = "etcdctl put k one; etcdctl put other one; echo -n two | etcdctl put k"
 	for _, c := range []struct {
@@ -17,7 +17,7 @@ func TestLabNoticesEffects(t *testing.T) {
 	}{
 		{"lab/1", puts, "2", "That is right", 4},
 		{"lab/1", "etcdctl put k one; etcdctl get k", "4", "The result is: 2", 4},
-		{"lab/1", puts + ";" + puts, "2", "cannot show whether that is right", 7},
+		{"lab/1", puts + ";" + puts, "2", "Your own changes do not count here", 7},
 		{"lab/2", "for v in one two; do etcdctl put k $v; done; etcdctl del --prefix k; etcdctl put k three",
 			"1", "That is right", 5},
 	} {

@@ -92,7 +92,7 @@ func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
 		Program: program, ByteTime: byteTime, Plain: !t.lab.Shell,
 	}
 	t.session = lab.NewSession(t.lab, lesson.Number, &t.runner, false)
-	t.session.Virtual = true
+	t.session.Virtual, t.session.Label = true, lessons.Label(lesson.Number)
 	t.shell = t.runner.NewShell(t.session, t.commands())
 	config := control.Config{Cluster: t.cluster} // only the page can send requests, so there is no token
 	if len(t.lab.Steps) > 0 {

@@ -4,37 +4,37 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 )
 
-// list prints the chapters of the course.
-func list(out io.Writer) error {
+// list prints the chapters of the course, on one screen of 24 lines.
+func list(out io.Writer) {
 	fmt.Fprintln(out, "A course on how etcd works. Each lab and each rescue mission takes about ten")
-	fmt.Fprintln(out, "minutes, and runs on a temporary cluster. Lessons with a + are optional.")
+	fmt.Fprint(out, "minutes on a temporary cluster, and names the next one at its end.\n\n")
 	for i, c := range lessons.Course() {
-		fmt.Fprintf(out, "\nChapter %d: %s\n", i+1, c.Title)
-		for _, name := range slices.Concat(c.Stops, c.More) {
-			mark := " "
-			if slices.Contains(c.More, name) {
-				mark = "+"
-			}
-			if anchor, ok := strings.CutPrefix(name, "source/"); ok {
-				fmt.Fprintf(out, "%s %-19s docs/inside-etcd.md#%s\n", mark, "etcd's source", anchor)
-				continue
-			}
-			l, err := lessons.Find(name)
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(out, "%s %-19s %s\n", mark, argumentsFor(name), l.Title)
+		fmt.Fprintf(out, "%d. %s: %s\n   %s", i+1, c.Title, c.Question, playable(c.Stops))
+		if more := playable(c.More); more != "" {
+			fmt.Fprint(out, "; optional: ", more)
+		}
+		fmt.Fprintln(out)
+	}
+	fmt.Fprintln(out, "\nStart in this terminal:             upkeep learn 1.1")
+	fmt.Fprintln(out, "Or in a browser, with pictures:     upkeep learn --browser")
+	fmt.Fprintln(out, "Or watch only the short stories:    upkeep learn --scenes")
+}
+
+// playable lists the arguments that start the labs and missions among the lessons.
+func playable(names []string) string {
+	var all []string
+	for _, name := range names {
+		if arguments := argumentsFor(name); arguments != "" {
+			all = append(all, arguments)
 		}
 	}
-	fmt.Fprintln(out, "\nStart with: upkeep learn 1")
-	fmt.Fprintln(out, "Or repair a sick cluster: upkeep learn rescue")
-	fmt.Fprintln(out, "Or watch short stories in a browser: upkeep learn --scenes")
-	return nil
+	return strings.Join(all, ", ")
 }
 
 // listMissions prints the rescue missions.
@@ -56,12 +56,16 @@ func listMissions(out io.Writer) error {
 	return nil
 }
 
-// argumentsFor returns the arguments of `upkeep learn` that start a lesson.
+// argumentsFor returns the arguments of `upkeep learn` that start a lab or a mission, and "" for other lessons.
 func argumentsFor(name string) string {
-	if strings.HasPrefix(name, "scenes/") {
-		return "--scenes"
+	switch kind, rest, _ := strings.Cut(name, "/"); kind {
+	case "lab":
+		number, _ := strconv.Atoi(rest) // cannot fail for a lesson of the course
+		return lessons.Label(number)
+	case "rescue":
+		return "rescue " + rest
 	}
-	return strings.Replace(strings.TrimPrefix(name, "lab/"), "/", " ", 1)
+	return ""
 }
 
 // suggestNext prints the command for the lesson that follows the named one, if there is one.

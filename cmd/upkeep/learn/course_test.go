@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
 )
 
 // TestCourse checks that the course has each lesson once, and that each chapter has all four kinds in order.
@@ -41,6 +42,27 @@ func TestCourse(t *testing.T) {
 	}
 }
 
+// TestList checks that the list fits on one screen, and that its labs are in order and open under both names.
+func TestList(t *testing.T) {
+	var out strings.Builder
+	list(&out)
+	if lines := strings.Split(out.String(), "\n"); len(lines) > 24 || slices.ContainsFunc(lines, func(line string) bool {
+		return columnsOf(line) > 80
+	}) {
+		t.Errorf("the list does not fit on 24 lines of 80 columns:\n%s", &out)
+	}
+	chapters, _, _ := strings.Cut(out.String(), "Start in")
+	labels := regexp.MustCompile(`\d\.\d`).FindAllString(chapters, -1)
+	if len(labels) != len(labs.Names()) || !slices.IsSorted(labels) {
+		t.Errorf("the labs are %v", labels)
+	}
+	for _, name := range []string{"2.1", "3"} {
+		if l, _, err := open(name); err != nil || l.Title != "What compaction keeps" {
+			t.Errorf("lab %s is %v: %v", name, l, err)
+		}
+	}
+}
+
 func anchorOf(heading string) string {
 	return strings.NewReplacer(".", "", " ", "-").Replace(strings.ToLower(heading))
 }
@@ -60,6 +82,9 @@ func TestCoursePage(t *testing.T) {
 			var cell []string
 			for at, stop := range slices.Concat(c.Stops, c.More) {
 				if name, ok := strings.CutPrefix(stop, column[0]); ok {
+					if column[0] == "lab/" {
+						name = argumentsFor(stop)
+					}
 					if name = strings.ReplaceAll(column[1], "NAME", name); at >= len(c.Stops) {
 						name = "(" + name + ")"
 					}

@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,17 +27,14 @@ import (
 var rewrite = flag.Bool("rewrite", false, "note that all labs hold on etcd, and correct the lines in links to its source")
 
 // TestLabsHold plays every lab in virtual time, and changed labs also with processes of Upkeep and of etcd. Each command
-// must behave as the lab says, each question must have one right answer, and every wrong answer must be refused.
+// must behave as the lab says, the cluster must confirm each answer, and every wrong answer must be refused.
 func TestLabsHold(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
 	}
 	upkeep, ctl := proc.Build(t, "upkeep"), proc.Build(t, "upkeepctl")
 	t.Setenv("TMPDIR", t.TempDir())
-	// Labs spend most of their time waiting, so a few of them can run at once even on a small machine.
-	const atOnce = 5
-	room := make(chan struct{}, atOnce)
-	var all sync.WaitGroup
+	run, wait := severalAtOnce()
 	var failed [100]atomic.Bool // by the number of the lab
 	play := func(number int, s settings) {
 		if l, _, err := open(strconv.Itoa(number)); err == nil && l.Virtual && s.program != "" {
@@ -46,9 +42,7 @@ func TestLabsHold(t *testing.T) {
 		}
 		s.basePort = basePort(t)
 		s.programs = programs{"upkeepctl": ctl, "etcdctl": ctl, "etcdutl": ctl}
-		room <- struct{}{}
-		all.Go(func() {
-			defer func() { <-room }()
+		run(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()
 			var out bytes.Buffer
@@ -72,7 +66,7 @@ func TestLabsHold(t *testing.T) {
 			play(number, settings{program: etcd, etcd: true})
 		}
 	}
-	all.Wait()
+	wait()
 	switch {
 	case len(onEtcd) == 0:
 	case noEtcd != nil:
@@ -112,7 +106,7 @@ func playWell(ctx context.Context, number int, s settings, out *bytes.Buffer) (e
 	if s.etcd {
 		return t.play(ctx, nil) // wrong answers do not depend on the program, so they are only tested on Upkeep
 	}
-	err = t.play(ctx, func(step lab.StepState, solution string) error {
+	return t.play(ctx, func(step lab.StepState, solution string) error {
 		wrongs := append(step.Choices, "0", "perhaps")
 		for _, reason := range l.Steps[t.session.State().Step].Question.Reasons {
 			if reason.Answer == solution {
@@ -131,49 +125,6 @@ func playWell(ctx context.Context, number int, s settings, out *bytes.Buffer) (e
 		}
 		return nil
 	})
-	for _, step := range t.session.State().Steps {
-		if strings.Contains(step.Verdict, "could not be checked") {
-			err = errors.Join(err, errors.New(step.Verdict))
-		}
-	}
-	return err
-}
-
-// TestMissions checks that the cluster of each mission does not recover by itself, and that the documented solution
-// repairs it.
-func TestMissions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many programs")
-	}
-	ctl := proc.Build(t, "upkeepctl")
-	t.Setenv("TMPDIR", t.TempDir())
-	for _, name := range labs.Missions() {
-		t.Run(name, func(t *testing.T) {
-			l, _, err := (&options{lab: name, rescue: true}).open()
-			if err != nil {
-				t.Fatal(err)
-			}
-			c, err := startCluster(t.Context(), l, settings{basePort: basePort(t), programs: programs{"upkeepctl": ctl}})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.close()
-			s := lab.NewSession(l, 0, c, false)
-			for range 3 {
-				if err := s.Run(t.Context()); !errors.Is(err, lab.ErrSick) {
-					t.Fatalf("without a repair: %v", err)
-				}
-				if out, err := c.Run(t.Context(), "wait 1m"); err != nil {
-					t.Fatalf("%s: %v", out, err)
-				}
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-			defer cancel()
-			if err := s.Skip(ctx); err != nil || !s.State().Finished {
-				t.Errorf("after the solution: %v\n%s", err, c.members.Output())
-			}
-		})
-	}
 }
 
 // TestViews checks that the console has every view that a lab may name.

@@ -7,13 +7,12 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"golang.org/x/term"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
@@ -76,7 +75,7 @@ func (o *options) learn() (code int, err error) {
 		return code, nil
 	}
 	if score.Skipped > 0 {
-		t.say("\n%d question(s) skipped.", score.Skipped)
+		t.say("\n%d question(s) skipped, so the lab is not done yet.", score.Skipped)
 	}
 	if !o.yes {
 		t.explore(ctx)
@@ -101,7 +100,7 @@ func (o *options) start(ctx context.Context, t *terminal, l *lab.Lab, number int
 		return nil, nil, err
 	}
 	session := lab.NewSession(l, number, c, set.etcd)
-	session.Virtual, session.Source = c.Virtual, sourceOf
+	session.Virtual, session.Source, session.Label = c.Virtual, sourceOf, lessons.Label(number)
 	hint := "Press Enter to continue, or type help. "
 	if l.Mission() {
 		hint = ""
@@ -115,43 +114,6 @@ func (o *options) start(ctx context.Context, t *terminal, l *lab.Lab, number int
 	}
 	return c, session, nil
 }
-
-// rescue plays a mission: it describes the problem, and runs a shell in which the learner repairs the cluster. When the
-// learner has left the shell, rescue reports whether the cluster is healthy.
-func (t *terminal) rescue(ctx context.Context) (well bool, err error) {
-	watching, stop := context.WithCancel(ctx)
-	var watch sync.WaitGroup
-	defer watch.Wait()
-	defer stop()
-	var left atomic.Bool
-	t.step = -1
-	t.show(t.session.State())
-	t.say("\n%s", t.style.prose("This is a shell with `upkeepctl`, `etcdctl`, and `member` for the processes of "+
-		"the cluster. Type `member help` for help, `member hint` for a hint, and `exit` to leave.", ""))
-	watch.Go(func() {
-		t.session.Watch(watching)
-		if watching.Err() == nil && !left.Load() {
-			t.say("\n%s", t.style.bold("The cluster is well again. Type exit to read what happened."))
-		}
-	})
-	err = t.shell(ctx)
-	left.Store(true)
-	if err != nil {
-		return false, err
-	}
-	for deadline := time.Now().Add(patience); !t.session.State().Finished; {
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			t.say("%s", t.style.prose("The cluster is still not well. Start the mission again to try once more, or type `member solve` there to see a solution.", ""))
-			return false, ctx.Err()
-		}
-		time.Sleep(patience / 20)
-	}
-	t.show(t.session.State())
-	return true, nil
-}
-
-// patience is how long the cluster may take to become healthy after the learner has left the shell.
-const patience = 5 * time.Second
 
 // untilSignal returns a context that ends with the first signal that should end the program. If a typed command is
 // running, Ctrl-C ends only that command.

@@ -7,11 +7,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 
 	"google.golang.org/grpc/grpclog"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -38,10 +40,12 @@ func Main(args []string) int {
 	case err != nil:
 	case o.scenes:
 		code, err = o.showScenes()
+	case o.browser:
+		code, err = o.showPlayground()
 	case o.lab == "" && o.rescue:
 		err = listMissions(os.Stdout)
 	case o.lab == "":
-		err = list(os.Stdout)
+		list(os.Stdout)
 	default:
 		code, err = o.learn()
 	}
@@ -67,11 +71,20 @@ func (o *options) open() (l *lab.Lab, number int, err error) {
 	return l, 0, err
 }
 
-// open parses the lab with the given number or file name.
+var labelOfLab = regexp.MustCompile(`^\d+\.\d+$`)
+
+// open parses the lab with the given label, number or file name.
 func open(name string) (l *lab.Lab, number int, err error) {
 	var text string
+	for i := range labs.Names() {
+		if lessons.Label(i+1) == name {
+			name = strconv.Itoa(i + 1)
+		}
+	}
 	if number, err = strconv.Atoi(name); err == nil {
 		name, text, err = labs.Text(number)
+	} else if _, missing := os.Stat(name); missing != nil && labelOfLab.MatchString(name) {
+		err = fmt.Errorf("there is no lab %s; `upkeep learn` lists the labs", name)
 	} else {
 		var content []byte
 		content, err = os.ReadFile(name)

@@ -13,7 +13,8 @@ import (
 const usageFormat = `Usage:
 
   upkeep learn                list the chapters and their labs
-  upkeep learn [flags] 3      do lab 3 on a small temporary cluster
+  upkeep learn --browser      take the whole course in a browser
+  upkeep learn [flags] 2.1    do lab 2.1 on a small temporary cluster
   upkeep learn [flags] FILE   do a lab that you wrote (see docs/labs.md)
   upkeep learn rescue         list the rescue missions
   upkeep learn rescue full    repair a cluster that is full
@@ -27,7 +28,7 @@ The exit code is 0 if the lab was finished without skipping a question, else 1.
 // options are the parsed flags of the command line.
 type options struct {
 	yes, check, processes bool
-	scenes                bool
+	scenes, browser       bool
 	etcd, report, save    string
 	basePort              int
 	lab                   string // number or file name of a lab, or the name of a mission; "" lists the labs
@@ -43,11 +44,13 @@ func Flags() (*flag.FlagSet, string) {
 // flags returns the flags that write to o.
 func (o *options) flags() *helptext.Flags {
 	f := helptext.NewFlags("upkeep learn")
+	f.Add("browser", &o.browser, "Serve the playground, which has the whole course, to a browser on this machine until "+
+		"Ctrl-C. If its files are not installed, build them once with Go (see docs/playground.md).")
 	f.Add("scenes", &o.scenes, "Record the scenes, each on a cluster of its own, and serve them to a browser on this machine until Ctrl-C "+
 		"(see docs/scenes.md).")
-	f.Add("save DIR", &o.save, "With --scenes: do not serve the scenes, but write them into this directory, as HTML files that play "+
-		"without a server.")
-	f.Add("yes", &o.yes, "Play the whole lab without waiting for input: run every command, and take every answer from the cluster.")
+	f.Add("save DIR", &o.save, "With --scenes: do not serve the scenes, but write them into this directory, as HTML "+
+		"files that play without a server. With --browser: build the playground into it, for any web server.")
+	f.Add("yes", &o.yes, "Play the whole lab without waiting for input: run every command, and check every answer against the cluster.")
 	f.Add("report FILE", &o.report, "Append a line of JSON to this file when a lab or a mission is finished: which one, when, in how many "+
 		"seconds, and with how many answers.")
 	f.Add("processes", &o.processes, "Run each member as a process of its own. By default, the members run in this process and in virtual "+
@@ -82,25 +85,34 @@ func parseOptions(args []string) (*options, error) {
 	if o.basePort < 0 || o.basePort > 65000 {
 		return nil, fmt.Errorf("--base-port must be 0 to 65000 (set to %d)", o.basePort)
 	}
-	if err := o.checkScenes(fs); err != nil {
+	if err := o.checkPages(fs); err != nil {
 		return nil, &config.UsageError{Err: err}
 	}
 	return o, nil
 }
 
-// checkScenes returns an error if the command line mixes scenes and labs.
-func (o *options) checkScenes(fs *flag.FlagSet) (err error) {
-	if o.scenes && (o.lab != "" || o.rescue) {
-		return errors.New("--scenes shows all scenes, and cannot be combined with a lab or a mission")
+// checkPages returns an error if the command line mixes labs with the scenes or the playground.
+func (o *options) checkPages(fs *flag.FlagSet) (err error) {
+	pages := ""
+	switch {
+	case o.scenes && o.browser:
+		return errors.New("--browser includes the scenes, so leave out --scenes")
+	case o.scenes:
+		pages = "--scenes"
+	case o.browser:
+		pages = "--browser"
+	}
+	if pages != "" && (o.lab != "" || o.rescue) {
+		return fmt.Errorf("%s shows all of its lessons, and cannot be combined with a lab or a mission", pages)
 	}
 	fs.Visit(func(f *flag.Flag) {
 		switch {
-		case f.Name == "save" && !o.scenes:
-			err = errors.New("--save needs --scenes")
+		case f.Name == "save" && pages == "":
+			err = errors.New("--save needs --scenes or --browser")
 		case f.Name == "save" && o.save == "":
 			err = errors.New("--save needs the name of a directory")
-		case f.Name != "save" && f.Name != "scenes" && o.scenes:
-			err = fmt.Errorf("--%s is for labs, and cannot be combined with --scenes", f.Name)
+		case f.Name != "save" && f.Name != "scenes" && f.Name != "browser" && pages != "":
+			err = fmt.Errorf("--%s is for labs, and cannot be combined with %s", f.Name, pages)
 		}
 	})
 	return err

@@ -11,7 +11,7 @@ import (
 // play runs the whole lab without a learner. It returns an error if the cluster does not behave as the lab expects. If
 // beforeAnswer is not nil, play calls it with the solution before it answers a question.
 func (t *terminal) play(ctx context.Context, beforeAnswer func(step lab.StepState, solution string) error) error {
-	t.step = -1
+	t.step, t.session.Prove = -1, true
 	for {
 		state := t.session.State()
 		t.show(state)

@@ -52,7 +52,7 @@ func TestThroughAPipe(t *testing.T) {
 	}
 	rest := string(out)
 	for _, want := range []string{
-		"Lab 1: Three numbers", "1/7 Read", "2/7 Predict", "a to d? c", "You predict: 3", "$ upkeepctl put k one", "OK", "$ upkeepctl put other one",
+		"Lab 1.1: Three numbers", "1/7 Read", "2/7 Predict", "a to d? c", "You predict: 3", "$ upkeepctl put k one", "OK", "$ upkeepctl put other one",
 		"You can also enter other commands", "\"Version\" : 2", "You predicted: 3. The result is: 2.", "5/7 Answer", "No. That counts all changes", "4/7 See", "Right: 3.", "Right: 10.",
 		"7/7 See", "WriteTxn.Put in mvcc/write.go",
 	} {
@@ -262,7 +262,11 @@ func TestRefusals(t *testing.T) {
 		{"--scenes --yes", "", 2, "--yes is for labs"},
 		{"--save pages", "", 2, "--save needs --scenes"},
 		{"--scenes --save=", "", 2, "--save needs the name of a directory"},
-		{"--help", "", 0, "upkeep learn [flags] 3"},
+		{"--help", "", 0, "upkeep learn [flags] 2.1"},
+		{"--check 2.1", "", 0, "no mistakes found"},
+		{"2.9", "", 1, "there is no lab 2.9"},
+		{"--browser 3", "", 2, "cannot be combined with a lab"},
+		{"--browser --scenes", "", 2, "leave out --scenes"},
 		{"--yes 1 --base-port=" + port, "", 1, "port " + port + " is in use by process"},
 		{"--yes 1", "/no/such/directory", 1, "set TMPDIR to a writable directory"},
 		{"--yes --etcd=/no/such/etcd 1", "", 1, "no such file"},

@@ -5,16 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
-	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/internal/scenes"
 )
 
@@ -45,29 +42,15 @@ func (o *options) showScenes() (code int, err error) {
 	return 0, nil
 }
 
-// servePages serves the pages to browsers on this machine until ctx ends. They contain nothing secret and control nothing, so there is no
-// token.
+// servePages serves the pages of the scenes until ctx ends.
 func servePages(ctx context.Context, pages map[string][]byte) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	server := &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name := cmp.Or(strings.TrimPrefix(r.URL.Path, "/"), scenes.Index)
-		if code, message := control.Refusal(r); code != 0 {
-			http.Error(w, message, code)
-		} else if page, ok := pages[name]; ok {
+	const keys = "Space plays and stops, the arrow keys or a presenter's remote step, and F fills\nthe screen."
+	return serve(ctx, 0, keys, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if page, ok := pages[cmp.Or(strings.TrimPrefix(r.URL.Path, "/"), scenes.Index)]; ok {
 			w.Header().Set("Content-Type", "text/html; charset=utf-8")
 			_, _ = w.Write(page) // fails only if the browser has left
 		} else {
 			http.NotFound(w, r)
 		}
-	})}
-	defer context.AfterFunc(ctx, func() { server.Close() })()
-	fmt.Printf("Open this page in a browser on this machine:\n\n  http://%s/\n\n", l.Addr())
-	fmt.Println("Space plays and stops, the arrow keys or a presenter's remote step, and F fills\nthe screen. Ctrl-C ends this program.")
-	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return err
-	}
-	return nil
+	}))
 }

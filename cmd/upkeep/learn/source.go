@@ -3,6 +3,7 @@ package learn
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
@@ -10,12 +11,14 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
 
-// checkout returns the directory of a checkout of Upkeep that contains the working directory or this program, or "".
+// checkout returns the directory with the source of Upkeep that contains the working directory or this program, or from
+// which `go install` has built this program. It returns "" if there is none.
 func checkout() string {
 	work, _ := os.Getwd() // "" on an error
 	self, _ := os.Executable()
-	for _, dir := range []string{work, filepath.Dir(self)} {
-		for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+	_, compiled, _, _ := runtime.Caller(0) // a relative path after -trimpath
+	for _, dir := range []string{work, filepath.Dir(self), filepath.Dir(compiled)} {
+		for ; filepath.IsAbs(dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 			content, err := os.ReadFile(filepath.Join(dir, "go.mod"))
 			if err == nil && strings.HasPrefix(string(content), "module github.com/upkeep-kv/upkeep\n") {
 				return dir

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
@@ -43,7 +44,7 @@ func (t *terminal) introduce(l *lab.Lab, number int) {
 	case l.Mission():
 		title = "Rescue: " + title
 	case number > 0:
-		title = fmt.Sprintf("Lab %d: %s", number, title)
+		title = fmt.Sprintf("Lab %s: %s", lessons.Label(number), title)
 	}
 	t.say("%s", t.style.bold(title))
 	if l.About != "" {

@@ -44,10 +44,11 @@ export function Lab() {
     if (next.step === state.step && !next.steps[next.step].done) throw new Error("the result is not as expected, see the lab");
   } });
   return html`<aside class="lab" aria-label="Lab" ref=${panel}>
-    <h2>${state.mission ? "Rescue: " : state.number ? `Lab ${state.number}: ` : ""}${state.title}</h2>
+    <h2>${state.mission ? "Rescue: " : state.label ? `Lab ${state.label}: ` : ""}${state.title}</h2>
     ${state.about && html`<p class="muted">${state.about}</p>`}
     <ol>${state.steps.slice(0, state.step + 1).map((s, i) => html`<li key=${i} class=${i === state.step ? "open" : "done"} aria-current=${i === state.step ? "step" : null}>
       <${Text} text=${s.text} />
+      ${state.goals && html`<${Goals} goals=${state.goals} />`}
       ${!(s.done && isOutput(s.result)) && s.commands?.map((c) => html`<code class="line"><span aria-hidden="true">$ </span>${c}</code>`)}
       ${i === state.step && !s.done && html`<${Act} step=${s} busy=${busy} run=${run} answer=${(answer) => quietly("/answer", { answer })} />`}
       ${s.result && html`<div class="outcome" role="status">${isOutput(s.result) ? html`<code class="output">${s.result}</code>` : html`<${Text} text=${s.result} />`}</div>`}
@@ -55,7 +56,8 @@ export function Lab() {
       ${i === state.step && s.done && html`<p class="actions"><button class="main" disabled=${busy} onClick=${() => quietly("/answer", { answer: "" })}>Next</button></p>`}</li>`)}</ol>
     ${!state.finished && state.hints?.map((hint) => html`<div class="outcome"><${Text} text=${hint} /></div>`)}
     ${failure && html`<p class="failure" role="alert">${failure}</p>`}
-    ${state.finished && html`<div class="end"><h2>Done</h2>${state.believed && html`<p>This lab has disproved a common belief: ${state.believed}</p>`}${state.files?.length > 0 && html`<p>Where this happens in the code:</p>
+    ${state.finished && html`<div class="end"><h2>${state.skipped ? "Not done: you have skipped a part" : "Done"}</h2>
+      ${state.believed && html`<p>This lab has disproved a common belief: ${state.believed}</p>`}${state.files?.length > 0 && html`<p>Where this happens in the code:</p>
       <dl>${state.files.map((f) => html`<dt><code>${f.func ? f.func + " in " : ""}${f.etcd ? "etcd: " : ""}<a href=${f.url} target="_blank" rel="noreferrer">${f.path}</a></code></dt>
         <dd>${f.does}${f.source && html`<details><summary>Show the function</summary><code class="output">${f.source}</code></details>`}</dd>`)}</dl>`}</div>`}
     ${(state.mission || state.finished) && html`<${Prompt} />`}
@@ -68,6 +70,14 @@ export function Lab() {
 }
 
 const times = [["+1 minute", "1m"], ["+1 hour", "1h"], ["+1 day", "24h"]];
+
+/** @param {{ goals: { text: string, reached?: boolean, lost?: boolean }[] }} mission */
+function Goals({ goals }) {
+  const gone = " The data for this goal is gone. Restore a copy, or start the mission again.";
+  return html`<div class="outcome goals" role="status" aria-label="Goals">${goals.map(({ text, reached, lost }) => html`
+    <${Text} text=${reached ? `**✓ Reached:** ${text}` : lost ? `**✗ Lost:** ${text}${gone}` : `**Open:** ${text}`} />`)}
+  </div>`;
+}
 
 // Prompt runs typed commands, as the terminal does.
 function Prompt() {

@@ -1,6 +1,7 @@
 package lessons
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -24,7 +25,7 @@ func Course() []Chapter {
 		names("scenes/revisions lab/1 lab/2 rescue/overwritten source/2-the-index"), names("lab/16"),
 	}, {
 		"Compaction and watches", "What is lost when the history is deleted?",
-		names("scenes/compaction lab/3 lab/6 rescue/stuck source/5-compaction"), names("source/4-watches"),
+		names("scenes/compaction lab/3 lab/6 lab/20 rescue/stuck source/5-compaction"), names("source/4-watches"),
 	}, {
 		"The database file", "Why does the file not shrink?",
 		names("scenes/storage lab/19 lab/4 rescue/oversized source/3-the-backend"), names("scenes/defragmentation"),
@@ -45,6 +46,24 @@ func Course() []Chapter {
 		"Backup and recovery", "The disks are gone. What now?",
 		names("scenes/returning-member lab/14 rescue/restore rescue/majority source/7-snapshots"), names("lab/10"),
 	}}
+}
+
+// Labs returns the names of the labs of the chapter. The optional ones come last.
+func (c Chapter) Labs() []string {
+	return slices.DeleteFunc(slices.Concat(c.Stops, c.More), func(name string) bool {
+		return !strings.HasPrefix(name, "lab/")
+	})
+}
+
+// Label returns the place of a lab in the course, such as "2.1" for the first lab of chapter 2, or "" if it has none.
+// Texts use this label. The number of a lab is that of its file, and never changes, because links contain it.
+func Label(number int) string {
+	for i, c := range Course() {
+		if at := slices.Index(c.Labs(), fmt.Sprint("lab/", number)); at >= 0 {
+			return fmt.Sprintf("%d.%d", i+1, at+1)
+		}
+	}
+	return ""
 }
 
 // Next returns the lab or the mission that follows a lesson on the path, or "" if there is none.

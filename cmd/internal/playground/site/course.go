@@ -1,4 +1,4 @@
-package main
+package site
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -41,19 +42,21 @@ var (
 )
 
 // addCourse adds course.json, and a file in the directory readings for each lesson that names source code.
-func (s site) addCourse() error {
-	titles := map[string]string{}
+func (s *builder) addCourse(ctx context.Context) error {
+	titles, labels := map[string]string{}, map[string]string{}
 	for _, name := range lessons.Names() {
 		l, err := lessons.Find(name)
 		if err != nil {
 			return err
 		}
-		titles[name] = l.Title
-		if err := s.addReading(name, reading{}, l.Files); err != nil {
+		if titles[name] = l.Title; l.Number > 0 {
+			labels[name] = lessons.Label(l.Number)
+		}
+		if err := s.addReading(ctx, name, reading{}, l.Files); err != nil {
 			return err
 		}
 	}
-	guide, err := os.ReadFile("docs/inside-etcd.md")
+	guide, err := s.read("docs/inside-etcd.md")
 	if err != nil {
 		return err
 	}
@@ -62,11 +65,12 @@ func (s site) addCourse() error {
 		titles[name] = m[2]
 		text := otherLink.ReplaceAllString(experiment.ReplaceAllString(m[4], ""), "$1")
 		r := reading{Diagram: m[3], Text: linkedName.ReplaceAllString(text, "`$1`")}
-		if err := s.addReading(name, r, linkedFiles(text, string(guide))); err != nil {
+		if err := s.addReading(ctx, name, r, linkedFiles(text, string(guide))); err != nil {
 			return err
 		}
 	}
-	s["course.json"], err = json.Marshal(map[string]any{"chapters": lessons.Course(), "titles": titles})
+	course := map[string]any{"chapters": lessons.Course(), "titles": titles, "labels": labels}
+	s.files["course.json"], err = json.Marshal(course)
 	return err
 }
 
@@ -86,18 +90,19 @@ func linkedFiles(text, guide string) (files []lab.File) {
 }
 
 // addReading adds a reading with the source of the files. It downloads etcd's modules, and adds their licences.
-func (s site) addReading(name string, r reading, files []lab.File) (err error) {
+func (s *builder) addReading(ctx context.Context, name string, r reading, files []lab.File) (err error) {
 	for _, f := range files {
-		local := f.Path
+		local := filepath.Join(s.root, f.Path)
 		if f.Etcd {
 			file, _ := upstream.Find(f.Path) // TestSourceFiles checks the paths
 			if !gosource.IsDownloaded(file) {
-				if err := gosource.Download(context.Background(), file.Module()); err != nil {
+				if err := gosource.Download(ctx, file.Module()); err != nil {
 					return fmt.Errorf("downloading %s, which %s quotes: %w", file.Module(), name, err)
 				}
 			}
 			local, file.Path = gosource.Cached(file), "LICENSE"
-			if s[path.Join("readings", "licences", file.Name())], err = os.ReadFile(gosource.Cached(file)); err != nil {
+			licence := path.Join("readings", "licences", file.Name())
+			if s.files[licence], err = os.ReadFile(gosource.Cached(file)); err != nil {
 				return err
 			}
 		}
@@ -108,7 +113,7 @@ func (s site) addReading(name string, r reading, files []lab.File) (err error) {
 		r.Excerpts = append(r.Excerpts, excerpt{f.Func, f.Etcd, f.URL(), d.Line, d.Text})
 	}
 	if len(files) > 0 {
-		s["readings/"+name+".json"], err = json.Marshal(r)
+		s.files["readings/"+name+".json"], err = json.Marshal(r)
 	}
 	return err
 }

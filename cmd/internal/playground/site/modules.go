@@ -1,6 +1,7 @@
-package main
+package site
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -36,8 +37,8 @@ var adaptations = []adaptation{
 //
 // Go allows no overlay in its module cache. So the overlay contains a copy of each adapted module, and a go.mod that refers to these copies.
 // They seem to be in bin/modules. This path is part of the program, so it must be the same in each build.
-func writeOverlay(dir string) (string, error) {
-	goMod, err := os.ReadFile("go.mod")
+func (s *builder) writeOverlay(ctx context.Context, dir string) (string, error) {
+	goMod, err := s.read("go.mod")
 	if err != nil {
 		return "", err
 	}
@@ -45,7 +46,7 @@ func writeOverlay(dir string) (string, error) {
 	for _, a := range adaptations {
 		copied := "./bin/modules/" + a.module
 		goMod = fmt.Appendf(goMod, "replace %s => %s\n", a.module, copied)
-		if err := a.copyTo(copied, files); err != nil {
+		if err := s.copyModule(ctx, a, copied, files); err != nil {
 			return "", fmt.Errorf("adapting %s: %w", a.module, err)
 		}
 	}
@@ -60,9 +61,9 @@ func writeOverlay(dir string) (string, error) {
 	return overlay, os.WriteFile(overlay, list, 0o600)
 }
 
-// copyTo adds the adapted module to the files of an overlay, in the directory copied.
-func (a adaptation) copyTo(copied string, files map[string]string) error {
-	out, err := goCommand("mod", "download", "-json", a.module)
+// copyModule adds an adapted module to the files of an overlay, in the directory copied.
+func (s *builder) copyModule(ctx context.Context, a adaptation, copied string, files map[string]string) error {
+	out, err := s.goCommand(ctx, "mod", "download", "-json", a.module)
 	if err != nil {
 		return err
 	}

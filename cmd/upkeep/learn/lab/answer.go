@@ -27,18 +27,21 @@ func (s *Session) Answer(ctx context.Context, text string) (right bool, err erro
 	}
 	if step.Kind == Predict {
 		s.change(func() {
-			s.mu.predicted, s.mu.choices = choice.Text, q.Choices
+			s.mu.predicted, s.mu.prediction = choice.Text, q
 			s.mu.steps[index].result = "You predict: " + choice.Text
 			s.advance(index)
 		})
 		return true, nil
 	}
 	var reason string
-	if choice != nil {
+	switch {
+	case choice == nil:
+		right, reason, err = s.typed(ctx, q, text)
+	case q.Answer != "":
+		right, text, reason = choice.Text == q.Answer, choice.Text, choice.Else
+	default:
 		right, err = s.holds(ctx, choice.Right)
 		text, reason = choice.Text, choice.Else
-	} else {
-		right, reason, err = s.typed(ctx, q, text)
 	}
 	if err != nil {
 		return false, err
@@ -51,9 +54,9 @@ func (s *Session) Answer(ctx context.Context, text string) (right bool, err erro
 		s.mu.score.Answers++
 		result := "Right: " + text + "."
 		// If the answer is one of the choices of the last prediction, the prediction was about the same question.
-		if slices.ContainsFunc(s.mu.choices, func(c Choice) bool { return same(c.Text, text) }) {
+		if slices.ContainsFunc(s.mu.prediction.Choices, func(c Choice) bool { return same(c.Text, text) }) {
 			result += " You predicted " + s.mu.predicted + "."
-			s.mu.choices = nil
+			s.mu.prediction = Question{}
 		}
 		s.mu.steps[index].result = result + "\n\n" + q.Why
 		s.advance(index)
@@ -64,27 +67,36 @@ func (s *Session) Answer(ctx context.Context, text string) (right bool, err erro
 // unchecked is the first part of the verdict if the prediction could not be compared with the cluster.
 const unchecked = "The prediction could not be checked: "
 
-// verdict compares the last prediction with the state of the cluster, and returns a text that says whether the
-// prediction was right. It returns "" if the choices have no conditions.
-func (s *Session) verdict(ctx context.Context) string {
+// verdict returns a text that says whether the last prediction was right, or "" if the lab does not judge it. The
+// error is also part of the text.
+func (s *Session) verdict(ctx context.Context) (string, error) {
 	s.mu.Lock()
-	predicted, choices, extra := s.mu.predicted, s.mu.choices, len(s.mu.authorship.extra)
+	predicted, q, strayed := s.mu.predicted, s.mu.prediction, len(s.mu.authorship.extra) > 0
 	s.mu.Unlock()
-	if !slices.ContainsFunc(choices, func(c Choice) bool { return c.Right.Operator != "" }) {
-		return ""
+	if q.Answer == "" && !q.hasConditions() {
+		return "", nil
 	}
-	right, err := s.right(ctx, Question{Choices: choices})
-	s.change(func() { s.mu.choices = nil })
+	s.change(func() { s.mu.prediction = Question{} })
+	text := "You predicted: " + predicted + ". "
+	if strayed && q.Answer == "" {
+		return text + "You have also made changes that the lab did not ask for, so this cluster cannot show whether " +
+			"that is right. To find out, start the lab again.", nil
+	} else if strayed {
+		text = "Your own changes do not count here, although they may have changed the output. " + text
+	}
+	right, err := s.right(ctx, q)
 	switch {
-	case extra > 0:
-		return "You predicted: " + predicted + ". You have also made changes that the lab did not ask for, so this " +
-			"cluster cannot show whether that is right. To find out, start the lab again."
 	case err != nil:
-		return unchecked + err.Error()
+		return unchecked + err.Error(), err
 	case right == predicted:
-		return "You predicted: " + predicted + ". That is right."
+		return text + "That is right.", nil
 	}
-	return "You predicted: " + predicted + ". The result is: " + right + "."
+	return text + "The result is: " + right + ".", nil
+}
+
+// hasConditions reports whether the cluster can confirm one of the choices.
+func (q Question) hasConditions() bool {
+	return slices.ContainsFunc(q.Choices, func(c Choice) bool { return c.Right.Operator != "" })
 }
 
 // chosen returns the choice with the given text or letter. It returns nil if the question has no choices.
@@ -111,7 +123,7 @@ func (q Question) chosen(text string) (*Choice, error) {
 // Letter returns the letter of the choice with this index: "a" for 0.
 func Letter(index int) string { return string(rune('a' + index)) }
 
-// typed compares a typed answer with the value from the cluster. If the answer is wrong, it also returns the lab's
+// typed compares a typed answer with the right value. If the answer is wrong, it also returns the lab's
 // explanation for this wrong answer, or "" if there is none.
 func (s *Session) typed(ctx context.Context, q Question, text string) (right bool, reason string, err error) {
 	value, err := s.measure(ctx, q.Right)
@@ -126,11 +138,30 @@ func (s *Session) typed(ctx context.Context, q Question, text string) (right boo
 	return false, "", nil
 }
 
-// right returns the right answer according to the cluster. It returns an error unless exactly one choice is right.
-func (s *Session) right(ctx context.Context, q Question) (string, error) {
-	if len(q.Choices) == 0 {
-		return s.measure(ctx, q.Right)
+// right returns the right answer to a question. With [Session.Prove], the cluster has to confirm it.
+func (s *Session) right(ctx context.Context, q Question) (right string, err error) {
+	if right = q.Answer; len(q.Choices) == 0 {
+		right, err = s.measure(ctx, q.Right)
+	} else if right == "" {
+		return s.confirmed(ctx, q)
 	}
+	if err != nil || !s.Prove {
+		return right, err
+	}
+	shown := right
+	if q.hasConditions() {
+		shown, err = s.confirmed(ctx, q)
+	} else if q.Proof != (Value{}) {
+		shown, err = s.measure(ctx, q.Proof)
+	}
+	if err == nil && !same(shown, right) {
+		err = fmt.Errorf("the lab's answer is %q, but the cluster shows %q", right, shown)
+	}
+	return right, err
+}
+
+// confirmed returns the choice whose condition holds. It returns an error unless there is exactly one.
+func (s *Session) confirmed(ctx context.Context, q Question) (string, error) {
 	var right []string
 	for _, c := range q.Choices {
 		holds, err := s.holds(ctx, c.Right)
@@ -147,8 +178,8 @@ func (s *Session) right(ctx context.Context, q Question) (string, error) {
 	return right[0], nil
 }
 
-// Solution returns the right answer to the current question, according to the cluster. It returns ErrNoAnswer for other
-// steps, including predictions.
+// Solution returns the right answer to the current question. It returns ErrNoAnswer for other steps, including
+// predictions.
 func (s *Session) Solution(ctx context.Context) (string, error) {
 	index, _, err := s.begin(ctx)
 	if err != nil {

@@ -3,7 +3,7 @@
 //	l, err := lab.Parse("versions.md", text)  // the error lists every mistake with its line
 //	s := lab.NewSession(l, 0, cluster, false)
 //	s.Run(ctx)                                // runs the next command, or continues with the next step
-//	s.Answer(ctx, "2")                        // compares the answer with the cluster's current state
+//	s.Answer(ctx, "2")                        // reports whether the answer is right
 //	s.State()                                 // everything that a terminal or a page shows
 //
 // A session may have several views, such as a terminal and a browser. Each of them can act on the session. The channel

@@ -48,7 +48,7 @@ const (
 	Predict Kind = "predict" // predicts a result; a wrong prediction does not affect the score
 	Do      Kind = "do"      // runs commands that change something
 	See     Kind = "see"     // runs commands that show something
-	Answer  Kind = "answer"  // answers a question; the answer is compared with the cluster
+	Answer  Kind = "answer"  // answers a question
 	Rescue  Kind = "rescue"  // repairs the cluster, until all conditions in Well hold
 )
 
@@ -69,9 +69,19 @@ type Step struct {
 	// Question is the question of a Predict or Answer step. A Rescue step uses only Question.Why, to explain the
 	// problem after the learner has repaired the cluster.
 	Question Question
-	Well     []Condition
+	// Goals are the outcomes that a Rescue step asks for. Well has the conditions of all of them.
+	Goals []Goal
+	Well  []Condition
 	// Hints lead to the solution of a Rescue step. The learner reveals them one at a time.
 	Hints []string
+}
+
+// Goal is an outcome of a mission. It is reached while all conditions in Well hold. Otherwise, it is lost if one of
+// the conditions in Lost holds.
+type Goal struct {
+	Line       int
+	Text       string
+	Well, Lost []Condition
 }
 
 // Action runs a command, or stores a value as a note.
@@ -87,6 +97,11 @@ type Action struct {
 type Question struct {
 	Choices []Choice
 	Right   Value
+	// Answer is the text of the right choice. The conditions of the choices then only prove it on an untouched cluster.
+	// If Answer is "", they decide when the question is answered.
+	Answer string
+	// Proof, if it is set, must equal Right on an untouched cluster.
+	Proof Value
 	// Reasons explain why particular answers are wrong. Else is the explanation for all other wrong answers.
 	Reasons []Reason
 	Else    string
@@ -97,7 +112,7 @@ type Question struct {
 // Reason explains why one particular answer is wrong.
 type Reason struct{ Answer, Text string }
 
-// Choice is one possible answer. It is right if its condition holds on the cluster when the question is answered.
+// Choice is one possible answer. The cluster confirms it if its condition holds.
 type Choice struct {
 	Line  int
 	Text  string

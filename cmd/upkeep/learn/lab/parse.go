@@ -30,9 +30,14 @@ func Parse(name, text string) (*Lab, error) {
 			p.later[m[1]] = true
 		}
 	}
+	begun := "" // a condition that continues in the next line
 	for i, line := range strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n") {
-		p.line = i + 1
-		p.take(strings.TrimSpace(line))
+		p.line, line = i+1, begun+strings.TrimSpace(line)
+		if begun = ""; continuedCondition.MatchString(line) {
+			begun = strings.TrimSuffix(line, `\`)
+			continue
+		}
+		p.take(line)
 	}
 	p.endStep()
 	p.endLab()
@@ -41,6 +46,8 @@ func Parse(name, text string) (*Lab, error) {
 	}
 	return p.lab, nil
 }
+
+var continuedCondition = regexp.MustCompile(`^(right|well|lost) if .* \\$`)
 
 // parser processes a file line by line. The meaning of a line depends on the heading above it.
 type parser struct {
@@ -263,10 +270,26 @@ func (p *parser) item(line string) bool {
 	return false
 }
 
+// goal returns the goal to which the current line belongs.
+func (p *parser) goal() *Goal { return &p.step.Goals[len(p.step.Goals)-1] }
+
 func (p *parser) rescue(line string) bool {
-	if condition, ok := strings.CutPrefix(line, "well if "); ok {
-		p.step.Well = append(p.step.Well, p.condition(condition))
-		p.open = nil
+	if strings.HasPrefix(line, "goal: ") {
+		if len(p.step.Goals) == 0 && len(p.step.Well) > 0 {
+			p.fail(p.line, `the first goal must be above all lines "well if ..."`)
+		}
+		p.step.Goals = append(p.step.Goals, Goal{Line: p.line})
+		return p.begin(&p.goal().Text, line, "goal: ")
+	}
+	if text, ok := strings.CutPrefix(line, "well if "); ok {
+		c := p.condition(text)
+		if p.step.Well, p.open = append(p.step.Well, c), nil; len(p.step.Goals) > 0 {
+			p.goal().Well = append(p.goal().Well, c)
+		}
+		return true
+	}
+	if text, ok := strings.CutPrefix(line, "lost if "); ok && len(p.step.Goals) > 0 {
+		p.goal().Lost, p.open = append(p.goal().Lost, p.condition(text)), nil
 		return true
 	}
 	if strings.HasPrefix(line, "hint: ") {
@@ -329,8 +352,21 @@ func (p *parser) question(line string) bool {
 		p.open = nil
 		return true
 	}
+	if letter, ok := strings.CutPrefix(line, "answer: "); ok && len(q.Choices) > 0 {
+		if len(letter) == 1 && int(letter[0]-'a') < len(q.Choices) {
+			q.Answer = q.Choices[letter[0]-'a'].Text
+		} else {
+			p.fail(p.line, "below choices, the answer is the letter of the right one: a to %s", Letter(len(q.Choices)-1))
+		}
+		p.open, p.choice = nil, false
+		return true
+	}
 	if p.step.Kind == Predict {
 		return false
+	}
+	if text, ok := strings.CutPrefix(line, "proof: "); ok && q.Right != (Value{}) {
+		q.Proof, p.open = p.value(text), nil
+		return true
 	}
 	if text, ok := strings.CutPrefix(line, "answer: "); ok {
 		q.Right = p.value(text)
@@ -399,7 +435,11 @@ func (p *parser) endStep() {
 		return
 	}
 	q := s.Question
-	judged := slices.ContainsFunc(q.Choices, func(c Choice) bool { return c.Right.Operator != "" })
+	for _, goal := range s.Goals {
+		if len(goal.Well) == 0 {
+			p.fail(goal.Line, `a goal needs a line "well if ..." below it`)
+		}
+	}
 	switch {
 	case s.Kind == Read && s.Text == "":
 		p.fail(s.Line, "a Read step needs text")
@@ -413,8 +453,8 @@ func (p *parser) endStep() {
 		p.fail(s.Line, `an Answer step needs choices, or a line such as "answer: Version of upkeepctl get k"`)
 	case s.Kind == Answer && len(q.Choices) > 0 && q.Right != (Value{}):
 		p.fail(s.Line, "an Answer step has either choices or an answer line, not both")
-	case s.Kind == Answer && len(q.Choices) > 0 && !judged:
-		p.fail(s.Line, `at least one choice needs a line "right if ..."`)
+	case s.Kind == Answer && len(q.Choices) > 0 && q.Answer == "" && !q.hasConditions():
+		p.fail(s.Line, `at least one choice needs a line "right if ...", or the step a line such as "answer: b"`)
 	case s.Kind == Answer && q.Why == "":
 		p.fail(s.Line, `an Answer step needs a line "why: ...", which is shown after the right answer`)
 	}
@@ -427,9 +467,10 @@ func (p *parser) endStep() {
 // reasons checks that each wrong choice has its own explanation. It is called for questions that have no common
 // explanation for all wrong answers.
 func (p *parser) reasons(s *Step) {
-	without := slices.DeleteFunc(slices.Clone(s.Question.Choices), func(c Choice) bool { return c.Else != "" })
+	q := s.Question
+	without := slices.DeleteFunc(slices.Clone(q.Choices), func(c Choice) bool { return c.Else != "" || c.Text == q.Answer })
 	for i, c := range without {
-		if c.Right.Operator == "" || i > 0 {
+		if c.Right.Operator == "" || i > 0 || q.Answer != "" {
 			p.fail(c.Line, `this choice needs a line "else: ..." that explains why it is wrong; one below an empty line applies to all choices`)
 		}
 	}

@@ -7,9 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
-
-	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Cluster is the cluster that a lab runs on. Its methods may be called concurrently.
@@ -28,6 +25,10 @@ type Session struct {
 	Source func(File) string
 	// Virtual is set if the cluster runs in virtual time.
 	Virtual bool
+	// Prove is for a cluster that nobody else uses. It makes the session fail if the cluster contradicts an answer.
+	Prove bool
+	// Label is the place of the lab in the course, such as "2.1", or "" if it has none.
+	Label string
 
 	lab     *Lab
 	number  int
@@ -41,10 +42,10 @@ type Session struct {
 		current int // index of the current step; len(steps) once the lab is finished
 		steps   []progress
 		notes   map[string]string
-		// predicted is the answer to the last Predict step, and choices contains all possible answers to its question.
-		// Once the prediction has been checked, choices is nil.
+		// predicted is the answer to the last Predict step, and prediction is its question, until it has been judged.
 		predicted  string
-		choices    []Choice
+		prediction Question
+		goals      []GoalState
 		score      Score
 		hints      int // number of revealed hints
 		authorship authorship
@@ -73,6 +74,11 @@ func NewSession(l *Lab, number int, cluster Cluster, etcd bool) *Session {
 	s := &Session{lab: &shown, number: number, cluster: cluster, turn: make(chan struct{}, 1)}
 	s.mu.steps = make([]progress, len(shown.Steps))
 	s.mu.notes = map[string]string{}
+	if shown.Mission() {
+		for _, goal := range shown.Steps[0].goals() {
+			s.mu.goals = append(s.mu.goals, GoalState{Text: goal.Text})
+		}
+	}
 	s.mu.authorship.extra = map[int64]bool{}
 	s.mu.changed = make(chan struct{})
 	return s
@@ -230,79 +236,14 @@ func (s *Session) nextCommand(ctx context.Context, index int, do func(a Action, 
 	}
 	verdict := ""
 	if step := index + 1; step == len(s.lab.Steps) || s.lab.Steps[step].Kind != Do && s.lab.Steps[step].Kind != See {
-		verdict = s.verdict(ctx)
+		var err error
+		if verdict, err = s.verdict(ctx); err != nil && s.Prove {
+			return false, err
+		}
 	}
 	s.change(func() { s.mu.steps[index].verdict = verdict; s.advance(index) })
 	return true, nil
 }
-
-// check completes a Rescue step if the cluster is well. Otherwise, it returns ErrSick.
-func (s *Session) check(ctx context.Context, index int) error {
-	step := &s.lab.Steps[index]
-	for _, c := range step.Well {
-		limited, cancel := context.WithTimeout(ctx, checkTimeout) // a sick cluster may not answer
-		holds, err := s.holds(limited, c)
-		cancel()
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err != nil || !holds {
-			return ErrSick
-		}
-	}
-	result := "The cluster is well again.\n\n" + step.Question.Why + "\n\nA quick way to repair it:" + s.solution(step)
-	s.change(func() { s.mu.steps[index].result = result; s.advance(index) })
-	return nil
-}
-
-// solution returns the commands of a Rescue step as text.
-func (s *Session) solution(step *Step) (text string) {
-	for _, a := range step.Actions {
-		if a.Command != "" {
-			command := s.Expand(a.Command)
-			if verb, _, _ := strings.Cut(command, " "); IsVerb(verb) {
-				command = "member " + command // in the shell of a mission, these commands begin with "member"
-			}
-			text += "\n\n`" + command + "`"
-		} else if _, known := s.noted(a.Note); !known {
-			text += fmt.Sprintf("\n\n`$%s` is the %s of `%s`", a.Note, a.Value.Field, a.Value.Command)
-		}
-	}
-	return text
-}
-
-// solve repairs the cluster with the commands of a Rescue step, and waits until the cluster is well.
-func (s *Session) solve(ctx context.Context, index int) error {
-	for _, a := range s.lab.Steps[index].Actions {
-		if a.Command == "" {
-			value, err := s.measure(ctx, a.Value)
-			if err != nil {
-				return err
-			}
-			s.change(func() { s.mu.notes[a.Note] = value })
-			continue
-		}
-		line := s.Expand(a.Command)
-		if printed, err := s.cluster.Run(ctx, line); (err != nil) != a.Fails {
-			return fmt.Errorf("%s: %w\n%s", line, &UnexpectedError{Command: line, Err: err}, printed)
-		}
-	}
-	for {
-		if err := s.check(ctx, index); !errors.Is(err, ErrSick) {
-			return err
-		}
-		if routine.Sleep(ctx, checkInterval) != nil {
-			return ctx.Err()
-		}
-	}
-}
-
-const (
-	// checkInterval is the interval at which a Rescue step is checked.
-	checkInterval = time.Second
-	// checkTimeout limits the time to check one condition of a Rescue step.
-	checkTimeout = 5 * time.Second
-)
 
 // missionVerbs are the commands that are allowed in a mission. The operators of a real cluster could execute them, too.
 // Other commands, such as heal, would simply remove the fault.
@@ -317,6 +258,7 @@ member start 2 --rebuild-from-peers  starts member 2 with a further flag
 member wipe 2                        deletes the data of a stopped member
 member add, member remove 2          changes the membership
 member wait 1h                       lets time pass
+member goals                         shows which goals are reached
 member hint                          shows the next hint
 member solve                         repairs the cluster for you, and explains how
 `
@@ -330,6 +272,8 @@ func (s *Session) Command(ctx context.Context, line string) (printed string, err
 	switch {
 	case ofMember && (word == "" || word == "help"):
 		return memberHelp, nil
+	case word == "goals" && s.lab.Mission():
+		return GoalList(s.State().Goals), nil
 	case word == "hint":
 		return s.hint(), nil
 	case word == "code":
@@ -344,15 +288,6 @@ func (s *Session) Command(ctx context.Context, line string) (printed string, err
 		return "", fmt.Errorf("unknown command %q", word)
 	}
 	return s.cluster.Run(ctx, s.Expand(strings.TrimSpace(command)))
-}
-
-// Watch is for missions. It checks the cluster regularly, and completes the Rescue step once the cluster is well. For
-// all other labs, it returns at once.
-func (s *Session) Watch(ctx context.Context) {
-	for s.lab.Mission() && ctx.Err() == nil && s.State().Step == 0 {
-		_ = s.Run(ctx)                        // returns ErrSick until the cluster is healthy
-		_ = routine.Sleep(ctx, checkInterval) // the loop checks ctx
-	}
 }
 
 // UnexpectedError reports that a command did not behave as the lab says. Err is the error of a command that should have
@@ -437,9 +372,9 @@ func (s *Session) Skip(ctx context.Context) error {
 	if !done && (step.Kind == Do || step.Kind == See) {
 		for {
 			done, err := s.runCommand(ctx, index)
-			if unexpected := new(UnexpectedError); errors.As(err, &unexpected) {
+			if err != nil && ctx.Err() == nil {
 				s.change(func() { s.advance(index) })
-				return nil // the result shows the failure, and the learner wants to continue
+				return nil // the learner's own changes can make a command or a note fail, and must not end the lab
 			}
 			if done || err != nil {
 				return err

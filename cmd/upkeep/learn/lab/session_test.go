@@ -195,7 +195,7 @@ func TestSkippedQuestion(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := s.State().Steps[5].Result; s.Score().Skipped != 2 || got != "The answer is: the second\n\nSo." {
+	if got := s.State().Steps[5].Result; s.State().Skipped != 2 || got != "The answer is: the second\n\nSo." {
 		t.Errorf("%+v, %q", s.Score(), got)
 	}
 }

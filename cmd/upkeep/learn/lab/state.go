@@ -1,10 +1,15 @@
 package lab
 
-import "github.com/upkeep-kv/upkeep/cmd/internal/upstream"
+import (
+	"slices"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
+)
 
 // State is everything that a view shows of a session.
 type State struct {
-	Number   int    `json:"number"` // 0 for a lab that is not in the list
+	Number   int    `json:"number"`          // 0 for a lab that is not in the list
+	Label    string `json:"label,omitempty"` // see Session.Label
 	Title    string `json:"title"`
 	About    string `json:"about,omitempty"`
 	Believed string `json:"believed,omitempty"` // only once the lab is finished
@@ -16,6 +21,10 @@ type State struct {
 	// Mission is set if the learner has to repair the cluster. Virtual is set if the cluster runs in virtual time.
 	Mission bool `json:"mission,omitempty"`
 	Virtual bool `json:"virtual,omitempty"`
+	// Goals are those of a mission.
+	Goals []GoalState `json:"goals,omitempty"`
+	// Skipped counts the questions and repairs that were left to the program. With any of them, a lab is not done.
+	Skipped int `json:"skipped,omitempty"`
 	// Hints are the revealed hints of a mission, and MoreHints is the number of the others.
 	Hints     []string `json:"hints,omitempty"`
 	MoreHints int      `json:"more_hints,omitempty"`
@@ -64,7 +73,8 @@ func (s *Session) State() State {
 	state := State{
 		Number: s.number, Title: s.lab.Title, About: s.lab.About, Minutes: s.lab.Minutes,
 		Step: s.mu.current, Finished: s.mu.current == len(steps), Mission: s.lab.Mission(), Virtual: s.Virtual,
-		Strayed: len(s.mu.authorship.extra) > 0,
+		Strayed: len(s.mu.authorship.extra) > 0, Goals: slices.Clone(s.mu.goals), Skipped: s.mu.score.Skipped,
+		Label: s.Label,
 	}
 	if state.Mission {
 		hints := s.lab.Steps[0].Hints

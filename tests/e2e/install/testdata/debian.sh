@@ -16,6 +16,7 @@ dpkg --verify upkeep
 test "$(getent passwd upkeep | cut -d: -f6,7)" = /var/lib/upkeep:/usr/sbin/nologin
 test -s /usr/share/man/man1/upkeep.1.gz
 test -s /usr/share/upkeep/monitoring/alerts.yaml
+timeout 5 upkeep learn --browser | grep http://127.0.0.1
 bash -c 'source /usr/share/bash-completion/completions/upkeep && complete -p upkeep'
 upkeep __complete --data-d | grep -e --data-dir
 

@@ -13,7 +13,7 @@ const compactAndDefragment = "etcdctl compact $rev --physical; etcdctl defrag --
 // typedByStudent has the answers to the open questions of each lab, and the lines that solve each mission.
 var typedByStudent = map[string][]string{
 	"lab/1": {"3", "10"}, "lab/2": {"3"}, "lab/6": {"6"}, "lab/9": {"five"}, "lab/11": {"110 s"}, "lab/14": {"2"},
-	"lab/16": {"5"}, "lab/18": {"600"},
+	"lab/16": {"5"}, "lab/18": {"600"}, "lab/20": {"2"},
 
 	"rescue/overwritten": {"etcdctl put shop/database $(etcdctl get shop/database --rev 4 --print-value-only)"},
 	"rescue/stuck":       {"etcdctl del packing/next"},

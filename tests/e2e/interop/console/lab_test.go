@@ -19,7 +19,7 @@ func TestLab(t *testing.T) {
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
-	page.See("Lab 3: What compaction keeps")
+	page.See("Lab 2.1: What compaction keeps")
 	next := func(button string) { page.Click("aside.lab li.open button", button) }
 	next("Next")
 	next("Run")
@@ -101,6 +101,7 @@ func TestMission(t *testing.T) {
 	page.Size(390, 844, true)
 	page.Open(path)
 	page.See("The packers have nothing to do")
+	page.See("Open: All 20 orders have reached the packers.")
 	for _, line := range []struct{ typed, shows string }{
 		{"member status", "follower"}, {"upkeepctl get packing/next", "48211"}, {"rm packing", "unknown command"}, {"upkeepctl del packing/next", "1"},
 	} {
@@ -110,6 +111,7 @@ func TestMission(t *testing.T) {
 		page.See(line.shows)
 	}
 	page.See("The cluster is well again")
+	page.See("Reached: All 20 orders have reached the packers.")
 }
 
 // TestEveryLab plays all labs and missions in the page, with the keyboard alone.

@@ -66,7 +66,7 @@ func servePlayground(t testing.TB) (page *browser.Page, site, origin string) {
 	server := httptest.NewServer(http.StripPrefix("/some/path", http.FileServer(http.Dir(site))))
 	t.Cleanup(server.Close)             // after the browser has ended
 	page = browser.Start(t, server.URL) // skips the test before the build
-	build := exec.Command("go", "run", "./cmd/internal/playground/site", site)
+	build := exec.Command(proc.Build(t, "upkeep"), "learn", "--browser", "--save", site)
 	build.Dir = proc.Root(t)
 	proc.Run(t, build)
 	// Go caches the result of this test until a file changes that the test itself has opened.

@@ -129,12 +129,12 @@ export class Bench {
   }
 
   /** @type {(state: import("./guide.js").State, picture: Picture) => void} */
-  #moved({ steps, step, finished }, picture) {
+  #moved({ steps, step, finished, skipped }, picture) {
     this.#cluster.isPatient = Boolean(steps[step]?.at_once);
     this.#stepView = steps[step]?.view ?? "";
     // The effect of the last command stays in view until the student runs the next one.
     if (this.#stepView && !steps[step - 1]?.commands) picture.show(this.#stepView);
-    if (finished && this.#picture) this.#host.complete(); // a link to the end of a lesson does not count
+    if (finished && !skipped && this.#picture) this.#host.complete(); // a link to the end of a lesson does not count
   }
 
   /** @type {import("./cluster.js").Observer["step"]} */

@@ -10,19 +10,17 @@ const kinds = { scenes: "Scene", lab: "Lab", rescue: "Mission", source: "Source"
 /** @type {(name: string) => string} returns "Lab" for "lab/3" */
 export const kindOf = (name) => kinds[name.split("/")[0]];
 
-/** @type {(name: string) => string} returns "Lab 3" for "lab/3", because the texts refer to labs by their numbers */
-export const labelOf = (name) => kindOf(name) === "Lab" ? name.replace("lab/", "Lab ") : kindOf(name);
-
 /** @type {(name?: string) => string} returns the address of a lesson, or of the map */
 export const addressOf = (name) => !name ? "#" : /^(lab|rescue)\//.test(name) ? `#lesson=${name}` : `#read=${name}`;
 
 export class Course {
   /** @type {Set<string>} */ #done = new Set();
 
-  /** @param {{ chapters: Chapter[], titles: Record<string, string> }} contents of course.json */
-  constructor({ chapters, titles }) {
+  /** @param {{ chapters: Chapter[] } & Record<"titles" | "labels", Record<string, string>>} contents of course.json */
+  constructor({ chapters, titles, labels }) {
     this.chapters = chapters;
     this.titles = titles;
+    this.labels = labels;
     this.path = chapters.flatMap((c) => c.stops);
     this.#recall();
   }
@@ -32,6 +30,9 @@ export class Course {
       for (const name of localStorage.getItem(storageKey)?.split(" ") ?? []) this.#done.add(name);
     } catch { /* without storage, the progress ends with the tab */ }
   }
+
+  /** @type {(name: string) => string} returns "Lab 2.1" for "lab/3", and "Scene" for a scene */
+  labelOf(name) { return this.labels[name] ? `Lab ${this.labels[name]}` : kindOf(name); }
 
   /** @param {string} name */
   isDone(name) { return this.#done.has(name); }

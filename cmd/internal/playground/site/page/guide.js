@@ -5,8 +5,9 @@ import { byID, commandText, element, marked, paragraphs } from "./dom.js";
  * The first two types are those of cmd/upkeep/learn/lab/state.go.
  * @typedef {{ kind: string, text: string, commands?: string[], ran?: number, at_once?: boolean, choices?: string[],
  *   view?: string, done: boolean, result?: string, verdict?: string }} StepState
- * @typedef {{ number: number, title: string, believed?: string, minutes?: number, step: number, steps: StepState[],
+ * @typedef {{ label?: string, title: string, believed?: string, minutes?: number, step: number, steps: StepState[],
  *   finished: boolean, mission?: boolean, hints?: string[], more_hints?: number, strayed?: boolean,
+ *   skipped?: number, goals?: { text: string, reached?: boolean, lost?: boolean }[],
  *   files?: { etcd?: boolean, func: string, does: string }[] }} State
  * @typedef {object} Host
  * @property {(path: string, options?: RequestInit) => Promise<Response>} fetch sends a request to the cluster
@@ -24,6 +25,12 @@ export const forEtcd = (text) => text.replace(/upkeepctl(?= snapshot (restore|st
 /** @type {(className: string, text?: string) => HTMLElement | ""} */
 const note = (className, text) =>
   text ? element("div", { className: `note ${className}`, role: "status" }, ...paragraphs(forEtcd(text))) : "";
+
+/** @type {(state: State) => HTMLElement | ""} */
+const goalList = ({ goals }) => !goals ? "" : element("ul", { className: "goals", ariaLabel: "Goals" },
+  ...goals.map(({ text, reached, lost }) => element("li", { className: reached ? "reached" : lost ? "lost" : "" },
+    element("b", {}, reached ? "reached" : lost ? "lost" : "open"), element("span", {}, ...marked(text),
+      lost ? " The data for this goal is gone. Restore a copy, or start again." : ""))));
 
 export class Guide {
   /** @type {State | undefined} */ #state;
@@ -85,15 +92,15 @@ export class Guide {
   #draw() {
     const state = this.#state;
     if (!state || this.#isClosed) return;
-    const { step, steps, mission, number, finished } = state;
-    const place = finished ? "done"
+    const { step, steps, mission, label, finished } = state;
+    const place = finished ? state.skipped ? "skipped" : "done"
       : mission ? `about ${state.minutes} minutes` : `step ${step + 1} of ${steps.length}`;
     const text = element("div", { className: "prose" },
       ...steps.slice(0, step + 1).map((s, i) => this.#step(state, s, i === step)),
       note("wrong", this.#failure), finished ? this.#end(state) : "");
     pane.ariaBusy = String(this.#isSending || this.#started !== "");
     pane.replaceChildren(element("hgroup", {},
-      element("p", { className: "kicker" }, `${mission ? "Mission" : `Lab ${number || ""}`} · ${place}`),
+      element("p", { className: "kicker" }, `${mission ? "Mission" : `Lab ${label ?? ""}`} · ${place}`),
       element("h1", {}, state.title), element("progress", { max: steps.length, value: step, ariaLabel: place })), text);
     if (finished) pane.append(this.#host.onward());
     // Show the end. At a new step, the response to the last one must stay visible, too.
@@ -108,7 +115,7 @@ export class Guide {
   #step(state, step, isOpen) {
     const { kind, commands = [], ran = 0, result, verdict, done } = step;
     return element("section", { className: isOpen ? "open" : "past" },
-      state.mission ? "" : element("h2", { className: "kicker" }, kind), ...paragraphs(step.text),
+      state.mission ? "" : element("h2", { className: "kicker" }, kind), ...paragraphs(step.text), goalList(state),
       ...commands.map((line, i) => this.#command(forEtcd(line), i < ran ? "ran" : isOpen && i === ran ? "due" : "")),
       ...(state.hints ?? []).map((hint, i) => isOpen ? note("hint", `**Hint ${i + 1}.** ${hint}`) : ""),
       commands.length ? "" : note(!done ? "wrong" : kind === "predict" ? "" : "right", result),
@@ -158,11 +165,12 @@ export class Guide {
   }
 
   /** @param {State} state */
-  #end({ believed, files = [] }) {
+  #end({ believed, skipped, files = [] }) {
     // Each function of etcd follows its counterpart, to which its description may refer.
     const pairs = files.map((f, i) => ({ ...f, i, pair: files.filter((other) => other.etcd === f.etcd).indexOf(f) }))
       .sort((a, b) => a.pair - b.pair);
     return element("section", { className: "end" },
+      note("hint", skipped ? "You have skipped a part, so this lesson is not marked as done." : ""),
       note("right", believed && `This lab has disproved a common belief: ${believed}`),
       files.length ? element("h2", { className: "kicker" }, "In the source") : "",
       ...pairs.map(({ etcd, func, does, i }) => element("p", {},

@@ -1,12 +1,13 @@
 // The map of the course on the first screen, and the stops of the current chapter at the top of the others.
-import { addressOf, kindOf, labelOf } from "./course.js";
+import { addressOf, kindOf } from "./course.js";
 import { byID, element } from "./dom.js";
 
 /** @typedef {import("./course.js").Course} Course */
 
 /** @type {(course: Course, name: string, current: string | undefined, ...content: (Node | string)[]) => HTMLElement} */
 function stop(course, name, current, ...content) {
-  const isDone = course.isDone(name), title = `${labelOf(name)}: ${course.titles[name]}${isDone ? " (done)" : ""}`;
+  const isDone = course.isDone(name);
+  const title = `${course.labelOf(name)}: ${course.titles[name]}${isDone ? " (done)" : ""}`;
   const ariaCurrent = name === current ? "step" : null;
   return element("a",
     { href: addressOf(name), className: isDone ? "place done" : "place", title, ariaCurrent }, ...content);
@@ -21,7 +22,7 @@ export function showMap(course) {
     : open.length ? `Continue: ${course.titles[open[0]]}` : "Open a cluster";
   byID("score", HTMLElement).textContent = done ? `${done} of ${course.path.length} lessons done` : "";
   const row = (/** @type {string} */ name) =>
-    stop(course, name, open[0], element("small", {}, labelOf(name)), course.titles[name]);
+    stop(course, name, open[0], element("small", {}, course.labelOf(name)), course.titles[name]);
   byID("chapters", HTMLElement).replaceChildren(...course.chapters.map(({ title, question, stops, more }, i) =>
     element("li", { className: stops.every((name) => course.isDone(name)) ? "done" : "" },
       element("h2", {}, element("span", {}, String(i + 1)), title), element("p", { className: "muted" }, question),

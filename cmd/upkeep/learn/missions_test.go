@@ -1,0 +1,179 @@
+package learn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/tests/proc"
+)
+
+// attempt is what a learner does in a mission. goals has the resulting mark of each goal in lab.GoalList, with "-"
+// for a space.
+type attempt struct{ goals, script string }
+
+const (
+	forget   = "etcdctl compact $rev --physical; "
+	shrink   = forget + "etcdctl defrag --cluster; etcdctl alarm disarm"
+	clearAll = "etcdctl del '' --prefix; etcdctl put other 1; "
+	restore  = "etcdutl snapshot restore nightly.db --data-dir=new; etcd --data-dir=new"
+)
+
+// attempts has two wrong attempts for each mission, and a solution that differs from the documented one.
+var attempts = map[string][3]attempt{
+	"damaged": {
+		{"-xx", "etcdctl alarm disarm"},
+		{"xx!", "etcdctl alarm disarm; " + clearAll + forget},
+		{"xxx", "remove 2; add; etcdctl alarm disarm"},
+	},
+	"full": {
+		{"xx!", "etcdctl del '' --prefix; " + shrink},
+		{"x-x", forget + "etcdctl defrag --endpoints=$url1,$url2; etcd --name m3 --quota-backend-bytes=20000000; disarm"},
+		{"xxx", "etcd --quota-backend-bytes=50000000; etcdctl alarm disarm"},
+	},
+	"lagging": {
+		{"--", "add; stop 3"},
+		{"x-", "remove 3"},
+		{"xx", "add learner; retry 60 promote 4; remove 3"},
+	},
+	"locked": {
+		{"-x", "etcdctl del locks/invoices"},
+		{"x!", clearAll + forget},
+		{"xx", "for key in locks/invoices mail/sender workers/1; do etcdctl del $key; done"},
+	},
+	"majority": {
+		{"-x", "etcdctl member remove $id2 --command-timeout=1s"},
+		{"-!", "stop 1; wipe 1"},
+		{"xx", "stop 1; etcdutl snapshot restore $dir1/member/snap/db --skip-hash-check --data-dir=new; " +
+			"start 1 --data-dir=new --force-new-cluster"},
+	},
+	"oversized": {
+		{"-x", forget + "etcdctl defrag --endpoints=$url1,$url2; stop 3"},
+		{"x!", clearAll + shrink},
+		{"xx", forget + "defrag 3; defrag 2; defrag 1"},
+	},
+	"overwritten": {
+		{"-x", "etcdctl put shop/database db-1.example:5432"},
+		{"!x", forget},
+		{"xx", `printf '\nput shop/database db-7.example:6432\n\n\n' | etcdctl txn`},
+	},
+	"restore": {
+		{"-x", restore + "; etcdctl snapshot save today.db"},
+		{"x!", "etcdctl snapshot save nightly.db; cp nightly.db today.db"},
+		{"xx", "etcdctl snapshot save today.db; " + restore},
+	},
+	"returning": {
+		{"x-x", "etcd --quota-backend-bytes=50000000; etcdctl alarm disarm"},
+		{"xx!", "etcdctl del '' --prefix; " + shrink},
+		{"xxx", "etcdctl del traces/a --prefix; etcdctl del traces/b --prefix; compact; defrag; disarm"},
+	},
+	"stuck": {
+		{"x-", "etcdctl put packing/next 16"},
+		{"x!", "etcdctl del orders/ --prefix; etcdctl del packing/next; " + forget},
+		{"xx", "etcdctl put packing/next $rev; write 20 orders/# 100B"},
+	},
+	"wiped": {
+		{"-x", "remove 3"},
+		{"x!", clearAll + forget + "remove 3; add"},
+		{"xx", "retry 60 etcdctl member remove $id3; wipe 3; retry 60 etcdctl member add m3 --peer-urls=$peer3; " +
+			"start 3 --initial-cluster-state=existing"},
+	},
+}
+
+// withLab calls play with a new cluster in virtual time. It can run in any goroutine.
+func withLab(t *testing.T, l *lab.Lab, ctl string, play func(context.Context, *cluster) error) error {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	c, err := startCluster(ctx, l, settings{programs: programs{"upkeepctl": ctl, "etcdctl": ctl, "etcdutl": ctl}})
+	if err != nil {
+		return err
+	}
+	return errors.Join(play(ctx, c), c.close())
+}
+
+// severalAtOnce returns a function that runs its argument in the background, and one that waits for all of them. Labs
+// spend most of their time waiting, so a few of them can run at once even on a small machine.
+func severalAtOnce() (run func(func()), wait func()) {
+	room := make(chan struct{}, 5)
+	var all sync.WaitGroup
+	return func(f func()) {
+		room <- struct{}{}
+		all.Go(func() {
+			defer func() { <-room }()
+			f()
+		})
+	}, all.Wait
+}
+
+// TestMissions checks that no mission solves itself, and that its goals tell solutions from wrong attempts.
+func TestMissions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many programs")
+	}
+	ctl := proc.Build(t, "upkeepctl")
+	t.Setenv("TMPDIR", t.TempDir())
+	run, wait := severalAtOnce()
+	defer wait()
+	for _, name := range labs.Missions() {
+		l, _, err := (&options{lab: name, rescue: true}).open()
+		if err != nil {
+			t.Fatal(err)
+		}
+		plays := []func(context.Context, *cluster, *lab.Session) error{solveAsDocumented}
+		for _, a := range attempts[name] {
+			plays = append(plays, a.play)
+		}
+		for _, play := range plays {
+			run(func() {
+				err := withLab(t, l, ctl, func(ctx context.Context, c *cluster) error {
+					return play(ctx, c, lab.NewSession(l, 0, c, false))
+				})
+				if err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+			})
+		}
+	}
+}
+
+func solveAsDocumented(ctx context.Context, c *cluster, s *lab.Session) error {
+	for range 2 {
+		if err := s.Run(ctx); !errors.Is(err, lab.ErrSick) || strings.Contains(marksOf(s), "!") {
+			return fmt.Errorf("without a repair, the goals are %s: %v", marksOf(s), err)
+		}
+		if _, err := c.Run(ctx, "wait 2m"); err != nil {
+			return err
+		}
+	}
+	if err := s.Skip(ctx); err != nil || !s.State().Finished {
+		return fmt.Errorf("after the documented solution, the goals are %s: %v", marksOf(s), err)
+	}
+	return nil
+}
+
+func (a attempt) play(ctx context.Context, c *cluster, s *lab.Session) error {
+	printed, _ := c.Run(ctx, "export ETCDCTL_COMMAND_TIMEOUT=1m ETCDCTL_DIAL_TIMEOUT=1m; "+a.script) // the goals judge it
+	for solves := strings.Trim(a.goals, "x") == ""; ; {
+		err := s.Run(ctx)
+		if marksOf(s) == a.goals && solves == (err == nil) {
+			return nil
+		}
+		if !errors.Is(err, lab.ErrSick) || routine.Sleep(ctx, 200*time.Millisecond) != nil {
+			return fmt.Errorf("after %s, the goals are %s instead of %s: %v\n%s", a.script, marksOf(s), a.goals, err, printed)
+		}
+	}
+}
+
+func marksOf(s *lab.Session) (marks string) {
+	for _, goal := range s.State().Goals {
+		marks += strings.ReplaceAll(lab.GoalList([]lab.GoalState{goal})[1:2], " ", "-")
+	}
+	return marks
+}
