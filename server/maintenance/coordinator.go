@@ -323,7 +323,7 @@ func (c *Coordinator) propose(ctx context.Context, in PlanInput) []Proposal {
 			return nil
 		}
 		all = append(all, steps...)
-		if c.beginFirst(ctx, in, steps, run.Id, false) {
+		if c.beginFirst(ctx, in, c.backupWithin(in, run), 0, false) || c.beginFirst(ctx, in, steps, run.Id, false) {
 			return nil
 		}
 	}
@@ -345,6 +345,18 @@ func (c *Coordinator) propose(ctx context.Context, in PlanInput) []Proposal {
 	}
 	c.note(ctx, in, all)
 	return all
+}
+
+// backupWithin returns the backup that is due, if a run has just defragmented a member. Runs go first otherwise, but
+// this kind can take many intervals of the backups. During an alarm, the run may be the repair, so nothing delays it.
+func (c *Coordinator) backupWithin(in PlanInput, run *schedulepb.Run) []Proposal {
+	outcomes := in.State.Outcomes
+	at := slices.IndexFunc(c.cfg.Planners, func(p NamedPlanner) bool { return p.Kind == schedulepb.Kind_BACKUP })
+	if at < 0 || run.Kind != schedulepb.Kind_DEFRAG || len(in.Alarms) > 0 ||
+		len(outcomes) == 0 || outcomes[len(outcomes)-1].Run != run.Id {
+		return nil
+	}
+	return c.cfg.Planners[at].Plan(in)
 }
 
 // planRun returns the remaining steps of a run. If the run is complete or has failed, planRun ends it instead.

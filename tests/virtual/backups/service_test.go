@@ -228,3 +228,15 @@ func TestHolesAreNotBackedUp(t *testing.T) {
 		}
 	})
 }
+
+// TestBackupsDuringALongRun checks that backups do not wait until all members are defragmented, and the reverse.
+func TestBackupsDuringALongRun(t *testing.T) {
+	dir := t.TempDir()
+	virtual.Test(t, func(t *testing.T) {
+		c := scheduled(t, dir, 3, func(u *config.Upkeep) { u.BackupFullInterval, u.Settle = time.Minute, 2*time.Minute })
+		c.RunMaintenance(&upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG})
+		if found := inventoryOf(t, dir).Backups; len(found) != 2 {
+			t.Errorf("between three members, the backups were %v:\n%s", found, c.EventLines(c.Events(0)))
+		}
+	})
+}
