@@ -122,6 +122,7 @@ type Backend struct {
 	state   atomic.Pointer[readState] // nil after Close; written with pipeline.mu held
 	durable atomic.Pointer[applied]
 	views   atomic.Int64
+	origin  atomic.Pointer[Origin]
 	sizes   sizeGauges
 
 	journals journals
@@ -178,6 +179,7 @@ func Open(cfg Config) (*Backend, error) {
 		write: b.write, frozen: b.frozen, committed: b.committed, finished: b.finished, failed: b.commitFailed,
 		pace: cfg.Pace,
 	}, cfg.BatchInterval, cfg.BatchLimit, int64(cfg.BatchBytes))
+	b.origin.Store(&Origin{Opened: time.Now()})
 	b.install(shared)
 	b.durable.Store(&applied{shared.index, shared.term})
 	b.pipeline.lastAppended.main, b.pipeline.lastAppended.sub = shared.lastRevision()

@@ -43,6 +43,7 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 	}
 	old := b.current
 	b.current, b.lastFailure = h, failedCommit{}
+	b.noteReplacement(shared, drop == nil)
 	b.install(shared)
 	if syncErr == nil {
 		b.durable.Store(&applied{shared.index, shared.term})

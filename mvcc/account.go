@@ -89,6 +89,8 @@ type accountant struct {
 	asked chan chan struct{} // the goroutine closes each of these channels when last is up to date
 	loop  routine.Loop
 	ended chan struct{}
+
+	expired atomic.Bool // see ExpireAccount
 }
 
 func (a *accountant) start(s *Store) {
@@ -108,7 +110,7 @@ func (a *accountant) start(s *Store) {
 func (a *accountant) outdated() bool {
 	last, now := a.last.Load(), a.store.backend.Sizes()
 	change := max(now.Live()-last.sizes.Live(), last.sizes.Live()-now.Live())
-	if change > now.Live()/outdatedPart || now.File < last.sizes.File {
+	if change > now.Live()/outdatedPart || now.File < last.sizes.File || a.expired.Load() {
 		return true
 	}
 	changed := change > 0 || now.Freed != last.sizes.Freed || a.store.Revision() != last.revision
@@ -119,6 +121,7 @@ func (a *accountant) takeSample(ctx context.Context) {
 	store := a.store
 	store.gate.RLock()
 	defer store.gate.RUnlock()
+	a.expired.Store(false)
 	s, started := &sample{sizes: store.backend.Sizes(), revision: store.Revision()}, time.Now()
 	var err error
 	s.fill, err = store.backend.Sample(ctx, func(k, v []byte, share float64) error {
@@ -144,6 +147,9 @@ func (a *accountant) takeSample(ctx context.Context) {
 	s.expires = time.Now().Add(max(time.Second, sampleRest*time.Since(started)))
 	a.last.Store(s)
 }
+
+// ExpireAccount makes the next call of Account take a new sample, however little the file has changed.
+func (s *Store) ExpireAccount() { s.accountant.expired.Store(true) }
 
 // Account returns the account of the file as of its last commit. If the file has changed, Account waits for a new
 // sample, which usually takes some milliseconds. If ctx ends first, it uses the previous one.

@@ -1552,11 +1552,13 @@ type PageResponse struct {
 	// it continues.
 	Path []int64 `protobuf:"varint,5,rep,packed,name=path,proto3" json:"path,omitempty"`
 	// The number of overflow pages that continue this page.
-	Overflow      int64      `protobuf:"varint,6,opt,name=overflow,proto3" json:"overflow,omitempty"`
-	UsedBytes     int64      `protobuf:"varint,7,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
-	PageSize      int64      `protobuf:"varint,8,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	Count         int64      `protobuf:"varint,9,opt,name=count,proto3" json:"count,omitempty"`
-	Elements      []*Element `protobuf:"bytes,10,rep,name=elements,proto3" json:"elements,omitempty"`
+	Overflow  int64      `protobuf:"varint,6,opt,name=overflow,proto3" json:"overflow,omitempty"`
+	UsedBytes int64      `protobuf:"varint,7,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	PageSize  int64      `protobuf:"varint,8,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	Count     int64      `protobuf:"varint,9,opt,name=count,proto3" json:"count,omitempty"`
+	Elements  []*Element `protobuf:"bytes,10,rep,name=elements,proto3" json:"elements,omitempty"`
+	// The origin of the file; absent unless the page is a meta page of a running member.
+	Origin        *Origin `protobuf:"bytes,11,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1661,6 +1663,94 @@ func (x *PageResponse) GetElements() []*Element {
 	return nil
 }
 
+func (x *PageResponse) GetOrigin() *Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+// Origin describes how a member got its database file. Pages can be compared only if they have the same origin.
+type Origin struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The time at which the member opened its database, in nanoseconds since the Unix epoch.
+	Opened int64 `protobuf:"varint,1,opt,name=opened,proto3" json:"opened,omitempty"`
+	// The number of times that the file has been replaced since then. The other fields describe the last time.
+	Replacements int64 `protobuf:"varint,2,opt,name=replacements,proto3" json:"replacements,omitempty"`
+	// Whether the file comes from a defragmentation, and not from a state transfer, a rebuild or an online restore.
+	Defragmented bool `protobuf:"varint,3,opt,name=defragmented,proto3" json:"defragmented,omitempty"`
+	// The sizes of the old and the new file at that time.
+	BytesBefore   int64 `protobuf:"varint,4,opt,name=bytes_before,json=bytesBefore,proto3" json:"bytes_before,omitempty"`
+	BytesAfter    int64 `protobuf:"varint,5,opt,name=bytes_after,json=bytesAfter,proto3" json:"bytes_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Origin) Reset() {
+	*x = Origin{}
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Origin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Origin) ProtoMessage() {}
+
+func (x *Origin) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Origin.ProtoReflect.Descriptor instead.
+func (*Origin) Descriptor() ([]byte, []int) {
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Origin) GetOpened() int64 {
+	if x != nil {
+		return x.Opened
+	}
+	return 0
+}
+
+func (x *Origin) GetReplacements() int64 {
+	if x != nil {
+		return x.Replacements
+	}
+	return 0
+}
+
+func (x *Origin) GetDefragmented() bool {
+	if x != nil {
+		return x.Defragmented
+	}
+	return false
+}
+
+func (x *Origin) GetBytesBefore() int64 {
+	if x != nil {
+		return x.BytesBefore
+	}
+	return 0
+}
+
+func (x *Origin) GetBytesAfter() int64 {
+	if x != nil {
+		return x.BytesAfter
+	}
+	return 0
+}
+
 // Element is an element of a page.
 type Element struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1678,7 +1768,7 @@ type Element struct {
 
 func (x *Element) Reset() {
 	*x = Element{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[19]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1780,7 @@ func (x *Element) String() string {
 func (*Element) ProtoMessage() {}
 
 func (x *Element) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[19]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1793,7 @@ func (x *Element) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Element.ProtoReflect.Descriptor instead.
 func (*Element) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{19}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Element) GetKey() []byte {
@@ -1753,7 +1843,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[20]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1855,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[20]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1868,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{20}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LogRequest) GetFirstIndex() uint64 {
@@ -1818,7 +1908,7 @@ type LogResponse struct {
 
 func (x *LogResponse) Reset() {
 	*x = LogResponse{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[21]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +1920,7 @@ func (x *LogResponse) String() string {
 func (*LogResponse) ProtoMessage() {}
 
 func (x *LogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[21]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +1933,7 @@ func (x *LogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogResponse.ProtoReflect.Descriptor instead.
 func (*LogResponse) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{21}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LogResponse) GetMember() *Member {
@@ -1932,7 +2022,7 @@ type LogEntry struct {
 
 func (x *LogEntry) Reset() {
 	*x = LogEntry{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[22]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1944,7 +2034,7 @@ func (x *LogEntry) String() string {
 func (*LogEntry) ProtoMessage() {}
 
 func (x *LogEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[22]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1957,7 +2047,7 @@ func (x *LogEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEntry.ProtoReflect.Descriptor instead.
 func (*LogEntry) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{22}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LogEntry) GetIndex() uint64 {
@@ -2013,7 +2103,7 @@ type LogCommand struct {
 
 func (x *LogCommand) Reset() {
 	*x = LogCommand{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[23]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2115,7 @@ func (x *LogCommand) String() string {
 func (*LogCommand) ProtoMessage() {}
 
 func (x *LogCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[23]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2128,7 @@ func (x *LogCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogCommand.ProtoReflect.Descriptor instead.
 func (*LogCommand) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{23}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LogCommand) GetKind() string {
@@ -2085,7 +2175,7 @@ type LogFile struct {
 
 func (x *LogFile) Reset() {
 	*x = LogFile{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[24]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2187,7 @@ func (x *LogFile) String() string {
 func (*LogFile) ProtoMessage() {}
 
 func (x *LogFile) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[24]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2200,7 @@ func (x *LogFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogFile.ProtoReflect.Descriptor instead.
 func (*LogFile) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{24}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LogFile) GetName() string {
@@ -2156,7 +2246,7 @@ type RaftRequest struct {
 
 func (x *RaftRequest) Reset() {
 	*x = RaftRequest{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[25]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2168,7 +2258,7 @@ func (x *RaftRequest) String() string {
 func (*RaftRequest) ProtoMessage() {}
 
 func (x *RaftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[25]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2181,7 +2271,7 @@ func (x *RaftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftRequest.ProtoReflect.Descriptor instead.
 func (*RaftRequest) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{25}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{26}
 }
 
 type RaftResponse struct {
@@ -2210,7 +2300,7 @@ type RaftResponse struct {
 
 func (x *RaftResponse) Reset() {
 	*x = RaftResponse{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[26]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2312,7 @@ func (x *RaftResponse) String() string {
 func (*RaftResponse) ProtoMessage() {}
 
 func (x *RaftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[26]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2325,7 @@ func (x *RaftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftResponse.ProtoReflect.Descriptor instead.
 func (*RaftResponse) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{26}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RaftResponse) GetMember() *Member {
@@ -2352,7 +2442,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[27]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2454,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[27]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2467,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{27}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Peer) GetId() uint64 {
@@ -2453,7 +2543,7 @@ type WatchersRequest struct {
 
 func (x *WatchersRequest) Reset() {
 	*x = WatchersRequest{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[28]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2465,7 +2555,7 @@ func (x *WatchersRequest) String() string {
 func (*WatchersRequest) ProtoMessage() {}
 
 func (x *WatchersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[28]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2478,7 +2568,7 @@ func (x *WatchersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchersRequest.ProtoReflect.Descriptor instead.
 func (*WatchersRequest) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{28}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WatchersRequest) GetLimit() int64 {
@@ -2501,7 +2591,7 @@ type WatchersResponse struct {
 
 func (x *WatchersResponse) Reset() {
 	*x = WatchersResponse{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[29]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2603,7 @@ func (x *WatchersResponse) String() string {
 func (*WatchersResponse) ProtoMessage() {}
 
 func (x *WatchersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[29]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2616,7 @@ func (x *WatchersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchersResponse.ProtoReflect.Descriptor instead.
 func (*WatchersResponse) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{29}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WatchersResponse) GetMember() *Member {
@@ -2587,7 +2677,7 @@ type Watcher struct {
 
 func (x *Watcher) Reset() {
 	*x = Watcher{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[30]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2689,7 @@ func (x *Watcher) String() string {
 func (*Watcher) ProtoMessage() {}
 
 func (x *Watcher) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[30]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2702,7 @@ func (x *Watcher) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Watcher.ProtoReflect.Descriptor instead.
 func (*Watcher) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{30}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Watcher) GetStream() int64 {
@@ -2683,7 +2773,7 @@ type LeasesRequest struct {
 
 func (x *LeasesRequest) Reset() {
 	*x = LeasesRequest{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[31]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2695,7 +2785,7 @@ func (x *LeasesRequest) String() string {
 func (*LeasesRequest) ProtoMessage() {}
 
 func (x *LeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[31]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2708,7 +2798,7 @@ func (x *LeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasesRequest.ProtoReflect.Descriptor instead.
 func (*LeasesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{31}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LeasesRequest) GetLimit() int64 {
@@ -2739,7 +2829,7 @@ type LeasesResponse struct {
 
 func (x *LeasesResponse) Reset() {
 	*x = LeasesResponse{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[32]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2751,7 +2841,7 @@ func (x *LeasesResponse) String() string {
 func (*LeasesResponse) ProtoMessage() {}
 
 func (x *LeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[32]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2764,7 +2854,7 @@ func (x *LeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasesResponse.ProtoReflect.Descriptor instead.
 func (*LeasesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{32}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LeasesResponse) GetMember() *Member {
@@ -2818,7 +2908,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[33]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +2920,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_inspectpb_inspect_proto_msgTypes[33]
+	mi := &file_proto_inspectpb_inspect_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +2933,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{33}
+	return file_proto_inspectpb_inspect_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Lease) GetId() int64 {
@@ -3018,7 +3108,7 @@ const file_proto_inspectpb_inspect_proto_rawDesc = "" +
 	"\vPageRequest\x12\x12\n" +
 	"\x04page\x18\x01 \x01(\x03R\x04page\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x03R\x05limit\x12\x12\n" +
-	"\x04skip\x18\x03 \x01(\x03R\x04skip\"\xbb\x02\n" +
+	"\x04skip\x18\x03 \x01(\x03R\x04skip\"\xee\x02\n" +
 	"\fPageResponse\x121\n" +
 	"\x06member\x18\x01 \x01(\v2\x19.upkeep.inspect.v1.MemberR\x06member\x12\x12\n" +
 	"\x04page\x18\x02 \x01(\x03R\x04page\x12\x12\n" +
@@ -3031,7 +3121,15 @@ const file_proto_inspectpb_inspect_proto_rawDesc = "" +
 	"\tpage_size\x18\b \x01(\x03R\bpageSize\x12\x14\n" +
 	"\x05count\x18\t \x01(\x03R\x05count\x126\n" +
 	"\belements\x18\n" +
-	" \x03(\v2\x1a.upkeep.inspect.v1.ElementR\belements\"\x83\x01\n" +
+	" \x03(\v2\x1a.upkeep.inspect.v1.ElementR\belements\x121\n" +
+	"\x06origin\x18\v \x01(\v2\x19.upkeep.inspect.v1.OriginR\x06origin\"\xac\x01\n" +
+	"\x06Origin\x12\x16\n" +
+	"\x06opened\x18\x01 \x01(\x03R\x06opened\x12\"\n" +
+	"\freplacements\x18\x02 \x01(\x03R\freplacements\x12\"\n" +
+	"\fdefragmented\x18\x03 \x01(\bR\fdefragmented\x12!\n" +
+	"\fbytes_before\x18\x04 \x01(\x03R\vbytesBefore\x12\x1f\n" +
+	"\vbytes_after\x18\x05 \x01(\x03R\n" +
+	"bytesAfter\"\x83\x01\n" +
 	"\aElement\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
@@ -3161,7 +3259,7 @@ func file_proto_inspectpb_inspect_proto_rawDescGZIP() []byte {
 	return file_proto_inspectpb_inspect_proto_rawDescData
 }
 
-var file_proto_inspectpb_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_proto_inspectpb_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_proto_inspectpb_inspect_proto_goTypes = []any{
 	(*Member)(nil),             // 0: upkeep.inspect.v1.Member
 	(*Revisions)(nil),          // 1: upkeep.inspect.v1.Revisions
@@ -3182,23 +3280,24 @@ var file_proto_inspectpb_inspect_proto_goTypes = []any{
 	(*Cell)(nil),               // 16: upkeep.inspect.v1.Cell
 	(*PageRequest)(nil),        // 17: upkeep.inspect.v1.PageRequest
 	(*PageResponse)(nil),       // 18: upkeep.inspect.v1.PageResponse
-	(*Element)(nil),            // 19: upkeep.inspect.v1.Element
-	(*LogRequest)(nil),         // 20: upkeep.inspect.v1.LogRequest
-	(*LogResponse)(nil),        // 21: upkeep.inspect.v1.LogResponse
-	(*LogEntry)(nil),           // 22: upkeep.inspect.v1.LogEntry
-	(*LogCommand)(nil),         // 23: upkeep.inspect.v1.LogCommand
-	(*LogFile)(nil),            // 24: upkeep.inspect.v1.LogFile
-	(*RaftRequest)(nil),        // 25: upkeep.inspect.v1.RaftRequest
-	(*RaftResponse)(nil),       // 26: upkeep.inspect.v1.RaftResponse
-	(*Peer)(nil),               // 27: upkeep.inspect.v1.Peer
-	(*WatchersRequest)(nil),    // 28: upkeep.inspect.v1.WatchersRequest
-	(*WatchersResponse)(nil),   // 29: upkeep.inspect.v1.WatchersResponse
-	(*Watcher)(nil),            // 30: upkeep.inspect.v1.Watcher
-	(*LeasesRequest)(nil),      // 31: upkeep.inspect.v1.LeasesRequest
-	(*LeasesResponse)(nil),     // 32: upkeep.inspect.v1.LeasesResponse
-	(*Lease)(nil),              // 33: upkeep.inspect.v1.Lease
-	(*schedulepb.Writer)(nil),  // 34: upkeep.schedulepb.Writer
-	(*schedulepb.Account)(nil), // 35: upkeep.schedulepb.Account
+	(*Origin)(nil),             // 19: upkeep.inspect.v1.Origin
+	(*Element)(nil),            // 20: upkeep.inspect.v1.Element
+	(*LogRequest)(nil),         // 21: upkeep.inspect.v1.LogRequest
+	(*LogResponse)(nil),        // 22: upkeep.inspect.v1.LogResponse
+	(*LogEntry)(nil),           // 23: upkeep.inspect.v1.LogEntry
+	(*LogCommand)(nil),         // 24: upkeep.inspect.v1.LogCommand
+	(*LogFile)(nil),            // 25: upkeep.inspect.v1.LogFile
+	(*RaftRequest)(nil),        // 26: upkeep.inspect.v1.RaftRequest
+	(*RaftResponse)(nil),       // 27: upkeep.inspect.v1.RaftResponse
+	(*Peer)(nil),               // 28: upkeep.inspect.v1.Peer
+	(*WatchersRequest)(nil),    // 29: upkeep.inspect.v1.WatchersRequest
+	(*WatchersResponse)(nil),   // 30: upkeep.inspect.v1.WatchersResponse
+	(*Watcher)(nil),            // 31: upkeep.inspect.v1.Watcher
+	(*LeasesRequest)(nil),      // 32: upkeep.inspect.v1.LeasesRequest
+	(*LeasesResponse)(nil),     // 33: upkeep.inspect.v1.LeasesResponse
+	(*Lease)(nil),              // 34: upkeep.inspect.v1.Lease
+	(*schedulepb.Writer)(nil),  // 35: upkeep.schedulepb.Writer
+	(*schedulepb.Account)(nil), // 36: upkeep.schedulepb.Account
 }
 var file_proto_inspectpb_inspect_proto_depIdxs = []int32{
 	0,  // 0: upkeep.inspect.v1.KeyResponse.member:type_name -> upkeep.inspect.v1.Member
@@ -3214,51 +3313,52 @@ var file_proto_inspectpb_inspect_proto_depIdxs = []int32{
 	10, // 10: upkeep.inspect.v1.UsageResponse.rest:type_name -> upkeep.inspect.v1.Usage
 	10, // 11: upkeep.inspect.v1.UsageResponse.total:type_name -> upkeep.inspect.v1.Usage
 	0,  // 12: upkeep.inspect.v1.WritersResponse.member:type_name -> upkeep.inspect.v1.Member
-	34, // 13: upkeep.inspect.v1.WritersResponse.writers:type_name -> upkeep.schedulepb.Writer
+	35, // 13: upkeep.inspect.v1.WritersResponse.writers:type_name -> upkeep.schedulepb.Writer
 	0,  // 14: upkeep.inspect.v1.FileResponse.member:type_name -> upkeep.inspect.v1.Member
 	15, // 15: upkeep.inspect.v1.FileResponse.buckets:type_name -> upkeep.inspect.v1.Bucket
 	16, // 16: upkeep.inspect.v1.FileResponse.cells:type_name -> upkeep.inspect.v1.Cell
-	35, // 17: upkeep.inspect.v1.FileResponse.account:type_name -> upkeep.schedulepb.Account
+	36, // 17: upkeep.inspect.v1.FileResponse.account:type_name -> upkeep.schedulepb.Account
 	0,  // 18: upkeep.inspect.v1.PageResponse.member:type_name -> upkeep.inspect.v1.Member
-	19, // 19: upkeep.inspect.v1.PageResponse.elements:type_name -> upkeep.inspect.v1.Element
-	0,  // 20: upkeep.inspect.v1.LogResponse.member:type_name -> upkeep.inspect.v1.Member
-	1,  // 21: upkeep.inspect.v1.LogResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
-	22, // 22: upkeep.inspect.v1.LogResponse.entries:type_name -> upkeep.inspect.v1.LogEntry
-	24, // 23: upkeep.inspect.v1.LogResponse.files:type_name -> upkeep.inspect.v1.LogFile
-	23, // 24: upkeep.inspect.v1.LogEntry.commands:type_name -> upkeep.inspect.v1.LogCommand
-	0,  // 25: upkeep.inspect.v1.RaftResponse.member:type_name -> upkeep.inspect.v1.Member
-	1,  // 26: upkeep.inspect.v1.RaftResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
-	27, // 27: upkeep.inspect.v1.RaftResponse.peers:type_name -> upkeep.inspect.v1.Peer
-	0,  // 28: upkeep.inspect.v1.WatchersResponse.member:type_name -> upkeep.inspect.v1.Member
-	1,  // 29: upkeep.inspect.v1.WatchersResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
-	30, // 30: upkeep.inspect.v1.WatchersResponse.watchers:type_name -> upkeep.inspect.v1.Watcher
-	0,  // 31: upkeep.inspect.v1.LeasesResponse.member:type_name -> upkeep.inspect.v1.Member
-	33, // 32: upkeep.inspect.v1.LeasesResponse.leases:type_name -> upkeep.inspect.v1.Lease
-	3,  // 33: upkeep.inspect.v1.Inspect.Key:input_type -> upkeep.inspect.v1.KeyRequest
-	5,  // 34: upkeep.inspect.v1.Inspect.History:input_type -> upkeep.inspect.v1.HistoryRequest
-	8,  // 35: upkeep.inspect.v1.Inspect.Usage:input_type -> upkeep.inspect.v1.UsageRequest
-	11, // 36: upkeep.inspect.v1.Inspect.Writers:input_type -> upkeep.inspect.v1.WritersRequest
-	13, // 37: upkeep.inspect.v1.Inspect.File:input_type -> upkeep.inspect.v1.FileRequest
-	17, // 38: upkeep.inspect.v1.Inspect.Page:input_type -> upkeep.inspect.v1.PageRequest
-	20, // 39: upkeep.inspect.v1.Inspect.Log:input_type -> upkeep.inspect.v1.LogRequest
-	25, // 40: upkeep.inspect.v1.Inspect.Raft:input_type -> upkeep.inspect.v1.RaftRequest
-	28, // 41: upkeep.inspect.v1.Inspect.Watchers:input_type -> upkeep.inspect.v1.WatchersRequest
-	31, // 42: upkeep.inspect.v1.Inspect.Leases:input_type -> upkeep.inspect.v1.LeasesRequest
-	4,  // 43: upkeep.inspect.v1.Inspect.Key:output_type -> upkeep.inspect.v1.KeyResponse
-	6,  // 44: upkeep.inspect.v1.Inspect.History:output_type -> upkeep.inspect.v1.HistoryResponse
-	9,  // 45: upkeep.inspect.v1.Inspect.Usage:output_type -> upkeep.inspect.v1.UsageResponse
-	12, // 46: upkeep.inspect.v1.Inspect.Writers:output_type -> upkeep.inspect.v1.WritersResponse
-	14, // 47: upkeep.inspect.v1.Inspect.File:output_type -> upkeep.inspect.v1.FileResponse
-	18, // 48: upkeep.inspect.v1.Inspect.Page:output_type -> upkeep.inspect.v1.PageResponse
-	21, // 49: upkeep.inspect.v1.Inspect.Log:output_type -> upkeep.inspect.v1.LogResponse
-	26, // 50: upkeep.inspect.v1.Inspect.Raft:output_type -> upkeep.inspect.v1.RaftResponse
-	29, // 51: upkeep.inspect.v1.Inspect.Watchers:output_type -> upkeep.inspect.v1.WatchersResponse
-	32, // 52: upkeep.inspect.v1.Inspect.Leases:output_type -> upkeep.inspect.v1.LeasesResponse
-	43, // [43:53] is the sub-list for method output_type
-	33, // [33:43] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	20, // 19: upkeep.inspect.v1.PageResponse.elements:type_name -> upkeep.inspect.v1.Element
+	19, // 20: upkeep.inspect.v1.PageResponse.origin:type_name -> upkeep.inspect.v1.Origin
+	0,  // 21: upkeep.inspect.v1.LogResponse.member:type_name -> upkeep.inspect.v1.Member
+	1,  // 22: upkeep.inspect.v1.LogResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
+	23, // 23: upkeep.inspect.v1.LogResponse.entries:type_name -> upkeep.inspect.v1.LogEntry
+	25, // 24: upkeep.inspect.v1.LogResponse.files:type_name -> upkeep.inspect.v1.LogFile
+	24, // 25: upkeep.inspect.v1.LogEntry.commands:type_name -> upkeep.inspect.v1.LogCommand
+	0,  // 26: upkeep.inspect.v1.RaftResponse.member:type_name -> upkeep.inspect.v1.Member
+	1,  // 27: upkeep.inspect.v1.RaftResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
+	28, // 28: upkeep.inspect.v1.RaftResponse.peers:type_name -> upkeep.inspect.v1.Peer
+	0,  // 29: upkeep.inspect.v1.WatchersResponse.member:type_name -> upkeep.inspect.v1.Member
+	1,  // 30: upkeep.inspect.v1.WatchersResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
+	31, // 31: upkeep.inspect.v1.WatchersResponse.watchers:type_name -> upkeep.inspect.v1.Watcher
+	0,  // 32: upkeep.inspect.v1.LeasesResponse.member:type_name -> upkeep.inspect.v1.Member
+	34, // 33: upkeep.inspect.v1.LeasesResponse.leases:type_name -> upkeep.inspect.v1.Lease
+	3,  // 34: upkeep.inspect.v1.Inspect.Key:input_type -> upkeep.inspect.v1.KeyRequest
+	5,  // 35: upkeep.inspect.v1.Inspect.History:input_type -> upkeep.inspect.v1.HistoryRequest
+	8,  // 36: upkeep.inspect.v1.Inspect.Usage:input_type -> upkeep.inspect.v1.UsageRequest
+	11, // 37: upkeep.inspect.v1.Inspect.Writers:input_type -> upkeep.inspect.v1.WritersRequest
+	13, // 38: upkeep.inspect.v1.Inspect.File:input_type -> upkeep.inspect.v1.FileRequest
+	17, // 39: upkeep.inspect.v1.Inspect.Page:input_type -> upkeep.inspect.v1.PageRequest
+	21, // 40: upkeep.inspect.v1.Inspect.Log:input_type -> upkeep.inspect.v1.LogRequest
+	26, // 41: upkeep.inspect.v1.Inspect.Raft:input_type -> upkeep.inspect.v1.RaftRequest
+	29, // 42: upkeep.inspect.v1.Inspect.Watchers:input_type -> upkeep.inspect.v1.WatchersRequest
+	32, // 43: upkeep.inspect.v1.Inspect.Leases:input_type -> upkeep.inspect.v1.LeasesRequest
+	4,  // 44: upkeep.inspect.v1.Inspect.Key:output_type -> upkeep.inspect.v1.KeyResponse
+	6,  // 45: upkeep.inspect.v1.Inspect.History:output_type -> upkeep.inspect.v1.HistoryResponse
+	9,  // 46: upkeep.inspect.v1.Inspect.Usage:output_type -> upkeep.inspect.v1.UsageResponse
+	12, // 47: upkeep.inspect.v1.Inspect.Writers:output_type -> upkeep.inspect.v1.WritersResponse
+	14, // 48: upkeep.inspect.v1.Inspect.File:output_type -> upkeep.inspect.v1.FileResponse
+	18, // 49: upkeep.inspect.v1.Inspect.Page:output_type -> upkeep.inspect.v1.PageResponse
+	22, // 50: upkeep.inspect.v1.Inspect.Log:output_type -> upkeep.inspect.v1.LogResponse
+	27, // 51: upkeep.inspect.v1.Inspect.Raft:output_type -> upkeep.inspect.v1.RaftResponse
+	30, // 52: upkeep.inspect.v1.Inspect.Watchers:output_type -> upkeep.inspect.v1.WatchersResponse
+	33, // 53: upkeep.inspect.v1.Inspect.Leases:output_type -> upkeep.inspect.v1.LeasesResponse
+	44, // [44:54] is the sub-list for method output_type
+	34, // [34:44] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_proto_inspectpb_inspect_proto_init() }
@@ -3272,7 +3372,7 @@ func file_proto_inspectpb_inspect_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_inspectpb_inspect_proto_rawDesc), len(file_proto_inspectpb_inspect_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

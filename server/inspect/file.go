@@ -31,6 +31,7 @@ func (m Member) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.
 		}
 		resp.QuotaBytes = m.QuotaBytes
 		if m.Account != nil {
+			m.Store.ExpireAccount() // a new sample costs little next to the census
 			resp.Account = m.Account()
 		}
 		return resp, nil

@@ -53,6 +53,41 @@ func TestRaft(t *testing.T) {
 	})
 }
 
+// TestSmallChanges: the origin and the account follow changes that leave the size of the file as it is.
+func TestSmallChanges(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		m := c.Member(0)
+		check := func(hasHistory bool, defragmentations int64) {
+			t.Helper()
+			time.Sleep(200 * time.Millisecond) // until the commit
+			file, err := insides(m).File(t.Context(), &inspectpb.FileRequest{})
+			if err != nil || file.Account.History > 0 != hasHistory {
+				t.Fatalf("the account is %v: %v", file.GetAccount(), err)
+			}
+			meta, err := insides(m).Page(t.Context(), &inspectpb.PageRequest{})
+			o := meta.GetOrigin()
+			if err != nil || o.Replacements != defragmentations || o.Defragmented != (defragmentations > 0) {
+				t.Fatalf("the origin is %v: %v", o, err)
+			}
+		}
+		c.Put("k", "v")
+		check(false, 0)
+		c.Put("k", "w")
+		check(true, 0)
+		if _, err := m.Client().Compact(t.Context(), 3, clientv3.WithCompactPhysical()); err != nil {
+			t.Fatal(err)
+		}
+		for i := range int64(2) {
+			check(false, i)
+			if _, err := m.Client().Defragment(t.Context(), m.Client().Endpoints()[0]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		check(false, 2)
+	})
+}
+
 // TestWriters: every member reports the clients of all members.
 func TestWriters(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {

@@ -13,7 +13,15 @@ import (
 
 // Page returns the contents of one page of the database file.
 func (m Member) Page(ctx context.Context, r *inspectpb.PageRequest) (*inspectpb.PageResponse, error) {
-	return pageOf(ctx, m.Backend, m.self, r)
+	resp, err := pageOf(ctx, m.Backend, m.self, r)
+	if err == nil && resp.Kind == backend.PageMeta {
+		o := m.Backend.Origin()
+		resp.Origin = &inspectpb.Origin{
+			Opened: o.Opened.UnixNano(), Replacements: o.Replacements,
+			Defragmented: o.Defragmented, BytesBefore: o.SizeBefore, BytesAfter: o.SizeAfter,
+		}
+	}
+	return resp, err
 }
 
 const (

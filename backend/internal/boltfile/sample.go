@@ -20,7 +20,8 @@ type Sample struct {
 	Unused, UnusedInCopy float64
 	// Picks are keys of one bucket, chosen in proportion to the sizes of their pairs.
 	Picks []Pick
-	// Pairs is the size of the pairs in all buckets. It is only good as the total for the Bytes of the Picks.
+	// Pairs is the size of the pairs in all buckets, and of the meta pages. It is only good as the total for the Bytes
+	// of the Picks.
 	Pairs float64
 }
 
@@ -48,11 +49,15 @@ func TakeSample(ctx context.Context, tx *bolt.Tx, file io.ReaderAt, bucket strin
 	if err != nil {
 		return Sample{}, err
 	}
+	s.Pairs = float64(MetaPages * s.pages.size)
 	for _, t := range trees {
 		if s.stride, s.leafSize = 0, pageHeaderBytes; t.name == bucket {
 			s.stride = float64(usedBytes) / samplePicks
 		}
 		if t.root == 0 { // the bucket is a value in the first tree
+			if t.name == bucket {
+				s.pickAll(tx.Bucket([]byte(bucket)))
+			}
 			continue
 		}
 		if err := s.visit(t.root, 1, sampleLeaves, 0); err != nil {
@@ -61,6 +66,14 @@ func TakeSample(ctx context.Context, tx *bolt.Tx, file io.ReaderAt, bucket strin
 		s.closeLeaf(1)
 	}
 	return s.Sample, nil
+}
+
+// pickAll picks every key of a bucket that has no pages of its own.
+func (s *sampler) pickAll(b *bolt.Bucket) {
+	c := b.Cursor()
+	for k, v := c.First(); k != nil; k, v = c.Next() {
+		s.Picks = append(s.Picks, Pick{slices.Clone(k), float64(elementBytes + len(k) + len(v))})
+	}
 }
 
 // visit reads about the given number of leaves in a subtree, which stands for weight subtrees.
