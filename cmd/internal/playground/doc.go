@@ -11,6 +11,7 @@
 //	POST /plain      runs a line in the syntax of version 0.4.0
 //	POST /complete   returns the words that can end the command line in the body
 //	POST /freeze     ends the recording at this moment
+//	GET  /last-get   returns the last get that was typed in the terminal
 //
 // All other paths are those of package control.
 //

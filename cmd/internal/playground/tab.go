@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"sync"
+	"sync/atomic"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
@@ -34,12 +35,14 @@ type Tab struct {
 	shell   *shell.Shell
 	// keyboards has a *keyboard for each running script, by the number of its step.
 	keyboards sync.Map
+	gets      atomic.Int64
+	lastGet   atomic.Pointer[get]
 }
 
 func (t *Tab) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	own := map[string]func(context.Context, string, io.Writer) error{
 		"/start": t.start, "/terminal": t.terminal, "/complete": t.complete, "/freeze": t.freeze,
-		"/input": t.input, "/plain": t.plain,
+		"/input": t.input, "/plain": t.plain, "/last-get": t.tellGet,
 	}[r.URL.Path]
 	if own == nil {
 		t.serveConsole(w, r)
@@ -65,10 +68,17 @@ func (t *Tab) serveConsole(w http.ResponseWriter, r *http.Request) {
 	_ = t.session.Typed(r.Context(), "", func() error { t.console.ServeHTTP(w, r); return nil }) // cannot fail
 }
 
+// upkeepSandbox is the name of a sandbox whose members do not imitate etcd. link.js says which links ask for it.
+const upkeepSandbox = "upkeep"
+
 // start starts the cluster of a lesson, and prepares it.
 func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
 	if t.cluster != nil {
 		return errors.New("the cluster is already running")
+	}
+	isLikeEtcd := name == "" || name == lessons.FromSnapshot // labrun.Flags decides this for a lab
+	if name == upkeepSandbox {
+		name = ""
 	}
 	lesson, err := lessons.Find(name)
 	if err != nil {
@@ -84,12 +94,16 @@ func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
 	if err := os.Chdir(t.Dir); err != nil {
 		return err
 	}
-	if t.cluster, err = startCluster(t.Dir, t.BasePort, t.lab, labrun.Flags(t.lab), source); err != nil {
+	flags := labrun.Flags(t.lab)
+	if isLikeEtcd {
+		flags = append(flags, "--like=etcd")
+	}
+	if t.cluster, err = startCluster(t.Dir, t.BasePort, t.lab, flags, source); err != nil {
 		return fmt.Errorf("starting the cluster: %w", err)
 	}
 	t.runner = labrun.Runner{
 		Cluster: t.cluster.Cluster, Founders: t.lab.Members, Dir: t.Dir, Root: t.Root, Virtual: true,
-		Program: program, ByteTime: byteTime, Plain: !t.lab.Shell,
+		Program: t.program, ByteTime: byteTime, Plain: !t.lab.Shell,
 	}
 	t.session = lab.NewSession(t.lab, lesson.Number, &t.runner, false)
 	t.session.Virtual, t.session.Label = true, lessons.Label(lesson.Number)

@@ -86,7 +86,7 @@ const (
 )
 
 // program runs upkeepctl, which also has the commands of etcdctl and etcdutl.
-func program(ctx context.Context, c *shell.Call) error {
+func (t *Tab) program(ctx context.Context, c *shell.Call) error {
 	time.Sleep(startTime)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -96,6 +96,9 @@ func program(ctx context.Context, c *shell.Call) error {
 		child.In, child.Out, child.Err, child.Env = nil, out, errOut, slices.Concat(c.Env, variables)
 		return shell.Code(child.Run(ctx, words...))
 	}}
+	if c.Keyboard != nil { // the checks of a lab have none
+		host.Got = t.noteGet
+	}
 	in := c.In
 	if keys, ok := c.Keyboard.(*keyboard); ok && in == nil {
 		keys = keys.until(ctx)

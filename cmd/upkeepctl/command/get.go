@@ -39,6 +39,9 @@ func newGet(a *app) *cobra.Command {
 				return nil, badArgs("print-value-only is only for `--write-out=simple`")
 			}
 			resp, err := f.fetch(ctx, client, key, opts)
+			if err == nil && a.host != nil && a.host.Got != nil && !f.countOnly && !f.keysOnly {
+				a.host.Got(key, f.rev, resp)
+			}
 			return printer.Get{Response: resp, CountOnly: f.countOnly, ValueOnly: f.valueOnly}, err
 		})
 	}

@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // Host stands in for the operating system, if a command runs as a function of a shell.
@@ -16,6 +18,8 @@ type Host struct {
 	Exec func(ctx context.Context, words, variables []string) int
 	// Secret reads a password without showing it. If it is nil, passwords are lines of the input.
 	Secret func() (string, error)
+	// Got, if set, is called when the command get has read values. revision is that of the flag --rev.
+	Got func(key string, revision int64, response *clientv3.GetResponse)
 }
 
 // Run is like RunContext, but uses the host.

@@ -91,7 +91,7 @@ export class Bench {
 
   /** @param {Uint8Array} [snapshot] starts the cluster, and replays the steps of the link */
   async open(snapshot) {
-    const { seed, lesson, steps, build } = this.#link, cluster = this.#cluster;
+    const { seed, lesson, like, steps, build } = this.#link, cluster = this.#cluster;
     showPhase("Loading the program…", 0);
     const program = await loadProgram(progress).catch((e) => this.#fail(`The playground cannot start: ${e.message}`));
     if (!program || this.#isClosed) return;
@@ -100,7 +100,8 @@ export class Bench {
     }
     this.#link.build = program.build;
     showPhase("Starting the members…", 1);
-    await cluster.start({ module: program.module, seed, lesson, snapshot });
+    const name = lesson || (like === "upkeep" ? like : ""); // see Tab.start
+    await cluster.start({ module: program.module, seed, lesson: name, snapshot });
     for (const [i, step] of steps.entries()) {
       showPhase(`Replaying step ${i + 1} of ${steps.length}…`, i / steps.length);
       await cluster.replay(step);
@@ -162,7 +163,7 @@ export class Bench {
   }
 
   #showTour() {
-    if (!this.#link.lesson) showTour(this.#cluster.steps, (line) => this.#terminal.run(line));
+    if (!this.#link.lesson) showTour(this.#current, (line) => this.#terminal.run(line));
   }
 
   #change() {

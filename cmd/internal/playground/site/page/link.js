@@ -9,7 +9,8 @@
  *   | { call: { path: string, body: string, user: string, stream: string } }} Step
  *   a script, lines for the script at a position, seconds that pass, the interruption of the step at a position, or a
  *   request of the console. A plain script has the syntax of version 0.4.0.
- * @typedef {{ seed: number, lesson: string, build: string, view: string, steps: Step[] }} Link
+ * @typedef {{ seed: number, lesson: string, like: string, build: string, view: string, steps: Step[] }} Link
+ *   like says whether the members of a sandbox behave like "etcd" or like "upkeep"
  */
 
 const mostSteps = 1000, mostCharacters = 100_000, mostStepCharacters = 4000, mostSeconds = 3600;
@@ -39,21 +40,27 @@ function parseStep(kind, text, position) {
 export function parse(fragment) {
   if (fragment.length > mostCharacters) throw new Error(`it has more than ${mostCharacters} characters`);
   /** @type {Link} */
-  const link = { seed: Math.floor(Math.random() * 1e6), lesson: "", build: "", view: "", steps: [] };
+  const link = { seed: Math.floor(Math.random() * 1e6), lesson: "", like: "", build: "", view: "", steps: [] };
   for (const [name, text] of new URLSearchParams(fragment.replace(/^#/, ""))) {
     if (name === "seed") link.seed = number(text, 2 ** 32 - 1);
     else if (name === "lesson" || name === "build") link[name] = text.slice(0, 100);
+    else if (name === "like") link.like = text;
     else if (name === "view") link.view = /^[a-z]{1,20}$/.test(text) ? text : "";
     else link.steps.push(parseStep(name, text, link.steps.length));
   }
+  // Steps without this field were recorded with members that behave like Upkeep.
+  link.like ||= link.steps.length > 0 ? "upkeep" : "etcd";
+  if (!["etcd", "upkeep"].includes(link.like)) throw new Error("“like” is neither “etcd” nor “upkeep”");
   if (link.steps.length > mostSteps) throw new Error(`it has more than ${mostSteps} steps`);
   if (link.steps.reduce((sum, step) => sum + ("wait" in step ? step.wait : 0), 0) > mostSeconds) throw new Error("its clock runs for more than an hour");
   return link;
 }
 
 /** @type {(link: Link) => string} */
-export function format({ seed, lesson, build, view, steps }) {
-  const fields = new URLSearchParams({ seed: String(seed), ...(lesson && { lesson }), build, ...(view && { view }) });
+export function format({ seed, lesson, like, build, view, steps }) {
+  const cluster = lesson ? [["lesson", lesson]] : [["like", like]];
+  const fields = new URLSearchParams([["seed", String(seed)], ...cluster, ["build", build]]);
+  if (view) fields.append("view", view);
   for (const step of steps) {
     if ("call" in step) fields.append("call", [step.call.path, step.call.user, step.call.stream, step.call.body].join(" "));
     else if ("run" in step) fields.append(step.plain ? "run" : "sh", step.run);

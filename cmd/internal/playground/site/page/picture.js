@@ -7,6 +7,7 @@ const views = [
   [/ctl maintenance/, "maintenance"],
   [/^(fill|write|compact|defrag|disarm)\b|ctl\b.* (put|del|txn|compact|compaction|defrag|alarm|restore)\b/, "storage"],
   [/ctl\b.* (watch|lease|lock|elect)\b/, "watchers"],
+  [/ctl\b.* get\b/, "storage"],
 ];
 
 export class Picture {

@@ -10,7 +10,7 @@ const stops = [
   ["Overwrite one key until the files reach their quota of 16 MiB.", "fill"],
   ["The cluster has raised an alarm, and refuses all writes that need space.", "upkeepctl alarm list"],
   ["The old values fill the files. Delete them, and watch their pages.", "upkeepctl compact --physical $rev"],
-  ["The files are mostly free, but as large as before. Rewrite each of them.", "upkeepctl defrag --cluster"],
+  ["The files are mostly free, but as large as before. Pack the rest into new files.", "upkeepctl defrag --cluster"],
   ["The alarm does not end by itself.", "upkeepctl alarm disarm"],
   ["Writes work again.", "upkeepctl put newkey 123"],
   ["Upkeep can take these three steps by itself.", "upkeepctl maintenance policy set --auto-recover-nospace --recover-keep-revisions=1 --settle=1s"],
@@ -23,12 +23,14 @@ const stops = [
   ["The key is back.", "upkeepctl get greeting"],
 ];
 
-const introduction = "Three members run in this tab. Type any command of `etcdctl`, or paste one from etcd's manual. "
+/** @param {string} like */
+const introduction = (like) => `Three members run in this tab${like === "etcd" ? ", and behave like etcd" : ""}. `
+  + "Type any command of `etcdctl`, or paste one from etcd's manual. "
   + "`kill leader` causes a fault, and `help` lists all commands.\n\n"
   + "To start from your own data, drop a snapshot on this page.";
 
-/** @type {(steps: import("./link.js").Step[], run: (line: string) => void) => void} suggests the next command */
-export function showTour(steps, run) {
+/** @type {(link: import("./link.js").Link, run: (line: string) => void) => void} suggests the next command */
+export function showTour({ like, steps }, run) {
   let next = 0;
   for (const step of steps) {
     const wanted = stops[next]?.[1].replace("HASH", "");
@@ -43,7 +45,7 @@ export function showTour(steps, run) {
   } }, "Run");
   byID("guide", HTMLElement).replaceChildren(
     element("hgroup", {}, element("p", { className: "kicker" }, "Sandbox"), element("h1", {}, "Your own cluster")),
-    element("div", { className: "prose" }, element("section", {}, ...paragraphs(introduction)),
+    element("div", { className: "prose" }, element("section", {}, ...paragraphs(introduction(like))),
       element("section", { id: "tour", hidden: !line },
         element("h2", { className: "kicker" }, `A tour · ${next + 1} of ${stops.length}`), element("p", {}, text),
         element("p", { className: "command due" }, commandText(line), button))));
