@@ -126,3 +126,5 @@ export async function hold(ended) {
 export const recording = (after, options) => local(`recording?after=${after}`, "GET", undefined, options);
 export const stall = (name, stalled) => local("streams/" + name, "POST", { stalled });
 export const lab = (path = "", body, options) => local("lab" + path, body ? "POST" : "GET", body, options);
+// Only the playground answers this request.
+export const lastGet = () => local("last-get", "GET");

@@ -1,98 +1,87 @@
-// The parts of the view Storage. As in the scene "The pages of a file", solid blue marks what has just been written.
+// The index and the B+tree in the view Storage. As in the scene "The pages of a file", solid blue marks what has just
+// been written. The class "wanted" marks the way of a get.
 // @ts-check
 import { html } from "../ui.js";
-import { count, percent, plural, size } from "../format.js";
-import { changesOf, leavesOf, savedOf, validOf } from "./read.js";
-import { isRewritten } from "./story.js";
+import { count, plural, size } from "../format.js";
+import { changesOf, mostShownKeys, recentOf } from "./keys.js";
+import { isEqual, savedOf, validOf } from "./read.js";
+import { isReplaced } from "./story.js";
+import { around, compare, newest } from "./tree.js";
 
 /**
  * @typedef {import("./story.js").Story} Story
- * @typedef {{ name: string, bytes: number, used: number, quota: number, alarms: string[] }} File
- *   bytes is 0 if the member does not answer
+ * @typedef {import("./keys.js").Change} Change
  */
 
-const mostKeys = 7, mostRevisions = 4, mostNumbered = 24;
+const mostRevisions = 4;
 
-/** @param {Story} story shows the keys that have changed last */
-export function Index({ now, before }) {
-  const saved = savedOf(now), recent = [...new Set(changesOf(now).reverse().map((c) => c.key))].slice(0, mostKeys);
-  const hidden = now.index.length - recent.length;
-  const stateOf = (/** @type {number} */ r) => r > saved ? "unsaved" : r > before.revision ? "written" : "used";
-  return html`<div class="part key-index"><h2>Index <small>in memory: key → revisions</small></h2>
-    <dl>${now.index.filter(({ key }) => recent.includes(key)).map(({ key, changes }) => html`<div key=${key}>
-      <dt title=${key}>${key}</dt>
-      <dd>${changes.length > mostRevisions && html`<small>+${changes.length - mostRevisions}</small>`}
-        ${changes.slice(-mostRevisions).map((c) => html`<span key=${c.revision} class=${stateOf(c.revision)}
-          title=${c.isTombstone ? "tombstone" : c.value}>${c.revision}${c.isTombstone && "†"}</span>`)}</dd></div>`)}
-    </dl>
-    ${recent.length === 0 && html`<p class="muted">no keys</p>`}
-    ${(hidden > 0 || now.isPartial) && html`
-      <p class="muted">and ${now.isPartial ? "more" : plural(hidden, "more key")}</p>`}
-    ${now.compacted > 0 && html`<p class="muted">compacted at ${count(now.compacted)}</p>`}</div>`;
+/** @param {Story & { get: (key: string) => void }} props shows the keys that have changed last */
+export function Index({ now, before, get }) {
+  const { entries, isPartial } = now.index, { way } = now, saved = savedOf(now.tree);
+  const read = entries.filter(({ encoded }) => encoded === way?.get.key);
+  const shown = [...new Set([...read, ...recentOf(entries)])].slice(0, mostShownKeys);
+  const hidden = entries.length - shown.length;
+  /** @param {Change} change */
+  const chip = (change) => {
+    const { revision, isHistory, isTombstone, value } = change;
+    const state = isHistory ? "old" : revision > before.head.revision && revision <= saved ? "written" : "used";
+    const classes = [state, revision > saved && "unsaved", change === way?.change && "wanted"].filter(Boolean);
+    return html`<span key=${revision} class=${classes.join(" ")}
+      title=${isTombstone ? "tombstone" : value}>${revision}${isTombstone && "†"}</span>`;
+  };
+  /** @param {import("./keys.js").Entry} entry */
+  const row = (entry) => {
+    const { key, encoded, changes, isCut } = entry, isRead = read.includes(entry);
+    const { start, end } = around(changes, isRead && way?.change || newest, mostRevisions);
+    return html`<div key=${encoded} class=${isRead ? "read" : ""}>
+      <dt><button class="quiet" title=${`Get ${key}`} onClick=${() => get(encoded)}>${key}</button></dt>
+      <dd>${(start > 0 || isCut) && html`<small>${isCut ? "…" : `+${start}`}</small>`}
+        ${changes.slice(start, end).map(chip)}
+        ${end < changes.length && html`<small>+${changes.length - end}</small>`}</dd></div>`;
+  };
+  return html`<div class="part paged key-index"><h2>Index <small>in memory: key → revisions</small></h2>
+    ${shown.length > 0 ? html`<dl>${entries.filter((entry) => shown.includes(entry)).map(row)}</dl>`
+      : html`<p class="muted">no keys</p>`}
+    ${hidden > 0 && html`<p class="muted">and ${isPartial ? "more keys" : plural(hidden, "more key")}</p>`}
+    ${now.head.compacted > 0 && html`<p class="muted">compacted at ${count(now.head.compacted)}</p>`}</div>`;
 }
 
-/** @param {Story} story */
+/** @param {Story} story shows the path of a get, or else that to the newest leaves */
 export function Tree({ now, before }) {
-  const { metas, root, branches } = now.tree, leaves = leavesOf(now), older = now.pages.leaves - leaves.length;
-  const valid = metas.indexOf(validOf(now.tree)), values = changesOf(now);
-  const old = isRewritten({ now, before }) ? [] : leavesOf(before).map((leaf) => JSON.stringify(leaf));
-  const isNew = (/** @type {object} */ leaf) => !old.includes(JSON.stringify(leaf));
-  const path = leaves.some(isNew) ? "written" : "used"; // a commit copies all pages above a changed leaf
+  const { metas } = now.head, valid = metas.indexOf(validOf(now.head)), changes = changesOf(now.index);
+  const { root, branches, leaves, hasOlder, hasNewer } = now.way?.tree ?? now.tree;
+  const wanted = now.way?.tree && now.way.change, old = isReplaced({ now, before }) ? [] : before.tree.leaves;
+  /** @type {(record: import("./tree.js").Record) => boolean} */
+  const isWanted = (record) => wanted ? compare(record, wanted) === 0 : false;
+  /** @type {(leaf: import("./tree.js").Leaf) => string} */
+  const stateOf = (leaf) => leaf.records.some(isWanted) ? "used wanted"
+    : now.way || old.some((other) => isEqual(other, leaf)) ? "used" : "written";
+  // A commit copies all pages above a changed leaf.
+  const path = wanted ? "used wanted" : leaves.map(stateOf).includes("written") ? "written" : "used";
   /** @type {(page: number, state: string, content: unknown) => unknown} */
   const box = (page, state, content) => html`
     <a key=${page} class=${"node " + state} href=${`#/file?page=${page}`}>${content}</a>`;
-  /** @param {import("./read.js").Change} change */
-  const record = ({ revision, key, isTombstone }) => {
-    const value = values.find((c) => c.revision === revision && c.key === key)?.value;
-    return html`<code><b>${revision}${isTombstone && "†"}</b> ${key}${value && ` = ${value}`}</code>`;
+  /** @param {import("./tree.js").Record} record */
+  const line = (record) => {
+    const { value, isHistory } = changes.find((c) => compare(c, record) === 0) ?? {};
+    return html`<code class=${isWanted(record) ? "wanted" : ""}><b class=${isHistory ? "old" : ""}>
+      ${record.revision}${record.isTombstone && "†"}</b> ${record.key}${value && ` = ${value}`}</code>`;
   };
-  return html`<div class="part page-tree"><h2>B+tree <small>in the file: revision → value</small></h2>
+  /** @param {number} n */
+  const more = (n) => n > 0 && html`<code>… ${n} more</code>`;
+  /** @param {import("./tree.js").Leaf} leaf */
+  const content = ({ page, bytes, count: records, skipped, records: shown }) => html`
+    <span>${page ? `leaf ${page}, ${size(bytes)}` : "leaf, inside the list"}</span>
+    ${more(skipped)}${shown.map(line)}${more(records - skipped - shown.length)}
+    ${records === 0 && html`<code>empty</code>`}`;
+  const older = hasNewer ? "older leaves" : plural(now.pages.leaves - leaves.length, "older leaf", "older leaves");
+  return html`<div class="part paged page-tree"><h2>B+tree <small>in the file: revision → value</small></h2>
     <div class="meta-pages">${metas.map(({ commit }, i) =>
       box(i, i === valid ? `${path} valid` : "free", `meta ${i}: commit ${commit}`))}</div>
     ${box(root, `${path} inner`, `page ${root}: list of buckets`)}
-    ${branches.map((page) => box(page, `${path} inner`, `page ${page}: branch`))}
-    <ol>${older > 0 && html`<li class="older"><small>${plural(older, "older leaf", "older leaves")}</small></li>`}
-      ${leaves.map((leaf) => html`<li key=${leaf.page}>${box(leaf.page || root, isNew(leaf) ? "written" : "used", html`
-        <span>${leaf.page ? `leaf ${leaf.page}, ${size(leaf.bytes)}` : "leaf, inside the list"}</span>
-        ${leaf.count > leaf.changes.length && html`<code>… ${leaf.count - leaf.changes.length} more</code>`}
-        ${leaf.count === 0 && html`<code>empty</code>`}${leaf.changes.map(record)}`)}</li>`)}</ol></div>`;
-}
-
-const legend = { used: "in use", written: "just written", replaced: "just freed", free: "free" };
-
-/** @param {Story & { name: string }} props */
-export function Strip({ now, before, name }) {
-  const { cells, perCell, count: pages, bytes, freeBytes } = now.pages;
-  const old = isRewritten({ now, before }) ? [] : before.pages.cells;
-  const states = cells.map((isUsed, i) => {
-    const wasUsed = old[Math.floor(i * perCell / before.pages.perCell)];
-    return isUsed ? (wasUsed ? "used" : "written") : wasUsed ? "replaced" : "free";
-  });
-  // A file that has just shrunk keeps its old scale, so that the difference is visible.
-  const scale = Math.max(pages, before.pages.count, mostNumbered / 2), isNumbered = scale <= mostNumbered;
-  const starts = [...states.keys()].filter((i) => isNumbered || states[i] !== states[i - 1]);
-  const summary = `${count(pages)} pages, ${size(bytes)}, ${percent(freeBytes, bytes)} free`;
-  return html`<div class="part page-strip"><h2>Pages <small>of ${name}: ${summary}</small></h2>
-    <p>${Object.entries(legend).map(([state, words]) => html`<small><i class=${state}></i> ${words}</small>`)}</p>
-    <div role="img" aria-label=${summary} style=${{ width: `${100 * pages / scale}%` }}>${starts.map((at, i) => html`
-      <span class=${states[at]}
-        style=${{ flexGrow: (starts[i + 1] ?? cells.length) - at }}>${isNumbered && at}</span>`)}
-    </div></div>`;
-}
-
-/** @param {{ files: File[] }} props */
-export function Files({ files }) {
-  const alarms = [...new Set(files.flatMap((f) => f.alarms))];
-  // Next to a quota of gigabytes, the files would be invisible.
-  const largest = Math.max(1, ...files.map((f) => f.bytes)), near = Math.max(64 << 20, 4 * largest);
-  const scale = 1.05 * Math.max(largest, ...files.map((f) => f.quota <= near ? f.quota : 0));
-  const share = (/** @type {number} */ bytes) => `${100 * bytes / scale}%`;
-  return html`<div class="part member-files"><h2>Files <small>and their quota</small></h2>
-    ${files.map(({ name, bytes, used, quota }) => html`<div key=${name}>
-      <p><b>${name}</b> ${bytes ? size(bytes) : "no answer"} ${quota > 0 && html`<small>of ${size(quota)}</small>`}</p>
-      <div class="gauge" role="img" aria-label=${`${size(used)} in use`} title=${`${size(used)} in use`}>
-        <span class="used" style=${{ width: share(used) }}></span>
-        <span class="free" style=${{ width: share(bytes - used) }}></span>
-        ${quota > 0 && quota <= scale && html`<i style=${{ left: share(quota) }}></i>`}</div></div>`)}
-    ${alarms.length > 0 && html`<p class="alarm" role="alert"><b>▲ ${alarms.join(", ")}</b>: puts fail</p>`}</div>`;
+    ${branches.map(({ page, from, child }) =>
+      box(page, `${path} inner`, `page ${page}: branch${wanted ? `, from ${from} → page ${child}` : ""}`))}
+    <ol>${hasOlder && html`<li class="others"><small>${older}</small></li>`}
+      ${leaves.map((leaf) => html`<li key=${leaf.page}>${box(leaf.page || root, stateOf(leaf), content(leaf))}</li>`)}
+      ${hasNewer && html`<li class="others"><small>newer leaves</small></li>`}</ol></div>`;
 }
