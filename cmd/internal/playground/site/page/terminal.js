@@ -8,8 +8,9 @@ const mostOutputCharacters = 100_000; // of one step; older output is removed
 const clearScreen = "\x1b[H\x1b[2J";
 const mostRows = 6; // of the command line
 const mostDownloads = 3; // each one keeps its file in memory
-const log = byID("log", HTMLOListElement), input = byID("line", HTMLTextAreaElement);
-const words = byID("words", HTMLElement);
+const log = byID("log", HTMLElement), steps = byID("steps", HTMLOListElement);
+const input = byID("line", HTMLTextAreaElement), words = byID("words", HTMLElement);
+const enlarge = byID("enlarge", HTMLElement);
 
 /** @type {(call: { path: string, body: string }) => string} describes a request of the console */
 function describe({ path, body }) {
@@ -26,10 +27,21 @@ function withdraw(link) {
   link.parentElement?.remove();
 }
 
-/** @param {string} text only the lines of tables are not wrapped */
-const isTable = (text) => /\S {2,}\S| [|│] /.test(text);
+/** @param {string} text is wrapped unless its longest line belongs to a table */
+const isTable = (text) => /\S {2,}\S| [|│] /.test(text.split("\n").reduce((a, b) => b.length > a.length ? b : a));
 
 function fitInput() { input.rows = Math.min(mostRows, input.value.split("\n").length); }
+
+enlarge.onclick = () => {
+  enlarge.textContent = byID("bench", HTMLElement).classList.toggle("enlarged") ? "Shrink" : "Enlarge";
+};
+
+// If the terminal gets lower, for example under the keyboard of a phone, its last visible line stays in view.
+let logHeight = 0;
+new ResizeObserver(() => {
+  log.scrollTop += Math.max(0, logHeight - log.clientHeight);
+  logHeight = log.clientHeight;
+}).observe(log);
 
 export class Terminal {
   /** @type {string[]} */ #history = [];
@@ -48,7 +60,7 @@ export class Terminal {
   constructor(cluster, goBack) {
     this.#cluster = cluster;
     this.#goBack = goBack;
-    log.replaceChildren();
+    steps.replaceChildren();
     byID("prompt", HTMLFormElement).onsubmit = (event) => {
       event.preventDefault();
       this.run(input.value);
@@ -133,7 +145,8 @@ export class Terminal {
     const draw = () => {
       cancelAnimationFrame(frame);
       frame = 0;
-      this.#follow(() => { Object.assign(output, { textContent: text, className: isTable(text) ? "" : "plain" }); });
+      const look = isTable(text) ? { className: "", tabIndex: 0 } : { className: "plain" }; // a table may scroll
+      this.#follow(() => { Object.assign(output, { textContent: text }, look); });
     };
     return ({ chunk, ended }) => {
       const piece = decoder.decode(chunk, { stream: !ended });
@@ -173,7 +186,7 @@ export class Terminal {
   }
 
   /** @param {Element} item */
-  #append(item) { this.#follow(() => log.append(item)); }
+  #append(item) { this.#follow(() => steps.append(item)); }
 
   /** @param {() => void} change a change of the list, whose end stays visible unless the user has scrolled up */
   #follow(change) {
