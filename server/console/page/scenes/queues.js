@@ -2,10 +2,12 @@
 // @ts-check
 import { html } from "../ui.js";
 import { size } from "../format.js";
+import { FileBar } from "./account.js";
 
 /**
  * @typedef {{text: string, waited: number, answered: boolean}} Waiter
- * @typedef {{name: string, size: number, inUse: number, copied: number, requests: Waiter[]}} Queue
+ * @typedef {import("./account.js").Parts} Parts
+ * @typedef {{name: string, size: number, parts: Parts, copied: number, requests: Waiter[]}} Queue
  */
 
 /** @param {{frame: {queues: Queue[]}, frames: {queues: Queue[]}[]}} props */
@@ -13,8 +15,8 @@ export function Queues({ frame, frames }) {
   const all = frames.flatMap((f) => f.queues);
   const largest = Math.max(...all.map((q) => q.size)), longest = Math.max(...all.flatMap((q) => q.requests.map((r) => r.waited)));
   return html`<div class="queues">${frame.queues.map((q) => html`<section key=${q.name}><h2>${q.name}</h2>
-    <p class="sized"><span>file: ${size(q.size)}</span><span class="file bar" style=${share(q.size, largest)}>
-      <span class="used" style=${share(q.inUse, q.size)}></span><span class="free"></span></span></p>
+    <p class="sized"><span>file: ${size(q.size)}</span>
+      <${FileBar} parts=${q.parts} ...${share(q.size, largest)} /></p>
     <p class="sized copying">${q.copied > 0 && html`<span>copy: ${size(q.copied)}</span>
       <span class="file bar" style=${share(q.copied, largest)}><span class="used" style=${share(1, 1)}></span></span>`}</p>
     <ol>${q.requests.map((r, i) => html`<li class=${r.answered ? "answered" : "waits"}><span class="request">${r.text}</span>

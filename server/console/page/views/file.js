@@ -84,7 +84,8 @@ function Space({ status, again }) {
     ${!problem && html`<p class="actions"><button onClick=${fill}>Put 1 MB</button><span class="muted">to the key fill</span></p>`}
     <ol class="steps">
       ${step(1, "Compact", compact, !revision || compacted, "deletes old values. Their pages become free inside the files.")}
-      ${step(2, "Defragment", defragment, !members.length, "returns free pages to the disk, on one member after the other.")}
+      ${step(2, "Defragment", defragment, !members.length,
+        "packs the pairs into a new file, on one member after the other.")}
       ${step(3, "Disarm", disarm, !alarms.length || full.length > 0, !alarms.length ? "clears the alarm, if one is raised." : full.length ? `clears the alarm. First, ${list(full.map(nameOf))} must be below 90 % of the quota.` : "clears the alarm. Then all members accept writes again.")}
     </ol>
     ${members.some((m) => Number(m.quota) > 0) && html`<p class="muted">Quota used: <${Fill} members=${members} /></p>`}</div>`;

@@ -117,7 +117,8 @@ func (t *attempt) beginBackup() (end func()) {
 
 func defragmentation(t *attempt) {
 	etcd := t.fragmented("as in etcd", true)
-	t.say("After a compaction, much of this file is free. A defragmentation copies the rest to a new file. This member behaves like etcd.")
+	t.say("After a compaction, much of this file is free. A defragmentation inserts the remaining pairs " +
+		"into a new file. This member behaves like etcd.")
 	etcd.defragment()
 	t.say("An operator has started the defragmentation, and the copy grows. The old file is still complete.")
 	t.ask("Clients send requests during the copy. Which of them does etcd answer?", "All", "Only the reads", "None")

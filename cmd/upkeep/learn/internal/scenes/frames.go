@@ -69,8 +69,20 @@ type watcher struct {
 type file struct {
 	Member     string `json:"member"`
 	SizeBytes  int64  `json:"size"`
-	InUseBytes int64  `json:"inUse"`
 	QuotaBytes int64  `json:"quota"`
+	Parts      parts  `json:"parts"`
+}
+
+// parts is the account of a file, in bytes.
+type parts struct {
+	Data    int64 `json:"data"`
+	History int64 `json:"history"`
+	Unused  int64 `json:"unused"`
+	Free    int64 `json:"free"`
+}
+
+func partsOf(f *inspectpb.FileResponse) parts {
+	return parts{f.Account.GetData(), f.Account.GetHistory(), f.Account.GetUnused(), f.Account.GetFree()}
 }
 
 // allKeys is both ends of the range that contains all keys.
@@ -203,7 +215,7 @@ func (t *attempt) showFiles() {
 	for i, conn := range t.conns {
 		f, err := inspectpb.NewInspectClient(conn).File(t.ctx, &inspectpb.FileRequest{})
 		t.check(err)
-		t.shown.Files = append(t.shown.Files, file{fmt.Sprint("m", i+1), f.FileBytes, f.InUseBytes, f.QuotaBytes})
+		t.shown.Files = append(t.shown.Files, file{fmt.Sprint("m", i+1), f.FileBytes, f.QuotaBytes, partsOf(f)})
 	}
 	status, err := pb.NewMaintenanceClient(t.conns[0]).Status(t.ctx, &pb.StatusRequest{})
 	t.check(err)

@@ -17,7 +17,8 @@ import (
 type queue struct {
 	Name       string `json:"name"`
 	SizeBytes  int64  `json:"size"`
-	InUseBytes int64  `json:"inUse"`
+	InUseBytes int64  `json:"-"`
+	Parts      parts  `json:"parts"`
 	// CopiedBytes is the size of the copy, and 0 while there is none.
 	CopiedBytes int64    `json:"copied"`
 	Requests    []waiter `json:"requests"`
@@ -69,7 +70,7 @@ func (t *attempt) newWaitMeter(name string, likeEtcd bool) *waitMeter {
 func (d *waitMeter) measure() {
 	f, err := d.inspect().File(d.ctx, &inspectpb.FileRequest{})
 	d.check(err)
-	d.SizeBytes, d.InUseBytes = f.FileBytes, f.InUseBytes
+	d.SizeBytes, d.InUseBytes, d.Parts = f.FileBytes, f.InUseBytes, partsOf(f)
 }
 
 // send sends a request without waiting for its response.

@@ -101,7 +101,8 @@ func fullDatabase(t *attempt) {
 		t.maintain(fmt.Sprint("defrag ", member+1), fmt.Sprint("defragment m", member+1))
 		t.showFiles()
 	}
-	t.say("A defragmentation has rewritten each file without its free space, one member at a time. The files are small again.")
+	t.say("A defragmentation has packed the remaining pairs into a new file, one member at a time. " +
+		"The files are small again.")
 	t.refused()
 	t.say("The put is still refused: the alarm does not end by itself.")
 	t.maintain("disarm", "disarm the alarm")

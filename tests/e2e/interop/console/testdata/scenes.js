@@ -25,6 +25,7 @@
   const isClear = (selector) => all(".tick line").every((line) => line.getBoundingClientRect().left >= document.querySelector(selector).getBoundingClientRect().right);
   const share = (e) => parseFloat(e.style.width);
   const files = (holds) => all(".file").length === 3 && all(".file").every((f) => holds(share(f), share(f.querySelector(".used"))));
+  const part = (kind) => Math.min(...all(`.file .${kind}`).map(share));
   const alarm = () => text(".alarm-state.raised") !== "";
 
   // What the pictures of the database file show.
@@ -90,10 +91,10 @@
     [/replaced its copy/, () => copy().includes("blue") && !copy().includes("size") && needs(7)],
     [/received “green” at revision 7/, () => record("color", 7).includes("green") && copy().includes("green")],
     [/up to a limit, the quota/, () => files((size) => size < 5) && text(".quota") !== ""],
-    [/The files grow/, () => files((size) => size > 30) && !alarm()],
+    [/The files grow/, () => files((size) => size > 30) && part("history") > 60 && !alarm()],
     [/put is (?:still )?refused/, () => text(".client.refused").includes("space exceeded") && alarm()],
-    [/files are as large as before/, () => files((size, used) => size > 70 && used < 30)],
-    [/files are small again/, () => files((size) => size < 30)],
+    [/files are as large as before/, () => files((size, used) => size > 70 && used < 30) && part("free") > 70],
+    [/files are small again/, () => files((size) => size < 30) && part("free") < 50],
     [/disarmed the alarm/, () => !alarm() && response().includes("OK")],
 
     [/They form a tree/, () => text(".tree").includes("branch") && text(".tree").includes("revisions 2–")],
