@@ -8,6 +8,12 @@ export function Grid({ rows, columns, axis, names, scale, change, select, readin
   const box = useRef();
   const high = 34 * scale, height = rows.length * high;
   const [following, follow] = useState(true); // keep the latest revision visible until the user scrolls away from it
+  const [left, setLeft] = useState(0); // the width of the part that is scrolled out of view
+  /** @param {{ target: HTMLElement }} event */
+  const scrolled = ({ target: { scrollLeft, clientWidth, scrollWidth } }) => {
+    follow(scrollLeft + clientWidth >= scrollWidth - 8);
+    setLeft(scrollLeft);
+  };
   useLayoutEffect(() => {
     if (following) box.current.scrollLeft = box.current.scrollWidth;
   }, [axis.width, current]);
@@ -35,7 +41,7 @@ export function Grid({ rows, columns, axis, names, scale, change, select, readin
   const common = useMemo(() => commonPrefix(rows.map((r) => r.name)), [rows]);
   const letters = Math.floor((names - 24 * scale) / (7.3 * scale));
   const cell = (c) => "change-" + c.id.replace(/[^A-Za-z0-9]/g, "-");
-  return html`<div class="grid" ref=${box} onScroll=${(e) => follow(e.target.scrollLeft + e.target.clientWidth >= e.target.scrollWidth - 8)}>
+  return html`<div class="grid" ref=${box} onScroll=${scrolled}>
     <div class="sheet" style=${{ width: `${names + axis.width}px`, gridTemplateColumns: `${names}px 1fr` }}>
       <div class="corner" title=${common}>revision<br />${common && html`<code>${ends(common, letters)}</code>`}</div>
       <${Ruler} ...${{ columns, axis, reading, read, floor, line, compactAt, current, watchers, rows, names }} />
@@ -44,7 +50,9 @@ export function Grid({ rows, columns, axis, names, scale, change, select, readin
         aria-activedescendant=${change ? cell(change) : null} onKeyDown=${press}
         onFocus=${(e) => !change && rows[0] && e.target.matches(":focus-visible") && select(rows[0].changes.at(-1)?.id)}>
         <${Backdrop} ...${{ columns, axis, height, floor, line, reading }} />
-        ${rows.map((r, i) => html`<${Row} key=${r.id} ...${{ row: r, axis, scale, line, reading, floor, select, cell }} y=${(i + 0.5) * high} selected=${r.changes.includes(change) ? change : null} />`)}
+        ${rows.map((r, i) => html`<${Row} key=${r.id}
+          ...${{ row: r, axis, scale, line, reading, floor, select, cell, left }}
+          y=${(i + 0.5) * high} selected=${r.changes.includes(change) ? change : null} />`)}
       </svg>
     </div>
   </div>`;
@@ -133,9 +141,13 @@ function Backdrop({ columns, axis, height, floor, line, reading }) {
   </g>`;
 }
 
-function Row({ row, axis, scale, line, reading, floor, select, cell, y, selected }) {
+function Row({ row, axis, scale, line, reading, floor, select, cell, left, y, selected }) {
   const read = reading >= floor && reading ? inForce(row.changes, reading) : null;
   const drawn = row.changes.filter((c) => c.revision >= axis.first);
+  // The value of the last change that is out of view is repeated at the left edge.
+  const isPassed = (c) => c.revision < axis.first
+    || axis.middle(c.revision) + (8 + letter * brief(c, Infinity).length) * scale < left;
+  const passed = row.changes.findLast(isPassed), next = row.changes[row.changes.indexOf(passed) + 1];
   return html`<g>
     ${generationsOf(row.changes).map((g) => {
       const last = g.end || Infinity;
@@ -145,7 +157,8 @@ function Row({ row, axis, scale, line, reading, floor, select, cell, y, selected
       // The earlier changes of this generation are compacted.
       return html`${!g.begin && !g.changes[0].deletion && g.changes[0].revision >= axis.first && html`<line class="life before" x1=${Math.max(0, x - 22 * scale)} x2=${x} y1=${y} y2=${y} />`}<line class="life" x1=${g.changes[0].revision < axis.first ? 0 : x} x2=${g.end ? axis.middle(g.end) : axis.end} y1=${y} y2=${y} />`;
     })}
-    ${row.changes.length > drawn.length && html`<text class="value old" x="4" y=${y - 6 * scale}>${brief(row.changes[row.changes.length - drawn.length - 1], (drawn.length ? axis.middle(drawn[0].revision) - 12 : axis.end) / scale)}</text>`}
+    ${passed && html`<text class="value old" x=${left + 4} y=${y - 6 * scale}>
+      ${brief(passed, ((next ? axis.middle(next.revision) - 12 : axis.end) - left) / scale)}</text>`}
     ${drawn.map((c, i) => {
       const x = axis.middle(c.revision), r = 5 * scale;
       const room = ((i + 1 < drawn.length ? axis.middle(drawn[i + 1].revision) : axis.end) - x - 2 * r) / scale;
