@@ -97,7 +97,7 @@ function Page({ settings }) {
   return html`<${App.Provider} value=${app}>
     <header>
       <a class="skip" href="#main" onClick=${(e) => { e.preventDefault(); document.getElementById("main").focus(); }}>Skip to the content</a>
-      ${!isFramed && html`<strong class="brand">Upkeep</strong>`}
+      ${!isFramed && html`<h1 class="brand">Upkeep</h1>`}
       <nav aria-label="Views">${views.map(([name, title, it], i) => html`
         <a href=${"#/" + name} aria-current=${it === View ? "page" : null} title=${`Key ${i + 1}`}>${title}</a>`)}</nav>
       <${Members} cluster=${cluster} member=${member} choose=${choose} />
@@ -151,7 +151,8 @@ function Warnings({ cluster, member, error, version }) {
   else if (member?.error && !member.error.nameless) {
     texts.push(member.error.unknown ? `${member.name} runs an older version than this page, and cannot show its internal state.` : `${member.name} does not answer: ${member.error.message}.`);
   } else if (member?.here && !member.raft && member.state && member.state !== "serving") {
-    texts.push(`${member.name} is ${member.state}. Select another member, or start this one again in the view Replication.`);
+    const state = member.state === "exited" ? "has exited" : `is ${member.state}`;
+    texts.push(`${member.name} ${state}. Select another member, or start this one again in the view Replication.`);
   }
   const its = member?.raft?.member.version;
   if (its && newer(its, version)) texts.push(`${member.name} runs version ${its}, but this page has version ${version}, and may not show everything.`);

@@ -17,9 +17,10 @@ export function Role({ member, named = false }) {
   return html`<span class=${"role " + (role || "off")}><span aria-hidden="true">${glyph}</span>${named ? " " + name : ""}</span>`;
 }
 
-// Bar shows the parts of a whole: [{ value, kind, title }].
+// Bar shows the parts of a whole: [{ value, kind, title }]. Without a label, it only repeats the text next to it.
 export function Bar({ parts, whole, label }) {
-  return html`<span class="bar" role="img" aria-label=${label}>${parts.filter(({ value }) => value > whole / 500).map(({ value, kind, title }) => html`
+  return html`<span class="bar" role="img" aria-label=${label} aria-hidden=${!label}>
+    ${parts.filter(({ value }) => value > whole / 500).map(({ value, kind, title }) => html`
     <span class=${kind} title=${title || null} style=${{ width: `${whole > 0 ? Math.max(0, Math.min(100, 100 * value / whole)) : 0}%` }}></span>`)}</span>`;
 }
 

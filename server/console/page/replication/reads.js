@@ -34,7 +34,7 @@ export function Reads() {
   return html`<form class="reads" onSubmit=${(e) => { e.preventDefault(); read(false); }}>
     <p class="actions"><input aria-label="Key" placeholder="key" required value=${key} onInput=${(e) => setKey(e.target.value)} />
       <button>Linearizable</button><button type="button" disabled=${!key} onClick=${() => read(true)}>Serializable</button></p>
-    <table><thead><tr><th></th><th>linearizable: the latest value, confirmed by the leader</th><th>serializable: the value on this member</th></tr></thead>
+    <table><thead><tr><td></td><th>linearizable: the latest value, confirmed by the leader</th><th>serializable: the value on this member</th></tr></thead>
       <tbody>${here.map((m) => html`<tr><th>${m.name}</th><td>${answers[m.number + "l"] || "–"}</td><td>${answers[m.number + "s"] || "–"}</td></tr>`)}</tbody></table>
   </form>`;
 }

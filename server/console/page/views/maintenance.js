@@ -74,7 +74,7 @@ function Steer({ status, again }) {
 
 function Figures({ members }) {
   const largest = useLargest(Math.max(0, ...members.map((m) => Number(m.file || 0))));
-  return html`<div class="block"><h2>${plural(members.length, "member")}</h2><${Table}><thead><tr><th></th><th>state</th><th></th><th class="number">file</th><th class="number">free in file</th><th class="number">quota</th><th class="number">disk free</th></tr></thead>
+  return html`<div class="block"><h2>${plural(members.length, "member")}</h2><${Table}><thead><tr><td></td><th>state</th><td></td><th class="number">file</th><th class="number">free in file</th><th class="number">quota</th><th class="number">disk free</th></tr></thead>
     <tbody>${members.map((m) => {
       const file = Number(m.file || 0), used = Number(m.in_use || 0);
       const jobs = (m.jobs || []).map((j) => `${j.job}${Number(j.total) ? ` ${percent(Number(j.done || 0), Number(j.total))}` : ""}`).join(", ");

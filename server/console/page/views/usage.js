@@ -36,7 +36,7 @@ export function Usage() {
     <${Failure} error=${error} what="the space by prefix" />
     ${usage && !usage.done && html`<p class="muted" role="status">Reading the history: ${percent(Number(usage.read_bytes || 0), Number(usage.all_bytes || 0))}…</p>`}
     ${usage && html`<p>${plural(total.keys || 0, "key")}: <strong>${size(total.live_bytes)}</strong> live, <strong>${size(total.history_bytes)}</strong> of history, which a compaction can delete.</p>
-    <div class="scroll" tabindex="0"><table><thead><tr><th>prefix</th><th></th><th class="number">keys</th><th class="number">live</th><th class="number">history</th><th class="number">writes</th></tr></thead>
+    <div class="scroll" tabindex="0"><table><thead><tr><th>prefix</th><td></td><th class="number">keys</th><th class="number">live</th><th class="number">history</th><th class="number">writes</th></tr></thead>
     <tbody>${groups.map((g) => {
       const at = decode(g.prefix), opens = at.at(-1) === 0x2f && show(at) !== name;
       const text = show(at, 80).slice(show(at).startsWith(name) ? name.length : 0) || show(at, 80);

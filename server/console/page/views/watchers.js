@@ -140,7 +140,7 @@ function Leases() {
     <form class="sentence" onSubmit=${grant}><label>TTL in seconds <input type="number" min="1" required value=${ttl} onInput=${(e) => setTTL(e.target.value)} /></label>
       <label>with the key <input value=${key} placeholder="none" onInput=${(e) => setKey(e.target.value)} /></label><button class="main">Grant</button>
       <button type="button" disabled=${!other || !cluster.leader} onClick=${() => act(moveTo(ctl, cluster.leader, other))}>Change the leader</button></form>
-    ${leases.length > 0 && html`<${Table}><thead><tr><th>lease</th><th></th><th class="number">remaining</th><th>keys</th><th></th></tr></thead>
+    ${leases.length > 0 && html`<${Table}><thead><tr><th>lease</th><td></td><th class="number">remaining</th><th>keys</th><td></td></tr></thead>
       <tbody>${leases.map((l) => html`<tr key=${l.id}><th>${hex(l.id)}</th>
         <td class="bars"><${Bar} label="" whole=${Number(l.granted) * 1000} parts=${[{ value: Number(l.remaining || 0), kind: "used" }]} /></td>
         <td class="number">${span(Number(l.remaining || 0))} of ${span(Number(l.granted) * 1000)}</td>
