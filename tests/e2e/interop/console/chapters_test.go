@@ -192,34 +192,3 @@ func typeAhead(p tab) {
 	p.until("room for the text on a phone", `document.querySelector("#guide .prose").clientHeight > 400`)
 	p.Size(1366, 768, false)
 }
-
-// followTerminal checks that the picture shows the effect of each command, and that a link keeps the view.
-func followTerminal(p tab) {
-	shows := func(selector, text string) {
-		p.t.Helper()
-		p.until(text+" in "+selector,
-			fmt.Sprintf(`%s?.querySelector(%q)?.textContent.includes(%q)`, inner, selector, text))
-	}
-	p.open("#seed=7")
-	shows(".latest", "The store is empty")
-	p.run("etcdctl put color red", "OK")
-	shows(".page-tree li .written", "2 color = red")
-	p.run("write 12 blob 100KB; sleep 1", "revision 14")
-	shows(".page-tree", "branch")
-	shows(".page-tree li:last-child", "14 blob")
-	p.run("etcdctl compact 14 --physical", "compacted")
-	shows(".page-strip > div .replaced", "")
-	shows(".key-index", "compacted at 14")
-	p.run("etcdctl defrag", "Finished")
-	shows(".latest", "has a new file")
-	shows(".member-files > div:first-of-type", "KiB of")
-	p.until("the large file of m3", `/m3 [\d.]+ MiB/.test(`+inner+`.querySelector(".member-files").textContent)`)
-
-	p.run("kill 3", "killed")
-	shows(".name.off", "m3")
-	p.until("visible controls", inner+`.querySelector(".player").getBoundingClientRect().bottom <=
-		document.querySelector("iframe").clientHeight`)
-	p.until("the view in the link", `location.hash.includes("view=replication")`)
-	p.open("#lesson=lab/1&view=watchers")
-	shows("nav [aria-current]", "Watchers")
-}

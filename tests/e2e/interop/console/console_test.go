@@ -19,7 +19,8 @@ func TestConsole(t *testing.T) {
 		name string
 		play func(*browser.Page)
 	}{
-		{"history", history}, {"file", file}, {"watchers", watchers}, {"maintenance", maintenance}, {"phone", phone}, {"replication", replication},
+		{"history", history}, {"file", file}, {"watchers", watchers}, {"maintenance", maintenance},
+		{"storage", storage}, {"phone", phone}, {"replication", replication},
 	} {
 		if !t.Run(view.name, func(t *testing.T) { view.play(page.For(t)) }) {
 			return

@@ -46,6 +46,7 @@ func TestPlayground(t *testing.T) {
 		{"untrusted links", func(p tab) { untrustedLinks(p, downloads) }},
 		{"typing ahead", typeAhead},
 		{"picture", followTerminal},
+		{"sandbox", sandbox},
 		{"chapters", finishChapters},
 		{"scene", func(p tab) { tryScene(p, site) }},
 		{"after the scenes", playSceneLessons},
@@ -161,7 +162,7 @@ func sharedLink(p tab, origin string) {
 	p.press("main form button", "Put")
 	p.until("the event of the watch", lastOutput+`.includes("PUT")`)
 	p.Click("#log .stop", "")
-	p.run("kill leader", "was killed")
+	p.run("export ETCDCTL_ENDPOINTS=$ENDPOINTS; kill leader", "was killed") // which may be m1
 	p.run("advance until=leader", "passed")
 	p.run("upkeepctl lease grant 100", "granted") // has a random ID
 	p.until("a second on the clock", `/&wait=\d+$/.test(location.hash)`)

@@ -45,6 +45,12 @@ func (p tab) see(text string) {
 	p.until(text, fmt.Sprintf("document.body.innerText.includes(%q)", text))
 }
 
+// shows waits until the first element of the console that matches a selector contains a text.
+func (p tab) shows(selector, text string) {
+	p.t.Helper()
+	p.until(text+" in "+selector, fmt.Sprintf(`%s?.querySelector(%q)?.textContent.includes(%q)`, inner, selector, text))
+}
+
 // open opens a link, and waits for its cluster.
 func (p tab) open(link string) {
 	p.t.Helper()

@@ -127,6 +127,8 @@ func phone(page *browser.Page) {
 	}{{"Watchers", 3}, {"File", 3}, {"Maintenance", 2}, {"Replication", 0}} {
 		page.Click("nav a", view.name)
 		page.Wait("the tables", fmt.Sprintf(`document.querySelectorAll(".scroll tbody tr:first-child").length >= %d`, view.tables))
+		page.Wait("names for all pictures and columns",
+			`!document.querySelector('[role=img][aria-label=""]:not([aria-hidden=true]), th:empty')`)
 		page.Wait(view.name+" to fit", `[...document.querySelectorAll("nav, main, .scroll")].every((e) => e.scrollWidth <= e.clientWidth)`)
 	}
 	page.Click("nav a", "Storage")
