@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -202,12 +204,14 @@ func onward(ctx context.Context) context.Context {
 func (r *Relay) forwardStream(m method, client grpc.ServerStream) error {
 	ctx, cancel := context.WithCancel(onward(client.Context()))
 	defer cancel()
+	var refusal atomic.Pointer[error] // the client gets this error, and not that of the cancelled call
 	process, err := r.process.of(ctx).NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, m.name)
 	if err != nil {
 		return err
 	}
 	send := func(request any) error {
 		if err := Admit(ctx, r.Fleet, r.Member, request); err != nil {
+			refusal.Store(&err)
 			return err
 		}
 		return process.SendMsg(request)
@@ -222,7 +226,8 @@ func (r *Relay) forwardStream(m method, client grpc.ServerStream) error {
 	// If the connection has ended before the call was sent, Header ends the call. RecvMsg would repeat it, without the
 	// client's later requests.
 	_, _ = process.Header() // RecvMsg returns its error
-	return copyMessages(m.response, process.RecvMsg, client.SendMsg)
+	err = copyMessages(m.response, process.RecvMsg, client.SendMsg)
+	return *cmp.Or(refusal.Load(), &err)
 }
 
 // copyMessages passes on messages until one of the two streams ends. It returns nil if that is its regular end.
