@@ -176,11 +176,14 @@ func (r *Runner) write(ctx context.Context, c *shell.Call) error {
 		}
 		return struct{}{}, nil
 	})
-	fmt.Fprintf(c.Out, "%d puts were acknowledged", done)
-	if revision > 0 {
-		fmt.Fprintf(c.Out, ", the last at revision %d", revision)
+	switch done {
+	case 0:
+		fmt.Fprintln(c.Out, "0 puts were acknowledged")
+	case 1:
+		fmt.Fprintln(c.Out, "1 put was acknowledged, at revision", revision)
+	default:
+		fmt.Fprintln(c.Out, done, "puts were acknowledged, the last at revision", revision)
 	}
-	fmt.Fprintln(c.Out)
 	if err != nil {
 		return fmt.Errorf("put %d was refused: %s", done+1, status.Convert(err).Message())
 	}

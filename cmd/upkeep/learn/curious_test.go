@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/labs"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -31,12 +31,14 @@ func TestCuriousStudent(t *testing.T) {
 	}
 	var all []*lab.Lab
 	var course []string
-	for i := range labs.Names() {
-		l, _, err := open(strconv.Itoa(i + 1))
+	for _, name := range lessons.Names() {
+		l, err := lessons.Find(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		all, course = append(all, l), append(course, quickCommands(l)...)
+		if !l.Mission() {
+			all, course = append(all, l.Lab), append(course, quickCommands(l.Lab)...)
+		}
 	}
 	run, wait := severalAtOnce()
 	defer wait()
@@ -47,7 +49,7 @@ func TestCuriousStudent(t *testing.T) {
 				return s.play(ctx)
 			})
 			if err != nil {
-				t.Errorf("seed %d, lab %d: %v", seed, i+1, err)
+				t.Errorf("seed %d, %s: %v", seed, l.Title, err)
 			}
 		})
 	}
@@ -87,7 +89,10 @@ func (s student) play(ctx context.Context) error {
 	var verdicts []bool // whether each prediction was right
 	for state := session.State(); !state.Finished; state = session.State() {
 		// Half of the experiments are from this lab, because those are the most likely to spoil a question.
-		lines := [][]string{s.course, quickCommands(s.lab)}[s.random.IntN(2)]
+		lines := quickCommands(s.lab)
+		if len(lines) == 0 || s.random.IntN(2) == 0 {
+			lines = s.course
+		}
 		line := session.Expand(lines[s.random.IntN(len(lines))])
 		_ = session.Typed(ctx, line, func() error { _, err := s.cluster.Run(ctx, line); return err }) // may fail
 		if state = session.State(); state.Finished {

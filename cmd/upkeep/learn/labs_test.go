@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/internal/upstream"
 	"github.com/upkeep-kv/upkeep/cmd/internal/upstream/gosource"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
@@ -77,6 +78,36 @@ func TestLabsHold(t *testing.T) {
 	case !longrun.Asked(t):
 		t.Errorf("labs %v hold on etcd; note that, so that they need not be played there again: "+
 			"go test ./cmd/upkeep/learn -run TestLabsHold -rewrite", onEtcd)
+	}
+}
+
+// TestLabsOfScenesHold proves the answers of the short labs to which the scenes lead.
+func TestLabsOfScenesHold(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many programs")
+	}
+	ctl := proc.Build(t, "upkeepctl")
+	t.Setenv("TMPDIR", t.TempDir())
+	run, wait := severalAtOnce()
+	defer wait()
+	for _, name := range lessons.Names() {
+		if !strings.HasPrefix(name, "scenes/") {
+			continue
+		}
+		l, err := lessons.Find(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		run(func() {
+			var out bytes.Buffer
+			err := withLab(t, l.Lab, ctl, func(ctx context.Context, c *cluster) error {
+				view := &terminal{session: lab.NewSession(l.Lab, 0, c, false), out: &out, style: style{width: mostColumns}}
+				return view.play(ctx, nil)
+			})
+			if err != nil {
+				t.Errorf("%s: %v\n%s", name, err, &out)
+			}
+		})
 	}
 }
 
