@@ -28,10 +28,10 @@ func (t Test) callCauses() []Cause { return t.examine(Fact.Failed, t.afterError)
 // afterError examines what a client has done after the call in fact i has failed.
 func (t Test) afterError(i int) Cause {
 	call := t[i]
-	c := Cause{Subject: call.Text(), Recipe: retryRecipe, Since: call.At, Waited: t.remaining(i)}
+	c := Cause{Subject: call.Text(), Remedy: retryRemedy, Since: call.At, Waited: t.remaining(i)}
 	if again := t.next(i, call.sameCall); again >= 0 {
 		if call.Grows && call.Applied && call.Fault != "restore" && t[again].Applied {
-			c.Rule = RepeatedWrite
+			c.Rule, c.Remedy = RepeatedWrite, onceRemedy
 			c.Text = fmt.Sprintf("the %s was applied despite the error %q, and its client sent it again", c.Subject, call.Error)
 		}
 		return c
@@ -42,21 +42,21 @@ func (t Test) afterError(i int) Cause {
 		if t[i:].any(func(f Fact) bool { return f.Op == "defragment" || f.Op == "disarm" }) {
 			return Cause{}
 		}
-		c.Rule, c.Recipe = LostRevision, jobRecipe
+		c.Rule, c.Remedy = LostRevision, jobRemedy
 		c.Text = fmt.Sprintf("revision %d was already compacted, and the job then neither defragmented nor disarmed",
 			call.Revision)
 	case compacted:
-		c.Rule, c.Recipe = LostRevision, windowRecipe
+		c.Rule, c.Remedy = LostRevision, windowRemedy
 		c.Text = fmt.Sprintf("the %s needed the compacted revision %d, and its client did not start over",
 			c.Subject, call.Revision)
 	case strings.Contains(call.Error, "space exceeded"):
-		if c.Recipe = spaceRecipe; t.firstHalf(i) != nil {
-			c.Rule = HalfDone
+		if t.firstHalf(i) != nil {
+			c.Rule, c.Remedy = HalfDone, spaceRemedy
 			c.Text = fmt.Sprintf("the %s was accepted, but NOSPACE refused the following %s, so the change stopped halfway",
 				t.firstHalf(i).Text(), c.Subject)
 		}
 	case t.staysWithBlockedMember(call):
-		c.Rule, c.Recipe, c.Subject = OneMember, blockRecipe, call.Client
+		c.Rule, c.Remedy, c.Subject = OneMember, blockRemedy, call.Client
 		c.Text = fmt.Sprintf("%s repeated the %s at %s, which was blocked, and never tried another member",
 			call.Client, call.Text(), call.Member)
 	}

@@ -33,20 +33,20 @@ const (
 // Sure reports whether the rule describes a mistake even if the test passes.
 func (r Rule) Sure() bool { return r == WatchLoop || r == EarlyDisarm }
 
-// The sections of the manual that say how to repair a mistake.
+// The remedies say how to repair a mistake. docs/testing-maintenance.md has an example for most of them.
 const (
-	manual        = "https://github.com/upkeep-kv/upkeep/blob/main/docs/testing-maintenance.md#"
-	watcherRecipe = manual + "a-watcher-across-a-compaction"
-	windowRecipe  = manual + "the-time-window"
-	spaceRecipe   = manual + "nospace"
-	blockRecipe   = manual + "a-blocking-defragmentation"
-	restoreRecipe = manual + "a-restore"
-	jobRecipe     = manual + "a-maintenance-job"
-	leaseRecipe   = manual + "a-lost-lease"
-	retryRecipe   = manual + "a-lost-answer"
-
-	// SuiteRecipe says how to adapt a suite whose requests do not reach the cluster.
-	SuiteRecipe = manual + "which-suites-work"
+	watcherRemedy = "Whenever a watcher ends, list its keys again, drop those that the list lacks, and watch from the " +
+		"revision after the list."
+	windowRemedy  = "When a revision has been compacted, start over at the current one."
+	spaceRemedy   = "Make related changes in one transaction, because a full cluster accepts deletions but refuses puts."
+	blockRemedy   = "After a timeout, send the request to another member."
+	restoreRemedy = "When the revision of the cluster goes back, list the keys again, and watch from the new revision."
+	jobRemedy     = "Compact, defragment each member in turn, and only then disarm. Report every error except that of " +
+		"a repeated compaction."
+	leaseRemedy = "When the renewals end, get a new lease, and write the keys again."
+	retryRemedy = "Repeat a failed request, or return its error."
+	onceRemedy  = "A failed write may have been applied. Store a receipt in the same transaction, and look for it " +
+		"before you try again."
 )
 
 // Cause is a match of a rule.
@@ -54,8 +54,8 @@ type Cause struct {
 	Rule Rule
 	// Subject names the keys that the cause is about, if any.
 	Subject string
-	// Text is one sentence, and Recipe is a URL.
-	Text, Recipe string
+	// Text is one sentence without its period. Remedy says how to repair the mistake, in complete sentences.
+	Text, Remedy string
 	// Since is the time from which the client could have taken the step that it has left out. Waited is the real time
 	// that it has had for this step.
 	Since  time.Time

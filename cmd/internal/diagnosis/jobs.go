@@ -38,7 +38,7 @@ func (s *Space) Follow(f Fact) {
 // jobCauses finds the mistakes of jobs that maintain the cluster.
 func (t Test) jobCauses() (causes []Cause) {
 	add := func(rule Rule, format string, args ...any) {
-		causes = append(causes, Cause{Rule: rule, Recipe: jobRecipe, Text: fmt.Sprintf(format, args...)})
+		causes = append(causes, Cause{Rule: rule, Remedy: jobRemedy, Text: fmt.Sprintf(format, args...)})
 	}
 	var space Space
 	var running, tried []string

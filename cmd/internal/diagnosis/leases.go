@@ -50,7 +50,7 @@ func (t Test) leaseCauses() []Cause {
 		if withdrawn >= 0 && t[withdrawn].At.Sub(t[refused].At) < RecoveryTime/2 {
 			return Cause{} // the owner no longer wanted the key
 		}
-		c := Cause{Rule: LostLease, Subject: t[put].Keys.Text(), Recipe: leaseRecipe}
+		c := Cause{Rule: LostLease, Subject: t[put].Keys.Text(), Remedy: leaseRemedy}
 		c.Since, c.Waited = t[refused].At, t.remaining(refused)
 		c.Text = fmt.Sprintf("the lease of %s expired, and its owner was notified, but did not write the key again",
 			c.Subject)

@@ -28,7 +28,7 @@ func (t Test) watchLoops() (causes []Cause) {
 				left[a] = watchers[a.subject] * loopAttempts // each watcher of these keys has to find out by itself
 			}
 			if left[a]--; left[a] == 0 {
-				causes = append(causes, Cause{Rule: WatchLoop, Subject: a.subject, Recipe: watcherRecipe, Text: fmt.Sprintf(
+				causes = append(causes, Cause{Rule: WatchLoop, Subject: a.subject, Remedy: watcherRemedy, Text: fmt.Sprintf(
 					"the watcher of %s %s, and "+keepsAsking,
 					a.subject, ByCompaction, a.revision)})
 			}
@@ -67,12 +67,12 @@ func (t Test) afterStart(i int) Cause {
 	switch {
 	case w.Revision > w.Current+1 && earlier >= 0 && t[earlier:i].Has(Restored):
 		missed := t[i:].change(w.Keys, 0, w.Revision)
-		c.Rule, c.Recipe = FutureWatch, restoreRecipe
+		c.Rule, c.Remedy = FutureWatch, restoreRemedy
 		c.Text = fmt.Sprintf("the watcher of %s waits for revision %d, although the cluster has gone back to revision %d%s",
 			c.Subject, w.Revision, w.Current, neverLearned(missed))
 	case w.Revision == 0 && list > earlier:
 		if missed := t[list:].change(w.Keys, 0, w.Current+1); missed != nil {
-			c.Rule, c.Recipe = LateWatch, watcherRecipe
+			c.Rule, c.Remedy = LateWatch, watcherRemedy
 			c.Text = fmt.Sprintf("the watcher of %s did not start at the revision of its list%s",
 				c.Subject, neverLearned(missed))
 		}
@@ -86,7 +86,7 @@ const slowRestart = 2 * time.Second
 // afterInterruption examines what a client has done after fact i has ended its watcher.
 func (t Test) afterInterruption(i int) Cause {
 	end := t[i]
-	c := Cause{Subject: end.Keys.Text(), Recipe: watcherRecipe, Since: end.At}
+	c := Cause{Subject: end.Keys.Text(), Remedy: watcherRemedy, Since: end.At}
 	c.Text = fmt.Sprintf("the watcher of %s %s, and ", c.Subject, end.Error)
 	// A watcher that begins at a compacted revision also lacks changes from before its start.
 	unseen, from := t[i:], int64(0)

@@ -85,7 +85,7 @@ func (t *Test) Report() string {
 	var lines []string
 	for _, cause := range t.Traffic.Test().Causes() {
 		if cause.Rule != diagnosis.GaveUp && len(lines) < shownCauses { // the timeline itself shows errors
-			lines = append(lines, "\nPossible cause: "+cause.Text+". See "+cause.Recipe)
+			lines = append(lines, "\nPossible cause: "+cause.Text+". "+cause.Remedy)
 		}
 	}
 	return t.Timeline.Text() + strings.Join(lines, "")

@@ -219,7 +219,9 @@ func TestReport(t *testing.T) {
 	if err != nil || len(report) > 2000 || strings.Contains(report, "\x1b") {
 		t.Fatalf("%v\n%s", err, report)
 	}
-	for _, want := range []string{"gap 2/2, lost-leader 2/2: findings 1, 2\n", "exercised  full: no test", "it: put:b:"} {
+	for _, want := range []string{
+		"gap 2/2, lost-leader 2/2: findings 1, 2\n", "exercised  full: no test", "it: put:b:", "repair it: Whenever a",
+	} {
 		if !strings.Contains(report, want) {
 			t.Errorf("no %q in\n%s", want, report)
 		}

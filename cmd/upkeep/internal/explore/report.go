@@ -138,7 +138,7 @@ func (r Result) Report(repeat func(Trial) string) string {
 		b.WriteString(wrap(fmt.Sprintf("%-15s", "set aside"), shortName(a.Test)+" "+a.Reason))
 	}
 	for _, c := range r.Advice {
-		fmt.Fprintf(&b, "%s%15s%s\n", wrap(fmt.Sprintf("%-15s", "advice"), c.Text), "", c.Recipe)
+		b.WriteString(wrap(fmt.Sprintf("%-15s", "advice"), c.Text+". "+c.Remedy))
 	}
 	if r.TimedOut {
 		fmt.Fprintf(&b, "The search has ended at its limit of %v. With --runs, it has none.\n", r.Limit)
@@ -164,8 +164,8 @@ func (t Trial) describe(label string, repeat func(Trial) string) string {
 	} else if len(t.Excerpt) == 0 || !strings.HasPrefix(t.Failure, "exit status") {
 		text += "   The command has failed: " + t.Failure + ".\n"
 	}
-	if t.Cause.Recipe != "" {
-		text += "   To repair it: " + t.Cause.Recipe + "\n"
+	if t.Cause.Remedy != "" {
+		text += wrap("   To repair it: ", t.Cause.Remedy)
 	}
 	return text + "   To repeat it: " + repeat(t) + "\n"
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 )
 
 // unit is what a search repeats: one test, or the whole command if its id is "".
@@ -29,8 +27,10 @@ var errSetAside = errors.New("the test was set aside")
 
 var errNoRequest = errors.New("the command has sent no request\n" +
 	"if its tests were skipped or use another address, offer the cluster with --env NAME or --base-port PORT\n" +
-	"if they start etcd with embed or in a container, let them use ETCDCTL_ENDPOINTS instead when it is set: " +
-	diagnosis.SuiteRecipe)
+	"if they start etcd with embed or in a container, begin the helper that does so with these lines:\n" +
+	"    if list := os.Getenv(\"ETCDCTL_ENDPOINTS\"); list != \"\" {\n" +
+	"        return strings.Split(list, \",\")\n" +
+	"    }")
 
 // learn runs the whole command without faults, and divides it into units.
 func (s *search) learn() (err error) {
