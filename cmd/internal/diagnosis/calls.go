@@ -30,7 +30,8 @@ func (t Test) afterError(i int) Cause {
 	call := t[i]
 	c := Cause{Subject: call.Text(), Remedy: retryRemedy, Since: call.At, Waited: t.remaining(i)}
 	if again := t.next(i, call.sameCall); again >= 0 {
-		if call.Grows && call.Applied && call.Fault != "restore" && t[again].Applied {
+		// A repeated grant only leaves an unused lease.
+		if call.Grows && call.Op != "grant" && call.Applied && call.Fault != "restore" && t[again].Applied {
 			c.Rule, c.Remedy = RepeatedWrite, onceRemedy
 			c.Text = fmt.Sprintf("the %s was applied despite the error %q, and its client sent it again", c.Subject, call.Error)
 		}

@@ -25,6 +25,7 @@ const (
 	RepeatedWrite      // a write is repeated, although it was applied
 	Relisted           // only a new list shows that a key was deleted
 	LateWatch          // a key changes between a list and the start of its watcher
+	Replayed           // a watcher starts again too early, and receives a change from before its first start
 	StillFull          // a job leaves a full cluster as it was, or with its alarm
 	LeftOut            // a job does not defragment every member
 	AllAtOnce          // a job defragments several members at once
@@ -37,6 +38,7 @@ func (r Rule) Sure() bool { return r == WatchLoop || r == EarlyDisarm }
 const (
 	watcherRemedy = "Whenever a watcher ends, list its keys again, drop those that the list lacks, and watch from the " +
 		"revision after the list."
+	replayRemedy  = "Start a watcher at the revision after your last read, and continue after its last event."
 	windowRemedy  = "When a revision has been compacted, start over at the current one."
 	spaceRemedy   = "Make related changes in one transaction, because a full cluster accepts deletions but refuses puts."
 	blockRemedy   = "After a timeout, send the request to another member."

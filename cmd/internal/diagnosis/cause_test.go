@@ -44,6 +44,7 @@ func TestRules(t *testing.T) {
 	second, refused := first.but(atSecond), call("put", "k", "database space exceeded")
 	history := Test{change(Written, 2, 0), change(Written, 3, 0), change(Written, 4, 0)}
 	compactAt := func(revision int64) Fact { return compact.but(func(f *Fact) { f.Revision = revision }) }
+	grant := call("grant", "", "").but(func(f *Fact) { f.Grows = true })
 	lock := registered.but(func(f *Fact) { f.Key, f.Conditional = []byte("lock"), true })
 
 	for name, c := range map[string]struct {
@@ -65,6 +66,7 @@ func TestRules(t *testing.T) {
 		"is closed":         {away[:1], Test{end(1, "")}, Unexplained, ""},
 		"starts late":       {nil, Test{list, change(Written, 7, 0), watch(1, 0, 7)}, LateWatch, "svc/1 was written"},
 		"misses a restore":  {away[:2], Test{{Kind: Restored}, watch(2, 207, 6)}, FutureWatch, "back to revision 6"},
+		"replays":           {Test{change(Written, 6, 0), away[0], away[1]}, Test{watch(2, 6, 6)}, Replayed, "before its start"},
 		"member lags":       {away[:2], Test{watch(2, 7, 3)}, Unexplained, ""},
 
 		"loses its lease":    {Test{registered}, expiry, LostLease, "the lease of svc/1 expired"},
@@ -77,6 +79,7 @@ func TestRules(t *testing.T) {
 		"gives up":      {nil, Test{timeout}, GaveUp, "the put of k failed"},
 		"retries":       {nil, Test{timeout, put}, Unexplained, ""},
 		"writes twice":  {nil, Test{timeout.but(func(f *Fact) { f.Applied = true }), put}, RepeatedWrite, "sent it again"},
+		"grants twice":  {nil, Test{grant.but(func(f *Fact) { f.Error = timeout.Error }), grant}, Unexplained, ""},
 		"stays":         {nil, Test{blocked, blocked, blocked}, OneMember, "at m1"},
 		"moves on":      {nil, Test{blocked, blocked, blocked, timeout.but(atSecond)}, GaveUp, ""},
 		"ends early":    {nil, Test{call("get", "k", "has been compacted")}, LostRevision, "did not start over"},

@@ -49,8 +49,11 @@ func (t Test) Damages() (all []Damage) {
 // watchesAgain returns the index of the watcher that replaces the one in fact i without a loss, or -1.
 func (t Test) watchesAgain(i int) int {
 	// The test may end before a member has refused the new watcher. If history was lost, only a list is proof.
-	lost := t.any(func(f Fact) bool { return f.Kind == Restored || f.Kind == Struck && f.Fault == "gap" })
-	if lost && !t[i:].any(t[i].listedBy) || !slices.Contains([]Rule{Unexplained, Relisted}, t.afterInterruption(i).Rule) {
+	// The fault "compacted" keeps the history, and so accepts a new watcher that a real compaction would refuse.
+	lost := t[i].Error == ByCompaction ||
+		t.any(func(f Fact) bool { return f.Kind == Restored || f.Kind == Struck && f.Fault == "gap" })
+	harmless := []Rule{Unexplained, Relisted, Replayed}
+	if lost && !t[i:].any(t[i].listedBy) || !slices.Contains(harmless, t.afterInterruption(i).Rule) {
 		return -1
 	}
 	if lost { // a watcher that continues at its old revision does not count

@@ -109,6 +109,12 @@ func (t Test) afterInterruption(i int) Cause {
 	}
 	resumed := cmp.Or(t[next].Revision, t[next].Current+1)
 	switch missed, waited := unseen.change(end.Keys, from, resumed), t[next].At.Sub(end.At); {
+	case missed == nil && start >= 0 && t[start].Revision == 0 && !t.Has(Restored):
+		if old := t.change(end.Keys, resumed, t[start].Current+1); old != nil {
+			c.Rule, c.Remedy = Replayed, replayRemedy
+			c.Text += fmt.Sprintf("started again at revision %d, so it received a change of %s from before its start",
+				resumed, old.Keys.Text())
+		}
 	case missed == nil:
 	case !listed:
 		c.Rule = SkippedGap
@@ -125,6 +131,21 @@ func (t Test) afterInterruption(i int) Cause {
 			missed.Keys.Text())
 	}
 	return c
+}
+
+// Abandoned returns the ends of the watchers that their clients have closed soon after starting them again. Such a
+// watcher may not have caught up.
+func (t Test) Abandoned(soon time.Duration) (ends []Fact) {
+	for i, n := t.previous(len(t), Fact.Interrupts), 0; i >= 0 && n < mostExamined; n++ {
+		if again := t.next(i, t[i].sameWatch); again >= 0 && t.next(again, t[i].sameWatch) < 0 {
+			end := t.next(again, func(f Fact) bool { return f.Kind == WatchEnd && f.Watcher == t[again].Watcher })
+			if end >= 0 && !t[end].Interrupts() && t[end].At.Sub(t[again].At) < soon {
+				ends = append(ends, t[end])
+			}
+		}
+		i = t.previous(i, Fact.Interrupts)
+	}
+	return ends
 }
 
 // refusals counts the watchers like the one that ends in fact i that have asked for the same compacted revision, each

@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -123,6 +124,26 @@ func TestWorstMoments(t *testing.T) {
 	}
 }
 
+func TestOnlyRenewedLeasesAreExpired(t *testing.T) {
+	var facts []diagnosis.Fact
+	for lease := range int64(2) {
+		put := traffic("put:a")[1]
+		put.Lease = lease + 1
+		written := diagnosis.Fact{Kind: diagnosis.Written, Request: put.Request}
+		facts = append(facts, written, put, traffic("get:a")[1])
+	}
+	expiry := diagnosis.Fact{Kind: diagnosis.Expired, Request: diagnosis.Request{Lease: 1}}
+	run := passing(traffic(), slices.Insert(facts, 2, expiry)...)
+	expired := kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.fault == faults.Expired })]
+	var moments []string
+	for _, c := range expired.candidates(newBaseline(run, run), false, rand.New(rand.NewPCG(1, 0))) {
+		moments = append(moments, c.At.String())
+	}
+	if want := []string{"put:a#2", "get:a#2"}; !slices.Equal(moments, want) {
+		t.Errorf("got %q, want %q", moments, want)
+	}
+}
+
 func canceled(key string) diagnosis.Fact {
 	f := diagnosis.Fact{Kind: diagnosis.WatchEnd, Error: diagnosis.ByCompaction}
 	f.Key = []byte(key)
@@ -143,6 +164,14 @@ func TestVerdicts(t *testing.T) {
 	job := passing(traffic("put:a"), diagnosis.Fact{Kind: diagnosis.Filled, Members: []string{"m1"}}, traffic("disarm")[1])
 	method := job
 	method.Cases = []Case{{}}
+	closed := diagnosis.Fact{Kind: diagnosis.WatchEnd}
+	grant, moved, undone := traffic("grant")[1], put, lost
+	moved.Fault, undone.Fault = faults.LostLeader, faults.Restored
+	twice := passing(traffic("watch:a", "put:a", "put:a"))
+	cleansUp := passing(test[:2], disconnected, undone, put).failing("still there")
+	if got := newBaseline(twice, twice).judge(faults.Schedule{{Fault: "restore"}}, cleansUp); got.Verdict != Excused {
+		t.Errorf("the cleanup counts as a retry: %+v", got)
+	}
 	for name, c := range map[string]struct {
 		fault   string
 		outcome Outcome
@@ -158,6 +187,9 @@ func TestVerdicts(t *testing.T) {
 		"fails at once":        {"gap", passing(test, justCanceled).failing("oops"), Excused},
 		"needs no watcher":     {"gap", stale, Unchecked},
 		"watches again":        {"gap", passing(test, canceled("a"), list, test[1]), Survived},
+		"ignores a compaction": {"compacted", passing(test, canceled("a"), test[1]), Unchecked},
+		"closes its watcher":   {"lost-leader", passing(test, disconnected, test[1], closed).failing("stale"), Excused},
+		"keeps its watcher":    {"lost-leader", passing(test, disconnected, test[1]).failing("stale"), Broken},
 		"next test watches":    {"lost-leader", passing(test[:1], put, disconnected, test[1]), Unchecked},
 		"retries":              {"lost-answer", passing(test[:2], lost, put), Survived},
 		"ignores an error":     {"lost-answer", passing(test[:2], lost), Unchecked},
@@ -167,12 +199,24 @@ func TestVerdicts(t *testing.T) {
 		"job reports":          {"full", job.failing("still full"), Excused},
 		"test only disarms":    {"full", method, Unchecked},
 		"loses a lock":         {"expired", plain.failing("two holders"), Excused},
-		"sleeps for a TTL":     {"lost-leader", passing(test).failing("still there"), Excused},
+		"sleeps for a TTL":     {"lost-leader", passing(test[:2], grant, moved).failing("still there"), Excused},
+		"has no lease yet":     {"lost-leader", passing(test[:2], moved, grant).failing("oops"), Broken},
 		"is impatient":         {"late", plain.failing("too slow"), Excused},
 		"is spared":            {"expired", passing(test, diagnosis.Fact{Kind: diagnosis.Spared}), Unexercised},
 	} {
 		if got := newBaseline(plain, plain).judge(faults.Schedule{{Fault: c.fault}}, c.outcome); got.Verdict != c.want {
 			t.Errorf("%s: %+v, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestDelayIsBlamedOnlyForFurtherExpiries(t *testing.T) {
+	expiry := diagnosis.Fact{Kind: diagnosis.Expired}
+	plain := passing(traffic("put:a"), expiry)
+	for want, o := range map[string]Outcome{"the delay": plain, "has expired": passing(traffic("put:a"), expiry, expiry)} {
+		got := newBaseline(plain, plain).judge(faults.Schedule{{Fault: "late"}}, o.failing("oops"))
+		if !strings.HasSuffix(got.Reason, want) {
+			t.Errorf("%+v; want %q", got, want)
 		}
 	}
 }

@@ -151,6 +151,30 @@ func (e evidence) repeats() bool {
 	return e.plain.single || e.any(func(f diagnosis.Fact) bool { return f.Failed() && e.surplus(e.plain.label(f)) > 0 })
 }
 
+// undone reports whether a restore has undone a write that the client has not sent more often than usual.
+func (e evidence) undone() bool {
+	return e.suffers(faults.Restored) &&
+		e.any(func(f diagnosis.Fact) bool { return f.Failed() && f.Write && e.surplus(e.plain.label(f)) <= 0 })
+}
+
+// abandons reports whether a client has closed a watcher that was still recovering, and the test has then waited.
+func (e evidence) abandons() bool {
+	return slices.ContainsFunc(e.Tests, func(t diagnosis.Test) bool {
+		return slices.ContainsFunc(t.Abandoned(promptly), func(end diagnosis.Fact) bool {
+			return e.waited(diagnosis.Cause{Since: end.At, Waited: t[len(t)-1].At.Sub(end.At)}) >= promptly
+		})
+	})
+}
+
+// renewsLeases reports whether a fault has changed the leader after a lease was granted.
+func (e evidence) renewsLeases() bool {
+	granted := false
+	return e.suffers(faults.LostLeader, faults.Restored) && e.any(func(f diagnosis.Fact) bool {
+		granted = granted || f.Op == "grant"
+		return granted && (f.Fault == faults.LostLeader || f.Fault == faults.Restored)
+	})
+}
+
 const tooManyRequests = "the test sends too many requests for a verdict; explore fewer tests at once"
 
 // excuse returns the reason why a correct program might have failed in a run, or "".
@@ -158,23 +182,27 @@ func (e evidence) excuse() string {
 	best := append(e.causes, diagnosis.Cause{})[0]
 	_, gaveUp := find(e.causes, diagnosis.GaveUp)
 	lost, _ := find(e.causes, diagnosis.LostLease)
-	unexplained, delayed := best.Rule == diagnosis.Unexplained, e.suffers(verbs.Late, faults.Blocked)
+	delayed, expiry := e.suffers(verbs.Late, faults.Blocked), e.plain.label(diagnosis.Fact{Kind: diagnosis.Expired})
+	doubtful := best.Rule == diagnosis.Unexplained || best.Rule == diagnosis.Replayed // most programs do not mind an old event
 	switch {
 	case e.suffers(faults.Full):
 		return "the command reports a failure while the cluster is full"
 	case quotesError(e.Outcome, e.said):
 		return "the test fails, and prints the error that its client has received"
-	case gaveUp, unexplained && e.any(diagnosis.Fact.Failed), best.Rule == diagnosis.RepeatedWrite && !e.repeats():
+	case gaveUp, doubtful && e.any(diagnosis.Fact.Failed), best.Rule == diagnosis.RepeatedWrite && !e.repeats(),
+		best.Rule == diagnosis.EndedWatch && e.undone():
 		return "the test fails after its client has received an error"
 	case best.Rule == diagnosis.EndedWatch && e.waited(best) < promptly:
 		return "the test fails before its watcher has had time to recover"
-	case e.suffers(faults.Expired) && e.waited(lost) < inVain, delayed && e.has(diagnosis.Expired):
+	case doubtful && e.abandons():
+		return "the client closes its watcher before it has had time to recover"
+	case e.suffers(faults.Expired) && e.waited(lost) < inVain, delayed && e.surplus(expiry) > 0:
 		return "the test relies on a lease that has expired"
-	case unexplained && e.has(diagnosis.Overflowed):
+	case doubtful && e.has(diagnosis.Overflowed):
 		return tooManyRequests
-	case unexplained && e.plain.expires && e.suffers(faults.LostLeader, faults.Restored):
+	case doubtful && e.plain.expires && e.renewsLeases():
 		return "the test waits for a lease to expire, but a new leader renews all leases"
-	case unexplained && delayed:
+	case delayed && (doubtful || e.has(diagnosis.Expired)):
 		return "the test does not allow for the delay"
 	}
 	return ""

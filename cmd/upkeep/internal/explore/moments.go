@@ -36,8 +36,11 @@ func (b *baseline) momentsOf(t diagnosis.Test) (moments []moment) {
 	counts, wild := map[faults.Moment]int{}, b.wildNames(t)
 	hasJob := slices.ContainsFunc(t, func(f diagnosis.Fact) bool { return f.Op == "alarm" || f.Op == "disarm" })
 	var changes diagnosis.Test // of the request whose answer comes next
-	early := listsOfWatchers(t)
+	early, unrenewed := listsOfWatchers(t), expiredLeases(t)
 	for i, f := range t {
+		if unrenewed[f.Lease] && (f.Kind == diagnosis.Written || f.Op == "put") {
+			f.Lease = 0 // the fault "expired" spares this lease
+		}
 		if w, begins := early[i]; begins && len(watchers) < mostTargets {
 			watchers[w.Watcher] = w.Keys
 		}
@@ -74,6 +77,17 @@ func (b *baseline) momentsOf(t diagnosis.Test) (moments []moment) {
 		}
 	}
 	return moments
+}
+
+// expiredLeases returns the leases that expire in a test.
+func expiredLeases(t diagnosis.Test) map[int64]bool {
+	leases := map[int64]bool{}
+	for _, f := range t {
+		if f.Kind == diagnosis.Expired {
+			leases[f.Lease] = true
+		}
+	}
+	return leases
 }
 
 // listsOfWatchers maps the index of a list to the watcher of the same range that follows it. Many clients start this
