@@ -5,4 +5,5 @@ package suites
 import (
 	_ "github.com/go-kit/kit/sd/etcdv3"
 	_ "github.com/kvtools/etcdv3"
+	_ "go.gazette.dev/core/allocator"
 )

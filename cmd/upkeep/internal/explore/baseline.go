@@ -30,11 +30,21 @@ type baseline struct {
 
 // newBaseline describes some runs. first is an earlier run, which may have had further tests.
 func newBaseline(first Outcome, runs ...Outcome) *baseline {
+	before := wordsOf(first)
+	return baselineOf(func(word string) bool { return before[word] }, runs)
+}
+
+// estimate describes a test from a single run. It has to guess which words are random.
+func estimate(run Outcome) *baseline {
+	isSteady := func(word string) bool { return len(word) < 4 || !strings.ContainsAny(word, "0123456789") }
+	return baselineOf(isSteady, []Outcome{run})
+}
+
+func baselineOf(isSteady func(word string) bool, runs []Outcome) *baseline {
 	last := runs[len(runs)-1]
 	b := &baseline{steady: wordsOf(last), lines: map[string]bool{}, span: last.span(), single: len(last.Cases) == 1}
-	before := wordsOf(first)
 	for w := range b.steady {
-		b.steady[w] = before[w]
+		b.steady[w] = isSteady(w)
 	}
 	b.expires, b.tally = last.has(diagnosis.Expired), b.tallyOf(last)
 	for _, o := range runs {

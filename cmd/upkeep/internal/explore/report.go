@@ -92,7 +92,9 @@ func (r Result) verdict(k KindResult) (Verdict, string) {
 		return Survived, ""
 	case k.Moments > 0 && len(r.with(Unexercised, k.Fault)) == 0:
 		return Unexercised, "the search has ended before its turn; see --runs"
-	case k.Moments > 0 && k.Fault != faults.Expired:
+	case k.Moments > 0 && k.Fault == faults.Expired:
+		return Unexercised, "no client was renewing a lease at the moments that were tried"
+	case k.Moments > 0:
 		return Unexercised, "its requests have not come again, or the state of the cluster has not allowed it"
 	case len(r.SetAside) > 0:
 		return Unexercised, strings.Replace(k.Lack, "no test", "no remaining test", 1)

@@ -42,8 +42,8 @@ func (s *search) learn() (err error) {
 		if c.Failed {
 			s.SetAside = append(s.SetAside, Aside{c.ID, "fails without faults"})
 		} else if s.first.during(c.Begin.Add(-promptly), c.End).HasRequests() {
-			u, part := &unit{id: c.ID, took: c.End.Sub(c.Begin)}, s.first.during(c.Begin, c.End)
-			s.aimAt(u, newBaseline(part, part))
+			u := &unit{id: c.ID, took: c.End.Sub(c.Begin)}
+			s.aimAt(u, estimate(s.first.during(c.Begin, c.End)))
 			s.units = append(s.units, u)
 		}
 	}

@@ -75,6 +75,32 @@ func TestTestByTest(t *testing.T) {
 	})
 }
 
+// TestRandomKeysAreNotNew checks that a search does not run each test alone, only because its watcher has a random key.
+func TestRandomKeysAreNotNew(t *testing.T) {
+	keys, plainRuns := 1000, 0
+	run := func(_ context.Context, a Attempt) (o Outcome, _ error) {
+		if a.Schedule == nil {
+			plainRuns++
+		}
+		facts := traffic()
+		for i := range 20 {
+			at := time.Unix(int64(10*i), 0)
+			if keys++; a.Test == "" || a.Test == fmt.Sprint(i) {
+				o.Cases = append(o.Cases, Case{ID: fmt.Sprint(i), Begin: at, End: at.Add(time.Second)})
+				for _, f := range traffic(fmt.Sprint("watch:a/", keys), fmt.Sprint("put:a/", keys))[1:] {
+					f.At = at
+					facts = append(facts, f)
+				}
+			}
+		}
+		o.Tests = passing(facts, retried(a.Schedule)...).Tests
+		return o, nil
+	}
+	if _, err := (Search{Runs: 3, Faults: []string{"gap"}, Run: run}).Do(t.Context()); err != nil || plainRuns > 1+3 {
+		t.Errorf("%d runs without faults: %v", plainRuns, err)
+	}
+}
+
 func TestInterruptedSearch(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		for seconds, want := range map[time.Duration]string{33: "could not be confirmed", 60: "finding 1"} {
