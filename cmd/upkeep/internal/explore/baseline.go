@@ -21,6 +21,8 @@ type baseline struct {
 	// tally and span are those of the last run.
 	tally map[string]int
 	span  time.Duration
+	// startup is the time before the first request of a command whose tests are unknown. It is long on a busy machine.
+	startup time.Duration
 	// single is set if the traffic is known to be that of one test.
 	single bool
 	// realTime is set if a delay costs real time.
@@ -45,6 +47,9 @@ func baselineOf(isSteady func(word string) bool, runs []Outcome) *baseline {
 	b := &baseline{steady: wordsOf(last), lines: map[string]bool{}, span: last.span(), single: len(last.Cases) == 1}
 	for w := range b.steady {
 		b.steady[w] = isSteady(w)
+	}
+	if len(last.Cases) == 0 {
+		b.startup = max(0, last.Took-b.span)
 	}
 	b.expires, b.tally = last.has(diagnosis.Expired), b.tallyOf(last)
 	for _, o := range runs {

@@ -153,7 +153,7 @@ func canceled(key string) diagnosis.Fact {
 func TestVerdicts(t *testing.T) {
 	test := traffic("watch:a", "put:a")
 	put, lost, justCanceled := test[2], test[2], canceled("a")
-	lost.Error, justCanceled.At = "request timed out", time.Time{}.Add(time.Minute)
+	lost.Error, justCanceled.At = "etcdserver: request timed out", time.Time{}.Add(time.Minute)
 	stale, plain := passing(test, canceled("a")), passing(test, diagnosis.Fact{Kind: diagnosis.Expired})
 	plain.Output = "1 connection"
 	list, disconnected := traffic("get:a")[1], canceled("a")
@@ -171,6 +171,11 @@ func TestVerdicts(t *testing.T) {
 	cleansUp := passing(test[:2], disconnected, undone, put).failing("still there")
 	if got := newBaseline(twice, twice).judge(faults.Schedule{{Fault: "restore"}}, cleansUp); got.Verdict != Excused {
 		t.Errorf("the cleanup counts as a retry: %+v", got)
+	}
+	slow := plain
+	slow.Took = 5 * time.Minute
+	if got := newBaseline(slow, slow).judge(faults.Schedule{{}}, waits.failing("oops")); got.Verdict != Excused {
+		t.Errorf("a slow machine counts as a swallowed error: %+v", got)
 	}
 	for name, c := range map[string]struct {
 		fault   string
@@ -195,6 +200,9 @@ func TestVerdicts(t *testing.T) {
 		"ignores an error":     {"lost-answer", passing(test[:2], lost), Unchecked},
 		"swallows an error":    {"lost-answer", waits.failing("nobody leads"), Broken},
 		"ends slowly":          {"lost-answer", waits.failing("request timed out"), Excused},
+		"prints the status":    {"lost-answer", waits.failing("Service Unavailable"), Excused},
+		"names the response":   {"gap", stale.failing("Error: Watcher canceled: "), Excused},
+		"ends its context":     {"gap", stale.failing("got 1: context canceled"), Broken},
 		"job only disarms":     {"full", job, Broken},
 		"job reports":          {"full", job.failing("still full"), Excused},
 		"test only disarms":    {"full", method, Unchecked},

@@ -139,11 +139,11 @@ func (e evidence) waited(c diagnosis.Cause) time.Duration {
 }
 
 // swallowed reports whether a client has neither repeated a failed call nor told the test, which then takes much longer
-// than usual. Faults that take time themselves prove nothing.
+// than usual. Faults that take time themselves prove nothing, and a command that starts slowly may also end slowly.
 func (e evidence) swallowed() bool {
 	return len(e.causes) > 0 && e.causes[0].Rule == diagnosis.GaveUp && !quotesError(e.Outcome, e.said) &&
 		!e.suffers(verbs.Late, faults.Blocked, faults.Restored, faults.Expired, faults.Full) &&
-		e.waited(e.causes[0]) > inVain && e.span() > e.plain.span*5/4+inVain
+		e.waited(e.causes[0]) > inVain && e.span() > e.plain.span*5/4+e.plain.startup/2+inVain
 }
 
 // repeats reports whether a client has certainly repeated a failed call. The next test may also send the same one.

@@ -2,10 +2,13 @@ package explore
 
 import (
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
 )
@@ -67,11 +70,21 @@ func (b *baseline) newLines(output string) (lines []string) {
 	return lines
 }
 
-// watchErrors has the texts that the cluster sends when it ends a watcher.
-var watchErrors = map[string]string{
-	diagnosis.ByCompaction: "compacted",
-	diagnosis.ByConnection: "connection has broken",
-	diagnosis.ByElection:   "no leader",
+// watchErrors matches what the cluster sends when it ends a watcher. After a compaction, that is a response without a
+// text, so libraries name one of its fields.
+var watchErrors = map[string]*regexp.Regexp{
+	diagnosis.ByCompaction: regexp.MustCompile(`compacted|watch(er)? canceled`),
+	diagnosis.ByConnection: regexp.MustCompile(`connection has broken`),
+	diagnosis.ByElection:   regexp.MustCompile(`no leader`),
+}
+
+// statuses maps the errors of faults to their HTTP statuses. Some clients of the gateway report nothing else.
+var statuses = map[string]int{
+	rpctypes.ErrNoLeader.Error(): http.StatusServiceUnavailable,
+	rpctypes.ErrTimeout.Error():  http.StatusServiceUnavailable,
+	rpctypes.ErrNoSpace.Error():  http.StatusTooManyRequests,
+
+	rpctypes.ErrTooManyRequests.Error(): http.StatusInternalServerError,
 }
 
 // quotesError reports whether the lines contain the end of an error that the cluster has sent in this run.
@@ -80,9 +93,11 @@ func quotesError(o Outcome, lines []string) bool {
 	return o.any(func(f diagnosis.Fact) bool {
 		switch {
 		case f.Interrupts():
-			return strings.Contains(text, watchErrors[f.Error])
+			return watchErrors[f.Error].MatchString(text)
 		case !f.Failed():
 			return false
+		case statuses[f.Error] != 0 && strings.Contains(text, strings.ToLower(http.StatusText(statuses[f.Error]))):
+			return true
 		case strings.HasSuffix(f.Error, "compacted"): // watchers and reads have the same error in most libraries
 			return strings.Contains(text, "compacted")
 		}
