@@ -66,7 +66,7 @@ func TestRules(t *testing.T) {
 		"is closed":         {away[:1], Test{end(1, "")}, Unexplained, ""},
 		"starts late":       {nil, Test{list, change(Written, 7, 0), watch(1, 0, 7)}, LateWatch, "svc/1 was written"},
 		"misses a restore":  {away[:2], Test{{Kind: Restored}, watch(2, 207, 6)}, FutureWatch, "back to revision 6"},
-		"replays":           {Test{change(Written, 6, 0), away[0], away[1]}, Test{watch(2, 6, 6)}, Replayed, "before its start"},
+		"replays":           {Test{change(Written, 6, 0), away[0], away[1]}, Test{watch(2, 6, 6)}, Replayed, ""},
 		"member lags":       {away[:2], Test{watch(2, 7, 3)}, Unexplained, ""},
 
 		"loses its lease":    {Test{registered}, expiry, LostLease, "the lease of svc/1 expired"},

@@ -28,9 +28,8 @@ func (t Test) watchLoops() (causes []Cause) {
 				left[a] = watchers[a.subject] * loopAttempts // each watcher of these keys has to find out by itself
 			}
 			if left[a]--; left[a] == 0 {
-				causes = append(causes, Cause{Rule: WatchLoop, Subject: a.subject, Remedy: watcherRemedy, Text: fmt.Sprintf(
-					"the watcher of %s %s, and "+keepsAsking,
-					a.subject, ByCompaction, a.revision)})
+				text := fmt.Sprintf("the watcher of %s %s, and "+keepsAsking, a.subject, ByCompaction, a.revision)
+				causes = append(causes, Cause{Rule: WatchLoop, Subject: a.subject, Remedy: watcherRemedy, Text: text})
 			}
 		}
 	}

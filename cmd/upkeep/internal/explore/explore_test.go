@@ -221,7 +221,8 @@ func TestVerdicts(t *testing.T) {
 func TestDelayIsBlamedOnlyForFurtherExpiries(t *testing.T) {
 	expiry := diagnosis.Fact{Kind: diagnosis.Expired}
 	plain := passing(traffic("put:a"), expiry)
-	for want, o := range map[string]Outcome{"the delay": plain, "has expired": passing(traffic("put:a"), expiry, expiry)} {
+	more := passing(traffic("put:a"), expiry, expiry)
+	for want, o := range map[string]Outcome{"the delay": plain, "has expired": more} {
 		got := newBaseline(plain, plain).judge(faults.Schedule{{Fault: "late"}}, o.failing("oops"))
 		if !strings.HasSuffix(got.Reason, want) {
 			t.Errorf("%+v; want %q", got, want)

@@ -183,7 +183,8 @@ func (e evidence) excuse() string {
 	_, gaveUp := find(e.causes, diagnosis.GaveUp)
 	lost, _ := find(e.causes, diagnosis.LostLease)
 	delayed, expiry := e.suffers(verbs.Late, faults.Blocked), e.plain.label(diagnosis.Fact{Kind: diagnosis.Expired})
-	doubtful := best.Rule == diagnosis.Unexplained || best.Rule == diagnosis.Replayed // most programs do not mind an old event
+	// An old event is a weak explanation, because it does no harm to most programs.
+	doubtful := best.Rule == diagnosis.Unexplained || best.Rule == diagnosis.Replayed
 	switch {
 	case e.suffers(faults.Full):
 		return "the command reports a failure while the cluster is full"
