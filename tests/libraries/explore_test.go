@@ -21,10 +21,12 @@ var repeats = flag.Int("repeats", 10, "how often each finding is repeated")
 
 // The causes that the report must name.
 const (
-	correct      = ""
-	endedWatcher = "was not started again"
-	lostLease    = "did not write the key again"
-	writtenTwice = "sent it again"
+	correct       = ""
+	endedWatcher  = "was not started again"
+	lostLease     = "did not write the key again"
+	writtenTwice  = "sent it again"
+	replayedEvent = "from before its start"
+	watchLoop     = "keeps asking for revision"
 )
 
 var programs = []struct{ language, test, cause string }{
@@ -64,12 +66,16 @@ func run(t *testing.T, dir string, command ...string) (string, error) {
 
 func unwrapped(report string) string { return strings.Join(strings.Fields(report), " ") }
 
-// prepare returns a copy of this directory, and the command for each language, which takes the name of a test.
-func prepare(t *testing.T) (string, map[string][]string) {
+func needPython(t *testing.T) {
 	if out, err := run(t, ".", python, "-c", pythonVersions); err != nil {
 		t.Fatalf("%s\non Debian 12, install python3-etcd python3-etcd3 python3-etcd3gw python3-tooz patroni "+
-			"python3-pytest python3-oslotest", out)
+			"python3-pytest python3-oslotest python3-hypothesis python3-mock", out)
 	}
+}
+
+// prepare returns a copy of this directory, and the command for each language, which takes the name of a test.
+func prepare(t *testing.T) (string, map[string][]string) {
+	needPython(t)
 	work := t.TempDir() // keeps the packages of npm out of the repository
 	if err := os.CopyFS(work, os.DirFS(".")); err != nil {
 		t.Fatal(err)
