@@ -124,7 +124,7 @@ func TestWorstMoments(t *testing.T) {
 	}
 }
 
-func TestOnlyRenewedLeasesAreExpired(t *testing.T) {
+func TestRenewedLeasesAreExpiredFirst(t *testing.T) {
 	var facts []diagnosis.Fact
 	for lease := range int64(2) {
 		put := traffic("put:a")[1]
@@ -135,12 +135,12 @@ func TestOnlyRenewedLeasesAreExpired(t *testing.T) {
 	expiry := diagnosis.Fact{Kind: diagnosis.Expired, Request: diagnosis.Request{Lease: 1}}
 	run := passing(traffic(), slices.Insert(facts, 2, expiry)...)
 	expired := kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.fault == faults.Expired })]
-	var moments []string
+	var moments, classes []string
 	for _, c := range expired.candidates(newBaseline(run, run), false, rand.New(rand.NewPCG(1, 0))) {
-		moments = append(moments, c.At.String())
+		moments, classes = append(moments, c.At.String()), append(classes, c.class)
 	}
-	if want := []string{"put:a#2", "get:a#2"}; !slices.Equal(moments, want) {
-		t.Errorf("got %q, want %q", moments, want)
+	if len(moments) != 4 || moments[0] != "put:a#2" || slices.Contains(classes[2:], classes[0]) {
+		t.Errorf("moments %q, with the classes %q", moments, classes)
 	}
 }
 

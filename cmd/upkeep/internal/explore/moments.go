@@ -23,6 +23,7 @@ type moment struct {
 	// registrations are those of the keys with a lease, apart from locks.
 	registrations []string
 	leased        bool // a key has a lease
+	expiring      bool // these leases, or that of its put, expire anyway, and so are probably not renewed
 	beginsJob     bool // it is the first request for maintenance in a test that lists or lowers alarms
 	likeEtcd      bool
 }
@@ -36,11 +37,8 @@ func (b *baseline) momentsOf(t diagnosis.Test) (moments []moment) {
 	counts, wild := map[faults.Moment]int{}, b.wildNames(t)
 	hasJob := slices.ContainsFunc(t, func(f diagnosis.Fact) bool { return f.Op == "alarm" || f.Op == "disarm" })
 	var changes diagnosis.Test // of the request whose answer comes next
-	early, unrenewed := listsOfWatchers(t), expiredLeases(t)
+	early, expired := listsOfWatchers(t), expiredLeases(t)
 	for i, f := range t {
-		if unrenewed[f.Lease] && (f.Kind == diagnosis.Written || f.Op == "put") {
-			f.Lease = 0 // the fault "expired" spares this lease
-		}
 		if w, begins := early[i]; begins && len(watchers) < mostTargets {
 			watchers[w.Watcher] = w.Keys
 		}
@@ -63,6 +61,13 @@ func (b *baseline) momentsOf(t diagnosis.Test) (moments []moment) {
 			m.name.Nth = counts[m.name]
 			if hasJob && slices.Contains([]string{"alarm", "compact", "defragment", "disarm"}, f.Op) {
 				m.beginsJob, hasJob = true, false
+			}
+			m.expiring = true
+			for _, put := range leased {
+				m.expiring = m.expiring && expired[put.Lease]
+			}
+			if f.Op == "put" && f.Lease != 0 {
+				m.expiring = expired[f.Lease]
 			}
 			b.aim(&m, changes, slices.Collect(maps.Values(watchers)), leased)
 			for _, change := range append(changes, f) {
@@ -222,11 +227,16 @@ func (k kind) candidates(b *baseline, chosen bool, random *rand.Rand) (all []can
 			if m.Lease == 0 {
 				c.targets = m.registrations
 			}
+			if m.expiring {
+				c.harm = min(c.harm, 1)
+			}
 		case faults.Full, faults.NoSpaceStored: // any put will do, for example if its error starts a job
 			c.harm = 2*c.harm + rank(chosen && (m.Grows || k.fault == faults.Full && m.Op == "compact"))
 		}
 		c.class = fmt.Sprint(k.fault, m.Op, m.Conditional, m.Lease != 0, len(m.End) > 0)
-		if k.silent {
+		if k.fault == faults.Expired && m.expiring { // must not take the turn of a lease that is renewed
+			c.class = "expiring"
+		} else if k.silent {
 			c.class += fmt.Sprint(slices.Compact(slices.Sorted(slices.Values(c.targets))))
 		}
 		// A test that polls has hundreds of equal reads, and the first two stand for all.
