@@ -36,9 +36,10 @@ var suites = []suite{{
 	name: "kvtools", flags: "--base-port=4001", command: goTest + "github.com/kvtools/etcdv3",
 	bugs: []string{lostLease}, further: []string{replayedEvent}, fatal: []string{"gap", "compacted", "expired"},
 }, {
-	// The tests start etcd, on a Unix socket. KeySpace.Watch treats a compaction as a temporary error.
-	name: "gazette", command: goTest + "go.gazette.dev/core/keyspace",
-	further: []string{watchLoop}, fatal: []string{"gap", "compacted"},
+	// KeySpace.Watch treats a compaction as a temporary error. The tests start etcd, on a Unix socket.
+	// They hang after most errors, so a search with all faults reaches its limit before it has confirmed this bug.
+	name: "gazette", flags: "--faults=gap,compacted --runs=2", command: goTest + "go.gazette.dev/core/keyspace",
+	bugs: []string{watchLoop}, fatal: []string{"gap", "compacted"},
 }, {
 	// The client of npm's etcd3 repeats any write after a timeout, so a lock conflicts with itself. Mocha is not
 	// explored test by test, and some tests fail without faults, so the command selects those of the core.
