@@ -72,6 +72,9 @@ const (
 	roomTimeout, roomLook = 4 * time.Second, 10 * time.Millisecond
 	// While a member waits for its defragmentation, its requests may take the file a quarter beyond the quota.
 	overdraftPart = 4
+	// Further requests wait for up to longestRoomWait, which outlasts the open task of a member that has died. They are
+	// refused refusalLead before their deadline, so that the client knows that they have had no effect.
+	longestRoomWait, refusalLead = 90 * time.Second, time.Second
 )
 
 // Admit returns an error if a request would exceed the quota. It returns when the alarm has been applied, so the client finds the alarm,
@@ -107,7 +110,8 @@ func (g *Guard) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
 }
 
 // awaitRoom waits for the pages that a running compaction frees, and for a defragmentation if MakesRoom promises one.
-// If that takes too long, a request with this promise may exceed the quota. Others are refused without an alarm.
+// If that takes too long, a request with this promise may exceed the quota, or else waits as long as its client does.
+// Others are refused without an alarm.
 func (g *Guard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest, cost int64) (promised bool, err error) {
 	if cost == 0 || g.Log.Alarms.Check(req) != nil {
 		return false, nil
@@ -116,12 +120,17 @@ func (g *Guard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest, cost
 	if !g.Backend.AwaitRoom(ctx, cost, roomTimeout) && !g.MakesRoom(ctx, cost) {
 		return false, cmp.Or(ctx.Err(), raftnode.ErrTooManyRequests)
 	}
+	patience := longestRoomWait
+	if deadline, ok := ctx.Deadline(); ok {
+		patience = min(patience, deadline.Sub(start)-refusalLead)
+	}
 	for limit := g.Limit.Bytes(); limit >= 0 && g.Limit.Size()+cost >= limit && g.MakesRoom(ctx, cost); {
-		if time.Since(start) >= roomTimeout {
-			if g.Limit.Size()+cost-limit > limit/overdraftPart {
-				return false, raftnode.ErrTooManyRequests
-			}
+		switch waited := time.Since(start); {
+		case waited < roomTimeout:
+		case g.Limit.Size()+cost-limit <= limit/overdraftPart:
 			return true, nil
+		case waited >= patience:
+			return false, raftnode.ErrTooManyRequests
 		}
 		if routine.Sleep(ctx, roomLook) != nil {
 			return false, ctx.Err()
