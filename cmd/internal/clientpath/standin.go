@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	etcdpb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -53,7 +56,7 @@ type keptLease struct {
 	owner  *call          // the client's stream of renewals; nil after a fault has ended it
 	stream *renewalStream // has answered the last renewal, or is nil
 	from   *Client
-	user   string
+	caller caller
 	route  *Port // gets the next renewal
 	ttl    time.Duration
 	stop   context.CancelFunc
@@ -64,6 +67,13 @@ type keptLease struct {
 	virtual     time.Time
 	// backBy is the real time by which a client that has lost its connections should have a new one.
 	backBy time.Duration
+}
+
+// caller is the part of a client's metadata that decides how a member treats its renewals.
+type caller struct {
+	user string
+	// needsLeader makes a member without a leader end the stream, so that the client can try another one.
+	needsLeader bool
 }
 
 // needsStream reports whether the lease is renewed only as long as its client has a stream of renewals.
@@ -103,7 +113,9 @@ func (s *standIn) answered(ctx context.Context, c *call, id, ttl int64) {
 		s.mu.byID[id] = k
 		go s.keep(keeping, id, k)
 	}
-	k.owner, k.from, k.user, k.route = c, c.from, c.from.logins.userOf(ctx), c.port
+	needsLeader := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)
+	k.caller = caller{c.from.logins.userOf(ctx), slices.Contains(needsLeader, rpctypes.MetadataHasLeader)}
+	k.owner, k.from, k.route = c, c.from, c.port
 	k.real, k.virtual = virtualtime.Real(), time.Now()
 	k.asked, k.confirmed, k.stream = k.real, k.virtual, c.renewals
 }
@@ -133,7 +145,7 @@ func (s *standIn) keep(ctx context.Context, id int64, k *keptLease) {
 	s.mu.Unlock()
 	if first.needsStream() && !s.Bubble.RealTime() {
 		// A member that is stopping serves only the streams that are already open, such as that of the client.
-		_ = stream.open(ctx, first.route, first.user) // the renewal tries again
+		_ = stream.open(ctx, first.route, first.caller) // the renewal tries again
 	}
 	for pause := first.ttl / 3; routine.Sleep(ctx, pause) == nil; {
 		pause = s.attend(ctx, id, k, &stream)
@@ -163,9 +175,9 @@ func (s *standIn) attend(ctx context.Context, id int64, k *keptLease, stream *ow
 		s.leases.setFate(id, gaveUp)
 		go k.stream.refuse(id)
 	case !k.from.isolated.Load() && s.reachesLocked(id, k.route):
-		route, user := k.route, k.user
+		route, as := k.route, k.caller
 		s.mu.Unlock()
-		ttl, err := stream.renew(ctx, route, user, id, patience)
+		ttl, err := stream.renew(ctx, route, as, id, patience)
 		s.mu.Lock()
 		switch {
 		case ctx.Err() != nil:
@@ -190,19 +202,22 @@ func (s *standIn) attend(ctx context.Context, id int64, k *keptLease, stream *ow
 type ownStream struct {
 	etcdpb.Lease_LeaseKeepAliveClient
 	port   *Port // nil while the stream is closed
-	user   string
+	caller caller
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-func (o *ownStream) open(ctx context.Context, port *Port, user string) (err error) {
+func (o *ownStream) open(ctx context.Context, port *Port, as caller) (err error) {
 	o.close()
 	client := port.client()
 	if client == nil {
 		return net.ErrClosed
 	}
-	o.ctx, o.cancel = context.WithCancel(metadata.AppendToOutgoingContext(ctx, userKey, user))
-	o.port, o.user = port, user
+	if as.needsLeader {
+		ctx = clientv3.WithRequireLeader(ctx)
+	}
+	o.ctx, o.cancel = context.WithCancel(metadata.AppendToOutgoingContext(ctx, userKey, as.user))
+	o.port, o.caller = port, as
 	defer time.AfterFunc(retryPause, o.cancel).Stop()
 	o.Lease_LeaseKeepAliveClient, err = etcdpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(o.ctx)
 	if err != nil {
@@ -219,9 +234,9 @@ func (o *ownStream) close() {
 }
 
 // renew sends one renewal, and returns the TTL in its answer.
-func (o *ownStream) renew(ctx context.Context, port *Port, user string, id int64, limit time.Duration) (int64, error) {
-	if o.port != port || o.user != user || o.Context().Err() != nil {
-		if err := o.open(ctx, port, user); err != nil {
+func (o *ownStream) renew(ctx context.Context, port *Port, as caller, id int64, limit time.Duration) (int64, error) {
+	if o.port != port || o.caller != as || o.Context().Err() != nil {
+		if err := o.open(ctx, port, as); err != nil {
 			return 0, err
 		}
 	}
