@@ -27,6 +27,8 @@ const (
 	writtenTwice  = "sent it again"
 	replayedEvent = "from before its start"
 	watchLoop     = "keeps asking for revision"
+	// go-zero's Publisher has this further bug: if revoke fails, it only logs the error, and the server stays listed.
+	swallowed = "and was not repeated"
 )
 
 var programs = []struct{ language, test, cause string }{
@@ -117,7 +119,8 @@ func TestLibraries(t *testing.T) {
 	}
 }
 
-var cause = regexp.MustCompile(`the command fails with .*(` + endedWatcher + `|` + lostLease + `|` + writtenTwice + `)`)
+var cause = regexp.MustCompile(`the command fails with .*(` +
+	strings.Join([]string{endedWatcher, lostLease, writtenTwice, swallowed}, "|") + `)`)
 
 // mustRepeat checks that the command line of a finding always fails with the same cause, on etcd too.
 func mustRepeat(t *testing.T, dir, line string) {
