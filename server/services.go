@@ -38,6 +38,7 @@ func (s *Server) openServices() {
 	}
 	s.leases = leases.Service{
 		Lessor: r.Lessor, Store: r.Store, Node: s.node, Log: s.log, Leadership: s.leadership, Metrics: s.metrics, Logger: s.logger,
+		StaleTTLs: s.cfg.likeEtcd(),
 	}
 	s.members = membership.Changer{
 		ID: s.id, Cluster: r.Cluster, Node: s.node, Transport: s.transport, Leadership: s.leadership,

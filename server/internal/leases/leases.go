@@ -29,6 +29,8 @@ type Service struct {
 	Leadership *membership.Leadership
 	Metrics    *metrics.Metrics
 	Logger     *zap.Logger
+	// StaleTTLs makes a leader report remaining times without asking a majority, as etcd does.
+	StaleTTLs bool
 }
 
 func (l Service) Renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
@@ -95,8 +97,11 @@ func (l Service) TimeToLive(ctx context.Context, req *pb.LeaseTimeToLiveRequest)
 
 // TimeToLiveHere returns the remaining time of a lease. This member must be the leader.
 func (l Service) TimeToLiveHere(ctx context.Context, req *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
-	if err := l.Node.LinearizableRead(ctx); err != nil {
-		return nil, err
+	caughtUp := l.Node.AppliedTerm() == l.Node.LeadingTerm() && l.Node.AppliedIndex() >= l.Node.CommittedIndex()
+	if !l.StaleTTLs || !caughtUp {
+		if err := l.Node.LinearizableRead(ctx); err != nil {
+			return nil, err
+		}
 	}
 	header := &pb.ResponseHeader{Revision: l.Store.Revision()}
 	info, err := l.Lessor.TimeToLive(req.ID, req.Keys)
