@@ -104,8 +104,8 @@ func (s *Store) CompactionHashes() []HashKVResult {
 }
 
 // hashSizes bounds the bytes that are hashed in one piece. Each change counts with the size of its key and its value,
-// plus keyOverhead.
-var hashSizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
+// plus keyOverhead. A smaller piece than Busy ends so soon that the rest after it would mostly be the timer's delay.
+var hashSizes = pace.Sizes{First: 1 << 20, Busy: 4 << 20, Most: 16 << 20}
 
 const keyOverhead = 64
 
