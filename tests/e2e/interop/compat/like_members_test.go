@@ -71,6 +71,22 @@ func statusWithoutMajority(tr *trial) string {
 	}))
 }
 
+// ttlAtLoneLeader asks a leader for the TTL of a lease, right after both of its followers have crashed.
+func ttlAtLoneLeader(tr *trial) string {
+	return fmt.Sprint("answers: ", tr.onlyEtcd(func() bool { // the leader may step down before the test asks
+		leader, followers := tr.roles()
+		lease := tr.grant(leader)
+		for _, f := range followers {
+			f.Kill()
+			defer f.Restart()
+		}
+		ctx, cancel := context.WithTimeout(tr.ctx, time.Second)
+		defer cancel()
+		ttl, err := leader.leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: lease})
+		return err == nil && ttl.TTL > 0
+	}))
+}
+
 // afterLeaderLoss sends a request to a follower right after the crash of its leader.
 func afterLeaderLoss(r request, onEtcd string) func(*trial) string {
 	return func(tr *trial) string {

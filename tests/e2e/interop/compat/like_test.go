@@ -72,6 +72,7 @@ var stages = []stage{
 	{name: "failover", members: make([][]string, 3), scenarios: []scenario{
 		{rowLeader, "put", afterLeaderLoss(putOf("k", 1), timedOut), timedOut},
 		{rowLeader, "range", afterLeaderLoss((*trial).get, leaderChanged), leaderChanged},
+		{"`LeaseTimeToLive` at a leader that has just been cut off", "TTL", ttlAtLoneLeader, "answers: true"},
 	}},
 	{name: "hashes", scenarios: []scenario{
 		{"`HashKV` at the revision of one of the last ten compactions", "12 MB", hashOfCompaction, "compacted at -1"},
