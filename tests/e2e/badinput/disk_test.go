@@ -239,6 +239,24 @@ func takesWrites(t *testing.T, client *clientv3.Client) {
 	})
 }
 
+// fillWithKeys writes keys until NOSPACE lasts, and returns their number. The first alarm may end by itself, because
+// the log can be about to delete old segments. The member notices that within a second.
+func fillWithKeys(t *testing.T, client *clientv3.Client, value string) (n int) {
+	t.Helper()
+	for refused := 0; refused < 300; { // 300 refused writes would fill the disk if they took any space
+		switch _, err := client.Put(t.Context(), fmt.Sprintf("k%04d", n), value); {
+		case err == nil:
+			n, refused = n+1, 0
+		case strings.Contains(err.Error(), "etcdserver: mvcc: database space exceeded"):
+			refused++
+			time.Sleep(10 * time.Millisecond)
+		default:
+			t.Fatalf("after %d writes: %v", n, err)
+		}
+	}
+	return n
+}
+
 // TestSmallDisk checks that a member on a disk of 100 MB refuses writes before the disk is full, and accepts them after
 // keys were deleted.
 func TestSmallDisk(t *testing.T) {
@@ -246,18 +264,11 @@ func TestSmallDisk(t *testing.T) {
 	disk := newDisk(t, 100)
 	m := proc.Single(t, upkeep(t), filepath.Join(disk.dir, "data"), peerURL(t), "--auto-recover-nospace",
 		"--upkeep-recover-keep-revisions=1", "--backend-batch-limit=32") // a large batch needs a large reserve
-	const refusal = "etcdserver: mvcc: database space exceeded"
-	value := text(64 << 10)
 	for round := range 2 {
 		client := m.Client()
-		n := writeUntilRefused(t, client, "k", value, 2000)
+		n := fillWithKeys(t, client, text(64<<10))
 		if n < 500 {
 			t.Errorf("round %d: only %d writes of 64 KiB fit on the disk", round, n)
-		}
-		for range 300 { // refused writes must not fill the disk
-			if _, err := client.Put(t.Context(), "k0000", value); err == nil || !strings.Contains(err.Error(), refusal) {
-				t.Fatalf("round %d: after %d writes: %v", round, n, err)
-			}
 		}
 		if free := disk.free(); free < 8<<20 {
 			t.Errorf("round %d: %d bytes are left for recovery", round, free)
