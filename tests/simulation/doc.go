@@ -64,6 +64,16 @@
 // an event, and no lease ends early. Each backup has the keys that the history has at its revision. A restore brings back
 // exactly the keys of the restored revision, at a revision that was never used, and cancels all watches.
 //
+// # The simulated disks
+//
+// There are three. vfs.Mem can be cloned after each operation, but bbolt needs real files. On these, package machine
+// undoes the unsynced writes of the log. Only its page cache also loses pages of the database. For that it keeps a copy
+// of every file in memory, so local clusters, which may have a user's data, do without it.
+//
+// The page cache sees each commit and whether its syncs are enabled, but not bbolt's system calls. It assumes that such
+// a commit syncs its pages before it writes the meta page, and syncs again afterwards. If bbolt itself left out one of
+// these syncs, no test would notice. A page of 4 KiB is either lost or kept as a whole.
+//
 // # What a seed repeats
 //
 // A seed determines the configuration and the steps. With Go's ordinary runtime, it does not determine the order of goroutines
