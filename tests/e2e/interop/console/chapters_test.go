@@ -173,6 +173,18 @@ func (p tab) finishLab(answers []string) {
 	}
 }
 
+// skipLab leaves the commands and the questions of a lab to the program. The lab must not count as done.
+func skipLab(p tab) {
+	p.open("#seed=1&lesson=lab/2")
+	for s := p.labState(); !s.Finished; s = p.labState() {
+		p.choose(":is(.quiet, .main:not(form *), .choices:not(:has(~ .actions)) button)")
+	}
+	p.see("this lesson is not marked as done")
+	if done := p.Eval(`localStorage["upkeep-progress"] ?? ""`).(string); slices.Contains(strings.Fields(done), "lab/2") {
+		p.t.Errorf("these lessons count as done: %s", done)
+	}
+}
+
 // typeAhead begins again with lab 1, which the last link has opened. It makes two of the three puts too early, and in
 // its own way. The lab must not ask for them again.
 func typeAhead(p tab) {

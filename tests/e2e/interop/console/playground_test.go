@@ -47,6 +47,7 @@ func TestPlayground(t *testing.T) {
 		{"typing ahead", typeAhead},
 		{"picture", followTerminal},
 		{"sandbox", sandbox},
+		{"skipping", skipLab},
 		{"chapters", finishChapters},
 		{"scene", func(p tab) { tryScene(p, site) }},
 		{"after the scenes", playSceneLessons},
