@@ -7,6 +7,7 @@ func answerMutations() []mutation {
 		file:    "server/internal/leases/leases.go",
 		old:     "l.Node.AppliedTerm() != l.Node.LeadingTerm()",
 		mutated: "false",
+		also:    [][2]string{{"l.Node.AppliedTerm() < now", "false"}},
 		tests:   []suite{{"tests/simulation", "TestRenewalOvertakesRevocationOfFormerLeader"}},
 	}, {
 		what: "answers: answers about leases have the current revision instead of their own",

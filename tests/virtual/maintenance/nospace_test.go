@@ -104,15 +104,18 @@ func TestDisarmOvertakesAnAlarm(t *testing.T) {
 func TestSizeInUseOfAnIdleMember(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1))
-		var rev int64
-		for range 20 {
-			rev = c.Put("k", strings.Repeat("x", 100_000))
-		}
-		if _, err := c.Client().Compact(t.Context(), rev, clientv3.WithCompactPhysical()); err != nil {
-			t.Fatal(err)
-		}
-		if s := c.Member(0).Status(); s.DbSizeInUse > s.DbSize/4 {
-			t.Errorf("%d of %d bytes are in use", s.DbSizeInUse, s.DbSize)
+		// The first compaction grows the file, and so ends with a further commit. The second one finds free pages.
+		for _, puts := range []int{40, 20} {
+			var rev int64
+			for range puts {
+				rev = c.Put("k", strings.Repeat("x", 10_000))
+			}
+			if _, err := c.Client().Compact(t.Context(), rev, clientv3.WithCompactPhysical()); err != nil {
+				t.Fatal(err)
+			}
+			if s := c.Member(0).Status(); s.DbSizeInUse > s.DbSize/4 {
+				t.Errorf("after %d puts, %d of %d bytes are in use", puts, s.DbSizeInUse, s.DbSize)
+			}
 		}
 	})
 }
