@@ -18,7 +18,8 @@ func joiningMutations() []mutation {
 		what:    "joining: a member that is removed during a long rebuild stops instead of joining again",
 		file:    "server/boot/rebuild.go",
 		old:     "(r.learnMembers(ctx, contacts)); ok {",
-		mutated: "(reason); ok {",
+		mutated: "(err); ok {",
+		also:    [][2]string{{"err\n\t}\n\tr.transport.Await", "errors.New(err.Error())\n\t}\n\tr.transport.Await"}},
 		tests:   []suite{{"tests/simulation", "TestRemovedDuringRebuild"}},
 	}, {
 		what:    "joining: every machine restores --found-from, as a cluster of its own",
