@@ -240,15 +240,21 @@ func takesWrites(t *testing.T, client *clientv3.Client) {
 }
 
 // fillWithKeys writes keys until NOSPACE lasts, and returns their number. The first alarm may end by itself, because
-// the log can be about to delete old segments. The member notices that within a second.
-func fillWithKeys(t *testing.T, client *clientv3.Client, value string) (n int) {
+// the log can be about to delete old segments.
+func fillWithKeys(t *testing.T, client *clientv3.Client, value string, most int) (n int) {
 	t.Helper()
 	for refused := 0; refused < 300; { // 300 refused writes would fill the disk if they took any space
-		switch _, err := client.Put(t.Context(), fmt.Sprintf("k%04d", n), value); {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		_, err := client.Put(ctx, fmt.Sprintf("k%04d", n), value)
+		cancel()
+		switch {
 		case err == nil:
-			n, refused = n+1, 0
+			if n, refused = n+1, 0; n == most {
+				t.Fatalf("all %d writes of %d bytes succeeded", most, len(value))
+			}
 		case strings.Contains(err.Error(), "etcdserver: mvcc: database space exceeded"):
 			refused++
+			// The member decides once a second whether to lower its alarm. So the refusals must span several seconds.
 			time.Sleep(10 * time.Millisecond)
 		default:
 			t.Fatalf("after %d writes: %v", n, err)
@@ -266,7 +272,7 @@ func TestSmallDisk(t *testing.T) {
 		"--upkeep-recover-keep-revisions=1", "--backend-batch-limit=32") // a large batch needs a large reserve
 	for round := range 2 {
 		client := m.Client()
-		n := fillWithKeys(t, client, text(64<<10))
+		n := fillWithKeys(t, client, text(64<<10), 2000)
 		if n < 500 {
 			t.Errorf("round %d: only %d writes of 64 KiB fit on the disk", round, n)
 		}

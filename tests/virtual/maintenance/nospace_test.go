@@ -105,16 +105,17 @@ func TestSizeInUseOfAnIdleMember(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1))
 		// The first compaction grows the file, and so ends with a further commit. The second one finds free pages.
-		for _, puts := range []int{40, 20} {
+		// The third one deletes large values.
+		for _, round := range []struct{ puts, bytes int }{{40, 10_000}, {20, 10_000}, {20, 100_000}} {
 			var rev int64
-			for range puts {
-				rev = c.Put("k", strings.Repeat("x", 10_000))
+			for range round.puts {
+				rev = c.Put("k", strings.Repeat("x", round.bytes))
 			}
 			if _, err := c.Client().Compact(t.Context(), rev, clientv3.WithCompactPhysical()); err != nil {
 				t.Fatal(err)
 			}
 			if s := c.Member(0).Status(); s.DbSizeInUse > s.DbSize/4 {
-				t.Errorf("after %d puts, %d of %d bytes are in use", puts, s.DbSizeInUse, s.DbSize)
+				t.Errorf("after %+v, %d of %d bytes are in use", round, s.DbSizeInUse, s.DbSize)
 			}
 		}
 	})

@@ -177,6 +177,7 @@ func (p tab) finishLab(answers []string) {
 func skipLab(p tab) {
 	p.open("#seed=1&lesson=lab/2")
 	for s := p.labState(); !s.Finished; s = p.labState() {
+		// Press Skip. A step without this button has Continue, or the choices of a prediction.
 		p.choose(":is(.quiet, .main:not(form *), .choices:not(:has(~ .actions)) button)")
 	}
 	p.see("this lesson is not marked as done")
