@@ -8,7 +8,8 @@ import (
 	"io"
 	"strings"
 	"time"
-	"unicode"
+
+	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
 // These are styles of text in a terminal.
@@ -155,7 +156,7 @@ func shortTime(ts string) string {
 // oneValue formats a value as a single word on one line. Values that contain spaces are quoted.
 func oneValue(value string) string {
 	value = strings.ReplaceAll(value, "\n", "⏎")
-	if strings.ContainsFunc(value, unicode.IsControl) {
+	if printable.Line(value) != value {
 		return fmt.Sprintf("%q", value) // clients choose some values, and must not control the terminal
 	}
 	if strings.HasPrefix(value, "[") || strings.HasPrefix(value, "{") {

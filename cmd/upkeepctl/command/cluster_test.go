@@ -51,3 +51,28 @@ func TestPolicyResetPrintsVotersOfJoin(t *testing.T) {
 		}
 	})
 }
+
+// Users choose the names of members, users and roles, and the reason for a pause. None of these may control a terminal.
+func TestControlCharactersAreEscaped(t *testing.T) {
+	const text, shown = "a\x1b[2J\u202eb", `a\x1b[2J\u202eb`
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		c.Follower().Reconfigure(func(cfg *config.Config) { cfg.Name = text })
+		time.Sleep(time.Minute)
+		runAt(t, c, "maintenance pause --reason "+text)
+		for _, line := range []string{
+			"maintenance status", "maintenance history", "member list", "member list -w table", "inspect raft",
+			"role add " + text, "role list", "role get " + text,
+			"user add --no-password " + text, "user get --detail " + text,
+		} {
+			out, _ := runAt(t, c, line)
+			if strings.ContainsAny(out, "\x1b\u202e") || !strings.Contains(out, shown) {
+				t.Errorf("%q prints %q", line, out)
+			}
+		}
+		c.Put("k", text)
+		if out, _ := runAt(t, c, "get k --print-value-only"); out != text+"\n" {
+			t.Errorf("get prints %q, but values must stay as they are", out)
+		}
+	})
+}

@@ -60,7 +60,7 @@ func (c *connector) settings(cmd *cobra.Command) (printer.Printer, error) {
 	if err := c.applyEnvironment(cmd); err != nil {
 		return nil, err
 	}
-	out, err := printer.New(c.opts.writeOut, c.opts.hex, c.out)
+	out, err := printer.New(c.opts.writeOut, c.opts.hex, c.rawOut)
 	if err != nil {
 		return nil, err
 	}

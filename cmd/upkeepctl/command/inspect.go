@@ -64,7 +64,7 @@ func inspectMember[Q, R any](a *app, cmd *cobra.Command, r Q, call liveCall[Q, R
 		return err
 	}
 	defer closeClient(client)
-	out, err := printer.NewInspect(a.opts.writeOut, a.out)
+	out, err := printer.NewInspect(a.opts.writeOut, a.rawOut)
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ func show[Q, R any](
 	if _, err := a.settings(cmd); err != nil {
 		return err
 	}
-	out, err := printer.NewInspect(a.opts.writeOut, a.out)
+	out, err := printer.NewInspect(a.opts.writeOut, a.rawOut)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (a *app) inspectDirectory(cmd *cobra.Command, dir string) error {
 	if _, err := a.settings(cmd); err != nil {
 		return err
 	}
-	out, err := printer.NewInspect(a.opts.writeOut, a.out)
+	out, err := printer.NewInspect(a.opts.writeOut, a.rawOut)
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func followMember[Q, R any](a *app, cmd *cobra.Command, follow bool, r Q, call l
 		return err
 	}
 	defer func() { closeClient(client) }()
-	out, err := printer.NewInspect(a.opts.writeOut, a.out)
+	out, err := printer.NewInspect(a.opts.writeOut, a.rawOut)
 	if err != nil {
 		return err
 	}

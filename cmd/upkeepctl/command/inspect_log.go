@@ -91,7 +91,7 @@ func (s *stoppedLog) show(a *app, cmd *cobra.Command, r *inspectpb.LogRequest) e
 	if _, err := a.settings(cmd); err != nil {
 		return err
 	}
-	out, err := printer.NewInspect(a.opts.writeOut, a.out)
+	out, err := printer.NewInspect(a.opts.writeOut, a.rawOut)
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ waiting or were refused.`,
 // limitBy connects to the cluster and runs fn.
 func (a *app) limitBy(cmd *cobra.Command, fn func(context.Context, upkeeppb.UpkeepClient, *printer.Inspect) error) error {
 	return a.askMember(cmd, func(ctx context.Context, client *clientv3.Client) error {
-		out, err := printer.NewInspect(a.opts.writeOut, a.out)
+		out, err := printer.NewInspect(a.opts.writeOut, a.rawOut)
 		if err != nil {
 			return err
 		}

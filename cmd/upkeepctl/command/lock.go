@@ -188,7 +188,7 @@ func (s *streams) runLocked(ctx, held context.Context, command []string, mutex *
 	}
 	run := exec.Command(command[0], command[1:]...)
 	run.Env = append(os.Environ(), variables...)
-	run.Stdout, run.Stderr = s.out, s.err
+	run.Stdout, run.Stderr = s.rawOut, s.rawErr
 	job, err := startJob(run)
 	if err != nil {
 		return err

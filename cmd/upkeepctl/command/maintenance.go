@@ -43,7 +43,7 @@ type maintenanceCall struct {
 // maintainBy connects to the cluster and runs fn. The context has the timeout of a short command.
 func (a *app) maintainBy(cmd *cobra.Command, fn func(context.Context, *maintenanceCall) error) error {
 	return a.askMember(cmd, func(ctx context.Context, client *clientv3.Client) error {
-		out, err := printer.NewMaintenance(a.opts.writeOut, a.out)
+		out, err := printer.NewMaintenance(a.opts.writeOut, a.rawOut)
 		if err != nil {
 			return err
 		}

@@ -26,7 +26,7 @@ func TestAskPassword(t *testing.T) {
 func TestEmptyNewPassword(t *testing.T) {
 	for input, warned := range map[string]bool{"": true, "secret\n": false} {
 		var errOut bytes.Buffer
-		s := &streams{in: strings.NewReader(input), err: &errOut}
+		s := &streams{in: strings.NewReader(input), rawErr: &errOut}
 		if got, err := s.newPassword("ann", false); got != strings.TrimSpace(input) || err != nil || strings.Contains(errOut.String(), "the new password is empty") != warned {
 			t.Errorf("%q: got %q, %v, stderr %q", input, got, err, &errOut)
 		}

@@ -26,7 +26,7 @@ func TestProgressOnTerminal(t *testing.T) {
 		text, _ := io.ReadAll(terminal) // returns an error when the other side is closed
 		shown <- string(text)
 	}()
-	s := &streams{err: tty}
+	s := &streams{rawErr: tty}
 	p := s.startProgress("saving snapshot", bytesUnit)
 	p.set(500_000, 1_000_000)
 	p.set(1_000_000, 1_000_000)
@@ -72,7 +72,7 @@ func TestNoProgressElsewhere(t *testing.T) {
 	defer file.Close()
 	var buffer bytes.Buffer
 	for _, to := range []io.Writer{file, &buffer} {
-		s := &streams{err: to}
+		s := &streams{rawErr: to}
 		p := s.startProgress("saving snapshot", bytesUnit)
 		p.set(1, 2)
 		p.end()

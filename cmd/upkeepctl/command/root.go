@@ -36,7 +36,7 @@ func RunContext(ctx context.Context, args []string, in io.Reader, out, errOut io
 }
 
 func newApp(in io.Reader, out, errOut io.Writer) *app {
-	return &app{connector: connector{streams: streams{in: in, out: out, err: errOut}, reasons: &unreachable{}}}
+	return &app{connector: connector{streams: newStreams(in, out, errOut), reasons: &unreachable{}}}
 }
 
 func (a *app) run(ctx context.Context, args []string) int {

@@ -82,7 +82,7 @@ zstd -d.`,
 		path, told := args[0], a.out
 		if a.isOutput(path) {
 			path, told = standardOutput, a.err
-			if file, ok := a.out.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
+			if file, ok := a.rawOut.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
 				return badArgs("cannot write a snapshot to a terminal; redirect standard output to a file or a pipe")
 			}
 		}
@@ -138,7 +138,7 @@ func (a *app) save(ctx context.Context, client *clientv3.Client, path string, fo
 	defer shown.end()
 	options := snapshot.SaveOptions{Progress: shown.set, Compress: form.compress}
 	if path == standardOutput {
-		_, err = snapshot.Copy(ctx, source, a.out, options)
+		_, err = snapshot.Copy(ctx, source, a.rawOut, options)
 	} else {
 		_, err = snapshot.Save(ctx, source, path, options)
 	}

@@ -13,14 +13,23 @@ import (
 	"golang.org/x/term"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
 // streams are the standard streams of the process.
 type streams struct {
-	in       io.Reader
+	in io.Reader
+	// out and err are for messages. They escape control characters, because messages quote users' text.
 	out, err io.Writer
-	lines    *bufio.Reader // buffered standard input; created by readLine
-	host     *Host         // nil in a process of its own
+	// rawOut and rawErr are the same streams without the escaping: for data, JSON, printers and other programs.
+	rawOut, rawErr io.Writer
+	lines          *bufio.Reader // buffered standard input; created by readLine
+	host           *Host         // nil in a process of its own
+}
+
+func newStreams(in io.Reader, out, errOut io.Writer) streams {
+	return streams{in: in, out: printable.Writer(out), err: printable.Writer(errOut), rawOut: out, rawErr: errOut}
 }
 
 // readLine reads a line of text from standard input. On Windows, the input may start with a byte order mark, or be
@@ -88,7 +97,7 @@ func (s *streams) isOutput(path string) bool {
 	if path == standardOutput {
 		return true
 	}
-	file, ok := s.out.(*os.File)
+	file, ok := s.rawOut.(*os.File)
 	if !ok {
 		return false
 	}
@@ -101,5 +110,5 @@ func (s *streams) isOutput(path string) bool {
 func (s *streams) logger() *zap.Logger {
 	enc := zap.NewProductionEncoderConfig()
 	enc.EncodeTime = zapcore.TimeEncoderOfLayout("2006-01-02T15:04:05.000000Z0700")
-	return zap.New(zapcore.NewCore(zapcore.NewJSONEncoder(enc), zapcore.AddSync(s.err), zap.InfoLevel))
+	return zap.New(zapcore.NewCore(zapcore.NewJSONEncoder(enc), zapcore.AddSync(s.rawErr), zap.InfoLevel))
 }

@@ -46,7 +46,7 @@ To load it into every new shell:
 		ValidArgs:             shells,
 		Args:                  cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return generators[args[0]](cmd.Root(), a.out)
+			return generators[args[0]](cmd.Root(), a.rawOut)
 		},
 	}
 }

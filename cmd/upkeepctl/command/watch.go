@@ -172,7 +172,7 @@ func (s *streams) runForEvent(ctx context.Context, command []string, revision in
 	}
 	run := exec.CommandContext(ctx, command[0], command[1:]...)
 	run.Env = append(os.Environ(), variables...)
-	run.Stdout, run.Stderr = s.out, s.err
+	run.Stdout, run.Stderr = s.rawOut, s.rawErr
 	return run.Run()
 }
 

@@ -3,13 +3,14 @@ package printer
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
 // Answer is a response that the simple format prints as a sentence. The formats json and protobuf print the response
@@ -43,18 +44,18 @@ type RoleList struct {
 func Lines(names []string) string {
 	var b strings.Builder
 	for _, name := range names {
-		b.WriteString(name + "\n")
+		b.WriteString(printable.Line(name) + "\n")
 	}
 	return b.String()
 }
 
-func writeRole(out io.Writer, r Role) {
-	fmt.Fprintf(out, "Role %s\n", r.Name)
+func (p *simplePrinter) role(r Role) {
+	fmt.Fprintf(p.out, "Role %s\n", r.Name)
 	write := func(title string, kind authpb.Permission_Type) {
-		fmt.Fprintln(out, title)
+		fmt.Fprintln(p.out, title)
 		for _, perm := range r.Response.Perm {
 			if perm.PermType == kind || perm.PermType == authpb.READWRITE {
-				fmt.Fprintf(out, "\t%s\n", keysOf(perm))
+				fmt.Fprintf(p.data, "\t%s\n", keysOf(perm))
 			}
 		}
 	}

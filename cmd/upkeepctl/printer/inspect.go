@@ -17,8 +17,10 @@ import (
 
 // Inspect prints the responses of the service upkeep.inspect.v1.Inspect, as tables or as one line of JSON each.
 type Inspect struct {
-	out  io.Writer
-	json bool
+	out io.Writer
+	// terminal is out without the escaping, for the control sequences of Frame.
+	terminal io.Writer
+	json     bool
 	// width is the width of the terminal in columns. It is 0 without a terminal; lines are then not folded or cut.
 	width int
 	// framed is set once Frame has drawn to the terminal.
@@ -29,7 +31,7 @@ type Inspect struct {
 func NewInspect(format string, out io.Writer) (*Inspect, error) {
 	switch format {
 	case "simple", "table", "json":
-		return &Inspect{out: out, json: format == "json", width: terminalWidth(out)}, nil
+		return &Inspect{out: textOutput(format, out), terminal: out, json: format == "json", width: terminalWidth(out)}, nil
 	}
 	return nil, notSupported(format)
 }
@@ -101,6 +103,7 @@ const (
 // table prints rows below the names of their columns. If the terminal is too narrow, it cuts elastic columns. If that
 // is not enough, it prints each row with one line per cell.
 func (p *Inspect) table(columns []column, rows [][]string) error {
+	escapeCells(rows)
 	widths := make([]int, len(columns))
 	names := make([]string, len(columns))
 	for i, c := range columns {

@@ -2,10 +2,13 @@ package printer
 
 import (
 	"bytes"
+	"io"
 	"os"
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
 // Control sequences for terminals.
@@ -20,14 +23,15 @@ const (
 func (p *Inspect) Frame(write func() error) error {
 	out := p.out
 	width, height := 0, 0
-	if file, ok := out.(*os.File); ok && !p.json {
+	if file, ok := p.terminal.(*os.File); ok && !p.json {
 		width, height, _ = term.GetSize(int(file.Fd())) // both are 0 without a terminal
 	}
 	if height == 0 {
 		return write()
 	}
 	var frame bytes.Buffer
-	p.out, p.width = &frame, width
+	p.out = printable.Writer(&frame)
+	p.width = width
 	defer func() { p.out = out }()
 	if err := write(); err != nil {
 		return err
@@ -41,6 +45,6 @@ func (p *Inspect) Frame(write func() error) error {
 		begin = strings.Repeat("\n", height-1) + begin
 	}
 	p.framed = true
-	_, err := out.Write([]byte(begin + strings.Join(lines, clearRight+"\n") + clearRight + "\n" + clearBelow))
+	_, err := io.WriteString(p.terminal, begin+strings.Join(lines, clearRight+"\n")+clearRight+"\n"+clearBelow)
 	return err
 }

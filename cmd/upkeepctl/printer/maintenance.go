@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/upkeep-kv/upkeep/internal/printable"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -33,13 +34,16 @@ func NewMaintenance(format string, out io.Writer) (*Maintenance, error) {
 	if format != "simple" && format != "json" {
 		return nil, notSupported(format)
 	}
-	return &Maintenance{out: out, json: format == "json", names: map[uint64]string{}, width: max(terminalWidth(out), defaultWidth)}, nil
+	return &Maintenance{
+		out: textOutput(format, out), json: format == "json", names: map[uint64]string{},
+		width: max(terminalWidth(out), defaultWidth),
+	}, nil
 }
 
 // Learn stores the names of members for later output.
 func (m *Maintenance) Learn(members []*schedulepb.Figures) {
 	for _, f := range members {
-		m.names[f.Member] = f.Name
+		m.names[f.Member] = printable.Line(f.Name)
 	}
 }
 
@@ -82,6 +86,7 @@ func (m *Maintenance) wrap(head string, indent int, text string) {
 	}
 	empty := true
 	for _, word := range strings.Fields(text) {
+		word = printable.Line(word)
 		if !empty && len(line)+1+len(word) > m.width {
 			fmt.Fprintln(m.out, strings.TrimRight(line, " "))
 			line, empty = strings.Repeat(" ", indent), true

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
 // ErrUnsupported is returned if a format does not exist or cannot print a response.
@@ -22,18 +24,35 @@ func New(format string, hex bool, out io.Writer) (Printer, error) {
 	switch format {
 	case "simple":
 		w := &checkedWriter{Writer: out}
-		return checkedPrinter{&simplePrinter{out: w, hex: hex}, w}, nil
+		return checkedPrinter{&simplePrinter{out: printable.Writer(w), data: w, hex: hex}, w}, nil
 	case "json":
 		return &jsonPrinter{out: out, hex: hex}, nil
 	case "fields":
 		w := &checkedWriter{Writer: out}
-		return checkedPrinter{&fieldsPrinter{out: w, hex: hex}, w}, nil
+		return checkedPrinter{&fieldsPrinter{out: printable.Writer(w), hex: hex}, w}, nil
 	case "table":
 		return &tablePrinter{out: out, width: terminalWidth(out)}, nil
 	case "protobuf":
 		return &protobufPrinter{out: out}, nil
 	}
 	return nil, ErrUnsupported
+}
+
+// textOutput returns the writer for the formats of Upkeep's own commands. JSON has its own escapes.
+func textOutput(format string, out io.Writer) io.Writer {
+	if format == "json" {
+		return out
+	}
+	return printable.Writer(out)
+}
+
+// escapeCells escapes the text in the rows of a table, before their widths are measured.
+func escapeCells(rows [][]string) {
+	for _, row := range rows {
+		for i, cell := range row {
+			row[i] = printable.Line(cell)
+		}
+	}
 }
 
 // checkedPrinter returns the errors of writing the output, for printers that ignore them. Otherwise, a command would

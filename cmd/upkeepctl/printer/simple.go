@@ -13,8 +13,9 @@ import (
 
 // simplePrinter prints text for people. It is the default format.
 type simplePrinter struct {
-	out io.Writer
-	hex bool
+	out  io.Writer // escapes control characters
+	data io.Writer // for keys and values, which are printed byte for byte, as by etcdctl
+	hex  bool
 }
 
 func (p *simplePrinter) Print(response any) error {
@@ -39,7 +40,7 @@ func (p *simplePrinter) Print(response any) error {
 	case Answer:
 		fmt.Fprint(p.out, r.Text)
 	case Role:
-		writeRole(p.out, r)
+		p.role(r)
 	case RoleList:
 		fmt.Fprint(p.out, Lines(r.Response.Roles))
 	case LeaderMoved:
@@ -93,9 +94,9 @@ func (p *simplePrinter) pair(kv *mvccpb.KeyValue, valueOnly bool) {
 		key, value = hexBytes(kv.Key), hexBytes(kv.Value)
 	}
 	if !valueOnly {
-		fmt.Fprintln(p.out, key)
+		fmt.Fprintln(p.data, key)
 	}
-	fmt.Fprintln(p.out, value)
+	fmt.Fprintln(p.data, value)
 }
 
 func (p *simplePrinter) deleted(r *pb.DeleteRangeResponse) {
@@ -147,7 +148,7 @@ func (p *simplePrinter) leaseTTL(r LeaseTTL) {
 		for i, key := range lease.Keys {
 			keys[i] = string(key)
 		}
-		fmt.Fprintf(p.out, ", attached keys(%v)", keys)
+		fmt.Fprintf(p.data, ", attached keys(%v)", keys)
 	}
 	fmt.Fprintln(p.out)
 }

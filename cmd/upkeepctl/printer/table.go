@@ -68,6 +68,7 @@ func cellsOf(response any) (header string, rows [][]string) {
 			rows = append(rows, backupRow(m))
 		}
 	}
+	escapeCells(rows)
 	return header, rows
 }
 

@@ -60,6 +60,7 @@ var mayImport = map[string][]string{
 	"internal/helptext":          {},
 	"internal/hostnames":         {},
 	"internal/keyrange":          {},
+	"internal/printable":         {},
 	"internal/recording":         {"raftnode", "server/inspect"},
 	"internal/routine":           {}, // every part may import it
 	"internal/shape":             {},
@@ -88,7 +89,7 @@ var mayImport = map[string][]string{
 	"server/auth":                {"proto", "backend"},
 	"server/member":              {"proto", "backend", "raftnode/snapfile"},
 	"server/config":              {"internal/hostnames", "proto/schedulepb", "internal/helptext", "raftnode/identity", "server/internal/textfile", "server/tlsconfig", "server/maintenance/policy", "server/logtext"},
-	"server/logtext":             {},
+	"server/logtext":             {"internal/printable"},
 	"server/tlsconfig":           {},
 	"server/metrics":             {},
 	"server/maintenance":         {"proto", "backend/pace", "server/schedule"},
@@ -124,7 +125,7 @@ var mayImport = map[string][]string{
 	"server/maintainer":          {"proto", "backend", "mvcc", "quota", "raftnode", "server", "snapshot/backup"},
 	"server":                     {"proto", "backend", "mvcc", "quota", "raftnode", "snapshot", "server"},
 	"cmd/upkeep":                 {"proto", "cmd/internal", "internal/helptext", "backend/vfs", "server", "snapshot/backup/s3", "cmd/upkeep"},
-	"cmd/upkeepctl":              {"proto", "snapshot", "backend", "quota/limits", "raftnode", "server", "cmd/upkeep/child", "cmd/upkeepctl"},
+	"cmd/upkeepctl":              {"proto", "internal/printable", "snapshot", "backend", "quota/limits", "raftnode", "server", "cmd/upkeep/child", "cmd/upkeepctl"},
 	"packaging":                  {"cmd", "server"},
 	"tests":                      {""},
 }
