@@ -8,7 +8,6 @@
 package hostnames
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -138,30 +137,6 @@ func (c *Cache) look(host string) {
 	}
 	close(c.mu.running[host])
 	delete(c.mu.running, host)
-}
-
-// DialFunc connects to "host:port" or "unix:path".
-type DialFunc = func(ctx context.Context, address string) (net.Conn, error)
-
-// Dial calls dial with each IP address of a host, until one call succeeds. The calls share the time that ctx has left.
-func (c *Cache) Dial(ctx context.Context, address string, dial DialFunc) (net.Conn, error) {
-	host, port, isName := split(address)
-	if !isName {
-		return dial(ctx, address)
-	}
-	ips, first := c.Lookup(ctx, host)
-	for i, ip := range ips {
-		attempt, cancel := ctx, func() {}
-		if end, ok := ctx.Deadline(); ok {
-			attempt, cancel = context.WithTimeout(ctx, time.Until(end)/time.Duration(len(ips)-i))
-		}
-		conn, err := dial(attempt, net.JoinHostPort(ip.Unmap().String(), port))
-		if cancel(); err == nil {
-			return conn, nil
-		}
-		first = cmp.Or(first, err)
-	}
-	return nil, first
 }
 
 // split returns the parts of an address, and whether its host may need a name server.

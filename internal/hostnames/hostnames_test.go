@@ -2,9 +2,11 @@ package hostnames
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -53,9 +55,10 @@ func TestDial(t *testing.T) {
 			_, err := c.Dial(ctx, "m2:1", func(ctx context.Context, address string) (net.Conn, error) {
 				if address == silent+":1" {
 					<-ctx.Done()
+					return nil, ctx.Err()
 				}
 				reached = address
-				return nil, ctx.Err()
+				return &connection{}, nil
 			})
 			if cancel(); reached != step.want || (err == nil) != (step.want != "") {
 				t.Errorf("%s: reached %q with %v, want %q", step.name, reached, err, step.want)
@@ -63,6 +66,68 @@ func TestDial(t *testing.T) {
 			c.lookups.Wait()
 		}
 	})
+}
+
+// connection records whether it was closed.
+type connection struct {
+	net.Conn
+	isClosed bool
+}
+
+func (c *connection) Close() error {
+	c.isClosed = true
+	return nil
+}
+
+// The last digit of an address says how it behaves.
+func TestDialSeveralAddresses(t *testing.T) {
+	const accepts, drops, refuses, slow = '1', '2', '3', '4'
+	errRefused := errors.New("refused")
+	for _, test := range []struct {
+		name, addresses, want string
+		took                  time.Duration
+	}{
+		{"the first one answers", "2001:db8::1 192.0.2.1", "2001:db8::1", 0},
+		{"IPv6 is dropped", "2001:db8::2 2001:db8::12 2001:db8::22 192.0.2.1", "192.0.2.1", headStart},
+		{"IPv4 is dropped", "::ffff:192.0.2.2 192.0.2.12 2001:db8::1", "2001:db8::1", headStart},
+		{"a refusal costs no time", "2001:db8::3 192.0.2.3 192.0.2.1", "192.0.2.1", 0},
+		{"a slow one has all the time", "192.0.2.4 192.0.2.2 192.0.2.12", "192.0.2.4", time.Second},
+		{"two succeed", "192.0.2.4 192.0.2.1", "192.0.2.1", time.Second},
+		{"the member has stopped", "2001:db8::2 192.0.2.3", "", 2 * time.Second},
+	} {
+		virtual.Test(t, func(t *testing.T) {
+			c := NewCache(&nameServer{addresses: test.addresses})
+			defer c.Close()
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			var opened sync.Map
+			began := time.Now()
+			got, err := c.Dial(ctx, "m2:1", func(ctx context.Context, address string) (net.Conn, error) {
+				host, _, _ := split(address)
+				switch host[len(host)-1] {
+				case drops:
+					<-ctx.Done()
+					return nil, ctx.Err()
+				case refuses:
+					return nil, errRefused
+				case slow:
+					time.Sleep(time.Second)
+				case accepts:
+				}
+				conn := &connection{}
+				opened.Store(host, conn)
+				return conn, nil
+			})
+			if took := time.Since(began); took != test.took || (err == errRefused) != (test.want == "") {
+				t.Errorf("%s: the result is %v after %v", test.name, err, took)
+			}
+			for host, conn := range opened.Range {
+				if isWanted := host == test.want; (conn == got) != isWanted || conn.(*connection).isClosed == isWanted {
+					t.Errorf("%s: the connection to %s is %+v", test.name, host, conn)
+				}
+			}
+		})
+	}
 }
 
 func TestSameURLs(t *testing.T) {
