@@ -193,7 +193,9 @@ type JoiningAnswer struct {
 	// Whether an operator has removed the caller from the cluster, or a forced cluster has left it behind.
 	Left bool `protobuf:"varint,8,opt,name=left,proto3" json:"left,omitempty"`
 	// Whether the member list contains the caller as a member that has never started.
-	Awaited       bool `protobuf:"varint,9,opt,name=awaited,proto3" json:"awaited,omitempty"`
+	Awaited bool `protobuf:"varint,9,opt,name=awaited,proto3" json:"awaited,omitempty"`
+	// The IDs that the cluster has removed, for a caller that is a member of it. Upkeep 0.6.0 and earlier send none.
+	Removed       []uint64 `protobuf:"varint,10,rep,packed,name=removed,proto3" json:"removed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -291,6 +293,13 @@ func (x *JoiningAnswer) GetAwaited() bool {
 	return false
 }
 
+func (x *JoiningAnswer) GetRemoved() []uint64 {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
 // JoiningMachine is a machine without data, or a member of a cluster.
 type JoiningMachine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -325,7 +334,9 @@ type JoiningMachine struct {
 	// The ID of the member that was forced last, or 0.
 	Survivor uint64 `protobuf:"varint,18,opt,name=survivor,proto3" json:"survivor,omitempty"`
 	// The peer URLs of the members that were left behind. A copy at another address sends none.
-	Former        []string `protobuf:"bytes,19,rep,name=former,proto3" json:"former,omitempty"`
+	Former []string `protobuf:"bytes,19,rep,name=former,proto3" json:"former,omitempty"`
+	// For each of the ancestors, the ID of the member that was forced out of it. Upkeep 0.6.0 and earlier send none.
+	Survivors     map[uint64]uint64 `protobuf:"bytes,20,rep,name=survivors,proto3" json:"survivors,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -493,6 +504,13 @@ func (x *JoiningMachine) GetFormer() []string {
 	return nil
 }
 
+func (x *JoiningMachine) GetSurvivors() map[uint64]uint64 {
+	if x != nil {
+		return x.Survivors
+	}
+	return nil
+}
+
 type Founders struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Founders      []*JoiningMachine      `protobuf:"bytes,1,rep,name=founders,proto3" json:"founders,omitempty"`
@@ -552,7 +570,7 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\aconfirm\x18\x03 \x01(\v2\x17.upkeep.peerpb.FoundersR\aconfirm\x12\x14\n" +
 	"\x05admit\x18\x04 \x01(\bR\x05admit\x12\x16\n" +
 	"\x06verify\x18\x05 \x01(\bR\x06verify\x12\x1a\n" +
-	"\bexpected\x18\x06 \x01(\tR\bexpected\"\xc7\x02\n" +
+	"\bexpected\x18\x06 \x01(\tR\bexpected\"\xe1\x02\n" +
 	"\rJoiningAnswer\x121\n" +
 	"\x04from\x18\x01 \x01(\v2\x1d.upkeep.peerpb.JoiningMachineR\x04from\x12\x1b\n" +
 	"\tyour_host\x18\x02 \x01(\tR\byourHost\x121\n" +
@@ -562,7 +580,9 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\amembers\x18\x06 \x03(\v2\x1b.upkeep.etcdserverpb.MemberR\amembers\x12\x1b\n" +
 	"\twas_voter\x18\a \x01(\bR\bwasVoter\x12\x12\n" +
 	"\x04left\x18\b \x01(\bR\x04left\x12\x18\n" +
-	"\aawaited\x18\t \x01(\bR\aawaited\"\x86\x04\n" +
+	"\aawaited\x18\t \x01(\bR\aawaited\x12\x18\n" +
+	"\aremoved\x18\n" +
+	" \x03(\x04R\aremoved\"\x90\x05\n" +
 	"\x0eJoiningMachine\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x12\n" +
@@ -585,7 +605,11 @@ const file_proto_peerpb_joining_proto_rawDesc = "" +
 	"\tancestors\x18\x10 \x03(\x06R\tancestors\x12\x1a\n" +
 	"\brestored\x18\x11 \x01(\x03R\brestored\x12\x1a\n" +
 	"\bsurvivor\x18\x12 \x01(\x04R\bsurvivor\x12\x16\n" +
-	"\x06former\x18\x13 \x03(\tR\x06former\"E\n" +
+	"\x06former\x18\x13 \x03(\tR\x06former\x12J\n" +
+	"\tsurvivors\x18\x14 \x03(\v2,.upkeep.peerpb.JoiningMachine.SurvivorsEntryR\tsurvivors\x1a<\n" +
+	"\x0eSurvivorsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"E\n" +
 	"\bFounders\x129\n" +
 	"\bfounders\x18\x01 \x03(\v2\x1d.upkeep.peerpb.JoiningMachineR\bfounders2R\n" +
 	"\aJoining\x12G\n" +
@@ -603,29 +627,31 @@ func file_proto_peerpb_joining_proto_rawDescGZIP() []byte {
 	return file_proto_peerpb_joining_proto_rawDescData
 }
 
-var file_proto_peerpb_joining_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_proto_peerpb_joining_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_proto_peerpb_joining_proto_goTypes = []any{
 	(*JoiningMessage)(nil),      // 0: upkeep.peerpb.JoiningMessage
 	(*JoiningQuestion)(nil),     // 1: upkeep.peerpb.JoiningQuestion
 	(*JoiningAnswer)(nil),       // 2: upkeep.peerpb.JoiningAnswer
 	(*JoiningMachine)(nil),      // 3: upkeep.peerpb.JoiningMachine
 	(*Founders)(nil),            // 4: upkeep.peerpb.Founders
-	(*etcdserverpb.Member)(nil), // 5: upkeep.etcdserverpb.Member
+	nil,                         // 5: upkeep.peerpb.JoiningMachine.SurvivorsEntry
+	(*etcdserverpb.Member)(nil), // 6: upkeep.etcdserverpb.Member
 }
 var file_proto_peerpb_joining_proto_depIdxs = []int32{
 	3, // 0: upkeep.peerpb.JoiningQuestion.from:type_name -> upkeep.peerpb.JoiningMachine
 	4, // 1: upkeep.peerpb.JoiningQuestion.confirm:type_name -> upkeep.peerpb.Founders
 	3, // 2: upkeep.peerpb.JoiningAnswer.from:type_name -> upkeep.peerpb.JoiningMachine
 	4, // 3: upkeep.peerpb.JoiningAnswer.founded:type_name -> upkeep.peerpb.Founders
-	5, // 4: upkeep.peerpb.JoiningAnswer.members:type_name -> upkeep.etcdserverpb.Member
-	3, // 5: upkeep.peerpb.Founders.founders:type_name -> upkeep.peerpb.JoiningMachine
-	0, // 6: upkeep.peerpb.Joining.Ask:input_type -> upkeep.peerpb.JoiningMessage
-	0, // 7: upkeep.peerpb.Joining.Ask:output_type -> upkeep.peerpb.JoiningMessage
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	6, // 4: upkeep.peerpb.JoiningAnswer.members:type_name -> upkeep.etcdserverpb.Member
+	5, // 5: upkeep.peerpb.JoiningMachine.survivors:type_name -> upkeep.peerpb.JoiningMachine.SurvivorsEntry
+	3, // 6: upkeep.peerpb.Founders.founders:type_name -> upkeep.peerpb.JoiningMachine
+	0, // 7: upkeep.peerpb.Joining.Ask:input_type -> upkeep.peerpb.JoiningMessage
+	0, // 8: upkeep.peerpb.Joining.Ask:output_type -> upkeep.peerpb.JoiningMessage
+	8, // [8:9] is the sub-list for method output_type
+	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_proto_peerpb_joining_proto_init() }
@@ -639,7 +665,7 @@ func file_proto_peerpb_joining_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_peerpb_joining_proto_rawDesc), len(file_proto_peerpb_joining_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -128,13 +128,15 @@ func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Dura
 		Unheard:   !r.isListed() && waited < r.untilCalledFromAfar(),
 		HalfEmpty: c.isLost() && pending.isLost(),
 		Needed:    c.needsThis() && pending.needsThis(),
+		WasHeld:   len(r.record.Successors) > 0,
 	}
 	if pending.voters > c.voters { // the member will need the larger majority once it has applied its log
 		c = pending
 	}
 	f.Voters, f.Votes, f.Answering = c.voters, c.present > c.others, c.others
 	for _, a := range replies {
-		if joining.Succeeds(a.JoiningAnswer, r.clusterID, r.record.Lineage) {
+		survivor, _ := joining.SurvivorOf(a.From, r.record.Lineage)
+		if joining.Succeeds(a.JoiningAnswer, r.clusterID, r.record.Lineage) && !slices.Contains(r.removed, survivor) {
 			f.Successor = a.url
 		}
 		if !r.isFellow(a) || r.hasShortLog(a) {
@@ -189,9 +191,7 @@ func (r *resting) listedURLs() []string {
 
 // parting returns what a member that is forced must remember about its cluster.
 func (r *resting) parting(verdict lineage.Verdict, place lineage.Place, replies []reply) lineage.Parting {
-	p := r.record.Parting
-	p.Survivor = r.id
-	p.Ancestors = lineage.Remember(p.Ancestors, cmp.Or(r.record.Lineage, r.clusterID))
+	p := r.record.Leave(cmp.Or(r.record.Lineage, r.clusterID), r.id)
 	for _, m := range slices.Concat(r.members, r.pending) {
 		if m.ID != r.id {
 			p.Former, p.Home = lineage.Remember(p.Former, m.PeerURLs...), r.listedURLs()

@@ -39,6 +39,7 @@ type resting struct {
 	record   lineage.Record  // does not change once other machines can ask, because the answers read it
 	members  []member.Member // according to the data directory, as far as it can be read
 	pending  []member.Member // the same after all entries of the log, which may be committed without this member knowing it
+	removed  []uint64        // the IDs that the cluster has removed, according to the data directory
 	lostLog  bool            // this member can no longer vote
 	asker    joining.Asker
 	callers  callers
@@ -98,6 +99,7 @@ func (r *resting) recall() (err error) {
 		stored := member.New(0, 0)
 		if applied, term := file.Applied(); applied >= after && term != 0 && stored.Load(file.Scan) == nil {
 			known, after = newMembership(stored.Members()...), applied
+			r.removed = stored.Removed()
 		}
 		file.Close()
 	}
@@ -111,6 +113,7 @@ func (r *resting) recall() (err error) {
 		return known.cluster.Members()
 	}
 	r.members = follow(log.HardState.GetCommit())
+	r.removed = append(r.removed, known.cluster.Removed()...)
 	r.pending = follow(endOf(log).Index)
 	r.adoptPods()
 	return nil
@@ -162,7 +165,7 @@ func (r *resting) describe() *peerpb.JoiningMachine {
 	list, _ := r.Config.Machines() // none if the list cannot be read
 	return &peerpb.JoiningMachine{
 		Run: r.run, Name: r.Config.Name, ClusterId: r.clusterID, Lineage: r.record.Lineage, MemberId: r.id, List: list, Thorough: true,
-		Ancestors: r.record.Ancestors, Survivor: r.record.Survivor,
+		Ancestors: r.record.Ancestors, Survivors: r.record.Survivors, Survivor: r.record.Survivor,
 	}
 }
 

@@ -6,7 +6,7 @@
 //	refusal.go     they reject this member's streams, because it belongs to another cluster
 //	removal.go     a majority of them says that this member was removed
 //	lineage.go     they know which of several clusters with the same ID this one is
-//	successor.go   one of them was forced to continue alone, so this member must not take writes
+//	successor.go   one of them was forced to continue alone, so this member must not take writes (with advice.go)
 //	restored.go    they show to which restore of a snapshot this member belongs
 //	duplicate.go   another process answers at this member's addresses, so one of the two runs on a copy of the directory
 //

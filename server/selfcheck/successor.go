@@ -2,7 +2,6 @@ package selfcheck
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -22,27 +21,21 @@ import (
 //	a peer refuses the member's stream, because it has another lineage   the member is held at once, and asks around
 //	that peer is no successor, or a majority runs without this member    it is released
 //	it is a successor                                                    the member stores the successor's members
-//	all of these have stopped                                            it is released after successorPatience
-//	one of them answers again                                            it is held again
-//	an operator removes the forced member from this cluster              it forgets them
+//	the successor has stopped, or has no majority                        it is released after successorPatience
+//	the successor takes writes again                                     it is held again
+//	this cluster removes or replaces the forced member                   it forgets the successor
 //
 // Only a member that remembers a successor is held after it has served clients. So neither a forced member nor a copy
-// can stop a majority that has never waited for it.
+// can stop a majority that has never waited for it. advice.go tells the operator how to end a hold.
 
 const (
 	// attemptPatience is the time after its start for which a member waits to hear who has the addresses of its peers.
 	attemptPatience = time.Second
 	// surveyInterval is the pause between two rounds of questions.
 	surveyInterval = time.Second
-	// successorPatience is how long a successor must have been stopped. It may only be restarting, without its flag.
+	// successorPatience is how long a successor must have taken no writes. It may only be restarting, or electing.
 	successorPatience = 15 * time.Second
 )
-
-var errUnidentified = errors.New("this member takes no writes, because a cluster with the same ID runs at the " +
-	"address of a peer, and does not say whether it was forced. Stop it, or give it the same --join-token-file")
-
-var errRemembered = errors.New("this member takes no writes yet, because it has met a cluster that " +
-	"--force-new-cluster has made from this one. It continues if no member of that cluster answers")
 
 // hold says whether a member is held.
 type hold struct {
@@ -53,6 +46,7 @@ type hold struct {
 	mu         struct {
 		sync.Mutex
 		held, cleared bool  // at most one is set; cleared is final
+		surveyed      bool  // WatchStart has had its first answers
 		reason        error // nil until a survey has confirmed the suspicion
 	}
 }
@@ -61,7 +55,10 @@ type hold struct {
 func (c *Checker) SuspectSuccessor() {
 	c.hold.mu.Lock()
 	defer c.hold.mu.Unlock()
-	if c.Restarted && !c.hold.mu.cleared { // a running majority has added a new member, and may need its vote
+	// The surveys continue by themselves. If each call of a successor without a majority muted this member, it might
+	// never complete an election. But a member that was just restored must not elect too early.
+	isNews := !c.hold.mu.surveyed || c.isJustRestored()
+	if c.Restarted && !c.hold.mu.cleared && isNews { // a running majority has added a new member, and may need its vote
 		c.hold.mu.held = true
 		c.Transport.Mute(true)
 		routine.Signal(c.hold.suspected)
@@ -109,15 +106,10 @@ func (c *Checker) tryClear() bool {
 func (c *Checker) setHold(reason error) bool {
 	c.hold.mu.Lock()
 	defer c.hold.mu.Unlock()
-	switch before := c.hold.mu.reason; {
-	case c.hold.mu.cleared:
+	if c.hold.mu.cleared {
 		return false
-	case reason != nil && (before == nil || reason != before && (before == errUnidentified || before == errRemembered)):
-		c.Logger.Error("there are two clusters", zap.Error(reason))
-	case reason == nil && before != nil:
-		c.Logger.Warn("this member continues, because the forced cluster has stopped or its own one runs. To keep " +
-			"this side for good, remove the forced member with `upkeepctl member remove`")
 	}
+	c.hold.mu.surveyed = true
 	c.hold.mu.held, c.hold.mu.reason = reason != nil, reason
 	c.Transport.Mute(reason != nil)
 	routine.Signal(c.hold.released)
@@ -130,10 +122,7 @@ func (c *Checker) WatchStart(ctx context.Context, survey func(context.Context) j
 	if routine.Await(ctx, c.hold.suspected) != nil {
 		return
 	}
-	v := vigil{Checker: c, stored: c.Successors(), running: map[string]bool{}, choice: errRemembered}
-	if len(v.stored) > 0 {
-		v.lastSeen = time.Now() // after a power cut, the successor may only boot later
-	}
+	v := vigil{Checker: c, stored: c.Successors(), running: map[string]bool{}}
 	for !c.isCleared() || len(c.Successors()) > 0 {
 		outrun := c.outrun.Load()
 		s := survey(ctx)
@@ -146,12 +135,16 @@ func (c *Checker) WatchStart(ctx context.Context, survey func(context.Context) j
 		wasHeld := len(c.Successors()) > 0
 		if s.Runs && !wasHeld {
 			s.Successors = nil
+			s.Writer = ""
 		}
-		isStarting := c.setHold(v.reasonToHold(ctx, s))
-		if isStarting || wasHeld {
+		if !c.isCleared() || wasHeld {
 			v.remember(s)
 		}
-		if !isStarting && wasHeld && len(s.Successors) > 0 {
+		reason := v.reasonToHold(ctx, s)
+		switch isStarting := c.setHold(reason.err); {
+		case isStarting:
+			v.report(reason)
+		case wasHeld && s.Writer != "":
 			// A new start also ends the watches and the reads of its clients, and the writes of an only voter.
 			c.Transport.Mute(true)
 			c.Fail(startAgainError("the forced cluster has returned, and this member waits beside it"))
@@ -173,48 +166,55 @@ func (c *Checker) isCleared() bool {
 type vigil struct {
 	*Checker
 	stored lineage.Successors // the version on the disk
-	// running contains the URLs of successors that were found since the start, and are not known to have stopped. One
-	// that is only unreachable stays, because it may still take writes.
-	running  map[string]bool
-	lastSeen time.Time // the last time at which a successor may have been running
-	choice   error     // the last Survey.Choice
+	// running contains the URLs of successors that have taken writes since the start, and are not known to have stopped.
+	// One that is only unreachable stays, because it may still take writes.
+	running map[string]bool
+	// lastSeen is the last time at which a successor may have taken writes. It begins when this member first has one,
+	// because after a power cut, the successor may only boot later.
+	lastSeen time.Time
+	reported holdReason // the last one in the log
 }
 
-// reasonToHold returns nil if this member may take part in its cluster.
-func (v *vigil) reasonToHold(ctx context.Context, s joining.Survey) error {
-	if len(s.Successors) > 0 {
+// reasonToHold returns the zero value if this member may take part in its cluster.
+func (v *vigil) reasonToHold(ctx context.Context, s joining.Survey) holdReason {
+	remembered := v.Successors()
+	if s.Writer != "" {
 		for u := range s.Successors {
 			v.running[u] = true
 		}
-		v.lastSeen, v.choice = time.Now(), s.Choice
-		return v.choice
+		v.lastSeen = time.Now()
+		return v.besideWriter(s)
 	}
 	for _, u := range slices.Sorted(maps.Keys(v.running)) {
-		if slices.Contains(s.Answered, u) || v.Transport.IsClosed(ctx, u) {
+		if remembered[u] == 0 || slices.Contains(s.Answered, u) || v.Transport.IsClosed(ctx, u) {
 			delete(v.running, u)
-		} else {
-			v.lastSeen = time.Now()
 		}
+	}
+	if len(v.running) > 0 || len(remembered) > 0 && v.lastSeen.IsZero() {
+		v.lastSeen = time.Now()
 	}
 	switch {
 	case s.Runs:
-	case len(v.Successors()) > 0 && time.Since(v.lastSeen) <= successorPatience:
-		return v.choice
-	case slices.ContainsFunc(v.ofOtherLineage(), func(peer uint64) bool { return v.isSilent(s, peer) }):
-		return errUnidentified
+		return holdReason{}
+	case len(v.running) > 0:
+		return v.besideUnreachable(slices.Sorted(maps.Keys(v.running)))
+	case len(remembered) > 0 && time.Since(v.lastSeen) <= successorPatience:
+		return v.besideStopped()
 	}
-	return nil
+	for _, peer := range v.ofOtherLineage() {
+		if v.isSilent(s, peer) && !slices.Contains(s.Removed, peer) {
+			return besideUnidentified(v.peerURLsOf(peer))
+		}
+	}
+	return holdReason{}
 }
 
-// remember stores the successors in a survey. It forgets those against which the operator has decided, and the machines
-// that belong to this cluster again.
+// remember stores the successors in a survey, and forgets the obsolete ones.
 func (v *vigil) remember(s joining.Survey) {
 	next := lineage.Successors{}
 	maps.Copy(next, v.Successors())
+	maps.DeleteFunc(next, func(u string, _ uint64) bool { return slices.Contains(s.Obsolete, u) })
 	maps.Copy(next, s.Successors)
-	maps.DeleteFunc(next, func(u string, survivor uint64) bool {
-		return v.Cluster.HasLeft(survivor) || slices.Contains(s.Fellows, u)
-	})
 	v.hold.successors.Store(&next)
 	if maps.Equal(next, v.stored) {
 		return

@@ -10,9 +10,13 @@
  *   FORCING   A member is forced only if no majority answers, and with --force-new-cluster-on only if none is intact.
  *   RECOVERY  --force-new-cluster acts if no other machine answers, also at the operator's second attempt.
  *   SILENCE   A forgotten flag acts only if the other voters cannot be a majority, whichever machines are silent.
- *   SPLIT     Members that start beside their forced successor give the old cluster no majority.
+ *   SPLIT     Members that start beside a forced successor that has a majority give the old cluster none.
  *   MEMORY    A member that was held takes no writes while a member that its successor had at that time answers,
- *             unless its own side has removed the forced member.
+ *             unless the successor has no majority, or the old cluster no longer has the forced member.
+ *   LEFTOVER  A cluster without a majority holds nobody.
+ *   CHOICE    Once the old cluster no longer has the forced member, nobody who reaches an up-to-date member is held.
+ *   AGAIN     A member that was held is not forced by a flag that was already there.
+ *   EXIT      The step that a held member names leads back to writes.
  *   RUNNING   A forced copy at another address holds no member back.
  *   CONSENT   A machine becomes a member only of a cluster that it was told to join, and that admits machines.
  *
@@ -25,7 +29,8 @@
  *   - There is no clock. A machine that is off or cut off is silent. Any machines may be silent when a member is to be
  *     forced, or looks for its successor. In all other steps, all machines answer, because silence could only prevent
  *     the step. For the same reason, a member may believe the successors of its voters even while it reaches a majority.
- *     The time for which a flag waits for silent machines makes forcing rarer, and is left out.
+ *     The time for which a flag waits for silent machines makes forcing rarer, and is left out. So is the time for
+ *     which a member waits for a successor that may be starting.
  *   - A member that believes that an operator has removed it stops, and keeps its data. This is like a member that takes no more steps.
  *   - Copied disks that run elsewhere are like restored ones: they have the old IDs and another lineage. A different secret is like a
  *     different list. An old copy that runs in the place of its original is in lost_log.pml.
@@ -46,6 +51,7 @@
 #define has(set, n)    (((set) & bit(n)) != 0)
 #define size(set)      (((set) * 2113665 & 17895697) % 15) /* counts up to 7 bits; a sum of them would be slow to compile */
 #define most(set, all) (2 * size((set) & (all)) > size(all))
+#define mayFail        (faults < FAULTS)
 
 /* The clusters. Only STRANGE has a cluster ID of its own. Members cannot read these variables. */
 mtype = { ORIGINAL, FORCED, RESTORED, STRANGE };
@@ -67,6 +73,9 @@ bool admits;      /* the members were started with --join, or the policy wants a
 byte faults, changes, joined;
 byte remembered;  /* the machines of the successor, according to the disk of machine 2 */
 byte met;         /* the same in reality, as of the times at which machine 2 was held */
+byte survivor;    /* the member that was forced out of the original cluster */
+byte lastForced;  /* the member that was forced out of the successor, or 0 */
+bool byCluster;   /* the old cluster has replaced the forced member by itself */
 
 byte heard = 15;  /* the machines that answer in this step */
 byte answering;   /* the result of call */
@@ -160,9 +169,10 @@ inline setAside(m, o) {
 	assert(most(ids(holds, v), voters[v]) || !most(answering, voters[v])) /* WRITES */
 }
 
-/* force: m continues alone, with the data of machine 1. So any other machine forces a copy. There is only one forcing. */
+/* force: m continues alone, with the data of machine 1. So any other machine forces a copy. See also forceHeir. */
 #define mayForce(m) (voters[FORCED] == 0 && cluster[1] == ORIGINAL && runs(1) && has(known[1], id[1]) && (m == 1 || cluster[m] == 0))
 inline force(m, new) {
+	survivor = id[1];
 	leftBehind = others(1); voters[FORCED] = bit(id[1]); become(m, FORCED, new, id[1], bit(id[1]), removed[1] | leftBehind);
 	printf("%d continues alone, with the data of member %d\n", m, id[m])
 }
@@ -192,8 +202,9 @@ inline startWithFlag(m) {
 
 /* Rule 3: all members of the original cluster restart. One that finds a successor at the address of a voter is held.
  * Limit: the members must know the present voters, and a release with lineages must have forced. */
+#define holdsBack(o)   (healthy(FORCED) && !has(removed[o], survivor))
 #define succeeds(n, o) (expects(o, n) && cluster[n] == FORCED && runs(n))
-#define held(o)        (succeeds(1, o) || succeeds(2, o) || succeeds(3, o) || succeeds(4, o))
+#define held(o)        ((succeeds(1, o) || succeeds(2, o) || succeeds(3, o) || succeeds(4, o)) && holdsBack(o))
 #define atVoter(n)     (cluster[n] == FORCED && runs(n) && has(voters[ORIGINAL], id[n]) && at[id[n]] == n)
 inline restartAll() {
 	voters[FORCED] != 0 && !byEarlier ->
@@ -207,7 +218,7 @@ inline restartAll() {
 		fi
 	}
 	printf("the members of the original cluster have restarted\n");
-	assert(!atVoter(1) || !most(answering, voters[ORIGINAL])) /* SPLIT */
+	assert(!atVoter(1) || !healthy(FORCED) || !most(answering, voters[ORIGINAL])) /* SPLIT */
 }
 
 /* --force-new-cluster-on acts only if machines without data answer at the addresses of half of the voters.
@@ -241,15 +252,64 @@ inline loseLeader() { forgotten && !running -> printf("1 is cut off, and loses i
 #define isHeir(n)    (cluster[n] == FORCED && runs(n))
 #define heirs        (isHeir(1) * bit(1) | isHeir(3) * bit(3) | isHeir(4) * bit(4))
 #define peersOf2     (expects(2, 1) * bit(1) | expects(2, 3) * bit(3) | expects(2, 4) * bit(4))
-#define mayLook      (!EARLIER && voters[FORCED] != 0 && intact(2, ORIGINAL) && !has(removed[2], 1))
+#define mayLook      (!EARLIER && voters[FORCED] != 0 && intact(2, ORIGINAL) && has(voters[ORIGINAL], id[2]))
+#define isChosen     (!has(voters[ORIGINAL], survivor))
+#define isCurrent(o) (has(heard, o) && intact(o, ORIGINAL) && !outdated(o) && has(known[o] | removed[o], survivor))
+
+/* A side has been chosen if a member has applied the removal of the one that was forced out of this cluster. */
+#define tells(o)     (has(heard, o) && intact(o, ORIGINAL) && has(removed[o], survivor))
+#define knowsChoice  (tells(1) || tells(2) || tells(3) || tells(4))
+
+/* The advice: stop the successor, and remove the member that the status names. If the old cluster has no majority, stop
+ * its other members, too, and force this one with a new flag. The state stays, because CHOICE checks the rest. */
+#define named        survivor
+#define removalWorks (healthy(ORIGINAL) && (isChosen || has(voters[ORIGINAL], named)))
+#define forcingWorks (!healthy(ORIGINAL) && (size(known[2]) == 1 || !most(ids(present, 2), known[2])))
+inline followAdvice() {
+	heard = 15 & ~heirs;
+	if :: !healthy(ORIGINAL) -> heard = bit(2) :: else fi;
+	assert(removalWorks || forcingWorks) /* EXIT */
+}
+
 inline look(starts) {
 	if :: starts -> printf("2 starts after a power cut\n"); v = peersOf2 | remembered :: else -> v = remembered fi;
 	if
-	:: (v & heard & heirs) != 0 -> remembered = remembered | heirs; met = met | heirs; printf("2 is held\n")
+	:: knowsChoice -> remembered = 0; met = 0; v = 0
+	:: !knowsChoice && (v & heard & heirs) != 0 -> remembered = remembered | heirs; met = met | heirs
+	:: else
+	fi;
+	if
+	:: (v & heard & heirs) != 0 && healthy(FORCED) ->
+		printf("2 is held\n");
+		assert(healthy(FORCED)); /* LEFTOVER */
+		assert(!isChosen || !(isCurrent(1) || isCurrent(2) || isCurrent(3) || isCurrent(4))); /* CHOICE */
+		followAdvice()
 	:: else ->
 		printf("2 takes writes\n");
-		assert((met & heard & heirs) == 0) /* MEMORY */
+		assert((met & heard & heirs) == 0 || !healthy(FORCED)) /* MEMORY */
 	fi
+}
+
+/* Machine 2 has a forgotten flag, too. It is one of two voters, and no successor answers. */
+inline startWithOldFlag() {
+	remembered == 0 && size(known[2]) <= 2 && (heard & heirs) == 0 ->
+	printf("the forgotten flag of 2 acts\n");
+	assert(met == 0) /* AGAIN */
+}
+
+/* The old cluster replaces the forced member, because its machine has lost the data, or a standby takes its place. */
+inline replaceForced(m) {
+	mayLook && admits && cluster[m] == ORIGINAL && id[m] != survivor && !isChosen && mayChange(m) ->
+	change(m, known[m] & ~bit(survivor)); byCluster = true; printf("%d leads, and replaces the forced member\n", m)
+}
+
+/* A member that has joined the successor is forced. The operator moves the data of the other ones away. */
+inline forceHeir(m) {
+	mayFail && mayLook && isHeir(m) && has(known[m], id[m]) && id[m] != survivor ->
+	faults++; lastForced = id[m]; voters[FORCED] = bit(id[m]);
+	removed[m] = removed[m] | others(m); known[m] = bit(id[m]);
+	for (v : 1 .. 4) { if :: v != m && cluster[v] == FORCED -> wipe(v) :: else fi }
+	printf("%d is forced out of the successor\n", m)
 }
 
 /* An earlier release forces at every start with the flag, and makes no lineage. Afterwards, it may be upgraded. */
@@ -258,7 +318,6 @@ inline startEarlier(m) {
 }
 
 /* The faults. Limit: without lineages, members cannot recognize a restored cluster, and one with a lost log cannot recognize a forced one. */
-#define mayFail (faults < FAULTS)
 inline setFlag()   { mayFail && !flag -> faults++; flag = true; asked = true }
 inline loseDisk(m) { mayFail && cluster[m] != 0 -> faults++; wipe(m); printf("%d loses its disk\n", m) }
 inline loseLog(m)  { mayFail && !EARLIER && runs(m) -> faults++; damaged[m] = true; printf("%d loses log entries\n", m) }
@@ -291,8 +350,9 @@ init {
 		if
 		:: d_step { loseDisk(x) } :: d_step { loseLog(x) } :: d_step { restore(x) } :: d_step { giveAway(x) } :: d_step { found(x) }
 		:: d_step { setFlag() } :: d_step { startEarlier(x) } :: d_step { restartAll() } :: d_step { forgetFlag() }
+		:: d_step { forceHeir(x) } :: d_step { replaceForced(x) }
 		:: x == 2 && mayLook -> silent(1); silent(3); silent(4);
-			if :: d_step { look(true) } :: d_step { look(false) } fi
+			if :: d_step { look(true) } :: d_step { look(false) } :: d_step { startWithOldFlag() } :: skip fi
 		:: mayForce(x) -> silent(2); silent(3); silent(4);
 			if
 			:: d_step { startWithFlag(x) } :: d_step { startWithFlagOn(x) } :: d_step { startWithForgottenFlag(x) }
@@ -306,7 +366,7 @@ init {
 		fi;
 		d_step {
 			x = 0; y = 0; v = 0; heard = 15; answering = 0;
-			if :: !mayLook -> remembered = 0; met = 0 :: else fi
+			if :: !mayLook -> remembered = 0; met = 0; lastForced = 0; byCluster = false :: else fi
 		}
 	}
 	od

@@ -162,6 +162,47 @@ func knownMembers() model {
 			old:       `v = peersOf2 | remembered`,
 			mutated:   `v = peersOf2; remembered = 0`,
 		}, {
+			what:      "rule 3: a successor without a majority holds members",
+			invariant: "LEFTOVER",
+			old:       `!= 0 && healthy(FORCED) ->`,
+			mutated:   `!= 0 ->`,
+		}, {
+			what:      "rule 3: only a removal by an operator chooses a side",
+			invariant: "CHOICE",
+			old:       `ORIGINAL) && has(removed[o], survivor)`,
+			mutated:   `ORIGINAL) && has(removed[o], survivor) && !byCluster`,
+		}, {
+			what:      "rule 3: a choice does not count for a cluster that was forced out of the successor",
+			invariant: "CHOICE",
+			old:       `ORIGINAL) && has(removed[o], survivor)`,
+			mutated:   `ORIGINAL) && has(removed[o], survivor) && lastForced == 0`,
+		}, {
+			what:      "rule 3: a held member learns of a choice only from a majority that runs without it",
+			invariant: "CHOICE",
+			old:       `(tells(1) || tells(2) || tells(3) || tells(4))`,
+			mutated:   `(tells(2) || isChosen && most(ids(awake, ORIGINAL) & ~bit(id[2]), voters[ORIGINAL]))`,
+		}, {
+			what:      "rule 3: an old flag acts on a member that was held",
+			invariant: "AGAIN",
+			old:       `remembered == 0 && `,
+			mutated:   ``,
+		}, {
+			what:      "rule 3: the advice names the member that was forced last",
+			invariant: "EXIT",
+			old:       `#define named        survivor`,
+			mutated:   `#define named (lastForced != 0 -> lastForced : survivor)`,
+		}, {
+			what:      "rule 3: the advice is always to remove the forced member",
+			invariant: "EXIT",
+			old:       ` || forcingWorks`,
+			mutated:   ``,
+		}, {
+			what:      "rule 3: the advice is to force a member while the other old ones run",
+			invariant: "EXIT",
+			old:       `-> heard = bit(2)`,
+			mutated:   `-> skip`,
+			constants: []string{"FAULTS=3"},
+		}, {
 			what:      "rule 3: a forced copy counts as a successor",
 			invariant: "RUNNING",
 			old:       "(expects(o, n) && cluster[n]",

@@ -127,9 +127,45 @@ func lineageMutations() []mutation {
 	}, {
 		what:    "members: a member continues when its successor returns",
 		file:    "server/selfcheck/successor.go",
-		old:     `if !isStarting && wasHeld &&`,
-		mutated: `if false &&`,
+		old:     `case wasHeld &&`,
+		mutated: `case false &&`,
 		tests:   identity("TestSuccessorIsRememberedUntilOperatorChooses"),
+	}, {
+		what:    "members: a successor without a majority holds members",
+		file:    "server/internal/joining/survey.go",
+		old:     `if takesWrites(a.From) {`,
+		mutated: `if true {`,
+		tests:   identity("TestSuccessorWithoutMajorityHoldsNobody"),
+	}, {
+		what:    "members: a held member does not learn that its side was chosen",
+		file:    "server/internal/joining/member.go",
+		old:     `a.Removed = m.Cluster.Removed()`,
+		mutated: ``,
+		tests:   identity("TestHeldMemberLearnsOfChoice"),
+	}, {
+		what:    "members: a successor knows only the member that was forced last",
+		file:    "server/internal/joining/member.go",
+		old:     `Survivors: parting.Survivors, `,
+		mutated: ``,
+		tests:   identity("TestSuccessorOfSuccessor"),
+	}, {
+		what:    "members: an old flag acts on a member that was held",
+		file:    "server/boot/lost_majority.go",
+		old:     `len(r.record.Successors) > 0`,
+		mutated: `false`,
+		tests:   identity("TestHeldMemberIgnoresOldFlag"),
+	}, {
+		what:    "members: a forced member that was removed keeps its old cluster from being forced",
+		file:    "server/boot/lost_majority.go",
+		old:     ` && !slices.Contains(r.removed, survivor)`,
+		mutated: ` && survivor != 0`,
+		tests:   identity("TestChosenSideCanBeForced"),
+	}, {
+		what:    "members: a silent address of a member delays its other ones",
+		file:    "internal/hostnames/dial.go",
+		old:     `time.After(headStart)`,
+		mutated: `nil`,
+		tests:   []suite{{"internal/hostnames", "TestDialSeveralAddresses"}},
 	}, {
 		what:    "members: a successor does not name its members",
 		file:    "server/internal/joining/member.go",

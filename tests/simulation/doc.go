@@ -11,7 +11,8 @@
 //
 // # An operator in a panic
 //
-// One seed in 20 forces, restores, copies and adds members in any order (panic_test.go).
+// One seed in 20 forces, restores, copies and adds members in any order (panic_test.go). If a member is held, the step
+// that its status names must lead back to writes (holds_test.go).
 //
 // # Uneven data on slow disks
 //

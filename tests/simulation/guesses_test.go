@@ -16,14 +16,16 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
-// guesses is what an operator in a panic has seen of the members. It serves two checks:
+// guesses is what an operator in a panic has seen of the members. It serves three checks:
 //
 //   - a flag that has acted does not take its member out of a cluster whose other voters may be a majority;
+//   - a flag that was already there does not act on a member that remembers a successor;
 //   - a member that was held takes no writes beside the members of its successor.
 type guesses struct {
 	hasFlag map[*cluster.Member]bool
 	spent   map[*cluster.Member]spentFlag
-	held    map[[2]incarnation]bool // a member that was held, and a member of its successor
+	bound   map[*cluster.Member]uint64 // the lineage of a member that has started with such a flag and such a memory
+	held    map[[2]incarnation]bool    // a member that was held, and a member of its successor
 }
 
 // spentFlag describes the cluster that a flag has made.
@@ -39,17 +41,36 @@ type incarnation struct {
 }
 
 func newGuesses() guesses {
-	return guesses{map[*cluster.Member]bool{}, map[*cluster.Member]spentFlag{}, map[[2]incarnation]bool{}}
+	return guesses{
+		hasFlag: map[*cluster.Member]bool{}, spent: map[*cluster.Member]spentFlag{},
+		bound: map[*cluster.Member]uint64{}, held: map[[2]incarnation]bool{},
+	}
 }
 
-// lineageOf returns 0 for a machine without data.
-func lineageOf(m *cluster.Member) uint64 {
-	var record struct{ Lineage uint64 }
+// lineageFile is a part of lineage.json.
+type lineageFile struct {
+	Lineage    uint64
+	Forced     bool
+	Successors map[string]uint64
+}
+
+// readLineageFile returns the zero value for a machine without data.
+func readLineageFile(m *cluster.Member) (r lineageFile) {
 	content, err := os.ReadFile(filepath.Join(m.DataDir(), "member", "snap", "lineage.json"))
-	if err != nil || json.Unmarshal(content, &record) != nil {
-		return 0
+	if err != nil || json.Unmarshal(content, &r) != nil {
+		return lineageFile{}
 	}
-	return record.Lineage
+	return r
+}
+
+func lineageOf(m *cluster.Member) uint64 { return readLineageFile(m).Lineage }
+
+// noteStart is called before a machine starts.
+func (g guesses) noteStart(m *cluster.Member) {
+	delete(g.bound, m)
+	if r := readLineageFile(m); r.Forced && len(r.Successors) > 0 {
+		g.bound[m] = r.Lineage
+	}
 }
 
 func current(m *cluster.Member) incarnation { return incarnation{m, lineageOf(m)} }
@@ -79,10 +100,16 @@ func (o *operator) observe() {
 	}
 }
 
+func votersOf(m *cluster.Member) []member.Member {
+	return slices.DeleteFunc(m.Server().Members(), func(one member.Member) bool { return one.IsLearner })
+}
+
 func (o *operator) observeFlag(m *cluster.Member) {
-	voters := slices.DeleteFunc(m.Server().Members(), func(one member.Member) bool { return one.IsLearner })
+	voters := votersOf(m)
 	flag, lineage := o.spent[m], lineageOf(m)
 	switch {
+	case len(voters) == 1 && o.bound[m] != 0 && o.bound[m] != lineage:
+		o.t.Fatalf("the old flag of %s has acted, although the member remembered a successor", m.Name)
 	case len(voters) == 1 && flag.hasGrown && flag.lineage != lineage:
 		o.t.Fatalf("the forgotten flag of %s has acted again, although the other voters have their data", m.Name)
 	case len(voters) == 1 || flag.lineage == lineage:

@@ -25,6 +25,7 @@ import (
 //
 //   - if several clusters acknowledge writes on these machines, each of them says so;
 //   - members do not guess; see guesses_test.go;
+//   - the step that a held member names leads back to writes; see holds_test.go;
 //   - the steps in docs/members.md then lead to one cluster with all the data of the member that the operator chooses;
 //   - every other acknowledged write can be read from a directory that was moved away.
 func (r *run) panic(plan replay.Plan) {
@@ -39,6 +40,7 @@ func (r *run) panic(plan replay.Plan) {
 	}
 	r.journal.endSteps()
 	o.expectNoSecret()
+	o.keepOldSide()
 	o.expectWrites(o.followManual())
 }
 
@@ -86,7 +88,7 @@ func newOperator(r *run, seed uint64) *operator {
 func (o *operator) note(m *cluster.Member, what string) { o.run.note("%s %s", m.Name, what) }
 
 func (o *operator) act() {
-	switch m := o.machines[o.rng.IntN(len(o.machines))]; o.rng.IntN(16) {
+	switch m := o.machines[o.rng.IntN(len(o.machines))]; o.rng.IntN(20) {
 	case 0:
 		o.stop(m)
 	case 1:
@@ -125,6 +127,17 @@ func (o *operator) act() {
 	case 15:
 		o.stop(cmp.Or(o.survivor, m))
 		time.Sleep(20 * time.Second)
+	case 16:
+		o.keepOldSide()
+	case 17, 18:
+		if o.recoverWith(m); o.rng.IntN(2) == 0 {
+			o.forceHeir()
+		}
+		o.keepOldSide()
+	case 19:
+		if sides := o.sides(); len(sides) > 0 && len(o.machines) < mostMachines {
+			o.add(o.buy(), sides[0][0])
+		}
 	}
 	time.Sleep([]time.Duration{0, time.Second, 5 * time.Second, 20 * time.Second}[o.rng.IntN(4)])
 	o.observe()
@@ -146,8 +159,7 @@ func (o *operator) recoverWith(m *cluster.Member) {
 			break
 		}
 		if buys && len(o.machines) < mostMachines {
-			added = o.c.PrepareJoined()
-			o.machines = append(o.machines, added)
+			added = o.buy()
 		}
 		o.moveAway(added)
 		o.add(added, m)
@@ -155,6 +167,13 @@ func (o *operator) recoverWith(m *cluster.Member) {
 	time.Sleep(oneOf(o.rng, 10*time.Second, 70*time.Second))
 	o.startRest()
 	time.Sleep(5 * time.Second)
+}
+
+// buy returns one more machine, without data.
+func (o *operator) buy() *cluster.Member {
+	m := o.c.PrepareJoined()
+	o.machines = append(o.machines, m)
+	return m
 }
 
 func (o *operator) except(m *cluster.Member) []*cluster.Member {
@@ -216,6 +235,7 @@ func (o *operator) stop(machines ...*cluster.Member) {
 func (o *operator) restart(m *cluster.Member) {
 	o.stop(m)
 	o.note(m, "starts")
+	o.noteStart(m)
 	m.Run()
 	o.on[m] = true
 }

@@ -110,7 +110,8 @@ func (m *Member) describe() *peerpb.JoiningMachine {
 		Run: m.run, Name: m.Settings.Name, PeerUrls: m.mu.peerURLs, ClusterId: m.ClusterID, Lineage: m.Lineage(), MemberId: m.ID,
 		HasLeader: m.HasLeader(), List: list, Thorough: true, Starting: !m.IsReady(),
 		Revision: revision, LogTerm: reaches.Term, LogIndex: reaches.Index,
-		Ancestors: parting.Ancestors, Survivor: parting.Survivor, Former: m.former(), Restored: m.Record.Restored,
+		Ancestors: parting.Ancestors, Survivors: parting.Survivors, Survivor: parting.Survivor,
+		Former: m.former(), Restored: m.Record.Restored,
 	}
 }
 
@@ -150,6 +151,7 @@ func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuest
 	case from.ClusterId == m.ClusterID && from.MemberId != m.ID:
 		m.Transport.Hint(from.MemberId, from.PeerUrls)
 		a.Members = m.introduce(from)
+		a.Removed = m.Cluster.Removed()
 	case from.ClusterId == 0 && m.awaits(from.Disk):
 		a.Founded = FromSet(m.Founding.Set)
 	}

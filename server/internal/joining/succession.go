@@ -20,20 +20,39 @@ func Succeeds(a *peerpb.JoiningAnswer, cluster, of uint64) bool {
 		(leftBehind || slices.Contains(a.From.Ancestors, of))
 }
 
-// isSucceededBy is Succeeds for this member. If two members were forced, neither succeeds the other. An
-// operator who removes the forced member from this cluster has chosen this side.
+// isSucceededBy is Succeeds for this member. It is false once this side has been chosen, and if two members were
+// forced, because each has removed the other.
 func (m *Member) isSucceededBy(a *peerpb.JoiningAnswer) bool {
 	list, _ := m.Settings.Machines() // none if the list cannot be read
 	isElsewhere := len(list) > 0 && len(a.From.List) > 0 && !overlap(list, a.From.List)
 	if isElsewhere && !slices.Contains(a.From.Ancestors, m.Lineage()) {
 		return false // this member is a copy, and only its original was left behind
 	}
-	id := survivorOf(a.From)
-	return Succeeds(a, m.ClusterID, m.Lineage()) && !m.Cluster.HasLeft(id) && !slices.Contains(m.Gone, id)
+	id, isCertain := SurvivorOf(a.From, m.Lineage())
+	if _, isListed := m.Cluster.Member(id); !isCertain && !isListed {
+		return false // an operator would have no member to remove
+	}
+	return Succeeds(a, m.ClusterID, m.Lineage()) && !m.isRidOf(id)
 }
 
-// survivorOf returns the ID of the member that was forced. Upkeep 0.5.0 does not send it.
-func survivorOf(m *peerpb.JoiningMachine) uint64 { return cmp.Or(m.Survivor, m.MemberId) }
+// isRidOf reports whether this cluster no longer has a member, whether it was removed or replaced. Until this member is
+// ready, its list may also lack members whose addition it has not applied yet.
+func (m *Member) isRidOf(id uint64) bool {
+	isReady := m.IsReady()
+	_, isListed := m.Cluster.Member(id)
+	return m.Cluster.IsRemoved(id) || slices.Contains(m.Gone, id) || isReady && !isListed
+}
+
+// SurvivorOf returns the ID of the member that was forced out of a lineage, according to a member of a successor. If an
+// earlier release has not recorded this ID, the result is a guess.
+func SurvivorOf(heir *peerpb.JoiningMachine, of uint64) (id uint64, isCertain bool) {
+	id = partingOf(heir).SurvivorOf(cmp.Or(of, heir.ClusterId))
+	return cmp.Or(id, heir.Survivor, heir.MemberId), id != 0
+}
+
+func partingOf(m *peerpb.JoiningMachine) lineage.Parting {
+	return lineage.Parting{Ancestors: m.Ancestors, Survivors: m.Survivors, Survivor: m.Survivor, Former: m.Former}
+}
 
 // noteSuccessor is called with a caller of another lineage. This member may know no address of its successor.
 func (m *Member) noteSuccessor(from *peerpb.JoiningMachine) {
@@ -87,9 +106,9 @@ func (m *Member) tryInherit(ctx context.Context) bool {
 			continue
 		}
 		if answered[from.MemberId] = true; len(from.Ancestors) > 0 {
-			p := lineage.Parting{
-				Ancestors: from.Ancestors, Survivor: survivorOf(from), Former: from.Former, Home: m.Settings.PeerURLs(),
-			}
+			p := partingOf(from)
+			p.Survivor = cmp.Or(p.Survivor, from.MemberId) // under Upkeep 0.5.0, only the forced member has ancestors
+			p.Home = m.Settings.PeerURLs()
 			m.parting.Store(&p)
 			return m.ChangeRecord(func(r *lineage.Record) { r.Parting = p }) == nil
 		}

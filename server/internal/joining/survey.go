@@ -15,10 +15,16 @@ import (
 type Survey struct {
 	Answered []string // the URLs at which a machine has answered
 	Silent   []string // the other URLs; with --join, only those in the list, because a copy still knows its original
-	Fellows  []string // the URLs at which a member of this cluster has answered
-	// Successors are all members of the forced successors of which one answers. Choice explains how to keep either side.
+	// Removed contains the IDs that the cluster has removed, according to its other members. A member that is held
+	// receives no entries, and cannot learn this from its log.
+	Removed []uint64
+	// Successors are all members of the forced successors of which one answers.
 	Successors lineage.Successors
-	Choice     error
+	// Writer is a URL at which a successor takes writes, or "". Revisions is a sentence that compares it to this member.
+	Writer, Revisions string
+	// Obsolete contains the URLs of the successors that no longer count, because this side has been chosen, or because
+	// the machine belongs to this cluster again.
+	Obsolete []string
 	// Runs means that a member of this cluster serves clients, and has just been answered by a majority.
 	Runs bool
 
@@ -35,6 +41,16 @@ func (m *Member) Survey(ctx context.Context) (s Survey) {
 	if caller := m.successor.Swap(nil); caller != nil && answers[caller.PeerUrls[0]] == nil {
 		answers[caller.PeerUrls[0]] = &peerpb.JoiningAnswer{From: caller}
 	}
+	for _, a := range answers {
+		if a != nil && m.isFellow(a) {
+			s.Removed = append(s.Removed, a.Removed...)
+		}
+	}
+	for u, survivor := range m.Successors() {
+		if m.isRidOf(survivor) || slices.Contains(s.Removed, survivor) {
+			s.Obsolete = append(s.Obsolete, u)
+		}
+	}
 	s.Successors = lineage.Successors{}
 	for _, u := range slices.Sorted(maps.Keys(answers)) {
 		a := answers[u]
@@ -46,24 +62,14 @@ func (m *Member) Survey(ctx context.Context) (s Survey) {
 		}
 		s.Answered = append(s.Answered, u)
 		if m.isFellow(a) {
-			s.Fellows = append(s.Fellows, u)
+			s.Obsolete = append(s.Obsolete, u)
 		}
 		switch from := a.From; {
 		case from.ClusterId != m.ClusterID || from.Run == m.run:
 		case m.isSucceededBy(a):
-			s.Successors[u] = survivorOf(from)
-			for _, one := range a.Members {
-				for _, at := range one.PeerURLs {
-					s.Successors[at] = survivorOf(from)
-				}
-			}
-			s.Choice = fmt.Errorf("this member takes no writes, because %s runs in a cluster that --force-new-cluster "+
-				"has made from this one. The forced cluster %s, and this member %s. To keep the forced cluster, stop "+
-				"this member, move --data-dir %q away, and add it there. To keep the old cluster, stop the members of "+
-				"the forced one, restart this member if it does not continue by itself, and remove the forced member",
-				u, revisionOf(from), revisionOf(m.describe()), m.Settings.DataDir)
+			m.addSuccessor(&s, u, a)
 		case m.isFellow(a):
-			s.Runs = s.Runs || from.HasLeader && from.Thorough && !from.Starting
+			s.Runs = s.Runs || from.Thorough && takesWrites(from)
 			s.HasRun = s.HasRun || from.Lineage != 0 && from.LogTerm != 1
 		case from.Lineage == m.ClusterID:
 			s.Awaited = s.Awaited || a.Awaited && from.HasLeader
@@ -71,5 +77,28 @@ func (m *Member) Survey(ctx context.Context) (s Survey) {
 			s.Later = from.Lineage
 		}
 	}
+	maps.DeleteFunc(s.Successors, func(u string, _ uint64) bool { return answers[u] != nil && m.isFellow(answers[u]) })
 	return s
 }
+
+// addSuccessor adds the answer of a successor to a survey, unless the other members have removed the forced one.
+func (m *Member) addSuccessor(s *Survey, url string, a *peerpb.JoiningAnswer) {
+	survivor, _ := SurvivorOf(a.From, m.Lineage())
+	if slices.Contains(s.Removed, survivor) {
+		return
+	}
+	s.Successors[url] = survivor
+	for _, one := range a.Members {
+		for _, at := range one.PeerURLs {
+			s.Successors[at] = survivor
+		}
+	}
+	if takesWrites(a.From) {
+		s.Writer = url
+		s.Revisions = fmt.Sprintf("The forced cluster %s, and this member %s",
+			revisionOf(a.From), revisionOf(m.describe()))
+	}
+}
+
+// takesWrites reports whether a member serves clients, and has a majority.
+func takesWrites(m *peerpb.JoiningMachine) bool { return m.HasLeader && !m.Starting }

@@ -62,6 +62,8 @@ type Facts struct {
 	Runs string
 	// Successor is the address of a member that was forced before, and has left this one behind, or "".
 	Successor string
+	// WasHeld means that it remembers a successor, which may be silent only because it boots later.
+	WasHeld bool
 }
 
 // Verdict is the effect of a flag for forcing.
@@ -90,6 +92,8 @@ func (f Facts) Decide() (verdict Verdict, reason string) {
 		return ForceCopy, "this data directory runs at another address than its member, and " + obstacle
 	case obstacle != "":
 		return Ignore, obstacle
+	case f.WasHeld && f.Flag != NewFlag:
+		return Ignore, "this member has met a cluster that was forced out of its own, and the flag is not new"
 	case f.Voters == 1 && f.Votes && f.Flag == NewFlag: // only learners are left behind
 		return Force, "this member is the only voter"
 	case f.Voters == 1 && f.Votes && !f.LostLog:

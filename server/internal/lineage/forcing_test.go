@@ -38,6 +38,12 @@ func TestDecide(t *testing.T) {
 		{"preset on both of two", Facts{Flag: PresetFlag, Voters: 2, Needed: true, Waited: long}, false, Ignore},
 		{"forgotten, and it has moved", Facts{Flag: ForgottenFlag, Place: Away, Runs: runs}, false, Ignore},
 
+		{"held, with a new flag", Facts{WasHeld: true, Waited: short}, false, Force},
+		{"held, a second attempt", Facts{WasHeld: true, Flag: KeptFlag, Waited: long}, false, Ignore},
+		{"held, one of two", Facts{WasHeld: true, Flag: ForgottenFlag, Needed: true, Waited: long}, false, Ignore},
+		{"held, the others are empty", Facts{WasHeld: true, Flag: SharedFlag, HalfEmpty: true}, false, Ignore},
+		{"a copy of a held member", Facts{WasHeld: true, Flag: ForgottenFlag, Place: Copy}, false, ForceCopy},
+
 		{"a copy", Facts{Place: Away, Runs: runs}, false, ForceCopy},
 		{"a copy of a member with the flag", Facts{Flag: KeptFlag, Place: Copy, Runs: runs}, false, ForceCopy},
 		{"its name does not resolve yet", Facts{Place: Nearby, Runs: runs}, false, Wait},

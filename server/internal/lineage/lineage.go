@@ -78,7 +78,8 @@ func (r Record) Flag() Flag {
 	return ForgottenFlag
 }
 
-// Successors maps the peer URLs of the members of forced clusters to the Parting.Survivor of each cluster.
+// Successors maps the peer URLs of the members of forced clusters to the ID of the member that was forced out of
+// this cluster.
 type Successors map[string]uint64
 
 // URLs returns the sorted peer URLs.
@@ -88,8 +89,10 @@ func (s Successors) URLs() []string { return slices.Sorted(maps.Keys(s)) }
 type Parting struct {
 	// Ancestors are their lineages.
 	Ancestors []uint64 `json:"ancestors,omitempty"`
-	// Survivor is the ID of the member that was forced last. 0 means unknown.
-	Survivor uint64 `json:"survivor,omitempty"`
+	// Survivors contains, for each of them, the ID of the member that was forced out of it. Upkeep 0.6.0 knows only the
+	// last of these IDs, Survivor. 0 means unknown.
+	Survivors map[uint64]uint64 `json:"survivors,omitempty"`
+	Survivor  uint64            `json:"survivor,omitempty"`
 	// Home contains the peer URLs that this member had in them, and Former those of their other members. While the
 	// member runs at Home, it looks for a second cluster at Former.
 	Home   []string `json:"home,omitempty"`
@@ -98,6 +101,27 @@ type Parting struct {
 	Shunned []string `json:"shunned,omitempty"`
 	// Host is the address of this machine as the original saw it when the copy was forced. "" means unknown.
 	Host string `json:"host,omitempty"`
+}
+
+// SurvivorOf returns the ID of the member that was forced out of an ancestor, or 0 if it is unknown.
+func (p Parting) SurvivorOf(ancestor uint64) uint64 {
+	if len(p.Ancestors) > 0 && p.Ancestors[len(p.Ancestors)-1] == ancestor {
+		return p.Survivor
+	}
+	return p.Survivors[ancestor]
+}
+
+// Leave returns the Parting after one more member was forced out of a lineage.
+func (p Parting) Leave(lineage, survivor uint64) Parting {
+	next := p
+	next.Ancestors = Remember(p.Ancestors, lineage)
+	next.Survivor = survivor
+	next.Survivors = map[uint64]uint64{}
+	for _, ancestor := range next.Ancestors {
+		next.Survivors[ancestor] = p.SurvivorOf(ancestor)
+	}
+	next.Survivors[lineage] = survivor
+	return next
 }
 
 // mostRemembered limits the lists in a Parting.
