@@ -98,7 +98,7 @@ func (c *Checker) Recognize(known raftnode.Position) error {
 	// A restore gives up that log on purpose, unless the operator has also asked for a rebuild; see restored.go.
 	if c.isJustRestored() && (c.Joins || !c.RebuildFromPeers) {
 		c.outrun.Store(true)
-		c.SuspectSuccessor()
+		c.holdUntilSurvey()
 		return errOutrun
 	}
 	return c.LoseLog(fmt.Sprintf("member %s has lost log entries that it had acknowledged: its log %s ends at index %d of term %d, but "+

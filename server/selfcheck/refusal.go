@@ -79,7 +79,7 @@ func (c *Checker) Refused(peer uint64, err error) {
 		c.SuspectRemoval()
 		return
 	case saysOtherLineage(err) && !isEmpty:
-		c.SuspectSuccessor()
+		c.holdUntilSurvey()
 		return
 	case c.refusals.removed.Load():
 		return

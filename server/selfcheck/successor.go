@@ -41,24 +41,31 @@ const (
 type hold struct {
 	suspected chan struct{} // has capacity 1; asks for a survey
 	released  chan struct{} // has capacity 1
+	surveyed  atomic.Bool   // WatchStart has had its first answers
 	// successors is replaced by WatchStart, and never changed in place.
 	successors atomic.Pointer[lineage.Successors]
 	mu         struct {
 		sync.Mutex
 		held, cleared bool  // at most one is set; cleared is final
-		surveyed      bool  // WatchStart has had its first answers
 		reason        error // nil until a survey has confirmed the suspicion
 	}
 }
 
 // SuspectSuccessor holds a member that is starting, until WatchStart has asked the others. It does not block.
+//
+// After that, it has no effect, because WatchStart keeps asking. A successor without a majority may call twice a
+// second, and a member that was muted each time would never complete an election.
 func (c *Checker) SuspectSuccessor() {
+	if !c.hold.surveyed.Load() {
+		c.holdUntilSurvey()
+	}
+}
+
+// holdUntilSurvey holds a member that is starting, until WatchStart has its next answers.
+func (c *Checker) holdUntilSurvey() {
 	c.hold.mu.Lock()
 	defer c.hold.mu.Unlock()
-	// The surveys continue by themselves. If each call of a successor without a majority muted this member, it might
-	// never complete an election. But a member that was just restored must not elect too early.
-	isNews := !c.hold.mu.surveyed || c.isJustRestored()
-	if c.Restarted && !c.hold.mu.cleared && isNews { // a running majority has added a new member, and may need its vote
+	if c.Restarted && !c.hold.mu.cleared { // a running majority has added a new member, and may need its vote
 		c.hold.mu.held = true
 		c.Transport.Mute(true)
 		routine.Signal(c.hold.suspected)
@@ -109,7 +116,7 @@ func (c *Checker) setHold(reason error) bool {
 	if c.hold.mu.cleared {
 		return false
 	}
-	c.hold.mu.surveyed = true
+	c.hold.surveyed.Store(true)
 	c.hold.mu.held, c.hold.mu.reason = reason != nil, reason
 	c.Transport.Mute(reason != nil)
 	routine.Signal(c.hold.released)

@@ -137,6 +137,12 @@ func lineageMutations() []mutation {
 		mutated: `if true {`,
 		tests:   identity("TestSuccessorWithoutMajorityHoldsNobody"),
 	}, {
+		what:    "members: the calls of a successor without a majority prevent an election",
+		file:    "server/selfcheck/successor.go",
+		old:     `!c.hold.surveyed.Load()`,
+		mutated: `true`,
+		tests:   identity("TestSuccessorWithoutMajorityHoldsNobody"),
+	}, {
 		what:    "members: a held member does not learn that its side was chosen",
 		file:    "server/internal/joining/member.go",
 		old:     `a.Removed = m.Cluster.Removed()`,
