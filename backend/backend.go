@@ -41,6 +41,8 @@ type Config struct {
 	// OnCommit is called on the committer goroutine after every commit, when readers already see
 	// the new state. It must return quickly.
 	OnCommit func(CommitInfo)
+	// OnReplace is called on the committer goroutine after another file has become the current one; see Origin.
+	OnReplace func()
 
 	// Pace limits the speed of defragmentations, snapshots and hashes. If it is nil, they run at full speed.
 	Pace *pace.Governor

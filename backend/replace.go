@@ -56,6 +56,9 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 	}
 	b.pipeline.mu.Unlock()
 	old.unref()
+	if b.cfg.OnReplace != nil {
+		b.cfg.OnReplace()
+	}
 	return syncErr
 }
 

@@ -17,7 +17,7 @@ plugins:
   - local: ["go", "tool", "-modfile=proto/tools/go.mod", "protoc-gen-openapiv2"]
     out: proto/gateway
     strategy: all
-    exclude_types: [upkeep.peerpb.Peer, upkeep.peerpb.Tokens, upkeep.peerpb.Joining]
+    exclude_types: [upkeep.peerpb.Peer, upkeep.peerpb.Tokens, upkeep.peerpb.Joining, upkeep.inspect.v1.Days]
     opt:
       - allow_merge=true
       - merge_file_name=openapi

@@ -46,6 +46,7 @@ func (s *Server) startLoops() {
 			startup.MakeRoom(ctx, s.boot.Options, s.replica.Backend, func() bool { return s.life.IsReady() && s.node.LinearizableRead(ctx) == nil })
 		})
 	}
+	s.life.Run(s.observers.Day.Run)
 	s.life.Run(s.maintainer.Loops()...)
 	s.maintainer.Plan()
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/budget"
 	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/internal/days"
 	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/internal/leases"
@@ -100,6 +101,7 @@ type Server struct {
 	votes       membership.Votes
 	publication membership.Publication
 	maintainer  *maintainer.Maintainer
+	days        days.Service
 	joining     *joining.Member
 	pods        statefulset.Pods
 	like        *like.Etcd // nil without --like=etcd
@@ -194,6 +196,7 @@ func (s *Server) open(ctx context.Context, a startup.Attempt, opts Options) erro
 		return err
 	}
 	s.openServices()
+	s.openDays(o)
 	s.openLike(o)
 	if err := s.openJoining(); err != nil {
 		return err

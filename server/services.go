@@ -5,11 +5,13 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/console"
 	"github.com/upkeep-kv/upkeep/server/httpapi"
 	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/internal/days"
 	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
 	"github.com/upkeep-kv/upkeep/server/internal/intake"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
@@ -67,6 +69,18 @@ func (s *Server) maintained() maintainer.Member {
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
 		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
 		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger,
+	}
+}
+
+// openDays opens the record of this member's last day.
+func (s *Server) openDays(o *boot.Opened) {
+	s.observers.Day.Open(s.id, &s.replica)
+	s.days = days.Service{
+		Recorder: s.observers.Day, Transport: s.transport, Config: s.cfg.Config, Restarted: o.Restarted,
+		QuotaBytes: max(0, s.space.Limit.Bytes()),
+		Forecast: func() (string, float64) {
+			return s.maintainer.Figures().Forecast, s.maintainer.SecondsUntilFull()
+		},
 	}
 }
 
@@ -140,6 +154,7 @@ func (s *Server) serve() error {
 	}
 	forPeers := s.transport.NewServer()
 	peerpb.RegisterTokensServer(forPeers, s.tokenUses)
+	inspectpb.RegisterDaysServer(forPeers, s.days)
 	peerpb.RegisterJoiningServer(forPeers, s.joining.Service())
 	if err := s.endpoints.Open(s.rpcDeps(), s.cfg.rpcOptions(), forPeers, s.metrics); err != nil {
 		return err
@@ -181,6 +196,7 @@ func (s *Server) inspect() inspect.Member {
 		ClusterID: s.clusterID, MemberID: s.id, Name: s.cfg.Name, Version: Version, QuotaBytes: max(0, s.space.Limit.Bytes()),
 		Backend: r.Backend, Store: r.Store, Hub: r.Hub, Lessor: r.Lessor, Node: s.node, Cluster: r.Cluster,
 		Account:   s.maintainer.Account,
+		Days:      s.days.All,
 		Revisions: &r.Machine.Revisions, Writers: s.maintainer.Writers, LeaderlessSince: s.observers.LeaderlessSince.Load,
 		ActiveSince: s.transport.ActiveSince, Files: s.disk.Files(), LogDir: s.dir.WAL, SnapDir: s.dir.Snap, Pace: s.observers.Governor,
 	})

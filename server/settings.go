@@ -67,6 +67,7 @@ func (s *Server) store() mvcc.Config {
 		OnCompaction: func(info mvcc.CompactionInfo) {
 			o.Metrics.IndexCompacted(info.IndexHold)
 			o.Metrics.Compacted(info.Duration)
+			o.Compacted(info)
 		},
 	}
 }
@@ -115,6 +116,7 @@ func (c settings) database(disk Disk, o *observers.Set) backend.Config {
 		NoSync:           c.UnsafeNoFsync || disk.NoSync,
 		Mlock:            c.MemoryMlock,
 		OnCommit:         o.Committed,
+		OnReplace:        o.Day.Changed,
 		Pace:             o.Governor,
 		BeforeCommit:     disk.BeforeCommit,
 		FreeBytes:        disk.FreeBytes,

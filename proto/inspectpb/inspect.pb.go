@@ -1052,7 +1052,9 @@ func (x *WritersResponse) GetMissing() []string {
 type FileRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of cells into which the map divides the file [0: no map, at most 16384].
-	Cells         int32 `protobuf:"varint,1,opt,name=cells,proto3" json:"cells,omitempty"`
+	Cells int32 `protobuf:"varint,1,opt,name=cells,proto3" json:"cells,omitempty"`
+	// If set, the pages are not counted. The response has only the fields member and days.
+	Days          *DayRequest `protobuf:"bytes,2,opt,name=days,proto3" json:"days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1094,6 +1096,13 @@ func (x *FileRequest) GetCells() int32 {
 	return 0
 }
 
+func (x *FileRequest) GetDays() *DayRequest {
+	if x != nil {
+		return x.Days
+	}
+	return nil
+}
+
 type FileResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Member   *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
@@ -1125,7 +1134,9 @@ type FileResponse struct {
 	// The number of pages for which each cell of the map stands.
 	CellPages int64 `protobuf:"varint,16,opt,name=cell_pages,json=cellPages,proto3" json:"cell_pages,omitempty"`
 	// The parts of the file; absent unless a running member answers.
-	Account       *schedulepb.Account `protobuf:"bytes,17,opt,name=account,proto3" json:"account,omitempty"`
+	Account *schedulepb.Account `protobuf:"bytes,17,opt,name=account,proto3" json:"account,omitempty"`
+	// The last day of each member's file, if it was requested.
+	Days          []*DayRecord `protobuf:"bytes,18,rep,name=days,proto3" json:"days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1275,6 +1286,13 @@ func (x *FileResponse) GetCellPages() int64 {
 func (x *FileResponse) GetAccount() *schedulepb.Account {
 	if x != nil {
 		return x.Account
+	}
+	return nil
+}
+
+func (x *FileResponse) GetDays() []*DayRecord {
+	if x != nil {
+		return x.Days
 	}
 	return nil
 }
@@ -2975,7 +2993,7 @@ var File_proto_inspectpb_inspect_proto protoreflect.FileDescriptor
 
 const file_proto_inspectpb_inspect_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/inspectpb/inspect.proto\x12\x11upkeep.inspect.v1\x1a\x1fproto/schedulepb/schedule.proto\"\x86\x01\n" +
+	"\x1dproto/inspectpb/inspect.proto\x12\x11upkeep.inspect.v1\x1a\x19proto/inspectpb/day.proto\x1a\x1fproto/schedulepb/schedule.proto\"\x86\x01\n" +
 	"\x06Member\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -3060,9 +3078,10 @@ const file_proto_inspectpb_inspect_proto_rawDesc = "" +
 	"\x06member\x18\x01 \x01(\v2\x19.upkeep.inspect.v1.MemberR\x06member\x123\n" +
 	"\awriters\x18\x02 \x03(\v2\x19.upkeep.schedulepb.WriterR\awriters\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x18\n" +
-	"\amissing\x18\x04 \x03(\tR\amissing\"#\n" +
+	"\amissing\x18\x04 \x03(\tR\amissing\"V\n" +
 	"\vFileRequest\x12\x14\n" +
-	"\x05cells\x18\x01 \x01(\x05R\x05cells\"\xad\x04\n" +
+	"\x05cells\x18\x01 \x01(\x05R\x05cells\x121\n" +
+	"\x04days\x18\x02 \x01(\v2\x1d.upkeep.inspect.v1.DayRequestR\x04days\"\xdf\x04\n" +
 	"\fFileResponse\x121\n" +
 	"\x06member\x18\x01 \x01(\v2\x19.upkeep.inspect.v1.MemberR\x06member\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1b\n" +
@@ -3085,7 +3104,8 @@ const file_proto_inspectpb_inspect_proto_rawDesc = "" +
 	"\x05cells\x18\x0f \x03(\v2\x17.upkeep.inspect.v1.CellR\x05cells\x12\x1d\n" +
 	"\n" +
 	"cell_pages\x18\x10 \x01(\x03R\tcellPages\x124\n" +
-	"\aaccount\x18\x11 \x01(\v2\x1a.upkeep.schedulepb.AccountR\aaccount\"\xd6\x01\n" +
+	"\aaccount\x18\x11 \x01(\v2\x1a.upkeep.schedulepb.AccountR\aaccount\x120\n" +
+	"\x04days\x18\x12 \x03(\v2\x1c.upkeep.inspect.v1.DayRecordR\x04days\"\xd6\x01\n" +
 	"\x06Bucket\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05holds\x18\x02 \x01(\tR\x05holds\x12\x12\n" +
@@ -3297,7 +3317,9 @@ var file_proto_inspectpb_inspect_proto_goTypes = []any{
 	(*LeasesResponse)(nil),     // 33: upkeep.inspect.v1.LeasesResponse
 	(*Lease)(nil),              // 34: upkeep.inspect.v1.Lease
 	(*schedulepb.Writer)(nil),  // 35: upkeep.schedulepb.Writer
-	(*schedulepb.Account)(nil), // 36: upkeep.schedulepb.Account
+	(*DayRequest)(nil),         // 36: upkeep.inspect.v1.DayRequest
+	(*schedulepb.Account)(nil), // 37: upkeep.schedulepb.Account
+	(*DayRecord)(nil),          // 38: upkeep.inspect.v1.DayRecord
 }
 var file_proto_inspectpb_inspect_proto_depIdxs = []int32{
 	0,  // 0: upkeep.inspect.v1.KeyResponse.member:type_name -> upkeep.inspect.v1.Member
@@ -3314,51 +3336,53 @@ var file_proto_inspectpb_inspect_proto_depIdxs = []int32{
 	10, // 11: upkeep.inspect.v1.UsageResponse.total:type_name -> upkeep.inspect.v1.Usage
 	0,  // 12: upkeep.inspect.v1.WritersResponse.member:type_name -> upkeep.inspect.v1.Member
 	35, // 13: upkeep.inspect.v1.WritersResponse.writers:type_name -> upkeep.schedulepb.Writer
-	0,  // 14: upkeep.inspect.v1.FileResponse.member:type_name -> upkeep.inspect.v1.Member
-	15, // 15: upkeep.inspect.v1.FileResponse.buckets:type_name -> upkeep.inspect.v1.Bucket
-	16, // 16: upkeep.inspect.v1.FileResponse.cells:type_name -> upkeep.inspect.v1.Cell
-	36, // 17: upkeep.inspect.v1.FileResponse.account:type_name -> upkeep.schedulepb.Account
-	0,  // 18: upkeep.inspect.v1.PageResponse.member:type_name -> upkeep.inspect.v1.Member
-	20, // 19: upkeep.inspect.v1.PageResponse.elements:type_name -> upkeep.inspect.v1.Element
-	19, // 20: upkeep.inspect.v1.PageResponse.origin:type_name -> upkeep.inspect.v1.Origin
-	0,  // 21: upkeep.inspect.v1.LogResponse.member:type_name -> upkeep.inspect.v1.Member
-	1,  // 22: upkeep.inspect.v1.LogResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
-	23, // 23: upkeep.inspect.v1.LogResponse.entries:type_name -> upkeep.inspect.v1.LogEntry
-	25, // 24: upkeep.inspect.v1.LogResponse.files:type_name -> upkeep.inspect.v1.LogFile
-	24, // 25: upkeep.inspect.v1.LogEntry.commands:type_name -> upkeep.inspect.v1.LogCommand
-	0,  // 26: upkeep.inspect.v1.RaftResponse.member:type_name -> upkeep.inspect.v1.Member
-	1,  // 27: upkeep.inspect.v1.RaftResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
-	28, // 28: upkeep.inspect.v1.RaftResponse.peers:type_name -> upkeep.inspect.v1.Peer
-	0,  // 29: upkeep.inspect.v1.WatchersResponse.member:type_name -> upkeep.inspect.v1.Member
-	1,  // 30: upkeep.inspect.v1.WatchersResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
-	31, // 31: upkeep.inspect.v1.WatchersResponse.watchers:type_name -> upkeep.inspect.v1.Watcher
-	0,  // 32: upkeep.inspect.v1.LeasesResponse.member:type_name -> upkeep.inspect.v1.Member
-	34, // 33: upkeep.inspect.v1.LeasesResponse.leases:type_name -> upkeep.inspect.v1.Lease
-	3,  // 34: upkeep.inspect.v1.Inspect.Key:input_type -> upkeep.inspect.v1.KeyRequest
-	5,  // 35: upkeep.inspect.v1.Inspect.History:input_type -> upkeep.inspect.v1.HistoryRequest
-	8,  // 36: upkeep.inspect.v1.Inspect.Usage:input_type -> upkeep.inspect.v1.UsageRequest
-	11, // 37: upkeep.inspect.v1.Inspect.Writers:input_type -> upkeep.inspect.v1.WritersRequest
-	13, // 38: upkeep.inspect.v1.Inspect.File:input_type -> upkeep.inspect.v1.FileRequest
-	17, // 39: upkeep.inspect.v1.Inspect.Page:input_type -> upkeep.inspect.v1.PageRequest
-	21, // 40: upkeep.inspect.v1.Inspect.Log:input_type -> upkeep.inspect.v1.LogRequest
-	26, // 41: upkeep.inspect.v1.Inspect.Raft:input_type -> upkeep.inspect.v1.RaftRequest
-	29, // 42: upkeep.inspect.v1.Inspect.Watchers:input_type -> upkeep.inspect.v1.WatchersRequest
-	32, // 43: upkeep.inspect.v1.Inspect.Leases:input_type -> upkeep.inspect.v1.LeasesRequest
-	4,  // 44: upkeep.inspect.v1.Inspect.Key:output_type -> upkeep.inspect.v1.KeyResponse
-	6,  // 45: upkeep.inspect.v1.Inspect.History:output_type -> upkeep.inspect.v1.HistoryResponse
-	9,  // 46: upkeep.inspect.v1.Inspect.Usage:output_type -> upkeep.inspect.v1.UsageResponse
-	12, // 47: upkeep.inspect.v1.Inspect.Writers:output_type -> upkeep.inspect.v1.WritersResponse
-	14, // 48: upkeep.inspect.v1.Inspect.File:output_type -> upkeep.inspect.v1.FileResponse
-	18, // 49: upkeep.inspect.v1.Inspect.Page:output_type -> upkeep.inspect.v1.PageResponse
-	22, // 50: upkeep.inspect.v1.Inspect.Log:output_type -> upkeep.inspect.v1.LogResponse
-	27, // 51: upkeep.inspect.v1.Inspect.Raft:output_type -> upkeep.inspect.v1.RaftResponse
-	30, // 52: upkeep.inspect.v1.Inspect.Watchers:output_type -> upkeep.inspect.v1.WatchersResponse
-	33, // 53: upkeep.inspect.v1.Inspect.Leases:output_type -> upkeep.inspect.v1.LeasesResponse
-	44, // [44:54] is the sub-list for method output_type
-	34, // [34:44] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	36, // 14: upkeep.inspect.v1.FileRequest.days:type_name -> upkeep.inspect.v1.DayRequest
+	0,  // 15: upkeep.inspect.v1.FileResponse.member:type_name -> upkeep.inspect.v1.Member
+	15, // 16: upkeep.inspect.v1.FileResponse.buckets:type_name -> upkeep.inspect.v1.Bucket
+	16, // 17: upkeep.inspect.v1.FileResponse.cells:type_name -> upkeep.inspect.v1.Cell
+	37, // 18: upkeep.inspect.v1.FileResponse.account:type_name -> upkeep.schedulepb.Account
+	38, // 19: upkeep.inspect.v1.FileResponse.days:type_name -> upkeep.inspect.v1.DayRecord
+	0,  // 20: upkeep.inspect.v1.PageResponse.member:type_name -> upkeep.inspect.v1.Member
+	20, // 21: upkeep.inspect.v1.PageResponse.elements:type_name -> upkeep.inspect.v1.Element
+	19, // 22: upkeep.inspect.v1.PageResponse.origin:type_name -> upkeep.inspect.v1.Origin
+	0,  // 23: upkeep.inspect.v1.LogResponse.member:type_name -> upkeep.inspect.v1.Member
+	1,  // 24: upkeep.inspect.v1.LogResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
+	23, // 25: upkeep.inspect.v1.LogResponse.entries:type_name -> upkeep.inspect.v1.LogEntry
+	25, // 26: upkeep.inspect.v1.LogResponse.files:type_name -> upkeep.inspect.v1.LogFile
+	24, // 27: upkeep.inspect.v1.LogEntry.commands:type_name -> upkeep.inspect.v1.LogCommand
+	0,  // 28: upkeep.inspect.v1.RaftResponse.member:type_name -> upkeep.inspect.v1.Member
+	1,  // 29: upkeep.inspect.v1.RaftResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
+	28, // 30: upkeep.inspect.v1.RaftResponse.peers:type_name -> upkeep.inspect.v1.Peer
+	0,  // 31: upkeep.inspect.v1.WatchersResponse.member:type_name -> upkeep.inspect.v1.Member
+	1,  // 32: upkeep.inspect.v1.WatchersResponse.revisions:type_name -> upkeep.inspect.v1.Revisions
+	31, // 33: upkeep.inspect.v1.WatchersResponse.watchers:type_name -> upkeep.inspect.v1.Watcher
+	0,  // 34: upkeep.inspect.v1.LeasesResponse.member:type_name -> upkeep.inspect.v1.Member
+	34, // 35: upkeep.inspect.v1.LeasesResponse.leases:type_name -> upkeep.inspect.v1.Lease
+	3,  // 36: upkeep.inspect.v1.Inspect.Key:input_type -> upkeep.inspect.v1.KeyRequest
+	5,  // 37: upkeep.inspect.v1.Inspect.History:input_type -> upkeep.inspect.v1.HistoryRequest
+	8,  // 38: upkeep.inspect.v1.Inspect.Usage:input_type -> upkeep.inspect.v1.UsageRequest
+	11, // 39: upkeep.inspect.v1.Inspect.Writers:input_type -> upkeep.inspect.v1.WritersRequest
+	13, // 40: upkeep.inspect.v1.Inspect.File:input_type -> upkeep.inspect.v1.FileRequest
+	17, // 41: upkeep.inspect.v1.Inspect.Page:input_type -> upkeep.inspect.v1.PageRequest
+	21, // 42: upkeep.inspect.v1.Inspect.Log:input_type -> upkeep.inspect.v1.LogRequest
+	26, // 43: upkeep.inspect.v1.Inspect.Raft:input_type -> upkeep.inspect.v1.RaftRequest
+	29, // 44: upkeep.inspect.v1.Inspect.Watchers:input_type -> upkeep.inspect.v1.WatchersRequest
+	32, // 45: upkeep.inspect.v1.Inspect.Leases:input_type -> upkeep.inspect.v1.LeasesRequest
+	4,  // 46: upkeep.inspect.v1.Inspect.Key:output_type -> upkeep.inspect.v1.KeyResponse
+	6,  // 47: upkeep.inspect.v1.Inspect.History:output_type -> upkeep.inspect.v1.HistoryResponse
+	9,  // 48: upkeep.inspect.v1.Inspect.Usage:output_type -> upkeep.inspect.v1.UsageResponse
+	12, // 49: upkeep.inspect.v1.Inspect.Writers:output_type -> upkeep.inspect.v1.WritersResponse
+	14, // 50: upkeep.inspect.v1.Inspect.File:output_type -> upkeep.inspect.v1.FileResponse
+	18, // 51: upkeep.inspect.v1.Inspect.Page:output_type -> upkeep.inspect.v1.PageResponse
+	22, // 52: upkeep.inspect.v1.Inspect.Log:output_type -> upkeep.inspect.v1.LogResponse
+	27, // 53: upkeep.inspect.v1.Inspect.Raft:output_type -> upkeep.inspect.v1.RaftResponse
+	30, // 54: upkeep.inspect.v1.Inspect.Watchers:output_type -> upkeep.inspect.v1.WatchersResponse
+	33, // 55: upkeep.inspect.v1.Inspect.Leases:output_type -> upkeep.inspect.v1.LeasesResponse
+	46, // [46:56] is the sub-list for method output_type
+	36, // [36:46] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_proto_inspectpb_inspect_proto_init() }
@@ -3366,6 +3390,7 @@ func file_proto_inspectpb_inspect_proto_init() {
 	if File_proto_inspectpb_inspect_proto != nil {
 		return
 	}
+	file_proto_inspectpb_day_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -54,7 +54,7 @@ type InspectClient interface {
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[UsageResponse], error)
 	// Writers returns the clients of all members that have written keys in the last hour, with their rates.
 	Writers(ctx context.Context, in *WritersRequest, opts ...grpc.CallOption) (*WritersResponse, error)
-	// File returns how the pages of the database file are used.
+	// File returns how the pages of the database file are used, or the last day of all members' files.
 	File(ctx context.Context, in *FileRequest, opts ...grpc.CallOption) (*FileResponse, error)
 	// Page returns one page of the database file, with its keys.
 	Page(ctx context.Context, in *PageRequest, opts ...grpc.CallOption) (*PageResponse, error)
@@ -205,7 +205,7 @@ type InspectServer interface {
 	Usage(*UsageRequest, grpc.ServerStreamingServer[UsageResponse]) error
 	// Writers returns the clients of all members that have written keys in the last hour, with their rates.
 	Writers(context.Context, *WritersRequest) (*WritersResponse, error)
-	// File returns how the pages of the database file are used.
+	// File returns how the pages of the database file are used, or the last day of all members' files.
 	File(context.Context, *FileRequest) (*FileResponse, error)
 	// Page returns one page of the database file, with its keys.
 	Page(context.Context, *PageRequest) (*PageResponse, error)

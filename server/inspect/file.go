@@ -17,8 +17,12 @@ type database interface {
 	Page(ctx context.Context, id uint64, skip, limit int) (backend.Page, error)
 }
 
-// File returns how the pages of the database file are used.
+// File returns how the pages of the database file are used, or the last day of all members' files.
 func (m Member) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.FileResponse, error) {
+	if r.Days != nil && m.Days != nil {
+		days := m.Days(ctx, r.Days)
+		return &inspectpb.FileResponse{Member: m.self(), Days: days}, nil
+	}
 	request, err := proto.Marshal(r)
 	if err != nil {
 		return nil, err

@@ -38,6 +38,8 @@ type Parts struct {
 	Writers func(context.Context) (writers []*schedulepb.Writer, missing []string)
 	// Account returns the parts of the file. It may be nil.
 	Account func() *schedulepb.Account
+	// Days returns the last day of each member's file. It may be nil.
+	Days func(context.Context, *inspectpb.DayRequest) []*inspectpb.DayRecord
 
 	Files           vfs.FS
 	LogDir, SnapDir string // LogDir contains the log segments, SnapDir the database and the .snap files

@@ -74,6 +74,7 @@ func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err erro
 	case r.Alarm != nil && r.Alarm.Action != pb.AlarmRequest_GET:
 		if resp, ok := value.(*pb.AlarmResponse); ok && len(resp.Alarms) > 0 {
 			Signal(changed.Alarms)
+			Signal(changed.Day)
 			Signal(changed.Plain)
 			o.metrics.AlarmChanged(metrics.Alarm{MemberID: r.Alarm.MemberID, Type: r.Alarm.Alarm.String()},
 				r.Alarm.Action == pb.AlarmRequest_ACTIVATE)
@@ -104,6 +105,7 @@ func (o *observer) published() {
 	}
 	Signal(changed.Version)
 	Signal(changed.Alarms)
+	Signal(changed.Day)
 	Signal(changed.Plain)
 	if o.plain {
 		o.logger.Info("from this entry on, the log contains only entries that etcd understands: a member runs etcd, or was started with " +

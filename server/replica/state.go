@@ -53,6 +53,7 @@ type State struct {
 // later changes. A plain log contains only entries that etcd understands; see package proposal.
 type Changes struct {
 	Alarms       chan struct{} // an alarm was raised or lowered
+	Day          chan struct{} // the same, for the record of the last day
 	Plain        chan struct{} // an alarm was raised or lowered, or the log became plain or stopped being plain
 	Version      chan struct{} // the cluster version was set, or a downgrade was enabled or cancelled
 	State        chan struct{} // a state transfer replaced the state
@@ -64,7 +65,7 @@ type Changes struct {
 func NewChanges() Changes {
 	return Changes{
 		Alarms: make(chan struct{}, 1), Plain: make(chan struct{}, 1), Version: make(chan struct{}, 1), State: make(chan struct{}, 1),
-		PlainMembers: make(chan struct{}, 1), OwnLog: make(chan struct{}, 1),
+		PlainMembers: make(chan struct{}, 1), OwnLog: make(chan struct{}, 1), Day: make(chan struct{}, 1),
 	}
 }
 

@@ -12,10 +12,12 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/backups"
+	"github.com/upkeep-kv/upkeep/server/internal/days"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/metrics"
@@ -40,6 +42,7 @@ type Config struct {
 type Set struct {
 	Config
 	Jobs maintainer.Jobs
+	Day  *days.Recorder
 
 	committedBytes atomic.Int64 // size of the database file at the last commit
 	// LeaderlessSince is the start of the current period without a leader, in Unix nanoseconds. It is 0 while this member
@@ -60,7 +63,7 @@ const (
 
 // New returns the callbacks for a member that has no leader yet.
 func New(c Config) *Set {
-	o := &Set{Config: c}
+	o := &Set{Config: c, Day: days.NewRecorder()}
 	o.LeaderlessSince.Store(time.Now().UnixNano())
 	for kind := range schedulepb.Kind_name {
 		if kind := schedulepb.Kind(kind); kind != schedulepb.Kind_ANY {
@@ -88,6 +91,7 @@ func (o *Set) Committed(info backend.CommitInfo) {
 	if o.Event != nil {
 		o.Event(raftnode.Event{Kind: raftnode.Saved, Index: info.Applied})
 	}
+	o.Day.Changed()
 	o.Changed()
 }
 
@@ -172,6 +176,7 @@ func (o *Set) Backups() backups.Observer {
 	return backups.Observer{
 		Taken: func(b *backup.Manifest, took time.Duration) {
 			m.BackupTaken(string(b.Kind), b.Object.SizeBytes, took, b.Good())
+			o.Day.Mark(&inspectpb.DayMark{Kind: inspectpb.DayMark_BACKUP})
 		},
 		Failed:  m.BackupFailed,
 		Removed: m.BackupsRemoved,
@@ -240,6 +245,9 @@ func (o *Set) callHandled(kind, service, method string, code codes.Code, took ti
 		o.Governor.End(felt, took)
 	}
 	o.Metrics.CallHandled(kind, service, method, code, took)
+	if method == "Snapshot" && code == codes.OK {
+		o.Day.Mark(&inspectpb.DayMark{Kind: inspectpb.DayMark_SNAPSHOT})
+	}
 }
 
 // LogWritten is called after every write to the log file.
@@ -256,6 +264,11 @@ func (o *Set) LogSynced(took time.Duration) {
 	if last := o.syncWarned.Load(); took > slowSync && now.UnixNano()-last > int64(slowSyncPause) && o.syncWarned.CompareAndSwap(last, now.UnixNano()) {
 		o.Logger.Warn("slow fdatasync", zap.Duration("took", took), zap.Duration("expected-duration", slowSync))
 	}
+}
+
+// Compacted is called by the store at the end of each compaction.
+func (o *Set) Compacted(c mvcc.CompactionInfo) {
+	o.Day.Mark(&inspectpb.DayMark{Kind: inspectpb.DayMark_COMPACTION, Revision: c.Revision, Deleted: int64(c.Deleted)})
 }
 
 // CompactionPiece is called by the store after each piece of a compaction, never concurrently.
