@@ -12,12 +12,6 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
-// help returns the output of the command "help". It lists the verbs for which the function supports returns true.
-func help(supports func(verbs.Verb) bool) string {
-	return "Commands. MEMBER is a number; several are possible, as in kill 2 3. A number\nalone starts that member. The words leader and follower also name a member.\n" +
-		verbs.HelpText(supports) + "  quit\n    Stop all members and exit, as Ctrl-C does."
-}
-
 // words returns all commands, for completion.
 func words(supports func(verbs.Verb) bool) []string {
 	out := []string{"help", "quit", "exit"}
@@ -57,7 +51,7 @@ func (p prompt) play(ctx context.Context, lines <-chan string) (failure error) {
 		case plain == "quit" || plain == "exit":
 			return failure
 		default:
-			_, err := p.cluster.Execute(ctx, strings.Fields(line), localcluster.AtPrompt)
+			err := p.execute(ctx, strings.Fields(line))
 			if err == nil || ctx.Err() != nil {
 				continue
 			}
@@ -67,6 +61,22 @@ func (p prompt) play(ctx context.Context, lines <-chan string) (failure error) {
 		}
 	}
 	return failure
+}
+
+// execute executes a command of the cluster, or explains some.
+func (p prompt) execute(ctx context.Context, words []string) error {
+	if !strings.EqualFold(words[0], "help") {
+		_, err := p.cluster.Execute(ctx, words, localcluster.AtPrompt)
+		return err
+	}
+	for _, topic := range words[1:] {
+		text, err := helpOn(strings.ToLower(topic), p.cluster.Supports)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(p.out, text)
+	}
+	return nil
 }
 
 // completer returns a function that is called for each key press. At a Tab, it completes the first word as far as the

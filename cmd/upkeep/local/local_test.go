@@ -264,6 +264,7 @@ func TestCommands(t *testing.T) {
 		{"kil 2", []string{"did you mean kill?"}},
 		{"stop 1", []string{"m1 │ stopped gracefully", "m1 has stopped."}},
 		{"help", []string{"pause MEMBER"}},
+		{"help kill", []string{"End a member at once"}},
 		{"kill 7", []string{`there is no member 7; the members are m1, m2, m3`}},
 		{"dance 1", []string{`there is no command "dance"`}},
 		{"restart 3", []string{"m3 │ stopped gracefully", "m3 serves clients on"}},

@@ -203,7 +203,12 @@ func (o *options) check() error {
 	switch {
 	case o.Members < 1 || o.Members > localcluster.MaxMembers:
 		return fmt.Errorf("--members must be 1 to %d (set to %d)", localcluster.MaxMembers, o.Members)
-	case o.BasePort < 0 || o.BasePort == 0 && !o.explore || o.LastPort() > 65535:
+	case o.BasePort < 0:
+		return fmt.Errorf("--base-port must not be negative (set to %d)", o.BasePort)
+	case o.BasePort == 0 && !o.forProgram():
+		return errors.New("--base-port 0 selects free ports, which needs --json, exec or --explore; " +
+			"a cluster that you use by hand has fixed ports, so name one, such as 23790")
+	case o.LastPort() > 65535:
 		return fmt.Errorf("--base-port %d is too high for the ports of %d members", o.BasePort, o.Members)
 	case len(o.Programs) > 0 && slices.Max(slices.Collect(maps.Keys(o.Programs))) > o.Members:
 		return fmt.Errorf("--etcd names a member that does not exist: there are %d", o.Members)

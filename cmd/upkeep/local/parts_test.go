@@ -25,6 +25,9 @@ func TestParseOptions(t *testing.T) {
 		{"--members 10", "--members must be 1 to 9 (set to 10)"},
 		{"--base-port 65530 --members 1", ""},
 		{"--console-port=-1", "--console-port must be 0 to 65535 (set to -1)"},
+		{"--base-port -1", "--base-port must not be negative (set to -1)"},
+		{"--base-port 0", "--base-port 0 selects free ports, which needs --json, exec or --explore; " +
+			"a cluster that you use by hand has fixed ports, so name one, such as 23790"},
 		{"--base-port 65530", "--base-port 65530 is too high for the ports of 3 members"},
 		{"--virtual --json --instances 8 --clock 0 --strict-leases -- --quota-backend-bytes 1", ""},
 		{"--clock 60", "--clock needs --virtual"},

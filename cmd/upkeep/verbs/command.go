@@ -171,7 +171,23 @@ func ParseRequest(path string, query url.Values) (Command, error) {
 	return v.command(values)
 }
 
+// Unknown returns the error for a word that is not a command.
+func Unknown(word string) error { return unknown(word) }
+
+// clientCommands are commands of upkeepctl that a newcomer may expect here.
+var clientCommands = []string{
+	"put", "get", "del", "txn", "watch", "lease", "lock", "elect", "compaction", "endpoint", "member", "user", "role",
+	"auth", "maintenance", "inspect",
+}
+
 func unknown(word string) *Error {
+	switch plain := strings.ToLower(word); {
+	case slices.Contains(clientCommands, plain):
+		advice := " is a command of the client; run `upkeepctl " + plain + "` in another terminal"
+		return &Error{http.StatusBadRequest, plain + advice}
+	case plain == "upkeepctl" || plain == "etcdctl" || plain == "etcdutl":
+		return &Error{http.StatusBadRequest, plain + " is a program of its own; run it in another terminal"}
+	}
 	var names []string
 	for _, v := range Table {
 		names = append(names, v.Name)

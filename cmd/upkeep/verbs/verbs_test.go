@@ -49,6 +49,7 @@ func TestTypedAndRequested(t *testing.T) {
 func TestMistakesAreNamed(t *testing.T) {
 	for typed, want := range map[string]string{
 		"":                            "type help",
+		"put greeting hello":          "run `upkeepctl put`",
 		"kil 2":                       "did you mean kill?",
 		"kill":                        "kill needs an argument; usage: kill MEMBER",
 		"kill two":                    "numbered from 1",
