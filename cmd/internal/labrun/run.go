@@ -8,10 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
@@ -104,7 +104,7 @@ func (r *Runner) status(ctx context.Context, c *shell.Call) error {
 		if m.Cut {
 			role += ", cut"
 		}
-		rows = append(rows, m.Name+"\t"+role+"\t"+statustable.Figures(m))
+		rows = append(rows, m.Name+"\t"+role+"\t"+statustable.FiguresIn(m, humanize.IBytes)) // as in the console
 		alarms = cmp.Or(alarms, strings.Join(m.Alarms, ", "))
 	}
 	if alarms != "" {
@@ -159,13 +159,12 @@ func (r *Runner) write(ctx context.Context, c *shell.Call) error {
 	if err != nil {
 		return err
 	}
-	value := bytes.Repeat([]byte("upkeep "), w.Bytes/7+1)[:w.Bytes]
+	value := valueOf(w)
 	var revision int64
 	done := 0
 	_, err = call(r.Cluster.List()[0], func(conn *grpc.ClientConn) (struct{}, error) {
 		for ; done < w.Count; done++ {
-			key := strings.ReplaceAll(w.Key, "#", strconv.Itoa(done+1))
-			put, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: value})
+			put, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: keyOf(w, done+1), Value: value})
 			if err != nil {
 				return struct{}{}, err
 			}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"regexp"
 	"sync"
 	"sync/atomic"
 
@@ -45,7 +44,7 @@ func (t *Tab) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		"/input": t.input, "/plain": t.plain, "/last-get": t.tellGet,
 	}[r.URL.Path]
 	if own == nil {
-		t.serveConsole(w, r)
+		t.console.ServeHTTP(w, r)
 		return
 	}
 	body, err := io.ReadAll(r.Body)
@@ -55,17 +54,6 @@ func (t *Tab) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)
 	}
-}
-
-var changesKeys = regexp.MustCompile(`/v3/kv/(put|deleterange|txn|compaction)$`)
-
-// serveConsole serves a request of the console. For the lab, a click that changes keys is like a typed command.
-func (t *Tab) serveConsole(w http.ResponseWriter, r *http.Request) {
-	if !changesKeys.MatchString(r.URL.Path) {
-		t.console.ServeHTTP(w, r)
-		return
-	}
-	_ = t.session.Typed(r.Context(), "", func() error { t.console.ServeHTTP(w, r); return nil }) // cannot fail
 }
 
 // upkeepSandbox is the name of a sandbox whose members do not imitate etcd. link.js says which links ask for it.
@@ -119,7 +107,7 @@ func (t *Tab) start(ctx context.Context, name string, _ io.Writer) (err error) {
 		config.Lab = lab.Handler(t.session)
 		go t.session.Watch(context.Background()) // ends with the tab
 	}
-	t.console = config.Handler()
+	t.console = t.session.Observe(config.Handler())
 	_, err = t.cluster.Recording(ctx, 0) // starts the recording
 	return err
 }

@@ -25,11 +25,14 @@ func Format(rows []string) string {
 }
 
 // Figures returns the cells for a member's revision, the size of its database, and the part of it that is in use.
-func Figures(m verbs.MemberStatus) string {
+func Figures(m verbs.MemberStatus) string { return FiguresIn(m, humanize.Bytes) }
+
+// FiguresIn is like Figures, with a function that formats the sizes.
+func FiguresIn(m verbs.MemberStatus, size func(bytes uint64) string) string {
 	if m.Role == "" {
 		return "-\t-\t-"
 	}
-	return fmt.Sprintf("%d\t%s\t%s", m.Revision, humanize.Bytes(uint64(m.DBSize)), humanize.Bytes(uint64(m.DBSizeInUse)))
+	return fmt.Sprintf("%d\t%s\t%s", m.Revision, size(uint64(m.DBSize)), size(uint64(m.DBSizeInUse)))
 }
 
 // Port returns the port of a URL that has no path.

@@ -47,6 +47,12 @@ type Holder interface {
 	Hold(ctx context.Context, say func(string)) error
 }
 
+// Observer is a Config.Lab that sees the requests with which the page can change the cluster.
+type Observer interface {
+	// Observe returns a handler that passes each request to next.
+	Observe(next http.Handler) http.Handler
+}
+
 // Config configures the console. Cluster and Token are required.
 type Config struct {
 	Cluster Cluster
@@ -63,10 +69,14 @@ type Config struct {
 func (c Config) Handler() http.Handler {
 	mux, page := http.NewServeMux(), console.Page(console.Settings{Control: true, Version: server.Version, Program: c.Program, Lab: c.Lab != nil})
 	held := &streams{stalled: map[string]chan struct{}{}}
+	observed := func(next http.Handler) http.Handler { return next }
+	if o, ok := c.Lab.(Observer); ok {
+		observed = o.Observe
+	}
 	mux.Handle("/", page)
 	mux.Handle("GET /cluster", c.withToken(http.HandlerFunc(c.members)))
-	mux.Handle("POST /cluster/command", c.withToken(http.HandlerFunc(c.command)))
-	mux.Handle("/members/{number}/v3/", c.withToken(c.forward(held)))
+	mux.Handle("POST /cluster/command", c.withToken(observed(http.HandlerFunc(c.command))))
+	mux.Handle("/members/{number}/v3/", c.withToken(observed(c.forward(held))))
 	mux.Handle("POST /streams/{name}", c.withToken(http.HandlerFunc(held.serve)))
 	if r, ok := c.Cluster.(Recorder); ok {
 		mux.Handle("GET /recording", c.withToken(recording(r)))

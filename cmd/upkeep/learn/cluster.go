@@ -32,6 +32,8 @@ type settings struct {
 	programs  programs
 	// page serves the lab to the console; nil means no console.
 	page http.Handler
+	// pageAddress is the address of an earlier console, which the new one takes over if it can. It may be "".
+	pageAddress string
 }
 
 // startCluster starts the cluster that a lab describes, and makes its first member the leader.
@@ -52,7 +54,7 @@ func startCluster(ctx context.Context, l *lab.Lab, s settings) (*cluster, error)
 	}
 	c.members, err = local.Lead(ctx, local.Settings{
 		Founders: l.Members, Spare: l.Spare, Virtual: c.Virtual, BasePort: s.basePort, DataDir: dir, Program: s.program, Console: s.page,
-		Flags: flags, FlagsFor: l.FlagsFor,
+		Flags: flags, FlagsFor: l.FlagsFor, ConsoleAddress: s.pageAddress,
 	})
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))

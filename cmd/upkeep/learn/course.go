@@ -26,6 +26,16 @@ func list(out io.Writer) {
 	fmt.Fprintln(out, "Or watch only the short stories:    upkeep learn --scenes")
 }
 
+// explainNumber says which lab a plain number starts, and how to get the chapter with this number.
+func explainNumber(number int) string {
+	text := fmt.Sprintf("The number %d names the file of lab %s, and not a chapter.", number, lessons.Label(number))
+	if course := lessons.Course(); number <= len(course) {
+		title := course[number-1].Title
+		return text + fmt.Sprintf(" Chapter %d, %q, begins with:\n\n`upkeep learn %[1]d.1`", number, title)
+	}
+	return text + " `upkeep learn` lists the chapters."
+}
+
 // playable lists the arguments that start the labs and missions among the lessons.
 func playable(names []string) string {
 	var all []string

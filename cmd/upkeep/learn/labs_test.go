@@ -164,8 +164,12 @@ func TestViews(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	routes, err := os.ReadFile(filepath.Join(proc.Root(t), "server", "console", "page", "route.js"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, view := range lab.Views {
-		if !bytes.Contains(page, []byte(`["`+view+`", `)) {
+		if !bytes.Contains(page, []byte(`["`+view+`", `)) && !bytes.Contains(routes, []byte(" "+view+`: "`)) {
 			t.Errorf("the console has no view %s", view)
 		}
 	}

@@ -33,16 +33,19 @@ func (o *options) learn() (code int, err error) {
 	t := &terminal{out: os.Stdout, style: styleOf(os.Stdout), echo: !term.IsTerminal(int(os.Stdin.Fd()))}
 	ctx, quit := untilSignal(t)
 	defer quit()
-	t.introduce(l, number)
-	c, session, err := o.start(ctx, t, l, number)
-	if ctx.Err() != nil {
+	t.introduce(l, number, o.lab)
+	t.page.again = make(chan struct{}, 1)
+	defer func() {
+		if t.cluster != nil {
+			err = errors.Join(err, t.cluster.close())
+		}
+	}()
+	if err = o.start(ctx, t, l, number, lab.Repeat{}); ctx.Err() != nil {
 		return interrupted, err
 	}
 	if err != nil {
 		return 1, err
 	}
-	defer func() { err = errors.Join(err, c.close()) }()
-	t.session, t.cluster = session, c
 	begin, finished := time.Now(), true
 	switch {
 	case o.yes:
@@ -51,7 +54,11 @@ func (o *options) learn() (code int, err error) {
 		finished, err = t.rescue(ctx)
 	default:
 		t.lines = newLineReader(os.Stdin)
-		finished, err = t.run(ctx)
+		for finished, err = t.run(ctx); errors.Is(err, errAgain); {
+			if err = o.repeat(ctx, t, l, number); err == nil {
+				finished, err = t.run(ctx)
+			}
+		}
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -60,13 +67,13 @@ func (o *options) learn() (code int, err error) {
 	case err != nil || !finished:
 		return 1, err
 	}
-	score := session.Score()
+	score := t.session.Score()
 	if o.report != "" {
 		if err := o.record(l, score, begin).appendTo(o.report); err != nil {
 			return 1, err
 		}
 	}
-	t.conclude(session.State())
+	t.conclude(t.session.State())
 	if score.Skipped > 0 {
 		code = 1
 	}
@@ -84,23 +91,31 @@ func (o *options) learn() (code int, err error) {
 	return code, nil
 }
 
-// start starts the cluster and the session, and prints how to reach them from another terminal and from a browser.
-func (o *options) start(ctx context.Context, t *terminal, l *lab.Lab, number int) (*cluster, *lab.Session, error) {
+// start starts the cluster and the session of t, takes the session to a step, and prints how to reach both from another
+// terminal and from a browser.
+func (o *options) start(ctx context.Context, t *terminal, l *lab.Lab, number int, to lab.Repeat) error {
 	found, err := findPrograms()
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	page := &page{}
 	set := settings{program: o.etcd, etcd: o.etcd != "", processes: o.processes, basePort: o.basePort, programs: found}
 	if !o.yes {
-		set.page = page
+		set.page = &t.page
+		set.pageAddress = t.page.address
 	}
 	c, err := startCluster(ctx, l, set)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
 	session := lab.NewSession(l, number, c, set.etcd)
 	session.Virtual, session.Source, session.Label = c.Virtual, sourceOf, lessons.Label(number)
+	t.cluster = c
+	t.session = session
+	if to != (lab.Repeat{}) {
+		if err := session.Replay(ctx, to); err != nil {
+			return err
+		}
+	}
 	hint := "Press Enter to continue, or type help. "
 	if l.Mission() {
 		hint = ""
@@ -108,11 +123,11 @@ func (o *options) start(ctx context.Context, t *terminal, l *lab.Lab, number int
 	t.say("%s", t.style.prose("The cluster is running. "+hint+"To use it from another terminal:", ""))
 	t.say("export ETCDCTL_ENDPOINTS=%s", c.Endpoints())
 	if !o.yes {
-		page.serve(lab.Handler(session))
+		t.page.serve(session)
 		t.say("%s", t.style.prose("To see the cluster next to this text, open this page in a browser on this machine:", ""))
 		t.say("%s", c.members.ConsoleAddress())
 	}
-	return c, session, nil
+	return nil
 }
 
 // untilSignal returns a context that ends with the first signal that should end the program. If a typed command is

@@ -26,8 +26,8 @@ const (
 	restore  = "etcdutl snapshot restore nightly.db --data-dir=new; etcd --data-dir=new"
 )
 
-// attempts has two wrong attempts for each mission, and a solution that differs from the documented one.
-var attempts = map[string][3]attempt{
+// attempts has wrong attempts for each mission, and solutions that differ from the documented one.
+var attempts = map[string][]attempt{
 	"damaged": {
 		{"-xx", "etcdctl alarm disarm"},
 		{"xx!", "etcdctl alarm disarm; " + clearAll + forget},
@@ -36,6 +36,7 @@ var attempts = map[string][3]attempt{
 	"full": {
 		{"xx!", "etcdctl del '' --prefix; " + shrink},
 		{"x-x", forget + "etcdctl defrag --endpoints=$url1,$url2; etcd --name m3 --quota-backend-bytes=20000000; disarm"},
+		{"xx-", "etcdctl del stock/report; " + shrink + "; etcdctl put stock/report test"},
 		{"xxx", "etcd --quota-backend-bytes=50000000; etcdctl alarm disarm"},
 	},
 	"lagging": {
@@ -65,13 +66,17 @@ var attempts = map[string][3]attempt{
 		{"xx", `printf '\nput shop/database db-7.example:6432\n\n\n' | etcdctl txn`},
 	},
 	"restore": {
-		{"-x", restore + "; etcdctl snapshot save today.db"},
-		{"x!", "etcdctl snapshot save nightly.db; cp nightly.db today.db"},
-		{"xx", "etcdctl snapshot save today.db; " + restore},
+		{"-xx", restore + "; etcdctl snapshot save today.db"},
+		{"x!x", "etcdctl snapshot save nightly.db; cp nightly.db today.db"},
+		{"xx-", "etcdctl snapshot save today.db; stop 1; wipe 1; " +
+			"etcdutl snapshot restore nightly.db --data-dir=$dir1; start 1"},
+		{"xxx", "etcdctl snapshot save today.db; " + restore},
+		{"xxx", "etcdctl snapshot save today.db; write 20 orders/# 100B"},
 	},
 	"returning": {
 		{"x-x", "etcd --quota-backend-bytes=50000000; etcdctl alarm disarm"},
 		{"xx!", "etcdctl del '' --prefix; " + shrink},
+		{"xx-", "etcdctl del '' --prefix; " + shrink + "; write 12 orders/#; write 4 photos/#"},
 		{"xxx", "etcdctl del traces/a --prefix; etcdctl del traces/b --prefix; compact; defrag; disarm"},
 	},
 	"stuck": {
@@ -173,6 +178,9 @@ func (a attempt) play(ctx context.Context, c *cluster, s *lab.Session) error {
 
 func marksOf(s *lab.Session) (marks string) {
 	for _, goal := range s.State().Goals {
+		if !goal.Reached && (goal.Why == "" || strings.HasPrefix(goal.Why, "The check")) {
+			marks += "(without a reason)"
+		}
 		marks += strings.ReplaceAll(lab.GoalList([]lab.GoalState{goal})[1:2], " ", "-")
 	}
 	return marks

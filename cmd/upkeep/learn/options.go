@@ -57,7 +57,7 @@ func (o *options) flags() *helptext.Flags {
 		"time, so that waiting takes no time.")
 	f.Add("check", &o.check, "Do not run the lab. Only check its file, and report the lines with mistakes.")
 	f.Add("etcd FILE", &o.etcd, "Path of an etcd binary for the members to run instead of Upkeep, to check that the lab is also true for etcd.")
-	f.Add("base-port", &o.basePort, "First port of the members, as in upkeep local. 0 selects free ports.")
+	f.Add("base-port", &o.basePort, "Client port of the first member. 0 selects free ports.")
 	return f
 }
 

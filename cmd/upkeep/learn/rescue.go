@@ -56,7 +56,9 @@ func (t *terminal) followGoals(ctx context.Context, shown []lab.GoalState) {
 			t.say("\n%s", t.style.bold("The cluster is well again. Type exit to read what happened."))
 			return
 		}
-		isOld := func(g lab.GoalState) bool { return slices.Contains(shown, g) }
+		isOld := func(g lab.GoalState) bool { // a new reason alone would interrupt the learner too often
+			return slices.ContainsFunc(shown, func(old lab.GoalState) bool { old.Why = g.Why; return old == g })
+		}
 		if news := slices.DeleteFunc(slices.Clone(state.Goals), isOld); len(news) > 0 {
 			fmt.Fprint(t.out, "\n", lab.GoalList(news))
 		}

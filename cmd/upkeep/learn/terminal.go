@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -18,6 +19,7 @@ import (
 type terminal struct {
 	session *lab.Session
 	cluster *cluster
+	page    page
 	out     io.Writer
 	style   style
 	lines   *lineReader
@@ -37,8 +39,8 @@ type terminal struct {
 
 func (t *terminal) say(format string, args ...any) { fmt.Fprintf(t.out, format+"\n", args...) }
 
-// introduce prints the title and topic of the lab, before its cluster starts.
-func (t *terminal) introduce(l *lab.Lab, number int) {
+// introduce prints the title and topic of the lab, before its cluster starts. named is the lab on the command line.
+func (t *terminal) introduce(l *lab.Lab, number int, named string) {
 	title := l.Title
 	switch {
 	case l.Mission():
@@ -50,11 +52,17 @@ func (t *terminal) introduce(l *lab.Lab, number int) {
 	if l.About != "" {
 		t.say("%s", t.style.prose(l.About, ""))
 	}
+	if named == strconv.Itoa(number) {
+		t.say("\n%s", t.style.prose(explainNumber(number), ""))
+	}
 	t.say("\nStarting a cluster of %d ...", l.Members)
 }
 
+// errAgain means that the learner wants to repeat the last question on a clean cluster.
+var errAgain = errors.New("the learner wants to repeat a question")
+
 // run guides the learner through the lab until it is finished or the learner quits, and reports whether it was
-// finished.
+// finished. It may return errAgain.
 func (t *terminal) run(ctx context.Context) (finished bool, err error) {
 	t.step = -1
 	for {
@@ -75,6 +83,8 @@ func (t *terminal) run(ctx context.Context) (finished bool, err error) {
 			return false, ctx.Err()
 		case <-changed: // by another view, such as the browser
 			t.say("")
+		case <-t.page.again:
+			return false, errAgain
 		case line, open := <-t.lines.next():
 			if !open {
 				t.say("")
@@ -82,6 +92,9 @@ func (t *terminal) run(ctx context.Context) (finished bool, err error) {
 			}
 			if t.echo {
 				t.say("%s", line)
+			}
+			if strings.TrimSpace(line) == "again" {
+				return false, errAgain
 			}
 			if quit := t.typed(ctx, strings.TrimSpace(line), state.Steps[state.Step]); quit {
 				return false, nil
@@ -127,6 +140,7 @@ func (t *terminal) show(state lab.State) {
 		t.showResult(state.Steps[t.step])
 		if verdict := state.Steps[t.step].Verdict; verdict != "" && state.Step != t.step {
 			t.say("\n%s", t.style.prose(verdict, ""))
+			t.offerAgain(state.Steps[t.step].Disturbed && !state.Finished)
 		}
 	}
 	if state.Step == t.step {
@@ -142,6 +156,9 @@ func (t *terminal) show(state lab.State) {
 	}
 	for i, choice := range step.Choices {
 		t.say("  %s) %s", lab.Letter(i), t.style.prose(choice, "     "))
+	}
+	if step.Wants != "" && !step.Done {
+		t.say("%s", t.style.dim("Type "+step.Wants+"."))
 	}
 	t.showResult(step)
 }
@@ -165,9 +182,16 @@ func (t *terminal) showResult(step lab.StepState) {
 	}
 	if step.Kind == lab.Predict || step.Kind == lab.Answer || step.Kind == lab.Rescue {
 		t.say("%s", t.style.prose(more, ""))
+		t.offerAgain(step.Disturbed)
 		return
 	}
 	t.say("%s", strings.TrimRight(more, "\n"))
+}
+
+func (t *terminal) offerAgain(disturbed bool) {
+	if disturbed {
+		t.say("%s", t.style.prose("Type `again` to repeat this question on a clean cluster.", ""))
+	}
 }
 
 // prompt shows what happens when the learner presses Enter.
@@ -193,6 +217,7 @@ func (t *terminal) prompt(step lab.StepState) {
 
 const help = `Enter    run the command shown, or continue
 back     return to the previous step; its commands are not undone
+again    repeat the last question on a clean cluster
 skip     let the program do this step
 quit     end the lab and remove its cluster, as Ctrl-C does
 
@@ -249,8 +274,9 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 		err = t.command(ctx, line)
 	case question:
 		// Clear the last result, so that the reply is printed again if the learner repeats a mistake.
-		t.result = ""
-		_, err = t.session.Answer(ctx, line)
+		if _, err = t.session.Answer(ctx, line); err == nil {
+			t.result = ""
+		}
 	default:
 		t.say("Unknown command %q. Type help for a list.", line)
 	}

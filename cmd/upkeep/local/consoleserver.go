@@ -33,6 +33,19 @@ func openConsoleServer(port int, client *tls.Config) (*consoleServer, error) {
 	return &consoleServer{httpServer: httpServer{listener: l}, config: config}, nil
 }
 
+// reopenConsoleServer opens a console with the port and the token of an address, or else with new ones.
+func reopenConsoleServer(address string) (*consoleServer, error) {
+	var port int
+	var token string
+	if _, err := fmt.Sscanf(address, "http://127.0.0.1:%d/#token=%s", &port, &token); err == nil {
+		if s, err := openConsoleServer(port, nil); err == nil {
+			s.config.Token = token
+			return s, nil
+		}
+	}
+	return openConsoleServer(0, nil)
+}
+
 // openConsole opens the port of the console, unless it is turned off. If possible, its URL is that of the last run.
 func (w *workspace) openConsole() (s *consoleServer, err error) {
 	if w.noConsole {

@@ -32,6 +32,9 @@ type Settings struct {
 	Virtual bool
 	// Console handles the console's paths below /lab. If Console is nil, the console is not served at all.
 	Console http.Handler
+	// ConsoleAddress is the address of an earlier console. If its port is free, the new console has the same
+	// address, so that open pages keep working. It may be "".
+	ConsoleAddress string
 	// Flags are passed to every member. FlagsFor maps the number of a member to additional flags for this member.
 	Flags    []string
 	FlagsFor map[int][]string
@@ -73,7 +76,7 @@ func (c *Cluster) start(ctx context.Context, s Settings) (err error) {
 		return err
 	}
 	if s.Console != nil {
-		if c.console, err = openConsoleServer(0, nil); err != nil {
+		if c.console, err = reopenConsoleServer(s.ConsoleAddress); err != nil {
 			return err
 		}
 		c.console.config.Lab = s.Console

@@ -126,5 +126,10 @@ export async function hold(ended) {
 export const recording = (after, options) => local(`recording?after=${after}`, "GET", undefined, options);
 export const stall = (name, stalled) => local("streams/" + name, "POST", { stalled });
 export const lab = (path = "", body, options) => local("lab" + path, body ? "POST" : "GET", body, options);
+// labAgain makes the program replace its cluster with a clean one.
+export async function labAgain() {
+  const response = await request("lab/again", "POST", "{}");
+  if (!response.ok) await fail(response);
+}
 // Only the playground answers this request.
 export const lastGet = () => local("last-get", "GET");

@@ -8,6 +8,7 @@ export const App = createContext(null);
 //	settings   the settings of the page, from settings.json
 //	cluster    the result of look in cluster.js
 //	member     the selected member, whose state the views show
+//	suggest    (number) => selects a member, unless one has been selected
 //	ctl        the name of upkeepctl in command lines
 //	call       (path, body, options) => response of the selected member
 //	perform    ({ line, same, early, run }) => whether run succeeded. line is the command line to show, and same means that etcdctl has

@@ -1,7 +1,7 @@
 // The panel of a lab. It shows what to read, to predict, to do and to answer.
 import { html, useState, useEffect, useRef } from "./ui.js";
 import { useApp } from "./app.js";
-import { command, lab } from "./api.js";
+import { command, lab, labAgain } from "./api.js";
 import { caughtUp, useMoment } from "./moment.js";
 import { usePoll } from "./poll.js";
 
@@ -21,7 +21,8 @@ export function Lab() {
     if (step?.view) go(step.view);
     panel.current?.querySelector("li.open, .end")?.scrollIntoView({ block: "nearest" });
   }, [state?.number, state?.step]);
-  if (!state) return html`<aside class="lab" aria-label="Lab"><p role="status">${error ? error.message : "Starting the lab…"}</p></aside>`;
+  if (!state) return html`<aside class="lab" aria-label="Lab">
+    <p role="status">${error && !value ? error.message : "Starting the lab…"}</p></aside>`;
 
   const send = async (path, body = {}) => {
     work(true);
@@ -39,6 +40,7 @@ export function Lab() {
     }
   };
   const quietly = (path, body) => send(path, body).catch(() => {}); // the panel shows the error
+  const again = () => labAgain().then(() => show(null), (err) => fail(err.message));
   const run = () => perform({ line: step.commands.join(" && "), run: async () => {
     const next = await send("/run");
     if (next.step === state.step && !next.steps[next.step].done) throw new Error("the result is not as expected, see the lab");
@@ -53,6 +55,8 @@ export function Lab() {
       ${i === state.step && !s.done && html`<${Act} step=${s} busy=${busy} run=${run} answer=${(answer) => quietly("/answer", { answer })} />`}
       ${s.result && html`<div class="outcome" role="status">${isOutput(s.result) ? html`<code class="output">${s.result}</code>` : html`<${Text} text=${s.result} />`}</div>`}
       ${s.verdict && html`<div class="outcome"><${Text} text=${s.verdict} /></div>`}
+      ${s.disturbed && i >= state.repeat.step && !state.finished && html`<p class="actions">
+        <button disabled=${busy} onClick=${again}>Repeat the question on a clean cluster</button></p>`}
       ${i === state.step && s.done && html`<p class="actions"><button class="main" disabled=${busy} onClick=${() => quietly("/answer", { answer: "" })}>Next</button></p>`}</li>`)}</ol>
     ${!state.finished && state.hints?.map((hint) => html`<div class="outcome"><${Text} text=${hint} /></div>`)}
     ${failure && html`<p class="failure" role="alert">${failure}</p>`}
@@ -71,11 +75,13 @@ export function Lab() {
 
 const times = [["+1 minute", "1m"], ["+1 hour", "1h"], ["+1 day", "24h"]];
 
-/** @param {{ goals: { text: string, reached?: boolean, lost?: boolean }[] }} mission */
+/** @param {{ goals: { text: string, reached?: boolean, lost?: boolean, why?: string }[] }} mission */
 function Goals({ goals }) {
   const gone = " The data for this goal is gone. Restore a copy, or start the mission again.";
-  return html`<div class="outcome goals" role="status" aria-label="Goals">${goals.map(({ text, reached, lost }) => html`
-    <${Text} text=${reached ? `**✓ Reached:** ${text}` : lost ? `**✗ Lost:** ${text}${gone}` : `**Open:** ${text}`} />`)}
+  const textOf = ({ text, reached, lost, why = "" }) =>
+    reached ? `**✓ Reached:** ${text}` : lost ? `**✗ Lost:** ${text}${gone}` : `**Open:** ${text} ${why}`;
+  return html`<div class="outcome goals" role="status" aria-label="Goals">${goals.map((goal) => html`
+    <${Text} text=${textOf(goal)} />`)}
   </div>`;
 }
 
@@ -111,7 +117,9 @@ function Act({ step, busy, run, answer }) {
   if (step.choices?.length) return html`<div class="choices">${step.choices.map((c) => html`<button disabled=${busy} onClick=${() => answer(c)}><${Text} text=${c} /></button>`)}</div>`;
   if (step.kind === "predict" || step.kind === "answer") {
     return html`<form class="actions" onSubmit=${(e) => { e.preventDefault(); answer(text); }}>
-      <input aria-label="Answer" value=${text} onInput=${(e) => setText(e.target.value)} required /><button class="main" disabled=${busy}>Answer</button></form>`;
+      <input aria-label="Answer" value=${text} onInput=${(e) => setText(e.target.value)} required />
+      <button class="main" disabled=${busy}>Answer</button>
+      ${step.wants && html`<small>Type ${step.wants}.</small>`}</form>`;
   }
   if (step.kind === "rescue") return html`<p class="muted">The program notices when the cluster is well again. Use the shell in the terminal, the views of this page, or the line below, which takes <code>upkeepctl</code>, <code>etcdctl</code> and <code>member help</code>.</p>`;
   return html`<p class="actions">${step.commands?.length ? html`<button class="main" disabled=${busy} onClick=${run}>${busy ? "Running…" : "Run"}</button>`

@@ -18,7 +18,6 @@ import { Replication } from "./views/replication.js";
 import { File } from "./views/file.js";
 import { Watchers } from "./views/watchers.js";
 import { Maintenance } from "./views/maintenance.js";
-import { Storage } from "./views/storage.js";
 
 const views = [
   ["history", "History", History],
@@ -27,7 +26,6 @@ const views = [
   ["watchers", "Watchers", Watchers],
   ["maintenance", "Maintenance", Maintenance],
 ];
-views.splice(isFramed ? 0 : views.length, 0, ["storage", "Storage", Storage]);
 
 const sizes = ["", "large", "huge"];
 
@@ -88,12 +86,16 @@ function Page({ settings }) {
   if (error?.status === 401 && !cluster) return html`<main class="alone"><h1>Upkeep</h1><p>${error.message}</p></main>`;
   if (!cluster) return html`<main class="alone"><h1>Upkeep</h1><p role="status">${error ? `${error.message}. Is the program that serves this page still running?` : "Connecting to the members…"}</p></main>`;
 
-  // An empty store has no history to show. The first put does not change the view.
-  if (member?.raft) home.current ||= settings.lab || revisionOf(member) > 1 ? "history" : "replication";
+  // Labs that name no view are about keys. Users other than root get no state of raft, and can see only the history.
+  if (member?.raft) home.current ||= settings.lab ? "history" : "file";
   const nameless = login || cluster.members.some((m) => m.error?.nameless);
   const [, title, View] = views.find(([name]) => name === (route.view || home.current)) || views[0];
   const hasLab = settings.lab && !isFramed;
-  const app = { settings, cluster, member, choose, call: ask, perform, ctl: settings.program, scale: [1, 1.25, 1.6][size], again, route, go };
+  const suggest = (other) => choose((it) => it ?? other);
+  const app = {
+    settings, cluster, member, choose, suggest, call: ask, perform, ctl: settings.program, again, route, go,
+    scale: [1, 1.25, 1.6][size],
+  };
   return html`<${App.Provider} value=${app}>
     <header>
       <a class="skip" href="#main" onClick=${(e) => { e.preventDefault(); document.getElementById("main").focus(); }}>Skip to the content</a>

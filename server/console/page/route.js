@@ -2,11 +2,12 @@
 import { useState, useEffect, useCallback } from "./ui.js";
 
 // Earlier names of views, which links and labs may contain.
-const renamed = { cluster: "replication", log: "replication" };
+const renamed = { cluster: "replication", log: "replication", storage: "file" };
 
 function read() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
-  return { view: renamed[path] || path, query: Object.fromEntries(new URLSearchParams(query)) };
+  const part = path === "storage" ? "inside" : ""; // to which the view scrolls
+  return { view: renamed[path] || path, part, query: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 // useRoute returns the current route, and the function go(view, query, replace). The view is "" if the address names none.

@@ -9,7 +9,8 @@ import (
 )
 
 // Answer answers the question of the current step, and reports whether the answer is right. For a prediction, it always
-// returns true. If the question has choices, text is the text or the letter of a choice.
+// returns true. If the question has choices, text is the text or the letter of a choice. Otherwise, it is one value of
+// the question's type. For any other text, the error wraps ErrChoice, and there is no verdict.
 func (s *Session) Answer(ctx context.Context, text string) (right bool, err error) {
 	index, _, err := s.begin(ctx)
 	if err != nil {
@@ -28,6 +29,7 @@ func (s *Session) Answer(ctx context.Context, text string) (right bool, err erro
 	if step.Kind == Predict {
 		s.change(func() {
 			s.mu.predicted, s.mu.prediction = choice.Text, q
+			s.mu.asked = index
 			s.mu.steps[index].result = "You predict: " + choice.Text
 			s.advance(index)
 		})
@@ -47,11 +49,21 @@ func (s *Session) Answer(ctx context.Context, text string) (right bool, err erro
 		return false, err
 	}
 	if !right {
-		s.change(func() { s.mu.steps[index].result = "No. " + cmp.Or(reason, q.Else); s.mu.score.Answers++ })
+		s.change(func() {
+			p := &s.mu.steps[index]
+			p.result = "No. " + cmp.Or(reason, q.Else)
+			if p.disturbed = s.mu.authorship.strayed(); p.disturbed {
+				p.result += "\n\n" + strings.TrimSpace(ownCommands)
+			}
+			s.mu.score.Answers++
+			s.mu.asked = index
+		})
 		return false, nil
 	}
 	s.change(func() {
 		s.mu.score.Answers++
+		s.mu.asked = index
+		s.mu.steps[index].disturbed = false
 		result := "Right: " + text + "."
 		// If the answer is one of the choices of the last prediction, the prediction was about the same question.
 		if slices.ContainsFunc(s.mu.prediction.Choices, func(c Choice) bool { return same(c.Text, text) }) {
@@ -71,7 +83,7 @@ const unchecked = "The prediction could not be checked: "
 // error is also part of the text.
 func (s *Session) verdict(ctx context.Context) (string, error) {
 	s.mu.Lock()
-	predicted, q, strayed := s.mu.predicted, s.mu.prediction, len(s.mu.authorship.extra) > 0
+	predicted, q, strayed := s.mu.predicted, s.mu.prediction, s.mu.authorship.strayed()
 	s.mu.Unlock()
 	if q.Answer == "" && !q.hasConditions() {
 		return "", nil
@@ -79,10 +91,12 @@ func (s *Session) verdict(ctx context.Context) (string, error) {
 	s.change(func() { s.mu.prediction = Question{} })
 	text := "You predicted: " + predicted + ". "
 	if strayed && q.Answer == "" {
-		return text + "You have also made changes that the lab did not ask for, so this cluster cannot show whether " +
-			"that is right. To find out, start the lab again.", nil
-	} else if strayed {
-		text = "Your own changes do not count here, although they may have changed the output. " + text
+		return ownCommands + text + "This cluster cannot show whether that is right.", nil
+	}
+	result := "The result is: "
+	if strayed {
+		text = ownCommands + text
+		result = "On an untouched cluster, the result is: "
 	}
 	right, err := s.right(ctx, q)
 	switch {
@@ -91,7 +105,7 @@ func (s *Session) verdict(ctx context.Context) (string, error) {
 	case right == predicted:
 		return text + "That is right.", nil
 	}
-	return text + "The result is: " + right + ".", nil
+	return text + result + right + ".", nil
 }
 
 // hasConditions reports whether the cluster can confirm one of the choices.
@@ -127,11 +141,18 @@ func Letter(index int) string { return string(rune('a' + index)) }
 // explanation for this wrong answer, or "" if there is none.
 func (s *Session) typed(ctx context.Context, q Question, text string) (right bool, reason string, err error) {
 	value, err := s.measure(ctx, q.Right)
-	if err != nil || means(text, value) {
-		return err == nil, "", err
+	if err != nil {
+		return false, "", err
+	}
+	t := q.Type.given(value)
+	if _, ok := t.canonical(text); !ok {
+		return false, "", fmt.Errorf("%w: type %s", ErrChoice, cmp.Or(t.request(), "a text"))
+	}
+	if t.equal(text, value) {
+		return true, "", nil
 	}
 	for _, r := range q.Reasons {
-		if means(text, r.Answer) {
+		if t.equal(text, r.Answer) {
 			return false, r.Text, nil
 		}
 	}
@@ -154,7 +175,7 @@ func (s *Session) right(ctx context.Context, q Question) (right string, err erro
 	} else if q.Proof != (Value{}) {
 		shown, err = s.measure(ctx, q.Proof)
 	}
-	if err == nil && !same(shown, right) {
+	if err == nil && !same(shown, right) && !q.Type.equal(shown, right) {
 		err = fmt.Errorf("the lab's answer is %q, but the cluster shows %q", right, shown)
 	}
 	return right, err

@@ -88,12 +88,17 @@ lost if Version of upkeepctl get k > \
   1
 goal: Three puts.
 well if Version of upkeepctl get k = 3
+else: Put more.
 why: So.
 `
 
 func TestGoals(t *testing.T) {
 	s, f := begin(t, withGoals)
-	for puts, want := range []string{"[ ] One put.\n[ ]", "[x] One put.\n[ ]", "[!] One put.", "again.\n[x] Three"} {
+	for puts, want := range []string{
+		"[ ] One put.\n    The Version of `upkeepctl get k` is \"0\".\n[ ]",
+		"[x] One put.\n[ ] Three puts.\n    Put more.\n",
+		"[!] One put.", "again.\n[x] Three",
+	} {
 		f.puts = puts
 		err := s.Run(t.Context())
 		if list, _ := s.Command(t.Context(), "member goals"); !errors.Is(err, ErrSick) || !strings.Contains(list, want) {

@@ -26,7 +26,7 @@ var MemberVerbs = []string{"start", "kill", "stop", "pause", "resume", "cut", "j
 var Programs = []string{"upkeepctl", "etcdctl", "etcdutl"}
 
 // labCommands are the commands that exist only in labs. They are neither programs nor commands of package verbs.
-var labCommands = []string{"write", "wait", "timeout", "retry", "printf", "every", "serve", "await", "etcd"}
+var labCommands = []string{"write", "verify", "wait", "timeout", "retry", "printf", "every", "serve", "await", "etcd"}
 
 // IsVerb reports whether a word is a command of package verbs.
 func IsVerb(word string) bool {
@@ -208,7 +208,7 @@ func (l *Lab) checkCommand(words []string) (err error) {
 		if _, err = ParseLimit(verb, rest); err == nil {
 			err = l.checkCommand(rest[1:])
 		}
-	case "write":
+	case "write", "verify":
 		_, err = ParseWrite(rest)
 	case "wait":
 		var d time.Duration

@@ -16,6 +16,7 @@ const maxAnswerBytes = 4 << 10
 //	POST /lab/back    {}: calls Back
 //	POST /lab/skip    {}: calls Skip
 //	POST /lab/hint    {}: reveals the next hint of a mission
+//	POST /lab/replay  {"step": 3}: calls Replay
 //	POST /lab/command {"line": "member status"}: calls Command and returns {"output": "..."}
 //
 // All requests except /lab/command return the new State. Errors are plain text, with status 409 if the current step
@@ -48,6 +49,14 @@ func Handler(s *Session) http.Handler {
 	mux.HandleFunc("POST /lab/back", func(w http.ResponseWriter, r *http.Request) { respond(w, s.Back(r.Context())) })
 	mux.HandleFunc("POST /lab/skip", func(w http.ResponseWriter, r *http.Request) { proceed(w, r, s.Skip(r.Context())) })
 	mux.HandleFunc("POST /lab/hint", func(w http.ResponseWriter, _ *http.Request) { s.hint(); respond(w, nil) })
+	mux.HandleFunc("POST /lab/replay", func(w http.ResponseWriter, r *http.Request) {
+		var to Repeat
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAnswerBytes)).Decode(&to); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		respond(w, s.Replay(r.Context(), to))
+	})
 	mux.HandleFunc("POST /lab/command", func(w http.ResponseWriter, r *http.Request) {
 		var request struct{ Line string }
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAnswerBytes)).Decode(&request); err != nil {

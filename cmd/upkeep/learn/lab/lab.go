@@ -97,6 +97,8 @@ type Action struct {
 type Question struct {
 	Choices []Choice
 	Right   Value
+	// Type is the type of Right, and of the answers that get a verdict.
+	Type Type
 	// Answer is the text of the right choice. The conditions of the choices then only prove it on an untouched cluster.
 	// If Answer is "", they decide when the question is answered.
 	Answer string
@@ -136,6 +138,8 @@ type Condition struct {
 	Operator Operator // if "", the condition never holds
 	Command  string
 	A, B     Value
+	// Else tells the learner why a goal with this condition is not reached. It may be "".
+	Else string
 }
 
 // Operator is the operator of a Condition.

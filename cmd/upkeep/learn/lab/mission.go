@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,8 @@ type GoalState struct {
 	Reached bool   `json:"reached,omitempty"`
 	// Lost is set if the cluster no longer has the data that the goal needs.
 	Lost bool `json:"lost,omitempty"`
+	// Why says why the goal is not reached. It may be "".
+	Why string `json:"why,omitempty"`
 }
 
 // GoalList formats goals for a terminal.
@@ -29,6 +32,9 @@ func GoalList(goals []GoalState) (text string) {
 			text += "[!] " + g.Text + "\n    The data for this goal is gone. Restore a copy, or start the mission again.\n"
 		default:
 			text += "[ ] " + g.Text + "\n"
+			if g.Why != "" {
+				text += "    " + g.Why + "\n"
+			}
 		}
 	}
 	return text
@@ -53,16 +59,16 @@ func (s *Session) Watch(ctx context.Context) {
 
 // reviewGoals updates the state of each goal, and reports whether all are reached.
 func (s *Session) reviewGoals(ctx context.Context, step *Step) bool {
-	holds := func(c Condition) bool {
-		limited, cancel := context.WithTimeout(ctx, checkTimeout) // a sick cluster may not answer
-		defer cancel()
-		holds, err := s.holds(limited, c)
-		return holds && err == nil
-	}
+	holds := func(c Condition) bool { return s.obstacle(ctx, c) == "" }
 	all := true
 	for i, goal := range step.goals() {
 		state := GoalState{Text: goal.Text}
-		state.Reached = !slices.ContainsFunc(goal.Well, func(c Condition) bool { return !holds(c) })
+		for _, c := range goal.Well {
+			if state.Why = s.obstacle(ctx, c); state.Why != "" {
+				break
+			}
+		}
+		state.Reached = state.Why == ""
 		state.Lost = !state.Reached && slices.ContainsFunc(goal.Lost, holds)
 		if ctx.Err() != nil {
 			return false
@@ -72,6 +78,20 @@ func (s *Session) reviewGoals(ctx context.Context, step *Step) bool {
 		}
 	}
 	return all
+}
+
+// obstacle returns a sentence that says why a condition does not hold, or "" if it holds.
+func (s *Session) obstacle(ctx context.Context, c Condition) string {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout) // a sick cluster may not answer
+	defer cancel()
+	holds, seen, err := s.examine(ctx, c)
+	switch {
+	case err != nil:
+		return cmp.Or(c.Else, "The cluster does not show whether this is true.")
+	case holds:
+		return ""
+	}
+	return cmp.Or(c.Else, seen)
 }
 
 // check completes a Rescue step if the cluster is well. Otherwise, it returns ErrSick.

@@ -102,7 +102,7 @@ func (p *parser) take(line string) {
 	}
 }
 
-// Views are the views of the console.
+// Views are the views of the console. "storage" is the view File, scrolled to the index and the tree.
 var Views = []string{"history", "replication", "file", "watchers", "maintenance", "storage"}
 
 // oldViews are the names that views had in earlier versions. The console still accepts them.
@@ -288,6 +288,10 @@ func (p *parser) rescue(line string) bool {
 		}
 		return true
 	}
+	if strings.HasPrefix(line, "else: ") && len(p.step.Goals) > 0 && len(p.goal().Well) > 0 {
+		well := p.goal().Well
+		return p.begin(&well[len(well)-1].Else, line, "else: ")
+	}
 	if text, ok := strings.CutPrefix(line, "lost if "); ok && len(p.step.Goals) > 0 {
 		p.goal().Lost, p.open = append(p.goal().Lost, p.condition(text)), nil
 		return true
@@ -368,6 +372,14 @@ func (p *parser) question(line string) bool {
 		q.Proof, p.open = p.value(text), nil
 		return true
 	}
+	if text, ok := strings.CutPrefix(line, "type: "); ok && q.Right != (Value{}) {
+		var err error
+		if q.Type, err = parseType(text); err != nil {
+			p.fail(p.line, "%w", err)
+		}
+		p.open = nil
+		return true
+	}
 	if text, ok := strings.CutPrefix(line, "answer: "); ok {
 		q.Right = p.value(text)
 		p.open, p.choice = nil, false
@@ -388,8 +400,8 @@ func (p *parser) question(line string) bool {
 	return false
 }
 
-// value parses a number, a quoted text, the name of a note with an optional number to add, or a field such as "Version
-// of upkeepctl get k".
+// value parses a number, a duration, a size, a quoted text, the name of a note with an optional number to add, or a
+// field such as "Version of upkeepctl get k".
 func (p *parser) value(text string) Value {
 	if m := sum.FindStringSubmatch(text); m != nil {
 		v := p.value(m[1])
@@ -400,7 +412,7 @@ func (p *parser) value(text string) Value {
 		p.command(m[2])
 		return Value{Field: m[1], Command: m[2]}
 	}
-	if _, err := strconv.ParseFloat(text, 64); err == nil {
+	if _, err := strconv.ParseFloat(text, 64); err == nil || hasUnit(text) {
 		return Value{Literal: text}
 	}
 	if unquoted, err := strconv.Unquote(text); err == nil {
@@ -461,7 +473,22 @@ func (p *parser) endStep() {
 	if s.Kind == Answer && q.Else == "" {
 		p.reasons(s)
 	}
+	p.checkType(s)
 	p.lab.Steps = append(p.lab.Steps, *s)
+}
+
+// checkType checks that the answers which a step names have its declared type.
+func (p *parser) checkType(s *Step) {
+	q := s.Question
+	answers := []string{q.Right.Literal}
+	for _, r := range q.Reasons {
+		answers = append(answers, r.Answer)
+	}
+	for _, answer := range answers {
+		if _, ok := q.Type.canonical(answer); !ok && answer != "" && q.Type.Name != "" {
+			p.fail(s.Line, "%q is not %s", answer, q.Type.request())
+		}
+	}
 }
 
 // reasons checks that each wrong choice has its own explanation. It is called for questions that have no common

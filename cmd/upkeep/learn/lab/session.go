@@ -45,6 +45,7 @@ type Session struct {
 		// predicted is the answer to the last Predict step, and prediction is its question, until it has been judged.
 		predicted  string
 		prediction Question
+		asked      int // index of the question that was answered last
 		goals      []GoalState
 		score      Score
 		hints      int // number of revealed hints
@@ -61,6 +62,8 @@ type progress struct {
 	result string
 	// verdict compares the prediction with the effect of the step.
 	verdict string
+	// disturbed is set if the learner's own commands may contradict the verdict, or the response to an answer.
+	disturbed bool
 }
 
 // Score counts the answers and the skipped questions.
@@ -241,7 +244,11 @@ func (s *Session) nextCommand(ctx context.Context, index int, do func(a Action, 
 			return false, err
 		}
 	}
-	s.change(func() { s.mu.steps[index].verdict = verdict; s.advance(index) })
+	s.change(func() {
+		s.mu.steps[index].verdict = verdict
+		s.mu.steps[index].disturbed = strings.HasPrefix(verdict, ownCommands)
+		s.advance(index)
+	})
 	return true, nil
 }
 

@@ -28,8 +28,10 @@ type State struct {
 	// Hints are the revealed hints of a mission, and MoreHints is the number of the others.
 	Hints     []string `json:"hints,omitempty"`
 	MoreHints int      `json:"more_hints,omitempty"`
-	// Strayed is set if the learner has made changes that the lab has not asked for.
+	// Strayed is set if the learner has run a command that the lab has not asked for, other than a read.
 	Strayed bool `json:"strayed,omitempty"`
+	// Repeat is the argument of Replay with which a new session repeats the last question.
+	Repeat Repeat `json:"repeat"`
 	// Files are the related source files. They are included once the lab is finished.
 	Files []FileState `json:"files,omitempty"`
 }
@@ -52,6 +54,11 @@ type StepState struct {
 	Result string `json:"result,omitempty"`
 	// Verdict compares the last prediction with the effect of the commands.
 	Verdict string `json:"verdict,omitempty"`
+	// Disturbed is set if the learner's own commands may contradict Verdict or Result. A view then offers to repeat the
+	// question on a clean cluster.
+	Disturbed bool `json:"disturbed,omitempty"`
+	// Wants describes the answer that the learner must type, or is "".
+	Wants string `json:"wants,omitempty"`
 }
 
 // FileState is a source file.
@@ -73,8 +80,8 @@ func (s *Session) State() State {
 	state := State{
 		Number: s.number, Title: s.lab.Title, About: s.lab.About, Minutes: s.lab.Minutes,
 		Step: s.mu.current, Finished: s.mu.current == len(steps), Mission: s.lab.Mission(), Virtual: s.Virtual,
-		Strayed: len(s.mu.authorship.extra) > 0, Goals: slices.Clone(s.mu.goals), Skipped: s.mu.score.Skipped,
-		Label: s.Label,
+		Strayed: s.mu.authorship.strayed(), Goals: slices.Clone(s.mu.goals), Skipped: s.mu.score.Skipped,
+		Label: s.Label, Repeat: Repeat{Step: s.mu.asked, Score: s.mu.score},
 	}
 	if state.Mission {
 		hints := s.lab.Steps[0].Hints
@@ -84,6 +91,8 @@ func (s *Session) State() State {
 	for i, p := range steps {
 		step := &s.lab.Steps[i]
 		shown := StepState{Kind: step.Kind, Text: step.Text, View: step.View, AtOnce: step.AtOnce, Done: p.done, Result: p.result, Verdict: p.verdict}
+		shown.Disturbed = p.disturbed
+		shown.Wants = step.Question.Type.given(step.Question.Right.Literal).request()
 		for j, a := range step.Actions {
 			// Omit notes. In a Rescue step, also omit the commands, because they are the solution. The result of the step shows them after
 			// the learner has repaired the cluster.

@@ -22,7 +22,11 @@ type authorship struct {
 	last int64
 	// extra contains the revisions that the learner has created, and that no command of the lab has claimed so far.
 	extra map[int64]bool
+	// others is set once the learner has run a command of their own that is not a read, and that extra does not cover.
+	others bool
 }
+
+func (a *authorship) strayed() bool { return a.others || len(a.extra) > 0 }
 
 // mostExtra limits the revisions that one command adds to the authorship. A restore can skip billions of them.
 const mostExtra = 1000
@@ -48,13 +52,16 @@ func (s *Session) Typed(ctx context.Context, line string, run func() error) erro
 	}
 	ctx = context.WithoutCancel(ctx) // Ctrl-C is the usual end of a watch
 	after := s.revision(ctx)
-	blamed := before > 0 && mayWrite(line) // other clients and expiring leases also create revisions
+	own := effectsOf(line)
+	// Other clients and expiring leases also create revisions.
+	blamed := before > 0 && slices.ContainsFunc(own, func(e effect) bool { return e >= writesKeys })
 	s.change(func() {
 		first := max(before, s.mu.authorship.last) + 1
 		for r := first; blamed && r <= after && r < first+mostExtra; r++ {
 			s.mu.authorship.extra[r] = true
 		}
 	})
+	asked := 0 // the commands of the lab, other than reads, that the line has completed
 	s.follow(ctx, func(index int, a Action, line string) bool {
 		s.mu.Lock()
 		parts := s.mu.steps[index].parts
@@ -67,8 +74,19 @@ func (s *Session) Typed(ctx context.Context, line string, run func() error) erro
 		if n > 0 && (!shown || len(typed.commands) == 0) {
 			s.claim(before, after)
 		}
-		return shown || n == len(wanted)
+		if shown {
+			n = len(wanted)
+		}
+		for _, command := range wanted[:n] {
+			asked += len(effectsOf(command))
+		}
+		return n == len(wanted)
 	})
+	// The lab may still ask for changes of keys, and then claims their revisions.
+	isInLedger := blamed && after > before && !slices.ContainsFunc(own, func(e effect) bool { return e != writesKeys })
+	if len(own) > asked && len(typed.commands) > 0 && !isInLedger {
+		s.change(func() { s.mu.authorship.others = true })
+	}
 	return err
 }
 

@@ -88,3 +88,41 @@ func TestBackgroundWrites(t *testing.T) {
 		}
 	}
 }
+
+// TestOwnCommands types a line before a prediction. Unless the line only reads, the verdict must mention it.
+func TestOwnCommands(t *testing.T) {
+	for line, want := range map[string]bool{
+		"etcdctl get k | jq .": false, "status": false, "upkeepctl inspect file": false, "etcdctl defrag --help": false,
+		"wait 40m": true, "etcdctl defrag --cluster": true, "etcdctl del nothing": true, "kill 1": true, "click": true,
+		"etcdctl get k && etcdctl alarm disarm": true,
+	} {
+		s, _ := begin(t, withAnswers)
+		err := s.Typed(t.Context(), line, func() error { return nil })
+		_, errAnswer := s.Answer(t.Context(), "more")
+		errTyped := s.Typed(t.Context(), "etcdctl put k", func() error { return nil }) // the command of the lab
+		step := s.State().Steps[1]
+		mentions := strings.Contains(step.Verdict, "of your own") && strings.Contains(step.Verdict, "untouched cluster")
+		err = errors.Join(err, errAnswer, errTyped)
+		if err != nil || !step.Done || mentions != want || step.Disturbed != want {
+			t.Errorf("%q: %+v, %v", line, step, err)
+		}
+	}
+}
+
+// TestReplay continues a session on another cluster, at the question that was answered last.
+func TestReplay(t *testing.T) {
+	old, _ := begin(t, withAnswers)
+	_, err := old.Answer(t.Context(), "1")
+	err = errors.Join(err, old.Run(t.Context()), old.Typed(t.Context(), "kill 1", func() error { return nil }))
+	_, errWrong := old.Answer(t.Context(), "a later one")
+	s, f := begin(t, withAnswers)
+	if err = errors.Join(err, errWrong, s.Replay(t.Context(), old.State().Repeat)); err != nil {
+		t.Fatal(err)
+	}
+	if state := s.State(); !old.State().Steps[2].Disturbed || state.Step != 2 || state.Strayed || f.puts != 1 {
+		t.Errorf("after %d puts, the new session is %+v", f.puts, state)
+	}
+	if s.Score() != old.Score() || s.Replay(t.Context(), Repeat{Step: 4}) == nil {
+		t.Errorf("the score is %v instead of %v, or a step after the end can be repeated", s.Score(), old.Score())
+	}
+}

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -62,33 +63,54 @@ func fieldOf(printed, field, command string) (string, error) {
 
 // holds reports whether a condition is currently true on the cluster.
 func (s *Session) holds(ctx context.Context, c Condition) (bool, error) {
+	holds, _, err := s.examine(ctx, c)
+	return holds, err
+}
+
+// examine is like holds. It also returns a sentence about what it has seen, for a condition that does not hold.
+func (s *Session) examine(ctx context.Context, c Condition) (holds bool, seen string, err error) {
 	switch c.Operator {
 	case "":
-		return false, nil
+		return false, "", nil
 	case Works, Fails:
-		_, err := s.runOwn(ctx, s.Expand(c.Command))
+		printed, err := s.runOwn(ctx, s.Expand(c.Command))
 		if ctx.Err() != nil {
-			return false, ctx.Err()
+			return false, "", ctx.Err()
 		}
-		return (err == nil) == (c.Operator == Works), nil
+		seen = fmt.Sprintf("The check `%s` does not pass.", c.Command)
+		if last := lastLine(printed); err != nil && strings.Contains(last, " ") { // "false" would explain nothing
+			seen = "Not yet: " + strings.TrimSuffix(strings.TrimPrefix(last, "Error: "), ".") + "."
+		}
+		return (err == nil) == (c.Operator == Works), seen, nil
 	}
 	a, err := s.measure(ctx, c.A)
 	if err != nil {
-		return false, err
+		return false, "", err
 	}
 	b, err := s.measure(ctx, c.B)
 	if err != nil {
-		return false, err
+		return false, "", err
 	}
+	seen = fmt.Sprintf("The %s of `%s` is %.40q.", cmp.Or(c.A.Field, "value"), cmp.Or(c.A.Command, c.A.Note, a), a)
 	if c.Operator == Equal {
-		return same(a, b), nil
+		return same(a, b), seen, nil
 	}
 	x, errX := strconv.ParseFloat(a, 64)
 	y, errY := strconv.ParseFloat(b, 64)
 	if errX != nil || errY != nil {
-		return false, fmt.Errorf("cannot compare %q %s %q: both must be numbers", a, c.Operator, b)
+		return false, "", fmt.Errorf("cannot compare %q %s %q: both must be numbers", a, c.Operator, b)
 	}
-	return c.Operator == Less && x < y || c.Operator == Greater && x > y, nil
+	return c.Operator == Less && x < y || c.Operator == Greater && x > y, seen, nil
+}
+
+// lastLine returns the last line of an output, apart from notes of the shell.
+func lastLine(printed string) (last string) {
+	for line := range strings.Lines(printed) {
+		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "Note: ") {
+			last = line
+		}
+	}
+	return last
 }
 
 // same reports whether two answers are equal. Numbers are compared by value. In other text, case and spacing are

@@ -1,5 +1,5 @@
-// The index and the B+tree in the view Storage. As in the scene "The pages of a file", solid blue marks what has just
-// been written. The class "wanted" marks the way of a get.
+// The index and the B+tree in the view File. The class "written" marks what has just been written, and "wanted" the way
+// of a get.
 // @ts-check
 import { html } from "../ui.js";
 import { count, plural, size } from "../format.js";

@@ -1,4 +1,4 @@
-// The gets whose way the view Storage draws: those of its own buttons, and those of the playground's terminal.
+// The gets whose way the view File draws: those of its own buttons, and those of the playground's terminal.
 // @ts-check
 import { lastGet } from "../api.js";
 import { decode } from "../bytes.js";

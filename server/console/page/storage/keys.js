@@ -1,4 +1,4 @@
-// Reads the part of a member's index that the view Storage needs.
+// Reads the part of a member's index that the view File needs.
 // @ts-check
 import { decode, rangeOf, show } from "../bytes.js";
 import { compare } from "./tree.js";

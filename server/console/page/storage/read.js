@@ -19,6 +19,7 @@ import { leafOf, newest, numberIn, readTree } from "./tree.js";
  * @property {{ commit: number, root: number }[]} metas
  * @property {Origin} origin
  * @typedef {object} Pages
+ * @property {any} file the response of the member
  * @property {number} count
  * @property {number} bytes
  * @property {number} freeBytes
@@ -40,7 +41,7 @@ import { leafOf, newest, numberIn, readTree } from "./tree.js";
  * @property {Way} [way] its way, until the next write, compaction or defragmentation
  */
 
-const mostCells = 200;
+const mostCells = 1500;
 
 /** @type {(a: unknown, b: unknown) => boolean} */
 export const isEqual = (a, b) => JSON.stringify(a) === JSON.stringify(b);
@@ -101,7 +102,8 @@ async function readPages(call) {
   const bucket = file.buckets.find((/** @type {{ name: string }} */ b) => b.name === "key");
   const perCell = Number(file.cell_pages);
   return {
-    count: Number(file.pages), bytes: Number(file.file_bytes), freeBytes: file.file_bytes - file.in_use_bytes, perCell,
+    file, perCell,
+    count: Number(file.pages), bytes: Number(file.file_bytes), freeBytes: file.file_bytes - file.in_use_bytes,
     account: file.account, leaves: Number(bucket?.leaf ?? 0), records: Number(bucket?.keys ?? 0),
     cells: file.cells.map((/** @type {{ free?: number }} */ { free = 0 }, /** @type {number} */ i) =>
       free <= Math.min(perCell, file.pages - i * perCell) / 2),

@@ -26,6 +26,15 @@ export function extend(story, now) {
   return { now, before: isEvent ? story.now : story.before };
 }
 
+/** @type {(story: Story) => ("written" | "freed" | "")[]} returns what the latest event did to each cell of the map */
+export function pageChanges(story) {
+  const { cells, perCell } = story.now.pages, old = isReplaced(story) ? undefined : story.before.pages;
+  return cells.map((isUsed, i) => {
+    const wasUsed = Boolean(old?.cells[Math.floor(i * perCell / old.perCell)]);
+    return isUsed === wasUsed ? "" : isUsed ? "written" : "freed";
+  });
+}
+
 /** @type {(story: Story) => string} */
 export function caption(story) {
   const { now, before } = story, { revision, compacted } = now.head;

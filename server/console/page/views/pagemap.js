@@ -7,8 +7,9 @@ import { Failure, Line } from "../parts.js";
 
 const kinds = ["meta", "branch", "leaf", "overflow", "free"];
 
-// PageMap shows the pages of the file as a map. asked is the number of the page that is selected first, or undefined.
-export function PageMap({ file, asked }) {
+// PageMap shows the pages of the file as a map. changes has "written", "freed" or "" for each cell. asked is the number
+// of the page that is selected first, or undefined.
+export function PageMap({ file, changes, asked }) {
   const { scale } = useApp();
   const canvas = useRef();
   const [width, setWidth] = useState(600);
@@ -31,7 +32,8 @@ export function PageMap({ file, asked }) {
     scheme.addEventListener("change", changed);
     return () => { watch.disconnect(); scheme.removeEventListener("change", changed); };
   }, []);
-  useLayoutEffect(() => draw(canvas.current, cells, { cell, across, down, width, at }), [file, cell, across, width, at, theme]);
+  useLayoutEffect(() => draw(canvas.current, cells, { changes, cell, across, down, width, at }),
+    [file, changes.join(), cell, across, width, at, theme]);
 
   const pick = (e) => {
     const i = Math.floor(e.offsetY / cell) * across + Math.floor(e.offsetX / cell);
@@ -45,18 +47,23 @@ export function PageMap({ file, asked }) {
     e.preventDefault();
     e.stopPropagation();
   };
-  return html`<div class="block"><h2>Pages <span class="muted">${each > 1 ? `each cell represents ${each} pages` : "in the order of the file"}</span></h2>
+  return html`<div class="block"><h2>${plural(file.pages, "page")} of ${size(file.page_size)}${" "}
+    <span class="muted">in the order of the file${each > 1 ? `, ${each} in each cell` : ""}</span></h2>
     <canvas class="map" ref=${canvas} tabindex="0" role="application" aria-label=${`Map of ${plural(file.pages, "page")}. Use the arrow keys to move.`} onPointerDown=${pick} onKeyDown=${press}></canvas>
-    <p class="keys" aria-hidden="true">${kinds.map((k) => html`<span><i class=${"swatch " + k}></i>${names[k]}</span>`)}<span>pale colors: mostly empty pages</span></p>
+    <p class="keys" aria-hidden="true">${[...kinds, ...["written", "freed"].filter((it) => changes.includes(it))]
+      .map((k) => html`<span><i class=${"swatch " + k}></i>${names[k]}</span>`)}<span>pale: partly empty</span></p>
     ${at !== null && cells[at] && html`<${Page} page=${page} select=${select} file=${file} scroll=${page === asked} />`}</div>`;
 }
 
-const names = { meta: "meta pages", branch: "branch pages", leaf: "keys and values", overflow: "rest of large values", free: "free" };
+const names = {
+  meta: "meta pages", branch: "branch pages", leaf: "keys and values", overflow: "rest of large values", free: "free",
+  written: "just written", freed: "just freed",
+};
 
 // kindOf returns the most frequent kind of page in a cell.
 const kindOf = (cell) => kinds.reduce((best, k) => Number(cell[k] || 0) > Number(cell[best] || 0) ? k : best, "free");
 
-function draw(canvas, cells, { cell, across, down, width, at }) {
+function draw(canvas, cells, { changes, cell, across, down, width, at }) {
   const ratio = devicePixelRatio || 1;
   canvas.width = width * ratio;
   canvas.height = down * cell * ratio;
@@ -66,7 +73,7 @@ function draw(canvas, cells, { cell, across, down, width, at }) {
   paint.scale(ratio, ratio);
   const probe = document.createElement("i");
   canvas.parentElement.append(probe);
-  const colours = Object.fromEntries(kinds.map((k) => {
+  const colours = Object.fromEntries([...kinds, "written"].map((k) => {
     probe.className = "swatch " + k;
     return [k, getComputedStyle(probe).backgroundColor];
   }));
@@ -77,8 +84,15 @@ function draw(canvas, cells, { cell, across, down, width, at }) {
     const pages = Number(c.branch || 0) + Number(c.leaf || 0) + Number(c.overflow || 0);
     const fill = pages ? Math.min(1, Number(c.used_bytes || 0) / (pages * 4096)) : 1;
     paint.globalAlpha = pages ? 0.3 + 0.7 * fill : 1;
-    paint.fillStyle = colours[kind];
-    paint.fillRect(x, y, cell - gap, cell - gap);
+    const side = cell - gap;
+    if (kind === "free") {
+      paint.lineWidth = changes[i] === "freed" ? 1.5 : 0.5;
+      paint.strokeStyle = changes[i] === "freed" ? colours.written : "gray";
+      paint.stroke(new Path2D(`M${x + 1} ${y + 1}h${side - 2}v${side - 2}h${2 - side}Zl${side - 2} ${side - 2}`));
+    } else {
+      paint.fillStyle = colours[changes[i] === "written" ? "written" : kind];
+      paint.fillRect(x, y, side, side);
+    }
     if (i === at) {
       paint.globalAlpha = 1;
       paint.strokeStyle = style.color;

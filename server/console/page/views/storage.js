@@ -1,7 +1,6 @@
-// The view Storage: the index, the B+tree and the pages of one member, next to the files of all members.
+// The inside of one member's file: its index, its B+tree, its four parts and its pages.
 // @ts-check
-import { html, useEffect, useRef, useState } from "../ui.js";
-import { Stale } from "../age.js";
+import { html, useEffect, useState } from "../ui.js";
 import { useApp } from "../app.js";
 import { compactedOf, revisionOf } from "../cluster.js";
 import { count } from "../format.js";
@@ -9,16 +8,14 @@ import { isFramed } from "../framed.js";
 import { Failure } from "../parts.js";
 import { usePoll } from "../poll.js";
 import { Index, Tree } from "../storage/drawing.js";
-import { readFiles } from "../storage/files.js";
 import { latestGet, performGet } from "../storage/gets.js";
 import { readStorage } from "../storage/read.js";
-import { Files, Space } from "../storage/space.js";
-import { caption, extend } from "../storage/story.js";
+import { Space } from "../storage/space.js";
+import { caption, extend, pageChanges } from "../storage/story.js";
+import { Buckets } from "./buckets.js";
+import { PageMap } from "./pagemap.js";
 
-/**
- * @typedef {import("../storage/files.js").File} File
- * @typedef {import("../storage/story.js").Story} Story
- */
+/** @typedef {import("../storage/story.js").Story} Story */
 
 /** @type {Map<number, Story>} by member; kept while another view is shown */
 const stories = new Map();
@@ -26,9 +23,8 @@ const stories = new Map();
 const retries = isFramed ? 2 : 0; // a real cluster may never stand still
 const tolerated = 2000; // ms for which the picture may lag without a warning; it is read once per second
 
-export const Storage = () => html`<${MemberStorage} key=${useApp().member?.number} />`;
-
-function MemberStorage() {
+/** @param {{ bytes?: number }} props bytes is the present size of the file, if it is known */
+export function Storage({ bytes }) {
   const app = useApp(), { number, id, name } = app.member ?? {};
   const { value: story, error, again } = usePoll(async (/** @type {AbortSignal} */ signal) => {
     /** @type {import("../storage/read.js").Call} */
@@ -38,29 +34,28 @@ function MemberStorage() {
     if (now !== known?.now && !signal.aborted) stories.set(number, extend(known, now));
     return stories.get(number);
   }, [], 1000, 20); // counting the pages of a large file takes the member some seconds
-  /** @type {import("../storage/files.js").Member[]} */ const all = app.cluster.members;
-  const members = all.filter((m) => m.here && !m.removed), last = useRef();
-  /** @type {{ value?: File[] }} */ const { value: files = [] } = usePoll(
-    async () => last.current = await readFiles(members, number, last.current), members.map((m) => m.raft && m.number));
-  const hasLagged = useLasting(story && lags(story, app.member, files), story);
+  const hasLagged = useLasting(story && lags(story, app.member, bytes), story);
   const isStale = Boolean(error) || !app.member?.raft || hasLagged;
   const get = (/** @type {string} */ key) => performGet(app, key).then(again);
-  return html`<section class=${`view storage-view ${isStale ? "outdated" : ""}`} aria-label="Storage"><${Stale} />
+  const asked = app.route.query.page && Number(app.route.query.page); // by a link to a page
+  return html`<div class=${`storage-view ${isStale ? "outdated" : ""}`}>
+    <h2 class="muted">Inside the file of ${name}</h2>
     <${Failure} error=${error} what="the pages of the file" />
     ${story ? html`<p class="latest" role="status">${isStale ? warning(story, name) : caption(story)}</p>
-      <div class="parts"><${Index} ...${story} get=${get} /><${Tree} ...${story} /><${Files} files=${files} />
-        <${Space} ...${story} name=${name} /></div>`
-          : !error && html`<p class="muted">Reading the file…</p>`}
-  </section>`;
+      <div class="parts"><${Index} ...${story} get=${get} /><${Tree} ...${story} />
+        <${Space} ...${story} name=${name} /></div>
+      <div class="wide"><${PageMap} key=${asked} file=${story.now.pages.file} changes=${pageChanges(story)}
+        asked=${asked} /><${Buckets} file=${story.now.pages.file} /></div>`
+      : !error && html`<p class="muted">Reading the file…</p>`}
+  </div>`;
 }
 
 /** @type {(story: Story, name: string) => string} */
 const warning = ({ now }, name) =>
   `This picture is out of date. It shows an earlier state of ${name}, at revision ${count(now.head.revision)}.`;
 
-/** @type {(story: Story, member: any, files: File[]) => boolean} reports whether the member has changed since */
-function lags({ now: { head, pages } }, member, files) {
-  const bytes = files.find(({ name }) => name === member?.name)?.bytes || pages.bytes;
+/** @type {(story: Story, member: any, bytes?: number) => boolean} reports whether the member has changed since */
+function lags({ now: { head, pages } }, member, bytes = pages.bytes) {
   return revisionOf(member) !== head.revision || compactedOf(member) !== head.compacted || bytes !== pages.bytes;
 }
 

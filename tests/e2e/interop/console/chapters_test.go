@@ -12,7 +12,7 @@ const compactAndDefragment = "etcdctl compact $rev --physical; etcdctl defrag --
 
 // typedByStudent has the answers to the open questions of each lab, and the lines that solve each mission.
 var typedByStudent = map[string][]string{
-	"lab/1": {"3", "10"}, "lab/2": {"3"}, "lab/6": {"6"}, "lab/9": {"five"}, "lab/11": {"110 s"}, "lab/14": {"2"},
+	"lab/1": {"3", "10"}, "lab/2": {"3"}, "lab/6": {"6"}, "lab/9": {"5"}, "lab/11": {"110 s"}, "lab/14": {"2"},
 	"lab/16": {"5"}, "lab/18": {"600"}, "lab/20": {"2"},
 
 	"rescue/overwritten": {"etcdctl put shop/database $(etcdctl get shop/database --rev 4 --print-value-only)"},
@@ -200,6 +200,17 @@ func typeAhead(p tab) {
 	p.see("func (tw *storeTxnWrite) put(")
 	p.picture("code")
 	p.Press("Escape")
+
+	p.run("etcdctl defrag", "Finished")
+	p.labState()
+	p.Fill("#guide input", "8")
+	p.Press("Enter")
+	p.Click("#guide .repeat", "")
+	p.until("a clean cluster",
+		ready+` && document.querySelectorAll("#log li").length === 1 && `+inner+`?.querySelector("nav")`)
+	if s := p.labState(); s.Step != 4 || s.Strayed {
+		p.t.Errorf("the repeated lab is at step %d: %+v", s.Step+1, s)
+	}
 
 	p.Size(390, 844, false)
 	p.until("room for the text on a phone", `document.querySelector("#guide .prose").clientHeight > 400`)

@@ -6,11 +6,11 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/browser"
 )
 
-// fill clicks the button "Put 1 MB" in the view File until a member exceeds its quota.
+// fill clicks the button "Put 1 MiB" in the view File until a member exceeds its quota.
 func fill(page *browser.Page) {
 	state := `!document.querySelector("footer li.running") && (document.querySelector(".alarm") ? "full" : "not full")`
 	for page.Wait("the end of the last put", state) != "full" {
-		page.Eval(`[...document.querySelectorAll(".block button")].find((b) => b.textContent === "Put 1 MB")?.click()`)
+		page.Eval(`[...document.querySelectorAll(".block button")].find((b) => b.textContent === "Put 1 MiB")?.click()`)
 	}
 }
 
@@ -36,7 +36,7 @@ func TestFull(t *testing.T) {
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
-	page.Click("nav a", "File")
+	page.See("Put 1 MiB")
 	fill(page)
 	page.See("so all members refuse writes")
 	page.See("The quota counts the whole file")
@@ -45,9 +45,9 @@ func TestFull(t *testing.T) {
 		page.Click(".steps .next button", step[0])
 		command(page, step[1])
 	}
-	page.Wait("a shorter bar for the smaller file", `document.querySelector(".sizes .bar") &&
-		[...[...document.querySelectorAll(".sizes .bar")].at(-1).children].reduce((sum, part) => sum + parseFloat(part.style.width), 0) < 60`)
-	page.Click(".block button", "Put 1 MB")
+	page.Wait("a smaller file in the chart", `/^The file of m\d has (1\.\d MiB|\d+ KiB)/.test(
+		document.querySelector(".chart .reading").textContent)`)
+	page.Click(".block button", "Put 1 MiB")
 	command(page, "put fill")
 
 	fill(page)

@@ -12,7 +12,7 @@ func put(page *browser.Page, key, value string) {
 }
 
 func history(page *browser.Page) {
-	page.See("It commits an entry once 2 of 3 voters have it") // the view Replication, with which an empty cluster opens
+	page.See("The files over time") // the view File, with which the console opens
 	page.Click("nav a", "History")
 	page.See("The store is empty")
 	page.See("Add sample data")

@@ -37,6 +37,29 @@ func TestLab(t *testing.T) {
 	command(page, "advance 1h")
 }
 
+// TestRepeatQuestion disturbs a lab with a click. The page must say so, and continue on a clean cluster.
+func TestRepeatQuestion(t *testing.T) {
+	origin, path := start(t, "learn", "3")
+	page := browser.Start(t, origin)
+	page.Size(1280, 800, false)
+	page.Open(path)
+	next := func(button string) { page.Click("aside.lab li.open button", button) }
+	predict := func(verdict string) {
+		next("all of them")
+		next("Run")
+		page.See("Read k at revision 5")
+		next("Run")
+		page.See(verdict)
+	}
+	next("Next")
+	next("Run")
+	page.Click("aside.lab button", "+1 hour")
+	command(page, "advance 1h")
+	predict("On an untouched cluster, the result is: two and three")
+	page.Click("aside.lab button", "Repeat the question")
+	predict(". The result is: two and three")
+}
+
 const ownLab = `# Locks
 
 members: 1
@@ -55,6 +78,7 @@ When does the lock end?
 After how many seconds?
 
 answer: 110
+type: duration in seconds
 else: Count again.
 why: So it is.
 `
@@ -76,7 +100,10 @@ func TestOwnLab(t *testing.T) {
 		t.Errorf("the page reveals or offers too much:\n%s", text)
 	}
 	page.Click("aside.lab button", "later")
-	for _, answer := range []struct{ typed, shows string }{{"50 s", "Count again."}, {"110 s", "common belief: a lock ends with its owner"}} {
+	for _, answer := range []struct{ typed, shows string }{
+		{"about 110", "invalid answer: type a duration"}, {"50 s", "Count again."},
+		{"110 s", "common belief: a lock ends with its owner"},
+	} {
 		page.Fill("aside.lab li.open input", answer.typed)
 		page.Press("Enter")
 		page.See(answer.shows)

@@ -67,8 +67,6 @@ func TestPictures(t *testing.T) {
 	page.Click("nav a", "File")
 	page.Click(".steps .next button", "Compact")
 	command(page, "compact")
-	page.Wait("free pages", `/9[0-9] % free/.test(document.body.innerText) && document.querySelector(".steps .next")?.textContent.includes("Defragment")`)
-	save("file")
 	page.Click(".steps .next button", "Defragment")
 	command(page, "defrag --cluster")
 	page.Click(".steps .next button", "Disarm")

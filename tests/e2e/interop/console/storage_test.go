@@ -6,7 +6,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/browser"
 )
 
-// mostly waits until one of the four parts takes more than half of a bar in the view Storage.
+// mostly waits until one of the four parts takes more than half of a bar in the view File.
 func (p tab) mostly(bar, part string) {
 	p.t.Helper()
 	p.until(bar+" that is mostly "+part, fmt.Sprintf(
@@ -35,7 +35,6 @@ func followTerminal(p tab) {
 	p.run("write 30 blob 100KB; sleep 1", "revision 33")
 	p.shows(".page-tree li:last-child", "33 blob")
 	p.mostly(".account", "history")
-	p.mostly(".member-files > div:last-of-type", "history")
 	p.run("etcdctl get blob --rev=10 | wc -l", "2")
 	p.shows(".key-index .wanted", "10")
 	p.shows(".page-tree .inner.wanted + .inner.wanted", "branch")
@@ -45,7 +44,7 @@ func followTerminal(p tab) {
 	p.shows(".latest", "ends in the index")
 
 	p.run("etcdctl compact 33 --physical", "compacted")
-	p.shows(".page-strip .replaced", "")
+	p.shows(".swatch.freed", "")
 	p.shows(".key-index", "compacted at 33")
 	p.mostly(".earlier", "history")
 	p.mostly(".account", "free")
@@ -53,8 +52,8 @@ func followTerminal(p tab) {
 	p.shows(".latest", "A defragmentation has packed")
 	p.mostly(".earlier", "free")
 	p.mostly(".account", "used")
-	p.shows(".member-files > div:first-of-type", "KiB of")
-	p.until("the large file of m3", `/m3 [\d.]+ MiB/.test(`+inner+`.querySelector(".member-files").textContent)`)
+	p.shows(".lane[data-member=m1] .mark.defragmentation", "defrag")
+	p.until("the large file of m3", `/m3 has [\d.]+ MiB/.test(`+inner+`.querySelector(".spoken").textContent)`)
 
 	// These are more keys than the view reads at once.
 	p.run(`for k in a b c; do (echo; printf "put $k%s 1\n" $(seq 101); echo; echo) | etcdctl txn; done`, "SUCCESS")
@@ -79,13 +78,14 @@ func followTerminal(p tab) {
 func storage(page *browser.Page) {
 	page.Click("nav a", "History")
 	put(page, "way", "found")
-	page.Click("nav a", "Storage")
+	page.Eval(`location.hash = "#/storage"`) // as labs name it
+	page.Wait("the index at the top", `document.querySelector(".key-index")?.getBoundingClientRect().top < 200`)
 	page.Click(".key-index button", "way")
 	command(page, "get way")
 	page.Wait("the value", `document.querySelector(".page-tree code.wanted")?.textContent.includes("way = found")`)
 
 	page.Eval(`void (window.direct = fetch, window.held = new Promise((release) => { window.release = release; }),
-		window.fetch = (path, options) => (path.endsWith("inspect/file") ? held : Promise.resolve()).then(() => {
+		window.fetch = (path, options) => (options?.body?.includes('"cells"') ? held : Promise.resolve()).then(() => {
 			window.sent = options;
 			return direct(path, options);
 		}))`)

@@ -8,12 +8,13 @@ import (
 
 func file(page *browser.Page) {
 	page.Click("nav a", "File")
-	page.See("Database file of")
-	page.Click(".block button", "Put 1 MB")
+	page.See("The files over time")
+	page.Click(".block button", "Put 1 MiB")
 	command(page, "put fill")
-	page.Click(".block button", "Put 1 MB")
+	page.Click(".block button", "Put 1 MiB")
 	command(page, "put fill")
 	page.See("fill")
+	scrollToEnd(page)
 	page.Wait("the client that writes", `[...document.querySelectorAll("td.address")].some((c) => c.textContent.includes("127.0.0.1:"))`)
 	page.Click(".steps button", "Compact")
 	command(page, "compact")
@@ -29,6 +30,12 @@ func file(page *browser.Page) {
 	page.Press("ArrowRight", "ArrowRight", "ArrowRight")
 	page.See("inspect file --page=3")
 	page.Press("Escape")
+}
+
+// scrollToEnd makes the view File show its last blocks.
+func scrollToEnd(page *browser.Page) {
+	page.Wait("the last blocks",
+		`(document.querySelector(".once-seen")?.scrollIntoView(), document.querySelector(".halves"))`)
 }
 
 func watchers(page *browser.Page) {
@@ -126,13 +133,15 @@ func phone(page *browser.Page) {
 		tables int
 	}{{"Watchers", 3}, {"File", 3}, {"Maintenance", 2}, {"Replication", 0}} {
 		page.Click("nav a", view.name)
+		if view.name == "File" {
+			page.See("list of buckets")
+			scrollToEnd(page)
+		}
 		page.Wait("the tables", fmt.Sprintf(`document.querySelectorAll(".scroll tbody tr:first-child").length >= %d`, view.tables))
 		page.Wait("names for all pictures and columns",
 			`!document.querySelector('[role=img][aria-label=""]:not([aria-hidden=true]), th:empty')`)
 		page.Wait(view.name+" to fit", `[...document.querySelectorAll("nav, main, .scroll")].every((e) => e.scrollWidth <= e.clientWidth)`)
 	}
-	page.Click("nav a", "Storage")
-	page.See("list of buckets")
 	page.Click("nav a", "Watchers")
 	page.Click("button", "Close")
 	page.Size(1280, 800, false)

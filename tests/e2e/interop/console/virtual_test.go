@@ -180,13 +180,14 @@ func TestPictureAfterKill(t *testing.T) {
 		&& [...document.querySelectorAll(".log:not(.off) .entry.committed")].filter((e) => e.textContent.includes("greeting")).length === 2`)
 }
 
-// TestLinkToOpenViewKeepsTimeStopped clicks the link to the view that the page has opened with. The address changes, but the view must
-// stay as it is: a view that is built again lets time run.
+// TestLinkToOpenViewKeepsTimeStopped clicks the link to the view that is open under an earlier name. The address
+// changes, but the view must stay as it is: a view that is built again lets time run.
 func TestLinkToOpenViewKeepsTimeStopped(t *testing.T) {
 	origin, path := start(t, "local", "--virtual", "--base-port", strconv.Itoa(ports.FreeWith(t, 10, 20)))
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
+	page.Eval(`location.hash = "#/cluster"`)
 	page.Click(".player button", "Stop time")
 	command(page, "hold")
 	page.Click("nav a", "Replication")

@@ -112,10 +112,15 @@ export class Bench {
   async #show() {
     const { lesson, steps, view } = this.#link, cluster = this.#cluster, fetch = fetchFrom(cluster);
     const connect = (/** @type {Window} */ inner) => this.#host.acceptDrops(Object.assign(inner, { fetch }));
-    const picture = new Picture(view || "storage", connect, () => this.#change());
+    const picture = new Picture(view || (lesson.includes("/") ? "storage" : "file"), connect, () => this.#change());
     if (lesson.includes("/")) {
       const run = (/** @type {string} */ line) => this.#terminal.run(line);
-      this.#guide = new Guide({ fetch, run, onward: this.#host.onward, moved: (state) => this.#moved(state, picture) });
+      const repeat = (/** @type {object} */ to) => {
+        const call = { path: "lab/replay", body: JSON.stringify(to), user: "", stream: "" };
+        this.#host.begin({ ...this.#current, steps: [{ call }] });
+      };
+      const { onward } = this.#host;
+      this.#guide = new Guide({ fetch, run, repeat, onward, moved: (state) => this.#moved(state, picture) });
       await this.#guide.refresh();
     }
     if (this.#isClosed) return;

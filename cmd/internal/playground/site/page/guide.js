@@ -4,15 +4,16 @@ import { byID, commandText, element, marked, paragraphs } from "./dom.js";
 /**
  * The first two types are those of cmd/upkeep/learn/lab/state.go.
  * @typedef {{ kind: string, text: string, commands?: string[], ran?: number, at_once?: boolean, choices?: string[],
- *   view?: string, done: boolean, result?: string, verdict?: string }} StepState
+ *   view?: string, done: boolean, result?: string, verdict?: string, disturbed?: boolean, wants?: string }} StepState
  * @typedef {{ label?: string, title: string, believed?: string, minutes?: number, step: number, steps: StepState[],
  *   finished: boolean, mission?: boolean, hints?: string[], more_hints?: number, strayed?: boolean,
- *   skipped?: number, goals?: { text: string, reached?: boolean, lost?: boolean }[],
- *   files?: { etcd?: boolean, func: string, does: string }[] }} State
+ *   skipped?: number, goals?: { text: string, reached?: boolean, lost?: boolean, why?: string }[],
+ *   repeat: { step: number }, files?: { etcd?: boolean, func: string, does: string }[] }} State
  * @typedef {object} Host
  * @property {(path: string, options?: RequestInit) => Promise<Response>} fetch sends a request to the cluster
  * @property {(line: string) => void} run runs a line in the terminal
  * @property {(state: State) => void} moved is called for the first state, and whenever the lab is at another step
+ * @property {(to: State["repeat"]) => void} repeat starts a clean cluster, and takes the lab to a step
  * @property {() => HTMLElement} onward returns the link to the next lesson
  */
 
@@ -28,9 +29,10 @@ const note = (className, text) =>
 
 /** @type {(state: State) => HTMLElement | ""} */
 const goalList = ({ goals }) => !goals ? "" : element("ul", { className: "goals", ariaLabel: "Goals" },
-  ...goals.map(({ text, reached, lost }) => element("li", { className: reached ? "reached" : lost ? "lost" : "" },
+  ...goals.map(({ text, reached, lost, why }) => element("li", { className: reached ? "reached" : lost ? "lost" : "" },
     element("b", {}, reached ? "reached" : lost ? "lost" : "open"), element("span", {}, ...marked(text),
-      lost ? " The data for this goal is gone. Restore a copy, or start again." : ""))));
+      lost ? " The data for this goal is gone. Restore a copy, or start again." : "",
+      why && !lost ? element("small", {}, " ", ...marked(forEtcd(why))) : ""))));
 
 export class Guide {
   /** @type {State | undefined} */ #state;
@@ -120,6 +122,9 @@ export class Guide {
       ...(state.hints ?? []).map((hint, i) => isOpen ? note("hint", `**Hint ${i + 1}.** ${hint}`) : ""),
       commands.length ? "" : note(!done ? "wrong" : kind === "predict" ? "" : "right", result),
       note(verdict?.endsWith("That is right.") ? "right" : "wrong", verdict),
+      step.disturbed && state.steps.indexOf(step) >= state.repeat.step ? element("p", { className: "actions" },
+        element("button", { className: "repeat", onclick: () => this.#host.repeat(state.repeat) },
+          "Repeat the question on a clean cluster")) : "",
       ...(isOpen ? this.#controls(state, step) : []));
   }
 
@@ -136,7 +141,7 @@ export class Guide {
   }
 
   /** @type {(state: State, step: StepState) => (HTMLElement | "")[]} */
-  #controls({ more_hints: hints, strayed }, { kind, done, commands, choices, at_once: isTimed }) {
+  #controls({ more_hints: hints, strayed }, { kind, done, commands, choices, wants, at_once: isTimed }) {
     /** @type {(...children: (Node | string)[]) => HTMLElement} */
     const row = (...children) => element("p", { className: "actions" }, ...children);
     if (done || kind === "read") return [row(this.#button("main", "Continue", "answer", { answer: "" }))];
@@ -146,7 +151,7 @@ export class Guide {
           : this.#button("", "Repair it for me", "skip"))];
     }
     const skip = this.#button("quiet", "Skip", "skip");
-    const warning = note("hint", strayed && kind !== "predict" ? "You have made changes of your own, so your numbers "
+    const warning = note("hint", strayed && kind !== "predict" ? "You have run commands of your own, so your numbers "
       + "may differ from those in the text. “Start again” gives you a new cluster." : "");
     if (commands) {
       const advice = `Type it in the terminal, or press Run.${isTimed ? " The clock waits for you." : ""}`;
@@ -161,7 +166,7 @@ export class Guide {
       event.preventDefault();
       this.#send("answer", { answer: input.value });
     } }, input, element("button", { className: "main", disabled: this.#isSending }, "Answer"));
-    return [warning, row(form, skip)];
+    return [warning, wants ? element("small", {}, `Type ${wants}.`) : "", row(form, skip)];
   }
 
   /** @param {State} state */

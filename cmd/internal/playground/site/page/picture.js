@@ -5,7 +5,8 @@ import { element } from "./dom.js";
 const views = [
   [/^(member )?(kill|stop|start|restart|pause|resume|cut|join|lead|add|remove)\b|ctl\b.* move-leader/, "replication"],
   [/ctl maintenance/, "maintenance"],
-  [/^(fill|write|compact|defrag|disarm)\b|ctl\b.* (put|del|txn|compact|compaction|defrag|alarm|restore)\b/, "storage"],
+  [/^(fill|compact|defrag|disarm)\b|ctl\b.* (compact|compaction|defrag|alarm|restore)\b/, "file"],
+  [/^write\b|ctl\b.* (put|del|txn)\b/, "storage"], // the view File, at the index and the tree
   [/ctl\b.* (watch|lease|lock|elect)\b/, "watchers"],
   [/ctl\b.* get\b/, "storage"],
 ];

@@ -9,7 +9,7 @@ const stops = [
   ["Save a backup. Your browser downloads the file.", "upkeepctl snapshot save backup.db"],
   ["Overwrite one key until the files reach their quota of 16 MiB.", "fill"],
   ["The cluster has raised an alarm, and refuses all writes that need space.", "upkeepctl alarm list"],
-  ["The old values fill the files. Delete them, and watch their pages.", "upkeepctl compact --physical $rev"],
+  ["The old values fill the files. Delete them, and their pages become free.", "upkeepctl compact --physical $rev"],
   ["The files are mostly free, but as large as before. Pack the rest into new files.", "upkeepctl defrag --cluster"],
   ["The alarm does not end by itself.", "upkeepctl alarm disarm"],
   ["Writes work again.", "upkeepctl put newkey 123"],

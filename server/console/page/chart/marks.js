@@ -1,0 +1,91 @@
+// The marks of a lane: their words, and their places.
+// @ts-check
+import { clock, count, plural, size } from "../format.js";
+
+/**
+ * @typedef {import("./days.js").Mark} Mark
+ * @typedef {object} Group marks of one kind that are too close to be drawn apart
+ * @property {Mark[]} marks
+ * @property {number} x the position of the first mark
+ * @property {string} label
+ * @property {number} left the position of the label
+ * @property {number} width of the label
+ * @typedef {{ glyph: string, name: string, explain: (mark: Mark, member: string) => string }} Kind
+ */
+
+/** @type {Record<string, Kind>} */
+export const kinds = {
+  COMPACTION: { glyph: "▲", name: "compaction", explain: ({ revision, deleted }) =>
+    `A compaction at revision ${count(revision)} deleted ${plural(deleted, "old change")}. `
+      + "It frees space inside the file, and does not shrink it." },
+  DEFRAGMENTATION: { glyph: "▼", name: "defrag", explain: ({ before, after }, member) =>
+    `A defragmentation packed the file of ${member} from ${size(before)} into ${size(after)}.` },
+  REPLACEMENT: { glyph: "◆", name: "new file", explain: ({ before, after }, member) =>
+    `${member} replaced its file of ${size(before)} with one of ${size(after)}, from another member or a restore.` },
+  SNAPSHOT: { glyph: "■", name: "snapshot", explain: (_, member) => `${member} sent a snapshot to a client.` },
+  BACKUP: { glyph: "■", name: "backup", explain: (_, member) => `${member} took a backup.` },
+  ALARM: { glyph: "✕", name: "alarm", explain: ({ alarm }, member) => alarm === "NOSPACE"
+    ? `${member} had no room for a write, and raised NOSPACE. Puts fail on all members; reads and deletes work.`
+    : `The alarm ${alarm} was raised for ${member}, because its data may be damaged.` },
+  DISARM: { glyph: "✓", name: "disarm", explain: ({ alarm }, member) =>
+    `The alarm ${alarm} of ${member} was cleared.` },
+  START: { glyph: "↻", name: "restart", explain: (_, member) =>
+    `${member} started again. It keeps its record only in memory, so there is a gap before its start.` },
+};
+
+/** @type {(day: import("./days.js").Day, begin: number) => Mark[]} returns the marks and restarts since a time */
+export const marksOf = ({ runs }, begin) => runs.flatMap(({ begin: at, restarted, marks }) => {
+  const start = { at, kind: "START", revision: 0, deleted: 0, before: 0, after: 0, alarm: "" };
+  return restarted ? [start, ...marks] : marks;
+}).filter(({ at, kind }) => at >= begin && kind in kinds);
+
+/** @type {(marks: Mark[], member: string) => string} explains the last of several marks of one kind */
+export function explain(marks, member) {
+  const last = marks[marks.length - 1], several = marks.length > 1 ? `, the last of ${marks.length}` : "";
+  return `${clock(last.at * 1e6)}${several}: ${kinds[last.kind].explain(last, member)}`;
+}
+
+/**
+ * groupsOf returns the groups of a lane, oldest first. Compactions have no label, because there are so many.
+ * @type {(marks: Mark[], axes: import("./axes.js").Axes, letter: number) => Group[]} letter is the width of a letter
+ */
+export function groupsOf(marks, axes, letter) {
+  /** @type {Group[]} */ const groups = [];
+  for (const mark of marks) {
+    const x = axes.x(mark.at), near = groups.findLast((group) => group.marks[0].kind === mark.kind);
+    if (near && x - near.x < letter) near.marks.push(mark);
+    else groups.push({ marks: [mark], x, label: "", left: x, width: 0 });
+  }
+  label(groups.filter(({ marks: [{ kind }] }) => kind !== "COMPACTION"), axes, letter);
+  return groups;
+}
+
+/**
+ * label gives each group a label, and moves the labels apart. If the names do not fit, only the first of each kind
+ * keeps its name.
+ * @type {(groups: Group[], axes: import("./axes.js").Axes, letter: number) => void}
+ */
+function label(groups, { left, right }, letter) {
+  /** @type {((group: Group) => boolean)[]} */
+  const choices = [
+    () => true, (group) => group === groups.find(({ marks }) => marks[0].kind === group.marks[0].kind), () => false,
+  ];
+  for (const isNamed of choices) {
+    for (const group of groups) {
+      const [{ kind, alarm }] = group.marks, { glyph, name } = kinds[kind];
+      group.label = isNamed(group) ? `${glyph} ${kind === "ALARM" ? alarm : name}` : glyph;
+      group.width = (group.label.length + 1.5) * letter * (kind === "ALARM" ? 1.2 : 1); // in bold capitals
+    }
+    if (groups.reduce((sum, { width }) => sum + width, 0) < 0.95 * (right - left)) break;
+  }
+  let edge = left;
+  for (const group of groups) {
+    group.left = Math.max(edge, group.x - letter);
+    edge = group.left + group.width;
+  }
+  edge = right;
+  for (const group of groups.toReversed()) {
+    group.left = Math.min(group.left, edge - group.width);
+    edge = Math.max(left + letter, group.left);
+  }
+}

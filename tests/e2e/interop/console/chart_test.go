@@ -1,0 +1,131 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/ports"
+)
+
+// story is the console of a virtual cluster, with the functions of testdata/chart.js.
+type story struct {
+	*browser.Page
+	t *testing.T
+}
+
+// startStory starts a cluster whose clock is frozen, and opens its console.
+func startStory(t *testing.T, flags ...string) story {
+	t.Helper()
+	script, err := os.ReadFile("testdata/chart.js")
+	if err != nil {
+		t.Fatal(err)
+	}
+	local := []string{"local", "--virtual", "--clock=0", "--base-port", strconv.Itoa(ports.FreeWith(t, 10, 20)), "--"}
+	origin, path := start(t, append(local, flags...)...)
+	s := story{browser.Start(t, origin), t}
+	s.Size(1366, 768, false)
+	s.Open(path)
+	bePatient(s.Page)
+	s.See("The files over time") // the console opens with it
+	s.Eval(string(script))
+	s.Wait("the functions of the story", "Boolean(window.story)")
+	return s
+}
+
+// do calls functions of the story, one after the other.
+func (s story) do(calls ...string) {
+	s.t.Helper()
+	for _, call := range calls {
+		s.Eval("story." + call)
+	}
+}
+
+// matches waits until the marks and heights of the chart are those of the cluster's history and accounts.
+func (s story) matches() {
+	s.t.Helper()
+	wait.ForSuccess(s.t, "a chart that shows the cluster", func() error {
+		if text := s.Eval("story.differences().catch(String)").(string); text != "" {
+			return errors.New(text)
+		}
+		return nil
+	})
+}
+
+// picture saves the screen of a laptop and of a phone if the flag -screens is set.
+func (s story) picture(name string) { tab{s.Page, s.t}.picture(name) }
+
+// TestChart follows a cluster without a retention into NOSPACE, through its recovery, and over a restart.
+func TestChart(t *testing.T) {
+	s := startStory(t, "--quota-backend-bytes=16777216")
+	s.do(`write(10, 100, (i) => "data/" + i)`)
+	for range 8 {
+		s.do("write(8, 64)", `pass("4m")`)
+	}
+	s.matches()
+	s.See("no retention")
+	s.See("Nothing compacts it")
+	s.Wait("the forecast", `document.querySelector(".chart .forecast")?.textContent.includes("full in")`)
+	s.picture("no-retention")
+
+	if s.Eval("story.write(200, 128)") != false {
+		t.Fatal("the burst has not filled the files")
+	}
+	s.do(`command("advance 1s")`, `noteAlarms("alarm")`, `pass("5m")`)
+	s.matches()
+	s.See("so all members refuse puts")
+	s.picture("burst")
+
+	s.do("compact()", `pass("3m")`)
+	for number := 1; number <= 3; number++ {
+		s.do(fmt.Sprintf(`command("defrag %d")`, number), `pass("2m")`)
+	}
+	s.do(`noteAlarms("disarm")`, `command("disarm")`, "write(8, 64)", `pass("4m")`)
+	s.matches()
+	s.picture("recovery")
+
+	s.Focus(".chart svg")
+	s.Press("ArrowUp", "ArrowUp", "ArrowDown", "ArrowLeft", "ArrowLeft", "ArrowLeft", "ArrowLeft", "ArrowLeft")
+	s.Wait("an explanation", `/had no room|A compaction at/.test(document.querySelector(".reading").textContent)`)
+	s.Wait("the story in words", `[...document.querySelectorAll(".spoken li")].filter((li) =>
+		li.textContent.includes("1 × defrag") && li.textContent.includes("Its quota is 16.0 MiB")).length === 3`)
+	s.Press("Escape")
+
+	s.do(`command("stop 3")`, `command("advance 20m")`)
+	s.Wait("a gap until now", `document.querySelector("[data-member=m3] .gap")?.textContent === "does not answer"`)
+	s.do(`command("start 3")`, `command("advance 10m")`)
+	s.Wait("a gap between two runs", `
+		document.querySelectorAll("[data-member=m3] :is(.run, .gap, .mark.start)").length === 4
+		&& document.querySelector("[data-member=m3] .gap rect").width.baseVal.value > 50`)
+	s.picture("restart")
+}
+
+// TestChartOfHealthyDay lets a cluster maintain itself for most of a day. With -rewrite, it takes the README's picture.
+func TestChartOfHealthyDay(t *testing.T) {
+	s := startStory(t, "--quota-backend-bytes=25165824", "--auto-compaction-retention=2h", "--upkeep-settle=15m",
+		"--upkeep-defrag-rule=free > 4MiB")
+	s.do(`write(30, 100, (i) => "data/" + i)`)
+	for hour := range 22 {
+		puts := 3
+		if hour%7 == 2 { // an import
+			puts = 36
+		}
+		for range 3 {
+			s.do(fmt.Sprintf("write(%d, 64)", puts), `command("advance 20m")`)
+		}
+	}
+	s.matches()
+	s.Wait("the turns of the members", `document.querySelectorAll(".lane:has(.mark.defragmentation)").length === 3`)
+	s.Wait("a band of two hours", `(([band, axis]) => Math.abs(band / axis - 2 / 22) < 0.02)(
+		[".retention .shade", ".lane .axis"].map((it) => document.querySelector(it).getBBox().width))`)
+	s.picture("healthy-day")
+	if *rewrite {
+		s.Size(1280, 768, false)
+		s.Eval("new Promise((drawn) => setTimeout(drawn, 1500))")
+		savePicture(t, s.Page, "day")
+	}
+}
