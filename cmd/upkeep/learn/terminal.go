@@ -282,6 +282,7 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 	}
 	if unexpected := new(lab.UnexpectedError); errors.As(err, &unexpected) {
 		t.say("%s", t.style.prose("("+err.Error()+"; press Enter to try again, or type skip)", ""))
+		t.offerAgain(t.session.State().Strayed)
 	} else if err != nil && ctx.Err() == nil {
 		t.say("%s", t.style.prose(err.Error(), ""))
 	}

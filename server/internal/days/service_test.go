@@ -15,6 +15,8 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
+const period = 5 * time.Minute
+
 func must[T any](value T, err error) T {
 	if err != nil {
 		panic(err)
@@ -33,15 +35,15 @@ func daysOf(t *testing.T, m *cluster.Member, known ...*inspectpb.DayKnown) map[s
 	return days
 }
 
-// marksOf lists the kinds of marks, each with its hour.
+// marksOf lists the kinds of marks, each with its period.
 func marksOf(day *inspectpb.DayRecord) (text string) {
 	for _, m := range day.Marks {
-		text += fmt.Sprintf("%d:%s ", m.At/time.Hour.Milliseconds(), m.Kind)
+		text += fmt.Sprintf("%d:%s ", m.At/period.Milliseconds(), m.Kind)
 	}
 	return strings.TrimSpace(text)
 }
 
-// TestDay causes one event in each hour. Another member must report it, and the states of the file in between.
+// TestDay causes one event in each period. Another member must report it, and the states of the file in between.
 func TestDay(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		const valueBytes, values = 200_000, 10
@@ -61,7 +63,7 @@ func TestDay(t *testing.T) {
 			func() { must(m.Client().AlarmDisarm(ctx, &clientv3.AlarmMember{})) },
 		} {
 			event()
-			time.Sleep(time.Hour)
+			time.Sleep(period)
 		}
 
 		days := daysOf(t, other)
@@ -72,19 +74,19 @@ func TestDay(t *testing.T) {
 		if got := marksOf(days[other.Name]); got != "1:COMPACTION" {
 			t.Errorf("the marks of another member are %s", got)
 		}
-		var hours [6]*inspectpb.DayPoint // the last state in each of them
+		var periods [6]*inspectpb.DayPoint // the last state in each of them
 		for _, p := range day.Points {
-			for hour := p.At / time.Hour.Milliseconds(); hour < int64(len(hours)); hour++ {
-				hours[hour] = p
+			for n := p.At / period.Milliseconds(); n < int64(len(periods)); n++ {
+				periods[n] = p
 			}
 		}
 		const old = (values - 2) * valueBytes
-		if hours[0].History < old || hours[1].Free < old || hours[2].Free > valueBytes || hours[2].Data < valueBytes ||
-			hours[3].Alarmed || !hours[4].Alarmed || hours[5].Alarmed || len(day.Points) > 30 {
-			t.Errorf("of %d points, the hours end with %v", len(day.Points), hours)
+		if periods[0].History < old || periods[1].Free < old || periods[2].Free > valueBytes || periods[2].Data < valueBytes ||
+			periods[3].Alarmed || !periods[4].Alarmed || periods[5].Alarmed || len(day.Points) > 30 {
+			t.Errorf("of %d points, the periods end with %v", len(day.Points), periods)
 		}
 
-		known := &inspectpb.DayKnown{Member: day.Member, Started: day.Started, Before: 5 * time.Hour.Milliseconds()}
+		known := &inspectpb.DayKnown{Member: day.Member, Started: day.Started, Before: 5 * period.Milliseconds()}
 		if got := marksOf(daysOf(t, other, known)[m.Name]); got != "5:DISARM" {
 			t.Errorf("the new marks are %s", got)
 		}
@@ -93,6 +95,7 @@ func TestDay(t *testing.T) {
 			t.Errorf("a stopped member has the record %v", day)
 		}
 		m.Restart()
+		c.Put("k", "again")
 		time.Sleep(time.Minute)
 		day = daysOf(t, other, known)[m.Name]
 		if !day.Restarted || day.Started == known.Started || len(day.Points) == 0 {

@@ -62,7 +62,7 @@ type progress struct {
 	result string
 	// verdict compares the prediction with the effect of the step.
 	verdict string
-	// disturbed is set if the learner's own commands may contradict the verdict, or the response to an answer.
+	// disturbed is set if the learner's own commands may contradict the verdict or the result.
 	disturbed bool
 }
 
@@ -196,6 +196,12 @@ func (s *Session) runCommand(ctx context.Context, index int) (done bool, err err
 			s.print(index, strings.TrimSuffix(printed, "\n")+"\n")
 		}
 		if (err != nil) != a.Fails {
+			s.change(func() {
+				if p := &s.mu.steps[index]; s.mu.authorship.strayed() {
+					p.result += "(Your own commands may be the cause: an untouched cluster behaves differently.)\n"
+					p.disturbed = true
+				}
+			})
 			return &UnexpectedError{Command: line, Err: err}
 		}
 		return nil
@@ -237,11 +243,17 @@ func (s *Session) nextCommand(ctx context.Context, index int, do func(a Action, 
 	if next < len(actions) {
 		return false, nil
 	}
+	err := s.complete(ctx, index)
+	return err == nil, err
+}
+
+// complete ends a step with commands. After the last of several such steps, it judges the prediction before them.
+func (s *Session) complete(ctx context.Context, index int) error {
 	verdict := ""
 	if step := index + 1; step == len(s.lab.Steps) || s.lab.Steps[step].Kind != Do && s.lab.Steps[step].Kind != See {
 		var err error
 		if verdict, err = s.verdict(ctx); err != nil && s.Prove {
-			return false, err
+			return err
 		}
 	}
 	s.change(func() {
@@ -249,7 +261,7 @@ func (s *Session) nextCommand(ctx context.Context, index int, do func(a Action, 
 		s.mu.steps[index].disturbed = strings.HasPrefix(verdict, ownCommands)
 		s.advance(index)
 	})
-	return true, nil
+	return nil
 }
 
 // missionVerbs are the commands that are allowed in a mission. The operators of a real cluster could execute them, too.
@@ -380,8 +392,8 @@ func (s *Session) Skip(ctx context.Context) error {
 		for {
 			done, err := s.runCommand(ctx, index)
 			if err != nil && ctx.Err() == nil {
-				s.change(func() { s.advance(index) })
-				return nil // the learner's own changes can make a command or a note fail, and must not end the lab
+				// The learner's own changes can make a command or a note fail, and must not end the lab.
+				return s.complete(ctx, index)
 			}
 			if done || err != nil {
 				return err
