@@ -62,10 +62,11 @@ func (s story) picture(name string) { tab{s.Page, s.t}.picture(name) }
 // TestChart follows a cluster without a retention into NOSPACE, through its recovery, and over a restart.
 func TestChart(t *testing.T) {
 	s := startStory(t, "--quota-backend-bytes=16777216")
-	s.do(`write(10, 100, (i) => "data/" + i)`)
+	s.do("hide(true)", `write(10, 100, (i) => "data/" + i)`)
 	for range 8 {
 		s.do("write(8, 64)", `pass("4m")`)
 	}
+	s.do("hide(false)")
 	s.matches()
 	s.See("no retention")
 	s.See("Nothing compacts it")
@@ -106,21 +107,22 @@ func TestChart(t *testing.T) {
 
 // TestChartOfHealthyDay lets a cluster maintain itself for most of a day. With -rewrite, it takes the README's picture.
 func TestChartOfHealthyDay(t *testing.T) {
-	s := startStory(t, "--quota-backend-bytes=25165824", "--auto-compaction-retention=2h", "--upkeep-settle=15m",
-		"--upkeep-defrag-rule=free > 4MiB")
-	s.do(`write(30, 100, (i) => "data/" + i)`)
-	for hour := range 22 {
-		puts := 3
-		if hour%7 == 2 { // an import
-			puts = 36
+	s := startStory(t, "--quota-backend-bytes=16777216", "--auto-compaction-retention=2h", "--upkeep-settle=15m",
+		"--upkeep-defrag-rule=free > 5MiB")
+	s.do("hide(true)", `write(20, 128, (i) => "data/" + i)`)
+	for hour := range 18 {
+		puts := 2
+		if hour%6 == 1 { // an import
+			puts = 12
 		}
 		for range 3 {
-			s.do(fmt.Sprintf("write(%d, 64)", puts), `command("advance 20m")`)
+			s.do(fmt.Sprintf("write(%d, 128)", puts), `command("advance 20m")`)
 		}
 	}
+	s.do("hide(false)")
 	s.matches()
 	s.Wait("the turns of the members", `document.querySelectorAll(".lane:has(.mark.defragmentation)").length === 3`)
-	s.Wait("a band of two hours", `(([band, axis]) => Math.abs(band / axis - 2 / 22) < 0.02)(
+	s.Wait("a band of two hours", `(([band, axis]) => Math.abs(band / axis - 2 / 18) < 0.02)(
 		[".retention .shade", ".lane .axis"].map((it) => document.querySelector(it).getBBox().width))`)
 	s.picture("healthy-day")
 	if *rewrite {

@@ -47,6 +47,10 @@ void (async () => {
 
   window.story = {
     write, command: api.command,
+    hide(/** @type {boolean} */ value) { // a hidden page sends no requests, which saves time
+      Object.defineProperty(document, "hidden", { value, configurable: true });
+      document.dispatchEvent(new Event("visibilitychange"));
+    },
     async pass(/** @type {string} */ half) { // notes the accounts in the middle of an idle time
       await api.command(`advance ${half}`);
       noted.push({ at: await clock(), members: (await status()).members });
