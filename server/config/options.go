@@ -437,6 +437,8 @@ func urls(name string, in section, preset, usage string, field *[]url.URL) *opti
 		*field = nil
 		if text != "" {
 			*field, err = ParseURLs(text)
+			// A template repeats a URL if it lists 127.0.0.1 and the host, and the host is 127.0.0.1.
+			*field = slices.CompactFunc(*field, func(a, b url.URL) bool { return a.String() == b.String() })
 		}
 		return err
 	}, get: func() string { return strings.Join(URLStrings(*field), ",") }}
