@@ -186,9 +186,10 @@ func requiresLeader(ctx context.Context) bool {
 
 // learnerServes reports whether a learner serves a unary request. Like a learner of etcd, it serves its status and serializable reads. It also
 // serves the member list, which clients use to find the other members, and logins, without which it could not serve reads of these users.
+// And it defragments, because its file grows like that of a voter.
 func learnerServes(req any) bool {
 	switch r := req.(type) {
-	case *pb.StatusRequest, *pb.MemberListRequest, *pb.AuthenticateRequest:
+	case *pb.StatusRequest, *pb.MemberListRequest, *pb.AuthenticateRequest, *pb.DefragmentRequest:
 		return true
 	case *pb.RangeRequest:
 		return r.Serializable

@@ -55,6 +55,7 @@ func TestLearner(t *testing.T) {
 		}, refused},
 		{"status", func() error { _, err := maintenance.Status(h.ctx, &pb.StatusRequest{}); return err }, ""},
 		{"hash", func() error { _, err := maintenance.HashKV(h.ctx, &pb.HashKVRequest{}); return err }, refused},
+		{"defrag", func() error { _, err := maintenance.Defragment(h.ctx, &pb.DefragmentRequest{}); return err }, ""},
 		{"snapshot", func() error { return firstOf(maintenance.Snapshot(h.ctx, &pb.SnapshotRequest{})) }, ""},
 		{"health", func() error {
 			_, err := healthpb.NewHealthClient(h.conn).Check(h.ctx, &healthpb.HealthCheckRequest{})

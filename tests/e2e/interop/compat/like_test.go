@@ -90,6 +90,7 @@ var stages = []stage{
 		{"`Campaign`, if the lease of the caller ends while it waits", "campaign", lostPlace((*trial).campaign), "waits, then OK"},
 		{rowLearner, "member list", onLearner((*trial).listMembers), notForLearner},
 		{rowLearner, "health check", onLearner((*trial).askHealth), notForLearner},
+		{rowLearner, "defragmentation", onLearner((*trial).defragment), notForLearner},
 		{rowLearner, "login", onLearner((*trial).logInAsRoot), notForLearner},
 		{"", "serializable range on a learner", onLearner((*trial).getLocally), "OK"},
 	}},
