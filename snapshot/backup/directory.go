@@ -144,7 +144,9 @@ func (d *directory) Delete(_ context.Context, name string) error {
 
 func (d *directory) Sweep(ctx context.Context, before time.Time) error {
 	return d.walk(func(info ObjectInfo) error {
-		if !strings.HasPrefix(info.Name, partPrefix) || !info.Modified.Before(before) {
+		rest, unfinished := strings.CutPrefix(info.Name, partPrefix)
+		_, name, _ := strings.Cut(rest, "-") // after the random part
+		if !unfinished || !OwnsName(name) || !info.Modified.Before(before) {
 			return nil
 		}
 		return errors.Join(d.Delete(ctx, info.Name), context.Cause(ctx))

@@ -191,6 +191,13 @@ func strayName(name string) bool {
 	return idPattern.MatchString(id) && "."+suffix != manifestSuffix
 }
 
+// OwnsName reports whether name belongs to a backup. A store must not touch the unfinished writes of other names,
+// because other programs may use the same location.
+func OwnsName(name string) bool {
+	id, _, _ := strings.Cut(name, ".")
+	return idPattern.MatchString(id) || name == markerName
+}
+
 func (r *Repository) readManifests(ctx context.Context, objects []ObjectInfo, inventory *Inventory) error {
 	var mu sync.Mutex // guards inventory, failed
 	var failed error

@@ -46,11 +46,11 @@ type Store interface {
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
 	// Stat describes an object. If there is no such object, the error is an ErrNotExist.
 	Stat(ctx context.Context, name string) (ObjectInfo, error)
-	// List describes all objects, sorted by name.
+	// List describes all objects, sorted by name. It returns an error if it cannot list them all.
 	List(ctx context.Context) ([]ObjectInfo, error)
 	// Delete deletes an object. It is not an error if the object does not exist.
 	Delete(ctx context.Context, name string) error
-	// Sweep removes all unfinished writes that were started before the given time. Their writers have probably crashed.
+	// Sweep removes the unfinished writes of backups that began before the given time. Their writers probably crashed.
 	// List does not show unfinished writes. A RemainsError means that something remains that needs space, and that
 	// further calls of Delete and Sweep will not remove it either.
 	Sweep(ctx context.Context, before time.Time) error

@@ -42,16 +42,23 @@ func (s *store) remove(ctx context.Context, key string) error {
 		}
 		last = info.VersionID
 		if err := s.removeVersion(ctx, key, last); err != nil {
-			switch minio.ToErrorResponse(err).StatusCode {
-			case http.StatusForbidden:
+			switch response := minio.ToErrorResponse(err); {
+			case response.StatusCode == http.StatusForbidden, isLocked(response):
 				s.keepsVersions.Store(true)
-			case http.StatusBadRequest, http.StatusNotImplemented: // the server has no versions, although it names one
+			case response.StatusCode == http.StatusBadRequest, response.StatusCode == http.StatusNotImplemented:
+				// The server has no versions, although it names one.
 			default:
 				return err
 			}
 			return s.removeVersion(ctx, key, "")
 		}
 	}
+}
+
+// isLocked reports whether a server has refused to delete a version because of object lock, without the status 403 that
+// Amazon uses for this. MinIO answers 400 InvalidRequest.
+func isLocked(r minio.ErrorResponse) bool {
+	return r.Code == "InvalidRequest" || r.Code == "ObjectLocked"
 }
 
 // removeVersion deletes one version of an object. If version is empty, it deletes the object. In a bucket with versioning, the object is then
@@ -75,8 +82,9 @@ func (s *store) Sweep(ctx context.Context, before time.Time) error {
 		return s.explain("removing unfinished uploads", err)
 	}
 	if s.keepsVersions.Load() {
-		remains = append(remains, "deleted backups, because it has versioning, and the credentials may not delete versions "+
-			"(s3:DeleteObjectVersion); grant this, or add a lifecycle rule that expires noncurrent versions")
+		remains = append(remains, "deleted backups, because it has versioning, and object lock protects the versions or "+
+			"the credentials may not delete them (s3:DeleteObjectVersion); grant this, or add a lifecycle rule that "+
+			"expires noncurrent versions")
 	}
 	if len(remains) > 0 {
 		return &backup.RemainsError{Reason: fmt.Sprintf("bucket %q keeps %s", s.options.Bucket, strings.Join(remains, "; it also keeps "))}
@@ -84,19 +92,28 @@ func (s *store) Sweep(ctx context.Context, before time.Time) error {
 	return nil
 }
 
+// sweepOnce aborts the uploads of backups that began before the given time. It aborts each by its ID, because a newer
+// upload may have the same key.
 func (s *store) sweepOnce(ctx context.Context, before time.Time) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for upload := range s.client.ListIncompleteUploads(ctx, s.options.Bucket, s.options.Prefix, false) {
-		if upload.Err != nil {
-			return upload.Err
-		}
-		if !upload.Initiated.Before(before) {
-			continue
-		}
-		if err := s.client.RemoveIncompleteUpload(ctx, s.options.Bucket, upload.Key); err != nil {
+	core, o := minio.Core{Client: s.client}, s.options
+	var page minio.ListMultipartUploadsResult
+	for {
+		var err error
+		page, err = core.ListMultipartUploads(ctx, o.Bucket, o.Prefix, page.NextKeyMarker, page.NextUploadIDMarker, "/", 0)
+		if err != nil {
 			return err
 		}
+		for _, upload := range page.Uploads {
+			if !backup.OwnsName(strings.TrimPrefix(upload.Key, o.Prefix)) || !upload.Initiated.Before(before) {
+				continue
+			}
+			err := core.AbortMultipartUpload(ctx, o.Bucket, upload.Key, upload.UploadID)
+			if err != nil && minio.ToErrorResponse(err).Code != minio.NoSuchUpload {
+				return err
+			}
+		}
+		if !page.IsTruncated {
+			return nil
+		}
 	}
-	return nil
 }

@@ -275,9 +275,7 @@ func (s *store) List(ctx context.Context) (objects []backup.ObjectInfo, err erro
 }
 
 func (s *store) listOnce(ctx context.Context) (objects []backup.ObjectInfo, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for info := range s.client.ListObjects(ctx, s.options.Bucket, minio.ListObjectsOptions{Prefix: s.options.Prefix}) {
+	for info := range s.client.ListObjectsIter(ctx, s.options.Bucket, minio.ListObjectsOptions{Prefix: s.options.Prefix}) {
 		if info.Err != nil {
 			return nil, info.Err
 		}
@@ -287,7 +285,8 @@ func (s *store) listOnce(ctx context.Context) (objects []backup.ObjectInfo, err 
 		}
 		objects = append(objects, backup.ObjectInfo{Name: name, Size: info.Size, Modified: info.LastModified})
 	}
-	return objects, nil
+	// If ctx ends between two pages, the library ends the listing without an error.
+	return objects, context.Cause(ctx)
 }
 
 // explain adds to an error the place where it occurred and, if possible, a remedy.
