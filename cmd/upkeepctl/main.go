@@ -22,5 +22,5 @@ import (
 func main() {
 	experimental.SetDefaultBufferPool(&buffers.Pool{}) // halves the processor time for saving a snapshot
 	cobra.EnablePrefixMatching = true                  // allows `upkeepctl mem li`, as etcdctl does
-	os.Exit(command.Run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	os.Exit(command.RunAs(os.Args[0], os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }

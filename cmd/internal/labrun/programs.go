@@ -36,10 +36,10 @@ func (r *Runner) program(ctx context.Context, c *shell.Call, endpoint func(conte
 		secure = secure || len(flags) > 0 || variable != ""
 	}
 	lists, variable := takeSetting(c, "endpoints")
-	if variable != "" {
-		if len(lists) > 0 {
-			return errors.New("etcdctl refuses --endpoints while ETCDCTL_ENDPOINTS is set; unset the variable")
-		}
+	if variable != "" && len(lists) > 0 && c.Name != "upkeepctl" {
+		return errors.New("etcdctl refuses --endpoints while ETCDCTL_ENDPOINTS is set; unset the variable")
+	}
+	if variable != "" && len(lists) == 0 {
 		lists = []string{variable}
 	}
 	named := len(lists) > 0

@@ -96,6 +96,7 @@ func (t *Tab) program(ctx context.Context, c *shell.Call) error {
 		child.In, child.Out, child.Err, child.Env = nil, out, errOut, slices.Concat(c.Env, variables)
 		return shell.Code(child.Run(ctx, words...))
 	}}
+	host.Name = c.Name
 	if c.Keyboard != nil { // the checks of a lab have none
 		host.Got = t.noteGet
 	}

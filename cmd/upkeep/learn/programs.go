@@ -55,6 +55,7 @@ func (p programs) path(name string) string { return cmp.Or(p[name], p["upkeepctl
 func (c *cluster) program(ctx context.Context, call *shell.Call) error {
 	cmd := exec.CommandContext(ctx, c.programs.path(call.Name), call.Args...)
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Dir, cmp.Or(call.In, call.Keyboard), call.Out, call.Err
+	cmd.Args[0] = call.Name // upkeepctl follows the rules of the tool that it stands in for
 	cmd.Env = ownEnviron()
 	// A compaction or defragmentation may take longer than etcdctl's default timeout. etcdctl refuses to run if a
 	// setting has both a flag and an environment variable.

@@ -88,10 +88,13 @@ func (c *cluster) linkPrograms(dir string) error {
 	for _, name := range []string{"etcd", "status", "start", "stop", "restart"} {
 		scripts[name] = member + " " + name
 	}
+	links := filepath.Join(dir, "clients") // upkeepctl follows the rules of the tool under whose name it runs
+	err = os.MkdirAll(links, 0o700)
 	for _, name := range lab.Programs {
-		scripts[name] = fmt.Sprintf(clientScript, c.Cluster.Endpoints()[0], shell.Join(c.programs.path(name)))
+		link := filepath.Join(links, name)
+		err = cmp.Or(err, os.Symlink(c.programs.path(name), link))
+		scripts[name] = fmt.Sprintf(clientScript, c.Cluster.Endpoints()[0], shell.Join(link))
 	}
-	err = os.Mkdir(dir, 0o700)
 	for name, script := range scripts {
 		content := []byte("#!/bin/sh\n" + script + " \"$@\"\n")
 		err = cmp.Or(err, os.WriteFile(filepath.Join(dir, name), content, 0o700)) //nolint:gosec // it must be executable

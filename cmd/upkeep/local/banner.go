@@ -115,9 +115,6 @@ func (i *instance) foregroundHints() string {
 	for _, command := range []string{"put greeting hello", "get greeting", "endpoint status -w table", "defrag"} {
 		fmt.Fprintf(&b, "  %s %s\n", ctl, command)
 	}
-	if first, _, several := strings.Cut(environ[0], ","); several {
-		ctl = first + " " + ctl // the command accepts only one endpoint
-	}
 	fmt.Fprintf(&b, "  %s snapshot save backup.db\n  %s\n", ctl, commandFor(i.w.Dir, "status"))
 	curl, examples := "curl ", "kill N, pause N, resume N"
 	if i.Plan().TLS {

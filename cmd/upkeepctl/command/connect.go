@@ -27,6 +27,8 @@ import (
 type connector struct {
 	streams
 	opts globalOptions
+	// standsInFor is "etcdctl" or "etcdutl" if the program runs under that name, and "" under its own.
+	standsInFor string
 	// quiet disables the client library's log, for commands that etcdctl does not have. --debug overrides it.
 	quiet bool
 	// reasons records why endpoints cannot be reached.

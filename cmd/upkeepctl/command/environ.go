@@ -19,8 +19,8 @@ func environmentName(prefix, flag string) string {
 	return prefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// applyEnvironment sets global flags from the environment. As in etcdctl, it is an error if a flag is given both on the
-// command line and in the environment.
+// applyEnvironment sets global flags from the environment. A flag on the command line overrides its variable. Under the
+// name etcdctl, it is an error to give both.
 //
 // Only the first call has an effect. A second call would mistake the flags that the first one has set for flags on the
 // command line.
@@ -58,7 +58,7 @@ func (c *connector) applyEnvironment(cmd *cobra.Command) error {
 		})
 	}
 	c.warnUnknownVariables(lg, known)
-	if shadowed != "" {
+	if shadowed != "" && c.standsInFor != "" {
 		lg.Error("conflicting environment variable is shadowed by corresponding command-line flag "+
 			"(either unset environment variable or disable flag))", zap.String("environment-variable", shadowed))
 		return fail(exitError, nil)

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestEnvironmentTwice checks that a command can read its settings twice. The flags that it has set from the
@@ -19,10 +21,26 @@ func TestEnvironmentTwice(t *testing.T) {
 			t.Errorf("%s: exit %d, %s", args, code, errOut.String())
 		}
 	}
-	var errOut bytes.Buffer
-	code := Run([]string{"get", "a", "--endpoints=127.0.0.1:2"}, strings.NewReader(""), &bytes.Buffer{}, &errOut)
-	if code != exitError || !strings.Contains(errOut.String(), "conflicting environment variable") {
-		t.Errorf("a flag together with its variable: exit %d, %s", code, errOut.String())
+}
+
+// TestNameOfTheProgram checks what differs if the program is installed under the name of one of etcd's tools.
+func TestNameOfTheProgram(t *testing.T) {
+	t.Setenv("ETCDCTL_ENDPOINTS", "127.0.0.1:1,127.0.0.1:3")
+	t.Setenv("ETCDCTL_COMMAND_TIMEOUT", "300ms")
+	for _, test := range []struct{ path, line, want string }{
+		{"bin/upkeepctl", "endpoint health --endpoints=127.0.0.1:2", "127.0.0.1:2 is unhealthy"},
+		{"bin/etcdctl", "endpoint health --endpoints=127.0.0.1:2", "conflicting environment variable"},
+		{"bin/upkeepctl", "snapshot save -", "deadline exceeded"},
+		{"bin/etcdctl", "snapshot save -", "one selected node"},
+		{"etcdctl/upkeepctl", "version", "upkeepctl version: 3."},
+		{"etcdctl.exe", "version", "etcdctl version: 3."},
+		{"bin/etcdutl", "version", "etcdutl version: 3."},
+	} {
+		var out proc.Buffer
+		RunAs(test.path, strings.Fields(test.line), strings.NewReader(""), &out, &out)
+		if !strings.Contains(out.String(), test.want) {
+			t.Errorf("%s %s: %q, want %q", test.path, test.line, out.String(), test.want)
+		}
 	}
 }
 

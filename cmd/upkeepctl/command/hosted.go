@@ -12,6 +12,8 @@ import (
 
 // Host stands in for the operating system, if a command runs as a function of a shell.
 type Host struct {
+	// Name is the name by which the command was called; see RunAs.
+	Name string
 	// Environ has the environment variables, as NAME=VALUE.
 	Environ []string
 	// Exec runs the command of a lock or a watch with further variables, and returns its exit status.
@@ -26,6 +28,7 @@ type Host struct {
 func (h Host) Run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
 	a := newApp(in, out, errOut)
 	a.host = &h
+	a.standsInFor = etcdTool(h.Name)
 	return a.run(ctx, args)
 }
 

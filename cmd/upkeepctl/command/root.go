@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,6 +24,24 @@ const programName = "upkeepctl"
 type app struct {
 	connector
 	begun bool // set once the command line was valid and its command runs
+}
+
+// etcdTool returns "etcdctl" or "etcdutl" if the program at path is installed under such a name, and otherwise "".
+func etcdTool(path string) string {
+	for _, tool := range []string{"etcdctl", "etcdutl"} {
+		if strings.HasPrefix(strings.ToLower(filepath.Base(path)), tool) {
+			return tool
+		}
+	}
+	return ""
+}
+
+// RunAs is like Run, for a program that was started by the given path. Under the name etcdctl or etcdutl, it prints this
+// name with its version, and refuses the command lines that these tools refuse.
+func RunAs(path string, args []string, in io.Reader, out, errOut io.Writer) int {
+	a := newApp(in, out, errOut)
+	a.standsInFor = etcdTool(path)
+	return a.run(context.Background(), args)
 }
 
 // Run executes one command line and returns the exit status of the process.

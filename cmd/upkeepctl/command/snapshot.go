@@ -50,7 +50,9 @@ func newSnapshotSave(a *app) *cobra.Command {
 		Long: `Saves a snapshot of one member to a file, or to standard output if the file name
 is -. With --compress, the file is compressed with zstd. The other snapshot
 commands read compressed files directly. For etcdutl, decompress the file with
-zstd -d.`,
+zstd -d.
+
+Of several endpoints, the member that is furthest ahead is used.`,
 	}
 	cmd.Flags().BoolVar(&form.compact, "compact", false,
 		"omit free pages, which makes the snapshot smaller, but the member has to copy its database first")
@@ -62,7 +64,7 @@ zstd -d.`,
 		if args[0] == "" {
 			return badArgs("the name of the snapshot file is empty")
 		}
-		client, _, err := a.connect(cmd)
+		client, err := a.snapshotSource(cmd)
 		if code, _ := statusOf(err); code == exitConnection {
 			return fail(exitInterrupted, err)
 		}
@@ -70,10 +72,6 @@ zstd -d.`,
 			return err
 		}
 		defer closeClient(client)
-		if endpoints := client.Endpoints(); len(endpoints) != 1 {
-			return fail(exitInterrupted, fmt.Errorf(
-				"snapshot must be requested to one selected node, not multiple %v; set ETCDCTL_ENDPOINTS or --endpoints to one of them", endpoints))
-		}
 		ctx, cancel := a.givenTimeout(cmd)
 		defer cancel()
 		if err := a.awaitConnection(cmd, client); err != nil {
@@ -189,7 +187,8 @@ func newSnapshotStatus(a *app) *cobra.Command {
 		Short: "Shows a summary of a snapshot or database file",
 		Long: `Checks the pages of a snapshot or database file and shows a summary. In the
 simple output format, the columns are hash, revision, total keys, total size and
-version.`,
+version. The command warns if "snapshot restore" would refuse the file. To get
+an error instead, use "snapshot verify".`,
 	}
 	lockTimeout(cmd, &options)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -211,6 +210,9 @@ version.`,
 		if errors.Is(err, snapshot.ErrIntegrity) {
 			err = fmt.Errorf("%w\n%s is damaged or is not a snapshot; copy it again, or use another one", err, args[0])
 		}
+		if err == nil {
+			err = a.warnIfRefused(cmd.Context(), args[0], path)
+		}
 		if err = plainJoin(err, remove()); err != nil {
 			return err
 		}
@@ -220,6 +222,24 @@ version.`,
 		})
 	}
 	return cmd
+}
+
+// warnIfRefused prints a warning if the hash at the end of a snapshot is wrong or missing. name is the file that the
+// user has named, and path is its unpacked form.
+func (a *app) warnIfRefused(ctx context.Context, name, path string) error {
+	var reason string
+	switch err := snapshot.Verify(ctx, path); {
+	case errors.Is(err, snapshot.ErrHashMismatch):
+		reason = "it has changed since it was saved; copy it again, or use another snapshot"
+	case errors.Is(err, snapshot.ErrMissingHash):
+		reason = "it does not end with a hash; if it is the database file of a member, add --skip-hash-check"
+	case errors.Is(err, snapshot.ErrNotDatabase):
+		reason = err.Error()
+	default:
+		return err
+	}
+	fmt.Fprintf(a.err, "Warning: `snapshot restore` will refuse %s: %s\n", name, reason)
+	return nil
 }
 
 func newSnapshotVerify(a *app) *cobra.Command {

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
@@ -16,7 +17,8 @@ func newVersion(a *app) *cobra.Command {
 		Short: "Prints the version of " + programName,
 		Run: func(*cobra.Command, []string) {
 			// The first two lines must be those of etcdctl, because scripts read the version from them.
-			fmt.Fprintf(a.out, "%s version: %s\nAPI version: %s\nUpkeep version: %s\n", programName, version.Version, version.APIVersion, server.Version)
+			fmt.Fprintf(a.out, "%s version: %s\nAPI version: %s\nUpkeep version: %s\n",
+				cmp.Or(a.standsInFor, programName), version.Version, version.APIVersion, server.Version)
 		},
 	}
 }

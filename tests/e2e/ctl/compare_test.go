@@ -21,6 +21,7 @@ var rewordings = []struct {
 	{regexp.MustCompile(`The oldest revision to watch from is now \d+\.\n`), ``},
 	{regexp.MustCompile(`; set ETCDCTL_ENDPOINTS or --endpoints to one of them`), ``},
 	{regexp.MustCompile(`\n\S+ has changed since it was saved; .*`), ``},
+	{regexp.MustCompile(`Warning: .snapshot restore. will refuse .*\n`), ``},
 	{regexp.MustCompile(`EOF: the input ends before .*`), `EOF`},
 	{regexp.MustCompile(`Error: invalid txn request: .*: unknown flag: .*`), `Usage:`}, // etcdctl prints the usage first
 	{regexp.MustCompile(`--mark-compacted required.*`), `<--mark-compacted required>`},

@@ -148,7 +148,8 @@ func TestGlobalOptions(t *testing.T) {
 	} {
 		steps = append(steps, step{args: `get a`, env: []string{endpoints, env}})
 	}
-	steps = append(steps, step{args: one + `get a`, env: []string{endpoints}}, step{args: `get a -w json`, env: []string{endpoints, "ETCDCTL_WRITE_OUT=json"}})
+	steps = append(steps, step{args: one + `get a`, env: []string{endpoints}, asEtcdctl: true},
+		step{args: `get a -w json`, env: []string{endpoints, "ETCDCTL_WRITE_OUT=json"}, asEtcdctl: true})
 	onTheirs := compareReads(t, theirs, ours, steps)
 
 	// The comparison above ignores log lines, so check separately that upkeepctl logs its warnings.
@@ -156,7 +157,7 @@ func TestGlobalOptions(t *testing.T) {
 	if !strings.Contains(r.stderr, `"unrecognized environment variable","environment-variable":"ETCDCTL_FOO"`) {
 		t.Errorf("there is no warning about an unknown variable: %s", r)
 	}
-	r = ours.run(step{args: one + `get a`, env: []string{endpoints}})
+	r = ours.run(step{args: one + `get a`, env: []string{endpoints}, asEtcdctl: true})
 	if !strings.Contains(r.stderr, "conflicting environment variable") || r.code != 1 {
 		t.Errorf("a flag together with its variable: %s", r)
 	}

@@ -139,6 +139,8 @@ type step struct {
 	unordered bool
 	// versions masks the cluster version while it changes.
 	versions bool
+	// asEtcdctl starts upkeepctl under the name etcdctl, for the command lines that it refuses only then.
+	asEtcdctl bool
 }
 
 type result struct {
@@ -199,7 +201,8 @@ func (s *session) run(st step) result {
 	var r result
 	// Commands normally run in the shell, which is a single process. --debug turns on gRPC's log for the rest of the
 	// process, so a command with this flag gets its own process.
-	if s.program == upkeepctl && st.until == "" && !strings.Contains(st.args, "--debug") && !longrun.Asked(s.t) {
+	ownProcess := st.asEtcdctl || strings.Contains(st.args, "--debug")
+	if s.program == upkeepctl && st.until == "" && !ownProcess && !longrun.Asked(s.t) {
 		if s.shell == nil {
 			s.shell = startShell(s.t, s.dir)
 		}
@@ -222,6 +225,9 @@ func (s *session) run(st step) result {
 func (s *session) runProcess(st step, environ []string) result {
 	s.t.Helper()
 	cmd := exec.Command(s.program, s.words(st.args)...)
+	if st.asEtcdctl {
+		cmd.Args[0] = "etcdctl"
+	}
 	cmd.Env = environ
 	cmd.Dir = s.dir
 	var stderr proc.Buffer

@@ -18,9 +18,10 @@ func TestSnapshot(t *testing.T) {
 	t.Parallel()
 	at, theirs, ours, _ := bothTools(t)
 	one, all := `--endpoints=`+at.client[0]+` `, `--endpoints=`+at.endpoints()+` `
-	compareReads(t, theirs, ours, lines(one+`snapshot save`, one+`snapshot save a b`, all+`snapshot save $DIR/all.db`, one+`snapshot save $DIR/db`,
+	compareReads(t, theirs, ours, lines(one+`snapshot save`, one+`snapshot save a b`, one+`snapshot save $DIR/db`,
 		one+`snapshot save $DIR/db2 -w json`, one+`snapshot save $DIR/db3 -w bogus`, one+`snapshot save /nonexistent/db`,
 		`--endpoints=127.0.0.1:1 --command-timeout 300ms snapshot save $DIR/x.db`))
+	compareReads(t, theirs, ours, []step{{args: all + `snapshot save $DIR/all.db`, asEtcdctl: true}})
 	for _, s := range []*session{theirs, ours} {
 		left, err := os.ReadDir(s.dir)
 		if err != nil || len(left) != 2 {

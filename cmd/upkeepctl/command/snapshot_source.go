@@ -1,0 +1,90 @@
+package command
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+)
+
+// snapshotSource returns a client of the one member from which a snapshot is saved. If there are several endpoints, it
+// chooses one and says which.
+func (a *app) snapshotSource(cmd *cobra.Command) (*clientv3.Client, error) {
+	client, _, err := a.connect(cmd)
+	if err != nil || len(client.Endpoints()) == 1 {
+		return client, err
+	}
+	defer closeClient(client)
+	if a.standsInFor != "" {
+		return nil, fail(exitInterrupted, fmt.Errorf("snapshot must be requested to one selected node, not multiple %v; "+
+			"set ETCDCTL_ENDPOINTS or --endpoints to one of them", client.Endpoints()))
+	}
+	answers, err := a.askAll(cmd, client)
+	if err != nil {
+		return nil, fail(exitInterrupted, err)
+	}
+	source, err := bestSource(answers)
+	if err != nil {
+		return nil, fail(exitInterrupted, err)
+	}
+	fmt.Fprintf(a.err, "Saving from %s (member %x)\n", source.Endpoint, source.Status.Header.GetMemberId())
+	return a.clientFor(cmd, []string{source.Endpoint})
+}
+
+// askAll returns the status of the endpoints that answer, in their order, or an error if none does. After the first
+// answer, it waits at most --dial-timeout for the others.
+func (a *app) askAll(cmd *cobra.Command, client *clientv3.Client) (printer.Statuses, error) {
+	ctx, cancel := a.timeout(cmd)
+	defer cancel()
+	endpoints := client.Endpoints()
+	answers := make(printer.Statuses, len(endpoints))
+	errs := make([]error, len(endpoints))
+	var calls sync.WaitGroup
+	for i, endpoint := range endpoints {
+		calls.Go(func() {
+			answers[i].Endpoint = endpoint
+			if answers[i].Status, errs[i] = client.Status(ctx, endpoint); errs[i] == nil {
+				time.AfterFunc(a.opts.dialTimeout, cancel)
+			}
+		})
+	}
+	calls.Wait()
+	answers = slices.DeleteFunc(answers, func(s printer.Status) bool { return s.Status == nil })
+	if len(answers) == 0 {
+		return nil, cmp.Or(errs...)
+	}
+	return answers, nil
+}
+
+// bestSource returns the member that has applied the most entries. It prefers members without the alarm CORRUPT.
+func bestSource(members printer.Statuses) (printer.Status, error) {
+	first := members[0]
+	for _, m := range members {
+		if m.Status.Header.GetClusterId() != first.Status.Header.GetClusterId() {
+			return m, fmt.Errorf("%s and %s belong to different clusters; set --endpoints to the members of one",
+				first.Endpoint, m.Endpoint)
+		}
+	}
+	if sound := slices.DeleteFunc(slices.Clone(members), isCorrupt); len(sound) > 0 {
+		members = sound
+	}
+	return slices.MaxFunc(members, func(a, b printer.Status) int {
+		return cmp.Compare(a.Status.RaftAppliedIndex, b.Status.RaftAppliedIndex)
+	}), nil
+}
+
+// isCorrupt reports whether the alarm CORRUPT names the member. A status lists alarms as "memberID:7 alarm:CORRUPT".
+func isCorrupt(m printer.Status) bool {
+	own := fmt.Sprintf("memberID:%d", m.Status.Header.GetMemberId())
+	return slices.ContainsFunc(m.Status.Errors, func(text string) bool {
+		words := strings.Fields(text)
+		return slices.Contains(words, own) && slices.Contains(words, "alarm:CORRUPT")
+	})
+}
