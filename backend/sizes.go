@@ -3,6 +3,9 @@ package backend
 import (
 	"sync/atomic"
 
+	"github.com/dustin/go-humanize"
+	"go.uber.org/zap"
+
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 )
 
@@ -85,4 +88,13 @@ func (b *Backend) Sizes() Sizes {
 // is the size that the quota limits.
 func (b *Backend) QuotaBytes() int64 {
 	return b.sizes.file.Load() + max(0, b.pipeline.pendingBytes.Load()-b.sizes.free.Load())
+}
+
+// Fields returns the size of the file and of the part that is in use, under the names that they have in etcd's log.
+func (s Sizes) Fields() []zap.Field {
+	return []zap.Field{
+		zap.Int64("current-db-size-bytes", s.File), zap.String("current-db-size", humanize.Bytes(uint64(s.File))),
+		zap.Int64("current-db-size-in-use-bytes", s.Live()),
+		zap.String("current-db-size-in-use", humanize.Bytes(uint64(s.Live()))),
+	}
 }

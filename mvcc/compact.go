@@ -86,6 +86,7 @@ func (s *Store) compact(ctx context.Context, job *compaction, debt *pace.Debt) e
 	}
 	d := &deletion{historyReader: newHistoryReader(0, job.rev), store: s, debt: debt}
 	d.info.Revision = job.rev
+	s.logger.Info("compact tree index", zap.Int64("revision", job.rev))
 	if err := s.compactIndex(ctx, job, d); err != nil {
 		return err
 	}
@@ -98,9 +99,13 @@ func (s *Store) compact(ctx context.Context, job *compaction, debt *pace.Debt) e
 	if d.hash != nil {
 		s.hashes.add(d.hash.result())
 		hash = zap.Uint32("hash", d.hash.result().Hash)
+		s.logger.Info("storing new hash", hash, zap.Int64("revision", job.rev),
+			zap.Int64("compact-revision", job.previous))
 	}
-	s.logger.Info("finished scheduled compaction", zap.Int64("compact-revision", job.rev),
-		zap.Duration("took", d.info.Duration), zap.Int("deleted", d.info.Deleted), hash)
+	s.logger.Info("finished scheduled compaction", append([]zap.Field{
+		zap.Int64("compact-revision", job.rev), zap.Duration("took", d.info.Duration),
+		zap.Int("deleted", d.info.Deleted), zap.Int("number-of-keys-compacted", d.info.Deleted), hash,
+	}, s.backend.Sizes().Fields()...)...)
 	if s.cfg.OnCompaction != nil {
 		s.cfg.OnCompaction(d.info)
 	}

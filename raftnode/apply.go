@@ -249,11 +249,16 @@ func (a *applier) restore(job *restoreJob) error {
 	if job.install == nil {
 		return fmt.Errorf("raftnode: raft accepted a snapshot at index %d, but no file was received for it", index)
 	}
+	log := a.log.With(zap.Uint64("current-snapshot-index", a.machine.Durable()),
+		zap.Uint64("current-applied-index", a.indexes.applied.Load()),
+		zap.Uint64("incoming-leader-snapshot-index", index), zap.Uint64("incoming-leader-snapshot-term", term))
+	log.Info("applying snapshot")
 	if err := a.machine.Restore(job.install.file, index, term); err != nil {
 		err = fmt.Errorf("raftnode: install the snapshot at index %d: %w", index, err)
 		job.install.done <- err
 		return err
 	}
+	log.Info("applied snapshot")
 	conf := raftpb.EnsureConfState(proto.Clone(job.metadata.GetConfState()).(*raftpb.ConfState))
 	a.store.reset(index, term, conf)
 	a.waiters.forgetTerms()

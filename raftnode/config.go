@@ -96,7 +96,7 @@ type Observer struct {
 	ProposalFailed   func()
 	// EntryCoalesced is called for each proposed entry with its number of commands.
 	EntryCoalesced func(commands int)
-	// ReadIndexSlow is called when a read index did not arrive in time and is requested again.
+	// ReadIndexSlow is called when a read index has not arrived within the request timeout.
 	ReadIndexSlow func()
 	// ReadIndexFail is called when a group of reads that share a read index has timed out.
 	ReadIndexFail func()

@@ -2,16 +2,19 @@ package raftnode
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"go.etcd.io/raft/v3"
 	"go.uber.org/zap"
 )
 
-// raftLogger writes raft's log to zap. Raft logs each step of elections and configuration changes at level info. These messages are written
-// at level debug, because the node logs the outcomes itself.
+// raftLogger writes raft's log to zap.
 type raftLogger struct{ *zap.SugaredLogger }
 
-var _ raft.Logger = raftLogger{}
+func newRaftLogger(l *zap.Logger) raft.Logger {
+	return raftLogger{l.Named("raft").WithOptions(zap.AddCallerSkip(1)).Sugar()}
+}
 
 // raftPanic is the value with which raft panics, through its logger, when its log or state is inconsistent.
 type raftPanic string
@@ -31,8 +34,23 @@ func raftError(recovered any) error {
 	}
 }
 
+// Infof keeps the steps of elections at level info, where etcd has them, and writes the rest at level debug. Because
+// the node writes its log asynchronously, raft has such messages for ordinary entries, too.
+func (l raftLogger) Infof(format string, v ...any) {
+	level := zap.DebugLevel
+	if slices.ContainsFunc(ofElections, func(words string) bool { return strings.Contains(format, words) }) {
+		level = zap.InfoLevel
+	}
+	l.Logf(level, format, v...)
+}
+
+// ofElections contains a part of the format of each of raft's messages about elections.
+var ofElections = []string{
+	"raft.node:", "%x became ", "election", "sent %s request", "%x received %s ", "vote", "higher term", "MsgTimeoutNow",
+	"leadership",
+}
+
+func (l raftLogger) Info(v ...any) { l.Debug(v...) }
+
 func (l raftLogger) Warning(v ...any)                 { l.SugaredLogger.Warn(v...) }
 func (l raftLogger) Warningf(format string, v ...any) { l.SugaredLogger.Warnf(format, v...) }
-
-func (l raftLogger) Info(v ...any)                 { l.SugaredLogger.Debug(v...) }
-func (l raftLogger) Infof(format string, v ...any) { l.SugaredLogger.Debugf(format, v...) }

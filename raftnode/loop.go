@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
 
 // loop owns raft. It passes the input that other goroutines have queued to raft, and distributes raft's output. It waits for no other
@@ -405,13 +407,14 @@ func (l *loop) noteSoftState(ss *raft.SoftState) {
 	from := r.lead
 	r.lead = ss.Lead
 	l.proposals.forgetShipments()
+	log := newRaftLogger(l.cfg.Logger)
 	switch {
 	case ss.Lead == raft.None:
-		l.cfg.Logger.Sugar().Infof("raft.node: %x lost leader %x at term %d", l.cfg.ID, from, r.term)
+		log.Infof("raft.node: %x lost leader %x at term %d", l.cfg.ID, from, r.term)
 	case from == raft.None:
-		l.cfg.Logger.Sugar().Infof("raft.node: %x elected leader %x at term %d", l.cfg.ID, ss.Lead, r.term)
+		log.Infof("raft.node: %x elected leader %x at term %d", l.cfg.ID, ss.Lead, r.term)
 	default:
-		l.cfg.Logger.Sugar().Infof("raft.node: %x changed leader from %x to %x at term %d", l.cfg.ID, from, ss.Lead, r.term)
+		log.Infof("raft.node: %x changed leader from %x to %x at term %d", l.cfg.ID, from, ss.Lead, r.term)
 	}
 	l.leader.set(ss.Lead, r.term)
 	l.readIndexer.reissue()
@@ -438,13 +441,28 @@ func (l *loop) noteHeartbeat(outgoing []*raftpb.Message) {
 	}
 	now := time.Now()
 	if late := now.Sub(l.lastHeartbeat) - 2*l.cfg.TickInterval; !l.lastHeartbeat.IsZero() && late > 0 && l.cfg.NewTicker == nil {
-		l.cfg.Logger.Warn("leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk",
-			zap.Duration("heartbeat-interval", l.cfg.TickInterval), zap.Duration("exceeded-duration", late))
+		l.reportLateHeartbeats(outgoing, late)
+	}
+	l.lastHeartbeat = now
+}
+
+// reportLateHeartbeats logs and counts one late heartbeat for each recipient, as etcd does.
+func (l *loop) reportLateHeartbeats(outgoing []*raftpb.Message, late time.Duration) {
+	const message = "leader failed to send out heartbeat on time; took too long, " +
+		"leader is overloaded likely from slow disk"
+	reported := map[uint64]bool{}
+	for _, m := range outgoing {
+		if m.GetType() != raftpb.MsgHeartbeat || reported[m.GetTo()] {
+			continue
+		}
+		reported[m.GetTo()] = true
+		l.cfg.Logger.Warn(message, zap.String("to", identity.Hex(m.GetTo())),
+			zap.Duration("heartbeat-interval", l.cfg.TickInterval),
+			zap.Duration("expected-duration", 2*l.cfg.TickInterval), zap.Duration("exceeded-duration", late))
 		if l.cfg.Observer.HeartbeatLate != nil {
 			l.cfg.Observer.HeartbeatLate(late)
 		}
 	}
-	l.lastHeartbeat = now
 }
 
 func (l *loop) tick() {

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -70,6 +71,7 @@ func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.Interna
 	start, clients := time.Now(), isClientWrite(req)
 	if clients {
 		if err := n.admission.enter(ctx, size); err != nil {
+			n.countFailure(req, term, err) // in etcd, the command would have waited in the log instead
 			return Result{}, err
 		}
 		defer n.admission.leave(size)
@@ -87,7 +89,9 @@ func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.Interna
 	if n.cfg.Observer.Event != nil {
 		n.cfg.report(Event{Kind: Proposed, Entries: []*raftpb.Entry{{Data: data}}})
 	}
-	return n.await(ctx, p, n.submit)
+	result, err := n.await(ctx, p, n.submit)
+	n.countFailure(req, term, err)
+	return result, err
 }
 
 // submit passes a command to the loop.
@@ -192,10 +196,20 @@ func (n *Node) await(ctx context.Context, p *proposal, submit func(*proposal)) (
 		}
 	}
 	<-p.done
-	if p.err != nil && n.cfg.Observer.ProposalFailed != nil {
+	return p.result, p.err
+}
+
+// countFailure reports the error of a proposal to the observer, if etcd would count it. Operators get alerts for a few
+// failures in an hour, so a healthy cluster must have none. Commands that etcd does not have are withdrawn routinely,
+// and those of a leader end with its term.
+func (n *Node) countFailure(req *pb.InternalRaftRequest, term uint64, err error) {
+	if err == nil || n.cfg.Observer.ProposalFailed == nil || isOwn(req) || n.life.isStopping() {
+		return
+	}
+	deposed := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrLeaderChanged) || errors.Is(err, ErrTransferring)
+	if term == 0 || !deposed && !errors.Is(err, context.Canceled) {
 		n.cfg.Observer.ProposalFailed()
 	}
-	return p.result, p.err
 }
 
 // abandon ends the call of p with an error, unless p already has an outcome. It does not block.

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
 )
 
 // A linearizable read returns every write that was acknowledged before the read began. Unless it is the only voter, no member can guarantee
@@ -267,10 +268,8 @@ func isMajority(voters []uint64, a, b uint64) bool {
 // tick repeats a request for a read index after readRetry, and fails the rounds that are older than the request timeout.
 func (r *readIndexer) tick(now time.Time) {
 	if !r.issued.IsZero() && now.Sub(r.issued) >= readRetry {
-		r.cfg.Logger.Warn("waiting for ReadIndex response took too long, retrying")
-		if r.cfg.Observer.ReadIndexSlow != nil {
-			r.cfg.Observer.ReadIndexSlow()
-		}
+		r.cfg.Logger.Warn("waiting for ReadIndex response took too long, retrying",
+			zap.Uint64("sent-request-id", r.id), zap.Duration("retry-timeout", readRetry))
 		r.reissue()
 	}
 	overdue := func(round *readRound) bool { return now.Sub(round.start) >= r.cfg.RequestTimeout }
@@ -281,6 +280,13 @@ func (r *readIndexer) tick(now time.Time) {
 			continue
 		}
 		kept = append(kept, round)
+	}
+	if len(kept) < len(r.requested) {
+		r.cfg.Logger.Warn("timed out waiting for read index response (local node might have slow network)",
+			zap.Duration("timeout", r.cfg.RequestTimeout))
+		if r.cfg.Observer.ReadIndexSlow != nil {
+			r.cfg.Observer.ReadIndexSlow()
+		}
 	}
 	if r.requested = kept; len(kept) == 0 {
 		r.issued = time.Time{}

@@ -108,8 +108,6 @@ func (s *stateSender) send(m *raftpb.Message) {
 			s.loop.reportSnapshot(to, false)
 			return
 		}
-		s.cfg.Logger.Info("sending database snapshot", zap.Uint64("to", to), zap.Uint64("snapshot-index", snap.Index),
-			zap.Int64("bytes", snap.Size))
 		s.cfg.report(Event{Kind: Sending, Index: snap.Index, Message: m})
 		s.cfg.Transport.SendSnapshot(&raftpb.Message{
 			Type: raftpb.MsgSnap.Enum(), To: new(to), From: new(m.GetFrom()), Term: new(m.GetTerm()),

@@ -10,7 +10,7 @@
 //	cluster       startup boot discovery founding joining lineage statefulset selfcheck lifetime membership peers integrity leases
 //	              logins snapdir migrate
 //	state         proposal apply replica auth usersfile member schedule nospace inspect days contract
-//	base          config textfile policy rule window tlsconfig portuse budget metrics logtext tracing otlp
+//	base          config textfile policy rule window tlsconfig portuse budget metrics logtext requestlog tracing otlp
 //
 // The base knows nothing about the data. The state is what the log changes, as one member has applied it. The cluster wing determines who the
 // members are, and maintenance keeps their databases healthy. The api wing faces clients, peers and monitoring.

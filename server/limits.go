@@ -15,4 +15,7 @@ type Limits struct {
 	// PieceDivisor makes the first pieces of background work smaller, and PieceTime lets each piece take time.
 	PieceDivisor int
 	PieceTime    time.Duration
+	// MemoryBytes is the memory for the requests of clients, and Descriptors the limit of open files.
+	MemoryBytes int64
+	Descriptors uint64
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -15,11 +16,14 @@ const (
 	memoryInterval = 10 * time.Second
 )
 
+// memoryBytes returns the size of the budget.
+func (s *Server) memoryBytes() int64 { return cmp.Or(s.limits.MemoryBytes, budget.OfProcess()) }
+
 // followMemory keeps the budgets in proportion to Go's memory limit and to the number of its processors. Both can change at run time.
 func (s *Server) followMemory(ctx context.Context) {
 	for routine.Sleep(ctx, memoryInterval) == nil {
-		s.budget.Resize(budget.OfProcess())
-		s.requests.Resize(budget.OfProcess() / requestShare)
+		s.budget.Resize(s.memoryBytes())
+		s.requests.Resize(s.memoryBytes() / requestShare)
 	}
 }
 

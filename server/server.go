@@ -132,7 +132,7 @@ func newServer(a startup.Attempt, opts Options) *Server {
 	})
 	s.observers.Governor.Stretch(s.limits.PieceDivisor, s.limits.PieceTime)
 	s.writers = writers.New(inspect.FirstPart)
-	s.budget, s.requests = budget.New(budget.OfProcess()), budget.New(budget.OfProcess()/requestShare)
+	s.budget, s.requests = budget.New(s.memoryBytes()), budget.New(s.memoryBytes()/requestShare)
 	s.replica.Changed = replica.NewChanges()
 	o.Database = s.cfg.database(s.disk, s.observers)
 	o.Database.BatchBytes = s.batchBytes()
@@ -148,9 +148,11 @@ func (s *Server) open(ctx context.Context, a startup.Attempt, opts Options) erro
 	if err := s.check(); err != nil {
 		return err
 	}
-	if opts.Listen == nil { // connections of a custom listener use no file descriptors
-		s.listeners.Clients.Limit(metrics.DescriptorLimit(), s.logger)
+	descriptors := s.limits.Descriptors
+	if descriptors == 0 && opts.Listen == nil { // connections of a custom listener use no file descriptors
+		descriptors = metrics.DescriptorLimit()
 	}
+	s.listeners.Clients.Limit(descriptors, s.logger)
 	// Lock the directory first. The ports may still belong to a previous process that is just exiting. With --socket-reuse-port, this process
 	// would also receive connections for a member that runs from the same directory.
 	if err := s.boot.Lock(); err != nil {
@@ -184,7 +186,6 @@ func (s *Server) open(ctx context.Context, a startup.Attempt, opts Options) erro
 	if err := s.loadReplica(o); err != nil {
 		return s.dir.Unusable(err)
 	}
-	s.metrics.Identify(metrics.Identity{MemberID: s.id, Version: APIVersion, Gates: s.cfg.gates()})
 	if err := o.ForceNewCluster(s.replica.Cluster.Members(), s.logger); err != nil {
 		return err
 	}
@@ -230,6 +231,7 @@ func (s *Server) check() (err error) {
 // database is damaged.
 func (s *Server) loadReplica(o *boot.Opened) error {
 	s.cfg, s.id, s.clusterID, s.replica.Backend = settings{o.Config, s.cfg.Clients}, o.ID, o.ClusterID, o.Backend
+	s.metrics.Identify(metrics.Identity{MemberID: s.id, Version: APIVersion, Gates: s.cfg.gates()})
 	err := s.replica.Load(replica.Config{
 		MemberID: s.id, ClusterID: s.clusterID, MaxLearners: s.cfg.MaxLearners,
 		Store: s.store(), Leases: s.cfg.leases(s.observers), Auth: auth.Config{

@@ -31,7 +31,10 @@ import (
 // openServices opens the services on top of the log: leadership, leases, membership and maintenance.
 func (s *Server) openServices() {
 	r := &s.replica
-	s.log = proposal.Log{Node: s.node, Auth: r.Auth, Cluster: r.Cluster, Alarms: r.Alarms, Metrics: s.metrics}
+	s.log = proposal.Log{
+		Node: s.node, Auth: r.Auth, Cluster: r.Cluster, Alarms: r.Alarms, Metrics: s.metrics,
+		Logger: s.logger,
+	}
 	s.space.ID, s.space.Log, s.space.Backend, s.space.Files = s.id, s.log, s.replica.Backend, s.disk.Files()
 	s.tokenUses = logins.Tokens{ID: s.id, Auth: r.Auth, Cluster: r.Cluster, Peers: s.transport}
 	s.leadership = &membership.Leadership{
@@ -146,7 +149,7 @@ func (s *Server) serve() error {
 	})
 	health := endpoints.Health{
 		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Life: s.life, Competitor: s.joining.Competitor,
-		Held: s.selfCheck.Held, API: APIVersion, Program: Version,
+		Held: s.selfCheck.Held, API: APIVersion, Program: Version, Metrics: s.metrics,
 	}
 	s.endpoints = endpoints.Servers{
 		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,

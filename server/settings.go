@@ -149,6 +149,7 @@ func (c settings) rpcOptions() rpc.Options {
 		KeepAliveTimeout:     orNever(c.GRPCKeepAliveTimeout),
 		ElectionTimeout:      c.ElectionTimeout,
 		WarnUnaryDuration:    c.WarningUnaryRequestDuration,
+		WarnReadDuration:     c.WarningApplyDuration,
 		CertificateUsers:     c.ClientTLS.ClientCertAuth,
 		NotServingOnDefrag:   c.Gates.StopGRPCServiceOnDefrag,
 	}

@@ -22,10 +22,13 @@ groups:
           description: Look for members that restart, slow disks (UpkeepSlowLogSync) and a network that loses packets.
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/overload.md#leadership
 
+      # Each member is among its own known peers, but has no connection to itself.
       - alert: UpkeepMemberUnreachable
         expr: |
           count by (job, Remote) (
-            etcd_network_known_peers == 1 unless on (job, instance, Remote) etcd_network_active_peers == 1
+            etcd_network_known_peers == 1
+              unless on (job, instance, Remote) etcd_network_active_peers == 1
+              unless on (job, instance, Remote) label_replace(etcd_server_id, "Remote", "$1", "server_id", "(.*)")
           )
         for: 3m
         labels: {severity: warning}
@@ -117,7 +120,7 @@ groups:
         expr: increase(upkeep_maintenance_tasks_total{kind!="backup", result=~"failed|abandoned"}[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A maintenance task of the kind {{ $labels.kind }} has failed on {{ $labels.instance }}."
+          summary: "A maintenance task of the kind {{ $labels.kind }} has failed, as {{ $labels.instance }} reports."
           description: "`upkeepctl maintenance history` shows the reason. Tasks that are still due are retried automatically."
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#results-and-events
 

@@ -204,7 +204,7 @@ func (p *peer) becomeActive() {
 	p.mu.since, p.mu.refusal = time.Now(), ""
 	p.mu.lost = false
 	p.mu.Unlock()
-	p.log.Info("peer became active")
+	p.log.Info("peer became active", hexField("peer-id", p.id))
 	p.log.Info("established TCP streaming connection with remote peer") // the entry scripts of etcd images wait for this line
 	p.transport.config.Observer.PeerActive(p.id, true)
 	if node, ok := p.transport.handler().(interface{ ReportReachable(id uint64) }); ok {
@@ -225,7 +225,7 @@ func (p *peer) becomeInactive(cause error) {
 		p.transport.config.Observer.PeerActive(p.id, false)
 	}
 	if first && p.ctx.Err() == nil && !p.isRetired() {
-		p.log.Warn("peer became inactive (message send to peer failed)", zap.Error(cause))
+		p.log.Warn("peer became inactive (message send to peer failed)", hexField("peer-id", p.id), zap.Error(cause))
 	}
 }
 

@@ -139,7 +139,9 @@ func (s *service) Raft(stream grpc.ClientStreamingServer[peerpb.RaftBatch, peerp
 			return stream.SendAndClose(&peerpb.RaftClosed{})
 		}
 		if err != nil {
-			s.transport.config.Observer.ReceiveFailed(from)
+			if stream.Context().Err() == nil { // as in etcd, the end of a connection is no failure of a message
+				s.transport.config.Observer.ReceiveFailed(from)
+			}
 			return err
 		}
 	}

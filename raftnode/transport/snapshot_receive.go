@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -351,6 +352,11 @@ func (s *service) Snapshot(stream grpc.ClientStreamingServer[peerpb.SnapshotChun
 	observer, from := &s.transport.config.Observer, header.Hello.From
 	observer.SnapshotReceiving(from)
 	start := time.Now()
+	if header.Image == "" {
+		s.transport.logArrival("receiving database snapshot", m,
+			zap.Int("incoming-snapshot-message-size-bytes", proto.Size(m)),
+			zap.String("incoming-snapshot-message-size", humanize.Bytes(uint64(proto.Size(m)))))
+	}
 	err = s.receive(stream, handler, m, first)
 	observer.SnapshotReceived(from, err == nil, time.Since(start))
 	fields := []zap.Field{hexField("remote-peer-id", from), zap.Uint64("snapshot-index", m.GetSnapshot().GetMetadata().GetIndex()),
@@ -360,11 +366,21 @@ func (s *service) Snapshot(stream grpc.ClientStreamingServer[peerpb.SnapshotChun
 		return err
 	}
 	if header.Image == "" {
+		s.transport.logArrival("received and saved database snapshot", m,
+			zap.Duration("download-took", time.Since(start)),
+			zap.Uint64("incoming-snapshot-size-bytes", header.SizeBytes),
+			zap.String("incoming-snapshot-size", humanize.Bytes(header.SizeBytes)))
 		s.transport.log.Info("received and installed database snapshot", fields...)
 	} else {
 		s.transport.log.Info("received a database image", append(fields, zap.String("image", header.Image))...)
 	}
 	return stream.SendAndClose(&peerpb.SnapshotPosition{Offset: header.SizeBytes})
+}
+
+// logArrival writes one of etcd's lines about the state transfer that m announces.
+func (t *Transport) logArrival(message string, m *raftpb.Message, fields ...zap.Field) {
+	t.log.With(hexField("local-member-id", t.config.ID), hexField("remote-snapshot-sender-id", m.GetFrom()),
+		zap.Uint64("incoming-snapshot-index", m.GetSnapshot().GetMetadata().GetIndex())).Info(message, fields...)
 }
 
 func (s *service) receive(stream grpc.ClientStreamingServer[peerpb.SnapshotChunk, peerpb.SnapshotPosition],

@@ -9,6 +9,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -106,7 +107,10 @@ func (p *peer) sendSnapshot(m *raftpb.Message, s raftnode.Snapshot) error {
 	observer := &p.transport.config.Observer
 	observer.SnapshotSending(p.id)
 	start := time.Now()
-	fields := []zap.Field{zap.Uint64("snapshot-index", s.Index), zap.Int64("size-bytes", s.Size)}
+	fields := []zap.Field{
+		zap.Uint64("snapshot-index", s.Index), zap.Int64("size-bytes", s.Size),
+		zap.Int64("bytes", s.Size), zap.String("size", humanize.Bytes(uint64(s.Size))), // etcd's names
+	}
 	p.log.Info("sending database snapshot", fields...)
 	var err error
 	if p.etcd.Open() {

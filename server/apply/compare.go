@@ -9,15 +9,15 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
 
-// holds reports whether all comparisons are true for the state that r reads.
-func holds(r ranger, compares []*pb.Compare) (bool, error) {
-	for _, c := range compares {
+// holds reports whether all comparisons are true for the state that r reads, and how many of them it has evaluated.
+func holds(r ranger, compares []*pb.Compare) (all bool, compared int, err error) {
+	for i, c := range compares {
 		ok, err := compareHolds(r, c)
 		if err != nil || !ok {
-			return false, err
+			return false, i + 1, err
 		}
 	}
-	return true, nil
+	return true, len(compares), nil
 }
 
 // comparedKeys is the number of pairs that a comparison of a range reads at a time.

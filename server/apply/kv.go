@@ -1,6 +1,8 @@
 package apply
 
 import (
+	"errors"
+
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
@@ -16,10 +18,12 @@ func (m *Machine) put(batch *backend.Batch, r *pb.PutRequest) (any, error) {
 	}
 	prev, err := m.checkPut(w, r)
 	if err != nil {
+		m.count(Work{Ranges: oneIf(errors.Is(err, ErrKeyNotFound))})
 		m.end(w)
 		return nil, err
 	}
 	resp := putIn(w, r, prev)
+	m.count(Work{Ranges: oneIf(needsPrevious(r))}.withPuts(w))
 	m.end(w)
 	return resp, nil
 }
@@ -44,7 +48,7 @@ func (m *Machine) checkPut(w ranger, r *pb.PutRequest) (*mvccpb.KeyValue, error)
 
 // previous returns the pair that a put replaces. It returns nil if there is none, or if neither the put nor its response needs it.
 func previous(w ranger, r *pb.PutRequest) (*mvccpb.KeyValue, error) {
-	if !r.IgnoreValue && !r.IgnoreLease && !r.PrevKv {
+	if !needsPrevious(r) {
 		return nil, nil
 	}
 	return get(w, r.Key)
@@ -88,6 +92,7 @@ func (m *Machine) deleteRange(batch *backend.Batch, r *pb.DeleteRangeRequest, an
 	}
 	reads := readsOf(answered)
 	resp, err := deleteIn(w, r, reads)
+	m.count(Work{Ranges: oneIf(r.PrevKv), Deletes: 1})
 	m.end(w)
 	if err != nil {
 		return nil, err

@@ -48,6 +48,8 @@ type Config struct {
 	Observer          Observer
 	// KeysRevoked, if not nil, is called with the number of keys that were deleted with their lease, for metrics.
 	KeysRevoked func(n int)
+	// Worked, if not nil, is called with the work of each put, delete and transaction, for metrics.
+	Worked func(Work)
 }
 
 // Observer is notified of applied entries, on the apply goroutine. It must not influence the state. So unlike the Machine, it may read the

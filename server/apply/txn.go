@@ -21,6 +21,7 @@ var errHalfTxn = errors.New("a checked transaction failed")
 // of the nested transactions in the chosen branch, in order.
 type plan struct {
 	succeeded bool
+	compared  int // the number of comparisons that were evaluated
 	nested    []*plan
 }
 
@@ -33,11 +34,11 @@ func (p *plan) chosen(r *pb.TxnRequest) []*pb.RequestOp {
 }
 
 func planTxn(read ranger, r *pb.TxnRequest) (*plan, error) {
-	succeeded, err := holds(read, r.Compare)
+	succeeded, compared, err := holds(read, r.Compare)
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{succeeded: succeeded}
+	p := &plan{succeeded: succeeded, compared: compared}
 	for _, op := range p.chosen(r) {
 		nested := op.GetRequestTxn()
 		if nested == nil {
@@ -95,7 +96,10 @@ func (m *Machine) txn(batch *backend.Batch, r *pb.TxnRequest, answered bool) (an
 		return nil, err
 	}
 	p, err := planTxn(w, r)
+	var checks, run Work
 	if err == nil {
+		p.addWork(r, answered, &checks, &run)
+		m.count(checks)
 		err = m.checkTxn(w, r, p)
 	}
 	if err != nil {
@@ -109,6 +113,7 @@ func (m *Machine) txn(batch *backend.Batch, r *pb.TxnRequest, answered bool) (an
 		// has already been executed.
 		return nil, fmt.Errorf("%w: %w", errHalfTxn, err)
 	}
+	m.count(run.withPuts(w))
 	m.end(w)
 	return reads.result(m.Store, resp)
 }
@@ -174,10 +179,18 @@ func ReadTxn(ctx context.Context, read Pinned, r *pb.TxnRequest, compacted int64
 // ReadTxnWithin is like ReadTxn, but returns a *mvcc.TooLargeError if the ranges need more than maxBytes of memory. The
 // error contains the estimated memory of all ranges. 0 means no limit.
 func ReadTxnWithin(ctx context.Context, read Pinned, r *pb.TxnRequest, compacted, maxBytes int64) (*pb.TxnResponse, error) {
-	succeeded, err := holds(reader{ctx, read}, r.Compare)
+	return CountedReadTxn(ctx, read, r, compacted, maxBytes, &Work{})
+}
+
+// CountedReadTxn is like ReadTxnWithin, and adds the ranges that it reads to work.
+func CountedReadTxn(
+	ctx context.Context, read Pinned, r *pb.TxnRequest, compacted, maxBytes int64, work *Work,
+) (*pb.TxnResponse, error) {
+	succeeded, compared, err := holds(reader{ctx, read}, r.Compare)
 	if err != nil {
 		return nil, err
 	}
+	work.Ranges += compared
 	ops := (&plan{succeeded: succeeded}).chosen(r)
 	for _, op := range ops {
 		if err := checkRevision(op.GetRequestRange().Revision, read.Rev(), compacted); err != nil {
@@ -187,6 +200,7 @@ func ReadTxnWithin(ctx context.Context, read Pinned, r *pb.TxnRequest, compacted
 	resp := &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: read.Rev()}, Succeeded: succeeded}
 	within := Within(read, maxBytes)
 	for _, op := range ops {
+		work.Ranges++
 		found, err := Range(ctx, within, op.GetRequestRange())
 		if tooLarge := new(mvcc.TooLargeError); errors.As(err, &tooLarge) {
 			return nil, tooLargeTogether(ctx, read, ops)

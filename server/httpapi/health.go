@@ -66,7 +66,8 @@ func (c Config) health(w http.ResponseWriter, r *http.Request) {
 		Reason string `json:"reason"`
 	}{fmt.Sprint(reason == ""), reason})
 	if reason != "" {
-		c.Logger.Warn("serving /health false", zap.String("reason", reason))
+		c.Logger.Warn("/health error", zap.ByteString("output", body),
+			zap.Int("status-code", http.StatusServiceUnavailable))
 		http.Error(w, string(body), http.StatusServiceUnavailable)
 		return
 	}
@@ -74,25 +75,28 @@ func (c Config) health(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(body)
 }
 
-// unhealthy returns the reason why the member is unhealthy, or "" if it is healthy.
+// unhealthy returns the reason why the member is unhealthy, or "" if it is healthy. It logs the reason.
 func (c Config) unhealthy(r *http.Request) string {
 	query := r.URL.Query()
 	for _, alarm := range c.State.Alarms() {
-		switch {
-		case slices.Contains(query["exclude"], alarm):
-		case alarm == alarmNoSpace || alarm == alarmCorrupt:
-			return "ALARM " + alarm
-		default:
-			return "ALARM UNKNOWN"
+		if slices.Contains(query["exclude"], alarm) {
+			continue
 		}
+		c.Logger.Warn("serving /health false due to an alarm", zap.String("alarm", alarm))
+		if alarm == alarmNoSpace || alarm == alarmCorrupt {
+			return "ALARM " + alarm
+		}
+		return "ALARM UNKNOWN"
 	}
 	serializable := query.Get("serializable") == "true"
 	if !serializable && !c.State.HasLeader() {
+		c.Logger.Warn("serving /health false; no leader")
 		return "RAFT NO LEADER"
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), c.Timeout)
 	defer cancel()
 	if err := c.State.Read(ctx, !serializable); err != nil {
+		c.Logger.Warn("serving /health false; Range fails", zap.Error(err))
 		return fmt.Sprintf("RANGE ERROR:%s", err)
 	}
 	return ""

@@ -29,7 +29,9 @@ func (d *defragmenter) isRunning() bool { return d.running.Load() > 0 }
 func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	d.running.Add(1)
 	defer d.running.Add(-1)
-	d.Logger.Info("starting defragmentation", zap.String("local-member-id", identity.Hex(d.ID)), zap.Int64("size-bytes", d.State.Backend.Sizes().File))
+	before := d.State.Backend.Sizes()
+	log := d.Logger.With(zap.String("local-member-id", identity.Hex(d.ID)), zap.String("path", d.State.Backend.Path()))
+	log.Info("defragmenting", before.Fields()...)
 	d.Metrics.DefragStarted()
 	job := d.Jobs.Start(JobDefrag, "copy", d.Logger)
 	defer job.End()
@@ -49,7 +51,10 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 		d.Logger.Warn("defragmentation failed", zap.Error(err))
 		return nil, err
 	}
-	d.Logger.Info("finished defragmenting directory", zap.String("dir", d.Dir.Snap),
+	after := d.State.Backend.Sizes()
+	log.With(after.Fields()...).Info("finished defragmenting directory", zap.String("dir", d.Dir.Snap),
+		zap.Int64("current-db-size-bytes-diff", after.File-before.File),
+		zap.Int64("current-db-size-in-use-bytes-diff", after.Live()-before.Live()),
 		zap.Int64("size-bytes-before", result.SizeBefore), zap.Int64("size-bytes-after", result.SizeAfter),
 		zap.Duration("longest-pause", result.LongestPause), zap.Duration("took", result.Duration))
 	outcome := &schedulepb.Outcome{

@@ -177,7 +177,7 @@ func (m *Maintainer) Plan() {
 	m.coordinator = maintenance.StartCoordinator(maintenance.CoordinatorConfig{
 		ClusterView: coordinated{m.view}, Schedule: m.schedule, Planners: m.workers.planners(false), Poked: of.State.Changed.Alarms,
 		Timing: maintenance.DefaultTiming(of.Config.ElectionTimeout), Logger: of.Logger,
-		HasStopped: of.Transport.HasStopped,
+		HasStopped: of.Transport.HasStopped, Abandoned: of.Metrics.TaskAbandoned,
 	})
 	m.plain.loop.Start(m.plain.run)
 }

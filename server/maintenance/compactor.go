@@ -110,22 +110,28 @@ func (c *Compactor) keepWindow(ctx context.Context, interval time.Duration) erro
 	if !found {
 		return nil
 	}
-	return c.compact(ctx, rev, fmt.Sprintf("retention is %s", c.retention.Window), zap.Duration("window", c.retention.Window), zap.Time("sampled", at))
+	return c.compact(ctx, rev, fmt.Sprintf("retention is %s", c.retention.Window), "periodic",
+		zap.Duration("compact-period", c.retention.Window), zap.Time("sampled", at))
 }
 
 // keepRevisions compacts everything except the newest revisions.
 func (c *Compactor) keepRevisions(ctx context.Context, _ time.Duration) error {
 	return c.compact(ctx, c.cluster.Revision()-c.retention.Revisions,
-		fmt.Sprintf("retention is %d revisions", c.retention.Revisions), zap.Int64("retention", c.retention.Revisions))
+		fmt.Sprintf("retention is %d revisions", c.retention.Revisions), "revision",
+		zap.Int64("revision-compaction-retention", c.retention.Revisions))
 }
 
-func (c *Compactor) compact(ctx context.Context, rev int64, keeps string, why ...zap.Field) error {
+// compact compacts at rev, and writes etcd's log lines for the mode.
+func (c *Compactor) compact(ctx context.Context, rev int64, keeps, mode string, why ...zap.Field) error {
 	if rev <= max(c.cluster.CompactRevision(), 1) {
 		return nil
 	}
+	start := time.Now()
+	log := c.logger.With(zap.Int64("revision", rev)).With(why...)
+	log.Info("starting auto " + mode + " compaction")
 	if err := c.cluster.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d: %s", rev, keeps)); err != nil {
 		return err
 	}
-	c.logger.Info("auto compaction", append(why, zap.Int64("revision", rev))...)
+	log.Info("completed auto "+mode+" compaction", zap.Duration("took", time.Since(start)))
 	return nil
 }

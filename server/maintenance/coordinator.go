@@ -69,6 +69,8 @@ type CoordinatorConfig struct {
 	Logger *zap.Logger
 	// HasStopped reports whether the machine of a member says that its process has ended. It may be nil.
 	HasStopped func(ctx context.Context, member uint64) bool
+	// Abandoned is called when this coordinator has closed a task as abandoned. It may be nil.
+	Abandoned func(kind string)
 }
 
 // Coordinator starts tasks while its member leads. Its plans depend only on replicated state and on the current figures of the members. So
@@ -292,9 +294,12 @@ func (c *Coordinator) watchOpen(ctx context.Context, now time.Time, task *schedu
 		return minStep
 	}
 	outcome := &schedulepb.Outcome{Result: schedulepb.Outcome_ABANDONED, Message: message}
-	c.put(ctx, &schedulepb.Command{Action: &schedulepb.Command_Finish{Finish: &schedulepb.Finish{
+	closed := c.put(ctx, &schedulepb.Command{Action: &schedulepb.Command_Finish{Finish: &schedulepb.Finish{
 		Task: task.Sequence, Outcome: withDetails(outcome, task, c.cfg.Schedule.Now()),
 	}}})
+	if closed && c.cfg.Abandoned != nil {
+		c.cfg.Abandoned(KindName(task.Kind))
+	}
 	return minStep
 }
 
@@ -487,8 +492,9 @@ func (c *Coordinator) noteOne(ctx context.Context, in PlanInput, key waitKey, ki
 	}}}})
 }
 
-// put proposes a command. It returns no error, because the next call of step sees in the schedule whether the command was applied.
-func (c *Coordinator) put(ctx context.Context, command *schedulepb.Command) {
+// put proposes a command, and reports whether it succeeded. Most callers need not know, because the next call of step
+// sees in the schedule whether the command was applied.
+func (c *Coordinator) put(ctx context.Context, command *schedulepb.Command) bool {
 	command.Time = c.cfg.ClusterView.Now().UnixNano()
 	_, err := c.cfg.Schedule.Propose(ctx, command)
 	switch {
@@ -497,4 +503,5 @@ func (c *Coordinator) put(ctx context.Context, command *schedulepb.Command) {
 	default:
 		c.cfg.Logger.Warn("failed to write a maintenance decision to the log; retrying", zap.Error(err))
 	}
+	return err == nil
 }

@@ -26,7 +26,22 @@ func (l *Leadership) Move(ctx context.Context, target uint64) error {
 	if to, ok := l.Cluster.Member(target); !ok || to.IsLearner {
 		return fmt.Errorf("%w: member %x", raftnode.ErrBadTransferee, target)
 	}
-	return l.Node.TransferLeadership(ctx, target)
+	return l.transfer(ctx, target)
+}
+
+// transfer transfers leadership, and writes etcd's log lines about it.
+func (l *Leadership) transfer(ctx context.Context, to uint64) error {
+	start := time.Now()
+	self := identity.Hex(l.ID)
+	l.Logger.Info("leadership transfer starting", zap.String("local-member-id", self),
+		zap.String("current-leader-member-id", self), zap.String("transferee-member-id", identity.Hex(to)))
+	if err := l.Node.TransferLeadership(ctx, to); err != nil {
+		return err
+	}
+	l.Logger.Info("leadership transfer finished", zap.String("local-member-id", self),
+		zap.String("old-leader-member-id", self), zap.String("new-leader-member-id", identity.Hex(to)),
+		zap.Duration("took", time.Since(start)))
+	return nil
 }
 
 // errSuccessorGone ends a transfer of leadership to a member that has become unreachable, usually because it is stopping too.
@@ -86,7 +101,7 @@ func (l *Leadership) handOverTo(ctx context.Context, id uint64) error {
 		}
 		cancel(errSuccessorGone)
 	}()
-	err := l.Node.TransferLeadership(ctx, id)
+	err := l.transfer(ctx, id)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}

@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 )
@@ -135,7 +137,7 @@ func (m Changer) PromoteHere(ctx context.Context, id uint64) (*pb.MemberPromoteR
 func (m Changer) promoteIn(ctx context.Context, term, id uint64) (*pb.MemberPromoteResponse, error) {
 	resp, err := m.promote(ctx, term, id)
 	if err != nil {
-		m.Metrics.LearnerPromoted(err.Error())
+		m.Metrics.LearnerPromoted(status.Convert(contract.Status(err)).Message()) // the text that clients get
 	} else {
 		m.Metrics.LearnerPromoted("")
 	}

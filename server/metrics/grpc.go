@@ -61,6 +61,10 @@ func (g *grpcMetrics) DeclareMethod(kind, service, name string) {
 func (g *grpcMetrics) createDeclared() {
 	for _, m := range g.declared {
 		g.methods.get(m, g.newMethod)
+		// Prometheus would miss the first failure of a method if the counter began with it.
+		for code := codes.OK; code <= codes.Unauthenticated; code++ {
+			g.handled.WithLabelValues(m.kind, m.service, m.name, code.String())
+		}
 	}
 }
 

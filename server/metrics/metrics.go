@@ -72,8 +72,8 @@ type Gate struct {
 	Enabled bool
 }
 
-// Identify sets the metrics that identify the server. It must be called before the transport starts, because the metrics of peers have the
-// member ID as a label.
+// Identify sets the metrics that identify the server. It must be called before the state is loaded, because the
+// metrics of peers have the member ID as a label.
 func (m *Metrics) Identify(who Identity) {
 	id := memberLabel(who.MemberID)
 	m.member.Store(&id)

@@ -63,6 +63,21 @@ func (v *mvccMetrics) Txn(operations int) {
 	}
 }
 
+// Operations is called after each transaction of the store, with its operations and the size of its keys and values.
+func (v *mvccMetrics) Operations(ranges, puts, deletes, putBytes int) {
+	v.Txn(ranges + puts + deletes)
+	if ranges > 0 {
+		v.ranges.Add(float64(ranges))
+	}
+	if puts > 0 {
+		v.puts.Add(float64(puts))
+		v.putBytes.Add(float64(putBytes))
+	}
+	if deletes > 0 {
+		v.Deleted(deletes)
+	}
+}
+
 func (v *mvccMetrics) Hashed(took time.Duration)      { v.hash.Observe(took.Seconds()) }
 func (v *mvccMetrics) HashedToRev(took time.Duration) { v.hashRev.Observe(took.Seconds()) }
 

@@ -33,13 +33,15 @@ type peerMetrics struct {
 }
 
 func (n *networkMetrics) register(r registrar) {
-	n.knownPeers = r.gauges("etcd_network_known_peers", "Peers this member knows.", "Local", "Remote")
+	n.knownPeers = r.gauges("etcd_network_known_peers",
+		"Members of the cluster, including this one; 0 for removed ones.", "Local", "Remote")
 	n.activePeers = r.gauges("etcd_network_active_peers", "Peers this member is connected with.", "Local", "Remote")
 	n.disconnected = r.counters("etcd_network_disconnected_peers_total", "Times the connection with a peer was lost.", "Local", "Remote")
 	n.sentBytes = r.counters("etcd_network_peer_sent_bytes_total", "Bytes sent to a peer.", "To")
 	n.receivedBytes = r.counters("etcd_network_peer_received_bytes_total", "Bytes received from a peer.", "From")
 	n.sendFailures = r.counters("etcd_network_peer_sent_failures_total", "Messages to a peer that were not sent.", "To")
-	n.receiveFailures = r.counters("etcd_network_peer_received_failures_total", "Streams from a peer that broke.", "From")
+	n.receiveFailures = r.counters("etcd_network_peer_received_failures_total",
+		"Messages from a peer that were refused.", "From")
 	n.roundTrip = r.histograms("etcd_network_peer_round_trip_time_seconds", "Round-trip time to a peer.", doubling(0.0001, 16), "To")
 	n.snapshotSent = r.counters("etcd_network_snapshot_send_success", "Snapshots sent.", "To")
 	n.snapshotSending = r.gauges("etcd_network_snapshot_send_inflights_total", "Snapshots being sent.", "To")
@@ -77,14 +79,9 @@ func (n *networkMetrics) PeerRoundTrip(to uint64, d time.Duration) {
 	n.peer(to).roundTrip.Observe(d.Seconds())
 }
 
-// PeerKnown is called when a peer is added to or removed from the configuration.
+// PeerKnown is called for each member of the cluster, including this one, and with false for each removed member.
 func (m *Metrics) PeerKnown(peer uint64, known bool) {
-	if known {
-		m.knownPeers.WithLabelValues(*m.member.Load(), memberLabel(peer)).Set(1)
-		return
-	}
-	m.knownPeers.DeleteLabelValues(*m.member.Load(), memberLabel(peer))
-	m.activePeers.DeleteLabelValues(*m.member.Load(), memberLabel(peer))
+	m.knownPeers.WithLabelValues(*m.member.Load(), memberLabel(peer)).Set(oneIf(known))
 }
 
 // PeerActive is called when the connection to a peer is established or lost.

@@ -48,8 +48,9 @@ func (s *serverMetrics) register(r registrar) {
 	s.heartbeatFailures = r.counter("etcd_server_heartbeat_send_failures_total", "Heartbeats that the leader sent late, probably because of a slow disk.")
 	s.proposalsPending = r.gauge("etcd_server_proposals_pending", "Proposals that wait to be applied.")
 	s.proposalsFailed = r.counter("etcd_server_proposals_failed_total", "Proposals that failed.")
-	s.slowApplies = r.counter("etcd_server_slow_apply_total", "Requests that took longer to apply than --warning-apply-duration.")
-	s.slowReadIndexes = r.counter("etcd_server_slow_read_indexes_total", "Read-index rounds that had to be repeated or timed out.")
+	s.slowApplies = r.counter("etcd_server_slow_apply_total",
+		"Reads and commands that took longer than --warning-apply-duration.")
+	s.slowReadIndexes = r.counter("etcd_server_slow_read_indexes_total", "Requests for a read index that timed out.")
 	s.failedReadIndexes = r.counter("etcd_server_read_indexes_failed_total", "Read-index rounds that failed.")
 	s.applyingSnapshot = r.gauge("etcd_server_snapshot_apply_in_progress_total", "1 while a received snapshot is installed.")
 	s.promotions = r.counter("etcd_server_learner_promote_successes", "Learners promoted while this member was the leader.")
@@ -156,7 +157,7 @@ func (s *serverMetrics) Applied(kind string, success bool, took time.Duration) {
 	}).Observe(took.Seconds())
 }
 
-// RangeDone is called after each range request, including those in transactions.
+// RangeDone is called after each read of a range outside of a transaction.
 func (s *serverMetrics) RangeDone(success bool, took time.Duration) {
 	s.ranges.get(success, func(success bool) prometheus.Observer {
 		return s.rangeSeconds.WithLabelValues(strconv.FormatBool(success))

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"time"
 
+	"go.uber.org/zap"
+
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/auth"
+	"github.com/upkeep-kv/upkeep/server/internal/requestlog"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 )
@@ -24,6 +27,7 @@ type Log struct {
 	Cluster *member.Cluster
 	Alarms  *quota.Alarms
 	Metrics *metrics.Metrics
+	Logger  *zap.Logger // may be nil
 }
 
 // Propose proposes a command whose header names the user, and returns its result.
@@ -40,6 +44,9 @@ func (l Log) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any, err
 			return nil, err
 		}
 		if l.Node.LinearizableRead(ctx) == nil && l.needsSpace(req) {
+			if l.Logger != nil {
+				requestlog.Failed(l.Logger, 0, req, quota.ErrNoSpace)
+			}
 			return nil, quota.ErrNoSpace
 		}
 	}
@@ -68,6 +75,8 @@ func (l Log) ProposeAsLeader(ctx context.Context, term uint64, req *pb.InternalR
 func (l Log) propose(ctx context.Context, term uint64, req *pb.InternalRaftRequest) (any, error) {
 	start := time.Now()
 	result, err := l.Node.ProposeAsLeader(ctx, term, req)
+	// As in etcd, a request counts as failed only if no leader has taken it. The metrics of gRPC count all errors.
+	taken := !raftnode.NeverApplied(err) || errors.Is(err, raftnode.ErrRequestTooLarge)
 	switch {
 	case errors.Is(err, raftnode.ErrPlainLog):
 		if !l.Cluster.PlainLog() {
@@ -82,7 +91,7 @@ func (l Log) propose(ctx context.Context, term uint64, req *pb.InternalRaftReque
 	if late, ok := result.Value.(*apply.Late); ok {
 		result.Value, err = late.Read(ctx)
 	}
-	l.Metrics.RequestDone(apply.CommandName(req), err == nil, time.Since(start))
+	l.Metrics.RequestDone(apply.CommandName(req), taken, time.Since(start))
 	return result.Value, err
 }
 

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/apply"
+	"github.com/upkeep-kv/upkeep/server/internal/requestlog"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 )
@@ -21,7 +23,7 @@ type observer struct {
 	state   *State
 	metrics *metrics.Metrics
 	logger  *zap.Logger
-	warn    time.Duration // see Config.WarnApply
+	slow    requestlog.Slow
 
 	// Only the apply goroutine uses the fields below.
 	began        time.Time     // when the current entry began
@@ -48,12 +50,14 @@ func (o *observer) Restoring(active bool) {
 func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err error) {
 	took := time.Since(o.began) - o.spent // cheaper than time.Now, because time.Since reads only the monotonic clock
 	o.spent += took
-	name := apply.CommandName(r)
-	o.metrics.Applied(name, err == nil, took)
-	if o.warn > 0 && took > o.warn {
-		o.metrics.SlowApply()
-		o.logger.Warn("apply request took too long", zap.Duration("took", took),
-			zap.Duration("expected-duration", o.warn), zap.String("request", name), zap.Error(err))
+	// Clients often repeat a compaction, so etcd does not count that as a failure.
+	failed := err != nil && !errors.Is(err, mvcc.ErrCompacted)
+	o.metrics.Applied(apply.CommandName(r), !failed, took)
+	if o.slow.Exceeds(took) {
+		o.slow.Command(took, r, value, err)
+	}
+	if failed && r.Maintenance == nil { // the schedule refuses commands routinely, to let one member go first
+		requestlog.Failed(o.logger, took, r, err)
 	}
 	if err != nil {
 		return
@@ -63,14 +67,6 @@ func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err erro
 		o.state.Limits.Applied(r)
 	}
 	switch {
-	case r.Put != nil:
-		o.metrics.Put(len(r.Put.Key) + len(r.Put.Value))
-	case r.DeleteRange != nil:
-		o.metrics.Deleted(1)
-	case r.Txn != nil:
-		if resp, ok := value.(*pb.TxnResponse); ok {
-			o.operations(resp)
-		}
 	case r.Alarm != nil && r.Alarm.Action != pb.AlarmRequest_GET:
 		if resp, ok := value.(*pb.AlarmResponse); ok && len(resp.Alarms) > 0 {
 			Signal(changed.Alarms)
@@ -116,20 +112,18 @@ func (o *observer) published() {
 	o.logger.Info("all members run Upkeep: from this entry on, the log may contain entries that etcd does not understand")
 }
 
-// operations counts each operation of a transaction, like etcd.
-func (o *observer) operations(resp *pb.TxnResponse) {
-	o.metrics.Txn(len(resp.Responses))
-	for _, op := range resp.Responses {
-		switch {
-		case op.GetResponseRange() != nil:
-			o.metrics.Ranged()
-		case op.GetResponsePut() != nil:
-			o.metrics.Put(0)
-		case op.GetResponseDeleteRange() != nil:
-			o.metrics.Deleted(1)
-		case op.GetResponseTxn() != nil:
-			o.operations(op.GetResponseTxn())
-		}
+// worked counts the operations in one transaction of the store.
+func (o *observer) worked(w apply.Work) {
+	o.metrics.Operations(w.Ranges, w.Puts, w.Deletes, w.PutBytes)
+}
+
+// showMembers sets the metric for the known peers. As in etcd, it includes this member, and is 0 for removed members.
+func (o *observer) showMembers() {
+	for _, m := range o.state.Cluster.Members() {
+		o.metrics.PeerKnown(m.ID, true)
+	}
+	for _, id := range o.state.Cluster.Removed() {
+		o.metrics.PeerKnown(id, false)
 	}
 }
 

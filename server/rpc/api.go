@@ -65,6 +65,8 @@ type Options struct {
 	ElectionTimeout time.Duration
 	// WarnUnaryDuration is the duration above which unary calls are logged [300ms]. A negative value disables this.
 	WarnUnaryDuration time.Duration
+	// WarnReadDuration is the duration above which ranges and read-only transactions are logged as slow [never].
+	WarnReadDuration time.Duration
 	// NotServingOnDefrag makes the health service return NOT_SERVING during a defragmentation that a client has requested.
 	NotServingOnDefrag bool
 	// CertificateUsers enables authentication by client certificates: if a call has no token, its user is the common
@@ -245,7 +247,8 @@ type Observer struct {
 	// or "bidi_stream". service and method are the names that the client has used.
 	Started func(kind, service, method string)
 	Handled func(kind, service, method string, code codes.Code, took time.Duration)
-	// Received is called for each message from a client, and Sent for each message to a client.
+	// Received is called for each message from a client, and Sent for each message to a client. As in etcd, the
+	// end of a client's stream counts as a message, and so does the error of a unary call.
 	Received func(kind, service, method string)
 	Sent     func(kind, service, method string)
 	// ReceivedBytes and SentBytes are called for each message from or to a client, with its encoded size.
@@ -259,4 +262,8 @@ type Observer struct {
 	WatchSent func(kind WatchMessage, events int, took time.Duration)
 	// SlowUnary is called after each unary call that took longer than Options.WarnUnaryDuration.
 	SlowUnary func(service, method string, took time.Duration)
+	// ReadDone is called after each valid request of the kind "Range" or "ReadonlyTxn". SlowRead is called, too, if
+	// it took longer than Options.WarnReadDuration.
+	ReadDone func(kind string, success bool, took time.Duration)
+	SlowRead func()
 }

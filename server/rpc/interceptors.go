@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -9,10 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
@@ -49,9 +46,7 @@ func (i *interceptors) unary(
 	call.received()
 	resp, err := i.guardedUnary(ctx, req, name, handler)
 	err = Status(err)
-	if err == nil {
-		call.sent()
-	}
+	call.sent()
 	took := call.end(err)
 	if i.opts.WarnUnaryDuration >= 0 && took > i.opts.WarnUnaryDuration {
 		i.reportSlow(ctx, &call, took, req, resp)
@@ -214,31 +209,6 @@ func streamKind(info *grpc.StreamServerInfo) string {
 	}
 }
 
-// reportSlow logs a slow unary call, without keys and values.
-func (i *interceptors) reportSlow(ctx context.Context, call *call, took time.Duration, req, resp any) {
-	if i.Observer.SlowUnary != nil {
-		i.Observer.SlowUnary(call.service, call.method, took)
-	}
-	i.Logger.Warn("request stats",
-		zap.Time("start time", call.start),
-		zap.Duration("time spent", took),
-		zap.String("remote", cmp.Or(addressOf(ctx), "unknown")),
-		zap.String("response type", "/"+call.service+"/"+call.method),
-		zap.Int("request size", sizeOf(req)),
-		zap.Int("response size", sizeOf(resp)),
-	)
-}
-
-func sizeOf(message any) int {
-	switch m := message.(type) {
-	case vtMessage:
-		return m.SizeVT()
-	case proto.Message:
-		return proto.Size(m)
-	}
-	return -1
-}
-
 // call represents a gRPC call, and notifies the observer of its start, its messages and its end.
 type call struct {
 	observer              *Observer
@@ -287,16 +257,12 @@ func (s *framedStream) Context() context.Context { return s.ctx }
 
 func (s *framedStream) SendMsg(m any) error {
 	err := s.ServerStream.SendMsg(m)
-	if err == nil {
-		s.call.sent()
-	}
+	s.call.sent()
 	return err
 }
 
 func (s *framedStream) RecvMsg(m any) error {
 	err := s.ServerStream.RecvMsg(m)
-	if err == nil {
-		s.call.received()
-	}
+	s.call.received()
 	return err
 }

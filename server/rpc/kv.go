@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"time"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota/limits"
@@ -16,21 +17,37 @@ import (
 type kvService struct{ service }
 
 func (s *kvService) Range(ctx context.Context, r *pb.RangeRequest) (any, error) {
+	return s.timedRange(ctx, r, apply.Encodable(r))
+}
+
+// timedRange serves a range, and reports its duration. If encoded is set, the pairs are not decoded.
+func (s *kvService) timedRange(ctx context.Context, r *pb.RangeRequest, encoded bool) (any, error) {
+	if err := checkRange(r); err != nil {
+		return nil, err
+	}
+	start := time.Now() // as in etcd, the duration includes the wait for the leader's read index
+	resp, err := s.serveRange(ctx, r, encoded)
+	took := time.Since(start)
+	if log, slow := s.readDone("Range", took, err); slow {
+		pairs, _ := countsOf(resp)
+		log.Range(took, r, pairs, sizeOf(resp), err)
+	}
+	return resp, err
+}
+
+func (s *kvService) serveRange(ctx context.Context, r *pb.RangeRequest, encoded bool) (any, error) {
 	allowed, err := s.beforeRange(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if apply.Encodable(r) {
+	if encoded {
 		return s.encodeRange(ctx, allowed, r)
 	}
 	return forCodec(s.readRange(ctx, allowed, r))
 }
 
-// beforeRange checks a range request, and blocks until this member can serve it.
+// beforeRange checks the permissions for a valid range request, and blocks until this member can serve it.
 func (s *kvService) beforeRange(ctx context.Context, r *pb.RangeRequest) (access, error) {
-	if err := checkRange(r); err != nil {
-		return access{}, err
-	}
 	if !r.Serializable {
 		if err := s.KV.LinearizableRead(ctx); err != nil {
 			return access{}, err
@@ -129,6 +146,12 @@ func (s *kvService) readTxn(ctx context.Context, r *pb.TxnRequest) (resp *pb.Txn
 			return nil, nil, err
 		}
 	}
+	defer func(start time.Time) { // as in etcd, without the wait for the read index
+		took := time.Since(start)
+		if log, slow := s.readDone("ReadonlyTxn", took, err); slow {
+			log.ReadTxn(took, r, resp, err)
+		}
+	}(time.Now())
 	allowed, err := s.access(ctx)
 	if err != nil {
 		return nil, nil, err

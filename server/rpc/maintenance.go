@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"hash"
 	"sync"
+	"time"
 
+	"github.com/dustin/go-humanize"
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
@@ -136,7 +139,14 @@ func (s *maintenanceService) Defragment(ctx context.Context, _ *pb.DefragmentReq
 		s.defragmenting(1)
 		defer s.afterDefrag(func() { s.defragmenting(-1) })
 	}
-	return s.Maintenance.Defragment(ctx)
+	s.Logger.Info("starting defragment")
+	resp, err := s.Maintenance.Defragment(ctx)
+	if err != nil {
+		s.Logger.Warn("failed to defragment", zap.Error(err))
+		return nil, err
+	}
+	s.Logger.Info("finished defragment")
+	return resp, nil
 }
 
 // lingering is implemented by a Maintenance whose defragmentations can block the member after their call has returned.
@@ -224,6 +234,10 @@ func (s *maintenanceService) sendSnapshot(
 		return err
 	}
 	defer snap.Close()
+	start := time.Now()
+	log := s.Logger.With(zap.Int64("total-bytes", snap.Size()), zap.String("size", humanize.Bytes(uint64(snap.Size()))),
+		zap.String("storage-version", version))
+	log.Info("sending database snapshot to client")
 	out := &blobWriter{stream: stream, reserved: reserved, version: version, remaining: snap.Size(), sum: sha256.New(),
 		blob: make([]byte, 0, snapshotBlobBytes)}
 	if _, err := snap.WriteTo(out); err != nil {
@@ -236,11 +250,17 @@ func (s *maintenanceService) sendSnapshot(
 		return fmt.Errorf("rpc: snapshot yielded %d bytes less than its size", out.remaining)
 	}
 	last := &pb.SnapshotResponse{Blob: out.sum.Sum(nil), Version: version}
+	log.Info("sending database sha256 checksum to client", zap.Int("checksum-size", len(last.Blob)))
 	if reserved == nil {
-		return stream.Send(last)
+		err = stream.Send(last)
+	} else {
+		reserved.Send(unsentSnapshotBytes)
+		err = stream.SendMsg(&lastMessage{last, reserved})
 	}
-	reserved.Send(unsentSnapshotBytes)
-	return stream.SendMsg(&lastMessage{last, reserved})
+	if err == nil {
+		log.Info("successfully sent database snapshot to client", zap.Duration("took", time.Since(start)))
+	}
+	return err
 }
 
 // blobWriter splits the written data into blobs and sends them.

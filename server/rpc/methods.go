@@ -22,11 +22,7 @@ type kvDefaults struct{ pb.UnimplementedKVServer }
 var _ pb.KVServer = kvServer{}
 
 func (s kvServer) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	allowed, err := s.beforeRange(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	return released[*pb.RangeResponse](forCodec(s.readRange(ctx, allowed, r)))
+	return released[*pb.RangeResponse](s.timedRange(ctx, r, false))
 }
 
 func (s kvServer) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {

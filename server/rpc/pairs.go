@@ -25,15 +25,23 @@ const firstPieceBytes, largestPieceBytes = 4 << 10, 256 << 10
 type encodedRange struct {
 	buffers mem.BufferSlice
 	bytes   int
+	pairs   int
+	count   int64 // the field of the response
 }
 
 // SizeVT returns the size of the encoded message, like the method of generated messages.
-func (e *encodedRange) SizeVT() int { return e.bytes }
+func (e *encodedRange) SizeVT() int {
+	if e == nil {
+		return 0
+	}
+	return e.bytes
+}
 
 // pairWriter collects encoded pairs.
 type pairWriter struct {
 	pool   *buffers.Pool
 	pieces []*[]byte
+	pairs  int
 	bytes  int   // size of the data in all pieces
 	held   int64 // capacity of all pieces
 }
@@ -43,6 +51,7 @@ func (w *pairWriter) add(pair []byte) {
 	var prefix [2 + 10]byte
 	w.write(protowire.AppendVarint(protowire.AppendTag(prefix[:0], kvsField, protowire.BytesType), uint64(len(pair))))
 	w.write(pair)
+	w.pairs++
 }
 
 func (w *pairWriter) write(b []byte) {
@@ -88,6 +97,8 @@ func (w *pairWriter) message(resp *pb.RangeResponse, reserved *budget.Reservatio
 		pool = releasingPool{w.pool, reserved}
 	}
 	e := &encodedRange{buffers: make(mem.BufferSlice, 0, len(w.pieces)+2), bytes: len(head) + w.bytes + len(tail)}
+	e.pairs = w.pairs
+	e.count = resp.Count
 	e.buffers = append(e.buffers, mem.SliceBuffer(head))
 	for _, piece := range w.pieces {
 		e.buffers = append(e.buffers, mem.NewBuffer(piece, pool))

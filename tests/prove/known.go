@@ -54,8 +54,8 @@ func knownMutations() []mutation {
 		known:   "etcd 18667",
 		what:    "apply: only the member that answers refuses a transaction that reads a compacted revision",
 		file:    "server/apply/txn.go",
-		old:     "if err == nil {\n\t\terr = m.checkTxn(",
-		mutated: "if err == nil && answered {\n\t\terr = m.checkTxn(",
+		old:     "\t\terr = m.checkTxn(w, r, p)\n",
+		mutated: "if answered {\nerr = m.checkTxn(w, r, p)\n}\n",
 		tests:   []suite{{"tests/simulation", "TestSimulation"}},
 	}, {
 		known:   "etcd 19179",

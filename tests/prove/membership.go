@@ -61,8 +61,8 @@ func membershipMutations() []mutation {
 	}, {
 		what:    "membership: a learner refuses logins",
 		file:    "server/rpc/interceptors.go",
-		old:     "*pb.MemberListRequest, *pb.AuthenticateRequest:",
-		mutated: "*pb.MemberListRequest:",
+		old:     "*pb.MemberListRequest, *pb.AuthenticateRequest,",
+		mutated: "*pb.MemberListRequest,",
 		tests:   []suite{{"tests/cluster", "TestLearnerServesClientsAndProbes"}},
 	}}
 }

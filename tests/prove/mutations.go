@@ -12,7 +12,7 @@ func mutations() []mutation {
 		upkeepMutations(),
 		returningMutations(),
 		startMutations(),
-		alarmMutations(),
+		alarmMutations(), watchedMutations(),
 		bumpMutations(),
 		debtMutations(),
 		noSpaceMutations(),

@@ -60,8 +60,8 @@ func overloadMutations() []mutation {
 	}, {
 		what:    "overload: the memory of a snapshot is released before the client has received its end",
 		file:    "server/rpc/maintenance.go",
-		old:     "	return stream.SendMsg(&lastMessage{last, reserved})\n",
-		mutated: "	reserved.Release()\n	return stream.Send(last)\n",
+		old:     "	err = stream.SendMsg(&lastMessage{last, reserved})\n",
+		mutated: "	reserved.Release()\n	err = stream.Send(last)\n",
 		tests:   []suite{{"server/rpc", "TestSilentSnapshots"}},
 	}, {
 		what:    "overload: the keys of watchers use memory without limit",

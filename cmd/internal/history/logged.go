@@ -36,10 +36,9 @@ func (f logFields) size(names ...string) string {
 // does not matter.
 var loggedEvents = map[string]func(logFields) string{
 	"finished scheduled compaction": func(f logFields) string { return compactedText(f.text("compact-revision")) },
-	"defragmenting": func(f logFields) string { // etcd
+	"defragmenting": func(f logFields) string {
 		return "starts to defragment " + f.size("current-db-size-bytes")
 	},
-	"starting defragmentation": func(f logFields) string { return "starts to defragment " + f.size("size-bytes") },
 	"finished defragmenting directory": func(f logFields) string {
 		return "defragmented to " + f.size("size-bytes-after", "current-db-size-bytes")
 	},

@@ -19,7 +19,7 @@ var (
 	// routineLine matches what members log in each start, in part after the banner. They warn because they do not start at the same moment.
 	routineLine = regexp.MustCompile(`peer became (in)?active|cannot found or join a cluster yet|established TCP streaming|elected leader|` +
 		`set cluster version|published local member|serving client traffic|ready to serve|--like=etcd: this member|` +
-		`task started kind=CHECK|task ended kind=CHECK.* result=DONE`)
+		`^m\d+ │ \S+ raft: |task started kind=CHECK|task ended kind=CHECK.* result=DONE`)
 )
 
 // quietOutput hides the log lines of a healthy start, so that the user sees only the banner and unusual warnings. If anything else happens

@@ -36,8 +36,8 @@ func etcdTool(path string) string {
 	return ""
 }
 
-// RunAs is like Run, for a program that was started by the given path. Under the name etcdctl or etcdutl, it prints this
-// name with its version, and refuses the command lines that these tools refuse.
+// RunAs is like Run, for a program that was started by the given path. Under the name etcdctl or etcdutl, it prints
+// this name with its version, and refuses the command lines that these tools refuse.
 func RunAs(path string, args []string, in io.Reader, out, errOut io.Writer) int {
 	a := newApp(in, out, errOut)
 	a.standsInFor = etcdTool(path)

@@ -23,8 +23,8 @@ func (a *app) snapshotSource(cmd *cobra.Command) (*clientv3.Client, error) {
 	}
 	defer closeClient(client)
 	if a.standsInFor != "" {
-		return nil, fail(exitInterrupted, fmt.Errorf("snapshot must be requested to one selected node, not multiple %v; "+
-			"set ETCDCTL_ENDPOINTS or --endpoints to one of them", client.Endpoints()))
+		return nil, fail(exitInterrupted, fmt.Errorf("snapshot must be requested to one selected node, "+
+			"not multiple %v; set ETCDCTL_ENDPOINTS or --endpoints to one of them", client.Endpoints()))
 	}
 	answers, err := a.askAll(cmd, client)
 	if err != nil {

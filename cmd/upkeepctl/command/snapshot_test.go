@@ -31,7 +31,8 @@ func TestSaveFromSeveralEndpoints(t *testing.T) {
 		endpoints := []string{lagging.ClientURL(), corrupt.ClientURL(), sound.ClientURL(), "127.0.9.9:1"}
 		path := filepath.Join(t.TempDir(), "db")
 		code, out, errOut := n.run("snapshot save", path, "--endpoints", strings.Join(endpoints, ","))
-		if code != exitOK || !strings.Contains(errOut, "Saving from "+sound.ClientURL()) || !strings.Contains(out, path) {
+		named := strings.Contains(errOut, "Saving from "+sound.ClientURL())
+		if code != exitOK || !named || !strings.Contains(out, path) {
 			t.Errorf("exit %d, %s%s", code, out, errOut)
 		}
 	})
@@ -69,7 +70,8 @@ func TestStatusWarnsOfRefusedFiles(t *testing.T) {
 		var out, warning bytes.Buffer
 		code := Run([]string{"snapshot", "status", path}, nil, &out, &warning)
 		refused := Run([]string{"snapshot", "restore", path, "--data-dir", t.TempDir()}, nil, &out, &out) != exitOK
-		if code != exitOK || refused != (name != "good") || strings.Contains(warning.String(), "will refuse") != refused {
+		warned := strings.Contains(warning.String(), "will refuse")
+		if code != exitOK || refused != (name != "good") || warned != refused {
 			t.Errorf("%s: exit %d, refused: %t, warning %q", name, code, refused, &warning)
 		}
 	}

@@ -3,6 +3,7 @@ package endpoints
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc/status"
 
@@ -14,16 +15,18 @@ import (
 	"github.com/upkeep-kv/upkeep/server/httpapi"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
+	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/replica"
 )
 
 // Health implements httpapi.State, the data for /health and /version.
 type Health struct {
-	ID     uint64
-	Config *config.Config
-	State  *replica.State
-	Node   *raftnode.Node
-	Life   *lifetime.Tracker
+	ID      uint64
+	Config  *config.Config
+	State   *replica.State
+	Node    *raftnode.Node
+	Life    *lifetime.Tracker
+	Metrics *metrics.Metrics
 	// Competitor returns an error while another cluster runs in the same StatefulSet.
 	Competitor   func() error
 	Held         func() error // returns an error while the member waits beside a forced cluster
@@ -40,7 +43,9 @@ func (h Health) Alarms() []string {
 
 func (h Health) HasLeader() bool { return h.Node.Lead() != 0 }
 
-func (h Health) Read(ctx context.Context, linearizable bool) error {
+// Read reads a key. As in etcd, this counts as a range in the metrics.
+func (h Health) Read(ctx context.Context, linearizable bool) (err error) {
+	defer func(start time.Time) { h.Metrics.RequestDone("Range", err == nil, time.Since(start)) }(time.Now())
 	if linearizable {
 		if err := h.unfit(); err != nil {
 			return err
@@ -52,7 +57,10 @@ func (h Health) Read(ctx context.Context, linearizable bool) error {
 			return errors.New(status.Convert(contract.Status(err)).Message()) // the same text as for gRPC clients
 		}
 	}
-	_, err := h.State.Store.Range(ctx, []byte{0}, []byte{0}, mvcc.RangeOptions{Limit: 1, KeysOnly: true})
+	start := time.Now()
+	_, err = h.State.Store.Range(ctx, []byte{0}, []byte{0}, mvcc.RangeOptions{Limit: 1, KeysOnly: true})
+	h.Metrics.Ranged()
+	h.Metrics.RangeDone(err == nil, time.Since(start))
 	return err
 }
 

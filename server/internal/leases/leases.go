@@ -5,6 +5,7 @@ package leases
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"go.uber.org/zap"
@@ -175,7 +176,8 @@ func (l Service) RevokeExpired(ctx context.Context) {
 					l.Metrics.LeaseExpired(1)
 				case errors.Is(err, lease.ErrNotFound), proposal.Deposed(err), ctx.Err() != nil:
 				default:
-					l.Logger.Warn("failed to revoke an expired lease", zap.Int64("lease", id), zap.Error(err))
+					l.Logger.Warn("failed to revoke lease",
+						zap.String("lease-id", fmt.Sprintf("%016x", id)), zap.Error(err))
 				}
 			})
 		}

@@ -144,8 +144,11 @@ func (o *Set) Transport() transport.Observer {
 	return transport.Observer{
 		Sent: m.PeerSent, SendFailed: m.PeerSendFailed,
 		Received: m.PeerReceived, ReceiveFailed: m.PeerReceiveFailed,
-		RoundTrip: m.PeerRoundTrip, PeerKnown: m.PeerKnown, PeerActive: m.PeerActive,
-		SnapshotSending: m.SnapshotSending, SnapshotSent: m.SnapshotSent,
+		RoundTrip: m.PeerRoundTrip, PeerActive: m.PeerActive,
+		SnapshotSending: m.SnapshotSending, SnapshotSent: func(to uint64, ok bool, took time.Duration) {
+			m.SnapshotSent(to, ok, took)
+			m.SnapshotStreamed(took)
+		},
 		SnapshotSynced:    m.DBSynced,
 		SnapshotReceiving: m.SnapshotReceiving, SnapshotReceived: func(from uint64, ok bool, took time.Duration) {
 			m.SnapshotReceived(from, ok, took)
@@ -168,6 +171,8 @@ func (o *Set) RPC() rpc.Observer {
 		ClientRequest: m.ClientRequest,
 		StreamFailed:  m.StreamFailed,
 		WatchSent:     o.watchSent,
+		ReadDone:      m.RequestDone,
+		SlowRead:      m.SlowApply,
 	}
 }
 

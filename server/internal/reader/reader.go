@@ -72,16 +72,16 @@ func (r Reader) RangeBytes(ctx context.Context, req *pb.RangeRequest) (int64, er
 	return apply.RangeBytes(ctx, r.state.Store, req)
 }
 
-// count records a range request in the metrics. It ignores a request that failed with a *mvcc.TooLargeError, because the caller reserves
-// more memory and tries again.
+// isRepeated reports whether the caller will reserve more memory and read again. Only the last attempt is counted.
+func isRepeated(err error) bool { return err != nil && errors.As(err, new(*mvcc.TooLargeError)) }
+
+// count records a range in the metrics.
 func (r Reader) count(resp *pb.RangeResponse, err error, start time.Time) (*pb.RangeResponse, error) {
-	if err != nil && errors.As(err, new(*mvcc.TooLargeError)) {
+	if isRepeated(err) {
 		return nil, err
 	}
-	took := time.Since(start)
 	r.metrics.Ranged()
-	r.metrics.RangeDone(err == nil, took)
-	r.metrics.RequestDone("Range", err == nil, took)
+	r.metrics.RangeDone(err == nil, time.Since(start))
 	return resp, err
 }
 
@@ -95,7 +95,12 @@ func (r Reader) ReadTxnWithin(ctx context.Context, req *pb.TxnRequest, maxBytes 
 		return nil, err
 	}
 	defer txn.Close()
-	return apply.ReadTxnWithin(ctx, txn, req, r.state.Store.CompactRevision(), maxBytes)
+	var work apply.Work
+	resp, err := apply.CountedReadTxn(ctx, txn, req, r.state.Store.CompactRevision(), maxBytes, &work)
+	if !isRepeated(err) {
+		r.metrics.Operations(work.Ranges, 0, 0, 0)
+	}
+	return resp, err
 }
 
 func (r Reader) Pin(_ context.Context, rev int64) (rpc.PinnedReader, error) {
@@ -105,13 +110,14 @@ func (r Reader) Pin(_ context.Context, rev int64) (rpc.PinnedReader, error) {
 		return nil, err
 	}
 	defer txn.Close()
-	return pages{store: r.state.Store, rev: txn.Rev(), storeRev: max(current, txn.Rev())}, nil
+	return pages{store: r.state.Store, metrics: r.metrics, rev: txn.Rev(), storeRev: max(current, txn.Rev())}, nil
 }
 
 // pages reads one revision page by page. It holds no resources between two pages, so that a client that stops reading its stream does not
 // keep a compaction from freeing space. If a compaction removes the revision in the meantime, the next page returns mvcc.ErrCompacted.
 type pages struct {
 	store         *mvcc.Store
+	metrics       *metrics.Metrics
 	rev, storeRev int64
 }
 
@@ -120,7 +126,12 @@ func (p pages) Close()               {}
 
 func (p pages) read(ctx context.Context, key, end []byte, opt mvcc.RangeOptions) (*mvcc.RangeResult, error) {
 	opt.Rev = p.rev
+	start := time.Now()
 	found, err := p.store.Range(ctx, key, end, opt)
+	if !isRepeated(err) {
+		p.metrics.Ranged()
+		p.metrics.RangeDone(err == nil, time.Since(start))
+	}
 	if errors.Is(err, mvcc.ErrFutureRevision) {
 		// The database was damaged and has been rebuilt from another member, whose revision is lower.
 		return nil, mvcc.ErrCompacted

@@ -82,9 +82,9 @@ func (s *store) Sweep(ctx context.Context, before time.Time) error {
 		return s.explain("removing unfinished uploads", err)
 	}
 	if s.keepsVersions.Load() {
-		remains = append(remains, "deleted backups, because it has versioning, and object lock protects the versions or "+
-			"the credentials may not delete them (s3:DeleteObjectVersion); grant this, or add a lifecycle rule that "+
-			"expires noncurrent versions")
+		remains = append(remains, "deleted backups, because it has versioning, and object lock protects the "+
+			"versions or the credentials may not delete them (s3:DeleteObjectVersion); grant this, or add a "+
+			"lifecycle rule that expires noncurrent versions")
 	}
 	if len(remains) > 0 {
 		return &backup.RemainsError{Reason: fmt.Sprintf("bucket %q keeps %s", s.options.Bucket, strings.Join(remains, "; it also keeps "))}
@@ -99,7 +99,8 @@ func (s *store) sweepOnce(ctx context.Context, before time.Time) error {
 	var page minio.ListMultipartUploadsResult
 	for {
 		var err error
-		page, err = core.ListMultipartUploads(ctx, o.Bucket, o.Prefix, page.NextKeyMarker, page.NextUploadIDMarker, "/", 0)
+		page, err = core.ListMultipartUploads(ctx, o.Bucket, o.Prefix,
+			page.NextKeyMarker, page.NextUploadIDMarker, "/", 0)
 		if err != nil {
 			return err
 		}

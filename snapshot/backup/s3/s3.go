@@ -275,7 +275,8 @@ func (s *store) List(ctx context.Context) (objects []backup.ObjectInfo, err erro
 }
 
 func (s *store) listOnce(ctx context.Context) (objects []backup.ObjectInfo, err error) {
-	for info := range s.client.ListObjectsIter(ctx, s.options.Bucket, minio.ListObjectsOptions{Prefix: s.options.Prefix}) {
+	options := minio.ListObjectsOptions{Prefix: s.options.Prefix}
+	for info := range s.client.ListObjectsIter(ctx, s.options.Bucket, options) {
 		if info.Err != nil {
 			return nil, info.Err
 		}

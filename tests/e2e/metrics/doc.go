@@ -1,7 +1,17 @@
-// Package metrics compares the metrics of Upkeep and of etcd after the same work. A table in docs/metrics.md lists all
-// differences with their reasons. The test fails if the table is not exactly right.
+// Package metrics checks that the metrics and the log of Upkeep mean what they mean in etcd. It plays the same
+// scenarios on both programs, and compares the following after each one:
 //
-// Three members of each program, with --metrics=extensive, get puts, reads, transactions, watches, leases, a compaction,
-// defragmentations, a snapshot, users, a learner, and a state transfer. Every metric that has counted something in etcd
-// must have counted something in Upkeep.
+//   - the change of every series, on every member (values_test.go);
+//   - the lines that the members have logged (logs_test.go).
+//
+// At the end, it compares the types, labels and buckets of the metrics (shapes_test.go). Tables in docs/metrics.md list
+// all differences with their reasons, and the tests fail if a table is not exactly right.
+//
+// Nothing depends on the speed of the machine. Scenarios wait for metrics, because polling with calls would change
+// these metrics. A comparison is repeated until it succeeds, because followers apply entries later. And requests are
+// slow only where the thresholds are set to a nanosecond.
+//
+// To test another build, such as an earlier release:
+//
+//	go test ./tests/e2e/metrics -upkeep /path/to/upkeep -patience 2s
 package metrics

@@ -85,7 +85,7 @@ func (s *scene) writtenBytes() int64 {
 
 // stateTransfers returns how many state transfers the members have started.
 func (s *scene) stateTransfers() int {
-	return s.logs.FilterMessage("sending database snapshot").FilterFieldKey("to").Len()
+	return s.logs.FilterMessage("sending database snapshot").Len()
 }
 
 // waitServing waits until each member answers a linearizable read. The member then has all data that was written before
