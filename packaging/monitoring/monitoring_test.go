@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,9 +30,9 @@ func check(t *testing.T, err error) {
 }
 
 type alert struct {
-	Alert, Expr string
-	Labels      struct{ Severity string }
-	Annotations map[string]string
+	Alert, Expr, For string
+	Labels           struct{ Severity string }
+	Annotations      map[string]string
 }
 
 func alerts(t *testing.T) []alert {
@@ -69,8 +70,9 @@ func panels(t *testing.T) []panel {
 
 // query and answer are the input and the output of the command promql.
 type query struct {
-	Expr   string   `json:"expr"`
-	Series []string `json:"series"`
+	Expr   string         `json:"expr"`
+	Series []string       `json:"series"`
+	For    *time.Duration `json:"for"`
 }
 
 type answer struct {
@@ -226,7 +228,7 @@ func TestAlerts(t *testing.T) {
 		if !ok {
 			d.Fatalf(t, "unknown alert %s", d.Cmd)
 		}
-		result := ask(t, query{rule.Expr, strings.Split(d.Input, "\n")})[0].Result
+		result := ask(t, query{Expr: rule.Expr, Series: strings.Split(d.Input, "\n")})[0].Result
 		for _, labels := range result {
 			fired[d.Cmd] = true
 			for _, l := range template.FindAllStringSubmatch(rule.Annotations["summary"], -1) {

@@ -26,6 +26,9 @@ type query struct {
 	// Series contains one sample per minute, in the notation of Prometheus' unit tests for rules.
 	// The expression is evaluated at the time of the last sample. Without series, it is only parsed.
 	Series []string `json:"series"`
+	// For, if set, makes the expression an alert. It is evaluated every minute, and the result contains the series
+	// that it has returned without a break for this time.
+	For *time.Duration `json:"for"`
 }
 
 type answer struct {
@@ -114,7 +117,10 @@ func evaluate(q query) ([]string, error) {
 		}
 		stored = append(stored, s)
 	}
-	engine := promql.NewEngine(promql.EngineOpts{MaxSamples: 1e6, Timeout: time.Minute, Parser: syntax})
+	engine := promql.NewEngine(promql.EngineOpts{MaxSamples: 1e7, Timeout: 10 * time.Minute, Parser: syntax})
+	if q.For != nil {
+		return firing(engine, stored, q, time.UnixMilli(end))
+	}
 	ask, err := engine.NewInstantQuery(context.Background(), queryable(stored), nil, q.Expr, time.UnixMilli(end))
 	if err != nil {
 		return nil, err
@@ -129,6 +135,37 @@ func evaluate(q query) ([]string, error) {
 		result = append(result, s.Metric.String())
 	}
 	return result, nil
+}
+
+// firing returns the labels for which an alert fires at any time until end.
+func firing(engine *promql.Engine, stored []promql.Series, q query, end time.Time) ([]string, error) {
+	ctx := context.Background()
+	ask, err := engine.NewRangeQuery(ctx, queryable(stored), nil, q.Expr, time.UnixMilli(0), end, time.Minute)
+	if err != nil {
+		return nil, err
+	}
+	defer ask.Close()
+	matrix, err := ask.Exec(ctx).Matrix()
+	var result []string
+	for _, s := range matrix {
+		if longestRun(s.Floats) >= *q.For {
+			result = append(result, s.Metric.String())
+		}
+	}
+	return result, err
+}
+
+// longestRun returns the longest time for which there is a point in every minute.
+func longestRun(points []promql.FPoint) (longest time.Duration) {
+	var run time.Duration
+	for i := 1; i < len(points); i++ {
+		run += time.Minute
+		if points[i].T-points[i-1].T > time.Minute.Milliseconds() {
+			run = 0
+		}
+		longest = max(longest, run)
+	}
+	return longest
 }
 
 func queryable(stored []promql.Series) storage.Queryable {
