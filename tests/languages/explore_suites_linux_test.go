@@ -23,17 +23,18 @@ func mustSay(t *testing.T, cmd *exec.Cmd, phrases ...string) string {
 	return string(out)
 }
 
-// These suites have a test that always fails, and one that runs the script counter.
+// These suites have a test that always fails, one that ends the process, and one that runs the script counter.
 const (
 	goSuite = `package a
 import ("os/exec"; "testing")
-func TestAlways(t *testing.T) { t.Fatal("never works") }
+func TestAlways(t *testing.T) { t.Fatal("never works") }; func TestCrash(*testing.T) { panic(1) }
 func TestCount(t *testing.T) {
 	t.Log("counting")
 	if exec.Command("sh", "count").Run() != nil { t.Fatal("wrong count") }
 }`
 	pythonSuite = `import os
-def testAlways(): assert False, "never works"
+def testAlways(monkeypatch): monkeypatch.delattr("io.open"); assert False, "never works"
+def testCrash(): os._exit(0)
 def testCount(): assert os.system("sh count") == 0, "wrong count"`
 )
 
@@ -52,17 +53,31 @@ func TestExploreTestByTest(t *testing.T) {
 	}
 	for assertion, command := range map[string][]string{
 		"| a_test.go:6: wrong count":                 {"go", "test", "-vet=off", "-failfast", "./..."},
-		"| test_a.py:3: AssertionError: wrong count": {runners.Python(t, "pytest"), "-m", "pytest", "-x"},
+		"| test_a.py:4: AssertionError: wrong count": {runners.Python(t, "pytest"), "-m", "pytest", "-x"},
 	} {
 		search := exploring(t, append([]string{"--runs=1", "--"}, command...)...)
 		search.Dir = dir
-		out := mustSay(t, search, "estAlways fails without faults", "estCount, the put of k was applied", assertion)
+		out := mustSay(t, search, "estAlways fails without faults", "estCrash fails without faults",
+			"estCount, the put of k was applied", assertion)
 		_, line, _ := strings.Cut(out, "To repeat it: ")
 		again := exec.CommandContext(t.Context(), "sh", "-c", strings.Split(line, "\n")[0])
 		if again.Dir = dir; strings.Contains(mustSay(t, again, "wrong count"), "never works") {
 			t.Errorf("%s runs all tests", again)
 		}
 	}
+}
+
+func TestExploreWithOwnPythonPath(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs pytest several times")
+	}
+	t.Parallel()
+	proc.Needs(t, "env", "upkeepctl")
+	search := exploring(t, "--runs=1", "--", "env", "PYTHONPATH=src", runners.Python(t, "pytest"), "-m", "pytest")
+	search.Dir = t.TempDir()
+	suite := "import os\ndef test(): os.system('upkeepctl put k v')"
+	check(t, os.WriteFile(filepath.Join(search.Dir, "test_a.py"), []byte(suite), 0o600))
+	mustSay(t, search, "has repeated the whole command", "has passed under")
 }
 
 // TestExploreFindsTheSuite runs commands that ignore ETCDCTL_ENDPOINTS, each in a network of its own.

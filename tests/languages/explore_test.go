@@ -37,7 +37,7 @@ func TestExplore(t *testing.T) {
 	proc.Needs(t, "sh", "curl")
 	for name, prepare := range map[string]string{"offered cluster": "", "own cluster": ownCluster} {
 		script := strings.Replace(counter, "PREPARE", prepare, 1)
-		out, err := exploring(t, "--faults=late,lost-answer,unavailable",
+		out, err := exploring(t, "--clock=0", "--faults=late,lost-answer,unavailable",
 			"--", "sh", "-c", script, t.TempDir()).CombinedOutput()
 		repeat := regexp.MustCompile(`(?s)it's written twice.*To repeat it:\s+` +
 			`(UPKEEP_FAULTS=put:k:lost-answer upkeep .*?)\n\nupkeep local: `).FindSubmatch(out)
@@ -87,7 +87,7 @@ func TestExploreTakesSuitesAsTheyAre(t *testing.T) {
 		"error":        {"--seed=1", put, "note           lost-answer 1/1: the test fails after", false},
 		"chosen error": {"--faults=unavailable", put, "BROKEN         unavailable", true},
 		"tls":          {"--tls", "upkeepctl put k v", "note           lost-answer", false},
-		"expiry":       {"--seed=1", expiry, "Trying --clock=1", false},
+		"expiry":       {"--seed=1", expiry, "has passed under", false},
 		"job":          {"--faults=full", job, "reports success nevertheless", true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -58,6 +58,8 @@ type Cause struct {
 	Subject string
 	// Text is one sentence without its period. Remedy says how to repair the mistake, in complete sentences.
 	Text, Remedy string
+	// Doubt is set if the traffic also suggests that the client has recovered. It is a sentence without its period.
+	Doubt string
 	// Since is the time from which the client could have taken the step that it has left out. Waited is the real time
 	// that it has had for this step.
 	Since  time.Time

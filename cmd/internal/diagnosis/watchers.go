@@ -101,7 +101,10 @@ func (t Test) afterInterruption(i int) Cause {
 	}
 	if next < 0 {
 		c.Rule, c.Waited, c.Text = EndedWatch, t.remaining(i), c.Text+"was not started again"
-		if !listed {
+		if t.takesLock(i) {
+			c.Doubt = fmt.Sprintf("the test may not allow for a delay: the watcher of %s has ended, but its client has "+
+				"then taken a lock", c.Subject)
+		} else if !listed {
 			c.Text += neverLearned(unseen.change(end.Keys, from, 1<<62))
 		}
 		return c
@@ -130,6 +133,18 @@ func (t Test) afterInterruption(i int) Cause {
 			missed.Keys.Text())
 	}
 	return c
+}
+
+// takesLock reports whether the watcher that ends in fact i seems to have waited for a lock, which its client has then
+// got without it: a watched key is deleted, and the client writes under a condition. A waiter either watches the key
+// that it wants to write, or only that of its predecessor.
+func (t Test) takesLock(i int) bool {
+	end := t[i]
+	deleted := t.change(end.Keys, 0, 1<<62)
+	return deleted != nil && deleted.Kind == Deleted && t[i:].any(func(f Fact) bool {
+		return f.Kind == Written && f.Conditional && f.Client == end.Client && f.Revision > deleted.Revision &&
+			(len(end.End) == 0 || f.Overlaps(deleted.Keys))
+	})
 }
 
 // Abandoned returns the ends of the watchers that their clients have closed soon after starting them again. Such a

@@ -84,7 +84,8 @@ const shownCauses = 3
 func (t *Test) Report() string {
 	var lines []string
 	for _, cause := range t.Traffic.Test().Causes() {
-		if cause.Rule != diagnosis.GaveUp && len(lines) < shownCauses { // the timeline itself shows errors
+		// The timeline itself shows errors.
+		if cause.Rule != diagnosis.GaveUp && cause.Doubt == "" && len(lines) < shownCauses {
 			lines = append(lines, "\nPossible cause: "+cause.Text+". "+cause.Remedy)
 		}
 	}

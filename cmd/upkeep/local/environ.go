@@ -19,7 +19,7 @@ const likeVariable = "UPKEEP_LIKE"
 // etcdVariable names a program that replaces all members of a cluster for tests.
 const etcdVariable = "UPKEEP_ETCD"
 
-// longestAdvanceVariable limits how long the command "advance" sleeps with processes.
+// longestAdvanceVariable limits how long a command waits for real time to pass.
 const longestAdvanceVariable = "UPKEEP_LONGEST_ADVANCE"
 
 // recordVariable names the directory for the recordings of failed tests.

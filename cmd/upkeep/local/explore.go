@@ -82,7 +82,7 @@ func (e *explorer) search(ctx context.Context) error {
 	e.progress.show("Running the command without faults.")
 	result, err := explore.Search{
 		Runs: e.runs, Seed: e.seed, Faults: e.faults, Strict: e.given["faults"],
-		Run: e.runOrThaw, Progress: e.progress.tried,
+		Run: e.runForSearch, Progress: e.progress.tried,
 	}.Do(ctx)
 	e.progress.erase()
 	if len(result.Trials) > 0 {
@@ -121,7 +121,7 @@ func (e *explorer) writeJUnit(result explore.Result, ended error) error {
 
 // repeat runs the command once, and prints its whole output.
 func (e *explorer) repeat(ctx context.Context, schedule faults.Schedule) error {
-	outcome, err := e.run(ctx, explore.Attempt{Test: os.Getenv(explore.TestVariable), Schedule: schedule}, &activity{})
+	outcome, err := e.run(ctx, explore.Attempt{Test: os.Getenv(explore.TestVariable), Schedule: schedule})
 	if fmt.Print(outcome.Output); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
@@ -25,16 +26,10 @@ var errNoRequest = errors.New("the command has passed without sending a request;
 // factsSuffix turns the name of the directory of a run into that of its file of facts.
 const factsSuffix = ".facts"
 
-// runOrThaw is a run of the search. If the first one seems to fail because no lease expires, it lets the clock run.
-func (e *explorer) runOrThaw(ctx context.Context, at explore.Attempt) (explore.Outcome, error) {
+// runForSearch is a run of the search.
+func (e *explorer) runForSearch(ctx context.Context, at explore.Attempt) (explore.Outcome, error) {
 	first := e.count == 0
-	a := &activity{mayThaw: first && e.Virtual && !e.given["clock"]}
-	outcome, err := e.run(ctx, at, a)
-	if err == nil && outcome.Failure != "" && a.mayThaw && a.hasLeases() {
-		e.progress.keep("The tests may be waiting for a lease to expire, while the clock is frozen. Trying --clock=1.")
-		e.config.Engine.Speed, e.args = 1, append([]string{"--clock=1"}, e.args...)
-		outcome, err = e.run(ctx, at, &activity{})
-	}
+	outcome, err := e.run(ctx, at)
 	switch {
 	case first && ctx.Err() != nil:
 		fmt.Print(explore.Clip(outcome.Output))
@@ -44,13 +39,26 @@ func (e *explorer) runOrThaw(ctx context.Context, at explore.Attempt) (explore.O
 	return outcome, err
 }
 
-// run runs the command. It starts over if the command's own etcd has taken the usual port, because the offered cluster
-// may have answered in its place until then.
-func (e *explorer) run(ctx context.Context, at explore.Attempt, a *activity) (explore.Outcome, error) {
+// run runs the command. If the first run fails before any test has begun, the additions of the runner may be the cause.
+// The command then runs as it is.
+func (e *explorer) run(ctx context.Context, at explore.Attempt) (explore.Outcome, error) {
+	first := e.count == 0
+	o, err := e.runAtFreePort(ctx, at)
+	_, isWhole := e.runner.(explore.Whole)
+	if err == nil && first && !isWhole && o.Failure != "" && len(o.Cases) == 0 && !o.HasRequests() {
+		e.runner = explore.Whole(e.command)
+		return e.runAtFreePort(ctx, at)
+	}
+	return o, err
+}
+
+// runAtFreePort starts over if the command's own etcd has taken the usual port, because the offered cluster may have
+// answered in its place until then.
+func (e *explorer) runAtFreePort(ctx context.Context, at explore.Attempt) (explore.Outcome, error) {
 	served := e.usual.isOpen()
-	o, err := e.runOnce(ctx, at, a)
+	o, err := e.runOnce(ctx, at)
 	if err == nil && served && !e.usual.isOpen() {
-		return e.runOnce(ctx, at, a)
+		return e.runOnce(ctx, at)
 	}
 	if served && e.count == 1 && o.Failure != "" && !o.HasRequests() && strings.Contains(o.Output, "2379") {
 		e.progress.warn("if the command needs port 2379 for a server of its own, add --base-port=0")
@@ -59,11 +67,11 @@ func (e *explorer) run(ctx context.Context, at explore.Attempt, a *activity) (ex
 }
 
 // runOnce offers the command a new cluster, and adds its timeline to the output if the command has used it and fails.
-func (e *explorer) runOnce(ctx context.Context, at explore.Attempt, a *activity) (o explore.Outcome, err error) {
+func (e *explorer) runOnce(ctx context.Context, at explore.Attempt) (o explore.Outcome, err error) {
 	e.count++
 	config := e.config
 	config.Dir = filepath.Join(config.Dir, fmt.Sprint(e.count))
-	a.file = config.Dir + factsSuffix
+	a := &activity{file: config.Dir + factsSuffix}
 	if err := errors.Join(os.Mkdir(config.Dir, 0o700), os.WriteFile(a.file, nil, 0o600)); err != nil {
 		return o, err
 	}
@@ -85,7 +93,7 @@ func (e *explorer) runOnce(ctx context.Context, at explore.Attempt, a *activity)
 		return o, err
 	}
 	end := time.Now()
-	if o.Failure != "" && a.isUsed() {
+	if o.Failure != "" && a.used.Load() {
 		timeline, err := offered.Do(ctx, verbs.Command{Verb: "timeline", Name: at.Schedule.String()})
 		if err != nil {
 			return o, err
@@ -100,7 +108,7 @@ func (e *explorer) runOnce(ctx context.Context, at explore.Attempt, a *activity)
 func (e *explorer) execute(
 	ctx context.Context, at explore.Attempt, environ []string, a *activity,
 ) (o explore.Outcome, err error) {
-	words, more, err := e.runner.Prepare(at.Test)
+	words, more, err := e.runner.Prepare(at)
 	if err != nil {
 		return o, err
 	}
@@ -123,6 +131,8 @@ func (e *explorer) execute(
 		return o, errors.New("interrupted")
 	case cmd.ProcessState == nil:
 		return o, fmt.Errorf("the command of --explore does not start: %w", err)
+	case cmd.ProcessState.Success() && o.Crashed:
+		o.Failure = "it has ended in the middle of a test"
 	case cmd.ProcessState.Success():
 	case stopped != nil:
 		o.Failure = stopped.Error()
@@ -142,8 +152,6 @@ func (e *explorer) supervise(ctx context.Context, limit time.Duration, a *activi
 		switch passed := time.Since(begin); {
 		case limit > 0 && passed > limit:
 			return fmt.Errorf("it has not ended within %v", limit.Round(time.Second))
-		case a.mayThaw && a.awaitsExpiry(time.Now()):
-			return errors.New("it waits for a lease to expire")
 		case limit == 0 && passed > reminder:
 			e.progress.keep(fmt.Sprintf("The first run has not ended after %v, and may hang. %s Ctrl-C shows its output.",
 				reminder, a.lastRequest()))
@@ -155,48 +163,16 @@ func (e *explorer) supervise(ctx context.Context, limit time.Duration, a *activi
 
 // activity follows the requests of one run.
 type activity struct {
-	file    string // has the facts of all clusters
-	mayThaw bool
-
-	// mu describes only the cluster that the command was offered.
-	mu struct {
-		sync.Mutex
-		used      bool
-		lastWrite time.Time
-		shortest  time.Duration // the shortest TTL of a lease, or 0
-	}
+	file string // has the facts of all clusters
+	// used is set if the command has used the cluster that it was offered.
+	used atomic.Bool
 }
 
 func (a *activity) observe(f diagnosis.Fact) {
 	explore.AppendFact(a.file, f)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.mu.used = a.mu.used || f.Kind != diagnosis.Began
-	if f.Kind == diagnosis.Written || f.Kind == diagnosis.Deleted || f.TTL > 0 && a.mu.shortest == 0 {
-		a.mu.lastWrite = f.At
+	if f.Kind != diagnosis.Began {
+		a.used.Store(true)
 	}
-	if ttl := time.Duration(f.TTL) * time.Second; ttl > 0 && (a.mu.shortest == 0 || ttl < a.mu.shortest) {
-		a.mu.shortest = ttl
-	}
-}
-
-func (a *activity) isUsed() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.mu.used
-}
-
-func (a *activity) hasLeases() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.mu.shortest > 0
-}
-
-// awaitsExpiry reports whether no key has changed for clearly longer than the TTL of a lease.
-func (a *activity) awaitsExpiry(now time.Time) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.mu.shortest > 0 && now.Sub(a.mu.lastWrite)-5*time.Second > a.mu.shortest
 }
 
 // lastRequest returns a sentence about the last request of the command.

@@ -62,7 +62,7 @@ Environment, with --json, exec and --explore:
   UPKEEP_ETCD
     Path of etcd. The members are then processes of it, in real time.
   UPKEEP_LONGEST_ADVANCE
-    How long the command advance may sleep with processes (default 1m).
+    How long a command may wait for real time to pass (default 1m).
 
 Examples: run every member with a small quota; run a cluster for a test
 
@@ -162,7 +162,7 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("strict-leases", &o.strictLeases, "Let leases expire when virtual time is advanced, although their clients are connected. By "+
 		"default, leases that a client keeps alive survive.")
 	f.Add("seed", &o.seed, "With --virtual, determines the random faults. The same seed repeats them.")
-	f.Add("explore", &o.explore, "With --virtual, search for faults under which the command after -- fails. The default of --clock is then 0.")
+	f.Add("explore", &o.explore, "With --virtual, search for faults under which the command after -- fails.")
 	f.Add("runs", &o.runs, "With --explore, number of schedules to try. By default, a search ends after five minutes, "+
 		"or after twenty times the duration of the tests if that is longer.")
 	f.Add("faults", o.setFaults, "With --explore, the faults to try, separated by commas. A test that stops at "+

@@ -55,9 +55,6 @@ func parseOptions(args []string) (*options, error) {
 	if o.explore || o.mode == "exec" {
 		o.splitCommand()
 	}
-	if o.explore && !o.given["clock"] {
-		o.speed = 0
-	}
 	if o.Host == "localhost" || o.Host == "127.0.0.1" {
 		o.Host = ""
 	}

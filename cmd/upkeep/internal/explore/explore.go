@@ -30,7 +30,8 @@ type Search struct {
 
 // Attempt describes a run.
 type Attempt struct {
-	Test     string // the ID of a Case, or "" for the whole command
+	Test     string   // the ID of a Case, or "" for the whole command
+	Skip     []string // the IDs of cases that the whole command leaves out
 	Schedule faults.Schedule
 	// Limit is the time after which the run has failed. The first run has none.
 	Limit time.Duration
@@ -151,7 +152,8 @@ const mostFaults = 3
 func (s *search) tryCombinations(u *unit) error {
 	var pool faults.Schedule
 	for _, t := range s.Trials {
-		if f := t.Schedule[0]; t.Test == u.id && t.Verdict == Survived && u.plain.combines(f.Fault) {
+		harmless := t.Verdict == Survived || t.Verdict == Waited
+		if f := t.Schedule[0]; t.Test == u.id && harmless && u.plain.combines(f.Fault) {
 			pool = append(pool, f)
 		}
 	}
@@ -210,7 +212,7 @@ func (s *search) try(u *unit, schedule faults.Schedule) error {
 }
 
 func (s *search) run(u *unit, schedule faults.Schedule) (Trial, error) {
-	o, err := s.Run(s.ctx, Attempt{u.id, schedule, u.limit})
+	o, err := s.Run(s.ctx, Attempt{Test: u.id, Schedule: schedule, Limit: u.limit})
 	if err != nil {
 		return Trial{}, err
 	}

@@ -164,6 +164,8 @@ func TestVerdicts(t *testing.T) {
 	job := passing(traffic("put:a"), diagnosis.Fact{Kind: diagnosis.Filled, Members: []string{"m1"}}, traffic("disarm")[1])
 	method := job
 	method.Cases = []Case{{}}
+	released := diagnosis.Fact{Kind: diagnosis.Deleted, Request: diagnosis.Request{Keys: put.Keys, Revision: 2}}
+	locked := diagnosis.Fact{Kind: diagnosis.Written, Request: diagnosis.Request{Revision: 3, Conditional: true}}
 	closed := diagnosis.Fact{Kind: diagnosis.WatchEnd}
 	grant, moved, undone := traffic("grant")[1], put, lost
 	moved.Fault, undone.Fault = faults.LostLeader, faults.Restored
@@ -209,11 +211,27 @@ func TestVerdicts(t *testing.T) {
 		"loses a lock":         {"expired", plain.failing("two holders"), Excused},
 		"sleeps for a TTL":     {"lost-leader", passing(test[:2], grant, moved).failing("still there"), Excused},
 		"has no lease yet":     {"lost-leader", passing(test[:2], moved, grant).failing("oops"), Broken},
+		"takes its lock":       {"gap", passing(test, canceled("a"), released, locked).failing("too slow"), Excused},
+		"misses the release":   {"gap", passing(test, canceled("a"), released).failing("too slow"), Broken},
+		"waits for an answer":  {"late", plain, Waited},
 		"is impatient":         {"late", plain.failing("too slow"), Excused},
 		"is spared":            {"expired", passing(test, diagnosis.Fact{Kind: diagnosis.Spared}), Unexercised},
 	} {
 		if got := newBaseline(plain, plain).judge(faults.Schedule{{Fault: c.fault}}, c.outcome); got.Verdict != c.want {
 			t.Errorf("%s: %+v, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestNoteNamesUnrepeatedRequest(t *testing.T) {
+	plain := passing(traffic("put:a"))
+	for failedAfter, says := range map[time.Duration]bool{0: true, time.Minute: false} {
+		test := traffic("put:a")
+		test[1].Error = "no leader"
+		test[1].At = time.Time{}.Add(failedAfter)
+		got := newBaseline(plain, plain).judge(faults.Schedule{{Fault: "unavailable"}}, passing(test).failing("oops"))
+		if got.Verdict != Excused || strings.Contains(got.Reason, "put of a failed, and was never repeated") != says {
+			t.Errorf("%+v", got)
 		}
 	}
 }
@@ -269,11 +287,12 @@ func TestReport(t *testing.T) {
 		return passing(test, retried(s)...)
 	})}.Do(t.Context())
 	report := r.Report(Trial.Where)
-	if err != nil || len(report) > 2000 || strings.Contains(report, "\x1b") {
+	if err != nil || len(report) > 2000 || strings.Contains(report, "\x1b") || strings.Contains(report, "late") {
 		t.Fatalf("%v\n%s", err, report)
 	}
 	for _, want := range []string{
 		"gap 2/2, lost-leader 2/2: findings 1, 2\n", "exercised  full: no test", "it: put:b:", "repair it: Whenever a",
+		"or of a fixture",
 	} {
 		if !strings.Contains(report, want) {
 			t.Errorf("no %q in\n%s", want, report)

@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -16,6 +17,8 @@ type Verdict string
 const (
 	// Survived means that the command has passed, and that the cluster has seen its clients recover.
 	Survived Verdict = "survived"
+	// Waited means that the command has passed although an answer came late. That says nothing, so reports omit it.
+	Waited Verdict = "passed"
 	// Unchecked means that the command has passed without such a recovery.
 	Unchecked Verdict = "not checked"
 	Broken    Verdict = "BROKEN"
@@ -116,6 +119,9 @@ func (e evidence) recovery() (_ Verdict, lack string) {
 			}
 		}
 	}
+	if verdict == Survived && len(e.schedule) == 1 && e.suffers(verbs.Late) {
+		return Waited, ""
+	}
 	return verdict, ""
 }
 
@@ -177,10 +183,12 @@ func (e evidence) renewsLeases() bool {
 
 const tooManyRequests = "the test sends too many requests for a verdict; explore fewer tests at once"
 
+const neverRepeated = "was never repeated"
+
 // excuse returns the reason why a correct program might have failed in a run, or "".
 func (e evidence) excuse() string {
 	best := append(e.causes, diagnosis.Cause{})[0]
-	_, gaveUp := find(e.causes, diagnosis.GaveUp)
+	unrepeated, gaveUp := find(e.causes, diagnosis.GaveUp)
 	lost, _ := find(e.causes, diagnosis.LostLease)
 	delayed, expiry := e.suffers(verbs.Late, faults.Blocked), e.plain.label(diagnosis.Fact{Kind: diagnosis.Expired})
 	// An old event is a weak explanation, because it does no harm to most programs.
@@ -190,9 +198,14 @@ func (e evidence) excuse() string {
 		return "the command reports a failure while the cluster is full"
 	case quotesError(e.Outcome, e.said):
 		return "the test fails, and prints the error that its client has received"
+	case gaveUp && e.waited(unrepeated) > inVain:
+		return fmt.Sprintf("the %s failed, and %s, although the test went on for more than %v",
+			unrepeated.Subject, neverRepeated, inVain)
 	case gaveUp, doubtful && e.any(diagnosis.Fact.Failed), best.Rule == diagnosis.RepeatedWrite && !e.repeats(),
 		best.Rule == diagnosis.EndedWatch && e.undone():
 		return "the test fails after its client has received an error"
+	case best.Rule == diagnosis.EndedWatch && best.Doubt != "":
+		return best.Doubt
 	case best.Rule == diagnosis.EndedWatch && e.waited(best) < promptly:
 		return "the test fails before its watcher has had time to recover"
 	case doubtful && e.abandons():

@@ -34,7 +34,7 @@ func (r Result) JUnit(repeat func(Trial) string, ended error) ([]byte, error) {
 	for _, k := range r.Kinds {
 		c := junitCase{Class: suite.Name, Name: k.Fault}
 		switch verdict, detail := r.verdict(k); verdict {
-		case Survived:
+		case Survived, Waited:
 		case Broken:
 			found := r.findingsOf(k.Fault)
 			c.Failure = &junitMessage{Message: r.Findings[found[0]].Cause.Text}

@@ -19,11 +19,23 @@ type Outcome struct {
 	Tests []diagnosis.Test
 	// Cases are the tests that the command has run, if its Runner is known.
 	Cases []Case
-	Took  time.Duration
+	// Crashed is set if a program has ended in the middle of its tests. Cases then lacks the later ones.
+	Crashed bool
+	Took    time.Duration
 }
 
 // facts returns the facts of all clusters.
 func (o Outcome) facts() diagnosis.Test { return slices.Concat(o.Tests...) }
+
+// add adds the traffic of a later run, and the cases that are new in it.
+func (o *Outcome) add(later Outcome) {
+	o.Tests = append(o.Tests, later.Tests...)
+	for _, c := range later.Cases {
+		if !slices.ContainsFunc(o.Cases, func(old Case) bool { return old.ID == c.ID }) {
+			o.Cases = append(o.Cases, c)
+		}
+	}
+}
 
 // during returns the traffic between two times.
 func (o Outcome) during(begin, end time.Time) (part Outcome) {

@@ -21,6 +21,8 @@ type Result struct {
 	// Advice lists mistakes in the runs without faults.
 	Advice   []diagnosis.Cause
 	SetAside []Aside
+	// AsWhole is set if the search has repeated the whole command, and not single tests.
+	AsWhole bool
 	// Limit is the time that the search may take, or 0. TimedOut is set if that was not enough.
 	Limit    time.Duration
 	TimedOut bool
@@ -85,11 +87,15 @@ func (r Result) verdict(k KindResult) (Verdict, string) {
 	case len(unsteady) > 0:
 		return Unsteady, fmt.Sprintf("a failure with %s %s", unsteady[0].Where(), unsteady[0].Reason)
 	case len(excused) > 0:
-		return Excused, excused[0].Reason
+		// A request that was never repeated is the best hint.
+		best := slices.IndexFunc(excused, func(t Trial) bool { return strings.Contains(t.Reason, neverRepeated) })
+		return Excused, excused[max(best, 0)].Reason
 	case len(unchecked) > 0:
 		return Unchecked, strings.TrimLeft(unchecked[0].in()+", ", ", ") + unchecked[0].Reason
 	case survived > 0:
 		return Survived, ""
+	case len(r.with(Waited, k.Fault)) > 0:
+		return Waited, ""
 	case k.Moments > 0 && len(r.with(Unexercised, k.Fault)) == 0:
 		return Unexercised, "the search has ended before its turn; see --runs"
 	case k.Moments > 0 && k.Fault == faults.Expired:
@@ -142,6 +148,12 @@ func (r Result) Report(repeat func(Trial) string) string {
 	for _, c := range r.Advice {
 		b.WriteString(wrap(fmt.Sprintf("%-15s", "advice"), c.Text+". "+c.Remedy))
 	}
+	if slices.ContainsFunc(r.Kinds, func(k KindResult) bool { v, _ := r.verdict(k); return v == Survived }) {
+		b.WriteString("\"Survived\" can also be the work of a runner that repeats failed tests, or of a fixture.\n")
+	}
+	if r.AsWhole {
+		b.WriteString("The search has repeated the whole command, because it could not run its tests one by one.\n")
+	}
 	if r.TimedOut {
 		fmt.Fprintf(&b, "The search has ended at its limit of %v. With --runs, it has none.\n", r.Limit)
 	}
@@ -188,8 +200,9 @@ func wrap(label, text string) string {
 // Summary returns the last sentence of a search without findings.
 func (r Result) Summary(seed uint64) string {
 	survived := len(r.with(Survived, ""))
+	passed := survived + len(r.with(Waited, "")) + len(r.with(Unchecked, ""))
 	text := fmt.Sprintf("The command has passed under %s of faults, with seed %d. It was seen to recover from %d.",
-		english.Plural(survived+len(r.with(Unchecked, "")), "schedule", ""), seed, survived)
+		english.Plural(passed, "schedule", ""), seed, survived)
 	if n := len(r.with(Excused, "")); n > 0 {
 		text += fmt.Sprintf("\nUnder %d more, it has failed as a correct program may. To count that, name the fault in "+
 			"--faults.", n)

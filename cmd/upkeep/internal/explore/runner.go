@@ -9,8 +9,8 @@ import (
 
 // Runner runs the tests of a command one by one, if the command allows that.
 type Runner interface {
-	// Prepare returns the command line and further variables for the Case with the given ID, or for all if it is "".
-	Prepare(id string) (words, environ []string, err error)
+	// Prepare returns the command line and further variables for the tests of an attempt.
+	Prepare(Attempt) (words, environ []string, err error)
 	// Read adds the cases to the outcome of this command line, and makes its output readable.
 	Read(*Outcome) error
 }
@@ -43,11 +43,11 @@ func RunnerOf(command []string, dir string) Runner {
 			return pytest{command, dir}
 		}
 	}
-	return whole(command)
+	return Whole(command)
 }
 
-// whole is the runner of a command that is always run as it is.
-type whole []string
+// Whole is the runner of a command that is always run as it is.
+type Whole []string
 
-func (w whole) Prepare(string) (words, environ []string, err error) { return w, nil, nil }
-func (whole) Read(*Outcome) error                                   { return nil }
+func (w Whole) Prepare(Attempt) (words, environ []string, err error) { return w, nil, nil }
+func (Whole) Read(*Outcome) error                                    { return nil }

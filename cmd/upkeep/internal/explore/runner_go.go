@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/url"
 	"path/filepath"
@@ -15,14 +16,20 @@ import (
 type goTest struct {
 	// The command line consists of these parts. rest begins with -args.
 	before, packages, after, rest []string
-	// subtests is the part of -run from its first slash on.
-	subtests string
-	dir      string
+	// run and skip are the values of these flags.
+	run, skip string
+	dir       string
 }
 
-// switches are the flags of go test that take no value.
-var switches = strings.Fields("a artifacts asan benchmem buildvcs c cover failfast fullpath json linkshared " +
-	"modcacherw msan n race short trimpath v work x")
+// These are the flags of go test without and with a value. Any other flag belongs to the tests.
+var (
+	switches = strings.Fields("a artifacts asan benchmem buildvcs c cover failfast fullpath json linkshared " +
+		"modcacherw msan n race short trimpath v work x")
+	valued = strings.Fields("C asmflags bench benchtime blockprofile blockprofilerate buildmode compiler count " +
+		"covermode coverpkg coverprofile cpu cpuprofile exec fuzz fuzzminimizetime fuzztime gccgoflags gcflags " +
+		"installsuffix ldflags list memprofile memprofilerate mod modfile mutexprofile mutexprofilefraction o " +
+		"outputdir overlay p parallel pgo pkgdir run shuffle skip tags timeout toolexec trace vet")
+)
 
 func newGoTest(program, args []string, dir string) *goTest {
 	g := &goTest{before: slices.Clone(program), dir: dir}
@@ -32,11 +39,14 @@ func newGoTest(program, args []string, dir string) *goTest {
 		if isFlag && (name == "args" || name == "") || !isFlag && g.after != nil {
 			break
 		}
-		if isFlag && !hasValue && !slices.Contains(switches, name) && len(args) > 1 && !strings.HasPrefix(args[1], "-") {
+		if isFlag && !hasValue && !slices.Contains(switches, name) && len(args) > 1 &&
+			(slices.Contains(valued, name) || !strings.HasPrefix(args[1], "-")) {
 			value, words = args[1], 2
 		}
-		if slash := strings.Index(value, "/"); name == "run" && slash >= 0 {
-			g.subtests = value[slash:]
+		if isFlag && name == "run" {
+			g.run = value
+		} else if isFlag && name == "skip" {
+			g.skip = value
 		}
 		switch {
 		case !isFlag:
@@ -52,18 +62,66 @@ func newGoTest(program, args []string, dir string) *goTest {
 	return g
 }
 
-func (g *goTest) Prepare(id string) (words, environ []string, err error) {
+// splitID returns the package and the function in the ID of a case.
+func splitID(id string) (path, function string) {
+	dot := strings.LastIndex(id, ".")
+	return id[:max(dot, 0)], id[dot+1:]
+}
+
+func (g *goTest) Prepare(a Attempt) (words, environ []string, err error) {
 	packages, own := g.packages, []string{"-json", "-count=1", "-failfast=false"}
-	if id != "" {
-		dot := strings.LastIndex(id, ".")
-		path, name := id[:max(dot, 0)], id[dot+1:]
+	if a.Test != "" {
+		path, function := splitID(a.Test)
 		if packages != nil && path != "" && path != "command-line-arguments" {
 			packages = []string{path}
 		}
 		// With -o, go test does not link the program again for each run.
-		own = append(own, "-vet=off", "-run=^"+name+"$"+g.subtests, "-o="+filepath.Join(g.dir, url.QueryEscape(path))+"/")
+		own = append(own, "-vet=off", "-run="+g.only(function), "-o="+filepath.Join(g.dir, url.QueryEscape(path))+"/")
+	}
+	if a.Skip != nil {
+		pattern := g.skip
+		for _, id := range a.Skip {
+			_, function := splitID(id)
+			pattern += "|^" + strings.ReplaceAll(regexp.QuoteMeta(function), "/", `\/`) + "$"
+		}
+		own = append(own, "-skip="+strings.TrimPrefix(pattern, "|"))
 	}
 	return slices.Concat(g.before, packages, g.after, own, g.rest), nil, nil
+}
+
+// only returns the value of -run for one function, with the subtests that the user has chosen for it.
+func (g *goTest) only(function string) string {
+	var chosen []string
+	for _, alternative := range splitPattern(g.run, '|') {
+		levels := splitPattern(alternative, '/')
+		if matches, _ := regexp.MatchString(levels[0], function); matches { // go test has reported an invalid pattern
+			levels[0] = "^" + function + "$"
+			chosen = append(chosen, strings.Join(levels, "/"))
+		}
+	}
+	return cmp.Or(strings.Join(chosen, "|"), "^"+function+"$")
+}
+
+// splitPattern splits a value of -run at each separator that is not escaped, and not in brackets or parentheses.
+func splitPattern(pattern string, separator byte) (parts []string) {
+	var begin, depth int
+	var inClass bool
+	for i := 0; i < len(pattern); i++ {
+		switch c := pattern[i]; {
+		case c == '\\':
+			i++
+		case c == '[' || inClass:
+			inClass = c != ']'
+		case c == '(':
+			depth++
+		case c == ')':
+			depth--
+		case c == separator && depth == 0:
+			parts = append(parts, pattern[begin:i])
+			begin = i + 1
+		}
+	}
+	return append(parts, pattern[begin:])
 }
 
 // goReport matches the first line that a method of testing.T prints.
@@ -72,6 +130,9 @@ var goReport = regexp.MustCompile(`^\s*\S+\.go:\d+:( |$)`)
 func (*goTest) Read(o *Outcome) error {
 	var output strings.Builder
 	index, blamed := map[string]int{}, map[string]bool{}
+	// running has the packages that have begun their tests, and have not printed their result. paused has the parallel
+	// tests that wait for their turn.
+	running, paused := map[string]bool{}, map[string]bool{}
 	for line := range strings.Lines(o.Output) {
 		var e struct {
 			Time                          time.Time
@@ -86,6 +147,9 @@ func (*goTest) Read(o *Outcome) error {
 		}
 		name, _, isSubtest := strings.Cut(e.Test, "/")
 		if name == "" {
+			if e.Output == "PASS\n" || e.Output == "FAIL\n" {
+				delete(running, e.Package)
+			}
 			if e.Action == "fail" && !blamed[e.Package] { // for example, it does not compile
 				o.Cases = append(o.Cases, Case{ID: e.Package, Failed: true, Begin: e.Time, End: e.Time})
 			}
@@ -100,7 +164,12 @@ func (*goTest) Read(o *Outcome) error {
 		case goReport.MatchString(e.Output):
 			c.Reports = append(c.Reports, Report{e.Time, e.Output})
 		case isSubtest:
-		case e.Action == "cont": // a parallel test has waited until now
+		case e.Action == "run":
+			running[e.Package] = true
+		case e.Action == "pause":
+			paused[id] = true
+		case e.Action == "cont":
+			delete(paused, id)
 			c.Begin = e.Time
 		case e.Action == "pass", e.Action == "skip":
 			c.Failed = false
@@ -109,5 +178,7 @@ func (*goTest) Read(o *Outcome) error {
 		}
 	}
 	o.Output = output.String()
+	o.Cases = slices.DeleteFunc(o.Cases, func(c Case) bool { return paused[c.ID] })
+	o.Crashed = len(running) > 0
 	return nil
 }

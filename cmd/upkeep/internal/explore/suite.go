@@ -32,10 +32,27 @@ var errNoRequest = errors.New("the command has sent no request\n" +
 	"        return strings.Split(list, \",\")\n" +
 	"    }")
 
-// learn runs the whole command without faults, and divides it into units.
+// learn runs the whole command without faults, and divides it into units. If a test ends its program, as a panic does,
+// learn runs the command again without the tests that have failed, to find the later ones.
 func (s *search) learn() (err error) {
 	if s.first, err = s.Run(s.ctx, Attempt{}); err != nil {
 		return err
+	}
+	for run, skipped := s.first, 0; run.Crashed; {
+		var failed []string
+		for _, c := range s.first.Cases {
+			if c.Failed {
+				failed = append(failed, c.ID)
+			}
+		}
+		if len(failed) == skipped {
+			return fmt.Errorf("%s\nthe command ends before all its tests have run; repair that first", Clip(run.Output))
+		}
+		if run, err = s.Run(s.ctx, Attempt{Skip: failed}); err != nil {
+			return err
+		}
+		skipped = len(failed)
+		s.first.add(run)
 	}
 	for _, c := range s.first.Cases {
 		// The runner may take a moment to report a test, whose requests then seem to belong to an earlier one.
@@ -72,6 +89,7 @@ func (s *search) useWhole() error {
 		return errNoRequest
 	}
 	s.units, s.SetAside = []*unit{{}}, nil
+	s.AsWhole = true
 	return s.study(s.units[0])
 }
 
@@ -84,6 +102,10 @@ func (s *search) study(u *unit) error {
 	o, err := s.runPlain(u)
 	if err != nil {
 		return err
+	}
+	if u.id != "" && s.runs == 0 && slices.ContainsFunc(o.Cases, func(c Case) bool { return c.ID != u.id }) {
+		s.units = nil // the command line overrides the choice of a test
+		return errSetAside
 	}
 	if u.limit = limitAfter(o.Took); u.id == "" {
 		u.plain = newBaseline(s.first, s.first, o)

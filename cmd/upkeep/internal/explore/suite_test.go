@@ -120,12 +120,26 @@ func TestCommandForOneGoTest(t *testing.T) {
 		"go test -tags a -v ./x ./y -p 1":    "go test -tags a -v a.b/x -p 1 %s",
 		"env A=1 go test ./... -args -z 1 q": "env A=1 go test a.b/x %s -args -z 1 q",
 		"go test -run=T/sub -own 3s":         "go test -run=T/sub -own 3s %s/sub",
+		"go test -ldflags -s ./...":          "go test -ldflags -s a.b/x %s",
+		"go test -run A/x|B/y|(A|/)/[|]":     "go test -run A/x|B/y|(A|/)/[|] %s/x|^TestA$/[|]",
 	} {
-		words, _, err := RunnerOf(strings.Fields(command), "").Prepare("a.b/x.TestA")
+		words, _, err := RunnerOf(strings.Fields(command), "").Prepare(Attempt{Test: "a.b/x.TestA"})
 		words = slices.DeleteFunc(words, func(word string) bool { return strings.HasPrefix(word, "-o=") })
 		want = fmt.Sprintf(want, "-json -count=1 -failfast=false -vet=off -run=^TestA$")
 		if got := strings.Join(words, " "); err != nil || got != want {
 			t.Errorf("%s: %s, %v", command, got, err)
 		}
+	}
+}
+
+// TestChoiceOfTestIsOverridden explores a command that always runs all its tests.
+func TestChoiceOfTestIsOverridden(t *testing.T) {
+	r, err := Search{Runs: 1, Faults: []string{"unavailable"}, Run: scheduled(func(s faults.Schedule) Outcome {
+		o := passing(traffic("put:a"), retried(s)...)
+		o.Cases = []Case{{ID: "a"}, {ID: "b"}}
+		return o
+	})}.Do(t.Context())
+	if report := r.Report(nil); err != nil || r.Trials[0].Test != "" || !strings.Contains(report, "the whole command") {
+		t.Errorf("%v\n%s", err, report)
 	}
 }
