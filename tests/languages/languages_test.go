@@ -140,6 +140,15 @@ func TestShortExample(t *testing.T) {
 	run(t, ".", "", "python3", "-c", code)
 }
 
+// TestReadmeIsTested checks that the test in the README is among those that TestServices runs.
+func TestReadmeIsTested(t *testing.T) {
+	_, code, _ := strings.Cut(readFile(t, "../../README.md"), "```go\n")
+	code, _, found := strings.Cut(code, "```")
+	if !found || !strings.HasSuffix(readFile(t, "services/go/readme_test.go"), ".\n"+code) {
+		t.Errorf("the README differs from services/go/readme_test.go:\n%s", code)
+	}
+}
+
 // TestCommands checks that docs/testing-any-language.md lists all commands. With -rewrite, it updates the list.
 func TestCommands(t *testing.T) {
 	const head, end = "| request | effect | without `--virtual` |\n|---|---|---|\n", "\n\n"

@@ -1,0 +1,25 @@
+package worker
+
+import (
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/packaging/testing/go/upkeeptest"
+)
+
+// TestOldRevisionIsGone is the example in the project's README.
+func TestOldRevisionIsGone(t *testing.T) {
+	etcd := upkeeptest.Start(t, upkeeptest.LikeEtcd, "--", "--auto-compaction-retention=10m")
+	client, _ := clientv3.New(clientv3.Config{Endpoints: etcd.Client("shop")})
+	defer client.Close()
+	old, _ := client.Put(t.Context(), "price", "3")
+	client.Put(t.Context(), "price", "4")
+	etcd.Advance(time.Hour)
+	_, err := client.Get(t.Context(), "price", clientv3.WithRev(old.Header.Revision))
+	if err != rpctypes.ErrCompacted {
+		t.Fatal("expected a compaction, got", err)
+	}
+}
