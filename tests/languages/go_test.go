@@ -62,10 +62,10 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// lead makes an instance of a service the leader, with a lease of 60 seconds. It blocks while another instance leads.
+// lead makes an instance of a service the leader, with a lease of 15 seconds. It blocks while another instance leads.
 func lead(t *testing.T, client *clientv3.Client, name string) *concurrency.Election {
 	t.Helper()
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(60))
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(15))
 	check(t, err)
 	election := concurrency.NewElection(session, "scheduler")
 	check(t, election.Campaign(t.Context(), name))

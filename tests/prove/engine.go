@@ -34,17 +34,17 @@ func engineMutations() []mutation {
 		mutated: "\tif err = nil; err == nil {\n\t\tpath, err = c.files.renameSnapshot(",
 		tests:   []suite{{"cmd/internal/engine", "TestDamagedSnapshotLeavesTheCluster"}},
 	}, {
-		what:    "renewals: they use a member that the client does not know",
-		file:    "cmd/internal/clientpath/routes.go",
-		old:     `if c.port == port && (`,
-		mutated: `if (`,
-		tests:   []suite{{"cmd/internal/clientpath", "TestStandIn"}},
-	}, {
-		what:    "renewals: a client never gives up",
-		file:    "cmd/internal/clientpath/standin.go",
-		old:     `s.leases.setFate(id, gaveUp)`,
+		what:    "renewals: the lease is not renewed at the end of a jump",
+		file:    "cmd/internal/clientpath/breaks.go",
+		old:     `s.renewAll(atOnce)`,
 		mutated: ``,
-		tests:   []suite{{"cmd/internal/clientpath", "TestStandIn"}},
+		tests:   []suite{{"cmd/internal/clientpath", "TestStandInBridgesJumps"}},
+	}, {
+		what:    "renewals: the clock does not wait for a client that is behind",
+		file:    "cmd/internal/clientpath/breaks.go",
+		old:     `Virtual: k.confirmed, Real: k.real,`,
+		mutated: `Virtual: time.Now(), Real: virtualtime.Real(),`,
+		tests:   []suite{{"cmd/internal/clientpath", "TestClockWaitsForTheClient"}},
 	}, {
 		what:    "renewals: they have the permissions of root",
 		file:    "cmd/internal/clientpath/calls.go",

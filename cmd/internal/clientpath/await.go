@@ -40,9 +40,6 @@ func (p *Path) AwaitHangUps() {
 
 // AwaitClients blocks until the members have received everything that clients sent before the call, and know which
 // clients have disconnected.
-//
-// It also waits until the clients of stopped members have connected to other members. Otherwise, their leases might
-// expire, because virtual time may pass very fast after this call.
 func (p *Path) AwaitClients(ctx context.Context) {
 	vclock.Await(ctx, cmp.Or(p.ClientTime, SlowRenewal), func() bool { return !p.Leases.ExpectsRenewal() })
 	links := p.links()
@@ -58,10 +55,4 @@ func (p *Path) AwaitClients(ctx context.Context) {
 	vclock.Await(ctx, hangUpTime, func() bool {
 		return !slices.ContainsFunc(links, func(l *link) bool { return hasUnread(l.tcp) })
 	})
-	p.AwaitReconnects(ctx)
-}
-
-// AwaitReconnects gives the clients that renew leases, and have lost their connections, time to open new ones.
-func (p *Path) AwaitReconnects(ctx context.Context) {
-	vclock.Await(ctx, p.standIn.reconnectTime+longestBackoff, func() bool { return !p.standIn.reconnecting() })
 }

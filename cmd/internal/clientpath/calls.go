@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -56,15 +57,21 @@ type (
 	callKey struct{}
 )
 
+// conn is a connection to a member from a client outside of the bubble.
+type conn struct {
+	from    *Client
+	address string
+	failed  atomic.Bool // a call on this connection has failed
+}
+
 // call is one call of a client.
 type call struct {
-	stays    bool // the call is a stream that stays open until the client ends it
-	keeps    bool // the call is a stream on which the client renews leases
-	atMost   time.Duration
-	from     *Client
-	renewals *renewalStream // nil unless keeps is set
-	port     *Port
-	conn     *conn // nil for calls through the gateway
+	stays  bool // the call is a stream that stays open until the client ends it
+	keeps  bool // the call is a stream on which the client renews leases
+	atMost time.Duration
+	from   *Client
+	port   *Port
+	conn   *conn // nil for calls through the gateway
 
 	// A stream is read and written on different goroutines, and may still be read when its handler has returned.
 	mu struct {
@@ -76,6 +83,9 @@ type call struct {
 	}
 }
 
+// isOn reports whether the call uses the connection with the given address.
+func (c *call) isOn(address string) bool { return c.conn != nil && c.conn.address == address }
+
 // TagConn implements stats.Handler.
 func (o Observer) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.Context {
 	address := info.RemoteAddr.String()
@@ -83,7 +93,7 @@ func (o Observer) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.
 		return context.WithValue(ctx, ownKey{}, true)
 	}
 	if from := o.path.clientAt(address); from != nil {
-		return context.WithValue(ctx, connKey{}, o.path.standIn.connected(from, o.port, address))
+		return context.WithValue(ctx, connKey{}, &conn{from: from, address: address})
 	}
 	// This connection belongs to the gateway. All HTTP clients share it.
 	return ctx
@@ -119,9 +129,6 @@ func (o Observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	if c == nil {
 		return
 	}
-	if c.conn != nil {
-		o.observeLeases(c.conn, c, event)
-	}
 	switch event := event.(type) {
 	case *stats.InPayload: // not at Begin: a busy client may send the request much later
 		c.mu.Lock()
@@ -137,7 +144,7 @@ func (o Observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 			c.mu.starts = append(c.mu.starts, request.GetCreateRequest().StartRevision)
 		}
 		if request, ok := event.Payload.(*pb.LeaseKeepAliveRequest); ok && c.keeps {
-			o.path.standIn.renewed(request.ID)
+			o.path.standIn.asked(c, request.ID)
 			o.path.Leases.renewed(request.ID, c.from)
 		}
 	case *stats.OutPayload:
@@ -152,7 +159,7 @@ func (o Observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 		defer c.mu.Unlock()
 		c.mu.over = true
 		c.answeredLocked()
-		o.path.standIn.ended(c, event.Error)
+		o.path.standIn.callEnded(c, event.Error)
 	}
 }
 
@@ -165,20 +172,6 @@ func (c *call) timeForLocked(message any) time.Duration {
 		return electionTime
 	}
 	return c.atMost
-}
-
-// observeLeases records which leases a client uses through a connection.
-func (o Observer) observeLeases(conn *conn, c *call, event stats.RPCStats) {
-	switch event := event.(type) {
-	case *stats.Begin:
-		if c.keeps {
-			o.path.standIn.opened(conn)
-		}
-	case *stats.InPayload:
-		o.path.standIn.uses(conn, event.Payload)
-	case *stats.OutPayload:
-		o.path.standIn.uses(conn, event.Payload)
-	}
 }
 
 // answered ends the time that may pass for the latest message.

@@ -134,6 +134,7 @@ func (p *Path) Clients() []*Client {
 // Harm executes the command "crash", "isolate" or "disconnect" on a client, and returns the answer. If the command
 // names the client as the owner of a key, lease is the lease of this key.
 func (p *Path) Harm(command verbs.Command, c *Client, lease int64) (string, error) {
+	defer p.standIn.review()
 	switch {
 	case c.crashed.Load():
 		return "", verbs.Conflict("the client %s has already crashed", c.name)
@@ -152,6 +153,7 @@ func (p *Path) Harm(command verbs.Command, c *Client, lease int64) (string, erro
 		return "", verbs.Conflict("the client %s is already disconnected", c.name)
 	case command.Verb == "disconnect":
 		c.isolated.Store(true)
+		p.standIn.streamsEnded(true, func(stream *call) bool { return stream.from == c })
 		p.lockOut(c, &c.disconnected)
 		return "the connections of the client " + c.name + " have ended, and new ones are refused until heal", nil
 	case c.isolated.Swap(true):
@@ -164,7 +166,7 @@ func (p *Path) Harm(command verbs.Command, c *Client, lease int64) (string, erro
 // Heal ends all faults between clients and members.
 func (p *Path) Heal() {
 	p.Faults.Heal()
-	p.standIn.expectBack(func(k *keptLease) bool { return k.from.disconnected.Load() })
+	defer p.standIn.review()
 	for _, c := range p.Clients() {
 		c.isolated.Store(false)
 		c.disconnected.Store(false)

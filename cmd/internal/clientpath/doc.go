@@ -8,5 +8,6 @@
 // package history.
 //
 // Clients renew their leases in real time, so they would lose them when two virtual hours pass in a second. A stand-in
-// therefore sends the renewals that they would have sent (standin.go).
+// therefore repeats their renewals (standin.go). If a fault breaks these, the clock follows real time, and the clients
+// act by themselves (breaks.go).
 package clientpath

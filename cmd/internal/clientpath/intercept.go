@@ -207,7 +207,7 @@ func (o Observer) stream(
 		defer c.from.streams.Add(-1)
 		renewals := &renewalStream{ServerStream: stream, o: o, call: c, turn: make(chan struct{}, 1)}
 		defer renewals.end()
-		stream, c.renewals = renewals, renewals
+		stream = renewals
 	}
 	return handler(service, stream)
 }

@@ -19,9 +19,10 @@ import (
 
 // Leases records whom each lease belongs to, and why it ends. The members know neither.
 type Leases struct {
-	test   *history.Test
-	shared *Client
-	strict bool
+	test    *history.Test
+	shared  *Client
+	strict  bool
+	standIn *standIn
 
 	mu     sync.Mutex
 	leases map[int64]*grant
@@ -34,7 +35,6 @@ type fate string
 const (
 	crashed      fate = "crashed"
 	disconnected fate = "was disconnected"
-	gaveUp       fate = "could not renew it for a whole TTL"
 )
 
 // grant is a lease whose grant was observed.
@@ -78,10 +78,8 @@ func (l *Leases) granted(id int64, owner *Client, delay time.Duration) {
 // renewed records a renewal. A client that renews the lease of another one becomes its owner.
 func (l *Leases) renewed(id int64, by *Client) {
 	l.update(id, func(g *grant) {
-		if by != g.owner && l.fates[id] == gaveUp {
-			delete(l.fates, id)
-		}
-		g.owner, g.renewed = by, true
+		g.owner = by
+		g.renewed = true
 	})
 }
 
@@ -158,6 +156,10 @@ func (l *Leases) Ended(lease int64) {
 	if g == nil {
 		return
 	}
+	// If another client has revoked the lease, the next renewal is refused, and the owner then gets time to notice that.
+	if g.revoker == nil || g.revoker == g.owner {
+		l.standIn.leaseEnded(lease, g.revoker != nil || cause != "")
+	}
 	if g.revoker != nil {
 		l.test.Changes.Revoked(lease, g.revoker.name)
 		return
@@ -191,7 +193,7 @@ func (l *Leases) clear() {
 	l.leases, l.fates = map[int64]*grant{}, map[int64]fate{}
 }
 
-// renewalStream is a client's stream of renewals. It keeps those of leases with a fate from the member.
+// renewalStream is a client's stream of renewals. It keeps those of a crashed client from the member.
 type renewalStream struct {
 	grpc.ServerStream
 	o    Observer
@@ -209,14 +211,10 @@ func (s *renewalStream) RecvMsg(message any) error {
 		if err != nil || !ok {
 			return err
 		}
-		switch s.o.path.Leases.fateOf(request.ID) {
-		case gaveUp:
-			s.refuse(request.ID)
-		case crashed:
-			s.call.answered() // a frozen clock must not run for this renewal
-		default:
+		if s.o.path.Leases.fateOf(request.ID) != crashed {
 			return nil
 		}
+		s.call.answered() // a frozen clock must not run for this renewal
 	}
 }
 

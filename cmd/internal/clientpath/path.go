@@ -19,7 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 )
 
-// Config configures a Path. engine.Settings documents Listen, StrictLeases and LikeEtcd.
+// Config configures a Path. engine.Settings documents Listen, StrictLeases, LikeEtcd and LongestAdvance.
 type Config struct {
 	Bubble  *vclock.Bubble
 	Network *memnet.Network
@@ -33,6 +33,7 @@ type Config struct {
 	Listen                 func(number int) (net.Listener, error)
 	PortTLS                *tls.Config
 	StrictLeases, LikeEtcd bool
+	LongestAdvance         time.Duration
 	// HangUpTime and ClientTime replace the limits of the waits for clients, unless they are 0.
 	HangUpTime, ClientTime time.Duration
 }
@@ -63,11 +64,13 @@ type Path struct {
 // New returns a path without ports.
 func New(c Config) *Path {
 	c.HangUpTime = cmp.Or(c.HangUpTime, hangUpTime)
+	c.LongestAdvance = cmp.Or(c.LongestAdvance, time.Minute)
 	p := &Path{Config: c, shared: &Client{name: "client", host: outsideHost, keep: verbs.KeepStreamed}}
 	p.mu.ports, p.mu.links, p.mu.clients = map[int]*Port{}, map[*link]*endpoint{}, map[string]*Client{}
 	p.Leases.test, p.Leases.strict, p.Leases.shared = c.Test, c.StrictLeases, p.shared
 	p.Leases.clear()
-	p.standIn = newStandIn(c, &p.Leases, p.Ports)
+	p.standIn = newStandIn(c, &p.Leases)
+	p.Leases.standIn = p.standIn
 	return p
 }
 
@@ -196,6 +199,6 @@ func (p *Path) Close() (err error) {
 	}
 	p.mu.Unlock()
 	p.serving.Wait()
-	p.Bubble.Run(p.standIn.close)
+	p.Bubble.Run(p.standIn.shutDown)
 	return err
 }

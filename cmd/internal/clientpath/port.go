@@ -1,7 +1,6 @@
 package clientpath
 
 import (
-	"context"
 	"errors"
 	"net"
 	"sync/atomic"
@@ -20,8 +19,6 @@ type Member interface {
 	Blocked() bool
 	// Client returns a client whose calls are not observed.
 	Client() *clientv3.Client
-	// Admit delays or refuses a request for Client, if the same request of an observed client would suffer that.
-	Admit(ctx context.Context, request any) error
 }
 
 // Port is the place at which clients reach one member.
@@ -68,8 +65,6 @@ func (p *Port) SetDown(down bool) {
 	p.path.mu.Unlock()
 	if down {
 		p.path.Faults.Unblock(p.name)
-	} else {
-		p.path.standIn.expectBack(func(k *keptLease) bool { return k.route == p })
 	}
 }
 

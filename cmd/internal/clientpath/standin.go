@@ -1,250 +1,273 @@
 package clientpath
 
 import (
-	"cmp"
 	"context"
-	"net"
-	"slices"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	etcdpb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	"github.com/upkeep-kv/upkeep/internal/virtualtime"
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
-// standIn sends the renewals that clients would have sent, while virtual time is ahead of real time. It acts like
-// etcd's Go client, so that a lease is lost when the client itself would lose it:
+// standIn keeps the leases of clients alive while virtual time jumps. It only continues what it has seen a client do:
+// it repeats the client's last renewal, as the same user and at the same member, for as long as that succeeds.
 //
-//   - It renews three times per TTL, as the client's user, through the member of the client's last renewal.
-//   - It waits for a member that does not answer. After an error, it tries the next one that the client uses.
-//   - After a whole TTL without an answer it gives the lease up, and tells the client.
-//
-// It stops when the client ends its stream of renewals, or hangs. While the clock is frozen, a client never counts as
-// hanging, so that a debugger may stop it. For a client that needs no stream (verbs.Keeps), it never gives up.
+// What a client does after a failure depends on its library, so the stand-in does not imitate it. It slows the clock
+// down to real time instead, and the client acts by itself (breaks.go). While the clock follows real time, the stand-in
+// renews nothing. renewals.go tells it what the clients do.
 type standIn struct {
 	Config
-	leases        *Leases
-	ports         func() []*Port
-	reconnectTime time.Duration
-	ctx           context.Context
-	close         context.CancelFunc
-	mu            struct {
+	leases *Leases
+	ctx    context.Context
+	close  context.CancelFunc
+	mu     struct {
 		sync.Mutex
 		byID map[int64]*keptLease
-		// conns holds the open connections of clients, by their addresses.
-		conns map[string]*conn
+		// slowed is signalled at each break, for the running command. It is nil between commands.
+		slowed chan struct{}
 	}
 }
 
-const (
-	// A client counts as hanging if it has not renewed its lease for this long, or for one TTL if that is longer. On a
-	// busy machine, renewals may be late.
-	silence = 5 * time.Second
-	// retryPause is the pause of etcd's client before it opens a new stream of renewals.
-	retryPause = 500 * time.Millisecond
-)
+// atOnce is how much longer than the previous renewal of its lease a renewal may take, in virtual time.
+const atOnce = 100 * time.Millisecond
 
 // keptLease is a lease that a client keeps alive. standIn.mu guards it.
 type keptLease struct {
-	owner  *call          // the client's stream of renewals; nil after a fault has ended it
-	stream *renewalStream // has answered the last renewal, or is nil
+	id   int64
+	ttl  time.Duration
+	stop context.CancelFunc
+	wake chan struct{} // makes the goroutine of the lease look at it
+
+	// These fields describe the last renewal that the client has completed by itself.
 	from   *Client
-	caller caller
-	route  *Port // gets the next renewal
-	ttl    time.Duration
-	stop   context.CancelFunc
-	// confirmed is the time of the last successful renewal, by the client or the stand-in.
+	route  route
+	stream *call         // nil once it has ended
+	real   time.Duration // the real time of the answer
+
+	// asking is the call in which the client waits for an answer, or nil. waiting is the time at which it began to wait.
+	// asked is the time of its last attempt, or zero once that has had an answer.
+	asking         *call
+	waiting, asked time.Time
+
+	// confirmed and took describe the last successful renewal, of the client or of the stand-in.
 	confirmed time.Time
-	// real and virtual are the times of the client's own last success, and asked is the real time of its last attempt.
-	real, asked time.Duration
-	virtual     time.Time
-	// backBy is the real time by which a client that has lost its connections should have a new one.
-	backBy time.Duration
+	took      time.Duration
+	// owed is set if the next renewal must not wait until it is due.
+	owed bool
+	// broken is set from a break until the client has renewed the lease by itself.
+	broken *leaseBreak
+	// gone is set if the members are known to have dropped the lease.
+	gone bool
 }
 
-// caller is the part of a client's metadata that decides how a member treats its renewals.
-type caller struct {
+// route is the way that a renewal takes.
+type route struct {
+	port *Port
 	user string
-	// needsLeader makes a member without a leader end the stream, so that the client can try another one.
-	needsLeader bool
 }
 
-// needsStream reports whether the lease is renewed only as long as its client has a stream of renewals.
-func (k *keptLease) needsStream() bool { return k.from.keep == verbs.KeepStreamed }
-
-func newStandIn(c Config, leases *Leases, ports func() []*Port) *standIn {
-	s := &standIn{Config: c, leases: leases, ports: ports, reconnectTime: cmp.Or(c.ClientTime, reconnectTime)}
+func newStandIn(c Config, leases *Leases) *standIn {
+	s := &standIn{Config: c, leases: leases}
 	s.ctx, s.close = context.WithCancel(context.Background())
-	s.mu.byID, s.mu.conns = map[int64]*keptLease{}, map[string]*conn{}
+	s.mu.byID = map[int64]*keptLease{}
 	return s
 }
 
-// renewed records that a client has sent a renewal.
-func (s *standIn) renewed(id int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if k := s.mu.byID[id]; k != nil {
-		k.asked = virtualtime.Real()
-	}
+func (s *standIn) addLocked(id int64, ttl time.Duration) *keptLease {
+	keeping, stop := context.WithCancel(s.ctx)
+	k := &keptLease{id: id, ttl: ttl, stop: stop, wake: make(chan struct{}, 1)}
+	s.mu.byID[id] = k
+	go s.keep(keeping, k)
+	return k
 }
 
-// answered records the answer to a client's renewal, and starts to keep the lease if it is new.
-func (s *standIn) answered(ctx context.Context, c *call, id, ttl int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	closed := c.conn != nil && s.mu.conns[c.conn.address] != c.conn && c.from.keep == verbs.KeepStreamed
-	k := s.mu.byID[id]
-	switch {
-	case ttl <= 0:
-		s.dropLocked(id)
-		return
-	case s.StrictLeases || closed || s.leases.fateOf(id) != "":
-		return
-	case k == nil:
-		keeping, stop := context.WithCancel(s.ctx)
-		k = &keptLease{ttl: time.Duration(ttl) * time.Second, stop: stop}
-		s.mu.byID[id] = k
-		go s.keep(keeping, id, k)
-	}
-	needsLeader := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)
-	k.caller = caller{c.from.logins.userOf(ctx), slices.Contains(needsLeader, rpctypes.MetadataHasLeader)}
-	k.owner, k.from, k.route = c, c.from, c.port
-	k.real, k.virtual = virtualtime.Real(), time.Now()
-	k.asked, k.confirmed, k.stream = k.real, k.virtual, c.renewals
-}
-
-func (s *standIn) dropLocked(id int64) {
-	if k := s.mu.byID[id]; k != nil {
-		k.stop()
-		delete(s.mu.byID, id)
-	}
+func (s *standIn) dropLocked(k *keptLease) {
+	s.resumeLocked(k, "the lease is no longer needed")
+	k.stop()
+	delete(s.mu.byID, k.id)
 }
 
 // forget ends the renewal of all leases.
 func (s *standIn) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id := range s.mu.byID {
-		s.dropLocked(id)
+	for _, k := range s.mu.byID {
+		s.dropLocked(k)
 	}
 }
 
-// keep renews a lease until ctx ends.
-func (s *standIn) keep(ctx context.Context, id int64, k *keptLease) {
-	var stream ownStream
-	defer stream.close()
-	s.mu.Lock()
-	first := *k
-	s.mu.Unlock()
-	if first.needsStream() && !s.Bubble.RealTime() {
-		// A member that is stopping serves only the streams that are already open, such as that of the client.
-		_ = stream.open(ctx, first.route, first.caller) // the renewal tries again
-	}
-	for pause := first.ttl / 3; routine.Sleep(ctx, pause) == nil; {
-		pause = s.attend(ctx, id, k, &stream)
-	}
+// shutDown ends the renewal of all leases, including those that clients renew later.
+func (s *standIn) shutDown() {
+	s.close()
+	s.forget()
 }
 
-// attend does whatever the client would do about a lease at this time. It returns the time until the next call.
-func (s *standIn) attend(ctx context.Context, id int64, k *keptLease, stream *ownStream) time.Duration {
+// review makes the stand-in look at all leases, after the test has taken a client away or has let it return.
+func (s *standIn) review() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, age := virtualtime.Real(), time.Since(k.confirmed)
-	timeless, ahead := s.Bubble.Frozen() || !k.needsStream(), time.Since(k.virtual)-(now-k.real)
-	patience := k.ttl - age
-	if !k.needsStream() {
-		patience = k.ttl / 3
+	for _, k := range s.mu.byID {
+		routine.Signal(k.wake)
 	}
+}
+
+// renewAllLocked starts a renewal of each lease. It is called at both ends of a jump. At the beginning, the renewal
+// finds a fault that would end before the next one is due. At the end, the client believes in almost a whole TTL.
+func (s *standIn) renewAllLocked() {
+	for _, k := range s.mu.byID {
+		k.owed = true
+		routine.Signal(k.wake)
+	}
+}
+
+// renewAll starts a renewal of each lease, unless the clock follows real time. It waits for the results for at most the
+// given virtual time.
+func (s *standIn) renewAll(limit time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.Bubble.Jumping() {
+		s.renewAllLocked()
+	}
+	// Virtual time passes only when all goroutines are blocked, so a healthy cluster answers within a nanosecond.
+	end := time.Now().Add(limit)
+	for pause := time.Nanosecond; s.owesLocked() && !time.Now().After(end); pause = time.Millisecond {
+		s.mu.Unlock()
+		time.Sleep(pause)
+		s.mu.Lock()
+	}
+}
+
+func (s *standIn) owesLocked() bool {
+	for _, k := range s.mu.byID {
+		if k.owed && k.broken == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// keep attends to a lease until ctx ends.
+func (s *standIn) keep(ctx context.Context, k *keptLease) {
+	var stream ownStream
+	defer stream.close()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+		case <-k.wake:
+		case <-ctx.Done():
+			return
+		}
+		timer.Reset(s.attend(ctx, k, &stream))
+	}
+}
+
+// attend takes the next step for a lease, and returns the time until the following one.
+func (s *standIn) attend(ctx context.Context, k *keptLease, stream *ownStream) (pause time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer func() { k.owed = false }()
+	interval := k.ttl / 3
+	switch age := time.Since(k.confirmed); {
+	case ctx.Err() != nil:
+	case k.from.crashed.Load() || s.leases.fateOf(k.id) == crashed:
+		s.dropLocked(k)
+	case k.from.isolated.Load():
+		s.resumeLocked(k, "the test has taken its client away")
+	case k.broken != nil:
+		return s.awaitClientLocked(ctx, k, stream)
+	case !k.owed && age < interval:
+		return interval - age
+	case !k.owed && !s.Bubble.Jumping():
+		return atOnce // the client has the time to renew the lease
+	default:
+		s.repeatLocked(ctx, k, stream)
+	}
+	return interval
+}
+
+// repeatLocked repeats the last renewal of a client. It releases the lock while it waits for the answer.
+func (s *standIn) repeatLocked(ctx context.Context, k *keptLease, stream *ownStream) {
+	via, begin, own := k.route, time.Now(), k.real
+	patience := min(k.took+atOnce, k.ttl/3)
+	if !s.Bubble.CanBrake() {
+		patience = k.ttl // the client would get no time to act, so a late answer is the only hope
+	}
+	s.mu.Unlock()
+	err := stream.renew(ctx, via, k.id, patience)
+	s.mu.Lock()
 	switch {
 	case ctx.Err() != nil:
-	case k.from.crashed.Load() || s.leases.fateOf(id) == crashed || !timeless && now-k.asked > max(k.ttl, silence):
-		s.dropLocked(id)
-	case age < k.ttl/3:
-		return k.ttl/3 - age
-	case !timeless && ahead <= k.ttl/10: // the client keeps up by itself
-	case patience <= 0:
-		s.dropLocked(id)
-		s.Test.Timeline.Note(k.from.name, "gives up lease %x: %s has not renewed it for %v", id, k.route.name, k.ttl)
-		s.leases.setFate(id, gaveUp)
-		go k.stream.refuse(id)
-	case !k.from.isolated.Load() && s.reachesLocked(id, k.route):
-		route, as := k.route, k.caller
-		s.mu.Unlock()
-		ttl, err := stream.renew(ctx, route, as, id, patience)
-		s.mu.Lock()
-		switch {
-		case ctx.Err() != nil:
-		case err == nil && ttl > 0:
-			k.confirmed = time.Now()
-			return k.ttl / 3
-		case err == nil:
-			s.dropLocked(id)
-			go k.stream.refuse(id)
-		case k.needsStream() && time.Since(k.confirmed) >= k.ttl:
-			return 0
-		case k.route == route:
-			s.rerouteLocked(id)
-		}
-	case !k.from.isolated.Load() && s.rerouteLocked(id):
-		return 0 // the client has noticed the end of its connection before the renewal was due
+	case err == nil:
+		k.confirmed = time.Now()
+		k.took = time.Since(begin)
+	case k.real == own: // otherwise, the client has found a way in the meantime
+		k.gone = k.gone || errors.Is(err, errGone)
+		s.breakLocked(k, fmt.Sprint(via.port.name, " ", err))
 	}
-	return retryPause
 }
+
+// These errors complete a sentence that begins with the name of a member.
+var (
+	errStopped = errors.New("is stopped")
+	errLate    = errors.New("does not answer a renewal at once")
+	errRefused = errors.New("has refused a renewal")
+	errGone    = errors.New("does not know the lease")
+)
 
 // ownStream is the stand-in's stream of renewals for one lease. A stream for each renewal would slow down virtual time.
 type ownStream struct {
-	etcdpb.Lease_LeaseKeepAliveClient
-	port   *Port // nil while the stream is closed
-	caller caller
-	ctx    context.Context
-	cancel context.CancelFunc
-}
-
-func (o *ownStream) open(ctx context.Context, port *Port, as caller) (err error) {
-	o.close()
-	client := port.client()
-	if client == nil {
-		return net.ErrClosed
-	}
-	if as.needsLeader {
-		ctx = clientv3.WithRequireLeader(ctx)
-	}
-	o.ctx, o.cancel = context.WithCancel(metadata.AppendToOutgoingContext(ctx, userKey, as.user))
-	o.port, o.caller = port, as
-	defer time.AfterFunc(retryPause, o.cancel).Stop()
-	o.Lease_LeaseKeepAliveClient, err = etcdpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(o.ctx)
-	if err != nil {
-		o.close()
-	}
-	return err
+	etcdpb.Lease_LeaseKeepAliveClient // nil while the stream is closed
+	route                             route
+	cancel                            context.CancelFunc
 }
 
 func (o *ownStream) close() {
-	if o.port != nil {
+	if o.cancel != nil {
 		o.cancel()
-		o.port = nil
 	}
+	*o = ownStream{}
 }
 
-// renew sends one renewal, and returns the TTL in its answer.
-func (o *ownStream) renew(ctx context.Context, port *Port, as caller, id int64, limit time.Duration) (int64, error) {
-	if o.port != port || o.caller != as || o.Context().Err() != nil {
-		if err := o.open(ctx, port, as); err != nil {
-			return 0, err
-		}
+// renew sends one renewal. After an error, no renewal is left on its way to the member.
+func (o *ownStream) renew(ctx context.Context, via route, id int64, patience time.Duration) error {
+	client := via.port.client()
+	if client == nil {
+		return errStopped
 	}
-	defer time.AfterFunc(limit, o.cancel).Stop()
-	if err := port.attached().Admit(o.ctx, &pb.LeaseKeepAliveRequest{}); err != nil {
-		return 0, err
+	reused := o.route == via
+	if !reused {
+		o.close()
+		ctx, o.cancel = context.WithCancel(metadata.AppendToOutgoingContext(ctx, userKey, via.user))
+		o.route = via
 	}
-	_ = o.Send(&etcdpb.LeaseKeepAliveRequest{ID: id}) // Recv returns the error
-	response, err := o.Recv()
-	return response.GetTTL(), err
+	timeout := time.AfterFunc(patience, o.cancel)
+	var err error
+	if !reused {
+		o.Lease_LeaseKeepAliveClient, err = etcdpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(ctx)
+	}
+	var response *etcdpb.LeaseKeepAliveResponse
+	if err == nil {
+		_ = o.Send(&etcdpb.LeaseKeepAliveRequest{ID: id}) // Recv returns the error
+		response, err = o.Recv()
+	}
+	switch inTime := timeout.Stop(); {
+	case !inTime:
+		o.close()
+		return errLate
+	case err != nil && reused: // the member may have restarted since the last renewal
+		o.close()
+		return o.renew(ctx, via, id, patience)
+	case err != nil:
+		o.close()
+		return errRefused
+	case response.TTL <= 0:
+		return errGone
+	}
+	return nil
 }

@@ -2,8 +2,8 @@ package clientpath
 
 import (
 	"context"
-	"fmt"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,7 +17,10 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/history"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vclock"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 )
+
+const ttlSeconds = 90
 
 // counter is a member that only counts renewals.
 type counter struct {
@@ -28,8 +31,7 @@ type counter struct {
 	fault    string
 }
 
-func (c *counter) Client() *clientv3.Client       { return c.client }
-func (*counter) Admit(context.Context, any) error { return nil }
+func (c *counter) Client() *clientv3.Client { return c.client }
 
 func (c *counter) LeaseKeepAlive(stream etcdpb.Lease_LeaseKeepAliveServer) error {
 	for {
@@ -38,7 +40,7 @@ func (c *counter) LeaseKeepAlive(stream etcdpb.Lease_LeaseKeepAliveServer) error
 		}
 		if c.fault != "hangs" {
 			c.renewals.Add(1)
-			_ = stream.Send(&etcdpb.LeaseKeepAliveResponse{TTL: 9})
+			_ = stream.Send(&etcdpb.LeaseKeepAliveResponse{TTL: ttlSeconds})
 		}
 	}
 }
@@ -52,44 +54,131 @@ func (c *counter) serve() (stop func()) {
 	return func() { c.client.Close(); s.Stop() }
 }
 
-// TestStandIn lets 31 s pass for a client that has renewed a lease of 9 s through the first of two members.
-func TestStandIn(t *testing.T) {
-	for name, want := range map[string]struct {
-		fault       string
-		connections int
-		stopped     time.Duration // for how long the client has not run, in real time
-		renewals    [2]int64
-		fate        fate
-	}{
-		"stays with its member": {"", 2, 0, [2]int64{10, 0}, ""},
-		"survives a debugger":   {"", 1, time.Hour, [2]int64{10, 0}, ""},
-		"moves after an error":  {"fails", 2, 0, [2]int64{0, 10}, ""},
-		"knows no other member": {"fails", 1, 0, [2]int64{}, gaveUp},
-		"waits for its member":  {"hangs", 2, 0, [2]int64{}, gaveUp},
-	} {
-		bubble := vclock.Start(0, func() {})
-		p := New(Config{Bubble: bubble, Test: history.NewTest(nil, nil)})
-		bubble.Run(func() {
-			members, client := []*counter{{fault: want.fault}, {}}, &Client{keep: verbs.KeepStreamed}
-			for i, m := range members {
-				defer m.serve()()
-				_ = p.Open(i, "") // it cannot fail without Listen
-				if p.Port(i).Attach(m); i < want.connections {
-					p.standIn.connected(client, p.Port(i), fmt.Sprint(i))
-				}
+// scene has two members, and a client that has renewed a lease through the first one.
+type scene struct {
+	*Path
+	members [2]*counter
+	client  *Client
+}
+
+// play runs a script in a command. fault is that of the first member.
+func play(fault string, script func(scene)) {
+	bubble := vclock.Start(0, func() {})
+	defer bubble.Stop()
+	s := scene{
+		New(Config{Bubble: bubble, Test: history.NewTest(nil, nil)}),
+		[2]*counter{{fault: fault}, {}}, &Client{name: "a", keep: verbs.KeepStreamed},
+	}
+	bubble.Run(func() {
+		for i, m := range s.members {
+			defer m.serve()()
+			_ = s.Open(i, []string{"m1", "m2"}[i]) // it cannot fail without Listen
+			s.Port(i).Attach(m)
+		}
+		defer s.standIn.shutDown()
+		s.clientRenews(0)
+		script(s)
+	})
+}
+
+func (s scene) clientRenews(member int) {
+	s.standIn.answered(context.Background(), &call{from: s.client, port: s.Port(member)}, 7, ttlSeconds)
+}
+
+// clientWaits pretends that real time has passed since the client's last renewal.
+func (s scene) clientWaits(d time.Duration) {
+	s.standIn.mu.Lock()
+	defer s.standIn.mu.Unlock()
+	s.standIn.mu.byID[7].real -= d
+}
+
+func (s scene) renewals() [2]int64 {
+	return [2]int64{s.members[0].renewals.Load(), s.members[1].renewals.Load()}
+}
+
+// advance executes the command of this name.
+func (s scene) advance(d time.Duration) {
+	_, _ = s.Bridge(context.Background(), verbs.Command{Verb: "advance"}, func(context.Context) (string, error) {
+		time.Sleep(d)
+		return "", nil
+	})
+}
+
+// TestStandInBridgesJumps expects a renewal at both ends of a jump, and three for each TTL in between.
+func TestStandInBridgesJumps(t *testing.T) {
+	play("", func(s scene) {
+		s.clientWaits(time.Hour) // in a debugger
+		s.advance(310 * time.Second)
+		if got := s.renewals(); got != [2]int64{12, 0} || s.Bubble.Braking() {
+			t.Errorf("renewals %v\n%s", got, s.Test.Timeline.Text())
+		}
+	})
+}
+
+func TestStandInLeavesBreaksToTheClient(t *testing.T) {
+	for fault, cause := range map[string]string{"fails": "m1 has refused", "hangs": "m1 does not answer"} {
+		play(fault, func(s scene) {
+			s.advance(2 * atOnce)
+			if timeline := s.Test.Timeline.Text(); !s.Bubble.Braking() || !strings.Contains(timeline, cause) {
+				t.Errorf("%s: the clock has not slowed down\n%s", fault, timeline)
 			}
-			defer p.standIn.close()
-			p.standIn.answered(context.Background(), &call{from: client, port: p.Port(0)}, 7, 9)
-			p.standIn.mu.Lock()
-			k := p.standIn.mu.byID[7]
-			k.real, k.asked = k.real-want.stopped, k.asked-want.stopped
-			p.standIn.mu.Unlock()
-			time.Sleep(31 * time.Second)
-			got := [2]int64{members[0].renewals.Load(), members[1].renewals.Load()}
-			if got != want.renewals || p.Leases.fateOf(7) != want.fate {
-				t.Errorf("%s: renewals %v, fate %q", name, got, p.Leases.fateOf(7))
+			s.advance(2 * atOnce)
+			if got := s.renewals(); got != [2]int64{} {
+				t.Errorf("%s: the stand-in has found its own way: %v", fault, got)
+			}
+			s.clientRenews(1)
+			s.advance(time.Hour)
+			if got := s.renewals(); got[0] != 0 || got[1] < 120 {
+				t.Errorf("%s: the stand-in has not followed the client: %v", fault, got)
 			}
 		})
-		bubble.Stop()
 	}
+}
+
+// TestClockWaitsForTheClient lets a break occur when the lease is a second older than its client thinks.
+func TestClockWaitsForTheClient(t *testing.T) {
+	play("fails", func(s scene) {
+		begin := virtualtime.Real()
+		s.clientWaits(ttlSeconds*time.Second/3 - time.Second)
+		time.Sleep(ttlSeconds*time.Second/3 + 10*time.Millisecond)
+		if virtualtime.Real()-begin < time.Second/2 { // a busy machine only adds to this time
+			t.Error("the lease would expire while its client believes in it")
+		}
+	})
+}
+
+// TestClockCatchesUpWithTheClient lets a break occur when the lease is 20 s younger than its client thinks.
+func TestClockCatchesUpWithTheClient(t *testing.T) {
+	play("fails", func(s scene) {
+		s.clientWaits(20 * time.Second)
+		if s.advance(time.Millisecond); !s.Bubble.Braking() || !s.Bubble.Jumping() {
+			t.Error("the lease would outlast the TTL on its client's clock")
+		}
+	})
+}
+
+// TestLateAnswerProvesNothing answers renewals that have waited for a whole TTL. Their client may have given up.
+func TestLateAnswerProvesNothing(t *testing.T) {
+	play("fails", func(s scene) {
+		s.advance(atOnce)
+		s.clientWaits(ttlSeconds * time.Second)
+		s.clientRenews(1)
+		s.clientRenews(1)
+		if time.Sleep(atOnce); !s.Bubble.Braking() {
+			t.Error("the stand-in continues after a late answer")
+		}
+		if s.clientRenews(1); s.Bubble.Braking() {
+			t.Error("the stand-in does not continue after a further renewal")
+		}
+	})
+}
+
+func TestHoldNeverSlowsDown(t *testing.T) {
+	play("fails", func(s scene) {
+		s.Bubble.Hold(nil)
+		s.advance(time.Second)
+		if s.Bubble.Braking() || strings.Contains(s.Test.Timeline.Text(), "slows") {
+			t.Error(s.Test.Timeline.Text())
+		}
+	})
 }

@@ -181,7 +181,7 @@ func TestKeep(t *testing.T) {
 		}
 		do(t, c, "advance 1m")
 		if got := count(t, other, "k"); got != want {
-			t.Errorf("keep=%s: %d leases have survived, want %d", keep, got, want)
+			t.Errorf("keep=%s: %d leases have survived, want %d\n%s", keep, got, want, do(t, c, "timeline"))
 		}
 		do(t, c, "crash a")
 		do(t, c, "advance 12s")

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"net"
-	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -64,7 +63,7 @@ func newCluster(s Settings, bubble *vclock.Bubble, own map[string]commandFunc) (
 	c.path = clientpath.New(clientpath.Config{
 		Bubble: bubble, Network: network, Test: c.test, Disturber: &c.disturber, ShowSizes: c.showSizes,
 		Listen: s.Listen, PortTLS: s.PortTLS, StrictLeases: s.StrictLeases, LikeEtcd: s.LikeEtcd,
-		HangUpTime: s.hangUpTime, ClientTime: s.clientTime,
+		LongestAdvance: s.LongestAdvance, HangUpTime: s.hangUpTime, ClientTime: s.clientTime,
 		Faults: faults.New(faults.Config{
 			Timeline: &c.test.Timeline, Traffic: c.test.Traffic,
 			Seed: s.Seed, Schedule: s.Schedule, Requested: s.Requested, Noted: s.Noted,
@@ -81,9 +80,6 @@ func newCluster(s Settings, bubble *vclock.Bubble, own map[string]commandFunc) (
 	return c, nil
 }
 
-// disconnecting are the commands after which clients may look for another member.
-var disconnecting = []string{"kill", "stop", "remove"}
-
 // Supports implements verbs.Cluster.
 func (c *Cluster) Supports(v verbs.Verb) bool {
 	return c == nil || c.commands[v.Name] != nil
@@ -95,28 +91,32 @@ func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, e
 		return "", err
 	}
 	c.prepare(ctx, command)
-	if c.bubble.Frozen() && slices.Contains(disconnecting, command.Verb) {
-		defer c.path.AwaitReconnects(ctx) // any request may let time pass
-	}
 	if command.Verb == "lead" && command.FromProgram && c.settings.LikeEtcd {
 		defer c.path.Handover.Linger(ctx, virtualtime.Real())
 	}
 	return c.command(ctx, func(ctx context.Context) (string, error) {
 		return c.test.Command(command, func() (string, error) {
-			resolved, err := c.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
-				_, err := c.fleet.LeaderOfMajority(ctx)
-				members := c.status(ctx).Members
-				if len(members) == 1 {
-					members[0].Cut = false // a cut has no effect on the only member
-				}
-				return members, err
+			return c.path.Bridge(ctx, command, func(ctx context.Context) (string, error) {
+				return c.resolve(ctx, command)
 			})
-			if err != nil {
-				return "", err
-			}
-			return c.perform(ctx, resolved)
 		})
 	})
+}
+
+// resolve executes a command that may name its members by their roles. The caller must have the turn.
+func (c *Cluster) resolve(ctx context.Context, command verbs.Command) (string, error) {
+	resolved, err := c.roles.Resolve(command, func() ([]verbs.MemberStatus, error) {
+		_, err := c.fleet.LeaderOfMajority(ctx)
+		members := c.status(ctx).Members
+		if len(members) == 1 {
+			members[0].Cut = false // a cut has no effect on the only member
+		}
+		return members, err
+	})
+	if err != nil {
+		return "", err
+	}
+	return c.perform(ctx, resolved)
 }
 
 // perform executes a command that names its members by number. The caller must have the turn.
@@ -195,5 +195,4 @@ func (p ported) Address() string          { return net.JoinHostPort(p.host(), st
 func (p ported) Blocked() bool            { return p.member.Blocked() }
 func (p ported) Client() *clientv3.Client { return p.member.Client() }
 
-func (ported) Accepts() bool                    { return true }
-func (ported) Admit(context.Context, any) error { return nil }
+func (ported) Accepts() bool { return true }

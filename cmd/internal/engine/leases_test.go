@@ -5,21 +5,33 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 // keepAlive writes a key with a lease that the client keeps alive, and returns once the first renewal has been answered.
 func keepAlive(t *testing.T, client *clientv3.Client, key string) clientv3.LeaseID {
 	t.Helper()
-	lease, err := client.Grant(request(t), 10)
+	id, _ := keepAliveFor(t, client, key, 10)
+	return id
+}
+
+// keepAliveFor is keepAlive with a TTL in seconds. The client closes the channel when it has given the lease up.
+func keepAliveFor(t *testing.T, client *clientv3.Client, key string, ttl int64) (clientv3.LeaseID, <-chan struct{}) {
+	t.Helper()
+	lease, err := client.Grant(request(t), ttl)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,39 +43,19 @@ func keepAlive(t *testing.T, client *clientv3.Client, key string) clientv3.Lease
 	if <-kept == nil {
 		t.Fatal("the lease was not renewed")
 	}
-	return lease.ID
-}
-
-// TestClientEndsAfterKill kills a member and then ends one of its clients, before the client has renewed its lease through another member.
-// This lease must expire. The leases of the member's other clients must survive.
-func TestClientEndsAfterKill(t *testing.T) {
-	c, _ := start(t, nil)
-	for round := range 12 {
-		stays, ends := connect(t, c), connect(t, c)
-		for key, client := range map[string]*clientv3.Client{"stays": stays, "ends": ends} {
-			lease := clientv3.WithLease(keepAlive(t, client, key))
-			for used := map[uint64]bool{}; len(used) < 3; { // each put goes to another member
-				used[must(client.Put(request(t), key, "", lease)).Header.MemberId] = true
-			}
+	lost := make(chan struct{})
+	go func() {
+		defer close(lost)
+		for range kept {
 		}
-		victim := round%3 + 1
-		do(t, c, fmt.Sprint("kill ", victim))
-		ends.Close()
-		do(t, c, "advance 1m")
-		if n := count(t, stays, "stays"); n != 1 {
-			t.Errorf("round %d: the lease of a connected client has expired", round)
-		}
-		if n := count(t, stays, "ends"); n != 0 {
-			t.Errorf("round %d: the lease of a client that has ended was renewed", round)
-		}
-		do(t, c, fmt.Sprint("start ", victim))
-		stays.Close()
-	}
+	}()
+	return lease.ID, lost
 }
 
 // TestClientMovesAfterKill kills the only member to which a client was connected. The client must keep its lease through another member.
 // When the client ends, the lease must expire.
 func TestClientMovesAfterKill(t *testing.T) {
+	t.Parallel()
 	c, _ := start(t, patiently)
 	client := connectTo(t, c, 1)
 	keepAlive(t, client, "a")
@@ -80,40 +72,122 @@ func TestClientMovesAfterKill(t *testing.T) {
 	}
 }
 
-// TestLeaseDuringOutage checks that a lease with a TTL of 10 s survives only if its client could have renewed it.
+// TestLeaseDuringOutage checks that a lease survives only if its client could have renewed it, that the client knows of
+// a loss, and that the clock slows down only for a fault that touches the client. The client uses m2, and m1 leads.
 func TestLeaseDuringOutage(t *testing.T) {
-	for steps, want := range map[string]int64{
-		"cut 3; advance 20s":                   1,
-		"cut 2; advance 5s":                    1,
-		"cut 2; advance 20s":                   0,
-		"pause 3; advance 20s; resume 3":       1,
-		"pause 2; advance 20s; resume 2":       0,
-		"kill 1; advance 20s":                  1,
-		"kill 1; kill 3; advance 2s; start 1":  1,
-		"kill 1; kill 3; advance 20s; start 1": 0,
-		"slow-link 1 2 400ms; advance 20s":     1,
-		"defrag member=2 by=5s; advance 6s":    1,
-		"defrag member=2 by=20s; advance 21s":  0,
-		"isolate a; advance 5s":                1,
-		"disconnect a; advance 5s":             1,
-		"restart 2":                            1,
+	t.Parallel()
+	var cases sync.WaitGroup // they mostly wait
+	defer cases.Wait()
+	for steps, want := range map[string]struct{ kept, slows bool }{
+		"cut 3; advance 20s":                  {true, false},
+		"pause 3; advance 20s; resume 3":      {true, false},
+		"isolate a; advance 5s":               {true, false},
+		"cut 2; advance 2s":                   {true, true},
+		"kill 1; advance 20s":                 {true, true},
+		"kill 1; kill 3; advance 2s; start 1": {true, true},
+		"slow-link 1 2 400ms; advance 20s":    {true, true},
+		"defrag member=2 by=2s; advance 3s":   {true, true},
+		"disconnect a; advance 5s":            {true, true},
+		"restart 2":                           {true, true},
+		"cut 2; advance 1m":                   {false, true},
+		"pause 2; advance 1m; resume 2":       {false, true},
+		"kill 1; kill 3; advance 1m; start 1": {false, true},
+		"defrag member=2 by=20s; advance 21s": {false, true},
+		"restore; advance 1m":                 {false, true},
 	} {
-		t.Run(steps, func(t *testing.T) {
-			c, _ := start(t, func(s *Settings) { frozenPatiently(s); s.LikeEtcd = true })
-			do(t, c, "lead 1")
-			client := dial(t, strings.Split(do(t, c, "client a"), ",")[1])
-			keepAlive(t, client, "kept")
-			for line := range strings.SplitSeq(steps+"; heal; advance 30s", "; ") {
-				do(t, c, line)
-			}
-			if got := count(t, connectTo(t, c, 2), "kept"); got != want {
-				t.Errorf("%d keys, want %d\n%s", got, want, do(t, c, "timeline"))
-			}
+		cases.Go(func() {
+			t.Run(steps, func(t *testing.T) {
+				c, _ := start(t, func(s *Settings) { frozenPatiently(s); s.LikeEtcd = true })
+				do(t, c, "lead 1")
+				do(t, c, "snapshot")
+				client := dial(t, strings.Split(do(t, c, "client a"), ",")[1])
+				// The long TTL leaves room for a busy machine, and the short one saves time.
+				_, lost := keepAliveFor(t, client, "kept", map[bool]int64{true: 30, false: 6}[want.kept])
+				for line := range strings.SplitSeq(steps, "; ") {
+					do(t, c, line)
+				}
+				told := routine.Closed(lost)
+				do(t, c, "heal")
+				do(t, c, "advance 2m")
+				kept, timeline := count(t, connectTo(t, c, 2), "kept") == 1, do(t, c, "timeline")
+				if kept != want.kept || told == kept || strings.Contains(timeline, "slows the clock") != want.slows {
+					t.Errorf("kept: %v, told of a loss: %v; want %+v\n%s", kept, told, want, timeline)
+				}
+			})
 		})
 	}
 }
 
+// TestPersistentClient lets a client try to renew its lease for longer than the clock follows real time. A new leader
+// gives each lease a whole TTL, so the client keeps it.
+func TestPersistentClient(t *testing.T) {
+	t.Parallel()
+	c, _ := start(t, frozenLikeEtcd)
+	do(t, c, "lead 1")
+	client := dial(t, strings.Split(do(t, c, "client a keep=granted"), ",")[1])
+	lease := must(client.Grant(request(t), 4)).ID
+	put(t, client, "a", clientv3.WithLease(lease))
+	go func() {
+		for routine.Sleep(t.Context(), 100*time.Millisecond) == nil {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if stream, err := etcdserverpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(ctx); err == nil {
+				_ = stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(lease)})
+				_, _ = stream.Recv() // the client ignores the result
+			}
+			cancel()
+		}
+	}()
+	for _, line := range []string{"kill 1", "kill 3", "advance 1m", "start 1", "advance 1m"} {
+		do(t, c, line)
+	}
+	if count(t, client, "a") != 1 {
+		t.Error(do(t, c, "timeline"))
+	}
+}
+
+func TestBreakIsTooLong(t *testing.T) {
+	c, _ := start(t, func(s *Settings) { frozen(s); s.LongestAdvance = 200 * time.Millisecond })
+	keepAliveFor(t, dial(t, strings.Split(do(t, c, "client a"), ",")[0]), "a", 3600)
+	do(t, c, "kill 1")
+	_, err := try(t, c, "advance 2h")
+	var refusal *verbs.Error
+	if !errors.As(err, &refusal) || refusal.Code != http.StatusNotImplemented ||
+		!strings.Contains(refusal.Message, "to m1 has broken, and its TTL is 1h0m0s") {
+		t.Errorf("the error is %v", err)
+	}
+	do(t, c, "crash a")
+	do(t, c, "advance 10s")
+}
+
+// TestRequestDuringBreak checks that a request which moves a frozen clock does not take the client's time to act.
+func TestRequestDuringBreak(t *testing.T) {
+	t.Parallel()
+	c, _ := start(t, frozenLikeEtcd)
+	do(t, c, "lead 2")
+	client := connectTo(t, c, 1)
+	keepAliveFor(t, client, "a", 6)
+	do(t, c, "kill 1")
+	do(t, c, "fail late by=8s")
+	client.SetEndpoints(c.Endpoints()...)
+	other := connectTo(t, c, 2)
+	put(t, other, "late")
+	if count(t, other, "a") != 1 {
+		t.Error(do(t, c, "timeline"))
+	}
+}
+
+// TestSilentClientInRealTime checks that nobody renews for a client while the clock follows real time.
+func TestSilentClientInRealTime(t *testing.T) {
+	t.Parallel()
+	c, other := start(t, func(s *Settings) { s.Members = 1 })
+	lease := must(named(t, c, "a keep=granted").Grant(request(t), 2)).ID
+	for ctx := request(t); must(other.TimeToLive(ctx, lease)).TTL >= 0; {
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
 func TestRenewalNeedsPermission(t *testing.T) {
+	t.Parallel()
 	c, admin := start(t, func(s *Settings) { s.Speed, s.Configure = 0, func(c *config.Config) { c.BcryptCost = 4 } })
 	ctx := request(t)
 	for _, user := range []string{"root", "app"} {
@@ -127,7 +201,7 @@ func TestRenewalNeedsPermission(t *testing.T) {
 		t.Cleanup(func() { client.Close() })
 		return client
 	}
-	keepAlive(t, login("app"), "kept")
+	keepAliveFor(t, login("app"), "kept", 4)
 	if do(t, c, "advance 1m"); count(t, login("root"), "kept") != 1 {
 		t.Error("the lease has expired")
 	}
@@ -213,6 +287,7 @@ func TestLateEndOfRenewals(t *testing.T) {
 
 // TestLeases checks which leases survive the command "advance".
 func TestLeases(t *testing.T) {
+	t.Parallel()
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			c, client := start(t, func(s *Settings) { patiently(s); s.StrictLeases = strict })

@@ -165,10 +165,6 @@ func (r relayed) Pause() error  { r.path.Network.Isolate(r.host()); return r.Con
 func (r relayed) Resume() error { r.path.Network.Rejoin(r.host()); return r.Control.Resume() }
 func (r relayed) Accepts() bool { return r.member.Runs() }
 
-func (r relayed) Admit(ctx context.Context, request any) error {
-	return relay.Admit(ctx, r.config.Fleet, r.member, request)
-}
-
 // follow notices what processes do by themselves, until the cluster is closed. Virtual members report such events.
 func (p *Processes) follow(ctx context.Context) {
 	c := p.Cluster

@@ -18,9 +18,9 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
-// Admit delays a request to m as a defragmentation would. etcd cannot be told how long one takes, so the relays imitate
+// admit delays a request to m as a defragmentation would. etcd cannot be told how long one takes, so the relays imitate
 // the rest of this time. Package faults delays the requests for keys.
-func Admit(ctx context.Context, f *fleet.Fleet, m *fleet.Member, request any) error {
+func admit(ctx context.Context, f *fleet.Fleet, m *fleet.Member, request any) error {
 	switch request.(type) {
 	case *pb.StatusRequest, *pb.HashRequest, *pb.HashKVRequest, *pb.SnapshotRequest,
 		*pb.LeaseLeasesRequest, *pb.AuthenticateRequest, *pb.AuthStatusRequest:

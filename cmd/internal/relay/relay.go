@@ -176,7 +176,7 @@ func (r *Relay) serve(_ any, client grpc.ServerStream) error {
 	}
 	info := &grpc.UnaryServerInfo{FullMethod: name}
 	response, err := r.unary(client.Context(), request, info, func(ctx context.Context, request any) (any, error) {
-		if err := Admit(ctx, r.Fleet, r.Member, request); err != nil {
+		if err := admit(ctx, r.Fleet, r.Member, request); err != nil {
 			return nil, err
 		}
 		response := m.response.New().Interface()
@@ -210,7 +210,7 @@ func (r *Relay) forwardStream(m method, client grpc.ServerStream) error {
 		return err
 	}
 	send := func(request any) error {
-		if err := Admit(ctx, r.Fleet, r.Member, request); err != nil {
+		if err := admit(ctx, r.Fleet, r.Member, request); err != nil {
 			refusal.Store(&err)
 			return err
 		}

@@ -37,6 +37,7 @@ type Bubble struct {
 	ticking  sync.WaitGroup
 	hurry    chan struct{} // asks for quick ticks; goroutines of the bubble may send on it, too
 	walkers  atomic.Int64  // see Walk
+	brakes   brakes
 
 	clock clock
 	// walkTo is the time up to which a frozen clock runs for Walk.
@@ -117,11 +118,22 @@ func (b *Bubble) drive() {
 // mustPass reports whether virtual time has to advance now. Real time never stops, so virtual time is always a little
 // behind. Unless a command runs, mustPass ignores a lag of less than a millisecond, so that the driver can rest.
 func (b *Bubble) mustPass() bool {
+	if b.Braking() {
+		return b.due(time.Now()) > time.Millisecond
+	}
 	return b.tasks.Load() > 0 || b.due(time.Now()) > min(time.Duration(b.clock.speed*float64(time.Millisecond)), longestStep-1)
 }
 
 // due returns how much time may pass now, at most longestStep.
 func (b *Bubble) due(now time.Time) time.Duration {
+	if b.Braking() {
+		b.clock.set(b.clock.speed) // a running clock must not make up for a stall afterwards
+		return min(b.brakes.allowed(now), b.unbraked(now))
+	}
+	return b.unbraked(now)
+}
+
+func (b *Bubble) unbraked(now time.Time) time.Duration {
 	switch {
 	case b.tasks.Load() > 0:
 		return longestStep
@@ -239,6 +251,7 @@ func (b *Bubble) tick() {
 				ticker.Reset(quickTick)
 			}
 			quick = quickTicks
+			b.Do(func() {})
 		case <-ticker.C:
 			b.wakeSleepers()
 			if quick--; quick == 0 {
@@ -248,6 +261,8 @@ func (b *Bubble) tick() {
 				b.Do(func() {})
 			} else if b.walkers.Load() > 0 {
 				b.Do(func() { b.walkTo = time.Now().Add(tickInterval) })
+			} else if b.brakes.applied() && len(b.inside) == 0 {
+				b.Do(func() {})
 			}
 		case <-b.ended:
 			return

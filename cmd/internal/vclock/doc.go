@@ -12,6 +12,8 @@
 //   - while a command runs, so that waiting for an election or for two hours takes almost no real time,
 //   - while the clock is frozen, if a client's call cannot complete until time has passed.
 //
+// A [Brake] slows the last two down to real time, for a program outside that needs time to act.
+//
 // A goroutine outside must not use a channel, a timer or a condition variable of the bubble: Go would end the process.
 // Instead, it sends the driver a function to execute, which must not block. In the other direction, goroutines of the
 // bubble send on channels that were made outside, and whose buffers always have room.

@@ -10,7 +10,7 @@ class Scheduler {
 
   // lead tries to become the leader, and reports whether this instance leads.
   async lead() {
-    const lease = this.client.lease(60); // seconds; the client renews it
+    const lease = this.client.lease(15); // seconds; the client renews it
     const renewed = once(lease, 'keepaliveSucceeded');
     const result = await this.client
       .if('scheduler/leader', 'Create', '==', 0)
