@@ -193,7 +193,7 @@ lint: ## the linters of all languages, the types of all code on every system, an
 	$(GO) test $(TESTED_BY_LINT)
 
 .PHONY: test-libraries
-test-libraries: build $(PEER)/etcd ## measure --explore on published libraries, and repeat its findings on etcd
+test-libraries: build $(PEER)/etcd ## compare --explore and lock tests with etcd, on published libraries
 	PATH="$(abspath $(BIN)):$(abspath $(PEER)):$$PATH" $(GO) -C tests/libraries test -count=1 -timeout 1h -v $(TESTFLAGS) .
 
 record-api: ## after a release: let `make lint` keep the exported names of REV=HEAD

@@ -1,6 +1,7 @@
 // Package libraries measures --explore on published libraries. Run it with `make test-libraries`.
 //
-// TestSuites explores the libraries' own tests, and TestJobs scripts for maintenance.
+// TestSuites explores the libraries' own tests, and TestJobs scripts for maintenance. TestHolders compares locks in
+// virtual time with locks on etcd.
 //
 // The directories go, node and python have ordinary tests, which cause no faults and stop at their first error. Each
 // bug in the table was found by reading the library's source. A restore without a bump also leaves most of these
@@ -75,22 +76,27 @@ func needPython(t *testing.T) {
 	}
 }
 
-// prepare returns a copy of this directory, and the command for each language, which takes the name of a test.
-func prepare(t *testing.T) (string, map[string][]string) {
+// install returns a copy of this directory with the packages of npm, in which it has run a command of go.
+func install(t *testing.T, build []string) string {
 	needPython(t)
 	work := t.TempDir() // keeps the packages of npm out of the repository
 	if err := os.CopyFS(work, os.DirFS(".")); err != nil {
 		t.Fatal(err)
 	}
-	compiled := filepath.Join(work, "go.test")
 	for _, command := range [][]string{
-		{"go", "test", "-c", "-o", compiled, "./go"},
-		{"npm", "--prefix=node", "ci", "--no-audit", "--no-fund", "--ignore-scripts"},
+		build, {"npm", "--prefix=node", "ci", "--no-audit", "--no-fund", "--ignore-scripts"},
 	} {
 		if out, err := run(t, work, command...); err != nil {
 			t.Fatalf("%s: %v\n%s", command, err, out)
 		}
 	}
+	return work
+}
+
+// prepare returns a copy of this directory, and the command for each language, which takes the name of a test.
+func prepare(t *testing.T) (string, map[string][]string) {
+	work := install(t, []string{"go", "test", "-c", "-o", "go.test", "./go"})
+	compiled := filepath.Join(work, "go.test")
 	return work, map[string][]string{
 		"go":     {compiled, "-test.run"},
 		"node":   {"sh", "-c", `exec node --test-force-exit --test-name-pattern="$0" etcd3.test.js`},
