@@ -30,6 +30,9 @@ func FreeBytes(dir string) (int64, error) {
 // Old file systems leave f_frsize at 0, and some file systems without a limit report more blocks
 // than an int64 can express in bytes.
 func availableBytes(st *unix.Statfs_t) int64 {
+	if st.Blocks == 0 && st.Bavail == 0 { // ramfs, and tmpfs without a size, report no figures at all
+		return math.MaxInt64
+	}
 	unit := uint64(st.Frsize)
 	if unit == 0 {
 		unit = uint64(st.Bsize)

@@ -23,7 +23,8 @@ func TestAvailableBytes(t *testing.T) {
 		{"directory of a virtual machine's host", unix.Statfs_t{Bsize: 1 << 20, Frsize: 4096, Bavail: 1000}, 4096000},
 		{"without f_frsize", unix.Statfs_t{Bsize: 4096, Bavail: 1000}, 4096000},
 		{"without a limit", unix.Statfs_t{Bsize: 4096, Frsize: 4096, Bavail: math.MaxUint64}, math.MaxInt64},
-		{"full", unix.Statfs_t{Bsize: 4096, Frsize: 4096}, 0},
+		{"full", unix.Statfs_t{Bsize: 4096, Frsize: 4096, Blocks: 2000}, 0},
+		{"without a size", unix.Statfs_t{Bsize: 4096, Frsize: 4096}, math.MaxInt64},
 	} {
 		if got := availableBytes(&c.st); got != c.want {
 			t.Errorf("%s: %d bytes, want %d", c.name, got, c.want)

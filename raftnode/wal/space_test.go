@@ -2,6 +2,7 @@ package wal
 
 import (
 	"errors"
+	"io/fs"
 	"math"
 	"path/filepath"
 	"strings"
@@ -189,4 +190,58 @@ func TestNoAttemptsOnAFullDisk(t *testing.T) {
 		t.Error("there is space again, but no new segment")
 	}
 	must(t, w.Close())
+}
+
+// forgetful is a file system that notices only in a sync that it is full, and then drops the data of the last write.
+type forgetful struct {
+	vfs.FS
+	full *atomic.Bool
+}
+
+type forgetfulFile struct {
+	vfs.File
+	full     *atomic.Bool
+	from, to int64 // the records that were written since the last sync
+}
+
+func (f forgetful) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	file, err := f.FS.OpenFile(name, flag, perm)
+	return &forgetfulFile{File: file, full: f.full}, err
+}
+
+func (f *forgetfulFile) WriteAt(p []byte, off int64) (int, error) {
+	f.from, f.to = off, off+int64(len(p))
+	return f.File.WriteAt(p, off)
+}
+
+func (f *forgetfulFile) Datasync() error {
+	if !f.full.Load() {
+		return f.File.Datasync()
+	}
+	_, err := f.File.WriteAt(make([]byte, f.to-f.from), f.from)
+	return errors.Join(syscall.ENOSPC, err)
+}
+
+// A sync that finds the disk full waits for space, and does not trust that the kernel still has the data.
+func TestSyncWaitsForSpace(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		disk := forgetful{vfs.NewMem(), new(atomic.Bool)}
+		must(t, Bootstrap(disk, testDir, testMetadata, BootstrapState{}))
+		w, _, err := Open(disk, testDir, Options{NoFill: true})
+		must(t, err)
+		w.WaitForSpace(nil, func(error) {})
+		disk.full.Store(true)
+		time.AfterFunc(time.Minute, func() { disk.full.Store(false) })
+		must(t, w.Append(nil, []*raftpb.Entry{entry(1, 1, "acknowledged")}, nil))
+		must(t, w.Sync())
+		if disk.full.Load() {
+			t.Error("the sync succeeded on a full disk")
+		}
+		must(t, w.Close())
+		rec, err := Load(disk, testDir)
+		must(t, err)
+		if len(rec.Entries) != 1 {
+			t.Errorf("%d entries, want 1", len(rec.Entries))
+		}
+	})
 }

@@ -97,6 +97,7 @@ type WAL struct {
 	filled   int64
 	full     atomic.Int64 // size at which the current segment is full; written by the goroutine that uses the log
 	enc      encoder
+	unsynced []byte // a copy of the bytes before off that were written since the last sync; see syncData
 
 	state     *raftpb.HardState // the last appended hard state
 	lastIndex uint64            // index of the last appended entry or snapshot record
@@ -236,6 +237,9 @@ func (w *WAL) write(n int) error {
 	if w.options.OnWrite != nil {
 		w.options.OnWrite(n, time.Since(start))
 	}
+	if !w.options.NoSync {
+		w.unsynced = append(w.unsynced, w.enc.buf[:n]...)
+	}
 	w.off += int64(n)
 	w.size.Store(w.off)
 	w.fillAhead()
@@ -300,16 +304,35 @@ func (w *WAL) Sync() error {
 
 func (w *WAL) datasync() error {
 	start := time.Now()
-	if !w.options.NoSync {
-		if err := w.file.Datasync(); err != nil {
-			return w.fail(fmt.Errorf("wal: sync: %w", err))
-		}
+	if err := w.syncData(w.file, w.unsynced, w.off); err != nil {
+		return w.fail(fmt.Errorf("wal: sync: %w", err))
+	}
+	if w.unsynced = w.unsynced[:0]; cap(w.unsynced) > 2*flushBytes {
+		w.unsynced = nil
 	}
 	w.mustSync, w.marked = false, false
 	if w.options.OnSync != nil {
 		w.options.OnSync(time.Since(start))
 	}
 	return nil
+}
+
+// syncData syncs a file to which data was written since its last sync. The data ends at the offset end.
+//
+// Some file systems, such as NFS and Btrfs, notice only during a sync that they are full. The kernel may then drop the
+// data, so that a second sync would succeed without it. syncData therefore writes the data again before each attempt.
+func (w *WAL) syncData(file vfs.File, data []byte, end int64) error {
+	if w.options.NoSync {
+		return nil
+	}
+	err := file.Datasync()
+	for vfs.IsFull(err) && w.waitForSpace(err) {
+		if _, err = file.WriteAt(data, end-int64(len(data))); err == nil {
+			err = file.Datasync()
+		}
+	}
+	w.waiting = false
+	return err
 }
 
 // cut starts the next segment. It writes the head of the segment and syncs it. Only then does it rename the file, which makes the segment a
@@ -329,8 +352,11 @@ func (w *WAL) cut() error {
 	w.enc.buf = w.enc.buf[:0]
 	w.appendHead()
 	n, err := ready.file.WriteAt(w.enc.buf, 0)
-	if err == nil && !w.options.NoSync {
-		err = ready.file.Datasync()
+	for vfs.IsFull(err) && w.waitForSpace(err) {
+		n, err = ready.file.WriteAt(w.enc.buf, 0)
+	}
+	if err == nil {
+		err = w.syncData(ready.file, w.enc.buf, int64(n))
 	}
 	// The full segment is already synced. It is closed before the rename, so that a file descriptor is available to sync the directory
 	// even if the process has no other.

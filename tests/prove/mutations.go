@@ -57,13 +57,13 @@ func logMutations() []mutation {
 	return []mutation{{
 		what:    "log: a sync does not reach the disk",
 		file:    "raftnode/wal/wal.go",
-		old:     "if err := w.file.Datasync(); err != nil {",
+		old:     "if err := w.syncData(w.file, w.unsynced, w.off); err != nil {",
 		mutated: "if err := error(nil); err != nil {",
 		tests:   []suite{{"tests/crash", "TestLog"}, {"raftnode/wal", "TestPowerCuts"}, {"raftnode", "TestPowerCutOfAll"}},
 	}, {
 		what:    "log: a new segment gets its name before its header is synced",
 		file:    "raftnode/wal/wal.go",
-		old:     "err = ready.file.Datasync()",
+		old:     "err = w.syncData(ready.file, w.enc.buf, int64(n))",
 		mutated: "err = nil",
 		tests:   []suite{{"tests/crash", "TestLog"}},
 	}, {
