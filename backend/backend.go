@@ -177,6 +177,11 @@ func Open(cfg Config) (*Backend, error) {
 	if err != nil {
 		return nil, errors.Join(err, db.Close(), b.current.file.Close())
 	}
+	state, err := countState(shared)
+	if err != nil {
+		return nil, errors.Join(err, shared.tx.Rollback(), db.Close(), b.current.file.Close())
+	}
+	b.sizes.state.Store(state)
 	b.pipeline = newPipeline(environment{
 		write: b.write, frozen: b.frozen, committed: b.committed, finished: b.finished, failed: b.commitFailed,
 		pace: cfg.Pace,

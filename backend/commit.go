@@ -58,11 +58,12 @@ func (b *Backend) writeNow(j *job) (err error) {
 		return err
 	}
 	small := smallOps(j)
+	growth := stateGrowth(tx, small)
 	if err := writeJob(tx, j, small); err != nil {
 		return err
 	}
 	id := tx.ID()
-	err = b.cfg.commit(tx)
+	err = recognizeFull(b.cfg.commit(tx))
 	if err == nil || !j.hasPiece() { // otherwise, the next attempt is without the piece, and need not wait
 		b.lastFailure.ended(&b.cfg, tx, started, err)
 	}
@@ -70,6 +71,7 @@ func (b *Backend) writeNow(j *job) (err error) {
 		return b.afterFailedCommit(id, err)
 	}
 	committed = true
+	b.sizes.state.Add(growth)
 	if b.next, err = newSharedTx(b.current); err != nil {
 		return err
 	}

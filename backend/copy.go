@@ -102,11 +102,11 @@ type copier struct {
 // call discard, which removes the file. To keep the file, set c.path to "" first.
 func (b *Backend) newCopier(ctx context.Context, report pace.ProgressFunc) (*copier, error) {
 	sizes := b.Sizes()
-	fill, err := b.Sample(ctx, nil)
+	size, err := b.copyBytes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := b.checkRoom(int64(fill.Copy*float64(sizes.Live())) + sizes.Pending); err != nil {
+	if err := b.checkRoom(size); err != nil {
 		return nil, err
 	}
 	if report == nil {
@@ -124,13 +124,23 @@ func (b *Backend) newCopier(ctx context.Context, report pace.ProgressFunc) (*cop
 	return c, nil
 }
 
+// copyBytes predicts the size of a copy.
+func (b *Backend) copyBytes(ctx context.Context) (int64, error) {
+	sizes := b.Sizes()
+	fill, err := b.Sample(ctx, nil)
+	return int64(fill.Copy*float64(sizes.Live())) + sizes.Pending, err
+}
+
+// DiskForCopy returns the free disk space that a copy of the given size needs.
+func DiskForCopy(copyBytes int64) int64 { return copyBytes + copySpare }
+
 func (b *Backend) checkRoom(bytes int64) error {
 	dir := filepath.Dir(b.cfg.Path)
 	free, err := b.cfg.FreeBytes(dir)
 	if err != nil {
 		return err
 	}
-	if need := bytes + copySpare; free < need {
+	if need := DiskForCopy(bytes); free < need {
 		return &SpaceError{Dir: dir, NeededBytes: need, FreeBytes: free}
 	}
 	return nil
@@ -142,7 +152,7 @@ func (b *Backend) stillHasRoom(left int64) error {
 	dir := filepath.Dir(b.cfg.Path)
 	free, err := b.cfg.FreeBytes(dir)
 	if err == nil && free < copyLeast {
-		return &SpaceError{Dir: dir, NeededBytes: left + copySpare, FreeBytes: free}
+		return &SpaceError{Dir: dir, NeededBytes: DiskForCopy(left), FreeBytes: free}
 	}
 	return err
 }

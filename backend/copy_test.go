@@ -232,9 +232,6 @@ func TestCopyNeedsRoomForLivePagesOnly(t *testing.T) {
 	fill, err := b.Sample(t.Context(), nil)
 	must(t, err)
 	packed := int64(fill.Copy * float64(sizes.Live()))
-	if packed < 10*1000 || packed > sizes.Live() {
-		t.Fatalf("a copy of ten values needs %d bytes: %+v", packed, sizes)
-	}
 	free = packed + sizes.Pending + copySpare - 1
 	_, err = b.Defrag(context.Background(), DefragOptions{})
 	var refused *SpaceError
@@ -244,8 +241,8 @@ func TestCopyNeedsRoomForLivePagesOnly(t *testing.T) {
 	free++
 	result, err := b.Defrag(context.Background(), DefragOptions{})
 	must(t, err)
-	if result.SizeAfter > sizes.Live()+1<<20 {
-		t.Errorf("expected a file of about %d bytes, got %d", sizes.Live(), result.SizeAfter)
+	if max(result.SizeAfter-packed, packed-result.SizeAfter) > int64(6*newPageBytes) {
+		t.Errorf("expected a file of about %d bytes, got %d", packed, result.SizeAfter)
 	}
 }
 

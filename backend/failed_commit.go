@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -59,6 +61,20 @@ func (f *failedCommit) ended(cfg *Config, tx *bolt.Tx, started time.Time, err er
 	free, _ := cfg.FreeBytes(filepath.Dir(cfg.Path)) // after an error, check gets the same error
 	f.free = min(f.before, free)
 	f.until = time.Now().Add(min(failedCommitRest*time.Since(started), maxCommitRest))
+}
+
+// recognizeFull returns the error of a commit in a form that vfs.IsFull understands. If bbolt cannot extend the file,
+// its error contains only the text of the cause.
+func recognizeFull(err error) error {
+	if err == nil || vfs.IsFull(err) {
+		return err
+	}
+	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT} {
+		if text, found := strings.CutSuffix(err.Error(), cause.Error()); found {
+			return fmt.Errorf("%s%w", text, cause)
+		}
+	}
+	return err
 }
 
 // AwaitCommits calls wait, which waits for commits, such as Flush. If they keep failing, it cancels the wait and

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -30,7 +31,8 @@ func TestCommitsOnAFullDisk(t *testing.T) {
 						}
 						attempts.Add(1)
 						time.Sleep(scan)
-						return errors.Join(syscall.ENOSPC, tx.Rollback())
+						must(t, tx.Rollback())
+						return fmt.Errorf("file sync error: %s", syscall.ENOSPC) // as bbolt does, without wrapping
 					},
 				})
 				full.Store(true)

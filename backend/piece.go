@@ -26,7 +26,8 @@ var errPieceFailed = errors.New("backend: the commit of a piece has failed")
 // piece is a background write of which the committer chooses a part.
 type piece struct {
 	ops      []Op
-	failures int // of the previous attempts
+	failures int  // of the previous attempts
+	splits   bool // set by the committer; see repack.go
 }
 
 // BackgroundPiece is like Background, but commits only the first operations, and returns their number. ops must begin
@@ -37,9 +38,13 @@ type piece struct {
 // If its commit fails, the changes of clients are committed without it, and a smaller piece is tried later.
 func (b *Backend) BackgroundPiece(ctx context.Context, ops []Op) (done int, err error) {
 	for failures, pause := 0, minBackoff; ; failures, pause = failures+1, min(2*pause, maxBackoff) {
-		w, size := &backgroundWrite{piece: &piece{ops, failures}}, b.sizes.file.Load()
+		w, size := &backgroundWrite{piece: &piece{ops: ops, failures: failures}}, b.sizes.file.Load()
 		worked, err := b.pipeline.writeBackground(ctx, w)
-		if err == nil && b.sizes.file.Load() > size && b.pipeline.pendingBytes.Load() == 0 {
+		grown := err == nil && b.sizes.file.Load() > size
+		if grown && w.piece.splits {
+			b.repack(ctx)
+		}
+		if grown && b.pipeline.pendingBytes.Load() == 0 {
 			// After one more commit, the next piece can use the pages that this one has freed.
 			_, err = b.Background(ctx, nil)
 		}
@@ -69,10 +74,11 @@ func (b *Backend) cutPieces(tx *bolt.Tx, j *job) error {
 			keys = append(keys, o.Key)
 		}
 		revisions := tx.Bucket(schema.Key.Bytes())
-		n, err := boltfile.Deletable(revisions, b.current.file, keys, b.pieceBytes()>>w.piece.failures)
+		n, splits, err := boltfile.Deletable(revisions, b.current.file, keys, b.pieceBytes()>>w.piece.failures)
 		if err != nil {
 			return err
 		}
+		w.piece.splits = splits
 		if w.ops = w.piece.ops; n < len(keys) {
 			w.ops = w.ops[:n]
 		}

@@ -25,15 +25,23 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 		return err
 	}
 	shared, err := b.prepare(h)
-	if err == nil {
-		if err = b.takePlace(from); err != nil {
-			shared.unref()
-		}
-	}
 	if err != nil {
 		h.unref()
 		return err
 	}
+	state := b.StateBytes()
+	if drop != nil {
+		state, err = countState(shared)
+	}
+	if err == nil {
+		err = b.takePlace(from)
+	}
+	if err != nil {
+		shared.unref()
+		h.unref()
+		return err
+	}
+	b.sizes.state.Store(state)
 	syncErr := b.cfg.syncDir(filepath.Dir(b.cfg.Path))
 	b.pipeline.mu.Lock()
 	if drop != nil {

@@ -34,6 +34,7 @@ func (s Sizes) Live() int64 { return s.InUse - s.Freed }
 type sizeGauges struct {
 	file, inUse, free, freed atomic.Int64
 	held                     atomic.Int64 // not in use, but still needed by a view
+	state                    atomic.Int64 // see StateBytes
 	// gaps is the part of free that was left when the file last grew. Large values need consecutive pages, so these
 	// pages were of no use.
 	gaps atomic.Int64

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -9,93 +10,127 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/mvcc/index"
 )
 
 // Account divides the database file into four parts, in bytes. A compaction turns History into Unused and Free, and a
-// defragmentation removes most of these two. File and Free are exact, and the rest comes from a sample.
+// defragmentation removes most of these two.
+//
+// Data and History are counted, so members at the same revision agree on them once their compactions have finished.
+// They include the changes that wait for the next commit, which are expected to use free pages first.
 type Account struct {
 	File    int64
-	Data    int64 // the current values of the keys, and state such as leases and users
+	Data    int64 // the current values of the keys, and leases, users and roles
 	History int64 // overwritten and deleted values, and tombstones
-	Unused  int64 // space inside the pages that are in use
+	Unused  int64 // the rest of the pages that are in use, including the few records that the member itself needs
 	Free    int64 // whole pages
 
-	sample *sample
+	store   *Store
+	index   *index.Index
+	packing *backend.Packing
+}
+
+// FreedAt returns the part of the history that a compaction at rev deletes, without the part that earlier compactions
+// are still deleting.
+func (a Account) FreedAt(rev int64) int64 {
+	_, _, freed := a.index.Sizes(rev)
+	return freed.Bytes
 }
 
 // Packed returns the size of the file after a compaction at rev and a defragmentation. If rev is 0, it is the size
-// after a defragmentation alone.
+// after a defragmentation alone, which does not wait for a running compaction. Only the unused space in the new file is
+// estimated.
 func (a Account) Packed(rev int64) int64 {
-	return int64(float64(a.File-a.Free) * a.sample.fill.Copy * (1 - a.sample.deletedAt(rev)))
+	data, history, freed := a.index.Sizes(rev)
+	left := data.Plus(history).Minus(freed)
+	if compacted := a.store.CompactRevision(); rev < compacted {
+		left = left.Plus(a.store.accountant.doomed())
+		if !a.store.Compacting() {
+			rev = compacted // the sample may be older than the compaction
+		}
+	}
+	return a.packing.Copy(rev, left.Bytes, left.Heads)
 }
 
 // MostHistory returns the prefix whose keys have more than half of the history, or "" if there is none. cut returns the
-// length of a key's prefix, or 0 for the whole key.
+// length of a key's prefix, or 0 for the whole key. MostHistory visits all keys.
 func (a Account) MostHistory(cut func(key []byte) int) string {
-	shares, half := map[string]float64{}, a.sample.history/2
-	for _, old := range a.sample.old {
-		prefix := old.key
-		if n := cut([]byte(prefix)); n > 0 {
-			prefix = prefix[:n]
-		}
-		if shares[prefix] += old.share; shares[prefix] > half {
-			return prefix
-		}
+	if prefix, bytes := a.index.MostHistory(cut); bytes > a.History/2 {
+		return prefix[:min(len(prefix), longestPrefix)]
 	}
 	return ""
 }
 
 // sample describes the pages in use at one moment. It does not change.
 type sample struct {
-	fill    backend.Fill
-	old     []oldChange
-	history float64 // the sum of their shares
-
+	packing  *backend.Packing
 	sizes    backend.Sizes
 	revision int64
 	expires  time.Time // for small changes of the database
 }
 
-// oldChange is a change in the sample that belongs to the history.
-type oldChange struct {
-	key     string  // at most keptKeyBytes of it
-	deleted int64   // the lowest revision at which a compaction deletes it
-	share   float64 // of all keys and values
-}
-
 const (
-	keptKeyBytes = 128
-	// A sample is outdated once the pages in use have changed by a fiftieth.
-	outdatedPart = 50
+	longestPrefix = 128
+	// A sample is outdated once the pages in use have changed by a twentieth.
+	outdatedPart = 20
 	// After smaller changes, a sample lasts a second, or sampleRest times as long as it took if that is longer.
 	sampleRest = 100
 )
 
-// deletedAt returns the share of all keys and values that a compaction at rev deletes.
-func (s *sample) deletedAt(rev int64) (share float64) {
-	for _, old := range s.old {
-		if old.deleted <= rev {
-			share += old.share
-		}
-	}
-	return share
-}
-
-// accountant takes samples on demand. It has a goroutine of its own, so that callers need not wait for a slow disk.
-// Writes do nothing for the account, and nothing of it is stored.
+// accountant knows the two things that the index does not: the changes that a running compaction has yet to delete, and
+// how well pages can be filled. For the latter, it takes samples on demand. It has a goroutine of its own, so that
+// callers need not wait for a slow disk.
 type accountant struct {
 	store *Store
+	index atomic.Pointer[index.Index] // that of the store, for readers that do not hold its gate
 	last  atomic.Pointer[sample]
 	asked chan chan struct{} // the goroutine closes each of these channels when last is up to date
 	loop  routine.Loop
 	ended chan struct{}
 
 	expired atomic.Bool // see ExpireAccount
+
+	mu struct {
+		sync.Mutex
+		doomed index.Size // in the file, but no longer in the index
+	}
+}
+
+// doom records that a compaction has dropped changes from the index.
+func (a *accountant) doom(changes index.Size) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.doomed = a.mu.doomed.Plus(changes)
+}
+
+// deleted records that a compaction has deleted some of these changes from the file.
+func (a *accountant) deleted(bytes int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.doomed.Bytes = max(0, a.mu.doomed.Bytes-bytes)
+	a.mu.doomed.Heads = min(a.mu.doomed.Heads, a.mu.doomed.Bytes)
+}
+
+// reset records that the file has the same changes as idx.
+func (a *accountant) reset(idx *index.Index) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.doomed = index.Size{}
+	if a.index.Swap(idx) != idx {
+		a.expired.Store(true)
+	}
+}
+
+func (a *accountant) doomed() index.Size {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.doomed
 }
 
 func (a *accountant) start(s *Store) {
-	a.store, a.asked, a.ended = s, make(chan chan struct{}), make(chan struct{})
-	a.last.Store(&sample{fill: backend.Fill{Copy: 1}})
+	a.store = s
+	a.asked, a.ended = make(chan chan struct{}), make(chan struct{})
+	a.last.Store(&sample{packing: &backend.Packing{}})
 	a.loop.Start(func(ctx context.Context) {
 		defer close(a.ended)
 		for done := range routine.Each(ctx, a.asked) {
@@ -122,26 +157,24 @@ func (a *accountant) takeSample(ctx context.Context) {
 	store.gate.RLock()
 	defer store.gate.RUnlock()
 	a.expired.Store(false)
-	s, started := &sample{sizes: store.backend.Sizes(), revision: store.Revision()}, time.Now()
+	started := time.Now()
+	s := &sample{sizes: store.backend.Sizes(), revision: store.Revision()}
 	var err error
-	s.fill, err = store.backend.Sample(ctx, func(k, v []byte, share float64) error {
+	s.packing, err = store.backend.SamplePacking(ctx, index.HeadBytes, func(k, v []byte) (int64, error) {
 		change, err := ParseStored(k, v)
-		if err != nil || change.Key == nil {
-			return err
+		switch {
+		case err != nil || change.Key == nil:
+			return 0, err
+		case change.Deletion:
+			return change.Rev.Main + 1, nil
 		}
-		deleted := change.Rev.Main + 1
-		if !change.Deletion {
-			deleted = store.index.ReplacedAt(change.Key, change.Rev)
-		}
-		if deleted > 0 {
-			s.old = append(s.old, oldChange{string(change.Key[:min(len(change.Key), keptKeyBytes)]), deleted, share})
-			s.history += share
-		}
-		return nil
+		return store.index.ReplacedAt(change.Key, change.Rev), nil
 	})
 	if err != nil {
-		if s.fill, s.old, s.history = (backend.Fill{Copy: 1}), nil, 0; ctx.Err() == nil {
-			store.logger.Warn("failed to sample the database; all pages in use count as data", zap.Error(err))
+		s.packing = a.last.Load().packing
+		if ctx.Err() == nil {
+			store.logger.Warn("failed to sample the pages of the database; its size after a defragmentation may be "+
+				"predicted less well", zap.Error(err))
 		}
 	}
 	s.expires = time.Now().Add(max(time.Second, sampleRest*time.Since(started)))
@@ -151,8 +184,8 @@ func (a *accountant) takeSample(ctx context.Context) {
 // ExpireAccount makes the next call of Account take a new sample, however little the file has changed.
 func (s *Store) ExpireAccount() { s.accountant.expired.Store(true) }
 
-// Account returns the account of the file as of its last commit. If the file has changed, Account waits for a new
-// sample, which usually takes some milliseconds. If ctx ends first, it uses the previous one.
+// Account returns the account of the file. If the file has changed, Account waits for a new sample for Account.Packed,
+// which usually takes some milliseconds. If ctx ends first, it uses the previous one.
 func (s *Store) Account(ctx context.Context) Account {
 	if s.accountant.outdated() {
 		done := make(chan struct{})
@@ -163,10 +196,19 @@ func (s *Store) Account(ctx context.Context) Account {
 		case <-ctx.Done():
 		}
 	}
+	return s.Parts()
+}
+
+// Parts is like Account, but takes no sample. It is for callers that need only the four parts.
+func (s *Store) Parts() Account {
+	a := Account{store: s, index: s.accountant.index.Load(), packing: s.accountant.last.Load().packing}
+	data, history, _ := a.index.Sizes(0)
+	a.Data = data.Bytes + s.backend.StateBytes()
+	a.History = history.Bytes + s.accountant.doomed().Bytes
 	sizes := s.backend.Sizes()
-	a := Account{File: sizes.File, Free: sizes.File - sizes.Live(), sample: s.accountant.last.Load()}
-	a.Unused = int64(float64(sizes.Live()) * a.sample.fill.Unused)
-	a.History = int64(float64(sizes.Live()-a.Unused) * a.sample.history)
-	a.Data = sizes.Live() - a.Unused - a.History
+	inUse := max(sizes.Live(), a.Data+a.History)
+	a.File = max(sizes.File, inUse)
+	a.Unused = inUse - a.Data - a.History
+	a.Free = a.File - inUse
 	return a
 }

@@ -132,6 +132,7 @@ func TestChangesAfterACheckpoint(t *testing.T) {
 	must(t, c.checkpoint())
 	must(t, c.compact(gone))
 	c.reopened("")
+	c.edited = true
 	_, err := c.backend.Background(context.Background(), []backend.Op{
 		{Bucket: schema.Key, Key: revision.AppendKey(nil, revision.Revision{Main: gone}, true), Delete: true},
 	})

@@ -94,6 +94,7 @@ func (s *Store) compact(ctx context.Context, job *compaction, debt *pace.Debt) e
 	if err := d.run(ctx); err != nil {
 		return err
 	}
+	s.accountant.reset(s.index)
 	d.info.Duration = time.Since(started)
 	hash := zap.Skip()
 	if d.hash != nil {
@@ -122,6 +123,7 @@ func (s *Store) compactIndex(ctx context.Context, job *compaction, d *deletion) 
 			return err
 		}
 		d.dropped, d.info.Keys, d.info.IndexHold = &dropped.Revisions, dropped.Keys, dropped.LongestHold
+		s.accountant.doom(dropped.Freed)
 		return nil
 	}
 	kept, err := walkIndex(ctx, s, func(rest pause) (*index.Kept, error) { return s.index.Compact(job.rev, rest) })
@@ -129,6 +131,7 @@ func (s *Store) compactIndex(ctx context.Context, job *compaction, d *deletion) 
 		return err
 	}
 	d.kept, d.info.Keys, d.info.IndexHold = &kept.Revisions, kept.Keys, kept.LongestHold
+	s.accountant.doom(kept.Freed)
 	// If nothing is kept, the hash covers the changes that the previous compaction has left. They are unknown if that
 	// compaction was merged into this one.
 	if some := kept.Revisions.Len() > 0; !job.resumed && (some || !job.merged) {

@@ -134,6 +134,7 @@ func (d *deletion) step(ctx context.Context, job *pace.Job, limits pieceLimits) 
 			return err
 		}
 		d.debt.Pay(d.bytes * int64(done) / all)
+		d.store.accountant.deleted(d.bytes * int64(done) / all)
 		if ops = ops[done:]; len(ops) == 0 {
 			return nil
 		}
@@ -193,5 +194,5 @@ func (d *deletion) examine(r record) {
 	from := len(d.keys)
 	d.keys = append(d.keys, doomed...)
 	d.ops = append(d.ops, backend.Op{Bucket: schema.Key, Key: d.keys[from:len(d.keys):len(d.keys)], Delete: true})
-	d.bytes += int64(len(r.k) + len(r.v))
+	d.bytes += int64(backend.PairBytes(len(r.k), len(r.v)))
 }

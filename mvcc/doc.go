@@ -48,6 +48,6 @@
 //
 // # Lock order
 //
-// Take Store.gate first, and then at most one of pins.mu, compactor.mu, hashCache.mu, hashWalks.mu and the lock of the
-// index.
+// Take Store.gate first, and then at most one of pins.mu, compactor.mu, hashCache.mu, hashWalks.mu, accountant.mu and
+// the lock of the index.
 package mvcc

@@ -25,6 +25,7 @@ type fixture struct {
 	applied uint64
 	// interval is the time between two commits of the backend. 0 means 5 ms.
 	interval time.Duration
+	edited   bool // the test changes the database without the store, so their sizes differ
 	offline  bool // do not advance the applied index
 }
 
@@ -46,6 +47,7 @@ func (f *fixture) open() {
 }
 
 func (f *fixture) close() {
+	f.checkAccount()
 	f.Store.Close()
 	if err := f.backend.Close(); err != nil {
 		f.t.Error(err)

@@ -37,7 +37,9 @@ func (s *Store) restore() error {
 		return fmt.Errorf("%w: the revision has reached the end of its range, because a snapshot was restored with a --bump-revision that was "+
 			"too large: restore the snapshot again with a smaller one", ErrCorrupt)
 	}
+	idx.Recount()
 	s.index = idx
+	s.accountant.reset(idx)
 	s.content++
 	s.checkpoints.loaded(records, finished)
 	s.revision.Store(newest)
@@ -129,6 +131,9 @@ func readRecords(view *backend.View, start []byte, fn func(*index.Record)) (reco
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrCorrupt, err)
 		}
+		if rev.Sub > math.MaxInt32 {
+			return fmt.Errorf("%w: revision %v: no transaction has so many changes", ErrCorrupt, rev)
+		}
 		last = rev.Main
 		if len(v) == 0 {
 			// Not a change: restoring with --bump-revision adds an empty entry.
@@ -142,6 +147,7 @@ func readRecords(view *backend.View, start []byte, fn func(*index.Record)) (reco
 			return fmt.Errorf("%w: revision %v: version %d, created %d", ErrCorrupt, rev, kv.Version, kv.CreateRevision)
 		}
 		r = index.Record{Key: kv.Key, Rev: rev, Deletion: deletion, Created: kv.CreateRevision, Version: kv.Version, Lease: kv.Lease}
+		r.Bytes = backend.PairBytes(len(k), len(v))
 		fn(&r)
 		records++
 		return nil

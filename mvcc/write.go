@@ -73,16 +73,13 @@ func (w *WriteTxn) Range(key, end []byte, opt RangeOptions) (*RangeResult, error
 // and value. It returns the lease that the key had before, and the revision of the change.
 func (w *WriteTxn) Put(key, value []byte, lease int64) (prevLease, rev int64) {
 	at := revision.Revision{Main: w.main, Sub: int64(len(w.changes))}
-	created, version, prevLease := w.store.index.Put(key, at, lease)
-	kv := &mvccpb.KeyValue{
-		Key:            key,
-		CreateRevision: created,
-		ModRevision:    w.main,
-		Version:        version,
-		Value:          value,
-		Lease:          lease,
-	}
-	size := kv.SizeVT()
+	kv := &mvccpb.KeyValue{Key: key, ModRevision: w.main, Value: value, Lease: lease}
+	var size int
+	_, _, prevLease = w.store.index.PutSized(key, at, lease, func(created, version int64) int {
+		kv.CreateRevision, kv.Version = created, version
+		size = kv.SizeVT()
+		return backend.PairBytes(revision.Len, size)
+	})
 	buf := revision.AppendKey(make([]byte, 0, revision.Len+size), at, false)[:revision.Len+size]
 	encoded := marshal(kv, buf[revision.Len:])
 	w.batch.Append(buf[:revision.Len:revision.Len], encoded)
@@ -121,12 +118,12 @@ func (w *WriteTxn) DeleteRange(key, end []byte) (deleted, rev int64) {
 // delete deletes an existing key.
 func (w *WriteTxn) delete(f index.Found) {
 	at := revision.Revision{Main: w.main, Sub: int64(len(w.changes))}
-	prevLease, ok := w.store.index.Delete(f.Key, at)
+	filed := mvccpb.KeyValue{Key: []byte(f.Key)}
+	size := filed.SizeVT()
+	prevLease, ok := w.store.index.DeleteSized(f.Key, at, backend.PairBytes(revision.TombstoneLen, size))
 	if !ok {
 		panic("mvcc: a key disappeared while it was being deleted: " + f.Key)
 	}
-	filed := mvccpb.KeyValue{Key: []byte(f.Key)}
-	size := filed.SizeVT()
 	buf := revision.AppendKey(make([]byte, 0, revision.TombstoneLen+size), at, true)[:revision.TombstoneLen+size]
 	w.batch.Append(buf[:revision.TombstoneLen:revision.TombstoneLen], marshal(&filed, buf[revision.TombstoneLen:]))
 	kv := &mvccpb.KeyValue{Key: filed.Key, ModRevision: w.main}

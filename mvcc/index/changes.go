@@ -70,7 +70,7 @@ func (e *entry) changes(from, to int64, limit int) []Change {
 		case i < len(older):
 			return older[i].revision(), older[i].deletion()
 		case i == len(older):
-			return e.newest, e.deleted()
+			return e.newest.revision(), e.deleted()
 		}
 		return revision.Revision{}, false
 	}

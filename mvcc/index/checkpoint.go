@@ -23,7 +23,7 @@ import (
 // Every crc is a CRC-32C.
 const (
 	checkpointMagic  = "upkeepix"
-	checkpointFormat = 1
+	checkpointFormat = 2
 	trailerBytes     = 8 + 4 + 4 + 8 + 8 + 8 + 16 + 4 + 4
 	entryBytes       = 8 // size of a chunk's entry in the directory
 	// packedLengthBytes is the size of the length field before each leaf.
@@ -213,7 +213,7 @@ func (f *CheckpointFile) Load() (*Index, error) {
 	if b.tree.count != f.keys {
 		return nil, fmt.Errorf("%w: the file has %d keys instead of %d", ErrCheckpoint, b.tree.count, f.keys)
 	}
-	return &Index{tree: b.build()}, nil
+	return indexOf(b.build()), nil
 }
 
 // loadChunk reads a chunk into buf, or into a larger buffer if buf is too small. It returns the buffer for the next call.
@@ -266,7 +266,8 @@ func readFull(file io.ReaderAt, b []byte, at int64) error {
 func (x *Index) Follow(r *Record) {
 	e := x.tree.getOrAdd(r.Key, r.Rev.Main)
 	switch {
-	case !r.Rev.GreaterThan(e.newest):
+	case !r.Rev.GreaterThan(e.newest.revision()):
+		return
 	case r.Deletion:
 		e.delete(r.Rev)
 		x.tree.slotOf(alias(r.Key)).leaf.note(e) // getOrAdd assumes that the first change of a key is a put
@@ -274,4 +275,5 @@ func (x *Index) Follow(r *Record) {
 		e.push(r.Rev)
 		e.created, e.version, e.lease = r.Created, r.Version, r.Lease
 	}
+	e.newest.bytes = uint32(r.Bytes)
 }

@@ -14,9 +14,10 @@ const compactionsPerHold = 200
 
 // Kept describes the changes that a compaction leaves at or below its revision.
 type Kept struct {
-	Revisions Set // sorted only after a call of Sort
-	Keys      int // keys that are left in the index
-	Removed   int // keys that the compaction removed from the index
+	Revisions Set  // sorted only after a call of Sort
+	Keys      int  // keys that are left in the index
+	Removed   int  // keys that the compaction removed from the index
+	Freed     Size // of the changes that the compaction removed
 	// LongestHold is the longest time for which the index was locked without a break.
 	LongestHold time.Duration
 }
@@ -80,7 +81,7 @@ func (c *compaction) visit(e *entry) (gone bool, drops int) {
 	}
 	dropped := e.history()[:drops]
 	if gone {
-		dropped, c.listed = e.history(), append(c.listed, e.newest)
+		dropped, c.listed = e.history(), append(c.listed, e.newest.revision())
 	}
 	for _, change := range dropped {
 		c.listed = append(c.listed, change.revision())
@@ -94,7 +95,10 @@ func (x *Index) compact(c *compaction, pause func(keys int) error) error {
 			return err
 		}
 	}
-	c.result.Keys = x.Len()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	c.result.Keys = x.tree.count
+	c.result.Freed = x.ledger.compact(c.main)
 	return nil
 }
 

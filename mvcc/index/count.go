@@ -97,7 +97,7 @@ func (c *counter) living(l *leaf, covered bool) (keys int64, known bool) {
 // countLiving returns the number of existing keys, and the main revision of the newest change.
 func (l *leaf) countLiving() (keys, since int64) {
 	l.read("", func(it item) bool {
-		since = max(since, it.entry.newest.Main)
+		since = max(since, it.entry.newest.main)
 		if !it.entry.deleted() {
 			keys++
 		}

@@ -27,10 +27,15 @@
 // older ones, 16 bytes each, are behind one pointer. A key that was put once takes one object of 48 bytes, its
 // name, and a slot in a leaf of the tree.
 //
+// # Sizes
+//
+// Each change also has its size in the database. A ledger adds these sizes up with every write (ledger.go). So the
+// index knows exactly how much of the database is data, how much is history, and what any compaction would free.
+//
 // # Checkpoints
 //
 // The index can be written to a file and loaded from it (checkpoint.go). The file contains the leaves of the
-// tree in a packed form, which takes 10 to 20 bytes for a key and 5 for an older change. A leaf in memory has
+// tree in a packed form, which takes 10 to 20 bytes for a key and 6 for an older change. A leaf in memory has
 // the same form until a request needs one of its keys. Walks over all keys read packed leaves directly,
 // compactions leave them packed, and Pack packs the leaves that no request has used for a while. So the memory
 // of the index depends on the keys that are in use.

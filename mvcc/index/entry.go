@@ -13,21 +13,22 @@ import (
 // Invariants: the older changes are in strictly ascending order, and the newest change comes after all of them. If the
 // newest change is a deletion, version, created and lease are 0. Otherwise version is at least 1.
 type entry struct {
-	newest  revision.Revision
-	created int64 // main revision of the put that started the current generation
-	version int64 // number of puts in the current generation; 0 if the key is deleted
-	lease   int64 // attached by the newest change; 0 for none
+	newest  change // version tells whether it is a deletion; see last
+	created int64  // main revision of the put that started the current generation
+	version int64  // number of puts in the current generation; 0 if the key is deleted
+	lease   int64  // attached by the newest change; 0 for none
 	older   *[]change
 }
 
 // change is one revision of a key, in 16 bytes.
 type change struct {
 	main        int64
-	subDeletion int64 // sub<<1 | 1 if it is a deletion
+	subDeletion uint32 // sub<<1 | 1 if it is a deletion
+	bytes       uint32 // its size in the database
 }
 
 func makeChange(rev revision.Revision, deletion bool) change {
-	c := change{main: rev.Main, subDeletion: rev.Sub << 1}
+	c := change{main: rev.Main, subDeletion: uint32(rev.Sub) << 1}
 	if deletion {
 		c.subDeletion |= 1
 	}
@@ -37,10 +38,19 @@ func makeChange(rev revision.Revision, deletion bool) change {
 func (c change) deletion() bool { return c.subDeletion&1 != 0 }
 
 func (c change) revision() revision.Revision {
-	return revision.Revision{Main: c.main, Sub: c.subDeletion >> 1}
+	return revision.Revision{Main: c.main, Sub: int64(c.subDeletion >> 1)}
 }
 
 func (e *entry) deleted() bool { return e.version == 0 }
+
+// last returns the newest change in the form of the older ones. It is zero if the entry is empty.
+func (e *entry) last() change {
+	c := e.newest
+	if c.main != 0 && e.deleted() {
+		c.subDeletion |= 1
+	}
+	return c
+}
 
 // put makes rev the newest change, and returns the lease that the key had before.
 func (e *entry) put(rev revision.Revision, lease int64) (prevLease int64) {
@@ -64,13 +74,13 @@ func (e *entry) delete(rev revision.Revision) (prevLease int64) {
 
 // push moves the newest change to the older ones, and makes rev the newest.
 func (e *entry) push(rev revision.Revision) {
-	if e.newest != (revision.Revision{}) {
+	if e.newest != (change{}) {
 		if e.older == nil {
 			e.older = new([]change)
 		}
-		*e.older = append(*e.older, makeChange(e.newest, e.deleted()))
+		*e.older = append(*e.older, e.last())
 	}
-	e.newest = rev
+	e.newest = makeChange(rev, false)
 }
 
 // history returns the older changes, of which there may be none.
@@ -85,7 +95,7 @@ func (e *entry) history() []change {
 // len(e.history()) if the change is e.newest, and -1 if there is no such change.
 func (e *entry) at(main int64) int {
 	older := e.history()
-	if e.newest.Main <= main {
+	if e.newest.main <= main {
 		return len(older)
 	}
 	return sort.Search(len(older), func(i int) bool { return older[i].main > main }) - 1
@@ -94,8 +104,8 @@ func (e *entry) at(main int64) int {
 // find sets f to the change that is visible at revision main. It returns false if the key does not exist at that
 // revision.
 func (e *entry) find(main int64, f *Found) bool {
-	if e.newest.Main <= main { // the common case
-		f.Rev, f.Created, f.Version, f.Lease = e.newest, e.created, e.version, e.lease
+	if e.newest.main <= main { // the common case
+		f.Rev, f.Created, f.Version, f.Lease = e.newest.revision(), e.created, e.version, e.lease
 		return e.version != 0
 	}
 	i := e.at(main)
@@ -121,7 +131,7 @@ func (e *entry) tidyUntil() int64 {
 	case len(older) > 1:
 		return older[1].main
 	case len(older) == 1 || e.deleted():
-		return e.newest.Main
+		return e.newest.main
 	}
 	return math.MaxInt64
 }
@@ -153,7 +163,7 @@ func (e *entry) compaction(main int64) (kept revision.Revision, stays, gone bool
 		return kept, false, false, 0
 	}
 	older := e.history()
-	kept, deletion := e.newest, e.deleted()
+	kept, deletion := e.newest.revision(), e.deleted()
 	if i < len(older) {
 		kept, deletion = older[i].revision(), older[i].deletion()
 	}

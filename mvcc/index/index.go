@@ -13,9 +13,10 @@ const visitsPerHold = 1000
 
 // Index maps keys to their revisions. See the package comment for concurrency.
 type Index struct {
-	// mu guards the tree and all its entries. While holding it, take no other lock than leaf.unpacking.
-	mu   sync.RWMutex
-	tree tree
+	// mu guards the tree, all its entries, and the ledger. While holding it, take no other lock than leaf.unpacking.
+	mu     sync.RWMutex
+	tree   tree
+	ledger *ledger
 }
 
 // Found is the change of a key that is visible at some revision.
@@ -28,7 +29,9 @@ type Found struct {
 }
 
 // New returns an empty index.
-func New() *Index { return &Index{tree: newTree()} }
+func New() *Index { return indexOf(newTree()) }
+
+func indexOf(t tree) *Index { return &Index{tree: t, ledger: newLedger()} }
 
 // Len returns the number of keys in the index. A deleted key counts until a compaction has dropped all of its changes.
 func (x *Index) Len() int {
@@ -41,16 +44,32 @@ func (x *Index) Len() int {
 // revision of the key. Put returns the creation revision and the version of the new value, and the lease that the key
 // had before. It does not retain key.
 func (x *Index) Put(key []byte, rev revision.Revision, lease int64) (created, version, prevLease int64) {
+	return x.PutSized(key, rev, lease, func(int64, int64) int { return 0 })
+}
+
+// PutSized is like Put, but also records the size of the change in the database. This size depends on the creation
+// revision and the version, so the function bytes receives them. It must not use the index.
+func (x *Index) PutSized(
+	key []byte, rev revision.Revision, lease int64, bytes func(created, version int64) int,
+) (created, version, prevLease int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	e := x.tree.getOrAdd(key, rev.Main)
+	before := e.last()
 	prevLease = e.put(rev, lease)
+	e.newest.bytes = uint32(bytes(e.created, e.version))
+	x.ledger.changed(before, e.last())
 	return e.created, e.version, prevLease
 }
 
 // Delete records that key was deleted at rev, and returns the lease that it had. If the key does not exist, Delete
 // records nothing and ok is false.
 func (x *Index) Delete(key string, rev revision.Revision) (prevLease int64, ok bool) {
+	return x.DeleteSized(key, rev, 0)
+}
+
+// DeleteSized is like Delete, but also records the size of the tombstone in the database.
+func (x *Index) DeleteSized(key string, rev revision.Revision, bytes int) (prevLease int64, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	s := x.tree.slotOf(key)
@@ -60,7 +79,11 @@ func (x *Index) Delete(key string, rev revision.Revision) (prevLease int64, ok b
 	}
 	s.leaf.living.Store(0)
 	s.leaf.tidyUntil = min(s.leaf.tidyUntil, rev.Main)
-	return it.entry.delete(rev), true
+	before := it.entry.last()
+	prevLease = it.entry.delete(rev)
+	it.entry.newest.bytes = uint32(bytes)
+	x.ledger.changed(before, it.entry.last())
+	return prevLease, true
 }
 
 // Get returns the change of key that is visible at revision main. ok is false if the key does not exist at that revision.
@@ -88,7 +111,7 @@ func (x *Index) ReplacedAt(key []byte, rev revision.Revision) int64 {
 		case next < len(older):
 			replaced = older[next].main
 		case next == len(older):
-			replaced = it.entry.newest.Main
+			replaced = it.entry.newest.main
 		default:
 			replaced = 0
 		}

@@ -148,7 +148,7 @@ func (s *script) reload(shards int) {
 			r.Created, r.Version = 1, 1 // any positive values; the loader keeps only those of the newest put
 			l.Add(&r)
 		}
-		r.Rev, r.Deletion = e.newest, e.deleted()
+		r.Rev, r.Deletion = e.newest.revision(), e.deleted()
 		r.Created, r.Version, r.Lease = e.created, e.version, e.lease
 		l.Add(&r)
 		return true
@@ -188,7 +188,7 @@ func describe(out *strings.Builder, key string, f Found, ok bool) {
 func dump(out *strings.Builder, x *Index) {
 	x.tree.ascend("", true, func(it item) bool {
 		fmt.Fprintf(out, "%s:", it.key)
-		for _, c := range append(it.entry.history(), makeChange(it.entry.newest, it.entry.deleted())) {
+		for _, c := range append(it.entry.history(), it.entry.last()) {
 			fmt.Fprintf(out, " %v", c.revision())
 			if c.deletion() {
 				out.WriteString("(deletion)")
@@ -286,13 +286,13 @@ func (e *entry) valid() error {
 		last = c.revision()
 	}
 	switch {
-	case !e.newest.GreaterThan(last):
+	case !e.newest.revision().GreaterThan(last):
 		return fmt.Errorf("newest %v is not after %v", e.newest, last)
 	case e.older != nil && len(*e.older) == 0:
 		return errors.New("an empty list of older changes")
 	case e.deleted() && (e.created != 0 || e.lease != 0):
 		return fmt.Errorf("deleted, but created %d and lease %d", e.created, e.lease)
-	case !e.deleted() && (e.created <= 0 || e.created > e.newest.Main):
+	case !e.deleted() && (e.created <= 0 || e.created > e.newest.main):
 		return fmt.Errorf("created %d, newest %v", e.created, e.newest)
 	}
 	return nil

@@ -64,7 +64,7 @@ func (l *leaf) pack() {
 	for _, it := range l.items {
 		l.note(it.entry)
 		changes += len(it.entry.history())
-		newest = max(newest, it.entry.newest.Main)
+		newest = max(newest, it.entry.newest.main)
 	}
 	if len(l.items) == 0 || changes > mostPackedChanges {
 		return
@@ -156,7 +156,7 @@ func (l *leaf) appendPacked(dst []byte, key string, newest *int64) (_ []byte, ke
 			return dst[:from], 0
 		}
 		for _, it := range items[first:] {
-			*newest = max(*newest, it.entry.newest.Main)
+			*newest = max(*newest, it.entry.newest.main)
 		}
 		dst = appendPacked(dst, items[first:])
 	}

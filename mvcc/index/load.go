@@ -21,9 +21,10 @@ const (
 
 // Record is one change of a key, as the database stores it. It is the input of a Loader.
 type Record struct {
-	Key  []byte
-	Hash uint64 // hash of Key; equal keys must have equal hashes
-	Rev  revision.Revision
+	Key   []byte
+	Hash  uint64            // hash of Key; equal keys must have equal hashes
+	Rev   revision.Revision // Sub must be below 2^31
+	Bytes int               // the size of the change in the database
 	// Deletion is set for a tombstone, which has no value. After a compaction, a tombstone can be the only remaining
 	// change of a key.
 	Deletion                bool
@@ -42,14 +43,15 @@ type Loader struct {
 }
 
 // loaded is the history of a key. A key may have many older changes, which then take most of the memory. So each of
-// them is packed into a few bytes, as two uvarints of package binary, oldest first:
+// them is packed into a few bytes, as three uvarints of package binary, oldest first:
 //
 //	main revision minus that of the previous change
 //	sub<<1, plus 1 for a deletion
+//	size in the database
 type loaded struct {
 	key                     string
 	next                    *loaded // next key with the same hash
-	newest                  revision.Revision
+	newest                  change
 	created, version, lease int64
 	older                   []byte
 	last                    int64 // main revision of the last change in older
@@ -61,13 +63,15 @@ func NewLoader() *Loader { return &Loader{byHash: make(map[uint64]*loaded)} }
 // Add adds a record. It does not retain the key.
 func (l *Loader) Add(r *Record) {
 	k := l.entry(r)
-	if k.newest != (revision.Revision{}) {
-		c := makeChange(k.newest, k.version == 0)
+	if c := k.newest; c != (change{}) {
 		k.older = binary.AppendUvarint(k.older, uint64(c.main-k.last))
 		k.older = binary.AppendUvarint(k.older, uint64(c.subDeletion))
+		k.older = binary.AppendUvarint(k.older, uint64(c.bytes))
 		k.last = c.main
 	}
-	k.newest, k.created, k.version, k.lease = r.Rev, r.Created, r.Version, r.Lease
+	k.newest = makeChange(r.Rev, r.Deletion)
+	k.newest.bytes = uint32(r.Bytes)
+	k.created, k.version, k.lease = r.Created, r.Version, r.Lease
 	if r.Deletion {
 		k.created, k.version, k.lease = 0, 0, 0
 	}
@@ -78,7 +82,7 @@ func (k *loaded) appendOlder(dst []change) []change {
 	main := int64(0)
 	for d := (decoder{data: k.older}); len(d.data) > 0; {
 		main += int64(d.uvarint())
-		dst = append(dst, change{main: main, subDeletion: int64(d.uvarint())})
+		dst = append(dst, change{main: main, subDeletion: uint32(d.uvarint()), bytes: uint32(d.uvarint())})
 	}
 	return dst
 }
@@ -191,7 +195,7 @@ func Build(loaders ...*Loader) *Index {
 			}
 		}
 		if first < 0 {
-			return &Index{tree: tree.build()}
+			return indexOf(tree.build())
 		}
 		tree.add(parts[first][0].loaded)
 		parts[first] = parts[first][1:]

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
-
-	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
 
 // packedLeaf is a leaf in the encoding that checkpoints use. All numbers are varints of package binary; s marks the
@@ -14,11 +12,11 @@ import (
 //	keys | bytes of all keys | keys with a lease | key...
 //
 //	key     shared | rest | bytes              shared: length of the prefix in common with the previous key
-//	        main s | sub                       newest change; main is relative to that of the previous key
+//	        main s | sub | size s              newest change; main and size are relative to those of the previous key
 //	        version                            0 for a deletion, which lacks the next two numbers
 //	        newest main - created | lease s
 //	        older | change...                  number of older changes, and the changes, oldest first
-//	change  newest main - main | sub<<1 | 1 if it is a deletion
+//	change  newest main - main | sub<<1 | 1 if it is a deletion | size s, relative to that of the newest change
 type packedLeaf struct {
 	keys, leased int
 	keyBytes     uint64
@@ -58,7 +56,7 @@ func appendPackedHeader(dst []byte, keys, keyBytes, leased int) []byte {
 // packer packs keys in ascending order, each relative to the previous one.
 type packer struct {
 	before []byte // the previous key
-	main   int64  // main revision of the newest change of the previous key
+	newest change // of the previous key
 }
 
 func (p *packer) append(dst []byte, key string, e *entry) []byte {
@@ -69,24 +67,27 @@ func (p *packer) append(dst []byte, key string, e *entry) []byte {
 	dst = binary.AppendUvarint(dst, uint64(shared))
 	dst = binary.AppendUvarint(dst, uint64(len(key)-shared))
 	dst = append(dst, key[shared:]...)
-	dst = e.appendPacked(dst, p.main)
-	p.before, p.main = append(p.before[:shared], key[shared:]...), e.newest.Main
+	dst = e.appendPacked(dst, p.newest)
+	p.before = append(p.before[:shared], key[shared:]...)
+	p.newest = e.newest
 	return dst
 }
 
-func (e *entry) appendPacked(dst []byte, main int64) []byte {
-	dst = binary.AppendVarint(dst, e.newest.Main-main)
-	dst = binary.AppendUvarint(dst, uint64(e.newest.Sub))
+func (e *entry) appendPacked(dst []byte, before change) []byte {
+	dst = binary.AppendVarint(dst, e.newest.main-before.main)
+	dst = binary.AppendUvarint(dst, uint64(e.newest.revision().Sub))
+	dst = binary.AppendVarint(dst, int64(e.newest.bytes)-int64(before.bytes))
 	dst = binary.AppendUvarint(dst, uint64(e.version))
 	if !e.deleted() {
-		dst = binary.AppendUvarint(dst, uint64(e.newest.Main-e.created))
+		dst = binary.AppendUvarint(dst, uint64(e.newest.main-e.created))
 		dst = binary.AppendVarint(dst, e.lease)
 	}
 	older := e.history()
 	dst = binary.AppendUvarint(dst, uint64(len(older)))
 	for _, c := range older {
-		dst = binary.AppendUvarint(dst, uint64(e.newest.Main-c.main))
+		dst = binary.AppendUvarint(dst, uint64(e.newest.main-c.main))
 		dst = binary.AppendUvarint(dst, uint64(c.subDeletion))
+		dst = binary.AppendVarint(dst, int64(c.bytes)-int64(e.newest.bytes))
 	}
 	return dst
 }
@@ -189,20 +190,28 @@ func (r *packedReader) next() bool {
 }
 
 func (r *packedReader) readEntry() {
-	e := entry{newest: revision.Revision{Main: r.entry.newest.Main + r.varint(), Sub: int64(r.uvarint())}, version: int64(r.uvarint())}
+	e := entry{newest: r.entry.newest}
+	e.newest.main += r.varint()
+	e.newest.subDeletion = uint32(r.uvarint()) << 1
+	e.newest.bytes += uint32(r.varint())
+	e.version = int64(r.uvarint())
 	if !e.deleted() {
-		e.created = e.newest.Main - int64(r.uvarint())
+		e.created = e.newest.main - int64(r.uvarint())
 		e.lease = r.varint()
 	}
 	older := r.uvarint()
-	if older > uint64(len(r.data))/2 {
+	if older > uint64(len(r.data))/3 {
 		r.failed = true
 		return
 	}
 	if older > 0 {
 		r.older = r.older[:0]
 		for range older {
-			r.older = append(r.older, change{main: e.newest.Main - int64(r.uvarint()), subDeletion: int64(r.uvarint())})
+			c := e.newest
+			c.main -= int64(r.uvarint())
+			c.subDeletion = uint32(r.uvarint())
+			c.bytes += uint32(r.varint())
+			r.older = append(r.older, c)
 		}
 		e.older = &r.older
 	}

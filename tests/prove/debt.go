@@ -133,8 +133,14 @@ func debtMutations() []mutation {
 	}, {
 		what:    "room: the account misses the space inside pages",
 		file:    "backend/sample.go",
-		old:     "1 - unused + s.UnusedInCopy/float64(live)",
-		mutated: "1",
+		old:     "p.unused[step] = unused / heads",
+		mutated: "p.unused[step] = 0 * unused",
 		tests:   []suite{{"mvcc", "TestAccount"}},
+	}, {
+		what:    "room: a defragmentation writes leaves that bbolt splits",
+		file:    "backend/internal/boltfile/leaves.go",
+		old:     "stableKeys = 4",
+		mutated: "stableKeys = 16",
+		tests:   []suite{{"backend/internal/boltfile", "TestDeletionsNeedNoPages"}},
 	}}
 }

@@ -15,10 +15,10 @@ import "io"
 type Loader struct {
 	file     io.WriterAt
 	pageSize int
-	next     uint64 // number of the next new page
-	buffer   []byte // encoded pages before next that are not yet written
-	leaf     []item
-	leafSize int
+	next     uint64   // number of the next new page
+	buffer   []byte   // encoded pages before next that are not yet written
+	pairs    []item   // added since the last Flush
+	sizes    []int    // of these pairs
 	levels   []*level // branches, from the lowest level up
 }
 
@@ -40,50 +40,27 @@ type branch struct {
 	size  int
 }
 
-// KeyFill is the fraction of a page of bucket Key that is filled before the next page is started.
+// KeyFill is the fraction of a page of bucket Key that bbolt fills before it starts the next page.
 // New revisions are always the largest keys, so nothing is ever inserted into an older page.
 const KeyFill = 0.9
 
-const (
-	freelistPage, rootPage, firstPage = 2, 3, 4
-	// leafFill is the fill level at which a leaf is complete. A leaf may use several pages. With a
-	// single page per leaf, values of about the size of a page would waste a third of the space.
-	leafFill = KeyFill
-	// nearlyFull is the fill level at which a leaf is complete if the next key would need another page.
-	nearlyFull = 0.85
-	// mostLeafPages limits the size of a leaf, because bbolt rewrites the whole leaf when one of
-	// its keys is deleted.
-	mostLeafPages = 8
-)
+const freelistPage, rootPage, firstPage = 2, 3, 4
 
 // NewLoader returns a loader that writes to an empty file.
 func NewLoader(file io.WriterAt, pageSize int) *Loader {
-	return &Loader{file: file, pageSize: pageSize, next: firstPage, leafSize: pageHeaderBytes}
+	return &Loader{file: file, pageSize: pageSize, next: firstPage}
 }
 
 // Add adds a key. The key and its value must not change until the next Flush.
 func (l *Loader) Add(key, value []byte) {
-	size := elementBytes + len(key) + len(value)
-	if leafIsFull(l.leafSize, size, l.pageSize) {
-		l.closeLeaf()
-	}
-	l.leaf = append(l.leaf, item{key: key, value: value})
-	l.leafSize += size
+	l.pairs = append(l.pairs, item{key: key, value: value})
+	l.sizes = append(l.sizes, PairBytes(len(key), len(value)))
 }
 
-// leafIsFull reports whether a key of the given size should start a new leaf, after one of leafSize bytes.
-func leafIsFull(leafSize, size, pageSize int) bool {
-	pages := pagesOf(leafSize, pageSize)
-	fill := float64(leafSize) / float64(pages*pageSize)
-	return fill >= leafFill || fill >= nearlyFull && pagesOf(leafSize+size, pageSize) > pages || pages >= mostLeafPages
-}
-
-func pagesOf(size, pageSize int) int { return (size + pageSize - 1) / pageSize }
-
-// Flush writes all pages, including the current leaf, even if that has room for more keys. After
+// Flush writes all pages, including the last leaf, even if that has room for more keys. After
 // Flush, the loader no longer refers to the keys and values passed to Add.
 func (l *Loader) Flush() error {
-	l.closeLeaf()
+	l.closeLeaves()
 	return l.write()
 }
 
@@ -94,15 +71,15 @@ func (l *Loader) write() error {
 	return err
 }
 
-func (l *Loader) closeLeaf() {
-	if len(l.leaf) == 0 {
-		return
+// closeLeaves divides the added pairs into leaves, and encodes these.
+func (l *Loader) closeLeaves() {
+	rest := l.pairs
+	for pairs, pages := range leaves(l.sizes, l.pageSize) {
+		l.grow(0, rest[0].key, l.page(flagLeaf, rest[:pairs], pages*l.pageSize))
+		rest = rest[pairs:]
 	}
-	first := l.leaf[0].key
-	id := l.page(flagLeaf, l.leaf, l.leafSize)
-	clear(l.leaf)
-	l.leaf, l.leafSize = l.leaf[:0], pageHeaderBytes
-	l.grow(0, first, id)
+	clear(l.pairs)
+	l.pairs, l.sizes = l.pairs[:0], l.sizes[:0]
 }
 
 // grow adds a child to the last branch of a level.
@@ -134,7 +111,7 @@ func (l *Loader) closeBranch(height int, b *branch) {
 
 // Finish completes the file with the rest of the tree, the root page that names the bucket, and the meta pages.
 func (l *Loader) Finish(bucket string) error {
-	l.closeLeaf()
+	l.closeLeaves()
 	root := l.root()
 	if err := l.write(); err != nil {
 		return err

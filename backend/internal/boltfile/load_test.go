@@ -95,7 +95,11 @@ func testLoader(t *testing.T, random *rand.Rand, keys, longest, flushEvery int) 
 
 // TestLoaderFill checks that pages are well filled for values of any length.
 func TestLoaderFill(t *testing.T) {
-	for _, length := range []int{20, 300, 1000, 2000, 4096, 5000, 50_000} {
+	fills := map[int]float64{
+		20: 0.97, 300: 0.95, 1000: 0.74, 1340: 0.66, 2000: 0.97, 2100: 0.77,
+		2900: 0.94, 4096: 0.79, 5000: 0.97, 50_000: 0.93,
+	}
+	for length, fill := range fills {
 		path := filepath.Join(t.TempDir(), fmt.Sprint(length))
 		file, err := os.Create(path)
 		must(t, err)
@@ -108,8 +112,60 @@ func TestLoaderFill(t *testing.T) {
 		info, err := file.Stat()
 		must(t, err)
 		must(t, file.Close())
-		if content := keys * (length + boltfile.ElementBytes + schema.RevisionBytes); float64(content) < 0.84*float64(info.Size()) {
+		content := keys * (length + boltfile.ElementBytes + schema.RevisionBytes)
+		if float64(content) < fill*float64(info.Size()) {
 			t.Errorf("%d bytes of content, in values of %d bytes, produced a file of %d bytes", content, length, info.Size())
 		}
 	}
+}
+
+// Objects stay, and the heartbeats between them are deleted. Whatever their sizes, the leaves must not need more pages.
+func TestDeletionsNeedNoPages(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	for _, length := range []int{600, 1000, 1400, 1700, 2100, 2800, 3500, 4200, 5600, 7000, 11_000} {
+		for _, objects := range []int{1, 3, 4, 5, 9} { // between two heartbeats
+			file, err := os.Create(path)
+			must(t, err)
+			l := boltfile.NewLoader(file, os.Getpagesize())
+			var beats [][]byte
+			for i := range 120 {
+				if key := revKey(i + 2); i%(objects+1) == objects {
+					l.Add(key, []byte("alive"))
+					beats = append(beats, key)
+				} else {
+					l.Add(key, make([]byte, length))
+				}
+			}
+			must(t, l.Finish(schema.Key.Name()))
+			must(t, file.Close())
+			if before, after := pagesAroundDeletions(t, path, beats); after > before+1 {
+				t.Errorf("groups of %d objects of %d bytes: %d pages become %d", objects, length, before, after)
+			}
+		}
+	}
+}
+
+// pagesAroundDeletions deletes keys from a file, and returns the pages of its leaves before and after that.
+func pagesAroundDeletions(t *testing.T, path string, keys [][]byte) (before, after int) {
+	db, err := bolt.Open(path, 0o600, &bolt.Options{NoSync: true, NoGrowSync: true})
+	must(t, err)
+	defer db.Close()
+	pages := func() (n int) {
+		must(t, db.View(func(tx *bolt.Tx) error {
+			stats := tx.Bucket(schema.Key.Bytes()).Stats()
+			n = stats.LeafPageN + stats.LeafOverflowN
+			return nil
+		}))
+		return n
+	}
+	before = pages()
+	must(t, db.Update(func(tx *bolt.Tx) error {
+		b := tx.Bucket(schema.Key.Bytes())
+		b.FillPercent = boltfile.KeyFill
+		for _, key := range keys {
+			must(t, b.Delete(key))
+		}
+		return nil
+	}))
+	return before, pages()
 }

@@ -15,13 +15,14 @@ import (
 //
 // bbolt never changes a page in place. A leaf that loses all its keys costs nothing. But one that loses a single key
 // is written again with all other values, and may be merged with a neighbor, which is then written again, too.
-func Deletable(bucket *bolt.Bucket, file io.ReaderAt, keys [][]byte, budget int64) (int, error) {
+// splits reports whether one of these leaves has a shape that bbolt splits; see stableKeys.
+func Deletable(bucket *bolt.Bucket, file io.ReaderAt, keys [][]byte, budget int64) (n int, splits bool, err error) {
 	if bucket.Root() == 0 || len(keys) == 0 {
-		return len(keys), nil
+		return len(keys), false, nil
 	}
 	r := rewrite{pages: newPages(bucket.Tx(), file), left: budget}
-	_, err := r.visit(uint64(bucket.Root()), keys, 0, 0)
-	return r.deleted, err
+	_, err = r.visit(uint64(bucket.Root()), keys, 0, 0)
+	return r.deleted, r.splits, err
 }
 
 // rewrite adds up the pages that deletions would rewrite. It reads only the headers of leaves.
@@ -30,6 +31,7 @@ type rewrite struct {
 	left    int64 // of the budget
 	deleted int
 	ended   bool // a leaf has not fitted
+	splits  bool
 }
 
 // visit counts the deletion of keys from the subtree at id, and reports whether this is a leaf that becomes empty.
@@ -52,13 +54,22 @@ func (r *rewrite) visit(id uint64, keys [][]byte, neighbor uint64, depth int) (e
 		if err != nil {
 			return false, err
 		}
-		r.left -= other.bytes
+		r.write(other)
 	}
-	r.left -= header.bytes
+	r.write(header)
 	if r.ended = r.left < 0 && r.deleted > 0; !r.ended {
 		r.deleted += len(keys)
 	}
 	return false, nil
+}
+
+// write counts a leaf that is written again.
+func (r *rewrite) write(leaf pageSummary) {
+	r.left -= leaf.bytes
+	if leaf.keys > stableKeys && leaf.bytes > int64(r.pages.size) {
+		r.left -= leaf.bytes // its parts may need twice the pages
+		r.splits = true
+	}
 }
 
 func (r *rewrite) visitChildren(id uint64, keys [][]byte, depth int) error {

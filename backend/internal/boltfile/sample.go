@@ -10,70 +10,104 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// A sample reads about sampleLeaves leaves of each tree, and picks about samplePicks keys from them.
-const sampleLeaves, samplePicks = 1024, 1024
+const (
+	// A sample reads about sampleLeaves leaves of each tree. It reads runLeaves neighbors at a time, because the unused
+	// space depends on the order of the pairs.
+	sampleLeaves, runLeaves = 1024, 8
+	// A sample has the key of every pair of at least keyStride bytes, and one key for each keyStride of smaller pairs.
+	keyStride = 512
+	// branchBytes is the space in branches that each leaf needs.
+	branchBytes = 40
+	// sparePages is the number of pages that are free in a new copy, after the transactions that complete it.
+	sparePages = 4
+)
 
-// Sample is a census of some of the pages. It estimates the unused space, and not the used one: less than a page of
-// each leaf is unused, so a few very large values cannot distort the result.
+// Sample describes some of the pages of a file. It is good for estimating the unused space, and not the used one: less
+// than a page of each leaf is unused, so a few very large values cannot distort the result.
 type Sample struct {
-	// Unused is the number of unused bytes in the pages of all trees. UnusedInCopy is the same for a copy by a Loader.
-	Unused, UnusedInCopy float64
-	// Picks are keys of one bucket, chosen in proportion to the sizes of their pairs.
-	Picks []Pick
-	// Pairs is the size of the pairs in all buckets, and of the meta pages. It is only good as the total for the Bytes
-	// of the Picks.
-	Pairs float64
+	PageSize int
+	// Unused is the number of unused bytes in the pages of all trees.
+	Unused float64
+	// Pairs are the pairs in the sampled leaves of one bucket, in their order.
+	Pairs []Pair
+	// OtherBytes is the size of the pairs in all other buckets. OtherCopy is the size of a copy without the one bucket.
+	OtherBytes, OtherCopy float64
 }
 
-// Pick is a key that stands for a number of bytes.
-type Pick struct {
-	Key   []byte
-	Bytes float64
+// Pair is a key with its value.
+type Pair struct {
+	// Key is nil for most small pairs. The previous small pair that has a key stands for them.
+	Key    []byte
+	Bytes  int     // see PairBytes
+	Weight float64 // the number of pairs in the file for which it stands
 }
 
+// Small reports whether the pair stands for others, or another one for it.
+func (p Pair) Small() bool { return p.Bytes < keyStride }
+
+// Pack returns the space that a Loader would need for pairs besides their own bytes, times their weights. It leaves out
+// the last leaf, which further pairs would fill. packed is the number of pairs in the other leaves.
+func Pack(pairs []Pair, pageSize int) (unused float64, packed int) {
+	sizes := make([]int, len(pairs))
+	for i, p := range pairs {
+		sizes[i] = p.Bytes
+	}
+	for n, pages := range leaves(sizes, pageSize) {
+		if packed+n == len(pairs) {
+			break
+		}
+		left, weights := pages*pageSize+branchBytes, 0.0
+		for _, p := range pairs[packed : packed+n] {
+			left -= p.Bytes
+			weights += p.Weight
+		}
+		unused += float64(left) * weights / float64(n)
+		packed += n
+	}
+	return unused, packed
+}
+
+// sampler samples one tree.
 type sampler struct {
-	Sample
-	ctx   context.Context
-	pages *pages
-	rng   *rand.Rand
-	// A pair of at least stride bytes is always picked, and a smaller one by chance. stride is 0 in other buckets.
-	stride   float64
-	leafSize int // of the leaf that a Loader would be filling
+	ctx     context.Context
+	pages   *pages
+	rng     *rand.Rand
+	pairs   []Pair
+	unused  float64
+	keyless int // the bytes of small pairs that may still follow without a key
 }
 
-// TakeSample samples the pages of tx, of which about usedBytes belong to trees, and picks keys from the given bucket.
-// Its cost does not depend on the size of the file.
-func TakeSample(ctx context.Context, tx *bolt.Tx, file io.ReaderAt, bucket string, usedBytes int64) (Sample, error) {
-	s := sampler{ctx: ctx, pages: newPages(tx, file), rng: rand.New(rand.NewPCG(1, 1))}
-	trees, err := s.pages.trees()
+// TakeSample samples the pages of tx, and lists pairs of the given bucket. Its cost does not depend on the size of the
+// file.
+func TakeSample(ctx context.Context, tx *bolt.Tx, file io.ReaderAt, bucket string) (Sample, error) {
+	p := newPages(tx, file)
+	trees, err := p.trees()
 	if err != nil {
 		return Sample{}, err
 	}
-	s.Pairs = float64(MetaPages * s.pages.size)
+	all := Sample{PageSize: int(p.size), OtherCopy: float64((MetaPages + sparePages) * p.size)}
 	for _, t := range trees {
-		if s.stride, s.leafSize = 0, pageHeaderBytes; t.name == bucket {
-			s.stride = float64(usedBytes) / samplePicks
-		}
 		if t.root == 0 { // the bucket is a value in the first tree
-			if t.name == bucket {
-				s.pickAll(tx.Bucket([]byte(bucket)))
-			}
 			continue
 		}
+		s := sampler{ctx: ctx, pages: p, rng: rand.New(rand.NewPCG(1, 1))}
 		if err := s.visit(t.root, 1, sampleLeaves, 0); err != nil {
 			return Sample{}, err
 		}
-		s.closeLeaf(1)
+		all.Unused += s.unused
+		if t.name == bucket {
+			all.Pairs = s.pairs
+			continue
+		}
+		bytes := 0.0
+		for _, pair := range s.pairs {
+			bytes += pair.Weight * float64(pair.Bytes)
+		}
+		unused, _ := Pack(s.pairs, all.PageSize)
+		all.OtherBytes += bytes
+		all.OtherCopy += (bytes+unused)/KeyFill + float64(p.size) // bbolt writes these buckets, and not a Loader
 	}
-	return s.Sample, nil
-}
-
-// pickAll picks every key of a bucket that has no pages of its own.
-func (s *sampler) pickAll(b *bolt.Bucket) {
-	c := b.Cursor()
-	for k, v := c.First(); k != nil; k, v = c.Next() {
-		s.Picks = append(s.Picks, Pick{slices.Clone(k), float64(elementBytes + len(k) + len(v))})
-	}
+	return all, nil
 }
 
 // visit reads about the given number of leaves in a subtree, which stands for weight subtrees.
@@ -86,47 +120,51 @@ func (s *sampler) visit(id uint64, weight, leaves float64, depth int) error {
 		return err
 	}
 	size := (pg.overflow + 1) * s.pages.size
-	unused := weight * float64(size-min(size, pg.used()))
-	if s.Unused += unused; pg.flags == flagLeaf {
+	s.unused += weight * float64(size-min(size, pg.used()))
+	if pg.flags == flagLeaf {
 		return s.visitLeaf(&pg, weight)
 	}
-	s.UnusedInCopy += unused
 	pg.data = slices.Clone(pg.data) // because reading the children overwrites it
-	parts := min(pg.count, uint64(math.Ceil(leaves)))
-	for part := range parts { // one random child stands for each part
+	run := uint64(1)
+	if first, err := s.pages.head(pg.element(0).child); err != nil {
+		return err
+	} else if first.flags == flagLeaf {
+		run = runLeaves
+	}
+	parts := min(pg.count, uint64(math.Ceil(leaves/runLeaves)))
+	for part := range parts { // a random child, or a run of them, stands for each part
 		from, to := part*pg.count/parts, (part+1)*pg.count/parts
-		child := pg.element(from + s.rng.Uint64N(to-from)).child
-		if err := s.visit(child, weight*float64(to-from), leaves/float64(parts), depth+1); err != nil {
-			return err
+		n := min(run, to-from)
+		start := from + s.rng.Uint64N(to-from-n+1)
+		for i := start; i < start+n; i++ {
+			err := s.visit(pg.element(i).child, weight*float64(to-from)/float64(n), leaves/float64(parts), depth+1)
+			if err != nil {
+				return err
+			}
 		}
 	}
 	return context.Cause(s.ctx)
 }
 
-func (s *sampler) visitLeaf(pg *page, weight float64) error {
+func (s *sampler) visitLeaf(pg *page, weight float64) (err error) {
 	for i := range pg.count {
 		e := pg.element(i)
 		if e.end > (pg.overflow+1)*s.pages.size {
 			return Corruptf("page %d: key %d lies outside of the page", pg.id, i)
 		}
-		size := int(elementBytes + e.end - e.key)
-		if leafIsFull(s.leafSize, size, int(s.pages.size)) {
-			s.closeLeaf(weight)
-		}
-		s.leafSize += size
-		bytes := weight * float64(size)
-		if s.stride > 0 {
-			if s.rng.Float64()*s.stride > bytes {
-				continue
-			}
-			key, err := s.keyOf(pg, e)
-			if err != nil {
+		pair := Pair{Bytes: int(elementBytes + e.end - e.key), Weight: weight}
+		if !pair.Small() || s.keyless <= 0 {
+			if pair.Key, err = s.keyOf(pg, e); err != nil {
 				return err
 			}
-			bytes = max(bytes, s.stride)
-			s.Picks = append(s.Picks, Pick{key, bytes})
 		}
-		s.Pairs += bytes
+		if pair.Small() {
+			if pair.Key != nil {
+				s.keyless = keyStride
+			}
+			s.keyless -= pair.Bytes
+		}
+		s.pairs = append(s.pairs, pair)
 	}
 	return nil
 }
@@ -139,10 +177,4 @@ func (s *sampler) keyOf(pg *page, e element) ([]byte, error) {
 	key := make([]byte, e.value-e.key)
 	_, err := s.pages.file.ReadAt(key, int64(pg.id*s.pages.size+e.key))
 	return key, err
-}
-
-func (s *sampler) closeLeaf(weight float64) {
-	size := int(s.pages.size)
-	s.UnusedInCopy += weight * float64(pagesOf(s.leafSize, size)*size-s.leafSize)
-	s.leafSize = pageHeaderBytes
 }

@@ -18,9 +18,8 @@ const (
 	// A change of the file is visible if it is more than a fiftieth of the file, and more than visibleBytes.
 	visiblePart  = 50
 	visibleBytes = 32 << 10
-	// After a point, the next one waits for leastRest, or for restFactor times as long as the account took.
-	leastRest  = 100 * time.Millisecond
-	restFactor = 200
+	// leastRest is the shortest time between two points.
+	leastRest = 100 * time.Millisecond
 	// smallChangeRest is the time between two points while the changes are not visible.
 	smallChangeRest = time.Minute
 )
@@ -60,7 +59,7 @@ func (r *Recorder) Mark(m *inspectpb.DayMark) {
 
 func (r *Recorder) now() int64 { return time.Since(r.started).Milliseconds() }
 
-// glance contains the figures that cost nothing to read. They show whether an account is worthwhile.
+// glance contains the figures that show whether a new point is worthwhile.
 type glance struct {
 	file, inUse, revision int64
 	origin                backend.Origin
@@ -84,7 +83,6 @@ func (r *Recorder) glance() glance {
 func (r *Recorder) Run(ctx context.Context) {
 	var shown glance // by the latest point
 	var added time.Time
-	var rest time.Duration
 	due := time.NewTimer(0)
 	defer due.Stop()
 	for seen := r.glance(); ; {
@@ -99,27 +97,25 @@ func (r *Recorder) Run(ctx context.Context) {
 		marked := r.markChanges(seen, g)
 		seen = g
 		change := max(g.file-shown.file, shown.file-g.file, g.inUse-shown.inUse, shown.inUse-g.inUse)
-		wait := rest
+		wait := leastRest
 		switch {
 		case marked:
 			wait = 0
 		case change == 0 && g.revision == shown.revision:
 			continue
 		case change <= max(g.file/visiblePart, visibleBytes):
-			wait = max(rest, smallChangeRest)
+			wait = smallChangeRest
 		}
 		if left := wait - time.Since(added); left > 0 {
 			due.Reset(left)
 			continue
 		}
-		began := time.Now()
-		p := r.point(ctx)
+		p := r.point()
 		r.mu.Lock()
 		r.mu.add(p)
 		r.mu.Unlock()
 		shown = g
 		added = time.Now()
-		rest = max(leastRest, restFactor*added.Sub(began))
 	}
 }
 
@@ -150,8 +146,8 @@ func (r *Recorder) markChanges(old, g glance) bool {
 }
 
 // point returns the present state of the file.
-func (r *Recorder) point(ctx context.Context) *point {
-	a := r.state.Store.Account(ctx)
+func (r *Recorder) point() *point {
+	a := r.state.Store.Parts()
 	g := r.glance()
 	return &point{
 		At: r.now(), Data: a.Data, History: a.History, Unused: a.Unused, Free: a.Free,

@@ -17,8 +17,6 @@ import (
 )
 
 const (
-	// accountPatience is the time for which a request waits for the account of the file.
-	accountPatience = 500 * time.Millisecond
 	// peerPatience is the time for which a request waits for the other members.
 	peerPatience = 2 * time.Second
 
@@ -38,14 +36,12 @@ type Service struct {
 }
 
 // Day implements inspectpb.DaysServer.
-func (s Service) Day(ctx context.Context, request *inspectpb.DayRequest) (*inspectpb.DayRecord, error) {
-	ctx, cancel := context.WithTimeout(ctx, accountPatience)
-	defer cancel()
+func (s Service) Day(_ context.Context, request *inspectpb.DayRequest) (*inspectpb.DayRecord, error) {
 	r, retention := s.Recorder, s.Config.AutoCompaction
 	day := &inspectpb.DayRecord{
 		Member: r.member, Name: s.Config.Name, Started: r.started.UnixNano(), Restarted: s.Restarted,
 		Quota: s.QuotaBytes, Retention: retention.Period.Milliseconds(), RetentionRevisions: retention.Revisions,
-		Now: r.point(ctx), Compacted: r.state.Store.CompactRevision(),
+		Now: r.point(), Compacted: r.state.Store.CompactRevision(),
 	}
 	var seconds float64
 	if day.Forecast, seconds = s.Forecast(); day.Forecast != "" && !math.IsInf(seconds, 1) {

@@ -22,7 +22,7 @@ const smallQuota = 4 << 20
 // fill writes until the cluster exceeds its quota. It overwrites a single key or, if distinct is true, puts a new key
 // each time. It returns the error of the last write.
 func fill(c *cluster.Cluster, distinct bool) error {
-	value := strings.Repeat("v", 8<<10)
+	value := strings.Repeat("v", 8000) // fills two pages, so a defragmentation alone gains nothing
 	var err error
 	for i := 0; err == nil && i < 4*smallQuota/len(value); i++ {
 		key := "k"
