@@ -12,7 +12,7 @@ TESTFLAGS ?=
 BENCHARGS ?=
 REV       ?= HEAD
 # Random tests that run for as long as they may. tests/longrun divides SECONDS among them.
-LONG_TESTS := TestProcesses|TestMixedProcesses|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestYear|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster|TestSearch|TestWritesThatFit
+LONG_TESTS := TestProcesses|TestMixedProcesses|TestSimulation|TestSoak|TestKillNine|TestSameAnswersAsEtcd|TestSameUsersAsEtcd|TestLog|TestKilledMember|TestDay|TestYear|TestKillAtEveryStep|TestCheckPerf|TestMixedCluster|TestSearch|TestWritesThatFit|TestSweep
 LONG_PACKAGES := $(addprefix ./tests/,linearizability simulation soak e2e e2e/interop/compat crash virtual/long/day virtual/long/year e2e/steps e2e/ctl e2e/interop/mixed e2e/interop/stories)
 LONG_PACKAGES += ./tests/virtual/maintenance
 # Packages that are tested only with ALL=1. They start hundreds of processes, simulate days, or need other programs, such as etcd, Spin and

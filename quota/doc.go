@@ -17,6 +17,9 @@
 //	err := limit.Admit(request)      // quota.ErrNoSpace, since 15.9 MiB + Cost(request) ≥ 16 MiB
 //	propose(AlarmRequest{ACTIVATE, memberID, NOSPACE})
 //
+// This package only compares and refuses. Whether maintenance can make room instead, and with which step, is decided in
+// server/internal/room, whose comment has the table of states.
+//
 // Once the alarm is applied, alarms.Check(request) refuses puts on every member. Ranges, deletions,
 // compaction, defragmentation and lease revocation still work, because they are needed to free space.
 package quota

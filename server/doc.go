@@ -9,7 +9,7 @@
 //	maintenance   maintenance maintainer upkeep backups restore rebuild etcdmembers forecast
 //	cluster       startup boot discovery founding joining lineage statefulset selfcheck lifetime membership peers integrity leases
 //	              logins snapdir migrate
-//	state         proposal apply replica auth usersfile member schedule nospace inspect days contract
+//	state         proposal apply replica auth usersfile member schedule room nospace inspect days contract
 //	base          config textfile policy rule window tlsconfig portuse budget metrics logtext requestlog tracing otlp
 //
 // The base knows nothing about the data. The state is what the log changes, as one member has applied it. The cluster wing determines who the

@@ -58,6 +58,7 @@ func (s *Server) openServices() {
 	}
 	s.maintainer = maintainer.Open(s.maintained())
 	s.space.MakesRoom = s.maintainer.MakesRoom
+	s.space.WaitsFor = s.maintainer.WritesWaitFor
 }
 
 // maintained returns the parts of this member that package maintainer needs.
@@ -71,7 +72,7 @@ func (s *Server) maintained() maintainer.Member {
 		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
 		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
-		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger,
+		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
 	}
 }
 

@@ -16,12 +16,15 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/mvcc"
 )
 
 // Online describes a database that can replace the one of a running cluster.
 type Online struct {
 	SHA256 string // hash of the file, in hexadecimal
 	Size   int64  // size of the file in bytes
+	// DataBytes is the size of the current values of the keys, as in mvcc.Account.
+	DataBytes int64
 	// Restored is the revision of the restored state.
 	Restored int64
 	// Newest is the highest revision in the snapshot, even if an older one is restored.
@@ -68,7 +71,10 @@ func PrepareOnline(ctx context.Context, from, to string, toRevision int64) (o On
 		return o, err
 	}
 	err = view(ctx, to, FileOptions{}, func(f *backend.File) error {
-		o.LostLeases, err = countLostLeases(ctx, f)
+		if o.LostLeases, err = countLostLeases(ctx, f); err != nil {
+			return err
+		}
+		o.DataBytes, err = countData(ctx, f)
 		return err
 	})
 	if err != nil {
@@ -76,6 +82,20 @@ func PrepareOnline(ctx context.Context, from, to string, toRevision int64) (o On
 	}
 	o.SHA256, o.Size, err = hashFile(ctx, to)
 	return o, err
+}
+
+// countData returns the size of the current values in a file.
+func countData(ctx context.Context, f *backend.File) (bytes int64, err error) {
+	history, err := mvcc.OpenFile(f)
+	if err != nil {
+		return 0, err
+	}
+	err = history.Survey(ctx, func([]byte) bool { return true }, func(change *mvcc.Stored) {
+		if change.Present {
+			bytes += int64(backend.PairBytes(0, int(change.Bytes)))
+		}
+	}, func(int64) error { return nil })
+	return bytes, err
 }
 
 // strip deletes everything except keys, leases and the compacted revision.

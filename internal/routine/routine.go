@@ -90,3 +90,17 @@ func Each[T any](ctx context.Context, from <-chan T) iter.Seq[T] {
 		}
 	}
 }
+
+// Tidying returns a context for cleaning up after work in ctx has failed. It has the values of ctx, and lasts for
+// patience. But whoever ends ctx is waiting for the work to stop, so it lasts at most a second longer than ctx.
+func Tidying(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+	tidying, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	stop := context.AfterFunc(ctx, func() {
+		_ = Sleep(tidying, time.Second)
+		cancel()
+	})
+	return tidying, func() {
+		stop()
+		cancel()
+	}
+}

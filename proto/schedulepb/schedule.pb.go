@@ -2722,9 +2722,13 @@ type Figures struct {
 	// The parts of the file; absent for members of etcd and of earlier releases.
 	Account *Account `protobuf:"bytes,50,opt,name=account,proto3" json:"account,omitempty"`
 	// A warning that the file will reach its quota, with the cause and a remedy; "" if it is not expected to.
-	Forecast      string `protobuf:"bytes,51,opt,name=forecast,proto3" json:"forecast,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Forecast string `protobuf:"bytes,51,opt,name=forecast,proto3" json:"forecast,omitempty"`
+	// What the writes to this member are waiting for, because its file is at the quota; "" if none waits.
+	WritesWaitFor string `protobuf:"bytes,52,opt,name=writes_wait_for,json=writesWaitFor,proto3" json:"writes_wait_for,omitempty"`
+	// A warning that the cluster keeps less history than the retention; "" if it does not.
+	ShortenedRetention string `protobuf:"bytes,53,opt,name=shortened_retention,json=shortenedRetention,proto3" json:"shortened_retention,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Figures) Reset() {
@@ -3002,15 +3006,29 @@ func (x *Figures) GetForecast() string {
 	return ""
 }
 
-// Account divides a database file into four parts, and predicts its size after maintenance. All figures are in bytes,
-// and most come from a sample of the pages.
+func (x *Figures) GetWritesWaitFor() string {
+	if x != nil {
+		return x.WritesWaitFor
+	}
+	return ""
+}
+
+func (x *Figures) GetShortenedRetention() string {
+	if x != nil {
+		return x.ShortenedRetention
+	}
+	return ""
+}
+
+// Account divides a database file into four parts, and predicts its size after maintenance. All figures are in bytes.
+// Data and history are counted. In the predictions, only the unused space inside pages is estimated.
 type Account struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The current values of the keys, and state such as leases and users.
+	// The current values of the keys, and leases, users and roles.
 	Data int64 `protobuf:"varint,1,opt,name=data,proto3" json:"data,omitempty"`
 	// Overwritten and deleted values, and tombstones.
 	History int64 `protobuf:"varint,2,opt,name=history,proto3" json:"history,omitempty"`
-	// The unused space inside the pages that are in use.
+	// The rest of the pages that are in use: unused space, and the few records that the member itself needs.
 	Unused int64 `protobuf:"varint,3,opt,name=unused,proto3" json:"unused,omitempty"`
 	// The free pages.
 	Free int64 `protobuf:"varint,4,opt,name=free,proto3" json:"free,omitempty"`
@@ -3018,8 +3036,10 @@ type Account struct {
 	Packed int64 `protobuf:"varint,5,opt,name=packed,proto3" json:"packed,omitempty"`
 	// The same after a compaction that keeps only the history which the retention requires.
 	PackedRetained int64 `protobuf:"varint,6,opt,name=packed_retained,json=packedRetained,proto3" json:"packed_retained,omitempty"`
-	// The same after a compaction of the whole history.
-	PackedData    int64 `protobuf:"varint,7,opt,name=packed_data,json=packedData,proto3" json:"packed_data,omitempty"`
+	// The same after a compaction at the current revision, which keeps the tombstones of this revision.
+	PackedData int64 `protobuf:"varint,7,opt,name=packed_data,json=packedData,proto3" json:"packed_data,omitempty"`
+	// The same without these tombstones, which a compaction can remove after the next write. 0 for earlier releases.
+	PackedLater   int64 `protobuf:"varint,8,opt,name=packed_later,json=packedLater,proto3" json:"packed_later,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3099,6 +3119,13 @@ func (x *Account) GetPackedRetained() int64 {
 func (x *Account) GetPackedData() int64 {
 	if x != nil {
 		return x.PackedData
+	}
+	return 0
+}
+
+func (x *Account) GetPackedLater() int64 {
+	if x != nil {
+		return x.PackedLater
 	}
 	return 0
 }
@@ -3736,7 +3763,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1c.upkeep.schedulepb.Run.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\"6\n" +
 	"\x04Note\x12.\n" +
-	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xf4\b\n" +
+	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xcd\t\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -3776,7 +3803,9 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\fallowed_debt\x18) \x01(\x03R\vallowedDebt\x12)\n" +
 	"\x10compaction_waits\x18* \x01(\bR\x0fcompactionWaits\x124\n" +
 	"\aaccount\x182 \x01(\v2\x1a.upkeep.schedulepb.AccountR\aaccount\x12\x1a\n" +
-	"\bforecast\x183 \x01(\tR\bforecast\"\xc5\x01\n" +
+	"\bforecast\x183 \x01(\tR\bforecast\x12&\n" +
+	"\x0fwrites_wait_for\x184 \x01(\tR\rwritesWaitFor\x12/\n" +
+	"\x13shortened_retention\x185 \x01(\tR\x12shortenedRetention\"\xe8\x01\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\x03R\x04data\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x03R\ahistory\x12\x16\n" +
@@ -3785,7 +3814,8 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x06packed\x18\x05 \x01(\x03R\x06packed\x12'\n" +
 	"\x0fpacked_retained\x18\x06 \x01(\x03R\x0epackedRetained\x12\x1f\n" +
 	"\vpacked_data\x18\a \x01(\x03R\n" +
-	"packedData\"\x8f\x01\n" +
+	"packedData\x12!\n" +
+	"\fpacked_later\x18\b \x01(\x03R\vpackedLater\"\x8f\x01\n" +
 	"\aContact\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x16\n" +
 	"\x06silent\x18\x02 \x01(\x03R\x06silent\x12\x14\n" +

@@ -2138,6 +2138,24 @@ func (m *Figures) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.ShortenedRetention) > 0 {
+		i -= len(m.ShortenedRetention)
+		copy(dAtA[i:], m.ShortenedRetention)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.ShortenedRetention)))
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xaa
+	}
+	if len(m.WritesWaitFor) > 0 {
+		i -= len(m.WritesWaitFor)
+		copy(dAtA[i:], m.WritesWaitFor)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.WritesWaitFor)))
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xa2
+	}
 	if len(m.Forecast) > 0 {
 		i -= len(m.Forecast)
 		copy(dAtA[i:], m.Forecast)
@@ -2476,6 +2494,11 @@ func (m *Account) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.PackedLater != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.PackedLater))
+		i--
+		dAtA[i] = 0x40
 	}
 	if m.PackedData != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.PackedData))
@@ -3857,6 +3880,14 @@ func (m *Figures) SizeVT() (n int) {
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	l = len(m.WritesWaitFor)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.ShortenedRetention)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3887,6 +3918,9 @@ func (m *Account) SizeVT() (n int) {
 	}
 	if m.PackedData != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.PackedData))
+	}
+	if m.PackedLater != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.PackedLater))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -10129,6 +10163,70 @@ func (m *Figures) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Forecast = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 52:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field WritesWaitFor", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.WritesWaitFor = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 53:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ShortenedRetention", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.ShortenedRetention = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -10309,6 +10407,25 @@ func (m *Account) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.PackedData |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field PackedLater", wireType)
+			}
+			m.PackedLater = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.PackedLater |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -175,7 +175,7 @@ func (w *Worker) Run(ctx context.Context, task *schedulepb.Task, report pace.Pro
 		m, err = w.take(ctx, settings, task.Reason, report)
 	}
 	if err != nil {
-		if w.cfg.Observer.Failed != nil {
+		if w.cfg.Observer.Failed != nil && !errors.Is(context.Cause(ctx), maintenance.ErrGaveWay) {
 			w.cfg.Observer.Failed()
 		}
 		return w.Carry(""), err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -25,6 +26,9 @@ type memberFigures struct {
 	syncs    syncTimer
 	account  func() *schedulepb.Account
 	forecast atomic.Pointer[forecast.Warning] // nil if there is none
+	waitsFor func() string                    // see Maintainer.WritesWaitFor
+	// answers reports whether another member answers a call; see transport.Transport.Answers.
+	answers func(ctx context.Context, id uint64) bool
 	// silence returns how long another member has been unreachable; see transport.Transport.Silence.
 	silence func(id uint64) (silent time.Duration, heard, known bool)
 	// activeSince returns the start of the current connection to another member; see transport.Transport.ActiveSince.
@@ -57,6 +61,13 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.Account = account
 	if warning := m.forecast.Load(); warning != nil && len(m.Alarms()) == 0 {
 		f.Forecast = warning.Text
+	}
+	if m.WritesWait != nil && m.WritesWait() {
+		f.WritesWaitFor = m.waitsFor()
+	}
+	f.ShortenedRetention = m.shortenedRetention()
+	if free == math.MaxInt64 { // the file system has no figures
+		f.DiskFree = -1
 	}
 	f.LogKept, f.LogLimit = m.Node.KeptLog()
 	paced := m.Pace.Stats()

@@ -34,8 +34,8 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
-// Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups, WantedVoters, Rival
-// and Compactor.
+// Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups,
+// WantedVoters, Rival, WritesWait and Compactor.
 type Member struct {
 	ID, ClusterID uint64
 	Config        *config.Config
@@ -69,6 +69,8 @@ type Member struct {
 	WantedVoters func() int
 	// Rival returns an error while there is another cluster beside this one.
 	Rival func() error
+	// WritesWait reports whether a write to this member is waiting for room.
+	WritesWait func() bool
 	// LeaderlessAdvice is added to the status while there is no leader. It may be empty.
 	LeaderlessAdvice string
 	// Compactor replaces the automatic compaction. It runs until ctx ends.
@@ -126,7 +128,8 @@ func Open(of Member) *Maintainer {
 	h := newHost(&of)
 	m := &Maintainer{member: &of, host: h, schedule: h.schedule(), limiter: limiter{h}, defrag: &defragmenter{host: h}}
 	m.figures = &memberFigures{host: h, defrag: m.defrag, silence: of.Transport.Silence, activeSince: of.Transport.ActiveSince}
-	m.figures.account = m.Account
+	m.figures.account, m.figures.waitsFor = m.Account, m.WritesWaitFor
+	m.figures.answers = of.Transport.Answers
 	m.view = clusterView{
 		host: h, samples: samples{r.Timeline, &apply.Timeline{}}, own: m.figures,
 		etcd: &etcdmembers.Caller{Secure: of.SecureClient, Token: newRootTokens(h).get},
@@ -156,7 +159,7 @@ func Open(of Member) *Maintainer {
 		MemberID: of.ID, SnapDir: of.Dir.Snap, SafetyDir: of.Dir.Safety(), FreeBytes: of.Disk.Free,
 		Backend: r.Backend, Store: r.Store, Cluster: r.Cluster, Node: of.Node, Transport: of.Transport, Images: of.Images,
 		Histories: histories{h}, Agent: m.agent, Logger: logger, Busy: m.view.busy, Propose: of.Log.Propose, Pause: &r.LoadNanos,
-		UntilStopping: of.UntilStopping, RequestTimeout: cfg.RequestTimeout(),
+		UntilStopping: of.UntilStopping, RequestTimeout: cfg.RequestTimeout(), Admit: m.room.admitRestore,
 	})
 	return m
 }

@@ -3,37 +3,25 @@ package maintainer
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
-const (
-	// roomLook is the interval at which a member compares its file with the quota.
-	roomLook = time.Second
-	// The content of a database fits if it leaves a tenth of the quota, and at least leastMargin. With less, the file
-	// would have to be copied all the time.
-	marginPart, leastMargin = 10, 256 << 10
-	// copyPerSecond is the speed that is assumed for a defragmentation, in bytes.
-	copyPerSecond = 10 << 20
-	// copyReserve is the disk space that a defragmentation needs beside its copy.
-	copyReserve = 16 << 20
-	// After a defragmentation has failed, the quota is enforced as usual for failureRest.
-	failureRest = time.Minute
-)
+// roomLook is the interval at which a member compares its file with the quota.
+const roomLook = time.Second
 
-// roomMaker keeps the file of this member below its quota, as long as the content fits. It acts only with automatic
-// recovery. Unlike the planners, it runs on each member: it knows of waiting writes at once, and needs only a majority.
-// Its defragmentations are ordinary tasks, so they take turns with all others.
+// roomMaker takes the steps that package room finds due, so that the file of this member stays below its quota. It acts
+// only with automatic recovery. Unlike the planners, it runs on each member: it knows of waiting writes at once, and
+// needs only a majority. room_defrag.go has the steps of each member, and room_history.go those of the leader.
 type roomMaker struct {
 	*host
 	workers workers
@@ -44,14 +32,34 @@ type roomMaker struct {
 	wanted atomic.Int64
 	// These channels wake defragment and trim. Both have capacity 1.
 	wakeDefrag, wakeTrim chan struct{}
-	failed               atomic.Bool
+	// failed is set while this member cannot keep its promise: a defragmentation has failed a moment ago, or the leader
+	// does not compact. The quota is then enforced as usual.
+	failed atomic.Bool
+	recent atomic.Pointer[recentFigures]
+}
+
+// recentFigures lets hundreds of waiting writes share one result of roomMaker.figures.
+type recentFigures struct {
+	room.Member
+	revision, compacted int64
+	expires             time.Time
 }
 
 // MakesRoom reports whether this member will make room for a write of the given cost, and makes it start. If so, a file
-// at its quota is no reason for an alarm.
+// at its quota is no reason for an alarm. While an alarm is raised, making room is the job of the recovery.
 func (m *Maintainer) MakesRoom(ctx context.Context, cost int64) bool {
 	r := m.room
-	if !r.enabled() || !r.fits(r.State.Store.Account(ctx), cost) {
+	if !r.enabled() || r.failed.Load() || len(r.Alarms()) > 0 {
+		return false
+	}
+	own := r.recentFigures(ctx)
+	own.Write = cost
+	if nameless := r.State.Backend.NamelessBytes(); r.workers.defragmenter.isRunning() {
+		own.DiskFree = -1 // the copy already has its space
+	} else if own.DiskFree >= 0 {
+		own.DiskFree += nameless // an old file is being deleted
+	}
+	if !r.decide(own).Fits {
 		return false
 	}
 	if cost > r.wanted.Load() { // a write that loses this race asks again in a moment
@@ -62,38 +70,71 @@ func (m *Maintainer) MakesRoom(ctx context.Context, cost int64) bool {
 	return true
 }
 
+// WritesWaitFor describes what must happen before this member has room for a write that waits.
+func (m *Maintainer) WritesWaitFor() string {
+	r := m.room
+	open := r.State.Schedule.Now().Open
+	switch {
+	case r.workers.defragmenter.isRunning():
+		return "its defragmentation is running"
+	case r.State.Store.Compacting():
+		return "a compaction is still deleting old revisions"
+	case open != nil:
+		worker, _ := r.State.Cluster.Member(open.Member)
+		return fmt.Sprintf("its defragmentation waits for task %d, the %s of %s",
+			open.Sequence, maintenance.KindName(open.Kind), worker.Name)
+	case r.Node.Lead() == 0:
+		return "its defragmentation waits for a leader"
+	}
+	return "its defragmentation, or the compaction before it, is about to start"
+}
+
 func (r *roomMaker) configured() bool {
 	s := r.State.Schedule.Now()
 	return maintenance.InForce(s, r.flags).GetRecover().GetAutoRecoverNospace() && s.Paused == nil &&
-		r.Limit.Bytes() > 0 && r.Config.Like != config.LikeEtcd
+		r.Config.Like != config.LikeEtcd
 }
 
 // enabled is false while members may run etcd. They would raise the alarm anyway, and the log cannot contain tasks.
 func (r *roomMaker) enabled() bool { return r.configured() && !r.PlainLog() }
 
-func (r *roomMaker) margin() int64 { return max(r.Limit.Bytes()/marginPart, leastMargin) }
-
-// fits reports whether the allowed compactions and a defragmentation can make room for a write. While an alarm is
-// raised, that is the job of the recovery.
-func (r *roomMaker) fits(a mvcc.Account, cost int64) bool {
-	rev := r.soonCompactable(cmp.Or(r.Config.Upkeep.MinRetention, r.Config.AutoCompaction.Period))
-	size := a.Packed(rev) + r.State.Backend.Sizes().Pending
-	if size+cost >= r.Limit.Bytes()-r.margin() || r.failed.Load() || len(r.Alarms()) > 0 {
-		return false
+// figures returns this member's input for room.Decide.
+func (r *roomMaker) figures(a mvcc.Account) room.Member {
+	store, window := r.State.Store, r.Config.AutoCompaction.Period
+	m := room.Member{Quota: r.Limit.Bytes(), File: r.Limit.Size(), DiskFree: -1}
+	m.Packed[room.Defragment] = a.Packed(store.CompactRevision()) // a defragmentation for room waits for the deletion
+	m.Packed[room.Compact] = a.Packed(r.soonCompactable(window))
+	m.Packed[room.Shorten] = a.Packed(r.soonCompactable(cmp.Or(r.Config.Upkeep.MinRetention, window)))
+	m.Packed[room.DropHistory] = a.Packed(store.Revision())
+	m.Packed[room.DeleteKeys] = a.Packed(math.MaxInt64)
+	if free, err := r.Disk.Free(r.Dir.Snap); err == nil && free < math.MaxInt64/2 {
+		m.DiskFree = free
 	}
-	return r.workers.defragmenter.isRunning() || r.diskHolds(size-r.State.Backend.NamelessBytes())
+	return m
 }
 
-func (r *roomMaker) diskHolds(copyBytes int64) bool {
-	free, err := r.Disk.Free(r.Dir.Snap)
-	return err == nil && free >= copyBytes+copyReserve
+// recentFigures is like figures, but reuses a result for a moment if the database has not changed.
+func (r *roomMaker) recentFigures(ctx context.Context) room.Member {
+	revision, compacted := r.State.Store.Revision(), r.State.Store.CompactRevision()
+	f := r.recent.Load()
+	if f == nil || f.revision != revision || f.compacted != compacted || f.File != r.Limit.Size() ||
+		time.Now().After(f.expires) {
+		f = &recentFigures{r.figures(r.State.Store.Account(ctx)), revision, compacted, time.Now().Add(roomLook / 10)}
+		r.recent.Store(f)
+	}
+	return f.Member
 }
 
-// looks yields once per roomLook and for each signal, while r is enabled.
+func (r *roomMaker) decide(m room.Member) room.Verdict {
+	return room.Decide(room.Cluster{Members: []room.Member{m}, Size: len(r.State.Cluster.Members())})[0]
+}
+
+// looks yields once per roomLook, for each signal, and for each change of the schedule, while r is enabled.
 func (r *roomMaker) looks(ctx context.Context, wake <-chan struct{}) func(yield func() bool) {
 	return func(yield func() bool) {
 		for ctx.Err() == nil {
-			if changed := r.State.Schedule.Changed(); !r.configured() {
+			changed := r.State.Schedule.Changed()
+			if !r.configured() {
 				_ = routine.Await(ctx, changed) // the loop checks ctx
 				continue
 			}
@@ -103,86 +144,33 @@ func (r *roomMaker) looks(ctx context.Context, wake <-chan struct{}) func(yield 
 			select {
 			case <-ctx.Done():
 			case <-wake:
+			case <-changed:
 			case <-time.After(roomLook):
 			}
 		}
 	}
 }
 
-// defragment defragments this member whenever its quota comes near, until ctx ends.
-func (r *roomMaker) defragment(ctx context.Context) {
-	var growth growthRate
-	var copied struct{ revision, compacted, size int64 } // by the last defragmentation
-	for range r.looks(ctx, r.wakeDefrag) {
-		size, rev, compacted := r.Limit.Size(), r.State.Store.Revision(), r.State.Store.CompactRevision()
-		reason := r.due(ctx, growth.perSecond(size))
-		if reason == "" || rev == copied.revision && compacted == copied.compacted && size < copied.size+r.margin() {
+// admitRestore returns an error if a member would refuse writes after an online restore. The restore drops the history,
+// so automatic recovery can take the file down to its data.
+func (r *roomMaker) admitRestore(ctx context.Context, fileBytes, dataBytes int64) error {
+	for _, f := range r.workers.view.Figures(ctx) {
+		m := room.Member{Quota: f.Quota, File: fileBytes, DiskFree: -1}
+		for step := range m.Packed {
+			m.Packed[step] = dataBytes
+		}
+		v := r.decide(m)
+		if v.State != room.Full || v.Fits && r.enabled() {
 			continue
 		}
-		outcome, err := r.agent.Call(ctx, maintenance.Asked{
-			Kind: schedulepb.Kind_DEFRAG, Reason: reason, Work: maintenance.WorkerFunc(r.work),
-			HasLeader: func() bool { return r.Node.Lead() != 0 }, PlainLog: r.PlainLog, Busy: r.workers.view.busy,
-		})
-		switch {
-		case err == nil:
-			copied.revision, copied.compacted, copied.size = rev, compacted, outcome.SizeAfter
-		case r.failed.Load():
-			_ = routine.Sleep(ctx, failureRest) // the loop checks ctx
-			r.failed.Store(false)
-		default:
-			_ = routine.Sleep(ctx, roomLook)
+		advice := "raise --quota-backend-bytes first"
+		if v.Fits {
+			advice += ", or let the cluster defragment it with " +
+				"`upkeepctl maintenance policy set --auto-recover-nospace`"
 		}
+		return fmt.Errorf("the snapshot has %s, of which %s are current data, but the quota of %s is %s; %s",
+			maintenance.SizeText(fileBytes), maintenance.SizeText(dataBytes), maintenance.NameOf(f),
+			maintenance.SizeText(f.Quota), advice)
 	}
-}
-
-// due returns the reason for a defragmentation, or "" if none is due. The room must last until all members have had
-// their turn. But a defragmentation has to double the room at least, so that a full database is not copied again.
-func (r *roomMaker) due(ctx context.Context, growthPerSecond float64) string {
-	room := r.Limit.Bytes() - r.Limit.Size() - r.wanted.Swap(0)
-	seconds := float64(len(r.State.Cluster.Members())) * (1 + float64(r.State.Backend.Sizes().Live())/copyPerSecond)
-	if room > r.Limit.Size() || room > r.margin()+int64(growthPerSecond*seconds) {
-		return ""
-	}
-	a := r.State.Store.Account(ctx)
-	size := a.Packed(r.State.Store.CompactRevision())
-	if a.File-size < max(room, r.margin()/2) || !r.fits(a, 0) || !r.diskHolds(size) {
-		return ""
-	}
-	return fmt.Sprintf("the quota of %s is near; the file has %s, and needs about %s",
-		maintenance.SizeText(r.Limit.Bytes()), maintenance.SizeText(a.File), maintenance.SizeText(size))
-}
-
-func (r *roomMaker) work(
-	ctx context.Context, _ *schedulepb.Task, report pace.ProgressFunc,
-) (*schedulepb.Outcome, error) {
-	if r.State.Schedule.Now().Paused != nil { // the pause has begun while the call waited for its turn
-		return nil, maintenance.ErrPaused
-	}
-	if r.State.Store.Compacting() {
-		report("waiting for the compaction", 0, 0)
-		if err := r.workers.compactAndWait(ctx, r.State.Store.CompactRevision()); err != nil {
-			return nil, err
-		}
-	}
-	outcome, err := r.workers.defragmenter.run(ctx, report)
-	if err != nil {
-		r.failed.Store(ctx.Err() == nil && !errors.Is(err, backend.ErrReplaced) && !errors.Is(err, backend.ErrBusy))
-		return nil, err
-	}
-	outcome.Details = append(outcome.Details, &schedulepb.Parameter{Name: maintenance.DetailForRoom, Value: "true"})
-	return outcome, nil
-}
-
-// growthRate measures how fast the file grows, over at least one roomLook.
-type growthRate struct {
-	at   time.Time
-	size int64
-	last float64
-}
-
-func (g *growthRate) perSecond(size int64) float64 {
-	if since := time.Since(g.at); since >= roomLook {
-		g.at, g.size, g.last = time.Now(), size, float64(max(0, size-g.size))/since.Seconds()
-	}
-	return g.last
+	return nil
 }

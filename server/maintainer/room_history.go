@@ -3,6 +3,9 @@ package maintainer
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sort"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -11,32 +14,40 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/apply"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
 const (
-	// Near the quota, the history is sampled and compacted in steps of a 64th of the quota.
-	stepsInQuota = 64
-	// The retention is reduced if the content needs more than tooLarge of the quota, until it needs smallEnough.
-	tooLarge, smallEnough = 0.85, 0.75
+	// leastSampleBytes is the least amount of writes between two additional samples of the revision.
+	leastSampleBytes = 64 << 10
+	// shortenedMark ends the reason of an event that records a compaction inside the window.
+	shortenedMark = "(--upkeep-min-retention)"
 )
 
 // trim keeps the history as short as the settings allow while this member leads, and space is scarce. The usual
 // compactions keep up to a tenth more than the window, and a burst in this tenth can have any size.
+//
+// All members have the same content, so the leader applies its own account to the smallest quota.
 func (r *roomMaker) trim(ctx context.Context) {
-	history, step := retention{r.host, r.workers.view.samples}, r.Limit.Bytes()/stepsInQuota
+	history := retention{r.host, r.workers.view.samples}
 	window, sampled := r.Config.AutoCompaction.Period, r.Pace.Written()
+	quotas := knownQuotas{}
 	for range r.looks(ctx, r.wakeTrim) {
 		if !r.IsLeader() || !r.Config.AutoCompaction.Enabled() || len(r.State.Alarms.List(pb.AlarmType_CORRUPT)) > 0 {
 			continue
 		}
+		quota := r.smallestQuota(ctx, quotas)
+		if quota <= 0 {
+			continue
+		}
 		var err error
-		if written := r.Pace.Written(); window > 0 && written-sampled > max(step, leastMargin/4) {
+		if written := r.Pace.Written(); window > 0 && written-sampled > max(room.TrimBytes(quota), leastSampleBytes) {
 			_, expired, _ := history.Expired(r.Now(), window)
 			sampled, err = written, history.Sample(ctx, r.Now(), expired)
 		}
-		if err == nil && r.State.Backend.Sizes().Live() > r.Limit.Bytes()/2 {
-			err = r.compact(ctx, history, step)
+		if err == nil {
+			err = r.compact(ctx, history, quota)
 		}
 		if err != nil && ctx.Err() == nil {
 			r.Logger.Warn("failed to compact near the quota; retrying", zap.Error(err))
@@ -44,41 +55,93 @@ func (r *roomMaker) trim(ctx context.Context) {
 	}
 }
 
-// compact compacts the history if that frees at least step bytes.
-func (r *roomMaker) compact(ctx context.Context, history retention, step int64) error {
+// knownQuotas has the quotas of the other members by their IDs. A quota changes only with a restart, so it is valid
+// for as long as the connection on which it was asked for.
+type knownQuotas map[uint64]struct {
+	bytes     int64
+	connected time.Time
+}
+
+// smallestQuota returns the smallest quota of all members, or 0 if none has one. A member that is down counts with its
+// last known quota, because it will need the room when it returns.
+func (r *roomMaker) smallestQuota(ctx context.Context, known knownQuotas) int64 {
+	ctx, cancel := context.WithTimeout(ctx, roomLook)
+	defer cancel()
+	smallest := max(0, r.Limit.Bytes())
+	for _, m := range r.State.Cluster.Members() {
+		q := known[m.ID]
+		if since := r.workers.view.own.activeSince(m.ID); !since.IsZero() && !since.Equal(q.connected) {
+			if f := AskFigures(ctx, r.Transport, m); f.File > 0 {
+				q.bytes, q.connected = f.Quota, since
+				known[m.ID] = q
+			}
+		}
+		if q.bytes > 0 && (smallest == 0 || q.bytes < smallest) {
+			smallest = q.bytes
+		}
+	}
+	return smallest
+}
+
+// compact compacts the history if that is due for a member with the given quota.
+func (r *roomMaker) compact(ctx context.Context, history retention, quota int64) error {
 	compacted, rev := r.State.Store.CompactRevision(), r.workers.view.compactable()
 	shortest := r.expired(r.Config.Upkeep.MinRetention, 0)
-	if max(rev, shortest) <= compacted {
+	inUse := r.State.Backend.Sizes().Live()
+	if max(rev, shortest) <= compacted || room.Idle(inUse, quota) {
 		return nil
 	}
 	a := r.State.Store.Account(ctx)
-	soon := r.soonCompactable(r.Config.AutoCompaction.Period)
-	if r.exceeds(a, soon, tooLarge) && a.Packed(rev)-a.Packed(shortest) >= step {
-		for _, s := range r.State.Timeline.After(rev) {
-			if s.Revision == shortest || !r.exceeds(a, s.Revision, smallEnough) && s.Revision < shortest {
-				return r.reduce(ctx, s)
-			}
+	m := r.figures(a)
+	m.Quota, m.File = quota, inUse
+	switch due := r.decide(m).Due; {
+	case due.Shorten && shortest > rev:
+		if at, ok := r.mildest(a, rev, shortest, quota); ok {
+			return r.shorten(ctx, at)
 		}
+	case due.Compact && rev > compacted && len(r.Alarms()) == 0: // after an alarm, the recovery compacts
+		return history.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d, as far as retention allows", rev))
 	}
-	if a.Packed(compacted)-a.Packed(rev) < step || len(r.Alarms()) > 0 { // after an alarm, the recovery compacts
-		return nil
-	}
-	return history.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d, as far as retention allows", rev))
+	return nil
 }
 
-// exceeds reports whether the content would need more than a share of the quota after a compaction at rev.
-func (r *roomMaker) exceeds(a mvcc.Account, rev int64, share float64) bool {
-	return float64(a.Packed(rev)) > share*float64(r.Limit.Bytes())
+// mildest returns the oldest sample after a revision at which a compaction frees enough, but no later one than
+// shortest. ok is false if the samples have changed meanwhile.
+func (r *roomMaker) mildest(a mvcc.Account, after, shortest, quota int64) (_ apply.Sample, ok bool) {
+	samples := r.State.Timeline.After(after)
+	samples = slices.DeleteFunc(samples, func(s apply.Sample) bool { return s.Revision > shortest })
+	if len(samples) == 0 {
+		return apply.Sample{}, false
+	}
+	enough := func(i int) bool { return a.Packed(samples[i].Revision) <= room.Shortened(quota) }
+	return samples[sort.Search(len(samples)-1, enough)], true
 }
 
-// reduce compacts at a sample inside the window. The event comes first, so that no such compaction is without one.
-func (r *roomMaker) reduce(ctx context.Context, at apply.Sample) error {
-	reason := fmt.Sprintf("the history of %v does not fit into the quota; compacting at revision %d keeps %v "+
-		"(--upkeep-min-retention)", r.Config.AutoCompaction.Period, at.Revision, r.Now().Sub(at.Time).Round(time.Second))
+// shorten compacts at a sample inside the window. The event comes first, so that no such compaction is without one.
+func (r *roomMaker) shorten(ctx context.Context, at apply.Sample) error {
+	reason := fmt.Sprintf("the history of %v does not fit into the quota; compacting at revision %d keeps %v %s",
+		r.Config.AutoCompaction.Period, at.Revision, r.Now().Sub(at.Time).Round(time.Second), shortenedMark)
 	if err := r.note(ctx, &schedulepb.Event{Kind: schedulepb.Kind_COMPACT, Reason: reason}); err != nil {
 		return err
 	}
 	return r.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: at.Revision}})
+}
+
+// shortenedRetention returns a warning if a compaction has taken history that would still be in the window, and ""
+// otherwise.
+func (h *host) shortenedRetention() string {
+	if h.Config.Upkeep.MinRetention <= 0 {
+		return ""
+	}
+	for _, e := range slices.Backward(h.State.Schedule.Events(0)) {
+		age := h.Now().Sub(time.Unix(0, e.Time))
+		shortened := e.Kind == schedulepb.Kind_COMPACT && strings.HasSuffix(e.Reason, shortenedMark)
+		if shortened && age < h.Config.AutoCompaction.Period {
+			return fmt.Sprintf("the retention was shortened %v ago: %s; raise --quota-backend-bytes, or lower "+
+				"--auto-compaction-retention", max(0, age).Round(time.Second), e.Reason)
+		}
+	}
+	return ""
 }
 
 // expired returns the newest revision that is older than a retention, or will be so within the given time. The result

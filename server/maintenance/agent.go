@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/schedule"
@@ -174,7 +175,8 @@ func outcomeOf(outcome *schedulepb.Outcome, err error) *schedulepb.Outcome {
 	case err == nil:
 		outcome.Result = schedulepb.Outcome_DONE
 		return outcome
-	case errors.Is(err, ErrPaused), errors.Is(err, errCallerGone), errors.Is(err, errRunCancelled):
+	case errors.Is(err, ErrPaused), errors.Is(err, errCallerGone), errors.Is(err, errRunCancelled),
+		errors.Is(err, ErrGaveWay):
 		outcome.Result = schedulepb.Outcome_CANCELLED
 	case errors.Is(err, ErrStopping), errors.Is(err, errPredecessor), errors.Is(err, errSilenced):
 		outcome.Result = schedulepb.Outcome_INTERRUPTED
@@ -221,6 +223,7 @@ func (a *Agent) execute(ctx context.Context, task *schedulepb.Task, waiting *cal
 		watch.pause = a.cfg.Schedule.Now().Paused
 	}
 	watch.latest.phase = "starting"
+	watch.advanced()
 	// The first report assigns the task to this process. Apply refuses the report if the task has been closed in the meantime.
 	if err := watch.firstReport(ctx); err != nil {
 		return nil, err
@@ -236,7 +239,7 @@ func (a *Agent) execute(ctx context.Context, task *schedulepb.Task, waiting *cal
 	}
 	start := time.Now()
 	a.started(task)
-	outcome, err := worker.Run(ctx, task, watch.report)
+	outcome, err := worker.Run(pace.Observe(ctx, watch.advanced), task, watch.report)
 	if final := new(FinalError); errors.As(err, &final) {
 		err = final.Err
 	} else if cause := context.Cause(ctx); err != nil && cause != nil {

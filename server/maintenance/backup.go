@@ -141,6 +141,9 @@ func planBackupRun(in PlanInput) []Proposal {
 	}
 	broken := 0
 	for _, o := range in.Run.Outcomes {
+		if gaveWay(o) {
+			continue
+		}
 		switch o.Result {
 		case schedulepb.Outcome_DONE:
 			return nil

@@ -245,7 +245,11 @@ func WithFlags(fromOperators, flags *schedulepb.Policy) *schedulepb.Policy {
 func Settling(s *schedulepb.State, policy *schedulepb.Policy, now time.Time) time.Duration {
 	for _, last := range slices.Backward(s.Outcomes) {
 		if Parameter(last.Details, DetailForRoom) == "" {
-			return time.Duration(policy.GetSettle()) - now.Sub(Passed(now, time.Unix(0, last.Ended)))
+			pause := time.Duration(policy.GetSettle())
+			if gaveWay(last) {
+				pause = max(pause, wayRest)
+			}
+			return pause - now.Sub(Passed(now, time.Unix(0, last.Ended)))
 		}
 	}
 	return 0

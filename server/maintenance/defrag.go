@@ -51,7 +51,7 @@ func (DefragPlanner) Plan(in PlanInput) []Proposal {
 	}
 	var due []*schedulepb.Figures
 	for _, f := range inTurn(in.Members) {
-		if f.Unhealthy == "" && condition.Matches(RuleFigures(f)) && intervalOver(in, f) {
+		if f.Unhealthy == "" && condition.Matches(RuleFigures(f)) && !copyOf(f).Grows && intervalOver(in, f) {
 			due = append(due, f)
 		}
 	}
@@ -159,7 +159,7 @@ func (d *defragSteps) defrag(f *schedulepb.Figures, reason string, afterCompacti
 		p.Parameters = []*schedulepb.Parameter{{Name: ParamRevision, Value: strconv.FormatInt(d.in.Retention.Revision, 10)}}
 	}
 	p.NextAt, p.Blocked = backOff(d.in, schedulepb.Kind_DEFRAG, f.Member)
-	p.Blocked = cmp.Or(p.Blocked, room(f))
+	p.Blocked = cmp.Or(p.Blocked, lacksDisk(f))
 	if p.Blocked == "" && d.in.Run == nil {
 		p.Blocked = deletingMuch(d.in.Now, f)
 	}
@@ -175,7 +175,7 @@ func (d *defragSteps) defrag(f *schedulepb.Figures, reason string, afterCompacti
 			}
 		}
 	}
-	if p.Blocked != "" && d.waits == "" && room(f) == "" { // only an operator can make room
+	if p.Blocked != "" && d.waits == "" && lacksDisk(f) == "" { // only an operator can make room
 		d.waits = NameOf(f)
 	}
 	d.steps = append(d.steps, p)
@@ -266,6 +266,9 @@ func runTargets(in PlanInput, kind schedulepb.Kind) (left []*schedulepb.Figures,
 	}
 	done, broken := map[uint64]bool{}, map[uint64]int{}
 	for _, o := range in.Run.Outcomes {
+		if gaveWay(o) {
+			continue
+		}
 		name := fmt.Sprintf("member %x", o.Member)
 		if f := byID[o.Member]; f != nil {
 			name = NameOf(f)

@@ -20,9 +20,6 @@ const (
 	// maxAttempts is the maximum number of times that a run starts a task on one member. A task is repeated only if it was interrupted
 	// because the member or the leader failed.
 	maxAttempts = 3
-	// copyMargin is the free space that a copy of the database needs in addition to its own size: 16 MiB that must remain free, and space
-	// for the data that clients write during the copy.
-	copyMargin = 24 << 20
 )
 
 // Gate returns the reason why no member may be under maintenance now, or "" if maintenance may start. All members must be healthy and
@@ -72,7 +69,7 @@ func RuleFigures(f *schedulepb.Figures) rule.Figures {
 	if free < 0 {
 		free = math.MaxInt64
 	}
-	return rule.Figures{File: f.File, InUse: f.InUse, Quota: f.Quota, DiskFree: free, Gain: gain(f)}
+	return rule.Figures{File: f.File, InUse: f.InUse, Quota: f.Quota, DiskFree: free, Gain: copyOf(f).Gain}
 }
 
 // interval returns the time after which a successful task is due again. least is the minimum that the policy requires, in nanoseconds. The
@@ -123,15 +120,6 @@ func backOff(in PlanInput, kind schedulepb.Kind, member uint64) (until time.Time
 	}
 	return until, fmt.Sprintf("%s did not succeed (%s: %s); next attempt at %s",
 		tries, ResultName(o.Result), o.Message, until.UTC().Format("15:04:05 MST"))
-}
-
-// room returns a message if the disk has no space for a copy of the database. It returns "" if there is enough space, or if that is
-// unknown.
-func room(f *schedulepb.Figures) string {
-	if need := packed(f) + copyMargin; f.FullDisk != nil || f.DiskFree >= 0 && f.DiskFree < need {
-		return fmt.Sprintf("%s does not have enough free disk space for a copy of its database", NameOf(f))
-	}
-	return ""
 }
 
 // JobCompaction is the job name for the deletion of compacted revisions.

@@ -96,6 +96,6 @@ func (RebuildPlanner) Plan(in PlanInput) []Proposal {
 		p.Reason = "on demand; it has raised CORRUPT"
 	}
 	in.Alarms = nil // CORRUPT does not block a rebuild, which repairs the members for which it was raised
-	p.Blocked = cmp.Or(Gate(in), room(left[0]))
+	p.Blocked = cmp.Or(Gate(in), lacksDisk(left[0]))
 	return []Proposal{p}
 }

@@ -10,16 +10,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-)
-
-const (
-	// The NOSPACE alarms are lowered once every member's file is smaller than this percentage of its quota.
-	recoveredPercent = 90
-	// A member without an account is also defragmented if more than this percentage of its file is free. That may be
-	// enough, because a defragmentation also merges half-empty pages.
-	worthPercent = 10
-	// A gain above both of these is more than the error of an account.
-	certainPercent, certainBytes = 4, 128 << 10
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
 
 // ParamAlarm is a parameter of RECOVER. The value "CORRUPT" lowers alarms of that type. Without it, NOSPACE alarms are lowered.
@@ -60,7 +51,7 @@ func (p RecoverPlanner) Plan(in PlanInput) []Proposal {
 		}
 		return []Proposal{step}
 	}
-	plan := recoverSteps{in: in, leader: leaderOf(in.Members), why: why}
+	plan := recoverSteps{in: in, leader: leaderOf(in.Members), verdicts: recoveryOf(in.Members), why: why}
 	if len(in.raised(pb.AlarmType_CORRUPT)) > 0 {
 		return []Proposal{plan.compare()}
 	}
@@ -139,10 +130,11 @@ func recoverGate(in PlanInput) (blocked string, forGood bool) {
 }
 
 type recoverSteps struct {
-	in     PlanInput
-	leader *schedulepb.Figures
-	why    string // the reason why writes are refused
-	steps  []Proposal
+	in       PlanInput
+	leader   *schedulepb.Figures
+	verdicts map[uint64]room.Verdict // by the ID of the member
+	why      string                  // the reason why writes are refused
+	steps    []Proposal
 }
 
 // compare returns the step that lowers the CORRUPT alarms of members that are not in the cluster. The leader executes this step, and lowers
@@ -202,16 +194,11 @@ func (r *recoverSteps) compact() {
 	r.steps = append(r.steps, p)
 }
 
-// worthIt reports whether a defragmentation is likely to bring a member below recoveredPercent.
-func worthIt(f *schedulepb.Figures) bool {
-	return recovered(f, packed(f)) || f.Account == nil && 100*gainShare(f) > worthPercent
-}
-
 // soonWorthIt returns the name of a member that is too full, but must delete its compacted revisions before a defragmentation is
 // worthwhile. It returns "" if there is none.
 func (r *recoverSteps) soonWorthIt() string {
 	for _, f := range r.in.Members {
-		if full(f) && f.FullDisk == nil && !worthIt(f) && freesMore(f, r.leader) {
+		if r.full(f) && f.FullDisk == nil && !r.due(f) && freesMore(f, r.leader) {
 			return NameOf(f)
 		}
 	}
@@ -223,13 +210,13 @@ func (r *recoverSteps) soonWorthIt() string {
 func (r *recoverSteps) defrag() {
 	first := r.soonWorthIt()
 	for _, f := range inTurn(r.in.Members) {
-		if full(f) && worthIt(f) {
+		if r.due(f) {
 			p := Proposal{
 				Kind: schedulepb.Kind_DEFRAG, Member: f.Member, Reason: r.why + "; " + FreeText(f),
 				Parameters: []*schedulepb.Parameter{{Name: ParamRevision, Value: strconv.FormatInt(max(0, r.target()), 10)}},
 			}
 			p.NextAt, p.Blocked = backOff(r.in, schedulepb.Kind_DEFRAG, f.Member)
-			if p.Blocked = cmp.Or(p.Blocked, room(f)); p.Blocked == "" {
+			if p.Blocked = cmp.Or(p.Blocked, lacksDisk(f)); p.Blocked == "" {
 				p.NextAt, p.Blocked = r.pointless(f)
 			}
 			if f.IsLeader && first != "" && p.Blocked == "" {
@@ -247,10 +234,10 @@ func (r *recoverSteps) pointless(f *schedulepb.Figures) (time.Time, string) {
 	if o == nil || o.Result != schedulepb.Outcome_DONE {
 		return time.Time{}, ""
 	}
-	if o.SizeAfter > 0 && f.File*100 > o.SizeAfter*(100+worthPercent) {
+	if o.SizeAfter > 0 && f.File*100 > o.SizeAfter*(100+room.HiddenGainPercent) {
 		return time.Time{}, "" // the file has grown since that defragmentation
 	}
-	if f.Account != nil && gain(f) > max(f.File*certainPercent/100, certainBytes) {
+	if f.Account != nil && r.verdicts[f.Member].Copy.Shrinks {
 		return time.Time{}, "" // the file has changed since then
 	}
 	outcomes := r.in.State.Outcomes // in the order in which the tasks ended
@@ -264,13 +251,13 @@ func (r *recoverSteps) pointless(f *schedulepb.Figures) (time.Time, string) {
 	return time.Time{}, ""
 }
 
-// full reports whether a member's file has reached recoveredPercent of its quota.
-func full(f *schedulepb.Figures) bool { return !recovered(f, f.File) }
-
-// recovered reports whether a file of the given size would be small enough for a member.
-func recovered(f *schedulepb.Figures, size int64) bool {
-	return f.Quota <= 0 || size*100 < f.Quota*recoveredPercent
+// full reports whether a member's file is too large for the alarms to be lowered.
+func (r *recoverSteps) full(f *schedulepb.Figures) bool {
+	return r.verdicts[f.Member].State == room.Full
 }
+
+// due reports whether a member is full, and a defragmentation is likely to change that.
+func (r *recoverSteps) due(f *schedulepb.Figures) bool { return r.verdicts[f.Member].Due.Defragment }
 
 // fullDisks returns a text with the disks that have too little free space for writes, or "" if there are none. The text does not contain
 // the free space, because each change of the text creates an event.
@@ -300,18 +287,23 @@ func (r *recoverSteps) disarm() {
 	var tooFull, hopeless []string
 	disks := fullDisks(r.in.Members)
 	for _, f := range r.in.Members {
-		if !full(f) {
+		if !r.full(f) {
 			continue
 		}
 		tooFull = append(tooFull, NameOf(f))
-		if !recovered(f, packed(f)) {
+		if r.verdicts[f.Member].Step != room.Defragment {
 			hopeless = append(hopeless, NameOf(f))
 		}
 	}
 	p := Proposal{Kind: schedulepb.Kind_RECOVER, Member: r.leader.Member}
 	switch {
 	case len(tooFull) == 0 && disks == "":
-		p.Reason = fmt.Sprintf("every member is below %d %% of its quota: the NOSPACE alarms are lowered", recoveredPercent)
+		p.Reason = fmt.Sprintf("every member is below %d %% of its quota: the NOSPACE alarms are lowered",
+			room.GoalPercent)
+		aboveGoal := func(f *schedulepb.Figures) bool { return f.File >= r.verdicts[f.Member].Goal }
+		if slices.ContainsFunc(r.in.Members, aboveGoal) {
+			p.Reason = "only tombstones are left, which can go after the next write: the NOSPACE alarms are lowered"
+		}
 		// Clients may have deleted more keys since the last compaction. Compact them in the same task. Otherwise the new writes would not have
 		// their space, and could raise the alarm again.
 		if rev := r.target(); r.hasMore(rev) && compacted(r.in, 0) {
@@ -322,7 +314,8 @@ func (r *recoverSteps) disarm() {
 		return // no alarm is raised, so there is none to lower
 	case len(r.steps) > 0:
 		p.Reason = "the NOSPACE alarms are lowered once the previous steps have freed enough space"
-		p.Blocked = fmt.Sprintf("%s must drop below %d %% of the quota first", strings.Join(tooFull, ", "), recoveredPercent)
+		p.Blocked = fmt.Sprintf("%s must drop below %d %% of the quota first",
+			strings.Join(tooFull, ", "), room.GoalPercent)
 		if disks != "" {
 			p.Blocked = disks
 		}
@@ -351,7 +344,8 @@ func (r *recoverSteps) advice(tooFull, hopeless []string) string {
 	if len(hopeless) > 0 {
 		names = hopeless
 	}
-	why := fmt.Sprintf("defragmentation cannot bring %s below %d %% of the quota", strings.Join(names, ", "), recoveredPercent)
+	why := fmt.Sprintf("defragmentation cannot bring %s below %d %% of the quota",
+		strings.Join(names, ", "), room.GoalPercent)
 	if r.in.Run != nil && compacted(r.in, 0) && r.hasMore(r.target()) {
 		return why + "; keys were deleted since this run compacted the history, so start another recovery: " + commandRecover
 	}
@@ -363,9 +357,8 @@ func (r *recoverSteps) advice(tooFull, hopeless []string) string {
 			"--upkeep-recover-keep-revisions)"
 	}
 	step := "delete keys and compact"
-	if a := r.leader.Account; a != nil && !slices.ContainsFunc(r.in.Members, func(f *schedulepb.Figures) bool {
-		return !recovered(f, a.PackedData)
-	}) {
+	needsDeletion := func(f *schedulepb.Figures) bool { return r.verdicts[f.Member].Step == room.DeleteKeys }
+	if !slices.ContainsFunc(r.in.Members, needsDeletion) {
 		step = "compact"
 	}
 	why += "; " + step + " with `upkeepctl compaction REVISION`, or raise --quota-backend-bytes"

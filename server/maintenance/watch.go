@@ -27,6 +27,7 @@ type watch struct {
 		sync.Mutex
 		phase       string
 		done, total int64
+		advanced    time.Time // when the work last made progress
 	}
 	// entered signals that the worker has entered a new phase, which is then reported at once. Its capacity is 1.
 	entered chan struct{}
@@ -43,8 +44,23 @@ func cancelled(s *schedulepb.State, run uint64) bool {
 	})
 }
 
+// advanced records that the work has made progress.
+func (w *watch) advanced() {
+	w.latest.Lock()
+	defer w.latest.Unlock()
+	w.latest.advanced = time.Now()
+}
+
+// idle returns the time since the work last made progress.
+func (w *watch) idle() time.Duration {
+	w.latest.Lock()
+	defer w.latest.Unlock()
+	return time.Since(w.latest.advanced)
+}
+
 // report is the pace.ProgressFunc of the worker.
 func (w *watch) report(phase string, done, total int64) {
+	w.advanced()
 	w.latest.Lock()
 	entered := phase != w.latest.phase
 	w.latest.phase, w.latest.done, w.latest.total = phase, done, total
@@ -133,6 +149,7 @@ func (w *watch) run(ctx context.Context) {
 		}
 		changed := w.agent.cfg.Schedule.Changed()
 		now := w.agent.cfg.Schedule.Now()
+		var stalled <-chan time.Time
 		switch {
 		case now.Open.GetSequence() != w.task.Sequence:
 			w.cancel(errTakenAway)
@@ -140,11 +157,16 @@ func (w *watch) run(ctx context.Context) {
 			w.cancel(ErrPaused)
 		case cancelled(now, w.task.Run):
 			w.cancel(errRunCancelled)
+		case mustGiveWay(now, w.idle()):
+			w.cancel(ErrGaveWay)
+		case wayRequested(now):
+			stalled = time.After(stalledAfter - w.idle())
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
+		case <-stalled:
 		case <-lease.C:
 			w.cancel(errSilenced)
 		case <-entered:

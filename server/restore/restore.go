@@ -57,6 +57,9 @@ type Config struct {
 	Histories integrity.Cluster
 	Agent     *maintenance.Agent
 	Logger    *zap.Logger
+	// Admit returns an error if the members could not accept writes with a restored database. dataBytes is the size of
+	// its current values. Admit may be nil.
+	Admit func(ctx context.Context, fileBytes, dataBytes int64) error
 	// Busy returns a member that is under maintenance outside of the schedule, or "" if there is none.
 	Busy func(ctx context.Context) string
 	// Propose proposes a command, and returns its result after this member has applied it.
@@ -205,6 +208,12 @@ func (r *Restorer) restore(ctx context.Context, o Options) (result Result, err e
 		return result, err
 	}
 	result.Restored, result.LostLeases, result.Members = prepared.Restored, prepared.LostLeases, len(members)
+	if o.Snapshot != "" && r.Admit != nil { // the cluster's own history is never larger than its present database
+		if err := r.Admit(ctx, prepared.Size, prepared.DataBytes); err != nil {
+			r.giveUpStaged(nil, prepared.SHA256)
+			return result, refuse("%s", err)
+		}
+	}
 	if err := r.stageEverywhere(ctx, members, prepared, o.Report); err != nil {
 		r.giveUpStaged(members, prepared.SHA256)
 		return result, err

@@ -1,6 +1,7 @@
 package upkeep
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,15 +80,32 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 				maintenance.NameOf(f), f.DiskFree>>20)
 		}
 	}
+	found = append(found, roomProblems(members)...)
+	for _, w := range maintenance.WrongClocks(members) {
+		found = append(found, w.String())
+	}
+	return append(found, lagging(members)...)
+}
+
+// roomProblems returns the lines about files that are at their quota, or will be.
+func roomProblems(members []*schedulepb.Figures) (found []string) {
+	shortened := ""
+	for _, f := range members {
+		if f.WritesWaitFor != "" {
+			found = append(found, fmt.Sprintf("writes to %s wait for room, because its file is at the quota: %s",
+				maintenance.NameOf(f), f.WritesWaitFor))
+		}
+		shortened = cmp.Or(shortened, f.ShortenedRetention)
+	}
+	if shortened != "" {
+		found = append(found, shortened)
+	}
 	for _, f := range members {
 		if f.Forecast != "" {
 			found = append(found, f.Forecast)
 		}
 	}
-	for _, w := range maintenance.WrongClocks(members) {
-		found = append(found, w.String())
-	}
-	return append(found, lagging(members)...)
+	return found
 }
 
 func mebibytes(n int64) float64 { return float64(n) / (1 << 20) }

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -170,7 +171,7 @@ func (o *Options) tryFull(ctx context.Context) (_ *Manifest, err error) {
 func (o *Options) finish(ctx context.Context, m *Manifest, chain []*Manifest) (*Manifest, error) {
 	discard := func(err error) error {
 		// The context may have ended, so use another one. Sweep removes the data if this fails.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardPatience)
+		ctx, cancel := routine.Tidying(ctx, discardPatience)
 		defer cancel()
 		// The store may have the manifest although publish has failed. Remove deletes it before the data.
 		if removeErr := o.Repository.Remove(ctx, m); removeErr != nil {

@@ -142,5 +142,11 @@ func debtMutations() []mutation {
 		old:     "stableKeys = 4",
 		mutated: "stableKeys = 16",
 		tests:   []suite{{"backend/internal/boltfile", "TestDeletionsNeedNoPages"}},
+	}, {
+		what:    "room: a backup gives way every time, and never completes",
+		file:    "server/maintenance/give_way.go",
+		old:     "!gaveWay(newestOutcome(s, s.Open.GetKind()))",
+		mutated: "true",
+		tests:   []suite{{"tests/virtual/maintenance", "TestBackupGivesWay"}},
 	}}
 }

@@ -1,9 +1,9 @@
 // Package nospace decides when a member raises its NOSPACE alarm: if a request would exceed the quota, if the database has outgrown it, or if a
-// disk is nearly full. Package quota defines the limits and the alarms.
+// disk is nearly full. Package quota defines the limits and the alarms, and package room decides whether a write can
+// wait instead.
 package nospace
 
 import (
-	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -15,7 +15,6 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
-	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/proposal"
 )
 
@@ -30,6 +29,8 @@ type Guard struct {
 	Files   vfs.FS
 	// MakesRoom reports whether maintenance will make room for a write of the given cost, and asks it to.
 	MakesRoom func(ctx context.Context, cost int64) bool
+	// WaitsFor describes what must happen before there is room.
+	WaitsFor func() string
 
 	logger *zap.Logger
 	// exceed wakes WatchQuota, and full wakes WatchDisk. Both have capacity 1.
@@ -38,6 +39,9 @@ type Guard struct {
 	raising chan struct{}
 	// forDisk is set while the alarm may be one that this member has raised for its disk; see markFile.
 	forDisk atomic.Bool
+	// waiting is the number of writes that wait for room, and logged the time of the last log line about them.
+	waiting atomic.Int64
+	logged  atomic.Pointer[time.Time]
 }
 
 // New returns a Guard whose remaining fields the caller must set.
@@ -66,16 +70,6 @@ const raiseTimeout = 5 * time.Second
 // leaderlessTimeout replaces raiseTimeout while there is no leader. It is long enough for a usual election, and short enough for the refusal
 // to reach etcdctl, which waits for 5 s.
 const leaderlessTimeout = 3 * time.Second
-
-const (
-	// roomTimeout limits the time for which a request waits for room, and roomLook is the interval at which it looks.
-	roomTimeout, roomLook = 4 * time.Second, 10 * time.Millisecond
-	// While a member waits for its defragmentation, its requests may take the file a quarter beyond the quota.
-	overdraftPart = 4
-	// Further requests wait for up to longestRoomWait, which outlasts the open task of a member that has died. They are
-	// refused refusalLead before their deadline, so that the client knows that they have had no effect.
-	longestRoomWait, refusalLead = 90 * time.Second, time.Second
-)
 
 // Admit returns an error if a request would exceed the quota. It returns when the alarm has been applied, so the client finds the alarm,
 // and cannot disarm it too early. If the alarm cannot be raised, the request is refused anyway, and the next one tries again.
@@ -107,36 +101,6 @@ func (g *Guard) Admit(ctx context.Context, req *pb.InternalRaftRequest) error {
 		return quota.ErrNoSpace
 	}
 	return nil
-}
-
-// awaitRoom waits for the pages that a running compaction frees, and for a defragmentation if MakesRoom promises one.
-// If that takes too long, a request with this promise may exceed the quota, or else waits as long as its client does.
-// Others are refused without an alarm.
-func (g *Guard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest, cost int64) (promised bool, err error) {
-	if cost == 0 || g.Log.Alarms.Check(req) != nil {
-		return false, nil
-	}
-	start := time.Now()
-	if !g.Backend.AwaitRoom(ctx, cost, roomTimeout) && !g.MakesRoom(ctx, cost) {
-		return false, cmp.Or(ctx.Err(), raftnode.ErrTooManyRequests)
-	}
-	patience := longestRoomWait
-	if deadline, ok := ctx.Deadline(); ok {
-		patience = min(patience, deadline.Sub(start)-refusalLead)
-	}
-	for limit := g.Limit.Bytes(); limit >= 0 && g.Limit.Size()+cost >= limit && g.MakesRoom(ctx, cost); {
-		switch waited := time.Since(start); {
-		case waited < roomTimeout:
-		case g.Limit.Size()+cost-limit <= limit/overdraftPart:
-			return true, nil
-		case waited >= patience:
-			return false, raftnode.ErrTooManyRequests
-		}
-		if routine.Sleep(ctx, roomLook) != nil {
-			return false, ctx.Err()
-		}
-	}
-	return false, nil
 }
 
 // Raise raises the alarm for the quota, if due still returns true when this member has caught up.

@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 const (
@@ -36,9 +39,8 @@ func (s *store) upload(ctx context.Context, key string, expected int64, r io.Rea
 	if int64(len(part)) < size {
 		_, err := s.try(ctx, func() (err error) {
 			fips140.WithoutEnforcement(func() { // MD5 only detects damage in transit
-				_, err = s.client.PutObject(ctx, s.options.Bucket, key, bytes.NewReader(part), int64(len(part)), minio.PutObjectOptions{
-					ContentType: contentType, SendContentMd5: true, DisableMultipart: true,
-				})
+				_, err = s.client.PutObject(ctx, s.options.Bucket, key, bodyOf(ctx, part), int64(len(part)),
+					minio.PutObjectOptions{ContentType: contentType, SendContentMd5: true, DisableMultipart: true})
 			})
 			return err
 		})
@@ -55,7 +57,7 @@ func (s *store) upload(ctx context.Context, key string, expected int64, r io.Rea
 	u := &multipart{store: s, core: core, key: key, id: id, partSize: size}
 	if err := u.run(ctx, part, r); err != nil {
 		// The context may have ended, so use another one. Sweep removes the parts if this fails.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortPatience)
+		ctx, cancel := routine.Tidying(ctx, abortPatience)
 		defer cancel()
 		_ = core.AbortMultipartUpload(ctx, s.options.Bucket, key, id)
 		return err
@@ -64,6 +66,20 @@ func (s *store) upload(ctx context.Context, key string, expected int64, r io.Rea
 }
 
 const contentType = "application/octet-stream"
+
+// body is the body of a request. It reports that it is being read, so that a slow upload is not taken for one that
+// hangs.
+type body struct {
+	io.ReadSeeker
+	ctx context.Context
+}
+
+func bodyOf(ctx context.Context, part []byte) body { return body{bytes.NewReader(part), ctx} }
+
+func (b body) Read(p []byte) (int, error) {
+	pace.Advanced(b.ctx)
+	return b.ReadSeeker.Read(p)
+}
 
 // partBytes returns the size of the parts of an object with at most the expected size. Some servers, such as Cloudflare R2, require that all
 // parts of an object have the same size, except the last one.
@@ -141,8 +157,8 @@ func (u *multipart) send(ctx context.Context, part []byte) (failed bool, err err
 	var sum [md5.Size]byte
 	fips140.WithoutEnforcement(func() { sum = md5.Sum(part) }) // only detects damage in transit
 	failed, err = u.try(ctx, func() error {
-		sent, err := u.core.PutObjectPart(ctx, u.options.Bucket, u.key, u.id, number, bytes.NewReader(part), int64(len(part)),
-			minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:])})
+		sent, err := u.core.PutObjectPart(ctx, u.options.Bucket, u.key, u.id, number, bodyOf(ctx, part),
+			int64(len(part)), minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:])})
 		if err == nil {
 			u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: sent.ETag})
 		}

@@ -92,7 +92,7 @@ var mayImport = map[string][]string{
 	"server/logtext":             {"internal/printable"},
 	"server/tlsconfig":           {},
 	"server/metrics":             {},
-	"server/maintenance":         {"proto", "backend/pace", "server/schedule"},
+	"server/maintenance":         {"proto", "backend/pace", "server/schedule", "server/internal/room"},
 	"server/schedule":            {"proto", "backend", "quota/limits"},
 	"server/integrity":           {"backend/pace"},
 	"server/discovery":           {"internal/hostnames", "backend/pace"},

@@ -4,12 +4,17 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/internal/uneven"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
@@ -173,4 +178,103 @@ func TestWritesWaitForAnAbandonedTask(t *testing.T) {
 	for _, seed := range []uint64{63, 123} {
 		virtual.Test(t, func(t *testing.T) { writeWhatFits(t, seed) })
 	}
+}
+
+// The leader shortens the retention for a follower with a smaller quota. If the leader lacks the flag for that, the
+// follower must raise the alarm.
+func TestSmallerQuotaOfAFollower(t *testing.T) {
+	for _, leaderShortens := range []bool{true, false} {
+		virtual.Test(t, func(t *testing.T) {
+			shortens := func(c *config.Config) { c.Upkeep.MinRetention = 5 * time.Second }
+			options := []cluster.Option{
+				cluster.Quota(20 * smallQuota), cluster.Retention(time.Hour), cluster.Upkeep(recovers),
+			}
+			if leaderShortens {
+				options = append(options, cluster.Configure(shortens))
+			}
+			c := cluster.Start(t, options...)
+			small := c.Follower()
+			small.Reconfigure(func(c *config.Config) {
+				shortens(c)
+				c.QuotaBackendBytes = smallQuota
+			})
+			err := fillUp(t, c, 1, time.Second)
+			if file := small.Status().DbSize; (err == nil) != leaderShortens || err == nil && file > smallQuota {
+				t.Fatalf("the follower has %d bytes: %v\n%s", file, err, c.EventLines(c.Events(0)))
+			}
+			if leaderShortens {
+				mentions(t, c, "the retention was shortened", "--upkeep-min-retention")
+			}
+		})
+	}
+}
+
+// A compaction splits the leaves that 0.6.0 has written. That must not take the file to its quota, if a new copy is
+// smaller. Before the compaction, a copy would be larger, so no rule may start one.
+func TestCompactionOfWideLeaves(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		const quota = 16 << 20
+		c := cluster.Start(t, cluster.Members(1), cluster.Quota(100*quota), cluster.LogSegments(1<<20))
+		m := c.Leader()
+		shape{objects: 7200, valueBytes: 1400}.write(t, m, 1)
+		restartWith(t, m, release6Layout)
+		m.Reconfigure(func(c *config.Config) { c.QuotaBackendBytes, c.Upkeep.DefragRule = quota, "quota_used > 50%" })
+		time.Sleep(time.Minute)
+		if file := m.Status().DbSize; file > quota*3/4 {
+			t.Fatalf("before the compaction, the file has %d bytes:\n%s", file, c.EventLines(c.Events(0)))
+		}
+		c.Compact(m.Server().Revision())
+		c.Put("k", "v")
+		if f := settled(t, m); f.File >= quota || f.NoSpace {
+			t.Errorf("after the compaction: %v", f)
+		}
+		checkAccount(t, m, "after the compaction")
+	})
+}
+
+// Members agree on their accounts after a state transfer and after a restore. A snapshot that exceeds the quota is
+// refused.
+func TestAccountOfAReceivedDatabase(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.LogSegments(1<<20))
+		check := func(when string) {
+			c.WaitApplied()
+			for _, m := range c.Members() {
+				checkAccount(t, m, when)
+			}
+		}
+		s := shape{objects: 1500, valueBytes: 1400, usersAndLeases: 20}
+		s.create(t, c.Leader())
+		s.write(t, c.Leader(), 2)
+		rebuilt := c.Follower()
+		if _, err := rebuilt.Server().Rebuild(t.Context(), server.RebuildOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		c.AddMember(true)
+		check("after a transfer")
+		file := filepath.Join(t.TempDir(), "snapshot")
+		c.Leader().Snapshot(file)
+		c.Restore(file)
+		time.Sleep(10 * time.Second)
+		check("after a restore")
+
+		if _, err := c.Client().Delete(t.Context(), "", clientv3.WithPrefix()); err != nil {
+			t.Fatal(err)
+		}
+		c.Compact(c.Put("k", "v"))
+		rebuilt.Defrag()
+		rebuilt.SetQuota(1 << 20)
+		info, err := snapshot.Status(t.Context(), file, snapshot.FileOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Leader().Server().RestoreOnline(t.Context(), server.RestoreOnlineOptions{
+			Snapshot: file, Confirm: fmt.Sprintf("%x", info.Hash),
+		})
+		want := "of which 2 MiB are current data, but the quota of " + rebuilt.Name + " is 1 MiB"
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("restoring more than the quota: %v", err)
+		}
+		c.Put("still", "writable")
+	})
 }

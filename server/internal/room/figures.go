@@ -1,0 +1,32 @@
+package room
+
+import (
+	"cmp"
+
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+)
+
+// Reported returns the input for Decide from the figures that members report to each other. These do not include
+// --upkeep-min-retention, which only the leader applies.
+func Reported(members []*schedulepb.Figures, recovering bool) Cluster {
+	var counted *schedulepb.Account // all members have the same data, so one account can stand in for a missing one
+	for _, f := range members {
+		counted = cmp.Or(counted, f.Account)
+	}
+	c := Cluster{Size: len(members), Recovering: recovering}
+	for _, f := range members {
+		m := Member{Quota: f.Quota, File: f.File, DiskFree: f.DiskFree, Uncounted: f.Account == nil}
+		if a := f.Account; a != nil {
+			later := cmp.Or(a.PackedLater, a.PackedData)
+			m.Packed = Sizes{a.Packed, a.PackedRetained, a.PackedRetained, a.PackedData, later}
+		} else {
+			data := cmp.Or(counted.GetPackedData(), f.InUse)
+			m.Packed = Sizes{f.InUse, f.InUse, f.InUse, data, data}
+		}
+		if f.FullDisk != nil {
+			m.DiskFree = 0
+		}
+		c.Members = append(c.Members, m)
+	}
+	return c
+}

@@ -1,0 +1,156 @@
+package maintenance
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+)
+
+// putMany writes n keys with values of one size in a transaction.
+func putMany(t *testing.T, through *cluster.Member, prefix string, n, size int) error {
+	var ops []clientv3.Op
+	for i := range n {
+		ops = append(ops, clientv3.OpPut(fmt.Sprint(prefix, "/", i), strings.Repeat("v", size)))
+	}
+	_, err := through.Client().Txn(t.Context()).Then(ops...).Commit()
+	return err
+}
+
+func statusOf(t *testing.T, c *cluster.Cluster) *upkeeppb.StatusResponse {
+	t.Helper()
+	status, err := c.Leader().UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return status
+}
+
+// find returns the first group of a pattern in a text.
+func find(t *testing.T, pattern, text string) string {
+	t.Helper()
+	found := regexp.MustCompile(pattern).FindStringSubmatch(text)
+	if found == nil {
+		t.Fatalf("%q is not in the advice %q", pattern, text)
+	}
+	return found[1]
+}
+
+// checkPromise compares a file with the size that an advice has named, which is rounded to its unit.
+func checkPromise(t *testing.T, advice string, real int64) {
+	t.Helper()
+	size, _ := strconv.ParseInt(find(t, `about (\d+) [KM]iB`, advice), 10, 64)
+	unit := map[string]int64{"K": 1 << 10, "M": 1 << 20}[find(t, `about \d+ ([KM])iB`, advice)]
+	if max(size*unit-real, real-size*unit) > unit/2+real*3/100+48<<10 {
+		t.Errorf("the file has %d bytes after following the advice %q", real, advice)
+	}
+}
+
+// After an alarm, each step that the status can name must leave the size that it promises, and let writes continue.
+func TestAdviceAfterAnAlarm(t *testing.T) {
+	same := func(int) string { return "" }
+	long := func(i int) string { return fmt.Sprint(i, strings.Repeat("k", 300)) }
+	const fillsPages = 1950 // a defragmentation gains nothing with such values
+	for _, test := range []struct {
+		name, advice string
+		revisions    int64 // the retention
+		prefix       func(i int) string
+		valueBytes   int
+		deleteAll    bool
+	}{
+		{"half-empty pages", "a defragmentation takes m0", 0, strconv.Itoa, 2100, false},
+		{"expired history", "the compaction that retention allows and", 5, same, fillsPages, false},
+		{"history", "`upkeepctl compaction ", 0, same, fillsPages, false},
+		{"data", "`upkeepctl compaction ", 0, strconv.Itoa, fillsPages, true},
+		{"tombstones", "`upkeepctl compaction ", 0, long, 0, true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				retention := config.Retention{Mode: config.CompactRevision, Revisions: test.revisions}
+				c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota),
+					cluster.Configure(func(c *config.Config) { c.AutoCompaction = retention }))
+				m := c.Leader()
+				for i := 0; putMany(t, c.Leader(), test.prefix(i), 50, test.valueBytes) == nil; i++ {
+					time.Sleep(200 * time.Millisecond)
+				}
+				if test.deleteAll {
+					if _, err := m.Client().Delete(t.Context(), "", clientv3.WithPrefix()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				settled(t, m)
+				advice := statusOf(t, c).WayOut
+				if !strings.Contains(advice, test.advice) {
+					t.Fatalf("the advice is %q", advice)
+				}
+				if strings.Contains(advice, "`upkeepctl compaction "+fmt.Sprint(m.Server().Revision())) {
+					c.Compact(m.Server().Revision())
+				}
+				run := c.RunMaintenance(&upkeeppb.RunRequest{Kind: schedulepb.Kind_RECOVER})
+				if run.State != schedulepb.Run_SUCCEEDED {
+					t.Fatalf("after the advice %q: %v", advice, run)
+				}
+				checkPromise(t, advice, m.Status().DbSize)
+				c.Put("k", "v")
+			})
+		})
+	}
+}
+
+// If the forecast advises a defragmentation or a retention, following it must end the warning.
+func TestAdviceOfTheForecast(t *testing.T) {
+	problems := func(t *testing.T, c *cluster.Cluster) string { return strings.Join(statusOf(t, c).Problems, "\n") }
+	t.Run("a defragmentation", func(t *testing.T) {
+		virtual.Test(t, func(t *testing.T) {
+			c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.LongRun())
+			for i := 0; c.Leader().Status().DbSizeInUse < smallQuota*92/100; i++ {
+				if err := putMany(t, c.Leader(), strconv.Itoa(i), 10, 2100); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(200 * time.Millisecond)
+			}
+			time.Sleep(2 * time.Minute)
+			advice := problems(t, c)
+			find(t, `(defragment it)`, advice)
+			c.Leader().Defrag()
+			checkPromise(t, advice, c.Leader().Status().DbSize)
+			if time.Sleep(2 * time.Minute); problems(t, c) != "" {
+				t.Errorf("after the defragmentation: %s", problems(t, c))
+			}
+		})
+	})
+	t.Run("a retention", func(t *testing.T) {
+		virtual.Test(t, func(t *testing.T) {
+			c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.LongRun())
+			write := func(minutes int) {
+				for range minutes {
+					if err := putMany(t, c.Leader(), "hot", 60, 900); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(time.Minute)
+				}
+			}
+			write(15)
+			retention, err := time.ParseDuration(find(t, `--auto-compaction-retention=(\w+) would fit`, problems(t, c)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.Compact(c.Leader().Server().Revision()) // the window begins with the flag
+			c.SetRetention(retention)
+			write(2 * int(retention.Minutes()))
+			if text := problems(t, c); strings.Contains(text, "is full in") {
+				t.Errorf("with a retention of %v: %s", retention, text)
+			}
+		})
+	})
+}
