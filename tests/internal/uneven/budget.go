@@ -9,9 +9,6 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
-// packedFill is how well a defragmentation fills pages at least.
-const packedFill = 0.9
-
 // Budget delays writes, so that the data and the history of a time window take at most Bytes in a defragmented file.
 // That content is the data at the start of the window, and all writes since then.
 type Budget struct {
@@ -30,7 +27,7 @@ type sent struct {
 // Send executes a write as soon as it fits.
 func (b *Budget) Send(ctx context.Context, client *clientv3.Client, w Write) error {
 	b.written += w.Bytes
-	for len(b.recent) > 0 && float64(b.recent[0].dataBefore+b.written) > packedFill*float64(b.Bytes) {
+	for len(b.recent) > 0 && float64(b.recent[0].dataBefore+b.written) > w.packedFill*float64(b.Bytes) {
 		if err := routine.Sleep(ctx, time.Until(b.recent[0].at.Add(b.Window))); err != nil {
 			return err
 		}

@@ -34,6 +34,7 @@ type Generator struct {
 	// The seed chooses these properties of the data.
 	objectSizes, hotSizes sizes
 	objectShare           float64 // of the operations
+	packedFill            float64
 
 	objects     [groups]int64 // bytes in each group
 	hot         [hotKeys]int64
@@ -53,6 +54,10 @@ var objectSizes = [Kinds]sizes{
 	{smallest, largest}, {4000, 20_000}, {500, 1500}, {2050, 2200}, {100, 100_000}, {4100, 4200},
 }
 
+// packedFill is how well a defragmentation fills pages at least, for each of the objectSizes. Small changes between the
+// objects make it worse, because a leaf of several pages has at most four keys.
+var packedFill = [Kinds]float64{0.85, 0.8, 0.8, 0.65, 0.85, 0.6}
+
 // New returns a generator whose current data stays below about dataBytes. No value exceeds an eighth of this size.
 func New(seed uint64, dataBytes int64) *Generator {
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -62,7 +67,8 @@ func New(seed uint64, dataBytes int64) *Generator {
 	}
 	return &Generator{
 		rng: rng, noise: string(noise), limit: dataBytes, objectSizes: objectSizes[seed%Kinds],
-		hotSizes: sizes{smallest, []float64{50, 1000, 10_000}[rng.IntN(3)]}, objectShare: 0.2 + 0.5*rng.Float64(),
+		packedFill: packedFill[seed%Kinds],
+		hotSizes:   sizes{smallest, []float64{50, 1000, 10_000}[rng.IntN(3)]}, objectShare: 0.2 + 0.5*rng.Float64(),
 	}
 }
 
@@ -75,6 +81,7 @@ type Write struct {
 	// Bytes is about the size that the transaction adds to the history, without the tombstones of a mass deletion.
 	Bytes      int64
 	dataBefore int64
+	packedFill float64
 	ops        []clientv3.Op
 	session    string // a key that is written with a new lease, and left to expire; "" for none
 }
@@ -104,7 +111,7 @@ func (g *Generator) Fill(ctx context.Context, client *clientv3.Client) error {
 
 // Next returns the next write.
 func (g *Generator) Next() (w Write) {
-	w.dataBefore = g.data
+	w.dataBefore, w.packedFill = g.data, g.packedFill
 	if g.data >= g.limit {
 		group := g.rng.IntN(groups)
 		g.data, g.objects[group] = g.data-g.objects[group], 0
