@@ -197,7 +197,7 @@ func (s *Server) open(ctx context.Context, a startup.Attempt, opts Options) erro
 		return err
 	}
 	s.openServices()
-	s.openDays(o)
+	s.openDays()
 	s.openLike(o)
 	if err := s.openJoining(); err != nil {
 		return err

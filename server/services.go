@@ -77,11 +77,12 @@ func (s *Server) maintained() maintainer.Member {
 }
 
 // openDays opens the record of this member's last day.
-func (s *Server) openDays(o *boot.Opened) {
+func (s *Server) openDays() {
+	before, _ := s.replica.Cluster.Member(s.id) // has client URLs only if an earlier start has published them
 	s.observers.Day.Open(s.id, &s.replica)
 	s.days = days.Service{
-		Recorder: s.observers.Day, Transport: s.transport, Config: s.cfg.Config, Restarted: o.Restarted,
-		QuotaBytes: max(0, s.space.Limit.Bytes()),
+		Recorder: s.observers.Day, Transport: s.transport, Config: s.cfg.Config,
+		Restarted: len(before.ClientURLs) > 0, QuotaBytes: max(0, s.space.Limit.Bytes()),
 		Forecast: func() (string, float64) {
 			return s.maintainer.Figures().Forecast, s.maintainer.SecondsUntilFull()
 		},

@@ -4,10 +4,16 @@ package main
 func labMutations() []mutation {
 	return []mutation{{
 		what:    "labs: every number is accepted as the right answer",
-		file:    "cmd/upkeep/learn/lab/means.go",
-		old:     "return err == nil && ok && got == want",
-		mutated: "return err == nil && ok || got == want",
-		tests:   []suite{{"cmd/upkeep/learn/lab", "TestSession"}},
+		file:    "cmd/upkeep/learn/lab/types.go",
+		old:     "return okX && okY && x == y",
+		mutated: "return okX && okY || x == y",
+		tests:   []suite{{"cmd/upkeep/learn/lab", "TestTypes"}},
+	}, {
+		what:    "labs: a verdict ignores the learner's commands unless they change keys",
+		file:    "cmd/upkeep/learn/lab/typed.go",
+		old:     "return a.others || len(a.extra) > 0",
+		mutated: "return len(a.extra) > 0",
+		tests:   []suite{{"cmd/upkeep/learn/lab", "TestOwnCommands"}},
 	}, {
 		what:    "labs: the learner's experiments change the right answer",
 		file:    "cmd/upkeep/learn/lab/answer.go",

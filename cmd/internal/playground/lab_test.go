@@ -17,7 +17,8 @@ func TestLabNoticesEffects(t *testing.T) {
 	}{
 		{"lab/1", puts, "2", "That is right", 4},
 		{"lab/1", "etcdctl put k one; etcdctl get k", "4", "The result is: 2", 4},
-		{"lab/1", puts + ";" + puts, "2", "Your own changes do not count here", 7},
+		{"lab/1", puts + ";" + puts, "2", "You have run commands of your own", 7},
+		{"lab/1", "etcdctl defrag; " + puts, "4", "On an untouched cluster, the result is: 2", 4},
 		{"lab/2", "for v in one two; do etcdctl put k $v; done; etcdctl del --prefix k; etcdctl put k three",
 			"1", "That is right", 5},
 	} {

@@ -16,7 +16,7 @@ type Repeat struct {
 }
 
 // ownCommands precedes the verdict if the learner has run a command that the lab did not ask for, other than a read.
-const ownCommands = "You have run commands of your own, so your cluster may show something else than an untouched one. "
+const ownCommands = "You have run commands of your own, so your cluster may differ from an untouched one. "
 
 // Replay takes a new session to a step. It runs the lab's commands before this step, and omits the questions.
 func (s *Session) Replay(ctx context.Context, to Repeat) error {

@@ -42,7 +42,7 @@ export function Recovery() {
     return `disarmed ${plural(alarms.length, "alarm")}`;
   } });
   const step = (n, name, run, disabled, text) => html`<li class=${n === next ? "next" : ""} aria-current=${n === next ? "step" : null}><button class=${n === next ? "main" : ""} disabled=${disabled} onClick=${run}>${name}</button> <span>${text}</span></li>`;
-  return html`<div class=${problem ? "block urgent" : "block"}><h2>${problem ? html`<span class="alarm">▲ ${problem}</span>` : "Fill the files, and free space"}</h2>
+  return html`<div class="block"><h2>${problem ? html`<span class="alarm">▲ ${problem}</span>` : "Fill the files, and free space"}</h2>
     ${!problem && html`<p class="actions"><button onClick=${fill}>Put 1 MiB</button><span class="muted">to the key fill</span></p>`}
     <ol class="steps">
       ${step(1, "Compact", compact, !revision || compacted, "deletes old values. Their pages become free inside the files.")}

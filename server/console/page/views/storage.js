@@ -1,6 +1,6 @@
 // The inside of one member's file: its index, its B+tree, its four parts and its pages.
 // @ts-check
-import { html, useEffect, useState } from "../ui.js";
+import { html, useEffect, useRef, useState } from "../ui.js";
 import { useApp } from "../app.js";
 import { compactedOf, revisionOf } from "../cluster.js";
 import { count } from "../format.js";
@@ -21,19 +21,26 @@ import { PageMap } from "./pagemap.js";
 const stories = new Map();
 
 const retries = isFramed ? 2 : 0; // a real cluster may never stand still
+const censusRest = 20; // counting the pages of a large file takes seconds, so it gets only this part of the time
 const tolerated = 2000; // ms for which the picture may lag without a warning; it is read once per second
 
 /** @param {{ bytes?: number }} props bytes is the present size of the file, if it is known */
 export function Storage({ bytes }) {
   const app = useApp(), { number, id, name } = app.member ?? {};
+  const rested = useRef(0); // the time at which the member may count its pages again
   const { value: story, error, again } = usePoll(async (/** @type {AbortSignal} */ signal) => {
     /** @type {import("../storage/read.js").Call} */
-    const call = (path, body) => app.call(path, body, { signal, timeout: 600000 });
+    const call = async (path, body) => {
+      const begun = performance.now(), response = await app.call(path, body, { signal, timeout: 600000 });
+      if (path === "inspect/file" && !isFramed) rested.current = begun + censusRest * (performance.now() - begun);
+      return response;
+    };
+    if (performance.now() < rested.current) return undefined;
     const known = stories.get(number), get = await latestGet();
     const now = await readStorage(call, known?.now, get?.member === id ? get : undefined, retries);
     if (now !== known?.now && !signal.aborted) stories.set(number, extend(known, now));
     return stories.get(number);
-  }, [], 1000, 20); // counting the pages of a large file takes the member some seconds
+  }, [], 1000, 1);
   const hasLagged = useLasting(story && lags(story, app.member, bytes), story);
   const isStale = Boolean(error) || !app.member?.raft || hasLagged;
   const get = (/** @type {string} */ key) => performGet(app, key).then(again);

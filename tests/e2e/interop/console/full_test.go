@@ -40,6 +40,9 @@ func TestFull(t *testing.T) {
 	fill(page)
 	page.See("so all members refuse writes")
 	page.See("The quota counts the whole file")
+	if page.Eval(`document.querySelector(".chart .gap, .chart .mark.start") !== null`) == true {
+		t.Error("the chart shows the first start of a member as a restart")
+	}
 	missAnswers(page)
 	for _, step := range [][2]string{{"Compact", "compact"}, {"Defragment", "maintenance run defrag --cluster"}, {"Disarm", "alarm disarm"}} {
 		page.Click(".steps .next button", step[0])
