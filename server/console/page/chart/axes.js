@@ -43,8 +43,10 @@ export function axesOf({ now, members }, length, left, right) {
   // Below a quota of gigabytes, a small file would be invisible.
   const near = Math.max(64 << 20, 4 * largest);
   const quotas = runs.filter((run) => run.quota <= near || run.fullIn > 0).map((run) => run.quota);
+  // If the members have different quotas, the lowest one stops the cluster.
+  const lowest = Math.min(...quotas.filter((quota) => quota > 0));
   return {
-    begin, now, end: now + future, left, right, most: 1.06 * Math.max(largest, ...quotas),
+    begin, now, end: now + future, left, right, most: 1.06 * Math.max(largest, lowest < Infinity ? lowest : 0),
     x: (at) => Math.round(10 * (left + Math.max(0, at - begin) * perTime)) / 10,
     timeAt: (x) => begin + (x - left) / perTime,
   };

@@ -30,7 +30,7 @@ export function Lane({ day, name, groups, pointed, point, ...frame }) {
   /** @type {Area} */ const area = { ...frame, y: (bytes) => Math.round(10 * height * (1 - bytes / axes.most)) / 10 };
   const runs = day.runs.filter((run) => run.last.at >= axes.begin), latest = runs.at(-1);
   const isNear = latest && latest.quota > 0 && latest.quota <= axes.most, top = isNear ? latest.quota : axes.most;
-  const quota = !latest?.quota ? "" : `quota${isNear ? "" : ` ${size(latest.quota)}, far above`}`;
+  const quota = !latest?.quota ? "" : `quota${isNear ? "" : ` ${size(latest.quota)}, above the chart`}`;
   return html`<g class="lane" data-member=${day.name}>
     <text class="name" y=${-0.35 * line}>${name}</text>
     <text class="amount" x=${axes.left - 5} y=${Math.max(0.6 * line, area.y(top) + 0.25 * line)}>${size(top)}</text>
