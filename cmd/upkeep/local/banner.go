@@ -115,6 +115,9 @@ func (i *instance) foregroundHints() string {
 	for _, command := range []string{"put greeting hello", "get greeting", "endpoint status -w table", "defrag"} {
 		fmt.Fprintf(&b, "  %s %s\n", ctl, command)
 	}
+	if first, _, several := strings.Cut(environ[0], ","); several {
+		ctl = first + " " + ctl // etcdctl accepts only one endpoint for this command
+	}
 	fmt.Fprintf(&b, "  %s snapshot save backup.db\n  %s\n", ctl, commandFor(i.w.Dir, "status"))
 	curl, examples := "curl ", "kill N, pause N, resume N"
 	if i.Plan().TLS {

@@ -224,7 +224,7 @@ func TestLike(t *testing.T) {
 func TestHelpFitsATerminal(t *testing.T) {
 	o := testOptions(t, 2)
 	s := startSession(t, o)
-	s.out.await(t, "\n  upkeepctl snapshot save ", "Ctrl-C stops all")
+	s.out.await(t, "\n  ETCDCTL_ENDPOINTS="+o.Spec(1).ClientAddress()+" upkeepctl snapshot save ", "Ctrl-C stops all")
 	_, hints, _ := strings.Cut(s.out.String(), "/health\n")
 	hints, _, _ = strings.Cut(hints, "stops all")
 	_, usage := Flags()
