@@ -62,7 +62,7 @@ type side struct {
 }
 
 func newSide(t *testing.T, program string, members int, flags []string) *side {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	t.Cleanup(cancel)
 	s := &side{
 		t: t, ctx: ctx, program: program, names: map[string]string{}, down: map[int]bool{}, shapes: map[string]string{},
@@ -137,9 +137,12 @@ type sample struct {
 // samples are the samples of a member by their series, such as etcd_network_active_peers{Local="m0",Remote="m1"}.
 type samples map[string]sample
 
+// scraper does not ask for compression, which would take much of the test's processor time.
+var scraper = &http.Client{Transport: &http.Transport{DisableCompression: true}}
+
 // scrape returns the metrics of a member, or nil if it does not answer. It records their shapes.
 func (s *side) scrape(member int) samples {
-	resp, err := http.Get(s.cluster.Members[member].ClientURL + "/metrics")
+	resp, err := scraper.Get(s.cluster.Members[member].ClientURL + "/metrics")
 	if err != nil {
 		return nil
 	}

@@ -70,16 +70,19 @@ type change struct {
 var memberName = regexp.MustCompile(`"m\d"`)
 
 // changes returns the changes on the members that have run since the last observation. If summed is set, it adds up
-// the series of all members.
+// the changes of all members, and lets them begin at 0, because the sides may have lost different members.
 func changes(o observation, summed bool) map[string]change {
 	all := map[string]change{}
 	for i, before := range o.before {
 		for name, s := range o.now[i] {
-			key := fmt.Sprintf("%s on m%d", name, i)
-			if summed {
-				key = memberName.ReplaceAllString(name, `"…"`)
+			by := s.value - before[name].value
+			if !summed {
+				all[fmt.Sprintf("%s on m%d", name, i)] = change{s.metric, by, s.value}
+				continue
 			}
-			all[key] = change{s.metric, all[key].by + s.value - before[name].value, all[key].to + s.value}
+			key := memberName.ReplaceAllString(name, `"…"`)
+			by += all[key].by
+			all[key] = change{s.metric, by, by}
 		}
 	}
 	return all
