@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
@@ -30,6 +31,8 @@ type Recorder struct {
 	state   *replica.State
 	started time.Time
 	changed chan struct{} // capacity 1
+	// marked is set until a mark has got its point. A compaction changes the account even after its last commit.
+	marked atomic.Bool
 
 	mu struct {
 		sync.Mutex
@@ -55,6 +58,8 @@ func (r *Recorder) Mark(m *inspectpb.DayMark) {
 	defer r.mu.Unlock()
 	m.At = r.now()
 	r.mu.mark(m)
+	r.marked.Store(true)
+	r.Changed()
 }
 
 func (r *Recorder) now() int64 { return time.Since(r.started).Milliseconds() }
@@ -94,12 +99,12 @@ func (r *Recorder) Run(ctx context.Context) {
 		case <-due.C:
 		}
 		g := r.glance()
-		marked := r.markChanges(seen, g)
+		r.markChanges(seen, g)
 		seen = g
 		change := max(g.file-shown.file, shown.file-g.file, g.inUse-shown.inUse, shown.inUse-g.inUse)
 		wait := leastRest
 		switch {
-		case marked:
+		case r.marked.Swap(false):
 			wait = 0
 		case change == 0 && g.revision == shown.revision:
 			continue
@@ -119,8 +124,8 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 }
 
-// markChanges marks a new file and the changes of alarms, and reports whether there were any.
-func (r *Recorder) markChanges(old, g glance) bool {
+// markChanges marks a new file and the changes of alarms.
+func (r *Recorder) markChanges(old, g glance) {
 	var marks []*mark
 	if g.origin.Replacements != old.origin.Replacements {
 		m := &mark{Kind: inspectpb.DayMark_REPLACEMENT, Before: g.origin.SizeBefore, After: g.origin.SizeAfter}
@@ -142,7 +147,6 @@ func (r *Recorder) markChanges(old, g glance) bool {
 	for _, m := range marks {
 		r.Mark(m)
 	}
-	return len(marks) > 0
 }
 
 // point returns the present state of the file.
