@@ -137,8 +137,7 @@ func must[T any](t *testing.T) func(T, error) T {
 	}
 }
 
-// TestService tests a service that uses leases and a watch, through a failover and two hours of virtual time, without
-// waiting in real time.
+// TestService tests a service that uses leases and a watch, through a failover and two hours of virtual time.
 func TestService(t *testing.T) {
 	for _, clock := range []string{"1", "0"} {
 		t.Run("clock="+clock, func(t *testing.T) {
