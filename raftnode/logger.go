@@ -46,8 +46,8 @@ func (l raftLogger) Infof(format string, v ...any) {
 
 // ofElections contains a part of the format of each of raft's messages about elections.
 var ofElections = []string{
-	"raft.node:", "%x became ", "election", "sent %s request", "%x received %s ", "vote", "higher term", "MsgTimeoutNow",
-	"leadership",
+	"raft.node:", "%x became ", "election", "sent %s request", "%x received %s ", "vote", "higher term",
+	"MsgTimeoutNow", "leadership",
 }
 
 func (l raftLogger) Info(v ...any) { l.Debug(v...) }

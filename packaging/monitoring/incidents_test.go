@@ -234,7 +234,8 @@ func hangingClients(t *testing.T, c *cluster.Cluster) {
 		check(t, stream.SendMsg(request))
 	}
 	all := &pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: []byte("l")}
-	send("/etcdserverpb.Watch/Watch", &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: all}})
+	send("/etcdserverpb.Watch/Watch",
+		&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: all}})
 	for i := range 60 {
 		time.Sleep(time.Second)
 		c.Put(fmt.Sprintf("k%02d", i), strings.Repeat("v", 50_000))

@@ -173,8 +173,8 @@ func (c *Checker) isCleared() bool {
 type vigil struct {
 	*Checker
 	stored lineage.Successors // the version on the disk
-	// running contains the URLs of successors that have taken writes since the start, and are not known to have stopped.
-	// One that is only unreachable stays, because it may still take writes.
+	// running contains the URLs of successors that have taken writes since the start, and are not known to have
+	// stopped. One that is only unreachable stays, because it may still take writes.
 	running map[string]bool
 	// lastSeen is the last time at which a successor may have taken writes. It begins when this member first has one,
 	// because after a power cut, the successor may only boot later.

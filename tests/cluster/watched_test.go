@@ -42,10 +42,12 @@ func TestWhatOperatorsWatch(t *testing.T) {
 				t.Errorf("the metrics lack %q", want)
 			}
 		}
-		if logs.FilterMessage("apply request took too long").FilterField(zap.String("request", `key:"/events/"`)).Len() != 1 {
+		slow := logs.FilterMessage("apply request took too long")
+		if slow.FilterField(zap.String("request", `key:"/events/"`)).Len() != 1 {
 			t.Error("the slow read is not logged with its key")
 		}
-		if logs.FilterMessageSnippet("became leader at term").Len() == 0 || logs.FilterMessageSnippet("unstable log").Len() > 0 {
+		if logs.FilterMessageSnippet("became leader at term").Len() == 0 ||
+			logs.FilterMessageSnippet("unstable log").Len() > 0 {
 			t.Error("raft must log elections at level info, but not its routine work")
 		}
 	})

@@ -110,8 +110,8 @@ func (s *standIn) slowLocked(k *keptLease) {
 	if s.Bubble.Jumping() {
 		s.renewAllLocked()
 	}
-	// The client counts the TTL from its own last renewal, and the members count it from that of the stand-in. The brake
-	// makes both agree, so that the lease expires when it would on etcd.
+	// The client counts the TTL from its own last renewal, and the members count it from that of the stand-in. The
+	// brake makes both agree, so that the lease expires when it would on etcd.
 	brake := vclock.Brake{Virtual: k.confirmed, Real: k.real, LongestJump: k.ttl / 2}
 	if k.broken.phase == secondChance {
 		brake = vclock.Brake{Virtual: time.Now(), Real: virtualtime.Real(), LongestJump: atOnce}

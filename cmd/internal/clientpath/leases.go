@@ -156,7 +156,8 @@ func (l *Leases) Ended(lease int64) {
 	if g == nil {
 		return
 	}
-	// If another client has revoked the lease, the next renewal is refused, and the owner then gets time to notice that.
+	// If another client has revoked the lease, the next renewal is refused, and the owner then gets time to notice
+	// that.
 	if g.revoker == nil || g.revoker == g.owner {
 		l.standIn.leaseEnded(lease, g.revoker != nil || cause != "")
 	}

@@ -48,8 +48,8 @@ type keptLease struct {
 	stream *call         // nil once it has ended
 	real   time.Duration // the real time of the answer
 
-	// asking is the call in which the client waits for an answer, or nil. waiting is the time at which it began to wait.
-	// asked is the time of its last attempt, or zero once that has had an answer.
+	// asking is the call in which the client waits for an answer, or nil. waiting is the time at which it began to
+	// wait. asked is the time of its last attempt, or zero once that has had an answer.
 	asking         *call
 	waiting, asked time.Time
 

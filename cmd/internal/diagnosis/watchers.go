@@ -102,8 +102,8 @@ func (t Test) afterInterruption(i int) Cause {
 	if next < 0 {
 		c.Rule, c.Waited, c.Text = EndedWatch, t.remaining(i), c.Text+"was not started again"
 		if t.takesLock(i) {
-			c.Doubt = fmt.Sprintf("the test may not allow for a delay: the watcher of %s has ended, but its client has "+
-				"then taken a lock", c.Subject)
+			c.Doubt = fmt.Sprintf("the test may not allow for a delay: the watcher of %s has ended, but its client "+
+				"has then taken a lock", c.Subject)
 		} else if !listed {
 			c.Text += neverLearned(unseen.change(end.Keys, from, 1<<62))
 		}

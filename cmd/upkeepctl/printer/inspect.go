@@ -31,7 +31,9 @@ type Inspect struct {
 func NewInspect(format string, out io.Writer) (*Inspect, error) {
 	switch format {
 	case "simple", "table", "json":
-		return &Inspect{out: textOutput(format, out), terminal: out, json: format == "json", width: terminalWidth(out)}, nil
+		return &Inspect{
+			out: textOutput(format, out), terminal: out, json: format == "json", width: terminalWidth(out),
+		}, nil
 	}
 	return nil, notSupported(format)
 }

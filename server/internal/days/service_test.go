@@ -81,7 +81,8 @@ func TestDay(t *testing.T) {
 			}
 		}
 		const old = (values - 2) * valueBytes
-		if periods[0].History < old || periods[1].Free < old || periods[2].Free > valueBytes || periods[2].Data < valueBytes ||
+		if periods[0].History < old || periods[1].Free < old || periods[2].Free > valueBytes ||
+			periods[2].Data < valueBytes ||
 			periods[3].Alarmed || !periods[4].Alarmed || periods[5].Alarmed || len(day.Points) > 30 {
 			t.Errorf("of %d points, the periods end with %v", len(day.Points), periods)
 		}

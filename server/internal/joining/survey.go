@@ -20,7 +20,8 @@ type Survey struct {
 	Removed []uint64
 	// Successors are all members of the forced successors of which one answers.
 	Successors lineage.Successors
-	// Writer is a URL at which a successor takes writes, or "". Revisions is a sentence that compares it to this member.
+	// Writer is a URL at which a successor takes writes, or "". Revisions is a sentence that compares it to this
+	// member.
 	Writer, Revisions string
 	// Obsolete contains the URLs of the successors that no longer count, because this side has been chosen, or because
 	// the machine belongs to this cluster again.

@@ -95,7 +95,8 @@ func (p *pair) isWanted(l line) bool {
 }
 
 func isIncidental(l line) bool {
-	return incidentalLine.MatchString(l.message) || l.text("logger") == "raft" && !ofEveryElection.MatchString(l.message)
+	return incidentalLine.MatchString(l.message) ||
+		l.text("logger") == "raft" && !ofEveryElection.MatchString(l.message)
 }
 
 // names returns the names of the fields that Upkeep must have, too.

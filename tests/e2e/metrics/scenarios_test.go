@@ -48,7 +48,10 @@ func scenariosOfCluster() []scenario {
 		{name: "the end of watches", play: func(s *side) { s.endWatches() }},
 		{name: "a lease expires", play: expiry},
 		{name: "compaction", play: compaction, differs: []string{"etcd_mvcc_range_total"}},
-		{name: "defragmentation", play: defragmentation, differs: []string{"etcd_network_client_grpc_sent_bytes_total"}},
+		{
+			name: "defragmentation", play: defragmentation,
+			differs: []string{"etcd_network_client_grpc_sent_bytes_total"},
+		},
 		{name: "hashes", play: hashes},
 		{name: "a snapshot", play: snapshot, differs: []string{"grpc_server_msg_sent_total"}},
 		{name: "health checks", play: healthChecks},
@@ -96,7 +99,8 @@ func reads(s *side) {
 	s.ok(s.client.Get(s.ctx, "a", clientv3.WithSerializable(), clientv3.WithRev(2)))
 	s.ok(s.client.Get(s.ctx, "a", clientv3.WithFromKey(), clientv3.WithLimit(2)))
 	s.ok(s.client.Get(s.ctx, "a", clientv3.WithFromKey(), clientv3.WithCountOnly()))
-	s.ok(s.client.Get(s.ctx, "a", clientv3.WithFromKey(), clientv3.WithSort(clientv3.SortByValue, clientv3.SortDescend)))
+	s.ok(s.client.Get(s.ctx, "a", clientv3.WithFromKey(),
+		clientv3.WithSort(clientv3.SortByValue, clientv3.SortDescend)))
 	s.ok(s.client.Txn(s.ctx).Then(get).Commit())
 	s.ok(s.client.Txn(s.ctx).If(holds).Then(get, get).Commit())
 	s.ok(s.client.Txn(s.ctx).If(fails, holds).Then(get).Commit())

@@ -14,7 +14,8 @@ import (
 var (
 	// notCompared matches the metrics of the Go runtime and the process, and those that only one program has.
 	notCompared = regexp.MustCompile(
-		`^(go|process|os_fd|promhttp|upkeep|etcd_debugging_store|etcd_grpc_proxy|etcd_debugging_snap_save_marshalling)_`)
+		`^(go|process|os_fd|promhttp|upkeep|etcd_debugging_store|etcd_grpc_proxy|` +
+			`etcd_debugging_snap_save_marshalling)_`)
 
 	// byDesign lists the metrics that change differently in any scenario. docs/metrics.md must give the reason.
 	byDesign = []string{
@@ -36,7 +37,8 @@ var (
 		"etcd_network_peer_received_failures_total",
 	}
 
-	// ofOutages matches the metrics that count attempts to reach a member. They are compared only while all members run.
+	// ofOutages matches the metrics that count attempts to reach a member. They are compared only while all members
+	// run.
 	ofOutages = regexp.MustCompile(
 		`^etcd_(network_(peer_sent_failures|disconnected_peers|snapshot_send)|disk_backend_snapshot)_`)
 

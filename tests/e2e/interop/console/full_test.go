@@ -8,7 +8,8 @@ import (
 
 // fill clicks the button "Put 1 MiB" in the view File until a member exceeds its quota.
 func fill(page *browser.Page) {
-	state := `!document.querySelector("footer li.running") && (document.querySelector("h2 .alarm") ? "full" : "not full")`
+	state := `!document.querySelector("footer li.running") && ` +
+		`(document.querySelector("h2 .alarm") ? "full" : "not full")`
 	for page.Wait("the end of the last put", state) != "full" {
 		page.Eval(`[...document.querySelectorAll(".block button")].find((b) => b.textContent === "Put 1 MiB")?.click()`)
 	}
