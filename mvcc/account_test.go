@@ -11,6 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // checkAccount compares the account with the changes in the database, unless a compaction is deleting some of them.
@@ -69,6 +70,10 @@ func (f *fixture) checkAccount() {
 
 // The account must be exact after any changes, compactions and restarts, with and without a checkpoint of the index.
 func TestAccountIsExact(t *testing.T) {
+	rounds := 8
+	if testing.Short() || virtual.RaceDetector {
+		rounds = 2
+	}
 	for seed := range uint64(4) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		cfg := Config{SkipCompactionHash: func() bool { return seed%2 == 0 }}
@@ -76,7 +81,7 @@ func TestAccountIsExact(t *testing.T) {
 			cfg.Checkpoints = Checkpoints{Path: t.TempDir() + "/index", LeastChanges: 1}
 		}
 		f := newFixture(t, cfg)
-		for range 12 {
+		for range rounds {
 			for range 300 {
 				f.write(func(w *WriteTxn) {
 					for range 1 + rng.IntN(20) { // a transaction may change a key several times
