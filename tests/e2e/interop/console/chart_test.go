@@ -57,7 +57,7 @@ func (s story) matches() {
 }
 
 // picture saves the screen of a laptop and of a phone if the flag -screens is set.
-func (s story) picture(name string) { tab{s.Page, s.t}.picture(name) }
+func (s story) picture(name string) { tab(s).picture(name) }
 
 // TestChart follows a cluster without a retention into NOSPACE, through its recovery, and over a restart.
 func TestChart(t *testing.T) {
