@@ -18,11 +18,12 @@ def renew(lease: int) -> None:
     client, deadline = next(members), time.monotonic() + TTL
     while (begin := time.monotonic()) < deadline:
         try:
-            if list(client.refresh_lease(lease))[0].TTL <= 0:
+            (answer,) = client.refresh_lease(lease)
+            if answer.TTL <= 0:
                 break
             deadline = begin + TTL
             time.sleep(1)
-        except Exception:
+        except Exception:  # noqa: BLE001 (the library raises its own errors, and those of gRPC)
             if kind == "broken":
                 return  # the thread ends, and tells nobody
             client = next(members)
