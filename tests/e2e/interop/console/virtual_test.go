@@ -187,6 +187,7 @@ func TestLinkToOpenViewKeepsTimeStopped(t *testing.T) {
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
+	page.Wait("the page has taken its token from the address", `!!document.querySelector("nav a")`)
 	page.Eval(`location.hash = "#/cluster"`)
 	page.Click(".player button", "Stop time")
 	command(page, "hold")
