@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/internal/fleet"
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 )
 
 // cuts records which connections between members Partition and Mute have cut, and in which direction. Faults that a

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/upkeep-kv/upkeep/internal/machine"
+	"github.com/upkeep-kv/upkeep/internal/harness/machine"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 )

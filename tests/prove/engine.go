@@ -2,60 +2,60 @@ package main
 
 // engineMutations break the commands for local clusters.
 func engineMutations() []mutation {
-	const dir = "cmd/internal/engine/"
+	const dir = "internal/harness/engine/"
 	return []mutation{{
 		what:    "processes: the timeline and expect miss an expired lease",
 		file:    dir + "processes.go",
 		old:     "err == nil && left.TTL < 0 {",
 		mutated: "err != nil && left == nil && id == 0 {",
-		tests:   []suite{{"cmd/internal/engine", "TestLeaseExpiresOnProcess"}},
+		tests:   []suite{{"internal/harness/engine", "TestLeaseExpiresOnProcess"}},
 	}, {
 		what:    "processes: commands fail once a test has enabled authentication",
-		file:    "cmd/internal/relay/relay.go",
+		file:    "internal/harness/relay/relay.go",
 		old:     "\t\tr.Fleet.Root.Learn(request)\n",
 		mutated: "",
-		tests:   []suite{{"cmd/internal/engine", "TestCommandsLogInOnProcess"}},
+		tests:   []suite{{"internal/harness/engine", "TestCommandsLogInOnProcess"}},
 	}, {
 		what:    "processes: a command without the password of root names another cause",
-		file:    "internal/fleet/root.go",
+		file:    "internal/harness/fleet/root.go",
 		old:     "\tu.refusals.Add(1)\n",
 		mutated: "",
-		tests:   []suite{{"cmd/internal/engine", "TestCommandsLogInOnProcess"}},
+		tests:   []suite{{"internal/harness/engine", "TestCommandsLogInOnProcess"}},
 	}, {
 		what:    "prompt: a change of the members waits for one that is stopped",
-		file:    "internal/fleet/membership.go",
+		file:    "internal/harness/fleet/membership.go",
 		old:     "hopeless := absent > 0 &&",
 		mutated: "hopeless := absent < 0 &&",
-		tests:   []suite{{"cmd/internal/engine", "TestHopelessChange"}},
+		tests:   []suite{{"internal/harness/engine", "TestHopelessChange"}},
 	}, {
 		what:    "prompt: restore deletes the data before it checks the snapshot",
 		file:    dir + "snapshots.go",
 		old:     "\tif err == nil {\n\t\tpath, err = c.files.renameSnapshot(",
 		mutated: "\tif err = nil; err == nil {\n\t\tpath, err = c.files.renameSnapshot(",
-		tests:   []suite{{"cmd/internal/engine", "TestDamagedSnapshotLeavesTheCluster"}},
+		tests:   []suite{{"internal/harness/engine", "TestDamagedSnapshotLeavesTheCluster"}},
 	}, {
 		what:    "renewals: the lease is not renewed at the end of a jump",
-		file:    "cmd/internal/clientpath/breaks.go",
+		file:    "internal/harness/clientpath/breaks.go",
 		old:     `s.renewAll(atOnce)`,
 		mutated: ``,
-		tests:   []suite{{"cmd/internal/clientpath", "TestStandInBridgesJumps"}},
+		tests:   []suite{{"internal/harness/clientpath", "TestStandInBridgesJumps"}},
 	}, {
 		what:    "renewals: the clock does not wait for a client that is behind",
-		file:    "cmd/internal/clientpath/breaks.go",
+		file:    "internal/harness/clientpath/breaks.go",
 		old:     `Virtual: k.confirmed, Real: k.real,`,
 		mutated: `Virtual: time.Now(), Real: virtualtime.Real(),`,
-		tests:   []suite{{"cmd/internal/clientpath", "TestClockWaitsForTheClient"}},
+		tests:   []suite{{"internal/harness/clientpath", "TestClockWaitsForTheClient"}},
 	}, {
 		what:    "renewals: they have the permissions of root",
-		file:    "cmd/internal/clientpath/calls.go",
+		file:    "internal/harness/clientpath/calls.go",
 		old:     `users[0]`,
 		mutated: `users[len(users)-1]`,
-		tests:   []suite{{"cmd/internal/engine", "TestRenewalNeedsPermission"}},
+		tests:   []suite{{"internal/harness/engine", "TestRenewalNeedsPermission"}},
 	}, {
 		what:    "reset: the automatic compaction keeps its phase",
-		file:    "cmd/internal/engine/reset.go",
+		file:    "internal/harness/engine/reset.go",
 		old:     `flags.AutoCompaction.Enabled() || `,
 		mutated: ``,
-		tests:   []suite{{"cmd/internal/engine", "TestResetRestartsCompaction"}},
+		tests:   []suite{{"internal/harness/engine", "TestResetRestartsCompaction"}},
 	}}
 }

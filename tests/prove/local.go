@@ -22,15 +22,15 @@ func localMutations() []mutation {
 		tests:   []suite{{"cmd/upkeep/local", "TestNextRun"}},
 	}, {
 		what:    "local cluster: check trusts the requests that it has seen",
-		file:    "cmd/internal/history/test.go",
+		file:    "internal/harness/history/test.go",
 		old:     "t.Compare(ctx, \"a request or an expiry\")",
 		mutated: "",
-		tests:   []suite{{"cmd/internal/engine", "TestCheckReadsTheStore"}},
+		tests:   []suite{{"internal/harness/engine", "TestCheckReadsTheStore"}},
 	}, {
 		what:    "local cluster: check accepts a fault that never struck",
-		file:    "cmd/internal/faults/inject.go",
+		file:    "internal/harness/faults/inject.go",
 		old:     "if !r.used {",
 		mutated: "if false {",
-		tests:   []suite{{"cmd/internal/engine", "TestUnusedFault"}},
+		tests:   []suite{{"internal/harness/engine", "TestUnusedFault"}},
 	}}
 }

@@ -2,7 +2,7 @@ package main
 
 // recordingMutations break the recording of a cluster, or cause faults that only the check of a recording detects.
 func recordingMutations() []mutation {
-	truth := suite{"cmd/internal/engine", "TestRecordingIsTrue"}
+	truth := suite{"internal/harness/engine", "TestRecordingIsTrue"}
 	return []mutation{{
 		what:    "recording: the log after a state transfer is not recorded",
 		excuse:  onlyCosts,
@@ -12,21 +12,21 @@ func recordingMutations() []mutation {
 		tests:   []suite{truth},
 	}, {
 		what:    "recording: replaced entries stay in the state from which a recording begins",
-		file:    "internal/recording/state.go",
+		file:    "internal/harness/recording/state.go",
 		old:     "m.log = m.log[:e.entries[0].Index-m.base-1]",
 		mutated: "",
-		tests:   []suite{{"cmd/internal/engine", "TestForgottenEvents"}},
+		tests:   []suite{{"internal/harness/engine", "TestForgottenEvents"}},
 	}, {
 		what:    "messages: a dropped message arrives",
-		file:    "internal/fleet/messages.go",
+		file:    "internal/harness/fleet/messages.go",
 		old:     "	p.mu.pending = slices.DeleteFunc(p.mu.pending, func(other *Message) bool { return other == m })\n",
 		mutated: "",
-		tests:   []suite{{"cmd/internal/engine", "TestMessagesAreLostAndLate"}},
+		tests:   []suite{{"internal/harness/engine", "TestMessagesAreLostAndLate"}},
 	}, {
 		what:    "messages: time passes for requests while it is held",
-		file:    "cmd/internal/vclock/bubble.go",
+		file:    "internal/harness/vclock/bubble.go",
 		old:     "case b.held.Load():",
 		mutated: "case false:",
-		tests:   []suite{{"cmd/internal/engine", "TestStep"}},
+		tests:   []suite{{"internal/harness/engine", "TestStep"}},
 	}}
 }

@@ -4,28 +4,28 @@ package main
 func rehearsalMutations() []mutation {
 	return []mutation{{
 		what:    "rehearsal: with a frozen clock, sizes lack the latest writes",
-		file:    "cmd/internal/engine/maintenance.go",
+		file:    "internal/harness/engine/maintenance.go",
 		old:     `_ = s.Commit(ctx)`,
 		mutated: `_ = ctx`,
-		tests:   []suite{{"cmd/internal/engine", "TestSizesWithAFrozenClock"}},
+		tests:   []suite{{"internal/harness/engine", "TestSizesWithAFrozenClock"}},
 	}, {
 		what:    "rehearsal: expect misses a restore",
-		file:    "cmd/internal/engine/snapshots.go",
+		file:    "internal/harness/engine/snapshots.go",
 		old:     `c.test.Compare(ctx, "a restore")`,
 		mutated: ``,
-		tests:   []suite{{"cmd/internal/engine", "TestRestore"}},
+		tests:   []suite{{"internal/harness/engine", "TestRestore"}},
 	}, {
 		what:    "rehearsal: a gap leaves the watchers connected",
-		file:    "cmd/internal/engine/disturb.go",
+		file:    "internal/harness/engine/disturb.go",
 		old:     `d.breakWatches(ctx, faults.Gap)`,
 		mutated: ``,
-		tests:   []suite{{"cmd/internal/engine", "TestScheduledGap"}},
+		tests:   []suite{{"internal/harness/engine", "TestScheduledGap"}},
 	}, {
 		what:    "rehearsal: a disarm ends NOSPACE although a member is full",
-		file:    "cmd/internal/engine/disturb_space.go",
+		file:    "internal/harness/engine/disturb_space.go",
 		old:     ` || a.Grows && len(s.state.Full) > 0`,
 		mutated: ` || false`,
-		tests:   []suite{{"cmd/internal/engine", "TestScheduledFullCluster"}},
+		tests:   []suite{{"internal/harness/engine", "TestScheduledFullCluster"}},
 	}, {
 		what:    "rehearsal: a test that prints an injected error is accused",
 		file:    "cmd/upkeep/internal/explore/judge.go",
@@ -40,9 +40,9 @@ func rehearsalMutations() []mutation {
 		tests:   []suite{{"cmd/upkeep/internal/explore", "TestVerdicts"}},
 	}, {
 		what:    "rehearsal: a copy keeps the policy for backups",
-		file:    "cmd/internal/engine/source.go",
+		file:    "internal/harness/engine/source.go",
 		old:     `state.Policy.Backup, state.Policy.Members = nil, nil`,
 		mutated: ``,
-		tests:   []suite{{"cmd/internal/engine", "TestSourceIsNotChanged"}},
+		tests:   []suite{{"internal/harness/engine", "TestSourceIsNotChanged"}},
 	}}
 }

@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/upkeep-kv/upkeep/internal/recording"
+	"github.com/upkeep-kv/upkeep/internal/harness/recording"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/console"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/internal/fleet"
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 )
 
 func (r *Runner) firstEndpoint(context.Context) string { return r.Cluster.Endpoints()[0] }

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
+	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 )
 
 // Flags returns the flags for members of Upkeep in a lab. Automatic maintenance is off, because it would solve some

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
-	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
+	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 )
 
 // cluster is the cluster that a lab runs on. It implements lab.Cluster.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
-	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 )
 
 // The files of upkeep local in the data directory, besides those of the members and of refound.go.

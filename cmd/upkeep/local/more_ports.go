@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
 

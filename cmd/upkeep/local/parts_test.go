@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 )
 
 func TestParseOptions(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
 

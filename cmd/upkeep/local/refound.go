@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
-	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 )
 
 // Members store each other's addresses, and cannot change them without a majority. So a cluster that is forced, or gets

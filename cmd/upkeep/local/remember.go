@@ -7,8 +7,8 @@ import (
 	"io"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
-	"github.com/upkeep-kv/upkeep/cmd/internal/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 )
 
 // after returns the plan for a run that follows one with the plan last. Settings on the command line replace those of

@@ -3,12 +3,12 @@
 //	c, err := virtual.Start(virtual.Settings{Members: 3, Listen: listen, DataDir: dir, Speed: 1})
 //	said, err := c.Do(ctx, verbs.Command{Verb: "advance", By: 2 * time.Hour}) // returns within seconds
 //
-// It exports a part of package cmd/internal/engine, which documents the types.
+// It exports a part of package internal/harness/engine, which documents the types.
 package virtual
 
 import (
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
-	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 )
 
 type (

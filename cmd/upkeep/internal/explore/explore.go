@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
-	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 )
 
 // Search configures a search.

@@ -3,7 +3,7 @@ package explore
 import (
 	"slices"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 )
 
 // next returns the unit that promises the most, and the index of its best candidate. The index is -1 for a test whose

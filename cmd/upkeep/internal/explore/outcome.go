@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 )
 
 // Outcome is the outcome of one run of the command.

@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 )
 
 // The traffic does not show whether a library has passed an error on to the test, or has hidden it. The output does.

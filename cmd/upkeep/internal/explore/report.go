@@ -8,8 +8,8 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
-	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 )
 
 // Result is the result of a search.

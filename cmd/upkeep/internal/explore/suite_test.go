@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/diagnosis"
-	"github.com/upkeep-kv/upkeep/cmd/internal/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )

@@ -19,7 +19,7 @@ const (
 	mostArrivals = 60
 )
 
-// event is an event of a recording. internal/recording/event.go defines the kinds and their fields.
+// event is an event of a recording. internal/harness/recording/event.go defines the kinds and their fields.
 type event map[string]any
 
 // matches reports whether the event has the kind and the fields of a pattern, such as "send type=append to=2 entries". A field without a

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 

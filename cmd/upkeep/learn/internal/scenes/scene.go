@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/cmd/internal/engine"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 

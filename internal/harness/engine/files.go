@@ -1,0 +1,105 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/snapshot"
+)
+
+// SnapshotFiles is the pattern of the names of the snapshots in Settings.DataDir. They remain if the program is killed.
+const SnapshotFiles = temporaryPrefix + "*.db"
+
+// RescuedFiles is the pattern of the names of the snapshots whose restore has not completed. They may be the only copy
+// of the data, so they are never deleted.
+const RescuedFiles = rescuedPrefix + "*.db"
+
+const temporaryPrefix, rescuedPrefix = "temporary-snapshot-", "unfinished-restore-"
+
+// files manages the snapshots and the directories of virtual members in Settings.DataDir.
+type files struct {
+	dir       string
+	durable   bool              // snapshots are synced
+	snapshots map[string]string // the paths of the snapshots of this test, by their names
+	clusters  int               // counts the directories of virtual members
+	old       []string          // paths for sweep
+	sweeping  sync.WaitGroup
+}
+
+// newDir returns the directory for new virtual members, and discards the previous one.
+func (f *files) newDir() (string, error) {
+	if f.clusters > 0 {
+		f.old = append(f.old, filepath.Join(f.dir, strconv.Itoa(f.clusters)))
+	}
+	f.clusters++
+	dir := filepath.Join(f.dir, strconv.Itoa(f.clusters))
+	return dir, os.MkdirAll(dir, 0o700)
+}
+
+// save saves a snapshot of a member, with all acknowledged writes, and returns the path of the file.
+func (f *files) save(ctx context.Context, o fleet.Operator, m *fleet.Member) (string, error) {
+	file, err := os.CreateTemp(f.dir, SnapshotFiles)
+	if err != nil {
+		return "", err
+	}
+	err = o.Snapshot(ctx, m, func(stream io.Reader) error {
+		_, err := snapshot.Copy(ctx, snapshot.FromReader(stream), file, snapshot.SaveOptions{})
+		return err
+	})
+	if err == nil && f.durable {
+		err = file.Sync()
+	}
+	if err = cmp.Or(err, file.Close()); err != nil {
+		os.Remove(file.Name())
+	}
+	return file.Name(), err
+}
+
+// forgetSnapshots deletes the snapshots of a test.
+func (f *files) forgetSnapshots() {
+	for _, path := range f.snapshots {
+		f.discard(path)
+	}
+	f.snapshots = map[string]string{}
+}
+
+// discard deletes a snapshot, unless its restore has not completed.
+func (f *files) discard(path string) {
+	if strings.HasPrefix(filepath.Base(path), temporaryPrefix) {
+		f.old = append(f.old, path)
+	}
+}
+
+// renameSnapshot changes the prefix of a snapshot's file, and returns the new path.
+func (f *files) renameSnapshot(name, prefix string) (string, error) {
+	old := f.snapshots[name]
+	path := filepath.Join(filepath.Dir(old), prefix+old[strings.LastIndex(old, "-")+1:])
+	if err := os.Rename(old, path); err != nil {
+		return "", err
+	}
+	f.snapshots[name] = path
+	return path, nil
+}
+
+// sweep deletes discarded files in the background, because this can take longer than the rest of the reset on a busy
+// disk. It is called outside the bubble. It ignores errors, because the caller of Start deletes the whole directory in
+// the end.
+func (f *files) sweep() {
+	for _, dir := range f.old {
+		f.sweeping.Go(func() { _ = os.RemoveAll(dir) })
+	}
+	f.old = nil
+}
+
+func (f *files) close() {
+	f.forgetSnapshots()
+	f.sweep()
+	f.sweeping.Wait()
+}

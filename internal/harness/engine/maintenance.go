@@ -1,0 +1,114 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	etcdpb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+)
+
+func alarm(ctx context.Context, f *fleet.Fleet, command verbs.Command) (string, error) {
+	about, err := f.Leader(ctx)
+	if err == nil && command.Member != 0 {
+		about, err = runningMember(f, command.Member)
+	}
+	if err != nil {
+		return "", err
+	}
+	kind := etcdpb.AlarmType(etcdpb.AlarmType_value[strings.ToUpper(command.What)])
+	return fmt.Sprintf("alarm %v of %s is raised", kind, about.Name), f.Operator().RaiseAlarm(ctx, about, kind)
+}
+
+func disarm(ctx context.Context, f *fleet.Fleet, _ verbs.Command) (string, error) {
+	return "no alarm is raised", f.Operator().Disarm(ctx)
+}
+
+func compact(ctx context.Context, f *fleet.Fleet, command verbs.Command) (string, error) {
+	leader, err := f.Leader(ctx)
+	if err != nil {
+		return "", err
+	}
+	v, err := f.Operator().Ask(ctx, leader)
+	if err != nil {
+		return "", err
+	}
+	current := v.Revision
+	revision := cmp.Or(command.Revision, current)
+	if revision > current {
+		return "", verbs.Conflict("revision %d is in the future; the current one is %d", revision, current)
+	}
+	if err := f.Operator().Compact(ctx, revision); err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
+		return "", err
+	}
+	return fmt.Sprintf("the history before revision %d was compacted", revision), nil
+}
+
+// defrag defragments the members that a command names, unless check returns an error for one of them.
+func defrag(c *Cluster, ctx context.Context, command verbs.Command, check func(*fleet.Member) error) (string, error) {
+	// A learner refuses the call.
+	members := slices.DeleteFunc(c.fleet.Running(), func(m *fleet.Member) bool { return m.View(ctx).Learner })
+	if command.Member != 0 {
+		m, err := runningMember(c.fleet, command.Member)
+		if err != nil {
+			return "", err
+		}
+		members = []*fleet.Member{m}
+	}
+	if len(members) == 0 {
+		return "", verbs.Conflict("every member is stopped or paused; start or resume one first")
+	}
+	for _, m := range members {
+		if err := check(m); err != nil {
+			return "", err
+		}
+	}
+	var names []string
+	for _, m := range members {
+		if err := m.Block(ctx, command.By); err != nil {
+			return "", err
+		}
+		if command.By > 0 && !c.settings.LikeEtcd { // a process has ignored the length
+			c.path.Faults.Block(m.Name, m.BlockedUntil())
+		}
+		names = append(names, m.Name)
+	}
+	if command.By > 0 {
+		return fmt.Sprintf("a defragmentation blocks %s for %v", strings.Join(names, ", "), command.By), nil
+	}
+	return "defragmented " + strings.Join(names, ", "), nil
+}
+
+// compactionStep is the time that a compaction like etcd's gets whenever a client asks for the sizes.
+const compactionStep = 100 * time.Millisecond
+
+// showSizes commits the latest writes of a virtual member, so that its sizes include them. A member does that within
+// 100 ms by itself, but they may never pass if the clock is frozen.
+//
+// Each commit leaves some unused pages. Like etcd, the members must reach their quotas at about the same time,
+// whichever of them a client asks. So in that mode, all of them commit.
+func (c *Cluster) showSizes(ctx context.Context, name string) {
+	if !c.bubble.Frozen() || c.bubble.Held() {
+		return
+	}
+	for _, m := range c.fleet.Running() {
+		if s := m.Machine.Server(); s != nil && (m.Name == name || c.settings.LikeEtcd) {
+			// A commit takes no virtual time, unless the disk has a fault.
+			ctx, cancel := context.WithTimeout(ctx, time.Microsecond)
+			_ = s.Commit(ctx) // after an error, the sizes are those of the last commit
+			cancel()
+			if m.Name == name && c.settings.LikeEtcd && maintenance.Compacting(s.Figures()) {
+				c.bubble.Walk(compactionStep) // the client may be waiting for the free pages
+			}
+		}
+	}
+}

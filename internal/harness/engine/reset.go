@@ -1,0 +1,118 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/internal/harness/history"
+)
+
+// ErrUnconfirmed is the answer to the first of the two commands that delete the data of a user.
+var ErrUnconfirmed = verbs.Conflict("to confirm, enter it again within a minute")
+
+// reset prepares the cluster for the next test. Usually, it only empties the running members, because starting new ones
+// takes longer. It starts a new cluster whenever the next test could otherwise notice the earlier ones.
+func reset(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
+	if c.settings.KeepsData && time.Since(c.resetAsked) > time.Minute {
+		c.resetAsked = time.Now()
+		return "", fmt.Errorf("reset deletes all data of the cluster in %s; %w", c.settings.DataDir, ErrUnconfirmed)
+	}
+	c.resetAsked = time.Time{}
+	c.bubble.SetSpeed(c.settings.Speed)
+	// Only a user looks at the messages. For a program, delayed messages would hold up watch events while the clock is
+	// frozen.
+	c.messages.Reset(!command.FromProgram)
+	c.path.Reset()
+	c.roles.Forget()
+	c.files.forgetSnapshots()
+	unfit := c.settings.From != "" || c.fleet.Spoiled || slices.ContainsFunc(c.fleet.All(), (*fleet.Member).Blocked)
+	if unfit || worn(c, ctx) || empty(c, ctx) != nil || worn(c, ctx) {
+		if err := c.found(ctx); err != nil {
+			return "", err
+		}
+	}
+	if c.beginTest(ctx); c.settings.From != "" {
+		return "the cluster has the data of its source again", nil
+	}
+	return "the cluster is empty", nil
+}
+
+// largestEmpty is the largest database that a reset keeps. A few small writes make a new one as large as that.
+const largestEmpty = 64 << 10
+
+// worn reports whether the members have state that outlasts their keys: the phase of the automatic compaction, a file
+// that has grown, or changes to the schedule of maintenance.
+func worn(c *Cluster, ctx context.Context) bool {
+	flags := c.flags.Load()
+	return flags.AutoCompaction.Enabled() || slices.ContainsFunc(c.fleet.Running(), func(m *fleet.Member) bool {
+		c.showSizes(ctx, m.Name)
+		size, quota := m.View(ctx).Size, flags.QuotaBackendBytes
+		return size > largestEmpty || quota > 0 && size > quota/2 || m.WasMaintained(ctx)
+	})
+}
+
+// empty removes all faults and deletes everything in the store.
+func empty(c *Cluster, ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, fleet.LongestChange)
+	defer cancel()
+	if err := c.fleet.Repair(ctx); err != nil {
+		return err
+	}
+	revision, err := c.fleet.Operator().Empty(ctx)
+	c.test.Timeline.Emptied.Store(revision)
+	return err
+}
+
+// found starts a new cluster, with the data of Settings.From if there are any.
+func (c *Cluster) found(ctx context.Context) error {
+	c.founded = time.Now()
+	_, err := c.replace(ctx, c.settings.From, 0)
+	return err
+}
+
+// replace starts a new cluster on the same ports, from a snapshot unless path is empty. The faults of clients remain.
+func (c *Cluster) replace(ctx context.Context, path string, bump int64) (revision int64, err error) {
+	defer c.path.HoldArrivals()()
+	c.test.Timeline.Emptied.Store(0)
+	err = c.fleet.Replace(ctx, func(founders []*fleet.Member) error {
+		if c.path.CloseAfter(len(founders)); path != "" {
+			// The members have no data at this point, so an interruption must not end the restore.
+			revision, err = Restore(context.WithoutCancel(ctx), path, bump, fleet.Places(founders))
+		}
+		return err
+	})
+	return revision, err
+}
+
+// beginTest begins a new timeline, and a new recording if failures are recorded.
+func (c *Cluster) beginTest(ctx context.Context) {
+	processes := c.bubble.RealTime()
+	if !processes && !c.settings.BeginAtOnce {
+		time.Sleep(heartbeat - time.Since(c.founded)%heartbeat) // so that an election takes a whole election timeout
+	}
+	began := diagnosis.Fact{
+		Kind: diagnosis.Began, LikeEtcd: c.settings.LikeEtcd || processes, RealTime: processes || c.settings.Speed > 0,
+	}
+	for number := 1; number <= c.settings.Members; number++ {
+		began.Members = append(began.Members, fleet.NameOf(number))
+	}
+	c.test.Reset(began)
+	c.path.Faults.BeginTest()
+	c.disturber.reset()
+	if len(c.settings.Schedule) > 0 {
+		c.test.Timeline.Note(history.ByCluster, "the schedule of faults is %s", c.settings.Schedule)
+	}
+	if c.settings.RecordDir != "" {
+		c.messages.Recorder.Restart()
+	}
+	for _, m := range c.status(ctx).Members {
+		if m.Role == "leader" {
+			c.test.Timeline.Note(m.Name, "leads")
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/faults"
+)
+
+// TestSchedule checks that each test suffers the same faults, and that the observer's requests do not count.
+func TestSchedule(t *testing.T) {
+	schedule := must(faults.ParseSchedule("2:lost-answer,3:compacted"))
+	c, client := start(t, func(s *Settings) { s.Speed, s.Schedule = 0, schedule })
+	for range 2 {
+		do(t, c, "reset")
+		observer := named(t, c, "observer")
+		watch := client.Watch(request(t), "other", clientv3.WithCreatedNotify())
+		<-watch
+		var errs []error
+		for range 4 {
+			count(t, observer, "k")
+			_, err := client.Put(request(t), "k", "")
+			errs = append(errs, err)
+		}
+		if !slices.Equal(errs, []error{nil, rpctypes.ErrTimeout, nil, nil}) {
+			t.Errorf("the puts have ended with %v", errs)
+		}
+		if response := <-watch; !errors.Is(response.Err(), rpctypes.ErrCompacted) {
+			t.Errorf("the watcher has received %+v", response)
+		}
+	}
+	for _, text := range []string{"late", "0:late", "1:hang", "1:late,1:unavailable"} {
+		if _, err := faults.ParseSchedule(text); err == nil {
+			t.Errorf("%s is accepted", text)
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package engine
+
+import (
+	"crypto/tls"
+	"net"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/faults"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/tlsconfig"
+)
+
+// Settings configures a cluster.
+type Settings struct {
+	Members int
+	// Listen opens the port at which clients reach the member with the given number. The first member has number 1. For
+	// processes, it may be nil.
+	Listen func(number int) (net.Listener, error)
+	// Speed is the number of virtual seconds per second.
+	Speed float64
+	// LongestAdvance is how long the command "advance" may sleep if the members are processes. In virtual time, it is
+	// how long a command may wait for clients whose renewals have failed; 0 then means a minute.
+	LongestAdvance time.Duration
+	// StrictLeases turns off the automatic renewal of leases. If virtual time passes faster than real time, leases then
+	// expire although their clients are connected.
+	StrictLeases bool
+	// LikeEtcd means that the members have --like=etcd. Start adds this flag to virtual members.
+	LikeEtcd bool
+	// Copied is the option of the same name of all virtual members. It runs in virtual time, and may be nil.
+	Copied func(done, total int64)
+	// Configure changes the configuration of every member. For processes, it tells the engine their
+	// configuration, which the relays follow. It may be nil.
+	Configure func(*config.Config)
+	// MemberTLS and ClientTLS enable TLS. The certificate of the members must contain their addresses in the bubble:
+	// 127.0.1.1, 127.0.1.2 and so on.
+	MemberTLS tlsconfig.Settings
+	ClientTLS *tls.Config
+	// PortTLS makes the ports of clients use TLS, although the members do not.
+	PortTLS *tls.Config
+	// Identities are the certificates that clients of processes may have. A relay presents the one that its client has
+	// presented, and otherwise the first, which must have no common name.
+	Identities []tls.Certificate
+	// Logger receives the logs of the members; nil discards them.
+	Logger *zap.Logger
+	// DataDir is an existing directory. Close does not delete it.
+	DataDir string
+	// BeginAtOnce makes Start and "reset" return without waiting for the next heartbeat of virtual members.
+	BeginAtOnce bool
+	// KeepsData means that DataDir has data of the user from earlier runs. The command "reset" then has to be repeated
+	// to take effect.
+	KeepsData bool
+	// RecordDir is the directory in which the command "timeline" saves the recording as a page. If it is empty, no page
+	// is saved.
+	RecordDir string
+	// Seed determines which requests are among the share that the command "fail" affects.
+	Seed uint64
+	// Schedule lists faults that each test suffers.
+	Schedule faults.Schedule
+	// Requested is called for each request that a schedule can affect, with its number in the test. It may be nil.
+	Requested func(number int, write bool)
+	// Noted is called after Requested, for each trait of the request: Grows, Deletes or Watched. It may be nil.
+	Noted func(number int, trait string)
+	// Observed is called for each fact about the traffic of clients. It may be nil.
+	Observed func(diagnosis.Fact)
+	// From is the path of a database, from CopySource. If it is set, the cluster has these data at its start and after
+	// each reset.
+	From string
+
+	hangUpTime time.Duration // sets clientpath.Config.HangUpTime, for tests
+	clientTime time.Duration // sets clientpath.Config.ClientTime, for tests
+}

@@ -1,0 +1,148 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
+	"github.com/upkeep-kv/upkeep/internal/harness/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/history"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/snapshot"
+)
+
+// defaultSnapshot is the name of a snapshot for which the test has chosen none.
+const defaultSnapshot = "snapshot"
+
+func saveSnapshot(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
+	leader, err := c.fleet.Leader(ctx)
+	if err != nil {
+		return "", err
+	}
+	path, err := c.files.save(ctx, c.fleet.Operator(), leader)
+	if err != nil {
+		return "", fmt.Errorf("saving a snapshot of %s: %w", leader.Name, err)
+	}
+	name := cmp.Or(command.Name, defaultSnapshot)
+	c.files.discard(c.files.snapshots[name])
+	c.files.snapshots[name] = path
+	return fmt.Sprintf("%s has saved the snapshot %q", leader.Name, name), nil
+}
+
+func restore(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
+	name := cmp.Or(command.Name, defaultSnapshot)
+	path := c.files.snapshots[name]
+	if path == "" {
+		hint := "the command snapshot saves one"
+		if len(c.files.snapshots) > 0 {
+			hint = "the snapshots are " + strings.Join(slices.Sorted(maps.Keys(c.files.snapshots)), ", ")
+		}
+		return "", notFound("there is no snapshot %q; %s", name, hint)
+	}
+	// The members lose their data before the restore begins. So check the snapshot first, and keep it even if this
+	// program is killed.
+	_, err := snapshot.Plan(ctx, snapshot.RestoreOptions{
+		SnapshotPath: path, DataDir: path + ".unused",
+		BumpRevision: uint64(command.Bump), MarkCompacted: command.Bump > 0, //nolint:gosec // not negative
+	})
+	if err == nil {
+		path, err = c.files.renameSnapshot(name, rescuedPrefix)
+	}
+	if err != nil {
+		return "", verbs.Conflict("the snapshot %q cannot be restored, and the cluster is unchanged: %v", name, err)
+	}
+	said, err := c.restoreAll(ctx, path, command.Bump)
+	if err != nil {
+		return "", verbs.Conflict("%v; the members may have no data, so the snapshot is kept as %s", err, path)
+	}
+	_, err = c.files.renameSnapshot(name, temporaryPrefix)
+	return said, err
+}
+
+// restoreAll does what an operator does after a disaster: it ends all members, restores a snapshot for each founder,
+// and starts them.
+func (c *Cluster) restoreAll(ctx context.Context, path string, bump int64) (string, error) {
+	var before int64
+	for _, m := range c.fleet.Running() {
+		before = max(before, m.Glance(ctx).Revision)
+	}
+	c.test.Traffic.Add(diagnosis.Fact{Kind: diagnosis.Restored})
+	c.roles.Forget()
+	after, err := c.replace(ctx, path, bump)
+	if err != nil {
+		return "", err
+	}
+	c.test.Compare(ctx, "a restore")
+	var names []string
+	for _, m := range c.fleet.All() {
+		names = append(names, m.Name)
+	}
+	said := fmt.Sprintf("%s continue from revision %d", strings.Join(names, ", "), after)
+	if len(names) == 1 {
+		said = fmt.Sprintf("%s continues from revision %d", names[0], after)
+	}
+	if before != 0 {
+		said += fmt.Sprintf("; it was %d before the restore", before)
+	}
+	return said, nil
+}
+
+// lostRevisions is how far the revision goes back in a scheduled restore. A test rarely makes that many changes
+// afterwards.
+const lostRevisions = 200
+
+// undo executes a write, lets the watchers see it, and then restores a snapshot from before. The write gets no answer.
+func (c *Cluster) undo(ctx context.Context, r disturbed) (any, error) {
+	if !r.Write {
+		return r.execute()
+	}
+	select {
+	case c.turn <- struct{}{}:
+	default:
+		c.disturber.spare(faults.Restored)
+		return r.execute() // a command is running
+	}
+	endRush := c.bubble.Rush()
+	path := ""
+	finish := func() {
+		_ = os.Remove(path) // the whole directory is deleted in the end
+		<-c.turn
+		endRush()
+	}
+	time.Sleep(time.Millisecond) // virtual time passes only when the calls outside of the gate have done their writes
+	// A restore would undo what the test has done to the members.
+	if leader := c.fleet.AgreedLeader(ctx); leader != nil && !c.fleet.Spoiled && !c.test.TouchedMembers {
+		var err error
+		path, err = c.files.save(ctx, c.fleet.Operator(), leader)
+		if err == nil && c.disturber.writeElsewhere(ctx, lostRevisions) == nil {
+			_, _ = r.execute()
+			time.Sleep(quietTime) // the watchers receive its events
+			// Until their members end, clients could still get answers. The restore waits for this call, so it needs
+			// its own goroutine.
+			c.path.Faults.Gate.Shut.Store(true)
+			go func() {
+				defer finish()
+				_ = c.fleet.KillAll() // an error concerns files that are about to be deleted
+				endRush()
+				c.bubble.SleepReal(context.Background(), outageTime)
+				endRush = c.bubble.Rush()
+				said, err := c.restoreAll(context.Background(), path, 0)
+				c.path.Faults.Gate.Shut.Store(false)
+				c.test.Timeline.Note(history.ByCluster, "restored a snapshot from before this request: %s",
+					cmp.Or(said, fmt.Sprint(err)))
+			}()
+			<-r.ctx.Done()
+			return nil, raftnode.ErrTimeout
+		}
+	}
+	finish()
+	c.disturber.spare(faults.Restored)
+	return r.execute()
+}

@@ -1,0 +1,96 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+)
+
+func withSnapshot(t *testing.T) *Cluster {
+	c, client := start(t, func(s *Settings) { s.Members, s.Speed = 1, 0 })
+	put(t, client, "saved")
+	do(t, c, "snapshot")
+	put(t, client, "later")
+	return c
+}
+
+// TestInterruptedRestore checks that the members get their data although the caller has given up.
+func TestInterruptedRestore(t *testing.T) {
+	c := withSnapshot(t)
+	_, err := c.command(t.Context(), func(ctx context.Context) (string, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		cancel()
+		return c.restoreAll(ctx, c.files.snapshots[defaultSnapshot], 0)
+	})
+	if do(t, c, "restart 1"); count(t, connect(t, c), "saved") != 1 {
+		t.Errorf("the key is lost: %v", err)
+	}
+}
+
+func TestDamagedSnapshotLeavesTheCluster(t *testing.T) {
+	c := withSnapshot(t)
+	path := c.files.snapshots[defaultSnapshot]
+	for _, damage := range []func() error{
+		func() error {
+			return os.WriteFile(path, []byte(strings.ReplaceAll(string(must(os.ReadFile(path))), "saved", "Saved")), 0o600)
+		},
+		func() error { return os.Truncate(path, 4096) },
+		func() error { return os.Remove(path) },
+	} {
+		if err := damage(); err != nil {
+			t.Fatal(err)
+		}
+		if said, err := try(t, c, "restore"); err == nil || !strings.Contains(err.Error(), "the cluster is unchanged") {
+			t.Fatalf("%q, %v", said, err)
+		}
+		if count(t, connect(t, c), "later") != 1 {
+			t.Fatal("the key is lost")
+		}
+	}
+}
+
+// failingOnce is a runner that calls a function, and fails, instead of founding the next cluster.
+type failingOnce struct {
+	fleet.Runner
+	before func()
+}
+
+func (r *failingOnce) Found() ([]fleet.Control, error) {
+	if before := r.before; before != nil {
+		r.before = nil
+		before()
+		return nil, errors.New("the disk is full")
+	}
+	return r.Runner.Found()
+}
+
+// TestSnapshotOutlastsItsRestore checks that the only copy of the data is not deleted, at whichever point the restore ends.
+func TestSnapshotOutlastsItsRestore(t *testing.T) {
+	c := withSnapshot(t)
+	rescued := func(want int) {
+		t.Helper()
+		if files := must(filepath.Glob(filepath.Join(c.settings.DataDir, RescuedFiles))); len(files) != want {
+			t.Errorf("the rescued files are %q, want %d", files, want)
+		}
+	}
+	failRestore := func(want int) {
+		c.fleet.Runner = &failingOnce{c.fleet.Runner, func() { rescued(want) }}
+		if said, err := try(t, c, "restore"); err == nil || !strings.Contains(err.Error(), "the snapshot is kept as") {
+			t.Fatalf("%q, %v", said, err)
+		}
+	}
+	failRestore(1)
+	do(t, c, "restore")
+	rescued(0)
+	for n := 1; n <= 2; n++ {
+		failRestore(n)
+		do(t, c, "reset")
+		do(t, c, "snapshot")
+	}
+	rescued(2)
+}

@@ -1,0 +1,114 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	bolt "go.etcd.io/bbolt"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+)
+
+// CopySource copies a snapshot, a database file, or the newest backup of a repository into a new directory, and returns the value for
+// Settings.From. It only reads the source. open opens the location of a repository.
+func CopySource(ctx context.Context, source, dir string, open func(string) (backup.Store, error)) (string, error) {
+	o := snapshot.RestoreOptions{DataDir: dir, Open: snapshot.FileOptions{LockTimeout: time.Second}}
+	info, err := os.Stat(source)
+	switch {
+	case strings.Contains(source, "://"), err == nil && info.IsDir():
+		err = restoreNewest(ctx, source, open, o)
+	case err == nil:
+		o.SnapshotPath = source
+		if _, err = snapshot.Restore(ctx, o); errors.Is(err, snapshot.ErrMissingHash) {
+			o.SkipHashCheck = true // a member's database has no hash, but its pages are checked
+			_, err = snapshot.Restore(ctx, o)
+		}
+	}
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(dir, "member", "snap", "db")
+	return path, detach(path, false)
+}
+
+func restoreNewest(ctx context.Context, location string, open func(string) (backup.Store, error), o snapshot.RestoreOptions) error {
+	store, err := open(location)
+	if err != nil {
+		return err
+	}
+	plan, err := backup.NewRepository(store).PlanRestore(ctx, backup.Target{})
+	if err == nil {
+		_, err = plan.Run(ctx, o)
+	}
+	return err
+}
+
+// detach removes the tasks and the policies from a database that concern the machines and the backups of the original cluster. Otherwise, the
+// copy would add its own backups to the original's repository, and remove older ones from it.
+// A successor replaces the original, so it continues the backups, and drops the alarms of the former members.
+func detach(path string, successor bool) error {
+	db, err := backend.OpenCopy(path, 0, nil)
+	if err != nil {
+		return err
+	}
+	key := []byte(schema.UpkeepMaintenanceState)
+	err = db.Update(func(tx *bolt.Tx) error {
+		if alarms := schema.Alarm.Bytes(); successor && tx.Bucket(alarms) != nil {
+			if err := tx.DeleteBucket(alarms); err != nil {
+				return err
+			}
+			if _, err := tx.CreateBucket(alarms); err != nil {
+				return err
+			}
+		}
+		bucket := tx.Bucket(schema.Upkeep.Bytes())
+		if bucket == nil || bucket.Get(key) == nil {
+			return nil
+		}
+		state := &schedulepb.State{}
+		if err := state.UnmarshalVT(bucket.Get(key)); err != nil {
+			return fmt.Errorf("reading the maintenance schedule: %w", err)
+		}
+		state.Open, state.Runs, state.Outcomes, state.Waiting = nil, nil, nil, nil
+		if state.Policy != nil && successor {
+			state.Policy.Members = nil
+		} else if state.Policy != nil {
+			state.Policy.Backup, state.Policy.Members = nil, nil
+		}
+		value, err := state.MarshalVT()
+		if err != nil {
+			return err
+		}
+		return bucket.Put(key, value)
+	})
+	return errors.Join(err, backend.CloseBolt(db))
+}
+
+// Restore creates the data directories of the founders of a cluster from a snapshot or a database, and returns their
+// revision. Unless bump is 0, it adds that number to the revision, and marks all earlier revisions as compacted.
+func Restore(ctx context.Context, path string, bump int64, founders []fleet.Place) (revision int64, err error) {
+	return fleet.Restore(ctx, snapshot.RestoreOptions{
+		SnapshotPath: path, SkipHashCheck: true,
+		BumpRevision: uint64(bump), MarkCompacted: bump > 0, //nolint:gosec // bump is not negative
+	}, founders)
+}
+
+// HasBackups reports whether a repository has backups, even if they cannot be read.
+func HasBackups(ctx context.Context, location string, open func(string) (backup.Store, error)) (bool, error) {
+	store, err := open(location)
+	if err != nil {
+		return false, err
+	}
+	found, err := backup.NewRepository(store).List(ctx)
+	return err == nil && len(found.Backups)+len(found.Unreadable) > 0, err
+}
