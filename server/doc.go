@@ -2,15 +2,8 @@
 //
 // # Wings
 //
-// Each of these packages belongs to one wing. It may import the packages of its own wing and of the wings below, and never those above.
-// tests/internal/tidy reads this table, and enforces it. Some of the packages are in the directory internal.
-//
-//	api           listen endpoints grpcserver grpcconn intake rpc reader gateway httpapi console like peercalls observers
-//	maintenance   maintenance maintainer upkeep backups restore rebuild etcdmembers forecast
-//	cluster       startup boot discovery founding joining lineage statefulset selfcheck lifetime membership peers integrity leases
-//	              logins snapdir migrate
-//	state         proposal apply replica auth usersfile member schedule room nospace inspect days contract
-//	base          config textfile policy rule window tlsconfig portuse budget metrics logtext requestlog tracing otlp
+// The packages form five wings: base, state, cluster, maintenance and api. A package may import its own wing and the
+// earlier ones, and never a later one. tests/internal/tidy states these rules, and enforces them.
 //
 // The base knows nothing about the data. The state is what the log changes, as one member has applied it. The cluster wing determines who the
 // members are, and maintenance keeps their databases healthy. The api wing faces clients, peers and monitoring.

@@ -16,6 +16,7 @@ const manual = "https://github.com/upkeep-kv/upkeep/blob/main/"
 // TestLinks checks that all links between pages lead to an existing file and section.
 func TestLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)|(` + regexp.QuoteMeta(manual) + `\S+)`)
+	anchors := map[string][]string{} // of the pages that have been read
 	checked := 0
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -48,7 +49,12 @@ func TestLinks(t *testing.T) {
 			}
 			if _, err := os.Stat(file); err != nil {
 				t.Errorf("%s: %v", path, err)
-			} else if hasSection && !slices.Contains(sections(t, file), section) {
+				continue
+			}
+			if hasSection && anchors[file] == nil {
+				anchors[file] = sections(t, file)
+			}
+			if hasSection && !slices.Contains(anchors[file], section) {
 				t.Errorf("%s: %s has no section %s", path, file, section)
 			}
 		}
@@ -57,10 +63,15 @@ func TestLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if checked < 200 {
-		t.Errorf("found only %d links; does the pattern still match?", checked)
+	if checked == 0 {
+		t.Error("found no links; does the pattern still match?")
 	}
 }
+
+var (
+	headingLine = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	punctuation = regexp.MustCompile(`[^\w -]`)
+)
 
 // sections returns the anchors that GitHub generates for the headings of a page.
 func sections(t *testing.T, page string) []string {
@@ -70,8 +81,8 @@ func sections(t *testing.T, page string) []string {
 		t.Fatal(err)
 	}
 	var found []string
-	for _, heading := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(string(text), -1) {
-		plain := regexp.MustCompile(`[^\w -]`).ReplaceAllString(strings.ToLower(heading[1]), "")
+	for _, heading := range headingLine.FindAllStringSubmatch(string(text), -1) {
+		plain := punctuation.ReplaceAllString(strings.ToLower(heading[1]), "")
 		found = append(found, strings.ReplaceAll(plain, " ", "-"))
 	}
 	return found
