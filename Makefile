@@ -106,8 +106,7 @@ endif
 
 # With the race detector, each test program waits at its end for late reports, by default for a second.
 test: export GORACE := atexit_sleep_ms=50
-# CI uses ALL=1 RACE=-race. Without ALL=1, the packages in ONLY_WITH_ALL and the tests that need etcd or check testing.Short are skipped. The
-# remaining tests still catch every mutation of tests/prove, except in the code for Windows, and for S3 unless `make peer` has built its server.
+# CI uses ALL=1 RACE=-race. Without ALL=1, the packages in ONLY_WITH_ALL and the tests that need etcd or check testing.Short are skipped.
 # With RACE=-race, the tests take twice as long: everything is compiled a second time, and code in the process of the test needs three to six
 # times as much processor time.
 #

@@ -2,12 +2,15 @@
 // fail.
 //
 //	go run ./tests/prove [-only REGEXP] [-markdown]
+//	go run ./tests/prove -fit
 //	go run ./tests/prove -only REGEXP -overlay DIR
 //	go run ./tests/prove -simulation [-only REGEXP] [-every N] [-sample N [-seed N]]
 //
-// Each mutation replaces a piece of one source file and names the tests that must fail. The change is made in an
+// Each mutation replaces a piece of code in one package and names the tests that must fail. The change is made in an
 // overlay of `go test`, so the source tree stays untouched. prove first runs the named tests on the original code,
 // where they must pass, and then for each mutation until one of them fails. It tries a mutation on each processor.
+//
+// With -fit, it only checks that each mutation still fits: its code and its tests exist. This takes a second.
 //
 // With -simulation, it measures how many mutations the simulation catches without the other tests; see simulation.go.
 //
@@ -19,6 +22,9 @@
 //
 // The exit status is 1 if no test catches a mutation. It is 2 if a mutation does not apply because the source code has
 // changed; the mutation must then be updated.
+//
+// Mutations quote the source code, so each one is a cost to those who change it. There are at most 150: the known bugs,
+// and faults of durability, identity, access and space. To add a mutation, remove one that proves less.
 package main
 
 import (
@@ -40,45 +46,9 @@ import (
 	"time"
 )
 
-// mutation is one way to break the product.
-type mutation struct {
-	what string
-	// known names the real bug that has the same effect, if there is one: an issue of etcd, or our commit that repairs it.
-	known string
-	// excuse is set if the simulation need not catch the mutation, although it is in the core.
-	excuse excuse
-	file   string
-	// old must occur exactly once in file. It is replaced by mutated.
-	old, mutated string
-	// also contains further pairs of old and mutated code in file, for a fault that has several guards.
-	also  [][2]string
-	tests []suite
-}
-
-// apply returns the mutated text of the file.
-func (m mutation) apply(text string) (string, error) {
-	for _, edit := range append([][2]string{{m.old, m.mutated}}, m.also...) {
-		if count := strings.Count(text, edit[0]); count != 1 {
-			return "", fmt.Errorf("%s has the code to replace %d times, want once:\n%s", m.file, count, edit[0])
-		}
-		text = strings.Replace(text, edit[0], edit[1], 1)
-	}
-	return text, nil
-}
-
-// name returns the description, and the known bug in parentheses.
-func (m mutation) name() string {
-	if m.known == "" {
-		return m.what
-	}
-	return m.what + " (known bug: " + m.known + ")"
-}
-
-// suite selects those tests of a package whose full names match a regular expression.
-type suite struct{ pkg, run string }
-
 func main() {
 	only := flag.String("only", "", "run only the mutations whose description matches this regular expression")
+	fit := flag.Bool("fit", false, "only check that the mutations fit the source code")
 	markdown := flag.Bool("markdown", false, "print the table as markdown")
 	overlay := flag.String("overlay", "", "write the overlay of the one chosen mutation to this directory, print its path, and run nothing")
 	simulation := flag.Bool("simulation", false, "run only the simulation, with the mutations of raft, storage and membership")
@@ -107,6 +77,16 @@ func main() {
 		if err := p.export(chosen, *overlay); err != nil {
 			fail(err)
 		}
+		return
+	}
+	// Mutations that no longer fit are reported before the tests begin, which take long.
+	if err := checkFit(p.root, chosen); err != nil {
+		p.close()
+		fail(err)
+	}
+	if *fit {
+		p.close()
+		fmt.Printf("%d mutations fit\n", len(chosen))
 		return
 	}
 	p.simulation = *simulation
@@ -191,7 +171,6 @@ const (
 
 func (p *prover) proveAll(all []mutation, markdown bool) (counts map[verdict]int, err error) {
 	counts = map[verdict]int{}
-	// Mutations that no longer apply are reported before an hour of tests begins.
 	overlays := make([]string, len(all))
 	for i, m := range all {
 		if overlays[i], err = p.overlay(i, m); err != nil {
@@ -238,12 +217,7 @@ func (p *prover) mutatedFile(n int) string { return filepath.Join(p.dir, fmt.Spr
 // overlay writes the mutated file, and a JSON file for the flag -overlay of `go test`. It returns the path of the JSON
 // file.
 func (p *prover) overlay(n int, m mutation) (string, error) {
-	source := filepath.Join(p.root, filepath.FromSlash(m.file))
-	original, err := os.ReadFile(source)
-	if err != nil {
-		return "", err
-	}
-	mutated, err := m.apply(string(original))
+	source, mutated, err := m.apply(p.root)
 	if err != nil {
 		return "", err
 	}
@@ -303,7 +277,10 @@ func (o outcome) verdict() (verdict, string) {
 // try runs the tests of mutation n, until one of them fails.
 func (p *prover) try(n int, m mutation, overlay string) (outcome, error) {
 	if p.simulation {
-		source := filepath.Join(p.root, filepath.FromSlash(m.file))
+		source, _, err := m.apply(p.root)
+		if err != nil {
+			return outcome{}, err
+		}
 		return simulate(map[string]string{source: p.mutatedFile(n)}, m.budget())
 	}
 	var all outcome
@@ -332,8 +309,8 @@ func (p *prover) run(overlay string, s suite) (outcome, error) {
 var errBuild = errors.New("does not compile")
 
 func (p *prover) runOnce(overlay string, s suite) (tests outcome, err error) {
-	// The flags of `make test`, and -v to see skipped tests. Without symbols, linking takes a third less time.
-	args := []string{"test", "-v", "-short", "-vet=off", "-ldflags=-s -w", "-count=1"}
+	// -v shows the skipped tests. Without symbols, linking takes a third less time.
+	args := []string{"test", "-v", "-vet=off", "-ldflags=-s -w", "-count=1"}
 	if overlay != "" {
 		args = append(args, "-overlay", overlay, "-failfast", "-timeout=3m") // a mutation may cause a deadlock
 	}

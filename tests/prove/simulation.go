@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"time"
 
@@ -30,7 +29,7 @@ const (
 
 // isForSimulation reports whether the simulation should catch the mutation.
 func (m mutation) isForSimulation() bool {
-	return m.known != "" || m.excuse == 0 && slices.Contains(corePackages, path.Dir(m.file))
+	return m.known != "" || m.excuse == 0 && slices.Contains(corePackages, m.pkg)
 }
 
 // budget returns the processor time that the simulation gets. A busy machine therefore runs the same seeds.

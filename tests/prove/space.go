@@ -1,0 +1,134 @@
+package main
+
+// spaceMutations let the database fill its quota or its disk, or refuse writes although there is room.
+func spaceMutations() []mutation {
+	return []mutation{{
+		what:    "a write to a full disk ends the log",
+		pkg:     "raftnode/wal",
+		old:     "if !vfs.IsFull(err) || !w.waitForSpace(err) {",
+		mutated: "if w.waiting || !w.waiting {",
+		tests:   []suite{{"raftnode/wal", "TestWriteWaitsForSpace"}},
+	}, {
+		what:    "debt: the share of a job ignores the debt",
+		pkg:     "backend/pace",
+		old:     ", g.ledger.pressure())",
+		mutated: ", 0)",
+		tests:   []suite{{"backend/pace", "TestDebtLevelsOff"}},
+	}, {
+		what:    "debt: writes never slow down",
+		pkg:     "backend",
+		old:     "\tb.cfg.Pace.Delay()\n",
+		mutated: "",
+		tests:   []suite{{"tests/virtual/maintenance", "TestWritesWaitForCompactions"}},
+	}, {
+		what:    "debt: puts do not wait for the pages of a compaction",
+		pkg:     "backend",
+		old:     "for b.freeing.Load() > 0",
+		mutated: "for false",
+		tests:   []suite{{"tests/virtual/maintenance", "TestPutsWaitForCompactedSpace"}},
+	}, {
+		what:    "debt: a slow snapshot fills the quota",
+		pkg:     "backend",
+		old:     "held-before > max(",
+		mutated: "false && held > max(",
+		tests:   []suite{{"tests/virtual/maintenance", "TestTasksEndUnderWrites"}},
+	}, {
+		what:    "debt: a copy under load is larger than the original",
+		excuse:  onlyCosts,
+		pkg:     "backend",
+		old:     " || bytes.Compare(k, c.loadUpTo) > 0",
+		mutated: "",
+		tests:   []suite{{"backend", "TestCopyReusesPages"}},
+	}, {
+		what:    "harm: a piece of a compaction rewrites any number of pages",
+		pkg:     "backend",
+		old:     "n < len(keys)",
+		mutated: "n < 0",
+		tests:   []suite{{"backend", "TestPiecesFit"}},
+	}, {
+		what:    "harm: a restart forgets that the alarm was for the disk",
+		pkg:     "server/internal/nospace",
+		old:     "g.forDisk.Store(true)",
+		mutated: "",
+		tests:   []suite{{"tests/virtual/maintenance", "TestAlarmEndsWithTheFullDisk"}},
+	}, {
+		what:    "room: a member raises the alarm although its data fits",
+		pkg:     "server/internal/nospace",
+		old:     "g.outgrown() && !g.MakesRoom(ctx, 0)",
+		mutated: "g.outgrown()",
+		tests:   []suite{{"tests/virtual/maintenance", "TestWritesThatFit"}},
+	}, {
+		what:    "room: the account misses the space inside pages",
+		pkg:     "backend",
+		old:     "p.unused[step] = unused / heads",
+		mutated: "p.unused[step] = 0 * unused",
+		tests:   []suite{{"mvcc", "TestAccount"}},
+	}, {
+		what:    "room: a defragmentation writes leaves that bbolt splits",
+		pkg:     "backend/internal/boltfile",
+		old:     "stableKeys = 4",
+		mutated: "stableKeys = 16",
+		tests:   []suite{{"backend/internal/boltfile", "TestDeletionsNeedNoPages"}},
+	}, {
+		what:    "nospace: a request is refused before the alarm is raised",
+		pkg:     "server/internal/nospace",
+		old:     "\t\tg.raiseForQuota(ctx, due)",
+		mutated: "go g.raiseForQuota(context.WithoutCancel(ctx), func() bool { return due != nil })",
+		tests:   []suite{{"tests/virtual/maintenance", "TestAlarmComesBeforeTheRefusal"}},
+	}, {
+		what:    "nospace: growth from before a disarm raises the alarm again",
+		pkg:     "server/internal/nospace",
+		old:     "g.Log.Alarms.Written() && ",
+		mutated: "",
+		tests:   []suite{{"tests/virtual/maintenance", "TestEarlierGrowthRaisesNoAlarm"}},
+	}, {
+		what:    "nospace: an alarm that a disarm has overtaken remains",
+		pkg:     "server/internal/nospace",
+		old:     "err == nil && outdated()",
+		mutated: "false",
+		tests:   []suite{{"tests/virtual/maintenance", "TestDisarmOvertakesAnAlarm"}},
+	}, {
+		what:    "alarms: recovery succeeds while a member exceeds its quota",
+		pkg:     "server/maintenance",
+		old:     "if f.Quota > 0 && f.File >= f.Quota {",
+		mutated: "if false {",
+		tests:   []suite{{"server/maintenance", "TestPlans"}},
+	}, {
+		what:    "disk: a defragmentation requires space for compacted pages",
+		pkg:     "backend",
+		old:     "fill.Copy*float64(sizes.Live())",
+		mutated: "fill.Copy*float64(sizes.InUse)",
+		tests:   []suite{{"backend", "TestCopyNeedsRoomForLivePagesOnly"}},
+	}, {
+		what:    "disk: writes are accepted until it is full",
+		pkg:     "quota",
+		old:     "return d.FreeBytes < d.NeededBytes",
+		mutated: "return d.FreeBytes < 0",
+		tests:   []suite{{"quota", "TestDatabaseDisk"}, {"tests/virtual/maintenance", "TestNearlyFullDisk"}},
+	}, {
+		what:    "disk: a defragmentation takes the last space",
+		pkg:     "backend",
+		old:     "if err == nil && free < copyLeast {",
+		mutated: "if err == nil && free < 0 {",
+		tests:   []suite{{"backend", "TestCopyIsGivenUp"}},
+	}, {
+		what:    "disk: the log allocates the last space at every sync",
+		pkg:     "raftnode/wal",
+		old:     "if p.options.freeBytes(p.dir) < bytes {",
+		mutated: "if p.options.freeBytes(p.dir) < 0 {",
+		tests:   []suite{{"raftnode/wal", "TestNoAttemptsOnAFullDisk"}},
+	}, {
+		what:    "the quota does not count the pages of pending writes",
+		excuse:  onlyCosts,
+		pkg:     "backend",
+		old:     "b.pipeline.hurry()",
+		mutated: "_ = b.pipeline.hurry",
+		tests:   []suite{{"tests/cluster", "TestQuotaHoldsWithoutTime"}},
+	}, {
+		what:    "limits: requests in flight reserve no space",
+		pkg:     "quota/limits",
+		old:     "after := now.plus(c.mu.reserved).plus(needs)",
+		mutated: "after := now.plus(needs)",
+		tests:   []suite{{"quota/limits", "TestReservedSpace"}},
+	}}
+}
