@@ -11,9 +11,9 @@ import (
 )
 
 // headline matches a row of the README with a subject, and the figures of etcd and of Upkeep with their unit.
-var headline = regexp.MustCompile(`(?m)^\| (.+) \| ([\d.]+) \S+ \| ([\d.]+) \S+ \|$`)
+var headline = regexp.MustCompile(`(?m)^\| (.+) \| ([\d.]+ \S+) \| ([\d.]+ \S+) \|$`)
 
-// TestHeadlines checks that each pair of figures in the README is a cell in the tables of the benchmarks.
+// TestHeadlines checks that each pair of figures in the README ends a row in the tables of the benchmarks.
 func TestHeadlines(t *testing.T) {
 	read := func(name string) string {
 		text, err := os.ReadFile(filepath.Join(proc.Root(t), name))
@@ -27,8 +27,8 @@ func TestHeadlines(t *testing.T) {
 		t.Fatalf("the README has %d rows with figures, want 6", len(rows))
 	}
 	for _, row := range rows {
-		if cell := "| " + row[2] + " · " + row[3] + " · "; !strings.Contains(tables, cell) {
-			t.Errorf("%s: docs/benchmarks.md has no cell that begins with %q", row[1], cell)
+		if cells := "| " + row[2] + " | " + row[3] + " |\n"; !strings.Contains(tables, cells) {
+			t.Errorf("%s: docs/benchmarks.md has no row that ends with %q", row[1], cells)
 		}
 	}
 }

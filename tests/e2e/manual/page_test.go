@@ -94,10 +94,10 @@ var varying = map[string]string{
 	"backups":   `\d{8}T\d{6}Z|-[0-9a-f]{10}\b|\bm\d\b|` + size,
 	"http":      `"(raft_term|raftTerm|raftIndex|raftAppliedIndex|dbSize|dbSizeInUse|hash)": ?"?\d+"?|(?m:^[0-9a-f]+,)|` + size,
 	"inspect":   size + `|\d+(\.\d+)?`,
-	"limits":    `:\d{5}\b`,
 	"members":   `leader|follower|\d+ %|` + size,
 	"models":    `pml:\d+`,
 	"restoring": `(?m:^[0-9a-f]+,)|` + size,
+	"sizing":    `:\d{5}\b`,
 	"tour":      `\bm\d\b|\d+ %|revision\s+\d+|` + size,
 }
 
