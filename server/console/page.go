@@ -16,7 +16,7 @@ import (
 //go:embed page
 var files embed.FS
 
-// source contains the source code of the functions that process a put. TestSource generates it.
+// source contains the source code of the functions that process a put. TestSource generates it with -rewrite.
 //
 //go:embed source.json
 var source []byte

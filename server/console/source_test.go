@@ -7,82 +7,102 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
+	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
 	"testing"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update source.json")
 
-// steps are the functions that process a put, from the client's call to the commit to the database file.
-var steps = []struct{ step, file, function string }{
-	{"admit", "server/rpc/kv.go", "Put"},
-	{"propose", "raftnode/propose.go", "ProposeAsLeader"},
-	{"batch", "raftnode/shipment.go", "gather"},
-	{"append", "raftnode/loop.go", "handleReady"},
-	{"sync", "raftnode/append.go", "appendGroup"},
-	{"send", "raftnode/transport/lane.go", "feed"},
-	{"commit", "raftnode/loop.go", "noteHardState"},
-	{"apply", "server/apply/machine.go", "Apply"},
-	{"write", "mvcc/write.go", "Put"},
-	{"save", "backend/commit.go", "writeNow"},
+// steps are the methods that process a put, from the client's call to the commit to the database file.
+var steps = []struct{ step, pkg, method string }{
+	{"admit", "server/rpc", "(*kvService).Put"},
+	{"propose", "raftnode", "(*Node).ProposeAsLeader"},
+	{"batch", "raftnode", "(*proposalQueue).gather"},
+	{"append", "raftnode", "(*loop).handleReady"},
+	{"sync", "raftnode", "(*appender).appendGroup"},
+	{"send", "raftnode/transport", "(*lane).feed"},
+	{"commit", "raftnode", "(*loop).noteHardState"},
+	{"apply", "server/apply", "(*Machine).Apply"},
+	{"write", "mvcc", "(*WriteTxn).Put"},
+	{"save", "backend", "(*Backend).writeNow"},
 }
 
-// TestSource checks that source.json contains the current source code of the functions in steps. With -rewrite, it updates the file.
+// shownMethod is an entry of source.json.
+type shownMethod struct {
+	Name string `json:"name"`
+	File string `json:"file"`
+	Text string `json:"text"`
+}
+
+// TestSource checks that source.json has the method of each step. The file is a copy that -rewrite updates before a
+// release. It may lag behind in between, so that a change to one of the methods does not fail this test.
 func TestSource(t *testing.T) {
-	type function struct {
-		Name string `json:"name"`
-		File string `json:"file"`
-		Text string `json:"text"`
+	if *rewrite {
+		rewriteSource(t)
+		return
 	}
-	all := map[string]function{}
+	var shown map[string]shownMethod
+	if err := json.Unmarshal(source, &shown); err != nil {
+		t.Fatal(err)
+	}
 	for _, s := range steps {
-		name, text := functionIn(t, s.file, s.function)
-		all[s.step] = function{name, s.file, text}
+		if m := shown[s.step]; m.Name != s.method || path.Dir(m.File) != s.pkg || m.Text == "" {
+			t.Errorf("source.json lacks %s; run `go test ./server/console -run TestSource -rewrite`", s.method)
+		}
 	}
-	var want bytes.Buffer
-	encoder := json.NewEncoder(&want)
+}
+
+func rewriteSource(t *testing.T) {
+	all := map[string]shownMethod{}
+	for _, s := range steps {
+		all[s.step] = findMethod(t, s.pkg, s.method)
+	}
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "  ")
 	if err := encoder.Encode(all); err != nil {
 		t.Fatal(err)
 	}
-	switch {
-	case bytes.Equal(want.Bytes(), source):
-	case *rewrite:
-		if err := os.WriteFile("source.json", want.Bytes(), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	default:
-		t.Error("a function that the console shows has changed; run `go test ./server/console -run TestSource -rewrite`")
+	if err := os.WriteFile("source.json", text.Bytes(), 0o644); err != nil {
+		t.Fatal(err)
 	}
 }
 
-// functionIn returns the name of a method with its receiver, and its text with the comment.
-func functionIn(t *testing.T, file, name string) (full, text string) {
+// findMethod returns a method of a package, with its comment.
+func findMethod(t *testing.T, pkg, name string) shownMethod {
 	t.Helper()
-	content, err := os.ReadFile(filepath.Join("../..", file))
+	root := os.DirFS("../..")
+	files, err := fs.Glob(root, pkg+"/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	set := token.NewFileSet()
-	parsed, err := parser.ParseFile(set, file, content, parser.ParseComments)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, d := range parsed.Decls {
-		f, ok := d.(*ast.FuncDecl)
-		if !ok || f.Name.Name != name {
-			continue
+	for _, file := range files {
+		content, err := fs.ReadFile(root, file)
+		if err != nil {
+			t.Fatal(err)
 		}
-		begin := f.Pos()
-		if f.Doc != nil {
-			begin = f.Doc.Pos()
+		set := token.NewFileSet()
+		parsed, err := parser.ParseFile(set, file, content, parser.ParseComments)
+		if err != nil {
+			t.Fatal(err)
 		}
-		at := func(p token.Pos) int { return set.Position(p).Offset }
-		receiver := f.Recv.List[0].Type
-		return "(" + string(content[at(receiver.Pos()):at(receiver.End())]) + ")." + name, string(content[at(begin):at(f.End())])
+		for _, d := range parsed.Decls {
+			f, ok := d.(*ast.FuncDecl)
+			if !ok || f.Recv == nil || "("+types.ExprString(f.Recv.List[0].Type)+")."+f.Name.Name != name {
+				continue
+			}
+			begin := f.Pos()
+			if f.Doc != nil {
+				begin = f.Doc.Pos()
+			}
+			text := content[set.Position(begin).Offset:set.Position(f.End()).Offset]
+			return shownMethod{name, file, string(text)}
+		}
 	}
-	t.Fatalf("%s has no method %s", file, name)
-	return "", ""
+	t.Fatalf("%s has no method %s", pkg, name)
+	return shownMethod{}
 }
