@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,6 +25,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 )
+
+var showLogs = flag.Bool("logs", false, "log the messages of the members")
 
 // cluster is a group of nodes in this process, with in-memory disks and an in-memory network, in virtual time.
 type cluster struct {
@@ -119,7 +122,7 @@ func (c *cluster) start(id uint64) *Node {
 		StateMachine: m.sm, Transport: m, TickInterval: 100 * time.Millisecond, ElectionTicks: 10, PreVote: true,
 		InitialElectionTickAdvance: true, PollAtStart: true, Coalesce: true, Logger: zap.NewNop(),
 	}
-	if testing.Verbose() {
+	if *showLogs {
 		cfg.Logger = zaptest.NewLogger(c.t, zaptest.WrapOptions(zap.Fields(zap.Uint64("member", id))))
 	}
 	if c.change != nil {

@@ -1,5 +1,5 @@
 # A cluster of three members, for `kubectl apply --filename`; see docs/kubernetes.md.
-# Written from the chart by: go test ./tests/kubernetes -run TestManifests -rewrite
+# Written from the chart by: go test ./tests/e2e/interop/kubernetes -run TestManifests -rewrite
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -28,7 +28,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// ofEtcd34 unpacks data directories of etcd 3.4 that tests/adoption has recorded.
+// ofEtcd34 unpacks data directories of etcd 3.4 that tests/e2e/interop/adoption has recorded.
 func ofEtcd34(t *testing.T, name string) (dirs []string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join("testdata", "etcd-3.4", name+"-m*.tar.gz"))

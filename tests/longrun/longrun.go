@@ -38,7 +38,7 @@ func Length(t testing.TB, minimum time.Duration) time.Duration {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	part, known := parts()[test]
 	if !known {
-		t.Fatalf("longrun: %s has no share of the time: add it to parts in tests/longrun and to LONG_TESTS in the Makefile", test)
+		t.Fatalf("longrun: %s has no share of the time: add it to parts in tests/longrun", test)
 	}
 	total, given := seconds(t)
 	if !given && testing.Short() {

@@ -2,38 +2,18 @@ package longrun
 
 import (
 	"fmt"
-	"maps"
-	"os"
-	"regexp"
 	"runtime"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 )
 
-// TestSharesMatchTheMakefile checks that the shares add up to 100 percent, and that `make test-long` runs the tests
-// that have a share, and no others.
-func TestSharesMatchTheMakefile(t *testing.T) {
+func TestSharesAddUp(t *testing.T) {
 	sum := 0
 	for _, part := range parts() {
 		sum += part
 	}
 	if sum != 100 {
 		t.Errorf("the shares add up to %d percent, want 100", sum)
-	}
-	makefile, err := os.ReadFile("../../Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
-	line := regexp.MustCompile(`(?m)^LONG_TESTS := (.*)$`).FindSubmatch(makefile)
-	if line == nil {
-		t.Fatal("the Makefile has no LONG_TESTS")
-	}
-	named := strings.Split(string(line[1]), "|")
-	slices.Sort(named)
-	if want := slices.Sorted(maps.Keys(parts())); !slices.Equal(named, want) {
-		t.Errorf("LONG_TESTS in the Makefile lists %v, want %v", named, want)
 	}
 }
 
@@ -86,7 +66,7 @@ func TestLength(t *testing.T) {
 		{name: "TestSoak", seconds: "1m", said: `UPKEEP_TEST_SECONDS is "1m", which is not a number of seconds`},
 		{name: "TestSoak", seconds: "-1", said: `UPKEEP_TEST_SECONDS is "-1", which is not a number of seconds`},
 		{name: "TestSoak", seconds: "NaN", said: `UPKEEP_TEST_SECONDS is "NaN", which is not a number of seconds`},
-		{name: "TestElse", said: "longrun: TestElse has no share of the time: add it to parts in tests/longrun and to LONG_TESTS in the Makefile"},
+		{name: "TestElse", said: "longrun: TestElse has no share of the time: add it to parts in tests/longrun"},
 	} {
 		t.Run(c.name+" "+c.seconds, func(t *testing.T) {
 			t.Setenv("UPKEEP_TEST_SECONDS", c.seconds)

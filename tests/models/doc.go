@@ -6,6 +6,18 @@
 // Each .pml file is one model. Its heading names the code, the invariants, and what is simplified. The test checks the model in a small
 // configuration, and in a larger one in `make test-long`. Then it makes one deliberate mistake for each invariant, which Spin has to find.
 //
+//	read_index          a leader answers a request for a read index at once
+//	lost_log            a member that has lost its log does not vote
+//	founding            machines found a cluster and replace voters, while disks are lost
+//	members             a cluster knows its members, despite reused addresses, copied disks, restores and forcing
+//	log_dropped         entries are dropped only when no other member needs them, and every member catches up
+//	plain_log           a member may change to etcd once etcd understands all logs
+//	replaced_database   a rebuild or an online restore survives a crash at any step
+//
+// Some models include raft.h, a model of raft. The constants at the top of a model set its size, and a larger model
+// takes more time and memory: spin -DMEMBERS=4 -DTERMS=2 -search -bfs read_index.pml. If tcc is installed, the tests
+// use it for short searches. With -v, they print all counterexamples; docs/testing.md shows how to read one.
+//
 // # Recordings
 //
 // A [Recorder] records the steps of real members. The tests of several packages replay such recordings on the models, so that the code and the
@@ -29,7 +41,11 @@
 // durable. A member acknowledges only durable entries. A leader commits an entry only if it is durable on a majority. A member applies only entries
 // that are committed, and durable on itself.
 //
+// For example, remove r.raft.termCommitted from mayAnswer in raftnode. The tests for read_index then report that an
+// event of the recording is impossible in the model. `go run ./tests/prove -only '^models:'` makes such mistakes in the
+// code for other recorded protocols.
+//
 // Pre-votes, changes of the voters, the readmission of a member that lost its log, and the contents of entries are not checked. The models have no
 // terms after 7 and no entries after 60, so only the first part of a simulation is replayed. No recordings are replayed on members and founding;
-// the tests of server/internal/founding run that code with random orders of events. See also docs/models.md.
+// the tests of server/internal/founding run that code with random orders of events.
 package models

@@ -29,6 +29,9 @@ func models() []model {
 }
 
 func TestModels(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	needSpin(t)
 	for _, m := range models() {
 		t.Run(strings.TrimSuffix(m.file, ".pml"), func(t *testing.T) {

@@ -2,9 +2,9 @@
 // descriptors and 256 MiB of memory, or 1 GiB at full size. No scenario may end a member or cause an election. Each
 // request must get a correct answer, or an error that states the reason.
 //
-//	go test ./tests/overload                                       # all scenarios, small
-//	go test ./tests/overload -run 'TestOverload/64_clients' -v     # one of them, with its measurements
-//	UPKEEP_TEST_SECONDS=0 go test ./tests/overload -timeout 30m    # full size
+//	go test ./tests/e2e/overload                                       # all scenarios, small
+//	go test ./tests/e2e/overload -run 'TestOverload/64_clients' -v     # one of them, with its measurements
+//	UPKEEP_TEST_SECONDS=0 go test ./tests/e2e/overload -timeout 30m    # full size
 //
 // With UPKEEP_OVERLOAD_PROGRAM=$PWD/bin/peer/etcd, the members run etcd. The row "overload" in the results of tests/e2e/bench
 // compares both programs.

@@ -105,7 +105,7 @@ func TestNodeKit(t *testing.T) {
 
 	// The runners and the compiler come from the registry.
 	p.run("", "npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", "jest@29", "vitest@3", "typescript@5")
-	p.write("package.test.js", readText(t, "tests/languages/testdata/node/package.test.js"))
+	p.write("package.test.js", readText(t, "tests/e2e/interop/languages/testdata/node/package.test.js"))
 	runners.CheckFailures(t, p.command("npx", "--no", "--", "jest", "package.test.js"), `2 failed, 2 passed`)
 	runners.CheckFailures(t, p.command("npx", "--no", "--", "vitest", "run", "--globals", "package.test.js"), `2 failed \| 2 passed`)
 	p.write("typed.mts", typedTest)

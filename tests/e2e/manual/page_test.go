@@ -95,7 +95,7 @@ var varying = map[string]string{
 	"http":      `"(raft_term|raftTerm|raftIndex|raftAppliedIndex|dbSize|dbSizeInUse|hash)": ?"?\d+"?|(?m:^[0-9a-f]+,)|` + size,
 	"inspect":   size + `|\d+(\.\d+)?`,
 	"members":   `leader|follower|\d+ %|` + size,
-	"models":    `pml:\d+`,
+	"testing":   `pml:\d+`,
 	"restoring": `(?m:^[0-9a-f]+,)|` + size,
 	"sizing":    `:\d{5}\b`,
 	"tour":      `\bm\d\b|\d+ %|revision\s+\d+|` + size,

@@ -34,6 +34,9 @@ func saved(t *testing.T, solution string) string {
 // With the stub from which a student starts, the tests of all properties must fail. A test that passes with the stub does not use the
 // functions of the exercise. With the reference solution, which consists of the functions of the package itself, all tests must pass.
 func TestSolutions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	root := newWorkshop(t).root
 	for _, e := range exercises() {
 		t.Run(e.name, func(t *testing.T) {
@@ -110,7 +113,7 @@ func TestMistakes(t *testing.T) {
 // Each fault must lead to an impossible history. The history must also be saved as a picture.
 func TestFaults(t *testing.T) {
 	if testing.Short() {
-		t.Skip("compiles raftnode for each fault; tests/prove proves the same")
+		t.Skip("is slow") // compiles raftnode for each fault
 	}
 	root := newWorkshop(t).root
 	tried := faults()

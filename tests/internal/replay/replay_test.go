@@ -42,6 +42,9 @@ func buildBroken(t *testing.T) *Program {
 }
 
 func TestReplay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	p := buildBroken(t)
 
 	// The two runs compete for the processors, and only one of them records a page.

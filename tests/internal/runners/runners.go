@@ -48,7 +48,7 @@ func RunJUnit(classPath, class string) []string {
 	return []string{"java", "-XX:TieredStopAtLevel=1", "-cp", classPath, "org.junit.platform.console.ConsoleLauncher", "--disable-ansi-colors", "-c", class}
 }
 
-// CheckFailures runs one of the suites in tests/languages/testdata, in which two tests pass and two fail on purpose. It checks that the report
+// CheckFailures runs one of the suites in tests/e2e/interop/languages/testdata, in which two tests pass and two fail on purpose. It checks that the report
 // matches the pattern summary and contains the timelines, and that only the failed tests have left a recording.
 func CheckFailures(t testing.TB, cmd *exec.Cmd, summary string) {
 	t.Helper()

@@ -15,7 +15,7 @@ func TestModulesShareDependencies(t *testing.T) {
 		t.Fatalf("found only %v in go.mod; does the pattern still match?", want)
 	}
 	for _, dir := range []string{
-		"packaging/monitoring/promql", "server/internal/grpcserver/conformance", "tests/languages/services/go",
+		"packaging/monitoring/promql", "server/internal/grpcserver/conformance", "tests/e2e/interop/languages/services/go",
 		"tests/e2e/interop/peer/v35", "tests/e2e/interop/peer/v36", "tests/e2e/interop/peer/v37", "tests/e2e/interop/s3",
 	} {
 		for path, version := range basicDependencies(t, dir) {

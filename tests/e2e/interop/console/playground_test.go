@@ -20,6 +20,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/tests/browser"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -28,6 +29,9 @@ var everyLesson = flag.Bool("every-lesson", false, "play all labs, missions and 
 // TestPlayground builds the static files of the playground, and uses them from a plain web server. Each subtest continues where the previous
 // one has ended.
 func TestPlayground(t *testing.T) {
+	if longrun.Asked(t) {
+		*everyLesson = true
+	}
 	first, site, origin := servePlayground(t)
 	downloads := t.TempDir()
 	first.SaveDownloads(downloads)
