@@ -1,5 +1,5 @@
 // Package playground is the program that runs in a browser tab: a virtual cluster, the API of the console, the labs, and a terminal with
-// upkeepctl. docs/playground.md describes it for users.
+// upkeepctl. docs/course.md describes it for users.
 //
 //	page (site/page) ── messages ── worker ── requests ── tab (WebAssembly) ── [Tab] ── engine ── members
 //

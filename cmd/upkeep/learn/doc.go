@@ -7,5 +7,6 @@
 // With --browser, it serves the playground instead, and with --scenes, the short stories of package scenes.
 //
 // Package lab parses the files and tracks the learner's progress. Package local runs the members, and package labrun the
-// commands of a lab. This package connects them and shows the lab in the terminal. docs/labs.md explains how to write a lab.
+// commands of a lab. This package connects them and shows the lab in the terminal. lab/FORMAT.md explains how to write
+// a lab.
 package learn

@@ -175,15 +175,15 @@ func TestViews(t *testing.T) {
 	}
 }
 
-// TestDocumentedLab checks that the example in docs/labs.md is a valid lab.
+// TestDocumentedLab checks that the example in lab/FORMAT.md is a valid lab.
 func TestDocumentedLab(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(proc.Root(t), "docs", "labs.md"))
+	page, err := os.ReadFile(filepath.Join("lab", "FORMAT.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, example, _ := strings.Cut(string(page), "```markdown\n")
 	example, _, _ = strings.Cut(example, "```\n")
-	if _, err := lab.Parse("labs.md", example); err != nil {
+	if _, err := lab.Parse("FORMAT.md", example); err != nil {
 		t.Errorf("%v in\n%s", err, example)
 	}
 }

@@ -15,7 +15,7 @@ const usageFormat = `Usage:
   upkeep learn                list the chapters and their labs
   upkeep learn --browser      take the whole course in a browser
   upkeep learn [flags] 2.1    do lab 2.1 on a small temporary cluster
-  upkeep learn [flags] FILE   do a lab that you wrote (see docs/labs.md)
+  upkeep learn [flags] FILE   do a lab that you wrote (see docs/course.md)
   upkeep learn rescue         list the rescue missions
   upkeep learn rescue full    repair a cluster that is full
   upkeep learn --scenes       watch short stories about a cluster in a browser
@@ -45,9 +45,9 @@ func Flags() (*flag.FlagSet, string) {
 func (o *options) flags() *helptext.Flags {
 	f := helptext.NewFlags("upkeep learn")
 	f.Add("browser", &o.browser, "Serve the playground, which has the whole course, to a browser on this machine until "+
-		"Ctrl-C. If its files are not installed, build them once with Go (see docs/playground.md).")
+		"Ctrl-C. If its files are not installed, build them once with Go (see docs/course.md).")
 	f.Add("scenes", &o.scenes, "Record the scenes, each on a cluster of its own, and serve them to a browser on this machine until Ctrl-C "+
-		"(see docs/scenes.md).")
+		"(see docs/course.md).")
 	f.Add("save DIR", &o.save, "With --scenes: do not serve the scenes, but write them into this directory, as HTML "+
 		"files that play without a server. With --browser: build the playground into it, for any web server.")
 	f.Add("yes", &o.yes, "Play the whole lab without waiting for input: run every command, and check every answer against the cluster.")

@@ -91,14 +91,13 @@ const size = `[\d.]+ [kKMG]?i?B\b`
 
 // varying lists further values that differ between runs, by page.
 var varying = map[string]string{
-	"backups":   `\d{8}T\d{6}Z|-[0-9a-f]{10}\b|\bm\d\b|` + size,
-	"http":      `"(raft_term|raftTerm|raftIndex|raftAppliedIndex|dbSize|dbSizeInUse|hash)": ?"?\d+"?|(?m:^[0-9a-f]+,)|` + size,
-	"inspect":   size + `|\d+(\.\d+)?`,
-	"members":   `leader|follower|\d+ %|` + size,
-	"testing":   `pml:\d+`,
-	"restoring": `(?m:^[0-9a-f]+,)|` + size,
-	"sizing":    `:\d{5}\b`,
-	"tour":      `\bm\d\b|\d+ %|revision\s+\d+|` + size,
+	"backups": `\d{8}T\d{6}Z|-[0-9a-f]{10}\b|\bm\d\b|(?m:^[0-9a-f]+,)|` + size,
+	"console": size + `|\d+(\.\d+)?`,
+	"http":    `"(raft_term|raftTerm|raftIndex|raftAppliedIndex|dbSize|dbSizeInUse|hash)": ?"?\d+"?|(?m:^[0-9a-f]+,)|` + size,
+	"members": `leader|follower|\d+ %|` + size,
+	"sizing":  `:\d{5}\b`,
+	"testing": `pml:\d+`,
+	"tour":    `\bm\d\b|\d+ %|revision\s+\d+|` + size,
 }
 
 // matches reports whether a command has printed the output that the page shows.

@@ -5,5 +5,9 @@
 //	p := native(t)    // or windows(t)
 //	p.run("put", "k", "v")
 //
-// docs/platforms.md describes what each system supports.
+// docs/installing.md describes what each system supports.
+//
+// Under Wine 8, `upkeep local --fresh` fails because Go's os.RemoveAll does, `cut N` takes effect late on a machine
+// with many sockets, and the message about a port or a directory in use does not name the process. The system calls of
+// macOS, and those that Wine only imitates, were checked against their documentation.
 package smoke

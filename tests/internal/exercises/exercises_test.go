@@ -136,7 +136,7 @@ func TestFaults(t *testing.T) {
 // The texts must explain all functions that the student writes. Everything that they link to must exist.
 func TestTexts(t *testing.T) {
 	w := newWorkshop(t)
-	texts := []string{filepath.Join(w.root, "docs", "course.md")}
+	texts := []string{filepath.Join(w.root, "docs", "course.md"), filepath.Join(w.root, "docs", "exercises", "exam.md")}
 	for _, e := range exercises() {
 		text, err := w.text(&e)
 		if err != nil {

@@ -236,7 +236,7 @@ func (l *Lab) checkCommand(words []string) (err error) {
 		}
 	default:
 		if !shell.Has(verb) {
-			err = fmt.Errorf("unknown command %q; docs/labs.md lists the commands", verb)
+			err = fmt.Errorf("unknown command %q; cmd/upkeep/learn/lab/FORMAT.md lists the commands", verb)
 		} else if !l.Shell {
 			err = fmt.Errorf(`unknown command %q; it needs the setting "shell: bash"`, verb)
 		}

@@ -104,7 +104,7 @@ func TestPictureOfMessages(t *testing.T) {
 	savePicture(t, page, "messages")
 }
 
-// TestPictureOfScene takes the screenshot for docs/scenes.md.
+// TestPictureOfScene takes the screenshot for docs/course.md.
 func TestPictureOfScene(t *testing.T) {
 	if !*rewrite {
 		t.Skip("run with -rewrite to take the screenshots")

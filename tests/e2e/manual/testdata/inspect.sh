@@ -1,4 +1,4 @@
-# Creates the data that docs/inspect.md shows. To try it yourself, start `upkeep` in an empty directory, and run this script in another terminal.
+# Creates the data that docs/console.md shows. To try it yourself, start `upkeep` in an empty directory, and run this script in another terminal.
 upkeepctl put greeting hello
 upkeepctl put greeting 'hello, world'
 upkeepctl del nothing

@@ -1,4 +1,5 @@
-// Package scenes records short stories about a cluster, and turns them into pages that play without one. docs/scenes.md describes them.
+// Package scenes records short stories about a cluster, and turns them into pages that play without one.
+// docs/course.md describes them.
 //
 //	recorded, err := scenes.Record(ctx, dir) // plays each script on a cluster of its own
 //	pages := scenes.Pages(recorded)          // "index.html", "put.html", …
@@ -20,6 +21,13 @@
 //
 // Raft chooses its election timeouts at random, and a script does not interfere with that. If another member wins than the story needs, the
 // attempt is discarded, and the script starts again on a new cluster. Only the times differ between two recordings of a scene.
+//
+// # Simplifications
+//
+// Members run without pre-vote and automatic defragmentation, and their messages take 20 ms. In the scenes about raft,
+// the client's messages are drawn from the moments at which the member received the request and applied its entry. In
+// the scene about defragmentation, Upkeep with --like=etcd stands for etcd, and both copies are slowed down. The pages
+// of a file are those of Upkeep, which reuses a page two commits after it was replaced; etcd often does so earlier.
 //
 // # Tests
 //
