@@ -11,9 +11,10 @@ import (
 	"time"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
 )
 
-// action is the work of a client in one step. It returns what the client has seen.
+// action is a probe of the stories: the work of a client in one step. It returns what the client has seen.
 type action func(c client, args []string) (string, error)
 
 // lease is the ID of the only lease.
@@ -33,12 +34,12 @@ var actions = map[string]action{
 	},
 	"delete": func(c client, args []string) (string, error) {
 		var r pb.DeleteRangeResponse
-		err := c.call("KV/DeleteRange", &pb.DeleteRangeRequest{Key: key(args[0])}, &r)
+		err := c.Call("KV/DeleteRange", &pb.DeleteRangeRequest{Key: key(args[0])}, &r)
 		return fmt.Sprint("deleted ", r.Deleted), err
 	},
 	"create": func(c client, args []string) (string, error) {
 		var r pb.TxnResponse
-		err := c.call("KV/Txn", &pb.TxnRequest{
+		err := c.Call("KV/Txn", &pb.TxnRequest{
 			Compare: []*pb.Compare{{Key: key(args[0]), TargetUnion: &pb.Compare_Version{}}},
 			Success: []*pb.RequestOp{putOp(key(args[0]), []byte(args[1]))},
 		}, &r)
@@ -50,20 +51,20 @@ var actions = map[string]action{
 
 	"grant": func(c client, args []string) (string, error) {
 		var r pb.LeaseGrantResponse
-		err := c.call("Lease/LeaseGrant", &pb.LeaseGrantRequest{ID: lease, TTL: number(args[0])}, &r)
+		err := c.Call("Lease/LeaseGrant", &pb.LeaseGrantRequest{ID: lease, TTL: number(args[0])}, &r)
 		return fmt.Sprint("TTL ", r.TTL), err
 	},
 	"revoke": func(c client, _ []string) (string, error) {
-		return "", c.call("Lease/LeaseRevoke", &pb.LeaseRevokeRequest{ID: lease}, &pb.LeaseRevokeResponse{})
+		return "", c.Call("Lease/LeaseRevoke", &pb.LeaseRevokeRequest{ID: lease}, &pb.LeaseRevokeResponse{})
 	},
 	"renew": func(c client, _ []string) (string, error) {
 		var r pb.LeaseKeepAliveResponse
-		err := c.call("Lease/LeaseKeepAlive", &pb.LeaseKeepAliveRequest{ID: lease}, &r)
+		err := c.Call("Lease/LeaseKeepAlive", &pb.LeaseKeepAliveRequest{ID: lease}, &r)
 		return fmt.Sprint("TTL ", r.TTL), err
 	},
 	"ttl": func(c client, _ []string) (string, error) {
 		var r pb.LeaseTimeToLiveResponse
-		err := c.call("Lease/LeaseTimeToLive", &pb.LeaseTimeToLiveRequest{ID: lease, Keys: true}, &r)
+		err := c.Call("Lease/LeaseTimeToLive", &pb.LeaseTimeToLiveRequest{ID: lease, Keys: true}, &r)
 		return fmt.Sprintf("granted %d, keys %s", r.GrantedTTL, r.Keys), err
 	},
 
@@ -72,22 +73,22 @@ var actions = map[string]action{
 		return fmt.Sprintf("has leader: %v, has errors: %v", r.Leader != 0, len(r.Errors) > 0), err
 	},
 	"size": func(c client, _ []string) (string, error) {
-		waited := c.command("/advance?by=300ms") // for the next commit
+		waited := c.command("advance 300ms") // for the next commit
 		r, err := c.status()
 		return fmt.Sprintf("~%d KiB", r.DbSize>>10), cmp.Or(waited, err)
 	},
-	"health": func(c client, _ []string) (string, error) { return c.page("/health") },
+	"health": func(c client, _ []string) (string, error) { return c.Page("/health") },
 	"metrics": func(c client, _ []string) (string, error) {
-		text, err := c.page("/metrics")
+		text, err := c.Page("/metrics")
 		return strings.Join(gauges.FindAllString(text, -1), ", "), err
 	},
 	"counts": func(c client, _ []string) (string, error) {
-		text, err := c.page("/metrics")
+		text, err := c.Page("/metrics")
 		return strings.Join(counts.FindAllString(text, -1), ", "), err
 	},
 	"alarms": func(c client, _ []string) (string, error) {
 		var r pb.AlarmResponse
-		err := c.call("Maintenance/Alarm", &pb.AlarmRequest{}, &r)
+		err := c.Call("Maintenance/Alarm", &pb.AlarmRequest{}, &r)
 		var kinds []pb.AlarmType
 		for _, a := range r.Alarms {
 			kinds = append(kinds, a.Alarm)
@@ -103,21 +104,21 @@ var actions = map[string]action{
 		members, err := c.members()
 		for _, m := range members {
 			if m.Name == "m"+args[0] {
-				err = c.call("Maintenance/MoveLeader", &pb.MoveLeaderRequest{TargetID: m.ID}, &pb.MoveLeaderResponse{})
+				err = c.Call("Maintenance/MoveLeader", &pb.MoveLeaderRequest{TargetID: m.ID}, &pb.MoveLeaderResponse{})
 			}
 		}
 		return "", err
 	},
 	"compact": func(c client, args []string) (string, error) {
 		var now pb.RangeResponse
-		if err := c.call("KV/Range", &pb.RangeRequest{Key: firstKey}, &now); err != nil {
+		if err := c.Call("KV/Range", &pb.RangeRequest{Key: firstKey}, &now); err != nil {
 			return "", err
 		}
 		request := &pb.CompactionRequest{Revision: now.Header.Revision, Physical: len(args) > 0}
-		return "", c.call("KV/Compact", request, &pb.CompactionResponse{})
+		return "", c.Call("KV/Compact", request, &pb.CompactionResponse{})
 	},
 	"defragment": func(c client, _ []string) (string, error) {
-		return "", c.call("Maintenance/Defragment", &pb.DefragmentRequest{}, &pb.DefragmentResponse{})
+		return "", c.Call("Maintenance/Defragment", &pb.DefragmentRequest{}, &pb.DefragmentResponse{})
 	},
 
 	// churn leaves a history that takes many batches to compact.
@@ -132,16 +133,16 @@ var actions = map[string]action{
 		for i := 0; i < int(number(args[0])) && err == nil; i++ {
 			err = c.putMany(i, 32, quotaBytes/9/32)
 		}
-		return "", cmp.Or(err, c.command("/advance?by=300ms"))
+		return "", cmp.Or(err, c.command("advance 300ms"))
 	},
 	"large": func(c client, _ []string) (string, error) { return "", c.putMany(0, 1, quotaBytes/3) },
 	"fill":  client.fill,
 	"clear": func(c client, _ []string) (string, error) {
 		request := &pb.DeleteRangeRequest{Key: []byte("x"), RangeEnd: []byte("y")}
-		return "", c.call("KV/DeleteRange", request, &pb.DeleteRangeResponse{})
+		return "", c.Call("KV/DeleteRange", request, &pb.DeleteRangeResponse{})
 	},
 
-	"watch": client.watch, "events": client.events, "outrun": client.outrun,
+	"watch": client.watch, "watched": client.watched, "outrun": client.outrun,
 	"save": client.save, "stall": client.stall, "finish": client.finish,
 	"during": client.during,
 
@@ -155,7 +156,7 @@ var counts = regexp.MustCompile(`(?m)^etcd_(debugging_mvcc_keys|mvcc_delete)_tot
 func number(text string) int64 {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		panic(errors.Join(errBadStep, err))
+		panic(errors.Join(scenario.ErrInvalid, err))
 	}
 	return n
 }
@@ -169,14 +170,14 @@ func (p *play) revision(h *pb.ResponseHeader) string {
 
 func (c client) put(request *pb.PutRequest) (string, error) {
 	var r pb.PutResponse
-	err := c.call("KV/Put", request, &r)
+	err := c.Call("KV/Put", request, &r)
 	return c.revision(r.Header), err
 }
 
 func (c client) get(request *pb.RangeRequest) (string, error) {
 	var r pb.RangeResponse
 	request.Key, request.RangeEnd = firstKey, endOfKeys
-	err := c.call("KV/Range", request, &r)
+	err := c.Call("KV/Range", request, &r)
 	said := c.revision(r.Header) + ":"
 	for _, kv := range r.Kvs {
 		said += fmt.Sprintf(" %s=%s", kv.Key, kv.Value)
@@ -186,12 +187,12 @@ func (c client) get(request *pb.RangeRequest) (string, error) {
 
 func (c client) status() (*pb.StatusResponse, error) {
 	r := &pb.StatusResponse{}
-	return r, c.call("Maintenance/Status", &pb.StatusRequest{}, r)
+	return r, c.Call("Maintenance/Status", &pb.StatusRequest{}, r)
 }
 
 func (c client) members() ([]*pb.Member, error) {
 	var r pb.MemberListResponse
-	err := c.call("Cluster/MemberList", &pb.MemberListRequest{}, &r)
+	err := c.Call("Cluster/MemberList", &pb.MemberListRequest{}, &r)
 	return r.Members, err
 }
 
@@ -205,7 +206,7 @@ func (c client) putMany(group, keys, valueBytes int) error {
 	for i := range keys {
 		request.Success = append(request.Success, putOp(fmt.Appendf(nil, "x%d/%d", group, i), make([]byte, valueBytes)))
 	}
-	return c.call("KV/Txn", &request, &pb.TxnResponse{})
+	return c.Call("KV/Txn", &request, &pb.TxnResponse{})
 }
 
 // fill writes values that use their pages badly, until one is refused.
@@ -213,7 +214,7 @@ func (c client) fill([]string) (_ string, err error) {
 	c.uncounted = true
 	for group := 0; group < 200 && err == nil; group++ {
 		err = c.putMany(group, 30, 2100)
-		if c.etcd != "" {
+		if c.onEtcd {
 			time.Sleep(40 * time.Millisecond) // etcd exceeds its quota by the writes of 100 ms
 		}
 	}
@@ -227,7 +228,7 @@ func (c client) during(args []string) (string, error) {
 		return "", err
 	}
 	done := make(chan error, 1)
-	go func() { done <- c.command(args[0]) }()
+	go func() { done <- c.command(strings.Join(args, " ")) }()
 	var err error
 	for last := false; !last && err == nil; time.Sleep(time.Millisecond) {
 		last = len(done) > 0 // so a write follows the command in any case
@@ -235,7 +236,7 @@ func (c client) during(args []string) (string, error) {
 		err = cmp.Or(err, c.putMany(0, 1, 1))
 	}
 	if err != nil {
-		err = refusal("a request") // which one is a matter of chance
+		err = scenario.Refusal("a request") // which one is a matter of chance
 	}
 	return "", cmp.Or(<-done, err)
 }

@@ -1,28 +1,20 @@
 package stories
 
 import (
-	"fmt"
 	"strings"
 	"testing"
-)
 
-// same reports whether two observations are equal. Sizes may differ by a third, or by 100 KiB.
-func same(a, b string) bool {
-	var x, y int
-	if _, err := fmt.Sscanf(a+" "+b, "~%d KiB ~%d KiB", &x, &y); err == nil {
-		return max(x, y)-min(x, y) <= max(x/3, y/3, 100)
-	}
-	return a == b
-}
+	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
+)
 
 // firstDifference returns the first step whose observation the plays on etcd do not justify, or -1.
 func firstDifference(seen []string, onEtcd [][]string) int {
 	for i, got := range seen {
 		equal, harder := 0, 0
 		for _, other := range onEtcd {
-			if same(got, other[i]) {
+			if scenario.Matches(got, other[i]) {
 				equal++
-			} else if strings.Count(other[i], failed) > strings.Count(got, failed) {
+			} else if strings.Count(other[i], scenario.Failed) > strings.Count(got, scenario.Failed) {
 				harder++
 			}
 		}
@@ -34,6 +26,7 @@ func firstDifference(seen []string, onEtcd [][]string) int {
 }
 
 func TestJudge(t *testing.T) {
+	const noAnswer, noConnection = scenario.NoAnswer, scenario.NoConnection
 	for _, c := range []struct {
 		seen    string
 		onEtcd  [][]string

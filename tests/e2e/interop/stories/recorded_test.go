@@ -1,73 +1,78 @@
 package stories
 
 import (
-	"flag"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-var rewrite = flag.Bool("rewrite", false, "record the observations of the stories in testdata on etcd")
-
-// TestRecorded plays the stories that have once differed, and compares them with the recorded observations of etcd.
+// TestRecorded plays the stories that have once differed. Their scripts have the outputs of etcd, which -rewrite
+// records again.
 func TestRecorded(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.story")
-	if len(files) == 0 {
-		t.Fatalf("there are no stories: %v", err)
-	}
-	for _, file := range files {
-		t.Run(filepath.Base(file), func(t *testing.T) {
-			t.Parallel()
-			steps, onEtcd := read(t, file)
-			if *rewrite {
-				onEtcd = record(t, file, steps)
-			}
-			seen, err := stage{upkeep: upkeep(t)}.play(t.Context(), steps, onEtcd)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if !slices.EqualFunc(seen, onEtcd, same) {
-				t.Errorf("on etcd:\n%swith --like=etcd:\n%s", steps.with(onEtcd), steps.with(seen))
-			}
-		})
-	}
+	scenario.Each(t, "testdata/*", func(t *testing.T, path string) {
+		if scenario.Rewriting() {
+			playFile(t, proc.Peer(t, "etcd"), path)
+		} else {
+			playFile(t, virtual, path)
+		}
+	})
 }
 
 // On etcd, the relay blocks a member for the time that the command "defrag" names.
 func TestRelayBlocks(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"blocked-member", "blocked-leader"} {
-		steps, want := read(t, "testdata/"+name+".story")
-		seen, err := stage{upkeep(t), proc.Peer(t, "etcd")}.play(t.Context(), steps, want)
-		if err != nil || !slices.Equal(seen, want) {
-			t.Errorf("got %q, %v, want\n%s", seen, err, steps.with(want))
-		}
-	}
+	scenario.Each(t, "testdata/blocked-*", func(t *testing.T, path string) { playFile(t, proc.Peer(t, "etcd"), path) })
 }
 
-func read(t *testing.T, file string) (steps story, seen []string) {
-	text, err := os.ReadFile(file)
+// A story that the search prints can be saved and played, also if a command in it has failed.
+func TestPrintedStoryPlays(t *testing.T) {
+	t.Parallel()
+	story := opening(1)
+	for _, line := range []string{"probe m1 put a 1", "start 1", "compact", "probe m1 json past", "probe m1 get"} {
+		story = append(story, scenario.Step{Line: line})
+	}
+	seen, err := observe(t.Context(), virtual, story)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(text)) {
-		step, said, _ := strings.Cut(line, "=>")
-		steps, seen = append(steps, strings.TrimSpace(step)), append(seen, strings.TrimSpace(said))
+	const steps = `
+probe m1 put a 1
+----
+revision 2
+
+start 1
+----
+error: Conflict: …
+
+compact
+
+probe m1 json past
+----
+error: OutOfRange: etcdserver: mvcc: required revision has been compacted
+
+probe m1 get
+----
+revision 2: k/a=1
+`
+	printed := expecting(story, seen).String()
+	if want := opening(1).String() + steps; printed != want {
+		t.Fatalf("got\n%s\nwant\n%s", printed, want)
 	}
-	return steps, seen
+	path := filepath.Join(t.TempDir(), "story")
+	if err := os.WriteFile(path, []byte(printed), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	playFile(t, virtual, path)
 }
 
-func record(t *testing.T, file string, steps story) []string {
-	seen, err := stage{upkeep(t), proc.Peer(t, "etcd")}.play(t.Context(), steps, nil)
-	if err == nil {
-		err = os.WriteFile(file, []byte(steps.with(seen)), 0o644)
-	}
+func playFile(t *testing.T, etcd, path string) {
+	t.Helper()
+	story, err := scenario.Read(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return seen
+	scenario.Test(t, path, stageFor(etcd, story))
 }

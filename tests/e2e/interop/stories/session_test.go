@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
 )
 
 // This file has the actions of etcd's Go client, which renews its lease, repeats calls and logs in by itself.
@@ -25,11 +26,11 @@ type holder struct {
 }
 
 func (c client) connect(endpoint string) (*clientv3.Client, error) {
-	cfg := clientv3.Config{Endpoints: []string{endpoint}, Context: c.ctx, DialTimeout: patience, Logger: zap.NewNop()}
+	cfg := clientv3.Config{Endpoints: []string{endpoint}, Context: c.Context, DialTimeout: patience, Logger: zap.NewNop()}
 	cfg.Username, cfg.Password = c.user, c.user
 	real, err := clientv3.New(cfg)
 	if err == nil {
-		context.AfterFunc(c.ctx, func() { real.Close() })
+		context.AfterFunc(c.Context, func() { real.Close() })
 	}
 	return real, err
 }
@@ -37,9 +38,9 @@ func (c client) connect(endpoint string) (*clientv3.Client, error) {
 // hold takes a "mutex" or wins an "election", with a TTL. The client renews through the member of the step. With
 // "roaming", it also knows the other members.
 func (c client) hold(args []string) (string, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.realPatience())
+	ctx, cancel := context.WithTimeout(c.Context, c.Patience)
 	defer cancel()
-	real, err := c.connect(c.address)
+	real, err := c.connect(c.Address)
 	if err != nil {
 		return "", err
 	}
@@ -47,7 +48,7 @@ func (c client) hold(args []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	renewed, err := real.KeepAlive(c.ctx, granted.ID)
+	renewed, err := real.KeepAlive(c.Context, granted.ID)
 	if err != nil {
 		return "", err
 	}
@@ -57,8 +58,9 @@ func (c client) hold(args []string) (string, error) {
 		return "", err
 	}
 	if len(args) > 2 {
-		real.SetEndpoints(c.endpoints...)
-		for reached := map[uint64]bool{}; len(reached) < len(c.endpoints); {
+		endpoints := c.endpoints()
+		real.SetEndpoints(endpoints...)
+		for reached := map[uint64]bool{}; len(reached) < len(endpoints); {
 			r, err := real.Get(ctx, lockName)
 			if err != nil {
 				return "", err
@@ -80,16 +82,16 @@ func (c client) hold(args []string) (string, error) {
 func (c client) held([]string) (string, error) {
 	var r pb.RangeResponse
 	request := &pb.RangeRequest{Key: []byte(lockName + "/"), RangeEnd: []byte(lockName + "0")}
-	if err := c.call("KV/Range", request, &r); err != nil || c.holder == nil {
+	if err := c.Call("KV/Range", request, &r); err != nil || c.holder == nil {
 		return "no holder", err
 	}
-	notice := moment / 5
+	notice := scenario.Moment / 5
 	if r.Count == 0 {
 		notice = patience
 	}
 	select {
 	case <-c.holder.Done():
-		return "", refusal(fmt.Sprint("the session has ended; keys: ", r.Count))
+		return "", scenario.Refusal(fmt.Sprint("the session has ended; keys: ", r.Count))
 	case <-time.After(notice):
 		return fmt.Sprint("the session continues; keys: ", r.Count), nil
 	}
@@ -101,16 +103,16 @@ func (c client) release([]string) (string, error) {
 		return "no holder", nil
 	}
 	defer func() { c.holder.Client().Close(); c.holder = nil }()
-	ctx, cancel := context.WithTimeout(c.ctx, max(c.realPatience(), 2*patience)) // gRPC may still back off
+	ctx, cancel := context.WithTimeout(c.Context, max(c.Patience, 2*patience)) // gRPC may still back off
 	defer cancel()
 	return "", c.holder.release(ctx)
 }
 
 // protect enables authentication. The user app may write all keys, and guest none. Each password is the user's name.
 func (c client) protect([]string) (string, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.realPatience())
+	ctx, cancel := context.WithTimeout(c.Context, c.Patience)
 	defer cancel()
-	real, err := c.connect(c.shared[0]) // commands learn the password from the relay
+	real, err := c.connect(c.Endpoint(1)) // commands learn the password from the relay
 	if err != nil {
 		return "", err
 	}
@@ -129,12 +131,13 @@ func (c client) protect([]string) (string, error) {
 // login sets the user of the following steps.
 func (c client) login(args []string) (string, error) {
 	var r pb.AuthenticateResponse
-	err := c.call("Auth/Authenticate", &pb.AuthenticateRequest{Name: args[0], Password: args[0]}, &r)
-	c.user, c.token = args[0], r.Token
+	err := c.Call("Auth/Authenticate", &pb.AuthenticateRequest{Name: args[0], Password: args[0]}, &r)
+	c.user = args[0]
+	c.token = r.Token
 	return "", err
 }
 
 // forbid takes all permissions from the user app.
 func (c client) forbid([]string) (string, error) {
-	return "", c.call("Auth/RoleDelete", &pb.AuthRoleDeleteRequest{Role: "app"}, &pb.AuthRoleDeleteResponse{})
+	return "", c.Call("Auth/RoleDelete", &pb.AuthRoleDeleteRequest{Role: "app"}, &pb.AuthRoleDeleteResponse{})
 }

@@ -3,7 +3,6 @@ package stories
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -11,25 +10,16 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // This file has the actions whose calls outlast their step.
 
-// begin opens a call that lasts until end is called or the story ends, and reads the first response.
-func (c client) begin(method string, request, first proto.Message) (next receiver, end func(), err error) {
-	ctx, cancel := context.WithCancel(c.ctx)
-	defer time.AfterFunc(c.realPatience(), cancel).Stop()
-	next = c.open(ctx, method, request)
-	return next, cancel, next(first)
-}
-
-func (c client) beginWatch(create *pb.WatchCreateRequest) (next receiver, end func(), err error) {
+func (c client) beginWatch(create *pb.WatchCreateRequest) (stream scenario.Stream, end func(), err error) {
 	request := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}
-	return c.begin("Watch/Watch", request, &pb.WatchResponse{})
+	return c.Begin("Watch/Watch", request, &pb.WatchResponse{})
 }
 
 type watcher struct {
@@ -41,46 +31,46 @@ type watcher struct {
 func (c client) watch(args []string) (string, error) {
 	create := &pb.WatchCreateRequest{Key: firstKey, RangeEnd: endOfKeys}
 	var now pb.RangeResponse // the read also makes the member catch up
-	if err := c.call("KV/Range", &pb.RangeRequest{Key: firstKey}, &now); err != nil {
+	if err := c.Call("KV/Range", &pb.RangeRequest{Key: firstKey}, &now); err != nil {
 		return "", err
 	}
 	if len(args) > 0 {
 		create.StartRevision = max(1, now.Header.Revision+1-number(args[0]))
 	}
-	next, end, err := c.beginWatch(create)
+	stream, end, err := c.beginWatch(create)
 	if err != nil {
 		return "", err
 	}
 	w := &watcher{end: end}
 	c.watchers = append(c.watchers, w)
-	go w.follow(next)
+	go w.follow(stream)
 	return "", nil
 }
 
-func (w *watcher) follow(next receiver) {
+func (w *watcher) follow(stream scenario.Stream) {
 	for {
 		var r pb.WatchResponse
-		if err := next(&r); err != nil {
-			fmt.Fprint(&w.seen, " ", observation("", err))
+		if err := stream.RecvMsg(&r); err != nil {
+			fmt.Fprint(&w.seen, " ", scenario.Describe(err))
 			return
 		}
 		for _, e := range r.Events {
 			fmt.Fprintf(&w.seen, " %v %s=%s", e.Type, e.Kv.Key, e.Kv.Value)
 		}
 		if r.Canceled {
-			fmt.Fprint(&w.seen, " ", failed, "cancelled, compacted: ", r.CompactRevision > 0)
+			fmt.Fprint(&w.seen, " ", scenario.Failed, "cancelled, compacted: ", r.CompactRevision > 0)
 		}
 	}
 }
 
-// events ends the watchers, and returns what they have received.
-func (c client) events([]string) (said string, err error) {
+// watched ends the watchers, and returns what they have received.
+func (c client) watched([]string) (said string, err error) {
 	if len(c.watchers) == 0 {
 		return "no watcher", nil
 	}
-	err = c.command("/advance?by=300ms")
-	for start := time.Now(); said == "" || c.expected != "" && said != c.expected && time.Since(start) < patience; {
-		time.Sleep(moment / 2)
+	err = c.command("advance 300ms")
+	for start := time.Now(); said == "" || c.Expected != "" && said != c.Expected && time.Since(start) < patience; {
+		time.Sleep(scenario.Moment / 2)
 		said = ""
 		for _, w := range c.watchers {
 			said += "[" + strings.TrimSpace(w.seen.String()) + "]"
@@ -98,22 +88,22 @@ func (c client) outrun([]string) (string, error) {
 	c.uncounted = true
 	for range 100 {
 		var put pb.PutResponse
-		if err := c.call("KV/Put", &pb.PutRequest{Key: []byte("x")}, &put); err != nil {
+		if err := c.Call("KV/Put", &pb.PutRequest{Key: []byte("x")}, &put); err != nil {
 			return "", err
 		}
 		create := &pb.WatchCreateRequest{Key: []byte("x"), StartRevision: put.Header.Revision - 1}
-		next, end, err := c.beginWatch(create)
+		stream, end, err := c.beginWatch(create)
 		if err == nil {
-			err = c.call("KV/Compact", &pb.CompactionRequest{Revision: put.Header.Revision}, &pb.CompactionResponse{})
+			err = c.Call("KV/Compact", &pb.CompactionRequest{Revision: put.Header.Revision}, &pb.CompactionResponse{})
 		}
 		var r pb.WatchResponse
 		if err == nil {
-			giveUp := time.AfterFunc(c.realPatience(), end)
-			err = next(&r)
+			giveUp := time.AfterFunc(c.Patience, end)
+			err = stream.RecvMsg(&r)
 			giveUp.Stop()
 		}
 		if end(); err != nil || r.CompactRevision > 0 {
-			return "", cmp.Or[error](err, refusal("cancelled"))
+			return "", cmp.Or[error](err, scenario.Refusal("cancelled"))
 		}
 	}
 	return "caught up", nil
@@ -122,22 +112,22 @@ func (c client) outrun([]string) (string, error) {
 // beginSnapshot reads the first piece of a snapshot, and returns a function that reads and checks the rest.
 func (c client) beginSnapshot() (finish func() error, err error) {
 	var r pb.SnapshotResponse
-	next, end, err := c.begin("Maintenance/Snapshot", &pb.SnapshotRequest{}, &r)
+	stream, end, err := c.Begin("Maintenance/Snapshot", &pb.SnapshotRequest{}, &r)
 	if err != nil {
 		return nil, err
 	}
 	return func() (err error) {
 		defer end()
-		defer time.AfterFunc(long, end).Stop()
+		defer time.AfterFunc(scenario.Long, end).Stop()
 		var file []byte
-		for ; err == nil; err = next(&r) {
+		for ; err == nil; err = stream.RecvMsg(&r) {
 			file = append(file, r.Blob...)
 		}
 		if !errors.Is(err, io.EOF) {
 			return err
 		}
 		if sum := sha256.Sum256(file[:max(0, len(file)-sha256.Size)]); !bytes.HasSuffix(file, sum[:]) {
-			return refusal("wrong checksum")
+			return scenario.Refusal("wrong checksum")
 		}
 		return nil
 	}, nil
