@@ -241,11 +241,12 @@ func (a *appender) appendSnapshot(job appendJob) error {
 	}
 	a.released = md.GetIndex()
 	a.releaseLog()
-	var ev localEvent
 	a.cfg.report(Event{Kind: Synced, Index: md.GetIndex()})
 	if err := a.stored(m.Entries); err != nil {
 		return err
 	}
-	a.deliver(ev, a.sortResponses(m.Responses, &ev, nil))
+	var ev localEvent
+	outgoing := a.sortResponses(m.Responses, &ev, nil)
+	a.deliver(ev, outgoing)
 	return nil
 }

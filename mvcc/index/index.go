@@ -95,7 +95,8 @@ func (x *Index) Get(key []byte, main int64) (f Found, ok bool) {
 		return f, false
 	}
 	f.Key = it.key
-	return f, it.entry.find(main, &f)
+	ok = it.entry.find(main, &f)
+	return f, ok
 }
 
 // ReplacedAt returns the main revision at which the put of key at rev was overwritten or deleted, or 0 if it is the

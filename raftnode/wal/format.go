@@ -199,7 +199,8 @@ func (d *decoder) peek(off int64) (frame, error) {
 	}
 	// The padding of the last record may be missing.
 	f.end = min(f.end, int64(len(d.seg)))
-	return f, f.parse(d.seg[off+lengthBytes : f.record])
+	err := f.parse(d.seg[off+lengthBytes : f.record])
+	return f, err
 }
 
 // parse decodes a record, whose fields may be in any order. Unknown fields are an error, because no known program writes any.

@@ -60,7 +60,8 @@ func settingsOf(policy *schedulepb.BackupPolicy, full bool) BackupSettings {
 // ParseBackup parses the parameters of a task.
 func ParseBackup(parameters []*schedulepb.Parameter) (BackupSettings, error) {
 	var s BackupSettings
-	return s, s.change(parameters)
+	err := s.change(parameters)
+	return s, err
 }
 
 // change sets the fields for which there is a parameter. It ignores unknown parameters, which later releases may add.

@@ -124,7 +124,8 @@ func (r *Rebuilder) rebuild(ctx context.Context, o Options) (result Result, err 
 	}
 	result.Pause = time.Duration(r.Pause.Load())
 	o.Report("verify", 0, 0)
-	return result, r.verify(ctx, o, &result)
+	err = r.verify(ctx, o, &result)
+	return result, err
 }
 
 // source returns the member whose database is copied. If requested is 0, it selects a member of the majority, and prefers voters to

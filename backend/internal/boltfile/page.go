@@ -79,10 +79,12 @@ func Show(ctx context.Context, tx *bolt.Tx, file io.ReaderAt, id uint64, skip, l
 	}
 	if p.isTree(&pg, id) {
 		if shown.Bucket, shown.Path = p.owner(trees, id); shown.Path != nil {
-			return shown, p.fill(&shown, skip, limit)
+			err = p.fill(&shown, skip, limit)
+			return shown, err
 		}
 	}
-	return shown, p.findHead(ctx, trees, &shown)
+	err = p.findHead(ctx, trees, &shown)
+	return shown, err
 }
 
 // mostOverflow limits the search for the start of an overflow page, in pages. With pages of 4 KiB it

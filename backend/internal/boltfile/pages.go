@@ -116,7 +116,7 @@ type tree struct {
 // trees returns all trees in the order of their names.
 func (p *pages) trees() (trees []tree, err error) {
 	trees = []tree{{root: uint64(p.tx.Cursor().Bucket().Root())}}
-	return trees, p.tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
+	err = p.tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
 		t := tree{name: string(name), root: uint64(bucket.Root())}
 		if t.root == 0 {
 			t.keys = int64(bucket.Stats().KeyN)
@@ -124,4 +124,5 @@ func (p *pages) trees() (trees []tree, err error) {
 		trees = append(trees, t)
 		return nil
 	})
+	return trees, err
 }

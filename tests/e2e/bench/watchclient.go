@@ -211,7 +211,7 @@ const (
 
 // response returns the number of events in a WatchResponse.
 func (c *watchConn) response(message []byte) (events int64, err error) {
-	return events, fields(message, func(number protowire.Number, value []byte) error {
+	err = fields(message, func(number protowire.Number, value []byte) error {
 		switch number {
 		case responseCreated:
 			c.created()
@@ -225,6 +225,7 @@ func (c *watchConn) response(message []byte) (events int64, err error) {
 		}
 		return nil
 	})
+	return events, err
 }
 
 // timeEvent records the delay of an event, using the stamp in its value.
