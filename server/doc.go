@@ -1,4 +1,4 @@
-// Package server assembles a member from its parts, and shuts it down. All behavior is in the packages below it.
+// Package server assembles a member from its parts, and shuts it down. Nearly all behavior is in the packages below it.
 //
 // # Wings
 //
@@ -10,7 +10,7 @@
 //
 // # A start
 //
-// As an example, m1 is one of three members and restarts after a power failure. Package startup finds nothing to repair, so [Start] opens
+// As an example, m1 is one of three members and restarts after a power failure. Package lifetime finds nothing to repair, so [Start] opens
 // the parts in this order (server.go):
 //
 //	boot         reads the identity of m1 from the data directory, and opens its log and its database
@@ -24,8 +24,8 @@
 // Then Start returns. In the background, m1 waits for a leader and publishes its name and client URLs through the log (loops.go).
 // After that it serves clients, and the channel that [Server.Ready] returns is closed.
 //
-// A client's put arrives in server/rpc, which calls the parts that services.go names: nospace checks the quota, and proposal blocks
-// until the command has been applied to replica.
+// A client's put arrives in server/rpc, which calls the parts that services.go names: a SpaceGuard checks the quota,
+// and proposal blocks until the command has been applied to replica.
 //
 // [Server.Close] transfers leadership, makes clients reconnect to m2 or m3, and closes the parts in roughly the reverse order.
 package server

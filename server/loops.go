@@ -6,8 +6,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
-	"github.com/upkeep-kv/upkeep/server/internal/logins"
-	"github.com/upkeep-kv/upkeep/server/internal/startup"
+	"github.com/upkeep-kv/upkeep/server/internal/services"
 	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
 	"github.com/upkeep-kv/upkeep/server/membership"
 )
@@ -27,7 +26,7 @@ func (s *Server) startLoops() {
 		s.leases.FollowLeadership, s.leases.RevokeExpired, s.leases.Checkpoint,
 		func(ctx context.Context) { s.space.WatchDisk(ctx, s.maintainer.SparesDisk, s.leadership.HandOver) },
 		s.space.WatchQuota,
-		s.followMemory, s.snapFiles.Purge, failures.WatchNode, failures.WatchBackend,
+		s.followMemory, s.snapFiles.purge, failures.WatchNode, failures.WatchBackend,
 		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
 		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
 		func(ctx context.Context) { s.selfCheck.WatchStart(ctx, s.joining.Survey) },
@@ -38,12 +37,12 @@ func (s *Server) startLoops() {
 		s.life.Run(s.like.Defragmentations, s.like.RaiseAlarms)
 	} else {
 		s.life.Run(s.tokenUses.Announce, s.endpoints.ServeStatusAlone, func(ctx context.Context) {
-			logins.CancelDeniedWatchers(ctx, s.replica.Auth, s.replica.Hub)
+			services.CancelDeniedWatchers(ctx, s.replica.Auth, s.replica.Hub)
 		})
 	}
 	if s.cfg.Joins() {
 		s.life.Run(s.joining.FollowAddresses, s.pods.Follow, func(ctx context.Context) {
-			startup.MakeRoom(ctx, s.boot.Options, s.replica.Backend, func() bool { return s.life.IsReady() && s.node.LinearizableRead(ctx) == nil })
+			lifetime.MakeRoom(ctx, s.boot.Options, s.replica.Backend, func() bool { return s.life.IsReady() && s.node.LinearizableRead(ctx) == nil })
 		})
 	}
 	s.life.Run(s.observers.Day.Run)

@@ -8,8 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/internal/migrate"
-	"github.com/upkeep-kv/upkeep/server/internal/startup"
+	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 )
 
 // MigrateOptions are the options of Migrate.
@@ -26,7 +25,8 @@ type MigrateOptions struct {
 
 // ErrUncommitted is returned if the log ends with entries that etcd cannot read, and this member cannot determine whether they are
 // committed.
-var ErrUncommitted = migrate.ErrUncommitted
+var ErrUncommitted = errors.New(
+	"entries that etcd cannot read, and it is unknown whether a majority of the members has them")
 
 // Migrate converts the data directory of a stopped member so that etcd can start from it. It applies all entries that are known to be
 // committed and flushes the database. Then it replaces the log with one that starts after these entries, and removes the data that only
@@ -38,7 +38,7 @@ func Migrate(ctx context.Context, opts MigrateOptions) error {
 	cfg := config.Default()
 	cfg.DataDir, cfg.WALDir = opts.DataDir, opts.WALDir
 	cfg.Complete()
-	s := newServer(startup.Attempt{Config: cfg}, Options{}) // without a logger: the messages of a running server would be confusing here
+	s := newServer(lifetime.Attempt{Config: cfg}, Options{}) // without a logger: the messages of a running server would be confusing here
 	close(s.life.Started)
 	done, err := s.boot.Migrated(opts.Version)
 	if err != nil || done {
@@ -72,5 +72,5 @@ func (s *Server) migrate(ctx context.Context, opts MigrateOptions) error {
 	if err := s.loadReplica(log); err != nil {
 		return s.dir.Unusable(err)
 	}
-	return migrate.Log(ctx, log, &s.replica, s.snapFiles, opts.Version, opts.Force, opts.Logger)
+	return s.migrateLog(ctx, log, opts)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
-	"github.com/upkeep-kv/upkeep/server/internal/peercalls"
+	"github.com/upkeep-kv/upkeep/server/internal/services"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
@@ -93,7 +93,7 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 		CatchUpEntries:  s.cfg.SnapshotCatchUpEntries,
 		SnapshotEntries: s.cfg.SnapshotCount,
 		RequestTimeout:  s.cfg.RequestTimeout(),
-		SaveSnap:        s.snapFiles.Save,
+		SaveSnap:        s.snapFiles.save,
 		Logger:          s.logger,
 		Observer:        s.observers.Node(&s.replica),
 	}
@@ -160,7 +160,7 @@ func (s *Server) appliedElsewhere(index uint64) {
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout())
 	defer cancel()
-	peercalls.AwaitApplied(ctx, s.transport, s.replica.Cluster, s.id, index)
+	services.AwaitApplied(ctx, s.transport, s.replica.Cluster, s.id, index)
 }
 
 // reached is called with the position of the last entry in this member's log, before the member publishes this position.

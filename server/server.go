@@ -20,17 +20,12 @@ import (
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/budget"
 	"github.com/upkeep-kv/upkeep/server/inspect"
-	"github.com/upkeep-kv/upkeep/server/internal/days"
 	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
-	"github.com/upkeep-kv/upkeep/server/internal/leases"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
-	"github.com/upkeep-kv/upkeep/server/internal/logins"
-	"github.com/upkeep-kv/upkeep/server/internal/nospace"
 	"github.com/upkeep-kv/upkeep/server/internal/observers"
-	"github.com/upkeep-kv/upkeep/server/internal/snapdir"
-	"github.com/upkeep-kv/upkeep/server/internal/startup"
+	"github.com/upkeep-kv/upkeep/server/internal/services"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
 	"github.com/upkeep-kv/upkeep/server/listen"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
@@ -68,7 +63,7 @@ type Server struct {
 	disk      Disk
 	boot      *boot.Boot     // holds the directory lock and the database; closed last
 	notes     lifetime.Notes // a note that this process may leave for the next start
-	snapFiles snapdir.Files
+	snapFiles snapFiles
 	images    *peers.Images // database images received from other members
 
 	// The network.
@@ -78,7 +73,7 @@ type Server struct {
 
 	// The member's identity, from the data directory or from the flags, and the checks that this process may use it.
 	id, clusterID uint64
-	lineage       startup.Lineage // as of the start
+	lineage       lifetime.Lineage // as of the start
 	selfCheck     *selfcheck.Checker
 
 	// The replicated state, and the log through which it changes.
@@ -91,24 +86,24 @@ type Server struct {
 
 	// The services on top of the log and the state.
 	budget      *budget.Budget
-	requests    *budget.Budget // memory for large requests until they are answered
-	space       *nospace.Guard // enforces the quota
-	writers     *writers.Table // counts the writes of each client
+	requests    *budget.Budget       // memory for large requests until they are answered
+	space       *services.SpaceGuard // enforces the quota
+	writers     *writers.Table       // counts the writes of each client
 	leadership  *membership.Leadership
-	leases      leases.Service
-	tokenUses   logins.Tokens
+	leases      services.Leases
+	tokenUses   services.Tokens
 	members     membership.Changer
 	votes       membership.Votes
 	publication membership.Publication
 	maintainer  *maintainer.Maintainer
-	days        days.Service
+	days        observers.DayService
 	joining     *joining.Member
 	pods        statefulset.Pods
 	like        *like.Etcd // nil without --like=etcd
 }
 
 // newServer returns a server whose parts are not open yet.
-func newServer(a startup.Attempt, opts Options) *Server {
+func newServer(a lifetime.Attempt, opts Options) *Server {
 	cfg := a.Config
 	s := &Server{
 		cfg: settings{cfg, opts.Clients}, dir: boot.NewDir(cfg), disk: opts.Disk, clock: opts.Clock, copied: opts.Copied, raftTransport: opts.raftTransport,
@@ -125,7 +120,7 @@ func newServer(a startup.Attempt, opts Options) *Server {
 	s.life = lifetime.New(s.logger, s.close)
 	s.metrics = metrics.New(prometheus.NewRegistry(), cfg.ExtensiveMetrics)
 	limit := quota.Limit{MaxBytes: cfg.QuotaBackendBytes, Size: func() int64 { return s.replica.Backend.QuotaBytes() }}
-	s.space = nospace.New(limit, quota.NewDiskSpace(s.dir.Snap, cfg.WALDir, s.disk.Free, s.logger), s.logger)
+	s.space = services.NewSpaceGuard(limit, quota.NewDiskSpace(s.dir.Snap, cfg.WALDir, s.disk.Free, s.logger), s.logger)
 	s.observers = observers.New(observers.Config{
 		Metrics: s.metrics, Governor: pace.New(cfg.OwnProcess), Logger: s.logger,
 		Changed: opts.Changed, Working: opts.Working, Event: opts.Event, Grown: s.space.Grown,
@@ -144,7 +139,7 @@ func newServer(a startup.Attempt, opts Options) *Server {
 }
 
 // open opens the parts, each after the ones it depends on. If it returns an error, the caller closes the parts that are open.
-func (s *Server) open(ctx context.Context, a startup.Attempt, opts Options) error {
+func (s *Server) open(ctx context.Context, a lifetime.Attempt, opts Options) error {
 	if err := s.check(); err != nil {
 		return err
 	}
@@ -189,7 +184,7 @@ func (s *Server) open(ctx context.Context, a startup.Attempt, opts Options) erro
 	if err := o.ForceNewCluster(s.replica.Cluster.Members(), s.logger); err != nil {
 		return err
 	}
-	if s.lineage, err = startup.OpenLineage(o, &s.replica, s.disk.Files(), a.HasFlag, s.logger); err != nil {
+	if s.lineage, err = lifetime.OpenLineage(o, &s.replica, s.disk.Files(), a.HasFlag, s.logger); err != nil {
 		return err
 	}
 	s.selfCheck = s.newSelfCheck(o)
@@ -250,8 +245,8 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 	if err != nil {
 		return err
 	}
-	s.space.Disk.Open(o.Backend, s.replica.Alarms.Raised(nospace.AlarmOf(s.id)))
-	s.snapFiles = snapdir.Files{
+	s.space.Disk.Open(o.Backend, s.replica.Alarms.Raised(services.NoSpaceAlarm(s.id)))
+	s.snapFiles = snapFiles{
 		FS: s.disk.Files(), Dir: s.dir.Snap, Keep: int(s.cfg.MaxSnapshots), Cluster: s.replica.Cluster, Images: s.images,
 		Schedule: s.replica.Schedule, Ready: s.life.Ready, Metrics: s.metrics, Logger: s.logger,
 	}
@@ -265,7 +260,7 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 		Founds: o.Founds(), RebuildFromPeers: s.cfg.RebuildFromPeers,
 		PeerURLs: s.cfg.PeerURLs(), Contacts: o.Contacts, Cluster: s.replica.Cluster, Logger: s.logger,
 		Note: s.notes.Leave, IsReady: s.life.IsReady, Fail: s.life.Fail, Removed: s.removedByOthers,
-		Joins: s.cfg.Joins(), StaysOut: startup.StaysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,
+		Joins: s.cfg.Joins(), StaysOut: lifetime.StaysOut(s.cfg.Config), KnownLineage: s.lineage.Lineage, HasData: s.replica.Store.Revision() > 1,
 		ElectionTimeout: s.cfg.ElectionTimeout, ChangeRecord: s.lineage.Change, KnownSuccessors: s.lineage.Successors,
 		LookupDelay: s.boot.LookupDelay,
 	}
@@ -280,7 +275,7 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 func (s *Server) Close() error {
 	s.leadership.HandOver()
 	callsEnded := s.endpoints.Disconnect()
-	s.pods.Leave(s.life)
+	s.pods.Leave(s.life.IsStopping)
 	err := s.life.Stop(nil)
 	<-s.life.Done
 	s.endpoints.AwaitLast(callsEnded)

@@ -11,15 +11,12 @@ import (
 	"github.com/upkeep-kv/upkeep/server/console"
 	"github.com/upkeep-kv/upkeep/server/httpapi"
 	"github.com/upkeep-kv/upkeep/server/inspect"
-	"github.com/upkeep-kv/upkeep/server/internal/days"
 	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
-	"github.com/upkeep-kv/upkeep/server/internal/intake"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
-	"github.com/upkeep-kv/upkeep/server/internal/leases"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
-	"github.com/upkeep-kv/upkeep/server/internal/logins"
-	"github.com/upkeep-kv/upkeep/server/internal/peercalls"
-	"github.com/upkeep-kv/upkeep/server/internal/reader"
+	"github.com/upkeep-kv/upkeep/server/internal/observers"
+	"github.com/upkeep-kv/upkeep/server/internal/services"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/proposal"
@@ -36,12 +33,12 @@ func (s *Server) openServices() {
 		Logger: s.logger,
 	}
 	s.space.ID, s.space.Log, s.space.Backend, s.space.Files = s.id, s.log, s.replica.Backend, s.disk.Files()
-	s.tokenUses = logins.Tokens{ID: s.id, Auth: r.Auth, Cluster: r.Cluster, Peers: s.transport}
+	s.tokenUses = services.Tokens{ID: s.id, Auth: r.Auth, Cluster: r.Cluster, Peers: s.transport}
 	s.leadership = &membership.Leadership{
 		ID: s.id, Node: s.node, Transport: s.transport, Cluster: r.Cluster, Stopping: s.life.Stopping, Logger: s.logger,
 		Heartbeat: s.cfg.HeartbeatInterval, ElectionTimeout: s.cfg.ElectionTimeout, RequestTimeout: s.cfg.RequestTimeout(),
 	}
-	s.leases = leases.Service{
+	s.leases = services.Leases{
 		Lessor: r.Lessor, Store: r.Store, Node: s.node, Log: s.log, Leadership: s.leadership, Metrics: s.metrics, Logger: s.logger,
 		StaleTTLs: s.cfg.likeEtcd(),
 	}
@@ -80,7 +77,7 @@ func (s *Server) maintained() maintainer.Member {
 func (s *Server) openDays() {
 	before, _ := s.replica.Cluster.Member(s.id) // has client URLs only if an earlier start has published them
 	s.observers.Day.Open(s.id, &s.replica)
-	s.days = days.Service{
+	s.days = observers.DayService{
 		Recorder: s.observers.Day, Transport: s.transport, Config: s.cfg.Config,
 		Restarted: len(before.ClientURLs) > 0, QuotaBytes: max(0, s.space.Limit.Bytes()),
 		Forecast: func() (string, float64) {
@@ -144,7 +141,7 @@ func (s *Server) move(ctx context.Context, peerURLs, clientURLs []string) error 
 
 // serve creates all servers, and starts to serve peers.
 func (s *Server) serve() error {
-	s.transport.Attach(s.node, peercalls.Service{
+	s.transport.Attach(s.node, services.PeerCalls{
 		Images: s.images, PeerService: s.maintainer.PeerService(), ClusterID: s.clusterID, Lineage: s.selfCheck.Lineage, State: &s.replica,
 		Node: s.node, Transport: s.transport, Leadership: s.leadership, Leases: s.leases, Changer: s.members, Like: s.like,
 		Life: s.life, Logger: s.logger,
@@ -155,7 +152,7 @@ func (s *Server) serve() error {
 	}
 	s.endpoints = endpoints.Servers{
 		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,
-		HTTP: s.httpConfig(health), Etcd: s.transport.EtcdHandler(), Requests: intake.From(largeRequests{s.requests}), OpenTracer: s.cfg.OpenTracer,
+		HTTP: s.httpConfig(health), Etcd: s.transport.EtcdHandler(), Requests: grpcserver.NewIntake(largeRequests{s.requests}), OpenTracer: s.cfg.OpenTracer,
 	}
 	forPeers := s.transport.NewServer()
 	peerpb.RegisterTokensServer(forPeers, s.tokenUses)
@@ -172,7 +169,7 @@ func (s *Server) serve() error {
 // and permissions before it calls the implementation.
 func (s *Server) rpcDeps() rpc.Deps {
 	r := &s.replica
-	read := reader.New(s.id, s.clusterID, r, s.node, s.metrics, s.cfg.Joins())
+	read := services.NewReader(s.id, s.clusterID, r, s.node, s.metrics, s.cfg.Joins())
 	return rpc.Deps{
 		Headers:     read,
 		State:       read,

@@ -14,8 +14,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
+	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
-	"github.com/upkeep-kv/upkeep/server/internal/startup"
 	"github.com/upkeep-kv/upkeep/server/selfcheck"
 	"github.com/upkeep-kv/upkeep/server/tracing"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
@@ -89,7 +89,7 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Server, erro
 		cfg = like.Settings(cfg)
 	}
 	var s *Server
-	starter := startup.Starter{
+	starter := lifetime.Starter{
 		Options: bootOptions(cfg, opts),
 		Stopped: func(o boot.Options, do func(boot.Options, boot.Listen) error) error {
 			return endpoints.WhileStopped(o, opts.Listen, do)
@@ -97,7 +97,7 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Server, erro
 		Repository: func(location string) (*backup.Repository, error) {
 			return backups.Repository(location, opts.Clients.OpenBackups)
 		},
-		Open: func(ctx context.Context, a startup.Attempt) error {
+		Open: func(ctx context.Context, a lifetime.Attempt) error {
 			s = newServer(a, opts)
 			return s.life.Start(func() error { return s.open(ctx, a, opts) })
 		},

@@ -11,7 +11,7 @@ import (
 )
 
 // callers contains the members of a cluster that call a machine without data. They call it because it was a member before it lost its data, or
-// because their --join contains it, or because it has got the address of such a machine. This machine asks them back, and package founding
+// because their --join contains it, or because it has got the address of such a machine. This machine asks them back, and package joining
 // decides whether their cluster is the one that it was told to join.
 type callers struct {
 	mu struct {

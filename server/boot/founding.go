@@ -12,7 +12,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/internal/founding"
+	"github.com/upkeep-kv/upkeep/server/internal/joining"
 )
 
 // foundingFile is the name of the file that a member with --join has next to its database. It contains the ID of the disk, the name and the
@@ -21,8 +21,8 @@ const foundingFile = "founding.json"
 
 // ReadFounding returns the content of the file, or the zero value if there is none. A damaged file counts as none: a member finds the same
 // information in its member list, and a machine without data continues like one with a new disk.
-func (d Dir) ReadFounding(files vfs.FS) (founding.State, error) {
-	var s founding.State
+func (d Dir) ReadFounding(files vfs.FS) (joining.FoundingState, error) {
+	var s joining.FoundingState
 	path := filepath.Join(d.Snap, foundingFile)
 	content, err := vfs.ReadFile(files, path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
@@ -32,12 +32,12 @@ func (d Dir) ReadFounding(files vfs.FS) (founding.State, error) {
 		return s, dirError("--data-dir", d.Root, err)
 	}
 	if json.Unmarshal(content, &s) != nil {
-		return founding.State{}, nil
+		return joining.FoundingState{}, nil
 	}
 	return s, nil
 }
 
-func (d Dir) writeFounding(files vfs.FS, s founding.State) error {
+func (d Dir) writeFounding(files vfs.FS, s joining.FoundingState) error {
 	content, err := json.Marshal(s)
 	if err != nil {
 		return err

@@ -21,19 +21,18 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/internal/founding"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
 
 // newcomer is a machine without data that was started with --join. It asks the machines in the list until it can join their cluster, or
-// found one with them; see package founding. The result is a log, from which the member then starts.
+// found one with them; see package joining. The result is a log, from which the member then starts.
 type newcomer struct {
 	*Boot
 	run     string // random ID of this process
 	secret  joining.Secret
-	machine *founding.Machine
+	machine *joining.Machine
 	asker   joining.Asker
 	ready   func(context.Context) error // returns the reason if no cluster may be founded now
 	report  report
@@ -42,9 +41,9 @@ type newcomer struct {
 
 	mu struct {
 		sync.Mutex
-		self founding.Founder // without PeerURLs until the machine has reached itself
-		list []string         // the entries of --join, as of the last round
-		host string           // the host from which the connections of this machine come, according to others
+		self joining.Founder // without PeerURLs until the machine has reached itself
+		list []string        // the entries of --join, as of the last round
+		host string          // the host from which the connections of this machine come, according to others
 		// reached contains the processes that have answered in the last round.
 		reached map[string]bool
 	}
@@ -99,7 +98,7 @@ func Join(ctx context.Context, o Options, listen Listen, mayFound func(context.C
 		Boot: b, run: rand.Text(), secret: secret, ready: mayFound,
 		report: report{next: time.Now().Add(firstReport)}, arrived: make(chan struct{}, 1),
 	}
-	n.machine, err = founding.Open(state, func(s founding.State) error { return b.dir.writeFounding(b.Disk.Files(), s) })
+	n.machine, err = joining.OpenMachine(state, func(s joining.FoundingState) error { return b.dir.writeFounding(b.Disk.Files(), s) })
 	if err != nil {
 		return err
 	}
@@ -186,30 +185,30 @@ func (n *newcomer) round(ctx context.Context) (done, waits bool, err error) {
 	if ctx.Err() != nil {
 		return false, false, ctx.Err()
 	}
-	self := founding.Self{Run: n.run, ID: n.machine.ID(), List: list, Founders: n.Config.Founders}
+	self := joining.Self{Run: n.run, ID: n.machine.ID(), List: list, Founders: n.Config.Founders}
 	d := self.Decide(answers)
-	if d.Action == founding.Found && time.Since(n.began) < n.untilCalled(list) {
+	if d.Action == joining.Found && time.Since(n.began) < n.untilCalled(list) {
 		return false, false, nil // a member that knows this machine may be about to call it
 	}
-	if d.Action == founding.Found {
+	if d.Action == joining.Found {
 		d.Problems = append(d.Problems, problems...)
 		if reason := cmp.Or(n.dir.checkNothingAside(), n.ready(ctx)); reason != nil {
 			d.Problems = append(d.Problems, reason.Error())
 		}
 		if len(d.Problems) > 0 {
-			d.Action = founding.Wait
+			d.Action = joining.Wait
 		}
 	}
 	var reason error
 	switch d.Action {
-	case founding.Wait:
+	case joining.Wait:
 		n.report.wait(n.Logger, missing(answers), d.Problems)
 		return false, true, nil
-	case founding.Join:
+	case joining.Join:
 		done, reason = n.join(ctx, addresses, d.Through)
-	case founding.Follow:
+	case joining.Follow:
 		return true, false, n.machine.Follow(d.Set, n.found)
-	case founding.Found:
+	case joining.Found:
 		if n.Config.FoundFrom != "" {
 			done, reason = n.chooseRestorer(d.Set)
 			break
@@ -224,8 +223,8 @@ func (n *newcomer) round(ctx context.Context) (done, waits bool, err error) {
 }
 
 // askAll asks all addresses at the same time.
-func (n *newcomer) askAll(ctx context.Context, addresses []address) []founding.Answer {
-	answers := make([]founding.Answer, len(addresses))
+func (n *newcomer) askAll(ctx context.Context, addresses []address) []joining.Answer {
+	answers := make([]joining.Answer, len(addresses))
 	var asking sync.WaitGroup
 	for i, a := range addresses {
 		asking.Go(func() { answers[i] = n.ask(ctx, a) })
@@ -244,8 +243,8 @@ func (n *newcomer) askAll(ctx context.Context, addresses []address) []founding.A
 	return answers
 }
 
-func (n *newcomer) ask(ctx context.Context, to address) founding.Answer {
-	result := founding.Answer{Entry: to.entry, Err: to.err, Caller: to.unlisted}
+func (n *newcomer) ask(ctx context.Context, to address) joining.Answer {
+	result := joining.Answer{Entry: to.entry, Err: to.err, Caller: to.unlisted}
 	if to.err != nil {
 		return result
 	}
@@ -292,7 +291,7 @@ func (n *newcomer) meetSelf(at address) {
 }
 
 // foundTogether founds a cluster if all founders have found the same set. Otherwise it returns false, and the reason.
-func (n *newcomer) foundTogether(ctx context.Context, addresses []address, set founding.Set) (done bool, reason error) {
+func (n *newcomer) foundTogether(ctx context.Context, addresses []address, set joining.Set) (done bool, reason error) {
 	if err := n.machine.Collect(set); err != nil {
 		return true, err
 	}
@@ -325,8 +324,8 @@ func (*RestoreError) Error() string { return "this machine has to restore --foun
 //
 // The choice does not depend on the IDs of the disks, so all machines make the same one, whenever they ask. The chosen machine does not answer
 // while it restores, and afterwards it answers as a member. So the others cannot found a second cluster.
-func (n *newcomer) chooseRestorer(set founding.Set) (done bool, reason error) {
-	first := slices.MinFunc(set, func(a, b founding.Founder) int { return slices.Compare(a.PeerURLs, b.PeerURLs) })
+func (n *newcomer) chooseRestorer(set joining.Set) (done bool, reason error) {
+	first := slices.MinFunc(set, func(a, b joining.Founder) int { return slices.Compare(a.PeerURLs, b.PeerURLs) })
 	if first.ID != n.machine.ID() {
 		return false, fmt.Errorf("%s restores --found-from first", first.Name)
 	}
@@ -334,7 +333,7 @@ func (n *newcomer) chooseRestorer(set founding.Set) (done bool, reason error) {
 }
 
 // found writes the log of a founder.
-func (n *newcomer) found(set founding.Set) error { // called by n.machine, which is locked
+func (n *newcomer) found(set joining.Set) error { // called by n.machine, which is locked
 	own, founder := *n.Config, *n.Boot // copies, because other machines still ask this one
 	own.InitialCluster, own.InitialClusterToken = nil, set.Token()
 	for _, f := range set {
@@ -380,7 +379,7 @@ func (n *newcomer) join(ctx context.Context, addresses []address, through []stri
 }
 
 // ownAddress returns this machine with the URLs at which others reach it, and with its name.
-func (n *newcomer) ownAddress() (founding.Founder, error) {
+func (n *newcomer) ownAddress() (joining.Founder, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	self := n.mu.self
@@ -402,7 +401,7 @@ func (n *newcomer) ownAddress() (founding.Founder, error) {
 }
 
 // joinAfter writes the empty log of this machine, after a member has added it to the cluster.
-func (n *newcomer) joinAfter(a *peerpb.JoiningAnswer, self founding.Founder) error {
+func (n *newcomer) joinAfter(a *peerpb.JoiningAnswer, self joining.Founder) error {
 	if n.Config.Name == "" {
 		self.Name = unusedName(self, a.YourId, a.Members)
 	}
@@ -421,7 +420,7 @@ func (n *newcomer) joinAfter(a *peerpb.JoiningAnswer, self founding.Founder) err
 }
 
 // unusedName returns the name of a new member. If another member has the same host name, the address is appended.
-func unusedName(self founding.Founder, id uint64, members []*pb.Member) string {
+func unusedName(self joining.Founder, id uint64, members []*pb.Member) string {
 	if !slices.ContainsFunc(members, func(m *pb.Member) bool { return m.ID != id && m.Name == self.Name }) && self.Name != "" {
 		return self.Name
 	}
@@ -433,7 +432,7 @@ func unusedName(self founding.Founder, id uint64, members []*pb.Member) string {
 }
 
 // missing returns the entries that have not answered, with the reasons.
-func missing(answers []founding.Answer) (texts []string) {
+func missing(answers []joining.Answer) (texts []string) {
 	for _, a := range answers {
 		if a.Err != nil && !(a.Caller && a.Stranger) {
 			texts = append(texts, fmt.Sprintf("%s (%v)", a.Entry, a.Err))

@@ -6,7 +6,7 @@
 // The page consists of the files in page/, which are served unchanged. They are ES modules that use Preact and htm from page/vendor, and
 // draw with SVG. The page gets all its data from the JSON API on the client port, at the same origin. It starts with page/main.js, and
 // page/views has one file for each view. page/chart draws the files over time, from the records of
-// server/internal/days.
+// server/internal/observers.
 //
 // The view Replication consists of the modules in page/replication: recording.js and state.js compute
 // the logs at any time of a recording, and picture.js draws them. They also run in the pages that the view saves.

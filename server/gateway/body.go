@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/upkeep-kv/upkeep/internal/shape"
-	"github.com/upkeep-kv/upkeep/server/internal/intake"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 )
 
 // body is the body of a request, which contains one JSON message or a stream of them. It limits the size and the shape of each
@@ -34,10 +34,10 @@ type body struct {
 
 	// reserve blocks until there is memory for a large message, and release frees this memory. Read calls reserve, and sets release
 	// and large.
-	reserve func() (large *intake.Request, release func(), err error)
-	release func()          // nil if no memory is reserved
-	large   *intake.Request // the last large message; may be nil
-	// count reports the traffic of the request to package intake. It is nil with HTTP/1, where requests do not share a connection.
+	reserve func() (large *grpcserver.LargeRequest, release func(), err error)
+	release func()                   // nil if no memory is reserved
+	large   *grpcserver.LargeRequest // the last large message; may be nil
+	// count reports the traffic of the request to the grpcserver.Intake. It is nil with HTTP/1, where requests do not share a connection.
 	count func(received, written int)
 
 	control  *http.ResponseController
@@ -281,7 +281,7 @@ const (
 )
 
 // reserve blocks until there is memory for a large message in b, the body of r.
-func (g *Gateway) reserve(ctx context.Context, r *http.Request, b *body) (large *intake.Request, release func(), err error) {
+func (g *Gateway) reserve(ctx context.Context, r *http.Request, b *body) (large *grpcserver.LargeRequest, release func(), err error) {
 	if g.memory == nil {
 		return nil, func() {}, nil
 	}
@@ -313,7 +313,7 @@ func (g *Gateway) limited(next http.Handler) http.Handler {
 		control := http.NewResponseController(w)
 		b := &body{ReadCloser: r.Body, max: most, left: most, timeout: g.BodyTimeout, control: control, lifetime: ctx, cancel: cancel}
 		b.shape.Limits = shape.ForRequests(g.MaxTxnOps)
-		b.reserve = func() (*intake.Request, func(), error) { return g.reserve(ctx, r, b) }
+		b.reserve = func() (*grpcserver.LargeRequest, func(), error) { return g.reserve(ctx, r, b) }
 		if r.ProtoMajor > 1 {
 			window := windowOf(r)
 			b.count = func(received, written int) { g.memory.Count(window, received, written) }

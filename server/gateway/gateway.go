@@ -22,7 +22,7 @@ import (
 
 	description "github.com/upkeep-kv/upkeep/proto/gateway"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
-	"github.com/upkeep-kv/upkeep/server/internal/intake"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 )
 
 // OpenAPIPath is the path of the OpenAPI description.
@@ -76,7 +76,7 @@ const streamWindowBytes, windowBytes = 64 << 10, 4 << 20
 // Gateway is an http.Handler for all paths below /v3/.
 type Gateway struct {
 	Config
-	memory *intake.Memory // for Requests; nil if that is nil
+	memory *grpcserver.Intake // for Requests; nil if that is nil
 
 	// built guards handler, conn and err. The first request or Close sets them, and they never change again.
 	built   sync.Once
@@ -103,7 +103,7 @@ func New(c Config) *Gateway {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
-	g := &Gateway{Config: c, memory: intake.From(c.Requests)}
+	g := &Gateway{Config: c, memory: grpcserver.NewIntake(c.Requests)}
 	g.mu.upgraded, g.mu.running = map[*websocket.Conn]struct{}{}, map[string]*body{}
 	return g
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/inspect"
-	"github.com/upkeep-kv/upkeep/server/internal/forecast"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
 
@@ -34,7 +33,7 @@ func (m *Maintainer) Account() *schedulepb.Account {
 
 // SecondsUntilFull returns the forecast for this member. It is infinite if the file is not expected to reach its quota.
 func (m *Maintainer) SecondsUntilFull() float64 {
-	if warning := m.figures.forecast.Load(); warning != nil && warning.Left != forecast.Unknown {
+	if warning := m.figures.forecast.Load(); warning != nil && warning.Left != unknownTime {
 		return warning.Left.Seconds()
 	}
 	return math.Inf(1)
@@ -42,16 +41,16 @@ func (m *Maintainer) SecondsUntilFull() float64 {
 
 // forecast watches the growth of the file until ctx ends.
 func (m *Maintainer) forecast(ctx context.Context) {
-	var series forecast.Series
+	var series fileSeries
 	var packs bool // whether the series has the sizes after a defragmentation
 	of, store := m.member, m.member.State.Store
-	for quota := of.Limit.Bytes(); quota > 0 && routine.Sleep(ctx, forecast.Interval) == nil; {
+	for quota := of.Limit.Bytes(); quota > 0 && routine.Sleep(ctx, forecastInterval) == nil; {
 		if now := m.room.enabled(); now != packs {
 			series, packs = nil, now
 		}
 		a := store.Account(ctx)
 		own := m.room.figures(a)
-		file := forecast.File{
+		file := fileState{
 			Member: of.Config.Name, Account: a, Figures: own, Verdict: m.room.decide(own), Packs: packs,
 			Prefix: func() string { return a.MostHistory(inspect.FirstPart) },
 			Room:   quota - a.File + of.State.Backend.ReusableBytes(),
@@ -63,11 +62,11 @@ func (m *Maintainer) forecast(ctx context.Context) {
 			file.Room = file.Verdict.Goal - used
 			file.Window = cmp.Or(of.Config.Upkeep.MinRetention, file.Window)
 		}
-		series = series.Add(forecast.Point{
+		series = series.Add(filePoint{
 			Used: float64(used), Data: float64(a.Data),
 			Written: float64(of.Pace.Written()), Revision: float64(store.Revision()), Compacted: store.CompactRevision(),
 		})
-		var warning *forecast.Warning
+		var warning *fullWarning
 		if a.File >= quota/forecastPart {
 			warning = series.Warn(file)
 		}

@@ -14,7 +14,6 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
-	"github.com/upkeep-kv/upkeep/server/internal/forecast"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
@@ -25,8 +24,8 @@ type memberFigures struct {
 	agent    *maintenance.Agent
 	syncs    syncTimer
 	account  func() *schedulepb.Account
-	forecast atomic.Pointer[forecast.Warning] // nil if there is none
-	waitsFor func() string                    // see Maintainer.WritesWaitFor
+	forecast atomic.Pointer[fullWarning] // nil if there is none
+	waitsFor func() string               // see Maintainer.WritesWaitFor
 	// answers reports whether another member answers a call; see transport.Transport.Answers.
 	answers func(ctx context.Context, id uint64) bool
 	// silence returns how long another member has been unreachable; see transport.Transport.Silence.

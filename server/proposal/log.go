@@ -12,7 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/auth"
-	"github.com/upkeep-kv/upkeep/server/internal/requestlog"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 )
@@ -45,7 +45,7 @@ func (l Log) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any, err
 		}
 		if l.Node.LinearizableRead(ctx) == nil && l.needsSpace(req) {
 			if l.Logger != nil {
-				requestlog.Failed(l.Logger, 0, req, quota.ErrNoSpace)
+				contract.LogFailed(l.Logger, 0, req, quota.ErrNoSpace)
 			}
 			return nil, quota.ErrNoSpace
 		}

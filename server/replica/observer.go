@@ -12,7 +12,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/apply"
-	"github.com/upkeep-kv/upkeep/server/internal/requestlog"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 )
@@ -23,7 +23,7 @@ type observer struct {
 	state   *State
 	metrics *metrics.Metrics
 	logger  *zap.Logger
-	slow    requestlog.Slow
+	slow    contract.SlowLog
 
 	// Only the apply goroutine uses the fields below.
 	began        time.Time     // when the current entry began
@@ -57,7 +57,7 @@ func (o *observer) CommandApplied(r *pb.InternalRaftRequest, value any, err erro
 		o.slow.Command(took, r, value, err)
 	}
 	if failed && r.Maintenance == nil { // the schedule refuses commands routinely, to let one member go first
-		requestlog.Failed(o.logger, took, r, err)
+		contract.LogFailed(o.logger, took, r, err)
 	}
 	if err != nil {
 		return

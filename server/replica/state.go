@@ -24,7 +24,7 @@ import (
 	"github.com/upkeep-kv/upkeep/quota/limits"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/auth"
-	"github.com/upkeep-kv/upkeep/server/internal/requestlog"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/schedule"
@@ -128,7 +128,7 @@ func (r *State) Load(c Config) (err error) {
 	a.Backend, a.Store, a.Hub, a.Lessor = r.Backend, r.Store, r.Hub, r.Lessor
 	a.Alarms, a.Auth, a.Members, a.Timeline, a.Schedule, a.Limits = r.Alarms, r.Auth, r.Cluster, r.Timeline, r.Schedule, r.Limits
 	o := &observer{state: r, metrics: c.Metrics, logger: c.Logger}
-	o.slow = requestlog.Slow{Logger: c.Logger, Limit: c.WarnApply, Count: c.Metrics.SlowApply}
+	o.slow = contract.SlowLog{Logger: c.Logger, Limit: c.WarnApply, Count: c.Metrics.SlowApply}
 	a.Observer = o
 	a.Worked = o.worked
 	a.KeysRevoked = func(n int) { o.worked(apply.Work{Deletes: n}) }

@@ -47,5 +47,5 @@
 //
 // Pre-votes, changes of the voters, the readmission of a member that lost its log, and the contents of entries are not checked. The models have no
 // terms after 7 and no entries after 60, so only the first part of a simulation is replayed. No recordings are replayed on members and founding;
-// the tests of server/internal/founding run that code with random orders of events.
+// the tests of server/internal/joining run that code with random orders of events.
 package models

@@ -1,5 +1,6 @@
-// Package contract contains the parts of the client API that the wings below package rpc need: the table that maps errors to gRPC statuses,
-// which also applies to calls between members, and the interface that package maintainer returns.
+// Package contract contains what clients and operators rely on, as far as the wings below package rpc need it: the
+// table that maps errors to gRPC statuses, which also applies to calls between members, the log lines about slow and
+// failed requests, and the interface that package maintainer returns.
 package contract
 
 import (

@@ -16,8 +16,6 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
-
-	"github.com/upkeep-kv/upkeep/server/internal/intake"
 )
 
 // Sizes that HTTP/2 prescribes, or uses until a setting changes them (RFC 9113, section 6.5.2).
@@ -56,9 +54,9 @@ const (
 // conn is a connection to a client.
 type conn struct {
 	server   *Server
-	requests *intake.Memory // may be nil
-	accepted net.Conn       // as the listener returned it
-	socket   net.Conn       // after the handshake; set before the state is open
+	requests *Intake  // may be nil
+	accepted net.Conn // as the listener returned it
+	socket   net.Conn // after the handshake; set before the state is open
 
 	lifetime context.Context // canceled when the connection closes
 	end      context.CancelFunc
@@ -102,7 +100,7 @@ type conn struct {
 	answered     func() // called before the first response is written; may be nil
 }
 
-func newConn(s *Server, socket net.Conn, requests *intake.Memory) *conn {
+func newConn(s *Server, socket net.Conn, requests *Intake) *conn {
 	c := &conn{server: s, requests: requests, accepted: socket, calls: map[uint32]*call{}, window: firstWindow, streamWindow: firstWindow}
 	c.lifetime, c.end = context.WithCancel(context.Background())
 	c.resume.L = &c.mu

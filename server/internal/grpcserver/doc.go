@@ -20,7 +20,7 @@
 // # Memory
 //
 // A client may send the first 64 KiB of a message. It gets permission for the rest only after memory has been reserved (receive.go).
-// Other calls on the connection continue meanwhile, unless a proxy is in between (package intake). The buffers of a response are freed when
+// Other calls on the connection continue meanwhile, unless a proxy is in between (intake.go). The buffers of a response are freed when
 // they have been written, or when the call or the connection has ended, so a codec can attach memory to them. A response is compressed only
 // if there is memory for the copy (compress.go). An idle connection has no write buffer, and a small read buffer (read.go).
 //

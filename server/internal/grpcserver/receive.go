@@ -13,8 +13,6 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
-
-	"github.com/upkeep-kv/upkeep/server/internal/intake"
 )
 
 // prefixBytes is the size of the prefix of each message. It has these fields, with their sizes in bytes:
@@ -35,8 +33,8 @@ type incoming struct {
 	ended   bool  // whether the client has ended its side of the stream
 	charged int64 // the part of call.bytes that is for data
 	arrived signal
-	release func()          // returns the memory that is reserved for the last message; may be nil
-	large   *intake.Request // not nil while a large message waits for memory or arrives
+	release func()        // returns the memory that is reserved for the last message; may be nil
+	large   *LargeRequest // not nil while a large message waits for memory or arrives
 
 	// The codec gets each message in these fields, which saves two allocations. Only RecvMsg uses them, without the lock.
 	message  mem.SliceBuffer

@@ -17,7 +17,6 @@ import (
 	"google.golang.org/grpc/stats"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	"github.com/upkeep-kv/upkeep/server/internal/intake"
 )
 
 // Config contains the settings of a server. Codec and MaxMessageBytes are required.
@@ -128,7 +127,7 @@ func (s *Server) Serve(l net.Listener, requests Requests) error {
 		return grpc.ErrServerStopped
 	}
 	defer s.end(func() { delete(s.mu.listeners, closing) })
-	memory := intake.From(requests)
+	memory := NewIntake(requests)
 	const firstPause, longestPause = 5 * time.Millisecond, time.Second
 	for pause := firstPause; ; {
 		socket, err := l.Accept()
@@ -162,7 +161,7 @@ func (l *closeOnce) Close() (err error) {
 	return err
 }
 
-func (s *Server) accept(socket net.Conn, requests *intake.Memory) {
+func (s *Server) accept(socket net.Conn, requests *Intake) {
 	c := newConn(s, socket, requests)
 	if !s.begin(func() { s.mu.conns[c] = struct{}{} }) {
 		c.close()

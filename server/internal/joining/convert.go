@@ -2,11 +2,10 @@ package joining
 
 import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
-	"github.com/upkeep-kv/upkeep/server/internal/founding"
 )
 
 // FromSet returns the message for a set of founders, or nil for an empty set.
-func FromSet(s founding.Set) *peerpb.Founders {
+func FromSet(s Set) *peerpb.Founders {
 	if len(s) == 0 {
 		return nil
 	}
@@ -18,7 +17,7 @@ func FromSet(s founding.Set) *peerpb.Founders {
 }
 
 // ToSet returns the set of founders in a message. The result is nil if m is nil.
-func ToSet(m *peerpb.Founders) (s founding.Set) {
+func ToSet(m *peerpb.Founders) (s Set) {
 	for _, f := range m.GetFounders() {
 		s = append(s, ToFounder(f))
 	}
@@ -26,6 +25,6 @@ func ToSet(m *peerpb.Founders) (s founding.Set) {
 }
 
 // ToFounder returns the machine in a message as a founder.
-func ToFounder(m *peerpb.JoiningMachine) founding.Founder {
-	return founding.Founder{ID: m.Disk, Name: m.Name, PeerURLs: m.PeerUrls}
+func ToFounder(m *peerpb.JoiningMachine) Founder {
+	return Founder{ID: m.Disk, Name: m.Name, PeerURLs: m.PeerUrls}
 }

@@ -1,4 +1,5 @@
-// Package joining lets machines that are started with --join ask each other what they are.
+// Package joining lets machines that are started with --join ask each other what they are, and decide which
+// cluster they belong to.
 //
 // Each of them asks the others: machines without data, which want to found or join a cluster (server/boot/newcomer.go), and members. For
 // example, m4 has no data, and m1 is a member:
@@ -8,6 +9,8 @@
 //	m4  asks m1:2380       Add me to your cluster, as http://10.0.0.4:2380.
 //	m1  asks 10.0.0.4:2380 to check that the other members will reach m4 there: the answer must come from process K7Q…
 //	m1                     Your ID is 8211…, and these are the members.
+//
+// If no machine has data, they found a cluster together; founding.go explains how.
 //
 // Members also use these questions to find each other after their addresses have changed; see Member.FollowAddresses.
 //

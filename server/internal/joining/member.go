@@ -22,7 +22,6 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/internal/founding"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
@@ -31,7 +30,7 @@ import (
 type MemberConfig struct {
 	ID, ClusterID uint64
 	Settings      *config.Config // with the URLs and the name of the member
-	Founding      founding.State // from the data directory
+	Founding      FoundingState  // from the data directory
 	Secret        Secret
 	Cluster       *member.Cluster
 	Transport     *transport.Transport
@@ -157,7 +156,7 @@ func (m *Member) answer(ctx context.Context, host string, q *peerpb.JoiningQuest
 	}
 	switch {
 	case q.Confirm != nil:
-		a.Refusal = founding.ErrStarted.Error()
+		a.Refusal = ErrStarted.Error()
 	case q.Admit:
 		if err := m.admit(ctx, from, a); err != nil {
 			a.Refusal = err.Error()

@@ -1,5 +1,11 @@
-// Package lifetime tracks a running member from its start to its end: whether it is ready, why it stops, and which note it leaves for the next
-// start. Package startup acts on that note.
+// Package lifetime accompanies a member from its start to its end.
+//
+// A Starter decides how the member starts, and prepares its data directory for this: it founds or joins a cluster,
+// forces a new one, replaces a damaged database, or sets aside the data of a removed member. Package boot executes each
+// of these steps.
+//
+// A Tracker knows whether the running member is ready, and why it stops. A member that cannot continue may leave one
+// of its Notes, on which the next Starter acts.
 package lifetime
 
 import (

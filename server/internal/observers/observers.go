@@ -1,5 +1,6 @@
-// Package observers passes the events that the parts of a member report on to the metrics, to the governor that paces background work, to the
-// list of jobs, and to the callbacks in the options of package server.
+// Package observers passes the events that the parts of a member report on to the metrics, to the governor that paces
+// background work, to the list of jobs, and to the callbacks in the options of package server. It also keeps them in
+// the record of the member's last day; see DayRecorder.
 package observers
 
 import (
@@ -17,7 +18,6 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/backups"
-	"github.com/upkeep-kv/upkeep/server/internal/days"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/metrics"
@@ -42,7 +42,7 @@ type Config struct {
 type Set struct {
 	Config
 	Jobs maintainer.Jobs
-	Day  *days.Recorder
+	Day  *DayRecorder
 
 	committedBytes atomic.Int64 // size of the database file at the last commit
 	// LeaderlessSince is the start of the current period without a leader, in Unix nanoseconds. It is 0 while this member
@@ -63,7 +63,7 @@ const (
 
 // New returns the callbacks for a member that has no leader yet.
 func New(c Config) *Set {
-	o := &Set{Config: c, Day: days.NewRecorder()}
+	o := &Set{Config: c, Day: NewDayRecorder()}
 	o.LeaderlessSince.Store(time.Now().UnixNano())
 	for kind := range schedulepb.Kind_name {
 		if kind := schedulepb.Kind(kind); kind != schedulepb.Kind_ANY {

@@ -14,7 +14,6 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/proposal"
@@ -88,17 +87,18 @@ func (p *Pods) dropEnded(ctx context.Context, surplus []member.Member) error {
 }
 
 // Leave is called before this member stops. It removes the member from the cluster if its pod is surplus.
+// It gives up once isStopping returns true.
 //
 // Several pods may be stopped at the same time. They leave one after the other, beginning with the highest number. Otherwise, each of them would
 // count on the others for the majority that has to remain. Surplus members that have already ended go first, for the same reason. A pod keeps
 // voting until it has been removed, and Kubernetes kills it if that takes longer than the grace period.
-func (p *Pods) Leave(life *lifetime.Tracker) {
-	if p.Set == nil || life.IsStopping() {
+func (p *Pods) Leave(isStopping func() bool) {
+	if p.Set == nil || isStopping() {
 		return
 	}
 	defer p.Set.Close()
 	p.askOnceMore()
-	for began, warned := time.Now(), false; !life.IsStopping(); time.Sleep(proposal.RetryInterval) { // it stops if another member removes it
+	for began, warned := time.Now(), false; !isStopping(); time.Sleep(proposal.RetryInterval) { // it stops if another member removes it
 		replicas, _ := p.Set.Replicas() // 0 if it is unknown; Follow keeps it up to date
 		surplus := p.Set.Surplus(p.Members.Cluster.Members(), replicas)
 		if !slices.ContainsFunc(surplus, func(m member.Member) bool { return m.ID == p.Members.ID }) {

@@ -1,0 +1,85 @@
+package contract
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+)
+
+// This file writes the log lines about slow and failed requests. Messages, fields and the notation of requests
+// are those of etcd, because operators' scripts search for them:
+//
+//	"msg":"apply request took too long","took":"0.7s","prefix":"read-only range ",
+//	"request":"key:\"/events/\" range_end:\"/events0\"","response":"range_response_count:30000 size:15750000"
+//
+// A line names the keys of a request. It never contains values, passwords or tokens.
+
+// SlowLog logs requests that took longer than Limit.
+type SlowLog struct {
+	Logger *zap.Logger
+	Limit  time.Duration // 0 or less disables the log
+	Count  func()        // called for each line; may be nil
+}
+
+// Exceeds reports whether a request is slow. Only then may the other methods be called.
+func (s SlowLog) Exceeds(took time.Duration) bool { return s.Limit > 0 && took > s.Limit }
+
+// Command logs a command that took long to apply.
+func (s SlowLog) Command(took time.Duration, r *pb.InternalRaftRequest, response any, err error) {
+	s.log(took, "", commandText(r), sizeText(response, err), err)
+}
+
+// Range logs a slow range, whose response has the given number of pairs and size.
+func (s SlowLog) Range(took time.Duration, r *pb.RangeRequest, pairs, bytes int, err error) {
+	response := ""
+	if err == nil {
+		response = fmt.Sprintf("range_response_count:%d size:%d", pairs, bytes)
+	}
+	s.log(took, "read-only range ", RequestText(r), response, err)
+}
+
+// ReadTxn logs a slow transaction that has only ranges.
+func (s SlowLog) ReadTxn(took time.Duration, r *pb.TxnRequest, resp *pb.TxnResponse, err error) {
+	response := ""
+	if err == nil {
+		counts := list(resp.Responses, func(op *pb.ResponseOp) string {
+			return fmt.Sprint("range_response_count:", len(op.GetResponseRange().GetKvs()))
+		})
+		response = fmt.Sprintf("responses:<%s> size:%d", counts, resp.SizeVT())
+	}
+	s.log(took, "read-only txn ", RequestText(r), response, err)
+}
+
+func (s SlowLog) log(took time.Duration, prefix, request, response string, err error) {
+	if s.Count != nil {
+		s.Count()
+	}
+	s.Logger.Warn("apply request took too long", zap.Duration("took", took), zap.Duration("expected-duration", s.Limit),
+		zap.String("prefix", prefix), zap.String("request", request), zap.String("response", response), zap.Error(err))
+}
+
+// LogFailed logs a command that was refused when it was applied, or that would have been.
+func LogFailed(logger *zap.Logger, took time.Duration, r *pb.InternalRaftRequest, err error) {
+	logger.Warn("failed to apply request", zap.Duration("took", took), zap.String("request", commandText(r)),
+		zap.String("response", ""), zap.Error(err))
+}
+
+func sizeText(response any, err error) string {
+	if message, ok := response.(proto.Message); ok && err == nil {
+		return fmt.Sprint("size:", proto.Size(message))
+	}
+	return ""
+}
+
+func list[T any](items []T, text func(T) string) string {
+	texts := make([]string, len(items))
+	for i, item := range items {
+		texts[i] = text(item)
+	}
+	return strings.Join(texts, " ")
+}

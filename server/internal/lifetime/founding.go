@@ -1,0 +1,109 @@
+package lifetime
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/server/boot"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+)
+
+// foundOrJoin writes the log of a machine that has no data.
+func (s *Starter) foundOrJoin(ctx context.Context, o boot.Options, listen boot.Listen) error {
+	err := boot.Join(ctx, o, listen, s.mayFound)
+	if chosen := new(boot.RestoreError); errors.As(err, &chosen) {
+		if err = s.restore(ctx, o, chosen.Self); err != nil {
+			return fmt.Errorf("--found-from %s: %w", s.Config.FoundFrom, err)
+		}
+	}
+	return err
+}
+
+// mayFound returns an error if the backup repository has the backups of an earlier cluster. A new cluster would hide that they must be restored.
+// It also returns an error while the permissions of --found-from keep this process from reading it.
+func (s *Starter) mayFound(ctx context.Context) error {
+	if file, err := os.Open(s.Config.FoundFrom); err == nil {
+		file.Close()
+	} else if errors.Is(err, os.ErrPermission) {
+		return fmt.Errorf("--found-from: %w. A saved snapshot is readable only by its owner: give user %d access, for example with chmod a+r",
+			err, os.Getuid())
+	}
+	to := s.Config.Upkeep.BackupTo
+	if to == "" {
+		return nil
+	}
+	repository, err := s.Repository(to)
+	if err != nil {
+		return fmt.Errorf("--upkeep-backup-to: %w", err)
+	}
+	found, err := repository.List(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot check whether --upkeep-backup-to %s has backups of an earlier cluster: %w", to, err)
+	}
+	if len(found.Backups)+len(found.Unreadable) == 0 {
+		return nil
+	}
+	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster, and each cluster needs a location of its own. Set another one on "+
+		"all machines. To continue with the data of the earlier cluster, also set --found-from %[1]s", to)
+}
+
+// restoreScratch is the directory, inside the data directory, into which --found-from is restored. A restore needs an empty directory, and the
+// data directory may contain data that was set aside.
+const restoreScratch = "found-from.part"
+
+// restore makes this machine the only member of a cluster with the data in --found-from. If it is interrupted, the machine still has no data.
+// The exception is a log in --wal-dir, which is complete a moment before the database: the next start then refuses this log.
+func (s *Starter) restore(ctx context.Context, o boot.Options, self config.Member) error {
+	scratch := filepath.Join(s.Config.DataDir, restoreScratch)
+	if err := os.RemoveAll(scratch); err != nil {
+		return err
+	}
+	defer os.RemoveAll(scratch)
+	o.Logger.Info("no machine has data, so this one restores --found-from", zap.String("from", s.Config.FoundFrom))
+	result, err := s.restoreInto(ctx, snapshot.RestoreOptions{
+		DataDir: scratch, WALDir: s.Config.WALDir, Name: self.Name, InitialAdvertisePeerURLs: self.PeerURLs, Logger: o.Logger,
+		InitialCluster: config.FormatInitialCluster([]config.Member{self}),
+		// The members of the earlier cluster may have had the same URLs. If one of them returns, it must not count as a member of this one.
+		InitialClusterToken: rand.Text(),
+		// Clients of the earlier cluster may have seen later revisions. If these were used again, their watches would miss changes.
+		BumpRevision: s.Config.FoundFromBumpRevision, MarkCompacted: s.Config.FoundFromBumpRevision > 0,
+	})
+	if err != nil {
+		return err
+	}
+	own := boot.NewDir(s.Config).MemberPath()
+	if err := os.RemoveAll(own); err != nil { // it contains only the ID of the disk
+		return err
+	}
+	if err := vfs.RenameDurably(o.Disk.Files(), filepath.Join(scratch, filepath.Base(own)), own); err != nil {
+		return err
+	}
+	o.Logger.Info("founded a cluster with the restored data; the other machines join it", zap.Int64("revision", result.Revision))
+	return nil
+}
+
+// restoreInto restores a snapshot file, or the newest backup of a repository.
+func (s *Starter) restoreInto(ctx context.Context, options snapshot.RestoreOptions) (snapshot.RestoreResult, error) {
+	if info, err := os.Stat(s.Config.FoundFrom); err == nil && !info.IsDir() {
+		options.SnapshotPath = s.Config.FoundFrom
+		return snapshot.Restore(ctx, options)
+	}
+	repository, err := s.Repository(s.Config.FoundFrom)
+	if err != nil {
+		return snapshot.RestoreResult{}, err
+	}
+	plan, err := repository.PlanRestore(ctx, backup.Target{})
+	if err != nil {
+		return snapshot.RestoreResult{}, err
+	}
+	return plan.Run(ctx, options)
+}

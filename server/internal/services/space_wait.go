@@ -1,0 +1,90 @@
+package services
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
+)
+
+const (
+	// roomLook is the interval at which a waiting write looks for room.
+	roomLook = 10 * time.Millisecond
+	// After usualWait, a write is admitted beyond the quota if the content fits; see room.Overdraft. Further writes
+	// wait for up to longestWait, which outlasts the open task of a member that has died.
+	usualWait, longestWait = 4 * time.Second, 90 * time.Second
+	// A write gives up refusalLead before its deadline, or after three quarters of a shorter time. The client then
+	// knows that it has had no effect.
+	refusalLead = time.Second
+	// A write that has waited for loggedWait is logged, at most once in logInterval.
+	loggedWait, logInterval = time.Second, 10 * time.Second
+)
+
+// WritesWait reports whether a write to this member is waiting for room.
+func (g *SpaceGuard) WritesWait() bool { return g.waiting.Load() > 0 }
+
+// awaitRoom waits for the pages that a running compaction frees, and for a defragmentation if MakesRoom promises one.
+// If that takes too long, a request with this promise may exceed the quota, or else waits as long as its client does.
+// Others are refused without an alarm.
+func (g *SpaceGuard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest, cost int64) (promised bool, err error) {
+	if cost == 0 || g.Log.Alarms.Check(req) != nil || g.hasPages(ctx, cost) && g.Limit.Admit(req) == nil {
+		return false, nil
+	}
+	g.waiting.Add(1)
+	defer g.waiting.Add(-1)
+	start := time.Now()
+	patient, cancel := context.WithTimeout(ctx, patience(ctx))
+	defer cancel()
+	for ctx.Err() == nil {
+		late := time.Since(start) >= usualWait || patient.Err() != nil
+		hasPages := g.hasPages(ctx, cost)
+		switch {
+		case hasPages && g.Limit.Admit(req) == nil:
+			return false, nil
+		case !hasPages && !late:
+		case !g.MakesRoom(patient, cost):
+			if !hasPages {
+				return false, raftnode.ErrTooManyRequests
+			}
+			return false, nil
+		case late && g.Limit.Size()+cost <= room.Overdraft(g.Limit.Bytes()):
+			return true, nil
+		case patient.Err() != nil:
+			return false, raftnode.ErrTooManyRequests
+		}
+		if routine.Sleep(patient, roomLook) != nil || time.Since(start) >= loggedWait {
+			g.logWait()
+		}
+	}
+	return false, ctx.Err()
+}
+
+// hasPages reports false if a write should wait for the pages that a running compaction frees.
+func (g *SpaceGuard) hasPages(ctx context.Context, cost int64) bool {
+	return g.Backend.AwaitRoom(ctx, cost, 0)
+}
+
+// patience returns the longest time for which a request may wait.
+func patience(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return longestWait
+	}
+	left := time.Until(deadline)
+	return min(longestWait, left-min(refusalLead, left/4))
+}
+
+func (g *SpaceGuard) logWait() {
+	last, now := g.logged.Load(), time.Now()
+	if last != nil && now.Sub(*last) < logInterval || !g.logged.CompareAndSwap(last, &now) {
+		return
+	}
+	g.logger.Warn("writes are waiting for room",
+		zap.String("reason", g.WaitsFor()), zap.Int64("writes", g.waiting.Load()),
+		zap.Int64("size-bytes", g.Limit.Size()), zap.Int64("quota-size-bytes", g.Limit.Bytes()))
+}

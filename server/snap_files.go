@@ -1,0 +1,72 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
+	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/metrics"
+	"github.com/upkeep-kv/upkeep/server/peers"
+	"github.com/upkeep-kv/upkeep/server/schedule"
+)
+
+// purgeInterval is the interval at which superseded files are removed. Source: etcd.
+const purgeInterval = 30 * time.Second
+
+// snapFiles looks after the files next to the database of a running member. It writes and removes raft's snapshot
+// files, which etcd reads, and removes the files that failed online restores have left.
+type snapFiles struct {
+	FS       vfs.FS
+	Dir      string
+	Keep     int // value of --max-snapshots; 0 keeps all files
+	Cluster  *member.Cluster
+	Schedule *schedule.State
+	Images   *peers.Images
+	Ready    <-chan struct{} // closed when this member has applied all entries that were in its log at the start
+	Metrics  *metrics.Metrics
+	Logger   *zap.Logger
+}
+
+// save writes a snapshot file. The file contains the log index up to which the database is complete. The raft node never calls save
+// concurrently.
+func (f snapFiles) save(index, term uint64, confState *raftpb.ConfState) error {
+	start := time.Now()
+	err := f.write(index, term, confState, f.Cluster.Version())
+	f.Metrics.RaftSnapshotSaved(time.Since(start))
+	return err
+}
+
+func (f snapFiles) write(index, term uint64, confState *raftpb.ConfState, version string) error {
+	snap := f.Cluster.Snap(index, term)
+	snap.ConfState, snap.Version = confState, version
+	_, err := snapfile.Write(f.FS, f.Dir, snap)
+	return err
+}
+
+// purge removes superseded files: those of failed online restores, and snapshot files beyond --max-snapshots.
+func (f snapFiles) purge(ctx context.Context) {
+	for routine.Sleep(ctx, purgeInterval) == nil {
+		select {
+		case <-f.Ready:
+			// During a restore, a staged file must not be removed, however old it seems. Sending the file to all members may take hours, and
+			// the clock may have been set forward. A member that lacks the file when the restore is applied has to stop.
+			if f.Schedule.Now().Open.GetKind() != schedulepb.Kind_RESTORE {
+				f.Images.DropStaged("", peers.StagedFor)
+			}
+		default:
+		}
+		if f.Keep == 0 {
+			continue
+		}
+		if _, err := snapfile.Purge(f.FS, f.Dir, f.Keep); err != nil {
+			f.Logger.Warn("failed to remove old snapshot files", zap.Error(err))
+		}
+	}
+}
