@@ -79,11 +79,11 @@ func (d Dir) setLogAside(files vfs.FS, to string) error {
 
 // dropAside deletes old data that was set aside: all but the newest keepAside directories, and also these if the disk has less free space than
 // they take. The machine needs the space for the data of its cluster. Call it only after the cluster has accepted this machine.
-func (b *Boot) dropAside() error {
+func (d Dir) dropAside(disk Disk) error {
 	var errs []error
-	roots := []string{b.dir.Root}
-	if b.dir.WAL != b.dir.defaultWAL() {
-		roots = append(roots, b.dir.WAL)
+	roots := []string{d.Root}
+	if d.WAL != d.defaultWAL() {
+		roots = append(roots, d.WAL)
 	}
 	for _, root := range roots {
 		old, err := asideIn(root)
@@ -91,7 +91,7 @@ func (b *Boot) dropAside() error {
 			return err
 		}
 		for i, dir := range old {
-			free, err := b.Disk.Free(root)
+			free, err := disk.Free(root)
 			if err != nil {
 				return err
 			}

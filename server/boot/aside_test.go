@@ -49,17 +49,17 @@ func TestSettingAsideIsInterrupted(t *testing.T) {
 
 // Old data is deleted only if this program has set it aside.
 func TestOnlyOwnDirectoriesAreDropped(t *testing.T) {
-	b := New(Options{Config: &config.Config{DataDir: t.TempDir()}})
+	dir := NewDir(&config.Config{DataDir: t.TempDir()})
 	kept := []string{"member.old", "member.old-20260101", "member.old-20260104T000000.000Z", "member.old-20260105T000000.000Z"}
 	for _, name := range append(kept, "member.old-20260102T000000.000Z", "member.old-20260103T000000.000Z") {
-		if err := os.Mkdir(filepath.Join(b.dir.Root, name), DirMode); err != nil {
+		if err := os.Mkdir(filepath.Join(dir.Root, name), DirMode); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := b.dropAside(); err != nil {
+	if err := dir.dropAside(Disk{}); err != nil {
 		t.Fatal(err)
 	}
-	entries, err := os.ReadDir(b.dir.Root)
+	entries, err := os.ReadDir(dir.Root)
 	if err != nil {
 		t.Fatal(err)
 	}

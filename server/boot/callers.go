@@ -31,19 +31,19 @@ const (
 // untilCalled returns the time within which the members that know this machine call it: if it does not answer, they try again after at most half an
 // election timeout. On the same machine, they notice at once that nobody listens.
 func (n *newcomer) untilCalled(list []string) time.Duration {
-	if n.Config.JoinIsComplete {
+	if n.cfg.JoinIsComplete {
 		return 0
 	}
 	if config.AreLocal(list) {
-		return n.Config.ElectionTimeout * 6 / 10
+		return n.cfg.ElectionTimeout * 6 / 10
 	}
-	return n.untilCalledFromAfar()
+	return n.network.untilCalledFromAfar()
 }
 
 // untilCalledFromAfar is untilCalled for members on other machines. If this one has a new address, they must complete a
 // look-up that still finds the old one, and then another one.
-func (b *Boot) untilCalledFromAfar() time.Duration {
-	return b.Config.ElectionTimeout + callTimeout + 2*b.names.Delay()
+func (n network) untilCalledFromAfar() time.Duration {
+	return n.cfg.ElectionTimeout + callTimeout + 2*n.names.Delay()
 }
 
 func (c *callers) note(peerURLs []string) {

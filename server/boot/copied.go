@@ -27,14 +27,14 @@ func CheckPlace(ctx context.Context, o Options, listen Listen) error {
 	}
 	return whileResting(o, listen, false, func(r *resting) error {
 		for {
-			list, _ := r.Config.Machines() // if it is a file, it may have been corrected
+			list, _ := r.cfg.Machines() // if it is a file, it may have been corrected
 			replies, ofCopies := r.askAround(ctx), lineage.Copied(r.clusterID, list)
 			if slices.ContainsFunc(replies, func(a reply) bool { return r.isDuplicate(a) || a.inList && a.From.Lineage == ofCopies }) {
-				r.Logger.Warn("this data directory is a copy, and its original cluster runs elsewhere; the copies form a cluster of their own",
+				r.logger.Warn("this data directory is a copy, and its original cluster runs elsewhere; the copies form a cluster of their own",
 					zap.Strings("join-before", record.Join), zap.Strings("join", list))
 				next := r.record
 				next.Lineage, next.Join, next.Successors = ofCopies, list, nil
-				return next.Write(r.Disk.Files(), r.dir.Snap)
+				return next.Write(r.disk.Files(), r.dir.Snap)
 			}
 			original := r.findOriginal(replies, list)
 			if original == "" {

@@ -160,7 +160,7 @@ const oldPeerTimeout = 5 * time.Second
 
 // refuseOldPeers returns an error if another member still runs etcd 3.4, which panics when it applies log entries of later versions.
 func (b *Boot) refuseOldPeers(ctx context.Context, members []member.Member) error {
-	probe, err := b.newProbe()
+	probe, err := b.network().newProbe(b.clusterID)
 	if err != nil {
 		return err
 	}

@@ -29,13 +29,13 @@ func IsLogLost(err error) bool {
 // somewhere else.
 func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) error {
 	return whileResting(o, listen, true, func(r *resting) error {
-		list, _ := r.Config.Machines() // none if the list cannot be read
+		list, _ := r.cfg.Machines() // none if the list cannot be read
 		isAlone := len(list) <= 1 && !slices.ContainsFunc(r.members, func(m member.Member) bool { return m.ID != r.id })
 		switch {
 		case !IsLogLost(cause):
 		case isAlone:
 			return cause
-		case r.record.WAL != "" && r.record.WAL != lineage.WALOf(r.Config.WALDir):
+		case r.record.WAL != "" && r.record.WAL != lineage.WALOf(r.cfg.WALDir):
 			return fmt.Errorf("%w. The last start had its log in %s. If this log is lost, move %s away, so that this machine joins anew", cause,
 				r.record.WAL, r.dir.MemberPath())
 		}

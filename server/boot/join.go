@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/hostnames"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
@@ -15,39 +16,38 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
-	"github.com/upkeep-kv/upkeep/server/internal/lineage"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
 // foundCluster creates the log of a new cluster. Its first entries are a membership change for each founder, and are the same on all
-// founders.
-func (b *Boot) foundCluster() error {
+// founders. It returns the IDs of this member and of the cluster.
+func (d Dir) foundCluster(files vfs.FS, cfg *config.Config, logger *zap.Logger) (id, clusterID uint64, err error) {
 	urls := map[string][]string{}
-	for _, m := range b.Config.InitialCluster {
+	for _, m := range cfg.InitialCluster {
 		urls[m.Name] = m.PeerURLs
 	}
-	initial, clusterID, err := identity.NewCluster(urls, b.Config.InitialClusterToken)
+	initial, clusterID, err := identity.NewCluster(urls, cfg.InitialClusterToken)
 	if err != nil {
-		return fmt.Errorf("--initial-cluster: %w", err)
+		return 0, 0, fmt.Errorf("--initial-cluster: %w", err)
 	}
-	b.clusterID = clusterID
 	var founders []wal.BootstrapMember
 	for _, m := range initial {
-		if m.Name == b.Config.Name {
-			b.id = m.ID
+		if m.Name == cfg.Name {
+			id = m.ID
 		}
-		context := member.Member{ID: m.ID, PeerURLs: m.PeerURLs, Name: m.Name, Joined: b.Config.Joins()}.Value()
+		context := member.Member{ID: m.ID, PeerURLs: m.PeerURLs, Name: m.Name, Joined: cfg.Joins()}.Value()
 		founders = append(founders, wal.BootstrapMember{ID: m.ID, Context: context})
 	}
-	b.Logger.Info("starting a new cluster", zap.String("cluster-id", identity.Hex(clusterID)), b.logField(),
+	logger.Info("starting a new cluster", zap.String("cluster-id", identity.Hex(clusterID)), localMember(id),
 		zap.Int("members", len(initial)))
-	return b.createLog(founders)
+	return id, clusterID, d.createLog(files, id, clusterID, founders)
 }
 
 // createLog writes a new log whose first entries add the founders.
-func (b *Boot) createLog(founders []wal.BootstrapMember) error {
-	metadata := &walpb.Metadata{NodeID: &b.id, ClusterID: &b.clusterID}
-	return wal.Bootstrap(b.Disk.Files(), b.dir.WAL, metadata, wal.BootstrapState{Members: founders, Database: b.dir.Snap})
+func (d Dir) createLog(files vfs.FS, id, clusterID uint64, founders []wal.BootstrapMember) error {
+	metadata := &walpb.Metadata{NodeID: &id, ClusterID: &clusterID}
+	return wal.Bootstrap(files, d.WAL, metadata, wal.BootstrapState{Members: founders, Database: d.Snap})
 }
 
 // askInterval is the pause between two attempts to reach the other members.
@@ -63,7 +63,8 @@ func (b *Boot) joinCluster(ctx context.Context) ([]member.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.clusterID, b.id = resp.ClusterId, b.ownID(ctx, resp)
+	b.clusterID = resp.ClusterId
+	b.id = b.network().ownID(ctx, resp)
 	if b.id == 0 {
 		return nil, fmt.Errorf("--initial-advertise-peer-urls %v: no member of cluster %s has these; add it first with "+
 			"`etcdctl member add`", b.Config.PeerURLs(), identity.Hex(resp.ClusterId))
@@ -77,14 +78,14 @@ func (b *Boot) joinCluster(ctx context.Context) ([]member.Member, error) {
 	for _, m := range resp.Members {
 		contacts = append(contacts, member.Member{ID: m.ID, PeerURLs: m.PeerURLs})
 	}
-	return contacts, b.createLog(nil)
+	return contacts, b.dir.createLog(b.Disk.Files(), b.id, b.clusterID, nil)
 }
 
 // askCluster returns the membership of the cluster, from a member in --initial-cluster. It retries for joinTimeout.
 func (b *Boot) askCluster(ctx context.Context) (*peerpb.MembersResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	probe, err := b.newProbe()
+	probe, err := b.network().newProbe(b.clusterID)
 	if err != nil {
 		return nil, err
 	}
@@ -99,25 +100,6 @@ func (b *Boot) askCluster(ctx context.Context) (*peerpb.MembersResponse, error) 
 			return nil, fmt.Errorf("cannot fetch cluster info from peer urls of --initial-cluster: %w", err)
 		}
 	}
-}
-
-// newProbe returns a transport for questions to other members, before this member runs. Once the ID of the cluster is known, other clusters
-// refuse its calls.
-func (b *Boot) newProbe() (*transport.Transport, error) {
-	return transport.New(transport.Config{
-		ClusterID: b.clusterID, Lineage: b.storedLineage(),
-		Dial: b.Dial, Secure: b.Secure, FS: b.Disk.Files(), SnapDir: b.dir.Snap, Version: b.Version, Logger: b.Logger,
-		AwaitName: b.AwaitName,
-	})
-}
-
-// storedLineage returns a function for the lineage in the data directory. It is 0 if the directory has none for this cluster.
-func (b *Boot) storedLineage() func() uint64 {
-	record, _ := lineage.Read(b.Disk.Files(), b.dir.Snap) // without a lineage, this member is accepted by all
-	if record.Cluster != b.clusterID {
-		record.Lineage = 0
-	}
-	return func() uint64 { return record.Lineage }
 }
 
 // askMembers asks the other members for the membership, and returns the first answer that includes this member. A member that lags may
@@ -135,7 +117,7 @@ func (b *Boot) askMembers(ctx context.Context, probe *transport.Transport) (*pee
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("%s: %w", m.Name, err))
-		case b.ownID(ctx, resp) != 0:
+		case b.network().ownID(ctx, resp) != 0:
 			return resp, nil
 		default:
 			stranger = resp
@@ -151,14 +133,14 @@ func (b *Boot) askMembers(ctx context.Context, probe *transport.Transport) (*pee
 }
 
 // ownID returns the ID that the cluster has assigned to this member, or 0 if no member of the cluster has the peer URLs of this member.
-func (b *Boot) ownID(ctx context.Context, resp *peerpb.MembersResponse) uint64 {
+func (n network) ownID(ctx context.Context, resp *peerpb.MembersResponse) uint64 {
 	for _, m := range resp.Members {
-		if identity.Match(m.PeerURLs, b.Config.PeerURLs()) {
+		if identity.Match(m.PeerURLs, n.cfg.PeerURLs()) {
 			return m.ID
 		}
 	}
 	for _, m := range resp.Members {
-		if hostnames.SameURLs(ctx, b.Resolver, m.PeerURLs, b.Config.PeerURLs()) {
+		if hostnames.SameURLs(ctx, n.resolver, m.PeerURLs, n.cfg.PeerURLs()) {
 			return m.ID
 		}
 	}

@@ -73,20 +73,20 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 		verdict, reason := facts.Decide()
 		switch {
 		case verdict == lineage.Ignore:
-			r.Logger.Warn("ignoring "+name+", because it is not needed or could lose writes; remove the flag. To "+
+			r.logger.Warn("ignoring "+name+", because it is not needed or could lose writes; remove the flag. To "+
 				"force this member anyway, stop the others, "+lineage.AskAgain, zap.String("reason", reason))
 			// The member may wait for long before it starts, and stores its record.
 			next.Forced, next.Pending = flag != lineage.SharedFlag, flag.IsRequest()
 			next.Preset, next.ForcedIn = flag == lineage.PresetFlag, r.dir.Absolute()
-			_ = next.Write(r.Disk.Files(), r.dir.Snap) // a member must start on a full disk
+			_ = next.Write(r.disk.Files(), r.dir.Snap) // a member must start on a full disk
 			return false, nil
 		case verdict != lineage.Wait:
-			r.Logger.Warn(name+" takes effect", zap.String("reason", reason))
+			r.logger.Warn(name+" takes effect", zap.String("reason", reason))
 			// If this start is interrupted, the flag counts as new at the next one, which completes the change.
 			next.Forced, next.Parting = false, r.parting(verdict, facts.Place, replies)
-			return true, next.Write(r.Disk.Files(), r.dir.Snap)
+			return true, next.Write(r.disk.Files(), r.dir.Snap)
 		case !waits:
-			r.Logger.Warn("waiting before "+name+" takes effect", zap.String("reason", reason),
+			r.logger.Warn("waiting before "+name+" takes effect", zap.String("reason", reason),
 				zap.Duration("at-most", facts.Patience()))
 		}
 		if err := routine.Sleep(ctx, max(askInterval, waited/20)); err != nil {
@@ -99,8 +99,8 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 // may have missed their addition, and members of etcd do not reveal themselves by their calls.
 func (r *resting) askWidely(ctx context.Context) []reply {
 	more := r.record.Successors.URLs()
-	for _, m := range r.Config.InitialCluster {
-		if !r.Config.Joins() && m.Name != r.Config.Name && !r.isListed() {
+	for _, m := range r.cfg.InitialCluster {
+		if !r.cfg.Joins() && m.Name != r.cfg.Name && !r.isListed() {
 			more = append(more, m.PeerURLs...)
 		}
 	}
@@ -125,7 +125,7 @@ func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Dura
 	c, pending := r.count(replies, r.members), r.count(replies, r.pending)
 	f := lineage.Facts{
 		Flag: flag, Place: r.place(replies), Waited: waited, LostLog: r.lostLog,
-		Unheard:   !r.isListed() && waited < r.untilCalledFromAfar(),
+		Unheard:   !r.isListed() && waited < r.network.untilCalledFromAfar(),
 		HalfEmpty: c.isLost() && pending.isLost(),
 		Needed:    c.needsThis() && pending.needsThis(),
 		WasHeld:   len(r.record.Successors) > 0,
@@ -157,7 +157,7 @@ func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Dura
 }
 
 func (r *resting) place(replies []reply) lineage.Place {
-	list, _ := r.Config.Machines() // none if the list cannot be read
+	list, _ := r.cfg.Machines() // none if the list cannot be read
 	sharesList := overlap(list, r.record.Join)
 	isAtHome := func(a reply) bool { return a.From.Run == r.run && (a.expected.ID == r.id || a.inList && sharesList) }
 	switch {
@@ -165,11 +165,11 @@ func (r *resting) place(replies []reply) lineage.Place {
 		return lineage.AtHome
 	case slices.ContainsFunc(replies, r.isDuplicate):
 		return lineage.Copy
-	case !r.isListed() || identity.Match(r.listedURLs(), r.Config.PeerURLs()) || r.Config.IsAlias(r.listedURLs()):
+	case !r.isListed() || identity.Match(r.listedURLs(), r.cfg.PeerURLs()) || r.cfg.IsAlias(r.listedURLs()):
 		return lineage.AtHome
 	case r.record.ForcedIn != "" && r.record.ForcedIn != r.dir.Absolute():
 		return lineage.Copy
-	case sharesList || r.Config.Joins() && len(r.record.Join) == 0:
+	case sharesList || r.cfg.Joins() && len(r.record.Join) == 0:
 		return lineage.Nearby
 	}
 	return lineage.Away
@@ -196,15 +196,15 @@ func (r *resting) parting(verdict lineage.Verdict, place lineage.Place, replies 
 		if m.ID != r.id {
 			p.Former, p.Home = lineage.Remember(p.Former, m.PeerURLs...), r.listedURLs()
 			if place == lineage.AtHome {
-				p.Home = lineage.Remember(p.Home, r.Config.PeerURLs()...)
+				p.Home = lineage.Remember(p.Home, r.cfg.PeerURLs()...)
 			}
 		}
 	}
 	// Other copies call nobody anyway. They may be survivors that were forced on spare ports, and return home later.
-	if verdict == lineage.ForceCopy && (r.Config.Joins() || overlap(p.Home, r.Config.PeerURLs())) {
+	if verdict == lineage.ForceCopy && (r.cfg.Joins() || overlap(p.Home, r.cfg.PeerURLs())) {
 		p.Shunned = slices.Concat(p.Former, r.listedURLs())
 		for _, machine := range r.record.Join {
-			p.Shunned = append(p.Shunned, r.Config.PeerScheme()+"://"+machine)
+			p.Shunned = append(p.Shunned, r.cfg.PeerScheme()+"://"+machine)
 		}
 		p.Host = ""
 		for _, a := range replies {

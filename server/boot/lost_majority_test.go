@@ -47,10 +47,13 @@ func TestRunningEtcdIsFound(t *testing.T) {
 		cfg := config.Default()
 		cfg.DataDir, cfg.InitialCluster = t.TempDir(), []config.Member{{Name: "m2", PeerURLs: at(2)}}
 		b := New(Options{Config: cfg, Logger: zap.NewNop(), Dial: network.Host("127.0.1.4").Dial})
-		b.id, b.clusterID, b.dir.Snap = 4, 7, cfg.DataDir
-		r := &resting{Boot: b, run: "self", members: []member.Member{{ID: 1, PeerURLs: at(1)}}}
+		b.dir.Snap = cfg.DataDir
+		r := &resting{
+			cfg: cfg, dir: b.dir, network: b.network(), logger: b.Logger,
+			id: 4, clusterID: 7, run: "self", members: []member.Member{{ID: 1, PeerURLs: at(1)}},
+		}
 		var err error
-		if r.asker.Transport, err = r.newProbe(); err != nil {
+		if r.asker.Transport, err = r.network.newProbe(r.clusterID); err != nil {
 			t.Fatal(err)
 		}
 		defer r.asker.Transport.Close()
@@ -64,7 +67,7 @@ func TestRunningEtcdIsFound(t *testing.T) {
 // With a long election timeout, the present members call a new one later than the flag alone would wait.
 func TestNewMemberWaitsForCalls(t *testing.T) {
 	cfg := &config.Config{ElectionTimeout: time.Minute}
-	r := &resting{Boot: New(Options{Config: cfg}), members: []member.Member{{ID: 1}}}
+	r := &resting{cfg: cfg, network: New(Options{Config: cfg}).network(), members: []member.Member{{ID: 1}}}
 	r.id = 4
 	for waited, want := range map[time.Duration]lineage.Verdict{time.Minute: lineage.Wait, time.Hour: lineage.Force} {
 		if got, reason := r.factsFrom(nil, lineage.NewFlag, waited).Decide(); got != want {

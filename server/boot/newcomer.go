@@ -29,7 +29,12 @@ import (
 // newcomer is a machine without data that was started with --join. It asks the machines in the list until it can join their cluster, or
 // found one with them; see package joining. The result is a log, from which the member then starts.
 type newcomer struct {
-	*Boot
+	cfg     *config.Config
+	dir     Dir
+	disk    Disk
+	network network
+	logger  *zap.Logger
+
 	run     string // random ID of this process
 	secret  joining.Secret
 	machine *joining.Machine
@@ -95,21 +100,24 @@ func Join(ctx context.Context, o Options, listen Listen, mayFound func(context.C
 		return err
 	}
 	n := &newcomer{
-		Boot: b, run: rand.Text(), secret: secret, ready: mayFound,
+		cfg: b.Config, dir: b.dir, disk: b.Disk, network: b.network(), logger: b.Logger,
+		run: rand.Text(), secret: secret, ready: mayFound,
 		report: report{next: time.Now().Add(firstReport)}, arrived: make(chan struct{}, 1),
 	}
-	n.machine, err = joining.OpenMachine(state, func(s joining.FoundingState) error { return b.dir.writeFounding(b.Disk.Files(), s) })
+	save := func(s joining.FoundingState) error { return b.dir.writeFounding(b.Disk.Files(), s) }
+	n.machine, err = joining.OpenMachine(state, save)
 	if err != nil {
 		return err
 	}
 	n.mu.self.ID = n.machine.ID()
-	probe, err := b.newProbe()
+	probe, err := n.network.newProbe(b.clusterID)
 	if err != nil {
 		return err
 	}
 	defer probe.Close()
 	n.asker = joining.Asker{Transport: probe, Secret: secret}
-	defer n.serveQuestions(ports, secret, n.answer, &n.callers)()
+	stop := n.network.serveQuestions(ports, secret, n.answer, &n.callers)
+	defer stop()
 	n.began = time.Now()
 	for interval := shortestAskInterval; ; interval = min(2*interval, longestAskInterval) {
 		done, waits, err := n.round(ctx)
@@ -149,7 +157,7 @@ func (n *newcomer) answer(_ context.Context, _ string, q *peerpb.JoiningQuestion
 		if err := n.machine.Confirm(joining.ToSet(q.Confirm)); err != nil {
 			a.Refusal = err.Error()
 		}
-		if n.Config.FoundFrom != "" { // an earlier start without the flag may have stored the set
+		if n.cfg.FoundFrom != "" { // an earlier start without the flag may have stored the set
 			a.Refusal = "it was started with --found-from: start all machines with the same flags"
 		}
 	}
@@ -164,28 +172,28 @@ func (n *newcomer) describe() *peerpb.JoiningMachine {
 	defer n.mu.Unlock()
 	return &peerpb.JoiningMachine{
 		Run: n.run, Disk: n.mu.self.ID, Name: n.mu.self.Name, PeerUrls: n.mu.self.PeerURLs,
-		List: n.mu.list, Founders: uint32(n.Config.Founders),
+		List: n.mu.list, Founders: uint32(n.cfg.Founders),
 	}
 }
 
 // round asks all machines once, and does what follows from their answers. done means that the log is written. waits means that another
 // machine or an operator has to do something first.
 func (n *newcomer) round(ctx context.Context) (done, waits bool, err error) {
-	list, err := n.Config.Machines()
+	list, err := n.cfg.Machines()
 	if err != nil {
-		n.report.wait(n.Logger, nil, []string{err.Error()})
+		n.report.wait(n.logger, nil, []string{err.Error()})
 		return false, true, nil // --join is a file, which may be corrected
 	}
 	n.mu.Lock()
 	n.mu.list = list
 	n.mu.Unlock()
-	addresses, problems := n.resolve(ctx, list)
+	addresses, problems := n.network.resolve(ctx, list)
 	addresses = n.callers.addTo(addresses)
 	answers := n.askAll(ctx, addresses)
 	if ctx.Err() != nil {
 		return false, false, ctx.Err()
 	}
-	self := joining.Self{Run: n.run, ID: n.machine.ID(), List: list, Founders: n.Config.Founders}
+	self := joining.Self{Run: n.run, ID: n.machine.ID(), List: list, Founders: n.cfg.Founders}
 	d := self.Decide(answers)
 	if d.Action == joining.Found && time.Since(n.began) < n.untilCalled(list) {
 		return false, false, nil // a member that knows this machine may be about to call it
@@ -202,14 +210,14 @@ func (n *newcomer) round(ctx context.Context) (done, waits bool, err error) {
 	var reason error
 	switch d.Action {
 	case joining.Wait:
-		n.report.wait(n.Logger, missing(answers), d.Problems)
+		n.report.wait(n.logger, missing(answers), d.Problems)
 		return false, true, nil
 	case joining.Join:
 		done, reason = n.join(ctx, addresses, d.Through)
 	case joining.Follow:
 		return true, false, n.machine.Follow(d.Set, n.found)
 	case joining.Found:
-		if n.Config.FoundFrom != "" {
+		if n.cfg.FoundFrom != "" {
 			done, reason = n.chooseRestorer(d.Set)
 			break
 		}
@@ -218,7 +226,7 @@ func (n *newcomer) round(ctx context.Context) (done, waits bool, err error) {
 	if done {
 		return true, false, reason
 	}
-	n.report.wait(n.Logger, nil, []string{reason.Error()})
+	n.report.wait(n.logger, nil, []string{reason.Error()})
 	return false, false, nil
 }
 
@@ -251,7 +259,7 @@ func (n *newcomer) ask(ctx context.Context, to address) joining.Answer {
 	ctx, cancel := n.asker.Transport.WithTimeout(ctx, peers.ReachTimeout, to.url)
 	defer cancel()
 	a, err := n.asker.Ask(ctx, to.url, &peerpb.JoiningQuestion{From: n.describe()})
-	if err != nil && slices.Contains(n.Config.PeerURLs(), to.url) { // this machine, which cannot reach itself at its public address
+	if err != nil && slices.Contains(n.cfg.PeerURLs(), to.url) { // this machine, which cannot reach itself at its public address
 		a, err = &peerpb.JoiningAnswer{From: n.describe()}, nil
 	}
 	if err != nil {
@@ -263,8 +271,13 @@ func (n *newcomer) ask(ctx context.Context, to address) joining.Answer {
 		n.mu.host = a.YourHost
 		n.mu.Unlock()
 	}
-	result.Run, result.Founder, result.List, result.Founders = a.From.Run, joining.ToFounder(a.From), a.From.List, int(a.From.Founders)
-	result.Cluster, result.Lineage, result.HasLeader = a.From.ClusterId, a.From.Lineage, a.From.HasLeader
+	result.Run = a.From.Run
+	result.Founder = joining.ToFounder(a.From)
+	result.List = a.From.List
+	result.Founders = int(a.From.Founders)
+	result.Cluster = a.From.ClusterId
+	result.Lineage = a.From.Lineage
+	result.HasLeader = a.From.HasLeader
 	if a.From.ClusterId != 0 {
 		result.HidesList, result.LostLog = !a.From.Thorough, a.From.MemberId == 0
 	}
@@ -281,7 +294,7 @@ func (n *newcomer) meetSelf(at address) {
 	if len(n.mu.self.PeerURLs) > 0 {
 		return
 	}
-	n.mu.self.PeerURLs, n.mu.self.Name = n.Config.PeerURLs(), n.Config.Name
+	n.mu.self.PeerURLs, n.mu.self.Name = n.cfg.PeerURLs(), n.cfg.Name
 	if len(n.mu.self.PeerURLs) == 0 {
 		n.mu.self.PeerURLs = []string{at.url}
 	}
@@ -303,7 +316,7 @@ func (n *newcomer) foundTogether(ctx context.Context, addresses []address, set j
 		a, err := n.asker.Ask(once, to.url, &peerpb.JoiningQuestion{From: n.describe(), Confirm: joining.FromSet(set)})
 		cancel()
 		switch {
-		case err != nil && slices.Contains(n.Config.PeerURLs(), to.url): // this machine
+		case err != nil && slices.Contains(n.cfg.PeerURLs(), to.url): // this machine
 		case err != nil:
 			return false, fmt.Errorf("%s no longer answers: %w", to.entry, err)
 		case a.Refusal != "":
@@ -334,13 +347,15 @@ func (n *newcomer) chooseRestorer(set joining.Set) (done bool, reason error) {
 
 // found writes the log of a founder.
 func (n *newcomer) found(set joining.Set) error { // called by n.machine, which is locked
-	own, founder := *n.Config, *n.Boot // copies, because other machines still ask this one
-	own.InitialCluster, own.InitialClusterToken = nil, set.Token()
+	own := *n.cfg // a copy, because other machines still ask this one
+	own.InitialCluster = nil
+	own.InitialClusterToken = set.Token()
 	for _, f := range set {
 		own.InitialCluster = append(own.InitialCluster, config.Member{Name: f.Name, PeerURLs: f.PeerURLs})
 	}
-	own.Name, founder.Config = set.Find(n.mu.self.ID).Name, &own
-	return founder.foundCluster()
+	own.Name = set.Find(n.mu.self.ID).Name
+	_, _, err := n.dir.foundCluster(n.disk.Files(), &own, n.logger)
+	return err
 }
 
 // join asks members to add this machine to their cluster, until one of them does so. Otherwise it returns false, and the reason.
@@ -354,7 +369,7 @@ func (n *newcomer) join(ctx context.Context, addresses []address, through []stri
 		if !slices.Contains(through, to.entry) {
 			continue
 		}
-		once, cancel := context.WithTimeout(ctx, n.Config.RequestTimeout())
+		once, cancel := context.WithTimeout(ctx, n.cfg.RequestTimeout())
 		from := n.describe()
 		from.PeerUrls = self.PeerURLs
 		a, err := n.asker.Ask(once, to.url, &peerpb.JoiningQuestion{From: from, Admit: true})
@@ -364,7 +379,7 @@ func (n *newcomer) join(ctx context.Context, addresses []address, through []stri
 			continue
 		}
 		if a.WasVoter { // before it lost its data
-			if err := n.dir.WriteNote(n.Disk.Files(), Note{Promote: true}); err != nil {
+			if err := n.dir.WriteNote(n.disk.Files(), Note{Promote: true}); err != nil {
 				return true, err
 			}
 		}
@@ -386,13 +401,13 @@ func (n *newcomer) ownAddress() (joining.Founder, error) {
 	if len(self.PeerURLs) > 0 {
 		return self, nil
 	}
-	self.PeerURLs, self.Name = n.Config.PeerURLs(), n.Config.Name
+	self.PeerURLs, self.Name = n.cfg.PeerURLs(), n.cfg.Name
 	if len(self.PeerURLs) == 0 {
 		if n.mu.host == "" {
 			return self, errors.New("the address of this machine is unknown: set --initial-advertise-peer-urls")
 		}
-		port := n.Config.ListenPeerURLs[0].Port()
-		self.PeerURLs = []string{(&url.URL{Scheme: n.Config.PeerScheme(), Host: net.JoinHostPort(n.mu.host, port)}).String()}
+		port := n.cfg.ListenPeerURLs[0].Port()
+		self.PeerURLs = []string{(&url.URL{Scheme: n.cfg.PeerScheme(), Host: net.JoinHostPort(n.mu.host, port)}).String()}
 	}
 	if self.Name == "" {
 		self.Name, _ = os.Hostname()
@@ -402,20 +417,21 @@ func (n *newcomer) ownAddress() (joining.Founder, error) {
 
 // joinAfter writes the empty log of this machine, after a member has added it to the cluster.
 func (n *newcomer) joinAfter(a *peerpb.JoiningAnswer, self joining.Founder) error {
-	if n.Config.Name == "" {
+	if n.cfg.Name == "" {
 		self.Name = unusedName(self, a.YourId, a.Members)
 	}
 	return n.machine.Join(self.Name, self.PeerURLs, func() error {
-		n.id, n.clusterID = a.YourId, a.From.ClusterId
-		n.Logger.Info("joining a cluster", zap.String("cluster-id", identity.Hex(n.clusterID)), n.logField(), zap.String("name", self.Name),
-			zap.Strings("peer-urls", self.PeerURLs))
-		if err := n.dropAside(); err != nil {
-			n.Logger.Warn("cannot delete old data that was set aside", zap.Error(err))
+		clusterID := a.From.ClusterId
+		n.logger.Info("joining a cluster", zap.String("cluster-id", identity.Hex(clusterID)), localMember(a.YourId),
+			zap.String("name", self.Name), zap.Strings("peer-urls", self.PeerURLs))
+		if err := n.dir.dropAside(n.disk); err != nil {
+			n.logger.Warn("cannot delete old data that was set aside", zap.Error(err))
 		}
-		if err := (lineage.Record{Cluster: n.clusterID, Lineage: a.From.Lineage}).Write(n.Disk.Files(), n.dir.Snap); err != nil {
+		record := lineage.Record{Cluster: clusterID, Lineage: a.From.Lineage}
+		if err := record.Write(n.disk.Files(), n.dir.Snap); err != nil {
 			return err
 		}
-		return n.createLog(nil)
+		return n.dir.createLog(n.disk.Files(), a.YourId, clusterID, nil)
 	})
 }
 

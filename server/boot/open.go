@@ -89,7 +89,7 @@ func (b *Boot) openWAL(ctx context.Context) (*Opened, error) {
 	if b.Config.InitialClusterState == config.ClusterExisting {
 		o.Contacts, err = b.joinCluster(ctx)
 	} else {
-		err = b.foundCluster()
+		b.id, b.clusterID, err = b.dir.foundCluster(b.Disk.Files(), b.Config, b.Logger)
 	}
 	if err != nil {
 		return nil, err

@@ -21,11 +21,11 @@ import (
 
 // serveQuestions answers the questions of other machines, before this one has started as a member. All other calls fail, and their callers try
 // again. The members among the callers are noted. The returned function stops the server.
-func (b *Boot) serveQuestions(ports []net.Listener, secret joining.Secret,
+func (n network) serveQuestions(ports []net.Listener, secret joining.Secret,
 	answer func(context.Context, string, *peerpb.JoiningQuestion) *peerpb.JoiningAnswer, callers *callers,
 ) (stop func()) {
 	calledBy := func(peerURLs []string) { // a member that was just restored may announce localhost
-		callers.note(slices.DeleteFunc(slices.Clone(peerURLs), func(u string) bool { return !b.Config.ReachesFromOutside(u) }))
+		callers.note(slices.DeleteFunc(slices.Clone(peerURLs), func(u string) bool { return !n.cfg.ReachesFromOutside(u) }))
 	}
 	server := grpc.NewServer(
 		grpc.UnknownServiceHandler(func(_ any, call grpc.ServerStream) error {
@@ -35,7 +35,7 @@ func (b *Boot) serveQuestions(ports []net.Listener, secret joining.Secret,
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 	)
 	peerpb.RegisterJoiningServer(server, &joining.Service{
-		Secret: secret, Logger: b.Logger,
+		Secret: secret, Logger: n.logger,
 		Answer: func(ctx context.Context, host string, q *peerpb.JoiningQuestion) *peerpb.JoiningAnswer {
 			if q.From.ClusterId != 0 {
 				calledBy(q.From.PeerUrls)
@@ -43,16 +43,16 @@ func (b *Boot) serveQuestions(ports []net.Listener, secret joining.Secret,
 			return answer(ctx, host, q)
 		},
 	})
-	return b.servePeers(server, ports)
+	return n.servePeers(server, ports)
 }
 
 // servePeers runs a server on the ports for peers, until stop is called.
-func (b *Boot) servePeers(server *grpc.Server, ports []net.Listener) (stop func()) {
+func (n network) servePeers(server *grpc.Server, ports []net.Listener) (stop func()) {
 	var serving sync.WaitGroup
 	for _, l := range ports {
 		serving.Go(func() {
 			if err := server.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-				b.Logger.Error("a listener failed", zap.String("listener", "peer gRPC"), zap.Error(err))
+				n.logger.Error("a listener failed", zap.String("listener", "peer gRPC"), zap.Error(err))
 			}
 		})
 	}

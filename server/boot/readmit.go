@@ -21,7 +21,7 @@ import (
 // readmit asks other members to remove this member, which has not started yet, and to add it again under a new ID.
 // server/membership/readmit.go describes the steps.
 func (r *rebuild) readmit(ctx context.Context, contacts [][]string) error {
-	probe, err := r.newProbe()
+	probe, err := r.network.newProbe(r.clusterID)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (r *rebuild) readmit(ctx context.Context, contacts [][]string) error {
 			errs = append(errs, fmt.Errorf("%s: %w", strings.Join(urls, ","), err))
 		}
 		err := errors.Join(errs...)
-		r.Logger.Warn("this member is not readmitted yet", zap.Error(err))
+		r.logger.Warn("this member is not readmitted yet", zap.Error(err))
 		if routine.Sleep(ctx, askInterval) != nil {
 			return fmt.Errorf("no other member could remove this one and add it anew, for which they need a majority without it; "+
 				"where that is lost for good, start one of them with --force-new-cluster: %w", err)
@@ -50,7 +50,7 @@ func (r *rebuild) readmitAt(ctx context.Context, probe *transport.Transport, url
 		return err
 	}
 	defer conn.Close()
-	ctx, cancel := probe.WithTimeout(ctx, r.Config.RequestTimeout(), urls...)
+	ctx, cancel := probe.WithTimeout(ctx, r.cfg.RequestTimeout(), urls...)
 	defer cancel()
 	peer := peerpb.NewPeerClient(conn)
 	before, err := peer.Members(ctx, &peerpb.MembersRequest{})
@@ -61,15 +61,17 @@ func (r *rebuild) readmitAt(ctx context.Context, probe *transport.Transport, url
 		return err
 	}
 	after, err := peer.Readmit(ctx, &peerpb.ReadmitRequest{
-		ClusterId: r.clusterID, MemberId: r.note.Readmit, PeerUrls: r.Config.PeerURLs(),
+		ClusterId: r.clusterID, MemberId: r.note.Readmit, PeerUrls: r.cfg.PeerURLs(),
 	})
 	if err != nil {
 		return err
 	}
-	if r.id = r.ownID(ctx, after); r.id == 0 {
-		return fmt.Errorf("no member has the peer URLs %v", r.Config.PeerURLs())
+	r.id = r.network.ownID(ctx, after)
+	if r.id == 0 {
+		return fmt.Errorf("no member has the peer URLs %v", r.cfg.PeerURLs())
 	}
-	r.Logger.Warn("this member was removed and added anew", zap.String("removed-member-id", identity.Hex(r.note.Readmit)), r.logField())
+	r.logger.Warn("this member was removed and added anew",
+		zap.String("removed-member-id", identity.Hex(r.note.Readmit)), localMember(r.id))
 	return nil
 }
 
@@ -80,9 +82,9 @@ func (r *rebuild) noteFound(resp *peerpb.MembersResponse) error {
 		return nil
 	}
 	for _, m := range resp.Members {
-		if m.ID == r.note.Readmit || identity.Match(m.PeerURLs, r.Config.PeerURLs()) {
+		if m.ID == r.note.Readmit || identity.Match(m.PeerURLs, r.cfg.PeerURLs()) {
 			r.note.Found, r.note.Promote = true, !m.IsLearner
-			return r.dir.WriteNote(r.Disk.Files(), r.note)
+			return r.dir.WriteNote(r.disk.Files(), r.note)
 		}
 	}
 	return fmt.Errorf("%w: %w", member.ErrIDRemoved, &RemovedError{ID: r.id, Reported: true, dir: r.dir})
@@ -99,9 +101,9 @@ func (r *rebuild) renewLog() error {
 			return err
 		}
 	}
-	if err := r.createLog(nil); err != nil {
+	if err := r.dir.createLog(r.disk.Files(), r.id, r.clusterID, nil); err != nil {
 		return err
 	}
-	r.log, err = wal.Load(r.Disk.Files(), r.dir.WAL)
+	r.log, err = wal.Load(r.disk.Files(), r.dir.WAL)
 	return err
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -45,7 +46,15 @@ import (
 //
 // An image below base cannot be used.
 type rebuild struct {
-	*Boot
+	cfg     *config.Config
+	dir     Dir
+	disk    Disk
+	network network
+	logger  *zap.Logger
+
+	id, clusterID uint64 // a readmission changes id
+	logOptions    wal.Options
+
 	note   Note
 	log    *wal.Recovered
 	images *peers.Images
@@ -70,7 +79,11 @@ func Rebuild(ctx context.Context, o Options, note Note, listen Listen) error {
 	defer b.Close()
 	b.Logger.Warn("taking the database of another member", zap.String("reason", note.Reason))
 	images := peers.NewImages(b.dir.Snap, b.Disk.Files(), b.Config.RequestTimeout(), nil, b.Logger)
-	err := (&rebuild{Boot: b, note: note, images: images}).run(ctx, listen)
+	r := &rebuild{
+		cfg: b.Config, dir: b.dir, disk: b.Disk, network: b.network(), logger: b.Logger,
+		logOptions: b.walOptions(), note: note, images: images,
+	}
+	err := r.run(ctx, listen)
 	if note.Automatic && errors.Is(err, ErrAlone) {
 		err = fmt.Errorf("%w; the state from before the restore is a snapshot in %s", err, b.dir.Safety())
 	}
@@ -107,24 +120,25 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 			return err
 		}
 	}
-	r.transport, err = transport.New(transport.Config{
-		ID: r.id, ClusterID: r.clusterID, Lineage: r.storedLineage(), Version: r.Version,
-		Dial: r.Dial, Secure: r.Secure, FS: r.Disk.Files(), SnapDir: r.dir.Snap, FreeBytes: r.Disk.Free,
-		AwaitName: r.AwaitName, Logger: r.Logger,
-	})
+	settings := r.network.transportConfig(r.clusterID)
+	settings.ID = r.id
+	settings.FreeBytes = r.disk.Free
+	r.transport, err = transport.New(settings)
 	if err != nil {
 		return err
 	}
 	defer r.transport.Close()
 	r.transport.Attach(nil, absentService{r.images}) // peers can only send an image
-	secret, err := joining.ReadSecret(r.Config.JoinTokenFile)
+	secret, err := joining.ReadSecret(r.cfg.JoinTokenFile)
 	if err != nil {
 		return err
 	}
-	server, self := r.transport.NewServer(), &resting{Boot: r.Boot, run: rand.Text(), lostLog: r.note.Readmit != 0}
-	self.record.Lineage = r.storedLineage()()
-	peerpb.RegisterJoiningServer(server, &joining.Service{Secret: secret, Answer: self.answer, Logger: r.Logger})
-	defer r.servePeers(server, ports)()
+	server := r.transport.NewServer()
+	self := &resting{cfg: r.cfg, id: r.id, clusterID: r.clusterID, run: rand.Text(), lostLog: r.note.Readmit != 0}
+	self.record.Lineage = r.network.storedLineage(r.clusterID)
+	peerpb.RegisterJoiningServer(server, &joining.Service{Secret: secret, Answer: self.answer, Logger: r.logger})
+	stop := r.network.servePeers(server, ports)
+	defer stop()
 	return r.retry(ctx, contacts)
 }
 
@@ -135,7 +149,7 @@ func (r *rebuild) retry(ctx context.Context, contacts [][]string) error {
 		if err == nil {
 			return r.install(ctx, got)
 		}
-		r.Logger.Warn("cannot take the database of another member yet", zap.Error(err))
+		r.logger.Warn("cannot take the database of another member yet", zap.Error(err))
 		if time.Since(began)-r.transferring+wait > joinTimeout || routine.Sleep(ctx, wait) != nil {
 			// The others may have replaced this member during the last transfer. With --join, it starts anew.
 			if removed, ok := errors.AsType[*RemovedError](r.learnMembers(ctx, contacts)); ok {
@@ -149,12 +163,14 @@ func (r *rebuild) retry(ctx context.Context, contacts [][]string) error {
 // loadLog reads the log, and the IDs of the member and of the cluster in it. If the member is being readmitted, an earlier attempt may
 // have removed the log, or only some of its files. The IDs are then in the note.
 func (r *rebuild) loadLog() (err error) {
-	r.log, err = wal.Load(r.Disk.Files(), r.dir.WAL)
+	r.log, err = wal.Load(r.disk.Files(), r.dir.WAL)
 	switch {
 	case err == nil:
 		r.id, r.clusterID = r.log.Metadata.GetNodeID(), r.log.Metadata.GetClusterID()
 	case r.note.Readmit != 0:
-		r.log, r.id, r.clusterID = &wal.Recovered{}, r.note.Readmit, r.note.Cluster
+		r.log = &wal.Recovered{}
+		r.id = r.note.Readmit
+		r.clusterID = r.note.Cluster
 	default:
 		return err
 	}
@@ -163,7 +179,7 @@ func (r *rebuild) loadLog() (err error) {
 
 // contactsOf returns the peer URLs of possible members, from the log, raft's last snapshot file and the flags.
 func (r *rebuild) contactsOf() ([][]string, error) {
-	known := r.membersBefore(r.log)
+	known := r.dir.membersBefore(r.disk.Files(), r.log)
 	if err := known.follow(r.log.Entries); err != nil {
 		return nil, err
 	}
@@ -174,8 +190,8 @@ func (r *rebuild) contactsOf() ([][]string, error) {
 		return nil, ErrAlone
 	}
 	var contacts [][]string
-	for _, m := range r.Config.InitialCluster {
-		if m.Name != r.Config.Name {
+	for _, m := range r.cfg.InitialCluster {
+		if m.Name != r.cfg.Name {
 			contacts = append(contacts, m.PeerURLs)
 		}
 	}
@@ -236,7 +252,7 @@ func (r *rebuild) fetch(ctx context.Context, contacts [][]string) (peers.Image, 
 		got, err := r.fetchFrom(ctx, m.ID)
 		r.transferring += time.Since(began)
 		if err == nil {
-			r.Logger.Info("received another member's database", zap.String("from", identity.Hex(m.ID)), zap.Uint64("index", got.Index),
+			r.logger.Info("received another member's database", zap.String("from", identity.Hex(m.ID)), zap.Uint64("index", got.Index),
 				zap.Int64("size-bytes", got.SizeBytes))
 			return got, nil
 		}
@@ -315,13 +331,13 @@ func (r *rebuild) install(ctx context.Context, got peers.Image) error {
 	if err != nil {
 		return err
 	}
-	if err := vfs.RenameDurably(r.Disk.Files(), got.File, r.dir.DB); err != nil {
+	if err := vfs.RenameDurably(r.disk.Files(), got.File, r.dir.DB); err != nil {
 		return err
 	}
 	if err := r.finishNote(); err != nil {
 		return err
 	}
-	r.Logger.Warn("put the database of another member in place", zap.Uint64("index", got.Index), zap.Int64("size-bytes", got.SizeBytes),
+	r.logger.Warn("put the database of another member in place", zap.Uint64("index", got.Index), zap.Int64("size-bytes", got.SizeBytes),
 		zap.String("set-aside", aside))
 	return nil
 }
@@ -329,7 +345,7 @@ func (r *rebuild) install(ctx context.Context, got peers.Image) error {
 // finishNote removes the note. If the member must still be promoted after its start, it writes a note that contains only Promote instead.
 func (r *rebuild) finishNote() error {
 	if r.note.Promote {
-		return r.dir.WriteNote(r.Disk.Files(), Note{Promote: true})
+		return r.dir.WriteNote(r.disk.Files(), Note{Promote: true})
 	}
 	if err := os.Remove(r.dir.NotePath()); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -340,11 +356,11 @@ func (r *rebuild) finishNote() error {
 // rebase replaces the log with one that starts after the image. It renames the image to the name that a state transfer would give it.
 func (r *rebuild) rebase(got *peers.Image) error {
 	file := r.dir.transferred(got.Index)
-	if err := vfs.RenameDurably(r.Disk.Files(), got.File, file); err != nil {
+	if err := vfs.RenameDurably(r.disk.Files(), got.File, file); err != nil {
 		return err
 	}
 	got.File = file
-	w, err := r.log.Open(r.walOptions())
+	w, err := r.log.Open(r.logOptions)
 	if err != nil {
 		return err
 	}
@@ -354,7 +370,7 @@ func (r *rebuild) rebase(got *peers.Image) error {
 	if got.Term > hs.GetTerm() {
 		hs.Term, hs.Vote = new(got.Term), new(uint64(0)) // this member has not voted in the newer term
 	}
-	r.Logger.Warn("the log goes on from the received database", zap.Uint64("index", got.Index),
+	r.logger.Warn("the log goes on from the received database", zap.Uint64("index", got.Index),
 		zap.Uint64("log-began-at", r.log.Snapshot.GetIndex()), zap.Int("log-entries", len(r.log.Entries)))
 	err = w.Rebase(&walpb.Snapshot{Index: new(got.Index), Term: new(got.Term), ConfState: wal.FromConfState(got.ConfState)}, nil, hs)
 	return errors.Join(err, w.Close())

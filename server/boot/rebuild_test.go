@@ -43,12 +43,12 @@ func TestReadmissionContinues(t *testing.T) {
 		if err := os.Remove(filepath.Join(b.dir.WAL, s.Name)); err != nil {
 			t.Fatal(err)
 		}
-		r := &rebuild{Boot: b, note: Note{Readmit: 1, Cluster: 2}}
+		r := &rebuild{dir: b.dir, note: Note{Readmit: 1, Cluster: 2}}
 		if err := r.loadLog(); err != nil || r.clusterID != 2 {
 			t.Errorf("without the segments up to %s: cluster %x, %v", s.Name, r.clusterID, err)
 		}
 	}
-	if err := (&rebuild{Boot: b}).loadLog(); err == nil {
+	if err := (&rebuild{dir: b.dir}).loadLog(); err == nil {
 		t.Error("a member that is not readmitted continues without a log")
 	}
 }

@@ -23,19 +23,19 @@ type address struct {
 
 // resolve returns the addresses of the machines in a list, and the reasons not to found a cluster with this list. With --founders, a DNS
 // name stands for all machines whose addresses it has.
-func (b *Boot) resolve(ctx context.Context, list []string) (addresses []address, problems []string) {
-	at := func(machine string) string { return (&url.URL{Scheme: b.Config.PeerScheme(), Host: machine}).String() }
+func (n network) resolve(ctx context.Context, list []string) (addresses []address, problems []string) {
+	at := func(machine string) string { return (&url.URL{Scheme: n.cfg.PeerScheme(), Host: machine}).String() }
 	for _, machine := range list {
 		host, port, _ := net.SplitHostPort(machine)
 		if net.ParseIP(host) != nil || host == "localhost" {
 			addresses = append(addresses, address{entry: machine, url: at(machine)})
 			continue
 		}
-		ips, err := b.lookup(ctx, host)
+		ips, err := n.lookup(ctx, host)
 		switch {
 		case err != nil:
 			addresses = append(addresses, address{entry: machine, err: err})
-		case b.Config.Founders == 0 || len(ips) == 0:
+		case n.cfg.Founders == 0 || len(ips) == 0:
 			addresses = append(addresses, address{entry: machine, url: at(machine)})
 			if len(ips) > 1 {
 				problems = append(problems, fmt.Sprintf("%s has the addresses %s: if they are several machines, add --founders with their number; "+
@@ -48,7 +48,7 @@ func (b *Boot) resolve(ctx context.Context, list []string) (addresses []address,
 			}
 		}
 	}
-	if own, _ := os.Hostname(); len(list) == 1 && b.Config.Founders == 0 && !isOwnName(list[0], own) {
+	if own, _ := os.Hostname(); len(list) == 1 && n.cfg.Founders == 0 && !isOwnName(list[0], own) {
 		problems = append(problems, fmt.Sprintf("%s is the only machine in --join: if it is to found a cluster of one member, add --founders 1",
 			list[0]))
 	}
@@ -69,8 +69,8 @@ func (b *Boot) LookupDelay() time.Duration { return b.names.Delay() }
 
 // lookup returns the addresses at which other machines reach a host: those of IPv4, or if there are none, those of IPv6. The result is
 // empty if the host has only loopback addresses. On many systems, /etc/hosts contains one for the name of the machine itself.
-func (b *Boot) lookup(ctx context.Context, host string) ([]string, error) {
-	found, err := b.names.Lookup(ctx, host)
+func (n network) lookup(ctx context.Context, host string) ([]string, error) {
+	found, err := n.names.Lookup(ctx, host)
 	if err != nil {
 		return nil, err
 	}

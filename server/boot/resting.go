@@ -14,11 +14,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -34,7 +36,14 @@ import (
 // Meanwhile it answers as a member without a leader, so that no cluster is founded beside its data. If its log is lost, it
 // answers without its member ID, and perhaps without the ID of its cluster.
 type resting struct {
-	*Boot
+	cfg     *config.Config
+	dir     Dir
+	disk    Disk
+	network network
+	logger  *zap.Logger
+
+	id, clusterID uint64 // 0 if the data directory does not have them
+
 	run      string          // random ID of this process
 	record   lineage.Record  // does not change once other machines can ask, because the answers read it
 	members  []member.Member // according to the data directory, as far as it can be read
@@ -51,50 +60,56 @@ const restInterval = time.Second
 
 // whileResting locks and reads the data directory, answers other machines, and calls do.
 func whileResting(o Options, listen Listen, lostLog bool, do func(*resting) error) error {
-	r := &resting{Boot: New(o), run: rand.Text(), lostLog: lostLog}
-	if err := r.Lock(); err != nil {
+	b := New(o)
+	if err := b.Lock(); err != nil {
 		return err
 	}
-	defer r.Close()
+	defer b.Close()
+	r := &resting{
+		cfg: b.Config, dir: b.dir, disk: b.Disk, network: b.network(), logger: b.Logger,
+		run: rand.Text(), lostLog: lostLog,
+	}
 	secret, err := joining.ReadSecret(o.Config.JoinTokenFile)
 	if err != nil {
 		return err
 	}
-	if err := r.recall(); err != nil {
+	log, err := b.loadLog()
+	if err != nil {
+		log = &wal.Recovered{}
+	}
+	if err := r.recall(log); err != nil {
 		return err
 	}
 	ports, err := listen()
 	if err != nil {
 		return err
 	}
-	probe, err := r.newProbe()
+	probe, err := r.network.newProbe(r.clusterID)
 	if err != nil {
 		return err
 	}
 	defer probe.Close()
 	r.asker = joining.Asker{Transport: probe, Secret: secret}
-	defer r.serveQuestions(ports, secret, r.answer, &r.callers)()
+	stop := r.network.serveQuestions(ports, secret, r.answer, &r.callers)
+	defer stop()
 	return do(r)
 }
 
-// recall reads the IDs and the members from those files that are intact.
-func (r *resting) recall() (err error) {
-	if r.record, err = lineage.Read(r.Disk.Files(), r.dir.Snap); err != nil {
+// recall reads the IDs and the members from those files that are intact. log is empty if it cannot be read.
+func (r *resting) recall(log *wal.Recovered) (err error) {
+	if r.record, err = lineage.Read(r.disk.Files(), r.dir.Snap); err != nil {
 		return dirError("--data-dir", r.dir.Root, err)
 	}
 	if note, _ := r.dir.ReadNote(); note != nil && note.Readmit != 0 { // the start reports an invalid note
 		r.lostLog = true
 	}
-	log, err := r.loadLog()
-	if err != nil {
-		log = &wal.Recovered{}
-	}
-	_, id, _ := wal.ReadID(r.Disk.Files(), r.dir.Snap) // 0 if it cannot be read
-	r.id, r.clusterID = cmp.Or(log.Metadata.GetNodeID(), id), cmp.Or(log.Metadata.GetClusterID(), r.record.Cluster)
+	_, id, _ := wal.ReadID(r.disk.Files(), r.dir.Snap) // 0 if it cannot be read
+	r.id = cmp.Or(log.Metadata.GetNodeID(), id)
+	r.clusterID = cmp.Or(log.Metadata.GetClusterID(), r.record.Cluster)
 	if r.record.Cluster != r.clusterID {
 		r.record = lineage.Record{Cluster: r.clusterID}
 	}
-	known, after := r.membersBefore(log), log.Snapshot.GetIndex()
+	known, after := r.dir.membersBefore(r.disk.Files(), log), log.Snapshot.GetIndex()
 	if file, err := backend.OpenFile(context.Background(), r.dir.DB); err == nil {
 		stored := member.New(0, 0)
 		if applied, term := file.Applied(); applied >= after && term != 0 && stored.Load(file.Scan) == nil {
@@ -122,20 +137,20 @@ func (r *resting) recall() (err error) {
 // adoptPods handles a volume that comes from another StatefulSet. The other members are then the pods of this one that have the same numbers.
 func (r *resting) adoptPods() {
 	i := slices.IndexFunc(r.members, func(m member.Member) bool { return m.ID == r.id })
-	if i < 0 || r.Config.JoinStatefulSet == "" {
+	if i < 0 || r.cfg.JoinStatefulSet == "" {
 		return
 	}
-	start := lineage.Start{Cluster: r.clusterID, PeerURLs: r.members[i].PeerURLs, Service: r.Config.Join[0]}
+	start := lineage.Start{Cluster: r.clusterID, PeerURLs: r.members[i].PeerURLs, Service: r.cfg.Join[0]}
 	if !start.IsCopiedPod() {
 		return
 	}
 	r.record.Lineage = r.record.After(start)
-	pods, _ := r.Config.Machines() // none if the number of replicas is unknown
+	pods, _ := r.cfg.Machines() // none if the number of replicas is unknown
 	for _, members := range [][]member.Member{r.members, r.pending} {
 		for i, m := range members {
 			members[i].PeerURLs = nil
 			for _, pod := range pods {
-				u := r.Config.PeerScheme() + "://" + pod
+				u := r.cfg.PeerScheme() + "://" + pod
 				if slices.ContainsFunc(m.PeerURLs, func(before string) bool { return podNumber(before) == podNumber(u) }) {
 					members[i].PeerURLs = []string{u}
 				}
@@ -151,10 +166,10 @@ func podNumber(peerURL string) string {
 }
 
 // membersBefore returns the members at the start of a log. Their URLs are from raft's last snapshot file, if there is one.
-func (b *Boot) membersBefore(log *wal.Recovered) *membership {
+func (d Dir) membersBefore(files vfs.FS, log *wal.Recovered) *membership {
 	known := rolesAtStart(log)
-	if names, err := snapfile.List(b.Disk.Files(), b.dir.Snap); err == nil && len(names) > 0 {
-		if snap, err := snapfile.Read(b.Disk.Files(), filepath.Join(b.dir.Snap, names[0])); err == nil {
+	if names, err := snapfile.List(files, d.Snap); err == nil && len(names) > 0 {
+		if snap, err := snapfile.Read(files, filepath.Join(d.Snap, names[0])); err == nil {
 			known.load(snap)
 		}
 	}
@@ -162,9 +177,9 @@ func (b *Boot) membersBefore(log *wal.Recovered) *membership {
 }
 
 func (r *resting) describe() *peerpb.JoiningMachine {
-	list, _ := r.Config.Machines() // none if the list cannot be read
+	list, _ := r.cfg.Machines() // none if the list cannot be read
 	return &peerpb.JoiningMachine{
-		Run: r.run, Name: r.Config.Name, ClusterId: r.clusterID, Lineage: r.record.Lineage, MemberId: r.id, List: list, Thorough: true,
+		Run: r.run, Name: r.cfg.Name, ClusterId: r.clusterID, Lineage: r.record.Lineage, MemberId: r.id, List: list, Thorough: true,
 		Ancestors: r.record.Ancestors, Survivors: r.record.Survivors, Survivor: r.record.Survivor,
 	}
 }
@@ -188,8 +203,8 @@ type reply struct {
 // askAround asks at the addresses of the known members, of the machines in --join, of the members that have called, and
 // at more peer URLs. It returns the answers.
 func (r *resting) askAround(ctx context.Context, more ...string) []reply {
-	list, _ := r.Config.Machines() // none if the list cannot be read
-	addresses, _ := r.resolve(ctx, list)
+	list, _ := r.cfg.Machines() // none if the list cannot be read
+	addresses, _ := r.network.resolve(ctx, list)
 	var replies []reply
 	for _, a := range r.callers.addTo(addresses) {
 		if a.err == nil {
@@ -260,7 +275,7 @@ func askMembersAt(ctx context.Context, through *transport.Transport, urls []stri
 func (r *resting) wait(ctx context.Context, reason string) error {
 	if time.Since(r.reported) >= reportInterval {
 		r.reported = time.Now()
-		r.Logger.Warn("this member cannot start yet", zap.String("reason", reason))
+		r.logger.Warn("this member cannot start yet", zap.String("reason", reason))
 	}
 	return routine.Sleep(ctx, restInterval)
 }
