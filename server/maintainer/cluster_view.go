@@ -14,9 +14,12 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/etcdmembers"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
 )
 
@@ -32,59 +35,80 @@ const (
 
 // clusterView implements maintenance.ClusterView and upkeep.View: the members of the cluster and their figures.
 type clusterView struct {
-	*host
-	samples samples
-	own     *memberFigures
-	etcd    *etcdmembers.Caller
+	id           uint64
+	cfg          *config.Config
+	clock        func() time.Time
+	state        *replica.State
+	alarms       alarms
+	node         raft
+	peers        links
+	limit        quota.Limit
+	wantedVoters func() int // see Member.WantedVoters
+	samples      samples
+	own          *memberFigures
+	etcd         *etcdmembers.Caller
+	syncs        syncTimer
 }
 
 // coordinated is the cluster view for the coordinator that uses the replicated schedule. While the log must be plain, plainSchedule
 // maintains the cluster. IsLeader then returns false, so that this coordinator does nothing.
-type coordinated struct{ clusterView }
+type coordinated struct{ *clusterView }
 
 func (c coordinated) IsLeader() bool { return c.clusterView.IsLeader() && !c.PlainLog() }
 
-func (v clusterView) Members() []uint64 {
+func (v *clusterView) Now() time.Time                 { return v.clock() }
+func (v *clusterView) IsLeader() bool                 { return v.node.IsLeader() }
+func (v *clusterView) LeaderChanged() <-chan struct{} { return v.node.LeaderChanged() }
+func (v *clusterView) PlainLog() bool                 { return v.state.Cluster.PlainLog() }
+func (v *clusterView) Alarms() []*pb.AlarmMember      { return v.alarms.list() }
+func (v *clusterView) hasLeader() bool                { return v.node.Lead() != 0 }
+
+// answers reports whether another member answers a call.
+func (v *clusterView) answers(ctx context.Context, id uint64) bool { return v.peers.Answers(ctx, id) }
+
+func (v *clusterView) Members() []uint64 {
 	var ids []uint64
-	for _, m := range v.State.Cluster.Members() {
+	for _, m := range v.state.Cluster.Members() {
 		ids = append(ids, m.ID)
 	}
 	return ids
 }
 
 // SyncTime implements upkeep.View.
-func (v clusterView) SyncTime(ctx context.Context) time.Duration {
-	return v.own.syncs.read(ctx, cmp.Or(v.Config.WALDir, filepath.Dir(v.State.Backend.Path())))
+func (v *clusterView) SyncTime(ctx context.Context) time.Duration {
+	return v.syncs.read(ctx, cmp.Or(v.cfg.WALDir, filepath.Dir(v.state.Backend.Path())))
 }
 
 // Figures returns the figures of every member, sorted by ID. It asks the members in parallel. If a member does not answer within
 // figuresTimeout, Unhealthy says so.
-func (v clusterView) Figures(ctx context.Context) []*schedulepb.Figures {
+func (v *clusterView) Figures(ctx context.Context) []*schedulepb.Figures {
 	// Read the commit index before asking the members. Otherwise, entries that are committed while a member answers would make the member
 	// look as if it lagged.
-	committed, lead := v.Node.CommittedIndex(), v.Node.Lead()
+	committed, lead := v.node.CommittedIndex(), v.node.Lead()
 	timeout := figuresTimeout
 	if lead == 0 {
 		timeout = leaderlessTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	members := v.State.Cluster.Members()
+	members := v.state.Cluster.Members()
 	out := make([]*schedulepb.Figures, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {
 		asking.Go(func() {
-			switch version, etcd := v.Transport.EtcdVersion(m.ID); {
-			case m.ID == v.ID:
+			switch version, etcd := v.peers.EtcdVersion(m.ID); {
+			case m.ID == v.id:
 				out[i] = v.own.read()
 			case etcd && m.Started():
 				out[i] = v.askEtcd(ctx, m, version, lead)
 			default:
 				asked, began := v.Now(), time.Now()
-				out[i] = AskFigures(ctx, v.Transport, m)
+				out[i] = AskFigures(ctx, v.peers, m)
 				maintenance.CompareClock(out[i], asked, time.Since(began))
 			}
-			out[i].Member, out[i].IsLeader, out[i].IsLearner = m.ID, m.ID == lead, m.IsLearner
+			out[i].Member = m.ID
+			out[i].IsLeader = m.ID == lead
+			out[i].IsLearner = m.IsLearner
 			out[i].Joined = m.Joined
 			if m.Name != "" {
 				out[i].Name = m.Name
@@ -101,10 +125,10 @@ func (v clusterView) Figures(ctx context.Context) []*schedulepb.Figures {
 
 // askEtcd returns the figures of a member that runs etcd, as far as etcd provides them. Only the leader asks, because the calls may need a
 // token of the user root, and creating one may add an entry to the log.
-func (v clusterView) askEtcd(ctx context.Context, m member.Member, version string, lead uint64) *schedulepb.Figures {
-	if lead != v.ID {
+func (v *clusterView) askEtcd(ctx context.Context, m member.Member, version string, lead uint64) *schedulepb.Figures {
+	if lead != v.id {
 		reason := ", and only the leader collects its figures"
-		if _, etcd := v.Transport.EtcdVersion(lead); etcd {
+		if _, etcd := v.peers.EtcdVersion(lead); etcd {
 			reason = ", and so does the leader: maintenance needs a leader that runs Upkeep (`etcdctl move-leader`)"
 		}
 		return &schedulepb.Figures{Unhealthy: "runs etcd " + version + reason}
@@ -113,12 +137,12 @@ func (v clusterView) askEtcd(ctx context.Context, m member.Member, version strin
 	if f.File == 0 {
 		return f
 	}
-	f.Quota = cmp.Or(f.Quota, v.Limit.Bytes())
+	f.Quota = cmp.Or(f.Quota, v.limit.Bytes())
 	// etcd does not report whether it has deleted all compacted revisions. So assume that it has finished the last compaction that this
 	// member has applied.
-	f.CompactRevision = v.State.Store.CompactRevision()
-	f.NoSpace = v.raised(m.ID, pb.AlarmType_NOSPACE)
-	f.Corrupt = v.raised(m.ID, pb.AlarmType_CORRUPT)
+	f.CompactRevision = v.state.Store.CompactRevision()
+	f.NoSpace = v.alarms.raised(m.ID, pb.AlarmType_NOSPACE)
+	f.Corrupt = v.alarms.raised(m.ID, pb.AlarmType_CORRUPT)
 	return f
 }
 
@@ -127,11 +151,11 @@ const busyTimeout = time.Second
 
 // busy returns the name of a member that is under maintenance although the schedule contains no open task. An example is a defragmentation
 // that started when there was no leader. It returns "" if there is none.
-func (v clusterView) busy(ctx context.Context) string {
+func (v *clusterView) busy(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, busyTimeout)
 	defer cancel()
 	for _, m := range v.Figures(ctx) {
-		if m.Busy != "" && v.State.Schedule.Now().Open == nil {
+		if m.Busy != "" && v.state.Schedule.Now().Open == nil {
 			return maintenance.NameOf(m)
 		}
 	}
@@ -158,34 +182,34 @@ func AskFigures(ctx context.Context, through network, m member.Member) *schedule
 }
 
 // Flags returns the policy from this member's flags.
-func (v clusterView) Flags() *schedulepb.Policy {
-	p := v.Config.Upkeep.Policy()
-	if v.WantedVoters != nil {
-		p.Members = &schedulepb.MembersPolicy{Voters: int32(v.WantedVoters())}
+func (v *clusterView) Flags() *schedulepb.Policy {
+	p := v.cfg.Upkeep.Policy()
+	if v.wantedVoters != nil {
+		p.Members = &schedulepb.MembersPolicy{Voters: int32(v.wantedVoters())}
 	}
 	return p
 }
 
 // Retained returns the newest revision at which --auto-compaction-retention allows a compaction, or 0 if it allows none.
-func (v clusterView) Retained(now time.Time) maintenance.Retained {
-	retention := v.Config.AutoCompaction
+func (v *clusterView) Retained(now time.Time) maintenance.Retained {
+	retention := v.cfg.AutoCompaction
 	r := maintenance.Retained{Configured: retention.Enabled()}
 	switch {
 	case retention.Period > 0:
 		expired, _ := v.samples.expired(now, retention.Period)
 		r.Revision = expired.Revision
 	case retention.Revisions > 0:
-		r.Revision = v.State.Store.Revision() - retention.Revisions
+		r.Revision = v.state.Store.Revision() - retention.Revisions
 	}
-	if r.Revision <= max(v.State.Store.CompactRevision(), 1) {
+	if r.Revision <= max(v.state.Store.CompactRevision(), 1) {
 		r.Revision = 0
 	}
 	return r
 }
 
 // compactable returns the newest revision that is compacted, or that the retention allows to compact.
-func (v clusterView) compactable() int64 {
-	return max(v.Retained(v.Now()).Revision, v.State.Store.CompactRevision())
+func (v *clusterView) compactable() int64 {
+	return max(v.Retained(v.Now()).Revision, v.state.Store.CompactRevision())
 }
 
 // SparesDisk reports whether the cluster can accept writes even if the disk of this member is full. This is the case if the other voters

@@ -9,6 +9,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -18,7 +19,15 @@ import (
 
 // defragmenter defragments this member's database.
 type defragmenter struct {
-	*host
+	id      uint64
+	dir     string // the directory of the database
+	backend *backend.Backend
+	store   *mvcc.Store
+	jobs    *Jobs
+	copied  func(done, total int64) // see Observer.Copied
+	metrics *metrics.Metrics
+	logger  *zap.Logger
+
 	running atomic.Int32 // number of defragmentations in progress
 }
 
@@ -29,30 +38,30 @@ func (d *defragmenter) isRunning() bool { return d.running.Load() > 0 }
 func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	d.running.Add(1)
 	defer d.running.Add(-1)
-	before := d.State.Backend.Sizes()
-	log := d.Logger.With(zap.String("local-member-id", identity.Hex(d.ID)), zap.String("path", d.State.Backend.Path()))
+	before := d.backend.Sizes()
+	log := d.logger.With(zap.String("local-member-id", identity.Hex(d.id)), zap.String("path", d.backend.Path()))
 	log.Info("defragmenting", before.Fields()...)
-	d.Metrics.DefragStarted()
-	job := d.Jobs.Start(JobDefrag, "copy", d.Logger)
+	d.metrics.DefragStarted()
+	job := d.jobs.Start(JobDefrag, "copy", d.logger)
 	defer job.End()
-	result, err := d.State.Backend.Defrag(ctx, backend.DefragOptions{Progress: func(phase string, done, total int64) {
-		d.Metrics.DefragProgress(phase, done, total)
+	result, err := d.backend.Defrag(ctx, backend.DefragOptions{Progress: func(phase string, done, total int64) {
+		d.metrics.DefragProgress(phase, done, total)
 		job.Report(phase, done, total)
 		report(phase, done, total)
-		if d.Observer.Copied != nil && phase == "copy" {
-			d.Observer.Copied(done, total)
+		if d.copied != nil && phase == "copy" {
+			d.copied(done, total)
 		}
 	}})
-	d.Metrics.DefragDone(metrics.Defrag{
+	d.metrics.DefragDone(metrics.Defrag{
 		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter,
 		Took: result.Duration, LongestPause: result.LongestPause, Err: err,
 	})
 	if err != nil {
-		d.Logger.Warn("defragmentation failed", zap.Error(err))
+		d.logger.Warn("defragmentation failed", zap.Error(err))
 		return nil, err
 	}
-	after := d.State.Backend.Sizes()
-	log.With(after.Fields()...).Info("finished defragmenting directory", zap.String("dir", d.Dir.Snap),
+	after := d.backend.Sizes()
+	log.With(after.Fields()...).Info("finished defragmenting directory", zap.String("dir", d.dir),
 		zap.Int64("current-db-size-bytes-diff", after.File-before.File),
 		zap.Int64("current-db-size-in-use-bytes-diff", after.Live()-before.Live()),
 		zap.Int64("size-bytes-before", result.SizeBefore), zap.Int64("size-bytes-after", result.SizeAfter),
@@ -63,9 +72,9 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	}
 	job.Report("hash", 0, 0)
 	report("hash", 0, 0)
-	h, err := d.State.Store.ReadHashKV(ctx, 0)
+	h, err := d.store.ReadHashKV(ctx, 0)
 	if err != nil {
-		d.Logger.Warn("failed to hash the defragmented database", zap.Error(err))
+		d.logger.Warn("failed to hash the defragmented database", zap.Error(err))
 		return outcome, nil
 	}
 	outcome.Hash = h.Hash

@@ -10,28 +10,43 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/server/boot"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/membership"
+	"github.com/upkeep-kv/upkeep/server/replica"
 )
 
 // memberFigures collects the figures of this member, which the leader uses to plan maintenance.
 type memberFigures struct {
-	*host
-	defrag   *defragmenter
-	agent    *maintenance.Agent
-	syncs    syncTimer
-	account  func() *schedulepb.Account
-	forecast atomic.Pointer[fullWarning] // nil if there is none
-	waitsFor func() string               // see Maintainer.WritesWaitFor
-	// answers reports whether another member answers a call; see transport.Transport.Answers.
-	answers func(ctx context.Context, id uint64) bool
-	// silence returns how long another member has been unreachable; see transport.Transport.Silence.
-	silence func(id uint64) (silent time.Duration, heard, known bool)
-	// activeSince returns the start of the current connection to another member; see transport.Transport.ActiveSince.
-	activeSince func(id uint64) time.Time
+	id     uint64
+	cfg    *config.Config
+	clock  func() time.Time
+	state  *replica.State
+	alarms alarms
+	node   raft
+	peers  links
+	votes  *membership.Votes
+
+	// The space of the member.
+	limit      quota.Limit
+	disk       dataDisk
+	space      *quota.DiskSpace
+	account    func() *schedulepb.Account
+	forecast   atomic.Pointer[fullWarning] // nil if there is none
+	writesWait func() bool                 // see Member.WritesWait
+	waitsFor   func() string               // see Maintainer.WritesWaitFor
+
+	// Its background work.
+	jobs   *Jobs
+	pace   *pace.Governor
+	defrag *defragmenter
+	agent  *maintenance.Agent
 
 	mu struct {
 		sync.Mutex
@@ -44,36 +59,39 @@ type memberFigures struct {
 func (m *memberFigures) read() *schedulepb.Figures {
 	// Check for a running compaction before reading the sizes. If there is none, the sizes already show all the space that the last
 	// compaction has freed.
-	compacting := m.State.Store.Compacting()
+	compacting := m.state.Store.Compacting()
 	account := m.account()
-	sizes, raft := m.State.Backend.Sizes(), m.Node.Status()
-	free, err := m.Disk.Free(m.Dir.Snap)
+	sizes, raft := m.state.Backend.Sizes(), m.node.Status()
+	free, err := m.disk.freeBytes()
 	f := &schedulepb.Figures{
-		Member: m.ID, Name: m.Config.Name, IsLeader: raft.Lead == m.ID, IsLearner: m.State.Learner.Load(),
-		File: sizes.File, InUse: sizes.Live(), Quota: m.Limit.Bytes(), DiskFree: free,
+		Member: m.id, Name: m.cfg.Name, IsLeader: raft.Lead == m.id, IsLearner: m.state.Learner.Load(),
+		File: sizes.File, InUse: sizes.Live(), Quota: m.limit.Bytes(), DiskFree: free,
 		Applied: raft.Applied, Commit: raft.Commit,
-		Revision: m.State.Store.Revision(), CompactRevision: m.State.Store.CompactRevision(),
-		NoSpace: m.raised(m.ID, pb.AlarmType_NOSPACE),
-		Corrupt: m.raised(m.ID, pb.AlarmType_CORRUPT),
+		Revision: m.state.Store.Revision(), CompactRevision: m.state.Store.CompactRevision(),
+		NoSpace: m.alarms.raised(m.id, pb.AlarmType_NOSPACE),
+		Corrupt: m.alarms.raised(m.id, pb.AlarmType_CORRUPT),
 	}
-	f.KnowsLimits, f.Time, f.FullDisk = true, m.Now().UnixNano(), fullDisk(m.Space)
+	f.KnowsLimits = true
+	f.Time = m.clock().UnixNano()
+	f.FullDisk = fullDisk(m.space)
 	f.Account = account
-	if warning := m.forecast.Load(); warning != nil && len(m.Alarms()) == 0 {
+	if warning := m.forecast.Load(); warning != nil && len(m.alarms.list()) == 0 {
 		f.Forecast = warning.Text
 	}
-	if m.WritesWait != nil && m.WritesWait() {
+	if m.writesWait != nil && m.writesWait() {
 		f.WritesWaitFor = m.waitsFor()
 	}
 	f.ShortenedRetention = m.shortenedRetention()
-	if free == math.MaxInt64 { // the file system has no figures
-		f.DiskFree = -1
-	}
-	f.LogKept, f.LogLimit = m.Node.KeptLog()
-	paced := m.Pace.Stats()
-	f.Debt, f.AllowedDebt, f.CompactionWaits = paced.Debt, paced.AllowedDebt, m.State.Store.CompactionWaits()
-	f.Contacts, f.VotersKnown = m.contacts(), int64(m.Votes.Known())
-	job := m.State.Cluster.Downgrade()
-	f.PlainLog = m.PlainLog() && m.Node.StopsEtcd() == 0 && (!job.Enabled || job.TargetVersion == m.State.Cluster.Version())
+	f.LogKept, f.LogLimit = m.node.KeptLog()
+	paced := m.pace.Stats()
+	f.Debt = paced.Debt
+	f.AllowedDebt = paced.AllowedDebt
+	f.CompactionWaits = m.state.Store.CompactionWaits()
+	f.Contacts = m.contacts()
+	f.VotersKnown = int64(m.votes.Known())
+	job := m.state.Cluster.Downgrade()
+	versionFits := !job.Enabled || job.TargetVersion == m.state.Cluster.Version()
+	f.PlainLog = m.state.Cluster.PlainLog() && m.node.StopsEtcd() == 0 && versionFits
 	if err != nil {
 		f.Unhealthy = "cannot determine the free space of its disk: " + err.Error()
 	}
@@ -95,12 +113,12 @@ func (m *memberFigures) contacts() (out []*schedulepb.Contact) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	first := map[uint64]time.Time{} // replaces m.mu.connected, so that removed members are forgotten
-	for _, other := range m.State.Cluster.Members() {
-		silent, heard, known := m.silence(other.ID)
+	for _, other := range m.state.Cluster.Members() {
+		silent, heard, known := m.peers.Silence(other.ID)
 		if !known {
 			continue
 		}
-		since := m.activeSince(other.ID)
+		since := m.peers.ActiveSince(other.ID)
 		first[other.ID] = cmp.Or(m.mu.connected[other.ID], since)
 		c := &schedulepb.Contact{Member: other.ID, Silent: int64(silent), Heard: heard, Interrupted: !since.Equal(first[other.ID])}
 		if !since.IsZero() {
@@ -115,8 +133,8 @@ func (m *memberFigures) contacts() (out []*schedulepb.Contact) {
 // allJobs returns all jobs that run on this member: the jobs in the list, and the open maintenance task if the list does not contain it.
 func (m *memberFigures) allJobs() []*schedulepb.Job {
 	var out []*schedulepb.Job
-	for _, j := range m.Jobs.List() {
-		since := m.Now().Add(-time.Since(j.Since)) // correct even if the clock was set after the job began
+	for _, j := range m.jobs.List() {
+		since := m.clock().Add(-time.Since(j.Since)) // correct even if the clock was set after the job began
 		out = append(out, &schedulepb.Job{Job: j.Job, Phase: j.Phase, Done: j.Done, Total: j.Total, Since: since.UnixNano()})
 	}
 	p, _ := m.agent.Progress()
@@ -197,6 +215,22 @@ func writeSynced(dir string) error {
 	}
 	_, err = f.Write(make([]byte, 4096))
 	return errors.Join(err, f.Sync(), f.Close(), os.Remove(f.Name()))
+}
+
+// dataDisk is the disk with the database.
+type dataDisk struct {
+	disk boot.Disk
+	dir  string
+}
+
+// freeBytes returns the free space, or -1 if the file system has no figures. Such a file system reports an amount that
+// no disk has.
+func (d dataDisk) freeBytes() (int64, error) {
+	free, err := d.disk.Free(d.dir)
+	if free >= math.MaxInt64/2 {
+		return -1, err
+	}
+	return free, err
 }
 
 // fullDisk returns the disk with too little free space, or nil if there is none.

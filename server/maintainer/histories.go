@@ -5,20 +5,47 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/integrity"
+	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
 
 // hashTimeout limits a HashKV call to one member. It is long because the member has to read its whole history.
 const hashTimeout = 10 * time.Minute
 
-// HashKV hashes this member's history, and returns the response for a client.
-func (h *host) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
+// histories implements integrity.Cluster. Package integrity uses it to compare the histories of the members, and to
+// raise CORRUPT.
+type histories struct {
+	id      uint64
+	store   *mvcc.Store
+	cluster *member.Cluster
+	alarms  alarms
+	node    raft
+	peers   network
+	jobs    *Jobs
+	metrics *metrics.Metrics
+	logger  *zap.Logger
+}
+
+func newHistories(of *Member) histories {
+	return histories{
+		id: of.ID, store: of.State.Store, cluster: of.State.Cluster, alarms: newAlarms(of),
+		node: of.Node, peers: of.Transport, jobs: of.Jobs, metrics: of.Metrics, logger: of.Logger,
+	}
+}
+
+func (h histories) IsLeader() bool                 { return h.node.IsLeader() }
+func (h histories) LeaderChanged() <-chan struct{} { return h.node.LeaderChanged() }
+
+// hashForClient hashes this member's history, and returns the response for a client.
+func (h histories) hashForClient(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
 	resp, err := h.hashForPeer(ctx, rev)
 	if resp.GetHashWithBump() != 0 {
 		resp.Hash, resp.HashWithBump = resp.HashWithBump, 0
@@ -28,11 +55,11 @@ func (h *host) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error
 
 // hashForPeer hashes this member's history, and returns the response for a member of Upkeep. The hash is listed as a job and reported to
 // the metrics.
-func (h *host) hashForPeer(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
-	defer h.Jobs.Start(JobHash, "history", h.Logger).End()
+func (h histories) hashForPeer(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
+	defer h.jobs.Start(JobHash, "history", h.logger).End()
 	start := time.Now()
-	found, err := h.State.Store.HashKV(ctx, rev)
-	h.Metrics.HashedToRev(time.Since(start))
+	found, err := h.store.HashKV(ctx, rev)
+	h.metrics.HashedToRev(time.Since(start))
 	if err != nil {
 		return nil, err
 	}
@@ -46,20 +73,17 @@ func (h *host) hashForPeer(ctx context.Context, rev int64) (*pb.HashKVResponse, 
 	return resp, nil
 }
 
-// histories implements integrity.Cluster. Package integrity uses it to compare the histories of the members, and to raise CORRUPT.
-type histories struct{ *host }
-
 func (h histories) Current(ctx context.Context) (int64, error) {
-	if err := h.Node.LinearizableRead(ctx); err != nil {
+	if err := h.node.LinearizableRead(ctx); err != nil {
 		return 0, err
 	}
-	return h.State.Store.Revision(), nil
+	return h.store.Revision(), nil
 }
 
 func (h histories) Members() []integrity.Member {
 	var out []integrity.Member
-	for _, m := range h.State.Cluster.Members() {
-		if !m.Started() && m.ID != h.ID {
+	for _, m := range h.cluster.Members() {
+		if !m.Started() && m.ID != h.id {
 			continue // it has never been started and has no history
 		}
 		out = append(out, integrity.Member{ID: m.ID, Name: m.Name})
@@ -72,10 +96,10 @@ func (h histories) Hash(ctx context.Context, m integrity.Member, rev int64) inte
 	defer cancel()
 	a := integrity.Answer{Member: m, Hash: integrity.Hash{Revision: rev}}
 	var resp *pb.HashKVResponse
-	if m.ID == h.ID {
+	if m.ID == h.id {
 		resp, a.Err = h.hashForPeer(ctx, rev)
 	} else {
-		resp, a.Err = peers.HashKV(ctx, h.Transport, m.ID, rev)
+		resp, a.Err = peers.HashKV(ctx, h.peers, m.ID, rev)
 	}
 	switch {
 	case a.Err == nil:
@@ -95,17 +119,12 @@ func isFutureRevision(err error) bool {
 
 func (h histories) CompactionHashes() []integrity.Hash {
 	var out []integrity.Hash
-	for _, c := range h.State.Store.CompactionHashes() {
+	for _, c := range h.store.CompactionHashes() {
 		out = append(out, integrity.Hash{Sum: c.Hash, Revision: c.HashRevision, CompactRevision: c.CompactRevision})
 	}
 	return out
 }
 
-func (h histories) RaiseCorrupt(ctx context.Context, member uint64) error {
-	if h.raised(member, pb.AlarmType_CORRUPT) {
-		return nil
-	}
-	return h.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
-		Action: pb.AlarmRequest_ACTIVATE, MemberID: member, Alarm: pb.AlarmType_CORRUPT,
-	}})
+func (h histories) RaiseCorrupt(ctx context.Context, id uint64) error {
+	return h.alarms.raise(ctx, id, pb.AlarmType_CORRUPT)
 }

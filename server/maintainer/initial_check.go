@@ -18,20 +18,20 @@ import (
 // implements the feature gate InitialCorruptCheck. It is called before the raft node of a restarted member starts, so Member.Node and the
 // fields after it need not be set.
 func CheckInitially(of Member) error {
-	h := histories{newHost(&of)}
+	h := newHistories(&of)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	rev := h.State.Store.Revision()
-	own := h.Hash(ctx, integrity.Member{ID: h.ID, Name: h.Config.Name}, rev)
+	rev := h.store.Revision()
+	own := h.Hash(ctx, integrity.Member{ID: h.id, Name: of.Config.Name}, rev)
 	if own.Err != nil {
-		return h.Dir.Unusable(own.Err)
+		return of.Dir.Unusable(own.Err)
 	}
-	others := slices.DeleteFunc(h.Members(), func(m integrity.Member) bool { return m.ID == h.ID })
+	others := slices.DeleteFunc(h.Members(), func(m integrity.Member) bool { return m.ID == h.id })
 	answers := make([]integrity.Answer, len(others))
 	var asked sync.WaitGroup
 	for i, m := range others {
 		asked.Go(func() {
-			if err := peers.Reach(ctx, h.Transport, m.ID); err != nil {
+			if err := peers.Reach(ctx, h.peers, m.ID); err != nil {
 				answers[i] = integrity.Answer{Member: m, Err: err}
 				return
 			}
@@ -49,7 +49,7 @@ func (h histories) judgeInitially(own integrity.Answer, answers []integrity.Answ
 	for _, a := range answers {
 		switch {
 		case a.Err != nil, a.Short, a.CompactRevision != own.CompactRevision:
-			h.Logger.Warn("initial corruption check: a peer's history could not be compared", zap.Stringer("answer", a))
+			h.logger.Warn("initial corruption check: a peer's history could not be compared", zap.Stringer("answer", a))
 			continue
 		case !a.SameSum(own) && !linked(own, a, answers):
 			differing = append(differing, a.String())
@@ -57,12 +57,12 @@ func (h histories) judgeInitially(own integrity.Answer, answers []integrity.Answ
 		compared++
 	}
 	if len(differing) == 0 {
-		h.Logger.Info("initial corruption check passed; no corruption", zap.Int64("revision", own.Revision),
+		h.logger.Info("initial corruption check passed; no corruption", zap.Int64("revision", own.Revision),
 			zap.Uint32("hash", own.Sum), zap.Int("peers-compared", compared), zap.Int("peers", len(answers)))
 		return nil
 	}
 	return fmt.Errorf("corrupt data found: this member has %s, but %s; if this member has the wrong data, %s",
-		own, strings.Join(differing, ", "), remedyDiffering(h.ID))
+		own, strings.Join(differing, ", "), remedyDiffering(h.id))
 }
 
 // linked reports whether a third member shows that the hashes of a and b differ only in the entry of a bump. A member that has the entry

@@ -15,7 +15,7 @@ func TestInitialCheckWithALostBump(t *testing.T) {
 		return a
 	}
 	etcd, has, lost, damaged := answer(2, 0), answer(1, 2), answer(1, 0), answer(7, 8)
-	h := histories{&host{Member: &Member{Logger: zap.NewNop()}}}
+	h := histories{logger: zap.NewNop()}
 	if err := h.judgeInitially(lost, []integrity.Answer{etcd, has}); err != nil {
 		t.Error(err)
 	}

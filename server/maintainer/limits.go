@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
@@ -23,10 +24,18 @@ import (
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/proposal"
+	"github.com/upkeep-kv/upkeep/server/replica"
 )
 
 // limiter implements upkeep.LimitCalls, and counts the stored keys for package limits.
-type limiter struct{ *host }
+type limiter struct {
+	id       uint64
+	clock    func() time.Time
+	state    *replica.State
+	schedule replicatedSchedule
+	node     raft
+	peers    network
+}
 
 // SetLimit changes or removes one limit.
 func (l limiter) SetLimit(ctx context.Context, r *upkeeppb.SetLimitRequest) (*upkeeppb.SetLimitResponse, error) {
@@ -34,14 +43,14 @@ func (l limiter) SetLimit(ctx context.Context, r *upkeeppb.SetLimitRequest) (*up
 	if err := checkLimit(change); err != nil {
 		return nil, err
 	}
-	if l.PlainLog() {
-		return nil, proposal.NewPlainLogError(l.State.Cluster)
+	if l.state.Cluster.PlainLog() {
+		return nil, proposal.NewPlainLogError(l.state.Cluster)
 	}
 	if err := l.checkMembers(ctx); err != nil {
 		return nil, err
 	}
-	value, err := l.schedule().Propose(ctx, &schedulepb.Command{
-		Time: l.Now().UnixNano(), Action: &schedulepb.Command_SetLimit{SetLimit: change},
+	value, err := l.schedule.Propose(ctx, &schedulepb.Command{
+		Time: l.clock().UnixNano(), Action: &schedulepb.Command_SetLimit{SetLimit: change},
 	})
 	if err != nil {
 		return nil, err
@@ -63,7 +72,7 @@ func (l limiter) checkMembers(ctx context.Context) error {
 		switch {
 		case m.Unhealthy == "" && !m.KnowsLimits:
 			return status.Errorf(codes.FailedPrecondition, "member %s runs an earlier release without support for limits: upgrade it first", m.Name)
-		case m.Unhealthy != "" && !l.State.Limits.Active():
+		case m.Unhealthy != "" && !l.state.Limits.Active():
 			return status.Errorf(codes.FailedPrecondition, "member %s %s: before the first limit is set, every member must confirm that it "+
 				"supports limits; start this member, or remove it", m.Name, m.Unhealthy)
 		}
@@ -92,22 +101,22 @@ func checkLimit(change *schedulepb.SetLimit) error {
 // refused requests are summed over the members.
 func (l limiter) Limits(ctx context.Context) (*upkeeppb.LimitsResponse, error) {
 	// Without this read, the response might lack a limit that was just set through another member.
-	if err := l.Node.LinearizableRead(ctx); err != nil {
+	if err := l.node.LinearizableRead(ctx); err != nil {
 		return nil, err
 	}
-	resp := &upkeeppb.LimitsResponse{Limits: l.State.Limits.Uses()}
+	resp := &upkeeppb.LimitsResponse{Limits: l.state.Limits.Uses()}
 	if len(resp.Limits) == 0 {
 		return resp, nil
 	}
-	if l.PlainLog() {
-		resp.Suspended = "The limits are currently not enforced: " + proposal.NewPlainLogError(l.State.Cluster).Error()
+	if l.state.Cluster.PlainLog() {
+		resp.Suspended = "The limits are currently not enforced: " + proposal.NewPlainLogError(l.state.Cluster).Error()
 	}
 	for _, use := range resp.Limits {
 		use.Label = inspect.Label(string(use.Limit.Prefix))
 	}
 	for _, m := range l.ask(ctx, &schedulepb.FiguresRequest{Limits: true}) {
 		switch {
-		case m.Member == l.ID:
+		case m.Member == l.id:
 		case m.Unhealthy != "":
 			resp.Missing = append(resp.Missing, &upkeeppb.MemberNotReady{Member: m.Member, Name: m.Name, Reason: m.Unhealthy})
 		default:
@@ -168,8 +177,8 @@ func (l limiter) ask(ctx context.Context, r *schedulepb.FiguresRequest) []*sched
 	var mu sync.Mutex
 	var out []*schedulepb.Figures
 	var asking sync.WaitGroup
-	for _, m := range l.State.Cluster.Members() {
-		if _, etcd := l.Transport.EtcdVersion(m.ID); etcd {
+	for _, m := range l.state.Cluster.Members() {
+		if _, etcd := l.peers.EtcdVersion(m.ID); etcd {
 			continue
 		}
 		asking.Go(func() {
@@ -186,10 +195,10 @@ func (l limiter) ask(ctx context.Context, r *schedulepb.FiguresRequest) []*sched
 }
 
 func (l limiter) askMember(ctx context.Context, m member.Member, r *schedulepb.FiguresRequest) *schedulepb.Figures {
-	if m.ID == l.ID {
+	if m.ID == l.id {
 		return &schedulepb.Figures{KnowsLimits: true}
 	}
-	conn, err := l.Transport.Conn(m.ID)
+	conn, err := l.peers.Conn(m.ID)
 	if err != nil {
 		return &schedulepb.Figures{Unhealthy: "is not connected"}
 	}
@@ -207,8 +216,8 @@ const pageKeys = 100
 // count counts the existing keys to which a new limit applies. It reads them at full speed, like a client that lists them. If it made way
 // for requests, like other background work, it might never finish on a busy member, where limits matter most.
 func (l limiter) count(ctx context.Context) {
-	l.State.Limits.Count(ctx, func(ctx context.Context, from, end []byte) ([]*mvccpb.KeyValue, error) {
-		found, err := l.State.Store.Range(ctx, from, end, mvcc.RangeOptions{Limit: pageKeys, NoCount: true})
+	l.state.Limits.Count(ctx, func(ctx context.Context, from, end []byte) ([]*mvccpb.KeyValue, error) {
+		found, err := l.state.Store.Range(ctx, from, end, mvcc.RangeOptions{Limit: pageKeys, NoCount: true})
 		if err != nil {
 			return nil, err
 		}

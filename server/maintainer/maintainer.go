@@ -2,10 +2,8 @@ package maintainer
 
 import (
 	"context"
-	"math/rand/v2"
 	"net"
 	"net/url"
-	"path/filepath"
 	"time"
 
 	"go.uber.org/zap"
@@ -17,11 +15,9 @@ import (
 	"github.com/upkeep-kv/upkeep/quota/writers"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
-	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
-	"github.com/upkeep-kv/upkeep/server/etcdmembers"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/membership"
@@ -96,18 +92,21 @@ type Observer struct {
 
 // Maintainer maintains one member and, while that member leads, plans the maintenance of the cluster.
 type Maintainer struct {
-	member   *Member
-	host     *host
-	schedule replicatedSchedule
-	figures  *memberFigures // of this member
-	view     clusterView    // the figures of all members
-	limiter  limiter
+	member *Member // only the Maintainer has all parts; it gives each of its own parts those that it uses
+
+	schedule  replicatedSchedule
+	alarms    alarms
+	histories histories
+	retention retention
+	figures   *memberFigures // of this member
+	view      *clusterView   // the figures of all members
+	limiter   limiter
 
 	defrag    *defragmenter
 	rebuilder *rebuild.Rebuilder
 	backups   *backups.Worker
 	restorer  *restore.Restorer
-	workers   workers
+	workers   *workers
 	agent     *maintenance.Agent
 	plainLog  plainLogSwitch
 	plain     *plainSchedule
@@ -119,51 +118,6 @@ type Maintainer struct {
 	coordinator *maintenance.Coordinator
 }
 
-// scratchName is the name of the directory, inside the data directory, in which backups are restored to verify them.
-const scratchName = "backup.scratch"
-
-// Open returns the Maintainer of a member. It starts the agent, which executes the tasks that the schedule has for this member.
-func Open(of Member) *Maintainer {
-	r, cfg, logger := of.State, of.Config, of.Logger
-	h := newHost(&of)
-	m := &Maintainer{member: &of, host: h, schedule: h.schedule(), limiter: limiter{h}, defrag: &defragmenter{host: h}}
-	m.figures = &memberFigures{host: h, defrag: m.defrag, silence: of.Transport.Silence, activeSince: of.Transport.ActiveSince}
-	m.figures.account, m.figures.waitsFor = m.Account, m.WritesWaitFor
-	m.figures.answers = of.Transport.Answers
-	m.view = clusterView{
-		host: h, samples: samples{r.Timeline, &apply.Timeline{}}, own: m.figures,
-		etcd: &etcdmembers.Caller{Secure: of.SecureClient, Token: newRootTokens(h).get},
-	}
-	m.plainLog = plainLogSwitch{m.view}
-	m.rebuilder = rebuild.New(rebuild.Config{
-		MemberID: of.ID, Cluster: r.Cluster, Alarms: r.Alarms, Node: of.Node, Transport: of.Transport, Images: of.Images,
-		Histories: histories{h}, Logger: logger, Pause: &r.LoadNanos, StrayCorrupt: h.strayCorrupt, Lower: h.lowerAlarms,
-	})
-	m.backups = backups.NewWorker(backups.Config{
-		Backend: r.Backend, Store: r.Store, ClusterID: of.ClusterID, MemberID: of.ID, MemberName: cfg.Name,
-		Scratch: filepath.Join(of.Dir.Root, scratchName), Schedule: r.Schedule, Flags: cfg.Upkeep.Policy(), Timeline: r.Timeline,
-		Histories: histories{h}, Pace: of.Pace, Logger: logger, Observer: of.Observer.Backups, Open: of.OpenBackups, Now: of.Clock,
-	})
-	m.workers = workers{h, m.view, m.defrag, m.rebuilder, m.backups}
-	m.agent = maintenance.StartAgent(maintenance.AgentConfig{
-		Member: of.ID, Incarnation: rand.Uint64() | 1, Schedule: m.schedule, Workers: m.workers.byKind(), Now: of.Clock,
-		Timing: maintenance.DefaultTiming(cfg.ElectionTimeout), Logger: logger, Observer: of.Observer.Tasks,
-	})
-	m.figures.agent = m.agent
-	m.room = &roomMaker{
-		host: h, workers: m.workers, agent: m.agent, flags: cfg.Upkeep.Policy(),
-		wakeDefrag: make(chan struct{}, 1), wakeTrim: make(chan struct{}, 1),
-	}
-	m.plain = &plainSchedule{host: h, workers: m.workers, view: m.view}
-	m.restorer = restore.New(restore.Config{
-		MemberID: of.ID, SnapDir: of.Dir.Snap, SafetyDir: of.Dir.Safety(), FreeBytes: of.Disk.Free,
-		Backend: r.Backend, Store: r.Store, Cluster: r.Cluster, Node: of.Node, Transport: of.Transport, Images: of.Images,
-		Histories: histories{h}, Agent: m.agent, Logger: logger, Busy: m.view.busy, Propose: of.Log.Propose, Pause: &r.LoadNanos,
-		UntilStopping: of.UntilStopping, RequestTimeout: cfg.RequestTimeout(), Admit: m.room.admitRestore,
-	})
-	return m
-}
-
 // Plan starts the coordinator, the compactor and the integrity checker. They act whenever this member leads.
 func (m *Maintainer) Plan() {
 	of := m.member
@@ -171,12 +125,12 @@ func (m *Maintainer) Plan() {
 	if of.Compactor == nil {
 		keep = maintenance.Retention{Window: of.Config.AutoCompaction.Period, Revisions: of.Config.AutoCompaction.Revisions}
 	}
-	m.compactor = maintenance.StartCompactor(retention{m.host, m.view.samples}, keep, of.Logger)
+	m.compactor = maintenance.StartCompactor(m.retention, keep, of.Logger)
 	checks := integrity.Config{Interval: of.Config.CorruptCheckTime, Logger: of.Logger}
 	if of.Config.Gates.CompactHashCheck {
 		checks.CompactionInterval = of.Config.CompactHashCheckTime
 	}
-	m.checker = integrity.StartChecker(histories{m.host}, checks)
+	m.checker = integrity.StartChecker(m.histories, checks)
 	m.coordinator = maintenance.StartCoordinator(maintenance.CoordinatorConfig{
 		ClusterView: coordinated{m.view}, Schedule: m.schedule, Planners: m.workers.planners(false), Poked: of.State.Changed.Alarms,
 		Timing: maintenance.DefaultTiming(of.Config.ElectionTimeout), Logger: of.Logger,
@@ -192,7 +146,7 @@ func (m *Maintainer) Loops() []func(context.Context) {
 		m.room.defragment, m.room.trim, m.forecast,
 	}
 	if compact := m.member.Compactor; compact != nil {
-		loops = append(loops, func(ctx context.Context) { compact(ctx, retention{m.host, m.view.samples}) })
+		loops = append(loops, func(ctx context.Context) { compact(ctx, m.retention) })
 	}
 	return loops
 }
@@ -245,5 +199,5 @@ func (m *Maintainer) Restore(ctx context.Context, o restore.Options) (restore.Re
 
 // HashKV returns the hash of this member's history up to rev. If rev is 0, the hash includes the newest revision.
 func (m *Maintainer) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
-	return m.host.HashKV(ctx, rev)
+	return m.histories.hashForClient(ctx, rev)
 }

@@ -25,7 +25,6 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/auth"
-	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -38,11 +37,11 @@ import (
 
 // testMember is a member with a real replicated state. Its log applies each command at once. Its raft node and its peers are fakes.
 type testMember struct {
-	state *replica.State
-	index uint64
-	lead  uint64
-	peers map[uint64]*schedulepb.Figures // the answers of the other members; a member without one does not answer
-	host  *host
+	state   *replica.State
+	index   uint64
+	lead    uint64
+	peers   map[uint64]*schedulepb.Figures // the answers of the other members; a member without one does not answer
+	metrics *metrics.Metrics
 }
 
 const self = 1
@@ -55,15 +54,11 @@ func newTestMember(t *testing.T) *testMember {
 	}
 	t.Cleanup(func() { b.Close() })
 	m := &testMember{lead: self, state: &replica.State{Backend: b, Changed: replica.NewChanges()}, peers: map[uint64]*schedulepb.Figures{}}
-	m.host = &host{Node: m, Transport: m, Log: m, Member: &Member{
-		ID: self, Config: config.Default(), Dir: boot.Dir{Snap: filepath.Dir(b.Path())}, Clock: time.Now, State: m.state,
-		Limit: quota.Limit{MaxBytes: 1 << 30, Size: func() int64 { return 0 }}, Space: &quota.DiskSpace{}, Votes: &membership.Votes{},
-		Jobs: &Jobs{}, Metrics: metrics.New(prometheus.NewRegistry(), false), Logger: zap.NewNop(),
-	}}
+	m.metrics = metrics.New(prometheus.NewRegistry(), false)
 	err = m.state.Load(replica.Config{
 		MemberID: self, ClusterID: 7, MaxLearners: 1, Leases: lease.Config{MinTTL: 2}, Auth: auth.Config{BcryptCost: 4},
 		Apply:   apply.Config{Logger: zap.NewNop(), MembershipChanged: func() {}},
-		Metrics: m.host.Metrics, Logger: zap.NewNop(),
+		Metrics: m.metrics, Logger: zap.NewNop(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +125,10 @@ func (m *testMember) Status() raftnode.Status {
 	return raftnode.Status{ID: self, Lead: m.lead, Commit: m.index, Applied: m.index}
 }
 
-func (m *testMember) EtcdVersion(uint64) (string, bool) { return "", false }
+func (m *testMember) EtcdVersion(uint64) (string, bool)          { return "", false }
+func (m *testMember) Answers(_ context.Context, id uint64) bool  { return m.peers[id] != nil }
+func (m *testMember) Silence(uint64) (time.Duration, bool, bool) { return 0, false, false }
+func (m *testMember) ActiveSince(uint64) time.Time               { return time.Time{} }
 
 func (m *testMember) Conn(id uint64) (grpc.ClientConnInterface, error) {
 	return peerConn{answer: m.peers[id]}, nil
@@ -151,16 +149,27 @@ func (p peerConn) Invoke(_ context.Context, method string, _, reply any, _ ...gr
 	return nil
 }
 
-func (m *testMember) view(t *testing.T) clusterView {
+func (m *testMember) schedule() replicatedSchedule {
+	return replicatedSchedule{State: m.state.Schedule, log: m, clock: time.Now}
+}
+
+func (m *testMember) alarms() alarms {
+	return alarms{applied: m.state.Alarms, cluster: m.state.Cluster, log: m}
+}
+
+func (m *testMember) view(t *testing.T) *clusterView {
 	t.Helper()
-	agent := maintenance.StartAgent(maintenance.AgentConfig{Member: self, Schedule: m.host.schedule(), Timing: maintenance.DefaultTiming(time.Second), Logger: zap.NewNop()})
+	agent := maintenance.StartAgent(maintenance.AgentConfig{
+		Member: self, Schedule: m.schedule(), Timing: maintenance.DefaultTiming(time.Second), Logger: zap.NewNop(),
+	})
 	t.Cleanup(agent.Close)
 	own := &memberFigures{
-		host: m.host, defrag: &defragmenter{host: m.host}, agent: agent,
+		id: self, cfg: config.Default(), clock: time.Now, state: m.state, alarms: m.alarms(), node: m, peers: m,
+		votes: &membership.Votes{}, disk: dataDisk{dir: t.TempDir()}, space: &quota.DiskSpace{},
 		account: func() *schedulepb.Account { return nil },
-		silence: func(uint64) (time.Duration, bool, bool) { return 0, false, false },
+		jobs:    &Jobs{}, defrag: &defragmenter{}, agent: agent,
 	}
-	return clusterView{host: m.host, own: own}
+	return &clusterView{id: self, clock: time.Now, state: m.state, node: m, peers: m, own: own}
 }
 
 // The figures tell the leader why it cannot maintain a member: the member does not answer, was never started, or lags.
@@ -217,10 +226,13 @@ func TestDefragment(t *testing.T) {
 	if err := errors.Join(err, m.state.Backend.Flush(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	d, phases := &defragmenter{host: m.host}, map[string]bool{}
+	d := &defragmenter{
+		backend: m.state.Backend, store: m.state.Store, jobs: &Jobs{}, metrics: m.metrics, logger: zap.NewNop(),
+	}
+	phases := map[string]bool{}
 	outcome, err := d.run(t.Context(), func(phase string, _, _ int64) {
 		phases[phase] = true
-		if !d.isRunning() || len(m.host.Jobs.List()) != 1 {
+		if !d.isRunning() || len(d.jobs.List()) != 1 {
 			t.Error("a running defragmentation is not shown")
 		}
 	})
@@ -231,8 +243,8 @@ func TestDefragment(t *testing.T) {
 	if resp.HashKv != want.Hash || resp.HashRevision != want.HashRevision || resp.SizeAfter == 0 || resp.SizeAfter > resp.SizeBefore/2 {
 		t.Errorf("got %v, want hash %d of revision %d", resp, want.Hash, want.HashRevision)
 	}
-	if !phases["hash"] || d.isRunning() || len(m.host.Jobs.List()) != 0 {
-		t.Errorf("phases %v, jobs left: %v", phases, m.host.Jobs.List())
+	if !phases["hash"] || d.isRunning() || len(d.jobs.List()) != 0 {
+		t.Errorf("phases %v, jobs left: %v", phases, d.jobs.List())
 	}
 }
 
@@ -246,7 +258,7 @@ func TestRecoverLowersAlarms(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w := workers{host: m.host}
+	w := workers{alarms: m.alarms()}
 	outcome, err := w.recover(t.Context(), &schedulepb.Task{}, func(string, int64, int64) {})
 	if err != nil {
 		t.Fatal(err)
@@ -264,7 +276,7 @@ func TestFirstLimitNeedsAllMembers(t *testing.T) {
 	m := newTestMember(t)
 	m.add(t, 1, "m1")
 	m.add(t, 2, "m2")
-	l := limiter{m.host}
+	l := limiter{id: self, clock: time.Now, state: m.state, schedule: m.schedule(), node: m, peers: m}
 	keys := int64(5)
 	set := func() error {
 		_, err := l.SetLimit(t.Context(), &upkeeppb.SetLimitRequest{Limit: &schedulepb.SetLimit{Prefix: []byte("a/"), Keys: &keys}})
@@ -288,8 +300,9 @@ func TestFirstLimitNeedsAllMembers(t *testing.T) {
 func TestSamplesInPlainLog(t *testing.T) {
 	m := newTestMember(t)
 	plain := false
-	m.host.Log = refusingOwn{m, &plain}
-	r := retention{m.host, samples{m.state.Timeline, &apply.Timeline{}}}
+	r := retention{
+		store: m.state.Store, log: refusingOwn{m, &plain}, samples: samples{m.state.Timeline, &apply.Timeline{}},
+	}
 	const samples = 120 // one per minute; during the second half, the log must be plain
 	start, revisions := time.Now(), make([]int64, samples)
 	for i := range samples {

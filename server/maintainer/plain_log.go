@@ -15,32 +15,42 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/proposal"
 	"github.com/upkeep-kv/upkeep/server/schedule"
 )
 
 // plainLogSwitch implements upkeep.PlainLog. Clients use it to see whether the log is plain, and to make it plain before they replace a
 // member with etcd.
-type plainLogSwitch struct{ view clusterView }
+type plainLogSwitch struct {
+	view        *clusterView
+	cluster     *member.Cluster
+	schedule    replicatedSchedule
+	ownLog      <-chan struct{} // see replica.Changes.OwnLog
+	node        raft
+	peers       network
+	publication membership.Publication
+	logger      *zap.Logger
+}
 
 // State reports whether the log is plain, since when, and why.
 func (p plainLogSwitch) State() *upkeeppb.Log {
-	wish := p.view.State.Cluster.PlainLogWish()
+	wish := p.cluster.PlainLogWish()
 	state := &upkeeppb.Log{Plain: p.view.PlainLog()}
 	if !state.Plain {
-		for _, e := range p.view.State.Schedule.Events(0) {
+		for _, e := range p.schedule.Events(0) {
 			if e.Type == schedulepb.Event_LOG_OWN {
 				state.Since = e.Time
 			}
 		}
 		return state
 	}
-	for _, m := range p.view.State.Cluster.Members() {
+	for _, m := range p.cluster.Members() {
 		if m.NeedsPlainLog() {
 			state.Reasons = append(state.Reasons, &upkeeppb.PlainLogReason{Source: p.source(m), Member: m.ID, Name: m.Name})
 		}
 	}
-	if job := p.view.State.Cluster.Downgrade(); job.Enabled {
+	if job := p.cluster.Downgrade(); job.Enabled {
 		state.Reasons = append(state.Reasons, &upkeeppb.PlainLogReason{Source: "downgrade"})
 	}
 	if wish.Plain {
@@ -56,7 +66,7 @@ func (p plainLogSwitch) State() *upkeeppb.Log {
 // published attributes are not enough to decide this. If etcd is started in the directory of an Upkeep member, the attributes remain those
 // of Upkeep with --plain-log. So source also checks which protocol the member speaks.
 func (p plainLogSwitch) source(m member.Member) string {
-	if _, ok := p.view.Transport.EtcdVersion(m.ID); ok || m.LogTerm == 0 {
+	if _, ok := p.peers.EtcdVersion(m.ID); ok || m.LogTerm == 0 {
 		return "etcd"
 	}
 	return "flag"
@@ -80,18 +90,17 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 	}
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
-	cluster := p.view.State.Cluster
-	if err := p.view.Node.LinearizableRead(ctx); err != nil {
+	if err := p.node.LinearizableRead(ctx); err != nil {
 		return nil, err
 	}
-	if wish := cluster.PlainLogWish(); wish.Plain != plain {
+	if wish := p.cluster.PlainLogWish(); wish.Plain != plain {
 		if plain {
 			if err := p.announce(ctx); err != nil {
 				return nil, err
 			}
 		}
 		wish = member.PlainLogWish{Time: max(time.Now().UnixNano(), wish.Time+1), Plain: plain}
-		if err := p.view.Publication.ProposeWish(ctx, wish); err != nil {
+		if err := p.publication.ProposeWish(ctx, wish); err != nil {
 			return nil, err
 		}
 	}
@@ -100,7 +109,7 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 	if plain {
 		resp.NotReady, err = p.await(ctx)
 	} else {
-		err = p.awaitLeader(ctx, p.view.Node.AppliedIndex())
+		err = p.awaitLeader(ctx, p.node.AppliedIndex())
 	}
 	if err != nil {
 		return nil, err
@@ -114,7 +123,7 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 func (p plainLogSwitch) awaitLeader(ctx context.Context, index uint64) error {
 	for {
 		for _, f := range p.view.Figures(ctx) {
-			if _, etcd := p.view.Transport.EtcdVersion(f.Member); f.IsLeader && (etcd || f.Applied >= index) {
+			if _, etcd := p.peers.EtcdVersion(f.Member); f.IsLeader && (etcd || f.Applied >= index) {
 				return nil
 			}
 		}
@@ -128,8 +137,8 @@ func (p plainLogSwitch) awaitLeader(ctx context.Context, index uint64) error {
 // cannot contain this event. announce first waits for the open maintenance task to end, because the task could no longer report through the
 // log.
 func (p plainLogSwitch) announce(ctx context.Context) error {
-	for changed := p.view.State.Schedule.Changed(); !p.view.PlainLog(); changed = p.view.State.Schedule.Changed() {
-		open := p.view.State.Schedule.Now().Open
+	for changed := p.schedule.Changed(); !p.view.PlainLog(); changed = p.schedule.Changed() {
+		open := p.schedule.Now().Open
 		if open == nil {
 			break
 		}
@@ -141,7 +150,7 @@ func (p plainLogSwitch) announce(ctx context.Context) error {
 	if p.view.PlainLog() {
 		return nil
 	}
-	err := p.view.note(ctx, &schedulepb.Event{Type: schedulepb.Event_LOG_PLAIN, Reason: "requested by a client"})
+	err := p.schedule.note(ctx, &schedulepb.Event{Type: schedulepb.Event_LOG_PLAIN, Reason: "requested by a client"})
 	if errors.Is(err, schedule.ErrPlainLog) {
 		return nil
 	}
@@ -186,7 +195,7 @@ func (p plainLogSwitch) notReady(ctx context.Context, level uint64) (missing []*
 	for _, f := range p.view.Figures(ctx) {
 		applied = max(applied, f.Applied)
 		reason := ""
-		switch _, etcd := p.view.Transport.EtcdVersion(f.Member); {
+		switch _, etcd := p.peers.EtcdVersion(f.Member); {
 		case etcd || f.NotStarted:
 		case f.File == 0: // the member sent no figures
 			reason = f.Unhealthy
@@ -205,13 +214,13 @@ func (p plainLogSwitch) notReady(ctx context.Context, level uint64) (missing []*
 // noteOwnLog runs until ctx ends. Whenever the log no longer has to be plain, it records this in the maintenance history if this member is
 // the leader.
 func (p plainLogSwitch) noteOwnLog(ctx context.Context) {
-	for routine.Await(ctx, p.view.State.Changed.OwnLog) == nil {
+	for routine.Await(ctx, p.ownLog) == nil {
 		for p.view.IsLeader() && !p.view.PlainLog() {
-			err := p.view.note(ctx, &schedulepb.Event{Type: schedulepb.Event_LOG_OWN, Reason: "all members run Upkeep"})
+			err := p.schedule.note(ctx, &schedulepb.Event{Type: schedulepb.Event_LOG_OWN, Reason: "all members run Upkeep"})
 			if err == nil || ctx.Err() != nil {
 				break
 			}
-			p.view.Logger.Warn("failed to record in the maintenance history that the log need no longer be plain; retrying", zap.Error(err))
+			p.logger.Warn("failed to record in the maintenance history that the log need no longer be plain; retrying", zap.Error(err))
 			_ = routine.Sleep(ctx, proposal.RetryInterval)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -16,6 +17,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/schedule"
 )
@@ -37,9 +40,18 @@ import (
 //     the member reports that it is busy. A member that runs etcd continues, but answers no reads during a defragmentation and therefore
 //     counts as unhealthy.
 type plainSchedule struct {
-	*host
-	workers workers
-	view    clusterView
+	id              uint64
+	electionTimeout time.Duration
+	cluster         *member.Cluster
+	replicated      replicatedSchedule
+	changed         <-chan struct{} // see replica.Changes.Plain
+	node            raft
+	peers           network
+	publication     membership.Publication
+	workers         *workers
+	view            *clusterView
+	observer        maintenance.Observer // see Observer.TasksOfOthers
+	logger          *zap.Logger
 
 	// memory is the schedule that this member keeps as leader while the log must be plain. At other times, it is nil.
 	memory atomic.Pointer[schedule.Memory]
@@ -51,7 +63,7 @@ const plainLook = 10 * time.Second
 
 func (p *plainSchedule) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		deposed := p.LeaderChanged()
+		deposed := p.node.LeaderChanged()
 		if p.due() {
 			p.lead(ctx, deposed)
 			continue
@@ -59,18 +71,18 @@ func (p *plainSchedule) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-deposed:
-		case <-p.State.Changed.Plain:
+		case <-p.changed:
 		}
 	}
 }
 
 // due reports whether this member must maintain the cluster with a schedule in memory.
-func (p *plainSchedule) due() bool { return p.IsLeader() && p.PlainLog() }
+func (p *plainSchedule) due() bool { return p.node.IsLeader() && p.cluster.PlainLog() }
 
 // lead maintains the cluster until the leader changes, the log no longer has to be plain, or ctx ends. A change of leader closes the
 // channel deposed.
 func (p *plainSchedule) lead(ctx context.Context, deposed <-chan struct{}) {
-	rest := time.NewTimer(p.Config.ElectionTimeout) // see the first rule at plainSchedule
+	rest := time.NewTimer(p.electionTimeout) // see the first rule at plainSchedule
 	defer rest.Stop()
 	select {
 	case <-ctx.Done():
@@ -79,13 +91,13 @@ func (p *plainSchedule) lead(ctx context.Context, deposed <-chan struct{}) {
 		return
 	case <-rest.C:
 	}
-	memory := schedule.NewMemory(p.State.Schedule.Now())
+	memory := schedule.NewMemory(p.replicated.Now())
 	p.memory.Store(&memory)
 	defer p.memory.Store(nil)
-	timing := maintenance.DefaultTiming(p.Config.ElectionTimeout)
+	timing := maintenance.DefaultTiming(p.electionTimeout)
 	timing.Look = plainLook
 	agent := maintenance.StartAgent(maintenance.AgentConfig{
-		Incarnation: rand.Uint64() | 1, Schedule: memory, Now: p.Now, Timing: timing, Logger: p.Logger, Observer: p.Observer.TasksOfOthers,
+		Incarnation: rand.Uint64() | 1, Schedule: memory, Now: p.view.Now, Timing: timing, Logger: p.logger, Observer: p.observer,
 		Workers: map[schedulepb.Kind]maintenance.Worker{
 			schedulepb.Kind_DEFRAG:  maintenance.WorkerFunc(p.defragment),
 			schedulepb.Kind_COMPACT: maintenance.WorkerFunc(p.compact),
@@ -95,7 +107,7 @@ func (p *plainSchedule) lead(ctx context.Context, deposed <-chan struct{}) {
 	defer agent.Close()
 	poked := make(chan struct{}, 1)
 	coordinator := maintenance.StartCoordinator(maintenance.CoordinatorConfig{
-		ClusterView: p.view, Schedule: memory, Planners: p.workers.planners(true), Poked: poked, Timing: timing, Logger: p.Logger,
+		ClusterView: p.view, Schedule: memory, Planners: p.workers.planners(true), Poked: poked, Timing: timing, Logger: p.logger,
 	})
 	defer coordinator.Close()
 	for p.due() {
@@ -104,7 +116,7 @@ func (p *plainSchedule) lead(ctx context.Context, deposed <-chan struct{}) {
 			return
 		case <-deposed:
 			return
-		case <-p.State.Changed.Plain:
+		case <-p.changed:
 			replica.Signal(poked)
 		}
 	}
@@ -115,15 +127,15 @@ func (p *plainSchedule) defragment(ctx context.Context, task *schedulepb.Task, r
 	if err := p.mustLead(ctx); err != nil {
 		return nil, err
 	}
-	if task.Member == p.ID {
+	if task.Member == p.id {
 		return p.workers.defragment(ctx, task, report)
 	}
-	m, ok := p.State.Cluster.Member(task.Member)
+	m, ok := p.cluster.Member(task.Member)
 	if !ok {
 		return nil, fmt.Errorf("there is no member %x in the cluster", task.Member)
 	}
 	report("defragmenting", 0, 0)
-	conn, err := p.Transport.Conn(m.ID)
+	conn, err := p.peers.Conn(m.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -142,10 +154,10 @@ func (p *plainSchedule) defragment(ctx context.Context, task *schedulepb.Task, r
 
 // mustLead returns an error unless this member was still the leader at some moment after the call began.
 func (p *plainSchedule) mustLead(ctx context.Context) error {
-	if err := p.Node.LinearizableRead(ctx); err != nil {
+	if err := p.node.LinearizableRead(ctx); err != nil {
 		return err
 	}
-	if !p.IsLeader() {
+	if !p.node.IsLeader() {
 		return schedule.ErrStale
 	}
 	return nil
@@ -173,7 +185,7 @@ const commitsToShow = 2
 // attributes of this member again, which changes no keys.
 func (p *plainSchedule) showDeletion(ctx context.Context) error {
 	for range commitsToShow {
-		if err := p.Publication.Propose(ctx); err != nil {
+		if err := p.publication.Propose(ctx); err != nil {
 			return err
 		}
 		if routine.Sleep(ctx, deletionLook) != nil {
@@ -220,7 +232,7 @@ func (p *plainSchedule) current() *schedulepb.State {
 	if memory := p.memory.Load(); memory != nil {
 		return memory.Now()
 	}
-	return p.State.Schedule.Now()
+	return p.replicated.Now()
 }
 
 // gather returns the input from which the leader plans maintenance. It works on every member. If the leader runs etcd, no member plans
@@ -229,21 +241,21 @@ func (p *plainSchedule) gather(ctx context.Context) maintenance.PlanInput {
 	if memory := p.memory.Load(); memory != nil {
 		return maintenance.Gather(ctx, p.view, memory)
 	}
-	if !p.PlainLog() {
-		return maintenance.Gather(ctx, p.view, p.schedule())
+	if !p.cluster.PlainLog() {
+		return maintenance.Gather(ctx, p.view, p.replicated)
 	}
-	if !p.IsLeader() {
+	if !p.node.IsLeader() {
 		if answer, err := p.askLeader(ctx); err == nil {
 			return maintenance.Input(p.view, answer.Schedule, answer.Members)
 		}
 	}
-	return maintenance.Gather(ctx, p.view, schedule.NewMemory(p.State.Schedule.Now()))
+	return maintenance.Gather(ctx, p.view, schedule.NewMemory(p.replicated.Now()))
 }
 
 func (p *plainSchedule) askLeader(ctx context.Context) (*peerpb.ScheduleResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, figuresTimeout+time.Second/2)
 	defer cancel()
-	conn, err := p.Transport.Conn(p.Node.Lead())
+	conn, err := p.peers.Conn(p.node.Lead())
 	if err != nil {
 		return nil, err
 	}

@@ -18,8 +18,13 @@ import (
 
 // retention implements maintenance.Cluster, which the compactor uses.
 type retention struct {
-	*host
-	samples samples
+	clock    func() time.Time
+	store    *mvcc.Store
+	schedule replicatedSchedule
+	node     raft
+	log      commands
+	logger   *zap.Logger
+	samples  samples
 }
 
 // samples contains the revisions that were current at certain times. They show which revisions are old enough for a compaction.
@@ -45,8 +50,11 @@ func (s samples) last() time.Time {
 	return s.replicated.Last()
 }
 
-func (r retention) Revision() int64        { return r.State.Store.Revision() }
-func (r retention) CompactRevision() int64 { return r.State.Store.CompactRevision() }
+func (r retention) Now() time.Time                 { return r.clock() }
+func (r retention) IsLeader() bool                 { return r.node.IsLeader() }
+func (r retention) LeaderChanged() <-chan struct{} { return r.node.LeaderChanged() }
+func (r retention) Revision() int64                { return r.store.Revision() }
+func (r retention) CompactRevision() int64         { return r.store.CompactRevision() }
 
 func (r retention) Expired(now time.Time, window time.Duration) (rev int64, at time.Time, ok bool) {
 	s, ok := r.samples.expired(now, window)
@@ -60,25 +68,30 @@ func (r retention) Sample(ctx context.Context, now, dropBefore time.Time) error 
 	if !dropBefore.IsZero() {
 		req.DropBeforeUnixNano = dropBefore.UnixNano()
 	}
-	err := r.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{RetentionSample: req})
+	err := r.log.ProposeOwn(ctx, &pb.InternalRaftRequest{RetentionSample: req})
 	if errors.Is(err, raftnode.ErrPlainLog) {
-		r.samples.own.Add(apply.Sample{Time: now, Revision: r.State.Store.Revision()}, dropBefore)
+		r.samples.own.Add(apply.Sample{Time: now, Revision: r.store.Revision()}, dropBefore)
 		return nil
 	}
 	return err
 }
 
+// proposeCompaction compacts at rev, and records nothing in the maintenance history.
+func (r retention) proposeCompaction(ctx context.Context, rev int64) error {
+	return r.log.ProposeOwn(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: rev}})
+}
+
 func (r retention) Compact(ctx context.Context, rev int64, why string) error {
-	err := r.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: rev}})
+	err := r.proposeCompaction(ctx, rev)
 	if errors.Is(err, mvcc.ErrCompacted) {
 		return nil // already compacted by a client or by an earlier leader
 	}
 	if err != nil {
 		return err
 	}
-	err = r.note(ctx, &schedulepb.Event{Type: schedulepb.Event_COMPACTED, Kind: schedulepb.Kind_COMPACT, Reason: why})
+	err = r.schedule.note(ctx, &schedulepb.Event{Type: schedulepb.Event_COMPACTED, Kind: schedulepb.Kind_COMPACT, Reason: why})
 	if err != nil && ctx.Err() == nil && !errors.Is(err, raftnode.ErrPlainLog) {
-		r.Logger.Warn("failed to record an automatic compaction in the maintenance history", zap.Error(err))
+		r.logger.Warn("failed to record an automatic compaction in the maintenance history", zap.Error(err))
 	}
 	return nil
 }

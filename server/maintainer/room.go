@@ -8,12 +8,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/replica"
 )
 
 // roomLook is the interval at which a member compares its file with the quota.
@@ -23,10 +28,23 @@ const roomLook = time.Second
 // only with automatic recovery. Unlike the planners, it runs on each member: it knows of waiting writes at once, and
 // needs only a majority. room_defrag.go has the steps of each member, and room_history.go those of the leader.
 type roomMaker struct {
-	*host
-	workers workers
-	agent   *maintenance.Agent
-	flags   *schedulepb.Policy
+	id     uint64
+	cfg    *config.Config
+	flags  *schedulepb.Policy
+	logger *zap.Logger
+
+	// The figures come from these parts.
+	state *replica.State
+	view  *clusterView
+	limit quota.Limit
+	disk  dataDisk
+	pace  *pace.Governor
+
+	// These parts take the steps.
+	schedule replicatedSchedule
+	history  retention
+	agent    *maintenance.Agent
+	workers  *workers
 
 	// wanted is the cost of the largest write that has waited since the last look.
 	wanted atomic.Int64
@@ -49,12 +67,12 @@ type recentFigures struct {
 // at its quota is no reason for an alarm. While an alarm is raised, making room is the job of the recovery.
 func (m *Maintainer) MakesRoom(ctx context.Context, cost int64) bool {
 	r := m.room
-	if !r.enabled() || r.failed.Load() || len(r.Alarms()) > 0 {
+	if !r.enabled() || r.failed.Load() || len(r.view.Alarms()) > 0 {
 		return false
 	}
 	own := r.recentFigures(ctx)
 	own.Write = cost
-	if nameless := r.State.Backend.NamelessBytes(); r.workers.defragmenter.isRunning() {
+	if nameless := r.state.Backend.NamelessBytes(); r.workers.defragmenter.isRunning() {
 		own.DiskFree = -1 // the copy already has its space
 	} else if own.DiskFree >= 0 {
 		own.DiskFree += nameless // an old file is being deleted
@@ -73,41 +91,41 @@ func (m *Maintainer) MakesRoom(ctx context.Context, cost int64) bool {
 // WritesWaitFor describes what must happen before this member has room for a write that waits.
 func (m *Maintainer) WritesWaitFor() string {
 	r := m.room
-	open := r.State.Schedule.Now().Open
+	open := r.schedule.Now().Open
 	switch {
 	case r.workers.defragmenter.isRunning():
 		return "its defragmentation is running"
-	case r.State.Store.Compacting():
+	case r.state.Store.Compacting():
 		return "a compaction is still deleting old revisions"
 	case open != nil:
-		worker, _ := r.State.Cluster.Member(open.Member)
+		worker, _ := r.state.Cluster.Member(open.Member)
 		return fmt.Sprintf("its defragmentation waits for task %d, the %s of %s",
 			open.Sequence, maintenance.KindName(open.Kind), worker.Name)
-	case r.Node.Lead() == 0:
+	case !r.view.hasLeader():
 		return "its defragmentation waits for a leader"
 	}
 	return "its defragmentation, or the compaction before it, is about to start"
 }
 
 func (r *roomMaker) configured() bool {
-	s := r.State.Schedule.Now()
+	s := r.schedule.Now()
 	return maintenance.InForce(s, r.flags).GetRecover().GetAutoRecoverNospace() && s.Paused == nil &&
-		r.Config.Like != config.LikeEtcd
+		r.cfg.Like != config.LikeEtcd
 }
 
 // enabled is false while members may run etcd. They would raise the alarm anyway, and the log cannot contain tasks.
-func (r *roomMaker) enabled() bool { return r.configured() && !r.PlainLog() }
+func (r *roomMaker) enabled() bool { return r.configured() && !r.view.PlainLog() }
 
 // figures returns this member's input for room.Decide.
 func (r *roomMaker) figures(a mvcc.Account) room.Member {
-	store, window := r.State.Store, r.Config.AutoCompaction.Period
-	m := room.Member{Quota: r.Limit.Bytes(), File: r.Limit.Size(), DiskFree: -1}
+	store, window := r.state.Store, r.cfg.AutoCompaction.Period
+	m := room.Member{Quota: r.limit.Bytes(), File: r.limit.Size(), DiskFree: -1}
 	m.Packed[room.Defragment] = a.Packed(store.CompactRevision()) // a defragmentation for room waits for the deletion
 	m.Packed[room.Compact] = a.Packed(r.soonCompactable(window))
-	m.Packed[room.Shorten] = a.Packed(r.soonCompactable(cmp.Or(r.Config.Upkeep.MinRetention, window)))
+	m.Packed[room.Shorten] = a.Packed(r.soonCompactable(cmp.Or(r.cfg.Upkeep.MinRetention, window)))
 	m.Packed[room.DropHistory] = a.Packed(store.Revision())
 	m.Packed[room.DeleteKeys] = a.Packed(math.MaxInt64)
-	if free, err := r.Disk.Free(r.Dir.Snap); err == nil && free < math.MaxInt64/2 {
+	if free, err := r.disk.freeBytes(); err == nil {
 		m.DiskFree = free
 	}
 	return m
@@ -115,25 +133,25 @@ func (r *roomMaker) figures(a mvcc.Account) room.Member {
 
 // recentFigures is like figures, but reuses a result for a moment if the database has not changed.
 func (r *roomMaker) recentFigures(ctx context.Context) room.Member {
-	revision, compacted := r.State.Store.Revision(), r.State.Store.CompactRevision()
+	revision, compacted := r.state.Store.Revision(), r.state.Store.CompactRevision()
 	f := r.recent.Load()
-	if f == nil || f.revision != revision || f.compacted != compacted || f.File != r.Limit.Size() ||
+	if f == nil || f.revision != revision || f.compacted != compacted || f.File != r.limit.Size() ||
 		time.Now().After(f.expires) {
-		f = &recentFigures{r.figures(r.State.Store.Account(ctx)), revision, compacted, time.Now().Add(roomLook / 10)}
+		f = &recentFigures{r.figures(r.state.Store.Account(ctx)), revision, compacted, time.Now().Add(roomLook / 10)}
 		r.recent.Store(f)
 	}
 	return f.Member
 }
 
 func (r *roomMaker) decide(m room.Member) room.Verdict {
-	return room.Decide(room.Cluster{Members: []room.Member{m}, Size: len(r.State.Cluster.Members())})[0]
+	return room.Decide(room.Cluster{Members: []room.Member{m}, Size: len(r.state.Cluster.Members())})[0]
 }
 
 // looks yields once per roomLook, for each signal, and for each change of the schedule, while r is enabled.
 func (r *roomMaker) looks(ctx context.Context, wake <-chan struct{}) func(yield func() bool) {
 	return func(yield func() bool) {
 		for ctx.Err() == nil {
-			changed := r.State.Schedule.Changed()
+			changed := r.schedule.Changed()
 			if !r.configured() {
 				_ = routine.Await(ctx, changed) // the loop checks ctx
 				continue
@@ -154,7 +172,7 @@ func (r *roomMaker) looks(ctx context.Context, wake <-chan struct{}) func(yield 
 // admitRestore returns an error if a member would refuse writes after an online restore. The restore drops the history,
 // so automatic recovery can take the file down to its data.
 func (r *roomMaker) admitRestore(ctx context.Context, fileBytes, dataBytes int64) error {
-	for _, f := range r.workers.view.Figures(ctx) {
+	for _, f := range r.view.Figures(ctx) {
 		m := room.Member{Quota: f.Quota, File: fileBytes, DiskFree: -1}
 		for step := range m.Packed {
 			m.Packed[step] = dataBytes

@@ -29,18 +29,20 @@ func (r *roomMaker) defragment(ctx context.Context) {
 	var growth growthRate
 	var compaction awaitedCompaction
 	var copied struct{ revision, compacted, size int64 } // by the last defragmentation
-	patience := maintenance.DefaultTiming(r.Config.ElectionTimeout).Lease
+	patience := maintenance.DefaultTiming(r.cfg.ElectionTimeout).Lease
 	for range r.looks(ctx, r.wakeDefrag) {
-		size, quota, write := r.Limit.Size(), r.Limit.Bytes(), r.wanted.Swap(0)
+		size := r.limit.Size()
+		quota := r.limit.Bytes()
+		write := r.wanted.Swap(0)
 		perSecond := growth.perSecond(size)
 		var v room.Verdict
 		var own room.Member
-		if quota > 0 && !room.Idle(size+write, quota) && len(r.Alarms()) == 0 {
-			own = r.figures(r.State.Store.Account(ctx))
+		if quota > 0 && !room.Idle(size+write, quota) && len(r.view.Alarms()) == 0 {
+			own = r.figures(r.state.Store.Account(ctx))
 			own.Write, own.Growth = write, perSecond
 			v = r.decide(own)
 		}
-		rev, compacted := r.State.Store.Revision(), r.State.Store.CompactRevision()
+		rev, compacted := r.state.Store.Revision(), r.state.Store.CompactRevision()
 		r.failed.Store(compaction.waited(v, compacted) >= patience)
 		useless := rev == copied.revision && compacted == copied.compacted && size < copied.size+quota-v.Goal
 		if !v.Due.Defragment || useless {
@@ -51,7 +53,9 @@ func (r *roomMaker) defragment(ctx context.Context) {
 		outcome, err := r.takeTurn(ctx, reason, v.State == room.Full)
 		switch {
 		case err == nil:
-			copied.revision, copied.compacted, copied.size = rev, compacted, outcome.SizeAfter
+			copied.revision = rev
+			copied.compacted = compacted
+			copied.size = outcome.SizeAfter
 		case errors.Is(err, errOtherTask):
 		case errors.As(err, new(copyError)):
 			r.failed.Store(true)
@@ -73,20 +77,20 @@ func (e copyError) Unwrap() error { return e.error }
 // takeTurn defragments this member as a task, unless another task is open. If the file is full, that task must not
 // delay it for long: a backup or a comparison is asked to give way, and the task of a silent member is ignored.
 func (r *roomMaker) takeTurn(ctx context.Context, reason string, full bool) (*schedulepb.Outcome, error) {
-	s := r.State.Schedule.Now()
+	s := r.schedule.Now()
 	if s.Open == nil {
 		return r.asTask(ctx, reason)
 	}
 	if !full {
 		return nil, errOtherTask
 	}
-	if request := maintenance.RequestWay(s, r.ID); request != nil {
-		if err := r.note(ctx, request); err != nil {
+	if request := maintenance.RequestWay(s, r.id); request != nil {
+		if err := r.schedule.note(ctx, request); err != nil {
 			return nil, err
 		}
 	}
 	// A restore may still be applied, and then replaces the database.
-	if s.Open.Member == r.ID || s.Open.Kind == schedulepb.Kind_RESTORE {
+	if s.Open.Member == r.id || s.Open.Kind == schedulepb.Kind_RESTORE {
 		return nil, errOtherTask
 	}
 	silent := r.silentWorker(ctx, s.Open)
@@ -95,11 +99,11 @@ func (r *roomMaker) takeTurn(ctx context.Context, reason string, full bool) (*sc
 	}
 	reason = fmt.Sprintf("defragmenting without a task, because task %d is open and %s %s; %s",
 		s.Open.Sequence, silent, maintenance.NoAnswer, reason)
-	event := &schedulepb.Event{Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.ID, Reason: reason}
-	if err := r.note(ctx, event); err != nil {
+	event := &schedulepb.Event{Type: schedulepb.Event_NOTE, Kind: schedulepb.Kind_DEFRAG, Member: r.id, Reason: reason}
+	if err := r.schedule.note(ctx, event); err != nil {
 		return nil, err
 	}
-	r.Logger.Warn("ignored the open task of a silent member to make room", zap.String("reason", reason))
+	r.logger.Warn("ignored the open task of a silent member to make room", zap.String("reason", reason))
 	return r.work(ctx, nil, func(string, int64, int64) {})
 }
 
@@ -109,7 +113,7 @@ func (r *roomMaker) asTask(ctx context.Context, reason string) (*schedulepb.Outc
 	defer cancel(nil)
 	outcome, err := r.agent.Call(ctx, maintenance.Asked{
 		Kind: schedulepb.Kind_DEFRAG, Reason: reason, Work: maintenance.WorkerFunc(r.work),
-		HasLeader: func() bool { return r.Node.Lead() != 0 }, PlainLog: r.PlainLog, Busy: r.workers.view.busy,
+		HasLeader: r.view.hasLeader, PlainLog: r.view.PlainLog, Busy: r.view.busy,
 		Waiting: func(*schedulepb.Task) { cancel(errOtherTask) },
 	})
 	if err != nil && ctx.Err() != nil {
@@ -123,16 +127,16 @@ func (r *roomMaker) asTask(ctx context.Context, reason string) (*schedulepb.Outc
 func (r *roomMaker) silentWorker(ctx context.Context, open *schedulepb.Task) string {
 	ctx, cancel := context.WithTimeout(ctx, silentAfter)
 	defer cancel()
-	if r.workers.view.own.answers(ctx, open.Member) {
+	if r.view.answers(ctx, open.Member) {
 		return ""
 	}
 	// The short timeout is for the silent member. The others answer at once.
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), silentAfter/4)
 	defer cancel()
-	members := r.workers.view.Figures(ctx)
+	members := r.view.Figures(ctx)
 	at := slices.IndexFunc(members, func(f *schedulepb.Figures) bool { return f.Member == open.Member })
 	busy := slices.ContainsFunc(members, func(f *schedulepb.Figures) bool { return f.Busy != "" })
-	if at < 0 || busy || r.State.Schedule.Now().Open.GetSequence() != open.Sequence {
+	if at < 0 || busy || r.schedule.Now().Open.GetSequence() != open.Sequence {
 		return ""
 	}
 	return maintenance.NameOf(members[at])
@@ -141,12 +145,12 @@ func (r *roomMaker) silentWorker(ctx context.Context, open *schedulepb.Task) str
 func (r *roomMaker) work(
 	ctx context.Context, _ *schedulepb.Task, report pace.ProgressFunc,
 ) (*schedulepb.Outcome, error) {
-	if r.State.Schedule.Now().Paused != nil { // the pause has begun while the call waited for its turn
+	if r.schedule.Now().Paused != nil { // the pause has begun while the call waited for its turn
 		return nil, maintenance.ErrPaused
 	}
-	if r.State.Store.Compacting() {
+	if r.state.Store.Compacting() {
 		report("waiting for the compaction", 0, 0)
-		if err := r.workers.compactAndWait(ctx, r.State.Store.CompactRevision()); err != nil {
+		if err := r.workers.compactAndWait(ctx, r.state.Store.CompactRevision()); err != nil {
 			return nil, err
 		}
 	}
@@ -170,7 +174,9 @@ type growthRate struct {
 
 func (g *growthRate) perSecond(size int64) float64 {
 	if since := time.Since(g.at); since >= roomLook {
-		g.at, g.size, g.last = time.Now(), size, float64(max(0, size-g.size))/since.Seconds()
+		g.last = float64(max(0, size-g.size)) / since.Seconds()
+		g.at = time.Now()
+		g.size = size
 	}
 	return g.last
 }

@@ -30,27 +30,27 @@ const (
 //
 // All members have the same content, so the leader applies its own account to the smallest quota.
 func (r *roomMaker) trim(ctx context.Context) {
-	history := retention{r.host, r.workers.view.samples}
-	window, sampled := r.Config.AutoCompaction.Period, r.Pace.Written()
+	window, sampled := r.cfg.AutoCompaction.Period, r.pace.Written()
 	quotas := knownQuotas{}
 	for range r.looks(ctx, r.wakeTrim) {
-		if !r.IsLeader() || !r.Config.AutoCompaction.Enabled() || len(r.State.Alarms.List(pb.AlarmType_CORRUPT)) > 0 {
+		if !r.view.IsLeader() || !r.cfg.AutoCompaction.Enabled() || len(r.state.Alarms.List(pb.AlarmType_CORRUPT)) > 0 {
 			continue
 		}
-		quota := r.smallestQuota(ctx, quotas)
+		quota := r.view.smallestQuota(ctx, quotas)
 		if quota <= 0 {
 			continue
 		}
 		var err error
-		if written := r.Pace.Written(); window > 0 && written-sampled > max(room.TrimBytes(quota), leastSampleBytes) {
-			_, expired, _ := history.Expired(r.Now(), window)
-			sampled, err = written, history.Sample(ctx, r.Now(), expired)
+		if written := r.pace.Written(); window > 0 && written-sampled > max(room.TrimBytes(quota), leastSampleBytes) {
+			_, expired, _ := r.history.Expired(r.view.Now(), window)
+			sampled = written
+			err = r.history.Sample(ctx, r.view.Now(), expired)
 		}
 		if err == nil {
-			err = r.compact(ctx, history, quota)
+			err = r.compact(ctx, quota)
 		}
 		if err != nil && ctx.Err() == nil {
-			r.Logger.Warn("failed to compact near the quota; retrying", zap.Error(err))
+			r.logger.Warn("failed to compact near the quota; retrying", zap.Error(err))
 		}
 	}
 }
@@ -64,14 +64,14 @@ type knownQuotas map[uint64]struct {
 
 // smallestQuota returns the smallest quota of all members, or 0 if none has one. A member that is down counts with its
 // last known quota, because it will need the room when it returns.
-func (r *roomMaker) smallestQuota(ctx context.Context, known knownQuotas) int64 {
+func (v *clusterView) smallestQuota(ctx context.Context, known knownQuotas) int64 {
 	ctx, cancel := context.WithTimeout(ctx, roomLook)
 	defer cancel()
-	smallest := max(0, r.Limit.Bytes())
-	for _, m := range r.State.Cluster.Members() {
+	smallest := max(0, v.limit.Bytes())
+	for _, m := range v.state.Cluster.Members() {
 		q := known[m.ID]
-		if since := r.workers.view.own.activeSince(m.ID); !since.IsZero() && !since.Equal(q.connected) {
-			if f := AskFigures(ctx, r.Transport, m); f.File > 0 {
+		if since := v.peers.ActiveSince(m.ID); !since.IsZero() && !since.Equal(q.connected) {
+			if f := AskFigures(ctx, v.peers, m); f.File > 0 {
 				q.bytes, q.connected = f.Quota, since
 				known[m.ID] = q
 			}
@@ -84,14 +84,14 @@ func (r *roomMaker) smallestQuota(ctx context.Context, known knownQuotas) int64 
 }
 
 // compact compacts the history if that is due for a member with the given quota.
-func (r *roomMaker) compact(ctx context.Context, history retention, quota int64) error {
-	compacted, rev := r.State.Store.CompactRevision(), r.workers.view.compactable()
-	shortest := r.expired(r.Config.Upkeep.MinRetention, 0)
-	inUse := r.State.Backend.Sizes().Live()
+func (r *roomMaker) compact(ctx context.Context, quota int64) error {
+	compacted, rev := r.state.Store.CompactRevision(), r.view.compactable()
+	shortest := r.expired(r.cfg.Upkeep.MinRetention, 0)
+	inUse := r.state.Backend.Sizes().Live()
 	if max(rev, shortest) <= compacted || room.Idle(inUse, quota) {
 		return nil
 	}
-	a := r.State.Store.Account(ctx)
+	a := r.state.Store.Account(ctx)
 	m := r.figures(a)
 	m.Quota, m.File = quota, inUse
 	switch due := r.decide(m).Due; {
@@ -99,8 +99,8 @@ func (r *roomMaker) compact(ctx context.Context, history retention, quota int64)
 		if at, ok := r.mildest(a, rev, shortest, quota); ok {
 			return r.shorten(ctx, at)
 		}
-	case due.Compact && rev > compacted && len(r.Alarms()) == 0: // after an alarm, the recovery compacts
-		return history.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d, as far as retention allows", rev))
+	case due.Compact && rev > compacted && len(r.view.Alarms()) == 0: // after an alarm, the recovery compacts
+		return r.history.Compact(ctx, rev, fmt.Sprintf("compacted at revision %d, as far as retention allows", rev))
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (r *roomMaker) compact(ctx context.Context, history retention, quota int64)
 // mildest returns the oldest sample after a revision at which a compaction frees enough, but no later one than
 // shortest. ok is false if the samples have changed meanwhile.
 func (r *roomMaker) mildest(a mvcc.Account, after, shortest, quota int64) (_ apply.Sample, ok bool) {
-	samples := r.State.Timeline.After(after)
+	samples := r.state.Timeline.After(after)
 	samples = slices.DeleteFunc(samples, func(s apply.Sample) bool { return s.Revision > shortest })
 	if len(samples) == 0 {
 		return apply.Sample{}, false
@@ -120,23 +120,23 @@ func (r *roomMaker) mildest(a mvcc.Account, after, shortest, quota int64) (_ app
 // shorten compacts at a sample inside the window. The event comes first, so that no such compaction is without one.
 func (r *roomMaker) shorten(ctx context.Context, at apply.Sample) error {
 	reason := fmt.Sprintf("the history of %v does not fit into the quota; compacting at revision %d keeps %v %s",
-		r.Config.AutoCompaction.Period, at.Revision, r.Now().Sub(at.Time).Round(time.Second), shortenedMark)
-	if err := r.note(ctx, &schedulepb.Event{Kind: schedulepb.Kind_COMPACT, Reason: reason}); err != nil {
+		r.cfg.AutoCompaction.Period, at.Revision, r.view.Now().Sub(at.Time).Round(time.Second), shortenedMark)
+	if err := r.schedule.note(ctx, &schedulepb.Event{Kind: schedulepb.Kind_COMPACT, Reason: reason}); err != nil {
 		return err
 	}
-	return r.Log.ProposeOwn(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: at.Revision}})
+	return r.history.proposeCompaction(ctx, at.Revision)
 }
 
 // shortenedRetention returns a warning if a compaction has taken history that would still be in the window, and ""
 // otherwise.
-func (h *host) shortenedRetention() string {
-	if h.Config.Upkeep.MinRetention <= 0 {
+func (m *memberFigures) shortenedRetention() string {
+	if m.cfg.Upkeep.MinRetention <= 0 {
 		return ""
 	}
-	for _, e := range slices.Backward(h.State.Schedule.Events(0)) {
-		age := h.Now().Sub(time.Unix(0, e.Time))
+	for _, e := range slices.Backward(m.state.Schedule.Events(0)) {
+		age := m.clock().Sub(time.Unix(0, e.Time))
 		shortened := e.Kind == schedulepb.Kind_COMPACT && strings.HasSuffix(e.Reason, shortenedMark)
-		if shortened && age < h.Config.AutoCompaction.Period {
+		if shortened && age < m.cfg.AutoCompaction.Period {
 			return fmt.Sprintf("the retention was shortened %v ago: %s; raise --quota-backend-bytes, or lower "+
 				"--auto-compaction-retention", max(0, age).Round(time.Second), e.Reason)
 		}
@@ -150,13 +150,13 @@ func (r *roomMaker) expired(retention, within time.Duration) int64 {
 	if retention <= 0 {
 		return 0
 	}
-	interval := maintenance.SampleInterval(r.Config.AutoCompaction.Period)
-	s, _ := apply.Expired(r.State.Timeline.After(0), r.Now(), retention-within, interval)
+	interval := maintenance.SampleInterval(r.cfg.AutoCompaction.Period)
+	s, _ := apply.Expired(r.state.Timeline.After(0), r.view.Now(), retention-within, interval)
 	return s.Revision
 }
 
 // soonCompactable returns the newest revision that a retention allows to compact while a write waits. The time of a
 // write is known only from the next sample, so a whole burst may seem a moment too young.
 func (r *roomMaker) soonCompactable(retention time.Duration) int64 {
-	return max(r.workers.view.compactable(), r.expired(retention, 3*roomLook))
+	return max(r.view.compactable(), r.expired(retention, 3*roomLook))
 }

@@ -2,6 +2,7 @@ package maintainer
 
 import (
 	"context"
+	"time"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -12,18 +13,17 @@ import (
 type replicatedSchedule struct {
 	*schedule.State // as this member has applied it
 	log             commands
+	clock           func() time.Time
 }
 
 func (s replicatedSchedule) Propose(ctx context.Context, c *schedulepb.Command) (any, error) {
 	return s.log.Propose(ctx, &pb.InternalRaftRequest{Maintenance: c})
 }
 
-func (h *host) schedule() replicatedSchedule { return replicatedSchedule{h.State.Schedule, h.Log} }
-
 // note records an event in the maintenance history.
-func (h *host) note(ctx context.Context, e *schedulepb.Event) error {
-	_, err := h.schedule().Propose(ctx, &schedulepb.Command{
-		Time: h.Now().UnixNano(), Action: &schedulepb.Command_Note{Note: &schedulepb.Note{Event: e}},
+func (s replicatedSchedule) note(ctx context.Context, e *schedulepb.Event) error {
+	_, err := s.Propose(ctx, &schedulepb.Command{
+		Time: s.clock().UnixNano(), Action: &schedulepb.Command_Note{Note: &schedulepb.Note{Event: e}},
 	})
 	return err
 }

@@ -1,52 +1,72 @@
 package maintainer
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/membership"
+	"github.com/upkeep-kv/upkeep/server/metrics"
+	"github.com/upkeep-kv/upkeep/server/replica"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
 )
 
 // etcdService implements rpc.Maintenance, which serves etcd's Maintenance service. Its calls affect this member only.
 type etcdService struct {
-	*host
-	apiVersion string
+	apiVersion       string
+	quotaBytes       int64
+	rival            func() error // see Member.Rival
+	leaderlessAdvice string
+
+	state      *replica.State
+	node       raft
+	leadership *membership.Leadership
+	histories  histories
+	view       *clusterView
 	agent      *maintenance.Agent
-	workers    workers
+	workers    *workers
+	jobs       *Jobs
+	metrics    *metrics.Metrics
+	logger     *zap.Logger
 }
 
-func (m etcdService) Status() *pb.StatusResponse {
-	raft, sizes := m.Node.Status(), m.State.Backend.Sizes()
+func (m *etcdService) Alarms() []*pb.AlarmMember { return m.view.Alarms() }
+
+func (m *etcdService) HashKV(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
+	return m.histories.hashForClient(ctx, rev)
+}
+
+func (m *etcdService) Status() *pb.StatusResponse {
+	raft, sizes := m.node.Status(), m.state.Backend.Sizes()
 	var problems []string
-	if m.Rival != nil {
-		if rival := m.Rival(); rival != nil {
+	if m.rival != nil {
+		if rival := m.rival(); rival != nil {
 			problems = append(problems, "there are two clusters: "+rival.Error())
 		}
 	}
-	if raft.Lead == 0 && m.LeaderlessAdvice != "" {
-		problems = append(problems, m.LeaderlessAdvice)
+	if raft.Lead == 0 && m.leaderlessAdvice != "" {
+		problems = append(problems, m.leaderlessAdvice)
 	}
 	return &pb.StatusResponse{
 		Errors:           problems,
 		Version:          m.apiVersion,
 		DbSize:           sizes.File,
 		DbSizeInUse:      sizes.Live(),
-		DbSizeQuota:      cmp.Or(m.Config.QuotaBackendBytes, quota.DefaultBytes),
+		DbSizeQuota:      m.quotaBytes,
 		Leader:           raft.Lead,
 		RaftIndex:        raft.Commit,
 		RaftTerm:         raft.Term,
 		RaftAppliedIndex: raft.Applied,
-		IsLearner:        m.State.Learner.Load(),
-		StorageVersion:   m.State.Cluster.Version(),
+		IsLearner:        m.state.Learner.Load(),
+		StorageVersion:   m.state.Cluster.Version(),
 		DowngradeInfo:    m.DowngradeInfo(),
 	}
 }
@@ -57,12 +77,12 @@ func (m etcdService) Status() *pb.StatusResponse {
 //
 // The defragmentation speeds up if it would otherwise miss the caller's deadline. If the caller disconnects, it still waits for its turn and
 // runs to its end: etcdctl waits only 5 s for each member, and etcd completes the defragmentation as well.
-func (m etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, error) {
+func (m *etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, error) {
 	deadline, _ := ctx.Deadline()
 	outcome, err := m.agent.Call(ctx, maintenance.Asked{
 		Kind: schedulepb.Kind_DEFRAG, Reason: "requested by a client",
-		HasLeader: func() bool { return m.Node.Lead() != 0 }, PlainLog: m.PlainLog,
-		Busy: m.workers.view.busy, GoesOn: true,
+		HasLeader: m.view.hasLeader, PlainLog: m.view.PlainLog,
+		Busy: m.view.busy, GoesOn: true,
 		Work: maintenance.WorkerFunc(func(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 			return m.workers.defragment(pace.Until(ctx, deadline), task, report)
 		}),
@@ -76,30 +96,30 @@ func (m etcdService) Defragment(ctx context.Context) (*pb.DefragmentResponse, er
 	return defragmentResponse(outcome), nil
 }
 
-func (m etcdService) Hash(ctx context.Context) (uint32, error) {
-	defer m.Jobs.Start(JobHash, "whole database", m.Logger).End()
+func (m *etcdService) Hash(ctx context.Context) (uint32, error) {
+	defer m.jobs.Start(JobHash, "whole database", m.logger).End()
 	start := time.Now()
-	hash, err := m.State.Backend.Hash(ctx)
-	m.Metrics.Hashed(time.Since(start))
+	hash, err := m.state.Backend.Hash(ctx)
+	m.metrics.Hashed(time.Since(start))
 	return hash, err
 }
 
-func (m etcdService) Snapshot(ctx context.Context, compact bool) (contract.Snapshot, string, error) {
-	shown := m.Jobs.Start(JobSnapshot, "pin", m.Logger)
+func (m *etcdService) Snapshot(ctx context.Context, compact bool) (contract.Snapshot, string, error) {
+	shown := m.jobs.Start(JobSnapshot, "pin", m.logger)
 	var image *backend.Snapshot
 	var err error
 	if compact {
-		image, err = m.State.Backend.CompactSnapshot(ctx, shown.Report)
+		image, err = m.state.Backend.CompactSnapshot(ctx, shown.Report)
 	} else {
-		image, err = m.State.Backend.Snapshot(ctx)
+		image, err = m.state.Backend.Snapshot(ctx)
 	}
 	if err != nil {
 		shown.End()
 		return nil, "", err
 	}
 	return &savedSnapshot{
-		Snapshot: image, ctx: ctx, start: time.Now(), shown: shown, done: m.Metrics.SnapshotStreamed,
-	}, m.State.Cluster.Version(), nil
+		Snapshot: image, ctx: ctx, start: time.Now(), shown: shown, done: m.metrics.SnapshotStreamed,
+	}, m.state.Cluster.Version(), nil
 }
 
 // savedSnapshot is a snapshot that is sent to a client, slowly enough not to delay other requests. Its progress is reported as a job. Close
@@ -132,13 +152,13 @@ func (s *savedSnapshot) Close() error {
 	return s.Snapshot.Close()
 }
 
-func (m etcdService) MoveLeader(ctx context.Context, target uint64) error {
-	return m.Leadership.Move(ctx, target)
+func (m *etcdService) MoveLeader(ctx context.Context, target uint64) error {
+	return m.leadership.Move(ctx, target)
 }
 
-func (m etcdService) ClusterVersion() string { return m.State.Cluster.Version() }
+func (m *etcdService) ClusterVersion() string { return m.state.Cluster.Version() }
 
-func (m etcdService) DowngradeInfo() *pb.DowngradeInfo {
-	d := m.State.Cluster.Downgrade()
+func (m *etcdService) DowngradeInfo() *pb.DowngradeInfo {
+	d := m.state.Cluster.Downgrade()
 	return &pb.DowngradeInfo{Enabled: d.Enabled, TargetVersion: d.TargetVersion}
 }

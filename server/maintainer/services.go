@@ -1,6 +1,7 @@
 package maintainer
 
 import (
+	"cmp"
 	"context"
 
 	"google.golang.org/grpc/codes"
@@ -9,13 +10,20 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
 )
 
 // EtcdService returns the implementation of etcd's Maintenance service. apiVersion is the version that its Status call reports.
 func (m *Maintainer) EtcdService(apiVersion string) contract.Maintenance {
-	return etcdService{m.host, apiVersion, m.agent, m.workers}
+	of := m.member
+	return &etcdService{
+		apiVersion: apiVersion, quotaBytes: cmp.Or(of.Config.QuotaBackendBytes, quota.DefaultBytes),
+		rival: of.Rival, leaderlessAdvice: of.LeaderlessAdvice,
+		state: of.State, node: of.Node, leadership: of.Leadership, histories: m.histories, view: m.view,
+		agent: m.agent, workers: m.workers, jobs: of.Jobs, metrics: of.Metrics, logger: of.Logger,
+	}
 }
 
 // Service returns the service with which operators monitor and control maintenance.
@@ -45,11 +53,13 @@ func (p PeerService) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashK
 			return nil, contract.Status(err)
 		}
 	}
-	resp, err := p.m.host.hashForPeer(ctx, r.Revision)
+	resp, err := p.m.histories.hashForPeer(ctx, r.Revision)
 	if err != nil {
 		return nil, contract.Status(err)
 	}
-	resp.Header.ClusterId, resp.Header.MemberId, resp.Header.RaftTerm = p.m.member.ClusterID, p.m.member.ID, p.m.member.Node.Term()
+	resp.Header.ClusterId = p.m.member.ClusterID
+	resp.Header.MemberId = p.m.member.ID
+	resp.Header.RaftTerm = p.m.member.Node.Term()
 	return resp, nil
 }
 

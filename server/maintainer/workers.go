@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"strconv"
 
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
@@ -15,13 +18,23 @@ import (
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/rebuild"
 )
 
 // workers has a method for each kind of maintenance. The agent calls these methods for the tasks of this member.
 type workers struct {
-	*host
-	view         clusterView
+	backend    *backend.Backend
+	store      *mvcc.Store
+	log        commands
+	schedule   replicatedSchedule
+	alarms     alarms
+	histories  histories
+	leadership *membership.Leadership
+	members    membership.Changer
+	view       *clusterView
+	logger     *zap.Logger
+
 	defragmenter *defragmenter
 	rebuilder    *rebuild.Rebuilder
 	backups      *backups.Worker
@@ -38,7 +51,7 @@ type maintenanceKind struct {
 }
 
 // kinds returns all kinds of maintenance, in the order in which their planners run.
-func (w workers) kinds() []maintenanceKind {
+func (w *workers) kinds() []maintenanceKind {
 	return []maintenanceKind{
 		{kind: schedulepb.Kind_RECOVER, worker: w.recover, planner: maintenance.RecoverPlanner{}, plain: true},
 		{kind: schedulepb.Kind_DEFRAG, worker: w.defragment, planner: maintenance.DefragPlanner{}, plain: true},
@@ -51,7 +64,7 @@ func (w workers) kinds() []maintenanceKind {
 	}
 }
 
-func (w workers) byKind() map[schedulepb.Kind]maintenance.Worker {
+func (w *workers) byKind() map[schedulepb.Kind]maintenance.Worker {
 	out := map[schedulepb.Kind]maintenance.Worker{}
 	for _, k := range w.kinds() {
 		out[k.kind] = k.worker
@@ -60,7 +73,7 @@ func (w workers) byKind() map[schedulepb.Kind]maintenance.Worker {
 }
 
 // planners returns the planners of all kinds of maintenance. If plain is true, it omits those that cannot plan while the log must be plain.
-func (w workers) planners(plain bool) []maintenance.NamedPlanner {
+func (w *workers) planners(plain bool) []maintenance.NamedPlanner {
 	var out []maintenance.NamedPlanner
 	for _, k := range w.kinds() {
 		if k.planner != nil && (k.plain || !plain) {
@@ -72,14 +85,14 @@ func (w workers) planners(plain bool) []maintenance.NamedPlanner {
 
 // defragment defragments this member's database. If the task names a revision, the worker first waits until the compaction at that revision
 // has deleted the old revisions.
-func (w workers) defragment(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
+func (w *workers) defragment(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	rev, err := revisionOf(task)
 	if err != nil {
 		return nil, err
 	}
 	if rev > 0 {
 		report("waiting for the compaction", 0, 0)
-		if err := w.compactAndWait(ctx, min(rev, w.State.Store.CompactRevision())); err != nil {
+		if err := w.compactAndWait(ctx, min(rev, w.store.CompactRevision())); err != nil {
 			return nil, err
 		}
 	}
@@ -100,12 +113,12 @@ func revisionOf(task *schedulepb.Task) (int64, error) {
 }
 
 // compact compacts the history, and blocks until this member has deleted the compacted revisions.
-func (w workers) compact(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
+func (w *workers) compact(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	rev, err := revisionOf(task)
 	if err != nil {
 		return nil, err
 	}
-	before := w.State.Store.CompactRevision()
+	before := w.store.CompactRevision()
 	report("deleting", 0, 0)
 	if err := w.compactAndWait(ctx, rev); err != nil {
 		return nil, err
@@ -115,11 +128,11 @@ func (w workers) compact(ctx context.Context, task *schedulepb.Task, report pace
 
 // compactAndWait compacts at rev and blocks until this member has deleted the compacted revisions. If rev is already compacted, it waits
 // for the deletion that is still in progress, if any.
-func (w workers) compactAndWait(ctx context.Context, rev int64) error {
+func (w *workers) compactAndWait(ctx context.Context, rev int64) error {
 	if rev <= 0 {
 		return nil
 	}
-	value, err := w.Log.Propose(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: rev}})
+	value, err := w.log.Propose(ctx, &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: rev}})
 	if err != nil && !errors.Is(err, mvcc.ErrCompacted) {
 		return err
 	}
@@ -127,18 +140,18 @@ func (w workers) compactAndWait(ctx context.Context, rev int64) error {
 	if !ok || result.Done() == nil {
 		return nil
 	}
-	return w.State.Backend.AwaitCommits(ctx, func(ctx context.Context) error {
+	return w.backend.AwaitCommits(ctx, func(ctx context.Context) error {
 		return routine.Await(ctx, result.Done())
 	})
 }
 
 // moveLeader transfers leadership to the member that the task names. It also succeeds if this member is no longer the leader.
-func (w workers) moveLeader(ctx context.Context, task *schedulepb.Task, _ pace.ProgressFunc) (*schedulepb.Outcome, error) {
+func (w *workers) moveLeader(ctx context.Context, task *schedulepb.Task, _ pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	target, err := strconv.ParseUint(maintenance.Parameter(task.Parameters, maintenance.ParamTarget), 16, 64)
 	if err != nil {
 		return nil, fmt.Errorf("cannot transfer leadership to %q: %w", maintenance.Parameter(task.Parameters, maintenance.ParamTarget), err)
 	}
-	err = w.Leadership.Move(ctx, target)
+	err = w.leadership.Move(ctx, target)
 	if errors.Is(err, raftnode.ErrNotLeader) {
 		return &schedulepb.Outcome{Message: "this member was no longer the leader"}, nil
 	}

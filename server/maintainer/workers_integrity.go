@@ -18,10 +18,9 @@ import (
 
 // check compares the histories of all members, raises CORRUPT for those that differ from the majority, and finds the first revision that
 // differs.
-func (w workers) check(ctx context.Context, _ *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
-	h := histories{w.host}
+func (w *workers) check(ctx context.Context, _ *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	report("comparing", 0, 0)
-	v, err := integrity.Compare(ctx, h)
+	v, err := integrity.Compare(ctx, w.histories)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +34,7 @@ func (w workers) check(ctx context.Context, _ *schedulepb.Task, report pace.Prog
 			v.Compared, len(v.Answers), rev, sum) + w.refusalLeft(ctx)
 		return out, nil
 	}
-	if err := integrity.Report(ctx, h, v, w.Logger, func(integrity.Verdict) {}); err != nil {
+	if err := integrity.Report(ctx, w.histories, v, w.logger, func(integrity.Verdict) {}); err != nil {
 		return nil, fmt.Errorf("members have different data, but the CORRUPT alarm could not be raised: %w; %s", err, v.Detail())
 	}
 	if v.Tie {
@@ -56,11 +55,11 @@ func (w workers) check(ctx context.Context, _ *schedulepb.Task, report pace.Prog
 
 // differsSince describes the first revision at which the history of a member differs from the majority. If this revision is already
 // compacted, the text says only that.
-func (w workers) differsSince(ctx context.Context, v integrity.Verdict, m integrity.Member, rev int64) string {
-	at, err := integrity.Search(ctx, histories{w.host}, v.Healthy[0], m, rev)
+func (w *workers) differsSince(ctx context.Context, v integrity.Verdict, m integrity.Member, rev int64) string {
+	at, err := integrity.Search(ctx, w.histories, v.Healthy[0], m, rev)
 	switch {
 	case err != nil:
-		w.Logger.Warn("failed to find the first revision at which a member differs", zap.Stringer("member", m), zap.Error(err))
+		w.logger.Warn("failed to find the first revision at which a member differs", zap.Stringer("member", m), zap.Error(err))
 		return "somewhere up to revision " + strconv.FormatInt(rev, 10)
 	case at == 0:
 		return "in revisions that are already compacted"
@@ -69,7 +68,7 @@ func (w workers) differsSince(ctx context.Context, v integrity.Verdict, m integr
 }
 
 // rebuild replaces this member's database with an image from another member.
-func (w workers) rebuild(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
+func (w *workers) rebuild(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	o := rebuild.Options{
 		Disarm: maintenance.Parameter(task.Parameters, maintenance.ParamDisarm) == "true", Report: report,
 	}
@@ -80,7 +79,7 @@ func (w workers) rebuild(ctx context.Context, task *schedulepb.Task, report pace
 		}
 		o.From = id
 	}
-	before := w.State.Backend.Sizes().File
+	before := w.backend.Sizes().File
 	result, err := w.rebuilder.Rebuild(ctx, o)
 	if err != nil {
 		return nil, err
@@ -91,7 +90,7 @@ func (w workers) rebuild(ctx context.Context, task *schedulepb.Task, report pace
 		message += "; its CORRUPT alarm is lowered"
 	}
 	return &schedulepb.Outcome{
-		Message: message + w.refusalLeft(ctx), SizeBefore: before, SizeAfter: w.State.Backend.Sizes().File, Bytes: result.SizeBytes,
+		Message: message + w.refusalLeft(ctx), SizeBefore: before, SizeAfter: w.backend.Sizes().File, Bytes: result.SizeBytes,
 		LongestPause: int64(result.Pause), Hash: result.Hash,
 	}, nil
 }

@@ -19,7 +19,7 @@ import (
 
 // changeMembers removes a member, promotes a learner, or both. It runs on the leader. The plan may be some seconds old, so it first plans again,
 // and changes nothing if the step is no longer due.
-func (w workers) changeMembers(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
+func (w *workers) changeMembers(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	remove, err := memberParameter(task, maintenance.ParamRemove)
 	if err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func (w workers) changeMembers(ctx context.Context, task *schedulepb.Task, repor
 		return nil, err
 	}
 	report("checking", 0, 0)
-	in := maintenance.Gather(ctx, w.view, w.schedule())
+	in := maintenance.Gather(ctx, w.view, w.schedule)
 	names := map[uint64]string{}
 	for _, f := range in.Members {
 		names[f.Member] = maintenance.NameOf(f)
@@ -45,7 +45,7 @@ func (w workers) changeMembers(ctx context.Context, task *schedulepb.Task, repor
 		return &schedulepb.Outcome{Message: "nothing was changed, because the state of the members has changed since this was planned"}, nil
 	}
 	report("changing", 0, 0)
-	removed, err := w.Members.Replace(ctx, remove, promote)
+	removed, err := w.members.Replace(ctx, remove, promote)
 	var done []string
 	if removed {
 		done = append(done, fmt.Sprintf("%s (%x) was removed", names[remove], remove))

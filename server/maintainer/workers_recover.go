@@ -18,7 +18,7 @@ import (
 
 // recover lowers alarms after the planner has found that their cause is gone. These are either all NOSPACE alarms, or the CORRUPT alarms of
 // members that are not in the cluster. If the task names a revision, the worker first compacts the history at this revision.
-func (w workers) recover(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
+func (w *workers) recover(ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
 	rev, err := revisionOf(task)
 	if err != nil {
 		return nil, err
@@ -26,15 +26,15 @@ func (w workers) recover(ctx context.Context, task *schedulepb.Task, report pace
 	if err := w.compactAndWait(ctx, rev); err != nil {
 		return nil, err
 	}
-	alarms, lowered := w.State.Alarms.List(pb.AlarmType_NOSPACE), "NOSPACE"
+	alarms, lowered := w.alarms.applied.List(pb.AlarmType_NOSPACE), "NOSPACE"
 	if maintenance.Parameter(task.Parameters, maintenance.ParamAlarm) == pb.AlarmType_CORRUPT.String() {
 		report("comparing", 0, 0)
 		if err := w.mustBeEqual(ctx); err != nil {
 			return nil, err
 		}
-		alarms, lowered = w.strayCorrupt(), "CORRUPT"
+		alarms, lowered = w.alarms.strayCorrupt(), "CORRUPT"
 	}
-	if err := w.lowerAlarms(ctx, alarms); err != nil {
+	if err := w.alarms.lower(ctx, alarms); err != nil {
 		return nil, err
 	}
 	message := fmt.Sprintf("the %s alarm was lowered", lowered)
@@ -42,16 +42,15 @@ func (w workers) recover(ctx context.Context, task *schedulepb.Task, report pace
 		message = fmt.Sprintf("%d %s alarms were lowered", len(alarms), lowered)
 	}
 	// Other alarms may still be raised, or the same ones may have been raised again.
-	if left := w.alarmsText(); left != "" {
+	if left := w.alarms.text(); left != "" {
 		return &schedulepb.Outcome{Message: message + "; writes are still refused: " + left}, nil
 	}
 	return &schedulepb.Outcome{Message: message + "; writes are accepted again"}, nil
 }
 
 // mustBeEqual returns an error unless all members have the same history. It raises CORRUPT for members that differ.
-func (w workers) mustBeEqual(ctx context.Context) error {
-	h := histories{w.host}
-	v, err := integrity.Compare(ctx, h)
+func (w *workers) mustBeEqual(ctx context.Context) error {
+	v, err := integrity.Compare(ctx, w.histories)
 	switch {
 	case err != nil:
 		return fmt.Errorf("CORRUPT stays raised, because the members could not be compared: %w", err)
@@ -69,17 +68,17 @@ func (w workers) mustBeEqual(ctx context.Context) error {
 		}
 		what = "CORRUPT stays raised, because members differ from the majority; rebuild them with " + strings.Join(commands, ", ")
 	}
-	if err := integrity.Report(ctx, h, v, w.Logger, func(integrity.Verdict) {}); err != nil {
+	if err := integrity.Report(ctx, w.histories, v, w.logger, func(integrity.Verdict) {}); err != nil {
 		// Not critical: another CORRUPT alarm already blocks writes.
-		w.Logger.Warn("failed to raise the CORRUPT alarm for members that differ", zap.Error(err))
+		w.logger.Warn("failed to raise the CORRUPT alarm for members that differ", zap.Error(err))
 	}
 	return fmt.Errorf("%s; %s", what, v.Detail())
 }
 
 // refusalLeft describes the alarms that are still raised and how to lower them. It returns "" if there are none. After a successful check
 // or rebuild, an operator might expect that writes are accepted again, so this text is added to the message.
-func (w workers) refusalLeft(ctx context.Context) string {
-	in := maintenance.Gather(ctx, w.view, w.schedule())
+func (w *workers) refusalLeft(ctx context.Context) string {
+	in := maintenance.Gather(ctx, w.view, w.schedule)
 	if len(in.Alarms) == 0 {
 		return ""
 	}

@@ -10,21 +10,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 )
 
-// host is the member that is maintained. The other types of this package embed it, and add only their own state.
-type host struct {
-	*Member
-	// These interfaces hide the fields of Member with the same names, so that each type can be tested without a cluster.
-	Node      raft
-	Transport network
-	Log       commands
-}
-
-func newHost(of *Member) *host { return &host{of, of.Node, of.Transport, of.Log} }
-
-func (h *host) Now() time.Time                 { return h.Clock() }
-func (h *host) IsLeader() bool                 { return h.Node.IsLeader() }
-func (h *host) LeaderChanged() <-chan struct{} { return h.Node.LeaderChanged() }
-func (h *host) PlainLog() bool                 { return h.State.Cluster.PlainLog() }
+// These interfaces stand for the parts of a Member that need a cluster, so that each type can be tested without one.
 
 // raft is the member's raft node, implemented by *raftnode.Node.
 type raft interface {
@@ -44,6 +30,17 @@ type network interface {
 	Conn(id uint64) (grpc.ClientConnInterface, error)
 	// EtcdVersion returns the version of a member that runs etcd. ok is false for members that run Upkeep, and for unknown members.
 	EtcdVersion(id uint64) (version string, ok bool)
+}
+
+// links also knows the state of the connections, implemented by *transport.Transport.
+type links interface {
+	network
+	// Answers reports whether another member answers a call.
+	Answers(ctx context.Context, id uint64) bool
+	// Silence returns how long another member has been unreachable.
+	Silence(id uint64) (silent time.Duration, heard, known bool)
+	// ActiveSince returns the start of the current connection to another member.
+	ActiveSince(id uint64) time.Time
 }
 
 // commands proposes commands to the log, implemented by proposal.Log.
