@@ -79,7 +79,7 @@ func durabilityMutations() []mutation {
 		tests:   []suite{{"raftnode", "TestCoalescing|TestCommandsGatherDuringSync"}},
 	}, {
 		what:    "stale read: raft is not asked",
-		pkg:     "server/internal/reader",
+		pkg:     "server/internal/services",
 		old:     "{ return r.node.LinearizableRead(ctx) }",
 		mutated: "{ return nil }",
 		tests:   []suite{{"tests/cluster", "TestNoStaleReads"}, {"tests/simulation", "TestSimulation"}},

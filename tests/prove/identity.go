@@ -18,7 +18,7 @@ func identityMutations() []mutation {
 	}, {
 		what:    "identity: a new member that knows only former members is forced beside its cluster",
 		pkg:     "server/boot",
-		old:     "r.untilCalledFromAfar()",
+		old:     "r.network.untilCalledFromAfar()",
 		mutated: "0",
 		tests:   []suite{{"server/boot", "TestNewMemberWaitsForCalls"}},
 	}, {
@@ -47,7 +47,7 @@ func identityMutations() []mutation {
 		tests:   []suite{{"tests/virtual/identity", "TestLostLog"}},
 	}, {
 		what:    "identity: a member that is known to have lost its log starts again",
-		pkg:     "server/internal/startup",
+		pkg:     "server/internal/lifetime",
 		old:     "if note != nil && note.Readmit != 0 {",
 		mutated: "if false {",
 		tests:   []suite{{"tests/virtual/identity", "TestLostLog"}},
@@ -78,15 +78,15 @@ func identityMutations() []mutation {
 	}, {
 		what:    "joining: every machine restores --found-from, as a cluster of its own",
 		pkg:     "server/boot",
-		old:     "first := slices.MinFunc(set, func(a, b founding.Founder) int { return slices.Compare(a.PeerURLs, b.PeerURLs) })",
+		old:     "first := slices.MinFunc(set, func(a, b joining.Founder) int { return slices.Compare(a.PeerURLs, b.PeerURLs) })",
 		mutated: "first := set.Find(n.machine.ID())",
 		tests:   []suite{{"tests/cluster", "TestFoundFromSnapshot"}},
 	}, {
 		what:    "joining: a machine that does not answer counts as one without data",
-		pkg:     "server/internal/founding",
+		pkg:     "server/internal/joining",
 		old:     "d.Missing = append(d.Missing, a.Entry)",
 		mutated: "",
-		tests:   []suite{{"server/internal/founding", "Test.*"}},
+		tests:   []suite{{"server/internal/joining", "Test.*"}},
 	}, {
 		what:    "joining: machines that have set their data aside found an empty cluster",
 		pkg:     "server/boot",
@@ -179,7 +179,7 @@ func identityMutations() []mutation {
 		tests:   []suite{{"tests/virtual/identity", "TestJoiningNeedsConsent"}},
 	}, {
 		what:    "members: a new machine joins every cluster that calls it",
-		pkg:     "server/internal/founding",
+		pkg:     "server/internal/joining",
 		old:     "case !a.Caller, a.Err != nil && !a.Stranger, a.Cluster != 0 && slices.Equal(a.List, s.List):",
 		mutated: "case true:",
 		tests:   []suite{{"tests/virtual/identity", "TestNewClusterAtAddressOfLostVoter"}},

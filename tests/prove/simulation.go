@@ -13,7 +13,7 @@ import (
 // corePackages are the packages of raft, storage and membership.
 var corePackages = []string{
 	"raftnode", "raftnode/transport", "raftnode/wal", "backend", "backend/internal/boltfile", "mvcc", "mvcc/index",
-	"server/boot", "server/member", "server/membership", "server/selfcheck", "server/internal/founding", "server/internal/joining",
+	"server/boot", "server/member", "server/membership", "server/selfcheck", "server/internal/joining",
 }
 
 // excuse is a reason why the simulation need not catch a mutation.
