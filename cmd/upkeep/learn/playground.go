@@ -5,11 +5,14 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/site"
@@ -17,6 +20,9 @@ import (
 
 // playgroundPort is the usual port of the playground. It is fixed, because browsers keep the progress for each port.
 const playgroundPort = 23790
+
+// cachedPrefix begins the name of each playground in the user's cache.
+const cachedPrefix = "playground-"
 
 // showPlayground saves the playground, or serves it until a signal arrives. It returns the exit code.
 func (o *options) showPlayground() (code int, err error) {
@@ -65,11 +71,42 @@ func findPlayground(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("finding a directory for the playground: %w", err)
 	}
-	dir := filepath.Join(cache, "upkeep", fmt.Sprintf("playground-%.8x", sha256.Sum256(program)))
+	dir := filepath.Join(cache, "upkeep", fmt.Sprintf("%s%.8x", cachedPrefix, sha256.Sum256(program)))
 	if site.IsIn(dir) {
 		return dir, nil
 	}
-	return dir, buildPlayground(ctx, dir)
+	if err := buildPlayground(ctx, dir); err != nil {
+		return "", err
+	}
+	if err := removeOldPlaygrounds(dir); err != nil {
+		fmt.Fprintln(os.Stderr, "cannot remove an old playground from the cache:", err)
+	}
+	return dir, nil
+}
+
+// removeOldPlaygrounds removes the playgrounds of other builds from the cache that contains the directory current. It
+// keeps the newest of them, which the previous build may still be serving.
+func removeOldPlaygrounds(current string) error {
+	cache := filepath.Dir(current)
+	entries, err := os.ReadDir(cache)
+	if err != nil {
+		return err
+	}
+	var others []fs.FileInfo
+	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Name(), cachedPrefix) || entry.Name() == filepath.Base(current) {
+			continue
+		}
+		if info, err := entry.Info(); err == nil { // otherwise another process has just removed it
+			others = append(others, info)
+		}
+	}
+	slices.SortFunc(others, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	var errs []error
+	for _, old := range others[min(1, len(others)):] {
+		errs = append(errs, os.RemoveAll(filepath.Join(cache, old.Name())))
+	}
+	return errors.Join(errs...)
 }
 
 func buildPlayground(ctx context.Context, dir string) error {

@@ -4,12 +4,15 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -38,6 +41,27 @@ func TestInstalledPlayground(t *testing.T) {
 		if got := fetchFrom(t, learn(), "contents.json"); got != place {
 			t.Errorf("with the files in %s, the server answers %q", place, got)
 		}
+	}
+}
+
+func TestOldPlaygroundsAreRemoved(t *testing.T) {
+	cache := t.TempDir()
+	oldestFirst := []string{"programs", "playground-current", "playground-c", "playground-a", "playground-b"}
+	for i, name := range oldestFirst {
+		dir, built := filepath.Join(cache, name), time.Unix(int64(1000*(i+1)), 0)
+		if err := os.MkdirAll(filepath.Join(dir, "console"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chtimes(dir, built, built); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := removeOldPlaygrounds(filepath.Join(cache, "playground-current")); err != nil {
+		t.Fatal(err)
+	}
+	left, err := fs.Glob(os.DirFS(cache), "*")
+	if want := []string{"playground-b", "playground-current", "programs"}; err != nil || !slices.Equal(left, want) {
+		t.Errorf("the cache has %v, want %v (error: %v)", left, want, err)
 	}
 }
 
