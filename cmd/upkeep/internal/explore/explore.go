@@ -60,7 +60,9 @@ func (t Trial) sameBug(other Trial) bool {
 type search struct {
 	Search
 	Result
-	ctx    context.Context
+	// ctx ends the runs. Unlike unlimited, it also ends at the time limit.
+	ctx, unlimited context.Context
+
 	kinds  []kind
 	first  Outcome
 	units  []*unit
@@ -75,7 +77,7 @@ const shortestSearch, searchFactor, usualRuns = 5 * time.Minute, 20, 50
 
 // Do runs the search. After an error, the result has the schedules that were tried until then.
 func (config Search) Do(ctx context.Context) (Result, error) {
-	s := &search{Search: config, ctx: ctx, turns: map[string]int{}}
+	s := &search{Search: config, ctx: ctx, unlimited: ctx, turns: map[string]int{}}
 	s.kinds = slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool { return !slices.Contains(s.Faults, k.fault) })
 	s.random = rand.New(rand.NewPCG(s.Seed, 0)) //nolint:gosec // the seed must repeat the search
 	if err := s.learn(); err != nil {
@@ -89,7 +91,7 @@ func (config Search) Do(ctx context.Context) (Result, error) {
 	}
 	err := s.tryAll()
 	if s.TimedOut = err != nil && s.ctx.Err() != nil && ctx.Err() == nil; s.TimedOut {
-		if err = nil; len(s.Trials) == 0 || s.Trials[len(s.Trials)-1].Reason == unconfirmed {
+		if err = nil; len(s.Trials) == 0 {
 			err = errors.New("the time has run out before there was a verdict; search again with --runs")
 		}
 	}
@@ -188,6 +190,7 @@ func (s *search) try(u *unit, schedule faults.Schedule) error {
 	if err != nil {
 		return err
 	}
+	defer s.suspendLimit()()
 	isNew := t.Verdict == Broken && !slices.ContainsFunc(s.Findings, t.sameBug)
 	if isNew {
 		t.Verdict, err = s.confirm(u, t)
@@ -209,6 +212,14 @@ func (s *search) try(u *unit, schedule faults.Schedule) error {
 		s.Progress(s.Result)
 	}
 	return err
+}
+
+// suspendLimit lets runs continue beyond the time limit until resume is called. A failure that the search has met in
+// time needs a verdict, and the few runs for it have limits of their own.
+func (s *search) suspendLimit() (resume func()) {
+	limited := s.ctx
+	s.ctx = s.unlimited
+	return func() { s.ctx = limited }
 }
 
 func (s *search) run(u *unit, schedule faults.Schedule) (Trial, error) {

@@ -114,6 +114,26 @@ func TestInterruptedSearch(t *testing.T) {
 	})
 }
 
+// TestLastFailureIsConfirmed checks that a failure just before the time limit still gets its verdict.
+func TestLastFailureIsConfirmed(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var suite fakeSuite
+		begin, delayed := time.Now(), false
+		run := func(ctx context.Context, a Attempt) (Outcome, error) {
+			o, err := suite.run(ctx, a)
+			if a.Schedule != nil && !delayed {
+				delayed = true
+				time.Sleep(time.Until(begin.Add(20*26*time.Second - time.Second)))
+			}
+			return o, err
+		}
+		r, err := Search{Faults: faults.Schedulable, Run: run}.Do(t.Context())
+		if err != nil || !r.TimedOut || len(r.Trials) != 1 || len(r.Findings) != 1 {
+			t.Errorf("%v; want one trial, which is a finding, in\n%s", err, r.Report(Trial.Where))
+		}
+	})
+}
+
 func TestCommandForOneGoTest(t *testing.T) {
 	for command, want := range map[string]string{
 		"go test":                            "go test %s",
