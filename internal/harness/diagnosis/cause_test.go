@@ -27,9 +27,12 @@ func call(op, key, failure string) Fact {
 
 func (f Fact) but(change func(*Fact)) Fact { change(&f); return f }
 
+func by(client string, f Fact) Fact { return f.but(func(f *Fact) { f.Client = client }) }
+
 func TestRules(t *testing.T) {
 	members := []string{"m1", "m2"}
 	list := Fact{Kind: Call, Request: Request{Op: "get", Keys: prefix}}
+	listOfA, watchOfA := by("a", list).but(func(f *Fact) { f.OwnEndpoints = true }), by("a", watch(1, 0, 7))
 	away := Test{watch(1, 0, 6), end(1, ByConnection), change(Deleted, 7, 0)}
 	retry := Test{watch(2, 7, 9), end(2, ByCompaction)}
 	refusal := retry[1].but(func(f *Fact) { f.Revision = 7 })
@@ -65,6 +68,8 @@ func TestRules(t *testing.T) {
 		"many watchers":     {slices.Repeat(away[:1], 50), slices.Repeat(retry, 50), EndedWatch, ""},
 		"is closed":         {away[:1], Test{end(1, "")}, Unexplained, ""},
 		"starts late":       {nil, Test{list, change(Written, 7, 0), watch(1, 0, 7)}, LateWatch, "svc/1 was written"},
+		"follows its put":   {Test{listOfA}, Test{by("a", change(Written, 7, 0)), watchOfA}, Unexplained, ""},
+		"follows b's put":   {Test{listOfA}, Test{by("b", change(Written, 7, 0)), watchOfA}, LateWatch, ""},
 		"misses a restore":  {away[:2], Test{{Kind: Restored}, watch(2, 207, 6)}, FutureWatch, "back to revision 6"},
 		"replays":           {Test{change(Written, 6, 0), away[0], away[1]}, Test{watch(2, 6, 6)}, Replayed, ""},
 		"member lags":       {away[:2], Test{watch(2, 7, 3)}, Unexplained, ""},

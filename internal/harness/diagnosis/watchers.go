@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -70,13 +71,22 @@ func (t Test) afterStart(i int) Cause {
 		c.Text = fmt.Sprintf("the watcher of %s waits for revision %d, although the cluster has gone back to revision %d%s",
 			c.Subject, w.Revision, w.Current, neverLearned(missed))
 	case w.Revision == 0 && list > earlier:
-		if missed := t[list:].change(w.Keys, 0, w.Current+1); missed != nil {
+		if missed := t[list:].unknownTo(t[list]).change(w.Keys, 0, w.Current+1); missed != nil {
 			c.Rule, c.Remedy = LateWatch, watcherRemedy
 			c.Text = fmt.Sprintf("the watcher of %s did not start at the revision of its list%s",
 				c.Subject, neverLearned(missed))
 		}
 	}
 	return c
+}
+
+// unknownTo returns the facts without those of the client of a call, because a client knows its own changes. It keeps
+// all facts if the call came through the shared ports, where several clients have one name.
+func (t Test) unknownTo(call Fact) Test {
+	if !call.OwnEndpoints {
+		return t
+	}
+	return slices.DeleteFunc(slices.Clone(t), func(f Fact) bool { return f.Client == call.Client })
 }
 
 // slowRestart is the time after which a new watcher of the same keys more likely belongs to the next test.
