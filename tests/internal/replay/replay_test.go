@@ -28,13 +28,30 @@ const (
 		}`
 )
 
+// stepCall is the call in the simulation before which the crash is inserted.
+const stepCall = "\tr.step()\n"
+
+// findStepCall returns the path and the text of the file that contains stepCall.
+func findStepCall(t *testing.T) (path, text string) {
+	dir, err := filepath.Abs("../../simulation")
+	succeed(t, err)
+	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
+	succeed(t, err)
+	for _, path := range paths {
+		content, err := os.ReadFile(path)
+		succeed(t, err)
+		if strings.Contains(string(content), stepCall) {
+			return path, string(content)
+		}
+	}
+	t.Fatalf("no file in %s contains %q", dir, stepCall)
+	return "", ""
+}
+
 func buildBroken(t *testing.T) *Program {
-	source, err := filepath.Abs("../../simulation/plan_test.go")
-	succeed(t, err)
-	text, err := os.ReadFile(source)
-	succeed(t, err)
-	broken := filepath.Join(t.TempDir(), "plan_test.go")
-	succeed(t, os.WriteFile(broken, []byte(strings.Replace(string(text), "r.step()", crash+"\nr.step()", 1)), 0o600))
+	source, text := findStepCall(t)
+	broken := filepath.Join(t.TempDir(), filepath.Base(source))
+	succeed(t, os.WriteFile(broken, []byte(strings.Replace(text, stepCall, crash+"\n"+stepCall, 1)), 0o600))
 	p, err := Build(map[string]string{source: broken})
 	succeed(t, err)
 	t.Cleanup(func() { succeed(t, p.Close()) })
