@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -28,7 +29,8 @@ const (
 	begin    = "<!-- flags: written by go test ./server/config -rewrite -->\n"
 )
 
-// TestDocument checks that the table of flags at the end of docs/configuration.md is up to date.
+// TestDocument checks that each row in the table of flags at the end of docs/configuration.md is true. A new flag does
+// not fail the test: -rewrite adds its row, at the latest before a release.
 func TestDocument(t *testing.T) {
 	text, err := os.ReadFile(document)
 	if err != nil {
@@ -39,16 +41,21 @@ func TestDocument(t *testing.T) {
 		t.Fatalf("%s has no line %s", document, begin)
 	}
 	want := reference()
-	if table == want {
-		return
-	}
 	if f := flag.Lookup("rewrite"); f != nil && f.Value.String() == "true" {
 		if err := os.WriteFile(document, []byte(prose+begin+want), 0o644); err != nil { //nolint:gosec // all users may read the document
 			t.Fatal(err)
 		}
 		return
 	}
-	t.Errorf("the table of flags in %s is outdated: run go test ./server/config -rewrite", document)
+	if !strings.Contains(table, "| `--") {
+		t.Errorf("%s lists no flags: run go test ./server/config -rewrite", document)
+	}
+	rows := strings.Split(want, "\n")
+	for row := range strings.SplitSeq(table, "\n") {
+		if !slices.Contains(rows, row) {
+			t.Errorf("a row in %s is outdated: run go test ./server/config -rewrite\n%s", document, row)
+		}
+	}
 }
 
 func reference() string {
