@@ -59,18 +59,19 @@ CHOOSE_RACE = race="$(RACE)"; if [ "$$race" ] && ! command -v "$$($(GO) env CC)"
 test: export GORACE := atexit_sleep_ms=50
 # UPKEEP_TEST_PROGRAMS tells tests/proc that the programs are already built, and identifies them. The stages run one
 # after the other, because tests in virtual time use all processors, and would starve processes and browsers.
-test: build $(if $(ALL),peer) ## run the quick tests (ALL=1 RACE=-race: all tests, as in CI)
+test: build $(if $(ALL),peer) ## run the tests next to the code (ALL=1 RACE=-race: all tests, as in CI)
 	@export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"; \
 	$(GO) run ./tests/internal/report -skipped $(BIN)/skipped.txt $(filter -v,$(TESTFLAGS)) \
-		-packages $(words $(CODE) $(shell $(GO) list $(VIRTUAL) $(if $(ALL),$(E2E)))) $(if $(ALL),,-left-out '$(E2E)') \
+		-packages $(words $(CODE) $(if $(ALL),$(shell $(GO) list $(VIRTUAL) $(E2E)))) \
+		$(if $(ALL),,-left-out 'what needs ALL=1 ($(subst /...,,$(VIRTUAL) $(E2E)))') \
 		$(MAKE) --no-print-directory --keep-going --jobs=1 JSON=-json \
-		test-with-race test-without-race $(if $(ALL),test-e2e test-conformance)
+		test-with-race $(if $(ALL),test-without-race test-e2e test-conformance)
 
 # With the race detector, the simulation chooses a few short seeds.
 test-with-race: ## a stage of make test: the tests next to the code, with the race detector if RACE=-race
 	@$(CHOOSE_RACE); $(GO) test $$race $(TEST_ARGS) $(CODE) && \
 		if [ "$$race" ]; then $(GO) test $$race -run '^TestSimulation$$' $(TEST_ARGS) ./tests/simulation; fi
-test-without-race: ## a stage of make test: whole clusters in virtual time
+test-without-race: ## a stage of make test ALL=1: whole clusters in virtual time
 	@$(GO) test $(TEST_ARGS) $(VIRTUAL)
 test-e2e: ## a stage of make test ALL=1: processes and other programs
 	@$(GO) test $(TEST_ARGS) $(E2E)
