@@ -143,11 +143,15 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 }
 
 // retry fetches and installs a database. It gives up after joinTimeout, but the time of transfers does not count.
+// It gives up at once if this member was removed.
 func (r *rebuild) retry(ctx context.Context, contacts [][]string) error {
 	for began, wait := time.Now(), askInterval; ; wait = min(2*wait, maxRebuildPause) {
 		got, err := r.fetch(ctx, contacts)
 		if err == nil {
 			return r.install(ctx, got)
+		}
+		if removed, ok := errors.AsType[*RemovedError](err); ok {
+			return removed
 		}
 		r.logger.Warn("cannot take the database of another member yet", zap.Error(err))
 		if time.Since(began)-r.transferring+wait > joinTimeout || routine.Sleep(ctx, wait) != nil {

@@ -204,6 +204,35 @@ func TestRebuildAtStartLosesNothing(t *testing.T) {
 	})
 }
 
+// TestRemovedMemberStopsRebuilding checks that a member does not keep asking for a database that it will never get.
+func TestRemovedMemberStopsRebuilding(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := mending(t, 20)
+		for i := range 80 {
+			c.Put(fmt.Sprint("k", i), "v")
+		}
+		m := c.Follower()
+		id := m.Server().ID()
+		m.Stop()
+		for _, page := range []int64{0, 4096} { // damages both meta pages, so that the database is unusable
+			m.FlipBit(m.DatabaseFile(), page+16)
+		}
+		c.Wait("the removal", func() bool {
+			_, err := c.Leader().Client().MemberRemove(t.Context(), id)
+			return err == nil
+		})
+		c.WaitApplied()
+		began := time.Now()
+		err := m.TryStart()
+		if err == nil || !strings.Contains(err.Error(), "was removed from its cluster") {
+			t.Fatalf("the start has ended with %v, want the removal", err)
+		}
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("the member has kept trying for %v of virtual time", took)
+		}
+	})
+}
+
 // TestRebuildAtStartRefusals checks two cases in which a rebuild must be refused. In the first, the only available
 // database ends before the start of the log, which would leave a gap. In the second, the possible sources differ from
 // each other.
