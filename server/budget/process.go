@@ -5,8 +5,9 @@ import (
 	"runtime/debug"
 )
 
-// OfProcess returns the size of the budget for this process: three fifths of Go's memory limit. The rest is for the key
-// index, the log and garbage. Without a memory limit, the budget is practically unlimited.
+// OfProcess returns the size of the budget for this process: three fifths of Go's memory limit. A member has a second
+// budget of a tenth of the limit, in which it receives large requests. The rest is for the key index, the log and
+// garbage. Without a memory limit, the budget is practically unlimited.
 func OfProcess() int64 {
 	limit := debug.SetMemoryLimit(-1) // a negative argument only reads the limit
 	if limit == math.MaxInt64 {

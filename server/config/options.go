@@ -174,7 +174,9 @@ func maintenanceOptions(c *Config, r *raw) []*option {
 		whole("snapshot-count", upkeepSection, strconv.Itoa(DefaultSnapshotCount), "Number of applied log entries between two raft snapshots.", &c.SnapshotCount),
 		whole("snapshot-catchup-entries", upkeepSection, strconv.Itoa(DefaultSnapshotCatchUpEntries), "Maximum number of log entries to keep in memory for followers that lack them.", &c.SnapshotCatchUpEntries),
 		whole("max-snapshots", upkeepSection, "5", "Maximum number of raft snapshot files to keep. 0 keeps all.", &c.MaxSnapshots),
-		whole("max-wals", upkeepSection, "5", "Maximum number of log files to keep. 0 keeps all.", &c.MaxWALs),
+		whole("max-wals", upkeepSection, "5",
+			"Number of log files to keep. More stay while this member or another one needs them. 0 keeps all.",
+			&c.MaxWALs),
 	}
 }
 

@@ -22,7 +22,7 @@ type Upkeep struct {
 	DefragCompactFirst bool
 	// Window is the time window in which members may be defragmented; "" means any time.
 	Window string
-	// Settle is the pause between two maintenance tasks.
+	// Settle is the pause between two maintenance tasks. It does not apply while members make room.
 	Settle time.Duration
 	// RecoverNoSpace enables automatic recovery from NOSPACE alarms: the server frees space, and then lowers the alarms. If no retention is
 	// configured, the server compacts the history to the last RecoverKeepRevisions revisions; 0 means no compaction.
@@ -63,11 +63,17 @@ func scheduleOptions(c *Config) []*option {
 		text("upkeep-defrag-rule", upkeepSection, preset.DefragRule,
 			"Condition for defragmenting a member, in terms of gain, gain_share, free, fragmented, file, in_use, "+
 				"quota, quota_used, quota_left and disk_free.", &u.DefragRule),
-		span("upkeep-defrag-min-interval", upkeepSection, preset.DefragMinInterval, "Minimum time between two defragmentations of the same member.", &u.DefragMinInterval),
+		span("upkeep-defrag-min-interval", upkeepSection, preset.DefragMinInterval,
+			"Minimum time between two defragmentations of the same member. "+
+				"Requested ones and --auto-recover-nospace ignore it.", &u.DefragMinInterval),
 		truth("upkeep-defrag-move-leader", upkeepSection, preset.DefragMoveLeader, "Transfer leadership to another member before the leader is defragmented.", &u.DefragMoveLeader),
 		truth("upkeep-defrag-compact-first", upkeepSection, preset.DefragCompactFirst, "Before members are defragmented, delete all history that --auto-compaction-retention does not keep.", &u.DefragCompactFirst),
-		text("upkeep-window", upkeepSection, preset.Window, "Time window in which members may be defragmented, such as 'Mon-Fri 01:00-05:00 UTC; Sat,Sun 00:00-24:00'. Empty means any time.", &u.Window),
-		span("upkeep-settle", upkeepSection, preset.Settle, "Pause between two maintenance tasks. The next task starts only if all members are healthy then.", &u.Settle),
+		text("upkeep-window", upkeepSection, preset.Window,
+			"Time window in which members may be defragmented, such as 'Mon-Fri 01:00-05:00 UTC; Sat,Sun 00:00-24:00'. "+
+				"Empty means any time. Requested defragmentations and --auto-recover-nospace ignore it.", &u.Window),
+		span("upkeep-settle", upkeepSection, preset.Settle,
+			"Pause between two maintenance tasks, except for those with which --auto-recover-nospace makes room. "+
+				"The next task starts only if all members are healthy then.", &u.Settle),
 		truth("auto-recover-nospace", upkeepSection, preset.RecoverNoSpace,
 			"Defragment before the quota is reached, so that data which fits raises no NOSPACE alarm. After an alarm, "+
 				"compact, defragment, and lower it once the members are below 90 % of their quota.", &u.RecoverNoSpace),

@@ -81,7 +81,7 @@ func (f *policyFlags) register(flags *pflag.FlagSet) {
 	spanVar(flags, &f.checkInterval, "check-interval", 0, "time between two comparisons of the members; 0 means never")
 	flags.BoolVar(&f.recover, "auto-recover-nospace", false, "recover from the NOSPACE alarm automatically")
 	flags.Int64Var(&f.keepRevisions, "recover-keep-revisions", 0, "number of revisions that a recovery keeps if no retention is configured")
-	spanVar(flags, &f.settle, "settle", 0, "pause between two maintenance tasks")
+	spanVar(flags, &f.settle, "settle", 0, "pause between two maintenance tasks, except while members make room")
 	flags.Int32Var(&f.voters, "voters", 0, "number of voters to keep, by promoting, replacing and removing members; 0 means none of this")
 	spanVar(flags, &f.replaceAfter, "replace-after", 0, "how long a voter must have been unreachable before it is replaced")
 	flags.StringVar(&f.members, "members", "", "members to promote, replace and remove: \"joined\" for those started with --join, or \"all\"")
