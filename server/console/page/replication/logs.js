@@ -8,20 +8,19 @@ import { describeEntry, subject } from "./words.js";
 export const hues = 5; // the number of colors for terms
 
 // Logs draws the columns of the picture, with the entries of all members. An entry is filled if its member knows that it is committed.
-// unfold is called to show the folded entries.
-export function Logs({ g, state, conflicts, selected, select, unfold }) {
+export function Logs({ g, state, conflicts, selected, select }) {
   const members = [...state.members.values()], indexes = g.columns.filter((c) => !c.folded).map((c) => c.first);
   const entries = members.flatMap((m) => indexes.map((i) => entryAt(m, i)).filter(Boolean));
   const label = distinct([...entries, ...state.losses.map((l) => l.entry)].map(subject), Math.floor(g.box.width / g.scale / 6.3));
   return html`<g class="logs">
     ${indexes.map((i) => html`<${Column} key=${i} g=${g} index=${i} revision=${state.revisions.get(i)} conflict=${conflicts.has(i)} selected=${selected?.index === i} />`)}
-    ${g.columns.filter((c) => c.folded).map((c) => html`<${Folded} key=${`folded-${c.first}`} g=${g} column=${c} members=${members} unfold=${unfold} />`)}
     ${members.map((m) => html`<${Log} key=${m.number} ...${{ g, indexes, state, conflicts, selected, select, label }} member=${m} />`)}
   </g>`;
 }
 
-// Folded is the mark of consecutive entries that the members have written by themselves.
-function Folded({ g, column: c, members, unfold }) {
+// Folded is the mark of consecutive entries that the members have written by themselves. A click calls unfold.
+// It is a button, so it must not be inside the list of entries.
+export function Folded({ g, column: c, members, unfold }) {
   const x = c.x + (c.width - 5 * g.scale) / 2, width = 4 * g.scale;
   const entries = c.first === c.last ? `Entry ${c.first}` : `Entries ${c.first} to ${c.last}`;
   const text = `${entries}: written by the members themselves, not for a client. Click to show all such entries.`;
@@ -71,7 +70,7 @@ function Edges({ g, member: m, y }) {
 
 // Lost shows an entry that another leader's entry has replaced, below its place.
 function Lost({ g, entry: e, label, y, selected, select }) {
-  return html`<g class=${selected ? "lost selected" : "lost"} ...${button(select)}>
+  return html`<g class=${selected ? "lost selected" : "lost"} ...${button(select)} role="option" aria-selected=${Boolean(selected)}>
     <title>${`Lost: ${describeEntry(e)}, entry ${e.index} of term ${e.term}. Another leader's entry has replaced it.`}</title>
     <rect x=${g.x(e.index)} y=${y} width=${g.box.width} height=${18 * g.scale} rx=${3 * g.scale} />
     <text x=${g.x(e.index) + g.box.width / 2} y=${y + 9 * g.scale} dy="0.35em" text-anchor="middle">${label}</text></g>`;
@@ -80,13 +79,16 @@ function Lost({ g, entry: e, label, y, selected, select }) {
 function Entry({ g, entry: e, label: name, y, member: m, conflict, revision, selected, select }) {
   const x = g.x(e.index), committed = e.index <= m.committed, synced = e.index <= m.synced;
   const kind = (e.kind === "empty" || e.kind === "membership" || (committed && e.index <= m.applied && !revision) ? " plain" : "") + ` term${e.term % hues}`;
-  const label = `${m.name}, entry ${e.index}, term ${e.term}: ${describeEntry(e)}, ${committed ? "committed" : "not committed"}${conflict ? ", conflicts with another log" : ""}`;
+  const shown = g.hall && e.kind === "empty" ? "empty" : name;
+  const fate = (committed ? "committed" : "not committed") + (conflict ? ", conflicts with another log" : "");
+  // The label contains the visible words in their order, so that a user of voice control can say them.
+  const label = `${m.name}, entry ${e.index}, term ${e.term}, ${shown}: ${describeEntry(e)}, ${fate}`;
   return html`<g id=${`entry-${m.number}-${e.index}`} class=${"entry " + (committed ? "committed" : "open") + (synced ? "" : " unsynced") + kind + (selected ? " selected" : "")}
     role="option" aria-selected=${selected} aria-label=${label} onClick=${() => select({ member: m.number, index: e.index })}>
     <title>${label}</title>
     ${selected && html`<rect class="ring" x=${x - 3 * g.scale} y=${y - 3 * g.scale} width=${g.box.width + 6 * g.scale} height=${g.box.height + 6 * g.scale} rx=${5 * g.scale} />`}
     <rect class="box" x=${x} y=${y} width=${g.box.width} height=${g.box.height} rx=${3 * g.scale} />
-    <text class="term" x=${x + g.box.width / 2} y=${y + 16 * g.scale} text-anchor="middle">${g.hall && "term "}${e.term}</text>
-    <text class="subject" x=${x + g.box.width / 2} y=${y + 30 * g.scale} text-anchor="middle">${g.hall && e.kind === "empty" ? "empty" : name}</text>
+    <text class="term" x=${x + g.box.width / 2} y=${y + 16 * g.scale} text-anchor="middle">${g.hall && "term "}${e.term}</text>${" "}
+    <text class="subject" x=${x + g.box.width / 2} y=${y + 30 * g.scale} text-anchor="middle">${shown}</text>
   </g>`;
 }

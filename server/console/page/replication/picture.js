@@ -5,7 +5,7 @@ import { button } from "./button.js";
 import { conflicts, lastIndex, entryAt } from "./state.js";
 import { folding } from "./automatic.js";
 import { geometry } from "./geometry.js";
-import { Logs } from "./logs.js";
+import { Folded, Logs } from "./logs.js";
 import { Network } from "./network.js";
 
 const mostMembers = 9;
@@ -43,8 +43,10 @@ export function Picture({ state, recording, scale = 1, still = false, selected, 
       ${unfolded && html`<button class="quiet" onClick=${() => unfold(false)}>Fold the members' own entries</button>`}</p>
     <svg width=${width} height=${g.height} role="group" aria-label="Replication">
     ${members.map((m) => html`<${Name} key=${m.number} g=${g} member=${m} chosen=${member === m.number} choose=${chooseMember} />`)}
+    ${g.columns.filter((c) => c.folded).map((c) => html`<${Folded} key=${`folded-${c.first}`} g=${g} column=${c}
+      members=${members} unfold=${() => unfold(true)} />`)}
     <g class="entries" role="listbox" tabindex="0" aria-label="Log entries" aria-activedescendant=${selected ? `entry-${selected.member}-${selected.index}` : null} onKeyDown=${move}>
-      <${Logs} g=${g} state=${shown} conflicts=${different} selected=${selected} select=${select} unfold=${() => unfold(true)} /></g>
+      <${Logs} g=${g} state=${shown} conflicts=${different} selected=${selected} select=${select} /></g>
     <text class="axis" x=${g.left - 10 * scale} y=${20 * scale} text-anchor="end">${hall ? "log entry" : "index"}</text>
     ${!hall && html`<text class="axis" x=${g.left - 10 * scale} y=${g.bottom + 14 * scale} text-anchor="end">revision</text>`}
     <${Network} g=${g} state=${shown} recording=${recording} still=${still} chosen=${message} choose=${chooseMessage} />
@@ -58,8 +60,8 @@ function Name({ g, member: m, chosen, choose }) {
   return html`<g class=${"name" + (chosen ? " chosen" : "") + (m.running && !m.cut ? "" : " off")} ...${button(() => choose(m.number))}
     aria-pressed=${chosen} aria-label=${`${m.name}, ${state}, ${more}`}>
     <rect x="1" y=${y - 27 * g.scale} width=${g.names - 2} height=${54 * g.scale} rx="4" />
-    <text class="who" x=${10 * g.scale} y=${y - 8 * g.scale}>${m.name}</text>
-    <text x=${10 * g.scale} y=${y + 7 * g.scale}>${state}</text>
+    <text class="who" x=${10 * g.scale} y=${y - 8 * g.scale}>${m.name}</text>${" "}
+    <text x=${10 * g.scale} y=${y + 7 * g.scale}>${state}</text>${" "}
     <text x=${10 * g.scale} y=${y + 21 * g.scale}>${more}</text>
   </g>`;
 }

@@ -71,6 +71,7 @@ func replication(page *browser.Page) {
 	command(page, "put typed hello")
 	page.Wait("the committed entry in all logs", `[...document.querySelectorAll(".entry.committed")].filter((e) => e.textContent.includes("typed")).length === 3`)
 	page.Wait("a mark instead of the members' own entries", `document.querySelector(".picture .folded") && ![...document.querySelectorAll(".entry")].some((e) => e.textContent.includes("publish"))`)
+	checkLabels(page)
 	page.Focus(".picture .entries")
 	page.Press("ArrowDown", "ArrowDown")
 	page.See("Committed: no election can remove it")
@@ -86,6 +87,13 @@ func replication(page *browser.Page) {
 	readEverywhere(page, first)
 }
 
+// checkLabels checks what screen readers and voice control need from the picture.
+func checkLabels(page *browser.Page) {
+	page.Wait("only options in the list of entries", `!document.querySelector(".entries [role]:not([role=option])")`)
+	page.Wait("the visible words in each label", `[...document.querySelectorAll(".picture :is(.name, .entry)")].every(
+		(e) => e.ariaLabel.includes([...e.querySelectorAll("text")].map((t) => t.textContent).join(", ")))`)
+}
+
 // loseEntry works through the experiment in which a leader that is cut off loses an entry.
 func loseEntry(page *browser.Page) {
 	page.Click("button", "Can a leader lose an entry?")
@@ -97,6 +105,7 @@ func loseEntry(page *browser.Page) {
 	page.Wait("a headline that does not answer the question", `!document.querySelector(".headline").textContent.includes("majority")`)
 	page.Click(".experiment button", "both")
 	afterPicture(page, `document.querySelector(".experiment").textContent.includes("No. ")`, `document.querySelector(".picture .lost")`)
+	checkLabels(page)
 	page.Click(".picture .lost", "red")
 	page.See("It would have been committed once 2 of 3 voters had it")
 	leader(page)
