@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// failureOf plays lines on one virtual member, and returns the error.
+// failureOf plays lines, which begin in line 3 of their script, and returns the error.
 func failureOf(t *testing.T, session *Session, lines string) string {
 	t.Helper()
 	script, err := Parse("file", "# Prose.\n\n"+lines)

@@ -67,12 +67,12 @@ func newSession(ctx context.Context, stage Stage) *Session {
 	return s
 }
 
-// Close ends all calls and members, and deletes their data.
+// Close ends all calls and members, checks the files of virtual members, and deletes the data.
 func (s *Session) Close() (err error) {
 	s.cancel()
 	s.background.Wait()
 	if s.cluster != nil {
-		err = s.cluster.Close()
+		err = s.closeCluster()
 	}
 	s.releasePorts()
 	return errors.Join(err, os.RemoveAll(s.dir))

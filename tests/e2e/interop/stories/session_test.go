@@ -26,9 +26,10 @@ type holder struct {
 }
 
 func (c client) connect(endpoint string) (*clientv3.Client, error) {
-	cfg := clientv3.Config{Endpoints: []string{endpoint}, Context: c.Context, DialTimeout: patience, Logger: zap.NewNop()}
-	cfg.Username, cfg.Password = c.user, c.user
-	real, err := clientv3.New(cfg)
+	real, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{endpoint}, Context: c.Context, DialTimeout: patience, Logger: zap.NewNop(),
+		Username: c.user, Password: c.user,
+	})
 	if err == nil {
 		context.AfterFunc(c.Context, func() { real.Close() })
 	}
