@@ -9,12 +9,16 @@
 // The command asks the kernel to stop these system calls, using a seccomp filter with a listener, which needs no
 // privileges. It sends the listener through the socket at file descriptor 3 and then executes the program. Package
 // tests/proc is the supervisor.
+//
+// A launcher that can only be given the path of a program starts the command through a link named "wrapped". The
+// command then intercepts changes, and finds a link "program" and the supervisor's "socket" in the link's directory.
 package main
 
 import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"syscall"
@@ -23,9 +27,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const socket = 3
-
 func main() {
+	if filepath.Base(os.Args[0]) != "wrapped" {
+		run(3)
+	}
+	dir := filepath.Dir(os.Args[0])
+	program, err := os.Readlink(filepath.Join(dir, "program"))
+	if err != nil {
+		exit(err)
+	}
+	socket, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	if err != nil {
+		exit(err)
+	}
+	if err := unix.Connect(socket, &unix.SockaddrUnix{Name: filepath.Join(dir, "socket")}); err != nil {
+		exit(err)
+	}
+	os.Args = slices.Insert(os.Args, 1, "changes", program)
+	run(socket)
+}
+
+// run sends the listener through a socket, and executes the program. It does not return.
+func run(socket int) {
 	var numbers []uint32
 	if len(os.Args) > 2 {
 		numbers = calls()[os.Args[1]]
@@ -51,6 +74,10 @@ func main() {
 	if err == nil {
 		err = syscall.Exec(path, os.Args[2:], os.Environ())
 	}
+	exit(err)
+}
+
+func exit(err error) {
 	fmt.Fprintln(os.Stderr, "gate:", err)
 	os.Exit(2)
 }

@@ -159,9 +159,12 @@ func TestStoriesUseEverything(t *testing.T) {
 	used := map[string]bool{"wipe": true}
 	name := regexp.MustCompile(`^(probe )?(?:m\d )?(?:json )?(?:briefly )?([a-z-]+)`)
 	for seed := range uint64(500) {
-		for _, step := range generate(seed) {
+		for _, step := range generate(seed)[1:] {
 			found := name.FindStringSubmatch(step.Line)
 			used[found[1]+found[2]] = true
+			if _, err := verbs.ParseLine(step.Line); err != nil && !isProbe(step) {
+				t.Fatalf("seed %d: %s: %v", seed, step.Line, err)
+			}
 		}
 	}
 	for _, v := range verbs.Table {
