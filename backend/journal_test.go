@@ -13,6 +13,9 @@ import (
 // TestAwaitCopies checks that compactions wait while a copy has too many changed keys to copy
 // again. These may still be in the journal or already in the copier's backlog.
 func TestAwaitCopies(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		b := open(t, Config{})
 		defer closeAndCheck(t, b)

@@ -41,6 +41,9 @@ func deleteInPieces(t *testing.T, b *Backend, ops []Op) (pieces int) {
 }
 
 func TestPiecesFit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	for name, c := range map[string]struct{ belowQuota, onDisk, growth int64 }{
 		"much room":      {1 << 30, 1 << 30, 5 << 20},
 		"near the quota": {1 << 20, 1 << 30, 1 << 20},

@@ -108,6 +108,9 @@ func TestAccountIsExact(t *testing.T) {
 // TestAccount keeps every third write. The account must predict the size of the file before and after the compaction,
 // also if the file is too large for a sample to read all of it.
 func TestAccount(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	for _, size := range []int{200, 600, 2100, 4100, 100_000} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			f := newFixture(t, Config{})

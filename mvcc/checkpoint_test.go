@@ -195,6 +195,9 @@ func TestDamagedCheckpoint(t *testing.T) {
 // TestCheckpointWhileWriting writes checkpoints while the store changes. A checkpoint then has some of the later
 // changes, and the index must still match the database.
 func TestCheckpointWhileWriting(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	c := newCheckpointed(t)
 	random := rand.New(rand.NewSource(2))
 	change := func() {

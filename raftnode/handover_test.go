@@ -96,6 +96,9 @@ func TestWritesWhileLeadershipMoves(t *testing.T) {
 // TestWritesWhileLeadersStop: the leader transfers leadership and stops. Commands that are on their way to it are lost, and must be
 // proposed again.
 func TestWritesWhileLeadersStop(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.leader().mustPut("a")

@@ -88,6 +88,9 @@ func (m *member) inFlight() (bytes int) {
 // TestSlowLeaderServesItsClients: the leader's disk is slow. Writes that followers forward must neither starve the leader's own clients nor
 // accumulate in its memory, and must not delay its heartbeats.
 func TestSlowLeaderServesItsClients(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	for _, test := range []struct{ bytesPerSecond, writers, valueBytes int }{
 		{2 << 20, 1200, 2 << 10},
 		{8 << 20, 600, 16 << 10}, // large values, so that an append is always in progress
@@ -343,6 +346,9 @@ func TestHungDatabase(t *testing.T) {
 
 // TestSlowLeaderHandsOver: leadership moves away from a member whose disk is too slow, unless the other members are just as slow.
 func TestSlowLeaderHandsOver(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	for _, test := range []struct {
 		name                string
 		leader, others      int64 // bytes per second

@@ -130,6 +130,9 @@ func refuseFirst(status int, code string) func(http.ResponseWriter, *http.Reques
 // TestBucketAsksAgain checks that each request is retried after a broken connection, and after a response that calls
 // for a retry, whatever its status.
 func TestBucketAsksAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	g := startGateway(t)
 	g.makeBucket()
 	f := startFaults(t, g)
@@ -179,6 +182,9 @@ func putContent(t *testing.T, s backup.Store, seed byte) string {
 // TestInterruptedDownloadContinues checks that an interrupted download continues where it stopped, even if the
 // connection breaks more often than a request is retried.
 func TestInterruptedDownloadContinues(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	g := startGateway(t)
 	g.makeBucket()
 	f := startFaults(t, g)
@@ -210,6 +216,9 @@ func TestInterruptedDownloadContinues(t *testing.T) {
 
 // TestDownloadOfAnotherObject checks that a download does not combine parts of two different objects.
 func TestDownloadOfAnotherObject(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	g := startGateway(t)
 	g.makeBucket()
 	f := startFaults(t, g)

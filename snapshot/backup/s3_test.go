@@ -207,6 +207,9 @@ func testStore(t *testing.T, s backup.Store, large int) {
 
 // TestBucketFaults checks that each fault results in one clear error, and that incomplete backups are not listed.
 func TestBucketFaults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	ctx := context.Background()
 	g := startGateway(t)
 	refused := func(location string, want ...string) {

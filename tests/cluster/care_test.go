@@ -58,6 +58,9 @@ func expectVoters(t *testing.T, c *cluster.Cluster, patience time.Duration, want
 
 // After one command, a cluster that was started with --initial-cluster replaces a voter that is lost.
 func TestLostVoterIsReplaced(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		c.AddMember(true)
@@ -77,6 +80,9 @@ func TestLostVoterIsReplaced(t *testing.T) {
 
 // One of three machines is lost, and there is no standby. A new machine, started with the same command, takes its place.
 func TestNewMachineReplacesLostOne(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
 		c.Put("k", "v")
@@ -138,6 +144,9 @@ func TestLeaderDiesDuringReplacement(t *testing.T) {
 
 // The standby dies when it is about to become a voter. The two remaining voters do not depend on it.
 func TestStandbyDiesDuringReplacement(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := loseOne(t)
 		standby := c.Member(2)
@@ -152,6 +161,9 @@ func TestStandbyDiesDuringReplacement(t *testing.T) {
 
 // Voters that return in time are not replaced, however often they are down. The clock of the leader makes no difference.
 func TestVoterReturnsInTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		c.AddMember(true)
@@ -202,6 +214,9 @@ func TestOneStartsLate(t *testing.T) {
 
 // The wanted number of voters changes, while leaders die again and again.
 func TestWantedVotersChange(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Configure(func(cfg *config.Config) { cfg.MaxLearners = 2 }))
 		c.AddMember(true)
@@ -234,6 +249,9 @@ func TestWantedVotersChange(t *testing.T) {
 
 // An operator replaces a voter by hand. The cluster must not remove another one in between.
 func TestOperatorReplacesVoter(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		wantVoters(t, c, 3)

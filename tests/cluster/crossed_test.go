@@ -28,6 +28,9 @@ import (
 // requests halfway, half-close streams, and ask for too much data or for the keys of others. Each well-behaved client
 // has its own keys, lease, watch and user, so it can compare every answer byte by byte with the expected one.
 func TestAnswersAreOnesOwn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		const owners, rounds, troublemakers = 9, 30, 3
 		c := cluster.Start(t, cheapPasswords())

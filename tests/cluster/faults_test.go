@@ -205,6 +205,9 @@ func TestFlippedBitInTheLog(t *testing.T) {
 }
 
 func TestVerbsOfMaintenance(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Heartbeat(5*time.Second))
 		for i := range 50 {

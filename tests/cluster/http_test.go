@@ -124,6 +124,9 @@ func TestHTTPIdle(t *testing.T) {
 
 // Many large puts at once must all succeed, although the member has memory for only some of them at a time.
 func TestLargeHTTPPuts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(512 << 20))
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1))

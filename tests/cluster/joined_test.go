@@ -82,6 +82,9 @@ func TestEmptiedDiskJoinsAgain(t *testing.T) {
 
 // A machine that starts with an old copy of its disk joins again, too.
 func TestOldDiskJoinsAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
 		c.Put("k", "v")
@@ -139,6 +142,9 @@ func TestMoreMachinesJoin(t *testing.T) {
 
 // The machines are started one after the other, with long pauses. None of them founds a cluster alone.
 func TestMachinesStartLate(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
 		for _, m := range c.Members() {
@@ -163,6 +169,9 @@ func TestMachinesStartLate(t *testing.T) {
 
 // While a machine was off, it was replaced, and so were all members that it knows. It learns this from a member that it does not know.
 func TestMachineMeetsOnlyStrangers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
 		wantVoters(t, c, 3)

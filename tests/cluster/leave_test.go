@@ -28,6 +28,9 @@ func noteOf(t *testing.T, m *cluster.Member) string {
 
 // A member that an operator removes knows that it has left on purpose. A member that the cluster removes by itself does not.
 func TestRemovedMemberKnowsWhy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(5))
 		time.Sleep(replaceAfter)

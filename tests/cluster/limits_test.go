@@ -99,6 +99,9 @@ func TestFullPrefixOfCluster(t *testing.T) {
 
 // A limit on writes per second applies to the whole cluster. A limit on reads per second applies to each member.
 func TestRatesOfCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
 		change := &schedulepb.SetLimit{Prefix: []byte("ci/"), Writes: new(int64(20)), Reads: new(int64(50))}

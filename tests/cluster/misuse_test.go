@@ -26,6 +26,9 @@ func (v *victim) Fatalf(format string, args ...any) {
 func (v *victim) Fatal(args ...any) { v.Fatalf("%s", fmt.Sprint(args...)) }
 
 func TestMisuseIsExplained(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	kill := func(members []*cluster.Member) {
 		for _, m := range members {
 			m.Kill()

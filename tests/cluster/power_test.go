@@ -107,6 +107,9 @@ func (o *outages) mustHaveHit(patterns ...string) {
 }
 
 func TestPowerCutDuringCommit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		o := startOutages(t, cluster.Members(1))
 		client := o.m.NewClient()

@@ -103,6 +103,9 @@ func TestUnlistedMembersMove(t *testing.T) {
 
 // With --found-from, machines without data continue with a snapshot. Later, the flag has no effect, even on the machine that has restored it.
 func TestFoundFromSnapshot(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
 		c.Put("k", "saved")
@@ -161,6 +164,9 @@ func TestNoFoundingBesideOldData(t *testing.T) {
 
 // All machines have --force-new-cluster-on with the name of the survivor, and keep the flag. A later restart must not remove the others again.
 func TestForcedOnlyAfterLoss(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
 		c.Put("k", "v")

@@ -21,6 +21,9 @@ import (
 
 // A client that knows only a standby can do everything that it could do with a follower.
 func TestStandbyServesEverything(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined(), cluster.Configure(func(cfg *config.Config) { cfg.BcryptCost = 4 }))
 		standby := c.JoinMember()

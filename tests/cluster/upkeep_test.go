@@ -68,6 +68,9 @@ func TestOneFullMemberStopsWrites(t *testing.T) {
 
 // Puts stay fast when ten thousand leases expire at the same moment.
 func TestManyLeasesExpireAtOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		const count = 10_000
 		c := cluster.Start(t, cluster.Members(1))

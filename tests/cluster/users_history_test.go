@@ -88,6 +88,9 @@ func TestUsersFileIsChangedBack(t *testing.T) {
 }
 
 func TestUsersHistoryIsLimited(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		c := startWithUsers(t)
 		for i := range 17 {
