@@ -86,12 +86,11 @@ func WatchRun(t testing.TB, cmd *exec.Cmd, under string, fn func(Change) (kill b
 	t.Helper()
 	c := newChanges(t, under)
 	c.Ask(fn)
-	exited := make(chan struct{})
-	if err := c.start(cmd, exited); err != nil {
+	process, err := c.start(cmd)
+	if err != nil {
 		return nil, err
 	}
-	err = cmd.Wait()
-	close(exited)
+	process.Wait()
 	c.Ask(nil)
-	return c.Err(), err
+	return c.Err(), process.Err()
 }

@@ -13,6 +13,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
 )
 
 // pendingCall is a system call that the kernel has not executed yet.
@@ -36,28 +38,27 @@ func newGate(t testing.TB, calls string) gate {
 	return gate{program: program, calls: calls}
 }
 
-// start runs cmd through the gate command, and handles the intercepted system calls until the process has ended. The
-// caller then closes the channel exited.
-func (g *gate) start(cmd *exec.Cmd, exited <-chan struct{}) error {
+// start runs cmd through the gate command, and handles the intercepted system calls until the process has ended.
+func (g *gate) start(cmd *exec.Cmd) (*subprocess.Process, error) {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ownEnd, childEnd := os.NewFile(uintptr(ends[0]), "gate"), os.NewFile(uintptr(ends[1]), "gate")
 	cmd.Path, cmd.Args = g.program, append([]string{g.program, g.calls}, cmd.Args...)
 	cmd.ExtraFiles = []*os.File{childEnd}
-	err = cmd.Start()
+	process, err := subprocess.Start(cmd)
 	childEnd.Close()
 	if err != nil {
 		ownEnd.Close()
-		return err
+		return nil, err
 	}
 	listener, err := receive(ownEnd)
 	g.fail(err)
 	if err == nil {
-		go g.serve(listener, exited)
+		go g.serve(listener, process.Exited())
 	}
-	return nil
+	return process, nil
 }
 
 // receive waits for the status message of the gate command and for the listener that comes with it.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"os/exec"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
 )
 
 // pendingCall is an intercepted system call. On this system, calls cannot be intercepted, so there is never one.
@@ -15,9 +17,9 @@ func (*pendingCall) allow() {}
 
 func newGate(testing.TB, string) gate { return gate{} }
 
-func (g *gate) start(cmd *exec.Cmd, _ <-chan struct{}) error {
+func (g *gate) start(cmd *exec.Cmd) (*subprocess.Process, error) {
 	g.fail(errors.ErrUnsupported)
-	return cmd.Start()
+	return subprocess.Start(cmd)
 }
 
 func (*Changes) decide(*pendingCall) {}

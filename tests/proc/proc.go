@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,7 +21,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 )
 
@@ -85,9 +85,8 @@ type Member struct {
 	t       testing.TB
 	program string
 	args    []string
-	environ []string // in addition to the test's own environment
-	cmd     *exec.Cmd
-	exited  chan struct{} // closed when cmd has exited
+	environ []string            // in addition to the test's own environment
+	process *subprocess.Process // the last one that was started, or nil
 	output  *Buffer
 	// complaints contains one element for each process of this member.
 	complaints []*complaints
@@ -243,17 +242,15 @@ func (m *Member) Launch() {
 		return strings.HasPrefix(v, "UPKEEP_") || strings.HasPrefix(v, "ETCD_")
 	})
 	cmd.Env = append(cmd.Env, m.environ...)
-	cmd.SysProcAttr = child.Attributes(false)
-	exited := make(chan struct{})
-	start := cmd.Start
+	start := subprocess.Start
 	if m.gate != nil {
-		start = func() error { return m.gate.start(cmd, exited) }
+		start = m.gate.start
 	}
-	if err := start(); err != nil {
+	process, err := start(cmd)
+	if err != nil {
 		m.t.Fatal(err)
 	}
-	go func() { _ = cmd.Wait(); close(exited) }()
-	m.cmd, m.exited = cmd, exited
+	m.process = process
 }
 
 // WaitReady waits until the member answers a linearizable read. With authentication enabled, a refusal is enough.
@@ -274,7 +271,7 @@ func (m *Member) ReadyOrEnded() (ready bool) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	exited := m.exited
+	exited := m.Exited()
 	go func() {
 		select {
 		case <-exited:
@@ -299,43 +296,45 @@ func (m *Member) ReadyOrEnded() (ready bool) {
 }
 
 // Pid returns the process ID of the running member.
-func (m *Member) Pid() int { return m.cmd.Process.Pid }
+func (m *Member) Pid() int { return m.process.PID() }
 
 // Kill ends the process with SIGKILL and waits for its end. It does nothing if the process has already ended.
-func (m *Member) Kill() { m.end(syscall.SIGKILL) }
+func (m *Member) Kill() { m.end("SIGKILL", (*subprocess.Process).Kill) }
 
 // Stop ends the process with SIGTERM and waits for its end.
-func (m *Member) Stop() { m.end(syscall.SIGTERM) }
+func (m *Member) Stop() { m.end("SIGTERM", (*subprocess.Process).Terminate) }
 
-func (m *Member) end(signal syscall.Signal) {
+func (m *Member) end(signal string, send func(*subprocess.Process) error) {
 	m.t.Helper()
-	if m.cmd == nil {
+	if m.process == nil || routine.Closed(m.Exited()) {
 		return
 	}
-	if err := m.cmd.Process.Signal(signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := send(m.process); err != nil {
 		m.t.Errorf("%s: %v", m.Name, err)
 	}
 	select {
-	case <-m.exited:
+	case <-m.Exited():
 	case <-time.After(patience):
-		_ = m.cmd.Process.Kill()
-		m.t.Errorf("%s did not stop after the signal %v", m.Name, signal)
-		<-m.exited
+		_ = m.process.Kill()
+		m.t.Errorf("%s did not stop after %s", m.Name, signal)
+		m.process.Wait()
 	}
-	m.cmd = nil
 }
 
 // Exited returns a channel that is closed when the last started process has ended.
-func (m *Member) Exited() <-chan struct{} { return m.exited }
+func (m *Member) Exited() <-chan struct{} {
+	if m.process == nil {
+		return nil
+	}
+	return m.process.Exited()
+}
 
 // WaitExit waits until the process ends on its own, and returns its exit code.
 func (m *Member) WaitExit() int {
 	m.t.Helper()
 	select {
-	case <-m.exited:
-		code := m.cmd.ProcessState.ExitCode()
-		m.cmd = nil
-		return code
+	case <-m.Exited():
+		return m.process.ExitCode()
 	case <-time.After(patience):
 		m.t.Fatalf("%s did not end\n%s", m.Name, m.output.String())
 		return 0

@@ -6,11 +6,11 @@ import (
 	"os/exec"
 	"regexp"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 )
 
@@ -40,29 +40,26 @@ type Process struct {
 
 	t       testing.TB
 	output  Buffer
-	awaited int           // offset in the output after the last match of Await
-	exited  chan struct{} // closed when Cmd has exited and its output is complete
+	awaited int // offset in the output after the last match of Await
+	process *subprocess.Process
 }
 
 // Spawn starts a command, and kills it at the end of the test. It collects the standard output, and also the standard
 // error unless cmd.Stderr is set.
 func Spawn(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
-	p := &Process{Cmd: cmd, t: t, exited: make(chan struct{})}
+	p := &Process{Cmd: cmd, t: t}
 	cmd.Stdout = &p.output
 	if cmd.Stderr == nil {
 		cmd.Stderr = &p.output
 	}
-	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = child.Attributes(false)
-	}
 	if cmd.WaitDelay == 0 {
 		cmd.WaitDelay = patience // for processes that the program leaves behind, which keep its output open
 	}
-	if err := cmd.Start(); err != nil {
+	var err error
+	if p.process, err = subprocess.Start(cmd); err != nil {
 		t.Fatal(err)
 	}
-	go func() { _ = cmd.Wait(); close(p.exited) }()
 	t.Cleanup(p.Kill)
 	return p
 }
@@ -71,14 +68,7 @@ func Spawn(t testing.TB, cmd *exec.Cmd) *Process {
 func (p *Process) Output() string { return p.output.String() }
 
 // Ended reports whether the process has ended.
-func (p *Process) Ended() bool {
-	select {
-	case <-p.exited:
-		return true
-	default:
-		return false
-	}
-}
+func (p *Process) Ended() bool { return routine.Closed(p.process.Exited()) }
 
 // Await waits until the output matches a regular expression, and returns the match and its groups. Each call continues
 // after the match of the previous one. The test fails if the process ends without such output.
@@ -103,23 +93,23 @@ func (p *Process) Await(pattern string) (match []string) {
 func (p *Process) WaitExit() int {
 	p.t.Helper()
 	select {
-	case <-p.exited:
+	case <-p.process.Exited():
 	case <-time.After(4 * patience): // some commands wait for the maintenance of a whole cluster
 		p.t.Fatalf("%s did not end:\n%s", p.Cmd, p.Output())
 	}
-	return p.Cmd.ProcessState.ExitCode()
+	return p.process.ExitCode()
 }
 
 // Kill ends the process with SIGKILL and waits for its end. It does nothing if the process has already ended.
 func (p *Process) Kill() {
-	_ = p.Cmd.Process.Kill()
-	<-p.exited
+	_ = p.process.Kill() // fails only for a process of another user
+	p.process.Wait()
 }
 
 // Stop sends SIGTERM to the process, and returns its exit code like WaitExit.
 func (p *Process) Stop() int {
 	p.t.Helper()
-	_ = p.Cmd.Process.Signal(syscall.SIGTERM) // fails if the process has already ended
+	_ = p.process.Terminate() // after an error, WaitExit fails the test
 	return p.WaitExit()
 }
 

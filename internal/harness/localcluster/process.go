@@ -102,7 +102,10 @@ func (m *process) startLocked() {
 	}
 	alive, ended := context.WithCancel(p.life)
 	program, args := cmp.Or(plan.Programs[m.Number], p.config.Program), append(args, p.flagsFor(m.Number)...)
-	started, err := p.spawner.Start(program, args, environ, m.onLine, func(err error) { ended(); m.onExit(err) })
+	started, err := subprocess.StartMember(program, args, environ, m.onLine, func(err error) {
+		ended()
+		m.onExit(err)
+	})
 	if err != nil {
 		p.say("%s cannot be started: %v", m.Name, err)
 		p.lose(fmt.Errorf("%s does not serve clients: %w", m.Name, err))

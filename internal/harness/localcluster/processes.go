@@ -17,7 +17,6 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
-	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -49,7 +48,8 @@ func Start(cfg Config) (_ *Cluster, err error) {
 		p.network.Close()
 		return nil, err
 	}
-	c.engine, c.members, p.spawner = p.driver.Cluster, p, subprocess.NewSpawner()
+	c.engine = p.driver.Cluster
+	c.members = p
 	for _, s := range cfg.Specs() {
 		if err := p.adopt(s.Number); err != nil {
 			return nil, errors.Join(err, c.Close())
@@ -69,7 +69,6 @@ type processes struct {
 	*Cluster
 	driver  *engine.Processes
 	network *links.Network
-	spawner *subprocess.Spawner
 	tasks   sync.WaitGroup
 	sparing sync.Mutex // held while spare members are passed to the engine
 
@@ -230,7 +229,6 @@ func (p *processes) close() error {
 	}
 	p.tasks.Wait()
 	err := p.engine.Close()
-	p.spawner.Close()
 	p.network.Close()
 	return err
 }

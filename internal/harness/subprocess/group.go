@@ -17,7 +17,8 @@ const longestStop = 5 * time.Second
 // so that clusters can delete their data.
 func RunGroup(cmd *exec.Cmd) ([]byte, error) {
 	cmd.SysProcAttr = child.Attributes(true)
-	cmd.Cancel = (&Process{cmd: cmd}).Kill
+	group := &Process{cmd: cmd, group: true}
+	cmd.Cancel = group.Kill
 	reader, writer, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -36,7 +37,6 @@ func RunGroup(cmd *exec.Cmd) ([]byte, error) {
 		output, _ = io.ReadAll(reader) // an error also ends the output
 	}()
 	err = cmd.Wait()
-	group := &Process{cmd: cmd}
 	group.terminateChildren()
 	select {
 	case <-closed:

@@ -4,13 +4,20 @@ package subprocess
 
 import (
 	"errors"
+	"os"
 	"runtime"
 	"syscall"
 	"time"
 )
 
-// signal sends a signal to the process and its children. It is not an error if the process has already ended.
+// signal sends a signal to the process, or to its group. It is not an error if the process has already ended.
 func (p *Process) signal(s syscall.Signal) error {
+	if !p.group {
+		if err := p.cmd.Process.Signal(s); !errors.Is(err, os.ErrProcessDone) {
+			return err
+		}
+		return nil
+	}
 	err := syscall.Kill(-p.PID(), s)
 	// macOS answers EPERM if all processes of the group have ended, but one has not been waited for yet.
 	if errors.Is(err, syscall.ESRCH) || runtime.GOOS == "darwin" && errors.Is(err, syscall.EPERM) {

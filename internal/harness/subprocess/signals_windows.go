@@ -39,8 +39,12 @@ func (p *Process) native(function *windows.LazyProc) error {
 	})
 }
 
-// Terminate makes the process stop gracefully by closing its input, because Windows has no signals.
+// Terminate makes the process stop gracefully by closing its input, because Windows has no signals. This works only
+// for a process of StartMember.
 func (p *Process) Terminate() error {
+	if p.input == nil {
+		return errors.ErrUnsupported
+	}
 	err := p.input.Close()
 	if errors.Is(err, os.ErrClosed) {
 		err = nil
@@ -59,7 +63,7 @@ func (p *Process) Pause() error  { return p.native(ntSuspend) }
 func (p *Process) Resume() error { return p.native(ntResume) }
 
 // WasKilled reports whether kill ended the process. Call it only after the process has ended.
-func (p *Process) WasKilled() bool { return p.cmd.ProcessState.ExitCode() == killedCode }
+func (p *Process) WasKilled() bool { return p.ExitCode() == killedCode }
 
 // Detached returns the attributes of a process that outlives this one and its terminal. It gets a hidden console,
 // because without one, each of its children would open a window.
