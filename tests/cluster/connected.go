@@ -3,41 +3,9 @@ package cluster
 import (
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 )
-
-// cuts records which connections between members Partition and Mute have cut, and in which direction. Faults that a
-// test injects through Network are not included.
-type cuts struct {
-	mu   sync.Mutex
-	dirs map[direction]bool
-}
-
-type direction struct{ from, to *Member }
-
-func (c *cuts) add(from, to *Member) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.dirs == nil {
-		c.dirs = map[direction]bool{}
-	}
-	c.dirs[direction{from, to}] = true
-}
-
-func (c *cuts) clear() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.dirs = nil
-}
-
-// between reports whether the connection between two members is cut in at least one direction.
-func (c *cuts) between(a, b *Member) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.dirs[direction{a, b}] || c.dirs[direction{b, a}]
-}
 
 // connected returns the reachable members that can exchange messages with a majority of the voters and with the leader.
 // Maintenance waits for these members only, since the others cannot catch up.
@@ -47,7 +15,7 @@ func (c *Cluster) connected() []*Member {
 	inMajority := func(m *Member) bool {
 		linked := 0
 		for _, v := range voters {
-			if slices.Contains(reachable, v) && !c.cuts.between(m, v) {
+			if slices.Contains(reachable, v) && !c.cuts.Between(m.machine, v.machine) {
 				linked++
 			}
 		}
@@ -57,7 +25,7 @@ func (c *Cluster) connected() []*Member {
 	leads := func(m *Member) bool { s := m.Server(); return s != nil && s.Leader() == s.ID() }
 	if i := slices.IndexFunc(out, leads); i >= 0 {
 		leader := out[i]
-		out = slices.DeleteFunc(out, func(m *Member) bool { return c.cuts.between(m, leader) })
+		out = slices.DeleteFunc(out, func(m *Member) bool { return c.cuts.Between(m.machine, leader.machine) })
 	}
 	return out
 }
@@ -66,7 +34,7 @@ func (c *Cluster) connected() []*Member {
 func (c *Cluster) describeCuts(m *Member, members []*Member) string {
 	var names []string
 	for _, other := range members {
-		if c.cuts.between(m, other) {
+		if c.cuts.Between(m.machine, other.machine) {
 			names = append(names, other.Name)
 		}
 	}

@@ -19,9 +19,7 @@ func (c *Cluster) Partition(side ...*Member) {
 	for _, a := range side {
 		for _, b := range c.members {
 			if !slices.Contains(side, b) {
-				c.network.Partition(a.Host, b.Host)
-				c.cuts.add(a, b)
-				c.cuts.add(b, a)
+				c.cuts.Cut(a.machine, b.machine)
 			}
 		}
 	}
@@ -29,21 +27,10 @@ func (c *Cluster) Partition(side ...*Member) {
 
 // Mute cuts only the direction from one member to another. Messages in this direction are held back until Heal, as TCP
 // would retransmit them. Messages in the opposite direction still arrive.
-func (c *Cluster) Mute(from, to *Member) {
-	c.network.Drop(from.Host, to.Host)
-	c.cuts.add(from, to)
-}
+func (c *Cluster) Mute(from, to *Member) { c.cuts.Mute(from.machine, to.machine) }
 
 // Heal ends every Partition and Mute. Paused members stay paused.
-func (c *Cluster) Heal() {
-	c.network.HealAll()
-	c.cuts.clear()
-	for _, m := range c.members {
-		if m.machine.Paused() {
-			c.network.Isolate(m.Host)
-		}
-	}
-}
+func (c *Cluster) Heal() { c.cuts.HealAll(cores(c.members)) }
 
 // SlowLink delays everything that two members send to each other by delay plus a random part of jitter. Two zeros
 // remove the delay.

@@ -42,12 +42,12 @@ func (c *Cluster) finish() {
 		c.checkMaintenance()
 	}
 	for _, m := range c.members {
-		m.endProcess()
+		m.control.EndProgram()
 		s := m.Server()
 		if s == nil {
 			continue
 		}
-		if err := m.stop(); err != nil {
+		if err := m.core.Stop(); err != nil {
 			c.t.Errorf("cluster: stopping %s: %v", m.Name, err)
 		}
 		if err := s.Err(); err != nil && !m.damaged && !c.t.Failed() {

@@ -1,13 +1,10 @@
 package cluster
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"net"
 
 	"github.com/upkeep-kv/upkeep/internal/harness/machine"
-	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -50,86 +47,22 @@ func (c *Cluster) PrepareJoined() *Member {
 	return m
 }
 
-// process runs a member like the program upkeep does.
-type process struct {
-	cancel context.CancelFunc
-	ended  chan struct{}
-	err    error // why the program has ended; read it after ended is closed
-}
-
 // Run starts the member in the background, as the program upkeep does. If the member must start again, for example because the cluster has
 // removed it and it joins anew, Run starts it again. Stop and Kill end it, even while it still waits for other machines.
 func (m *Member) Run() {
 	m.cluster.t.Helper()
-	if m.Running() || m.process() != nil {
+	if m.Running() || m.control.HasProgram() {
 		m.cluster.t.Fatalf("cluster: %s is already running", m.Name)
 	}
-	m.mountDisk()
-	ctx, cancel := context.WithCancel(context.Background())
-	p := &process{cancel: cancel, ended: make(chan struct{})}
-	m.mu.Lock()
-	m.mu.process = p
-	m.mu.Unlock()
-	m.cluster.labelled(func() { go m.runAs(ctx, p) })
-}
-
-func (m *Member) runAs(ctx context.Context, p *process) {
-	defer close(p.ended)
-	for ctx.Err() == nil {
-		s, err := m.open(ctx)
-		if err != nil {
-			p.err = err
-			return
-		}
-		m.cluster.events.happened()
-		select {
-		case <-ctx.Done():
-			return // Stop or Kill closes the server
-		case <-s.Done():
-		}
-		if err := s.Err(); !errors.Is(err, server.ErrStartAgain) {
-			p.err = err
-			return
-		}
-		_ = m.stop() // it has already ended with an error
+	var err error
+	m.cluster.labelled(func() { err = m.control.RunProgram() })
+	if err != nil {
+		m.cluster.t.Fatalf("cluster: starting %s: %v", m.Name, err)
 	}
-}
-
-// process returns the running process, or nil if the member was not started with Run.
-func (m *Member) process() *process {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.mu.process
-}
-
-// endProcess keeps the member from being started again. It returns false if the member was not started with Run, or has a server that the
-// caller must stop.
-func (m *Member) endProcess() (complete bool) {
-	p := m.process()
-	if p == nil {
-		return false
-	}
-	p.cancel()
-	<-p.ended
-	m.mu.Lock()
-	m.mu.process = nil
-	m.mu.Unlock()
-	return m.Server() == nil
 }
 
 // Ended returns the error with which a member that was started with Run has ended by itself, or nil while it runs.
-func (m *Member) Ended() error {
-	p := m.process()
-	if p == nil {
-		return nil
-	}
-	select {
-	case <-p.ended:
-		return p.err
-	default:
-		return nil
-	}
-}
+func (m *Member) Ended() error { return m.control.ProgramError() }
 
 // AwaitReady waits until a member that was started with Run serves clients. Unlike WaitReady, it accepts that the member starts several times.
 func (m *Member) AwaitReady() {

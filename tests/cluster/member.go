@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -21,6 +20,7 @@ type Member struct {
 	Host    string
 	cluster *Cluster
 	core    *fleet.Member
+	control *fleet.Virtual // of core
 	machine *machine.Machine
 	state   config.ClusterState
 	initial []config.Member
@@ -30,11 +30,6 @@ type Member struct {
 	learner bool
 	// damaged is set when the test has changed the member's files, so that the final checks skip them.
 	damaged bool
-
-	mu struct {
-		sync.Mutex
-		process *process // nil unless the member was started with Run
-	}
 }
 
 // PeerURL returns the URL at which other members reach this one.
@@ -93,19 +88,9 @@ func (m *Member) config() *config.Config {
 
 func (m *Member) start() {
 	m.cluster.t.Helper()
-	if err := m.tryStart(); err != nil {
+	if err := m.TryStart(); err != nil {
 		m.cluster.t.Fatalf("cluster: starting %s: %v", m.Name, err)
 	}
-}
-
-func (m *Member) tryStart() (err error) {
-	m.cluster.t.Helper()
-	if m.Running() {
-		m.cluster.t.Fatalf("cluster: %s is already running", m.Name)
-	}
-	m.mountDisk()
-	_, err = m.open(context.Background())
-	return err
 }
 
 // open starts a server for the member.
@@ -133,6 +118,7 @@ func (m *Member) open(ctx context.Context) (s *server.Server, err error) {
 			},
 		})
 	})
+	c.events.happened()
 	return s, err
 }
 
@@ -172,19 +158,13 @@ func (m *Member) newClient() *clientv3.Client {
 	return m.cluster.newClient(m)
 }
 
-func (m *Member) stop() error {
-	m.core.CloseClient()
-	return m.machine.Stop()
-}
-
 // Stop shuts the member down cleanly.
 func (m *Member) Stop() {
 	m.cluster.t.Helper()
-	if m.endProcess() {
-		return
+	if !m.control.HasProgram() || m.machine.Paused() { // a program may have no server yet
+		m.mustRun("Stop")
 	}
-	m.mustRun("Stop")
-	if err := m.stop(); err != nil {
+	if err := m.core.Stop(); err != nil {
 		m.cluster.t.Errorf("cluster: stopping %s: %v", m.Name, err)
 	}
 }
@@ -194,10 +174,10 @@ func (m *Member) Stop() {
 // LosePages, every file loses a random part of the changes that were not synced.
 func (m *Member) Kill() {
 	m.cluster.t.Helper()
-	if m.Server() == nil && m.process() == nil && !m.machine.PowerFailed() {
+	if m.Server() == nil && !m.control.HasProgram() && !m.machine.PowerFailed() {
 		m.cluster.t.Fatalf("cluster: Kill of %s: it is stopped", m.Name)
 	}
-	if err := m.machine.Kill(func() { m.endProcess(); m.core.CloseClient() }); err != nil {
+	if err := m.core.Kill(); err != nil {
 		m.cluster.t.Fatalf("cluster: killing %s: %v", m.Name, err)
 	}
 	m.checkAfterCut()
@@ -223,7 +203,10 @@ func (m *Member) Launch() {
 // are damaged.
 func (m *Member) TryStart() error {
 	m.cluster.t.Helper()
-	return m.tryStart()
+	if m.Running() {
+		m.cluster.t.Fatalf("cluster: %s is already running", m.Name)
+	}
+	return m.core.Start()
 }
 
 // Reconfigure changes the member's configuration permanently. If the member is running, it is restarted.

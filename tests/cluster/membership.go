@@ -44,7 +44,8 @@ func (c *Cluster) Forget(m *Member) {
 	c.drop(m)
 	if m.Running() {
 		c.Wait(m.Name+" to stop after its removal", m.machine.Ended)
-		_ = m.stop() // it has already ended, because it was removed
+		m.core.CloseClient()
+		_ = m.machine.Stop() // it has already ended; a program of Run remains, so that Ended has its error
 	}
 }
 

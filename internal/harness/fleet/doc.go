@@ -8,4 +8,7 @@
 //
 // A [Runner] creates the members. [Machines] runs them in this process, and the caller may supply one for processes of
 // Upkeep or etcd. An [Operator] maintains both kinds through etcd's API.
+//
+// Package tests/cluster has no Fleet, because its tests choose the members and their settings. It uses the same parts:
+// a [Member] with a [Virtual] machine, [Cuts] and the Operator.
 package fleet

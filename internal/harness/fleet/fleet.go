@@ -53,7 +53,8 @@ func (f *Fleet) LikeEtcd(ctx context.Context, m *Member) bool {
 func (f *Fleet) Adopt(control Control) (*Member, error) {
 	m, err := f.newMember(control)
 	if err == nil {
-		m.launched, f.LastNumber = true, max(f.LastNumber, m.Number)
+		m.launched.Store(true)
+		f.LastNumber = max(f.LastNumber, m.Number)
 		f.current.Store(new(append(f.All(), m)))
 	}
 	return m, err
@@ -157,7 +158,7 @@ func (f *Fleet) KillAll() (err error) {
 // Reap cleans up after the members that have stopped by themselves.
 func (f *Fleet) Reap() {
 	for _, m := range f.All() {
-		if m.launched && !m.Runs() {
+		if m.launched.Load() && !m.Runs() {
 			_ = m.Kill() // the next start reports a problem with the member's files
 		}
 	}

@@ -12,7 +12,7 @@ import (
 func (m *Member) Start() error {
 	m.CloseClient() // it may have tried to connect while the member was stopped
 	err := m.Control.Start()
-	m.launched = err == nil
+	m.launched.Store(err == nil)
 	return err
 }
 
@@ -42,10 +42,10 @@ func (m *Member) Kill() error { return m.end(m.Control.Kill) }
 
 func (m *Member) end(how func() error) error {
 	defer m.CloseClient()
-	if !m.launched {
+	powerFailed := m.Machine != nil && m.Machine.PowerFailed() // possibly during a start, which has then failed
+	if !m.launched.Swap(false) && !powerFailed {
 		return nil
 	}
-	m.launched = false
 	m.blockedUntil.Store(0)
 	defer m.paused.Store(false)
 	return how()

@@ -83,7 +83,7 @@ type Member struct {
 	// lastView is the latest view of a process. It stands in while the member cannot answer.
 	lastView atomic.Pointer[View]
 	// launched is set from the start of the member until the fleet notices its end.
-	launched bool
+	launched atomic.Bool
 
 	mu struct {
 		sync.Mutex

@@ -22,20 +22,42 @@ type Virtual struct {
 	Number  int
 	Machine *machine.Machine
 	// Launch calls Machine.Start.
-	Launch  func() error
-	working atomic.Bool // set while the member executes a maintenance task
+	Launch func(context.Context) (*server.Server, error)
+
+	member  *Member
+	program atomic.Pointer[program] // nil unless RunProgram has started the member
+	working atomic.Bool             // set while the member executes a maintenance task
 }
 
-// Member returns the member on this machine.
+// Member returns the member on this machine. Call it once, before the first start.
 func (m *Virtual) Member(newClient func() *clientv3.Client) *Member {
-	return &Member{
+	m.member = &Member{
 		Control: m, Number: m.Number, Name: m.Machine.Name, Machine: m.Machine, probe: m, newClient: newClient,
 	}
+	return m.member
 }
 
-func (m *Virtual) Start() error  { return m.Launch() }
-func (m *Virtual) Stop() error   { return m.Machine.Stop() }
-func (m *Virtual) Kill() error   { return m.Machine.Kill(nil) }
+func (m *Virtual) Start() error {
+	if err := m.Machine.Mount(); err != nil {
+		return err
+	}
+	_, err := m.Launch(context.Background())
+	return err
+}
+
+func (m *Virtual) Stop() error {
+	m.release()
+	return m.Machine.Stop()
+}
+
+func (m *Virtual) Kill() error { return m.Machine.Kill(m.release) }
+
+// release ends the program and the shared client, before the server ends.
+func (m *Virtual) release() {
+	m.EndProgram()
+	m.member.CloseClient()
+}
+
 func (m *Virtual) Pause() error  { m.Machine.Pause(); return nil }
 func (m *Virtual) Resume() error { m.Machine.Resume(); return nil }
 
@@ -104,6 +126,7 @@ type Machines struct {
 	Configure func(number int, cfg *config.Config) server.Options
 
 	dir    string
+	cuts   *Cuts
 	byName map[string]*Virtual // includes removed members
 }
 
@@ -117,6 +140,7 @@ func (r *Machines) Found() (founders []Control, err error) {
 		}
 	}
 	r.byName = map[string]*Virtual{}
+	r.cuts = NewCuts(r.Network)
 	r.dir, err = r.NewDir()
 	initial := make([]config.Member, r.Founders)
 	for i := range initial {
@@ -140,15 +164,14 @@ func (r *Machines) create(number int, initial *[]config.Member, state config.Clu
 	name := NameOf(number)
 	m := &Virtual{Number: number}
 	m.Machine, r.byName[name] = machine.New(r.Network, name, number-1, filepath.Join(r.dir, name), r.Options), m
-	m.Launch = func() error {
+	m.Launch = func(ctx context.Context) (*server.Server, error) {
 		cfg := m.Machine.Config(*initial, state)
 		o := r.Configure(number, cfg)
 		report := o.Event
 		o.Event = func(e raftnode.Event) { r.Messages.observe(number, e); report(e) }
 		o.Transport = func(t raftnode.Transport) raftnode.Transport { return sender{t, r.Messages, number} }
 		o.Working = func(_ string, working bool) { m.working.Store(working) }
-		_, err := m.Machine.Start(context.Background(), cfg, o)
-		return err
+		return m.Machine.Start(ctx, cfg, o)
 	}
 	return m
 }
@@ -160,9 +183,9 @@ func (r *Machines) Isolate(names ...string) {
 			switch {
 			case otherName <= name:
 			case slices.Contains(names, name) || slices.Contains(names, otherName):
-				r.Network.Partition(*m.Machine.Host, *other.Machine.Host)
+				r.cuts.Cut(m.Machine, other.Machine)
 			default:
-				r.Network.Heal(*m.Machine.Host, *other.Machine.Host)
+				r.cuts.Heal(m.Machine, other.Machine)
 			}
 		}
 	}
