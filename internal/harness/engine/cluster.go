@@ -51,6 +51,19 @@ type Cluster struct {
 
 var _ verbs.Cluster = (*Cluster)(nil)
 
+// Parts are the parts of a cluster.
+type Parts struct {
+	Fleet    *fleet.Fleet
+	Messages *fleet.Messages
+	Path     *clientpath.Path
+	Test     *history.Test
+}
+
+// Parts returns the parts of the cluster, for their tests.
+func (c *Cluster) Parts() Parts {
+	return Parts{Fleet: c.fleet, Messages: c.messages, Path: c.path, Test: c.test}
+}
+
 // newCluster returns a cluster without members, whose ports are open but not served yet.
 func newCluster(s Settings, bubble *vclock.Bubble, own map[string]commandFunc) (*Cluster, error) {
 	c := &Cluster{settings: s, bubble: bubble, turn: make(chan struct{}, 1), commands: maps.Clone(commands)}
@@ -63,7 +76,7 @@ func newCluster(s Settings, bubble *vclock.Bubble, own map[string]commandFunc) (
 	c.path = clientpath.New(clientpath.Config{
 		Bubble: bubble, Network: network, Test: c.test, Disturber: &c.disturber, ShowSizes: c.showSizes,
 		Listen: s.Listen, PortTLS: s.PortTLS, StrictLeases: s.StrictLeases, LikeEtcd: s.LikeEtcd,
-		LongestAdvance: s.LongestAdvance, HangUpTime: s.hangUpTime, ClientTime: s.clientTime,
+		LongestAdvance: s.LongestAdvance, HangUpTime: s.HangUpTime, ClientTime: s.ClientTime,
 		Faults: faults.New(faults.Config{
 			Timeline: &c.test.Timeline, Traffic: c.test.Traffic,
 			Seed: s.Seed, Schedule: s.Schedule, Requested: s.Requested, Noted: s.Noted,

@@ -1,19 +1,24 @@
-package engine
+package engine_test
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 )
 
 // TestEveryVerb executes every verb of the table, in an order in which each of them has something to do.
 func TestEveryVerb(t *testing.T) {
-	c, client := start(t, nil)
-	put(t, client, "a")
+	c, client := Start(t, nil)
+	Put(t, client, "a")
 	done := map[string]bool{}
 	for _, step := range []struct{ line, want string }{
 		{"status", "leader"},
@@ -37,7 +42,7 @@ func TestEveryVerb(t *testing.T) {
 		{"reset", "empty"}, {"status", "m3"},
 	} {
 		done[strings.Fields(step.line)[0]] = true
-		if said := do(t, c, step.line); !strings.Contains(said, step.want) {
+		if said := Do(t, c, step.line); !strings.Contains(said, step.want) {
 			t.Errorf("%s: %q, want %q", step.line, said, step.want)
 		}
 	}
@@ -46,14 +51,14 @@ func TestEveryVerb(t *testing.T) {
 			t.Errorf("%s is not tested, or not supported", v.Name)
 		}
 	}
-	put(t, client, "b")
+	Put(t, client, "b")
 }
 
 // testedElsewhere are the verbs that need a message under way; see TestMessagesAreLostAndLate.
 var testedElsewhere = []string{"drop", "delay"}
 
 func TestRefusals(t *testing.T) {
-	c, _ := start(t, nil)
+	c, _ := Start(t, nil)
 	for _, step := range []struct {
 		line string
 		code int
@@ -68,85 +73,85 @@ func TestRefusals(t *testing.T) {
 		{"join 1", http.StatusConflict, "not cut off"},
 		{"slow-link 1 1 2s", http.StatusConflict, "name two members"},
 	} {
-		_, err := try(t, c, step.line)
+		_, err := Try(t, c, step.line)
 		if e := new(verbs.Error); !errors.As(err, &e) || e.Code != step.code || !strings.Contains(e.Message, step.want) {
 			t.Errorf("%s: %v, want %d %s", step.line, err, step.code, step.want)
 		}
 	}
-	do(t, c, "kill 1")
-	do(t, c, "kill 2")
-	_, err := try(t, c, "compact")
+	Do(t, c, "kill 1")
+	Do(t, c, "kill 2")
+	_, err := Try(t, c, "compact")
 	if e := new(verbs.Error); !errors.As(err, &e) || e.Code != http.StatusConflict {
 		t.Errorf("without a quorum: %v", err)
 	}
-	if said := do(t, c, "start 1"); !strings.Contains(said, "serves clients") {
+	if said := Do(t, c, "start 1"); !strings.Contains(said, "serves clients") {
 		t.Error(said)
 	}
 	// Commands still work while a member is cut off.
-	do(t, c, "cut 1")
-	do(t, c, "start 2")
-	do(t, c, "compact")
-	do(t, c, "alarm nospace")
-	do(t, c, "disarm")
-	do(t, c, "heal")
-	do(t, c, "kill 2")
-	do(t, c, "wipe 2")
-	if _, err := try(t, c, "start 2"); err == nil {
+	Do(t, c, "cut 1")
+	Do(t, c, "start 2")
+	Do(t, c, "compact")
+	Do(t, c, "alarm nospace")
+	Do(t, c, "disarm")
+	Do(t, c, "heal")
+	Do(t, c, "kill 2")
+	Do(t, c, "wipe 2")
+	if _, err := Try(t, c, "start 2"); err == nil {
 		t.Error("a member without its data has started")
 	}
-	if state := status(t, c).Members[1].State; state != "exited" {
+	if state := Status(t, c).Members[1].State; state != "exited" {
 		t.Errorf("the member without its data is %s", state)
 	}
-	do(t, c, "reset")
+	Do(t, c, "reset")
 }
 
 // TestMissingMajority checks that commands that need a majority name the missing members, and that they neither take
 // long nor change anything.
 func TestMissingMajority(t *testing.T) {
-	c, _ := start(t, frozen)
+	c, _ := Start(t, Frozen)
 	for _, fault := range []string{"lead 3", "kill 1", "cut 2"} {
-		do(t, c, fault)
+		Do(t, c, fault)
 	}
 	const missing = "a majority of the members is missing: m1 is stopped, m2 is cut off; bring them back with start, resume or join"
 	for _, line := range []string{
 		"add", "add learner", "promote 3", "remove 1", "remove 3", "lead 3", "alarm nospace", "disarm", "compact", "advance until=leader", "advance until=alarm",
 	} {
-		before := *status(t, c).Time
-		if said, err := try(t, c, line); err == nil || err.Error() != missing {
+		before := *Status(t, c).Time
+		if said, err := Try(t, c, line); err == nil || err.Error() != missing {
 			t.Errorf("%s: %q, %v", line, said, err)
 		}
-		if passed := status(t, c).Time.Sub(before); passed > 2*longestElection {
+		if passed := Status(t, c).Time.Sub(before); passed > 2*engine.LongestElection {
 			t.Errorf("%s took %v", line, passed)
 		}
 	}
-	do(t, c, "kill 2")
-	do(t, c, "kill 3")
-	if said, err := try(t, c, "defrag"); err == nil {
+	Do(t, c, "kill 2")
+	Do(t, c, "kill 3")
+	if said, err := Try(t, c, "defrag"); err == nil {
 		t.Errorf("defrag without a member: %q", said)
 	}
-	do(t, c, "reset")
+	Do(t, c, "reset")
 	// The election never ends, because messages take longer than the election timeout.
-	do(t, c, "lead 1")
-	do(t, c, "message-delay 10s")
-	do(t, c, "kill 1")
-	if _, err := try(t, c, "advance until=leader"); err == nil || !strings.Contains(err.Error(), "no leader for 5m0s") {
+	Do(t, c, "lead 1")
+	Do(t, c, "message-delay 10s")
+	Do(t, c, "kill 1")
+	if _, err := Try(t, c, "advance until=leader"); err == nil || !strings.Contains(err.Error(), "no leader for 5m0s") {
 		t.Errorf("messages that take 10 s: %v", err)
 	}
 }
 
 func TestMembersByRole(t *testing.T) {
-	c, _ := start(t, frozen)
+	c, _ := Start(t, Frozen)
 	for _, step := range [][2]string{
 		{"lead 2", ""}, {"pause follower", "m1 is paused"}, {"resume follower", "m1 continues"}, {"kill leader", "m2 was killed"},
 		{"slow-disk leader 0s", "the disk of m"}, // waits for the election
 		{"start 2", ""}, {"lead m3", ""}, {"cut leader", "m3 is cut off"}, {"join leader", "m3 is connected"},
 		{"reset", ""}, {"kill leader", ""}, {"kill leader", "was killed"},
 	} {
-		if said := do(t, c, step[0]); !strings.Contains(said, step[1]) {
+		if said := Do(t, c, step[0]); !strings.Contains(said, step[1]) {
 			t.Errorf("%s: %q, want %q", step[0], said, step[1])
 		}
 	}
-	if _, err := try(t, c, "kill leader"); err == nil || !strings.Contains(err.Error(), "a majority of the members is missing") {
+	if _, err := Try(t, c, "kill leader"); err == nil || !strings.Contains(err.Error(), "a majority of the members is missing") {
 		t.Errorf("without a leader: %v", err)
 	}
 }
@@ -154,28 +159,40 @@ func TestMembersByRole(t *testing.T) {
 // TestStoppedByItself checks that commands work after a member has stopped by itself, in this case because it has lost
 // its data.
 func TestStoppedByItself(t *testing.T) {
-	c, _ := start(t, nil)
+	c, _ := Start(t, nil)
 	for _, line := range []string{"kill 2", "wipe 2"} {
-		do(t, c, line)
+		Do(t, c, line)
 	}
-	if said, err := try(t, c, "start 2"); err == nil {
+	if said, err := Try(t, c, "start 2"); err == nil {
 		t.Fatalf("without its data, %s", said)
 	}
 	for _, line := range []string{"wipe 2", "lead 3", "remove 2", "add"} {
-		do(t, c, line)
+		Do(t, c, line)
 	}
 }
 
 // TestFullDisk checks that a command ends although a member can never complete it.
 func TestFullDisk(t *testing.T) {
-	c, client := start(t, nil)
-	put(t, client, "k")
-	do(t, c, "fill-disk 1")
-	if _, err := try(t, c, "compact"); err == nil || !strings.Contains(err.Error(), "compact has not finished within 1m0s") {
+	c, client := Start(t, nil)
+	Put(t, client, "k")
+	Do(t, c, "fill-disk 1")
+	if _, err := Try(t, c, "compact"); err == nil || !strings.Contains(err.Error(), "compact has not finished within 1m0s") {
 		t.Error(err)
 	}
-	do(t, c, "cut 2")
-	if _, err := try(t, c, "lead 2"); err == nil || err.Error() != "m2 is cut off; join it first" {
+	Do(t, c, "cut 2")
+	if _, err := Try(t, c, "lead 2"); err == nil || err.Error() != "m2 is cut off; join it first" {
 		t.Error(err)
 	}
+}
+
+func TestKeyGoneOfALock(t *testing.T) {
+	c, client := Start(t, Frozen)
+	for key, ttl := range []int64{20, 3600} {
+		Put(t, client, fmt.Sprint("lock/", key), clientv3.WithLease(Must(client.Grant(Request(t), ttl)).ID))
+	}
+	if Do(t, c, "advance key-gone lock"); Count(t, client, "lock/") != 1 {
+		t.Error("the command has not waited for exactly the first holder")
+	}
+	Put(t, client, "jobs/1")
+	Do(t, c, "advance key-gone jobs") // this is no lock
 }

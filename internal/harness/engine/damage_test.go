@@ -1,31 +1,33 @@
-package engine
+package engine_test
 
 import (
 	"fmt"
 	"strings"
 	"testing"
+
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 )
 
 // TestDamage checks that the history of a damaged member differs from that of the others, although its latest changes
 // were not in its file yet, and most of the file was free.
 func TestDamage(t *testing.T) {
-	c, client := start(t, nil)
+	c, client := Start(t, nil)
 	for i := range 100 {
-		if _, err := client.Put(request(t), "old", strings.Repeat("x", 100_000+i)); err != nil {
+		if _, err := client.Put(Request(t), "old", strings.Repeat("x", 100_000+i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	do(t, c, "compact")
-	do(t, c, "advance 10s")
+	Do(t, c, "compact")
+	Do(t, c, "advance 10s")
 	for i := range 10 {
-		if _, err := client.Put(request(t), fmt.Sprint("new", i), strings.Repeat("value ", 1000)); err != nil {
+		if _, err := client.Put(Request(t), fmt.Sprint("new", i), strings.Repeat("value ", 1000)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	do(t, c, "damage 2")
+	Do(t, c, "damage 2")
 	var hashes []uint32
 	for _, endpoint := range c.Endpoints() {
-		response, err := client.HashKV(request(t), endpoint, 0)
+		response, err := client.HashKV(Request(t), endpoint, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package engine
+package engine_test
 
 import (
 	"errors"
@@ -9,33 +9,37 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 )
 
 // startUnder starts a cluster whose clock is frozen, with a schedule.
-func startUnder(t *testing.T, schedule string, like bool) (*Cluster, *clientv3.Client) {
-	return start(t, func(s *Settings) { s.Speed, s.Schedule, s.LikeEtcd = 0, must(faults.ParseSchedule(schedule)), like })
+func startUnder(t *testing.T, schedule string, like bool) (*engine.Cluster, *clientv3.Client) {
+	return Start(t, func(s *engine.Settings) {
+		s.Speed, s.Schedule, s.LikeEtcd = 0, Must(faults.ParseSchedule(schedule)), like
+	})
 }
 
 // watch returns the events of the key "k", once the watcher exists.
 func watch(t *testing.T, client *clientv3.Client) clientv3.WatchChan {
-	events := client.Watch(request(t), "k", clientv3.WithCreatedNotify())
+	events := client.Watch(Request(t), "k", clientv3.WithCreatedNotify())
 	<-events
 	return events
 }
 
 func TestScheduledGap(t *testing.T) {
 	c, client := startUnder(t, "2:gap", false)
-	put(t, client, "k")
-	disconnected, spared := watch(t, client), watch(t, named(t, c, faults.SparedClient))
-	must(client.Delete(request(t), "k"))
+	Put(t, client, "k")
+	disconnected, spared := watch(t, client), watch(t, Named(t, c, faults.SparedClient))
+	Must(client.Delete(Request(t), "k"))
 	if response := <-disconnected; response.Err() != rpctypes.ErrCompacted {
 		t.Errorf("the watcher: %+v", response)
 	}
 	if response := <-spared; len(response.Events) != 1 {
 		t.Errorf("the observer: %+v", response)
 	}
-	if n := count(t, client, ""); n != 0 {
+	if n := Count(t, client, ""); n != 0 {
 		t.Errorf("%d keys remain", n)
 	}
 }
@@ -44,12 +48,12 @@ func TestScheduledNoSpace(t *testing.T) {
 	for _, like := range []bool{false, true} {
 		_, client := startUnder(t, "1:nospace,2:nospace-stored", like)
 		for _, key := range []string{"refused", "stored"} {
-			if _, err := client.Put(request(t), key, ""); !errors.Is(err, rpctypes.ErrNoSpace) {
+			if _, err := client.Put(Request(t), key, ""); !errors.Is(err, rpctypes.ErrNoSpace) {
 				t.Errorf("%s: %v", key, err)
 			}
 		}
-		put(t, client, "k")
-		if stored := count(t, client, "stored") == 1; stored != like || count(t, client, "refused") != 0 {
+		Put(t, client, "k")
+		if stored := Count(t, client, "stored") == 1; stored != like || Count(t, client, "refused") != 0 {
 			t.Errorf("like etcd is %v, and stored is %v", like, stored)
 		}
 	}
@@ -57,29 +61,29 @@ func TestScheduledNoSpace(t *testing.T) {
 
 func TestScheduledBlock(t *testing.T) {
 	c, _ := startUnder(t, "1:blocked", false)
-	client, before := connectTo(t, c, 1), *status(t, c).Time
-	if _, err := client.Put(request(t), "k", ""); !errors.Is(err, rpctypes.ErrTimeout) {
+	client, before := ConnectTo(t, c, 1), *Status(t, c).Time
+	if _, err := client.Put(Request(t), "k", ""); !errors.Is(err, rpctypes.ErrTimeout) {
 		t.Error(err)
 	}
-	put(t, connectTo(t, c, 2), "other")
-	if passed := status(t, c).Time.Sub(before).Round(time.Second); passed != faults.RequestTimeout {
+	Put(t, ConnectTo(t, c, 2), "other")
+	if passed := Status(t, c).Time.Sub(before).Round(time.Second); passed != faults.RequestTimeout {
 		t.Errorf("%v passed", passed)
 	}
-	if count(t, client, "k") != 1 || status(t, c).Time.Sub(before) < faults.ScheduledBlock {
+	if Count(t, client, "k") != 1 || Status(t, c).Time.Sub(before) < faults.ScheduledBlock {
 		t.Error("the write is lost, or the read has not waited")
 	}
 }
 
 func TestScheduledRestore(t *testing.T) {
 	c, client := startUnder(t, "2:restore", false)
-	put(t, client, "acknowledged")
+	Put(t, client, "acknowledged")
 	events := watch(t, client)
-	if _, err := client.Put(request(t), "k", ""); err == nil {
+	if _, err := client.Put(Request(t), "k", ""); err == nil {
 		t.Error("the write that is undone was acknowledged")
 	}
 	seen := (<-events).Events[0].Kv.ModRevision
-	status(t, c) // waits for the restore
-	if all := must(client.Get(request(t), "", clientv3.WithPrefix())); all.Count != 1 || all.Header.Revision > seen-lostRevisions {
+	Status(t, c) // waits for the restore
+	if all := Must(client.Get(Request(t), "", clientv3.WithPrefix())); all.Count != 1 || all.Header.Revision > seen-engine.LostRevisions {
 		t.Errorf("%v; the watcher has seen revision %d", all, seen)
 	}
 	mustShow(t, c, "restored a snapshot from before this request: m1, m2, m3 continue from revision 2")
@@ -89,13 +93,13 @@ func TestScheduledRestore(t *testing.T) {
 func TestNamedFault(t *testing.T) {
 	c, client := startUnder(t, "delete:k:gap", false)
 	for others := range 2 {
-		do(t, c, "reset")
-		put(t, client, "k")
+		Do(t, c, "reset")
+		Put(t, client, "k")
 		events := watch(t, client)
 		for range others {
-			must(client.Delete(request(t), "other"))
+			Must(client.Delete(Request(t), "other"))
 		}
-		must(client.Txn(request(t)).Then(clientv3.OpDelete("k")).Commit())
+		Must(client.Txn(Request(t)).Then(clientv3.OpDelete("k")).Commit())
 		response := <-events
 		mustShow(t, c, fmt.Sprintf("canceled: the history before revision %d is compacted", response.CompactRevision))
 		mustShow(t, c, "by a compaction, and was not started again, so it never learned that k was deleted")
@@ -104,18 +108,18 @@ func TestNamedFault(t *testing.T) {
 
 func TestScheduledLossOfLeader(t *testing.T) {
 	c, client := startUnder(t, "put:k:lost-leader", false)
-	before := must(client.Status(request(t), c.Endpoints()[0])).Leader
+	before := Must(client.Status(Request(t), c.Endpoints()[0])).Leader
 	resumed := watch(t, client)
-	demanding := client.Watch(clientv3.WithRequireLeader(request(t)), "k", clientv3.WithCreatedNotify())
+	demanding := client.Watch(clientv3.WithRequireLeader(Request(t)), "k", clientv3.WithCreatedNotify())
 	<-demanding
-	put(t, client, "k")
+	Put(t, client, "k")
 	if response := <-demanding; response.Err() != rpctypes.ErrNoLeader {
 		t.Errorf("the watcher that requires a leader: %+v", response)
 	}
 	if response := <-resumed; len(response.Events) != 1 {
 		t.Errorf("the other watcher: %+v", response)
 	}
-	if must(client.Status(request(t), c.Endpoints()[0])).Leader == before {
+	if Must(client.Status(Request(t), c.Endpoints()[0])).Leader == before {
 		t.Error("the same member leads")
 	}
 }
@@ -123,22 +127,22 @@ func TestScheduledLossOfLeader(t *testing.T) {
 func TestScheduledExpiry(t *testing.T) {
 	for _, schedule := range []string{"put:k:expired", "get:expired"} {
 		c, client := startUnder(t, schedule, false)
-		grant := func() clientv3.LeaseID { return must(client.Grant(request(t), 3600)).ID }
-		put(t, client, "unrenewed", clientv3.WithLease(grant()))
+		grant := func() clientv3.LeaseID { return Must(client.Grant(Request(t), 3600)).ID }
+		Put(t, client, "unrenewed", clientv3.WithLease(grant()))
 		lease := grant()
 		aboutAnother := clientv3.Compare(clientv3.Version("group"), "=", 0) // so k is no lock
-		must(client.Txn(request(t)).If(aboutAnother).Then(clientv3.OpPut("k", "", clientv3.WithLease(lease))).Commit())
-		renewals := must(client.KeepAlive(request(t), lease))
+		Must(client.Txn(Request(t)).If(aboutAnother).Then(clientv3.OpPut("k", "", clientv3.WithLease(lease))).Commit())
+		renewals := Must(client.KeepAlive(Request(t), lease))
 		<-renewals
 		read := make(chan error)
-		go func() { _, err := client.Get(request(t), "k"); read <- err }()
+		go func() { _, err := client.Get(Request(t), "k"); read <- err }()
 		for range renewals { // the next renewal is due in 20 minutes
 		}
-		if count(t, client, "k") != 0 || count(t, client, "unrenewed") != 1 {
+		if Count(t, client, "k") != 0 || Count(t, client, "unrenewed") != 1 {
 			t.Errorf("%s: the wrong lease has expired", schedule)
 		}
 		mustShow(t, c, "the lease of k expired, and its owner was notified")
-		put(t, client, "k", clientv3.WithLease(grant()))
+		Put(t, client, "k", clientv3.WithLease(grant()))
 		if err := <-read; err != nil {
 			t.Error(err)
 		}
@@ -148,28 +152,28 @@ func TestScheduledExpiry(t *testing.T) {
 func TestScheduledFullCluster(t *testing.T) {
 	for _, like := range []bool{false, true} {
 		c, client := startUnder(t, "put#2:full", like)
-		revision := put(t, client, "k")
+		revision := Put(t, client, "k")
 		mustBeFull := func(when string) {
-			if _, err := client.Put(request(t), "k", ""); !errors.Is(err, rpctypes.ErrNoSpace) {
+			if _, err := client.Put(Request(t), "k", ""); !errors.Is(err, rpctypes.ErrNoSpace) {
 				t.Fatalf("%s: %v", when, err)
 			}
 		}
-		disarm := func() { must(client.AlarmDisarm(request(t), &clientv3.AlarmMember{})) }
+		disarm := func() { Must(client.AlarmDisarm(Request(t), &clientv3.AlarmMember{})) }
 		mustBeFull("at first")
-		do(t, c, "advance 10m")
+		Do(t, c, "advance 10m")
 		mustBeFull("later")
-		must(client.Compact(request(t), revision))
+		Must(client.Compact(Request(t), revision))
 		for _, endpoint := range c.Endpoints() {
 			disarm()
 			mustShow(t, c, "m3, so the alarm returns")
 			mustBeFull("before all members are defragmented")
-			if s := must(client.Status(request(t), endpoint)); s.DbSize < s.DbSizeQuota || s.DbSizeInUse > s.DbSize/2 {
+			if s := Must(client.Status(Request(t), endpoint)); s.DbSize < s.DbSizeQuota || s.DbSizeInUse > s.DbSize/2 {
 				t.Errorf("the status gives a job no reason to defragment: %v", s)
 			}
-			must(client.Defragment(request(t), endpoint))
+			Must(client.Defragment(Request(t), endpoint))
 		}
 		mustBeFull("before the last disarm")
 		disarm()
-		put(t, client, "k")
+		Put(t, client, "k")
 	}
 }

@@ -14,4 +14,6 @@
 // Commands are functions on these parts, and run one at a time (commands.go). virtual.go assembles a cluster in the
 // bubble of package vclock. processes.go assembles one in real time, with a relay in front of each process. A schedule
 // can also do maintenance around a request (disturb.go).
+//
+// A test of a part is in the package of this part, and gets a whole cluster from package enginetest.
 package engine

@@ -78,7 +78,7 @@ func step(c *Cluster, ctx context.Context, command verbs.Command) (string, error
 // awaitRequest holds virtual time, and waits until the command "step" has something to do. A test may send this command
 // before the request that it has just started has arrived.
 func awaitRequest(c *Cluster, ctx context.Context) {
-	vclock.Await(ctx, cmp.Or(c.settings.clientTime, clientpath.AnswerTime), func() (busy bool) {
+	vclock.Await(ctx, cmp.Or(c.settings.ClientTime, clientpath.AnswerTime), func() (busy bool) {
 		_, err := c.command(ctx, func(ctx context.Context) (string, error) {
 			if !c.bubble.Held() {
 				c.holdFor(nil)

@@ -1,9 +1,10 @@
-package engine
+package engine_test
 
 import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -12,6 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -33,16 +36,16 @@ type unlinked struct{ fleet.Runner }
 func (unlinked) Isolate(...string) {}
 
 // drive returns a cluster whose only process is really the member of a virtual cluster, so that a test can let its time pass.
-func drive(t *testing.T) (c, process *Cluster, client *clientv3.Client) {
+func drive(t *testing.T) (c, process *engine.Cluster, client *clientv3.Client) {
 	p, process := driveProcess(t)
-	return p.Cluster, process, connect(t, p.Cluster)
+	return p.Cluster, process, Connect(t, p.Cluster)
 }
 
-func driveProcess(t *testing.T) (p *Processes, process *Cluster) {
-	process, _ = start(t, func(s *Settings) {
+func driveProcess(t *testing.T) (p *engine.Processes, process *engine.Cluster) {
+	process, _ = Start(t, func(s *engine.Settings) {
 		s.Members, s.Speed, s.Configure = 1, 0, func(c *config.Config) { c.BcryptCost = 4 }
 	})
-	p, err := Drive(Settings{Members: 1, LongestAdvance: time.Minute, Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }}, unlinked{})
+	p, err := engine.Drive(engine.Settings{Members: 1, LongestAdvance: time.Minute, Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }}, unlinked{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,50 +63,50 @@ func driveProcess(t *testing.T) (p *Processes, process *Cluster) {
 // The command "check" finds an expired key, even if the process is slow to answer.
 func TestLeaseExpiresOnProcess(t *testing.T) {
 	p, process := driveProcess(t)
-	c, client := p.Cluster, connect(t, p.Cluster)
-	lease, err := client.Grant(request(t), 60)
+	c, client := p.Cluster, Connect(t, p.Cluster)
+	lease, err := client.Grant(Request(t), 60)
 	if err != nil {
 		t.Fatal(err)
 	}
-	put(t, client, "lock", clientv3.WithLease(lease.ID))
-	do(t, c, "expect lock")
+	Put(t, client, "lock", clientv3.WithLease(lease.ID))
+	Do(t, c, "expect lock")
 	func() {
-		p.noticing.Lock() // so that the engine does not notice the expiry before the pause
-		defer p.noticing.Unlock()
-		do(t, process, "advance 2m")
-		do(t, process, "pause 1")
+		p.Noticing().Lock() // so that the engine does not notice the expiry before the pause
+		defer p.Noticing().Unlock()
+		Do(t, process, "advance 2m")
+		Do(t, process, "pause 1")
 	}()
 	var resuming sync.WaitGroup
 	defer resuming.Wait()
 	resuming.Go(func() {
 		time.Sleep(3 * fleet.LookTimeout)
-		if _, err := try(t, process, "resume 1"); err != nil {
+		if _, err := Try(t, process, "resume 1"); err != nil {
 			t.Error(err)
 		}
 	})
-	if said, err := try(t, c, "check"); err == nil || !strings.Contains(err.Error(), "its lease has expired") {
+	if said, err := Try(t, c, "check"); err == nil || !strings.Contains(err.Error(), "its lease has expired") {
 		t.Errorf("check: %q, %v", said, err)
 	}
 }
 
 func TestCommandsLogInOnProcess(t *testing.T) {
 	c, process, client := drive(t)
-	ctx := request(t)
+	ctx := Request(t)
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	put(t, client, "k")
+	Put(t, client, "k")
 	must(client.UserAdd(ctx, "root", "secret"))
 	must(client.UserGrantRole(ctx, "root", "root"))
 	must(client.AuthEnable(ctx))
 	// The first call is a stream, as on etcd 3.4, whose status needs no login.
-	download, err := c.fleet.Client().Snapshot(ctx)
+	download, err := c.Parts().Fleet.Client().Snapshot(ctx)
 	must(download, err)
 	must(io.ReadAll(download))
-	do(t, c, "expect k")
+	Do(t, c, "expect k")
 
 	// The password is changed past the relay.
 	direct, err := clientv3.New(clientv3.Config{Endpoints: process.Endpoints(), Username: "root", Password: "secret", Context: ctx})
@@ -113,37 +116,37 @@ func TestCommandsLogInOnProcess(t *testing.T) {
 	refused := func() {
 		t.Helper()
 		for _, line := range []string{"advance until=no-alarm", "compact", "lead 1", "kill leader", "snapshot", "advance until=key-gone key=k"} {
-			if said, err := try(t, c, line); !errors.Is(err, errNoPassword) {
+			if said, err := Try(t, c, line); !errors.Is(err, engine.ErrNoPassword) {
 				t.Fatalf("%s: %q, %v", line, said, err)
 			}
 		}
 	}
 	refused()
 	must(client.Authenticate(ctx, "root", "other"))
-	do(t, c, "compact")
+	Do(t, c, "compact")
 }
 
 // TestOnlyProcessIsCut checks that commands work after a cut that separates nothing.
 func TestOnlyProcessIsCut(t *testing.T) {
 	c, _, _ := drive(t)
 	for _, line := range []string{"cut 1", "compact", "lead leader", "advance until=leader"} {
-		do(t, c, line)
+		Do(t, c, line)
 	}
-	if _, err := try(t, c, "add"); err == nil || !strings.Contains(err.Error(), "join it first") {
+	if _, err := Try(t, c, "add"); err == nil || !strings.Contains(err.Error(), "join it first") {
 		t.Errorf("adding a member that could not reach the first one: %v", err)
 	}
-	if !c.List()[0].Cut || !status(t, c).Members[0].Cut {
+	if !c.List()[0].Cut || !Status(t, c).Members[0].Cut {
 		t.Error("the cut is not reported")
 	}
-	do(t, c, "join 1")
+	Do(t, c, "join 1")
 }
 
 // TestProcessDoesNotAnswer checks that commands draw no conclusions from the silence of a process.
 func TestProcessDoesNotAnswer(t *testing.T) {
 	c, process, _ := drive(t)
-	do(t, c, "advance until=leader")
-	do(t, process, "kill 1")
-	if holds, _ := condition(c.fleet, verbs.Command{Until: "no-alarm"})(t.Context()); holds {
+	Do(t, c, "advance until=leader")
+	Do(t, process, "kill 1")
+	if holds, _ := engine.Condition(c.Parts().Fleet, verbs.Command{Until: "no-alarm"})(t.Context()); holds {
 		t.Error("there is said to be no alarm, although no member has answered")
 	}
 }
@@ -151,10 +154,37 @@ func TestProcessDoesNotAnswer(t *testing.T) {
 // TestAdvanceWithoutMajority checks that the command does not sleep until its limit for something that cannot happen.
 func TestAdvanceWithoutMajority(t *testing.T) {
 	c, _, _ := drive(t)
-	c.settings.LongestAdvance = time.Hour
-	do(t, c, "pause 1")
-	_, err := c.Do(request(t), verbs.Command{Verb: "advance", Until: "leader"})
+	c.Settings().LongestAdvance = time.Hour
+	Do(t, c, "pause 1")
+	_, err := c.Do(Request(t), verbs.Command{Verb: "advance", Until: "leader"})
 	if err == nil || !strings.Contains(err.Error(), "m1 is paused") {
 		t.Error(err)
+	}
+}
+
+func TestCheckReadsTheStore(t *testing.T) {
+	c, process, client := drive(t)
+	past := Connect(t, process)
+	for want, change := range map[string]clientv3.Op{
+		"has changed it to other": clientv3.OpPut("k", "other"), "has removed it": clientv3.OpDelete("k"),
+	} {
+		Put(t, client, "k")
+		Do(t, c, "expect k")
+		Must(past.Do(Request(t), change))
+		Refused(t, c, "check", want)
+	}
+}
+
+// With processes, a key that stays fails the test. Only a lease that is too long to wait for skips it.
+func TestKeyNeverGoes(t *testing.T) {
+	c, _, client := drive(t)
+	c.Settings().LongestAdvance = time.Millisecond
+	Put(t, client, "stays")
+	Put(t, client, "leased", clientv3.WithLease(Must(client.Grant(Request(t), 3600)).ID))
+	for key, want := range map[string]int{"stays": http.StatusConflict, "leased": http.StatusNotImplemented} {
+		_, err := Try(t, c, "advance key-gone "+key)
+		if refusal, ok := errors.AsType[*verbs.Error](err); !ok || refusal.Code != want {
+			t.Errorf("%s: %#v, want status %d", key, err, want)
+		}
 	}
 }

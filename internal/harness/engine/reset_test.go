@@ -1,4 +1,4 @@
-package engine
+package engine_test
 
 import (
 	"runtime"
@@ -8,14 +8,16 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
 func TestReset(t *testing.T) {
-	c, client := start(t, nil)
-	ctx := request(t)
+	c, client := Start(t, nil)
+	ctx := Request(t)
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -23,16 +25,16 @@ func TestReset(t *testing.T) {
 		}
 	}
 	for _, fault := range []string{"pause 2", "cut 1", "alarm nospace", "kill 3", "clock 0"} {
-		put(t, client, "a")
+		Put(t, client, "a")
 		must(client.Grant(ctx, 1000))
 		must(client.UserAdd(ctx, "root", "x"))
 		must(client.UserGrantRole(ctx, "root", "root"))
 		must(client.RoleAdd(ctx, "reader"))
 		must(client.AuthEnable(ctx))
-		do(t, c, fault)
-		do(t, c, "reset")
+		Do(t, c, fault)
+		Do(t, c, "reset")
 		begin := time.Now()
-		do(t, c, "reset")
+		Do(t, c, "reset")
 		t.Logf("the second reset took %v", time.Since(begin))
 		leases, err := client.Leases(ctx)
 		must(leases, err)
@@ -40,10 +42,10 @@ func TestReset(t *testing.T) {
 		must(users, err)
 		roles, err := client.RoleList(ctx)
 		must(roles, err)
-		if n := count(t, client, "") + int64(len(leases.Leases)+len(users.Users)+len(roles.Roles)); n > 0 {
+		if n := Count(t, client, "") + int64(len(leases.Leases)+len(users.Users)+len(roles.Roles)); n > 0 {
 			t.Errorf("after %s and a reset, %d keys, leases, users and roles are left", fault, n)
 		}
-		s := status(t, c)
+		s := Status(t, c)
 		for _, m := range s.Members {
 			if m.State != "serving" || m.Cut || len(m.Alarms) > 0 || *s.Speed != 1 {
 				t.Errorf("after %s and a reset: %+v", fault, m)
@@ -53,36 +55,36 @@ func TestReset(t *testing.T) {
 }
 
 func TestResetForgetsMaintenance(t *testing.T) {
-	c, _ := start(t, func(s *Settings) { s.Speed, s.Members = 0, 1 })
+	c, _ := Start(t, func(s *engine.Settings) { s.Speed, s.Members = 0, 1 })
 	for round := range int64(20) { // small tests keep their members
-		if revision := put(t, connect(t, c), "a"); revision < 2*round {
+		if revision := Put(t, Connect(t, c), "a"); revision < 2*round {
 			t.Fatalf("reset %d has replaced the member", round)
 		}
-		do(t, c, "reset")
+		Do(t, c, "reset")
 	}
-	must(connect(t, c).Put(request(t), "a", strings.Repeat("x", 200<<10)))
-	if do(t, c, "reset"); status(t, c).Members[0].DBSize > largestEmpty {
+	Must(Connect(t, c).Put(Request(t), "a", strings.Repeat("x", 200<<10)))
+	if Do(t, c, "reset"); Status(t, c).Members[0].DBSize > engine.LargestEmpty {
 		t.Error("the file is still large")
 	}
-	operator := func() upkeeppb.UpkeepClient { return upkeeppb.NewUpkeepClient(connect(t, c).ActiveConnection()) }
-	must(operator().Pause(request(t), &upkeeppb.PauseRequest{}))
-	if do(t, c, "reset"); must(operator().Status(request(t), &upkeeppb.StatusRequest{})).Paused != nil {
+	operator := func() upkeeppb.UpkeepClient { return upkeeppb.NewUpkeepClient(Connect(t, c).ActiveConnection()) }
+	Must(operator().Pause(Request(t), &upkeeppb.PauseRequest{}))
+	if Do(t, c, "reset"); Must(operator().Status(Request(t), &upkeeppb.StatusRequest{})).Paused != nil {
 		t.Error("maintenance is still paused")
 	}
 }
 
 func TestResetRestartsCompaction(t *testing.T) {
-	c, _ := start(t, func(s *Settings) {
+	c, _ := Start(t, func(s *engine.Settings) {
 		s.Speed, s.Members, s.LikeEtcd = 0, 1, true
 		s.Configure = func(c *config.Config) { c.AutoCompaction.Period = time.Minute }
 	})
 	for range 3 {
-		do(t, c, "reset")
-		client := connect(t, c)
-		old := put(t, client, "a")
-		put(t, client, "a")
-		do(t, c, "advance 100s")
-		if _, err := client.Get(request(t), "a", clientv3.WithRev(old)); err != nil {
+		Do(t, c, "reset")
+		client := Connect(t, c)
+		old := Put(t, client, "a")
+		Put(t, client, "a")
+		Do(t, c, "advance 100s")
+		if _, err := client.Get(Request(t), "a", clientv3.WithRev(old)); err != nil {
 			t.Error(err)
 		}
 	}
@@ -94,16 +96,16 @@ func TestResetIsCheap(t *testing.T) {
 	if virtualtime.RaceDetector {
 		t.Skip("the race detector allocates memory, too")
 	}
-	c, _ := start(t, nil)
+	c, _ := Start(t, nil)
 	// After "kill 1", the reset starts one member. After "remove 1", it replaces all members.
 	for harm, limit := range map[string]uint64{"kill 1": 4 << 20, "remove 1": 5 << 20} {
 		const resets = 5
 		var sum uint64
 		for range resets {
-			do(t, c, harm)
+			Do(t, c, harm)
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			do(t, c, "reset")
+			Do(t, c, "reset")
 			runtime.ReadMemStats(&after)
 			sum += after.TotalAlloc - before.TotalAlloc
 		}

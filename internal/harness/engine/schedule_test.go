@@ -1,4 +1,4 @@
-package engine
+package engine_test
 
 import (
 	"errors"
@@ -8,22 +8,24 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 )
 
 // TestSchedule checks that each test suffers the same faults, and that the observer's requests do not count.
 func TestSchedule(t *testing.T) {
-	schedule := must(faults.ParseSchedule("2:lost-answer,3:compacted"))
-	c, client := start(t, func(s *Settings) { s.Speed, s.Schedule = 0, schedule })
+	schedule := Must(faults.ParseSchedule("2:lost-answer,3:compacted"))
+	c, client := Start(t, func(s *engine.Settings) { s.Speed, s.Schedule = 0, schedule })
 	for range 2 {
-		do(t, c, "reset")
-		observer := named(t, c, "observer")
-		watch := client.Watch(request(t), "other", clientv3.WithCreatedNotify())
+		Do(t, c, "reset")
+		observer := Named(t, c, "observer")
+		watch := client.Watch(Request(t), "other", clientv3.WithCreatedNotify())
 		<-watch
 		var errs []error
 		for range 4 {
-			count(t, observer, "k")
-			_, err := client.Put(request(t), "k", "")
+			Count(t, observer, "k")
+			_, err := client.Put(Request(t), "k", "")
 			errs = append(errs, err)
 		}
 		if !slices.Equal(errs, []error{nil, rpctypes.ErrTimeout, nil, nil}) {

@@ -68,7 +68,6 @@ type Settings struct {
 	// From is the path of a database, from CopySource. If it is set, the cluster has these data at its start and after
 	// each reset.
 	From string
-
-	hangUpTime time.Duration // sets clientpath.Config.HangUpTime, for tests
-	clientTime time.Duration // sets clientpath.Config.ClientTime, for tests
+	// HangUpTime and ClientTime set the fields of the same names in clientpath.Config. Only tests use them.
+	HangUpTime, ClientTime time.Duration
 }

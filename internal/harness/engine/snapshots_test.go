@@ -1,4 +1,4 @@
-package engine
+package engine_test
 
 import (
 	"context"
@@ -8,36 +8,38 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 )
 
-func withSnapshot(t *testing.T) *Cluster {
-	c, client := start(t, func(s *Settings) { s.Members, s.Speed = 1, 0 })
-	put(t, client, "saved")
-	do(t, c, "snapshot")
-	put(t, client, "later")
+func withSnapshot(t *testing.T) *engine.Cluster {
+	c, client := Start(t, func(s *engine.Settings) { s.Members, s.Speed = 1, 0 })
+	Put(t, client, "saved")
+	Do(t, c, "snapshot")
+	Put(t, client, "later")
 	return c
 }
 
 // TestInterruptedRestore checks that the members get their data although the caller has given up.
 func TestInterruptedRestore(t *testing.T) {
 	c := withSnapshot(t)
-	_, err := c.command(t.Context(), func(ctx context.Context) (string, error) {
+	_, err := c.Command(t.Context(), func(ctx context.Context) (string, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		cancel()
-		return c.restoreAll(ctx, c.files.snapshots[defaultSnapshot], 0)
+		return c.RestoreAll(ctx, c.SnapshotFile(), 0)
 	})
-	if do(t, c, "restart 1"); count(t, connect(t, c), "saved") != 1 {
+	if Do(t, c, "restart 1"); Count(t, Connect(t, c), "saved") != 1 {
 		t.Errorf("the key is lost: %v", err)
 	}
 }
 
 func TestDamagedSnapshotLeavesTheCluster(t *testing.T) {
 	c := withSnapshot(t)
-	path := c.files.snapshots[defaultSnapshot]
+	path := c.SnapshotFile()
 	for _, damage := range []func() error{
 		func() error {
-			return os.WriteFile(path, []byte(strings.ReplaceAll(string(must(os.ReadFile(path))), "saved", "Saved")), 0o600)
+			return os.WriteFile(path, []byte(strings.ReplaceAll(string(Must(os.ReadFile(path))), "saved", "Saved")), 0o600)
 		},
 		func() error { return os.Truncate(path, 4096) },
 		func() error { return os.Remove(path) },
@@ -45,10 +47,10 @@ func TestDamagedSnapshotLeavesTheCluster(t *testing.T) {
 		if err := damage(); err != nil {
 			t.Fatal(err)
 		}
-		if said, err := try(t, c, "restore"); err == nil || !strings.Contains(err.Error(), "the cluster is unchanged") {
+		if said, err := Try(t, c, "restore"); err == nil || !strings.Contains(err.Error(), "the cluster is unchanged") {
 			t.Fatalf("%q, %v", said, err)
 		}
-		if count(t, connect(t, c), "later") != 1 {
+		if Count(t, Connect(t, c), "later") != 1 {
 			t.Fatal("the key is lost")
 		}
 	}
@@ -74,23 +76,23 @@ func TestSnapshotOutlastsItsRestore(t *testing.T) {
 	c := withSnapshot(t)
 	rescued := func(want int) {
 		t.Helper()
-		if files := must(filepath.Glob(filepath.Join(c.settings.DataDir, RescuedFiles))); len(files) != want {
+		if files := Must(filepath.Glob(filepath.Join(c.Settings().DataDir, engine.RescuedFiles))); len(files) != want {
 			t.Errorf("the rescued files are %q, want %d", files, want)
 		}
 	}
 	failRestore := func(want int) {
-		c.fleet.Runner = &failingOnce{c.fleet.Runner, func() { rescued(want) }}
-		if said, err := try(t, c, "restore"); err == nil || !strings.Contains(err.Error(), "the snapshot is kept as") {
+		c.Parts().Fleet.Runner = &failingOnce{c.Parts().Fleet.Runner, func() { rescued(want) }}
+		if said, err := Try(t, c, "restore"); err == nil || !strings.Contains(err.Error(), "the snapshot is kept as") {
 			t.Fatalf("%q, %v", said, err)
 		}
 	}
 	failRestore(1)
-	do(t, c, "restore")
+	Do(t, c, "restore")
 	rescued(0)
 	for n := 1; n <= 2; n++ {
 		failRestore(n)
-		do(t, c, "reset")
-		do(t, c, "snapshot")
+		Do(t, c, "reset")
+		Do(t, c, "snapshot")
 	}
 	rescued(2)
 }

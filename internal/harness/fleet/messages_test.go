@@ -1,4 +1,4 @@
-package engine
+package fleet_test
 
 import (
 	"context"
@@ -10,15 +10,17 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/vclock"
 )
 
 // startPut writes a key while time is held, and returns a channel that is closed when the write has succeeded.
-func startPut(t *testing.T, c *Cluster, member int, key string) <-chan struct{} {
-	client, done := connectTo(t, c, member), make(chan struct{})
+func startPut(t *testing.T, c *engine.Cluster, member int, key string) <-chan struct{} {
+	client, done := ConnectTo(t, c, member), make(chan struct{})
 	go func() {
 		defer close(done)
-		if _, err := client.Put(request(t), key, "value"); err != nil {
+		if _, err := client.Put(Request(t), key, "value"); err != nil {
 			t.Errorf("put %s: %v", key, err)
 		}
 	}()
@@ -35,7 +37,7 @@ func isDone(done <-chan struct{}, within time.Duration) bool {
 }
 
 // messages returns the messages of the given type that are under way.
-func (p *player) messages(c *Cluster, kind string) (out []recorded) {
+func (p *player) messages(c *engine.Cluster, kind string) (out []recorded) {
 	p.read(c)
 	for _, m := range p.underWay {
 		if m.Type == kind {
@@ -47,24 +49,24 @@ func (p *player) messages(c *Cluster, kind string) (out []recorded) {
 
 // TestStep holds time, and lets a write succeed one message at a time.
 func TestStep(t *testing.T) {
-	c, client := start(t, nil)
-	put(t, client, "before")
-	do(t, c, "lead 1")
-	do(t, c, "advance 1s")
-	do(t, c, "hold")
-	before := *status(t, c).Time
+	c, client := Start(t, nil)
+	Put(t, client, "before")
+	Do(t, c, "lead 1")
+	Do(t, c, "advance 1s")
+	Do(t, c, "hold")
+	before := *Status(t, c).Time
 	done := startPut(t, c, 1, "a")
 	p := newPlayer(t)
 	vclock.Await(t.Context(), time.Minute, func() bool { return len(p.messages(c, "append")) == 2 })
 	if isDone(done, 300*time.Millisecond) {
 		t.Error("a write has succeeded while time was held")
 	}
-	if passed := status(t, c).Time.Sub(before); passed > time.Millisecond {
+	if passed := Status(t, c).Time.Sub(before); passed > time.Millisecond {
 		t.Errorf("%v passed while time was held", passed)
 	}
 	var steps []string
 	for len(steps) < 3 && !isDone(done, 50*time.Millisecond) {
-		steps = append(steps, do(t, c, "step"))
+		steps = append(steps, Do(t, c, "step"))
 	}
 	if !isDone(done, time.Minute) {
 		t.Errorf("the write has not succeeded after the steps %q", steps)
@@ -77,25 +79,25 @@ func TestStep(t *testing.T) {
 	if p.read(c); p.part.Clock != "held" || p.part.Delay != 20 {
 		t.Errorf("clock %s, delay %g", p.part.Clock, p.part.Delay)
 	}
-	do(t, c, "release")
-	put(t, client, "after")
-	if _, err := try(t, c, "release"); err == nil {
+	Do(t, c, "release")
+	Put(t, client, "after")
+	if _, err := Try(t, c, "release"); err == nil {
 		t.Error("time is released twice")
 	}
 }
 
 // TestStepOfProgram checks that the command waits for a request that is on its way, and fails if there is none.
 func TestStepOfProgram(t *testing.T) {
-	c, _ := start(t, frozen)
-	step, client := verbs.Command{Verb: "step", FromProgram: true}, connectTo(t, c, 1)
-	put(t, client, "connects")
+	c, _ := Start(t, Frozen)
+	step, client := verbs.Command{Verb: "step", FromProgram: true}, ConnectTo(t, c, 1)
+	Put(t, client, "connects")
 	if said, err := c.Do(t.Context(), step); err == nil || !strings.Contains(err.Error(), "no message arrived") {
 		t.Errorf("without a request: %q, %v", said, err)
 	}
 
-	c, _ = start(t, frozenPatiently)
-	client = connectTo(t, c, 1)
-	put(t, client, "connects")
+	c, _ = Start(t, FrozenPatiently)
+	client = ConnectTo(t, c, 1)
+	Put(t, client, "connects")
 	time.AfterFunc(100*time.Millisecond, func() { _, _ = client.Put(t.Context(), "late", "") }) // ends with the test
 	if said, err := c.Do(t.Context(), step); err != nil || !strings.Contains(said, "has arrived") {
 		t.Errorf("with a late request: %q, %v", said, err)
@@ -104,7 +106,7 @@ func TestStepOfProgram(t *testing.T) {
 
 // TestHoldEndsWithItsCaller checks that time runs again when all calls of Hold have ended, unless the command "hold" still stops it.
 func TestHoldEndsWithItsCaller(t *testing.T) {
-	c, _ := start(t, nil)
+	c, _ := Start(t, nil)
 	said := make(chan string, 10)
 	hold := func() (end func()) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -123,7 +125,7 @@ func TestHoldEndsWithItsCaller(t *testing.T) {
 	}
 	held := func(want bool) {
 		t.Helper()
-		if got := status(t, c).Held; got != want {
+		if got := Status(t, c).Held; got != want {
 			t.Errorf("held: %v, want %v", got, want)
 		}
 	}
@@ -137,31 +139,31 @@ func TestHoldEndsWithItsCaller(t *testing.T) {
 	}
 
 	third := hold()
-	do(t, c, "step")
-	do(t, c, "hold")
+	Do(t, c, "step")
+	Do(t, c, "hold")
 	third()
 	held(true)
 	fourth := hold()
-	do(t, c, "release")
-	do(t, c, "hold")
+	Do(t, c, "release")
+	Do(t, c, "hold")
 	fourth() // the command "release" has already ended this call of Hold, so nothing may change
 	held(true)
-	do(t, c, "release")
+	Do(t, c, "release")
 	held(false)
 
 	fifth := hold()
-	do(t, c, "step") // time is already held, so the command does not hold it again
+	Do(t, c, "step") // time is already held, so the command does not hold it again
 	fifth()
 	held(false)
 }
 
 // TestMessagesAreLostAndLate drops one message and delays others, and lets raft recover.
 func TestMessagesAreLostAndLate(t *testing.T) {
-	c, client := start(t, nil)
-	put(t, client, "before")
-	do(t, c, "lead 1")
-	do(t, c, "advance 1s")
-	do(t, c, "hold")
+	c, client := Start(t, nil)
+	Put(t, client, "before")
+	Do(t, c, "lead 1")
+	Do(t, c, "advance 1s")
+	Do(t, c, "hold")
 	done := startPut(t, c, 1, "a")
 	p := newPlayer(t)
 	for isDone(done, 20*time.Millisecond); len(p.messages(c, "append")) < 2; {
@@ -169,12 +171,12 @@ func TestMessagesAreLostAndLate(t *testing.T) {
 	}
 	late := p.messages(c, "append")
 	dropped, delayed := late[0], late[1]
-	do(t, c, fmt.Sprint("drop ", dropped.Message))
-	do(t, c, fmt.Sprintf("delay %d 100ms", delayed.Message))
-	if _, err := try(t, c, fmt.Sprint("drop ", dropped.Message)); err == nil {
+	Do(t, c, fmt.Sprint("drop ", dropped.Message))
+	Do(t, c, fmt.Sprintf("delay %d 100ms", delayed.Message))
+	if _, err := Try(t, c, fmt.Sprint("drop ", dropped.Message)); err == nil {
 		t.Error("a message is lost twice")
 	}
-	do(t, c, "release")
+	Do(t, c, "release")
 	<-done
 	p.read(c)
 	arrived := 0.0
@@ -195,8 +197,8 @@ func TestMessagesAreLostAndLate(t *testing.T) {
 // TestMessagesToEndedMembersAreLost checks that no message stays under way forever, because the picture of a recording slows down while a
 // message is under way.
 func TestMessagesToEndedMembersAreLost(t *testing.T) {
-	c, client := start(t, nil)
-	do(t, c, "lead 1")
+	c, client := Start(t, nil)
+	Do(t, c, "lead 1")
 	p := newPlayer(t)
 	p.read(c)
 	stuck := func() (out []recorded) {
@@ -208,17 +210,17 @@ func TestMessagesToEndedMembersAreLost(t *testing.T) {
 		}
 		return out
 	}
-	do(t, c, "kill 3")
-	put(t, client, "a")
-	do(t, c, "advance 10s")
+	Do(t, c, "kill 3")
+	Put(t, client, "a")
+	Do(t, c, "advance 10s")
 	if late := stuck(); len(late) > 0 {
 		t.Errorf("%d messages are still under way, such as %+v", len(late), late[0])
 	}
-	do(t, c, "start 3")
+	Do(t, c, "start 3")
 	p.read(c)
 	started := p.part.Time
-	put(t, client, "b")
-	do(t, c, "advance 10s")
+	Put(t, client, "b")
+	Do(t, c, "advance 10s")
 	if late := stuck(); len(late) > 0 {
 		t.Errorf("%d messages are still under way after the start of the member, such as %+v", len(late), late[0])
 	}

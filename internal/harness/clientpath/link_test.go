@@ -1,4 +1,4 @@
-package engine
+package clientpath_test
 
 import (
 	"context"
@@ -11,16 +11,19 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 )
 
 // TestRequestsAfterKill checks that the command "kill" returns only after the clients have noticed the end of the member, so that their
 // next requests go to another one. An idle HTTP/1 client does not notice it, and must not delay the command.
 func TestRequestsAfterKill(t *testing.T) {
-	c, _ := start(t, func(s *Settings) { s.Speed, s.hangUpTime = 0, time.Hour })
+	c, _ := Start(t, func(s *engine.Settings) { s.Speed, s.HangUpTime = 0, time.Hour })
 	for round := range 30 {
 		victim := round%3 + 1
-		client := connectTo(t, c, victim)
-		put(t, client, "connects to the member")
+		client := ConnectTo(t, c, victim)
+		Put(t, client, "connects to the member")
 		idle, err := net.Dial("tcp", c.Endpoints()[victim-1])
 		if err != nil {
 			t.Fatal(err)
@@ -30,22 +33,22 @@ func TestRequestsAfterKill(t *testing.T) {
 			t.Fatal(err)
 		}
 		client.SetEndpoints(c.Endpoints()...)
-		stop := context.AfterFunc(request(t), func() { idle.Close() })
-		do(t, c, fmt.Sprint("kill ", victim))
+		stop := context.AfterFunc(Request(t), func() { idle.Close() })
+		Do(t, c, fmt.Sprint("kill ", victim))
 		if !stop() {
 			t.Fatal("kill has waited for an idle client")
 		}
-		put(t, client, "goes to another member")
+		Put(t, client, "goes to another member")
 		client.Close()
 		idle.Close()
-		do(t, c, fmt.Sprint("start ", victim))
+		Do(t, c, fmt.Sprint("start ", victim))
 	}
 }
 
 // TestIdleConnections checks that members do not close client connections that are idle for hours of virtual time.
 func TestIdleConnections(t *testing.T) {
-	c, client := start(t, func(s *Settings) { s.Members = 1 })
-	watch := client.Watch(request(t), "a")
+	c, client := Start(t, func(s *engine.Settings) { s.Members = 1 })
+	watch := client.Watch(Request(t), "a")
 	address := c.Endpoints()[0]
 	silent, err := net.Dial("tcp", address)
 	if err != nil {
@@ -72,9 +75,9 @@ func TestIdleConnections(t *testing.T) {
 	if _, err := io.WriteString(mute, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"); err != nil {
 		t.Fatal(err)
 	}
-	do(t, c, "advance 3h")
+	Do(t, c, "advance 3h")
 	ask()
-	put(t, client, "a")
+	Put(t, client, "a")
 	if response := <-watch; len(response.Events) != 1 {
 		t.Errorf("the watcher received %+v", response)
 	}
@@ -88,14 +91,14 @@ func TestIdleConnections(t *testing.T) {
 
 // TestLargeValues moves more data than the buffers of a connection hold, in both directions.
 func TestLargeValues(t *testing.T) {
-	c, client := start(t, frozen)
+	c, client := Start(t, Frozen)
 	value := strings.Repeat("v", 1<<20)
 	for i := range 8 {
-		if _, err := client.Put(request(t), fmt.Sprint("k", i), value); err != nil {
+		if _, err := client.Put(Request(t), fmt.Sprint("k", i), value); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := count(t, client, "k"); n != 8 {
+	if n := Count(t, client, "k"); n != 8 {
 		t.Errorf("%d keys", n)
 	}
 	response, err := http.Post("http://"+c.Endpoints()[1]+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"aw==","range_end":"bA=="}`))

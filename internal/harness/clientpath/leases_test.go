@@ -1,4 +1,4 @@
-package engine
+package clientpath_test
 
 import (
 	"context"
@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -31,11 +33,11 @@ func keepAlive(t *testing.T, client *clientv3.Client, key string) clientv3.Lease
 // keepAliveFor is keepAlive with a TTL in seconds. The client closes the channel when it has given the lease up.
 func keepAliveFor(t *testing.T, client *clientv3.Client, key string, ttl int64) (clientv3.LeaseID, <-chan struct{}) {
 	t.Helper()
-	lease, err := client.Grant(request(t), ttl)
+	lease, err := client.Grant(Request(t), ttl)
 	if err != nil {
 		t.Fatal(err)
 	}
-	put(t, client, key, clientv3.WithLease(lease.ID))
+	Put(t, client, key, clientv3.WithLease(lease.ID))
 	kept, err := client.KeepAlive(t.Context(), lease.ID)
 	if err != nil {
 		t.Fatal(err)
@@ -56,18 +58,18 @@ func keepAliveFor(t *testing.T, client *clientv3.Client, key string, ttl int64) 
 // When the client ends, the lease must expire.
 func TestClientMovesAfterKill(t *testing.T) {
 	t.Parallel()
-	c, _ := start(t, patiently)
-	client := connectTo(t, c, 1)
+	c, _ := Start(t, Patiently)
+	client := ConnectTo(t, c, 1)
 	keepAlive(t, client, "a")
 	client.SetEndpoints(c.Endpoints()...)
-	do(t, c, "kill 1")
-	do(t, c, "advance 1m")
-	if n := count(t, client, "a"); n != 1 {
+	Do(t, c, "kill 1")
+	Do(t, c, "advance 1m")
+	if n := Count(t, client, "a"); n != 1 {
 		t.Error("the lease of a connected client has expired")
 	}
 	client.Close()
-	do(t, c, "advance 1m")
-	if n := count(t, connectTo(t, c, 2), "a"); n != 0 {
+	Do(t, c, "advance 1m")
+	if n := Count(t, ConnectTo(t, c, 2), "a"); n != 0 {
 		t.Error("the lease of a client that has ended was renewed")
 	}
 }
@@ -97,19 +99,19 @@ func TestLeaseDuringOutage(t *testing.T) {
 	} {
 		cases.Go(func() {
 			t.Run(steps, func(t *testing.T) {
-				c, _ := start(t, func(s *Settings) { frozenPatiently(s); s.LikeEtcd = true })
-				do(t, c, "lead 1")
-				do(t, c, "snapshot")
-				client := dial(t, strings.Split(do(t, c, "client a"), ",")[1])
+				c, _ := Start(t, func(s *engine.Settings) { FrozenPatiently(s); s.LikeEtcd = true })
+				Do(t, c, "lead 1")
+				Do(t, c, "snapshot")
+				client := Dial(t, strings.Split(Do(t, c, "client a"), ",")[1])
 				// The long TTL leaves room for a busy machine, and the short one saves time.
 				_, lost := keepAliveFor(t, client, "kept", map[bool]int64{true: 30, false: 6}[want.kept])
 				for line := range strings.SplitSeq(steps, "; ") {
-					do(t, c, line)
+					Do(t, c, line)
 				}
 				told := routine.Closed(lost)
-				do(t, c, "heal")
-				do(t, c, "advance 2m")
-				kept, timeline := count(t, connectTo(t, c, 2), "kept") == 1, do(t, c, "timeline")
+				Do(t, c, "heal")
+				Do(t, c, "advance 2m")
+				kept, timeline := Count(t, ConnectTo(t, c, 2), "kept") == 1, Do(t, c, "timeline")
 				if kept != want.kept || told == kept || strings.Contains(timeline, "slows the clock") != want.slows {
 					t.Errorf("kept: %v, told of a loss: %v; want %+v\n%s", kept, told, want, timeline)
 				}
@@ -122,11 +124,11 @@ func TestLeaseDuringOutage(t *testing.T) {
 // gives each lease a whole TTL, so the client keeps it.
 func TestPersistentClient(t *testing.T) {
 	t.Parallel()
-	c, _ := start(t, frozenLikeEtcd)
-	do(t, c, "lead 1")
-	client := dial(t, strings.Split(do(t, c, "client a keep=granted"), ",")[1])
-	lease := must(client.Grant(request(t), 4)).ID
-	put(t, client, "a", clientv3.WithLease(lease))
+	c, _ := Start(t, FrozenLikeEtcd)
+	Do(t, c, "lead 1")
+	client := Dial(t, strings.Split(Do(t, c, "client a keep=granted"), ",")[1])
+	lease := Must(client.Grant(Request(t), 4)).ID
+	Put(t, client, "a", clientv3.WithLease(lease))
 	go func() {
 		for routine.Sleep(t.Context(), 100*time.Millisecond) == nil {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -138,92 +140,92 @@ func TestPersistentClient(t *testing.T) {
 		}
 	}()
 	for _, line := range []string{"kill 1", "kill 3", "advance 1m", "start 1", "advance 1m"} {
-		do(t, c, line)
+		Do(t, c, line)
 	}
-	if count(t, client, "a") != 1 {
-		t.Error(do(t, c, "timeline"))
+	if Count(t, client, "a") != 1 {
+		t.Error(Do(t, c, "timeline"))
 	}
 }
 
 func TestBreakIsTooLong(t *testing.T) {
-	c, _ := start(t, func(s *Settings) { frozen(s); s.LongestAdvance = 200 * time.Millisecond })
-	keepAliveFor(t, dial(t, strings.Split(do(t, c, "client a"), ",")[0]), "a", 3600)
-	do(t, c, "kill 1")
-	_, err := try(t, c, "advance 2h")
+	c, _ := Start(t, func(s *engine.Settings) { Frozen(s); s.LongestAdvance = 200 * time.Millisecond })
+	keepAliveFor(t, Dial(t, strings.Split(Do(t, c, "client a"), ",")[0]), "a", 3600)
+	Do(t, c, "kill 1")
+	_, err := Try(t, c, "advance 2h")
 	var refusal *verbs.Error
 	if !errors.As(err, &refusal) || refusal.Code != http.StatusNotImplemented ||
 		!strings.Contains(refusal.Message, "to m1 has broken, and its TTL is 1h0m0s") {
 		t.Errorf("the error is %v", err)
 	}
-	do(t, c, "crash a")
-	do(t, c, "advance 10s")
+	Do(t, c, "crash a")
+	Do(t, c, "advance 10s")
 }
 
 // TestRequestDuringBreak checks that a request which moves a frozen clock does not take the client's time to act.
 func TestRequestDuringBreak(t *testing.T) {
 	t.Parallel()
-	c, _ := start(t, frozenLikeEtcd)
-	do(t, c, "lead 2")
-	client := connectTo(t, c, 1)
+	c, _ := Start(t, FrozenLikeEtcd)
+	Do(t, c, "lead 2")
+	client := ConnectTo(t, c, 1)
 	keepAliveFor(t, client, "a", 6)
-	do(t, c, "kill 1")
-	do(t, c, "fail late by=8s")
+	Do(t, c, "kill 1")
+	Do(t, c, "fail late by=8s")
 	client.SetEndpoints(c.Endpoints()...)
-	other := connectTo(t, c, 2)
-	put(t, other, "late")
-	if count(t, other, "a") != 1 {
-		t.Error(do(t, c, "timeline"))
+	other := ConnectTo(t, c, 2)
+	Put(t, other, "late")
+	if Count(t, other, "a") != 1 {
+		t.Error(Do(t, c, "timeline"))
 	}
 }
 
 // TestSilentClientInRealTime checks that nobody renews for a client while the clock follows real time.
 func TestSilentClientInRealTime(t *testing.T) {
 	t.Parallel()
-	c, other := start(t, func(s *Settings) { s.Members = 1 })
-	lease := must(named(t, c, "a keep=granted").Grant(request(t), 2)).ID
-	for ctx := request(t); must(other.TimeToLive(ctx, lease)).TTL >= 0; {
+	c, other := Start(t, func(s *engine.Settings) { s.Members = 1 })
+	lease := Must(Named(t, c, "a keep=granted").Grant(Request(t), 2)).ID
+	for ctx := Request(t); Must(other.TimeToLive(ctx, lease)).TTL >= 0; {
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
 func TestRenewalNeedsPermission(t *testing.T) {
 	t.Parallel()
-	c, admin := start(t, func(s *Settings) { s.Speed, s.Configure = 0, func(c *config.Config) { c.BcryptCost = 4 } })
-	ctx := request(t)
+	c, admin := Start(t, func(s *engine.Settings) { s.Speed, s.Configure = 0, func(c *config.Config) { c.BcryptCost = 4 } })
+	ctx := Request(t)
 	for _, user := range []string{"root", "app"} {
-		must(admin.UserAdd(ctx, user, "x"))
-		must(admin.UserGrantRole(ctx, user, "root"))
+		Must(admin.UserAdd(ctx, user, "x"))
+		Must(admin.UserGrantRole(ctx, user, "root"))
 	}
-	must(admin.AuthEnable(ctx))
+	Must(admin.AuthEnable(ctx))
 	login := func(user string) *clientv3.Client {
-		cfg := clientv3.Config{Endpoints: c.Endpoints(), Username: user, Password: "x", DialTimeout: dialTimeout}
-		client := must(clientv3.New(cfg))
+		cfg := clientv3.Config{Endpoints: c.Endpoints(), Username: user, Password: "x", DialTimeout: DialTimeout}
+		client := Must(clientv3.New(cfg))
 		t.Cleanup(func() { client.Close() })
 		return client
 	}
 	keepAliveFor(t, login("app"), "kept", 4)
-	if do(t, c, "advance 1m"); count(t, login("root"), "kept") != 1 {
+	if Do(t, c, "advance 1m"); Count(t, login("root"), "kept") != 1 {
 		t.Error("the lease has expired")
 	}
-	must(login("root").UserRevokeRole(ctx, "app", "root"))
-	if do(t, c, "advance 1m"); count(t, login("root"), "kept") != 0 {
+	Must(login("root").UserRevokeRole(ctx, "app", "root"))
+	if Do(t, c, "advance 1m"); Count(t, login("root"), "kept") != 0 {
 		t.Error("the lease was renewed for a user who may not renew it")
 	}
 }
 
 // TestClientOfPausedMemberEnds closes a connection as the end of a process does. Client.Close would announce the end with a GOAWAY frame.
 func TestClientOfPausedMemberEnds(t *testing.T) {
-	c, _ := start(t, frozen)
-	conn := must(net.Dial("tcp", c.Endpoints()[0]))
-	client := must(clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialTimeout: dialTimeout, DialOptions: []grpc.DialOption{
+	c, _ := Start(t, Frozen)
+	conn := Must(net.Dial("tcp", c.Endpoints()[0]))
+	client := Must(clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialTimeout: DialTimeout, DialOptions: []grpc.DialOption{
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return conn, nil }),
 	}}))
 	defer client.Close()
 	keepAlive(t, client, "a")
-	do(t, c, "pause 1")
+	Do(t, c, "pause 1")
 	conn.Close()
-	do(t, c, "advance 30s")
-	if count(t, connectTo(t, c, 2), "a") != 0 {
+	Do(t, c, "advance 30s")
+	if Count(t, ConnectTo(t, c, 2), "a") != 0 {
 		t.Error("the lease of a client that has ended was renewed")
 	}
 }
@@ -247,7 +249,7 @@ func (c lateConn) Close() error {
 
 // TestLateEndOfRenewals checks that the command "advance" does not overtake the end of a stream or of a connection.
 func TestLateEndOfRenewals(t *testing.T) {
-	c, other := start(t, frozen)
+	c, other := Start(t, Frozen)
 	for name, end := range map[string]func(*clientv3.Client) error{
 		"stream":     func(client *clientv3.Client) error { return client.Lease.Close() },
 		"connection": (*clientv3.Client).Close,
@@ -263,7 +265,7 @@ func TestLateEndOfRenewals(t *testing.T) {
 				}
 			}
 		}()
-		client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialTimeout: dialTimeout, DialOptions: []grpc.DialOption{
+		client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints()[:1], DialTimeout: DialTimeout, DialOptions: []grpc.DialOption{
 			grpc.WithContextDialer(func(_ context.Context, address string) (net.Conn, error) {
 				conn, err := net.Dial("tcp", address)
 				return lateConn{conn, queue}, err
@@ -278,8 +280,8 @@ func TestLateEndOfRenewals(t *testing.T) {
 		if err := end(client); err != nil && !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
-		do(t, c, "advance 12s")
-		if count(t, other, name) != 0 {
+		Do(t, c, "advance 12s")
+		if Count(t, other, name) != 0 {
 			t.Errorf("the lease was renewed after the end of the %s", name)
 		}
 	}
@@ -290,14 +292,14 @@ func TestLeases(t *testing.T) {
 	t.Parallel()
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
-			c, client := start(t, func(s *Settings) { patiently(s); s.StrictLeases = strict })
-			other := connect(t, c)
+			c, client := Start(t, func(s *engine.Settings) { Patiently(s); s.StrictLeases = strict })
+			other := Connect(t, c)
 			keep := func(client *clientv3.Client, key string, keeps bool) {
-				lease, err := client.Grant(request(t), 10)
+				lease, err := client.Grant(Request(t), 10)
 				if err != nil {
 					t.Fatal(err)
 				}
-				put(t, client, key, clientv3.WithLease(lease.ID))
+				Put(t, client, key, clientv3.WithLease(lease.ID))
 				if !keeps {
 					return
 				}
@@ -310,13 +312,13 @@ func TestLeases(t *testing.T) {
 			keep(client, "kept", true)
 			keep(client, "left", false)
 			keep(other, "disconnected", true)
-			do(t, c, "advance 1m")
+			Do(t, c, "advance 1m")
 			want := map[string]int64{"kept": 1, "left": 0, "disconnected": 1}
 			if strict {
 				want = map[string]int64{}
 			}
 			for _, key := range []string{"kept", "left", "disconnected"} {
-				if got := count(t, client, key); got != want[key] {
+				if got := Count(t, client, key); got != want[key] {
 					t.Errorf("%s: %d keys, want %d", key, got, want[key])
 				}
 			}
@@ -324,10 +326,10 @@ func TestLeases(t *testing.T) {
 				return
 			}
 			other.Close()
-			do(t, c, "advance until=key-gone key=disconnected")
-			do(t, c, "kill 1")
-			do(t, c, "advance 1m")
-			if count(t, client, "kept") != 1 {
+			Do(t, c, "advance until=key-gone key=disconnected")
+			Do(t, c, "kill 1")
+			Do(t, c, "advance 1m")
+			if Count(t, client, "kept") != 1 {
 				t.Error("the lease of a connected client has expired after a member was killed")
 			}
 		})

@@ -1,4 +1,4 @@
-package engine
+package fleet_test
 
 import (
 	"encoding/json"
@@ -12,6 +12,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -40,7 +42,7 @@ type recordedEntry struct {
 type player struct {
 	t        *testing.T
 	last     int
-	part     *Recording // the last part that was read
+	part     *engine.Recording // the last part that was read
 	all      []recorded
 	members  map[int]*played
 	underWay map[int]recorded
@@ -60,7 +62,7 @@ func newPlayer(t *testing.T) *player {
 }
 
 // read gets the events that were recorded since the last call, and applies them to the state.
-func (p *player) read(c *Cluster) {
+func (p *player) read(c *engine.Cluster) {
 	p.t.Helper()
 	for {
 		part, err := c.Recording(p.t.Context(), p.last)
@@ -149,20 +151,20 @@ func (p *player) play(e recorded) {
 }
 
 // check compares the state that results from the events with the state that the members report.
-func (p *player) check(c *Cluster) {
+func (p *player) check(c *engine.Cluster) {
 	p.t.Helper()
-	for _, m := range status(p.t, c).Members {
+	for _, m := range Status(p.t, c).Members {
 		if m.State != "serving" {
 			continue
 		}
 		number := m.Number
-		inspect := inspectpb.NewInspectClient(connectTo(p.t, c, number).ActiveConnection())
+		inspect := inspectpb.NewInspectClient(ConnectTo(p.t, c, number).ActiveConnection())
 		var played *played
 		var response *inspectpb.LogResponse
 		var got, want []uint64
 		for range 30 { // the member may still be catching up, and commits its database later
 			var err error
-			if response, err = inspect.Log(request(p.t), &inspectpb.LogRequest{Limit: 1000}); err != nil {
+			if response, err = inspect.Log(Request(p.t), &inspectpb.LogRequest{Limit: 1000}); err != nil {
 				p.t.Fatal(err)
 			}
 			p.read(c)
@@ -172,7 +174,7 @@ func (p *player) check(c *Cluster) {
 			if slices.Equal(got, want) {
 				break
 			}
-			do(p.t, c, "advance 1s")
+			Do(p.t, c, "advance 1s")
 		}
 		if !slices.Equal(got, want) {
 			p.t.Errorf("member %d: last, synced, committed, applied, saved: recorded %d, want %d", number, got, want)
@@ -205,27 +207,27 @@ func (p *player) check(c *Cluster) {
 
 // TestRecordingIsTrue lets members fail at random, and checks that the recorded events lead to the real state of the members.
 func TestRecordingIsTrue(t *testing.T) {
-	c, client := start(t, func(s *Settings) {
-		frozen(s) // so that elections and timeouts take no real time
+	c, client := Start(t, func(s *engine.Settings) {
+		Frozen(s) // so that elections and timeouts take no real time
 		s.Configure = func(cfg *config.Config) {
 			cfg.SnapshotCount, cfg.SnapshotCatchUpEntries, cfg.Upkeep.KeepLogBytes = 10, 5, -1 // so that state transfers are frequent
 		}
 	})
-	put(t, client, "before")
+	Put(t, client, "before")
 	p := newPlayer(t)
 	rng := rand.New(rand.NewPCG(1, 1))
 	for round := range 25 {
 		member := rng.IntN(3) + 1
 		faults := [][2]string{{"kill %d", "start %d"}, {"stop %d", "start %d"}, {"cut %d", "join %d"}, {"pause %d", "resume %d"}}
 		fault := faults[rng.IntN(len(faults))]
-		do(t, c, fmt.Sprintf(fault[0], member))
-		do(t, c, "advance until=leader")
-		client := connectTo(t, c, member%3+1)
+		Do(t, c, fmt.Sprintf(fault[0], member))
+		Do(t, c, "advance until=leader")
+		client := ConnectTo(t, c, member%3+1)
 		for i := range rng.IntN(40) {
-			put(t, client, fmt.Sprint(round, i))
+			Put(t, client, fmt.Sprint(round, i))
 		}
-		do(t, c, fmt.Sprintf(fault[1], member))
-		do(t, c, "advance until=leader")
+		Do(t, c, fmt.Sprintf(fault[1], member))
+		Do(t, c, "advance until=leader")
 		p.check(c)
 	}
 	kinds := map[string]int{}
@@ -243,12 +245,12 @@ func TestRecordingIsTrue(t *testing.T) {
 // TestForgottenEvents records more events than the recording can keep. A page that is opened afterwards must show the same state as a page
 // that has received all events.
 func TestForgottenEvents(t *testing.T) {
-	c, _ := start(t, frozen)
-	c.messages.Recorder.Keep = 2000
+	c, _ := Start(t, Frozen)
+	c.Parts().Messages.Recorder.Keep = 2000
 	seesAll := newPlayer(t)
 	seesAll.read(c)
 	const extra = 9 // a member that exists only in the recording
-	step := func(e raftnode.Event) { c.messages.Recorder.Observe(extra, e) }
+	step := func(e raftnode.Event) { c.Parts().Messages.Recorder.Observe(extra, e) }
 	step(raftnode.Event{Kind: raftnode.Started, Node: extra})
 	step(raftnode.Event{Kind: raftnode.Replaced})
 	rng := rand.New(rand.NewPCG(1, 1))

@@ -1,4 +1,4 @@
-package engine
+package clientpath_test
 
 import (
 	"fmt"
@@ -7,15 +7,18 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 )
 
 // TestFrozenClock checks that time passes only for requests that need it.
 func TestFrozenClock(t *testing.T) {
-	c, client := start(t, frozen)
-	begin := *status(t, c).Time
-	watch := client.Watch(request(t), "a", clientv3.WithPrefix())
+	c, client := Start(t, Frozen)
+	begin := *Status(t, c).Time
+	watch := client.Watch(Request(t), "a", clientv3.WithPrefix())
 	for i := range 50 {
-		put(t, client, fmt.Sprint("a", i))
+		Put(t, client, fmt.Sprint("a", i))
 	}
 	for seen := 0; seen < 50; {
 		response := <-watch
@@ -24,36 +27,36 @@ func TestFrozenClock(t *testing.T) {
 		}
 		seen += len(response.Events)
 	}
-	if passed := status(t, c).Time.Sub(begin); passed > 100*time.Millisecond {
+	if passed := Status(t, c).Time.Sub(begin); passed > 100*time.Millisecond {
 		t.Errorf("%v passed for 50 puts", passed)
 	}
-	for _, m := range status(t, c).Members {
+	for _, m := range Status(t, c).Members {
 		if m.Role == "leader" {
-			do(t, c, "kill "+m.Name)
+			Do(t, c, "kill "+m.Name)
 		}
 	}
 	// Use a new client. The old one may not have noticed yet that its connection has ended.
-	put(t, connect(t, c), "needs an election")
+	Put(t, Connect(t, c), "needs an election")
 	response, err := http.Get("http://" + c.Endpoints()[0] + "/health")
 	if err == nil {
 		response.Body.Close()
 	}
-	before := *status(t, c).Time
+	before := *Status(t, c).Time
 	if passed := before.Sub(begin).Round(time.Millisecond); passed < time.Second || passed > time.Minute {
 		t.Errorf("%v passed for an election", passed)
 	}
 	time.Sleep(100 * time.Millisecond) // virtual time must not pass meanwhile
-	if passed := status(t, c).Time.Sub(before); passed > time.Millisecond {
+	if passed := Status(t, c).Time.Sub(before); passed > time.Millisecond {
 		t.Errorf("%v passed without a request", passed)
 	}
 }
 
 func TestClockFollowsRealTime(t *testing.T) {
 	real := time.Now() // before the start: on a busy machine, virtual time may lag at first, and then catch up
-	c, _ := start(t, func(s *Settings) { s.Speed = 100 })
-	begin := *status(t, c).Time
+	c, _ := Start(t, func(s *engine.Settings) { s.Speed = 100 })
+	begin := *Status(t, c).Time
 	const minute = time.Minute
-	for status(t, c).Time.Sub(begin) < minute {
+	for Status(t, c).Time.Sub(begin) < minute {
 		if time.Since(real) > minute {
 			t.Fatal("virtual time is slower than real time")
 		}

@@ -1,4 +1,4 @@
-package engine
+package clientpath_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/vclock"
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
@@ -33,33 +34,29 @@ func contend(t *testing.T, client *clientv3.Client, method string, lease clientv
 	return result
 }
 
-func newLease(t *testing.T, client *clientv3.Client) clientv3.LeaseID {
-	return must(client.Grant(request(t), 60)).ID
-}
-
 // TestClockStandsWhileContenderWaits checks that a call that waits for another client neither uses the time of other calls, nor lacks time
 // when its turn has come.
 func TestClockStandsWhileContenderWaits(t *testing.T) {
 	for _, method := range []string{"Lock", "Campaign"} {
 		t.Run(method, func(t *testing.T) {
-			c, _ := start(t, frozen)
-			do(t, c, "lead 1")
-			client := connectTo(t, c, 1)
-			before, holder := *status(t, c).Time, newLease(t, client)
+			c, _ := Start(t, Frozen)
+			Do(t, c, "lead 1")
+			client := ConnectTo(t, c, 1)
+			before, holder := *Status(t, c).Time, NewLease(t, client)
 			if err := <-contend(t, client, method, holder); err != nil {
 				t.Fatal(err)
 			}
-			waiting := contend(t, connectTo(t, c, 2), method, newLease(t, client))
-			vclock.Await(t.Context(), time.Minute, func() bool { return count(t, client, "q/") != 1 })
+			waiting := contend(t, ConnectTo(t, c, 2), method, NewLease(t, client))
+			vclock.Await(t.Context(), time.Minute, func() bool { return Count(t, client, "q/") != 1 })
 			for range 20 {
-				put(t, client, "k")
-				must(client.Delete(request(t), "k"))
+				Put(t, client, "k")
+				Must(client.Delete(Request(t), "k"))
 			}
-			if passed := status(t, c).Time.Sub(before); passed > time.Second {
+			if passed := Status(t, c).Time.Sub(before); passed > time.Second {
 				t.Fatalf("%v passed while a contender waited", passed)
 			}
-			do(t, c, "slow-link 1 2 200ms")
-			must(client.Revoke(request(t), holder))
+			Do(t, c, "slow-link 1 2 200ms")
+			Must(client.Revoke(Request(t), holder))
 			if err := <-waiting; err != nil {
 				t.Error(err)
 			}
@@ -69,24 +66,24 @@ func TestClockStandsWhileContenderWaits(t *testing.T) {
 
 // TestWaitingContenderEnds checks that a call that waits for another client ends with its member, and with a reset.
 func TestWaitingContenderEnds(t *testing.T) {
-	c, _ := start(t, frozen)
+	c, _ := Start(t, Frozen)
 	for _, line := range []string{"reset", "kill 2"} {
-		do(t, c, "lead 1")
-		client := connectTo(t, c, 1)
-		put(t, client, "q/holder")
-		waiting := contend(t, dial(t, strings.Split(do(t, c, "client a"), ",")[1]), "Lock", newLease(t, client))
-		vclock.Await(t.Context(), time.Minute, func() bool { return count(t, client, "q/") == 2 })
-		do(t, c, "advance 1s")
-		do(t, c, line)
+		Do(t, c, "lead 1")
+		client := ConnectTo(t, c, 1)
+		Put(t, client, "q/holder")
+		waiting := contend(t, Dial(t, strings.Split(Do(t, c, "client a"), ",")[1]), "Lock", NewLease(t, client))
+		vclock.Await(t.Context(), time.Minute, func() bool { return Count(t, client, "q/") == 2 })
+		Do(t, c, "advance 1s")
+		Do(t, c, line)
 		if err := <-waiting; err == nil {
 			t.Errorf("after %s, the contender has got the lock", line)
 		}
 		vclock.Await(t.Context(), time.Minute, func() bool {
-			return c.test.Changes.Listeners() == 0
+			return c.Parts().Test.Changes.Listeners() == 0
 		})
-		before := *status(t, c).Time
-		put(t, client, "k")
-		if passed := status(t, c).Time.Sub(before); passed > time.Second {
+		before := *Status(t, c).Time
+		Put(t, client, "k")
+		if passed := Status(t, c).Time.Sub(before); passed > time.Second {
 			t.Errorf("after %s, %v passed", line, passed)
 		}
 	}
@@ -97,11 +94,11 @@ func TestContenderGetsTime(t *testing.T) {
 	for _, fault := range []string{"fail late 3s", "kill 1", "slow-link 1 2 200ms"} {
 		for _, method := range []string{"Lock", "Campaign"} {
 			t.Run(method+" after "+fault, func(t *testing.T) {
-				c, _ := start(t, frozen)
-				do(t, c, "lead 1")
-				client := connectTo(t, c, 2)
-				lease := newLease(t, client)
-				do(t, c, fault)
+				c, _ := Start(t, Frozen)
+				Do(t, c, "lead 1")
+				client := ConnectTo(t, c, 2)
+				lease := NewLease(t, client)
+				Do(t, c, fault)
 				// A request that was forwarded to the killed leader may time out.
 				if err := <-contend(t, client, method, lease); err != nil && (fault != "kill 1" || !strings.Contains(err.Error(), "etcdserver: ")) {
 					t.Error(err)
@@ -113,22 +110,22 @@ func TestContenderGetsTime(t *testing.T) {
 
 // TestLostRenewalsTakeNoTime checks that a frozen clock does not run for the renewals that the command "crash" discards.
 func TestLostRenewalsTakeNoTime(t *testing.T) {
-	c, client := start(t, frozen)
-	lost, kept := newLease(t, client), newLease(t, client)
-	put(t, client, "lost", clientv3.WithLease(lost))
-	do(t, c, "crash owner=lost")
-	before := *status(t, c).Time
-	stream := must(etcdserverpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(request(t)))
+	c, client := Start(t, Frozen)
+	lost, kept := NewLease(t, client), NewLease(t, client)
+	Put(t, client, "lost", clientv3.WithLease(lost))
+	Do(t, c, "crash owner=lost")
+	before := *Status(t, c).Time
+	stream := Must(etcdserverpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(Request(t)))
 	for range 5 {
 		for _, lease := range []clientv3.LeaseID{lost, kept} {
 			if err := stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(lease)}); err != nil {
 				t.Fatal(err)
 			}
-			put(t, client, "k")
+			Put(t, client, "k")
 		}
-		must(stream.Recv())
+		Must(stream.Recv())
 	}
-	if passed := status(t, c).Time.Sub(before); passed >= 100*time.Millisecond {
+	if passed := Status(t, c).Time.Sub(before); passed >= 100*time.Millisecond {
 		t.Errorf("%v passed", passed)
 	}
 }

@@ -1,4 +1,4 @@
-package engine
+package clientpath_test
 
 import (
 	"errors"
@@ -12,12 +12,14 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
+	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/vclock"
 )
 
 func TestFaultsOfRequests(t *testing.T) {
-	c, other := start(t, frozen)
-	client := named(t, c, "a")
+	c, other := Start(t, Frozen)
+	client := Named(t, c, "a")
 	for _, step := range []struct {
 		fault   string
 		want    string
@@ -28,71 +30,71 @@ func TestFaultsOfRequests(t *testing.T) {
 		{"too-many-requests", "etcdserver: too many requests", 0},
 		{"late 6m", rpctypes.ErrTimeout.Error(), 1}, // the client waits for five minutes
 	} {
-		do(t, c, "fail "+step.fault+" prefix=k/ client=a only=writes")
+		Do(t, c, "fail "+step.fault+" prefix=k/ client=a only=writes")
 		key := "k/" + step.fault
-		put(t, client, "another prefix")
-		put(t, other, "k/another client")
-		count(t, client, key)
-		_, err := client.Put(request(t), key, "")
-		if err == nil || !strings.HasSuffix(err.Error(), step.want) || count(t, other, key) != step.applied {
-			t.Errorf("%s: %v, and %d keys", step.fault, err, count(t, other, key))
+		Put(t, client, "another prefix")
+		Put(t, other, "k/another client")
+		Count(t, client, key)
+		_, err := client.Put(Request(t), key, "")
+		if err == nil || !strings.HasSuffix(err.Error(), step.want) || Count(t, other, key) != step.applied {
+			t.Errorf("%s: %v, and %d keys", step.fault, err, Count(t, other, key))
 		}
-		put(t, client, key)
+		Put(t, client, key)
 	}
-	hasLines(t, do(t, c, "timeline"), `put k/lost-answer="" -> error: etcdserver: request timed out \[fault: lost-answer; it was applied\]$`)
-	refused(t, c, "fail hang client=b", "the clients are a")
-	refused(t, c, "fail hang member=4", "there is no member 4")
+	HasLines(t, Do(t, c, "timeline"), `put k/lost-answer="" -> error: etcdserver: request timed out \[fault: lost-answer; it was applied\]$`)
+	Refused(t, c, "fail hang client=b", "the clients are a")
+	Refused(t, c, "fail hang member=4", "there is no member 4")
 }
 
 func TestLateAnswer(t *testing.T) {
-	c, _ := start(t, frozen)
-	do(t, c, "fail late 3s member=2 count=2")
-	before := *status(t, c).Time
+	c, _ := Start(t, Frozen)
+	Do(t, c, "fail late 3s member=2 count=2")
+	before := *Status(t, c).Time
 	for _, member := range []int{1, 2, 3, 2, 2} {
-		put(t, connectTo(t, c, member), "k")
+		Put(t, ConnectTo(t, c, member), "k")
 	}
-	if passed := status(t, c).Time.Sub(before).Round(time.Second); passed != 6*time.Second {
+	if passed := Status(t, c).Time.Sub(before).Round(time.Second); passed != 6*time.Second {
 		t.Errorf("%v passed for two answers that are 3 s late", passed)
 	}
 }
 
 func TestHangingRequest(t *testing.T) {
-	c, client := start(t, frozen)
-	put(t, client, "connects")
-	do(t, c, "fail hang share=1")
-	before := *status(t, c).Time
+	c, client := Start(t, Frozen)
+	Put(t, client, "connects")
+	Do(t, c, "fail hang share=1")
+	before := *Status(t, c).Time
 	unanswered(t, client)
 	failed := make(chan error)
 	go func() {
-		_, err := client.Put(request(t), "hangs", "")
+		_, err := client.Put(Request(t), "hangs", "")
 		failed <- err
 	}()
-	vclock.Await(t.Context(), time.Minute, func() bool { return strings.Contains(do(t, c, "timeline"), `put hangs="" -> no answer yet`) })
-	if passed := status(t, c).Time.Sub(before); passed > time.Millisecond {
+	vclock.Await(t.Context(), time.Minute, func() bool { return strings.Contains(Do(t, c, "timeline"), `put hangs="" -> no answer yet`) })
+	if passed := Status(t, c).Time.Sub(before); passed > time.Millisecond {
 		t.Errorf("%v passed for requests that hang", passed)
 	}
-	do(t, c, "heal")
-	if err := <-failed; !errors.Is(err, rpctypes.ErrTimeout) || count(t, client, "hangs") != 0 {
+	Do(t, c, "heal")
+	if err := <-failed; !errors.Is(err, rpctypes.ErrTimeout) || Count(t, client, "hangs") != 0 {
 		t.Errorf("after heal: %v", err)
 	}
 }
 
 // TestShareOfRequests checks that the seed determines which requests fail. It uses the JSON gateway.
 func TestShareOfRequests(t *testing.T) {
-	outcomes := func(c *Cluster) (out string) {
-		do(t, c, "reset")
-		address, _, _ := strings.Cut(do(t, c, "client a"), ",")
-		do(t, c, "fail unavailable share=0.25 client=a")
+	outcomes := func(c *engine.Cluster) (out string) {
+		Do(t, c, "reset")
+		address, _, _ := strings.Cut(Do(t, c, "client a"), ",")
+		Do(t, c, "fail unavailable share=0.25 client=a")
 		for range 60 {
-			response := must(http.Post("http://"+address+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"aw=="}`)))
-			must(io.Copy(io.Discard, response.Body))
+			response := Must(http.Post("http://"+address+"/v3/kv/range", "application/json", strings.NewReader(`{"key":"aw=="}`)))
+			Must(io.Copy(io.Discard, response.Body))
 			response.Body.Close()
 			out += fmt.Sprint(response.StatusCode, " ")
 		}
 		return out
 	}
-	c, _ := start(t, func(s *Settings) { s.Speed, s.Members, s.Seed = 0, 1, 1 })
-	other, _ := start(t, func(s *Settings) { s.Speed, s.Members, s.Seed = 0, 1, 2 })
+	c, _ := Start(t, func(s *engine.Settings) { s.Speed, s.Members, s.Seed = 0, 1, 1 })
+	other, _ := Start(t, func(s *engine.Settings) { s.Speed, s.Members, s.Seed = 0, 1, 2 })
 	first := outcomes(c)
 	if n := strings.Count(first, "503"); n < 5 || n > 25 {
 		t.Errorf("%d of 60 requests have failed", n)
@@ -103,25 +105,25 @@ func TestShareOfRequests(t *testing.T) {
 }
 
 func TestCompactedWatch(t *testing.T) {
-	c, client := start(t, frozen)
+	c, client := Start(t, Frozen)
 	watch := func(key string) clientv3.WatchChan {
-		responses := client.Watch(request(t), key, clientv3.WithCreatedNotify())
+		responses := client.Watch(Request(t), key, clientv3.WithCreatedNotify())
 		<-responses
 		return responses
 	}
 	spared, open := watch("other"), watch("k/open")
-	revision := put(t, client, "k/open")
+	revision := Put(t, client, "k/open")
 	if response := <-open; len(response.Events) != 1 {
 		t.Fatalf("%+v", response)
 	}
-	do(t, c, "fail compacted prefix=k/ count=2")
+	Do(t, c, "fail compacted prefix=k/ count=2")
 	for name, responses := range map[string]clientv3.WatchChan{"open": open, "later": watch("k/later")} {
 		if response := <-responses; !errors.Is(response.Err(), rpctypes.ErrCompacted) || response.CompactRevision != revision {
 			t.Errorf("the %s watcher has received %+v", name, response)
 		}
 	}
 	for key, responses := range map[string]clientv3.WatchChan{"other": spared, "k/third": watch("k/third")} {
-		put(t, client, key)
+		Put(t, client, key)
 		if response := <-responses; len(response.Events) != 1 {
 			t.Errorf("the watcher of %s has received %+v", key, response)
 		}
