@@ -77,6 +77,9 @@ func TestClientMovesAfterKill(t *testing.T) {
 // TestLeaseDuringOutage checks that a lease survives only if its client could have renewed it, that the client knows of
 // a loss, and that the clock slows down only for a fault that touches the client. The client uses m2, and m1 leads.
 func TestLeaseDuringOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	t.Parallel()
 	var cases sync.WaitGroup // they mostly wait
 	defer cases.Wait()

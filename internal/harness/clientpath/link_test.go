@@ -19,6 +19,9 @@ import (
 // TestRequestsAfterKill checks that the command "kill" returns only after the clients have noticed the end of the member, so that their
 // next requests go to another one. An idle HTTP/1 client does not notice it, and must not delay the command.
 func TestRequestsAfterKill(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	c, _ := Start(t, func(s *engine.Settings) { s.Speed, s.HangUpTime = 0, time.Hour })
 	for round := range 30 {
 		victim := round%3 + 1

@@ -108,6 +108,9 @@ func TestRefusals(t *testing.T) {
 // TestMissingMajority checks that commands that need a majority name the missing members, and that they neither take
 // long nor change anything.
 func TestMissingMajority(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	c, _ := Start(t, Frozen)
 	for _, fault := range []string{"lead 3", "kill 1", "cut 2"} {
 		Do(t, c, fault)

@@ -11,6 +11,9 @@ import (
 // TestDamage checks that the history of a damaged member differs from that of the others, although its latest changes
 // were not in its file yet, and most of the file was free.
 func TestDamage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	c, client := Start(t, nil)
 	for i := range 100 {
 		if _, err := client.Put(Request(t), "old", strings.Repeat("x", 100_000+i)); err != nil {

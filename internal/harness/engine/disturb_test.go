@@ -150,6 +150,9 @@ func TestScheduledExpiry(t *testing.T) {
 }
 
 func TestScheduledFullCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	for _, like := range []bool{false, true} {
 		c, client := startUnder(t, "put#2:full", like)
 		revision := Put(t, client, "k")

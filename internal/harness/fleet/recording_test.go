@@ -207,6 +207,9 @@ func (p *player) check(c *engine.Cluster) {
 
 // TestRecordingIsTrue lets members fail at random, and checks that the recorded events lead to the real state of the members.
 func TestRecordingIsTrue(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	c, client := Start(t, func(s *engine.Settings) {
 		Frozen(s) // so that elections and timeouts take no real time
 		s.Configure = func(cfg *config.Config) {
