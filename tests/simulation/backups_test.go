@@ -23,10 +23,10 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
-// backupClient is the number of the client in the history that reads the backups.
+// backupClient is the number of the client in the history that reads backups and whole members.
 const backupClient = 20
 
-// backups is the state of a run that takes backups. None of them is ever removed.
+// backups is the state of a run that takes backups.
 type backups struct {
 	dir        string // contains the repositories, and the files of the checks
 	clusters   int    // the number of repositories; each cluster needs its own
@@ -48,13 +48,24 @@ type lastingDisk struct{}
 func (lastingDisk) Sync(*os.File) error  { return nil }
 func (lastingDisk) SyncDir(string) error { return nil }
 
-func (r *run) useRepository() []cluster.Option {
+// newBackups creates an empty repository.
+func (r *run) newBackups() *backups {
 	b := &backups{dir: filepath.Clean(r.t.TempDir()), checked: map[string]bool{}}
-	r.backups = b
 	r.t.Cleanup(simdisk.Mount(b.dir, lastingDisk{}))
-	r.nextRepository()
+	r.must(b.nextRepository())
+	return b
+}
+
+// clients returns the option with which the members find the repository.
+func (b *backups) clients() cluster.Option {
+	return cluster.Clients(server.Clients{OpenBackups: b.open})
+}
+
+func (r *run) useRepository() []cluster.Option {
+	b := r.newBackups()
+	r.backups = b
 	compress := r.rng.IntN(4) == 0
-	return []cluster.Option{cluster.Clients(server.Clients{OpenBackups: b.open}), cluster.Configure(func(c *config.Config) {
+	return []cluster.Option{b.clients(), cluster.Configure(func(c *config.Config) {
 		u := &c.Upkeep
 		u.BackupTo, u.BackupKeepCount, u.BackupCompress = b.location, 0, compress
 		u.BackupIncrementalInterval, u.Settle = r.pace.length/4, 2*r.pace.heartbeat
@@ -65,14 +76,15 @@ func (r *run) useRepository() []cluster.Option {
 }
 
 // nextRepository must be called while no member runs.
-func (r *run) nextRepository() {
-	b := r.backups
+func (b *backups) nextRepository() error {
 	b.clusters++
 	b.location = fmt.Sprint("/simulated-repository-", b.clusters)
-	r.must(os.Mkdir(filepath.Join(b.dir, b.location), 0o700))
+	if err := os.Mkdir(filepath.Join(b.dir, b.location), 0o700); err != nil {
+		return err
+	}
 	store, err := b.open(b.location)
-	r.must(err)
 	b.repository = backup.NewRepository(store)
+	return err
 }
 
 // open opens a location inside dir. Locations are written to the log, so they must not contain the random name of dir.
@@ -169,19 +181,30 @@ func (r *run) checkBackup(inventory *backup.Inventory, m *backup.Manifest) {
 	must(err)
 	plan.Chain, err = inventory.Chain(m) // other backups may have the same revision
 	must(err)
-	dir := filepath.Join(b.dir, "restored")
-	defer os.RemoveAll(dir)
-	_, err = plan.Run(ctx, snapshot.RestoreOptions{DataDir: dir, InitialMmapBytes: 1 << 26})
+	kvs, err := b.restoreInto(r.load, plan)
 	must(err)
-	kvs, err := pairsIn(filepath.Join(dir, "member", "snap", "db"), m.ToRevision)
-	must(err)
-	if r.load.Run != nil || m.ToRevision <= r.load.final { // leases may expire after the end of the history
-		r.load.rec.Backup(backupClient, m.ToRevision, kvs)
-	}
 	r.note("a backup of revision %d, %s, has %d keys", m.ToRevision, m.Kind, len(kvs))
 	if m.Kind == backup.Full {
 		b.fulls = append(b.fulls, fullBackup{filepath.Join(b.dir, b.location, m.Object.Name), m.ToRevision})
 	}
+}
+
+// restoreInto executes a restore, and adds the restored pairs to the history of a load, with which they must agree.
+func (b *backups) restoreInto(l *load, plan *backup.RestorePlan) ([]*mvccpb.KeyValue, error) {
+	dir := filepath.Join(b.dir, "restored")
+	defer os.RemoveAll(dir)
+	options := snapshot.RestoreOptions{DataDir: dir, InitialMmapBytes: 1 << 26}
+	if _, err := plan.Run(context.Background(), options); err != nil {
+		return nil, err
+	}
+	kvs, err := pairsIn(filepath.Join(dir, "member", "snap", "db"), plan.Revision)
+	if err != nil {
+		return nil, err
+	}
+	if l.Run != nil || plan.Revision <= l.final { // leases may expire after the end of the history
+		l.rec.Backup(backupClient, plan.Revision, kvs)
+	}
+	return kvs, nil
 }
 
 // pairsIn returns all pairs in a database, which must be at revision rev.

@@ -1,9 +1,9 @@
 // Package simulation runs whole clusters in virtual time. It injects random faults and random maintenance, and checks a
-// list of invariants after every step. A seed selects one of four kinds of runs.
+// list of invariants after every step. A seed selects one of six kinds of runs (kinds_test.go).
 //
 // # Swarms
 //
-// Of 20 seeds, 17 are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
+// Most seeds are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
 // linearizability. It takes a few kinds of steps, and many of them. Its limits are small, and background work takes
 // time, so that faults strike in the middle of it. Some steps leave a minority broken, and require that the others
 // serve clients and complete maintenance (progress_test.go). Others damage the files of a member (files_test.go), or
@@ -44,6 +44,26 @@
 // Two runs in five take backups. While the clients continue, they restore the cluster online, to a backup or to an
 // earlier revision, often with a power cut. With --join, all machines may also lose their disks, and found a new cluster
 // from the backups.
+//
+// # A day
+//
+// In one seed of 200, three members maintain themselves for 24 hours (day_test.go). They keep an hour of history,
+// defragment within a time window, take full and incremental backups, and compare their data. Eight episodes come in a
+// random order: for example, a member is down for an hour, the quota is exceeded, or a bit flips in a database. Every
+// maintenance task must have been allowed to begin, and the backups must restore any time and any revision.
+//
+// # A year
+//
+// In one seed of 200, five machines with --join have one episode a day, and their clocks jump over the rest of it
+// (year_test.go). They crash, lose their disks, get other addresses, leave, and are replaced. Clones and a second
+// cluster appear on the same network, and the flags for forcing are forgotten. The cluster must recover by itself, and
+// writes may stop only for an election, or while a majority is down. A run plays each episode once, unless the flag
+// -days asks for more:
+//
+//	UPKEEP_TEST_SEED=198 go test ./tests/simulation -run TestSimulation -days 365 -timeout 1h
+//
+// Days and years are left out with -short, and by `make simulate`. With the race detector, only long runs have them.
+// `make replay` runs them, but not exactly: they need the garbage collector, which depends on real time.
 //
 // # Invariants
 //

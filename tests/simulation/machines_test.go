@@ -25,12 +25,18 @@ const (
 
 // machines is the state of a run whose members were started with --join. Nobody adds or removes members in such a run.
 type machines struct {
-	list      string // the file in --join, with the addresses of the oldest machines
-	hasPolicy bool
+	list string // the file in --join, with the addresses of the oldest machines
+	// voters and replaceAfter are the policy: the wanted number of voters, and the time until one counts as lost.
+	voters       int
+	replaceAfter time.Duration
+	hasPolicy    bool
 }
 
 func (r *run) useJoin() []cluster.Option {
-	r.machines = &machines{list: filepath.Join(r.t.TempDir(), "machines")}
+	r.machines = &machines{
+		list: filepath.Join(r.t.TempDir(), "machines"), voters: voters,
+		replaceAfter: max(10*time.Second, 40*r.pace.heartbeat),
+	}
 	var hosts []string
 	for _, founder := range cluster.Founders(voters) {
 		hosts = append(hosts, strings.TrimPrefix(founder.PeerURLs[0], "http://"))
@@ -46,13 +52,18 @@ func (r *run) writeList(hosts []string) {
 	r.must(os.Rename(r.machines.list+".new", r.machines.list))
 }
 
-// publish tells the machines and the clients about the current addresses.
-func (r *run) publish() {
+// listMachines writes the addresses of the first machines to the file in --join.
+func (r *run) listMachines(all []*cluster.Member) {
 	var hosts []string
-	for _, m := range r.c.Members()[:voters] {
+	for _, m := range all[:voters] {
 		hosts = append(hosts, m.Host)
 	}
 	r.writeList(hosts)
+}
+
+// publish tells the machines and the clients about the current addresses.
+func (r *run) publish() {
+	r.listMachines(r.c.Members())
 	r.load.use(r.c.Members())
 }
 
@@ -76,7 +87,7 @@ func (r *run) changeMachines() {
 		r.move(m)
 	case 3:
 		r.note("%s stays off until it may have been replaced", m.Name)
-		time.Sleep(r.replaceAfter() + r.upTo(r.replaceAfter()))
+		time.Sleep(r.machines.replaceAfter + r.upTo(r.machines.replaceAfter))
 	case 4:
 		r.c.Forget(m)
 		delete(r.off, m)
@@ -92,7 +103,7 @@ func (r *run) changeMachines() {
 		r.must(os.Remove(m.DatabaseFile()))
 	}
 	r.publish()
-	time.Sleep(r.upTo(r.replaceAfter() / 2))
+	time.Sleep(r.upTo(r.machines.replaceAfter / 2))
 	if r.rng.IntN(2) == 0 {
 		r.cutPowerAtStart(m)
 	}
@@ -141,8 +152,6 @@ func (r *run) move(m *cluster.Member) {
 	m.Host, r.free = host, m.Host
 }
 
-func (r *run) replaceAfter() time.Duration { return max(10*time.Second, 40*r.pace.heartbeat) }
-
 // awaitMachines waits until the machines are exactly the members of the cluster, and the wanted number of them vote.
 // In a new cluster, it also adds the standby and sets the policy.
 func (r *run) awaitMachines() {
@@ -151,31 +160,48 @@ func (r *run) awaitMachines() {
 		r.launch(r.addMachine())
 		r.publish()
 	}
+	r.awaitMembers(r.c.Members())
+	r.c.Refresh()
+	if !r.machines.hasPolicy {
+		r.setPolicy()
+	}
+}
+
+func (r *run) setPolicy() {
+	r.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
+	defer cancel()
+	policy := &schedulepb.MembersPolicy{Voters: int32(r.machines.voters), ReplaceAfter: int64(r.machines.replaceAfter)}
+	request := &upkeeppb.SetPolicyRequest{Policy: &schedulepb.Policy{Members: policy}}
+	_, err := r.c.Leader().UpkeepClient().SetPolicy(ctx, request)
+	r.must(err)
+	r.machines.hasPolicy = true
+}
+
+// awaitMembers waits until the given machines are exactly the members of the cluster, and the wanted number of them
+// vote.
+func (r *run) awaitMembers(all []*cluster.Member) {
+	r.t.Helper()
 	for end := time.Now().Add(recoveryTime); ; time.Sleep(2 * r.pace.heartbeat) {
-		problem := r.machineProblem()
+		problem := r.machineProblem(all)
 		if problem == "" {
-			break
+			return
 		}
 		if time.Now().After(end) {
 			r.t.Fatalf("the machines have not recovered after %v: %s", recoveryTime, problem)
 		}
 	}
-	r.c.Refresh()
-	if !r.machines.hasPolicy {
-		ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
-		defer cancel()
-		_, err := r.c.Leader().UpkeepClient().SetPolicy(ctx, &upkeeppb.SetPolicyRequest{
-			Policy: &schedulepb.Policy{Members: &schedulepb.MembersPolicy{Voters: voters, ReplaceAfter: int64(r.replaceAfter())}},
-		})
-		r.must(err)
-		r.machines.hasPolicy = true
-	}
+}
+
+// serves reports whether a machine has a member that serves clients and knows a leader.
+func serves(m *cluster.Member) bool {
+	s := m.Server()
+	return s != nil && s.Leader() != 0 && closed(s.Ready()) && !stopped(s)
 }
 
 // machineProblem says why the machines have not recovered yet, or returns "" if they have.
-func (r *run) machineProblem() string {
+func (r *run) machineProblem(all []*cluster.Member) string {
 	r.t.Helper()
-	all := r.c.Members()
 	urls := map[uint64]string{}
 	var lists [][]member.Member
 	for _, m := range all {
@@ -183,7 +209,7 @@ func (r *run) machineProblem() string {
 			r.t.Fatalf("%s has ended: %v", m.Name, err)
 		}
 		s := m.Server()
-		if s == nil || s.Leader() == 0 || !closed(s.Ready()) || stopped(s) {
+		if s == nil || !serves(m) {
 			return m.Name + " does not serve clients"
 		}
 		if task := s.Maintenance().GetOpen(); task.GetKind() == schedulepb.Kind_MEMBERS {
@@ -201,7 +227,7 @@ func (r *run) machineProblem() string {
 				voting++
 			}
 		}
-		if len(list) != len(all) || voting != voters {
+		if len(list) != len(all) || voting != r.machines.voters {
 			return fmt.Sprintf("%s lists %d members with %d voters", all[i].Name, len(list), voting)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/internal/replay"
+	"github.com/upkeep-kv/upkeep/tests/linearizability"
 )
 
 // panic is the run of an operator who stops, forces, restores, copies, adds and starts members in any order, and
@@ -28,13 +28,12 @@ import (
 //   - the step that a held member names leads back to writes; see holds_test.go;
 //   - the steps in docs/members.md then lead to one cluster with all the data of the member that the operator chooses;
 //   - every other acknowledged write can be read from a directory that was moved away.
-func (r *run) panic(plan replay.Plan) {
+func (r *run) panic(plan replay.Plan) *linearizability.History {
 	const steps = 14
 	o := newOperator(r, plan.Seed)
 	for n := 1; n <= steps; n++ {
-		r.rng = rand.New(rand.NewPCG(plan.Seed, uint64(10_000+n)))
-		if step := (replay.Part{Kind: replay.Step, Number: n}); plan.Has(step) {
-			r.journal.begin(step)
+		r.seedStep(plan, n)
+		if r.beginStep(plan, n) {
 			o.act()
 		}
 	}
@@ -42,6 +41,7 @@ func (r *run) panic(plan replay.Plan) {
 	o.expectNoSecret()
 	o.keepOldSide()
 	o.expectWrites(o.followManual())
+	return nil
 }
 
 // An operator begins with the machines of the founders, and may get more.

@@ -120,7 +120,7 @@ func (r *run) loseAllDisks() {
 	if plan.Revision == 1 {
 		b.bump++ // the bump is added to the revision of the last change, which is 0 if there was none
 	}
-	r.nextRepository()
+	r.must(b.nextRepository())
 	r.machines.hasPolicy = false
 	r.seen.forgetCluster()
 	restored := r.beginRestore(plan.Revision)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
@@ -16,7 +15,9 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/internal/replay"
 	"github.com/upkeep-kv/upkeep/tests/internal/uneven"
+	"github.com/upkeep-kv/upkeep/tests/linearizability"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -32,10 +33,12 @@ const (
 
 // TestUnevenData runs a seed whose objects have hot keys between them.
 func TestUnevenData(t *testing.T) {
-	virtual.Test(t, func(t *testing.T) {
-		r := &run{t: t, journal: openJournal(t), reached: newStates(), rng: rand.New(rand.NewPCG(1, 1)), seen: newSeen()}
-		r.unevenData(1)
-	})
+	virtual.Test(t, func(t *testing.T) { newRun(t, 1, openJournal(t), newStates()).unevenData(1) })
+}
+
+func (r *run) uneven(plan replay.Plan) *linearizability.History {
+	r.unevenData(plan.Seed / cycle)
+	return nil
 }
 
 // unevenData maintains generated data on disks with slow syncs, and checks that this does no harm.

@@ -17,12 +17,14 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/internal/proctime"
 )
 
-// Options selects the files that a run writes. They do not change the run.
+// Options selects the files that a run writes, and its limits. They do not change the run.
 type Options struct {
 	Events    string // all events, one in each line
 	Page      string // the recording
 	LastEvent int    // if not 0, the run saves the page after this number of events, and ends
 	Artifacts string // a directory for the history of the clients, if it has a violation
+	// Long allows a day or a year, which is skipped otherwise. Such a run takes minutes, and cannot be repeated exactly.
+	Long bool
 }
 
 // Result is the outcome of a run.
@@ -35,8 +37,13 @@ type Result struct {
 	Unreached []string
 }
 
-// longestRun is the processor time after which a run counts as stuck. Most runs need less than five seconds.
-const longestRun = 2 * time.Minute
+// limit returns the processor time after which a run counts as stuck. Most runs need less than five seconds.
+func (o Options) limit() time.Duration {
+	if o.Long {
+		return 10 * time.Minute
+	}
+	return 2 * time.Minute
+}
 
 // Run executes a plan in a new process. A failure of the simulation is a result, and not an error.
 func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result, err error) {
@@ -48,11 +55,12 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// A timeout of the test would start a timer and the watchdog of package virtual, which run in real time.
-	run := exec.CommandContext(limited, p.path(), "-test.run=^TestSimulation$", "-test.timeout=0")
+	run := exec.CommandContext(limited, p.path(), "-test.run=^TestSimulation$", "-test.timeout=0",
+		fmt.Sprint("-test.short=", !o.Long))
 	run.Cancel = func() error { return run.Process.Signal(syscall.SIGQUIT) } // prints the stacks
 	run.WaitDelay = 5 * time.Second
-	// The directories of the members have relative paths, which are the same in every run. A run needs up to 1 GB. Only one that never ends
-	// reaches the limit, at which the garbage collector starts.
+	// The directories of the members have relative paths, which are the same in every run. A run needs up to 1 GB.
+	// Only a long or endless one reaches the limit, at which the garbage collector starts.
 	run.Dir, run.Env = dir, []string{
 		"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GOTMPDIR=.", "TMPDIR=.",
 		fmt.Sprint(SeedVariable, "=", plan.Seed), OnlyVariable + "=" + formatParts(plan.Only),
@@ -62,7 +70,7 @@ func (p *Program) Run(ctx context.Context, plan Plan, o Options) (result Result,
 	var output bytes.Buffer
 	run.Stdout, run.Stderr = &output, &output
 	if err = run.Start(); err == nil {
-		go cancelIfStuck(limited, cancel, run.Process.Pid, longestRun)
+		go cancelIfStuck(limited, cancel, run.Process.Pid, o.limit())
 		err = run.Wait()
 	}
 	out := output.Bytes()

@@ -54,7 +54,7 @@ func run(ctx context.Context, seed, only string, length time.Duration, out strin
 	if plan.Only, err = replay.ParseParts(only); err != nil {
 		return err
 	}
-	s := session{}
+	s := session{long: length == 0}
 	if s.out, err = filepath.Abs(out); err != nil {
 		return err
 	}
@@ -71,6 +71,7 @@ func run(ctx context.Context, seed, only string, length time.Duration, out strin
 type session struct {
 	program *replay.Program
 	out     string
+	long    bool // see replay.Options; a search leaves out the runs that it could not shrink
 }
 
 // search ends at the first failure.
@@ -120,7 +121,10 @@ func (s session) search(ctx context.Context, first uint64, length time.Duration)
 
 func (s session) files(plan replay.Plan) replay.Options {
 	dir := filepath.Join(s.out, fmt.Sprint(plan.Seed))
-	return replay.Options{Events: filepath.Join(dir, "events.txt"), Page: filepath.Join(dir, "recording.html"), Artifacts: dir}
+	return replay.Options{
+		Events: filepath.Join(dir, "events.txt"), Page: filepath.Join(dir, "recording.html"),
+		Artifacts: dir, Long: s.long,
+	}
 }
 
 // record executes a plan, and writes its events and its page.

@@ -1,70 +1,57 @@
-package day
+package simulation
 
 import (
 	"context"
 	"fmt"
-	"slices"
+	"strings"
 	"sync"
+	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance/window"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
-// The maintenance policy of the day.
-const (
-	defragRule     = "free > 2MiB && fragmented > 45%"
-	minInterval    = 2 * time.Hour
-	defragWindow   = "daily 01:00-11:00 UTC; daily 13:00-23:30 UTC"
-	checkInterval  = 2 * time.Hour
-	retention      = time.Hour
-	fullInterval   = 6 * time.Hour
-	incrementEvery = 30 * time.Minute
-	keepFull       = 3
-	quotaBytes     = 12 << 20
-	// maxStatusAge is the maximum age of a status report. The leader uses these reports to decide whether a task can
-	// begin.
-	maxStatusAge = 5 * time.Second
-)
+// maxStatusAge is the maximum age of a status report. The leader uses these reports to decide whether a task can begin.
+const maxStatusAge = 5 * time.Second
 
 // overseer receives every maintenance event, and checks that the reported step was allowed at that time.
 type overseer struct {
+	t          *testing.T
 	c          *cluster.Cluster
 	open       window.Window
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
-	// onBackup is called after each backup, by the overseer's goroutines.
+	// onBackup is called after each backup, while mu is held.
 	onBackup func() error
 
-	mu       sync.Mutex
-	down     map[*cluster.Member]time.Time // the members that are stopped or cut off, and since when
-	corrupt  *cluster.Member
-	events   map[uint64]*schedulepb.Event
-	task     *schedulepb.Event            // the BEGUN event of the task in progress
-	defrags  map[uint64]*schedulepb.Event // by member: the last scheduled defragmentation that was completed
-	done     map[schedulepb.Kind]int      // number of completed tasks
-	results  map[schedulepb.Outcome_Result]int
-	problems []string
+	mu      sync.Mutex
+	down    map[*cluster.Member]time.Time // the members that are stopped or cut off, and since when
+	corrupt *cluster.Member
+	events  map[uint64]*schedulepb.Event
+	task    *schedulepb.Event            // the BEGUN event of the task in progress
+	defrags map[uint64]*schedulepb.Event // by member: the last scheduled defragmentation that was completed
+	done    map[schedulepb.Kind]int      // number of completed tasks
 }
 
-func oversee(c *cluster.Cluster, onBackup func() error) *overseer {
+// oversee starts an overseer, which stops at the latest with the run.
+func oversee(r *run, onBackup func() error) *overseer {
 	open, err := window.Parse(defragWindow)
-	if err != nil {
-		panic(err) // cannot happen, because the window is a constant
-	}
+	r.must(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	o := &overseer{
-		c: c, open: open, cancel: cancel, onBackup: onBackup, down: map[*cluster.Member]time.Time{},
-		events: map[uint64]*schedulepb.Event{}, defrags: map[uint64]*schedulepb.Event{},
-		done: map[schedulepb.Kind]int{}, results: map[schedulepb.Outcome_Result]int{},
+		t: r.t, c: r.c, open: open, cancel: cancel, onBackup: onBackup, down: map[*cluster.Member]time.Time{},
+		events: map[uint64]*schedulepb.Event{}, defrags: map[uint64]*schedulepb.Event{}, done: map[schedulepb.Kind]int{},
 	}
-	for _, m := range c.Members() {
+	for _, m := range r.c.Members() {
 		client := m.NewClient()
 		connect := func() upkeeppb.UpkeepClient { return upkeeppb.NewUpkeepClient(client.ActiveConnection()) }
 		o.goroutines.Go(func() { o.follow(ctx, m, connect) })
 	}
+	r.t.Cleanup(o.stop) // runs before the cleanups that close the clients
 	return o
 }
 
@@ -76,7 +63,7 @@ func (o *overseer) stop() {
 // follow reads all events from one member, as soon as the member has applied them.
 func (o *overseer) follow(ctx context.Context, m *cluster.Member, connect func() upkeeppb.UpkeepClient) {
 	after := uint64(0)
-	for ; ctx.Err() == nil; pause(ctx, time.Second) {
+	for ; ctx.Err() == nil; _ = routine.Sleep(ctx, time.Second) {
 		history, err := connect().History(ctx, &upkeeppb.HistoryRequest{})
 		if err != nil {
 			continue
@@ -105,7 +92,7 @@ func (o *overseer) observe(m *cluster.Member, e *schedulepb.Event) {
 	defer o.mu.Unlock()
 	if known := o.events[e.Sequence]; known != nil {
 		if known.String() != e.String() {
-			o.blame(e, "%s tells it as %v", m.Name, known)
+			o.blame(e, "%s reports it as %v", m.Name, known)
 		}
 		return
 	}
@@ -119,8 +106,8 @@ func (o *overseer) observe(m *cluster.Member, e *schedulepb.Event) {
 }
 
 func (o *overseer) blame(e *schedulepb.Event, format string, args ...any) {
-	o.problems = append(o.problems, fmt.Sprintf("%s %s %s on %s (%s): %s", clock(time.Unix(0, e.Time)), e.Type, e.Kind,
-		o.name(e.Member), e.Reason, fmt.Sprintf(format, args...)))
+	o.t.Errorf("%s %s %s on %s (%s): %s", timeOfDay(time.Unix(0, e.Time)), e.Type, e.Kind, o.name(e.Member), e.Reason,
+		fmt.Sprintf(format, args...))
 }
 
 func (o *overseer) name(id uint64) string {
@@ -143,27 +130,27 @@ func (o *overseer) begun(e *schedulepb.Event) {
 	for m, since := range o.down {
 		own := m.Server() != nil && m.Server().ID() == e.Member
 		if since.Add(maxStatusAge).Before(at) && (e.Kind != schedulepb.Kind_BACKUP || own) {
-			o.blame(e, "%s has been down since %s", m.Name, clock(since))
+			o.blame(e, "%s has been down since %s", m.Name, timeOfDay(since))
 		}
 	}
 	if o.corrupt != nil && e.Run == 0 && (e.Kind != schedulepb.Kind_BACKUP || o.corrupt.Server().ID() == e.Member) {
 		o.blame(e, "%s has raised CORRUPT", o.corrupt.Name)
 	}
-	if e.Kind != schedulepb.Kind_DEFRAG || e.Run != 0 || recovery(e) {
+	if e.Kind != schedulepb.Kind_DEFRAG || e.Run != 0 || isRecovery(e) {
 		return
 	}
 	if !o.open.Open(at) {
 		o.blame(e, "it is outside of the window %s", o.open)
 	}
-	if last := o.defrags[e.Member]; last != nil && at.Sub(time.Unix(0, last.Time)) < minInterval {
-		o.blame(e, "the last one ended at %s", clock(time.Unix(0, last.Time)))
+	if last := o.defrags[e.Member]; last != nil && at.Sub(time.Unix(0, last.Time)) < defragInterval {
+		o.blame(e, "the last one ended at %s", timeOfDay(time.Unix(0, last.Time)))
 	}
 	o.leaderLast(e, at)
 }
 
-// recovery reports whether a defragmentation belongs to a recovery from NOSPACE, to which the interval and the window
+// isRecovery reports whether a defragmentation belongs to a recovery from NOSPACE, to which the interval and the window
 // do not apply.
-func recovery(e *schedulepb.Event) bool { return len(e.Reason) > 7 && e.Reason[:7] == "NOSPACE" }
+func isRecovery(e *schedulepb.Event) bool { return strings.HasPrefix(e.Reason, "NOSPACE") }
 
 // leaderLast checks that when the leader is defragmented, no other member still needs a defragmentation.
 func (o *overseer) leaderLast(e *schedulepb.Event, at time.Time) {
@@ -176,7 +163,7 @@ func (o *overseer) leaderLast(e *schedulepb.Event, at time.Time) {
 	for _, m := range o.c.Members() {
 		s := m.Server()
 		last := o.defrags[s.ID()]
-		if s.ID() == e.Member || last != nil && at.Sub(time.Unix(0, last.Time)) < minInterval {
+		if s.ID() == e.Member || last != nil && at.Sub(time.Unix(0, last.Time)) < defragInterval {
 			continue
 		}
 		sizes := s.Figures()
@@ -207,7 +194,6 @@ func (o *overseer) ended(e *schedulepb.Event) {
 		o.blame(e, "task %d was not open", e.Task)
 	}
 	o.task = nil
-	o.results[e.Outcome.Result]++
 	if e.Outcome.Result != schedulepb.Outcome_DONE {
 		return
 	}
@@ -240,9 +226,11 @@ func (o *overseer) setCorrupt(m *cluster.Member) {
 	o.corrupt = m
 }
 
-// Problems returns all problems that were found.
-func (o *overseer) Problems() []string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return slices.Clone(o.problems)
+// expectDone checks that at least the given number of tasks of each kind was completed. Call it after stop.
+func (o *overseer) expectDone(least map[schedulepb.Kind]int) {
+	for kind, want := range least {
+		if got := o.done[kind]; got < want {
+			o.t.Errorf("%s was done %d times, want at least %d:\n%s", kind, got, want, o.c.EventLines(o.c.Events(0)))
+		}
+	}
 }

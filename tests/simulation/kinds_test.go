@@ -1,0 +1,73 @@
+package simulation
+
+import (
+	"iter"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/replay"
+	"github.com/upkeep-kv/upkeep/tests/linearizability"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+)
+
+// runKind is a kind of run.
+type runKind struct {
+	name string
+	// simulate executes a run, and returns the history of its clients, or nil if this kind records none.
+	simulate func(*run, replay.Plan) *linearizability.History
+	// long is set if a run takes tens of seconds. -short leaves it out.
+	long bool
+}
+
+// Of every cycle seeds, one is a run with all kinds of steps, one an operator in a panic, and one has uneven data.
+const cycle, mixedAt, panicAt, unevenAt = 20, 10, 15, 19
+
+// Days and years take much longer than the other runs. There is one of each in longCycle seeds.
+const longCycle, dayAt, yearAt = 200, 197, 198
+
+// kindOf returns the kind of run that a seed selects.
+func kindOf(seed uint64) runKind {
+	switch {
+	case seed%longCycle == dayAt:
+		return runKind{name: "day", simulate: (*run).day, long: true}
+	case seed%longCycle == yearAt:
+		return runKind{name: "year", simulate: (*run).year, long: true}
+	case seed%cycle == mixedAt:
+		return runKind{name: "mixed", simulate: (*run).mixed}
+	case seed%cycle == panicAt:
+		return runKind{name: "panic", simulate: (*run).panic}
+	case seed%cycle == unevenAt:
+		return runKind{name: "uneven", simulate: (*run).uneven}
+	}
+	return runKind{name: "swarm", simulate: (*run).swarmRun}
+}
+
+// seeds yields the seeds of the test, until one fails.
+func seeds(t *testing.T) iter.Seq[uint64] {
+	first, single := longrun.Seed(t)
+	fixed := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 15, 35, 10, 30, 50, 70, 90, 110}
+	switch {
+	case single:
+		fixed = []uint64{first}
+	case longrun.Asked(t):
+		before := first - first%longCycle - longCycle // so that the search does not repeat the day and the year
+		fixed = []uint64{first, before + dayAt, before + yearAt}
+	case virtual.RaceDetector:
+		fixed = []uint64{1, 2, 3, 15, 10, 30}
+	default:
+		fixed = append(fixed, dayAt, yearAt)
+	}
+	end := virtual.RealTime() + longrun.Length(t, 0)
+	return func(yield func(uint64) bool) {
+		for _, seed := range fixed {
+			if !yield(seed) || t.Failed() {
+				return
+			}
+		}
+		for seed := first + 1; longrun.Asked(t) && !single && virtual.RealTime() < end; seed++ {
+			if !yield(seed) || t.Failed() {
+				return
+			}
+		}
+	}
+}
