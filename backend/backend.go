@@ -12,6 +12,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
@@ -58,6 +59,8 @@ type Config struct {
 	// fresh is set when a copier opens the copy that it has just created. Opening it needs no check:
 	// the copier checks the pages later, and the free list is known to be correct.
 	fresh bool
+	// largeBytes (LargeBytes) is the size from which a file gets a seal. Tests lower it.
+	largeBytes int64
 
 	// step is a hook for tests. It is called before each step of a defragmentation or a snapshot,
 	// with the path of the file that is being written.
@@ -96,6 +99,9 @@ func (c *Config) setDefaults() {
 	if c.InitialMmapBytes <= 0 {
 		c.InitialMmapBytes = 10 << 30
 	}
+	if c.largeBytes == 0 {
+		c.largeBytes = LargeBytes
+	}
 	if c.step == nil {
 		c.step = func(string, string) {}
 	}
@@ -126,6 +132,9 @@ type Backend struct {
 	views   atomic.Int64
 	origin  atomic.Pointer[Origin]
 	sizes   sizeGauges
+
+	unchecked *handle     // the file that Open has opened, if CompleteCheck has to check it
+	damaged   atomic.Bool // set by CompleteCheck
 
 	journals journals
 	freeing  atomic.Int64 // number of tasks that will free pages; see Freeing
@@ -162,7 +171,7 @@ func Open(cfg Config) (*Backend, error) {
 		return nil, err
 	}
 	b.cfg.Walked = nil // release it: the list of free pages may be long
-	err = removeLeftovers(&cfg)
+	err = errors.Join(RemoveSeal(cfg.Path), removeLeftovers(&cfg))
 	if err == nil && !cfg.NoSync {
 		// The last process may have created or replaced the file without a successful sync of the directory.
 		err = cfg.syncDir(filepath.Dir(cfg.Path))
@@ -172,6 +181,9 @@ func Open(cfg Config) (*Backend, error) {
 	}
 	if b.current, err = newHandle(db, b.reaper); err != nil {
 		return nil, err
+	}
+	if boltfile.IsPartial(cfg.Walked) {
+		b.unchecked = b.current
 	}
 	shared, err := b.prepare(b.current)
 	if err != nil {
@@ -346,6 +358,7 @@ func (b *Backend) Close() error {
 		return ErrClosed
 	}
 	err := b.pipeline.close()
+	b.seal()
 	b.pipeline.mu.Lock()
 	s := b.state.Swap(nil)
 	b.pipeline.mu.Unlock()

@@ -24,12 +24,15 @@ type File struct {
 
 // OpenFile checks all pages of a file and then opens it for reading. It returns the same errors as
 // Open. If ctx ends during the check, it returns context.Cause(ctx).
-func OpenFile(ctx context.Context, path string) (*File, error) {
+func OpenFile(ctx context.Context, path string) (*File, error) { return openChecked(ctx, path, "") }
+
+// openChecked checks a file and opens it for reading. seal may be empty.
+func openChecked(ctx context.Context, path, seal string) (*File, error) {
 	f, err := openLocked(path, os.O_RDONLY)
 	if err != nil {
 		return nil, err
 	}
-	walk, err := boltfile.Check(ctx, f)
+	walk, err := boltfile.CheckSealed(ctx, f, seal, schema.Key.Name())
 	if err != nil {
 		return nil, errors.Join(err, closeLocked(f))
 	}
@@ -81,6 +84,13 @@ func (f *File) Has(bucket schema.Bucket) bool { return f.tx.Bucket(bucket.Bytes(
 
 // Scan calls fn for the keys of a bucket in [start,end); see View.Scan. A missing bucket counts as empty.
 func (f *File) Scan(bucket schema.Bucket, start, end []byte, fn func(k, v []byte) error) error {
+	if bucket == schema.Key && boltfile.IsPartial(f.walk) {
+		walk, err := boltfile.Check(context.Background(), f.file)
+		if err != nil {
+			return err
+		}
+		f.walk = walk
+	}
 	return scanBolt(f.tx.Bucket(bucket.Bytes()), newWarmer(f.tx, f.file, false), start, end, fn)
 }
 

@@ -26,7 +26,7 @@ func (s *Server) startLoops() {
 		s.leases.FollowLeadership, s.leases.RevokeExpired, s.leases.Checkpoint,
 		func(ctx context.Context) { s.space.WatchDisk(ctx, s.maintainer.SparesDisk, s.leadership.HandOver) },
 		s.space.WatchQuota,
-		s.followMemory, s.snapFiles.purge, failures.WatchNode, failures.WatchBackend,
+		s.followMemory, s.snapFiles.purge, failures.WatchNode, failures.WatchBackend, failures.CompleteCheck,
 		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
 		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
 		func(ctx context.Context) { s.selfCheck.WatchStart(ctx, s.joining.Survey) },

@@ -58,7 +58,7 @@ func (b *Boot) CheckDirectory() error {
 	if err != nil {
 		return err
 	}
-	// Read the log and the database at the same time. Both are read completely, which may take long.
+	// Read the log and the database at the same time. After a crash, both are read completely, which may take long.
 	var reading sync.WaitGroup
 	var logErr error
 	if started {
@@ -69,7 +69,7 @@ func (b *Boot) CheckDirectory() error {
 	}
 	var file *backend.File
 	if b.Damage == nil {
-		if file, err = backend.OpenFile(context.Background(), b.dir.DB); err == nil {
+		if file, err = backend.OpenSealed(context.Background(), b.dir.DB); err == nil {
 			defer file.Close()
 		}
 	}

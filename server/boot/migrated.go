@@ -56,6 +56,9 @@ func (d Dir) SetVersion(version string) error {
 			return err
 		}
 	}
+	if err := backend.RemoveSeal(d.DB); err != nil {
+		return err
+	}
 	return backend.Edit(d.DB, versionOps(version), schema.Upkeep)
 }
 

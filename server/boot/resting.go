@@ -110,7 +110,7 @@ func (r *resting) recall(log *wal.Recovered) (err error) {
 		r.record = lineage.Record{Cluster: r.clusterID}
 	}
 	known, after := r.dir.membersBefore(r.disk.Files(), log), log.Snapshot.GetIndex()
-	if file, err := backend.OpenFile(context.Background(), r.dir.DB); err == nil {
+	if file, err := backend.OpenSealed(context.Background(), r.dir.DB); err == nil {
 		stored := member.New(0, 0)
 		if applied, term := file.Applied(); applied >= after && term != 0 && stored.Load(file.Scan) == nil {
 			known, after = newMembership(stored.Members()...), applied

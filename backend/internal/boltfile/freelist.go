@@ -8,8 +8,8 @@ import (
 )
 
 // noFreeList is the value in a meta page if no free list is stored. bbolt then builds the list from
-// the pages that it cannot reach. Commits of this backend never store a list. A large file gets one
-// each time it is opened; see Walk.listFree.
+// the pages that it cannot reach. The backend stores a list only when it opens or closes a large file;
+// see Walk.listFree and Seal.
 const noFreeList = math.MaxUint64
 
 // longFreeList marks a long free list. If the header of the list contains this number as the count,

@@ -91,7 +91,9 @@ type Walker struct {
 	data     []byte
 	ahead    readAhead
 	boltMeta // the meta page of the state that is being checked
-	seen     []bool
+	seen     []bool // nil in a LiveCheck
+	omitted  string // name of a bucket whose pages are not visited
+	from     []byte // subtrees with only lower keys are not visited
 	problems []string
 	limit    int
 	// subtrees contains the subtrees that are yet to be visited. The last one is visited next.
@@ -200,7 +202,7 @@ func (w *Walker) page(id uint64) (pg page, ok bool) {
 		w.report("page %d: %s", id, problem)
 		return pg, false
 	}
-	for i := id; i <= id+pg.overflow; i++ {
+	for i := id; i <= id+pg.overflow && w.seen != nil; i++ {
 		if w.seen[i] {
 			w.report("page %d: referenced twice", i)
 			return pg, false
@@ -208,6 +210,10 @@ func (w *Walker) page(id uint64) (pg page, ok bool) {
 		w.seen[i] = true
 	}
 	pg.data = pg.data[:(pg.overflow+1)*w.pageSize]
+	if w.seen == nil && pg.elementsEnd() <= uint64(len(pg.data)) && pg.used() < pg.overflow*w.pageSize {
+		w.report("page %d: it has %d overflow pages, but only %d bytes of content", id, pg.overflow, pg.used())
+		return pg, false
+	}
 	return pg, true
 }
 
@@ -259,7 +265,9 @@ func (w *Walker) branch(t subtree, pg *page) {
 			w.report("page %d: first key is below the parent's", t.id)
 			return
 		}
-		w.subtrees = append(w.subtrees, subtree{pg.element(i).child, key, until, t.depth + 1})
+		if until == nil || bytes.Compare(until, w.from) > 0 {
+			w.subtrees = append(w.subtrees, subtree{pg.element(i).child, key, until, t.depth + 1})
+		}
 	}
 }
 
@@ -294,7 +302,9 @@ func (w *Walker) bucket(name string, value []byte, depth int) {
 		return
 	}
 	if root := le.Uint64(value); root != 0 {
-		w.subtrees = append(w.subtrees, subtree{id: root, depth: depth + 1})
+		if w.omitted == "" || name != w.omitted {
+			w.subtrees = append(w.subtrees, subtree{id: root, depth: depth + 1})
+		}
 		return
 	}
 	inline := value[bucketBytes:]

@@ -11,7 +11,12 @@ import (
 type Walk struct {
 	state boltMeta
 	free  []pageRange
+	// partial is set by CheckSealed. The free pages are then in the stored list.
+	partial bool
 }
+
+// IsPartial reports whether w is the result of a check that has left out pages. w may be nil.
+func IsPartial(w *Walk) bool { return w != nil && w.partial }
 
 // listedPages is the minimum size, in pages, of a file that gets a stored free list when it is opened.
 // Without this list, bbolt would read the file three times to build one, which takes a second for
@@ -36,7 +41,7 @@ func (w *Walker) result() *Walk {
 
 // ListFree prepares a file that another program may have written. It checks the pages, unless
 // walked is the result of an earlier check and the file has not changed since. If the file contains a
-// free list, ListFree replaces it.
+// free list, ListFree replaces it, unless a seal has confirmed it.
 func ListFree(f *os.File, walked *Walk, noSync bool) error {
 	known := false
 	var err error
@@ -46,7 +51,7 @@ func ListFree(f *os.File, walked *Walk, noSync bool) error {
 	if err == nil && !known {
 		walked, err = Check(context.Background(), f)
 	}
-	if err != nil {
+	if err != nil || walked.partial {
 		return err
 	}
 	return walked.listFree(f, noSync)

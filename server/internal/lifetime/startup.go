@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
@@ -71,8 +72,11 @@ func (s *Starter) startFromDirectory(ctx context.Context) error {
 		return err
 	}
 	if note != nil && note.Reason != "" {
-		// The database may be damaged. Remove the checkpoint of the key index, so that the start reads every record and
-		// detects the damage.
+		// The database may be damaged. Remove its seal and the checkpoint of the key index, so that the start reads every
+		// page and every record, and detects the damage.
+		if err := backend.RemoveSeal(dir.DB); err != nil {
+			return err
+		}
 		if err := os.Remove(dir.IndexCheckpoint()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

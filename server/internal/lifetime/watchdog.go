@@ -69,6 +69,20 @@ func (w Watchdog) WatchBackend(ctx context.Context) {
 	}
 }
 
+// CompleteCheck checks the pages of the database that the start has left out. If one is damaged, the member starts
+// again. That start checks all pages first, and treats the damage as it would have after a crash.
+func (w Watchdog) CompleteCheck(ctx context.Context) {
+	if err := w.Backend.CompleteCheck(ctx); errors.Is(err, backend.ErrCorrupt) {
+		w.Life.Fail(damageFound{err})
+	}
+}
+
+// damageFound matches selfcheck.ErrStartAgain, whose own text names another reason.
+type damageFound struct{ damage error }
+
+func (e damageFound) Error() string   { return e.damage.Error() + "; the member must start again" }
+func (e damageFound) Unwrap() []error { return []error{e.damage, selfcheck.ErrStartAgain} }
+
 // joinsAnew ends a member that was removed from its cluster. With --join, the next start joins the cluster as a new member.
 func (w Watchdog) joinsAnew(removed *boot.RemovedError) error {
 	if !w.Config.Joins() {
