@@ -19,6 +19,8 @@ const (
 	// longestStep is the longest time that the driver sleeps at once, in virtual time. After each sleep, it executes
 	// the functions that have arrived from outside of the bubble.
 	longestStep = 10 * time.Second
+	// lastSleep is the virtual time that passes after Stop, so that the remaining goroutines can end.
+	lastSleep = time.Hour
 	// insideBuffer is the maximum number of functions that wait for the driver.
 	insideBuffer = 1024
 )
@@ -67,6 +69,8 @@ func Start(speed float64, initialize func()) *Bubble {
 			b.clock.set(speed)
 			initialize()
 			b.drive()
+			// Time stops when this function returns, and Go would then end the program if a goroutine still sleeps.
+			time.Sleep(lastSleep)
 		})
 	}()
 	b.ticking.Go(b.tick)

@@ -1,6 +1,9 @@
 package vclock
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // TestDriverRestsDuringACall checks that the driver does not chase a running clock while a call is open.
 func TestDriverRestsDuringACall(t *testing.T) {
@@ -18,5 +21,21 @@ func TestDriverRestsDuringACall(t *testing.T) {
 	})
 	if !<-rests {
 		t.Error("the driver never rests")
+	}
+}
+
+// Go ends the whole program if a goroutine still sleeps at the end of its bubble.
+func TestStopWaitsForSleepers(t *testing.T) {
+	b := Start(0, func() {})
+	woken := false
+	b.Run(func() {
+		go func() {
+			time.Sleep(time.Minute)
+			woken = true
+		}()
+	})
+	b.Stop()
+	if !woken {
+		t.Error("the goroutine has not ended")
 	}
 }
