@@ -70,6 +70,7 @@ type copier struct {
 	job     *pace.Job
 	debt    *pace.Debt
 	report  pace.ProgressFunc
+	ahead   Prefetcher // for the loader
 
 	path string
 	file *os.File
@@ -208,6 +209,7 @@ func dirAndName(path string) (dir, pattern string) {
 // stop ends the copying, but keeps the file.
 func (c *copier) stop() {
 	c.b.journals.remove(c.journal)
+	c.ahead.Close()
 	c.job.Close()
 	c.debt.Close()
 }
@@ -385,7 +387,7 @@ func (c *copier) loadFrom(source *sharedTx) (moved int, err error) {
 	budget := c.job.Size()
 	cursor := source.buckets[schema.Key].Cursor()
 	k, v := seekAfter(cursor, c.lastRevision)
-	warm := source.warmer(true)
+	warm := source.warmer(true).prefetching(&c.ahead, cursor.Bucket())
 	var last []byte
 	for ; k != nil && budget > 0; k, v = cursor.Next() {
 		if v == nil {

@@ -91,7 +91,14 @@ func (f *File) Scan(bucket schema.Bucket, start, end []byte, fn func(k, v []byte
 		}
 		f.walk = walk
 	}
-	return scanBolt(f.tx.Bucket(bucket.Bytes()), newWarmer(f.tx, f.file, false), start, end, fn)
+	keys := f.tx.Bucket(bucket.Bytes())
+	warm := newWarmer(f.tx, f.file, false)
+	if start == nil && end == nil {
+		var ahead Prefetcher
+		defer ahead.Close()
+		warm.prefetching(&ahead, keys)
+	}
+	return scanBolt(keys, warm, start, end, fn)
 }
 
 // ScanBackwards calls fn for all keys of a bucket, in descending order.

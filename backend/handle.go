@@ -267,7 +267,7 @@ func (r *reaper) release(f *os.File) {
 	unlinked, err := vfs.Unlinked(f)
 	if unlinked {
 		r.nameless.add(f)
-		go func() { r.closed(errors.Join(vfs.Shrink(f, r.pause), f.Close())) }()
+		go func() { r.closed(errors.Join(vfs.ShrinkUntil(r.hurry, f, r.pause), f.Close())) }()
 		return
 	}
 	r.closed(errors.Join(err, f.Close()))

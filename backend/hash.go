@@ -104,6 +104,7 @@ func (b *Backend) hashCopy(ctx context.Context) (uint32, error) {
 // empty key, the whole bucket is omitted.
 func hashBuckets(ctx context.Context, g *pace.Governor, tx *bolt.Tx, warm *warmer, skip func(bucket, key string) bool) (uint32, error) {
 	h := fileHash{skip: skip, warm: warm, table: crc32.MakeTable(crc32.Castagnoli), buckets: tx.Cursor()}
+	defer h.ahead.Close()
 	h.name, _ = h.buckets.First()
 	job := g.Start(hashSizes)
 	defer job.Close()
@@ -121,11 +122,19 @@ func hashBuckets(ctx context.Context, g *pace.Governor, tx *bolt.Tx, warm *warme
 type fileHash struct {
 	skip    func(bucket, key string) bool
 	warm    *warmer
+	ahead   Prefetcher
 	table   *crc32.Table
 	sum     uint32
 	buckets *bolt.Cursor
 	name    []byte       // name of the current bucket, nil at the end
 	keys    *bolt.Cursor // cursor in the current bucket, nil before its first key
+}
+
+func (h *fileHash) aheadFor(bucket []byte) *Prefetcher {
+	if string(bucket) != schema.Key.Name() {
+		return nil
+	}
+	return &h.ahead
 }
 
 // piece hashes the next keys and values. budget is their approximate size in bytes.
@@ -136,6 +145,7 @@ func (h *fileHash) piece(tx *bolt.Tx, budget int) {
 			k, v = h.keys.Next()
 		} else if bucket := tx.Bucket(h.name); bucket != nil && !h.skip(string(h.name), "") {
 			h.sum = crc32.Update(h.sum, h.table, h.name)
+			h.warm.prefetching(h.aheadFor(h.name), bucket)
 			h.keys = bucket.Cursor()
 			k, v = h.keys.First()
 		}

@@ -30,7 +30,7 @@ import (
 // bbolt panic. But the seal is gone by then, so the next start checks all pages first.
 
 // LargeBytes is the size from which a file gets a seal. A basic cloud volume reads a smaller file within a second.
-const LargeBytes = 128 << 20
+const LargeBytes = boltfile.LargeBytes
 
 // checkSizes limits the number of pages in one piece of CompleteCheck.
 var checkSizes = pace.Sizes{First: 256, Most: boltfile.WalkPages}
@@ -68,6 +68,7 @@ func (b *Backend) CompleteCheck(ctx context.Context) error {
 	job := b.cfg.Pace.Start(checkSizes)
 	defer job.Close()
 	var check boltfile.LiveCheck
+	defer check.Close()
 	for {
 		whole, err := b.checkPiece(&check, job.Size())
 		if errors.Is(err, ErrCorrupt) {

@@ -7,6 +7,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
 // comparedPerCopied is the number of bytes that may be compared in a piece for each byte that may be copied. The
@@ -29,6 +30,8 @@ func (c *copier) verify() error {
 		return err
 	}
 	v := verifier{copier: c}
+	defer v.aheadInSource.Close()
+	defer v.aheadInCopy.Close()
 	for done := false; !done; {
 		var err error
 		if done, err = v.piece(); err != nil {
@@ -72,6 +75,8 @@ type verifier struct {
 	comparedBuckets int    // number of buckets whose comparison is complete; see bucketAt
 	last            []byte // last key compared in this bucket
 	compared        int64  // bytes of keys and values
+
+	aheadInSource, aheadInCopy Prefetcher
 }
 
 func (v *verifier) piece() (done bool, err error) {
@@ -105,6 +110,10 @@ func (v *verifier) compare(source *sharedTx, target *bolt.Tx, budget int) (done 
 		from, to := source.tx.Bucket([]byte(name)), target.Bucket([]byte(name))
 		if to == nil {
 			return false, fmt.Errorf("%w: bucket %q is missing", ErrCopyDiffers, name)
+		}
+		if name == schema.Key.Name() { // the last bucket
+			warm.prefetching(&v.aheadInSource, from)
+			warmCopy.prefetching(&v.aheadInCopy, to)
 		}
 		a, b := from.Cursor(), to.Cursor()
 		k, val := seekAfter(a, v.last)

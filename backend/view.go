@@ -25,6 +25,7 @@ type View struct {
 	shared     *sharedTx // nil if the backend is closed
 	committing rows
 	open       rows
+	ahead      *Prefetcher // may be nil
 	closed     atomic.Bool
 }
 
@@ -105,7 +106,9 @@ func (v *View) scan(values bool, start, end []byte, fn func(k, v []byte) error) 
 	if v.shared == nil {
 		return ErrClosed
 	}
-	if err := scanBolt(v.shared.buckets[schema.Key], v.shared.warmer(values), start, end, fn); err != nil {
+	revisions := v.shared.buckets[schema.Key]
+	warm := v.shared.warmer(values).prefetching(v.ahead, revisions)
+	if err := scanBolt(revisions, warm, start, end, fn); err != nil {
 		return err
 	}
 	if err := v.committing.scan(start, end, fn); err != nil {

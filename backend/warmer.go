@@ -2,6 +2,7 @@ package backend
 
 import (
 	"io"
+	"os"
 	"unsafe"
 
 	bolt "go.etcd.io/bbolt"
@@ -22,6 +23,9 @@ type warmer struct {
 	run  uint64 // number of consecutive pages that the scan has just passed
 	end  uint64 // the first page after those that were read ahead
 	buf  []byte
+
+	// reach is set if a Prefetcher loads the leaves. The warmer then reads only large values.
+	reach func(key []byte)
 }
 
 const (
@@ -43,8 +47,23 @@ func newWarmer(tx *bolt.Tx, file io.ReaderAt, values bool) *warmer {
 	}
 }
 
+// prefetching lets p load the leaves of the scanned bucket, if the file is large. p may be nil.
+func (w *warmer) prefetching(p *Prefetcher, bucket *bolt.Bucket) *warmer {
+	w.reach = nil
+	if file, ok := w.file.(*os.File); ok && p != nil && w.pages*w.pageSize >= LargeBytes {
+		w.reach = func(key []byte) { p.Reach(bucket, file, key) }
+	}
+	return w
+}
+
 // pass must be called with each key and value that a scan reaches, before the scan reads the value.
 func (w *warmer) pass(k, v []byte) {
+	if w.reach != nil {
+		w.reach(k)
+		if len(v) < int(w.pageSize) {
+			return
+		}
+	}
 	first := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(k)))-w.base) / w.pageSize
 	if first == w.last && len(v) < int(w.pageSize) {
 		return

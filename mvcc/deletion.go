@@ -61,6 +61,7 @@ func (d *deletion) run(ctx context.Context) (err error) {
 	}()
 	job := cfg.Pace.Start(pieceSizes)
 	defer job.Close()
+	defer d.prefetch(d.dropped)()
 	for {
 		limits, err := d.awaitTurn(ctx, job)
 		if err != nil {

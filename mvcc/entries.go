@@ -22,7 +22,9 @@ func (s *Store) Entries(ctx context.Context, after, to int64, fn func(k, v []byt
 		return ErrFutureRevision
 	}
 	var piece entriesPiece
-	for h := newHistoryReader(max(after, 0)+1, to); !h.done; {
+	h := newHistoryReader(max(after, 0)+1, to)
+	defer h.prefetch(nil)()
+	for !h.done {
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}

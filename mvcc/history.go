@@ -1,13 +1,16 @@
 package mvcc
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
 
@@ -33,11 +36,33 @@ type historyReader struct {
 	nextRev   int64  // main revision of next
 	lastRev   int64  // last main revision to read
 	done      bool
+	ahead     *backend.Prefetcher // may be nil; see prefetch
 }
 
 // newHistoryReader returns a reader of the revisions in [from, to].
 func newHistoryReader(from, to int64) *historyReader {
 	return &historyReader{next: revision.Start(from), end: revision.Start(to + 1), nextRev: from, lastRev: to}
+}
+
+// prefetch loads the pages of a long read in advance, until stop is called. If only is not nil, the read needs just
+// these revisions.
+func (h *historyReader) prefetch(only *index.Set) (stop func()) {
+	h.ahead = &backend.Prefetcher{Wanted: func(low, high []byte) bool {
+		return bytes.Compare(low, h.end) < 0 && (only == nil || mayHave(only, low, high))
+	}}
+	return h.ahead.Close
+}
+
+// mayHave reports whether a set has a revision of the transactions from the key low up to the key high, which may be
+// nil.
+func mayHave(set *index.Set, low, high []byte) bool {
+	from, _, lowErr := revision.ParseKey(low)
+	to, _, highErr := revision.ParseKey(high)
+	if lowErr != nil || highErr != nil {
+		return true
+	}
+	next, found := set.Next(revision.Revision{Main: from.Main - 1, Sub: math.MaxInt32})
+	return found && next.Main <= to.Main
 }
 
 // viewScan is View.Scan, or View.ScanValues for callers that read whole values.
@@ -46,6 +71,9 @@ type viewScan func(view *backend.View, start, end []byte, fn func(k, v []byte) e
 // piece calls fn for the remaining records. To end the piece, fn returns errStop; the next piece then starts with the
 // same record. If piece reaches the end of the range, it sets done.
 func (h *historyReader) piece(view *backend.View, scan viewScan, fn func(record) error) error {
+	if h.ahead != nil {
+		view.Prefetch(h.ahead)
+	}
 	err := scan(view, h.next, h.end, func(k, v []byte) error {
 		r, err := parseRecord(k, v)
 		if err != nil {
@@ -84,6 +112,7 @@ type historyWalk struct {
 func (s *Store) walkHistory(ctx context.Context, w *historyWalk) error {
 	job := s.cfg.Pace.Start(w.sizes)
 	defer job.Close()
+	defer w.prefetch(nil)()
 	for first := int64(0); ; {
 		if err := s.walkPiece(job, w); err != nil {
 			return err

@@ -126,6 +126,10 @@ func deal(view *backend.View, feeds []chan []index.Record, free <-chan []index.R
 func readRecords(view *backend.View, start []byte, fn func(*index.Record)) (records int, last int64, err error) {
 	var kv mvccpb.KeyValue
 	var r index.Record
+	var ahead backend.Prefetcher
+	defer ahead.Close()
+	view.Prefetch(&ahead)
+	defer view.Prefetch(nil)
 	err = view.Scan(start, nil, func(k, v []byte) error {
 		rev, deletion, err := revision.ParseKey(k)
 		if err != nil {

@@ -19,12 +19,20 @@ const (
 
 // Shrink truncates an unlinked file in steps of shrinkBytes and calls the function pause after each
 // step.
-func Shrink(f *os.File, pause func(time.Duration)) error {
+func Shrink(f *os.File, pause func(time.Duration)) error { return ShrinkUntil(nil, f, pause) }
+
+// ShrinkUntil is like Shrink, but returns once hurry is closed. Closing the file then frees the rest at once.
+func ShrinkUntil(hurry <-chan struct{}, f *os.File, pause func(time.Duration)) error {
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
 	for size := info.Size(); size > shrinkBytes; {
+		select {
+		case <-hurry:
+			return nil
+		default:
+		}
 		size -= shrinkBytes
 		// The sync makes the file system free the space now. Otherwise it would free all of it at once later.
 		if err := errors.Join(f.Truncate(size), f.Sync()); err != nil {

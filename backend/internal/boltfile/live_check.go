@@ -2,36 +2,41 @@ package boltfile
 
 import (
 	"bytes"
-	"io"
+	"os"
 	"unsafe"
 
 	bolt "go.etcd.io/bbolt"
 )
 
 // LiveCheck checks the pages of one bucket while the file is in use. Each piece may use another transaction, so that
-// the file can reuse its pages meanwhile. The zero value starts at the first key.
+// the file can reuse its pages meanwhile. The zero value starts at the first key. The caller must call Close.
 //
 // Because pages are reused, it cannot remember which ones it has visited. It still finds a page that two branches
 // refer to, because the keys of this page are out of order for one of them. And it finds a page that overlaps the next
 // one, because this page is longer than its content.
 type LiveCheck struct {
-	next []byte // the key at which the next piece starts
+	next     []byte // the key at which the next piece starts
+	prefetch Prefetcher
 }
+
+// Close ends the check.
+func (c *LiveCheck) Close() { c.prefetch.Close() }
 
 // Piece checks about the given number of pages, and reports whether the check is complete. file is the file of the
 // bucket. The error for a damaged page matches ErrCorrupt.
-func (c *LiveCheck) Piece(bucket *bolt.Bucket, file io.ReaderAt, pages int) (whole bool, err error) {
+func (c *LiveCheck) Piece(bucket *bolt.Bucket, file *os.File, pages int) (whole bool, err error) {
 	if bucket.Root() == 0 {
 		return true, nil // an inline bucket is checked with the page that contains it
 	}
 	tx := bucket.Tx()
 	info := tx.DB().Info()
-	w := &Walker{limit: 1, from: c.next}
-	w.data = unsafe.Slice(*(**byte)(unsafe.Pointer(&info.Data)), tx.Size())
-	w.ahead.file = file
+	mapped := unsafe.Slice(*(**byte)(unsafe.Pointer(&info.Data)), tx.Size())
+	w := newWalker(file, mapped, 1, &c.prefetch)
+	w.from = c.next
 	w.pageSize = uint64(info.PageSize)
 	w.pages = uint64(tx.Size()) / w.pageSize
-	w.subtrees = []subtree{{id: uint64(bucket.Root())}}
+	w.tree = uint64(bucket.Root())
+	w.subtrees = []subtree{{id: w.tree}}
 	more := w.Step(pages)
 	for more && bytes.Compare(w.nextKey(), c.next) <= 0 { // the piece has only descended to its first leaf
 		more = w.Step(1)

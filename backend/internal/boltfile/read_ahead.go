@@ -5,7 +5,10 @@ import "io"
 // readAhead reads pages that are mostly requested in ascending order. Copying many pages at once
 // takes a third of the time that it takes to access the same pages one by one in a memory map.
 type readAhead struct {
-	file  io.ReaderAt // if nil, no page can be read
+	file io.ReaderAt // if nil, no page can be read
+	// single limits each read to one page. Set it if a Prefetcher loads the pages, which leaves out unneeded ones.
+	single bool
+
 	buf   []byte
 	first uint64 // number of the first page in buf
 	pages uint64 // number of pages in buf
@@ -38,6 +41,9 @@ func (r *readAhead) read(id, size uint64) {
 		want = r.pages * 2
 	}
 	want = max(1, min(want, readAheadBytes/size))
+	if r.single {
+		want = 1
+	}
 	if uint64(len(r.buf)) < want*size {
 		r.buf = make([]byte, max(want*size, readAheadBytes))
 	}

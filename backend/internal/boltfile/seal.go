@@ -42,7 +42,6 @@ func CheckSealed(ctx context.Context, f *os.File, seal, bucket string) (*Walk, e
 	if err != nil {
 		return Check(ctx, f) // which has the better message for an empty file
 	}
-	w.ahead.file = f
 	w.omitted = bucket
 	sound := w.seal() == seal
 	for sound && w.Step(WalkPages) {

@@ -58,7 +58,6 @@ func walkFile(ctx context.Context, f *os.File, limit int, ifSound func(*Walker))
 	if err != nil {
 		return nil, err
 	}
-	w.ahead.file = f
 	for w.Step(WalkPages) && err == nil {
 		err = pace.Spent(ctx, WalkPages*walkCost)
 	}
@@ -88,9 +87,10 @@ func munmap(data []byte) error {
 
 // Walker visits all reachable pages and checks every field before using it.
 type Walker struct {
+	file     *os.File
 	data     []byte
 	ahead    readAhead
-	boltMeta // the meta page of the state that is being checked
+	boltMeta        // the meta page of the state that is being checked
 	seen     []bool // nil in a LiveCheck
 	omitted  string // name of a bucket whose pages are not visited
 	from     []byte // subtrees with only lower keys are not visited
@@ -99,6 +99,9 @@ type Walker struct {
 	// subtrees contains the subtrees that are yet to be visited. The last one is visited next.
 	subtrees []subtree
 	visited  uint64 // number of pages
+	// tree is the root of the tree that is being visited, and prefetch loads its leaves.
+	tree     uint64
+	prefetch *Prefetcher
 }
 
 // subtree is a page, together with all pages below it in a tree. Its keys must be in [low,high).
@@ -140,13 +143,21 @@ func NewWalker(f *os.File, limit int) (*Walker, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Walker{data: data, limit: limit}
+	w := newWalker(f, data, limit, &Prefetcher{})
 	w.begin()
 	return w, nil
 }
 
+func newWalker(f *os.File, data []byte, limit int, p *Prefetcher) *Walker {
+	ahead := readAhead{file: f, single: len(data) >= LargeBytes}
+	return &Walker{file: f, data: data, ahead: ahead, limit: limit, prefetch: p}
+}
+
 // Close unmaps the file.
-func (w *Walker) Close() error { return munmap(w.data) }
+func (w *Walker) Close() error {
+	w.prefetch.Close()
+	return munmap(w.data)
+}
 
 // Problems returns the problems found so far.
 func (w *Walker) Problems() []string { return w.problems }
@@ -223,6 +234,7 @@ func (w *Walker) visit(t subtree) {
 		w.report("page %d: the tree is deeper than %d pages", t.id, maxDepth)
 		return
 	}
+	w.prefetchFor(t)
 	pg, ok := w.page(t.id)
 	if !ok {
 		return
@@ -235,6 +247,18 @@ func (w *Walker) visit(t subtree) {
 		w.branch(t, &pg)
 	}
 	slices.Reverse(w.subtrees[from:]) // so that the first child is visited first
+}
+
+// prefetchFor loads the leaves from t on. Only the root of a tree has no lower bound.
+func (w *Walker) prefetchFor(t subtree) {
+	switch {
+	case t.low == nil && t.id != w.tree:
+		w.prefetch.Close()
+		w.prefetch = &Prefetcher{}
+		w.tree = t.id
+	case t.low != nil && w.prefetch.due(t.low):
+		w.prefetch.advance(&pages{file: w.file, size: w.pageSize, count: w.pages}, w.file, w.tree, t.low)
+	}
 }
 
 func (w *Walker) branch(t subtree, pg *page) {

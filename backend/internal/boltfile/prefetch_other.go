@@ -1,0 +1,16 @@
+//go:build !linux
+
+package boltfile
+
+import "os"
+
+// load reads the runs into the page cache, one after the other.
+func load(file *os.File, runs []pageRange, pageSize uint64) error {
+	buffer := make([]byte, runPages*pageSize)
+	for _, run := range runs {
+		if _, err := file.ReadAt(buffer[:(run.last-run.first+1)*pageSize], int64(run.first*pageSize)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
