@@ -18,7 +18,6 @@ import (
 	"github.com/dustin/go-humanize"
 	"google.golang.org/grpc/experimental"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/timers"
 	"github.com/upkeep-kv/upkeep/proto/buffers"
 )
 
@@ -37,26 +36,22 @@ type options struct {
 	// sizes lists the numbers of keys for the scale row. If chart is set, the chart of this row is saved to that path.
 	sizes     []int
 	chart     string
-	stores    []synthetic // for the large row
 	sizeBytes int64
-	// inUseBytes is the part of sizeBytes that is in use. largeBytes is the size of the store for defrag-large.
+	// inUseBytes is the part of sizeBytes that is in use.
 	inUseBytes int64
-	largeBytes int64
 	// fileBytes is the size of the file for the rows disk and waits. otherDir is on another file system than dir.
 	fileBytes int64
 	otherDir  string
-	// missedBytes is the total size of the writes that a member misses while it is down.
-	missedBytes int64
-	limit       time.Duration
-	etcdutl     string
-	revisions   int
-	rate        int // requests of each kind per second, in an open loop
-	dir         string
-	verbose     bool
-	fanOut      fanOut
-	// scenarios selects the scenarios of the overload row. Their members have overloadBytes of memory each.
-	scenarios     *regexp.Regexp
-	overloadBytes int64
+	limit     time.Duration
+	etcdutl   string
+	revisions int
+	rate      int // requests of each kind per second, in an open loop
+	dir       string
+	verbose   bool
+	fanOut    fanOut
+	// scenarios selects the scenarios of the row overload. memberBytes is the memory of a member there and in cloud.
+	scenarios   *regexp.Regexp
+	memberBytes int64
 	// Each of the loads of the row sustained lasts for sustainFor.
 	loads      []sustainedLoad
 	sustainFor time.Duration
@@ -71,61 +66,46 @@ type contender struct {
 
 var (
 	allRows = []string{
-		"put", "txn", "get", "range", "single", "stages", "kubernetes", "watch", "crowd", "memory", "restart", "local",
-		"hash", "snapshot", "backup", "inspect", "compaction", "defrag", "disk", "waits",
-		"kept", "growth", "modest", "pressed", "console", "cycle", "return", "tests",
+		"put", "get", "single", "kubernetes", "watch", "memory", "local",
+		"hash", "snapshot", "backup", "compaction", "defrag", "disk", "waits", "kept", "modest", "tests",
 	}
 	// moreRows are measured only on request, because they take a long time.
-	moreRows = []string{"mixed", "defrag-large", "scale", "large", "overload", "sustained"}
+	moreRows = []string{"scale", "cloud", "overload", "sustained"}
 )
 
 // usage is the help text above the list of flags. Its durations are for a machine with two cores and an SSD.
 const usage = `Compares two servers on this machine and prints tables. For each of the two servers, a
 round of a row takes about:
 
-  put, txn,     --warmup and --duration, for each number of --members, --clients and
-  get, range    --connections
+  put, get      --warmup and --duration, for each number of --members, --clients and
+                --connections
   single        --warmup and --duration, twice
-  stages        --warmup and --duration, for the last of --clients and --connections
   kubernetes    --warmup and --duration, for each number of --members
   watch         --warmup and --duration, for each of --watch-connections twice and once for a mix
-  crowd         a minute to connect --crowd clients, --warmup and --duration
   memory        --duration at rest, and 15 s under Kubernetes
-  restart       40 s, most of it to write --keys once
   local         4 s
   hash          25 s \
   snapshot      25 s |  each at most --limit, after --duration and 11 s without maintenance;
   backup        40 s |  before them 60 s to write a store of --size
-  inspect       25 s |
   compaction   100 s |
   defrag        30 s /
   disk          20 s, after 15 s to prepare a file of --file-size once
   waits         20 s, with the same file
   kept          a minute: compactions of 10,000 revisions among 10,000 keys, and among --keys
-  growth        a minute: the growth of the file by a compaction, with six kinds of uneven data
   modest        twelve times --warmup and --duration, and a minute: maintenance under a light load,
                 also with slow syncs (needs strace) and beside busy loops
-  pressed       five times --warmup and --duration, and half a minute: snapshot and defragmentation
-                at the highest rate of puts, and at half of it
-  console       a minute to write --keys once, and six times --duration, twice
-  cycle         3 minutes, at most --limit and what comes before
-  return        3 minutes: a member that has missed --missed of writes catches up over a link of
-                25 MiB/s during further writes of 5 MiB/s
   tests         half a minute: a program's tests with a cluster, Upkeep's in virtual time
-  mixed         --warmup and --duration, eight times for each of --clients
-  defrag-large  8 times as long as defrag
   scale         a minute, and half a minute for each million of --sizes
-  large         an hour, for the second server only, on --stores that are created without a server;
-                each step at most --limit
+  cloud         20 minutes, for the second server only, once: --keys are written twice, and then
+                maintained with --member-memory, on a disk of 125 MiB/s and 3000 operations per
+                second; needs root; each step at most --limit
   overload      a minute and --duration for each of --scenarios, once: more load than three members
                 with --member-memory of memory each can handle
   sustained     --sustain for each of --loads: writes that never rest, with automatic compaction
 
-"make-store --data-dir DIR" creates such a store for other purposes; see its --help.
-
 Maintenance that takes longer than --limit is aborted and reported without results.
-The store for these rows has values with a total of --size, of which --in-use remain, on one member
-(cycle: on three). Its file is 1.5 times as large; the file for defrag-large has 8 GiB.
+The store for these rows has values with a total of --size, of which --in-use remain, on one member.
+Its file is 1.5 times as large.
 Puts, linearizable gets and serializable gets are due --rate times a second each, and their
 latency counts from when they were due. The delay of an event counts from when its put was due.
 `
@@ -137,32 +117,28 @@ func parseOptions(args []string) (*options, error) {
 	upkeep := f.String("upkeep", "bin/upkeep", "command line of the second server")
 	names := f.String("names", "etcd,upkeep", "names of the two servers in the tables")
 	rows := f.String("rows", strings.Join(allRows, ","), "rows to measure; on request also "+strings.Join(moreRows, ", "))
-	members := f.String("members", "1,3", "cluster sizes of put, txn, get, range and kubernetes")
-	clients := f.String("clients", "1,100,1000", "numbers of clients for put, txn, get and range")
+	members := f.String("members", "1,3", "cluster sizes of put, get and kubernetes")
+	clients := f.String("clients", "1,100,1000", "numbers of clients for put and get")
 	connections := f.String("connections", "0", "number of connections to each member that these clients share, using all members in turn; "+
 		"0: ten clients share one connection to a single member")
 	size := f.String("size", "1GiB", "size of the store that is maintained")
 	inUse := f.String("in-use", "300MiB", "part of --size that is in use")
 	file := f.String("file-size", "1.1GB", "size of the database for the rows disk and waits, of which a quarter survives the compaction")
 	f.StringVar(&o.otherDir, "other-dir", "/dev/shm", "directory on another file system than --dir, in which the row waits syncs a file")
-	missed := f.String("missed", "1GiB", "size of the writes while a member is down")
-	large := f.String("large-size", "5.3GiB", "size of the store for defrag-large, with the same share in use")
-	memory := f.String("member-memory", "1GiB", "memory of each member in the row overload, which has 300,000 keys per GiB")
+	memory := f.String("member-memory", "1GiB", "memory of each member in the rows cloud and overload, which has 300,000 keys per GiB")
 	o.scenarios = regexp.MustCompile("")
 	f.Func("scenarios", "scenarios of the row overload, as a regular expression (default all)", scenarioFlag(&o.scenarios))
 	f.StringVar(&o.etcdutl, "etcdutl", "bin/peer/etcdutl", "program that restores the snapshots of etcd")
-	f.DurationVar(&o.limit, "limit", 5*time.Minute, "longest duration of one maintenance operation; longer ones are reported without results")
+	f.DurationVar(&o.limit, "limit", 10*time.Minute, "longest duration of one maintenance operation; longer ones are reported without results")
 	f.IntVar(&o.rounds, "rounds", 3, "number of rounds; the tables show medians")
 	f.DurationVar(&o.duration, "duration", 10*time.Second, "duration of each measurement")
 	f.DurationVar(&o.warmup, "warmup", 2*time.Second, "duration of the load before each measurement")
-	f.IntVar(&o.keys, "keys", 1_000_000, "number of keys in the store for the rows restart and kept")
+	f.IntVar(&o.keys, "keys", 1_000_000, "number of keys in the store for the rows kept and cloud")
 	loads := f.String("loads",
 		"1:20000:2000:0:5s,3:20000:2000:0:5s,1:20000:2000:2:5s,1:400:100000:0:5s,1:200000:100:0:5m",
 		"loads for the row sustained, as MEMBERS:KEYS:BYTES:LOOPS:WINDOW, where LOOPS busy loops run beside the servers")
 	f.DurationVar(&o.sustainFor, "sustain", 15*time.Minute, "duration of each load of the row sustained")
 	sizes := f.String("sizes", "100000,1000000,5000000", "numbers of keys for the row scale")
-	stores := f.String("stores", "10000000:100000000:16,100000:100000:1048576",
-		"stores for the row large, as KEYS:REVISIONS:BYTES, where BYTES is the size of a value")
 	f.StringVar(&o.chart, "chart", "", "SVG file for a chart of the row scale")
 	f.IntVar(&o.revisions, "revisions", 600_000, "number of revisions to compact")
 	f.IntVar(&o.rate, "rate", 200, "puts, linearizable gets and serializable gets per second each while maintenance runs")
@@ -189,16 +165,13 @@ func parseOptions(args []string) (*options, error) {
 	for _, size := range []struct {
 		flag, text string
 		into       *int64
-	}{{"size", *size, &o.sizeBytes}, {"in-use", *inUse, &o.inUseBytes}, {"large-size", *large, &o.largeBytes}, {"missed", *missed, &o.missedBytes},
-		{"member-memory", *memory, &o.overloadBytes}, {"file-size", *file, &o.fileBytes}} {
+	}{{"size", *size, &o.sizeBytes}, {"in-use", *inUse, &o.inUseBytes},
+		{"member-memory", *memory, &o.memberBytes}, {"file-size", *file, &o.fileBytes}} {
 		bytes, err := humanize.ParseBytes(size.text)
 		if err != nil {
 			return nil, fmt.Errorf("--%s: %w", size.flag, err)
 		}
 		*size.into = int64(bytes)
-	}
-	if o.stores, err = parseStores(*stores); err != nil {
-		return nil, fmt.Errorf("--stores: %w", err)
 	}
 	if o.loads, err = parseLoads(*loads); err != nil {
 		return nil, fmt.Errorf("--loads: %w", err)
@@ -242,8 +215,8 @@ func (o *options) validate() error {
 	if o.sustainFor < time.Second {
 		return errors.New("--sustain must be at least 1s")
 	}
-	if min(o.sizeBytes, o.largeBytes, o.fileBytes, o.missedBytes, o.overloadBytes) < 1<<20 || o.inUseBytes < 1 || o.inUseBytes > o.sizeBytes {
-		return errors.New("size, large-size, file-size, missed and member-memory must be at least 1MiB, and in-use at most size")
+	if min(o.sizeBytes, o.fileBytes, o.memberBytes) < 1<<20 || o.inUseBytes < 1 || o.inUseBytes > o.sizeBytes {
+		return errors.New("size, file-size and member-memory must be at least 1MiB, and in-use at most size")
 	}
 	return nil
 }
@@ -289,14 +262,6 @@ func run(ctx context.Context, args []string) error {
 		return receiveHere(ctx, args[1], args[2])
 	case len(args) == 1 && args[0] == standstillCommand:
 		return reportStandstills()
-	case len(args) > 0 && args[0] == preparedCommand:
-		timers.Relax()
-		return servePrepared(ctx, args[1:])
-	case len(args) > 0 && args[0] == thinCommand:
-		timers.Relax()
-		return serveThin(ctx, args[1:])
-	case len(args) > 0 && args[0] == makeStoreCommand:
-		return makeStore(ctx, args[1:])
 	}
 	o, err := parseOptions(args)
 	if err != nil {
@@ -348,29 +313,19 @@ func (b *bench) all(ctx context.Context) error {
 		rows []string
 		run  func(context.Context) error
 	}{
-		{[]string{"put", "txn", "get", "range"}, b.steady},
+		{[]string{"put", "get"}, b.steady},
 		{[]string{"single"}, b.single},
-		{[]string{"stages"}, b.stagesOfPut},
 		{[]string{"kubernetes"}, b.kubernetes},
 		{[]string{"watch"}, b.watching},
-		{[]string{"crowd"}, b.crowd},
 		{[]string{"memory"}, b.memory},
-		{[]string{"restart"}, b.restart},
 		{[]string{"local"}, b.local},
-		{[]string{"hash", "snapshot", "backup", "inspect", "compaction", "defrag"}, b.maintenance},
+		{[]string{"hash", "snapshot", "backup", "compaction", "defrag"}, b.maintenance},
 		{[]string{"disk", "waits"}, b.disk},
 		{[]string{"kept"}, b.kept},
-		{[]string{"growth"}, b.growth},
 		{[]string{"modest"}, b.modest},
-		{[]string{"pressed"}, b.pressed},
-		{[]string{"console"}, b.console},
-		{[]string{"cycle"}, b.cycle},
-		{[]string{"return"}, b.comeBack},
 		{[]string{"tests"}, b.tests},
-		{[]string{"mixed"}, b.mixed},
-		{[]string{"defrag-large"}, b.defragLarge},
 		{[]string{"scale"}, b.scale},
-		{[]string{"large"}, b.syntheticStores},
+		{[]string{"cloud"}, b.cloud},
 		{[]string{"overload"}, b.overload},
 		{[]string{"sustained"}, b.sustained},
 	} {

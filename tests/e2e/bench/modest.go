@@ -7,15 +7,13 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/tests/internal/uneven"
 )
 
-// The rows modest and growth have modestBytes of uneven data. The former sends modestRate puts per second.
+// The row modest has modestBytes of uneven data, and sends modestRate puts per second.
 const modestBytes, modestRate = 100_000_000, 300
 
 // slowSyncs is a command that adds 10 ms to each sync of a program, as on many cloud disks.
@@ -84,43 +82,4 @@ func (b *bench) startUneven(ctx context.Context, server contender, seed uint64) 
 		return nil, err
 	}
 	return c, nil
-}
-
-// growth measures how much a compaction adds to the file, with each kind of uneven data.
-func (b *bench) growth(ctx context.Context) error {
-	return b.turns(func(_ int, server contender) error {
-		for seed := range uint64(uneven.Kinds) {
-			if err := b.growthOf(ctx, server, seed); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-func (b *bench) growthOf(ctx context.Context, server contender, seed uint64) error {
-	c, err := b.startUneven(ctx, server, seed)
-	if err != nil {
-		return err
-	}
-	defer c.remove()
-	clients, closeClients, err := dialMany(c.endpoints, 1)
-	if err != nil {
-		return err
-	}
-	defer closeClients()
-	routine.Sleep(ctx, time.Second) // until the data is in the file
-	before, err := c.level(ctx, clients)
-	if err := errors.Join(err, compactAll(ctx, clients[0])); err != nil {
-		return err
-	}
-	after, err := c.level(ctx, clients)
-	if err != nil {
-		return err
-	}
-	row := fmt.Sprint("compaction, ", uneven.New(seed, modestBytes))
-	b.record(server, row, "file before, MiB", float64(before.file)/(1<<20))
-	b.record(server, row, "growth MiB", float64(after.file-before.file)/(1<<20))
-	b.record(server, row, metricSeconds, after.at.Sub(before.at).Seconds())
-	return nil
 }

@@ -16,8 +16,8 @@ import (
 // one table.
 func (b *bench) overload(ctx context.Context) error {
 	size := overload.Full
-	size.Keys = int(int64(size.Keys) * b.overloadBytes / size.MemoryBytes)
-	size.MemoryBytes, size.Duration = b.overloadBytes, b.duration
+	size.Keys = int(int64(size.Keys) * b.memberBytes / size.MemoryBytes)
+	size.MemoryBytes, size.Duration = b.memberBytes, b.duration
 	table := [][]string{{
 		b.servers[0].name + " · " + b.servers[1].name, "members that died", "elections", "faults", "peak memory of a member MiB",
 		"small puts p99 ms", "large reads MB/s", "took s",

@@ -1,9 +1,6 @@
 package main
 
-import (
-	"context"
-	"fmt"
-)
+import ()
 
 // Metrics. Their names contain the unit. higherIsBetter tells which of them should be high.
 const (
@@ -24,38 +21,3 @@ const (
 )
 
 func higherIsBetter(metric string) bool { return metric == metricRate || metric == metricEvents }
-
-// restart measures the start of servers with many keys. The data is written once, and every round starts with the same
-// data.
-func (b *bench) restart(ctx context.Context) error {
-	row := fmt.Sprintf("restart, %d keys of %d B", b.keys, valueBytes)
-	clusters := map[string]*cluster{}
-	defer func() {
-		for _, c := range clusters {
-			c.remove()
-		}
-	}()
-	for _, server := range b.servers {
-		c, err := startFresh(ctx, server, b.dir, 1)
-		if err != nil {
-			return err
-		}
-		clusters[server.name] = c
-		if err := fill(ctx, c, "many", b.keys, valueBytes); err != nil {
-			return err
-		}
-		c.stop()
-	}
-	return b.turns(func(_ int, server contender) error {
-		c := clusters[server.name]
-		defer c.stop()
-		took, resident, anonymous, err := c.startTimed(ctx)
-		if err != nil {
-			return err
-		}
-		b.record(server, row, metricFirstRead, float64(took.Microseconds())/1000)
-		b.record(server, row, metricResident, float64(resident)/(1<<20))
-		b.record(server, row, metricAnonymous, float64(anonymous)/(1<<20))
-		return nil
-	})
-}

@@ -129,7 +129,6 @@ func (c *cluster) addMember(ctx context.Context, operator *clientv3.Client) erro
 		return err
 	}
 	c.endpoints, c.peers = append(c.endpoints, other.endpoints...), append(c.peers, other.peers...)
-	c.advertised = append(c.advertised, other.peers...)
 	process, err := c.startIn(len(c.endpoints)-1, "existing", normalPriority)
 	if err != nil {
 		return err
@@ -173,6 +172,8 @@ func (c *cluster) removeLast(ctx context.Context, operator *clientv3.Client) err
 	}
 	_ = c.processes[last].Process.Kill()
 	_ = c.processes[last].Wait()
-	c.endpoints, c.peers, c.advertised, c.processes = c.endpoints[:last], c.peers[:last], c.advertised[:last], c.processes[:last]
+	c.endpoints = c.endpoints[:last]
+	c.peers = c.peers[:last]
+	c.processes = c.processes[:last]
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -24,18 +23,17 @@ import (
 
 // cluster is one or more server processes on loopback ports.
 type cluster struct {
-	server    contender
-	others    map[int]contender // by index: members that run another server
-	dir       string            // contains the data directories m0, m1, ...
-	endpoints []string
-	// peers holds the URLs on which members listen for other members, and advertised holds the URLs that these other
-	// members use. They differ only if there is a simulated link in between.
-	peers, advertised []string
-	processes         []*exec.Cmd
-	quotaBytes        int64
+	server     contender
+	dir        string // contains the data directories m0, m1, ...
+	endpoints  []string
+	peers      []string // the URLs on which members listen for other members
+	processes  []*exec.Cmd
+	quotaBytes int64
 }
 
 const startDeadline = 5 * time.Minute // long enough for a restart with a million keys
+
+func memberName(i int) string { return fmt.Sprintf("m%d", i) }
 
 // newCluster selects free ports for a new cluster. It does not start the processes.
 func newCluster(server contender, dir string, members int) (*cluster, error) {
@@ -58,7 +56,6 @@ func newCluster(server contender, dir string, members int) (*cluster, error) {
 			c.peers = append(c.peers, "http://"+l.Addr().String())
 		}
 	}
-	c.advertised = slices.Clone(c.peers)
 	return c, nil
 }
 
@@ -82,17 +79,14 @@ func (c *cluster) startMember(i int, command func(context.Context, string, ...st
 // startIn is like startMember, but also sets the initial cluster state, which is "new" or "existing".
 func (c *cluster) startIn(i int, state string, command func(context.Context, string, ...string) *exec.Cmd) (*exec.Cmd, error) {
 	var members []string
-	for i, peer := range c.advertised {
+	for i, peer := range c.peers {
 		members = append(members, memberName(i)+"="+peer)
 	}
 	name, program := memberName(i), c.server.command
-	if other, ok := c.others[i]; ok {
-		program = other.command
-	}
 	args := append(program[1:len(program):len(program)],
 		"--name", name, "--data-dir", filepath.Join(c.dir, name),
 		"--listen-client-urls", c.endpoints[i], "--advertise-client-urls", c.endpoints[i],
-		"--listen-peer-urls", c.peers[i], "--initial-advertise-peer-urls", c.advertised[i],
+		"--listen-peer-urls", c.peers[i], "--initial-advertise-peer-urls", c.peers[i],
 		"--initial-cluster", strings.Join(members, ","), "--initial-cluster-state", state,
 		"--quota-backend-bytes", strconv.FormatInt(c.quotaBytes, 10), "--log-level", "error")
 	log, err := os.OpenFile(filepath.Join(c.dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -191,12 +185,6 @@ func (c *cluster) logTail() string {
 
 // startFresh starts a cluster with new data directories and waits until it is ready.
 func startFresh(ctx context.Context, server contender, dir string, members int) (*cluster, error) {
-	return startWith(ctx, server, nil, dir, members)
-}
-
-// startWith is like startFresh, but some members can run another server. The map others has the server of each such
-// member, by the member's index.
-func startWith(ctx context.Context, server contender, others map[int]contender, dir string, members int) (*cluster, error) {
 	dir, err := os.MkdirTemp(dir, server.name)
 	if err != nil {
 		return nil, err
@@ -205,7 +193,6 @@ func startWith(ctx context.Context, server contender, others map[int]contender, 
 	if err != nil {
 		return nil, err
 	}
-	c.others = others
 	if err = c.start(); err == nil {
 		_, err = c.firstRead(ctx)
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -27,10 +26,8 @@ func (b *bench) workloads() []workload {
 	var wanted []workload
 	for _, w := range []workload{
 		{"put", "put", putOne(putKeys)},
-		{"txn", "txn: compare, put and get", updateOne(putKeys)},
 		{"get", "get, linearizable", getOne("get", getKeys)},
 		{"get", "get, serializable", getOne("get", getKeys, clientv3.WithSerializable())},
-		{"range", fmt.Sprintf("range of %d keys", getKeys), getAll("get")},
 	} {
 		if b.wants(w.row) {
 			wanted = append(wanted, w)
@@ -56,7 +53,7 @@ func (b *bench) steady(ctx context.Context) error {
 func (b *bench) steadyRound(ctx context.Context, round, members int) error {
 	var clusters []*cluster
 	for _, server := range b.order(round) {
-		c, err := startWarm(ctx, server, nil, b.dir, members)
+		c, err := startWarm(ctx, server, b.dir, members)
 		if err != nil {
 			return fmt.Errorf("%s: %w", server.name, err)
 		}
@@ -86,8 +83,8 @@ func (b *bench) steadyRound(ctx context.Context, round, members int) error {
 
 // startWarm is like startWith, but also writes the keys for gets and runs a short load. A server is slower in its first
 // seconds, mainly because it gets memory from the system. The measurement must not include this.
-func startWarm(ctx context.Context, server contender, others map[int]contender, dir string, members int) (*cluster, error) {
-	c, err := startWith(ctx, server, others, dir, members)
+func startWarm(ctx context.Context, server contender, dir string, members int) (*cluster, error) {
+	c, err := startFresh(ctx, server, dir, members)
 	if err != nil {
 		return nil, err
 	}
@@ -119,26 +116,4 @@ func plural(n int, what string) string {
 		return "1 " + what
 	}
 	return fmt.Sprintf("%d %ss", n, what)
-}
-
-// updateOne returns a request that executes a transaction on a random key. If the key exists, the transaction writes
-// and reads it. Otherwise, the transaction creates it. keys is the number of different keys.
-func updateOne(keys int) request {
-	return func(ctx context.Context, client *clientv3.Client, random *rand.Rand) error {
-		key := keyName("load", random.IntN(keys))
-		put := clientv3.OpPut(key, randomValue(random, valueBytes))
-		_, err := client.Txn(ctx).
-			If(clientv3.Compare(clientv3.CreateRevision(key), ">", 0)).
-			Then(put, clientv3.OpGet(key)).
-			Else(put).Commit()
-		return err
-	}
-}
-
-// getAll returns a request that reads all keys below a prefix.
-func getAll(prefix string) request {
-	return func(ctx context.Context, client *clientv3.Client, _ *rand.Rand) error {
-		_, err := client.Get(ctx, prefix+"/", clientv3.WithPrefix())
-		return err
-	}
 }

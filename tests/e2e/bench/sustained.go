@@ -19,7 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
-// tirelessWriters is the number of callers that write without a pause in the rows sustained and pressed.
+// tirelessWriters is the number of callers that write without a pause in the row sustained.
 const tirelessWriters = 200
 
 // sustainedLoad overwrites a fixed set of keys as fast as possible, while the history is kept for a window of time.

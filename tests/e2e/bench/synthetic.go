@@ -5,8 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 
@@ -15,9 +13,6 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
-
-// makeStoreCommand is the first argument that makes bench only create a data directory. Flags follow.
-const makeStoreCommand = "make-store"
 
 // synthetic describes a store that this process writes directly, without a server or a log. That takes minutes for 100
 // million revisions.
@@ -109,22 +104,4 @@ func (s synthetic) member(ctx context.Context, dir, name, peer string) error {
 		DataDir: dir, Name: name, InitialCluster: name + "=" + peer, InitialAdvertisePeerURLs: []string{peer},
 	})
 	return err
-}
-
-func makeStore(ctx context.Context, args []string) error {
-	var s synthetic
-	f := flag.NewFlagSet(makeStoreCommand, flag.ContinueOnError)
-	dir := f.String("data-dir", "", "directory to make")
-	name := f.String("name", "m0", "member")
-	peer := f.String("peer", "http://127.0.0.1:2380", "URL at which the member listens for others")
-	f.IntVar(&s.keys, "keys", 1_000_000, "keys")
-	f.IntVar(&s.revisions, "revisions", 1_000_000, "revisions; every key is written again and again")
-	f.IntVar(&s.valueBytes, "value-bytes", 64, "bytes of each value, all zero")
-	if err := f.Parse(args); err != nil {
-		return err
-	}
-	if *dir == "" || f.NArg() > 0 || s.keys < 1 || s.revisions < 1 {
-		return fmt.Errorf("%s needs --data-dir and positive numbers", makeStoreCommand)
-	}
-	return s.member(ctx, *dir, *name, *peer)
 }

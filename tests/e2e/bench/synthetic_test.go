@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"path/filepath"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 // TestSynthetic checks that a store created without a server equals one that was written with the same puts.
 func TestSynthetic(t *testing.T) {
 	for _, s := range []synthetic{{keys: 700, revisions: 2500, valueBytes: 16}, {keys: 40, revisions: 100, valueBytes: 100_000}, {keys: 1, revisions: 1, valueBytes: 1 << 20}} {
-		t.Run(s.String(), func(t *testing.T) { testSynthetic(t, s) })
+		t.Run(fmt.Sprint(s.keys, " keys"), func(t *testing.T) { testSynthetic(t, s) })
 	}
 }
 

@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,11 +11,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
@@ -39,7 +34,6 @@ func (b *bench) upkeepRows(keys int) []struct {
 		{"hash", b.again(hashKV)},
 		{"snapshot", b.again(saveSnapshot(lowPriority))},
 		{"backup", b.again(b.verifiedBackup(lowPriority))},
-		{"inspect", b.again(inspectUsage)},
 		{"compaction", b.compaction},
 		{"defrag", defragment},
 	}
@@ -47,26 +41,18 @@ func (b *bench) upkeepRows(keys int) []struct {
 
 // maintenance measures the effect of maintenance on requests, with a large store on one member.
 func (b *bench) maintenance(ctx context.Context) error {
-	return b.turns(func(_ int, server contender) error { return b.maintenanceOf(ctx, server, b.sizeBytes, b.wants) })
+	return b.turns(func(_ int, server contender) error { return b.maintenanceOf(ctx, server) })
 }
 
-// defragLarge is like maintenance, but measures only the defragmentation. The store is larger, and the same percentage
-// of it is in use.
-func (b *bench) defragLarge(ctx context.Context) error {
-	return b.turns(func(_ int, server contender) error {
-		return b.maintenanceOf(ctx, server, b.largeBytes, func(row string) bool { return row == "defrag" })
-	})
-}
-
-func (b *bench) maintenanceOf(ctx context.Context, server contender, size int64, wants func(string) bool) error {
-	c, keys, err := b.fragmented(ctx, server, 1, size)
+func (b *bench) maintenanceOf(ctx context.Context, server contender) error {
+	c, keys, err := b.fragmented(ctx, server, 1, b.sizeBytes)
 	if err != nil {
 		return err
 	}
 	defer c.remove()
-	of := ", " + humanize.IBytes(uint64(size))
+	of := ", " + humanize.IBytes(uint64(b.sizeBytes))
 	for _, row := range b.upkeepRows(keys) {
-		if !wants(row.name) {
+		if !b.wants(row.name) {
 			continue
 		}
 		if row.name == "compaction" {
@@ -79,19 +65,6 @@ func (b *bench) maintenanceOf(ctx context.Context, server contender, size int64,
 		}
 	}
 	return nil
-}
-
-// cycle measures the defragmentation of three members one after another, including the leader.
-func (b *bench) cycle(ctx context.Context) error {
-	return b.turns(func(_ int, server contender) error {
-		c, keys, err := b.fragmented(ctx, server, 3, b.sizeBytes)
-		if err != nil {
-			return err
-		}
-		defer c.remove()
-		of := ", 3 members, " + humanize.IBytes(uint64(b.sizeBytes))
-		return b.under(ctx, c, keys, "cycle of defrags"+of, defragAll)
-	})
 }
 
 // fragmented starts members with a store of the given size, only a part of which is in use. It returns the number of
@@ -172,21 +145,6 @@ func hashKV(ctx context.Context, c *cluster, operator *clientv3.Client) error {
 	return err
 }
 
-// inspectUsage computes the space used by each prefix.
-func inspectUsage(ctx context.Context, _ *cluster, operator *clientv3.Client) error {
-	stream, err := inspectpb.NewInspectClient(operator.ActiveConnection()).Usage(ctx, &inspectpb.UsageRequest{})
-	for err == nil {
-		_, err = stream.Recv()
-	}
-	switch {
-	case errors.Is(err, io.EOF):
-		return nil
-	case status.Code(err) == codes.Unimplemented:
-		return errNoCall
-	}
-	return err
-}
-
 func defragment(ctx context.Context, c *cluster, operator *clientv3.Client) error {
 	_, err := operator.Defragment(ctx, c.endpoints[0])
 	return err
@@ -239,43 +197,6 @@ func compactAll(ctx context.Context, client *clientv3.Client) error {
 		return err
 	}
 	_, err = client.Compact(ctx, now.Header.Revision, clientv3.WithCompactPhysical())
-	return err
-}
-
-// defragAll defragments every member. The leader comes last, after it has transferred its leadership. Upkeep does this
-// automatically. For etcd, defragAll follows the recommended procedure for operators.
-func defragAll(ctx context.Context, c *cluster, operator *clientv3.Client) error {
-	if c.server.ours {
-		return runMaintenance(ctx, operator, schedulepb.Kind_DEFRAG, map[string]string{"move-leader": "true"})
-	}
-	var leader, follower uint64
-	last := ""
-	for _, endpoint := range c.endpoints {
-		status, err := operator.Status(ctx, endpoint)
-		if err != nil {
-			return err
-		}
-		if status.Leader == status.Header.MemberId {
-			leader, last = status.Leader, endpoint
-			continue
-		}
-		follower = status.Header.MemberId
-		if _, err := operator.Defragment(ctx, endpoint); err != nil {
-			return err
-		}
-	}
-	if leader == 0 {
-		return errors.New("there was no leader")
-	}
-	client, err := dial(last) // only the leader accepts the request
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if _, err := client.MoveLeader(ctx, follower); err != nil {
-		return err
-	}
-	_, err = operator.Defragment(ctx, last)
 	return err
 }
 

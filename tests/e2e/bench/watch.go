@@ -25,18 +25,16 @@ const (
 	metricEventCPU = "server CPU µs/event"
 )
 
-// fanOut configures the watch and crowd rows.
+// fanOut configures the row watch.
 type fanOut struct {
 	watchers    int
 	connections []int
 	pings       bool
-	crowd       int // value of --crowd: the number of connections
 }
 
 func (f *fanOut) flags(flags *flag.FlagSet) {
 	f.connections = []int{50, 1000}
 	flags.IntVar(&f.watchers, "watchers", 1000, "number of watchers in the row watch")
-	flags.IntVar(&f.crowd, "crowd", 10_000, "number of connections in the row crowd, each with ten watchers and ten leases")
 	flags.BoolVar(&f.pings, "window-pings", true, "watching clients send pings to measure their flow control windows, as etcd's client does")
 	flags.Func("watch-connections", "numbers of connections for the watchers in the row watch (default 50,1000)", func(list string) (err error) {
 		f.connections, err = numbers(list)

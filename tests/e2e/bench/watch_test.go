@@ -19,7 +19,7 @@ func TestWatchRow(t *testing.T) {
 	var server sync.WaitGroup
 	defer server.Wait()
 	defer cancel()
-	server.Go(func() { _ = servePrepared(ctx, []string{"--name", "m0", "--listen-client-urls", endpoint}) })
+	server.Go(func() { _ = servePrepared(ctx, endpoint) })
 
 	c := &cluster{server: contender{name: "prepared"}, endpoints: []string{endpoint}}
 	if _, err := c.firstRead(ctx); err != nil {

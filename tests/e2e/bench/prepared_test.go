@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"io"
 	"net"
 	"slices"
@@ -18,15 +17,7 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// preparedCommand is the subcommand for a server that stores nothing. The results of this server show the minimum cost
-// of grpc-go's server:
-//
-//	upkeep-bench --rows put,txn,watch --members 1 --etcd "bin/upkeep-bench prepared" --names prepared,upkeep
-//
-// The prepared server encodes each event once, and sends it to each watcher in a separate message. A server that
-// combines several events or watchers in one message can need even less processor time.
-const preparedCommand = "prepared"
-
+// preparedServer stores nothing. It encodes each event once, and sends it to each watcher in a separate message.
 type preparedServer struct {
 	etcdpb.UnimplementedKVServer
 	etcdpb.UnimplementedWatchServer
@@ -50,17 +41,8 @@ func (c preparedCodec) Marshal(v any) (mem.BufferSlice, error) {
 	return c.CodecV2.Marshal(v)
 }
 
-// listenForClients opens the port for clients. It accepts all of etcd's flags, and uses only --listen-client-urls.
-func listenForClients(args []string) (net.Listener, error) {
-	at := slices.Index(args, "--listen-client-urls")
-	if at < 0 || at+1 == len(args) {
-		return nil, flag.ErrHelp
-	}
-	return net.Listen("tcp", strings.TrimPrefix(args[at+1], "http://"))
-}
-
-func servePrepared(ctx context.Context, args []string) error {
-	listener, err := listenForClients(args)
+func servePrepared(ctx context.Context, endpoint string) error {
+	listener, err := net.Listen("tcp", strings.TrimPrefix(endpoint, "http://"))
 	if err != nil {
 		return err
 	}
@@ -106,26 +88,6 @@ func (s *preparedServer) Put(_ context.Context, r *etcdpb.PutRequest) (*etcdpb.P
 		}
 	}
 	return &etcdpb.PutResponse{Header: header}, nil
-}
-
-// Txn answers as if all comparisons were true and each key had the value that the transaction puts.
-func (s *preparedServer) Txn(_ context.Context, r *etcdpb.TxnRequest) (*etcdpb.TxnResponse, error) {
-	response := &etcdpb.TxnResponse{Header: &etcdpb.ResponseHeader{ClusterId: 1, MemberId: 1, Revision: 1, RaftTerm: 2}, Succeeded: true}
-	var value []byte
-	for _, op := range r.Success {
-		answer := &etcdpb.ResponseOp{}
-		if put := op.GetRequestPut(); put != nil {
-			value = put.Value
-			answer.Response = &etcdpb.ResponseOp_ResponsePut{ResponsePut: &etcdpb.PutResponse{}}
-		} else {
-			kv := &mvccpb.KeyValue{Key: op.GetRequestRange().GetKey(), Value: value, CreateRevision: 1, ModRevision: 1, Version: 1}
-			answer.Response = &etcdpb.ResponseOp_ResponseRange{
-				ResponseRange: &etcdpb.RangeResponse{Kvs: []*mvccpb.KeyValue{kv}, Count: 1},
-			}
-		}
-		response.Responses = append(response.Responses, answer)
-	}
-	return response, nil
 }
 
 // preparedID encodes the field watch_id. Protobuf allows the fields of a message in any order, so the ID can be sent in

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+)
+
+// press records one operation under puts at the given rate.
+func (b *bench) press(ctx context.Context, c *cluster, row string, rate int, put request, operation maintain) error {
+	clients, closeClients, err := dialMany(c.endpoints, connections(tirelessWriters)+1)
+	if err != nil {
+		return err
+	}
+	defer closeClients()
+	puts := &openLoop{rate: rate, clients: clients[1:], request: put}
+	var load routine.Loop
+	load.Start(puts.run)
+	routine.Sleep(ctx, b.warmup+b.duration)
+	limited, cancel := context.WithCancel(ctx) // like an automatic task, the operation has no deadline to hurry for
+	defer cancel()
+	defer time.AfterFunc(b.limit, cancel).Stop()
+	start := time.Now()
+	err = operation(limited, c, clients[0])
+	end := time.Now()
+	load.Stop()
+	before, during := puts.samples.beforeAndDuring(start.Add(-b.duration), start, end, b.machine)
+	if err := errors.Join(err, before.last, during.last); err != nil {
+		return fmt.Errorf("%s: %w", row, err)
+	}
+	b.record(c.server, row, metricSeconds, end.Sub(start).Seconds())
+	b.record(c.server, row, metricRate, float64(before.hist.TotalCount())/b.duration.Seconds())
+	b.record(c.server, row, "longest put before, ms", before.longest())
+	b.record(c.server, row, metricLongestPut, during.longest())
+	if b.verbose {
+		waits := puts.samples.longestWaits(start, end, b.machine)
+		fmt.Fprintln(os.Stderr, "  from", start.UTC().Format("15:04:05.000"), "longest:", waits)
+	}
+	return nil
+}
