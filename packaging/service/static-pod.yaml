@@ -42,7 +42,7 @@ spec:
         httpGet: {host: 127.0.0.1, port: 2381, path: /readyz}
         periodSeconds: 10
         timeoutSeconds: 15
-        failureThreshold: 24
+        failureThreshold: 180 # after a crash, the start reads the whole database
       readinessProbe:
         httpGet: {host: 127.0.0.1, port: 2381, path: /readyz}
         periodSeconds: 1

@@ -28,7 +28,8 @@ const (
 	resumeWindow = time.Minute
 	// stallTimeout is the time after which an attempt ends if the receiver has accepted no further chunk.
 	stallTimeout = 30 * time.Second
-	// installTimeout limits the time from the last chunk until the receiver reports that the database is installed.
+	// installTimeout limits the time from the last chunk until the receiver reports that a small database is
+	// installed.
 	installTimeout = 10 * time.Minute
 	// refusedPause is the pause before the next attempt if the receiver has no room, or is receiving another member's database.
 	refusedPause = 3 * time.Second
@@ -223,7 +224,7 @@ func (p *peer) snapshotAttempt(
 	if err != nil {
 		return from, to, stalled(until, ctx, w.explain(err))
 	}
-	watchdog.Reset(installTimeout)
+	watchdog.Reset(routine.Patience(installTimeout, int64(header.SizeBytes)))
 	if _, err := stream.CloseAndRecv(); err != nil {
 		return from, to, stalled(until, ctx, err)
 	}

@@ -13,14 +13,15 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
-// agreeTimeout is how long the other members may take to hash their histories. A member that takes longer is ignored.
+// agreeTimeout is how long the other members may take to hash a small database. A member that takes longer is
+// ignored.
 const agreeTimeout = 2 * time.Minute
 
 // agreesWithOthers returns an error if a majority of the comparable members has a different history than this member. A backup would then
 // preserve the damage, and later incremental backups could not be restored on top of it. Members that do not answer or cannot be compared
 // now are ignored.
 func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) error {
-	ctx, cancel := context.WithTimeout(ctx, agreeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, routine.Patience(agreeTimeout, w.cfg.Backend.Sizes().File))
 	defer cancel()
 	var asking sync.WaitGroup
 	var same, other atomic.Int64

@@ -321,13 +321,21 @@ func (p *parser) finish(fromFile bool) (*Config, error) {
 // bcrypt supports only costs in this range.
 const minBcryptCost, maxBcryptCost = 4, 31
 
+// testedQuota fits the largest database that Upkeep was tested with; see docs/sizing.md. etcd recommends etcdQuota.
+const testedQuota, etcdQuota = 24 << 30, 8 << 30
+
 func (p *parser) warnUnusual() {
 	c := p.cfg
 	if c.MaxRequestBytes > 10<<20 {
 		p.warn("exceeded recommended request limit", "max-request-bytes", fmt.Sprint(c.MaxRequestBytes), "recommended-request-bytes", fmt.Sprint(10<<20))
 	}
-	if c.QuotaBackendBytes > 8<<30 {
-		p.warn("quota exceeds the recommended maximum", "quota-backend-bytes", fmt.Sprint(c.QuotaBackendBytes), "recommended-bytes", fmt.Sprint(int64(8<<30)))
+	recommended := int64(testedQuota)
+	if c.Like == LikeEtcd {
+		recommended = etcdQuota
+	}
+	if c.QuotaBackendBytes > recommended {
+		p.warn("quota exceeds the recommended maximum", "quota-backend-bytes", fmt.Sprint(c.QuotaBackendBytes),
+			"recommended-bytes", fmt.Sprint(recommended))
 	}
 	if c.BcryptCost < minBcryptCost || c.BcryptCost > maxBcryptCost {
 		p.warn("use default bcrypt cost instead of the invalid given cost", "given-cost", fmt.Sprint(c.BcryptCost), "default-cost", fmt.Sprint(DefaultBcryptCost))

@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/integrity"
@@ -17,7 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
 
-// hashTimeout limits a HashKV call to one member. It is long because the member has to read its whole history.
+// hashTimeout limits a HashKV call to a member with a small database. The member has to read its whole history.
 const hashTimeout = 10 * time.Minute
 
 // histories implements integrity.Cluster. Package integrity uses it to compare the histories of the members, and to
@@ -25,6 +27,7 @@ const hashTimeout = 10 * time.Minute
 type histories struct {
 	id      uint64
 	store   *mvcc.Store
+	sizes   func() backend.Sizes
 	cluster *member.Cluster
 	alarms  alarms
 	node    raft
@@ -38,6 +41,7 @@ func newHistories(of *Member) histories {
 	return histories{
 		id: of.ID, store: of.State.Store, cluster: of.State.Cluster, alarms: newAlarms(of),
 		node: of.Node, peers: of.Transport, jobs: of.Jobs, metrics: of.Metrics, logger: of.Logger,
+		sizes: of.State.Backend.Sizes,
 	}
 }
 
@@ -92,7 +96,7 @@ func (h histories) Members() []integrity.Member {
 }
 
 func (h histories) Hash(ctx context.Context, m integrity.Member, rev int64) integrity.Answer {
-	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
+	ctx, cancel := context.WithTimeout(ctx, routine.Patience(hashTimeout, h.sizes().File))
 	defer cancel()
 	a := integrity.Answer{Member: m, Hash: integrity.Hash{Revision: rev}}
 	var resp *pb.HashKVResponse

@@ -34,7 +34,7 @@ import (
 
 const (
 	// If the result of the command does not arrive in time, the Restorer checks every outcomeLook whether the command has taken effect. It
-	// gives up after outcomeTimeout.
+	// gives up after outcomeTimeout, or later if the database is large.
 	outcomeTimeout = 2 * time.Minute
 	outcomeLook    = 200 * time.Millisecond
 )
@@ -274,6 +274,10 @@ func (r *Restorer) commit(ctx context.Context, members []uint64, prepared snapsh
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errNotInLog, err)
 	}
+	fileBytes := r.Backend.Sizes().File
+	if staged, err := os.Stat(r.Images.Staged(prepared.SHA256)); err == nil {
+		fileBytes = staged.Size()
+	}
 	value, err := r.Propose(ctx, &pb.InternalRaftRequest{OnlineRestore: &pb.OnlineRestoreRequest{
 		Sha256: prepared.SHA256, NewestRevision: prepared.Newest, Members: members,
 	}})
@@ -284,7 +288,8 @@ func (r *Restorer) commit(ctx context.Context, members []uint64, prepared snapsh
 		return 0, err
 	}
 	lastTerm := r.Node.Term() // of the last leader that can have added the command to the log
-	for end := time.Now().Add(outcomeTimeout); time.Now().Before(end) && routine.Sleep(ctx, outcomeLook) == nil; {
+	end := time.Now().Add(routine.Patience(outcomeTimeout, fileBytes))
+	for time.Now().Before(end) && routine.Sleep(ctx, outcomeLook) == nil {
 		passed := r.Node.Reached().Term > lastTerm
 		latest, err := r.lastRestore()
 		// When a member applies the command, it renames the staged file. So if the file is gone here, the restore was applied.

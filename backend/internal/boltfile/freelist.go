@@ -136,6 +136,8 @@ type pageRange struct{ first, last uint64 }
 
 func (r pageRange) has(id uint64) bool { return id >= r.first && id <= r.last }
 
+func (r pageRange) length() uint64 { return r.last - r.first + 1 }
+
 // pageTally counts pages and remembers the first one.
 type pageTally struct{ count, first uint64 }
 

@@ -23,8 +23,9 @@ const (
 	// gapPages is the largest gap that is read in order to save an operation. A basic cloud volume reads ten pages in
 	// the time of one operation.
 	gapPages = 7
-	// runPages limits one read, and runsInFlight the reads that a request may find in the queue of the disk.
-	runPages, runsInFlight = 64, 8
+	// A request that needs the disk waits for the reads in flight. They have at most runPages pages together, and there
+	// are at most runsInFlight of them. Either takes a basic cloud volume 2 ms.
+	runPages, runsInFlight = 64, 6
 )
 
 // Prefetcher loads leaves into the kernel's page cache, shortly before a scan reaches them.
@@ -65,31 +66,45 @@ func (p *Prefetcher) advance(tree *pages, file *os.File, root uint64, key []byte
 		p.ended = true
 		return
 	}
-	p.loading.Wait()
 	if p.leaves == 0 || p.until != nil && bytes.Compare(key, p.until) >= 0 {
 		p.start(tree, file, root, key)
-		p.loading.Wait()
 	}
 	if p.until == nil {
+		p.loading.Wait()
 		p.ended = true
 		return
 	}
 	p.start(tree, file, root, p.until)
 }
 
-// start starts to load the window that begins at a key.
+// start plans the window that begins at a key, waits for the previous one, and starts to load the new one.
 func (p *Prefetcher) start(tree *pages, file *os.File, root uint64, from []byte) {
 	p.from = bytes.Clone(from)
 	p.leaves = min(max(2*p.leaves, firstLeaves), mostLeaves)
 	runs, until := planWindow(listLeaves(tree, root, from, p.leaves+1, p.Wanted), p.leaves, windowBytes/tree.size)
 	p.until = until
+	p.loading.Wait()
 	p.loading.Go(func() {
-		for group := range slices.Chunk(runs, runsInFlight) {
-			if p.closed.Load() || load(file, group, tree.size) != nil {
+		for len(runs) > 0 && !p.closed.Load() {
+			n := inFlight(runs)
+			if load(file, runs[:n], tree.size) != nil {
 				return
 			}
+			runs = runs[n:]
 		}
 	})
+}
+
+// inFlight returns how many of the first runs may be read at once.
+func inFlight(runs []pageRange) (n int) {
+	pages := uint64(0)
+	for ; n < min(len(runs), runsInFlight); n++ {
+		pages += runs[n].length()
+		if pages > runPages {
+			break
+		}
+	}
+	return n
 }
 
 // Close ends the loading.
@@ -105,7 +120,7 @@ func planWindow(leaves []leafRef, n int, pages uint64) (runs []pageRange, until 
 		runs = runsOf(leaves[:n])
 		total := uint64(0)
 		for _, run := range runs {
-			total += run.last - run.first + 1
+			total += run.length()
 		}
 		if total <= pages || n == 1 {
 			break

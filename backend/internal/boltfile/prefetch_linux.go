@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// load starts to read all runs into the page cache, and waits for the last one. Pages that are already there cost almost
-// nothing.
+// load starts to read all runs into the page cache, and waits for the last one. Pages that are already there cost
+// almost nothing.
 func load(file *os.File, runs []pageRange, pageSize uint64) error {
 	raw, err := file.SyscallConn()
 	if err != nil {
@@ -15,7 +15,7 @@ func load(file *os.File, runs []pageRange, pageSize uint64) error {
 	}
 	err = raw.Control(func(fd uintptr) {
 		for _, run := range runs {
-			size := (run.last - run.first + 1) * pageSize
+			size := run.length() * pageSize
 			_ = unix.Fadvise(int(fd), int64(run.first*pageSize), int64(size), unix.FADV_WILLNEED) // only a hint
 		}
 	})

@@ -8,7 +8,7 @@ import "os"
 func load(file *os.File, runs []pageRange, pageSize uint64) error {
 	buffer := make([]byte, runPages*pageSize)
 	for _, run := range runs {
-		if _, err := file.ReadAt(buffer[:(run.last-run.first+1)*pageSize], int64(run.first*pageSize)); err != nil {
+		if _, err := file.ReadAt(buffer[:run.length()*pageSize], int64(run.first*pageSize)); err != nil {
 			return err
 		}
 	}

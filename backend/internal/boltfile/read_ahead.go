@@ -5,7 +5,7 @@ import "io"
 // readAhead reads pages that are mostly requested in ascending order. Copying many pages at once
 // takes a third of the time that it takes to access the same pages one by one in a memory map.
 type readAhead struct {
-	file io.ReaderAt // if nil, no page can be read
+	file io.ReaderAt
 	// single limits each read to one page. Set it if a Prefetcher loads the pages, which leaves out unneeded ones.
 	single bool
 
@@ -20,9 +20,6 @@ const readAheadBytes = 256 << 10
 
 // page returns the bytes of a page, or nil if it cannot be read. The bytes are valid until the next call.
 func (r *readAhead) page(id, size uint64) []byte {
-	if r.file == nil {
-		return nil
-	}
 	if id < r.first || id >= r.first+r.pages {
 		r.read(id, size)
 	}

@@ -99,12 +99,12 @@ func (w *Walk) listFree(f *os.File, noSync bool) error {
 func (w *Walk) freeList() (own pageRange, list []byte) {
 	free := uint64(0)
 	for _, r := range w.free {
-		free += r.last - r.first + 1
+		free += r.length()
 	}
 	need := (pageHeaderBytes + 8*(free+1) + w.state.pageSize - 1) / w.state.pageSize
 	own = pageRange{w.state.pages, w.state.pages + need - 1}
 	for _, r := range w.free {
-		if r.last-r.first+1 >= need {
+		if r.length() >= need {
 			own = pageRange{r.first, r.first + need - 1}
 			free -= need
 			break
