@@ -45,7 +45,8 @@
 //
 // The file may be larger than memory. Scans therefore read ahead through the file descriptor
 // (warmer.go). The memory map would load one page per page fault, and Go cannot run another
-// goroutine on that processor during a page fault.
+// goroutine on that processor during a page fault. Long scans of a large file also use a Prefetcher,
+// which finds their pages in the branches, wherever they are in the file.
 //
 // # Defragmentation
 //
