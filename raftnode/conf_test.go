@@ -244,6 +244,7 @@ func TestWritesContinueWhileTheLeaderIsRemoved(t *testing.T) {
 					}
 				}()
 				longest := time.Duration(0)
+				firstTerm := writer.node.Term()
 				for i := range 300 {
 					start := time.Now()
 					writer.mustPut(fmt.Sprint(i))
@@ -251,8 +252,13 @@ func TestWritesContinueWhileTheLeaderIsRemoved(t *testing.T) {
 					time.Sleep(10 * time.Millisecond)
 				}
 				<-removed
-				if longest > test.pause {
-					t.Errorf("a write took %v, want at most %v", longest, test.pause)
+				limit := test.pause
+				if test.lost == math.MaxInt {
+					// The election is a random one. Each split vote adds a term, and up to two election timeouts.
+					limit += time.Duration(writer.node.Term()-firstTerm-1) * 2 * time.Second
+				}
+				if longest > limit {
+					t.Errorf("a write took %v, want at most %v", longest, limit)
 				}
 				if voters := writer.node.Status().ConfState.GetVoters(); len(voters) != test.voters-1 || slices.Contains(voters, lead.id) {
 					t.Errorf("voters %v after the removal of member %d", voters, lead.id)
