@@ -96,7 +96,7 @@ round of a row takes about:
                 also with slow syncs (needs strace) and beside busy loops
   tests         half a minute: a program's tests with a cluster, Upkeep's in virtual time
   scale         a minute, and half a minute for each million of --sizes
-  cloud         20 minutes, for the second server only, once: --keys are written twice, and then
+  cloud         10 minutes, for the second server only, once: --keys are written twice, and then
                 maintained with --member-memory, on a disk of 125 MiB/s and 3000 operations per
                 second; needs root; each step at most --limit
   overload      a minute and --duration for each of --scenarios, once: more load than three members
