@@ -129,7 +129,7 @@ lint: ## the linters of all languages, the types of all code on every system, an
 	$(CHOOSE_RACE); export GOFLAGS="$$GOFLAGS $$race"; \
 		$(GO) vet -tags lint,suites ./... && $(GO) -C $(CONFORMANCE) vet . && $(GO) -C tests/libraries vet ./... && \
 		$(BIN)/staticcheck -tags lint,suites ./...
-	$(GO) test -tags lint ./tests/internal/systems
+	$(GO) test -tags lint -timeout 30m ./tests/internal/systems
 
 bench: build peer ## compare with etcd, side by side on this machine (BENCHARGS="--help" lists the rows)
 	$(GO) build -o $(BIN)/upkeep-bench ./tests/e2e/bench

@@ -18,7 +18,7 @@ const scratchName = "backup.scratch"
 // Open returns the Maintainer of a member. It starts the agent, which executes the tasks that the schedule has for this
 // member.
 func Open(of Member) *Maintainer {
-	m := &Maintainer{member: &of}
+	m := &Maintainer{&components{member: &of}}
 	m.openState()
 	m.openFigures()
 	m.openWorkers()

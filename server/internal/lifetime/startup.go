@@ -72,8 +72,8 @@ func (s *Starter) startFromDirectory(ctx context.Context) error {
 		return err
 	}
 	if note != nil && note.Reason != "" {
-		// The database may be damaged. Remove its seal and the checkpoint of the key index, so that the start reads every
-		// page and every record, and detects the damage.
+		// The database may be damaged. Remove its seal and the checkpoint of the key index, so that the start reads
+		// every page and every record, and detects the damage.
 		if err := backend.RemoveSeal(dir.DB); err != nil {
 			return err
 		}

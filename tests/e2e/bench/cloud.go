@@ -23,7 +23,7 @@ const leastCloudValue, mostCloudValue = 1000, 3000
 func (b *bench) cloud(ctx context.Context) error {
 	limits, err := newCloudLimits(b.dir, b.memberBytes)
 	if err != nil {
-		return fmt.Errorf("the row cloud cannot limit the memory and the disk of a member, which needs root on Linux: %w", err)
+		return fmt.Errorf("cannot limit the memory and the disk for the row cloud, which needs root on Linux: %w", err)
 	}
 	defer limits.remove()
 	server := b.servers[1]
@@ -73,9 +73,10 @@ func (b *bench) cloudSteps(ctx context.Context, c *cluster) (table [][]string, e
 		if err != nil {
 			return table, err
 		}
-		table = append(table, []string{step.name, number(took.Seconds()), longest, fmt.Sprint(file / 1e6), fmt.Sprint(heap >> 20)})
+		row := []string{step.name, number(took.Seconds()), longest, fmt.Sprint(file / 1e6), fmt.Sprint(heap >> 20)}
+		table = append(table, row)
 		if b.verbose {
-			fmt.Fprintln(os.Stderr, strings.Join(table[len(table)-1], " | "))
+			fmt.Fprintln(os.Stderr, strings.Join(row, " | "))
 		}
 	}
 	return table, nil
@@ -119,7 +120,9 @@ func startCold(ctx context.Context, c *cluster) (time.Duration, error) {
 }
 
 // underRandomKeys runs an operation while clients put and get random keys. No request may fail.
-func (b *bench) underRandomKeys(ctx context.Context, c *cluster, do maintain) (took time.Duration, longest string, err error) {
+func (b *bench) underRandomKeys(
+	ctx context.Context, c *cluster, do maintain,
+) (took time.Duration, longest string, err error) {
 	clients, closeClients, err := dialMany(c.endpoints, 11)
 	if err != nil {
 		return 0, "", err

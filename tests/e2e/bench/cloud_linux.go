@@ -36,7 +36,8 @@ func newCloudLimits(dir string, memoryBytes int64) (limits cloudLimits, err erro
 		},
 	}
 	if _, err := os.Stat(filepath.Join(cgroups, "cgroup.controllers")); err == nil { // cgroups v2
-		io := fmt.Sprintf("%s rbps=%d wbps=%[2]d riops=%d wiops=%[3]d", disk, cloudBytesPerSecond, cloudOperationsPerSecond)
+		io := fmt.Sprintf("%s rbps=%d wbps=%[2]d riops=%d wiops=%[3]d",
+			disk, cloudBytesPerSecond, cloudOperationsPerSecond)
 		settings = map[string]map[string]string{"": {"memory.max": memory, "io.max": io}}
 	}
 	for controller, files := range settings {

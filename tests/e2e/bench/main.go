@@ -125,11 +125,13 @@ func parseOptions(args []string) (*options, error) {
 	inUse := f.String("in-use", "300MiB", "part of --size that is in use")
 	file := f.String("file-size", "1.1GB", "size of the database for the rows disk and waits, of which a quarter survives the compaction")
 	f.StringVar(&o.otherDir, "other-dir", "/dev/shm", "directory on another file system than --dir, in which the row waits syncs a file")
-	memory := f.String("member-memory", "1GiB", "memory of each member in the rows cloud and overload, which has 300,000 keys per GiB")
+	memory := f.String("member-memory", "1GiB",
+		"memory of each member in the rows cloud and overload; the latter has 300,000 keys per GiB")
 	o.scenarios = regexp.MustCompile("")
 	f.Func("scenarios", "scenarios of the row overload, as a regular expression (default all)", scenarioFlag(&o.scenarios))
 	f.StringVar(&o.etcdutl, "etcdutl", "bin/peer/etcdutl", "program that restores the snapshots of etcd")
-	f.DurationVar(&o.limit, "limit", 10*time.Minute, "longest duration of one maintenance operation; longer ones are reported without results")
+	f.DurationVar(&o.limit, "limit", 10*time.Minute,
+		"longest duration of one maintenance operation; longer ones are reported without results")
 	f.IntVar(&o.rounds, "rounds", 3, "number of rounds; the tables show medians")
 	f.DurationVar(&o.duration, "duration", 10*time.Second, "duration of each measurement")
 	f.DurationVar(&o.warmup, "warmup", 2*time.Second, "duration of the load before each measurement")
