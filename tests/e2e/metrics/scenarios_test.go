@@ -194,6 +194,10 @@ func concurrentWrites(s *side) {
 		})
 	}
 	writers.Wait()
+	// Upkeep may have put these writes into few entries. Both programs must reach --snapshot-count in this scenario.
+	for range 100 {
+		s.ok(s.client.Put(s.ctx, "k0", secret))
+	}
 }
 
 func bulk(s *side) {
