@@ -131,21 +131,8 @@ func (o Observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	}
 	switch event := event.(type) {
 	case *stats.InPayload: // not at Begin: a busy client may send the request much later
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.mu.over {
-			return
-		}
-		c.answeredLocked()
-		c.mu.end = o.beginCall(ctx, c.conn == nil, c.timeForLocked(event.Payload))
-		c.mu.received = true
-		if request, ok := event.Payload.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
-			o.path.Test.Timeline.Ask(c.from.name, history.RequestText(request.GetCreateRequest()))("")
-			c.mu.starts = append(c.mu.starts, request.GetCreateRequest().StartRevision)
-		}
-		if request, ok := event.Payload.(*pb.LeaseKeepAliveRequest); ok && c.keeps {
-			o.path.standIn.asked(c, request.ID)
-			o.path.Leases.renewed(request.ID, c.from)
+		if !c.keeps { // a renewalStream reads ahead, and reports each renewal when the member gets it
+			o.received(ctx, c, event.Payload)
 		}
 	case *stats.OutPayload:
 		if c.stays {
@@ -160,6 +147,22 @@ func (o Observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
 		c.mu.over = true
 		c.answeredLocked()
 		o.path.standIn.callEnded(c, event.Error)
+	}
+}
+
+// received records a message that the member is about to handle, and lets a frozen clock run for it.
+func (o Observer) received(ctx context.Context, c *call, message any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.over {
+		return
+	}
+	c.answeredLocked()
+	c.mu.end = o.beginCall(ctx, c.conn == nil, c.timeForLocked(message))
+	c.mu.received = true
+	if request, ok := message.(*pb.WatchRequest); ok && request.GetCreateRequest() != nil {
+		o.path.Test.Timeline.Ask(c.from.name, history.RequestText(request.GetCreateRequest()))("")
+		c.mu.starts = append(c.mu.starts, request.GetCreateRequest().StartRevision)
 	}
 }
 

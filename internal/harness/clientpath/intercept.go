@@ -205,7 +205,7 @@ func (o Observer) stream(
 	case c.keeps:
 		c.from.streams.Add(1)
 		defer c.from.streams.Add(-1)
-		renewals := &renewalStream{ServerStream: stream, o: o, call: c, turn: make(chan struct{}, 1)}
+		renewals := newRenewalStream(stream, o, c)
 		defer renewals.end()
 		stream = renewals
 	}

@@ -1,20 +1,14 @@
 package clientpath
 
 import (
-	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/history"
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
 // Leases records whom each lease belongs to, and why it ends. The members know neither.
@@ -192,61 +186,4 @@ func (l *Leases) clear() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leases, l.fates = map[int64]*grant{}, map[int64]fate{}
-}
-
-// renewalStream is a client's stream of renewals. It keeps those of a crashed client from the member.
-type renewalStream struct {
-	grpc.ServerStream
-	o    Observer
-	call *call
-	// turn is used as a mutex, because virtual time stands still while a goroutine waits for a sync.Mutex.
-	turn   chan struct{}
-	ended  bool
-	header atomic.Pointer[pb.ResponseHeader] // of the last response
-}
-
-func (s *renewalStream) RecvMsg(message any) error {
-	for {
-		err := s.ServerStream.RecvMsg(message)
-		request, ok := message.(*pb.LeaseKeepAliveRequest)
-		if err != nil || !ok {
-			return err
-		}
-		if s.o.path.Leases.fateOf(request.ID) != crashed {
-			return nil
-		}
-		s.call.answered() // a frozen clock must not run for this renewal
-	}
-}
-
-// refuse sends the response for a lease that has expired, unless the stream is nil or has ended.
-func (s *renewalStream) refuse(id int64) {
-	if s != nil {
-		_ = s.SendMsg(&pb.LeaseKeepAliveResponse{Header: cmp.Or(s.header.Load(), &pb.ResponseHeader{}), ID: id})
-	}
-}
-
-func (s *renewalStream) SendMsg(message any) error {
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
-	if s.ended {
-		return context.Canceled
-	}
-	if r, ok := message.(*pb.LeaseKeepAliveResponse); ok {
-		s.header.Store(r.Header)
-		s.o.path.standIn.answered(s.Context(), s.call, r.ID, r.TTL)
-		if r.TTL > 0 {
-			s.o.path.Leases.update(r.ID, func(g *grant) { g.stream = s })
-		} else {
-			s.o.path.Test.Traffic.Add(diagnosis.Fact{Kind: diagnosis.Refused, Request: diagnosis.Request{Lease: r.ID}})
-		}
-	}
-	return s.ServerStream.SendMsg(message)
-}
-
-// end must be called before the handler of the stream returns.
-func (s *renewalStream) end() {
-	s.turn <- struct{}{}
-	s.ended = true
-	<-s.turn
 }

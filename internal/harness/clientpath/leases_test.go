@@ -150,6 +150,35 @@ func TestPersistentClient(t *testing.T) {
 	}
 }
 
+// TestClientTriesInOneStream lets a client send renewals for two TTLs to a member that does not read them, as npm's
+// etcd3 does. The clock must follow real time until the client gives up.
+func TestClientTriesInOneStream(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
+	t.Parallel()
+	const ttl = 5
+	c, _ := Start(t, FrozenLikeEtcd)
+	Do(t, c, "lead 2")
+	client := Dial(t, strings.Split(Do(t, c, "client a"), ",")[0])
+	renewal := &etcdserverpb.LeaseKeepAliveRequest{ID: int64(Must(client.Grant(Request(t), ttl)).ID)}
+	stream := Must(etcdserverpb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(t.Context()))
+	_ = stream.Send(renewal) // Recv returns the error
+	Must(stream.Recv())
+	Do(t, c, "defrag member=1 by=2m")
+	trying, giveUp := context.WithTimeout(t.Context(), 2*ttl*time.Second)
+	defer giveUp()
+	go func() {
+		for routine.Sleep(trying, 100*time.Millisecond) == nil {
+			_ = stream.Send(renewal) // the client only looks at its clock
+		}
+	}()
+	Do(t, c, "advance 1m")
+	if trying.Err() == nil {
+		t.Errorf("time has jumped while the client was still trying\n%s", Do(t, c, "timeline"))
+	}
+}
+
 func TestBreakIsTooLong(t *testing.T) {
 	c, _ := Start(t, func(s *engine.Settings) { Frozen(s); s.LongestAdvance = 200 * time.Millisecond })
 	keepAliveFor(t, Dial(t, strings.Split(Do(t, c, "client a"), ",")[0]), "a", 3600)
