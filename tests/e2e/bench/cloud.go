@@ -109,7 +109,7 @@ func writeTwice(ctx context.Context, c *cluster, keys int) error {
 // startCold kills the member if it runs, and starts it without any of its files in memory.
 func startCold(ctx context.Context, c *cluster) (time.Duration, error) {
 	for _, p := range c.processes {
-		_ = p.Process.Kill() // fails only if it has ended
+		_ = p.Kill() // fails only if it has ended
 	}
 	c.stop()
 	if err := evict(c.dir); err != nil {

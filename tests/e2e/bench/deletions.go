@@ -16,7 +16,7 @@ import (
 // requests, although the call has already returned. Only Linux shows such files.
 func (c *cluster) awaitDeletions(ctx context.Context) {
 	for _, process := range c.processes {
-		for hasDeleted(process.Process.Pid, c.dir) && routine.Sleep(ctx, 10*time.Millisecond) == nil {
+		for hasDeleted(process.PID(), c.dir) && routine.Sleep(ctx, 10*time.Millisecond) == nil {
 		}
 	}
 }

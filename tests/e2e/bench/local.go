@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -55,13 +55,15 @@ func untilFirstPut(ctx context.Context, command []string, address string) (time.
 	defer cancel()
 	cmd := normalPriority(context.Background(), command[0], command[1:]...)
 	var output strings.Builder
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &output, &output, child.Attributes(false)
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		return 0, err
 	}
 	start := time.Now()
-	if err := cmd.Start(); err != nil {
+	process, err := subprocess.Start(cmd)
+	if err != nil {
 		return 0, err
 	}
 	for err = putOnce(ctx, address); err != nil && routine.Sleep(ctx, 2*time.Millisecond) == nil; {
@@ -70,7 +72,7 @@ func untilFirstPut(ctx context.Context, command []string, address string) (time.
 	took := time.Since(start)
 	_ = routine.Sleep(ctx, 300*time.Millisecond)                   // all members commit their databases
 	_, _ = io.WriteString(input, "kill 1\nkill 2\nkill 3\nquit\n") // this fails only if the process has ended
-	endProcess(cmd)
+	endProcess(process)
 	if err != nil {
 		return 0, fmt.Errorf("no put on %s: %w\n%s", address, err, &output)
 	}

@@ -168,7 +168,7 @@ func maintainOnce(ctx context.Context, client *clientv3.Client, revision int64) 
 // procBytes returns the sum of a field of /proc/PID/FILE over all processes.
 func (c *cluster) procBytes(file, field string) (sum int64, err error) {
 	for _, p := range c.processes {
-		path := fmt.Sprintf("/proc/%d/%s", p.Process.Pid, file)
+		path := fmt.Sprintf("/proc/%d/%s", p.PID(), file)
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return 0, err

@@ -129,7 +129,7 @@ func (c *cluster) addMember(ctx context.Context, operator *clientv3.Client) erro
 		return err
 	}
 	c.endpoints, c.peers = append(c.endpoints, other.endpoints...), append(c.peers, other.peers...)
-	process, err := c.startIn(len(c.endpoints)-1, "existing", normalPriority)
+	process, err := c.startMember(len(c.endpoints)-1, "existing")
 	if err != nil {
 		return err
 	}
@@ -170,8 +170,8 @@ func (c *cluster) removeLast(ctx context.Context, operator *clientv3.Client) err
 			}
 		}
 	}
-	_ = c.processes[last].Process.Kill()
-	_ = c.processes[last].Wait()
+	_ = c.processes[last].Kill()
+	c.processes[last].Wait()
 	c.endpoints = c.endpoints[:last]
 	c.peers = c.peers[:last]
 	c.processes = c.processes[:last]

@@ -6,17 +6,15 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/tests/internal/proctime"
 )
@@ -27,7 +25,7 @@ type cluster struct {
 	dir        string // contains the data directories m0, m1, ...
 	endpoints  []string
 	peers      []string // the URLs on which members listen for other members
-	processes  []*exec.Cmd
+	processes  []*subprocess.Process
 	quotaBytes int64
 }
 
@@ -62,22 +60,17 @@ func newCluster(server contender, dir string, members int) (*cluster, error) {
 // start starts the processes with the existing data, without waiting until they are ready.
 func (c *cluster) start() error {
 	for i := range c.endpoints {
-		cmd, err := c.startMember(i, normalPriority)
+		process, err := c.startMember(i, "new")
 		if err != nil {
 			return err
 		}
-		c.processes = append(c.processes, cmd)
+		c.processes = append(c.processes, process)
 	}
 	return nil
 }
 
-// startMember starts a member with the given priority: command is normalPriority or lowPriority.
-func (c *cluster) startMember(i int, command func(context.Context, string, ...string) *exec.Cmd) (*exec.Cmd, error) {
-	return c.startIn(i, "new", command)
-}
-
-// startIn is like startMember, but also sets the initial cluster state, which is "new" or "existing".
-func (c *cluster) startIn(i int, state string, command func(context.Context, string, ...string) *exec.Cmd) (*exec.Cmd, error) {
+// startMember starts a member with an initial cluster state, which is "new" or "existing".
+func (c *cluster) startMember(i int, state string) (*subprocess.Process, error) {
 	var members []string
 	for i, peer := range c.peers {
 		members = append(members, memberName(i)+"="+peer)
@@ -94,17 +87,15 @@ func (c *cluster) startIn(i int, state string, command func(context.Context, str
 		return nil, err
 	}
 	defer log.Close()
-	cmd := command(context.Background(), program[0], args...)
+	cmd := normalPriority(context.Background(), program[0], args...)
 	cmd.Stdout, cmd.Stderr = log, log
-	// The servers must end if this process is killed.
-	cmd.SysProcAttr = child.Attributes(false)
-	return cmd, cmd.Start()
+	return subprocess.Start(cmd)
 }
 
 // stop ends the processes cleanly with SIGTERM.
 func (c *cluster) stop() {
 	for _, p := range c.processes {
-		_ = p.Process.Signal(syscall.SIGTERM)
+		_ = p.Terminate() // endProcess kills it otherwise
 	}
 	for _, p := range c.processes {
 		endProcess(p)
@@ -113,9 +104,9 @@ func (c *cluster) stop() {
 }
 
 // endProcess waits for a process that was asked to end, and kills it after 30 seconds.
-func endProcess(p *exec.Cmd) {
-	killer := time.AfterFunc(30*time.Second, func() { _ = p.Process.Kill() })
-	_ = p.Wait()
+func endProcess(p *subprocess.Process) {
+	killer := time.AfterFunc(30*time.Second, func() { _ = p.Kill() })
+	p.Wait()
 	killer.Stop()
 }
 
@@ -244,7 +235,7 @@ func dialAll(n int, endpoints func(i int) []string) (clients []*clientv3.Client,
 // cpuTime returns the processor time that all processes have used so far, in user and in system mode.
 func (c *cluster) cpuTime() (sum time.Duration, err error) {
 	for _, p := range c.processes {
-		used, err := proctime.Of(p.Process.Pid)
+		used, err := proctime.Of(p.PID())
 		if err != nil {
 			return 0, err
 		}
@@ -257,7 +248,7 @@ func (c *cluster) cpuTime() (sum time.Duration, err error) {
 // which the kernel can reclaim.
 func (c *cluster) memory() (resident, anonymous int64, err error) {
 	for _, p := range c.processes {
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Process.Pid))
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
 		if err != nil {
 			return 0, 0, err
 		}

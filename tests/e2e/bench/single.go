@@ -59,7 +59,7 @@ func (c *cluster) leaderIndex(ctx context.Context) (int, error) {
 // wakeUps returns how often the threads of all processes have slept so far. It counts only on Linux.
 func (c *cluster) wakeUps() (count int) {
 	for _, p := range c.processes {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.Process.Pid))
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.PID()))
 		for _, thread := range threads {
 			status, _ := os.ReadFile(thread) // the thread may have ended
 			_, rest, _ := strings.Cut(string(status), "\nvoluntary_ctxt_switches:\t")

@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -172,12 +172,12 @@ func (c realForTests) killLeader(ctx context.Context, client *clientv3.Client) (
 		if status.Leader != status.Header.MemberId {
 			continue
 		}
-		if err := c.processes[i].Process.Kill(); err != nil {
+		if err := c.processes[i].Kill(); err != nil {
 			return nil, err
 		}
-		_ = c.processes[i].Wait() // returns an error, because the process was killed
+		c.processes[i].Wait()
 		return func() (err error) {
-			c.processes[i], err = c.startMember(i, normalPriority)
+			c.processes[i], err = c.startMember(i, "new")
 			return err
 		}, nil
 	}
@@ -198,7 +198,7 @@ func (realForTests) untilGone(ctx context.Context, client *clientv3.Client, key 
 
 // virtualForTests is a cluster of `upkeep local --virtual`.
 type virtualForTests struct {
-	process *exec.Cmd
+	process *subprocess.Process
 	stdin   io.Closer
 	output  struct {
 		Endpoints []string
@@ -207,21 +207,21 @@ type virtualForTests struct {
 }
 
 func startVirtual(ctx context.Context, server contender) (*virtualForTests, error) {
-	c := &virtualForTests{process: exec.CommandContext(ctx, server.command[0], "local", "--virtual", "--json")}
-	c.process.SysProcAttr = child.Attributes(false)
-	stdin, err := c.process.StdinPipe()
+	cmd := exec.CommandContext(ctx, server.command[0], "local", "--virtual", "--json")
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
-	c.stdin = stdin
-	stdout, err := c.process.StdoutPipe()
-	if err == nil {
-		err = c.process.Start()
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = json.NewDecoder(stdout).Decode(&c.output)
+	process, err := subprocess.Start(cmd)
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	c := &virtualForTests{process: process, stdin: stdin}
+	return c, json.NewDecoder(stdout).Decode(&c.output)
 }
 
 func (c *virtualForTests) addresses() []string { return c.output.Endpoints }
@@ -232,7 +232,7 @@ func (c *virtualForTests) remove() {
 }
 
 func (c *virtualForTests) memory() (resident, anonymous int64, err error) {
-	return (&cluster{processes: []*exec.Cmd{c.process}}).memory()
+	return (&cluster{processes: []*subprocess.Process{c.process}}).memory()
 }
 
 // post sends a command to `upkeep local`, which executes it.
