@@ -3,7 +3,6 @@ package engine_test
 import (
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -16,53 +15,16 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
-	"github.com/upkeep-kv/upkeep/server/config"
 )
 
-// served is a process that always runs. tests/e2e/local has the tests with real ones.
-type served struct {
-	fleet.Control
-	url string
-}
-
-func (s served) State() (fleet.State, error) { return fleet.Serving, nil }
-func (s served) Place() fleet.Place          { return fleet.Place{Number: 1, ClientURL: s.url} }
-
-func (s served) Pause() error { return nil }
-
-// unlinked is the runner of a process without peers.
-type unlinked struct{ fleet.Runner }
-
-func (unlinked) Isolate(...string) {}
-
-// drive returns a cluster whose only process is really the member of a virtual cluster, so that a test can let its time pass.
 func drive(t *testing.T) (c, process *engine.Cluster, client *clientv3.Client) {
-	p, process := driveProcess(t)
+	p, process := Drive(t)
 	return p.Cluster, process, Connect(t, p.Cluster)
-}
-
-func driveProcess(t *testing.T) (p *engine.Processes, process *engine.Cluster) {
-	process, _ = Start(t, func(s *engine.Settings) {
-		s.Members, s.Speed, s.Configure = 1, 0, func(c *config.Config) { c.BcryptCost = 4 }
-	})
-	p, err := engine.Drive(engine.Settings{Members: 1, LongestAdvance: time.Minute, Listen: func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }}, unlinked{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := p.Cluster.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	if err := p.Adopt(served{url: "http://" + process.Endpoints()[0]}); err != nil {
-		t.Fatal(err)
-	}
-	return p, process
 }
 
 // The command "check" finds an expired key, even if the process is slow to answer.
 func TestLeaseExpiresOnProcess(t *testing.T) {
-	p, process := driveProcess(t)
+	p, process := Drive(t)
 	c, client := p.Cluster, Connect(t, p.Cluster)
 	lease, err := client.Grant(Request(t), 60)
 	if err != nil {

@@ -24,7 +24,6 @@ import (
 // change may be nil.
 func Start(t *testing.T, change func(*engine.Settings)) (*engine.Cluster, *clientv3.Client) {
 	t.Helper()
-	listen := func(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }
 	s := engine.Settings{Members: 3, Speed: 1, DataDir: t.TempDir(), Listen: listen}
 	if change != nil {
 		change(&s)
@@ -40,6 +39,8 @@ func Start(t *testing.T, change func(*engine.Settings)) (*engine.Cluster, *clien
 	})
 	return c, Connect(t, c)
 }
+
+func listen(int) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }
 
 // Frozen stops the clock.
 func Frozen(s *engine.Settings) { s.Speed = 0 }
