@@ -106,57 +106,16 @@ func (c *Cluster) RunMaintenance(r *upkeeppb.RunRequest) *schedulepb.Run {
 	return run
 }
 
-// checkMaintenance checks the maintenance events of each member: no task may begin before the previous one has ended.
-// It also reports the overlaps that workBegins has recorded.
+// checkMaintenance checks that no task has begun before the previous one has ended.
 func (c *Cluster) checkMaintenance() {
 	c.t.Helper()
 	for _, m := range c.running() {
-		var open *schedulepb.Event
-		for _, e := range m.Server().MaintenanceEvents(0) {
-			switch e.Type {
-			case schedulepb.Event_BEGUN:
-				if open != nil {
-					c.t.Errorf("cluster: the events of %s have task %d begin on %x while task %d was open on %x:\n%s",
-						m.Name, e.Task, e.Member, open.Task, open.Member, c.EventLines(m.Server().MaintenanceEvents(0)))
-				}
-				open = e
-			case schedulepb.Event_ENDED:
-				open = nil
-			}
-		}
+		c.audit.CheckEvents(m.Name, m.Server().MaintenanceEvents(0))
 	}
-	c.atWork.Lock()
-	defer c.atWork.Unlock()
-	for _, problem := range c.atWork.problems {
-		c.t.Errorf("cluster: %s", problem)
+	if err := c.audit.Err(); err != nil {
+		c.t.Errorf("cluster: %v", err)
 	}
-}
-
-// workBegins is called when a member starts to execute a task, from that member's own goroutine. It records a problem
-// if another member is executing a task at the same time, even if the maintenance events in the log show no overlap.
-func (c *Cluster) workBegins(m *Member, kind string) {
-	c.atWork.Lock()
-	defer c.atWork.Unlock()
-	for other, what := range c.atWork.busy {
-		if other != m {
-			c.atWork.problems = append(c.atWork.problems,
-				fmt.Sprintf("%s began %s while %s was executing %s", m.Name, kind, other.Name, what))
-		}
-	}
-	c.atWork.busy[m] = kind
 }
 
 // AtWork reports whether the member is executing a task of the maintenance schedule now, of any kind.
-func (m *Member) AtWork() bool {
-	work := &m.cluster.atWork
-	work.Lock()
-	defer work.Unlock()
-	_, busy := work.busy[m]
-	return busy
-}
-
-func (c *Cluster) workEnds(m *Member) {
-	c.atWork.Lock()
-	defer c.atWork.Unlock()
-	delete(c.atWork.busy, m)
-}
+func (m *Member) AtWork() bool { return m.cluster.audit.AtWork(m.Name) }

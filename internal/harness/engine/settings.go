@@ -9,6 +9,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
@@ -68,6 +69,8 @@ type Settings struct {
 	// From is the path of a database, from CopySource. If it is set, the cluster has these data at its start and after
 	// each reset.
 	From string
+	// Audit collects the faults of virtual members, for Upkeep's own tests. It may be nil.
+	Audit *fleet.Audit
 	// HangUpTime and ClientTime set the fields of the same names in clientpath.Config. Only tests use them.
 	HangUpTime, ClientTime time.Duration
 }

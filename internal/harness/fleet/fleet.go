@@ -29,6 +29,8 @@ type Fleet struct {
 	Root RootUser
 	// Adopted, if not nil, is called for each new member. It may wrap the member's Control.
 	Adopted func(*Member) error
+	// Audit, if not nil, checks the members that KillAll and Reap end. They must be virtual.
+	Audit *Audit
 
 	// LastNumber is the highest number of a member of this cluster, including removed ones.
 	LastNumber int
@@ -149,6 +151,7 @@ func (f *Fleet) Repair(ctx context.Context) error {
 
 // KillAll ends all members.
 func (f *Fleet) KillAll() (err error) {
+	f.audit(f.All()...)
 	for _, m := range f.All() {
 		err = errors.Join(err, m.Kill())
 	}
@@ -159,8 +162,15 @@ func (f *Fleet) KillAll() (err error) {
 func (f *Fleet) Reap() {
 	for _, m := range f.All() {
 		if m.launched.Load() && !m.Runs() {
+			f.audit(m)
 			_ = m.Kill() // the next start reports a problem with the member's files
 		}
+	}
+}
+
+func (f *Fleet) audit(members ...*Member) {
+	if f.Audit != nil {
+		f.Audit.CheckMembers(members...)
 	}
 }
 

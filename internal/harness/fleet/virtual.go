@@ -120,6 +120,7 @@ type Machines struct {
 	Network  *memnet.Network
 	Messages *Messages
 	Options  machine.Options
+	Audit    *Audit // may be nil
 	// NewDir returns an empty directory for a new cluster.
 	NewDir func() (string, error)
 	// Configure is called at each start of a member. The options that it returns must have a Logger and an Event.
@@ -170,7 +171,12 @@ func (r *Machines) create(number int, initial *[]config.Member, state config.Clu
 		report := o.Event
 		o.Event = func(e raftnode.Event) { r.Messages.observe(number, e); report(e) }
 		o.Transport = func(t raftnode.Transport) raftnode.Transport { return sender{t, r.Messages, number} }
-		o.Working = func(_ string, working bool) { m.working.Store(working) }
+		o.Working = func(kind string, working bool) {
+			m.working.Store(working)
+			if r.Audit != nil {
+				r.Audit.Working(name, kind, working)
+			}
+		}
 		return m.Machine.Start(ctx, cfg, o)
 	}
 	return m

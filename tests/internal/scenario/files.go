@@ -14,10 +14,12 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 )
 
-// closeCluster ends the members. For virtual ones, it then checks the files that they have left.
+// closeCluster ends the members. For virtual ones, it also reports the audit, and checks their files. A goroutine that
+// they leave behind makes package synctest panic.
 func (s *Session) closeCluster() error {
 	members := s.cluster.List()
 	err := s.cluster.Close()
+	err = errors.Join(err, s.audit.Err())
 	if err != nil || !s.stage.virtual() {
 		return err
 	}

@@ -63,6 +63,20 @@ func TestFailures(t *testing.T) {
 	}
 }
 
+// A member that has lost its log stops by itself.
+func TestAudit(t *testing.T) {
+	session, err := Stage{Audited: true}.Start(t.Context(), Step{Line: "upkeep local"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if failure := failureOf(t, session, "kill 2\nwipe 2\nstart 2\n----\nerror: …"); failure != "" {
+		t.Error(failure)
+	}
+	if err := session.Close(); err == nil || !strings.Contains(err.Error(), "m2 has stopped by itself") {
+		t.Errorf("the audit has found %v", err)
+	}
+}
+
 func TestUpkeepMustDiffer(t *testing.T) {
 	session := startOne(t)
 	const line = "# A reason.\netcdctl get k [differs]\n----\nupkeep: …\n"

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -35,6 +36,7 @@ type Session struct {
 	cancel       context.CancelFunc
 	dir          string
 	cluster      *localcluster.Cluster
+	audit        fleet.Audit
 	releasePorts func()
 	logs         proc.Buffer
 	background   sync.WaitGroup

@@ -24,6 +24,8 @@ type Stage struct {
 	Etcdutl string
 	// Like gives members of Upkeep the flag --like=etcd.
 	Like bool
+	// Audited makes a script fail if fleet.Audit finds a fault of its virtual members.
+	Audited bool
 	// Flags are passed to every member, before those of the script.
 	Flags []string
 	// Probes are the probes that only this test has.
@@ -99,6 +101,9 @@ func (s *Session) launch(plan localcluster.Plan) (err error) {
 		return strings.HasPrefix(variable, "UPKEEP_") || strings.HasPrefix(variable, "ETCD_")
 	})
 	cfg.Engine.LongestAdvance = Long
+	if s.stage.Audited {
+		cfg.Engine.Audit = &s.audit
+	}
 	if s.cluster, err = localcluster.Start(cfg); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ var probes = map[string]scenario.Probe{"shrinkage": shrinkage}
 
 func TestUpkeep(t *testing.T) {
 	scenario.Each(t, "testdata/*", func(t *testing.T, path string) {
-		scenario.Test(t, path, scenario.Stage{Probes: probes})
+		scenario.Test(t, path, scenario.Stage{Probes: probes, Audited: true})
 	})
 }
 
