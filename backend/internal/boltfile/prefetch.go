@@ -3,6 +3,7 @@ package boltfile
 import (
 	"bytes"
 	"os"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,10 +15,8 @@ import (
 const LargeBytes = 128 << 20
 
 const (
-	// The first window has firstLeaves leaves, and each further one twice as many, up to mostLeaves. No window reads
-	// more than windowBytes.
+	// The first window has firstLeaves leaves, and each further one twice as many, up to mostLeaves.
 	firstLeaves, mostLeaves = 256, 8192
-	windowBytes             = 64 << 20
 	// leafPages is the number of pages that are read for each leaf, because a branch does not say how long it is.
 	leafPages = 3
 	// gapPages is the largest gap that is read in order to save an operation. A basic cloud volume reads ten pages in
@@ -81,7 +80,9 @@ func (p *Prefetcher) advance(tree *pages, file *os.File, root uint64, key []byte
 func (p *Prefetcher) start(tree *pages, file *os.File, root uint64, from []byte) {
 	p.from = bytes.Clone(from)
 	p.leaves = min(max(2*p.leaves, firstLeaves), mostLeaves)
-	runs, until := planWindow(listLeaves(tree, root, from, p.leaves+1, p.Wanted), p.leaves, windowBytes/tree.size)
+	leaves := listLeaves(tree, root, from, p.leaves+1, p.Wanted)
+	memory := debug.SetMemoryLimit(-1) // a negative argument only reads the limit
+	runs, until := planWindow(leaves, p.leaves, windowBytes(memory)/tree.size)
 	p.until = until
 	p.loading.Wait()
 	p.loading.Go(func() {
@@ -94,6 +95,10 @@ func (p *Prefetcher) start(tree *pages, file *os.File, root uint64, from []byte)
 		}
 	})
 }
+
+// windowBytes returns how much a window may read in a process with the given limit of memory. A comparison of two files
+// has four windows at a time. If they do not fit into the page cache, their pages are dropped before they are used.
+func windowBytes(memory int64) uint64 { return uint64(min(memory/16, 64<<20)) }
 
 // inFlight returns how many of the first runs may be read at once.
 func inFlight(runs []pageRange) (n int) {
