@@ -3,10 +3,10 @@ package backend
 import (
 	"errors"
 	"time"
-	"unsafe"
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 )
 
@@ -32,7 +32,6 @@ func closeBolt(db *bolt.DB, pause func(time.Duration)) (size int64, err error) {
 // map, because the addresses after the map may be other memory of the process. The file may be
 // longer than the map, so do not pass the size of the file.
 func closeMapped(db *bolt.DB, size int64, pause func(time.Duration)) error {
-	address := db.Info().Data // the memory is not managed by Go, so storing its address as a number is safe
-	vfs.Forget(unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), size), pause)
+	vfs.Forget(boltfile.Mapped(db, size), pause)
 	return db.Close()
 }

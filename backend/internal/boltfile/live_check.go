@@ -3,7 +3,6 @@ package boltfile
 import (
 	"bytes"
 	"os"
-	"unsafe"
 
 	bolt "go.etcd.io/bbolt"
 )
@@ -29,11 +28,9 @@ func (c *LiveCheck) Piece(bucket *bolt.Bucket, file *os.File, pages int) (whole 
 		return true, nil // an inline bucket is checked with the page that contains it
 	}
 	tx := bucket.Tx()
-	info := tx.DB().Info()
-	mapped := unsafe.Slice(*(**byte)(unsafe.Pointer(&info.Data)), tx.Size())
-	w := newWalker(file, mapped, 1, &c.prefetch)
+	w := newWalker(file, Mapped(tx.DB(), tx.Size()), 1, &c.prefetch)
 	w.from = c.next
-	w.pageSize = uint64(info.PageSize)
+	w.pageSize = uint64(tx.DB().Info().PageSize)
 	w.pages = uint64(tx.Size()) / w.pageSize
 	w.tree = uint64(bucket.Root())
 	w.subtrees = []subtree{{id: w.tree}}

@@ -3,6 +3,7 @@ package boltfile
 import (
 	"bytes"
 	"io"
+	"unsafe"
 
 	bolt "go.etcd.io/bbolt"
 )
@@ -23,6 +24,12 @@ type pages struct {
 func newPages(tx *bolt.Tx, file io.ReaderAt) *pages {
 	size := uint64(tx.DB().Info().PageSize)
 	return &pages{tx: tx, file: file, size: size, count: uint64(tx.Size()) / size}
+}
+
+// Mapped returns the first bytes of the memory map of a database. size must not exceed the length of the map.
+func Mapped(db *bolt.DB, size int64) []byte {
+	address := db.Info().Data // the memory is not managed by Go, so storing its address as a number is safe
+	return unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), size)
 }
 
 // head reads a page without its overflow pages. The data are valid until the next page is read.
