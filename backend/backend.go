@@ -132,6 +132,7 @@ type Backend struct {
 	views   atomic.Int64
 	origin  atomic.Pointer[Origin]
 	sizes   sizeGauges
+	cold    coldReads
 
 	unchecked *handle     // the file that Open has opened, if CompleteCheck has to check it
 	damaged   atomic.Bool // set by CompleteCheck

@@ -46,7 +46,7 @@
 // The file may be larger than memory. Scans therefore read ahead through the file descriptor
 // (warmer.go). The memory map would load one page per page fault, and Go cannot run another
 // goroutine on that processor during a page fault. Long scans of a large file also use a Prefetcher,
-// which finds their pages in the branches, wherever they are in the file.
+// which finds their pages in the branches, wherever they are in the file. cold.go avoids the page faults of Get.
 //
 // # Defragmentation
 //

@@ -85,6 +85,7 @@ func (v *View) Get(key []byte) []byte {
 			return value
 		}
 	}
+	v.b.cold.load(v.shared, key)
 	return v.shared.get(key)
 }
 
