@@ -158,7 +158,7 @@ type Config struct {
 
 	AutoCompaction Retention
 	// CompactionBatchLimit is the number of revisions that a compaction processes in one batch, and CompactionSleepInterval is the pause
-	// after each batch. A setting of 0 is adapted to the latency of requests.
+	// after each batch. A setting of 0 leaves the choice to package pace.
 	CompactionBatchLimit    int
 	CompactionSleepInterval time.Duration
 	Upkeep                  Upkeep
