@@ -2,12 +2,13 @@ package backend
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 func TestColdReadsFollowTheDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
 		var c coldReads
 		blocks, samples := int64(0), 0
 		expect := func(when string, want bool) {
