@@ -36,6 +36,9 @@ func startWriter(t *testing.T, g *Governor, changes int, entryBytes int64) *writ
 // TestDebtLevelsOff lets a task delete everything that clients write, at 1 MB/s. The garbage must level off, and writes
 // may be delayed only if all the time is not enough.
 func TestDebtLevelsOff(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	const mb, length = 1_000_000, 20 * time.Minute
 	for _, c := range []struct {
 		name        string

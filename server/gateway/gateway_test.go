@@ -218,6 +218,9 @@ func TestHalfOpen(t *testing.T) {
 
 // Thousands of streams share one connection to the member, and end when the gateway is closed.
 func TestManyStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	virtual.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		streams := 2000

@@ -181,6 +181,9 @@ func TestMemberChild(t *testing.T) {
 // TestKilledMember repeatedly kills a process that writes, defragments and installs state transfers. Most kills happen
 // within microseconds of one of these steps. After each kill, everything that was acknowledged must still exist.
 func TestKilledMember(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	var dir string
 	counts := map[string]int{}
 	end := time.Now().Add(longrun.Length(t, 0))

@@ -18,6 +18,9 @@ import (
 // TestJobEndsCompletely checks that a command ends together with the processes that it has started, even if they ignore
 // SIGTERM. Without a process group of its own, only Linux can find these processes.
 func TestJobEndsCompletely(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	for _, group := range []bool{true, false} {
 		if !group && runtime.GOOS != "linux" {
 			continue

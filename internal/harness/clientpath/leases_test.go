@@ -126,6 +126,9 @@ func TestLeaseDuringOutage(t *testing.T) {
 // TestPersistentClient lets a client try to renew its lease for longer than the clock follows real time. A new leader
 // gives each lease a whole TTL, so the client keeps it.
 func TestPersistentClient(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	t.Parallel()
 	c, _ := Start(t, FrozenLikeEtcd)
 	Do(t, c, "lead 1")
@@ -221,6 +224,9 @@ func TestSilentClientInRealTime(t *testing.T) {
 }
 
 func TestRenewalNeedsPermission(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	t.Parallel()
 	c, admin := Start(t, func(s *engine.Settings) { s.Speed, s.Configure = 0, func(c *config.Config) { c.BcryptCost = 4 } })
 	ctx := Request(t)

@@ -24,6 +24,9 @@ func drive(t *testing.T) (c, process *engine.Cluster, client *clientv3.Client) {
 
 // The command "check" finds an expired key, even if the process is slow to answer.
 func TestLeaseExpiresOnProcess(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
 	p, process := Drive(t)
 	c, client := p.Cluster, Connect(t, p.Cluster)
 	lease, err := client.Grant(Request(t), 60)
