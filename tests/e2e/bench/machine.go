@@ -34,7 +34,8 @@ func machineFacts(dir string) (string, error) {
 	fmt.Fprintf(&s, "- data on: %s, fdatasync of 4 KiB takes %s, and at most %s in %s without other load\n", fileSystem(dir), median, longest, syncsFor)
 	// The load average shows whether other programs were busy, which affects the results.
 	fmt.Fprintf(&s, "- load average before the start: %s\n", loadAverage())
-	fmt.Fprintf(&s, "- client: built with %s, on the same machine, with a priority that is %d nice levels above the servers\n", runtime.Version(), -preference())
+	fmt.Fprintf(&s, "- client: built with %s, on the same machine, %d nice levels of priority above the servers\n",
+		runtime.Version(), preference())
 	return s.String(), nil
 }
 
