@@ -31,8 +31,8 @@ func (c *coldReads) load(s *sharedTx, key []byte) {
 
 // isCold reports whether the result of count has changed between its last two samples.
 func (c *coldReads) isCold(count func() int64) bool {
+	next := c.next.Load() // first, or a concurrent sample would look like a clock that was set back
 	now := time.Now().UnixNano()
-	next := c.next.Load()
 	due := now >= next || now < next-int64(coldSampleInterval) // the clock may have been set back
 	if due && c.next.CompareAndSwap(next, now+int64(coldSampleInterval)) {
 		blocks := count()
