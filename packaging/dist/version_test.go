@@ -25,6 +25,7 @@ func TestTags(t *testing.T) {
 func TestManualNamesVersion(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
 	check(t, err)
+	pages = append(pages, "../../CONTRIBUTING.md")
 	named := regexp.MustCompile(`upkeep(?:[-_:]|":")(\d+\.\d+\.\d+)`)
 	found := 0
 	for _, page := range pages {

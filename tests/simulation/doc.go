@@ -95,11 +95,25 @@
 // a commit syncs its pages before it writes the meta page, and syncs again afterwards. If bbolt itself left out one of
 // these syncs, no test would notice. A page of 4 KiB is either lost or kept as a whole.
 //
+// # A read index that is too low
+//
+// A read index that is too low by one goes unnoticed, because the member receives the missing entry before it responds.
+//
 // # What a seed repeats
 //
 // A seed determines the configuration and the steps. With Go's ordinary runtime, it does not determine the order of goroutines
 // that are ready at the same moment, so two runs with the same seed soon differ. `make replay SEED=7` and `make simulate` build this
 // package with a changed runtime, in which the seed determines every event; see tests/internal/replay.
 //
-// UPKEEP_TEST_SECONDS sets for how long the test tries new seeds. The test prints the totals at the end.
+// Without them, a rare failure may need several runs:
+//
+//	UPKEEP_TEST_SEED=1234 go test ./tests/simulation -count=20
+//
+// A violation is stored in a directory below UPKEEP_TEST_ARTIFACTS, or in a temporary one, with the history, a report
+// and porcupine's picture. This command checks such a history again:
+//
+//	UPKEEP_HISTORY=<directory> go test ./tests/linearizability -run '^TestHistory$'
+//
+// -run TestSimulation/day selects the runs of one kind. UPKEEP_TEST_SECONDS sets for how long the test tries new seeds.
+// The test prints the totals at the end.
 package simulation
