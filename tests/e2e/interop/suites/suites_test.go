@@ -101,7 +101,7 @@ func (s suite) run(t *testing.T, programs string) {
 			}
 			cmd := exec.Command(line[0], line[1:]...)
 			started := filepath.Join(t.TempDir(), "started")
-			cmd.Dir, cmd.Env = source, append(os.Environ(), "UPKEEP_SUITE_STARTED="+started)
+			cmd.Dir, cmd.Env = s.workDir(t, source), append(os.Environ(), "UPKEEP_SUITE_STARTED="+started)
 			out, err := cmd.CombinedOutput()
 			if _, unused := os.Stat(started); err != nil && unused != nil && s.module == "kubernetes" {
 				t.Skipf("the test has failed without starting a server: %v", err)
@@ -109,6 +109,22 @@ func (s suite) run(t *testing.T, programs string) {
 			judge(t, name+"/"+test, string(out), err)
 		})
 	}
+}
+
+// workDir returns the working directory for one test. Some tests of etcd start a server without --data-dir, so each
+// gets an empty directory, beside the certificates that it reads from ../fixtures. The source is in the module cache,
+// where nothing may be written.
+func (s suite) workDir(t *testing.T, source string) string {
+	if s.module != "etcd" {
+		return source
+	}
+	parent := t.TempDir()
+	dir := filepath.Join(parent, filepath.Base(source))
+	fixtures := filepath.Join(source, "..", "fixtures")
+	if err := errors.Join(os.Mkdir(dir, 0o755), os.Symlink(fixtures, filepath.Join(parent, "fixtures"))); err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }
 
 // judge compares the result of a test with the list of differences. The output can have megabytes, so it goes to a file.
