@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
+	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
 // list prints the chapters of the course, on one screen of 24 lines.
@@ -21,9 +22,9 @@ func list(out io.Writer) {
 		}
 		fmt.Fprintln(out)
 	}
-	fmt.Fprintln(out, "\nStart in this terminal:             upkeep learn 1.1")
-	fmt.Fprintln(out, "Or in a browser, with pictures:     upkeep learn --browser")
-	fmt.Fprintln(out, "Or watch only the short stories:    upkeep learn --scenes")
+	fmt.Fprintf(out, "\nStart in this terminal:             %s learn 1.1\n", helptext.Upkeep())
+	fmt.Fprintf(out, "Or in a browser, with pictures:     %s learn --browser\n", helptext.Upkeep())
+	fmt.Fprintf(out, "Or watch only the short stories:    %s learn --scenes\n", helptext.Upkeep())
 }
 
 // explainNumber says which lab a plain number starts, and how to get the chapter with this number.
@@ -31,9 +32,10 @@ func explainNumber(number int) string {
 	text := fmt.Sprintf("The number %d names the file of lab %s, and not a chapter.", number, lessons.Label(number))
 	if course := lessons.Course(); number <= len(course) {
 		title := course[number-1].Title
-		return text + fmt.Sprintf(" Chapter %d, %q, begins with:\n\n`upkeep learn %[1]d.1`", number, title)
+		return text + fmt.Sprintf(" Chapter %d, %q, begins with:\n\n`%[3]s learn %[1]d.1`",
+			number, title, helptext.Upkeep())
 	}
-	return text + " `upkeep learn` lists the chapters."
+	return text + " `" + helptext.Upkeep() + " learn` lists the chapters."
 }
 
 // playable lists the arguments that start the labs and missions among the lessons.
@@ -62,7 +64,7 @@ func listMissions(out io.Writer) error {
 			}
 		}
 	}
-	fmt.Fprintln(out, "\nFor example: upkeep learn rescue full")
+	fmt.Fprintf(out, "\nFor example: %s learn rescue full\n", helptext.Upkeep())
 	return nil
 }
 
@@ -82,6 +84,6 @@ func argumentsFor(name string) string {
 func (t *terminal) suggestNext(name string) {
 	if next := lessons.Next(name); next != "" {
 		l, _ := lessons.Find(next) // cannot fail: TestCourse opens all lessons
-		t.say("\nNext: upkeep learn %s (%s)", argumentsFor(next), l.Title)
+		t.say("\nNext: %s learn %s (%s)", helptext.Upkeep(), argumentsFor(next), l.Title)
 	}
 }

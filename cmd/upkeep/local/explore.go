@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
+	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
 // A test command usually starts its clusters itself. They inherit these environment variables from --explore.
@@ -105,7 +106,7 @@ func (e *explorer) commandToRepeat(t explore.Trial) string {
 	if t.Test != "" {
 		variables += " " + explore.TestVariable + "=" + quoted(t.Test)
 	}
-	return variables + " upkeep local " + shellWords(e.args)
+	return variables + " " + helptext.Upkeep() + " local " + shellWords(e.args)
 }
 
 func (e *explorer) writeJUnit(result explore.Result, ended error) error {

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
 // clientEnviron returns the variables with which etcdctl and upkeepctl reach the cluster.
@@ -114,10 +116,11 @@ func shellWords(words []string) string {
 
 // commandFor returns the command line that sends a command to the cluster in a directory.
 func commandFor(dir, command string) string {
+	line := helptext.Upkeep() + " local " + command
 	if filepath.Clean(dir) == defaultOptions().Dir {
-		return "upkeep local " + command
+		return line
 	}
-	return "upkeep local " + command + " --data-dir " + quoted(dir)
+	return line + " --data-dir " + quoted(dir)
 }
 
 // absolute returns the absolute path of a file, for use in a terminal with another working directory.

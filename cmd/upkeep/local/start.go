@@ -77,6 +77,8 @@ func (o *options) detach(ctx context.Context) error {
 		return err
 	}
 	cmd := exec.Command(program, append([]string{"local"}, o.args...)...)
+	cmd.Args[0] = os.Args[0] // the banner calls the program as the user has called it
+
 	var failure strings.Builder // a caller that reads our own output to its end must not wait for the cluster
 	cmd.Env, cmd.SysProcAttr, cmd.Stderr = append(os.Environ(), detachedVariable+"=1"), subprocess.Detached(), &failure
 	withholdInheritedFiles()

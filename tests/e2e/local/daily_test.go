@@ -72,6 +72,15 @@ func (d *developer) eventually(script string) {
 	wait.ForSuccess(d.t, script, func() error { return d.command(script).Run() })
 }
 
+// After `make build`, the programs are in bin, and not in PATH. The commands that they suggest must work there.
+func TestSuggestedCommandsInACheckout(t *testing.T) {
+	d := newDeveloper(t)
+	d.run(`ln -s "$(dirname "$(command -v upkeep)")" bin`)
+	d.exits(1, "bin/upkeep local status", "start it with: bin/upkeep local start")
+	d.run("bin/upkeep local start --members 1 --base-port $port", `\$\(bin/upkeep local env\)`, "bin/upkeep local stop")
+	d.run("bin/upkeep learn", "bin/upkeep learn 1.1")
+}
+
 func TestBackground(t *testing.T) {
 	d := newDeveloper(t)
 	d.exits(1, "upkeep local status", "no cluster is running in upkeep-local; start it with: upkeep local start")
