@@ -429,3 +429,19 @@ func TestOtherCluster(t *testing.T) {
 		t.Fatalf("%v, %v", plan, err)
 	}
 }
+
+// The status shows a percentage for each phase that has a total. It must not stay at 0 %.
+func TestPhasesWithATotalAdvance(t *testing.T) {
+	m := newMember(t)
+	m.write("k=v")
+	o := m.options(repository(t), backup.Full)
+	advanced := map[string]bool{}
+	o.Progress = func(phase string, done, total int64) { advanced[phase] = total == 0 || done > 0 }
+	_, err := backup.Run(t.Context(), o)
+	must(t, err)
+	for _, phase := range []string{"hash", "upload", "verify"} {
+		if !advanced[phase] {
+			t.Errorf("the phase %s is missing, or has ended at 0 %%", phase)
+		}
+	}
+}

@@ -215,7 +215,7 @@ var verifySizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
 // verification verifies the uploaded data: a full backup by restoring it, an incremental one by reading it. Problems
 // with the backup are part of the result. An error, such as a full disk, means that the backup could not be verified.
 func (o *Options) verification(ctx context.Context, m *Manifest, chain []*Manifest) (*Verification, error) {
-	o.Progress("verify", 0, m.Object.SizeBytes)
+	o.Progress("verify", 0, 0) // without a total, because no further progress is reported
 	job := o.Pace.Start(verifySizes)
 	defer job.Close()
 	ctx = pace.With(ctx, job)
