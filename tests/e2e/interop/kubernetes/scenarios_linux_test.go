@@ -45,7 +45,7 @@ func TestScenarios(t *testing.T) {
 
 // install types the first commands of the manual.
 func (r *release) install() {
-	for _, block := range blocks(r.t, "sh")[:2] { // with helm, and with kubectl
+	for _, block := range blocks(r.t, "sh")[1:3] { // with helm, and with kubectl; the first block builds the image
 		out := ""
 		for line := range strings.Lines(strings.ReplaceAll(block, "&&", "\n")) {
 			words := strings.Fields(line)
