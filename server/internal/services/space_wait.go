@@ -41,7 +41,9 @@ func (g *SpaceGuard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest,
 	patient, cancel := context.WithTimeout(ctx, patience(ctx))
 	defer cancel()
 	for ctx.Err() == nil {
-		late := time.Since(start) >= usualWait || patient.Err() != nil
+		// The time can run out during this round, so all cases use the same answer.
+		outOfTime := patient.Err() != nil
+		late := outOfTime || time.Since(start) >= usualWait
 		hasPages := g.hasPages(ctx, cost)
 		switch {
 		case hasPages && g.Limit.Admit(req) == nil:
@@ -54,7 +56,7 @@ func (g *SpaceGuard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest,
 			return false, nil
 		case late && g.Limit.Size()+cost <= room.Overdraft(g.Limit.Bytes()):
 			return true, nil
-		case patient.Err() != nil:
+		case outOfTime:
 			return false, raftnode.ErrTooManyRequests
 		}
 		if routine.Sleep(patient, roomLook) != nil || time.Since(start) >= loggedWait {
