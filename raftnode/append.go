@@ -155,6 +155,9 @@ func (a *appender) appendGroup(jobs []appendJob) error {
 	var ev localEvent
 	var outgoing []*raftpb.Message
 	for _, job := range jobs {
+		if job.record != nil {
+			a.log.Info("saved snapshot to disk", zap.Uint64("snapshot-index", job.record.GetIndex()))
+		}
 		if job.message == nil {
 			continue
 		}

@@ -264,7 +264,6 @@ func (r *recorder) record(index, term uint64, conf *raftpb.ConfState) {
 			r.log.Warn("cannot write the snapshot file; the log is kept until it can be written", zap.Error(err))
 			_ = routine.Sleep(r.senders.ctx, recordRetry) // ends early if the node stops
 		} else {
-			r.log.Info("saved snapshot to disk", zap.Uint64("snapshot-index", index))
 			r.appends.put(appendJob{record: &walpb.Snapshot{
 				Index: new(index), Term: new(term), ConfState: wal.FromConfState(conf),
 			}})

@@ -7,7 +7,11 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -113,4 +117,39 @@ func TestFailedSnapshotFileIsRetriedRarely(t *testing.T) {
 			t.Error("the snapshot file is still being written after a success")
 		}
 	})
+}
+
+// A member that is killed after it has logged a snapshot must start from that snapshot. So the line may appear only
+// when the record is durable.
+func TestSnapshotIsLoggedWhenItIsDurable(t *testing.T) {
+	for _, syncFails := range []bool{false, true} {
+		virtual.Test(t, func(t *testing.T) {
+			core, logs := observer.New(zap.InfoLevel)
+			var disk *vfs.Faulty
+			c := newCluster(t, 1, func(cfg *Config) {
+				cfg.SnapshotEntries, cfg.Logger = 10, zap.New(core)
+				cfg.WAL.Close()
+				disk = vfs.NewFaulty(cfg.StateMachine.(*machine).disk)
+				var err error
+				if cfg.WAL, cfg.Recovered, err = wal.Open(disk, "data/wal"); err != nil {
+					t.Fatal(err)
+				}
+				cfg.SaveSnap = func(uint64, uint64, *raftpb.ConfState) error {
+					if syncFails {
+						disk.Inject(vfs.Rule{Ops: vfs.OpSync, Match: "*.wal", Err: syscall.EIO})
+					}
+					return nil
+				}
+			})
+			m := c.members[1]
+			for range 10 {
+				m.mustPut("k")
+			}
+			m.sm.persist()
+			time.Sleep(time.Minute)
+			if logged := logs.FilterMessage("saved snapshot to disk").Len() > 0; logged == syncFails {
+				t.Errorf("the sync of the record fails: %t; the snapshot is logged: %t", syncFails, logged)
+			}
+		})
+	}
 }

@@ -18,6 +18,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/tests/internal/datadir"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -452,15 +454,17 @@ func TestSnapshotRecords(t *testing.T) {
 	for i := range p.keys {
 		put(t, m.Client(), fmt.Sprintf("key-%03d", i), strings.Repeat("v", 100+i))
 	}
-	snaps := filepath.Join(p.dir, "member", "snap", "*.snap")
-	wait.Until(t, "a raft snapshot", func() bool {
-		found, _ := filepath.Glob(snaps)
-		return len(found) > 0 && strings.Contains(m.Output(), "saved snapshot")
-	})
+	m.WaitOutput("saved snapshot")
 	m.Kill()
-	found, err := filepath.Glob(snaps)
+	// The kill may interrupt the next snapshot. List omits its temporary file, which can be empty.
+	dir := filepath.Dir(p.db())
+	names, err := snapfile.List(vfs.OS{}, dir)
 	check(t, err)
-	for i, path := range found {
+	if len(names) == 0 {
+		t.Fatal("the member has written no .snap file")
+	}
+	for i, name := range names {
+		path := filepath.Join(dir, name)
 		if i%2 == 0 {
 			check(t, os.Truncate(path, 10))
 		} else {
