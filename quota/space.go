@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/leftover"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -142,7 +143,7 @@ func temporaryBytes(dir string) (sum int64) {
 	}
 	for _, f := range files {
 		name := f.Name()
-		if strings.HasPrefix(name, "tmp") || strings.Contains(name, ".tmp.") || strings.Contains(name, ".snap.db") {
+		if leftover.Is(name) || strings.Contains(name, ".tmp.") || strings.Contains(name, ".snap.db") {
 			if info, err := f.Info(); err == nil {
 				sum += info.Size()
 			}

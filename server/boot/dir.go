@@ -16,6 +16,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/leftover"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -188,8 +189,7 @@ func (d Dir) Removed(id uint64) *RemovedError { return &RemovedError{ID: id, dir
 // removeLeftovers deletes the temporary files of earlier processes. It keeps the temporary files of package wal, which have other names.
 // The caller must hold the lock of the database, so that no other process uses the deleted files.
 func (d Dir) removeLeftovers() error {
-	isTemporary := func(name string) bool { return strings.HasPrefix(name, "tmp") }
-	return errors.Join(removeFiles(d.Snap, isTemporary), removeFiles(d.WAL, isTemporary))
+	return errors.Join(removeFiles(d.Snap, leftover.Is), removeFiles(d.WAL, leftover.Is))
 }
 
 // removeTransfers deletes received databases. Call it only if the log does not need them: each of them must be older than the current

@@ -7,9 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/leftover"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 )
 
@@ -33,21 +35,33 @@ type Part struct {
 }
 
 // partsOf describes the files of a data directory by patterns. For each file, the first pattern that matches applies.
+// A pattern that matches a directory at the top level covers all files in it.
 var partsOf = []struct{ pattern, holds string }{
 	{"member/snap/db", "the database"},
 	{"member/wal/*.wal", "the log"},
+	{"member/snap/" + leftover.Prefix + "*", "files that are not finished; the next start removes them"},
 	{"member/snap/*.snap", "raft snapshots: each names a log entry up to which everything was applied, and contains no keys"},
 	{"member/snap/users-file.mark", "the last version of --users-file that this member has had"},
 	{"member/snap/lineage.json", "which of several clusters with the same ID this member belongs to, and how it was last started"},
+	{"member/snap/founding.json", "the ID of this disk and the founders of the cluster, for --join"},
+	{"member/snap/rebuild.json", "the state of a repair that the next start continues"},
 	{"member/snap/full-disk.mark", "a sign that this member has raised NOSPACE for its disk, and will lower it"},
 	{"member/snap/log.id", "the ID of the log to which the database belongs"},
 	{"member/snap/index.checkpoint", "the revisions of each key, so that a start need not read the whole database"},
 	{"member/snap/db.seal", "a sign of a clean stop, so that a large database can be checked after the start"},
 	{"member/snap/*.restore.db", "the database for an online restore"},
 	{"member/snap/*.snap.db", "a database that another member has sent"},
+	{"member/snap/*.snap.db.part", "the start of a database that another member sends; the next start removes it"},
 	{"member/snap/db.tmp.*", "a temporary copy for a defragmentation or a snapshot; the next start removes it"},
+	{"member/snap/db.damaged-*", "a database that was set aside before a repair"},
+	{"member/wal/*.wal.lost-*", "a segment of a log that was set aside before a repair"},
 	{"member/wal/*.tmp", "an empty segment that the log will use next"},
+	{"member/wal/*.broken", "a segment of the log as it was before a start removed its incomplete end"},
 	{"safety/*", "the database before an online restore"},
+	{"fixtures", "the certificates and keys for --auto-tls and --peer-auto-tls"},
+	{"member.old-*", "the data of an earlier member on this machine, which was removed from its cluster"},
+	{"restore.part", "a restore that is not finished"},
+	{"found-from.part", "a restore of --found-from that is not finished"},
 	{"*", "files that do not belong to a member"},
 }
 
@@ -102,8 +116,11 @@ func ContentsOf(ctx context.Context, dir string) (*Contents, error) {
 }
 
 func partFor(path string) int {
+	top, _, _ := strings.Cut(path, "/")
 	for i, p := range partsOf {
-		if ok, _ := filepath.Match(p.pattern, path); ok {
+		matchesFile, _ := filepath.Match(p.pattern, path)
+		matchesTop, _ := filepath.Match(p.pattern, top)
+		if matchesFile || matchesTop {
 			return i
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/leftover"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -32,7 +33,8 @@ func newCheck(a *app) *cobra.Command {
 		Long: `Checks a file for damage and prints each problem on a line. It checks the pages
 and records of a database, the checksum of a snapshot, the records of a log
 segment (.wal) and .snap files. For a directory, such as a member's data
-directory, it checks all of these files. Files are only read.
+directory, it checks all of these files, except for the temporary files of a
+member or a restore that was interrupted. Files are only read.
 
 The commands below check a running cluster: its speed, and the memory that it
 needs.`,
@@ -76,6 +78,11 @@ func (c fileCheck) directory(ctx context.Context, dir string) error {
 		}
 		name := entry.Name()
 		switch {
+		case entry.IsDir() && name == snapshot.UnfinishedName && path != dir:
+			fmt.Fprintf(c.out, "%s is not checked: it belongs to an unfinished restore\n", path)
+			return fs.SkipDir
+		case !entry.IsDir() && isLeftover(path):
+			fmt.Fprintf(c.out, "%s is not checked: it is temporary, and the next start removes it\n", path)
 		case entry.IsDir():
 			if segments, _ := vfs.Find(path, "*"+segmentSuffix); len(segments) > 0 {
 				check(c.log(path, wal.Read))
@@ -94,6 +101,13 @@ func (c fileCheck) directory(ctx context.Context, dir string) error {
 		return errors.New(strings.Join(damaged, "; "))
 	}
 	return nil
+}
+
+// isLeftover reports whether path is a temporary file of a member. Outside of a member's directory, the name of a file
+// has no meaning: tmp.db may be a backup.
+func isLeftover(path string) bool {
+	abs, err := filepath.Abs(path)
+	return err == nil && filepath.Base(filepath.Dir(abs)) == "snap" && leftover.Is(filepath.Base(abs))
 }
 
 // file checks one file. Its name or content determines the kind of check. The error names the file.

@@ -16,10 +16,9 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
-// TestCheckEveryKindOfFile checks each kind of file in a member's directory: on its own, under another name, and as
-// part of the directory. Damaged files must be named.
-func TestCheckEveryKindOfFile(t *testing.T) {
-	root := t.TempDir()
+// newDataDir creates the data directory m1 in root, and returns its path.
+func newDataDir(t *testing.T, root string) string {
+	t.Helper()
 	db, dir := filepath.Join(root, "backup.db"), filepath.Join(root, "m1")
 	b, err := backend.Open(backend.Config{Path: db})
 	if err != nil {
@@ -36,11 +35,22 @@ func TestCheckEveryKindOfFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	check := func(path string) (string, int) {
-		var out, errOut bytes.Buffer
-		code := Run([]string{"check", path}, strings.NewReader(""), &out, &errOut)
-		return strings.ReplaceAll(out.String()+errOut.String(), root+"/", ""), code
-	}
+	return dir
+}
+
+// runCheck checks path. It returns the output, in which paths are relative to root, and the exit code.
+func runCheck(root, path string) (string, int) {
+	var out, errOut bytes.Buffer
+	code := Run([]string{"check", path}, strings.NewReader(""), &out, &errOut)
+	return strings.ReplaceAll(out.String()+errOut.String(), root+"/", ""), code
+}
+
+// TestCheckEveryKindOfFile checks each kind of file in a member's directory: on its own, under another name, and as
+// part of the directory. Damaged files must be named.
+func TestCheckEveryKindOfFile(t *testing.T) {
+	root := t.TempDir()
+	dir := newDataDir(t, root)
+	check := func(path string) (string, int) { return runCheck(root, path) }
 	one := func(pattern string) string {
 		found, err := filepath.Glob(filepath.Join(dir, "member", pattern))
 		if err != nil || len(found) != 1 {
@@ -90,6 +100,38 @@ func TestCheckEveryKindOfFile(t *testing.T) {
 	}
 	if got, code := check(t.TempDir()); code != exitError || !strings.Contains(got, "contains no files of a member") {
 		t.Errorf("an empty directory: exit %d, %q", code, got)
+	}
+}
+
+// TestCheckSkipsUnfinishedFiles checks that the files of an interrupted member or restore do not count as damage, and
+// that other files with similar names are still checked.
+func TestCheckSkipsUnfinishedFiles(t *testing.T) {
+	const temporary = " is not checked: it is temporary"
+	for _, c := range []struct {
+		file, want string
+		code       int
+	}{
+		{"member/snap/tmp-0000000000000002-000000000000001e.snap", ".snap" + temporary, exitOK},
+		{"member/snap/tmp-rebuild.db", "tmp-rebuild.db" + temporary, exitOK},
+		{"restore.part/member/snap/db", "m1/restore.part is not checked", exitOK},
+		{"member/snap/0000000000000002-000000000000001e.snap", "1e.snap is damaged", exitError},
+		{"tmp-backup.db", "tmp-backup.db", exitError},
+	} {
+		root := t.TempDir()
+		dir := newDataDir(t, root)
+		path := filepath.Join(dir, c.file)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, code := runCheck(root, dir); code != c.code || !strings.Contains(got, c.want) {
+			t.Errorf("with an empty %s: exit %d, %q; want exit %d and %q", c.file, code, got, c.code, c.want)
+		}
+		if got, code := runCheck(root, path); code != exitError {
+			t.Errorf("%s on its own: exit %d, %q; want an error", c.file, code, got)
+		}
 	}
 }
 

@@ -104,7 +104,7 @@ func (g *SpaceGuard) mark(forDisk bool) {
 	path := g.markPath()
 	var err error
 	if forDisk {
-		err = vfs.WriteFile(g.Files, path+".tmp", path, nil)
+		err = vfs.WriteFile(g.Files, filepath.Join(filepath.Dir(path), "tmp-"+markFile), path, nil)
 	} else if err = g.Files.RemoveAll(path); err == nil {
 		err = g.Files.SyncDir(filepath.Dir(path))
 	}
