@@ -294,6 +294,11 @@ func run(ctx context.Context, args []string) error {
 	for _, note := range b.notes {
 		fmt.Println("\n" + note)
 	}
+	for _, row := range []string{"cloud", "overload"} {
+		if b.wants(row) {
+			fmt.Printf("\nThe row %s ran once, so its figures are not medians.\n", row)
+		}
+	}
 	fmt.Printf("\nMedians of %d rounds; the ratio is the median of the ratios per round; %s per row and round; took %s.\n\n%s",
 		o.rounds, o.duration, time.Since(started).Round(time.Second), facts)
 	return nil
