@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -125,15 +124,9 @@ func TestSnapshotIsLoggedWhenItIsDurable(t *testing.T) {
 	for _, syncFails := range []bool{false, true} {
 		virtual.Test(t, func(t *testing.T) {
 			core, logs := observer.New(zap.InfoLevel)
-			var disk *vfs.Faulty
 			c := newCluster(t, 1, func(cfg *Config) {
 				cfg.SnapshotEntries, cfg.Logger = 10, zap.New(core)
-				cfg.WAL.Close()
-				disk = vfs.NewFaulty(cfg.StateMachine.(*machine).disk)
-				var err error
-				if cfg.WAL, cfg.Recovered, err = wal.Open(disk, "data/wal"); err != nil {
-					t.Fatal(err)
-				}
+				disk := useFaultyDisk(t, cfg)
 				cfg.SaveSnap = func(uint64, uint64, *raftpb.ConfState) error {
 					if syncFails {
 						disk.Inject(vfs.Rule{Ops: vfs.OpSync, Match: "*.wal", Err: syscall.EIO})
@@ -146,7 +139,7 @@ func TestSnapshotIsLoggedWhenItIsDurable(t *testing.T) {
 				m.mustPut("k")
 			}
 			m.sm.persist()
-			time.Sleep(time.Minute)
+			time.Sleep(time.Minute) // in virtual time; the next tick begins the record
 			if logged := logs.FilterMessage("saved snapshot to disk").Len() > 0; logged == syncFails {
 				t.Errorf("the sync of the record fails: %t; the snapshot is logged: %t", syncFails, logged)
 			}

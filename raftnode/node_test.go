@@ -358,18 +358,23 @@ func TestAdmission(t *testing.T) {
 	})
 }
 
+// useFaultyDisk reopens the log in cfg on a disk into which a test can inject faults, and returns that disk.
+func useFaultyDisk(t *testing.T, cfg *Config) *vfs.Faulty {
+	t.Helper()
+	cfg.WAL.Close()
+	disk := vfs.NewFaulty(cfg.StateMachine.(*machine).disk)
+	var err error
+	if cfg.WAL, cfg.Recovered, err = wal.Open(disk, "data/wal"); err != nil {
+		t.Fatal(err)
+	}
+	return disk
+}
+
 // TestDiskErrorStopsNode: a member that cannot write its log stops with the disk's error, and acknowledges nothing more.
 func TestDiskErrorStopsNode(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var disk *vfs.Faulty
-		c := newCluster(t, 1, func(cfg *Config) {
-			cfg.WAL.Close()
-			disk = vfs.NewFaulty(cfg.StateMachine.(*machine).disk)
-			var err error
-			if cfg.WAL, cfg.Recovered, err = wal.Open(disk, "data/wal"); err != nil {
-				t.Fatal(err)
-			}
-		})
+		c := newCluster(t, 1, func(cfg *Config) { disk = useFaultyDisk(t, cfg) })
 		m := c.members[1]
 		m.mustPut("a")
 		disk.Inject(vfs.Rule{Ops: vfs.OpSync, Match: "*.wal", Err: syscall.EIO})
