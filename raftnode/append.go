@@ -42,14 +42,15 @@ type appender struct {
 	log       *zap.Logger
 	life      *lifetime
 	jobs      *mailbox[appendJob]
-	votes     *mailbox[voteJob] // responses to candidates, which are sent before the next group of jobs
+	votes     *mailbox[voteJob] // messages of an election, which are sent before the next group of jobs
 	applies   *mailbox[applyJob]
 	answers   *mailbox[localEvent] // to the loop
 
 	// released is the index up to which the WAL was last released.
 	released uint64
 	acked    acknowledged
-	// hard is the last hard state that was written.
+	// hard is the last hard state that was written. Until then, it is the one with which raft has started, whose commit
+	// index may be higher than that in the WAL.
 	hard    *raftpb.HardState
 	ballots []voteJob // a buffer for votes
 }
@@ -58,7 +59,7 @@ func newAppender(n *Node) *appender {
 	return &appender{
 		id: n.cfg.ID, cfg: n.cfg, wal: n.cfg.WAL, store: n.store, transport: n.cfg.Transport, log: n.cfg.Logger, life: n.life,
 		jobs: n.appends, applies: n.applies, answers: n.loop.answers, released: n.cfg.Recovered.Snapshot.GetIndex(),
-		acked: acknowledged{repeatAfter: n.cfg.TickInterval / 2}, votes: n.votes, hard: n.cfg.Recovered.HardState,
+		acked: acknowledged{repeatAfter: n.cfg.TickInterval / 2}, votes: n.votes, hard: n.store.initialState,
 	}
 }
 
@@ -131,6 +132,7 @@ func (a *appender) appendGroup(jobs []appendJob) error {
 			if err := a.wal.Append(nil, nil, job.record); err != nil {
 				return err
 			}
+			hs = a.hard // a start ignores a record that the commit index in the WAL does not cover
 			a.released, release = job.record.GetIndex(), true
 			continue
 		}

@@ -235,8 +235,7 @@ func (a *applier) confChange(e *raftpb.Entry) error {
 func (a *applier) install(index uint64, cc *raftpb.ConfChange, accept bool) (conf *raftpb.ConfState, err error) {
 	err = a.loop.call(func(l *loop) {
 		if accept {
-			now := raftpb.EnsureConfState(l.raft.raw.ApplyConfChange(cc))
-			l.raft.conf = append(l.raft.conf, confAt{index, now})
+			l.raft.switchConfiguration(index, cc)
 		}
 		conf = l.raft.conf.inForce()
 	})
@@ -261,15 +260,16 @@ func (a *applier) restore(job *restoreJob) error {
 	log.Info("applied snapshot")
 	conf := raftpb.EnsureConfState(proto.Clone(job.metadata.GetConfState()).(*raftpb.ConfState))
 	a.store.reset(index, term, conf)
-	a.waiters.forgetTerms()
-	a.term = max(a.term, term)
-	a.indexes.applied.Store(index)
-	a.cfg.report(Event{Kind: Applied, Index: index})
-	a.readRounds.release(index)
-	a.loop.calls.put(func(l *loop) {
+	// The loop needs the configuration before it sees the applied index, because it writes both to a snapshot record.
+	if err := a.loop.call(func(l *loop) {
 		l.raft.conf = configurations{{index, conf}}
 		l.trimmer.recorded = index
-	})
+	}); err != nil {
+		return err
+	}
+	a.waiters.forgetTerms()
+	a.term = max(a.term, term)
+	a.publishApplied(index, term, conf)
 	job.install.done <- nil
 	close(job.done)
 	return nil

@@ -54,6 +54,8 @@ type member struct {
 	wg          sync.WaitGroup
 	// bytesPerSecond is the speed at which the disk syncs. 0 means no limit.
 	bytesPerSecond atomic.Int64
+	// syncTime is added to each sync, in nanoseconds.
+	syncTime atomic.Int64
 }
 
 const testCluster = 0xc1
@@ -112,6 +114,7 @@ func (c *cluster) start(id uint64) *Node {
 				time.Sleep(time.Duration(written) * time.Second / time.Duration(rate))
 			}
 			written = 0
+			time.Sleep(time.Duration(m.syncTime.Load()))
 		},
 	})
 	c.must(err)

@@ -149,7 +149,7 @@ func (c *trimmer) limitByHold(limit uint64) uint64 {
 	if h == nil || h.lost {
 		return limit
 	}
-	if c.store.size() > min(holdBytes, c.cfg.LogMemoryBytes) {
+	if !h.inUse && c.store.size() > min(holdBytes, c.cfg.LogMemoryBytes) {
 		h.lost = true
 		return limit
 	}

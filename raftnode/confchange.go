@@ -67,6 +67,30 @@ func (c configurations) since(index uint64) configurations {
 	return c[at:]
 }
 
+// switchConfiguration executes the accepted change at index.
+//
+// Raft may have accepted a later snapshot while the change waited for the applier. The configuration of that snapshot
+// already includes this change, and possibly later ones, which raft would undo if it executed the change again.
+func (r *raftState) switchConfiguration(index uint64, cc *raftpb.ConfChange) {
+	if index <= r.restored {
+		r.conf = append(r.conf, confAt{index, changed(r.conf.inForce(), cc)})
+		return
+	}
+	r.conf = append(r.conf, confAt{index, raftpb.EnsureConfState(r.raw.ApplyConfChange(cc))})
+}
+
+// lastButOneChange returns the index of the last but one membership change in ents, or 0. That change is committed,
+// because a leader appends a change only after it has applied the previous one.
+func lastButOneChange(ents []*raftpb.Entry) uint64 {
+	var before, last uint64
+	for _, e := range ents {
+		if ChangesMembership(e) {
+			before, last = last, e.GetIndex()
+		}
+	}
+	return before
+}
+
 // confChanges contains the configuration changes that are still to be proposed. They are proposed one at a time, because the leader's raft
 // drops a change if the previous one is not applied yet. confChanges is a part of the loop.
 type confChanges struct {

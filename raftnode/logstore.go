@@ -60,12 +60,13 @@ func newLogStore(cfg *Config) (*logStore, error) {
 	if cfg.Barrier <= cfg.Applied {
 		s.cut(cfg.Barrier)
 	}
-	// The commit index is not synced on its own. So after a crash it may be lower than the applied index. Raft does not accept this, so use
-	// the higher one of the two.
+	// A crash can keep entries and lose the commit index that follows them. Raft needs one that covers the applied
+	// entries. It must also cover all membership changes but the last: otherwise this member could campaign with a
+	// configuration that is two changes old, whose majorities need not overlap with the current ones.
 	s.initialState = &raftpb.HardState{
 		Term:   new(rec.HardState.GetTerm()),
 		Vote:   new(rec.HardState.GetVote()),
-		Commit: new(max(rec.HardState.GetCommit(), cfg.Applied)),
+		Commit: new(max(rec.HardState.GetCommit(), cfg.Applied, lastButOneChange(rec.Entries))),
 	}
 	term, err := s.Term(cfg.Applied)
 	if err != nil {

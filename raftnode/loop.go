@@ -24,7 +24,6 @@ type loop struct {
 	changes     *confChanges
 	readIndexer *readIndexer
 	feeds       *feeds
-	installs    installs
 	trimmer     *trimmer
 	successor   *succession
 	opening     *opening
@@ -41,6 +40,8 @@ type loop struct {
 	// until the transfer has ended, which takes at most one election timeout.
 	refused      []*raftpb.Message
 	refusedBytes int
+	// offered is the file of the snapshot that raft is deciding on. It is set only during a call of offer.
+	offered *install
 	// lastHeartbeat is the time at which this member last sent heartbeats as leader, or zero if it has not sent any since its role changed.
 	lastHeartbeat time.Time
 	// removedTicks is the number of ticks until the node stops with ErrRemoved, or 0 if this member was not removed.
@@ -79,7 +80,6 @@ func newLoop(n *Node, raw *raft.RawNode) *loop {
 		// An answer to a request from before a restart may still arrive, so the request IDs start from a new unique ID.
 		readIndexer: &readIndexer{cfg: cfg, raft: r, applied: &n.indexes.applied, shared: &n.readRounds, id: n.ids.Next()},
 		feeds:       f,
-		installs:    make(installs),
 		trimmer: &trimmer{
 			cfg: cfg, raft: r, feeds: f, store: n.store, applied: &n.indexes.applied, appends: n.appends, keepLimit: &n.keepLimit,
 			stopsEtcd: &n.stopsEtcd,
@@ -175,7 +175,6 @@ func (l *loop) turn() {
 		l.handleReady(l.raft.raw.Ready())
 	}
 	l.readIndexer.noteAlone()
-	l.installs.refuse()
 }
 
 // takeAnswers passes the answers of the appender and the applier to raft.
@@ -185,6 +184,9 @@ func (l *loop) takeAnswers() {
 		l.raft.appending -= ev.appends
 		for _, m := range ev.messages {
 			l.raft.step(m)
+			if m.GetType() == raftpb.MsgVoteResp {
+				l.raft.campaigned = m.GetTerm()
+			}
 			if m.GetType() == raftpb.MsgStorageApplyResp && len(m.Entries) > 0 {
 				l.raft.applied = m.Entries[len(m.Entries)-1].GetIndex()
 				l.raft.backlog.noteApplied(m.Entries)
@@ -338,6 +340,8 @@ func (l *loop) handleReady(rd raft.Ready) {
 			l.handOutApply(m)
 		case m.GetType() == raftpb.MsgSnap:
 			l.feeds.catchUp(m, l.trimmer.barrier)
+		case m.GetType() == raftpb.MsgVote:
+			l.sendAfterVote(m)
 		default:
 			if m.GetType() == raftpb.MsgTimeoutNow {
 				l.successor.call = m
@@ -358,7 +362,8 @@ func (l *loop) handOutAppend(m *raftpb.Message) {
 	l.handOutVotes(m)
 	job := appendJob{message: m}
 	if snap := m.GetSnapshot(); !raft.IsEmptySnap(snap) {
-		job.install = l.installs.take(snap.GetMetadata().GetIndex())
+		job.install, l.offered = l.offered, nil
+		l.raft.restored = snap.GetMetadata().GetIndex()
 	}
 	if l.raft.role == raft.StateLeader && len(m.Entries) > 0 && l.raft.backlog.noteAppend(m.Entries) {
 		job.own = true
@@ -466,7 +471,9 @@ func (l *loop) reportLateHeartbeats(outgoing []*raftpb.Message, late time.Durati
 }
 
 func (l *loop) tick() {
-	l.raft.raw.Tick()
+	if !l.raft.awaitsOwnVote() {
+		l.raft.raw.Tick()
+	}
 	l.forgetSilentLeader()
 	now := time.Now()
 	l.leader.tick(now, l.cfg.electionTimeout())

@@ -26,7 +26,6 @@ import (
 //	confChanges    confchange.go  configuration changes, one at a time
 //	readIndexer    read.go        requests for a read index, each shared by many reads
 //	feeds          feed.go        members that are sent the log from its files
-//	installs       snapshot.go    received states that raft has not accepted yet
 //	trimmer        compact.go     decides how much of the log is kept
 //	succession     succession.go  transfers leadership away from a leader that is slow or being removed
 //	opening        opening.go     starts the first election without waiting for the election timeout

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -38,6 +39,9 @@ var (
 type hold struct {
 	index uint64 // entries after it are not dropped
 	lost  bool   // the log exceeded holdBytes and is no longer kept
+	// inUse means that the applier has begun to replace the state. The hold can then no longer be lost, because a start
+	// would need the log.
+	inUse bool
 }
 
 // HoldLog keeps all log entries after the applied index until release is called. It returns the applied index. Only one hold can exist at a
@@ -125,15 +129,21 @@ func (a *applier) rebuildIfDue() error {
 
 func (a *applier) rebuild(job *rebuildJob) error {
 	var confs configurations
-	lost := true
+	var entries []*raftpb.Entry // those that were applied after the index of the image
+	kept := false
 	if err := a.loop.call(func(l *loop) {
-		confs = slices.Clone(l.raft.conf)
 		h := l.trimmer.hold
-		lost = h == nil || h.lost || h.index > job.index || l.trimmer.barrier > job.index
+		if h == nil || h.lost || h.index > job.index || l.trimmer.barrier > job.index {
+			return
+		}
+		var err error
+		entries, err = a.store.Entries(job.index+1, a.indexes.applied.Load()+1, math.MaxUint64)
+		kept = err == nil // otherwise, a state transfer has replaced the log
+		h.inUse, confs = kept, slices.Clone(l.raft.conf)
 	}); err != nil {
 		return err
 	}
-	if lost {
+	if !kept {
 		return ErrLogTrimmed
 	}
 	if term, err := a.store.Term(job.index); err != nil || term != job.term {
@@ -145,7 +155,7 @@ func (a *applier) rebuild(job *rebuildJob) error {
 	}
 	return a.machine.Rebuild(job.file, job.index, func() error {
 		a.cfg.report(Event{Kind: Rebuilt, Index: job.index})
-		return a.reapply(job.index+1, a.indexes.applied.Load(), confs)
+		return a.reapply(entries, confs)
 	})
 }
 
@@ -156,24 +166,14 @@ func sameMembers(a, b *raftpb.ConfState) bool {
 	return equal(a.GetVoters(), b.GetVoters()) && equal(a.GetLearners(), b.GetLearners())
 }
 
-// reapplyBytes is the size of the entries that are read from the log at a time.
-const reapplyBytes = 4 << 20
-
-// reapply applies entries a second time, because they were first applied to the damaged state. Both indexes are inclusive. It neither
-// answers calls nor switches raft's configuration, because that was done the first time.
-func (a *applier) reapply(from, to uint64, confs configurations) error {
-	for from <= to {
-		entries, err := a.store.Entries(from, to+1, reapplyBytes)
-		if err != nil {
-			return fmt.Errorf("raftnode: read the log from index %d again: %w", from, err)
+// reapply applies entries a second time, because they were first applied to the damaged state. It neither answers calls
+// nor switches raft's configuration, because that was done the first time.
+func (a *applier) reapply(entries []*raftpb.Entry, confs configurations) error {
+	for _, e := range entries {
+		if err := a.reapplyEntry(e, confs); err != nil {
+			return err
 		}
-		for _, e := range entries {
-			if err := a.reapplyEntry(e, confs); err != nil {
-				return err
-			}
-			a.cfg.report(Event{Kind: Reapplied, Index: e.GetIndex()})
-		}
-		from += uint64(len(entries))
+		a.cfg.report(Event{Kind: Reapplied, Index: e.GetIndex()})
 	}
 	return nil
 }

@@ -15,22 +15,19 @@ type install struct {
 	done chan error // capacity 1
 }
 
-// installs contains received database files by the index of their snapshot. A file stays there until raft has accepted or ignored the
-// message that came with it. installs is a part of the loop, and empty at the end of each turn.
-type installs map[uint64]*install
-
-// take removes and returns the file for a snapshot that raft has accepted, or nil if there is none.
-func (s installs) take(index uint64) *install {
-	in := s[index]
-	delete(s, index)
-	return in
-}
-
-// refuse makes the calls of InstallSnapshot return ErrSnapshotIgnored if raft did not accept their snapshots.
-func (s installs) refuse() {
-	for index, in := range s {
+// offer passes a received snapshot to raft. If raft accepts it, it adopts the configuration of the snapshot at once, but
+// says so only in its next Ready. So offer handles that Ready before the applier can ask for another switch.
+func (l *loop) offer(m *raftpb.Message, in *install) {
+	l.raft.adopt(m)
+	l.cfg.report(Event{Kind: Received, Message: m})
+	l.raft.step(m)
+	l.offered = in
+	if l.raft.raw.HasReady() {
+		l.handleReady(l.raft.raw.Ready())
+	}
+	if l.offered != nil {
+		l.offered = nil
 		in.done <- ErrSnapshotIgnored
-		delete(s, index)
 	}
 }
 
@@ -44,18 +41,7 @@ func (n *Node) InstallSnapshot(m *raftpb.Message, file string) error {
 	}
 	in := &install{file: file, done: make(chan error, 1)}
 	n.awaitLeader()
-	err := n.loop.call(func(l *loop) {
-		l.raft.adopt(m)
-		index := m.GetSnapshot().GetMetadata().GetIndex()
-		if _, busy := l.installs[index]; busy {
-			in.done <- ErrSnapshotIgnored
-			return
-		}
-		l.installs[index] = in
-		n.cfg.report(Event{Kind: Received, Message: m})
-		l.raft.step(m)
-	})
-	if err != nil {
+	if err := n.loop.call(func(l *loop) { l.offer(m, in) }); err != nil {
 		return err
 	}
 	select {

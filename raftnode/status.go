@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
+	"go.etcd.io/raft/v3/tracker"
 )
 
 // Status is the state of the node at one instant.
@@ -17,7 +17,8 @@ type Status struct {
 	State string
 	// LeadTransferee is the member to which leadership is being transferred, or 0.
 	LeadTransferee uint64
-	// ConfState is the current configuration.
+	// ConfState is the configuration with which raft counts votes. It is ahead of Applied while a membership change or
+	// a snapshot is being applied.
 	ConfState *raftpb.ConfState
 	// Progress contains the progress of every member by ID. Only the leader has it.
 	Progress map[uint64]Progress
@@ -81,7 +82,7 @@ func (l *loop) status() Status {
 		ID: l.cfg.ID, Lead: rs.Lead, Term: rs.HardState.GetTerm(), Vote: rs.HardState.GetVote(),
 		Commit: rs.HardState.GetCommit(), Applied: l.indexes.applied.Load(), State: rs.RaftState.String(),
 		LeadTransferee: rs.LeadTransferee,
-		ConfState:      proto.Clone(l.raft.conf.inForce()).(*raftpb.ConfState),
+		ConfState:      (&tracker.ProgressTracker{Config: rs.Config}).ConfState(),
 	}
 	if rs.RaftState != raft.StateLeader {
 		return st

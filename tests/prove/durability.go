@@ -346,8 +346,8 @@ func durabilityMutations() []mutation {
 	}, {
 		what:    "models: the first entry after the image of a rebuild is skipped",
 		pkg:     "raftnode",
-		old:     "a.reapply(job.index+1,",
-		mutated: "a.reapply(job.index+2,",
+		old:     "a.reapply(entries, confs)",
+		mutated: "a.reapply(entries[min(1, len(entries)):], confs)",
 		tests:   []suite{{"tests/virtual/integrity", "TestReplacedDatabaseFitsModel"}},
 	}}
 }
