@@ -181,10 +181,13 @@ func (s *Store) Identify(ctx context.Context, token string) (Identity, error) {
 	// revision, and checks refuse it.
 	revision := now.revision
 	username, ok := s.simple.user(token)
-	if !ok && s.issuedLater(token) {
-		// Another member may have issued the token, by an entry that this member has not applied yet.
-		if err := s.cfg.CatchUp(ctx); err != nil {
-			return Identity{}, err
+	if !ok {
+		// Another member may have issued the token, by an entry that this member had not applied at the time of the
+		// lookup. So repeat the lookup, even if the entry is applied by now.
+		if s.issuedLater(token) {
+			if err := s.cfg.CatchUp(ctx); err != nil {
+				return Identity{}, err
+			}
 		}
 		revision = s.Revision()
 		username, ok = s.simple.user(token)

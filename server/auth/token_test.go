@@ -151,6 +151,19 @@ func TestTokenOfAnotherMember(t *testing.T) {
 	})
 }
 
+// The entry that issues a token may be applied after a lookup has missed the token, and before the applied index is
+// read.
+func TestTokenAppliedDuringLookupIsValid(t *testing.T) {
+	var s *Store
+	s = inMemory(t, Config{Applied: func() uint64 {
+		if _, _, err := s.Authenticated(57, "ann", "abcdefghijklmnop"); err != nil {
+			t.Error(err)
+		}
+		return 57
+	}})
+	wantIdentity(t, s, "abcdefghijklmnop.56", "ann", 5)
+}
+
 // Checks and tokens must work while the state changes concurrently.
 func TestConcurrentUse(t *testing.T) {
 	s := inMemory(t, Config{})
