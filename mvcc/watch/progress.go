@@ -53,7 +53,15 @@ func (s *Stream) pushProgressLocked() {
 			return
 		}
 	}
-	s.pushControl(entry{kind: kindProgress, rev: s.hub.dispatched})
+	s.pushControl(entry{kind: kindProgress, rev: s.hub.dispatched, skipped: s.skipped.Load()})
+}
+
+// repeatProgress queues a progress response again, because events before it were skipped. It then follows the canceled
+// response of their watcher, so the client does not conclude that it has received these events.
+func (s *Stream) repeatProgress() {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	s.pushProgressLocked()
 }
 
 // upToDateLocked reports whether the watcher has started and has all dispatched events.

@@ -28,6 +28,9 @@ type Stream struct {
 	tick   *time.Timer
 	ticked atomic.Bool
 
+	// skipped is the number of entries with events that the reader has skipped, because their watchers had ended.
+	skipped atomic.Uint32
+
 	// Guarded by Hub.mu.
 	client      net.Addr // nil if unknown
 	watchers    map[int64]*watcher
@@ -95,6 +98,7 @@ const (
 // entry is a response in the queue of a stream.
 type entry struct {
 	kind       kind
+	skipped    uint32   // for the progress of the whole stream: Stream.skipped when the entry was queued
 	w          *watcher // nil if the response concerns the whole stream
 	batch      *batch   // only for kindEvents
 	rev        int64    // for Response.Rev, except for kindEvents
@@ -260,13 +264,17 @@ func (s *Stream) complete(r *Response) bool {
 	case kindDenied:
 		r.Canceled, r.Denied = true, true
 	case kindProgress:
-		return e.w == nil || !e.w.muted.Load()
-	case kindEvents:
-		if e.w.muted.Load() {
+		if e.w == nil && e.skipped != s.skipped.Load() {
+			s.repeatProgress()
 			return false
 		}
+		return e.w == nil || !e.w.muted.Load()
+	case kindEvents:
 		if e.w.denied() {
 			s.hub.deny(e.w)
+		}
+		if e.w.muted.Load() {
+			s.skipped.Add(1)
 			return false
 		}
 		r.Rev = e.batch.rev
