@@ -136,7 +136,7 @@ func (d *defrag) finish() error {
 	target := d.newDB
 	d.newDB = nil // swap takes ownership, even if it returns an error
 	err = d.b.swap(target, d.path, nil)
-	if err == nil || errors.Is(err, errDirectorySync) {
+	if err == nil || errors.Is(err, ErrDirectorySync) {
 		d.path = "" // the file was renamed, so discard must not remove it
 	}
 	if err != nil {

@@ -11,8 +11,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// errDirectorySync marks a swap that has taken place, but may not survive a crash.
-var errDirectorySync = errors.New("backend: the directory could not be synced after a rename")
+// ErrDirectorySync marks a replacement of the file that has taken place, but may not survive a crash. Views show the
+// new file, and commits have failed permanently.
+var ErrDirectorySync = errors.New("backend: the directory could not be synced after a rename")
 
 // swap renames a synced bbolt file over the backend's file and switches to it. It runs on the
 // committer goroutine. It takes ownership of db, even if it returns an error.
@@ -53,13 +54,14 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 	b.current, b.lastFailure = h, failedCommit{}
 	b.noteReplacement(shared, drop == nil)
 	b.install(shared)
-	if syncErr == nil {
+	if durable, _ := b.Durable(); syncErr == nil || shared.index < durable {
 		b.durable.Store(&applied{shared.index, shared.term})
-	} else {
-		// A power failure could leave either file. So the old one must stay complete, the log must keep the entries that only
-		// the new one contains, and no further commit may be reported as durable.
+	}
+	if syncErr != nil {
+		// A power failure could leave either file. So the old one must stay complete, the log must keep the entries
+		// that only one of them contains, and no further commit may be reported as durable.
 		old.mayReturn = true
-		syncErr = fmt.Errorf("%w: %w", errDirectorySync, syncErr)
+		syncErr = fmt.Errorf("%w: %w", ErrDirectorySync, syncErr)
 		b.pipeline.failLocked(syncErr)
 	}
 	b.pipeline.mu.Unlock()
@@ -74,8 +76,8 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 // becomes the current state. All pending changes are dropped, and calls that wait for them return
 // ErrReplaced. A running defragmentation is canceled. Views taken earlier keep the old state.
 //
-// Replace must be called by the apply goroutine, between two entries. If it fails before the
-// rename, nothing has changed and newFile still exists.
+// Replace must be called by the apply goroutine, between two entries. If it fails, nothing has
+// changed and newFile still exists, unless the error is ErrDirectorySync.
 func (b *Backend) Replace(ctx context.Context, newFile string) error {
 	ctx, done, err := b.jobs.start(ctx)
 	if err != nil {

@@ -42,7 +42,9 @@ func (s *Store) Histories(ctx context.Context, q HistoryQuery) (*Histories, erro
 	job := s.cfg.Pace.Start(lookSizes)
 	defer job.Close()
 	for span, looked := index.NewSpan(q.Key, q.End), 0; !span.Done(); {
-		s.gate.RLock()
+		if err := s.beginRead(); err != nil {
+			return nil, err
+		}
 		visited := 0
 		h.Keys, visited = s.index.Histories(h.Keys, &span, q.From, q.To, q.Keys+1-len(h.Keys), q.Changes+1)
 		s.gate.RUnlock()
@@ -132,7 +134,9 @@ func (h *Histories) keepNewest(limit int) {
 // ReadChange calls fn with the KV that is stored for a change. The KV is valid only during the call. If a compaction
 // has deleted the change, ReadChange returns false without calling fn.
 func (s *Store) ReadChange(rev revision.Revision, deletion bool, fn func(*mvccpb.KeyValue)) (bool, error) {
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return false, err
+	}
 	defer s.gate.RUnlock()
 	view := s.backend.View()
 	defer view.Close()

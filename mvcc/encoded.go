@@ -11,7 +11,9 @@ import (
 // The result has no KVs, and its Bytes are the total length of the encoded pairs. Encoded reads only ranges, not single
 // keys.
 func (s *Store) Encoded(ctx context.Context, key, end []byte, opt RangeOptions, add func(pair []byte)) (*RangeResult, error) {
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return nil, err
+	}
 	defer s.gate.RUnlock()
 	rev, current, err := s.pin(opt)
 	if err != nil {

@@ -50,7 +50,9 @@ type entriesPiece struct {
 
 // read replaces the content of p with the next piece of h.
 func (p *entriesPiece) read(s *Store, h *historyReader) error {
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return err
+	}
 	defer s.gate.RUnlock()
 	// Take the view before checking for a compaction. Otherwise a compaction could delete changes between the two
 	// steps.

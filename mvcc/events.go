@@ -42,7 +42,9 @@ type revisionEvents struct {
 }
 
 func (s *Store) history(from int64, maxRevs int) (revs []revisionEvents, next int64, err error) {
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return nil, from, err
+	}
 	defer s.gate.RUnlock()
 	next = s.Revision() + 1
 	if from >= next {

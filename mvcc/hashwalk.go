@@ -142,7 +142,9 @@ func (s *Store) walkHash(ctx context.Context, rev int64) (HashKVResult, error) {
 
 // beginHash registers a new hash. Until the hash is registered, a pin delays the deletions of later compactions.
 func (s *Store) beginHash(ctx context.Context, rev int64) (*hashWalk, error) {
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return nil, err
+	}
 	defer s.gate.RUnlock()
 	floor, pinned, err := s.pins.pinFloor(rev)
 	if err != nil {

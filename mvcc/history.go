@@ -129,7 +129,9 @@ func (s *Store) walkHistory(ctx context.Context, w *historyWalk) error {
 }
 
 func (s *Store) walkPiece(job *pace.Job, w *historyWalk) error {
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return err
+	}
 	defer s.gate.RUnlock()
 	if w.content != s.content {
 		return ErrReplaced

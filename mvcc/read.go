@@ -66,7 +66,9 @@ type RangeResult struct {
 // contains only key. If end is a single zero byte, it contains every key at or above key. Errors include ErrCompacted,
 // ErrFutureRevision and the error of ctx.
 func (s *Store) Range(ctx context.Context, key, end []byte, opt RangeOptions) (*RangeResult, error) {
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return nil, err
+	}
 	defer s.gate.RUnlock()
 	if len(end) == 0 {
 		return s.get(key, opt)
@@ -152,7 +154,9 @@ func (s *Store) previous(key []byte, opt RangeOptions) RangeResult {
 	if opt.Rev <= 0 {
 		return RangeResult{}
 	}
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return RangeResult{}
+	}
 	defer s.gate.RUnlock()
 	res, err := s.get(key, opt)
 	if err != nil {
@@ -171,7 +175,9 @@ type ReadTxn struct {
 // Read starts a read transaction at revision rev, or at the current revision if rev is 0 or less. Close it soon,
 // because later compactions delete nothing while it is open.
 func (s *Store) Read(rev int64) (*ReadTxn, error) {
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return nil, err
+	}
 	defer s.gate.RUnlock()
 	rev, _, err := s.pin(RangeOptions{Rev: rev})
 	if err != nil {
@@ -187,7 +193,9 @@ func (r *ReadTxn) Rev() int64 { return r.rev }
 // is always the pinned revision.
 func (r *ReadTxn) Range(ctx context.Context, key, end []byte, opt RangeOptions) (*RangeResult, error) {
 	s := r.store
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return nil, err
+	}
 	defer s.gate.RUnlock()
 	if opt.Rev > r.rev {
 		return nil, ErrFutureRevision

@@ -25,7 +25,7 @@ var (
 		"restore again with a smaller one, or copy the keys to a new cluster with upkeepctl make-mirror", revision.Last)
 	// ErrCorrupt matches all errors about damaged data in the database.
 	ErrCorrupt = errors.New("mvcc: corrupt store")
-	// ErrClosed is returned by reads once the backend is closed.
+	// ErrClosed is returned by reads once the backend is closed, or a replacement of its content has failed halfway.
 	ErrClosed = errors.New("mvcc: store closed")
 )
 
@@ -64,6 +64,9 @@ type Store struct {
 	index    *index.Index
 	content  int64        // incremented whenever the store is rebuilt from the database
 	revision atomic.Int64 // of the newest complete transaction; written by the apply goroutine
+	// unusable is set if a replacement has failed after the swap. The index may then belong to another content than
+	// that of the backend.
+	unusable bool
 
 	pins        pins
 	hashes      hashCache
@@ -106,11 +109,14 @@ func (s *Store) Close() {
 	s.checkpoints.stop()
 	s.compactor.stop()
 	s.compactor.drop()
-	s.checkpoints.writeOnClose()
+	if !s.unusable {
+		s.checkpoints.writeOnClose()
+	}
 }
 
 // Replace exchanges the content of the backend. It blocks new reads, waits for running ones, calls swap to exchange the
-// content, and rebuilds the store. If swap fails, the store does not change. Only the apply goroutine may call Replace.
+// content, and rebuilds the store. If swap fails, the store does not change, unless the error is
+// backend.ErrDirectorySync. Only the apply goroutine may call Replace.
 //
 // A ReadTxn that is open during the exchange continues with the new content. Its reads fail with ErrCompacted if the
 // pinned revision is below the compacted revision of the new content.
@@ -122,17 +128,27 @@ func (s *Store) Replace(swap func() error) error {
 // ReplaceAnd is like Replace, but finally calls the function adjust, which may change the new content. This function
 // may write, and may call AttachedLeasesExclusive, but must not read. New reads wait until it returns.
 //
-// If ReplaceAnd fails before the swap, swapped is false, and the store is unchanged. If it fails later, the store must
-// not be used any more.
+// If ReplaceAnd fails before the swap, swapped is false, and the store is unchanged. If it fails later, reads
+// return ErrClosed, and the caller must not write any more.
 func (s *Store) ReplaceAnd(swap, adjust func() error) (swapped bool, err error) {
 	s.checkpoints.stop()
-	defer s.checkpoints.start()
 	s.compactor.stop()
-	defer s.compactor.start()
 	s.gate.Lock()
 	defer s.gate.Unlock()
+	swapped, err = s.replaceLocked(swap, adjust)
+	if swapped && err != nil {
+		s.unusable = true
+	}
+	if !s.unusable {
+		s.compactor.start()
+		s.checkpoints.start()
+	}
+	return swapped, err
+}
+
+func (s *Store) replaceLocked(swap, adjust func() error) (swapped bool, err error) {
 	if err := swap(); err != nil {
-		return false, err
+		return errors.Is(err, backend.ErrDirectorySync), err
 	}
 	s.compactor.drop()
 	s.hashes.clear()
@@ -140,6 +156,16 @@ func (s *Store) ReplaceAnd(swap, adjust func() error) (swapped bool, err error) 
 		return true, fmt.Errorf("restoring the key index: %w", err)
 	}
 	return true, adjust()
+}
+
+// beginRead takes the gate for a read. Unless it returns an error, the caller must call gate.RUnlock.
+func (s *Store) beginRead() error {
+	s.gate.RLock()
+	if s.unusable {
+		s.gate.RUnlock()
+		return ErrClosed
+	}
+	return nil
 }
 
 // Reload rebuilds the store after the content of the backend has been exchanged. Reads between the exchange and Reload

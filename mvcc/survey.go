@@ -31,7 +31,9 @@ type Stored struct {
 //
 // If progress returns an error, Survey stops and returns it. Other errors are ErrReplaced and the error of ctx.
 func (s *Store) Survey(ctx context.Context, wanted func(key []byte) bool, fn func(*Stored), progress func(read int64) error) error {
-	s.gate.RLock()
+	if err := s.beginRead(); err != nil {
+		return err
+	}
 	at, content := s.Revision(), s.content
 	// Find all current values in one walk through the index, because looking up every key would take most of the time.
 	live, _, err := s.liveAt(ctx, at, at)
