@@ -131,6 +131,7 @@ type Backend struct {
 	durable atomic.Pointer[applied]
 	views   atomic.Int64
 	origin  atomic.Pointer[Origin]
+	replay  atomic.Pointer[replayPeriod] // the latest one; nil if there was none
 	sizes   sizeGauges
 	cold    coldReads
 
@@ -278,7 +279,9 @@ func (b *Backend) commitFailed(err error, retryIn time.Duration) {
 // which means that the disk cannot keep up or that commits keep failing. It also waits for a moment if background work
 // cannot keep up; see pace.Governor.Delay. After Close, it returns a batch whose effects are discarded.
 func (b *Backend) Begin() *Batch {
-	b.cfg.Pace.Delay()
+	if !b.replay.Load().running() {
+		b.cfg.Pace.Delay()
+	}
 	return b.pipeline.begin()
 }
 
@@ -288,8 +291,14 @@ func (b *Backend) Begin() *Batch {
 func (b *Backend) Unbind() { b.pipeline.removeBounds() }
 
 // Flush waits until the file durably contains the effects of every log entry for which Batch.Commit
-// was called before Flush. The apply goroutine must not call Flush between Begin and Commit.
-func (b *Backend) Flush(ctx context.Context) error { return b.pipeline.flush(ctx) }
+// was called before Flush. The apply goroutine must not call Flush between Begin and Commit, or
+// during a replay; see BeginReplay.
+func (b *Backend) Flush(ctx context.Context) error {
+	if err := b.replay.Load().await(ctx); err != nil {
+		return err
+	}
+	return b.pipeline.flush(ctx)
+}
 
 // Background commits operations that are not effects of a log entry, such as the deletions of a
 // compaction. It returns when they are durable.

@@ -75,10 +75,7 @@ func (b *Backend) untilHeld(ctx context.Context) (_ context.Context, stop func()
 }
 
 func (b *Backend) hashFile(ctx context.Context, until deriveContext) (uint32, error) {
-	if err := b.AwaitCommits(ctx, b.Flush); err != nil {
-		return 0, err
-	}
-	shared, err := b.pin()
+	shared, err := b.pinLatest(ctx)
 	if err != nil {
 		return 0, err
 	}

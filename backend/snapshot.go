@@ -88,10 +88,7 @@ var streamSizes = pace.Sizes{First: 256 << 10, Most: 4 << 20}
 // Snapshot writes all pending changes to the file and returns a snapshot of the state. The caller
 // must close the snapshot. Backend.Close waits for this.
 func (b *Backend) Snapshot(ctx context.Context) (*Snapshot, error) {
-	if err := b.AwaitCommits(ctx, b.Flush); err != nil {
-		return nil, err
-	}
-	shared, err := b.pin()
+	shared, err := b.pinLatest(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -63,14 +63,14 @@ const scheduleRetry = 10 * time.Millisecond
 // earlier compactions are finished. Compact returns ErrFutureRevision if rev is above the current revision. Only the
 // apply goroutine may call Compact.
 func (s *Store) Compact(batch *backend.Batch, rev int64) (done <-chan struct{}, err error) {
-	previous := s.CompactRevision()
+	previous := s.AppliedCompactRevision()
 	switch {
 	case rev <= previous:
 		return s.compactor.idle(), ErrCompacted
-	case rev > s.Revision():
+	case rev > s.AppliedRevision():
 		return nil, ErrFutureRevision
 	}
-	s.pins.setFloor(rev)
+	s.setFloor(rev)
 	batch.Put(schema.Meta, []byte(schema.MetaScheduledCompaction), revision.Start(rev))
 	return s.compactor.add(&compaction{rev: rev, previous: previous}), nil
 }

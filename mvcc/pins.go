@@ -78,13 +78,13 @@ func (p *pins) setFloor(rev int64) {
 	p.floor.Store(rev)
 }
 
-// rebase sets the compacted revision after the store was rebuilt. Existing pins of lower revisions no longer count,
-// because these revisions can no longer be read.
-func (p *pins) rebase(floor int64) {
+// rebase sets the compacted revision after the store was rebuilt from a database that was compacted at base. Existing
+// pins below base no longer count, because these revisions can no longer be read.
+func (p *pins) rebase(base, floor int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.floor.Store(floor)
-	p.base = floor
+	p.base = base
 }
 
 // holds reports whether a pin still protects rev. It returns false if the content of the store was replaced, and the

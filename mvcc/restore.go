@@ -18,7 +18,7 @@ import (
 const restoreBatch = 1024
 
 // restore rebuilds the index, the revision and the compacted revision from the database. If a compaction was not
-// finished, restore queues it. The caller must exclude readers.
+// finished, restore queues it. The caller must exclude readers until it has called publish.
 func (s *Store) restore() error {
 	view := s.backend.View()
 	defer view.Close()
@@ -42,8 +42,8 @@ func (s *Store) restore() error {
 	s.accountant.reset(idx)
 	s.content++
 	s.checkpoints.loaded(records, finished)
-	s.revision.Store(newest)
-	s.pins.rebase(max(finished, scheduled))
+	floor := max(finished, scheduled)
+	s.hidden = &revisions{current: newest, floor: floor, base: floor}
 	if scheduled > finished {
 		// This compaction may have deleted changes before it was interrupted, so it cannot compute a hash.
 		s.compactor.add(&compaction{rev: scheduled, previous: finished, resumed: true})

@@ -64,6 +64,9 @@ type Store struct {
 	index    *index.Index
 	content  int64        // incremented whenever the store is rebuilt from the database
 	revision atomic.Int64 // of the newest complete transaction; written by the apply goroutine
+	// hidden has the revisions of a content that is being loaded, and is otherwise nil. Readers see the previous ones
+	// until the content is complete. Only the apply goroutine uses it.
+	hidden *revisions
 	// unusable is set if a replacement has failed after the swap. The index may then belong to another content than
 	// that of the backend.
 	unusable bool
@@ -96,6 +99,7 @@ func Open(b *backend.Backend, cfg Config) (*Store, error) {
 	if err := s.restore(); err != nil {
 		return nil, fmt.Errorf("restoring the key index: %w", err)
 	}
+	s.publish()
 	s.compactor.start()
 	s.checkpoints.start()
 	s.accountant.start(s)
@@ -126,7 +130,8 @@ func (s *Store) Replace(swap func() error) error {
 }
 
 // ReplaceAnd is like Replace, but finally calls the function adjust, which may change the new content. This function
-// may write, and may call AttachedLeasesExclusive, but must not read. New reads wait until it returns.
+// may write, and may call AttachedLeasesExclusive, but must not read. Until it returns, new reads wait, and Revision
+// and CompactRevision describe the old content.
 //
 // If ReplaceAnd fails before the swap, swapped is false, and the store is unchanged. If it fails later, reads
 // return ErrClosed, and the caller must not write any more.
@@ -155,7 +160,11 @@ func (s *Store) replaceLocked(swap, adjust func() error) (swapped bool, err erro
 	if err := s.restore(); err != nil {
 		return true, fmt.Errorf("restoring the key index: %w", err)
 	}
-	return true, adjust()
+	if err := adjust(); err != nil {
+		return true, err
+	}
+	s.publish()
+	return true, nil
 }
 
 // beginRead takes the gate for a read. Unless it returns an error, the caller must call gate.RUnlock.

@@ -34,7 +34,7 @@ type WriteTxn struct {
 // Writable returns ErrRevisionsUsedUp if no revision is left for another transaction. Stores with the same
 // history return the same result.
 func (s *Store) Writable() error {
-	if s.Revision() >= revision.Last {
+	if s.AppliedRevision() >= revision.Last {
 		return ErrRevisionsUsedUp
 	}
 	return nil
@@ -47,7 +47,7 @@ func (s *Store) Begin(batch *backend.Batch) *WriteTxn {
 	if cap(s.txn.changes) > chunk {
 		s.txn.changes = nil // do not keep the memory of one large deletion forever
 	}
-	s.txn = WriteTxn{store: s, batch: batch, main: s.Revision() + 1, changes: s.txn.changes[:0]}
+	s.txn = WriteTxn{store: s, batch: batch, main: s.AppliedRevision() + 1, changes: s.txn.changes[:0]}
 	return &s.txn
 }
 
@@ -62,7 +62,7 @@ func (w *WriteTxn) Revision() int64 {
 // Range is like Store.Range, but also sees the changes of the transaction.
 func (w *WriteTxn) Range(key, end []byte, opt RangeOptions) (*RangeResult, error) {
 	current := w.Revision()
-	rev, err := opt.revision(current, w.store.CompactRevision())
+	rev, err := opt.revision(current, w.store.AppliedCompactRevision())
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func (w *WriteTxn) Changes() []Change { return w.changes }
 // End makes the changes visible and returns the store's revision. A transaction without changes does not advance it.
 func (w *WriteTxn) End() int64 {
 	rev := w.Revision()
-	w.store.revision.Store(rev)
+	w.store.setRevision(rev)
 	w.store.checkpoints.unread.Add(int64(len(w.changes)))
 	return rev
 }

@@ -59,8 +59,7 @@ func Load(view *backend.View) (*Alarms, error) {
 	return a, a.Reload(view)
 }
 
-// Reload replaces the set with the alarms that are stored in the database. It is called after a
-// state transfer.
+// Reload replaces the set with the alarms that are stored in the database.
 func (a *Alarms) Reload(view *backend.View) error {
 	var raised []Alarm
 	err := view.ScanBucket(schema.Alarm, nil, nil, func(k, _ []byte) error {
@@ -78,6 +77,9 @@ func (a *Alarms) Reload(view *backend.View) error {
 	a.raised.Store(&raised)
 	return nil
 }
+
+// Adopt replaces the set with that of draft.
+func (a *Alarms) Adopt(draft *Alarms) { a.raised.Store(draft.raised.Load()) }
 
 // Activate activates an alarm and records it in batch. If the alarm is already active, nothing changes.
 func (a *Alarms) Activate(batch *backend.Batch, alarm Alarm) {

@@ -64,8 +64,11 @@ type Observer interface {
 // Machine is the state machine that the raft node replicates. It implements raftnode.StateMachine.
 type Machine struct {
 	Config
-	// again is set while Rebuild applies entries to the new state that were already applied to the old one. Watchers and
-	// the observer are not notified of these entries again. Used only by the apply goroutine.
+	// draft is the machine that applies the entries while Rebuild replays the log, and otherwise nil; see replace.go.
+	// Used only by the apply goroutine.
+	draft *Machine
+	// again is set in a draft, whose entries were already applied to the old state. Watchers and the observer are not
+	// notified of these entries again.
 	again bool
 	// Revisions records which command created which revision.
 	Revisions Revisions
@@ -80,6 +83,9 @@ func New(cfg Config) *Machine { return &Machine{Config: cfg} }
 // Apply applies one committed entry, and returns a result for each of its commands. All writes and the index of the entry
 // become durable in one transaction of the backend.
 func (m *Machine) Apply(e raftnode.Entry) []raftnode.Result {
+	if m.draft != nil {
+		return m.draft.Apply(e)
+	}
 	if !m.again {
 		m.Observer.EntryBegins()
 	}
@@ -88,7 +94,7 @@ func (m *Machine) Apply(e raftnode.Entry) []raftnode.Result {
 	}
 	batch := m.Backend.Begin()
 	results := make([]raftnode.Result, len(e.Commands))
-	m.revisions = append(m.revisions[:0], m.Store.Revision())
+	m.revisions = append(m.revisions[:0], m.Store.AppliedRevision())
 	for i, command := range e.Commands {
 		value, err := m.command(batch, e, command)
 		if m.damaged(err) {
@@ -101,7 +107,7 @@ func (m *Machine) Apply(e raftnode.Entry) []raftnode.Result {
 			value, results[i].Discard = late.Value, late.Discard
 		}
 		m.setRevision(value)
-		m.revisions = append(m.revisions, m.Store.Revision())
+		m.revisions = append(m.revisions, m.Store.AppliedRevision())
 		if !m.again {
 			m.Observer.CommandApplied(command, value, err)
 		}
@@ -124,7 +130,7 @@ type answer interface{ GetHeader() *pb.ResponseHeader }
 // store may already have a later revision. A client that started to watch from that later revision would miss the events in between.
 func (m *Machine) setRevision(value any) {
 	if a, ok := value.(answer); ok && a.GetHeader() != nil {
-		a.GetHeader().Revision = m.Store.Revision()
+		a.GetHeader().Revision = m.Store.AppliedRevision()
 	}
 }
 
@@ -193,7 +199,7 @@ func (m *Machine) perform(batch *backend.Batch, e raftnode.Entry, r *pb.Internal
 	case r.DowngradeInfoSet != nil:
 		return m.setDowngrade(batch, r.DowngradeInfoSet)
 	case r.RetentionSample != nil:
-		return nil, m.Timeline.sample(batch, r.RetentionSample, m.Store.Revision())
+		return nil, m.Timeline.sample(batch, r.RetentionSample, m.Store.AppliedRevision())
 	case r.Maintenance != nil:
 		return m.maintain(batch, r.Maintenance)
 	}
@@ -205,6 +211,9 @@ func (m *Machine) perform(batch *backend.Batch, e raftnode.Entry, r *pb.Internal
 func (m *Machine) ApplyConfChange(index, term uint64, cc *raftpb.ConfChange,
 	install func(accept bool) *raftpb.ConfState,
 ) raftnode.Result {
+	if m.draft != nil {
+		return m.draft.ApplyConfChange(index, term, cc, install)
+	}
 	batch := m.Backend.Begin()
 	change, err := member.ParseChange(cc)
 	if err == nil {
@@ -253,89 +262,6 @@ func (m *Machine) Snapshot(ctx context.Context) (raftnode.Snapshot, error) {
 	return raftnode.Snapshot{
 		Index: index, Term: term, ConfState: members.ConfState(), Members: store, Size: image.Size(), Image: image,
 	}, nil
-}
-
-// Restore replaces the whole state with a database that the leader has sent. file is the path of this database, and index is its applied
-// index. Reads block until this is done. Otherwise they could read new keys with the permissions of old users.
-func (m *Machine) Restore(file string, index, term uint64) error {
-	m.Observer.Restoring(true)
-	defer m.Observer.Restoring(false)
-	m.Hub.Pause()
-	_, err := m.Store.ReplaceAnd(func() error {
-		return m.Backend.Replace(context.Background(), file)
-	}, func() error {
-		return m.reloadAt(index)
-	})
-	if err != nil {
-		return err
-	}
-	m.Hub.Reset()
-	m.MembershipChanged()
-	return nil
-}
-
-// Rebuild replaces a state that may be damaged with the database of another member. file is the path of this database, and index is its
-// applied index. Then Rebuild calls the function reapply, which must apply the log entries after this index a second time. Reads block
-// until this is done, so that they never return an older state than before.
-func (m *Machine) Rebuild(file string, index uint64, reapply func() error) error {
-	m.Observer.Restoring(true)
-	defer m.Observer.Restoring(false)
-	m.again = true
-	defer func() { m.again = false }()
-	m.Hub.Pause()
-	swapped, err := m.Store.ReplaceAnd(func() error {
-		return m.Backend.Replace(context.Background(), file)
-	}, func() error {
-		if err := m.reloadAt(index); err != nil {
-			return err
-		}
-		return reapply()
-	})
-	if err != nil && swapped {
-		return &raftnode.FatalError{Err: err}
-	}
-	m.Hub.Reset()
-	if err != nil {
-		return err
-	}
-	m.MembershipChanged()
-	return nil
-}
-
-// reloadAt calls reload after a received database was installed. It returns an error if index is not the applied index of this database.
-func (m *Machine) reloadAt(index uint64) error {
-	if applied, _ := m.Backend.Durable(); applied != index {
-		return fmt.Errorf("the received database is applied up to index %d, want %d", applied, index)
-	}
-	return m.reload()
-}
-
-// reload reloads all parts that cache data of the backend. Reads must be blocked. The caller has to reset the watchers.
-func (m *Machine) reload() error {
-	m.Revisions.reset()
-	view := m.Backend.View()
-	defer view.Close()
-	if err := m.Members.Load(view.ScanBucket); err != nil {
-		return err
-	}
-	if err := m.Alarms.Reload(view); err != nil {
-		return err
-	}
-	if err := m.Auth.Reload(view); err != nil {
-		return err
-	}
-	if err := m.Timeline.Load(view); err != nil {
-		return err
-	}
-	if err := m.Schedule.Load(view); err != nil {
-		return err
-	}
-	m.Limits.Reset(m.Schedule.Now().Limits)
-	if err := m.Lessor.Reload(); err != nil {
-		return err
-	}
-	m.Store.AttachedLeasesExclusive(m.Lessor.Attach)
-	return nil
 }
 
 // confStateJSON is the encoding of raftpb.ConfState in the bucket `meta`.

@@ -84,9 +84,13 @@ func (m *Machine) onlineRestore(e raftnode.Entry, r *pb.OnlineRestoreRequest) ra
 	if !slices.Equal(members, r.Members) {
 		return refuse(ErrRestoreMembers)
 	}
-	before := max(m.Store.Revision(), r.NewestRevision)
+	before := max(m.Store.AppliedRevision(), r.NewestRevision)
 	if before > revision.LastRestored {
 		return refuse(ErrRestoreRevision)
+	}
+	if m.again { // a rebuild replays only restores that the old state has refused
+		err := errors.New("the damaged database has refused a restore that is valid; restart this member")
+		return raftnode.Result{Err: &raftnode.FatalError{Err: err}}
 	}
 	rev := before + 2
 	m.Observer.Restoring(true)
@@ -144,11 +148,7 @@ func (m *Machine) install(e raftnode.Entry, r *pb.OnlineRestoreRequest, rev int6
 	if err != nil {
 		return err
 	}
-	m.Hub.Pause()
-	_, err = m.Store.ReplaceAnd(func() error {
-		return m.Backend.Replace(ctx, file)
-	}, m.reload)
-	return err
+	return m.replace(file, e.Index)
 }
 
 // keptMeta returns writes that copy the bucket `meta` to the restored database. It omits the position in the log and

@@ -48,6 +48,13 @@ func (t *Timeline) Load(view *backend.View) error {
 	return nil
 }
 
+// adopt replaces the samples with those of draft.
+func (t *Timeline) adopt(draft *Timeline) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.samples = draft.mu.samples
+}
+
 // Expired returns the newest sample that is at least as old as the window. ok is false if there is none. samples must be in ascending
 // order.
 //

@@ -61,7 +61,8 @@ func (m *Machine) checkTxn(read ranger, r *pb.TxnRequest, p *plan) error {
 		var err error
 		switch {
 		case op.GetRequestRange() != nil:
-			err = checkRevision(op.GetRequestRange().Revision, m.Store.Revision(), m.Store.CompactRevision())
+			current, compacted := m.Store.AppliedRevision(), m.Store.AppliedCompactRevision()
+			err = checkRevision(op.GetRequestRange().Revision, current, compacted)
 		case op.GetRequestPut() != nil:
 			_, err = m.checkPut(read, op.GetRequestPut())
 		case op.GetRequestTxn() != nil:

@@ -38,14 +38,16 @@ type Config struct {
 // Store contains the replicated users and roles, and the tokens of this member. It also writes the users and roles to etcd's
 // buckets.
 //
-// Enable, Disable, Authenticated, Reload, and the methods that change users and roles may be called only on the apply
-// goroutine. All other methods are safe for concurrent use. They read the latest published state without locks.
+// Enable, Disable, Authenticated, Reload, Adopt, and the methods that change users and roles may be called only on the
+// apply goroutine. All other methods are safe for concurrent use. They read the latest published state without locks.
 type Store struct {
 	cfg     Config
 	current atomic.Pointer[state]
 	simple  simpleTokens
 	signed  *signedTokens // nil unless tokens are JWTs
 	hashing hashers
+
+	original *Store // the store whose method Draft has returned this one, or nil
 
 	backend *backend.Backend
 	renewed chan []UsedToken // capacity 1; see Renewed
@@ -133,15 +135,11 @@ func (s *Store) Close() {
 
 // Reload reads the state and the simple tokens again after a state transfer has replaced the database.
 func (s *Store) Reload(view *backend.View) error {
-	loaded, err := load(view)
+	draft, err := s.Draft(view)
 	if err != nil {
 		return err
 	}
-	// The tokens come first, for the reason given in Identify.
-	if err := s.loadTokens(view, loaded.users); err != nil {
-		return err
-	}
-	s.set(loaded)
+	s.Adopt(draft)
 	return nil
 }
 

@@ -50,7 +50,7 @@ func (s *Store) Keep(b Batch, token string) {
 	id := idOf(token)
 	found, ok := s.simple.byID.Load(id)
 	if !ok {
-		return // tokens are not simple
+		return // tokens are not simple, or a draft has left out an expired one
 	}
 	t := found.(*simpleToken)
 	value := slices.Concat(schema.Uint64(uint64(s.wallTime(t.issued))), seal(id, s.current.Load().users[t.username]), []byte(t.username))
@@ -60,14 +60,13 @@ func (s *Store) Keep(b Batch, token string) {
 // wallTime converts a time of simpleTokens to a Unix time.
 func (s *Store) wallTime(at int64) int64 { return s.cfg.Tokens.now().UnixNano() - s.simple.now() + at }
 
-// loadTokens replaces the simple tokens with those in the database. A token that is in both remains valid throughout.
+// loadTokens adds the simple tokens in the database to a draft.
 func (s *Store) loadTokens(view *backend.View, users map[string]*user) error {
 	now, wall := s.simple.now(), s.cfg.Tokens.now().UnixNano()
 	since := func(unix []byte) int64 { // converts a stored time
 		at, _ := schema.ParseUint64(unix)
 		return now - max(wall-int64(at), 0)
 	}
-	stored := map[tokenID]bool{}
 	start, end := schema.NumberedRange(schema.UpkeepTokens)
 	err := view.ScanBucket(schema.Upkeep, start, end, func(k, v []byte) error {
 		id, name := tokenID{}, ""
@@ -75,20 +74,12 @@ func (s *Store) loadTokens(view *backend.View, users map[string]*user) error {
 			name = string(v[useBytes:])
 		}
 		if u := users[name]; u != nil && bytes.Equal(v[timeBytes:useBytes], seal(id, u)) {
-			stored[id] = true
-			if _, known := s.simple.byID.Load(id); !known {
-				s.simple.add(id, name, since(v[:timeBytes]))
-			}
+			s.simple.add(id, name, since(v[:timeBytes]))
 		}
 		return nil
 	})
 	if err != nil {
 		return err
-	}
-	for id := range s.simple.all(func(*simpleToken) bool { return true }) {
-		if !stored[id] {
-			s.simple.byID.Delete(id)
-		}
 	}
 	start, end = schema.KeyRange(schema.UpkeepTokenUses)
 	return view.ScanBucket(schema.Upkeep, start, end, func(_, v []byte) error {

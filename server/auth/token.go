@@ -147,7 +147,7 @@ func (s *Store) Authenticated(index uint64, username, part string) (token string
 		return "", now.revision, nil
 	}
 	token = part + "." + strconv.FormatUint(index-1, 10)
-	s.simple.add(idOf(token), username, s.simple.now())
+	s.issue(idOf(token), username)
 	return token, now.revision, nil
 }
 

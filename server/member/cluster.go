@@ -106,6 +106,15 @@ func (c *Cluster) Load(scan Scan) error {
 	return nil
 }
 
+// Adopt replaces the membership with that of draft, which must not be used afterwards.
+func (c *Cluster) Adopt(draft *Cluster) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.members, c.mu.removed = draft.mu.members, draft.mu.removed
+	c.mu.version, c.mu.downgrade, c.mu.wish = draft.mu.version, draft.mu.downgrade, draft.mu.wish
+	c.notePlainLocked()
+}
+
 func (c *Cluster) notePlainLocked() {
 	c.plain.Store(len(c.mu.members) == 0 || c.countPlainLocked() > 0 || c.mu.wish.Plain || c.mu.downgrade.Enabled)
 }

@@ -90,6 +90,13 @@ func (s *State) Load(view *backend.View) error {
 	return nil
 }
 
+// Adopt replaces the schedule with that of draft, which must not be used afterwards.
+func (s *State) Adopt(draft *State) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.setLocked(draft.mu.now, draft.mu.events)
+}
+
 func (s *State) setLocked(now *schedulepb.State, events []*schedulepb.Event) {
 	s.mu.now, s.mu.events = now, events
 	close(s.mu.changed)

@@ -117,7 +117,7 @@ func knownMutations() []mutation {
 		known:   "etcd 14571",
 		what:    "auth: a state transfer does not replace the users",
 		pkg:     "server/apply",
-		old:     "\tif err := m.Auth.Reload(view); err != nil {\n\t\treturn err\n\t}\n",
+		old:     "\tm.Auth.Adopt(draft.Auth)\n",
 		mutated: "",
 		tests:   []suite{{"server/apply", "TestRestoreBringsUsers"}},
 	}, {
