@@ -26,8 +26,8 @@
 // # Concurrency
 //
 // One goroutine, the one that applies the log, calls Begin, the methods of WriteTxn, Writable, Compact, Replace,
-// AppliedRevision and AppliedCompactRevision. All other methods may be called from any goroutine at any time. They wait
-// for that goroutine only during Replace.
+// Content, AppliedRevision and AppliedCompactRevision. All other methods may be called from any goroutine at any time.
+// They wait for that goroutine only during Replace.
 //
 // # Consistent reads without blocking writes
 //

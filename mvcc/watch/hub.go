@@ -1,7 +1,9 @@
 package watch
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -199,6 +201,32 @@ func (h *Hub) Pause() {
 func (h *Hub) Reset() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.resetLocked()
+}
+
+// ResetAndCancel is like Reset, but first cancels the watchers for whose range the function differs returns true. They
+// end as if the history were compacted, because clients then read their keys again.
+func (h *Hub) ResetAndCancel(differs func(key, end []byte) bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var affected []*watcher
+	for s := range h.streams {
+		for _, w := range s.watchers {
+			if differs(w.span.keyAndEnd()) {
+				affected = append(affected, w)
+			}
+		}
+	}
+	// Sort the watchers, so that simulations replay.
+	slices.SortFunc(affected, func(a, b *watcher) int { return cmp.Compare(a.seq, b.seq) })
+	for _, w := range affected {
+		h.becomeCancelledLocked(w)
+		w.stream.pushControl(entry{kind: kindCanceled, w: w, compactRev: h.store.Revision()})
+	}
+	h.resetLocked()
+}
+
+func (h *Hub) resetLocked() {
 	h.paused = false
 	h.resets++
 	h.feed.take(nil)

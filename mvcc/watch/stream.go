@@ -117,8 +117,8 @@ type Response struct {
 	Events []*mvccpb.Event
 	// Created is set in the first response of a watcher, and Canceled in the last. These two have no events.
 	Created, Canceled bool
-	// CompactRev is set in a Canceled response if a compaction has cancelled the watcher. It is the revision from
-	// which the client can start again.
+	// CompactRev is set in a Canceled response if a compaction or Hub.ResetAndCancel has cancelled the watcher. It is
+	// the revision from which the client can start again.
 	CompactRev int64
 	// Denied is set in a Canceled response if CreateOptions.Allowed has cancelled the watcher.
 	Denied bool

@@ -1,10 +1,12 @@
 package apply
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc"
+	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -224,4 +227,66 @@ func TestRebuildIsNotSlowedDown(t *testing.T) {
 			t.Errorf("the rebuild has slept for %v", took)
 		}
 	})
+}
+
+// The history of a member differs from that of the others. After its rebuild, the watchers that the difference affects
+// are cancelled, so that their clients read the keys again. All others continue.
+func TestRebuildCancelsMisledWatchers(t *testing.T) {
+	const a, b, c = `put {key: "a"}`, `put {key: "b"}`, `put {key: "c"}`
+	const deleteA, compact = `delete_range {key: "a"}`, `compaction {revision: 4}`
+	for name, test := range map[string]struct {
+		healthy, damaged string // the first entry
+		then             []string
+		cancelled        string
+	}{
+		"healthy":                {a, a, []string{deleteA, b}, ""},
+		"healthy and compacted":  {a, a, []string{a, b, compact}, ""},
+		"missed deletion":        {a, `put {key: "A"}`, []string{deleteA, b}, "a b c all"},
+		"other key":              {a, b, []string{c}, "a b all"},
+		"other value":            {a, `put {key: "a" value: "x"}`, []string{b}, "a all"},
+		"other value, compacted": {a, `put {key: "a" value: "x"}`, []string{b, c, compact}, "a all"},
+		"other value, long gone": {a, `put {key: "a" value: "x"}`, []string{a, c, compact}, ""},
+		"missed part of a transaction": {
+			`txn {success {request_put {key: "a"}} success {request_put {key: "b"}}}`, a, []string{c}, "b all",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				healthy, damaged := emptyMachine(t), emptyMachine(t)
+				healthy.run(t, test.healthy)
+				damaged.run(t, test.damaged)
+				file, index := healthy.imageFile(t)
+				damaged.run(t, test.then...)
+				s, names := damaged.Hub.NewStream(), []string{"a", "b", "c", "all"}
+				for _, name := range names {
+					opt := watch.CreateOptions{Key: []byte(name)}
+					if name == "all" {
+						opt = watch.CreateOptions{End: []byte{0}}
+					}
+					_, _, err := s.Create(opt)
+					check(t, err)
+				}
+				damaged.rebuild(t, file, index, func() { damaged.run(t, test.then...) })
+				damaged.run(t, a, b, c)
+
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				var cancelled []string
+				events := map[string]int{}
+				for r, err := s.Next(ctx); err == nil; r, err = s.Next(ctx) {
+					if events[names[r.WatchID]] += len(r.Events); r.Canceled && r.CompactRev > 0 {
+						cancelled = append(cancelled, names[r.WatchID])
+					}
+				}
+				if got := strings.Join(cancelled, " "); got != test.cancelled {
+					t.Errorf("cancelled the watchers of %q, want %q", got, test.cancelled)
+				}
+				for name, n := range events {
+					if ended := slices.Contains(cancelled, name); ended != (n == 0) {
+						t.Errorf("the watcher of %s got %d events; cancelled: %v", name, n, ended)
+					}
+				}
+			})
+		})
+	}
 }

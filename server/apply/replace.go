@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/quota/limits"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -47,11 +48,14 @@ func (m *Machine) replace(file string, index uint64) error {
 
 // Rebuild replaces a state that may be damaged with the database of another member. file is the path of this database,
 // and index is its applied index. Then Rebuild calls the function reapply, which must apply the log entries after this
-// index a second time. Readers never see an older state than before.
+// index a second time. Readers never see an older state than before. The watchers of keys whose history the rebuild
+// changes are cancelled.
 func (m *Machine) Rebuild(file string, index uint64, reapply func() error) error {
 	m.Observer.Restoring(true)
 	defer m.Observer.Restoring(false)
 	m.Hub.Pause()
+	old := m.Store.Content()
+	defer old.Close()
 	var endReplay func()
 	swapped, err := m.Store.ReplaceAnd(func() error {
 		endReplay = m.Backend.BeginReplay()
@@ -63,12 +67,25 @@ func (m *Machine) Rebuild(file string, index uint64, reapply func() error) error
 	if err != nil && swapped {
 		return &raftnode.FatalError{Err: err}
 	}
-	m.Hub.Reset()
 	if err != nil {
+		m.Hub.Reset()
 		return err
 	}
 	m.MembershipChanged()
+	m.resumeWatchers(old)
 	return nil
+}
+
+// resumeWatchers resets the watchers after a rebuild. The clients of keys that were damaged in the old content may have
+// missed events or read wrong pairs, and no event would correct that. So their watchers are cancelled.
+func (m *Machine) resumeWatchers(old *mvcc.Content) {
+	if !m.Hub.Watched() { // the comparison reads both databases
+		m.Hub.Reset()
+		return
+	}
+	repaired := m.Store.Content()
+	defer repaired.Close()
+	m.Hub.ResetAndCancel(old.Compare(repaired))
 }
 
 // reload replaces all parts that cache data of the backend, after a database was installed that must be applied up to
