@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
@@ -28,11 +29,16 @@ type lateRead struct {
 	visit func(*pb.RangeResponse)
 }
 
-// Read reads the ranges and returns the complete response.
+// Read reads the ranges and returns the complete response. If the state was replaced by one that lacks their
+// revisions, the error is backend.ErrReplaced.
 func (l *Late) Read(ctx context.Context) (any, error) {
 	defer l.Discard()
 	for _, r := range l.reads {
 		found, err := Range(ctx, r.at, r.request)
+		if errors.Is(err, mvcc.ErrCompacted) {
+			// The command is applied, but this error would tell the client that it was refused.
+			return nil, backend.ErrReplaced
+		}
 		if err != nil {
 			return nil, err
 		}

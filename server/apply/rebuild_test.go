@@ -290,3 +290,20 @@ func TestRebuildCancelsMisledWatchers(t *testing.T) {
 		})
 	}
 }
+
+// A transaction that has written must not end with ErrCompacted, which tells its client that nothing was written.
+func TestAppliedTxnIsNotRefused(t *testing.T) {
+	large := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("a"), Value: make([]byte, 2*lateBytes)}}
+	txn := &pb.InternalRaftRequest{}
+	text := `txn {success {request_put {key: "b"}} success {request_range {key: "a"}}}`
+	check(t, prototext.Unmarshal([]byte(text), txn))
+	leader, m := emptyMachine(t), emptyMachine(t)
+	leader.apply(large, txn)[1].Discard()
+	leader.run(t, `put {key: "c"}`, `compaction {revision: 4}`)
+	late := m.apply(large, txn)[1].Value.(*Late)
+	file, index := leader.imageFile(t)
+	check(t, m.Restore(file, index, 1))
+	if _, err := late.Read(t.Context()); !errors.Is(err, backend.ErrReplaced) || errors.Is(err, mvcc.ErrCompacted) {
+		t.Errorf("got %v, want ErrReplaced", err)
+	}
+}
