@@ -34,7 +34,11 @@ func (s *Store) Adopt(draft *Store) {
 			s.simple.byID.Delete(id)
 		}
 	}
-	s.set(draft.current.Load())
+	loaded := draft.current.Load()
+	if before := s.current.Load(); before != nil {
+		loaded.succeed(before)
+	}
+	s.set(loaded)
 }
 
 // issue adds a simple token. In a draft, the token keeps the time at which it was first issued, so that it does not

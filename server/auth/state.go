@@ -30,7 +30,8 @@ type state struct {
 // value with an empty cache, so the cache is never stale.
 type user struct {
 	*authpb.User
-	root  bool // whether the user has the role root
+	root  bool   // whether the user has the role root
+	since uint64 // the auth revision since which this member knows it to be the same user; see lasting.go
 	cache atomic.Pointer[permissions]
 }
 

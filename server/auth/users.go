@@ -147,7 +147,12 @@ func (s *Store) putUser(b Batch, record *authpb.User) {
 
 func (s *state) setUser(b Batch, record *authpb.User) {
 	b.Put(schema.AuthUsers, slices.Clone(record.Name), encode(record))
-	s.users[string(record.Name)] = newUser(record)
+	u := newUser(record)
+	u.since = s.revision + 1 // the revision that publish gives to this state
+	if old := s.users[string(record.Name)]; old != nil {
+		u.since = old.since
+	}
+	s.users[string(record.Name)] = u
 }
 
 // encode encodes a stored message. This cannot fail, because record is not nil, and no other goroutine modifies it.

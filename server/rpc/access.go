@@ -130,8 +130,16 @@ func (a access) stillReads(key, end []byte) func() bool {
 	if _, keeps := a.auth.(interface{ KeepsWatchers() }); keeps || a.auth == nil {
 		return nil
 	}
+	if users, ok := a.auth.(lastingUsers); ok {
+		return func() bool { return users.StillReads(a.id, key, end) }
+	}
 	a.id.Revision = math.MaxUint64 // a watcher outlives its token, and only the permissions of the user count
 	return func() bool { return a.read(key, end) == nil }
+}
+
+// lastingUsers is an Auth that distinguishes a deleted user from a later one with the same name. *auth.Store is one.
+type lastingUsers interface {
+	StillReads(id auth.Identity, key, end []byte) bool
 }
 
 // write returns an error unless the caller may write all keys in [key, end).
