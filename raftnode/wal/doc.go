@@ -41,4 +41,7 @@
 // If there is a mark after the zeroes, everything before the mark was synced
 // once, and a part of it has been lost since. That is corruption: Open returns a
 // *CorruptError with the file, the offset and what to do.
+//
+// The records after the last mark may be readable without being on the disk, if
+// their sync has failed. Open writes them again before it syncs; see rewrite.go.
 package wal

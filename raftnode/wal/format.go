@@ -2,6 +2,7 @@ package wal
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -162,6 +163,8 @@ type decoder struct {
 	crc    uint32
 	// nonce is the nonce of the first mark that was read, or 0 before that.
 	nonce uint64
+	// lastMark is the offset of the last mark that was read in this segment, or 0 if there is none.
+	lastMark int64
 	// chained means that the first crc record has been read. Its checksum is accepted without a check.
 	chained bool
 }
@@ -252,8 +255,8 @@ func (d *decoder) next() (frame, error) {
 			return f, errChecksum
 		}
 		d.crc, d.chained = f.crc, true
-		if nonce, ok := f.mark(d.off); ok && d.nonce == 0 {
-			d.nonce = nonce
+		if nonce, ok := f.mark(d.off); ok {
+			d.nonce, d.lastMark = cmp.Or(d.nonce, nonce), d.off
 		}
 	} else {
 		crc := crc32.Update(d.crc, castagnoli, f.data)

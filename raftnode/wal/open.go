@@ -30,6 +30,7 @@ func Open(fsys vfs.FS, dir string, options ...Options) (*WAL, *Recovered, error)
 }
 
 // Open opens the log that Load has read, without reading it again. The files must not have changed since then.
+// After an error, it may be called again.
 func (r *Recovered) Open(options ...Options) (*WAL, error) {
 	e := r.end
 	w := &WAL{fs: e.fs, dir: e.dir, metadata: e.metadata, off: e.off, stopShrinkers: make(chan struct{})}
@@ -49,6 +50,7 @@ func (r *Recovered) Open(options ...Options) (*WAL, error) {
 		if err != nil {
 			return nil, err
 		}
+		r.end.torn = nil // a second repair would overwrite the copy
 		r.Repaired = e.torn.reason + "; the rest of the file was cut off, "
 		if saved {
 			r.Repaired += "the original is " + filepath.Base(path) + brokenSuffix
@@ -71,16 +73,17 @@ func (r *Recovered) Open(options ...Options) (*WAL, error) {
 	}
 	w.state = r.HardState
 	w.lastIndex = r.Snapshot.GetIndex() + uint64(len(r.Entries))
-	if err := w.openTail(path); err != nil {
+	if err := w.openTail(path, e.unproven); err != nil {
 		return nil, err
 	}
+	r.end.unproven = unproven{} // frees the copy
 	w.prep = startPreparer(e.fs, e.dir, w.options)
 	return w, nil
 }
 
-// openTail opens the last segment for writing. It also syncs the segment, because an earlier process may have written data that is not
-// durable yet, and this process relies on it.
-func (w *WAL) openTail(path string) error {
+// openTail opens the last segment for writing. It also makes the segment durable, because this process relies on the
+// last records, and an earlier process may have ended before their sync, or because it has failed.
+func (w *WAL) openTail(path string, last unproven) error {
 	f, err := w.fs.OpenFile(path, os.O_RDWR, 0o600)
 	if err != nil {
 		return err
@@ -92,6 +95,9 @@ func (w *WAL) openTail(path string) error {
 		w.enc.buf = append(w.enc.buf, zeroes[:pad]...)
 	}
 	err = w.allocateTail()
+	if err == nil && !w.options.NoSync {
+		err = last.rewrite(f)
+	}
 	if err == nil && w.off == 0 {
 		// Another program has created this segment, and crashed before it wrote the head. So write the head now.
 		w.appendHead()

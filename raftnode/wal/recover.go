@@ -74,7 +74,7 @@ func scan(fsys vfs.FS, dir string, segs []segment, fn func(Record) error) (*torn
 		if d.seg, d.zeroes, err = readSegment(fsys, path, d.seg); err != nil {
 			return nil, nil, err
 		}
-		d.off = 0
+		d.off, d.lastMark = 0, 0
 		bad, err := scanSegment(d, path, fn)
 		if err != nil {
 			return nil, nil, err
@@ -446,5 +446,6 @@ func load(fsys vfs.FS, dir string, segs []segment, from int, upTo uint64) (*Reco
 		rec.Repaired = bad.reason
 	}
 	rec.end = logEnd{fs: fsys, dir: dir, metadata: c.encoded, segments: segs, off: d.off, crc: d.crc, nonce: d.nonce, torn: bad}
+	rec.end.unproven = d.unproven()
 	return rec, nil
 }

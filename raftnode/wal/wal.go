@@ -157,6 +157,7 @@ type logEnd struct {
 	crc      uint32
 	nonce    uint64
 	torn     *torn // the incomplete write at the end of the log, or nil
+	unproven unproven
 }
 
 // Append buffers a snapshot record, entries and a hard state, in this order. Each may be absent. It keeps no reference to them. If the

@@ -76,7 +76,7 @@ func (b *Boot) defragAtBoot(ctx context.Context) error {
 // openWAL opens the log if the member has started before. Otherwise it founds a cluster or joins one, and creates the log.
 func (b *Boot) openWAL(ctx context.Context) (*Opened, error) {
 	if b.found != nil {
-		return b.reopenLog()
+		return b.reopenLog(ctx)
 	}
 	var err error
 	if b.lock, err = b.dir.lockWAL(); err != nil {
@@ -99,10 +99,14 @@ func (b *Boot) openWAL(ctx context.Context) (*Opened, error) {
 }
 
 // reopenLog opens the log of a member that has started before, and checks that it belongs to the database.
-func (b *Boot) reopenLog() (*Opened, error) {
+func (b *Boot) reopenLog(ctx context.Context) (*Opened, error) {
 	recovered := b.found
+	var w *wal.WAL
+	err := b.awaitSpace(ctx, func() (err error) {
+		w, err = recovered.Open(b.walOptions())
+		return err
+	})
 	b.found = nil // lets the garbage collector free its entries
-	w, err := recovered.Open(b.walOptions())
 	if err != nil {
 		return nil, err
 	}
