@@ -51,6 +51,11 @@ func openBolt(path string, cfg *Config) (*bolt.DB, error) {
 		if !foreign {
 			return nil
 		}
+		if !cfg.NoSync {
+			if err := boltfile.SyncMeta(f); err != nil {
+				return fmt.Errorf("backend: make the last commit of %s durable: %w", path, err)
+			}
+		}
 		return boltfile.ListFree(f, walked, cfg.NoSync)
 	})
 	// If the address space of the process is limited, a smaller map may still fit.

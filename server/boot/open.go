@@ -39,7 +39,10 @@ func (b *Boot) openBackend(ctx context.Context) error {
 	}
 	cfg := b.Database
 	cfg.Path, cfg.Walked, b.walked = b.dir.DB, b.walked, nil
-	b.backend, err = backend.Open(cfg)
+	err = b.awaitSpace(ctx, func() (err error) {
+		b.backend, err = backend.Open(cfg)
+		return err
+	})
 	switch {
 	case errors.Is(err, backend.ErrCorrupt):
 		return &DamagedError{err}
