@@ -355,6 +355,7 @@ func (b *Boot) correctMembers(members *member.Cluster, recovered *wal.Recovered,
 		conf = members.ConfState() // etcd 3.4 has written snapshot records without members
 	}
 	logged := newMembership(membersOf(conf)...)
+	logged.outcome = members
 	if logged.follow(recovered.Entries[:applied-base]) != nil {
 		return nil // etcd never writes such a change, so the database does not have its defects
 	}

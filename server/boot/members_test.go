@@ -2,6 +2,8 @@ package boot_test
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,11 +12,15 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
+	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -182,4 +188,70 @@ func TestMemberIsAddedTwice(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The cluster has refused an addition, because a member had its peer URL. A snapshot record has no URLs, so the log
+// does not show this. A start must keep the members that the database has.
+func TestRefusedAdditionChangesNoMember(t *testing.T) {
+	const own, old, refused, next = 0, 7, 8, 9 // own stands for the ID of the running member
+	at := func(id uint64, url string, kind raftpb.ConfChangeType) member.Change {
+		return member.Change{Type: kind, Member: member.Member{ID: id, PeerURLs: []string{url}}}
+	}
+	const url, voter, learner = "http://127.0.9.1:2380", raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode
+	remove := func(id uint64) member.Change { return at(id, "", raftpb.ConfChangeRemoveNode) }
+	for _, test := range []struct {
+		name    string
+		changes []member.Change
+	}{
+		{"the URL is used later", []member.Change{at(refused, url, learner), remove(old), at(next, url, learner)}},
+		{"the ID is used later", []member.Change{at(next, url, voter), remove(old), at(next, url, learner)}},
+		{"the last voter stays", []member.Change{
+			at(refused, url, voter), remove(own), remove(old), at(next, url, learner),
+		}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				c := cluster.Start(t, cluster.Members(1))
+				m := c.Member(0)
+				id := m.Server().ID()
+				m.Stop()
+				commitChanges(t, m, at(old, url, learner).ConfChange())
+				m.Restart()
+				m.Stop()
+				recordSnapshot(t, m, &raftpb.ConfState{Voters: []uint64{id}, Learners: []uint64{old}})
+				m.Restart()
+				m.Stop()
+				for _, change := range test.changes {
+					change.Member.ID = cmp.Or(change.Member.ID, id)
+					cc := change.ConfChange()
+					cc.Id = new(uint64(1)) // a call has proposed it
+					commitChanges(t, m, cc)
+				}
+				for range 2 { // the second start no longer applies the changes, and compares the members with the log
+					m.Restart()
+					list, err := m.Client().MemberList(t.Context(), clientv3.WithSerializable())
+					if err != nil {
+						t.Fatal(err)
+					}
+					if got := list.Members; len(got) != 2 || got[0].ID != next || !got[0].IsLearner {
+						t.Fatalf("members %v, want this one and the learner %d", got, next)
+					}
+				}
+			})
+		})
+	}
+}
+
+// recordSnapshot appends a snapshot record for the last entry to the log of a stopped member.
+func recordSnapshot(t *testing.T, m *cluster.Member, conf *raftpb.ConfState) {
+	t.Helper()
+	log, found, err := wal.Open(vfs.OS{}, filepath.Join(m.DataDir(), "member", "wal"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := found.Entries[len(found.Entries)-1]
+	record := &walpb.Snapshot{Index: last.Index, Term: last.Term, ConfState: wal.FromConfState(conf)}
+	if err := errors.Join(log.Append(nil, nil, record), log.Close()); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -21,6 +21,9 @@ type membership struct {
 	cluster               *member.Cluster
 	// interrupted is set if a start with --force-new-cluster has removed the last voter, which is refused, and was then interrupted.
 	interrupted bool
+	// outcome is the membership in a database that has applied all changes that this one will follow. It may be nil. If
+	// it is set, it shows which additions the cluster has refused, so the peer URLs of the members need not be known.
+	outcome *member.Cluster
 }
 
 func newMembership(start ...member.Member) *membership {
@@ -93,7 +96,7 @@ func (m *membership) Apply(e raftnode.Entry) []raftnode.Result {
 func (m *membership) ApplyConfChange(_, _ uint64, cc *raftpb.ConfChange, install func(accept bool) *raftpb.ConfState) raftnode.Result {
 	change, err := member.ParseChange(cc)
 	if err == nil {
-		err = m.cluster.Check(change)
+		err = m.check(change)
 	}
 	install(err == nil)
 	if err == nil {
@@ -103,6 +106,30 @@ func (m *membership) ApplyConfChange(_, _ uint64, cc *raftpb.ConfChange, install
 	// cluster has run again.
 	m.interrupted = cc.GetId() == 0 && (m.interrupted || errors.Is(err, member.ErrLastVoter))
 	return raftnode.Result{Err: err}
+}
+
+// check returns an error if the cluster has refused a change.
+//
+// The cluster refuses an addition if a member already has its peer URL, but a snapshot record contains no URLs. A
+// membership that starts from such a record would accept the addition, and then judge later changes wrongly.
+func (m *membership) check(change member.Change) error {
+	if m.outcome == nil {
+		return m.cluster.Check(change)
+	}
+	change.Member.PeerURLs = nil
+	err := m.cluster.Check(change)
+	adds := change.Type == raftpb.ConfChangeAddNode || change.Type == raftpb.ConfChangeAddLearnerNode
+	if !adds || change.Promote {
+		return err
+	}
+	stored, found := m.outcome.Member(change.Member.ID)
+	switch {
+	case !found && !m.outcome.IsRemoved(change.Member.ID):
+		return member.ErrPeerURLExists // an accepted addition would have left its ID in the database
+	case errors.Is(err, member.ErrIDExists) && found && stored.IsLearner == change.Member.IsLearner:
+		return nil // of several additions with the same ID, the cluster has accepted the one with the stored role
+	}
+	return err
 }
 
 // discard is a batch that discards all writes.
