@@ -125,6 +125,7 @@ type WAL struct {
 	// nextWanted is true if the preparer knows that the next segment will soon be needed.
 	nextWanted bool
 	size       atomic.Int64
+	busy       busyTimer
 
 	// shrinkers are the goroutines that free the space of deleted segments. They work in small steps, with pauses that end as soon as
 	// the log is being closed.
@@ -219,6 +220,8 @@ func (w *WAL) write(n int) error {
 	if n <= 0 {
 		return nil
 	}
+	w.busy.begin()
+	defer w.busy.end()
 	start := time.Now()
 	for {
 		_, err := w.file.WriteAt(w.enc.buf[:n], w.off)
@@ -304,6 +307,8 @@ func (w *WAL) Sync() error {
 }
 
 func (w *WAL) datasync() error {
+	w.busy.begin()
+	defer w.busy.end()
 	start := time.Now()
 	if err := w.syncData(w.file, w.unsynced, w.off); err != nil {
 		return w.fail(fmt.Errorf("wal: sync: %w", err))
@@ -339,6 +344,8 @@ func (w *WAL) syncData(file vfs.File, data []byte, end int64) error {
 // cut starts the next segment. It writes the head of the segment and syncs it. Only then does it rename the file, which makes the segment a
 // part of the log.
 func (w *WAL) cut() error {
+	w.busy.begin()
+	defer w.busy.end()
 	ready, err := w.prep.take()
 	if err != nil {
 		// The current segment continues to grow, and the next Sync tries again to start a new one.
@@ -402,6 +409,8 @@ func (w *WAL) Release(index uint64) error {
 	if w.err != nil {
 		return w.err
 	}
+	w.busy.begin()
+	defer w.busy.end()
 	n, size, free := 0, w.bytes(0), w.options.freeBytes(w.dir)
 	for n+1 < len(w.segments) && w.segments[n+1].first <= index && !w.spared(n, size, free) {
 		size -= w.segments[n].bytes
