@@ -8,6 +8,7 @@ func (s *Server) observeLevels() {
 		HasLeader:       func() bool { return s.node.Lead() != 0 },
 		IsLeader:        s.node.IsLeader,
 		HasRival:        func() bool { return s.rival() != nil },
+		LogStalled:      func() bool { return s.logStall().Err() != nil },
 		IsLearner:       s.replica.Learner.Load,
 		Committed:       s.node.CommittedIndex,
 		Applied:         s.node.AppliedIndex,

@@ -14,6 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/internal/observers"
 	"github.com/upkeep-kv/upkeep/server/internal/services"
@@ -70,6 +71,7 @@ func (s *Server) maintained() maintainer.Member {
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
 		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
 		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
+		LogStall: s.logStall().Err,
 	}
 }
 
@@ -128,6 +130,11 @@ func (s *Server) rival() error {
 	return cmp.Or(s.selfCheck.Held(), s.joining.Rival(), s.selfCheck.Rival())
 }
 
+// logStall returns the check whether the disk of the log keeps this member from writing.
+func (s *Server) logStall() lifetime.LogStall {
+	return lifetime.LogStall{Busy: s.node.LogBusy, Limit: s.cfg.RequestTimeout(), Dir: s.dir.WAL, Logger: s.logger}
+}
+
 // move changes the addresses of this member in the member list.
 func (s *Server) move(ctx context.Context, peerURLs, clientURLs []string) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout())
@@ -148,7 +155,7 @@ func (s *Server) serve() error {
 	})
 	health := endpoints.Health{
 		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Life: s.life, Competitor: s.joining.Competitor,
-		Held: s.selfCheck.Held, API: APIVersion, Program: Version, Metrics: s.metrics,
+		Held: s.selfCheck.Held, LogStall: s.logStall().Err, API: APIVersion, Program: Version, Metrics: s.metrics,
 	}
 	s.endpoints = endpoints.Servers{
 		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,

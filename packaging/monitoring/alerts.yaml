@@ -96,6 +96,18 @@ groups:
           description: Move other programs off the disk, or the data directory to a faster one.
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/metrics.md#metrics-with-another-meaning
 
+  # UpkeepSlowLogSync sees a sync only when it has ended.
+  - name: log
+    rules:
+      - alert: UpkeepLogStalled
+        expr: upkeep_server_log_stalled > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write to its log."
+          description: Check whether its disk hangs or is full. If the other members are a majority, stop this one.
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#when-a-disk-hangs
+
   - name: maintenance
     rules:
       # The value is infinite if there is no backup yet, and 0 if none are configured. Raise the limit if you take backups less often.

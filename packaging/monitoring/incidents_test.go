@@ -45,6 +45,7 @@ func incidents(t *testing.T) []incident {
 		},
 		{name: "restless leaders", play: moveLeaders, fires: []string{"FrequentLeaderChanges"}},
 		{name: "slow and cut off", play: slowMembers, fires: []string{"SlowLogSync", "SlowCommit", "MemberLags"}},
+		{name: "hanging disk", play: hangDisk, fires: []string{"LogStalled"}},
 		{name: "damage", play: damage, fires: []string{"Corrupt"}},
 		{name: "crash in a task", play: crashInTask, fires: []string{"MaintenanceFails"}},
 		{name: "forced member", play: force, fires: []string{"TwoClusters"}},
@@ -143,6 +144,16 @@ func slowMembers(t *testing.T, c *cluster.Cluster) {
 	}
 	leader.SlowDisk(0)
 	c.Heal()
+}
+
+func hangDisk(t *testing.T, c *cluster.Cluster) {
+	m := c.Follower()
+	m.SlowDisk(4 * time.Minute)
+	_, err := c.Leader().Client().Put(t.Context(), "k", "v")
+	check(t, err)
+	time.Sleep(time.Minute)
+	m.SlowDisk(0)
+	time.Sleep(4 * time.Minute)
 }
 
 func damage(t *testing.T, c *cluster.Cluster) {

@@ -20,6 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/replica"
+	"github.com/upkeep-kv/upkeep/server/upkeep"
 )
 
 // memberFigures collects the figures of this member, which the leader uses to plan maintenance.
@@ -41,6 +42,7 @@ type memberFigures struct {
 	forecast   atomic.Pointer[fullWarning] // nil if there is none
 	writesWait func() bool                 // see Member.WritesWait
 	waitsFor   func() string               // see Maintainer.WritesWaitFor
+	logStall   func() error                // see Member.LogStall
 
 	// Its background work.
 	jobs   *Jobs
@@ -94,6 +96,9 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.PlainLog = m.state.Cluster.PlainLog() && m.node.StopsEtcd() == 0 && versionFits
 	if err != nil {
 		f.Unhealthy = "cannot determine the free space of its disk: " + err.Error()
+	}
+	if m.logStall != nil && m.logStall() != nil {
+		f.Unhealthy = upkeep.LogStalled
 	}
 	if p, _ := m.agent.Progress(); p.Task != nil {
 		f.Busy = p.Phase

@@ -31,7 +31,7 @@ import (
 )
 
 // Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups,
-// WantedVoters, Rival, WritesWait and Compactor.
+// WantedVoters, Rival, LogStall, WritesWait and Compactor.
 type Member struct {
 	ID, ClusterID uint64
 	Config        *config.Config
@@ -65,6 +65,8 @@ type Member struct {
 	WantedVoters func() int
 	// Rival returns an error while there is another cluster beside this one.
 	Rival func() error
+	// LogStall returns an error while the log has been waiting for its disk for longer than a request may take.
+	LogStall func() error
 	// WritesWait reports whether a write to this member is waiting for room.
 	WritesWait func() bool
 	// LeaderlessAdvice is added to the status while there is no leader. It may be empty.

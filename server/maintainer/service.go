@@ -24,6 +24,7 @@ type etcdService struct {
 	apiVersion       string
 	quotaBytes       int64
 	rival            func() error // see Member.Rival
+	logStall         func() error // see Member.LogStall
 	leaderlessAdvice string
 
 	state      *replica.State
@@ -50,6 +51,11 @@ func (m *etcdService) Status() *pb.StatusResponse {
 	if m.rival != nil {
 		if rival := m.rival(); rival != nil {
 			problems = append(problems, "there are two clusters: "+rival.Error())
+		}
+	}
+	if m.logStall != nil {
+		if stall := m.logStall(); stall != nil {
+			problems = append(problems, stall.Error())
 		}
 	}
 	if raft.Lead == 0 && m.leaderlessAdvice != "" {

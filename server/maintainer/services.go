@@ -11,6 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
 )
@@ -18,9 +19,13 @@ import (
 // EtcdService returns the implementation of etcd's Maintenance service. apiVersion is the version that its Status call reports.
 func (m *Maintainer) EtcdService(apiVersion string) contract.Maintenance {
 	of := m.member
+	logStall := of.LogStall
+	if of.Config.Like == config.LikeEtcd {
+		logStall = nil // the status of etcd does not show it
+	}
 	return &etcdService{
 		apiVersion: apiVersion, quotaBytes: cmp.Or(of.Config.QuotaBackendBytes, quota.DefaultBytes),
-		rival: of.Rival, leaderlessAdvice: of.LeaderlessAdvice,
+		rival: of.Rival, logStall: logStall, leaderlessAdvice: of.LeaderlessAdvice,
 		state: of.State, node: of.Node, leadership: of.Leadership, histories: m.histories, view: m.view,
 		agent: m.agent, workers: m.workers, jobs: of.Jobs, metrics: of.Metrics, logger: of.Logger,
 	}

@@ -4,7 +4,7 @@ package metrics
 // server's listeners are closed. They must be fast. If a field is nil, its metric does not exist.
 type Sources struct {
 	HasLeader, IsLeader, IsLearner func() bool
-	HasRival                       func() bool
+	HasRival, LogStalled           func() bool
 	Committed, Applied             func() uint64 // raft indexes
 
 	QuotaBytes                             func() int64
@@ -49,6 +49,8 @@ func (m *Metrics) Observe(s Sources) {
 	truth("etcd_server_is_leader", "Whether this member is the leader.", s.IsLeader)
 	truth("etcd_server_is_learner", "Whether this member is a learner.", s.IsLearner)
 	truth("upkeep_server_two_clusters", "Whether a second cluster runs on the machines of this one.", s.HasRival)
+	truth("upkeep_server_log_stalled", "Whether a write or a sync of the log has taken longer than a request may take.",
+		s.LogStalled)
 	level(r, "etcd_server_proposals_committed_total", "Index of the last committed log entry.", s.Committed)
 	level(r, "etcd_server_proposals_applied_total", "Index of the last applied log entry.", s.Applied)
 	level(r, "etcd_server_quota_backend_bytes", "Quota of the database in bytes.", s.QuotaBytes)

@@ -59,6 +59,15 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 			add("%s", s.LeaderlessAdvice)
 		}
 	}
+	for _, f := range members {
+		if f.Unhealthy != LogStalled {
+			continue
+		}
+		add("%s %s: check whether its disk hangs or is full", maintenance.NameOf(f), LogStalled)
+		if f.Member == s.MemberID {
+			sync = 0 // one line about this disk is enough
+		}
+	}
 	if sync >= slowSync {
 		add("the disk of %s is slow: a sync takes %v, and every write waits for one; stop other programs that use the disk, or move the "+
 			"log to a faster one", s.Name, sync.Round(100*time.Millisecond))
@@ -127,6 +136,10 @@ func lagging(members []*schedulepb.Figures) (found []string) {
 
 // Lags is the value of Unhealthy for a member that has not applied the latest log entries.
 const Lags = "has not caught up with the log"
+
+// LogStalled is the value of Unhealthy for a member whose log has been waiting for its disk for longer than a request
+// may take.
+const LogStalled = "cannot write to its log"
 
 // addressOf returns the peer URLs of a member. They identify a new member, which has no name before its first start.
 func (s Service) addressOf(id uint64) string {

@@ -1,6 +1,7 @@
 package endpoints
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -30,6 +31,7 @@ type Health struct {
 	// Competitor returns an error while another cluster runs in the same StatefulSet.
 	Competitor   func() error
 	Held         func() error // returns an error while the member waits beside a forced cluster
+	LogStall     func() error // returns an error while the log waits too long for its disk
 	API, Program string       // the versions of etcd's API and of Upkeep
 }
 
@@ -77,7 +79,7 @@ func (h Health) IsLearner() bool {
 
 // unfit returns the reason if clients should use other members, although this one can read.
 func (h Health) unfit() error {
-	if err := h.Held(); err != nil {
+	if err := cmp.Or(h.Held(), h.LogStall()); err != nil {
 		return err
 	}
 	switch {
