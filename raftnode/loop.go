@@ -296,6 +296,7 @@ func (l *loop) stepForwarded(m *raftpb.Message) {
 				return
 			}
 		}
+		l.proposals.ends.noteForwarded(m.Entries)
 		l.raft.step(m)
 		if hasConfChange(m) && (m.GetTerm() == 0 || m.GetTerm() == now.GetTerm()) {
 			l.changes.passed()
@@ -331,6 +332,7 @@ func (l *loop) handleReady(rd raft.Ready) {
 	l.reporter.ready(rd, l.indexes.committed.Load())
 	l.changes.noteEntries(rd.Entries)
 	l.trimmer.noteEntries(rd.Entries)
+	l.proposals.ends.noteReady(l.raft, rd.Entries)
 	var outgoing []*raftpb.Message
 	for _, m := range rd.Messages {
 		switch {

@@ -17,6 +17,6 @@ import (
 func NeverApplied(err error) bool {
 	return slices.ContainsFunc([]error{
 		ErrLeaderChanged, ErrNotLeader, ErrNotProposed, ErrPlainLog, ErrRequestTooLarge, ErrTooManyRequests,
-		ErrTransferring,
+		ErrTransferring, ErrLeaseEnding,
 	}, func(certain error) bool { return errors.Is(err, certain) })
 }

@@ -25,6 +25,7 @@ type proposal struct {
 	leading  uint64
 	start    time.Time
 	deadline time.Time
+	leases   *meantLeases // nil except for ProposeForLeases
 
 	// The outcome is valid when done is closed.
 	done   chan struct{}
@@ -61,6 +62,12 @@ func (n *Node) Propose(ctx context.Context, req *pb.InternalRaftRequest) (Result
 // ProposeAsLeader is like Propose, for commands that only the leader of the given term may issue (see LeadingTerm). The command is never
 // forwarded to another leader. If this member does not lead in that term, the error is ErrNotLeader.
 func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.InternalRaftRequest) (Result, error) {
+	return n.propose(ctx, term, req, nil)
+}
+
+func (n *Node) propose(
+	ctx context.Context, term uint64, req *pb.InternalRaftRequest, leases *meantLeases,
+) (Result, error) {
 	if isOwn(req) && n.cfg.plainLog() {
 		return Result{}, ErrPlainLog
 	}
@@ -84,7 +91,7 @@ func (n *Node) ProposeAsLeader(ctx context.Context, term uint64, req *pb.Interna
 	}
 	p := n.newProposal(req.Header.ID, data, start)
 	p.clients, p.once = clients, n.cfg.ProposesOnce != nil && n.cfg.ProposesOnce(ctx)
-	p.alone, p.leading = req.OnlineRestore != nil, term
+	p.alone, p.leading, p.leases = req.OnlineRestore != nil, term, leases
 	n.waiters.add(p)
 	if n.cfg.Observer.Event != nil {
 		n.cfg.report(Event{Kind: Proposed, Entries: []*raftpb.Entry{{Data: data}}})
@@ -207,7 +214,7 @@ func (n *Node) countFailure(req *pb.InternalRaftRequest, term uint64, err error)
 		return
 	}
 	deposed := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrLeaderChanged) || errors.Is(err, ErrTransferring)
-	if term == 0 || !deposed && !errors.Is(err, context.Canceled) {
+	if term == 0 || !deposed && !errors.Is(err, context.Canceled) && !errors.Is(err, ErrLeaseEnding) {
 		n.cfg.Observer.ProposalFailed()
 	}
 }

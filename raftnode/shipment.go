@@ -36,6 +36,8 @@ type proposalQueue struct {
 	// progress is the last time at which a shipment ended, or was sent while no other was in flight.
 	progress time.Time
 
+	ends leaseEnds
+
 	taken []*proposal // a buffer for new commands
 }
 
@@ -155,6 +157,9 @@ func (q *proposalQueue) gather() (ents []*raftpb.Entry, used int, commands []int
 			}
 			if len(group) > 0 && (!coalesce || p.alone || group[0].alone || size+len(p.data) > proposeBytes) {
 				break
+			}
+			if q.refuseEnding(p) {
+				continue
 			}
 			group = append(group, p)
 			size += len(p.data)

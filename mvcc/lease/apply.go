@@ -77,6 +77,7 @@ func (l *Lessor) drop(id int64) bool {
 		return false
 	}
 	delete(l.leases, id)
+	it.ended.Store(true)
 	l.expiry.remove(it)
 	l.due.remove(it)
 	it.releaseWaiters()

@@ -31,7 +31,9 @@
 //	keys, err := lessor.Keys(7) // [lock]; the store deletes them, which detaches each
 //	lessor.Remove(batch, 7)
 //
-// If the proposal is lost, Expired delivers lease 7 again a few seconds later.
+// If the lease still exists a few seconds later, Expired delivers it again. But the first proposal may only be slow,
+// and a client may already have granted ID 7 again. So the server proposes nothing for a lease that has ended
+// (Due.Ended), or whose revocation is in the log.
 //
 // # Checkpoints
 //

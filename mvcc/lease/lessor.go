@@ -3,6 +3,7 @@ package lease
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -103,6 +104,8 @@ type Lease struct {
 // item is a lease with the state that only the leader has.
 type item struct {
 	Lease
+	// ended is set when the lease is removed. From then on, its ID may belong to another lease.
+	ended atomic.Bool
 
 	// The fields below are used only while this member is primary.
 	deadline      time.Time // when the lease expires
@@ -142,8 +145,8 @@ type Lessor struct {
 	raftTerm uint64
 	grace    time.Duration
 	// epoch is incremented by each promotion, demotion and reload. The loop then discards the items that it has already
-	// taken from the schedules.
-	epoch uint64
+	// taken from the schedules. Due.Ended reads it without the lock.
+	epoch atomic.Uint64
 	// Both schedules are empty unless this member is primary.
 	expiry  schedule  // when to check each lease for expiry; a lease that is being delivered is not in it
 	due     schedule  // when to checkpoint leases

@@ -14,6 +14,24 @@ type Checkpoint struct {
 type Due[T any] struct {
 	Term  uint64 // as given to Promote
 	Items []T
+
+	leases []*item // the lease of each item
+	lessor *Lessor
+	epoch  uint64 // value of Lessor.epoch when the items were taken
+}
+
+// Ended reports whether the lease of Items[i] has ended, or has lost the deadline that made it due. The item must then
+// not be proposed, because a client may have granted another lease with the same ID. Ended does not block.
+func (d Due[T]) Ended(i int) bool {
+	return d.leases[i].ended.Load() || d.lessor.epoch.Load() != d.epoch
+}
+
+func newDueLocked[T any](l *Lessor) Due[T] {
+	return Due[T]{Term: l.raftTerm, lessor: l, epoch: l.epoch.Load()}
+}
+
+func (d *Due[T]) add(it *item, value T) {
+	d.Items, d.leases = append(d.Items, value), append(d.leases, it)
 }
 
 // Expired returns a channel that delivers expired leases, so that the leader's server can propose to revoke them. They
@@ -27,9 +45,8 @@ func (l *Lessor) DueCheckpoints() <-chan Due[Checkpoint] { return l.checkpoints 
 // offer contains the items that the loop has taken from the schedules, but not delivered yet.
 type offer struct {
 	epoch       uint64 // value of Lessor.epoch when the items were taken
-	raftTerm    uint64
-	expired     []int64
-	checkpoints []Checkpoint
+	expired     Due[int64]
+	checkpoints Due[Checkpoint]
 }
 
 // idle is how long the loop sleeps when nothing is scheduled.
@@ -43,18 +60,18 @@ func (l *Lessor) loop() {
 	for {
 		timer.Reset(l.take(&o))
 		var expired chan<- Due[int64]
-		if len(o.expired) > 0 {
+		if len(o.expired.Items) > 0 {
 			expired = l.expired
 		}
 		var checkpoints chan<- Due[Checkpoint]
-		if len(o.checkpoints) > 0 {
+		if len(o.checkpoints.Items) > 0 {
 			checkpoints = l.checkpoints
 		}
 		select {
-		case expired <- Due[int64]{o.raftTerm, o.expired}:
+		case expired <- o.expired:
 			l.handedOver(&o)
-		case checkpoints <- Due[Checkpoint]{o.raftTerm, o.checkpoints}:
-			o.checkpoints = nil
+		case checkpoints <- o.checkpoints:
+			o.checkpoints = Due[Checkpoint]{}
 		case <-timer.C:
 		case <-l.wake:
 		case <-l.stop:
@@ -68,18 +85,18 @@ func (l *Lessor) loop() {
 func (l *Lessor) take(o *offer) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if o.epoch != l.epoch {
-		*o = offer{epoch: l.epoch, raftTerm: l.raftTerm}
+	if epoch := l.epoch.Load(); o.epoch != epoch {
+		*o = offer{epoch: epoch}
 	}
 	if !l.primary {
 		return idle
 	}
 	now := time.Now()
 	wait := idle
-	if o.expired == nil {
+	if o.expired.Items == nil {
 		o.expired = l.takeExpiredLocked(now)
 	}
-	if o.expired == nil {
+	if o.expired.Items == nil {
 		if _, when := l.expiry.next(); !when.IsZero() {
 			if when.Before(l.paceEnd) {
 				when = l.paceEnd
@@ -87,10 +104,10 @@ func (l *Lessor) take(o *offer) time.Duration {
 			wait = min(wait, when.Sub(now))
 		}
 	}
-	if o.checkpoints == nil {
+	if o.checkpoints.Items == nil {
 		o.checkpoints = l.takeCheckpointsLocked(now)
 	}
-	if o.checkpoints == nil {
+	if o.checkpoints.Items == nil {
 		if _, when := l.due.next(); !when.IsZero() {
 			wait = min(wait, when.Sub(now))
 		}
@@ -99,12 +116,13 @@ func (l *Lessor) take(o *offer) time.Duration {
 }
 
 // takeExpiredLocked removes expired leases from the schedule, at most a fifth of Config.ExpireBatch at a time.
-func (l *Lessor) takeExpiredLocked(now time.Time) (ids []int64) {
+func (l *Lessor) takeExpiredLocked(now time.Time) Due[int64] {
+	expired := newDueLocked[int64](l)
 	if now.Before(l.paceEnd) {
-		return nil
+		return expired
 	}
 	limit := max(1, l.cfg.ExpireBatch/5)
-	for len(ids) < limit {
+	for len(expired.Items) < limit {
 		it, when := l.expiry.next()
 		if it == nil || now.Before(when) {
 			break
@@ -114,9 +132,9 @@ func (l *Lessor) takeExpiredLocked(now time.Time) (ids []int64) {
 			continue
 		}
 		l.expiry.remove(it)
-		ids = append(ids, it.ID)
+		expired.add(it, it.ID)
 	}
-	return ids
+	return expired
 }
 
 // handedOver is called after expired leases have been delivered. It schedules them again, in case they are not revoked.
@@ -124,9 +142,9 @@ func (l *Lessor) takeExpiredLocked(now time.Time) (ids []int64) {
 func (l *Lessor) handedOver(o *offer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	ids := o.expired
-	o.expired = nil
-	if o.epoch != l.epoch {
+	ids := o.expired.Items
+	o.expired = Due[int64]{}
+	if o.epoch != l.epoch.Load() {
 		return
 	}
 	now := time.Now()
@@ -141,8 +159,9 @@ func (l *Lessor) handedOver(o *offer) {
 }
 
 // takeCheckpointsLocked collects the checkpoints that are due, and schedules the next checkpoint of each lease.
-func (l *Lessor) takeCheckpointsLocked(now time.Time) (due []Checkpoint) {
-	for len(due) < maxCheckpoints {
+func (l *Lessor) takeCheckpointsLocked(now time.Time) Due[Checkpoint] {
+	due := newDueLocked[Checkpoint](l)
+	for len(due.Items) < maxCheckpoints {
 		it, when := l.due.next()
 		if it == nil || now.Before(when) {
 			break
@@ -154,11 +173,11 @@ func (l *Lessor) takeCheckpointsLocked(now time.Time) (due []Checkpoint) {
 		case left <= 0:
 			l.due.remove(it)
 		case it.cancelled != nil:
-			due = append(due, Checkpoint{ID: it.ID})
+			due.add(it, Checkpoint{ID: it.ID})
 			it.checkpointDue = now.Add(l.cfg.RetryInterval)
 			l.due.set(it, it.checkpointDue)
 		default:
-			due = append(due, Checkpoint{ID: it.ID, RemainingTTL: int64((left + time.Second - 1) / time.Second)})
+			due.add(it, Checkpoint{ID: it.ID, RemainingTTL: int64((left + time.Second - 1) / time.Second)})
 			it.checkpointed = true
 			l.due.remove(it)
 			l.scheduleCheckpointLocked(it, now)

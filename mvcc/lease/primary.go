@@ -31,7 +31,7 @@ func (l *Lessor) Demote() {
 
 // clearDeadlinesLocked discards all deadlines.
 func (l *Lessor) clearDeadlinesLocked() {
-	l.epoch++
+	l.epoch.Add(1)
 	l.expiry.clear()
 	l.due.clear()
 	for _, it := range l.leases {

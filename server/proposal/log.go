@@ -65,16 +65,38 @@ func (l Log) ProposeOwn(ctx context.Context, req *pb.InternalRaftRequest) error 
 
 // ProposeAsLeader is like ProposeOwn, but the command is valid only if this member leads in the given term. Term 0 means any leader.
 func (l Log) ProposeAsLeader(ctx context.Context, term uint64, req *pb.InternalRaftRequest) error {
+	l.signAsRoot(req)
+	_, err := l.propose(ctx, term, req)
+	return err
+}
+
+// ProposeForLeases is like ProposeAsLeader, for a revocation or for checkpoints; see raftnode.Node.ProposeForLeases.
+func (l Log) ProposeForLeases(ctx context.Context, term uint64, req *pb.InternalRaftRequest, ended func() bool) error {
+	l.signAsRoot(req)
+	start := time.Now()
+	result, err := l.Node.ProposeForLeases(ctx, term, req, ended)
+	if !errors.Is(err, raftnode.ErrLeaseEnding) { // such a command is withdrawn, and does not count as a request
+		_, err = l.outcome(ctx, req, start, result, err)
+	}
+	return err
+}
+
+func (l Log) signAsRoot(req *pb.InternalRaftRequest) {
 	if root := l.Auth.Root(); root.Username != "" {
 		req.Header = &pb.RequestHeader{Username: root.Username, AuthRevision: root.Revision}
 	}
-	_, err := l.propose(ctx, term, req)
-	return err
 }
 
 func (l Log) propose(ctx context.Context, term uint64, req *pb.InternalRaftRequest) (any, error) {
 	start := time.Now()
 	result, err := l.Node.ProposeAsLeader(ctx, term, req)
+	return l.outcome(ctx, req, start, result, err)
+}
+
+// outcome returns the response or the error of a proposal that has ended, and counts it.
+func (l Log) outcome(
+	ctx context.Context, req *pb.InternalRaftRequest, start time.Time, result raftnode.Result, err error,
+) (any, error) {
 	// As in etcd, a request counts as failed only if no leader has taken it. The metrics of gRPC count all errors.
 	taken := !raftnode.NeverApplied(err) || errors.Is(err, raftnode.ErrRequestTooLarge)
 	switch {

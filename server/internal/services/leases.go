@@ -166,15 +166,16 @@ func (l Leases) RevokeExpired(ctx context.Context) {
 	defer inFlight.Wait()
 	slots := make(chan struct{}, maxRevokesInFlight)
 	for expired := range routine.Each(ctx, l.Lessor.Expired()) {
-		for _, id := range expired.Items {
+		for i, id := range expired.Items {
 			slots <- struct{}{}
 			inFlight.Go(func() {
 				defer func() { <-slots }()
-				err := l.Log.ProposeAsLeader(ctx, expired.Term, &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}})
+				revoke := &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: id}}
+				err := l.Log.ProposeForLeases(ctx, expired.Term, revoke, func() bool { return expired.Ended(i) })
 				switch {
 				case err == nil:
 					l.Metrics.LeaseExpired(1)
-				case errors.Is(err, lease.ErrNotFound), proposal.Deposed(err), ctx.Err() != nil:
+				case errors.Is(err, raftnode.ErrLeaseEnding), proposal.Deposed(err), ctx.Err() != nil:
 				default:
 					l.Logger.Warn("failed to revoke lease",
 						zap.String("lease-id", fmt.Sprintf("%016x", id)), zap.Error(err))
@@ -187,13 +188,37 @@ func (l Leases) RevokeExpired(ctx context.Context) {
 // Checkpoint replicates the remaining time of long leases, so that a new leader does not start them from the full TTL.
 func (l Leases) Checkpoint(ctx context.Context) {
 	for due := range routine.Each(ctx, l.Lessor.DueCheckpoints()) {
-		req := &pb.LeaseCheckpointRequest{}
-		for _, c := range due.Items {
-			req.Checkpoints = append(req.Checkpoints, &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.RemainingTTL})
-		}
-		err := l.Log.ProposeAsLeader(ctx, due.Term, &pb.InternalRaftRequest{LeaseCheckpoint: req})
+		err := l.proposeCheckpoints(ctx, due, 0, len(due.Items))
 		if err != nil && !proposal.Deposed(err) && ctx.Err() == nil {
 			l.Logger.Warn("failed to checkpoint leases", zap.Int("leases", len(due.Items)), zap.Error(err))
 		}
 	}
+}
+
+// proposeCheckpoints proposes due.Items[from:to], except for the leases that are ending. The log refuses a whole
+// command for one such lease, so the two halves are then proposed separately.
+func (l Leases) proposeCheckpoints(ctx context.Context, due lease.Due[lease.Checkpoint], from, to int) error {
+	req := &pb.LeaseCheckpointRequest{}
+	for _, c := range due.Items[from:to] {
+		req.Checkpoints = append(req.Checkpoints, &pb.LeaseCheckpoint{ID: c.ID, Remaining_TTL: c.RemainingTTL})
+	}
+	err := l.Log.ProposeForLeases(ctx, due.Term, &pb.InternalRaftRequest{LeaseCheckpoint: req}, func() bool {
+		for i := from; i < to; i++ {
+			if due.Ended(i) {
+				return true
+			}
+		}
+		return false
+	})
+	if !errors.Is(err, raftnode.ErrLeaseEnding) {
+		return err
+	}
+	if to-from == 1 {
+		return nil
+	}
+	middle := (from + to) / 2
+	if err := l.proposeCheckpoints(ctx, due, from, middle); err != nil {
+		return err
+	}
+	return l.proposeCheckpoints(ctx, due, middle, to)
 }
