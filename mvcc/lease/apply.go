@@ -96,7 +96,9 @@ func (l *Lessor) Checkpoint(batch Batch, id, remainingSeconds int64) {
 	it.RemainingTTL = min(max(remainingSeconds, 0), it.TTL)
 	if it.RemainingTTL == 0 {
 		it.checkpointed = false
-		l.renewedLocked(it)
+		if time.Now().Before(it.deadline) { // otherwise, its revocation may already be in the log
+			l.renewedLocked(it)
+		}
 		it.releaseWaiters()
 	}
 	lease := it.Lease
