@@ -87,6 +87,15 @@ func (l *Lessor) drop(id int64) bool {
 // Checkpoint records the time that a lease had left when the leader proposed the checkpoint. If remainingSeconds is 0,
 // it cancels an earlier checkpoint instead. It ignores an unknown ID.
 func (l *Lessor) Checkpoint(batch Batch, id, remainingSeconds int64) {
+	l.checkpoint(batch, id, remainingSeconds, l.cfg.CheckpointPersist)
+}
+
+// CheckpointDurably is like Checkpoint, but writes to the database even without Config.CheckpointPersist.
+func (l *Lessor) CheckpointDurably(batch Batch, id, remainingSeconds int64) {
+	l.checkpoint(batch, id, remainingSeconds, true)
+}
+
+func (l *Lessor) checkpoint(batch Batch, id, remainingSeconds int64, persist bool) {
 	l.mu.Lock()
 	it := l.leases[id]
 	if it == nil {
@@ -94,6 +103,7 @@ func (l *Lessor) Checkpoint(batch Batch, id, remainingSeconds int64) {
 		return
 	}
 	it.RemainingTTL = min(max(remainingSeconds, 0), it.TTL)
+	it.loaded = false
 	if it.RemainingTTL == 0 {
 		it.checkpointed = false
 		if time.Now().Before(it.deadline) { // otherwise, its revocation may already be in the log
@@ -105,7 +115,7 @@ func (l *Lessor) Checkpoint(batch Batch, id, remainingSeconds int64) {
 	l.mu.Unlock()
 	// Always write a cancellation. The database may have a checkpoint from etcd, or from a time when CheckpointPersist
 	// was set.
-	if l.cfg.CheckpointPersist || lease.RemainingTTL == 0 {
+	if persist || lease.RemainingTTL == 0 {
 		batch.Put(schema.Lease, schema.LeaseKey(id), encodeValue(lease))
 	}
 }

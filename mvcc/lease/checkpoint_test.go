@@ -27,3 +27,42 @@ func TestLateCancellationRevivesNoLease(t *testing.T) {
 		}
 	})
 }
+
+// A member restarts after a checkpoint, becomes the leader, and renews the lease. The next leader has not restarted,
+// and must not continue from the checkpoint.
+func TestRenewalAfterRestartCancelsCheckpoint(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		cfg, restartedDisk, nextDisk := Config{CheckpointEnabled: true}, disk{}, disk{}
+		openWithCheckpoint := func(d disk) *Lessor {
+			l := openFake(t, d, cfg)
+			if _, err := l.Grant(d, 7, 3600); err != nil {
+				t.Fatal(err)
+			}
+			l.Checkpoint(d, 7, 300)
+			return l
+		}
+		openWithCheckpoint(restartedDisk).Close()
+		restarted, next := openFake(t, restartedDisk, cfg), openWithCheckpoint(nextDisk)
+		defer restarted.Close()
+		defer next.Close()
+
+		restarted.Promote(2, time.Second)
+		go func() { // replicates one entry, so a second renewal must not need another
+			select {
+			case due := <-restarted.DueCheckpoints():
+				next.Checkpoint(nextDisk, 7, due.Items[0].RemainingTTL)
+				restarted.Checkpoint(restartedDisk, 7, due.Items[0].RemainingTTL)
+			case <-t.Context().Done():
+			}
+		}()
+		for range 2 {
+			if _, err := restarted.Renew(t.Context(), 7); err != nil {
+				t.Fatal(err)
+			}
+		}
+		next.Promote(3, time.Second)
+		if info, err := next.TimeToLive(7, false); err != nil || info.Remaining < 3600 {
+			t.Errorf("the lease was renewed for 3600 s, but the next leader has %+v, %v", info, err)
+		}
+	})
+}

@@ -43,6 +43,9 @@
 // becomes too short, and the next leader might let the lease expire early. So Renew returns only after the
 // checkpoint has been cancelled through the log.
 //
+// A checkpoint that is not written to the database is lost in a restart, but the other members still have it. So
+// without Config.CheckpointPersist, the first renewal of a long lease after a start also goes through the log.
+//
 // # Many leases at once
 //
 // If ten thousand leases expire at the same moment, revoking them takes ten thousand log entries. Expired delivers them

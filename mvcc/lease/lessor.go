@@ -46,8 +46,8 @@ type Config struct {
 	// CheckpointInterval (default 5m), unless the lease expires before that.
 	CheckpointEnabled  bool
 	CheckpointInterval time.Duration
-	// CheckpointPersist writes checkpoints to the database. It must be the same on all members. Cancelled checkpoints are
-	// removed from the database in any case.
+	// CheckpointPersist makes Checkpoint write to the database. It must be the same on all members. Cancelled
+	// checkpoints are removed from the database in any case.
 	CheckpointPersist bool
 	// Expired delivers at most ExpireBatch leases (default 500) in an ExpireInterval (default 500ms), at an even rate.
 	ExpireBatch    int
@@ -106,6 +106,8 @@ type item struct {
 	Lease
 	// ended is set when the lease is removed. From then on, its ID may belong to another lease.
 	ended atomic.Bool
+	// loaded means that RemainingTTL comes from the database, and that no checkpoint has been applied since.
+	loaded bool
 
 	// The fields below are used only while this member is primary.
 	deadline      time.Time // when the lease expires
@@ -121,8 +123,8 @@ type item struct {
 
 // Lessor manages all leases of a member.
 //
-// Only the apply goroutine may call Grant, Remove, Checkpoint, Attach, Detach and Reload, which change replicated
-// state. All other methods may be called from any goroutine.
+// Only the apply goroutine may call Grant, Remove, Checkpoint, CheckpointDurably, Attach, Detach and Reload, which
+// change replicated state. All other methods may be called from any goroutine.
 //
 // Lock order: mu, then keys.mu.
 type Lessor struct {
@@ -198,6 +200,7 @@ func (l *Lessor) Reload() error {
 	leases := make(map[int64]*item)
 	if err := l.load(func(id, ttl, remaining int64) {
 		leases[id] = newItem(Lease{ID: id, TTL: ttl, RemainingTTL: remaining})
+		leases[id].loaded = true
 	}); err != nil {
 		return err
 	}

@@ -112,7 +112,7 @@ func (l *Lessor) renew(id int64) (ttlSeconds int64, wait <-chan struct{}, err er
 	if deadline := now.Add(time.Duration(it.TTL) * time.Second); deadline.After(it.deadline) {
 		it.deadline = deadline
 	}
-	if it.RemainingTTL == 0 && !it.checkpointed {
+	if it.RemainingTTL == 0 && !it.checkpointed && !l.mayHaveForgottenLocked(it) {
 		l.scheduleCheckpointLocked(it, now)
 		return it.TTL, nil, nil
 	}
@@ -123,6 +123,13 @@ func (l *Lessor) renew(id int64) (ttlSeconds int64, wait <-chan struct{}, err er
 		l.wakeUp()
 	}
 	return 0, it.cancelled, nil
+}
+
+// mayHaveForgottenLocked reports whether other members may have a checkpoint of the lease in memory that the database
+// of this member lacked. The next leader would continue from it, so a renewal has to cancel it.
+func (l *Lessor) mayHaveForgottenLocked(it *item) bool {
+	long := time.Duration(it.TTL)*time.Second+l.grace > l.cfg.CheckpointInterval
+	return it.loaded && long && l.cfg.CheckpointEnabled && !l.cfg.CheckpointPersist
 }
 
 // renewedLocked is called when a log entry cancels the checkpoint of a lease. This means that a client has renewed the

@@ -3,6 +3,7 @@ package apply
 import (
 	"github.com/upkeep-kv/upkeep/backend"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/member"
 )
 
 func (m *Machine) leaseGrant(batch *backend.Batch, r *pb.LeaseGrantRequest) (any, error) {
@@ -36,9 +37,15 @@ func (m *Machine) leaseRevoke(batch *backend.Batch, r *pb.LeaseRevokeRequest) (a
 	return &pb.LeaseRevokeResponse{Header: &pb.ResponseHeader{}}, nil
 }
 
+// leaseCheckpoint records the remaining time of leases. As in etcd, the gate LeaseCheckpointPersist matters only below
+// the cluster version 3.6. From that version on, checkpoints are always written to the database.
 func (m *Machine) leaseCheckpoint(batch *backend.Batch, r *pb.LeaseCheckpointRequest) (any, error) {
+	checkpoint := m.Lessor.Checkpoint
+	if version := m.Members.Version(); version != "" && !member.OlderVersion(version, "3.6.0") {
+		checkpoint = m.Lessor.CheckpointDurably
+	}
 	for _, c := range r.Checkpoints {
-		m.Lessor.Checkpoint(batch, c.ID, c.Remaining_TTL)
+		checkpoint(batch, c.ID, c.Remaining_TTL)
 	}
 	return &pb.LeaseCheckpointResponse{Header: &pb.ResponseHeader{}}, nil
 }
