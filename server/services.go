@@ -180,7 +180,7 @@ func (s *Server) rpcDeps() rpc.Deps {
 	return rpc.Deps{
 		Headers:     read,
 		State:       read,
-		Proposer:    s.log,
+		Proposer:    services.Grants{Log: s.log, Lessor: r.Lessor, Store: r.Store},
 		Admission:   s.space,
 		KV:          read,
 		LimitedKV:   read,

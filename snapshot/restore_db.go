@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	bolt "go.etcd.io/bbolt"
 
@@ -37,7 +39,9 @@ func (p *RestorePlan) changeDatabase(ctx context.Context, path string, records [
 		history, err := revision.ReadBounds(f.Scan)
 		result.Revision, result.CompactRevision = history.Current, history.Compacted
 		if err == nil && result.DroppedRevisions > 0 {
-			result.LostLeases, err = countLostLeases(ctx, f)
+			var lost [][]byte
+			lost, err = findLostLeases(ctx, f)
+			result.LostLeases = len(lost)
 		}
 		return err
 	})
@@ -150,9 +154,10 @@ func deleteIf(b *bolt.Bucket, prefix string, wrong func(v []byte) bool) error {
 	return nil
 }
 
-// countLostLeases returns the number of live keys whose lease does not exist. A restore to an older revision can cause
-// this: the keys get their earlier leases back, but the snapshot has only the leases of a later time.
-func countLostLeases(ctx context.Context, f *backend.File) (int, error) {
+// findLostLeases returns the encoded revisions of the live keys whose lease does not exist, in ascending order. A
+// restore to an older revision can cause this: the keys get their earlier leases back, but the snapshot has only the
+// leases of a later time.
+func findLostLeases(ctx context.Context, f *backend.File) ([][]byte, error) {
 	leases := make(map[int64]struct{})
 	err := f.Scan(schema.Lease, nil, nil, func(k, _ []byte) error {
 		id, ok := schema.ParseUint64(k)
@@ -163,9 +168,9 @@ func countLostLeases(ctx context.Context, f *backend.File) (int, error) {
 		return nil
 	})
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	lost := make(map[string]struct{})
+	lost := make(map[string][]byte)
 	err = f.Scan(schema.Key, nil, nil, func(k, v []byte) error {
 		_, deletion, err := revision.ParseKey(k)
 		if err != nil {
@@ -176,13 +181,13 @@ func countLostLeases(ctx context.Context, f *backend.File) (int, error) {
 			return fmt.Errorf("%w: value: %w", ErrNotDatabase, err)
 		}
 		if _, exists := leases[kv.Lease]; !deletion && kv.Lease != 0 && !exists {
-			lost[string(kv.Key)] = struct{}{}
+			lost[string(kv.Key)] = bytes.Clone(k)
 		} else {
 			delete(lost, string(kv.Key))
 		}
 		return pace.Spent(ctx, len(k)+len(v))
 	})
-	return len(lost), err
+	return slices.SortedFunc(maps.Values(lost), bytes.Compare), err
 }
 
 func bucketOf(tx *bolt.Tx, b schema.Bucket) *bolt.Bucket { return tx.Bucket(b.Bytes()) }

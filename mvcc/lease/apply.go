@@ -121,16 +121,26 @@ func (l *Lessor) checkpoint(batch Batch, id, remainingSeconds int64, persist boo
 }
 
 // Attach attaches a key to a lease, and detaches it from its previous lease. If the lease does not exist, Attach only
-// detaches the key.
+// detaches the key, and records it as an orphan.
 func (l *Lessor) Attach(key string, id int64) {
-	if !l.Exists(id) {
-		id = 0
+	if l.Exists(id) {
+		l.keys.attach(key, id)
+		l.orphans.attach(key, 0)
+	} else {
+		l.keys.attach(key, 0)
+		l.orphans.attach(key, id)
 	}
-	l.keys.attach(key, id)
 }
 
 // Detach detaches a key from a lease. It does nothing if the key is attached to another lease.
-func (l *Lessor) Detach(key string, id int64) { l.keys.detach(key, id) }
+func (l *Lessor) Detach(key string, id int64) {
+	l.keys.detach(key, id)
+	l.orphans.detach(key, id)
+}
+
+// Orphans returns the keys that named the lease when they were loaded, although it did not exist. A restore to an older
+// revision can leave such keys. After a Reload, the result may include keys that no longer name the lease.
+func (l *Lessor) Orphans(id int64) []string { return l.orphans.attachedTo(id) }
 
 // Keys returns the keys attached to a lease, in ascending order. The caller owns the slice. The error is
 // ErrNotFound if the lease does not exist.

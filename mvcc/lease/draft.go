@@ -18,7 +18,12 @@ func (l *Lessor) Adopt(draft *Lessor) {
 	if l.primary {
 		l.scheduleAllLocked()
 	}
-	l.keys.mu.Lock()
-	defer l.keys.mu.Unlock()
-	l.keys.byKey, l.keys.byLease = draft.keys.byKey, draft.keys.byLease
+	l.keys.adopt(&draft.keys)
+	l.orphans.adopt(&draft.orphans)
+}
+
+func (a *attachments) adopt(draft *attachments) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.byKey, a.byLease = draft.byKey, draft.byLease
 }

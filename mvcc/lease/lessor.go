@@ -139,6 +139,8 @@ type Lessor struct {
 	wg          sync.WaitGroup // the loop
 
 	keys attachments
+	// orphans has the keys that name a missing lease. Reload keeps them, so that none is missing while it runs.
+	orphans attachments
 
 	mu      sync.RWMutex
 	leases  map[int64]*item
@@ -182,6 +184,7 @@ func open(load func(fn func(id, ttl, remaining int64)) error, cfg Config) (*Less
 		expiry:      schedule{kind: expirySchedule},
 		due:         schedule{kind: checkpointSchedule},
 	}
+	l.orphans.reset()
 	if err := l.Reload(); err != nil {
 		return nil, err
 	}
