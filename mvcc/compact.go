@@ -98,7 +98,7 @@ func (s *Store) compact(ctx context.Context, job *compaction, debt *pace.Debt) e
 	d.info.Duration = time.Since(started)
 	hash := zap.Skip()
 	if d.hash != nil {
-		s.hashes.add(d.hash.result())
+		s.hashes.add(cachedHash{HashKVResult: d.hash.result(), hadKeys: d.keepsPut})
 		hash = zap.Uint32("hash", d.hash.result().Hash)
 		s.logger.Info("storing new hash", hash, zap.Int64("revision", job.rev),
 			zap.Int64("compact-revision", job.previous))

@@ -35,6 +35,7 @@ type deletion struct {
 	dropped, kept *index.Set
 	cursor        index.Cursor // position in that set
 	hash          *historyHasher
+	keepsPut      bool   // whether kept contains one of the examined puts
 	bump          []byte // key of the newest entry of a bump that the scan has passed; nil for none
 	first         int64  // main revision of the first change that was examined
 
@@ -189,7 +190,11 @@ func (d *deletion) examine(r record) {
 	if r.isBump() { // it replaces the entry of the previous bump
 		doomed, d.bump = d.bump, bytes.Clone(r.k)
 	}
-	if doomed == nil || d.kept != nil && d.kept.Contains(r.rev, &d.cursor) {
+	if doomed == nil {
+		return
+	}
+	if d.kept != nil && d.kept.Contains(r.rev, &d.cursor) {
+		d.keepsPut = d.keepsPut || !r.deletion
 		return
 	}
 	from := len(d.keys)

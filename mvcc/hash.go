@@ -68,10 +68,15 @@ const cachedHashes = 10
 // their revisions are compacted.
 type hashCache struct {
 	mu     sync.Mutex
-	hashes []HashKVResult
+	hashes []cachedHash
 }
 
-func (c *hashCache) add(h HashKVResult) {
+type cachedHash struct {
+	HashKVResult
+	hadKeys bool // whether a key existed at HashRevision
+}
+
+func (c *hashCache) add(h cachedHash) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.hashes = append(c.hashes, h); len(c.hashes) > cachedHashes {
@@ -85,12 +90,12 @@ func (c *hashCache) clear() {
 	c.hashes = nil
 }
 
-func (c *hashCache) find(rev int64) (HashKVResult, bool) {
+func (c *hashCache) find(rev int64) (cachedHash, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	i := slices.IndexFunc(c.hashes, func(h HashKVResult) bool { return h.HashRevision == rev })
+	i := slices.IndexFunc(c.hashes, func(h cachedHash) bool { return h.HashRevision == rev })
 	if i < 0 {
-		return HashKVResult{}, false
+		return cachedHash{}, false
 	}
 	return c.hashes[i], true
 }
@@ -100,7 +105,22 @@ func (c *hashCache) find(rev int64) (HashKVResult, bool) {
 func (s *Store) CompactionHashes() []HashKVResult {
 	s.hashes.mu.Lock()
 	defer s.hashes.mu.Unlock()
-	return slices.Clone(s.hashes.hashes)
+	var hashes []HashKVResult
+	for _, h := range s.hashes.hashes {
+		hashes = append(hashes, h.HashKVResult)
+	}
+	return hashes
+}
+
+// HasOneHashKV reports whether a compaction at rev computes the same hash as HashKV(rev) does before that compaction.
+// This is certain only if a key exists at rev. Otherwise the two may differ, as in etcd (see newHasher), although they
+// have the same compacted revision. The result is also false if this store can no longer tell.
+func (s *Store) HasOneHashKV(ctx context.Context, rev int64) bool {
+	if cached, ok := s.hashes.find(rev); ok {
+		return cached.hadKeys
+	}
+	all, err := s.Range(ctx, []byte{0}, []byte{0}, RangeOptions{Rev: rev, Limit: 1, KeysOnly: true, NoCount: true})
+	return err == nil && len(all.KVs) > 0
 }
 
 // hashSizes bounds the bytes that are hashed in one piece. Each change counts with the size of its key and its value,
@@ -113,12 +133,12 @@ const keyOverhead = 64
 // compactions was at rev and has computed a hash before it deleted the changes, the result is that hash.
 //
 // Two members with the same history get the same hash if they hash up to the same revision and have the same compacted
-// revision. This also applies to a member of Upkeep and one of etcd. Errors include ErrCompacted, ErrFutureRevision and
-// the error of ctx.
+// revision; see HasOneHashKV for the exception. This also applies to a member of Upkeep and one of etcd. Errors include
+// ErrCompacted, ErrFutureRevision and the error of ctx.
 func (s *Store) HashKV(ctx context.Context, rev int64) (HashKVResult, error) {
 	if cached, ok := s.hashes.find(rev); ok && rev != 0 {
 		cached.CurrentRevision = s.Revision()
-		return cached, nil
+		return cached.HashKVResult, nil
 	}
 	return s.ReadHashKV(ctx, rev)
 }

@@ -125,3 +125,27 @@ func TestHashOfReplacedStore(t *testing.T) {
 		t.Errorf("hash %+v of the replaced store, want %+v: %v", got, want, err)
 	}
 }
+
+// The hash of a compaction equals the hash before it, unless the compaction keeps only deletions. A store knows this
+// before the compaction, after it, and after a later one.
+func TestHasOneHashKV(t *testing.T) {
+	for end, want := range map[string]bool{"b": true, "c": false} {
+		f := newFixture(t, Config{})
+		f.put("a", "1")
+		must(t, f.compact(f.put("b", "1")))
+		rev := f.write(func(w *WriteTxn) { w.DeleteRange([]byte("a"), []byte(end)) })
+		before, err := f.HashKV(t.Context(), rev)
+		must(t, err)
+		for _, at := range []int64{0, rev, f.put("c", "1")} {
+			if at != 0 {
+				must(t, f.compact(at))
+				if after, err := f.HashKV(t.Context(), rev); err != nil || (after.Hash == before.Hash) != want {
+					t.Errorf("keys deleted up to %s: first %+v, then %+v (%v)", end, before, after, err)
+				}
+			}
+			if got := f.HasOneHashKV(t.Context(), rev); got != want {
+				t.Errorf("keys deleted up to %s, compacted at %d: got %v", end, at, got)
+			}
+		}
+	}
+}

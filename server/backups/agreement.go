@@ -40,7 +40,7 @@ func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) erro
 			case a.Err != nil || a.Short || a.CompactRevision != own.CompactRevision:
 			case cmp.Or(a.WithoutBump, a.Sum) == own.Hash, withBump().WithoutBump == own.Hash && withBump().Sum == a.Sum:
 				same.Add(1)
-			default:
+			case !a.Ambiguous:
 				other.Add(1)
 			}
 		})

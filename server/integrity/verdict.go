@@ -35,6 +35,9 @@ type Answer struct {
 	WithoutBump uint32
 	// Short means that the member has applied the same log as the others, but its history ends before the requested revision.
 	Short bool
+	// Ambiguous means that healthy members may give different answers: a compaction at this revision has left no key,
+	// and the hash depends on whether a member has applied it. Equal hashes still show that the histories are equal.
+	Ambiguous bool
 	// Err is set if the member did not answer. Hash is then invalid.
 	Err error
 }
@@ -109,6 +112,7 @@ type content struct {
 // Judge compares the answers of all members of a cluster. Members that did not answer must be included, with Err set. A majority means a
 // majority of the whole cluster: if only three of five members answer, two equal histories are not a majority over the third one.
 func Judge(answers []Answer) Verdict {
+	answers = withoutAmbiguous(answers)
 	v := Verdict{Answers: answers}
 	compacted, ok := commonCompacted(answers)
 	if !ok {
@@ -155,6 +159,35 @@ func Judge(answers []Answer) Verdict {
 	}
 	slices.SortFunc(v.Differing, func(a, b Member) int { return strings.Compare(a.String(), b.String()) })
 	return v
+}
+
+// withoutAmbiguous returns the answers, in which ambiguous hashes that differ from the most frequent one count as
+// missing.
+func withoutAmbiguous(answers []Answer) []Answer {
+	if !slices.ContainsFunc(answers, func(a Answer) bool { return a.Ambiguous }) {
+		return answers
+	}
+	// This includes the answers that arrived before the compaction was committed, and so are not marked.
+	affected := func(a Answer) bool { return a.Err == nil && !a.Short && a.CompactRevision < a.Revision }
+	common, most := Answer{}, 0
+	for _, a := range answers {
+		count := 0
+		for _, b := range answers {
+			if affected(a) && affected(b) && a.SameSum(b) {
+				count++
+			}
+		}
+		if count > most {
+			common, most = a, count
+		}
+	}
+	answers = slices.Clone(answers)
+	for i, a := range answers {
+		if affected(a) && !a.SameSum(common) {
+			answers[i].Err = ErrNotComparable
+		}
+	}
+	return answers
 }
 
 // commonCompacted returns the most frequent compacted revision in the answers. If several are equally frequent, it returns the highest one.

@@ -10,6 +10,7 @@ import (
 )
 
 // TestJudge runs a script in which each line is the answer of a member: "m0 compacted=5 hash=a", "m1 short" or "m2 down".
+// The hashes go up to revision 9, and may be followed by "ambiguous".
 func TestJudge(t *testing.T) {
 	datadriven.RunTest(t, "testdata/judge", func(t *testing.T, d *datadriven.TestData) string {
 		var answers []Answer
@@ -27,7 +28,7 @@ func TestJudge(t *testing.T) {
 				if _, err := fmt.Sscanf(what+" "+line[strings.Index(line, "hash="):], "compacted=%d hash=%s", &a.CompactRevision, &hash); err != nil {
 					d.Fatalf(t, "%q: %v", line, err)
 				}
-				a.Sum = uint32(hash[0])
+				a.Sum, a.Revision, a.Ambiguous = uint32(hash[0]), 9, strings.HasSuffix(line, "ambiguous")
 			}
 			answers = append(answers, a)
 		}

@@ -109,10 +109,22 @@ func (h histories) Hash(ctx context.Context, m integrity.Member, rev int64) inte
 	case a.Err == nil:
 		a.SetSums(resp.Hash, resp.HashWithBump)
 		a.CompactRevision = resp.CompactRevision
+		a.Ambiguous = h.isAmbiguous(ctx, a.Hash)
 	case isFutureRevision(a.Err):
 		a.Err, a.Short = nil, true
 	}
 	return a
+}
+
+// isAmbiguous reports whether a hash that a member has just returned is ambiguous; see integrity.Answer.
+func (h histories) isAmbiguous(ctx context.Context, hash integrity.Hash) bool {
+	// The two hashes differ only in the changes that an earlier compaction has left.
+	if hash.CompactRevision < 1 || hash.CompactRevision >= hash.Revision || h.store.HasOneHashKV(ctx, hash.Revision) {
+		return false
+	}
+	// The other member may have applied a compaction that this one has not.
+	compacted := func() bool { return h.store.CompactRevision() >= hash.Revision }
+	return compacted() || h.node.LinearizableRead(ctx) != nil || compacted()
 }
 
 // isFutureRevision reports whether err is mvcc.ErrFutureRevision, either from this member or as the gRPC status of a peer.
