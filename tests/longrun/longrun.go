@@ -11,7 +11,7 @@ import (
 // parts returns the share of each test, in percent.
 func parts() map[string]int {
 	return map[string]int{
-		"TestProcesses":         9,
+		"TestProcesses":         7,
 		"TestMixedProcesses":    5,
 		"TestKillAtEveryStep":   5,
 		"TestSimulation":        22,
@@ -19,6 +19,7 @@ func parts() map[string]int {
 		"TestWritesThatFit":     3,
 		"TestSearch":            4,
 		"TestSoak":              12,
+		"TestStalledStages":     2,
 		"TestMixedCluster":      5,
 		"TestKillNine":          6,
 		"TestSameAnswersAsEtcd": 4,
