@@ -24,13 +24,6 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func emptyMachine(t testing.TB) *machine { return newMachine(t, filepath.Join(t.TempDir(), "db")) }
 
 // run applies each command in an entry of its own, and fails the test if one is refused. Commands are in text form.
@@ -38,7 +31,7 @@ func (m *machine) run(t testing.TB, commands ...string) {
 	t.Helper()
 	for _, text := range commands {
 		r := &pb.InternalRaftRequest{}
-		check(t, prototext.Unmarshal([]byte(text), r))
+		must(t, prototext.Unmarshal([]byte(text), r))
 		if err := m.apply(r)[0].Err; err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
@@ -49,12 +42,12 @@ func (m *machine) run(t testing.TB, commands ...string) {
 func (m *machine) imageFile(t testing.TB) (path string, index uint64) {
 	t.Helper()
 	s, err := m.Backend.Snapshot(t.Context())
-	check(t, err)
+	must(t, err)
 	defer s.Close()
 	f, err := os.Create(filepath.Join(t.TempDir(), "image"))
-	check(t, err)
+	must(t, err)
 	_, err = s.WriteTo(f)
-	check(t, errors.Join(err, f.Close()))
+	must(t, errors.Join(err, f.Close()))
 	index, _ = s.Applied()
 	return f.Name(), index
 }
@@ -62,7 +55,7 @@ func (m *machine) imageFile(t testing.TB) (path string, index uint64) {
 // rebuild rebuilds the machine from an image. The function replay applies the entries after index.
 func (m *machine) rebuild(t testing.TB, file string, index uint64, replay func()) {
 	t.Helper()
-	check(t, m.Rebuild(file, index, func() error {
+	must(t, m.Rebuild(file, index, func() error {
 		m.index = index
 		replay()
 		return nil
@@ -126,7 +119,7 @@ func TestRebuildHidesItsReplay(t *testing.T) {
 			change := member.Change{Type: raftpb.ConfChangeAddNode, Member: added}
 			m.index++
 			install := func(bool) *raftpb.ConfState { return &raftpb.ConfState{Voters: []uint64{2}} }
-			check(t, m.ApplyConfChange(m.index, 1, change.ConfChange(), install).Err)
+			must(t, m.ApplyConfChange(m.index, 1, change.ConfChange(), install).Err)
 			afterEach()
 		}
 		write(func() {})
@@ -208,10 +201,10 @@ func TestRebuildIsNotSlowedDown(t *testing.T) {
 		put(m)
 		file, index := m.imageFile(t)
 		b, err := backend.Open(backend.Config{Path: filepath.Join(t.TempDir(), "db"), NoSync: true, Pace: governor})
-		check(t, err)
+		must(t, err)
 		defer b.Close()
 		store, err := mvcc.Open(b, mvcc.Config{Pace: governor})
-		check(t, err)
+		must(t, err)
 		defer store.Close()
 		m.Backend, m.Store = b, store
 		governor.SetSpace(func() (data, room int64) { return 0, 1 }) // allows only a small debt
@@ -264,7 +257,7 @@ func TestRebuildCancelsMisledWatchers(t *testing.T) {
 						opt = watch.CreateOptions{End: []byte{0}}
 					}
 					_, _, err := s.Create(opt)
-					check(t, err)
+					must(t, err)
 				}
 				damaged.rebuild(t, file, index, func() { damaged.run(t, test.then...) })
 				damaged.run(t, a, b, c)
@@ -296,13 +289,13 @@ func TestAppliedTxnIsNotRefused(t *testing.T) {
 	large := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("a"), Value: make([]byte, 2*lateBytes)}}
 	txn := &pb.InternalRaftRequest{}
 	text := `txn {success {request_put {key: "b"}} success {request_range {key: "a"}}}`
-	check(t, prototext.Unmarshal([]byte(text), txn))
+	must(t, prototext.Unmarshal([]byte(text), txn))
 	leader, m := emptyMachine(t), emptyMachine(t)
 	leader.apply(large, txn)[1].Discard()
 	leader.run(t, `put {key: "c"}`, `compaction {revision: 4}`)
 	late := m.apply(large, txn)[1].Value.(*Late)
 	file, index := leader.imageFile(t)
-	check(t, m.Restore(file, index, 1))
+	must(t, m.Restore(file, index, 1))
 	if _, err := late.Read(t.Context()); !errors.Is(err, backend.ErrReplaced) || errors.Is(err, mvcc.ErrCompacted) {
 		t.Errorf("got %v, want ErrReplaced", err)
 	}
