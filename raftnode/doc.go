@@ -23,6 +23,58 @@
 // the applier (to restore a snapshot), the applier waits for the loop (to switch configurations), and the loop waits for no other
 // goroutine. The documentation of Node lists them.
 //
+// # The stages
+//
+// The loop, the appender, the applier and the commits of the database run side by side. Any of them may stall for any
+// time while the others continue, and the member may crash at any point. This is what each stage may make visible, and
+// what must have happened before that:
+//
+//	stage     makes visible                            only after
+//	--------  ---------------------------------------  ------------------------------------------------------------
+//	loop      to members: entries, heartbeats and      nothing. The term of a leader is durable before it is elected,
+//	          their responses, requests for pre-votes  and its own log counts for a majority only once it is synced
+//	          to the applier: committed entries        they are durable in this member's log
+//	          to readers: a read index                 the leader has committed an entry of its own term
+//	appender  to members: requests for votes, votes    the term and the vote are durable
+//	          to members and raft: acknowledgements    the entries, and all jobs before them, are durable
+//	          the same, for a snapshot                 its record is durable, and the applier has installed the state
+//	          the release of old segments              a later snapshot record is durable, with a commit index that
+//	                                                   covers it
+//	applier   to readers: the applied index            the state has the entry, and the loop has its configuration
+//	          to callers: results                      the applied index is visible
+//	          to raft: that entries are applied        the same; their effects need not be durable
+//	database  to the loop: StateMachine.Durable        the effects and their index are durable, in one transaction
+//
+// The loop drops entries from memory, and writes snapshot records, only up to an index that is both applied and durable
+// in the database. A rebuild takes the database back to an earlier index, so it holds the log first (rebuild.go).
+//
+// Raft's documentation of AsyncStorageWrites has four rules. The node follows them in this way:
+//
+//   - The messages for each storage goroutine are processed in order, and none is dropped. The only exception is that
+//     the term and the vote overtake entries; vote.go explains why that is safe.
+//   - The responses of an append are delivered when all its writes are durable. A new commit index alone is not synced,
+//     which raft's MustSync allows. A start therefore derives a commit index from what is durable (newLogStore).
+//   - The effects of applied entries need not be durable, because a start applies the entries again.
+//   - All other messages may be sent at once. The node is stricter, and delays the requests for votes (vote.go).
+//
+// # The three copies of the configuration
+//
+//	copy            changed by  when
+//	--------------  ----------  ------------------------------------------------------------------------------------
+//	raft's own      the loop    when the applier reaches a change, and at the moment when raft accepts a snapshot
+//	raftState.conf  the loop    when the applier reaches a change, and when it has installed the state of a snapshot
+//	the database    the applier in the transaction of the change, or together with the whole state
+//
+// Raft counts votes with its own copy. raftState.conf lists the configurations by index, for snapshot records and
+// rebuilds. A start takes both from the database. All three are equal unless a change or a snapshot is being applied.
+//
+// Raft's documentation does not mention that a snapshot can overtake the applier. Raft's copy is then ahead, and older
+// changes must not reach it (switchConfiguration). Raft does not campaign until the applier has installed the state.
+//
+// Raft's copy may also be behind the log, but by at most one change when this member campaigns. The majorities of two
+// configurations overlap only if these differ by one member. So a leader appends a change only after it has applied the
+// previous one, and raft does not campaign while it knows of a committed change that is not applied.
+//
 // # A change of leader
 //
 // The message from A to B contains the current term, and B's raft ignores the message once that term has ended. So the put enters the log
