@@ -45,14 +45,17 @@ func (r *run) uneven(plan replay.Plan) *linearizability.History {
 func (r *run) unevenData(seed uint64) {
 	r.pace = pace{heartbeat: swarmHeartbeat, patience: time.Minute, pause: time.Minute}
 	r.syncTime = oneOf(r.rng, 10*time.Millisecond, 30*time.Millisecond)
-	r.start(seed, []cluster.Option{cluster.Upkeep(func(u *config.Upkeep) { u.CheckInterval, u.Settle = 0, 0 })})
+	repository := r.newBackups()
+	r.start(seed, []cluster.Option{
+		repository.clients(), cluster.Upkeep(func(u *config.Upkeep) { u.CheckInterval, u.Settle = 0, 0 }),
+	})
 	data := uneven.New(seed, unevenBytes)
 	r.must(data.Fill(r.t.Context(), r.c.Client()))
 	for _, m := range r.c.Members() {
 		m.SlowDisk(r.syncTime)
 	}
 	r.expectLittleGrowth()
-	r.expectTimelyTasks(oneOf(r.rng, r.c.Members()...))
+	r.expectTimelyTasks(oneOf(r.rng, r.c.Members()...), repository.location)
 	for written := int64(0); written < unevenBytes/4; { // includes mass deletions
 		w := data.Next()
 		r.must(w.Send(r.t.Context(), r.c.Client()))
@@ -79,7 +82,7 @@ func (r *run) expectLittleGrowth() {
 }
 
 // expectTimelyTasks runs each kind of task under a light load. They have no deadline, which would make them hurry.
-func (r *run) expectTimelyTasks(m *cluster.Member) {
+func (r *run) expectTimelyTasks(m *cluster.Member, repository string) {
 	ctx, client := r.t.Context(), m.Client()
 	var load routine.Loop
 	load.Start(func(running context.Context) {
@@ -106,7 +109,7 @@ func (r *run) expectTimelyTasks(m *cluster.Member) {
 		_, err = io.Copy(io.Discard, saved.Snapshot)
 		r.must(err)
 	})
-	to := []*schedulepb.Parameter{{Name: "destination", Value: r.t.TempDir()}}
+	to := []*schedulepb.Parameter{{Name: "destination", Value: repository}}
 	for _, request := range []*upkeeppb.RunRequest{
 		{Kind: schedulepb.Kind_DEFRAG, Members: []uint64{m.Server().ID()}},
 		{Kind: schedulepb.Kind_BACKUP, Members: []uint64{m.Server().ID()}, Parameters: to},
