@@ -8,8 +8,10 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/replica"
 )
 
 // The methods in this file are for code in the same process: package main and tests. Clients and peers use the gRPC services.
@@ -41,6 +43,13 @@ func (s *Server) CompactRevision() int64 { return s.replica.Store.CompactRevisio
 
 // Applied returns the index of the last log entry that this member has applied.
 func (s *Server) Applied() uint64 { return s.node.AppliedIndex() }
+
+// Raft returns the state of this member's raft node.
+func (s *Server) Raft() raftnode.Status { return s.node.Status() }
+
+// Replica returns the replicated state. The caller must not change it. Its parts fit each other only during the call of
+// Options.Event for an applied entry.
+func (s *Server) Replica() *replica.State { return &s.replica }
 
 // UnderMaintenance reports whether this member is being defragmented, as a maintenance task or by a direct call.
 func (s *Server) UnderMaintenance() bool { return s.maintainer.Defragmenting() }

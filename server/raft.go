@@ -75,7 +75,8 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 	cfg := raftnode.Config{
 		ID: s.id, ClusterID: s.clusterID,
 		WAL: o.WAL, Recovered: o.Recovered, ConfState: confState, Applied: applied, Barrier: barrier,
-		StateMachine: s.replica.Machine, Transport: s.raftTransport(s.transport), StateBytes: stateBytes, KeepLogBytes: s.cfg.Upkeep.KeepLogBytes,
+		StateMachine: s.stateMachine(), Transport: s.raftTransport(s.transport),
+		StateBytes: stateBytes, KeepLogBytes: s.cfg.Upkeep.KeepLogBytes,
 		TickInterval: s.cfg.HeartbeatInterval, ElectionTicks: s.cfg.ElectionTicks(),
 		NewTicker: opts.NewTicker, PreVote: s.cfg.PreVote,
 		InitialElectionTickAdvance: s.cfg.InitialElectionTickAdvance,

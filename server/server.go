@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/quota/writers"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -54,6 +55,7 @@ type Server struct {
 	clock     func() time.Time
 	copied    func(done, total int64) // Options.Copied
 	limits    Limits
+	gates     *stall.Gates // Options.Gates
 	// raftTransport wraps the transport for raft. It is Options.raftTransport.
 	raftTransport func(raftnode.Transport) raftnode.Transport
 	killed        atomic.Bool // set by Kill before it stops the member; the database is then closed without a last commit
@@ -107,7 +109,7 @@ func newServer(a lifetime.Attempt, opts Options) *Server {
 	cfg := a.Config
 	s := &Server{
 		cfg: settings{cfg, opts.Clients}, dir: boot.NewDir(cfg), disk: opts.Disk, clock: opts.Clock, copied: opts.Copied, raftTransport: opts.raftTransport,
-		limits: opts.Limits,
+		limits: opts.Limits, gates: opts.Gates,
 	}
 	if s.clock == nil {
 		s.clock = time.Now

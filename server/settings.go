@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
@@ -63,7 +64,10 @@ func (s *Server) store() mvcc.Config {
 		Pace:                 o.Governor,
 		Checkpoints:          checkpoints,
 		SkipCompactionHash:   s.skipsCompactionHash,
-		OnCompactionPiece:    o.CompactionPiece,
+		OnCompactionPiece: func(p mvcc.CompactionProgress) {
+			o.CompactionPiece(p)
+			s.gates.Pass(stall.Compaction)
+		},
 		OnCompaction: func(info mvcc.CompactionInfo) {
 			o.Metrics.IndexCompacted(info.IndexHold)
 			o.Metrics.Compacted(info.Duration)
@@ -158,6 +162,7 @@ func (c settings) rpcOptions() rpc.Options {
 func (s *Server) watches() watch.Config {
 	c := watch.Config{Logger: s.logger, ProgressInterval: s.cfg.WatchProgressNotifyInterval, Memory: s.budget, TotalBytes: s.watchBytes()}
 	c.QueueEntries, c.FeedCommits, c.CatchUpRevisions = s.limits.WatchQueue, s.limits.WatchFeed, s.limits.WatchHistory
+	c.Gates = s.gates
 	if s.cfg.likeEtcd() {
 		return like.Watches(c)
 	}

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/server/boot"
@@ -38,6 +39,8 @@ type Options struct {
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
 	Disk   Disk
 	Limits Limits
+	// Gates lets Upkeep's own tests stall the applier, the compaction and the dispatcher of watches. It may be nil.
+	Gates *stall.Gates
 	// Resolver looks up SRV records and the addresses of members. If nil, the system's resolver is used.
 	Resolver *net.Resolver
 	// Changed, if not nil, is called after the applied index, the committed database or the leader has changed. It is called from several

@@ -1,5 +1,7 @@
 package watch
 
+import "github.com/upkeep-kv/upkeep/internal/stall"
+
 // dispatchLoop delivers committed revisions to the synced watchers, in order. It never waits for a client.
 func (h *Hub) dispatchLoop() {
 	var spare []commit
@@ -17,6 +19,7 @@ func (h *Hub) dispatchLoop() {
 		resets := h.resets
 		h.mu.Unlock()
 		for _, c := range commits {
+			h.cfg.Gates.Pass(stall.Dispatcher)
 			h.mu.Lock() // lock for one commit at a time, so that Create does not wait long
 			if h.resets == resets {
 				h.dispatchLocked(c)

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
@@ -68,6 +69,8 @@ type Config struct {
 	// CatchUpRevisions (default 1000) and CatchUpBytes (default 256 KiB) bound one read of the history. A watcher that
 	// catches up gets the events of one read in one response, so they bound the response, too.
 	CatchUpRevisions, CatchUpBytes int
+	// Gates lets Upkeep's own tests stall the dispatcher. It may be nil.
+	Gates *stall.Gates
 }
 
 func (c Config) withDefaults() Config {

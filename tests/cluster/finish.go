@@ -32,6 +32,7 @@ func (c *Cluster) finish() {
 	for _, m := range c.members {
 		m.EmptyDisk()
 		m.SlowDisk(0)
+		m.EndStalls()
 		if m.machine.Paused() {
 			m.machine.Resume()
 		}

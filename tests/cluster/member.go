@@ -109,7 +109,7 @@ func (m *Member) open(ctx context.Context) (s *server.Server, err error) {
 			Logger: m.logger(), NewTicker: c.options.program.newTicker, Changed: c.events.happened,
 			Clients: c.options.clients, Limits: c.options.limits,
 			Sent: c.options.sent, Event: event, Transport: transport,
-			Working: func(kind string, working bool) { c.audit.Working(m.Name, kind, working) },
+			Working: m.working,
 		})
 	})
 	c.events.happened()

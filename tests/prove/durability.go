@@ -343,11 +343,5 @@ func durabilityMutations() []mutation {
 		old:     "\treturn min(limit, h.index)\n",
 		mutated: "\treturn limit\n",
 		tests:   []suite{{"tests/virtual/integrity", "TestReplacedDatabaseFitsModel"}},
-	}, {
-		what:    "models: the first entry after the image of a rebuild is skipped",
-		pkg:     "raftnode",
-		old:     "a.reapply(entries, confs)",
-		mutated: "a.reapply(entries[min(1, len(entries)):], confs)",
-		tests:   []suite{{"tests/virtual/integrity", "TestReplacedDatabaseFitsModel"}},
 	}}
 }

@@ -141,5 +141,20 @@ func knownMutations() []mutation {
 		old:     "err != nil && err != io.EOF {\n\t\treturn false, err",
 		mutated: "err != nil {\n\t\treturn false, endOf(stream, err)",
 		tests:   []suite{{"raftnode/transport", "TestConnectionEndsBeforeHello"}},
+	}, {
+		known:   "Upkeep 7d778ef4",
+		what:    "stalls: older changes of the members are applied on top of a snapshot's configuration",
+		pkg:     "raftnode",
+		old:     "if index <= r.restored {",
+		mutated: "if false {",
+		tests:   []suite{{"raftnode", "TestQueuedChangesDoNotUndoSnapshot"}},
+	}, {
+		known:   "Upkeep 7d778ef4",
+		what:    "stalls: a candidate asks for votes before its own vote is durable",
+		pkg:     "raftnode",
+		old:     "\t\tcase m.GetType() == raftpb.MsgVote:\n\t\t\tl.sendAfterVote(m)\n",
+		mutated: "",
+		also:    [][2]string{{"if !l.raft.awaitsOwnVote() {", "if true {"}},
+		tests:   []suite{{"raftnode", "TestCandidateWaitsForItsOwnVote"}},
 	}}
 }

@@ -29,8 +29,10 @@ type seen struct {
 	transfers chan struct{}
 	log       struct {
 		sync.Mutex
-		leaders   map[uint64]uint64 // by term
-		revisions map[uint64]int64  // by index
+		leaders   map[uint64]uint64          // by term
+		revisions map[uint64]int64           // by index
+		parts     map[uint64]parts           // by index
+		led       map[*cluster.Member]uint64 // the last term that each member has won
 		apart     map[*cluster.Member]bool
 	}
 }
@@ -55,6 +57,14 @@ func (s *seen) forgetCluster() {
 	s.log.Lock()
 	defer s.log.Unlock()
 	s.log.leaders, s.log.revisions = map[uint64]uint64{}, map[uint64]int64{}
+	s.log.parts, s.log.led = map[uint64]parts{}, map[*cluster.Member]uint64{}
+}
+
+// forgetDisk is called when a machine has lost its log, and with it its term.
+func (s *seen) forgetDisk(m *cluster.Member) {
+	s.log.Lock()
+	defer s.log.Unlock()
+	delete(s.log.led, m)
 }
 
 // setApart tells checkEvent whether a machine has another log than the cluster.
@@ -103,6 +113,7 @@ func (r *run) check() {
 		}
 	}
 	for _, m := range r.up() {
+		r.checkConfiguration(m)
 		r.checkHash(m, lowest)
 	}
 	if r.backups != nil {
@@ -110,7 +121,7 @@ func (r *run) check() {
 	}
 }
 
-// checkEvent checks that each term has one leader, and that each index has one revision, on all members and across
+// checkEvent checks that each term is won only once, and that each index has one state, on all members and across
 // restarts. Members call it.
 func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
 	s := &r.seen.log
@@ -121,15 +132,18 @@ func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
 	case e.Kind == raftnode.Sending:
 		routine.Signal(r.seen.transfers)
 	case e.Kind == raftnode.Stood && e.Standing.Role == "leader":
-		if other, known := s.leaders[e.Standing.Term]; known && other != e.Node {
-			r.t.Errorf("term %d has two leaders: %x and %x", e.Standing.Term, other, e.Node)
+		if first, known := s.leaders[e.Standing.Term]; known {
+			r.t.Errorf("term %d is won twice: by %x, and then by %x", e.Standing.Term, first, e.Node)
 		}
-		s.leaders[e.Standing.Term] = e.Node
+		s.leaders[e.Standing.Term], s.led[m] = e.Node, e.Standing.Term
+	case e.Kind == raftnode.Stood && e.Standing.Term < s.led[m]:
+		r.t.Errorf("%s is back in term %d, so it could win term %d twice", m.Name, e.Standing.Term, s.led[m])
 	case e.Kind == raftnode.Applied:
 		if before, known := s.revisions[e.Index]; known && before != e.Revision {
 			r.t.Errorf("%s has revision %d at index %d, which had revision %d", m.Name, e.Revision, e.Index, before)
 		}
 		s.revisions[e.Index] = e.Revision
+		r.checkPartsLocked(m, e.Index)
 	}
 }
 

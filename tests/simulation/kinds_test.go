@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"iter"
+	"slices"
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/replay"
@@ -22,6 +23,9 @@ type runKind struct {
 // Of every cycle seeds, one is a run with all kinds of steps, one an operator in a panic, and one has uneven data.
 const cycle, mixedAt, panicAt, unevenAt = 20, 10, 15, 19
 
+// stallsAt are the seeds of a cycle in which stages stall.
+var stallsAt = []uint64{9, 11, 12, 14, 16}
+
 // Days and years take much longer than the other runs. There is one of each in longCycle seeds.
 const longCycle, dayAt, yearAt = 200, 197, 198
 
@@ -38,6 +42,8 @@ func kindOf(seed uint64) runKind {
 		return runKind{name: "panic", simulate: (*run).panic}
 	case seed%cycle == unevenAt:
 		return runKind{name: "uneven", simulate: (*run).uneven}
+	case slices.Contains(stallsAt, seed%cycle):
+		return runKind{name: "stalls", simulate: (*run).stalls}
 	}
 	return runKind{name: "swarm", simulate: (*run).swarmRun}
 }
@@ -45,7 +51,7 @@ func kindOf(seed uint64) runKind {
 // seeds yields the seeds of the test, until one fails.
 func seeds(t *testing.T) iter.Seq[uint64] {
 	first, single := longrun.Seed(t)
-	fixed := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 15, 35, 10, 30, 50, 70, 90, 110}
+	fixed := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 14, 15, 35, 10, 30, 50, 70, 90, 110}
 	switch {
 	case single:
 		fixed = []uint64{first}
@@ -53,7 +59,7 @@ func seeds(t *testing.T) iter.Seq[uint64] {
 		before := first - first%longCycle - longCycle // so that the search does not repeat the day and the year
 		fixed = []uint64{first, before + dayAt, before + yearAt}
 	case virtual.RaceDetector:
-		fixed = []uint64{1, 2, 3, 15, 10, 30}
+		fixed = []uint64{1, 2, 3, 9, 15, 10, 30}
 	default:
 		fixed = append(fixed, dayAt, yearAt)
 	}

@@ -138,6 +138,7 @@ func (r *run) addMachine() *cluster.Member {
 func (r *run) wipe(m *cluster.Member) {
 	r.note("%s loses its disk", m.Name)
 	m.Wipe()
+	r.seen.forgetDisk(m)
 	m.Repaired() // it must be sound again at the end
 }
 

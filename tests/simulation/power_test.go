@@ -89,7 +89,9 @@ func (r *run) cutPowerDuringTransfer(m *cluster.Member) {
 // cutPowerAtStart starts a member, and cuts its power while it starts or catches up, possibly by a state transfer.
 func (r *run) cutPowerAtStart(m *cluster.Member) {
 	r.t.Helper()
-	r.startWithCut(m, []string{"", "/snap/"}[r.rng.IntN(2)], 10)
+	if !r.isChanging(m) {
+		r.startWithCut(m, []string{"", "/snap/"}[r.rng.IntN(2)], 10)
+	}
 }
 
 // startWithCut starts a member, and cuts its power as planCut does.

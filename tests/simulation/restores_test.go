@@ -72,7 +72,7 @@ func (r *run) restoreOnline(m, victim *cluster.Member) {
 	r.note("%s restores revision %d online; from a backup: %v", m.Name, to, options.Snapshot != "")
 	ctx, cancel := context.WithTimeout(context.Background(), 4*r.pace.patience)
 	defer cancel()
-	before, restored := max(b.applied.Load(), s.Revision()), r.beginRestore(to)
+	before, restored := max(b.applied.Load(), s.Revision(), r.load.Watched()), r.beginRestore(to)
 	var result server.RestoreOnlineResult
 	var err error
 	restore := func() { result, err = s.RestoreOnline(ctx, options) }

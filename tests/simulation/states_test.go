@@ -8,6 +8,8 @@ import (
 
 	"go.uber.org/zap/zapcore"
 
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/internal/replay"
 )
 
@@ -38,23 +40,74 @@ var rareStates = []rareState{
 	{"a machine sets its data aside", "set the data of this machine aside"},
 	{"a member is forced", "forcing a cluster of one member"},
 	{"two clusters meet", "there are two clusters"},
+	overtakenChange, stalledCampaign,
 	cutDuring("a commit"), cutDuring("a compaction"), cutDuring("a defragmentation"), cutDuring("a rebuild"),
 	cutDuring("a state transfer"), cutDuring("the restore"), cutDuring("the founding"),
 	cutDuring("the start of a new member"), cutDuring("a forced start"),
 }
 
 func cutDuring(work string) rareState {
-	name := "the power fails at a sync during " + work
-	return rareState{name, name}
+	return notedState("the power fails at a sync during " + work)
 }
+
+// The events of raft show these states; see noteOvertaking.
+var (
+	overtakenChange = notedState("a state transfer overtakes a change of the members that waits for the applier")
+	stalledCampaign = notedState("a member campaigns while one of its stages stalls")
+)
+
+func notedState(name string) rareState { return rareState{name, name} }
 
 // states records which of the rare states a run has reached.
 type states struct {
 	mu        sync.Mutex
 	unreached []rareState
+	queues    map[*cluster.Member]*applyQueue
 }
 
-func newStates() *states { return &states{unreached: slices.Clone(rareStates)} }
+// applyQueue describes the entries that wait for the applier of a member.
+type applyQueue struct {
+	changes   []uint64 // indexes of the changes of the members that it has not applied
+	committed uint64
+}
+
+func newStates() *states {
+	return &states{unreached: slices.Clone(rareStates), queues: map[*cluster.Member]*applyQueue{}}
+}
+
+// noteOvertaking looks for rare events that happen while a stage is behind.
+func (s *states) noteOvertaking(m *cluster.Member, e raftnode.Event) {
+	if e.Kind == raftnode.Stood && e.Standing.Role == "candidate" && isStalled(m) {
+		s.note(stalledCampaign.sign)
+	}
+	if s.overtakesChange(m, e) {
+		s.note(overtakenChange.sign)
+	}
+}
+
+func (s *states) overtakesChange(m *cluster.Member, e raftnode.Event) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch q := s.queues[m]; e.Kind {
+	case raftnode.Started:
+		s.queues[m] = &applyQueue{}
+	case raftnode.Ended:
+		delete(s.queues, m)
+	case raftnode.Appended:
+		for _, entry := range e.Entries {
+			if raftnode.ChangesMembership(entry) {
+				q.changes = append(q.changes, entry.GetIndex())
+			}
+		}
+	case raftnode.Committed:
+		q.committed = e.Index
+	case raftnode.Applied:
+		q.changes = slices.DeleteFunc(q.changes, func(index uint64) bool { return index <= e.Index })
+	case raftnode.Replaced:
+		return len(q.changes) > 0 && q.changes[0] <= q.committed
+	}
+	return false
+}
 
 func (s *states) note(text string) {
 	s.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/stall"
 )
 
 // errPowerCut is the error of every disk operation after Kill.
@@ -27,6 +28,7 @@ var errPowerCut = errors.New("the member was killed")
 // With the option LosePages, a pageCache decides what is lost, and the layer records nothing.
 type disk struct {
 	cache *pageCache // nil without LosePages
+	gates stall.Gates
 	mu    struct {
 		sync.Mutex
 		nodes map[string]*node // by path
@@ -88,6 +90,7 @@ func (d *disk) powerOff() {
 	if d.cache != nil {
 		d.cache.cutPower()
 	}
+	d.gates.Open()
 	d.wakeLocked()
 }
 
@@ -169,8 +172,17 @@ func (d *disk) resume() {
 	d.wakeLocked()
 }
 
-// reach blocks while the disk is stalled, and then for the delay of a slow disk.
-func (d *disk) reach() error {
+// stageOf returns the stage that syncs a file or a directory.
+func stageOf(path string) stall.Stage {
+	if filepath.Base(path) == "wal" || filepath.Base(filepath.Dir(path)) == "wal" {
+		return stall.Log
+	}
+	return stall.Copy
+}
+
+// reach blocks while the stage or the whole disk is stalled, and then for the delay of a slow disk.
+func (d *disk) reach(stage stall.Stage) error {
+	d.gates.Pass(stage)
 	d.mu.Lock()
 	delay, stalled := d.mu.delay, d.mu.stalled
 	d.mu.Unlock()
@@ -194,7 +206,7 @@ func (d *disk) stateLocked() error {
 
 // beforeCommit applies the disk's faults to a commit of the database.
 func (d *disk) beforeCommit() error {
-	if err := d.reach(); err != nil {
+	if err := d.reach(stall.Commit); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -313,7 +325,7 @@ func (d *disk) Lock(name string) (io.Closer, error) { return vfs.OS{}.Lock(name)
 
 // SyncDir makes the creation and renaming of files in a directory durable.
 func (d *disk) SyncDir(name string) error {
-	if err := d.reach(); err != nil {
+	if err := d.reach(stageOf(name)); err != nil {
 		return err
 	}
 	name = filepath.Clean(name)
@@ -434,7 +446,7 @@ func (f *diskFile) Datasync() error {
 	f.disk.mu.Lock()
 	written := f.disk.mu.seq
 	f.disk.mu.Unlock()
-	if err := f.disk.reach(); err != nil {
+	if err := f.disk.reach(stageOf(f.Name())); err != nil {
 		return err
 	}
 	f.disk.mu.Lock()
@@ -457,7 +469,7 @@ func (f *diskFile) syncPages() error {
 	complete, err := f.disk.cache.beginSync(f.File, f.changed)
 	f.disk.mu.Unlock()
 	if err == nil {
-		err = f.disk.reach()
+		err = f.disk.reach(stageOf(f.Name()))
 	}
 	if err == nil {
 		err = complete()

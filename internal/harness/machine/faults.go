@@ -1,6 +1,10 @@
 package machine
 
-import "time"
+import (
+	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/stall"
+)
 
 // Pause freezes the member until Resume. Nothing reaches or leaves it, and its disk does not respond. Its timers continue.
 func (m *Machine) Pause() {
@@ -21,6 +25,9 @@ func (m *Machine) Paused() bool { return m.paused.Load() }
 
 // SlowDisk adds delay to every sync of the log and every commit of the database.
 func (m *Machine) SlowDisk(delay time.Duration) { m.disk.setDelay(delay) }
+
+// Gates returns the gates with which a test stalls single stages of the member. Stop and Kill open them.
+func (m *Machine) Gates() *stall.Gates { return &m.disk.gates }
 
 // FillDisk makes the disk full until EmptyDisk.
 func (m *Machine) FillDisk() { m.disk.setFull(true) }

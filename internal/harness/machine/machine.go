@@ -27,6 +27,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/raftnode/memnet"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -135,6 +136,13 @@ func (m *Machine) Start(ctx context.Context, cfg *config.Config, o server.Option
 		LogSegmentBytes: cmp.Or(m.options.SegmentBytes, logSegmentBytes),
 		LeastMapBytes:   3 << 30, // enough for the default quota
 	}
+	o.Gates = m.Gates()
+	copied := o.Copied
+	o.Copied = func(done, total int64) {
+		if m.Gates().Pass(stall.Copy); copied != nil {
+			copied(done, total)
+		}
+	}
 	if sent := o.Sent; m.disk.cache.audited() {
 		o.Sent = func(messages []*raftpb.Message) {
 			if m.disk.cache.auditPromises(messages); sent != nil {
@@ -176,6 +184,7 @@ func (m *Machine) Ready() bool {
 
 // Stop shuts the member down cleanly, unless it is stopped.
 func (m *Machine) Stop() error {
+	m.Gates().Open()
 	if s := m.server.Swap(nil); s != nil {
 		return s.Close()
 	}
