@@ -90,10 +90,29 @@ func (c *checker) replayRestore(rev int64) bool {
 		}
 		for key := range l.versions {
 			kv, existed := l.state(key, h.To)
+			if kv.Lease != 0 && c.showsWithoutLease(kv, at+1) {
+				kv.Lease = 0
+			}
 			l.versions[key] = append(l.versions[key], version{kv: kv, mod: rev, gone: !existed})
 		}
 	}
 	return true
+}
+
+// showsWithoutLease reports whether an answer or an event in the given era has a restored pair without its lease. An
+// online restore removes the leases that its snapshot lacks. The history does not say which ones these are, so it
+// requires only that all members agree.
+func (c *checker) showsWithoutLease(kv KV, era int) bool {
+	kv.Lease = 0
+	for _, op := range c.history.Ops {
+		if c.log.era(op.Rev) == era && slices.Contains(op.KVs, kv) {
+			return true
+		}
+	}
+	replacesIt := func(e Event) bool { return e.Prev != nil && *e.Prev == kv && c.log.era(e.KV.Mod) == era }
+	return slices.ContainsFunc(c.history.Watches, func(w *Watch) bool {
+		return slices.ContainsFunc(w.Batches, func(b Batch) bool { return slices.ContainsFunc(b.Events, replacesIt) })
+	})
 }
 
 // checkWatchEnds checks that a watch from the given revision receives nothing after a restore.

@@ -52,3 +52,16 @@ func TestHistoriesWithRestore(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoredKeyMayLoseItsLease(t *testing.T) {
+	h := restored()
+	h.Ops[0].KVs[2].Lease = 0
+	if len(lin.Check(h).Violations) == 0 {
+		t.Error("a key that was restored without its lease has ended with it, but there is no violation")
+	}
+	h.Ops = slices.Delete(h.Ops, 2, 3)
+	h.Watches, h.Final = h.Watches[:3], 11
+	for _, v := range lin.Check(h).Violations {
+		t.Error(v)
+	}
+}

@@ -76,7 +76,7 @@ func (o *operator) keepOldSide() {
 			o.removeForced(m, removal[1], named)
 		}
 	} else if strings.Contains(advice, forceAdvice) {
-		o.stop(side...)
+		o.stop(o.machines...)
 		o.askForForcing(m)
 		side = []*cluster.Member{m}
 	}

@@ -29,16 +29,19 @@ type seen struct {
 	transfers chan struct{}
 	log       struct {
 		sync.Mutex
-		leaders   map[uint64]uint64          // by term
-		revisions map[uint64]int64           // by index
-		parts     map[uint64]parts           // by index
-		led       map[*cluster.Member]uint64 // the last term that each member has won
+		leaders   map[uint64]uint64       // by term
+		revisions map[uint64]int64        // by index
+		parts     map[uint64]parts        // by index
+		led       map[*cluster.Member]won // the last term that each machine has won
 		apart     map[*cluster.Member]bool
 	}
 }
 
 // state identifies a history by its last revision and its compacted revision.
 type state struct{ revision, floor int64 }
+
+// won is a term that the member with an ID has won.
+type won struct{ id, term uint64 }
 
 type hashed struct {
 	hash uint32
@@ -57,7 +60,7 @@ func (s *seen) forgetCluster() {
 	s.log.Lock()
 	defer s.log.Unlock()
 	s.log.leaders, s.log.revisions = map[uint64]uint64{}, map[uint64]int64{}
-	s.log.parts, s.log.led = map[uint64]parts{}, map[*cluster.Member]uint64{}
+	s.log.parts, s.log.led = map[uint64]parts{}, map[*cluster.Member]won{}
 }
 
 // forgetDisk is called when a machine has lost its log, and with it its term.
@@ -135,9 +138,9 @@ func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
 		if first, known := s.leaders[e.Standing.Term]; known {
 			r.t.Errorf("term %d is won twice: by %x, and then by %x", e.Standing.Term, first, e.Node)
 		}
-		s.leaders[e.Standing.Term], s.led[m] = e.Node, e.Standing.Term
-	case e.Kind == raftnode.Stood && e.Standing.Term < s.led[m]:
-		r.t.Errorf("%s is back in term %d, so it could win term %d twice", m.Name, e.Standing.Term, s.led[m])
+		s.leaders[e.Standing.Term], s.led[m] = e.Node, won{e.Node, e.Standing.Term}
+	case e.Kind == raftnode.Stood && e.Node == s.led[m].id && e.Standing.Term < s.led[m].term:
+		r.t.Errorf("%s is back in term %d, so it could win term %d twice", m.Name, e.Standing.Term, s.led[m].term)
 	case e.Kind == raftnode.Applied:
 		if before, known := s.revisions[e.Index]; known && before != e.Revision {
 			r.t.Errorf("%s has revision %d at index %d, which had revision %d", m.Name, e.Revision, e.Index, before)
