@@ -53,7 +53,7 @@
 //   - The messages for each storage goroutine are processed in order, and none is dropped. The only exception is that
 //     the term and the vote overtake entries; vote.go explains why that is safe.
 //   - The responses of an append are delivered when all its writes are durable. A new commit index alone is not synced,
-//     which raft's MustSync allows. A start therefore derives a commit index from what is durable (newLogStore).
+//     which raft's MustSync allows. A start therefore derives a commit index from what is durable (initialState).
 //   - The effects of applied entries need not be durable, because a start applies the entries again.
 //   - All other messages may be sent at once. The node is stricter, and delays the requests for votes (vote.go).
 //

@@ -60,20 +60,32 @@ func newLogStore(cfg *Config) (*logStore, error) {
 	if cfg.Barrier <= cfg.Applied {
 		s.cut(cfg.Barrier)
 	}
-	// A crash can keep entries and lose the commit index that follows them. Raft needs one that covers the applied
-	// entries. It must also cover all membership changes but the last: otherwise this member could campaign with a
-	// configuration that is two changes old, whose majorities need not overlap with the current ones.
-	s.initialState = &raftpb.HardState{
-		Term:   new(rec.HardState.GetTerm()),
-		Vote:   new(rec.HardState.GetVote()),
-		Commit: new(max(rec.HardState.GetCommit(), cfg.Applied, lastButOneChange(rec.Entries))),
-	}
+	s.initialState = initialState(cfg)
 	term, err := s.Term(cfg.Applied)
 	if err != nil {
 		return nil, err
 	}
 	s.publish(cfg.Applied, term, conf)
 	return s, nil
+}
+
+// initialState returns the hard state with which raft starts. A crash can keep entries and lose the hard state that
+// follows them in the log, so the recovered one may be too old.
+//
+// The commit index must cover the applied entries. It must also cover all membership changes but the last: otherwise
+// this member could campaign with a configuration that is two changes old, whose majorities need not overlap with the
+// current ones.
+//
+// The term must be at least that of the last entry. Otherwise this member would follow a former leader, whose log may
+// contradict these committed entries. It has not voted in a term that it has lost, because votes wait for a sync.
+func initialState(cfg *Config) *raftpb.HardState {
+	hs, ents := cfg.Recovered.HardState, cfg.Recovered.Entries
+	term, vote := hs.GetTerm(), hs.GetVote()
+	if len(ents) > 0 && ents[len(ents)-1].GetTerm() > term {
+		term, vote = ents[len(ents)-1].GetTerm(), raft.None
+	}
+	commit := max(hs.GetCommit(), cfg.Applied, lastButOneChange(ents))
+	return &raftpb.HardState{Term: new(term), Vote: new(vote), Commit: new(commit)}
 }
 
 func (s *logStore) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {

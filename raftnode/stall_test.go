@@ -257,3 +257,34 @@ func TestHoldLastsUntilRebuildEnds(t *testing.T) {
 		c.converge(keys...)
 	})
 }
+
+// A crash has kept the first entries of a new term, but not the term. A late append of the former leader contradicts
+// them, which is no sign of lost writes.
+func TestStartIsInTheTermOfItsLog(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 5, nil)
+		torn, old := c.follower(), c.leader()
+		old.mustPut("a")
+		c.converge("a")
+		index, term := old.node.AppliedIndex(), old.node.Term()
+		c.halt(torn.id)
+		c.halt(old.id)
+		lead := c.leader()
+		for _, id := range []uint64{6, 7} {
+			lead.mustChange(change(raftpb.ConfChangeAddLearnerNode, id, "{}"))
+		}
+		torn.storeWithoutCommitIndex(lead)
+		c.isolate(torn.id)
+		c.start(torn.id)
+		time.Sleep(time.Second)
+		c.must(torn.node.Step(t.Context(), &raftpb.Message{
+			Type: raftpb.MsgApp.Enum(), From: new(old.id), To: new(torn.id), Term: new(term),
+			Index: new(index), LogTerm: new(term), Entries: []*raftpb.Entry{{Index: new(index + 1), Term: new(term)}},
+		}))
+		time.Sleep(time.Second)
+		c.must(torn.node.Err())
+		c.setDrop(nil)
+		lead.mustPut("b")
+		c.converge("a", "b")
+	})
+}
