@@ -242,7 +242,7 @@ func (a *appender) appendSnapshot(job appendJob) error {
 	select {
 	case <-restored:
 	case <-a.life.apply.done:
-		return nil // The node is stopping. Nothing may be acknowledged, because the state is not in place.
+		return a.life.stopped() // later jobs must not be acknowledged either, because the state is not in place
 	}
 	a.released = md.GetIndex()
 	a.releaseLog()

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -286,5 +287,41 @@ func TestStartIsInTheTermOfItsLog(t *testing.T) {
 		c.setDrop(nil)
 		lead.mustPut("b")
 		c.converge("a", "b")
+	})
+}
+
+// failingRestore is a state machine that takes long to install a received state, and then fails.
+type failingRestore struct{ StateMachine }
+
+func (failingRestore) Restore(string, uint64, uint64) error {
+	time.Sleep(10 * time.Second)
+	return errors.New("the disk has failed")
+}
+
+// A late append waits behind a snapshot. Its response would acknowledge the snapshot, too.
+func TestFailedInstallationIsNotAcknowledged(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) {
+			shortLog(cfg)
+			cfg.StateMachine = failingRestore{cfg.StateMachine}
+		})
+		behind, lead := c.follower(), c.leader()
+		lead.mustPut("a")
+		c.converge("a")
+		stored := behind.node.AppliedIndex()
+		c.isolate(behind.id)
+		c.writeSegments(4)
+		c.setDrop(nil)
+		c.eventually("the snapshot is accepted", func() bool { return behind.node.CommittedIndex() > stored })
+		term := lead.node.Term()
+		c.must(behind.node.Step(t.Context(), &raftpb.Message{
+			Type: raftpb.MsgApp.Enum(), From: new(lead.id), To: new(behind.id), Term: new(term),
+			Index: new(stored), LogTerm: new(term),
+		}))
+		<-behind.node.Done()
+		time.Sleep(time.Second)
+		if match := lead.node.Status().Progress[behind.id].Match; match > stored {
+			t.Errorf("the member has acknowledged index %d, but its state ends at %d", match, stored)
+		}
 	})
 }
