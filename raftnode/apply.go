@@ -85,7 +85,10 @@ func (a *applier) run() {
 func (a *applier) do(job applyJob) error {
 	switch {
 	case job.restore != nil:
-		return a.restore(job.restore)
+		if err := a.restore(job.restore); err != nil {
+			return err
+		}
+		return a.rebuildIfDue()
 	case job.rebuild != nil:
 		a.rebuilding = job.rebuild
 		return a.rebuildIfDue()

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -322,6 +323,31 @@ func TestFailedInstallationIsNotAcknowledged(t *testing.T) {
 		time.Sleep(time.Second)
 		if match := lead.node.Status().Progress[behind.id].Match; match > stored {
 			t.Errorf("the member has acknowledged index %d, but its state ends at %d", match, stored)
+		}
+	})
+}
+
+// A state transfer takes a member beyond the image for which a rebuild waits, and no entry follows.
+func TestStateTransferEndsTheWaitOfRebuild(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, shortLog)
+		damaged, lead := c.follower(), c.leader()
+		lead.mustPut("a")
+		c.converge("a")
+		_, release, err := damaged.node.HoldLog()
+		c.must(err)
+		defer release()
+		c.isolate(damaged.id)
+		lead.mustPut("b")
+		image := lead.image()
+		writeFile(damaged.disk, "data/image", image.data)
+		c.writeSegments(4)
+		time.AfterFunc(time.Second, func() { c.setDrop(nil) })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err = damaged.node.Rebuild(ctx, "data/image", image.Index, image.Term, image.ConfState)
+		if !errors.Is(err, ErrLogTrimmed) {
+			t.Errorf("the rebuild has returned %v, want %v", err, ErrLogTrimmed)
 		}
 	})
 }
