@@ -49,8 +49,8 @@ type appender struct {
 	// released is the index up to which the WAL was last released.
 	released uint64
 	acked    acknowledged
-	// hard is the last hard state that was written. Until then, it is the one with which raft has started, whose term
-	// and commit index may be higher than those in the WAL.
+	// hard is the last hard state that was written. Until then, it is the one with which raft has started, whose commit
+	// index may be higher than that in the WAL.
 	hard    *raftpb.HardState
 	ballots []voteJob // a buffer for votes
 }

@@ -88,6 +88,18 @@ func initialState(cfg *Config) *raftpb.HardState {
 	return &raftpb.HardState{Term: new(term), Vote: new(vote), Commit: new(commit)}
 }
 
+// saveRaisedTerm makes the initial state durable if its term is new. The database must never be in a later term than
+// the log, because a forced start and a migration continue the log in the term of its hard state.
+func saveRaisedTerm(cfg *Config, initial *raftpb.HardState) error {
+	if initial.GetTerm() == cfg.Recovered.HardState.GetTerm() {
+		return nil
+	}
+	if err := cfg.WAL.Append(initial, nil, nil); err != nil {
+		return err
+	}
+	return cfg.WAL.Sync()
+}
+
 func (s *logStore) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 	return s.initialState, s.initialConf, nil
 }

@@ -79,6 +79,9 @@ func Start(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := saveRaisedTerm(&cfg, store.initialState); err != nil {
+		return nil, err
+	}
 	n := &Node{
 		cfg: &cfg, ids: NewIDs(cfg.ID), life: newLifetime(), store: store,
 		appends: newMailbox[appendJob](nil), votes: newMailbox[voteJob](nil), applies: newMailbox[applyJob](nil), senders: newSenders(),

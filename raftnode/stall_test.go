@@ -278,13 +278,20 @@ func TestStartIsInTheTermOfItsLog(t *testing.T) {
 		torn.storeWithoutCommitIndex(lead)
 		c.isolate(torn.id)
 		c.start(torn.id)
-		time.Sleep(time.Second)
+		time.Sleep(time.Millisecond)
 		c.must(torn.node.Step(t.Context(), &raftpb.Message{
 			Type: raftpb.MsgApp.Enum(), From: new(old.id), To: new(torn.id), Term: new(term),
 			Index: new(index), LogTerm: new(term), Entries: []*raftpb.Entry{{Index: new(index + 1), Term: new(term)}},
 		}))
-		time.Sleep(time.Second)
+		time.Sleep(time.Millisecond)
 		c.must(torn.node.Err())
+		c.crash(torn.id, 1) // before a request for pre-votes makes the term durable
+		log, err := wal.Load(torn.disk, "data/wal")
+		c.must(err)
+		if got, want := log.HardState.GetTerm(), lead.node.Term(); got != want {
+			t.Errorf("the log is in term %d, but entries of term %d were applied", got, want)
+		}
+		c.start(torn.id)
 		c.setDrop(nil)
 		lead.mustPut("b")
 		c.converge("a", "b")
