@@ -46,7 +46,8 @@
 //	database  to the loop: StateMachine.Durable        the effects and their index are durable, in one transaction
 //
 // The loop drops entries from memory, and writes snapshot records, only up to an index that is both applied and durable
-// in the database. A rebuild takes the database back to an earlier index, so it holds the log first (rebuild.go).
+// in the database. Only the entries up to a barrier leave memory as soon as they are applied (trimmer.cut). A rebuild
+// takes the database back to an earlier index, so it holds the log first (rebuild.go).
 //
 // Raft's documentation of AsyncStorageWrites has four rules. The node follows them in this way:
 //
@@ -54,6 +55,7 @@
 //     the term and the vote overtake entries; vote.go explains why that is safe.
 //   - The responses of an append are delivered when all its writes are durable. A new commit index alone is not synced,
 //     which raft's MustSync allows. A start therefore derives a commit index from what is durable (initialState).
+//     A response that only repeats the last acknowledgement is omitted (acknowledged.go).
 //   - The effects of applied entries need not be durable, because a start applies the entries again.
 //   - All other messages may be sent at once. The node is stricter, and delays the requests for votes (vote.go).
 //

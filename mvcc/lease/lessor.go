@@ -123,8 +123,8 @@ type item struct {
 
 // Lessor manages all leases of a member.
 //
-// Only the apply goroutine may call Grant, Remove, Checkpoint, CheckpointDurably, Attach, Detach and Reload, which
-// change replicated state. All other methods may be called from any goroutine.
+// Only the apply goroutine may call Grant, Remove, Checkpoint, CheckpointDurably, Attach, Detach, Reload and Adopt,
+// which change replicated state. All other methods may be called from any goroutine.
 //
 // Lock order: mu, then keys.mu.
 type Lessor struct {
