@@ -1,5 +1,5 @@
 // Package simulation runs whole clusters in virtual time. It injects random faults and random maintenance, and checks a
-// list of invariants after every step. A seed selects one of six kinds of runs (kinds_test.go).
+// list of invariants after every step. A seed selects one of seven kinds of runs (kinds_test.go).
 //
 // # Swarms
 //
@@ -8,6 +8,15 @@
 // time, so that faults strike in the middle of it. Some steps leave a minority broken, and require that the others
 // serve clients and complete maintenance (progress_test.go). Others damage the files of a member (files_test.go), or
 // are mistakes of an operator, such as starting a copied disk (mistakes_test.go). Some swarms are started with --join.
+//
+// # Stalls
+//
+// In a quarter of the seeds, single stages of members stall: the log, the applier, the commits of the database, a
+// compaction, a copy, or the dispatcher of watches (stalls_test.go). A stall lasts from less than a millisecond to
+// three minutes. No step of these runs waits for the cluster to recover, and most steps hit a member that is stalled.
+// So elections, state transfers, rebuilds, restores and crashes overtake the stalled stage. An operator adds, promotes
+// and removes members meanwhile, and repeats the requests that fail (changes_test.go). Swarms and runs with all kinds
+// of steps have such stalls and changes, too.
 //
 // # An operator in a panic
 //
@@ -27,7 +36,7 @@
 // to time, the run does one thing to the cluster:
 //
 //	faults       stop, kill, kill all, start again, pause, partition, mute one direction, slow a link, break connections,
-//	             slow a disk, fill a disk
+//	             slow a disk, fill a disk, stall a stage
 //	power cuts   in the middle of a sync: of the log, a commit, a defragmentation, a rebuild, a start, or a state transfer
 //	leadership   move it
 //	membership   add a member (sometimes as a learner that is promoted), remove one
@@ -70,7 +79,10 @@
 // The disks are audited all the time, so a missing sync needs no power cut to show; see cluster.AuditDisks. Runs with
 // clients also check these invariants:
 //
-//   - Each term has at most one leader, and each index of the log leads to the same revision on all members.
+//   - No term is won twice, not even by the same member, and no member forgets a term that it has won.
+//   - Each index of the log leads to the same revision, leases, keys of leases, users and members, on all members and
+//     after each restart (agreement_test.go).
+//   - Raft counts the votes of the applied members, unless a change or a snapshot may still wait for the applier.
 //   - The applied index and the revision of a member never decrease while it runs.
 //   - The hash of a history depends only on its last revision and its compacted revision. It is the same on all members
 //     and at all times.

@@ -65,6 +65,7 @@ func (r *run) hastyStep(m, other *cluster.Member) {
 	if r.rng.IntN(5) == 0 {
 		r.healLinks()
 	}
+	defer r.mayRest()()
 	if r.swarm.restless {
 		defer r.changeMembers(other)
 	}

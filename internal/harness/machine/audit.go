@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
@@ -87,7 +88,7 @@ func (c *pageCache) auditTearLocked(n *inode, changed span, part content) {
 // auditPromises checks that votes and entries are on the disk when the member tells others about them.
 func (c *pageCache) auditPromises(messages []*raftpb.Message) {
 	for _, m := range messages {
-		if kind := m.GetType(); !m.GetReject() && (kind == raftpb.MsgVoteResp || kind == raftpb.MsgAppResp) {
+		if !m.GetReject() && (votesFor(m) != raft.None || m.GetType() == raftpb.MsgAppResp) {
 			if err := c.checkPromise(m); err != nil {
 				c.audits.report(err)
 			}
@@ -95,10 +96,22 @@ func (c *pageCache) auditPromises(messages []*raftpb.Message) {
 	}
 }
 
+// votesFor returns the member for which the sender of a message has voted, or 0 if the message does not say so. A
+// candidate has voted for itself.
+func votesFor(m *raftpb.Message) uint64 {
+	switch m.GetType() {
+	case raftpb.MsgVote:
+		return m.GetFrom()
+	case raftpb.MsgVoteResp:
+		return m.GetTo()
+	}
+	return raft.None
+}
+
 func (c *pageCache) checkPromise(m *raftpb.Message) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	isVote := m.GetType() == raftpb.MsgVoteResp
+	isVote := votesFor(m) != raft.None
 	if !c.audited() || !isVote && !c.audits.acks.takes() {
 		return nil
 	}
@@ -109,8 +122,8 @@ func (c *pageCache) checkPromise(m *raftpb.Message) error {
 	state, last := log.HardState, log.Snapshot.GetIndex()+uint64(len(log.Entries))
 	switch {
 	case state.GetTerm() > m.GetTerm(): // the promise no longer binds the member
-	case isVote && (state.GetTerm() < m.GetTerm() || state.GetVote() != m.GetTo()):
-		return fmt.Errorf("it votes for %x in term %d, but its disk has %v", m.GetTo(), m.GetTerm(), state)
+	case isVote && (state.GetTerm() < m.GetTerm() || state.GetVote() != votesFor(m)):
+		return fmt.Errorf("it votes for %x in term %d, but its disk has %v", votesFor(m), m.GetTerm(), state)
 	case !isVote && last < m.GetIndex():
 		return fmt.Errorf("it acknowledges entry %d, but the log on its disk ends at %d", m.GetIndex(), last)
 	}
