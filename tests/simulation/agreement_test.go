@@ -31,8 +31,9 @@ func describeParts(state *replica.State) parts {
 		roles, err := state.Auth.UserGet(state.Auth.Root(), name)
 		fmt.Fprintf(&users, ", %s:%v:%v", name, roles, err)
 	}
+	// A start takes missing names from raft's snapshot file, which may be ahead of its index. They decide nothing.
 	for _, m := range state.Cluster.Members() {
-		fmt.Fprintf(&members, "%x:%s:%v ", m.ID, m.Name, m.PeerURLs)
+		fmt.Fprintf(&members, "%x:%v ", m.ID, m.PeerURLs)
 	}
 	return parts{
 		leases: leases.String(), users: users.String(), members: members.String(),
