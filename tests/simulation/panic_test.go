@@ -358,7 +358,15 @@ func (o *operator) read(dir string) map[string]bool {
 	})
 	m.Run()
 	defer func() { m.Kill(); o.must(os.RemoveAll(m.DataDir())) }()
-	o.c.Wait("a copy to serve clients", func() bool { return isReady(m) || m.Ended() != nil })
+	patience := time.Now().Add(30 * time.Second)
+	started := func() bool { return isReady(m) || m.Ended() != nil }
+	o.c.Wait("the first start of a copy", func() bool { return started() || time.Now().After(patience) })
+	if !started() { // a member without any data cannot tell that it is a copy, and needs a new flag
+		o.on[m] = true
+		o.askForForcing(m)
+		delete(o.on, m)
+	}
+	o.c.Wait("a copy to serve clients", started)
 	if err := m.Ended(); err != nil && !strings.Contains(err.Error(), "was removed") {
 		o.t.Fatalf("a forced copy has ended: %v", err)
 	}
