@@ -62,24 +62,33 @@ func (r *run) checkPartsLocked(m *cluster.Member, index uint64) {
 	r.seen.log.parts[index] = own
 }
 
-// checkConfiguration checks that raft counts the votes of the applied members, unless a change or a snapshot may still
-// wait for the applier.
-func (r *run) checkConfiguration(m *cluster.Member) {
-	r.t.Helper()
+// checkConfiguration checks that raft counts the votes of the applied members. The applier of the member calls it after
+// each entry and each snapshot, so no change is being applied. Only a later snapshot may be ahead of it.
+//
+// A check between the steps would come too late, because the next state transfer often corrects raft.
+func (r *run) checkConfiguration(m *cluster.Member, index uint64) {
 	s := m.Server()
-	if s == nil {
+	if s == nil || stopped(s) {
 		return
 	}
-	status := s.Raft()
+	applied := describeConfiguration(s.Replica().Cluster.ConfState())
+	if !r.seen.mayHaveSwitched(m, index, applied) { // asking the loop after each entry would hold the applier back
+		return
+	}
+	got := describeConfiguration(s.Raft().ConfState)
 	r.seen.log.Lock()
-	applied, known := r.seen.log.parts[status.Applied]
-	known = known && !r.seen.log.apart[m]
-	r.seen.log.Unlock()
-	if !known || status.ConfState == nil || status.Applied != status.Commit {
-		return
+	defer r.seen.log.Unlock()
+	if got != applied && r.seen.log.snapshots[m] <= index && !r.t.Failed() {
+		r.t.Errorf("raft on %s has %s, but its state at index %d has %s", m.Name, got, index, applied)
 	}
-	if got := describeConfiguration(status.ConfState); got != applied.configuration {
-		r.t.Fatalf("raft on %s has %s, but the state at its index %d has %s",
-			m.Name, got, status.Applied, applied.configuration)
-	}
+}
+
+// mayHaveSwitched reports whether a member has just applied a snapshot, or has another configuration than at the
+// previous call.
+func (s *seen) mayHaveSwitched(m *cluster.Member, index uint64, configuration string) bool {
+	s.log.Lock()
+	defer s.log.Unlock()
+	before := s.log.configurations[m]
+	s.log.configurations[m] = configuration
+	return configuration != before || index == s.log.snapshots[m]
 }

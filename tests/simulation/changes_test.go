@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -37,16 +38,19 @@ func (r *run) changeMembers(m *cluster.Member) {
 	r.advanceChange(m)
 }
 
-// operatorClient returns the client of a member that considers itself the leader. If there is none, it returns that of
-// m, or nil if m is not up.
+// operatorClient returns the client of the newest leader. If no member leads, it returns that of m, or nil if m is not
+// up.
 func (r *run) operatorClient(m *cluster.Member) *clientv3.Client {
 	up := r.up()
 	if leaders := slices.DeleteFunc(r.up(), func(m *cluster.Member) bool { return !leads(m) }); len(leaders) > 0 {
-		return oneOf(r.rng, leaders...).Client()
-	} else if slices.Contains(up, m) {
-		return m.Client()
+		m = slices.MaxFunc(leaders, func(a, b *cluster.Member) int {
+			return cmp.Compare(a.Server().Raft().Term, b.Server().Raft().Term)
+		})
 	}
-	return nil
+	if !slices.Contains(up, m) {
+		return nil
+	}
+	return m.Client()
 }
 
 // advanceChange sends the next request of the open change, and reports whether the change was already complete.

@@ -11,7 +11,7 @@
 //
 // # Stalls
 //
-// In a quarter of the seeds, single stages of members stall: the log, the applier, the commits of the database, a
+// In a third of the seeds, single stages of members stall: the log, the applier, the commits of the database, a
 // compaction, a copy, or the dispatcher of watches (stalls_test.go). A stall lasts from less than a millisecond to
 // three minutes. No step of these runs waits for the cluster to recover, and most steps hit a member that is stalled.
 // So elections, state transfers, rebuilds, restores and crashes overtake the stalled stage. An operator adds, promotes
@@ -82,7 +82,7 @@
 //   - No term is won twice, not even by the same member, and no member forgets a term that it has won.
 //   - Each index of the log leads to the same revision, leases, keys of leases, users and members, on all members and
 //     after each restart (agreement_test.go).
-//   - Raft counts the votes of the applied members, unless a change or a snapshot may still wait for the applier.
+//   - Raft counts the votes of the applied members, unless a snapshot still waits for the applier.
 //   - The applied index and the revision of a member never decrease while it runs.
 //   - The hash of a history depends only on its last revision and its compacted revision. It is the same on all members
 //     and at all times.

@@ -34,6 +34,9 @@ type seen struct {
 		parts     map[uint64]parts        // by index
 		led       map[*cluster.Member]won // the last term that each machine has won
 		apart     map[*cluster.Member]bool
+		// snapshots has the index of the last snapshot that raft has accepted on each member, or has started from.
+		snapshots      map[*cluster.Member]uint64
+		configurations map[*cluster.Member]string // see mayHaveSwitched
 	}
 }
 
@@ -51,6 +54,7 @@ type hashed struct {
 func newSeen() *seen {
 	s := &seen{applied: map[*server.Server]uint64{}, revs: map[*server.Server]int64{}, hashes: map[state]hashed{}}
 	s.transfers, s.log.apart = make(chan struct{}), map[*cluster.Member]bool{}
+	s.log.snapshots, s.log.configurations = map[*cluster.Member]uint64{}, map[*cluster.Member]string{}
 	s.forgetCluster()
 	return s
 }
@@ -116,7 +120,6 @@ func (r *run) check() {
 		}
 	}
 	for _, m := range r.up() {
-		r.checkConfiguration(m)
 		r.checkHash(m, lowest)
 	}
 	if r.backups != nil {
@@ -127,10 +130,15 @@ func (r *run) check() {
 // checkEvent checks that each term is won only once, and that each index has one state, on all members and across
 // restarts. Members call it.
 func (r *run) checkEvent(m *cluster.Member, e raftnode.Event) {
+	if e.Kind == raftnode.Applied {
+		r.checkConfiguration(m, e.Index)
+	}
 	s := &r.seen.log
 	s.Lock()
 	defer s.Unlock()
 	switch {
+	case e.Kind == raftnode.Replaced:
+		s.snapshots[m] = e.Index
 	case r.t.Failed() || s.apart[m]:
 	case e.Kind == raftnode.Sending:
 		routine.Signal(r.seen.transfers)

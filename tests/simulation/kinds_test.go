@@ -24,7 +24,7 @@ type runKind struct {
 const cycle, mixedAt, panicAt, unevenAt = 20, 10, 15, 19
 
 // stallsAt are the seeds of a cycle in which stages stall.
-var stallsAt = []uint64{9, 11, 12, 14, 16}
+var stallsAt = []uint64{9, 11, 12, 13, 14, 16, 17}
 
 // Days and years take much longer than the other runs. There is one of each in longCycle seeds.
 const longCycle, dayAt, yearAt = 200, 197, 198

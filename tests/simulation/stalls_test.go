@@ -18,14 +18,24 @@ import (
 // longestStall is longer than every timeout of a request, an election or a connection.
 const longestStall = 3 * time.Minute
 
+// allStages returns the stages that can stall. All others depend on the log and the applier, so these are listed twice.
+func allStages() []stall.Stage {
+	return []stall.Stage{
+		stall.Log, stall.Log, stall.Applier, stall.Applier, stall.Commit, stall.Compaction, stall.Copy, stall.Dispatcher,
+	}
+}
+
 // stall stops one stage of a member, and lets its other stages continue. The stall ends by itself, or when the member
 // stops, or at the next call of quiet.
 func (r *run) stall(m *cluster.Member) {
 	if !m.Running() {
 		return
 	}
-	stage := oneOf(r.rng, // all others depend on the log and the applier, so these stall more often
-		stall.Log, stall.Log, stall.Applier, stall.Applier, stall.Commit, stall.Compaction, stall.Copy, stall.Dispatcher)
+	stages := allStages()
+	if r.hasty != nil {
+		stages = r.hasty.stages
+	}
+	stage := oneOf(r.rng, stages...)
 	beat := r.pace.heartbeat
 	length := r.upTo(oneOf(r.rng, beat, 20*beat, 200*beat, 200*beat, longestStall))
 	r.note("the %v of %s stalls for %v", stage, m.Name, length)
@@ -34,19 +44,36 @@ func (r *run) stall(m *cluster.Member) {
 
 func isStalled(m *cluster.Member) bool { return m.StallsFor() > 0 }
 
+// hasty is the state of a run with stalls. As in any swarm, each run leaves out some of the possibilities.
+type hasty struct {
+	stages []stall.Stage // only these stall
+	// strays is the share of the steps, out of four, that may hit another member than a stalled one. If there are none,
+	// a majority stays healthy, and gets far ahead.
+	strays int
+	// restless means that an operator changes the members after each step.
+	restless bool
+	// crashes allows losses of power. They end the stalls of a member, so half of the runs have none.
+	crashes bool
+}
+
 // stalls is a swarm whose steps never wait for the cluster to recover, so that rare events overtake stalled stages.
 func (r *run) stalls(plan replay.Plan) *linearizability.History {
 	r.startSwarm()
 	r.pace.length *= 2
-	r.swarm.hasty, r.swarm.restless = true, r.rng.IntN(2) == 0
-	always := []stepKind{{take: onOne(r.stall), transfers: true}, {take: onOne(r.cutOff)}}
-	events := []stepKind{
-		{take: onOne(r.passLeadership)}, {take: onOne(r.passLeadership)}, {take: onOne(r.reboot)}, {take: r.fault},
-		{take: onOne(r.changeMembers)},
-		{take: onOne(r.cutPower)}, {take: onOne(r.rebuildMeanwhile)}, {take: onOne(r.compactNow)},
-		{take: onOne(r.defragmentNow)}, {take: onOne(r.changeAccess)}, {take: onOne(r.outlast)},
+	r.hasty = &hasty{strays: oneOf(r.rng, 0, 0, 1), restless: r.rng.IntN(3) > 0, crashes: r.rng.IntN(2) == 0}
+	for range oneOf(r.rng, 1, 2, 6) {
+		r.hasty.stages = append(r.hasty.stages, oneOf(r.rng, allStages()...))
 	}
-	r.swarm.kinds = append(always, slices.DeleteFunc(events, func(stepKind) bool { return r.rng.IntN(2) == 0 })...)
+	events := []stepKind{
+		{take: onOne(r.passLeadership)}, {take: onOne(r.changeMembers)}, {take: onOne(r.rebuildMeanwhile)},
+		{take: onOne(r.compactNow)}, {take: onOne(r.defragmentNow)}, {take: onOne(r.changeAccess)},
+		{take: onOne(r.outlast)},
+	}
+	if r.hasty.crashes {
+		events = append(events, stepKind{take: onOne(r.reboot)}, stepKind{take: r.fault}, stepKind{take: onOne(r.cutPower)})
+	}
+	events = slices.DeleteFunc(events, func(stepKind) bool { return r.rng.IntN(2) == 0 })
+	r.swarm.kinds = append(events, stepKind{take: onOne(r.stall), transfers: true})
 	options := append(r.smallLimits(), cluster.Members(oneOf(r.rng, 1, 3, 3, 3, 3, 3, 3, 5)))
 	if r.rng.IntN(4) == 0 {
 		r.swarm.kinds = append(r.swarm.kinds, stepKind{take: r.restoreNow})
@@ -62,11 +89,11 @@ func (r *run) hastyStep(m, other *cluster.Member) {
 			r.revive(m)
 		}
 	}
-	if r.rng.IntN(5) == 0 {
+	if r.rng.IntN(4) == 0 {
 		r.healLinks()
 	}
 	defer r.mayRest()()
-	if r.swarm.restless {
+	if r.hasty.restless {
 		defer r.changeMembers(other)
 	}
 	stalled := slices.DeleteFunc(r.up(), func(m *cluster.Member) bool { return !isStalled(m) })
@@ -74,10 +101,14 @@ func (r *run) hastyStep(m, other *cluster.Member) {
 		r.stall(m)
 		return
 	}
-	if r.rng.IntN(4) > 0 {
+	if r.rng.IntN(4) >= r.hasty.strays {
 		m = oneOf(r.rng, stalled...)
 	}
-	oneOf(r.rng, r.swarm.kinds...).take(m, other)
+	if r.rng.IntN(3) == 0 {
+		r.cutOff(m)
+	} else {
+		oneOf(r.rng, r.swarm.kinds...).take(m, other)
+	}
 }
 
 // cutOff isolates a member until a later step. Meanwhile, the others may drop the entries that it lacks.

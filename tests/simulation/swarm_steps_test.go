@@ -175,7 +175,7 @@ func (r *run) defragmentNow(m *cluster.Member) {
 func (r *run) mayInterrupt(m *cluster.Member, name, pattern string, work func(context.Context)) {
 	ctx, cancel := context.WithTimeout(context.Background(), r.pace.patience)
 	defer cancel()
-	if r.rng.IntN(2) == 0 {
+	if r.rng.IntN(2) == 0 || r.hasty != nil && !r.hasty.crashes {
 		work(ctx)
 		return
 	}
