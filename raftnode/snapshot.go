@@ -15,7 +15,7 @@ type install struct {
 	done chan error // capacity 1
 }
 
-// offer passes a received snapshot to raft. If raft accepts it, it adopts the configuration of the snapshot at once, but
+// offer passes a received snapshot to raft. Raft adopts the configuration of a snapshot as soon as it accepts it, but
 // says so only in its next Ready. So offer handles that Ready before the applier can ask for another switch.
 func (l *loop) offer(m *raftpb.Message, in *install) {
 	l.raft.adopt(m)

@@ -70,7 +70,7 @@ func (r *run) stalls(plan replay.Plan) *linearizability.History {
 		{take: onOne(r.outlast)},
 	}
 	if r.hasty.crashes {
-		events = append(events, stepKind{take: onOne(r.reboot)}, stepKind{take: r.fault}, stepKind{take: onOne(r.cutPower)})
+		events = append(events, []stepKind{{take: onOne(r.reboot)}, {take: r.fault}, {take: onOne(r.cutPower)}}...)
 	}
 	events = slices.DeleteFunc(events, func(stepKind) bool { return r.rng.IntN(2) == 0 })
 	r.swarm.kinds = append(events, stepKind{take: onOne(r.stall), transfers: true})
