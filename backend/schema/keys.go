@@ -29,7 +29,8 @@ const (
 	UpkeepMaintenanceState = "maintenance/state"
 	UpkeepPlainLog         = "log/plain"
 	UpkeepRestoreBarrier   = "restore/barrier"
-	UpkeepRestoreID        = "restore/id" // only in the prepared file of an online restore
+	UpkeepRestoredFrom     = "restore/from" // only from an offline restore to the first start
+	UpkeepRestoreID        = "restore/id"   // only in the prepared file of an online restore
 	UpkeepTokenUses        = "auth/uses"
 )
 

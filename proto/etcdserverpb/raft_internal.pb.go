@@ -424,7 +424,10 @@ type OnlineRestoreRequest struct {
 	// The highest revision that was ever used in the history from which the snapshot was taken.
 	NewestRevision int64 `protobuf:"varint,2,opt,name=newest_revision,json=newestRevision,proto3" json:"newest_revision,omitempty"`
 	// The IDs of the members that have the file. The command is refused unless these are exactly the members of the cluster when it is applied.
-	Members       []uint64 `protobuf:"varint,3,rep,packed,name=members,proto3" json:"members,omitempty"`
+	Members []uint64 `protobuf:"varint,3,rep,packed,name=members,proto3" json:"members,omitempty"`
+	// The number of the maintenance task that proposes the command. Unless it is 0, the command is refused if this task
+	// is no longer open. It is set only if all members report Figures.checks_restore_task.
+	Task          uint64 `protobuf:"varint,4,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -478,6 +481,13 @@ func (x *OnlineRestoreRequest) GetMembers() []uint64 {
 		return x.Members
 	}
 	return nil
+}
+
+func (x *OnlineRestoreRequest) GetTask() uint64 {
+	if x != nil {
+		return x.Task
+	}
+	return 0
 }
 
 type EmptyResponse struct {
@@ -1030,11 +1040,12 @@ const file_proto_etcdserverpb_raft_internal_proto_rawDesc = "" +
 	"\x05batch\x18\xa0\x9c\x01 \x03(\v2(.upkeep.etcdserverpb.InternalRaftRequestR\x05batch\x12X\n" +
 	"\x10retention_sample\x18\xa1\x9c\x01 \x01(\v2+.upkeep.etcdserverpb.RetentionSampleRequestR\x0fretentionSample\x12>\n" +
 	"\vmaintenance\x18\xa2\x9c\x01 \x01(\v2\x1a.upkeep.schedulepb.CommandR\vmaintenance\x12R\n" +
-	"\x0eonline_restore\x18\xa3\x9c\x01 \x01(\v2).upkeep.etcdserverpb.OnlineRestoreRequestR\ronlineRestore\"q\n" +
+	"\x0eonline_restore\x18\xa3\x9c\x01 \x01(\v2).upkeep.etcdserverpb.OnlineRestoreRequestR\ronlineRestore\"\x85\x01\n" +
 	"\x14OnlineRestoreRequest\x12\x16\n" +
 	"\x06sha256\x18\x01 \x01(\tR\x06sha256\x12'\n" +
 	"\x0fnewest_revision\x18\x02 \x01(\x03R\x0enewestRevision\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\x04R\amembers\"\x0f\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\x12\x12\n" +
+	"\x04task\x18\x04 \x01(\x04R\x04task\"\x0f\n" +
 	"\rEmptyResponse\"p\n" +
 	"\x1bInternalAuthenticateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +

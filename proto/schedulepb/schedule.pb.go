@@ -1099,9 +1099,11 @@ type BackupPolicy struct {
 	Compress            bool                   `protobuf:"varint,8,opt,name=compress,proto3" json:"compress,omitempty"`
 	Window              string                 `protobuf:"bytes,9,opt,name=window,proto3" json:"window,omitempty"`
 	// Do not verify backups by restoring them.
-	SkipVerify    bool `protobuf:"varint,10,opt,name=skip_verify,json=skipVerify,proto3" json:"skip_verify,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SkipVerify bool `protobuf:"varint,10,opt,name=skip_verify,json=skipVerify,proto3" json:"skip_verify,omitempty"`
+	// Nobody has chosen keep_count, so it gives way to a keep_age or keep_bytes that an operator sets.
+	KeepCountIsDefault bool `protobuf:"varint,11,opt,name=keep_count_is_default,json=keepCountIsDefault,proto3" json:"keep_count_is_default,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *BackupPolicy) Reset() {
@@ -1200,6 +1202,13 @@ func (x *BackupPolicy) GetWindow() string {
 func (x *BackupPolicy) GetSkipVerify() bool {
 	if x != nil {
 		return x.SkipVerify
+	}
+	return false
+}
+
+func (x *BackupPolicy) GetKeepCountIsDefault() bool {
+	if x != nil {
+		return x.KeepCountIsDefault
 	}
 	return false
 }
@@ -2727,8 +2736,10 @@ type Figures struct {
 	WritesWaitFor string `protobuf:"bytes,52,opt,name=writes_wait_for,json=writesWaitFor,proto3" json:"writes_wait_for,omitempty"`
 	// A warning that the cluster keeps less history than the retention; "" if it does not.
 	ShortenedRetention string `protobuf:"bytes,53,opt,name=shortened_retention,json=shortenedRetention,proto3" json:"shortened_retention,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Whether the member refuses an online restore whose task is no longer open.
+	ChecksRestoreTask bool `protobuf:"varint,54,opt,name=checks_restore_task,json=checksRestoreTask,proto3" json:"checks_restore_task,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Figures) Reset() {
@@ -3018,6 +3029,13 @@ func (x *Figures) GetShortenedRetention() string {
 		return x.ShortenedRetention
 	}
 	return ""
+}
+
+func (x *Figures) GetChecksRestoreTask() bool {
+	if x != nil {
+		return x.ChecksRestoreTask
+	}
+	return false
 }
 
 // Account divides a database file into four parts, and predicts its size after maintenance. All figures are in bytes.
@@ -3638,7 +3656,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x06window\x18\x04 \x01(\tR\x06window\x12\x1f\n" +
 	"\vmove_leader\x18\x05 \x01(\bR\n" +
 	"moveLeader\x12#\n" +
-	"\rcompact_first\x18\x06 \x01(\bR\fcompactFirst\"\xd0\x02\n" +
+	"\rcompact_first\x18\x06 \x01(\bR\fcompactFirst\"\x83\x03\n" +
 	"\fBackupPolicy\x12\x18\n" +
 	"\aenabled\x18\x01 \x01(\bR\aenabled\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12#\n" +
@@ -3653,7 +3671,8 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x06window\x18\t \x01(\tR\x06window\x12\x1f\n" +
 	"\vskip_verify\x18\n" +
 	" \x01(\bR\n" +
-	"skipVerify\"G\n" +
+	"skipVerify\x121\n" +
+	"\x15keep_count_is_default\x18\v \x01(\bR\x12keepCountIsDefault\"G\n" +
 	"\x0fIntegrityPolicy\x12\x18\n" +
 	"\aenabled\x18\x01 \x01(\bR\aenabled\x12\x1a\n" +
 	"\binterval\x18\x02 \x01(\x03R\binterval\"h\n" +
@@ -3763,7 +3782,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1c.upkeep.schedulepb.Run.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\"6\n" +
 	"\x04Note\x12.\n" +
-	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xcd\t\n" +
+	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xfd\t\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -3805,7 +3824,8 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\aaccount\x182 \x01(\v2\x1a.upkeep.schedulepb.AccountR\aaccount\x12\x1a\n" +
 	"\bforecast\x183 \x01(\tR\bforecast\x12&\n" +
 	"\x0fwrites_wait_for\x184 \x01(\tR\rwritesWaitFor\x12/\n" +
-	"\x13shortened_retention\x185 \x01(\tR\x12shortenedRetention\"\xe8\x01\n" +
+	"\x13shortened_retention\x185 \x01(\tR\x12shortenedRetention\x12.\n" +
+	"\x13checks_restore_task\x186 \x01(\bR\x11checksRestoreTask\"\xe8\x01\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\x03R\x04data\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x03R\ahistory\x12\x16\n" +

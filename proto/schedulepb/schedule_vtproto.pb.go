@@ -681,6 +681,16 @@ func (m *BackupPolicy) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.KeepCountIsDefault {
+		i--
+		if m.KeepCountIsDefault {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x58
+	}
 	if m.SkipVerify {
 		i--
 		if m.SkipVerify {
@@ -2138,6 +2148,18 @@ func (m *Figures) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ChecksRestoreTask {
+		i--
+		if m.ChecksRestoreTask {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xb0
+	}
 	if len(m.ShortenedRetention) > 0 {
 		i -= len(m.ShortenedRetention)
 		copy(dAtA[i:], m.ShortenedRetention)
@@ -3178,6 +3200,9 @@ func (m *BackupPolicy) SizeVT() (n int) {
 	if m.SkipVerify {
 		n += 2
 	}
+	if m.KeepCountIsDefault {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3887,6 +3912,9 @@ func (m *Figures) SizeVT() (n int) {
 	l = len(m.ShortenedRetention)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.ChecksRestoreTask {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -6121,6 +6149,26 @@ func (m *BackupPolicy) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.SkipVerify = bool(v != 0)
+		case 11:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KeepCountIsDefault", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.KeepCountIsDefault = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -10227,6 +10275,26 @@ func (m *Figures) UnmarshalVT(dAtA []byte) error {
 			}
 			m.ShortenedRetention = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 54:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ChecksRestoreTask", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.ChecksRestoreTask = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
