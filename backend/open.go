@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"syscall"
 
 	bolt "go.etcd.io/bbolt"
@@ -118,6 +120,9 @@ func linkNew(temp, path string) error {
 // defragmentations and snapshots make.
 const tempInfix = ".tmp."
 
+// tempEnding matches the rest of these names: a random number or, on Windows, the time when the file was replaced.
+var tempEnding = regexp.MustCompile(`^([0-9]+|replaced\.[0-9a-f]{16})$`)
+
 // removeLeftovers removes the temporary files of an interrupted process. The caller must hold the
 // lock of the store, because the files could otherwise belong to a running defragmentation.
 func removeLeftovers(cfg *Config) error {
@@ -126,6 +131,9 @@ func removeLeftovers(cfg *Config) error {
 		return err
 	}
 	for _, name := range leftovers {
+		if !tempEnding.MatchString(strings.TrimPrefix(filepath.Base(name), filepath.Base(cfg.Path)+tempInfix)) {
+			continue
+		}
 		if err := os.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}

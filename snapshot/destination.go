@@ -25,6 +25,9 @@ func writeTo(fsys vfs.FS, path string, write func(io.Writer) error) error {
 	}
 	if _, real := fsys.(vfs.OS); real {
 		path = followLinks(path)
+		if isInUse(path) {
+			return fmt.Errorf("%s is the database of a running member; save the snapshot under another name", path)
+		}
 	}
 	part := path + partSuffix
 	lock, err := fsys.Lock(part)
@@ -35,6 +38,19 @@ func writeTo(fsys vfs.FS, path string, write func(io.Writer) error) error {
 		defer lock.Close()
 	}
 	return vfs.WriteDurably(fsys, part, path, write)
+}
+
+// isInUse reports whether a process has locked the file at path for writing, as Upkeep and etcd lock their databases.
+func isInUse(path string) bool {
+	f, err := vfs.OpenShared(path, os.O_RDONLY, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	if err = vfs.LockFile(f, false); err == nil {
+		_ = vfs.UnlockFile(f) // if this fails, closing releases the lock
+	}
+	return errors.Is(err, vfs.ErrLocked)
 }
 
 // writeInto writes into a pipe or a device.

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/backend"
 )
 
 // TestSaveWhereLinksLead checks that saving to a symbolic link creates or replaces the file that it points to, and
@@ -39,4 +42,19 @@ func TestSaveToDirectory(t *testing.T) {
 	if want := dir + " is a directory; use the name of a file in it"; err == nil || err.Error() != want {
 		t.Errorf("%v, want %s", err, want)
 	}
+}
+
+func TestSaveSparesADatabaseInUse(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	running, err := backend.Open(backend.Config{Path: path, NoSync: true})
+	must(t, err)
+	save := func() error {
+		_, err := Save(t.Context(), FromReader(bytes.NewReader(withTrailer(database(5)))), path, SaveOptions{})
+		return err
+	}
+	if err := save(); err == nil || !strings.Contains(err.Error(), "running member") {
+		t.Errorf("saving over an open database: %v", err)
+	}
+	must(t, running.Close())
+	must(t, save())
 }

@@ -45,10 +45,14 @@ func ShrinkUntil(hurry <-chan struct{}, f *os.File, pause func(time.Duration)) e
 
 // Unlink removes the name of a file that may be large. If there is no error, the caller must call
 // the returned function shrink, which makes the removal durable and frees the disk space in small steps; see Shrink.
+// It shortens only a regular file that has no other name.
 func Unlink(fsys FS, name string) (shrink func(pause func(time.Duration)) error, err error) {
 	nothing := func(func(time.Duration)) error { return nil }
 	if _, real := fsys.(OS); !real {
 		return nothing, fsys.Remove(name)
+	}
+	if info, err := os.Lstat(name); err != nil || !info.Mode().IsRegular() {
+		return nothing, os.Remove(name)
 	}
 	f, openErr := OpenShared(name, os.O_WRONLY, 0)
 	if err := os.Remove(name); err != nil || openErr != nil {
@@ -60,7 +64,11 @@ func Unlink(fsys FS, name string) (shrink func(pause func(time.Duration)) error,
 	return func(pause func(time.Duration)) error {
 		// Until the directory is synced, a power failure can bring the name back. It must then belong to the complete file.
 		err := fsys.SyncDir(filepath.Dir(name))
+		nameless := false
 		if err == nil {
+			nameless, err = Unlinked(f)
+		}
+		if nameless {
 			err = Shrink(f, pause)
 		}
 		return errors.Join(err, f.Close())

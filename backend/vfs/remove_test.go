@@ -72,3 +72,15 @@ func TestUnlinkWithoutSync(t *testing.T) {
 		t.Errorf("the file was truncated to %d bytes, error %v", info.Size(), err)
 	}
 }
+
+func TestRemovalSparesOtherNames(t *testing.T) {
+	for name, link := range map[string]func(string, string) error{"hard": os.Link, "symbolic": os.Symlink} {
+		kept, removed := filepath.Join(t.TempDir(), "kept"), filepath.Join(t.TempDir(), "removed")
+		must(t, os.WriteFile(kept, make([]byte, 2*shrinkBytes), 0o600))
+		must(t, link(kept, removed))
+		must(t, RemoveGradually(OS{}, removed))
+		if content, err := os.ReadFile(kept); len(content) != 2*shrinkBytes {
+			t.Errorf("after the removal of a %s link, the file has %d bytes: %v", name, len(content), err)
+		}
+	}
+}

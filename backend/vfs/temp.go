@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -41,4 +42,15 @@ func Find(dir, pattern string) ([]string, error) {
 		}
 	}
 	return found, err
+}
+
+// FindTemp is like Find, but returns only the names that CreateTemp and os.MkdirTemp give: those with a number in place
+// of the "*".
+func FindTemp(dir, pattern string) ([]string, error) {
+	found, err := Find(dir, pattern)
+	prefix, suffix, _ := strings.Cut(pattern, "*")
+	return slices.DeleteFunc(found, func(path string) bool {
+		_, err := strconv.ParseUint(strings.TrimSuffix(filepath.Base(path)[len(prefix):], suffix), 10, 64)
+		return err != nil
+	}), err
 }

@@ -5,10 +5,22 @@
 // like that of a finished file, as in tmp-restore.db. It is not a sign of damage.
 package leftover
 
-import "strings"
+import "regexp"
 
 // Prefix begins the names of these files.
 const Prefix = "tmp"
 
+// These are the exact names, because an operator may keep files with similar ones in the same directory.
+var (
+	probes = regexp.MustCompile(`^tmp-(writable|sync)-[0-9]+$`)
+	others = regexp.MustCompile(`^tmp(` +
+		`[0-9]+|` + // etcd receives a database under this name
+		`-upload\.db[0-9]*|-image|-rebuild\.db|-restore\.db|-index\.checkpoint|-[0-9a-f]{16}-[0-9a-f]{16}\.snap|` +
+		`-(founding|lineage|rebuild)\.json|-(full-disk|users-file)\.mark|-log\.id)$`)
+)
+
 // Is reports whether a file with this name, in the directory of the database, is temporary.
-func Is(name string) bool { return strings.HasPrefix(name, Prefix) }
+func Is(name string) bool { return IsProbe(name) || others.MatchString(name) }
+
+// IsProbe reports whether a file with this name only tests its directory. The directory of the log can have such files.
+func IsProbe(name string) bool { return probes.MatchString(name) }

@@ -17,6 +17,9 @@ import (
 // asidePrefix begins the names of the directories with the data of members that this machine was before. The rest of the name is the time.
 const asidePrefix = "member.old"
 
+// damagedPrefix begins the names of damaged databases that were set aside. The rest of the name is the time.
+const damagedPrefix = "db.damaged-"
+
 // keepAside is the number of these directories that are kept, if there is space for them.
 const keepAside = 2
 
@@ -62,7 +65,7 @@ func (d Dir) setMemberAside(files vfs.FS, reason string) (string, error) {
 }
 
 func (d Dir) setLogAside(files vfs.FS, to string) error {
-	segments, err := vfs.Find(d.WAL, "*.wal")
+	segments, err := d.segments()
 	if err != nil {
 		return err
 	}
@@ -113,7 +116,11 @@ func MakeRoom(o Options, databaseBytes int64, mayDelete func() bool) (left bool,
 	d := NewDir(o.Config)
 	old, err := asideIn(d.Root)
 	inWAL, inWALErr := asideIn(d.WAL)
-	damaged, damagedErr := vfs.Find(d.Snap, "db.damaged-*")
+	damaged, damagedErr := vfs.Find(d.Snap, damagedPrefix+"*")
+	damaged = slices.DeleteFunc(damaged, func(path string) bool {
+		_, err := time.Parse(damagedPrefix+asideTime, filepath.Base(path))
+		return err != nil
+	})
 	if err := errors.Join(err, inWALErr, damagedErr); err != nil {
 		return true, err
 	}

@@ -19,7 +19,9 @@ func TestSettingAsideIsInterrupted(t *testing.T) {
 		if err := os.MkdirAll(d.Snap, DirMode); err != nil {
 			t.Fatal(err)
 		}
-		for _, path := range []string{d.DB, filepath.Join(d.WAL, "0.wal"), filepath.Join(d.WAL, "1.wal")} {
+		first := filepath.Join(d.WAL, "0000000000000000-0000000000000000.wal")
+		second := filepath.Join(d.WAL, "0000000000000001-0000000000000009.wal")
+		for _, path := range []string{d.DB, first, second} {
 			if err := os.WriteFile(path, nil, 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -189,7 +190,7 @@ func (d Dir) Removed(id uint64) *RemovedError { return &RemovedError{ID: id, dir
 // removeLeftovers deletes the temporary files of earlier processes. It keeps the temporary files of package wal, which have other names.
 // The caller must hold the lock of the database, so that no other process uses the deleted files.
 func (d Dir) removeLeftovers() error {
-	return errors.Join(removeFiles(d.Snap, leftover.Is), removeFiles(d.WAL, leftover.Is))
+	return errors.Join(removeFiles(d.Snap, leftover.Is), removeFiles(d.WAL, leftover.IsProbe))
 }
 
 // removeTransfers deletes received databases. Call it only if the log does not need them: each of them must be older than the current
@@ -198,18 +199,28 @@ func (d Dir) removeTransfers() error {
 	return removeFiles(d.Snap, func(name string) bool {
 		digits, isTransfer := strings.CutSuffix(name, ".snap.db")
 		_, err := strconv.ParseUint(digits, 16, 64)
-		return isTransfer && err == nil
+		return isTransfer && len(digits) == 16 && err == nil
 	})
 }
 
 func removeFiles(dir string, matches func(name string) bool) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if matches(e.Name()) {
+		if !e.IsDir() && matches(e.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}
 	return err
+}
+
+// segmentName matches the names of the files of a log.
+var segmentName = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
+
+// segments returns the paths of the files of the log.
+func (d Dir) segments() ([]string, error) {
+	found, err := vfs.Find(d.WAL, "*.wal")
+	foreign := func(path string) bool { return !segmentName.MatchString(filepath.Base(path)) }
+	return slices.DeleteFunc(found, foreign), err
 }
 
 // Started reports whether the member has a log, which means that it has started before.

@@ -158,3 +158,28 @@ func TestSetVersion(t *testing.T) {
 		t.Error("the database has Upkeep's own bucket")
 	}
 }
+
+func TestFilesOfTheOperatorAreNoLeftovers(t *testing.T) {
+	cfg := config.Default()
+	cfg.DataDir, cfg.WALDir = t.TempDir(), t.TempDir()
+	d := NewDir(cfg)
+	stays := map[string]bool{
+		filepath.Join(d.WAL, "tmpl-config.yaml"): true, filepath.Join(d.WAL, "tmp", "other"): true,
+		filepath.Join(d.WAL, "tmp123"): true, filepath.Join(d.WAL, "tmp-writable-123"): false,
+		filepath.Join(d.Snap, "tmp_export.db"): true, filepath.Join(d.Snap, "tmp-restore.db.gpg"): true,
+		filepath.Join(d.Snap, "tmp123"): false, filepath.Join(d.Snap, "tmp-restore.db"): false,
+	}
+	for path := range stays {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), DirMode), os.WriteFile(path, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := d.removeLeftovers(); err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range stays {
+		if _, err := os.Stat(path); (err == nil) != want {
+			t.Errorf("%s: %v, want that it exists: %v", path, err, want)
+		}
+	}
+}

@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -92,7 +91,7 @@ func (r *rebuild) noteFound(resp *peerpb.MembersResponse) error {
 
 // renewLog replaces the log with an empty one for the new ID. It keeps the old segments under other names.
 func (r *rebuild) renewLog() error {
-	segments, err := vfs.Find(r.dir.WAL, "*.wal")
+	segments, err := r.dir.segments()
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ import (
 // up a broken stream.
 const imageStall = 2 * time.Minute
 
-// imageName is the temporary name of a received image. The next start deletes it, like all files whose names begin with "tmp".
+// imageName is the temporary name of a received image. The next start deletes it; see package leftover.
 const imageName = "tmp-rebuild.db"
 
 var errUnwantedImage = errors.New("this member has not requested this database image")

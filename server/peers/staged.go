@@ -47,7 +47,8 @@ func (i *Images) DropStaged(keep string, age time.Duration) {
 	}
 	for _, file := range files {
 		info, err := os.Stat(file)
-		if err != nil || file == i.Staged(keep) || time.Since(info.ModTime()) < age {
+		_, staged := stagedSum(StagedImage(strings.TrimSuffix(filepath.Base(file), stagedSuffix)))
+		if err != nil || !staged || file == i.Staged(keep) || time.Since(info.ModTime()) < age {
 			continue
 		}
 		if err := os.Remove(file); err != nil {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"time"
 
 	"go.uber.org/zap"
@@ -53,11 +54,15 @@ func (r *Restorer) saveSafety(ctx context.Context, report pace.ProgressFunc) (st
 	return path, nil
 }
 
+var unfinishedSafety = regexp.MustCompile(`^before-restore-[0-9]{8}T[0-9]{6}Z-revision-[0-9]+\.db\.part$`)
+
 // removeUnfinished removes the safety snapshots that a killed process has left unfinished.
 func removeUnfinished(dir string) error {
 	unfinished, err := vfs.Find(dir, "before-restore-*.part")
 	for _, file := range unfinished {
-		err = errors.Join(err, os.Remove(file))
+		if unfinishedSafety.MatchString(filepath.Base(file)) {
+			err = errors.Join(err, os.Remove(file))
+		}
 	}
 	return err
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
 
-// uploadName is the beginning of the name of a snapshot that is being received. The next start deletes it, like all files whose names begin
-// with "tmp".
+// uploadName is the beginning of the name of a snapshot that is being received. The next start deletes it;
+// see package leftover.
 const uploadName = "tmp-upload.db"
 
 // reportInterval is the interval at which the progress of a phase is sent to the client.

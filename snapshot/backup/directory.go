@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -18,6 +19,9 @@ import (
 
 // partPrefix is the prefix of files that are being written. They are not listed.
 const partPrefix = ".part-"
+
+// partPattern matches the whole name of such a file. Its group is the name of the object.
+var partPattern = regexp.MustCompile(`^\.part-[0-9a-f]{12}-(.+)$`)
 
 // directory is a store with a file for each object in one directory. A file is written under a temporary name, synced
 // and renamed.
@@ -132,7 +136,8 @@ func (d *directory) walk(fn func(ObjectInfo) error) error {
 }
 
 func (d *directory) Delete(_ context.Context, name string) error {
-	if err := vfs.RemoveGradually(d.fs, d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	// The file is not shortened first, because a restore or a copy may be reading it.
+	if err := d.fs.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return d.explain(err)
 	}
 	// Sync even if the file did not exist: an earlier call may have removed it without a successful sync.
@@ -144,9 +149,8 @@ func (d *directory) Delete(_ context.Context, name string) error {
 
 func (d *directory) Sweep(ctx context.Context, before time.Time) error {
 	return d.walk(func(info ObjectInfo) error {
-		rest, unfinished := strings.CutPrefix(info.Name, partPrefix)
-		_, name, _ := strings.Cut(rest, "-") // after the random part
-		if !unfinished || !OwnsName(name) || !info.Modified.Before(before) {
+		part := partPattern.FindStringSubmatch(info.Name)
+		if part == nil || !OwnsName(part[1]) || !info.Modified.Before(before) {
 			return nil
 		}
 		return errors.Join(d.Delete(ctx, info.Name), context.Cause(ctx))

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -184,18 +185,21 @@ func (i *Inventory) complete(m *Manifest, byName map[string]ObjectInfo) {
 	}
 }
 
-// strayName reports whether name has the form that this package uses for the data of a backup. Objects with other names
-// are never strays: they are manifests, the marker of the repository, or files of other programs.
+// straySuffix matches the endings of the names of data and of intents, after the ID and a dot.
+var straySuffix = regexp.MustCompile(`^((db|history)(\.zst)?|verifying-[a-z2-7]{26,})$`)
+
+// strayName reports whether name is exactly one that this package gives to the data of a backup, or to an intent.
+// Objects with other names are never strays: they are manifests, the marker of the repository, or files of an operator.
 func strayName(name string) bool {
 	id, suffix, _ := strings.Cut(name, ".")
-	return idPattern.MatchString(id) && "."+suffix != manifestSuffix
+	return idPattern.MatchString(id) && straySuffix.MatchString(suffix)
 }
 
 // OwnsName reports whether name belongs to a backup. A store must not touch the unfinished writes of other names,
 // because other programs may use the same location.
 func OwnsName(name string) bool {
-	id, _, _ := strings.Cut(name, ".")
-	return idPattern.MatchString(id) || name == markerName
+	id, isManifest := strings.CutSuffix(name, manifestSuffix)
+	return isManifest && idPattern.MatchString(id) || strayName(name) || name == markerName
 }
 
 func (r *Repository) readManifests(ctx context.Context, objects []ObjectInfo, inventory *Inventory) error {

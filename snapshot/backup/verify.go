@@ -115,7 +115,7 @@ const scratchPattern = "upkeep-verify-*"
 // Tidy removes the remains of interrupted verifications from a scratch directory. No verification may be using the
 // directory.
 func Tidy(scratch string) error {
-	left, err := vfs.Find(scratch, scratchPattern)
+	left, err := vfs.FindTemp(scratch, scratchPattern)
 	for _, dir := range left {
 		err = errors.Join(err, vfs.RemoveAllGradually(dir))
 	}

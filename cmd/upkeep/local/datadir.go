@@ -67,7 +67,7 @@ func openDataDir(path string) (*dataDir, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	left, _ := vfs.Find(path, engine.SnapshotFiles)
+	left, _ := vfs.FindTemp(path, engine.SnapshotFiles)
 	for _, path := range append(left, d.at(controlFile)) {
 		_ = os.Remove(path) // they do no harm
 	}
