@@ -279,6 +279,10 @@ func (p *parser) finish(fromFile bool) (*Config, error) {
 	restoreURLs(&c.ListenClientURLs, DefaultListenClientURL)
 	restoreURLs(&c.AdvertisePeerURLs, DefaultListenPeerURL)
 	restoreURLs(&c.AdvertiseClientURLs, DefaultListenClientURL)
+	c.Upkeep.keepCountGiven = p.option("upkeep-backup-keep-count").given
+	if c.Upkeep.Policy().Backup.KeepCount == 0 {
+		c.Upkeep.BackupKeepCount = 0 // so that Explain shows the value in force
+	}
 	if c.Joins() {
 		c.completeJoin(func(name string) bool { return p.option(name).given })
 	}

@@ -36,7 +36,7 @@ type Upkeep struct {
 	// negative value, no log is kept for them.
 	KeepLogBytes int64
 	// BackupTo is the location of the backup repository, or "" for no backups. If BackupKeepCount, BackupKeepAge or BackupKeepBytes is 0,
-	// there is no such limit.
+	// there is no such limit. The default of BackupKeepCount applies only if neither of the other two is set.
 	BackupTo                  string
 	BackupFullInterval        time.Duration
 	BackupIncrementalInterval time.Duration
@@ -46,13 +46,16 @@ type Upkeep struct {
 	BackupKeepBytes           int64
 	BackupCompress            bool
 	BackupVerify              bool
+
+	keepCountGiven bool // whether a flag, a variable or the config file has set BackupKeepCount
 }
 
 func defaultUpkeep() Upkeep {
 	return Upkeep{
 		Defrag: true, DefragRule: DefaultDefragRule, DefragMinInterval: time.Hour, Settle: 10 * time.Second,
-		BackupFullInterval: 24 * time.Hour, BackupIncrementalInterval: 5 * time.Minute, BackupKeepCount: 7,
-		BackupCompress: true, BackupVerify: true, CheckInterval: 24 * time.Hour,
+		BackupFullInterval: 24 * time.Hour, BackupIncrementalInterval: 5 * time.Minute,
+		BackupKeepCount: policy.DefaultKeepCount,
+		BackupCompress:  true, BackupVerify: true, CheckInterval: 24 * time.Hour,
 	}
 }
 
@@ -97,7 +100,9 @@ func backupOptions(u *Upkeep, preset Upkeep) []*option {
 		span("upkeep-backup-full-interval", upkeepSection, preset.BackupFullInterval, "Interval between full backups. With 0, a full backup is taken only if an incremental one is impossible.", &u.BackupFullInterval),
 		span("upkeep-backup-incremental-interval", upkeepSection, preset.BackupIncrementalInterval, "Interval between incremental backups, which contain the changes since the previous backup. 0 disables them.", &u.BackupIncrementalInterval),
 		text("upkeep-backup-window", upkeepSection, "", "Time window in which backups may be taken, in the format of --upkeep-window. Empty means any time.", &u.BackupWindow),
-		whole("upkeep-backup-keep-count", upkeepSection, strconv.Itoa(preset.BackupKeepCount), "Number of full backups to keep, together with the incremental backups that depend on them. 0 means no limit.", &u.BackupKeepCount),
+		whole("upkeep-backup-keep-count", upkeepSection, strconv.Itoa(preset.BackupKeepCount),
+			"Number of full backups to keep, together with the incremental backups that depend on them. "+
+				"0 means no limit, which is the default if the age or the size is limited.", &u.BackupKeepCount),
 		span("upkeep-backup-keep-age", upkeepSection, 0, "Period for which a restore to any point in time must stay possible. Backups that are not needed for this are removed. 0 means no limit.", &u.BackupKeepAge),
 		size("upkeep-backup-keep-bytes", upkeepSection, "0", "Maximum total size of the backups. The latest valid full backup is always kept. 0 means no limit.", &u.BackupKeepBytes),
 		truth("upkeep-backup-compress", upkeepSection, preset.BackupCompress, "Compress backups with zstd.", &u.BackupCompress),
@@ -107,7 +112,7 @@ func backupOptions(u *Upkeep, preset Upkeep) []*option {
 
 // Policy returns the settings as a maintenance policy.
 func (u *Upkeep) Policy() *schedulepb.Policy {
-	return &schedulepb.Policy{
+	p := &schedulepb.Policy{
 		Defrag: &schedulepb.DefragPolicy{
 			Enabled: u.Defrag, Rule: u.DefragRule, MinInterval: int64(u.DefragMinInterval), Window: u.Window,
 			MoveLeader: u.DefragMoveLeader, CompactFirst: u.DefragCompactFirst,
@@ -116,12 +121,15 @@ func (u *Upkeep) Policy() *schedulepb.Policy {
 			Enabled: u.BackupTo != "", Destination: u.BackupTo, Window: u.BackupWindow, Compress: u.BackupCompress,
 			FullInterval: int64(u.BackupFullInterval), IncrementalInterval: int64(u.BackupIncrementalInterval),
 			KeepCount: int32(u.BackupKeepCount), KeepAge: int64(u.BackupKeepAge), KeepBytes: u.BackupKeepBytes,
-			SkipVerify: !u.BackupVerify,
+			SkipVerify:         !u.BackupVerify,
+			KeepCountIsDefault: !u.keepCountGiven && u.BackupKeepCount == policy.DefaultKeepCount,
 		},
 		Recover:   &schedulepb.RecoverPolicy{AutoRecoverNospace: u.RecoverNoSpace, KeepRevisions: u.RecoverKeepRevisions},
 		Integrity: &schedulepb.IntegrityPolicy{Enabled: u.CheckInterval > 0, Interval: int64(u.CheckInterval)},
 		Settle:    new(int64(u.Settle)),
 	}
+	policy.DropDefaultCount(p.Backup)
+	return p
 }
 
 func (c *Config) checkUpkeep() error {

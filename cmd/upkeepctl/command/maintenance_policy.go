@@ -10,6 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/maintenance/policy"
 	"github.com/upkeep-kv/upkeep/server/maintenance/rule"
 	"github.com/upkeep-kv/upkeep/server/maintenance/window"
 )
@@ -125,12 +126,12 @@ to the members that were started with --join or, if there are none, to all.`,
 			if err != nil {
 				return err
 			}
-			policy := f.change(cmd, now)
-			remark, err := f.chooseMembers(ctx, cmd, c, now.Set.GetMembers() == nil, policy.Members)
+			changed := f.change(cmd, now)
+			remark, err := f.chooseMembers(ctx, cmd, c, now.Set.GetMembers() == nil, changed.Members)
 			if err != nil {
 				return err
 			}
-			r, err := c.SetPolicy(ctx, &upkeeppb.SetPolicyRequest{Policy: policy})
+			r, err := c.SetPolicy(ctx, &upkeeppb.SetPolicyRequest{Policy: changed})
 			if err != nil {
 				return err
 			}
@@ -195,6 +196,10 @@ func (f *policyFlags) change(cmd *cobra.Command, now *upkeeppb.GetPolicyResponse
 		"backup-compress":             func(p *schedulepb.BackupPolicy) { p.Compress = f.backupCompress },
 		"backup-verify":               func(p *schedulepb.BackupPolicy) { p.SkipVerify = !f.backupVerify },
 	})
+	if given("backup-keep-count") {
+		set.Backup.KeepCountIsDefault = false
+	}
+	policy.DropDefaultCount(set.Backup)
 	touch(&set.Integrity, now.Policy.GetIntegrity(), given, map[string]func(*schedulepb.IntegrityPolicy){
 		"check-interval": func(p *schedulepb.IntegrityPolicy) {
 			p.Interval, p.Enabled = int64(f.checkInterval), f.checkInterval != 0

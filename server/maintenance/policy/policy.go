@@ -18,6 +18,17 @@ import (
 // DefaultDefragRule is the rule of a member whose flags set none.
 const DefaultDefragRule = "gain > 100MiB && gain_share > 45%"
 
+// DefaultKeepCount is the number of full backups to keep if an operator has set no limit.
+const DefaultKeepCount = 7
+
+// DropDefaultCount removes a limit on the number of backups that nobody has chosen, if there is another limit.
+func DropDefaultCount(b *schedulepb.BackupPolicy) {
+	// A client of an earlier release changes the count, but not the field that calls it the default.
+	if b.GetKeepCountIsDefault() && b.KeepCount == DefaultKeepCount && (b.KeepAge > 0 || b.KeepBytes > 0) {
+		b.KeepCount, b.KeepCountIsDefault = 0, false
+	}
+}
+
 // Fault is one error in a policy. Flags describes it with the name of the flag, and Policy with the name of the field.
 type Fault struct{ Flags, Policy error }
 

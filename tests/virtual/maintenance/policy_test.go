@@ -57,6 +57,8 @@ func TestPolicyByOperator(t *testing.T) {
 	expect("from the flags Defragment yes", "get")
 	expect("Compare members: interval every 24h -> every 2h", "set", "--check-interval", "2h")
 	expect("Back up no -> yes Back up: to nowhere -> "+backups, "set", "--backup-to", backups)
+	expect("Back up: keep count 7 -> no limit", "set", "--backup-keep-age", "720h") // 7 is only the default
+	expect("Back up: keep count no limit -> 7", "set", "--backup-keep-count", "7")
 	expect("Back up: keep count 7 -> 3", "set", "--backup-keep-count", "3")
 	expect("Compare members yes -> no", "set", "--check-interval", "0")
 	expect("Nothing has changed", "set", "--check-interval", "0")
