@@ -34,6 +34,8 @@ var (
 	ErrRestoreRevision  = fmt.Errorf("nothing was restored: the newest revision of the snapshot or of the cluster is above %d, "+
 		"the highest one that a restore supports", revision.LastRestored)
 	ErrRestoreMembers = errors.New("nothing was restored: the members have changed since they received the snapshot; try again")
+	// ErrRestoreAbandoned protects the writes of clients that were told that the restore had failed.
+	ErrRestoreAbandoned = errors.New("nothing was restored: the cluster has given up the restore; try again")
 )
 
 // StagedLostError is returned if this member no longer has the staged file. The member can continue with the state of
@@ -75,6 +77,9 @@ func (m *Machine) onlineRestore(e raftnode.Entry, r *pb.OnlineRestoreRequest) ra
 	refuse := func(err error) raftnode.Result {
 		m.Backend.Begin().Commit(e.Index, e.Term)
 		return raftnode.Result{Err: err}
+	}
+	if r.Task != 0 && m.Schedule.Now().Open.GetSequence() != r.Task {
+		return refuse(ErrRestoreAbandoned)
 	}
 	var members []uint64
 	for _, member := range m.Members.Members() {

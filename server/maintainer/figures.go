@@ -73,7 +73,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 		NoSpace: m.alarms.raised(m.id, pb.AlarmType_NOSPACE),
 		Corrupt: m.alarms.raised(m.id, pb.AlarmType_CORRUPT),
 	}
-	f.KnowsLimits = true
+	f.KnowsLimits, f.ChecksRestoreTask = true, true
 	f.Time = m.clock().UnixNano()
 	f.FullDisk = fullDisk(m.space)
 	f.Account = account

@@ -125,6 +125,6 @@ func (m *Maintainer) openRestorer() {
 		Backend: r.Backend, Store: r.Store, Cluster: r.Cluster, Node: of.Node, Transport: of.Transport,
 		Images: of.Images, Histories: m.histories, Agent: m.agent, Logger: of.Logger, Busy: m.view.busy,
 		Propose: of.Log.Propose, Pause: &r.LoadNanos, UntilStopping: of.UntilStopping,
-		RequestTimeout: of.Config.RequestTimeout(), Admit: m.room.admitRestore,
+		RequestTimeout: of.Config.RequestTimeout(), Admit: m.room.admitRestore, Figures: m.view.Figures,
 	})
 }

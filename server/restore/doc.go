@@ -14,5 +14,6 @@
 // server/apply/restore.go describes how the revisions are chosen.
 //
 // Until the command is proposed, nothing has changed for clients. If the restore fails or is cancelled before that, the staged files are
-// removed. After that, the restore cannot be cancelled.
+// removed. After that, the restore cannot be cancelled. But if the leader closes the task as abandoned before the
+// command is in the log, apply refuses the command.
 package restore

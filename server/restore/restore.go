@@ -60,6 +60,8 @@ type Config struct {
 	// Admit returns an error if the members could not accept writes with a restored database. dataBytes is the size of
 	// its current values. Admit may be nil.
 	Admit func(ctx context.Context, fileBytes, dataBytes int64) error
+	// Figures returns the figures of all members. It may be nil.
+	Figures func(ctx context.Context) []*schedulepb.Figures
 	// Busy returns a member that is under maintenance outside of the schedule, or "" if there is none.
 	Busy func(ctx context.Context) string
 	// Propose proposes a command, and returns its result after this member has applied it.
@@ -147,13 +149,15 @@ func (r *Restorer) Restore(ctx context.Context, o Options) (result Result, err e
 		Waiting: func(open *schedulepb.Task) {
 			o.Report(fmt.Sprintf("wait: task %d, %s, is open", open.Sequence, maintenance.KindName(open.Kind)), 0, 0)
 		},
-		Work: maintenance.WorkerFunc(func(ctx context.Context, _ *schedulepb.Task, report pace.ProgressFunc) (*schedulepb.Outcome, error) {
+		Work: maintenance.WorkerFunc(func(
+			ctx context.Context, task *schedulepb.Task, report pace.ProgressFunc,
+		) (*schedulepb.Outcome, error) {
 			both := o
 			both.Report = func(phase string, done, total int64) {
 				o.Report(phase, done, total)
 				report(phase, done, total)
 			}
-			restored, err := r.restore(ctx, both)
+			restored, err := r.restore(ctx, both, task.Sequence)
 			result = restored // set even if the restore failed: if a command was proposed, it includes the safety snapshot
 			if err != nil {
 				return nil, err
@@ -183,7 +187,7 @@ func outcomeOf(r Result) *schedulepb.Outcome {
 }
 
 // restore executes the task.
-func (r *Restorer) restore(ctx context.Context, o Options) (result Result, err error) {
+func (r *Restorer) restore(ctx context.Context, o Options, task uint64) (result Result, err error) {
 	members, err := r.allWell(ctx)
 	if err != nil {
 		return result, err
@@ -218,6 +222,10 @@ func (r *Restorer) restore(ctx context.Context, o Options) (result Result, err e
 		r.giveUpStaged(members, prepared.SHA256)
 		return result, err
 	}
+	command := &pb.OnlineRestoreRequest{Sha256: prepared.SHA256, NewestRevision: prepared.Newest, Members: members}
+	if r.allCheckTheTask(ctx) {
+		command.Task = task
+	}
 	if ctx.Err() != nil {
 		r.giveUpStaged(members, prepared.SHA256)
 		return result, context.Cause(ctx)
@@ -235,7 +243,7 @@ func (r *Restorer) restore(ctx context.Context, o Options) (result Result, err e
 	o.Report("commit", 0, 0)
 	proposed = true
 	result.Before = r.Store.Revision()
-	result.Revision, err = r.commit(ctx, members, prepared)
+	result.Revision, err = r.commit(ctx, command, prepared)
 	if neverApplied(err) {
 		proposed = false
 		r.giveUpStaged(members, prepared.SHA256)
@@ -258,29 +266,32 @@ func (r *Restorer) restore(ctx context.Context, o Options) (result Result, err e
 	return result, nil
 }
 
+// allCheckTheTask reports whether every member refuses a command whose task is no longer open. This member may stall
+// at any point before the command is in the log, so only apply can tell. But all members must decide alike.
+func (r *Restorer) allCheckTheTask(ctx context.Context) bool {
+	ignoresIt := func(f *schedulepb.Figures) bool { return !f.ChecksRestoreTask }
+	return r.Figures != nil && !slices.ContainsFunc(r.Figures(ctx), ignoresIt)
+}
+
 // errNotInLog means that the command is not in the log and never will be.
 var errNotInLog = errors.New("the command did not reach the log")
 
 // neverApplied reports whether an error proves that the command has changed nothing and never will.
 func neverApplied(err error) bool {
-	return raftnode.NeverApplied(err) || errors.Is(err, errNotInLog) ||
+	return raftnode.NeverApplied(err) || errors.Is(err, errNotInLog) || errors.Is(err, apply.ErrRestoreAbandoned) ||
 		errors.Is(err, apply.ErrRestoreMembers) || errors.Is(err, apply.ErrRestoreRevision)
 }
 
 // commit proposes the command. If the proposal fails, and the error leaves open whether the command is applied, commit waits until this is
 // certain. Replacing the database, for example, may take longer than the timeout of a proposal.
-func (r *Restorer) commit(ctx context.Context, members []uint64, prepared snapshot.Online) (int64, error) {
+func (r *Restorer) commit(
+	ctx context.Context, command *pb.OnlineRestoreRequest, prepared snapshot.Online,
+) (int64, error) {
 	earlier, err := r.lastRestore()
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errNotInLog, err)
 	}
-	fileBytes := r.Backend.Sizes().File
-	if staged, err := os.Stat(r.Images.Staged(prepared.SHA256)); err == nil {
-		fileBytes = staged.Size()
-	}
-	value, err := r.Propose(ctx, &pb.InternalRaftRequest{OnlineRestore: &pb.OnlineRestoreRequest{
-		Sha256: prepared.SHA256, NewestRevision: prepared.Newest, Members: members,
-	}})
+	value, err := r.Propose(ctx, &pb.InternalRaftRequest{OnlineRestore: command})
 	if restored, ok := value.(apply.RestoreResult); ok && err == nil {
 		return restored.Revision, nil
 	}
@@ -288,7 +299,7 @@ func (r *Restorer) commit(ctx context.Context, members []uint64, prepared snapsh
 		return 0, err
 	}
 	lastTerm := r.Node.Term() // of the last leader that can have added the command to the log
-	end := time.Now().Add(routine.Patience(outcomeTimeout, fileBytes))
+	end := time.Now().Add(routine.Patience(outcomeTimeout, prepared.Size))
 	for time.Now().Before(end) && routine.Sleep(ctx, outcomeLook) == nil {
 		passed := r.Node.Reached().Term > lastTerm
 		latest, err := r.lastRestore()
