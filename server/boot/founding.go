@@ -1,8 +1,10 @@
 package boot
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net"
 	"net/url"
@@ -11,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/leftover"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 )
@@ -43,6 +46,32 @@ func (d Dir) writeFounding(files vfs.FS, s joining.FoundingState) error {
 		return err
 	}
 	return vfs.WriteFile(files, filepath.Join(d.Snap, "tmp-"+foundingFile), filepath.Join(d.Snap, foundingFile), content)
+}
+
+// RemoveUnstarted removes the directory of a member that has no data. It fails if the directory has other files than
+// those of a machine that waits to join.
+func (d Dir) RemoveUnstarted() error {
+	own := func(name string) bool { return name == foundingFile || name == "lineage.json" || leftover.Is(name) }
+	if err := removeFiles(d.Snap, own); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return removeEmpty(d.MemberPath())
+}
+
+// removeEmpty removes a directory that contains nothing but directories.
+func removeEmpty(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if !e.IsDir() {
+			return fmt.Errorf("%s is in the place of the restored data; move it away", path)
+		}
+		err = errors.Join(err, removeEmpty(path))
+	}
+	return cmp.Or(err, os.Remove(dir))
 }
 
 // locate sets the name and the URLs of a member with --join, unless its flags contain them. They are in the member list, or in the file if

@@ -53,3 +53,23 @@ func TestFoundFromBumpsRevision(t *testing.T) {
 		})
 	}
 }
+
+func TestFoundFromWithTheUsualWALDir(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Joined(), cluster.Members(1))
+		m := c.Member(0)
+		c.Put("k", "saved")
+		file := filepath.Join(t.TempDir(), "snapshot")
+		m.Snapshot(file)
+		m.Kill()
+		m.Wipe()
+		m.Reconfigure(func(cfg *config.Config) {
+			cfg.FoundFrom, cfg.WALDir = file, filepath.Join(cfg.DataDir, "member", "wal")
+		})
+		m.Run()
+		m.AwaitReady()
+		if resp, err := m.Client().Get(ctx, "k"); err != nil || len(resp.Kvs) != 1 {
+			t.Errorf("the restored key: %v, %v", resp, err)
+		}
+	})
+}

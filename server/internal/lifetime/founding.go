@@ -69,8 +69,11 @@ func (s *Starter) restore(ctx context.Context, o boot.Options, self config.Membe
 	}
 	defer os.RemoveAll(scratch)
 	o.Logger.Info("no machine has data, so this one restores --found-from", zap.String("from", s.Config.FoundFrom))
+	own := boot.NewDir(s.Config).MemberPath()
+	staged := filepath.Join(scratch, filepath.Base(own))
 	result, err := s.restoreInto(ctx, snapshot.RestoreOptions{
-		DataDir: scratch, WALDir: s.Config.WALDir, Name: self.Name, InitialAdvertisePeerURLs: self.PeerURLs, Logger: o.Logger,
+		DataDir: scratch, WALDir: stagedPath(s.Config.WALDir, own, staged),
+		Name: self.Name, InitialAdvertisePeerURLs: self.PeerURLs, Logger: o.Logger,
 		InitialCluster: config.FormatInitialCluster([]config.Member{self}),
 		// The members of the earlier cluster may have had the same URLs. If one of them returns, it must not count as a member of this one.
 		InitialClusterToken: rand.Text(),
@@ -80,15 +83,30 @@ func (s *Starter) restore(ctx context.Context, o boot.Options, self config.Membe
 	if err != nil {
 		return err
 	}
-	own := boot.NewDir(s.Config).MemberPath()
-	if err := os.RemoveAll(own); err != nil { // it contains only the ID of the disk
+	if err := boot.NewDir(s.Config).RemoveUnstarted(); err != nil {
 		return err
 	}
-	if err := vfs.RenameDurably(o.Disk.Files(), filepath.Join(scratch, filepath.Base(own)), own); err != nil {
+	if err := vfs.RenameDurably(o.Disk.Files(), staged, own); err != nil {
 		return err
 	}
 	o.Logger.Info("founded a cluster with the restored data; the other machines join it", zap.Int64("revision", result.Revision))
 	return nil
+}
+
+// stagedPath returns the place at which to create path, if the directory staged is later renamed to final.
+func stagedPath(path, final, staged string) string {
+	resolved := func(path string) string {
+		path, _ = filepath.Abs(path) // without a working directory, the restore fails anyway
+		if target, err := filepath.EvalSymlinks(path); err == nil {
+			return target
+		}
+		return path
+	}
+	inside, err := filepath.Rel(resolved(final), resolved(path))
+	if path != "" && err == nil && filepath.IsLocal(inside) {
+		return filepath.Join(staged, inside)
+	}
+	return path
 }
 
 // restoreInto restores a snapshot file, or the newest backup of a repository.
