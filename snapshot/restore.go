@@ -25,6 +25,10 @@ import (
 // interrupted restore.
 const UnfinishedName = "restore.part"
 
+// AssemblyName is the name of the directory, inside the data directory, in which a caller may assemble the snapshot to
+// restore. Plan ignores it. It remains after an interrupted restore, too.
+const AssemblyName = "assembly.part"
+
 // defaultMmapBytes is etcd's default for --initial-memory-map-size.
 const defaultMmapBytes = 10 << 30
 
@@ -239,7 +243,7 @@ func (p *RestorePlan) planDirectories() error {
 	}
 	for _, e := range entries {
 		switch path := filepath.Join(o.DataDir, e.Name()); path {
-		case p.stage, p.stagedWAL, o.WALDir:
+		case p.stage, p.stagedWAL, o.WALDir, filepath.Join(o.DataDir, AssemblyName):
 		default:
 			if !isOfVolume(path) {
 				return p.inUse(e.Name())

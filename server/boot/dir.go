@@ -86,14 +86,18 @@ func (d Dir) Prepare(logger *zap.Logger) error {
 // refuseUnfinished returns an error if a restore into the directory was interrupted before the data was in place. The member would
 // otherwise start without data.
 func (d Dir) refuseUnfinished() error {
-	if _, err := os.Stat(filepath.Join(d.Root, snapshot.UnfinishedName)); err != nil {
+	left := slices.DeleteFunc([]string{snapshot.UnfinishedName, snapshot.AssemblyName}, func(name string) bool {
+		_, err := os.Stat(filepath.Join(d.Root, name))
+		return err != nil
+	})
+	if len(left) == 0 {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(d.Root, "member")); !errors.Is(err, fs.ErrNotExist) {
 		return nil // the restored data is complete, and only temporary files of the restore are left
 	}
 	return fmt.Errorf("--data-dir %q holds a restore that was broken off (%s): run the restore again, or remove the directory",
-		d.Root, snapshot.UnfinishedName)
+		d.Root, left[0])
 }
 
 // walFlag returns the flag that sets the directory of the log.

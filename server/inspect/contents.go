@@ -61,6 +61,7 @@ var partsOf = []struct{ pattern, holds string }{
 	{"fixtures", "the certificates and keys for --auto-tls and --peer-auto-tls"},
 	{"member.old-*", "the data of an earlier member on this machine, which was removed from its cluster"},
 	{"restore.part", "a restore that is not finished"},
+	{"assembly.part", "a restore of a backup that is not finished"},
 	{"found-from.part", "a restore of --found-from that is not finished"},
 	{"*", "files that do not belong to a member"},
 }

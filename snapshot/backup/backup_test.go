@@ -260,7 +260,7 @@ func TestRestoresAtTheSameTime(t *testing.T) {
 	plan, err := r.PlanRestore(ctx, backup.Target{})
 	must(t, err)
 	o := snapshot.RestoreOptions{DataDir: filepath.Join(t.TempDir(), "data"), InitialMmapBytes: 1 << 24}
-	assembly := o.DataDir + ".assembly"
+	assembly := filepath.Join(o.DataDir, snapshot.AssemblyName)
 	lock, err := snapshot.LockRestore(assembly, o.DataDir)
 	must(t, err)
 	unfinished := filepath.Join(assembly, "db")
@@ -274,7 +274,7 @@ func TestRestoresAtTheSameTime(t *testing.T) {
 	must(t, lock.Close())
 	_, err = plan.Run(ctx, o)
 	must(t, err)
-	if left, _ := filepath.Glob(o.DataDir + ".*"); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(o.DataDir, "*.part")); len(left) > 0 {
 		t.Errorf("files remain: %v", left)
 	}
 }

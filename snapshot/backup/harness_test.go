@@ -172,7 +172,7 @@ func restored(t testing.TB, r *backup.Repository, target backup.Target) (*member
 	dir := filepath.Join(t.TempDir(), "data")
 	result, err := plan.Run(context.Background(), snapshot.RestoreOptions{DataDir: dir, InitialMmapBytes: 1 << 24})
 	must(t, err)
-	if left, _ := filepath.Glob(dir + ".*"); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(dir, "*.part")); len(left) > 0 {
 		t.Fatalf("files remain: %v", left)
 	}
 	return openMember(t, filepath.Join(dir, "member", "snap", "db")), plan, result

@@ -240,18 +240,18 @@ func (h *holdings) String() string {
 		strings.Join(ranges, ", "))
 }
 
-// The database is assembled in a directory whose path is that of the data directory plus assemblySuffix.
-const assemblySuffix = ".assembly"
-
-// Run fetches and assembles the backups next to the data directory, compares the result with the member's hash, and
-// restores it with snapshot.Restore. It sets SnapshotPath, ToRevision and SkipHashCheck of the options. After a crash,
-// the data directory is either missing or complete, and a second run starts over.
+// Run fetches and assembles the backups in the data directory, compares the result with the member's hash, and restores
+// it with snapshot.Restore. It sets SnapshotPath, ToRevision and SkipHashCheck of the options. After a crash, the data
+// directory has either a complete member or none, and a second run starts over.
 func (p *RestorePlan) Run(ctx context.Context, options snapshot.RestoreOptions) (result snapshot.RestoreResult, err error) {
 	options.DataDir = cmp.Or(options.DataDir, cmp.Or(options.Name, "default")+".etcd")
 	if err := snapshot.Check(options); err != nil {
 		return result, err
 	}
-	dir := filepath.Clean(options.DataDir) + assemblySuffix
+	if _, missing := os.Lstat(options.DataDir); missing != nil {
+		defer os.Remove(options.DataDir) // has no effect unless the directory is empty
+	}
+	dir := filepath.Join(options.DataDir, snapshot.AssemblyName)
 	lock, err := snapshot.LockRestore(dir, options.DataDir)
 	if err != nil {
 		return result, err

@@ -78,7 +78,7 @@ func (c fileCheck) directory(ctx context.Context, dir string) error {
 		}
 		name := entry.Name()
 		switch {
-		case entry.IsDir() && name == snapshot.UnfinishedName && path != dir:
+		case entry.IsDir() && (name == snapshot.UnfinishedName || name == snapshot.AssemblyName) && path != dir:
 			fmt.Fprintf(c.out, "%s is not checked: it belongs to an unfinished restore\n", path)
 			return fs.SkipDir
 		case !entry.IsDir() && isLeftover(path):
