@@ -180,6 +180,11 @@ func (s *Server) open(ctx context.Context, a lifetime.Attempt, opts Options) err
 			_ = o.WAL.Close() // once started, the node closes it
 		}
 	}()
+	if o.IsRestored() {
+		if err := backups.Detach(ctx, o.Backend, o.ClusterID, s.logger); err != nil {
+			return s.dir.Unusable(err)
+		}
+	}
 	if err := s.loadReplica(o); err != nil {
 		return s.dir.Unusable(err)
 	}

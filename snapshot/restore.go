@@ -84,6 +84,8 @@ type RestoreOptions struct {
 	// users and roles are restored as of the snapshot. All later revisions are deleted, and new writes use their
 	// numbers again unless BumpRevision is set.
 	ToRevision int64
+	// Origin is stored for the first start, as RestoredFrom.Origin. Package backup sets it.
+	Origin string
 	// InitialMmapBytes (default 10 GiB) is the address space for mapping the database while it is changed.
 	InitialMmapBytes int64
 	// Move moves the file at SnapshotPath instead of copying it. The file must be a database on the same file system.

@@ -2,7 +2,9 @@ package snapshot
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -60,6 +62,9 @@ func (p *RestorePlan) changeAll(ctx context.Context, db *bolt.DB, records []wal.
 		if err := p.bump(tx); err != nil {
 			return err
 		}
+		if err := p.noteOrigin(tx); err != nil {
+			return err
+		}
 		if err := forgetOldVersion(tx); err != nil {
 			return err
 		}
@@ -87,6 +92,33 @@ func (p *RestorePlan) changeAll(ctx context.Context, db *bolt.DB, records []wal.
 		index, term := schema.Uint64(uint64(len(records))), schema.Uint64(restoredTerm)
 		return errors.Join(meta.Put([]byte(schema.MetaConsistentIndex), index), meta.Put([]byte(schema.MetaTerm), term))
 	})
+}
+
+// RestoredFrom is a note that a restore leaves for the first start, as JSON under schema.UpkeepRestoredFrom.
+type RestoredFrom struct {
+	// Revision is the restored revision, without a bump.
+	Revision int64 `json:"revision"`
+	// Origin describes the backup, if there was one.
+	Origin string `json:"origin,omitempty"`
+	// Successor means that the cluster takes the place of the original; see RestoreOptions.ClusterID.
+	Successor bool `json:"successor,omitempty"`
+}
+
+// noteOrigin stores RestoredFrom, unless the snapshot is one of etcd.
+func (p *RestorePlan) noteOrigin(tx *bolt.Tx) error {
+	o := &p.options
+	if bucketOf(tx, schema.Upkeep) == nil && o.Origin == "" {
+		return nil
+	}
+	note, err := json.Marshal(RestoredFrom{cmp.Or(o.ToRevision, p.history.Current), o.Origin, o.ClusterID != 0})
+	if err != nil {
+		return err
+	}
+	own, err := tx.CreateBucketIfNotExists(schema.Upkeep.Bytes())
+	if err != nil {
+		return err
+	}
+	return own.Put([]byte(schema.UpkeepRestoredFrom), note)
 }
 
 // dropAbove deletes all entries with revisions above rev.

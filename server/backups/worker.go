@@ -27,13 +27,16 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
-// Config configures a Worker. All fields except Open and the fields of Observer are required.
+// Config configures a Worker. All fields except Open, Lineage, CatchUp and the fields of Observer are required.
 type Config struct {
 	Backend    *backend.Backend
 	Store      *mvcc.Store
 	ClusterID  uint64
 	MemberID   uint64
 	MemberName string
+	// Lineage and CatchUp provide the fields of backup.Claim with these names.
+	Lineage func() uint64
+	CatchUp func(context.Context) error
 	// Scratch is a directory in which backups are restored to verify them. No other member may use it.
 	Scratch string
 	// Schedule is the replicated schedule. It contains the policy and, in its outcomes, the times of the last backups.
@@ -172,7 +175,7 @@ func (w *Worker) Run(ctx context.Context, task *schedulepb.Task, report pace.Pro
 	var m *backup.Manifest
 	settings, err := maintenance.ParseBackup(task.Parameters)
 	if err == nil {
-		m, err = w.take(ctx, settings, task.Reason, report)
+		m, err = w.take(ctx, settings, task, report)
 	}
 	if err != nil {
 		if w.cfg.Observer.Failed != nil && !errors.Is(context.Cause(ctx), maintenance.ErrGaveWay) {
@@ -187,13 +190,13 @@ func (w *Worker) Run(ctx context.Context, task *schedulepb.Task, report pace.Pro
 	outcome.Bytes, outcome.Hash = m.Object.SizeBytes, m.Hash.Hash
 	outcome.Message = describe(m)
 	if settings.Elsewhere {
-		outcome.Details = w.details(newest, full)
+		outcome.Details = append(w.details(newest, full), memoryDetail(m.Memory()))
 		return outcome, nil
 	}
 	if m.Kind == backup.Full {
 		full = m.TakenAt
 	}
-	removed, totals, err := w.prune(ctx, settings)
+	removed, totals, err := w.prune(ctx, settings, m.Branch.Name)
 	remains := new(backup.RemainsError)
 	switch {
 	case err == nil:
@@ -213,7 +216,8 @@ func (w *Worker) Run(ctx context.Context, task *schedulepb.Task, report pace.Pro
 	if removed > 0 {
 		outcome.Message += fmt.Sprintf("; removed %d old backups", removed)
 	}
-	outcome.Details = append(w.details(m.TakenAt, full, w.repositoryAt(settings.Destination)), &schedulepb.Parameter{Name: "id", Value: m.ID})
+	outcome.Details = append(w.details(m.TakenAt, full, w.repositoryAt(settings.Destination)),
+		&schedulepb.Parameter{Name: "id", Value: m.ID}, memoryDetail(m.Memory()))
 	return outcome, nil
 }
 
@@ -224,7 +228,11 @@ func (w *Worker) Scratch() string { return w.cfg.Scratch }
 // them from the newest outcome.
 func (w *Worker) Carry(message string) *schedulepb.Outcome {
 	newest, full := maintenance.KnownBackups(w.cfg.Schedule.Now())
-	return &schedulepb.Outcome{Message: message, Details: w.details(newest, full)}
+	outcome := &schedulepb.Outcome{Message: message, Details: w.details(newest, full)}
+	if memory := maintenance.BackupMemory(w.cfg.Schedule.Now()); memory != "" {
+		outcome.Details = append(outcome.Details, &schedulepb.Parameter{Name: maintenance.DetailMemory, Value: memory})
+	}
+	return outcome
 }
 
 func describe(m *backup.Manifest) string {
@@ -266,14 +274,16 @@ func (w *Worker) repositoryAt(location string) string {
 	return backup.HexID(w.cfg.ClusterID).String() + " " + location
 }
 
-func (w *Worker) take(ctx context.Context, s maintenance.BackupSettings, reason string, report pace.ProgressFunc) (*backup.Manifest, error) {
+func (w *Worker) take(
+	ctx context.Context, s maintenance.BackupSettings, task *schedulepb.Task, report pace.ProgressFunc,
+) (*backup.Manifest, error) {
 	r, err := w.Repository(s.Destination)
 	if err != nil {
 		return nil, err
 	}
-	kind := backup.Full
+	kind, reason, claim := backup.Full, task.Reason, w.claim(task)
 	if !s.Full {
-		why, err := w.fullDue(ctx, r, s.FullInterval)
+		why, err := w.fullDue(ctx, r, claim.Memory.Branch.Name, s.FullInterval)
 		if err != nil {
 			return nil, err
 		}
@@ -288,12 +298,15 @@ func (w *Worker) take(ctx context.Context, s maintenance.BackupSettings, reason 
 		Kind: kind, Reason: reason, DatabaseBytes: w.cfg.Backend.Sizes().File, Compress: s.Compress, Verify: !s.SkipVerify,
 		Scratch: w.cfg.Scratch, Progress: report, Logger: w.cfg.Logger, Agree: w.agreesWithOthers, Pace: w.cfg.Pace,
 		UsedBefore: slices.Contains(maintenance.KnownRepositories(w.cfg.Schedule.Now()), w.repositoryAt(s.Destination)),
+		Claim:      claim,
 	})
 }
 
 // fullDue returns the reason why the next backup must be a full one, or "" if it may be incremental. It reads the repository, because the
 // schedule may no longer contain the outcome of the last full backup.
-func (w *Worker) fullDue(ctx context.Context, r *backup.Repository, interval time.Duration) (string, error) {
+func (w *Worker) fullDue(
+	ctx context.Context, r *backup.Repository, branch string, interval time.Duration,
+) (string, error) {
 	if interval <= 0 {
 		return "", nil
 	}
@@ -301,7 +314,8 @@ func (w *Worker) fullDue(ctx context.Context, r *backup.Repository, interval tim
 	if err != nil {
 		return "", err
 	}
-	full := inventory.Totals(w.cfg.ClusterID).NewestFull
+	inventory = inventory.OfBranch(branch)
+	full := inventory.Totals(0).NewestFull
 	if age := maintenance.Now(ctx).Sub(full); !full.IsZero() && age >= interval {
 		return fmt.Sprintf("the last full backup was taken %s ago, and one is due every %s", age.Truncate(time.Second), interval), nil
 	}
@@ -319,8 +333,8 @@ const grownBytes = 16 << 20
 func (w *Worker) grown(inventory *backup.Inventory) string {
 	held, inUse := int64(-1), w.cfg.Backend.Sizes().Live()
 	for _, m := range inventory.Backups {
-		if m.Kind == backup.Full && m.ClusterID == backup.HexID(w.cfg.ClusterID) {
-			held = m.Object.ContentBytes // the backups are sorted by time, so the newest full backup remains
+		if m.Kind == backup.Full {
+			held = m.Object.ContentBytes // the backups are in order, so the newest full backup remains
 		}
 	}
 	if held < 0 || inUse < 2*held || inUse-held < grownBytes {
@@ -330,15 +344,17 @@ func (w *Worker) grown(inventory *backup.Inventory) string {
 }
 
 // prune removes the backups that retention does not keep, and returns the totals of the remaining ones.
-func (w *Worker) prune(ctx context.Context, s maintenance.BackupSettings) (removed int, totals backup.Totals, err error) {
+func (w *Worker) prune(
+	ctx context.Context, s maintenance.BackupSettings, branch string,
+) (removed int, totals backup.Totals, err error) {
 	r, err := w.Repository(s.Destination)
 	if err != nil {
 		return 0, totals, err
 	}
 	byMajority := backup.WithClock(ctx, func() time.Time { return maintenance.Now(ctx).Add(-s.ClockAhead) })
-	decisions, err := r.Prune(byMajority, w.cfg.ClusterID, backup.Retention{
+	decisions, err := r.PruneBranch(byMajority, branch, backup.Retention{
 		Count: int(s.KeepCount), Age: s.KeepAge, Bytes: s.KeepBytes, Periodic: true,
-	}, false)
+	})
 	remains := new(backup.RemainsError)
 	pruned := err == nil || errors.As(err, &remains)
 	for _, d := range decisions {
@@ -357,7 +373,7 @@ func (w *Worker) prune(ctx context.Context, s maintenance.BackupSettings) (remov
 	if listErr != nil {
 		return removed, totals, listErr
 	}
-	totals = inventory.Totals(w.cfg.ClusterID)
+	totals = inventory.OfBranch(branch).Totals(0)
 	if w.cfg.Observer.Held != nil {
 		w.cfg.Observer.Held(totals)
 	}

@@ -55,6 +55,13 @@ func (b *Boot) openBackend(ctx context.Context) error {
 	return b.defragAtBoot(ctx)
 }
 
+// IsRestored reports whether the database is as a restore has left it. Such a database has term 1, and the
+// entries of leaders have higher terms. The result is also true for a founder that has applied only its member list.
+func (o *Opened) IsRestored() bool {
+	_, term := o.Backend.Durable()
+	return term == 1
+}
+
 // defragAtBoot defragments the database before the member serves requests, if this frees at least
 // --bootstrap-defrag-threshold-megabytes.
 func (b *Boot) defragAtBoot(ctx context.Context) error {

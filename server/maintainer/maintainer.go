@@ -63,6 +63,8 @@ type Member struct {
 	OpenBackups func(location string) (backup.Store, error)
 	// WantedVoters returns the wanted number of voters, if the platform determines it instead of the policy.
 	WantedVoters func() int
+	// Lineage returns the lineage of the cluster, or 0 while it is unknown. It may be nil.
+	Lineage func() uint64
 	// Rival returns an error while there is another cluster beside this one.
 	Rival func() error
 	// LogStall returns an error while the log has been waiting for its disk for longer than a request may take.

@@ -198,6 +198,9 @@ func withDetails(outcome *schedulepb.Outcome, task *schedulepb.Task, s *schedule
 			outcome.Details = append(outcome.Details, p)
 		}
 	}
+	if memory := BackupMemory(s); memory != "" {
+		outcome.Details = append(outcome.Details, &schedulepb.Parameter{Name: DetailMemory, Value: memory})
+	}
 	return outcome
 }
 

@@ -20,6 +20,8 @@ const (
 	// DetailRepository describes a repository that contains backups of this cluster: the cluster ID in hexadecimal, a space, and the
 	// location. If there are several repositories, the outcome contains this detail several times.
 	DetailRepository = "repository"
+	// DetailMemory is the cluster's place in the history of its backups: a backup.Memory in JSON.
+	DetailMemory = "memory"
 )
 
 const (
@@ -42,6 +44,9 @@ func (BackupPlanner) Plan(in PlanInput) []Proposal {
 		return planBackupRun(in)
 	}
 	policy := in.Policy.GetBackup()
+	if FollowsFlags(in.State.Policy.GetBackup()) && policy.GetDestination() == "" {
+		return []Proposal{{Kind: schedulepb.Kind_BACKUP, Blocked: noInheritedDestination}}
+	}
 	if !policy.GetEnabled() || policy.Destination == "" {
 		return nil
 	}
@@ -54,6 +59,26 @@ func (BackupPlanner) Plan(in PlanInput) []Proposal {
 		p.Blocked, p.NextAt = fmt.Sprintf("outside of the window %s", open), open.Next(in.Now)
 	}
 	return []Proposal{p}
+}
+
+const noInheritedDestination = "this cluster was restored, and does not inherit the destination of the original's " +
+	"backups; start the members with --upkeep-backup-to, or run `upkeepctl maintenance policy set` with --backup-to " +
+	"or --backup=false"
+
+// FollowsFlags reports whether a policy that operators have set leaves the destination to the flags. A restored cluster
+// has such a policy: it keeps the intervals and limits of the original, but not its destination.
+func FollowsFlags(set *schedulepb.BackupPolicy) bool {
+	return set.GetEnabled() && set.Destination == ""
+}
+
+// BackupMemory returns the newest DetailMemory in s, or "" if there is none.
+func BackupMemory(s *schedulepb.State) string {
+	for _, o := range slices.Backward(s.Outcomes) {
+		if memory := Parameter(o.Details, DetailMemory); memory != "" {
+			return memory
+		}
+	}
+	return ""
 }
 
 // dueBackup returns the kind of backup that is due, and the reason. It returns "" if none is due.

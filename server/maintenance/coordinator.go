@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -231,6 +232,10 @@ func WithFlags(fromOperators, flags *schedulepb.Policy) *schedulepb.Policy {
 		Defrag: cmp.Or(fromOperators.Defrag, flags.GetDefrag()), Backup: cmp.Or(fromOperators.Backup, flags.GetBackup()),
 		Integrity: cmp.Or(fromOperators.Integrity, flags.GetIntegrity()), Recover: cmp.Or(fromOperators.Recover, flags.GetRecover()),
 		Settle: fromOperators.Settle, Members: fromOperators.Members,
+	}
+	if FollowsFlags(fromOperators.Backup) {
+		all.Backup = proto.CloneOf(fromOperators.Backup)
+		all.Backup.Enabled, all.Backup.Destination = flags.GetBackup().GetEnabled(), flags.GetBackup().GetDestination()
 	}
 	if fixed := flags.GetMembers(); fixed != nil { // in a StatefulSet, the replicas determine the number of voters
 		all.Members = &schedulepb.MembersPolicy{Voters: fixed.Voters, ReplaceAfter: all.Members.GetReplaceAfter(), All: all.Members.GetAll()}

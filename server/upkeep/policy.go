@@ -31,6 +31,9 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		if err != nil {
 			return nil, err
 		}
+		if maintenance.FollowsFlags(policy.Backup) && !maintenance.FollowsFlags(s.Schedule.Now().Policy.GetBackup()) {
+			return nil, bad("%s", s.Backups.CheckDestination("")) // only a restore may leave it to the flags
+		}
 		members := s.View.Figures(ctx)
 		if err := suitRule(policy.Defrag, members); err != nil {
 			return nil, err

@@ -34,7 +34,7 @@ const trailerBytes = 32
 // hash.
 func (r *Repository) assemble(ctx context.Context, chain []*Manifest, target int64, path string) error {
 	if err := r.fetchFull(ctx, chain[0], path); err != nil {
-		return err
+		return blame(chain[0], err)
 	}
 	if len(chain) == 1 {
 		return nil
@@ -101,7 +101,7 @@ func (a *assembly) addIncrementals(ctx context.Context, r *Repository, chain []*
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("backup %s: %w", m.ID, err)
+			return blame(m, fmt.Errorf("backup %s: %w", m.ID, err))
 		}
 		a.last = m.ToRevision
 	}

@@ -10,8 +10,7 @@ import (
 type clockKey struct{}
 
 // WithClock returns a context that replaces the machine's clock for the dates and ages of backups. All backups of a
-// cluster should be dated by the same clock. Their dates determine which backup the next incremental one continues, and
-// which backups are removed.
+// cluster should be dated by the same clock.
 func WithClock(ctx context.Context, now func() time.Time) context.Context {
 	return context.WithValue(ctx, clockKey{}, now)
 }
@@ -53,7 +52,7 @@ const (
 	maxJumps = 2
 )
 
-// fullBackupAges returns the age of each full backup. The families must be in ascending order of their times.
+// fullBackupAges returns the age of each full backup. The families must be in the order of the history.
 //
 // The dates of backups can be wrong. If the clock of a cluster's only member jumps a year ahead, every earlier backup
 // seems to be a year old. But the jump also causes an unusually long gap between two full backups. If backups are
@@ -61,17 +60,18 @@ const (
 // a gap, too. The earlier backups are then kept longer than necessary.
 func fullBackupAges(families []*family, now time.Time, retention Retention) []time.Duration {
 	out := make([]time.Duration, len(families))
+	dates := fullBackupDates(families)
 	if !retention.Periodic {
-		for i, f := range families {
-			out[i] = now.Sub(f.full().TakenAt)
+		for i, date := range dates {
+			out[i] = now.Sub(date)
 		}
 		return out
 	}
-	regular := regularGap(families)
+	regular := regularGap(dates)
 	longest := max(2*regular, min(maxRegularGap, retention.Age))
 	age, next := time.Duration(0), now
-	for i, f := range slices.Backward(families) {
-		gap := next.Sub(f.full().TakenAt)
+	for i, date := range slices.Backward(dates) {
+		gap := next.Sub(date)
 		if gap < 0 {
 			continue // the clock that dated this backup was ahead
 		}
@@ -79,16 +79,29 @@ func fullBackupAges(families []*family, now time.Time, retention Retention) []ti
 			gap = regular
 		}
 		age += gap
-		out[i], next = age, f.full().TakenAt
+		out[i], next = age, date
 	}
 	return out
 }
 
+// fullBackupDates returns the date of each full backup. A backup is never older than those before it, even if a clock
+// was set back.
+func fullBackupDates(families []*family) (dates []time.Time) {
+	var latest time.Time
+	for _, f := range families {
+		dates = append(dates, later(latest, f.full().TakenAt))
+		for _, m := range f.members {
+			latest = later(latest, m.TakenAt)
+		}
+	}
+	return dates
+}
+
 // regularGap returns the longest gap between two successive full backups, after leaving out the maxJumps longest ones.
-func regularGap(families []*family) time.Duration {
+func regularGap(dates []time.Time) time.Duration {
 	var gaps []time.Duration
-	for i := 1; i < len(families); i++ {
-		gaps = append(gaps, families[i].full().TakenAt.Sub(families[i-1].full().TakenAt))
+	for i := 1; i < len(dates); i++ {
+		gaps = append(gaps, dates[i].Sub(dates[i-1]))
 	}
 	if len(gaps) == 0 {
 		return 0
@@ -101,8 +114,8 @@ func regularGap(families []*family) time.Duration {
 const maxSkew = time.Minute
 
 // correctDates corrects the dates of backups that are in the future, because they were taken while a clock was ahead.
-// Otherwise such a backup would count as the newest one until its date has passed. Incremental backups would continue
-// it instead of a newer one, and retention would remove the backups taken after it.
+// Otherwise such a backup would not age until its date has passed. If an earlier release has taken it, it would also
+// count as the newest one.
 //
 // The positions in the log show the true order of the backups. A backup with a future date gets the date of the backup
 // that follows it in this order. The last one gets the current time if ownClock is set, which means that now is the time
@@ -113,10 +126,11 @@ func correctDates(backups []*Manifest, now time.Time, ownClock bool) {
 		order[i] = i
 	}
 	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(backups[b].Index, backups[a].Index) })
-	next := make(map[HexID]time.Time)
+	next := make(map[string]time.Time)
 	for _, i := range order {
 		m := backups[i]
-		latest, ok := next[m.ClusterID]
+		branch := m.Memory().Branch.Name
+		latest, ok := next[branch]
 		if !ok {
 			if latest = now; !ownClock {
 				latest = later(m.TakenAt, m.FinishedAt)
@@ -129,7 +143,7 @@ func correctDates(backups []*Manifest, now time.Time, ownClock bool) {
 		if m.TakenAt.Before(latest) {
 			latest = m.TakenAt
 		}
-		next[m.ClusterID] = latest
+		next[branch] = latest
 	}
 }
 

@@ -21,14 +21,47 @@
 // so the second one is not needed. If the revision to restore is in the middle of a backup, the later entries of that
 // backup are dropped.
 //
+// # Rules
+//
+//  1. A repository belongs to one history. The cluster ID does not identify it, because it follows from the flags. A
+//     cluster adds to a repository, or prunes it, only if it continues the history that is there: it is the same
+//     cluster, or it was restored from it and was given this repository by its own operator. Otherwise its backups
+//     fail, and the error says how to recover. A restored copy inherits no destination, and says so. A restored or
+//     forced cluster begins a branch. It never removes what the original has added after the revision at which they
+//     parted, and never stops the original's backups. If both continue, a restore asks which one is meant. A
+//     compaction or an outage is never evidence of another history. See branch.go and memory.go.
+//  2. The order of backups is that of the history, and not that of the clocks. Times only answer a restore to a time,
+//     and Retention.Age. A sample of a member that lags never hides a higher revision that another one recorded
+//     earlier. See plan_time.go.
+//  3. A restore gives the state that was asked for, whole, or it fails and names the newest state that it could give,
+//     with the command for that. Keys are exact. Users, roles and leases have no history: they come from the newest
+//     backup that ends at this revision and is not after this time, or else from the one that contains it. The restore
+//     names this backup. An online restore keeps the users. See plan.go.
+//  4. Upkeep removes only files with the exact names that it or etcd gives. It shortens a file before the removal only
+//     if that is a regular file with one name, and never in a repository.
+//  5. A default never overrides a limit that the operator has set.
+//
+// # Branches
+//
+// A cluster remembers the name of its branch in its replicated state (see [Memory]), and each manifest names the branch
+// and those that it descends from (see [Branch]). A member that starts without its data remembers nothing, so it is
+// refused. A restored cluster remembers where it comes from, so it is accepted:
+//
+//	original   1200 ── 1350 ── 1352
+//	                     │
+//	restored             └──────────── 1351 ── 1360
+//
+// While the original adds nothing, the restored cluster succeeds it: its backups are the newest ones, and its retention
+// also removes those of the original up to revision 1350.
+//
 // # What a restore contains
 //
 // Keys and their history are restored exactly. The entries of the bucket `key` are copied unchanged, so the HashKV at
 // the restored revision equals that of the cluster. plan.Run compares the history with the hash that the member had
 // when the backup was taken.
 //
-// Users, roles, leases and alarms have no history. They are restored as of the end of the backup that contains the
-// revision. If a key was attached to a lease that had ended by then, the lease is taken from the latest earlier backup
+// Users, roles, leases and alarms have no history. They are restored as of the end of the last backup in the
+// chain. If a key was attached to a lease that had ended by then, the lease is taken from the latest earlier backup
 // that has it. A lease that was granted and ended between two backups is lost. Its keys remain, and the result counts
 // them.
 //

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"crypto/rand"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,8 +23,8 @@ import (
 // The manifest is written last and removed first. Data without a manifest is not a backup: it is either being written,
 // or remains from an interrupted run.
 //
-// An ID consists of the time, the kind, the newest revision and 40 random bits, so that two members that write at the
-// same time use different IDs:
+// An ID consists of the time, the kind, the newest revision, the first six digits of the name of the branch, and four
+// random digits, so that two members that write at the same time use different IDs:
 //
 //	20261120T120000Z-full-1200-5f0c81aa07
 const (
@@ -111,6 +110,10 @@ type Manifest struct {
 	ClusterID  HexID  `json:"clusterId"`
 	MemberID   HexID  `json:"memberId"`
 	MemberName string `json:"memberName,omitempty"`
+	// Branch is nil if an earlier release has written the manifest.
+	Branch *Branch `json:"branch,omitempty"`
+	// Previous is the backup that was the newest one when this one began. It shows whether a backup is missing.
+	Previous string `json:"previous,omitempty"`
 	// Parent is the backup that an incremental backup continues.
 	Parent string `json:"parent,omitempty"`
 	// FromRevision is the last revision of the parent. An incremental backup has the entries after it, up to and
@@ -124,7 +127,8 @@ type Manifest struct {
 	// FinishedAt is the time at which the backup was complete.
 	FinishedAt time.Time `json:"finishedAt"`
 	// Samples record which revision was current at which time, in ascending order. The last sample has the time
-	// TakenAt.
+	// TakenAt. The first one of a full backup may have a revision below FromRevision. It marks the start of a time
+	// that no backup covers.
 	Samples []Sample `json:"samples"`
 	Object  Object   `json:"object"`
 	// Entries is the number of entries of the bucket `key` in an incremental backup.
@@ -167,11 +171,13 @@ var idPattern = regexp.MustCompile(`^[0-9]{8}T[0-9]{6}Z-(full|incremental)-[0-9]
 // idTime is the format of the time in an ID.
 const idTime = "20060102T150405Z"
 
-func newID(kind Kind, at time.Time, rev int64) string {
-	var random [5]byte
+func newID(kind Kind, at time.Time, rev int64, branch string) string {
+	var random [2]byte
 	rand.Read(random[:])
-	return fmt.Sprintf("%s-%s-%d-%s", at.UTC().Format(idTime), kind, rev, hex.EncodeToString(random[:]))
+	return fmt.Sprintf("%s-%s-%d-%s%x", at.UTC().Format(idTime), kind, rev, branch[:tagDigits], random)
 }
+
+var branchPattern = regexp.MustCompile(`^[0-9a-f]{6,}$`)
 
 // fromID returns a manifest with the fields that the ID of a backup contains.
 func fromID(id string) *Manifest {
@@ -208,6 +214,10 @@ func parseManifest(name string, text []byte) (*Manifest, error) {
 		problem = fmt.Sprintf("kind %q", m.Kind)
 	case m.Kind == Incremental && !idPattern.MatchString(m.Parent):
 		problem = fmt.Sprintf("parent %q", m.Parent)
+	case m.Previous != "" && !idPattern.MatchString(m.Previous):
+		problem = fmt.Sprintf("previous backup %q", m.Previous)
+	case m.Branch != nil && (!branchPattern.MatchString(m.Branch.Name) || !m.Branch.hasTag(m.ID)):
+		problem = fmt.Sprintf("branch %q", m.Branch.Name)
 	case m.FromRevision > m.ToRevision || m.ToRevision < 1:
 		problem = fmt.Sprintf("revisions %d to %d", m.FromRevision, m.ToRevision)
 	case m.Object.Name != m.ID+suffixOf(m.Kind, m.Object.Compression):

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -48,7 +47,7 @@ func (r *Repository) Location() string { return r.store.Location() }
 
 // Inventory describes the contents of a repository.
 type Inventory struct {
-	// Backups are sorted by the time when they were taken.
+	// Backups are in the order of the history, branch after branch.
 	Backups []*Manifest
 	// Problems describe unreadable manifests, and backups whose data is missing or has the wrong size.
 	Problems []string
@@ -61,6 +60,8 @@ type Inventory struct {
 	// Strays are objects that do not belong to a backup. They are from a run that is in progress or was interrupted.
 	Strays []ObjectInfo
 
+	byID map[string]*Manifest // contains Backups; nil if the inventory does not come from List
+
 	revived []string  // the IDs of removed backups whose manifests a verification has written again; see Record
 	marked  bool      // the location has the marker of a repository
 	written time.Time // time of the latest write, by the clock of the file server or bucket if it has one
@@ -68,11 +69,19 @@ type Inventory struct {
 
 // Find returns the backup with the given ID, or nil.
 func (i *Inventory) Find(id string) *Manifest {
-	at := slices.IndexFunc(i.Backups, func(m *Manifest) bool { return m.ID == id })
-	if at < 0 {
-		return nil
+	if len(i.byID) == len(i.Backups) {
+		return i.byID[id]
 	}
-	return i.Backups[at]
+	return first(i.Backups, func(m *Manifest) bool { return m.ID == id })
+}
+
+// setBackups sets Backups to the readable ones in a list.
+func (i *Inventory) setBackups(list, unreadable []*Manifest) {
+	i.Backups = slices.DeleteFunc(list, func(m *Manifest) bool { return slices.Contains(unreadable, m) })
+	i.byID = make(map[string]*Manifest, len(i.Backups))
+	for _, m := range i.Backups {
+		i.byID[m.ID] = m
+	}
 }
 
 // manifestReaders is how many manifests are read concurrently. Reading one from a bucket takes tens of milliseconds.
@@ -124,9 +133,7 @@ func (r *Repository) List(ctx context.Context) (*Inventory, error) {
 			inventory.Strays = append(inventory.Strays, o)
 		}
 	}
-	slices.SortFunc(inventory.Backups, func(a, b *Manifest) int {
-		return cmp.Or(a.TakenAt.Compare(b.TakenAt), cmp.Compare(a.ToRevision, b.ToRevision), cmp.Compare(a.ID, b.ID))
-	})
+	inventory.sort()
 	return inventory, nil
 }
 

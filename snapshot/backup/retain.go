@@ -1,9 +1,9 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -48,8 +48,8 @@ func (f *family) good() bool { return f.full().Good() && !f.broken }
 // usable reports whether no damage to the full backup is known.
 func (f *family) usable() bool { return !f.full().Bad() && !f.broken }
 
-// Retain decides which backups to keep, separately for each cluster in the repository. The decisions can be carried out
-// in order: a backup is removed before the one that it is based on.
+// Retain decides which backups to keep, separately for each branch in the repository, together with the branches that
+// it has succeeded. The decisions can be carried out in order: a backup is removed before the one that it is based on.
 //
 // A full backup is kept or removed together with the incremental backups that are based on it. The newest verified full
 // backup is always kept, or the newest one if none has been verified. Incremental backups without their full backup
@@ -59,23 +59,56 @@ func (f *family) usable() bool { return !f.full().Bad() && !f.broken }
 // for as long as the limits allow. If the damaged backup is incremental, its parent is unknown, so it counts as the
 // start of a family.
 func Retain(inventory *Inventory, now time.Time, retention Retention) []Decision {
-	clusters := make(map[HexID][]*family)
 	var decisions []Decision
-	families, orphans := familiesOf(inventory)
-	for _, f := range families {
-		id := f.full().ClusterID
-		clusters[id] = append(clusters[id], f)
-	}
-	for _, m := range slices.Backward(orphans) {
-		decisions = append(decisions, Decision{m, true, "a backup that it is based on is missing"})
-	}
-	for _, id := range slices.Sorted(maps.Keys(clusters)) {
-		decisions = append(decisions, retainCluster(clusters[id], now, retention)...)
+	t := inventory.tree()
+	families, orphans := familiesOf(inventory, t)
+	for _, b := range t {
+		inherited := slices.DeleteFunc(slices.Clone(t), func(other *listedBranch) bool { return t.heir(other) != b })
+		decisions = append(decisions, retainAmong(inherited.backups(), families, orphans, now, retention)...)
 	}
 	return decisions
 }
 
-func familiesOf(inventory *Inventory) (families []*family, orphans []*Manifest) {
+// retainOwn is like Retain, for the cluster that writes a branch. It decides on the backups of this branch. If the
+// branch is the only successor of another one, it also decides on those of its backups that have no other revisions.
+func retainOwn(inventory *Inventory, branch string, now time.Time, retention Retention) []Decision {
+	t := inventory.tree()
+	own := t.named(branch)
+	if own == nil {
+		return nil
+	}
+	backups := slices.Clone(own.backups)
+	for n, b := range t {
+		// An original that still runs has until the second backup after it to show that.
+		if f, _ := own.fork(b.Name); b != own && t.heir(b) == own && len(t[n+1:].backups()) > 1 {
+			foreign := func(m *Manifest) bool { return m.ToRevision > f.Revision }
+			backups = append(backups, slices.DeleteFunc(slices.Clone(b.backups), foreign)...)
+		}
+	}
+	families, orphans := familiesOf(inventory, t)
+	return retainAmong(backups, families, orphans, now, retention)
+}
+
+// retainAmong decides on those families and orphans that consist of the given backups.
+func retainAmong(
+	backups []*Manifest, families []*family, orphans []*Manifest, now time.Time, retention Retention,
+) (decisions []Decision) {
+	given := make(map[*Manifest]bool)
+	for _, m := range backups {
+		given[m] = true
+	}
+	for _, m := range slices.Backward(orphans) {
+		if given[m] {
+			decisions = append(decisions, Decision{m, true, "a backup that it is based on is missing"})
+		}
+	}
+	families = slices.DeleteFunc(slices.Clone(families), func(f *family) bool {
+		return slices.ContainsFunc(f.members, func(m *Manifest) bool { return !given[m] })
+	})
+	return append(decisions, retainFamilies(families, now, retention)...)
+}
+
+func familiesOf(inventory *Inventory, t tree) (families []*family, orphans []*Manifest) {
 	byRoot := make(map[string]*family)
 	unreadable := make(map[string]*Manifest)
 	for _, m := range inventory.Unreadable {
@@ -102,11 +135,14 @@ func familiesOf(inventory *Inventory) (families []*family, orphans []*Manifest) 
 		f.bytes += m.Object.SizeBytes
 		f.broken = f.broken || m == root && inventory.Broken[m.ID]
 	}
-	slices.SortStableFunc(families, func(a, b *family) int { return a.full().TakenAt.Compare(b.full().TakenAt) })
+	order := t.backups()
+	slices.SortFunc(families, func(a, b *family) int {
+		return cmp.Compare(slices.Index(order, a.full()), slices.Index(order, b.full()))
+	})
 	return families, orphans
 }
 
-func retainCluster(families []*family, now time.Time, retention Retention) (decisions []Decision) {
+func retainFamilies(families []*family, now time.Time, retention Retention) (decisions []Decision) {
 	safe, safeReason := lastIndex(families, (*family).good), "kept: the newest verified full backup"
 	if safe < 0 {
 		safe, safeReason = lastIndex(families, (*family).usable), "kept: the newest full backup, because none has been verified"
@@ -119,7 +155,7 @@ func retainCluster(families []*family, now time.Time, retention Retention) (deci
 	begin := 0
 	if retention.Age > 0 {
 		for i, age := range fullBackupAges(families, now, retention) {
-			if age >= retention.Age && !families[i].broken {
+			if age >= retention.Age && families[i].usable() {
 				begin = i
 			}
 		}
@@ -194,14 +230,30 @@ func lastIndex(families []*family, is func(*family) bool) int {
 // all of them if clusterID is 0. It returns all decisions or, after an error, those that were carried out. With dryRun,
 // it removes nothing.
 func (r *Repository) Prune(ctx context.Context, clusterID uint64, retention Retention, dryRun bool) ([]Decision, error) {
+	return r.prune(ctx, dryRun, func(inventory *Inventory, now time.Time) []Decision {
+		return slices.DeleteFunc(Retain(inventory, now, retention), func(d Decision) bool {
+			return clusterID != 0 && uint64(d.Backup.ClusterID) != clusterID
+		})
+	})
+}
+
+// PruneBranch is like Prune, for a cluster that has just added a backup to the branch with the given name. It never
+// removes a backup of another branch that has revisions which this branch does not have.
+func (r *Repository) PruneBranch(ctx context.Context, branch string, retention Retention) ([]Decision, error) {
+	return r.prune(ctx, false, func(inventory *Inventory, now time.Time) []Decision {
+		return retainOwn(inventory, branch, now, retention)
+	})
+}
+
+func (r *Repository) prune(
+	ctx context.Context, dryRun bool, decide func(*Inventory, time.Time) []Decision,
+) ([]Decision, error) {
 	inventory, err := r.List(ctx)
 	if err != nil {
 		return nil, err
 	}
 	now := inventory.retentionTime(ctx)
-	decisions := slices.DeleteFunc(Retain(inventory, now, retention), func(d Decision) bool {
-		return clusterID != 0 && uint64(d.Backup.ClusterID) != clusterID
-	})
+	decisions := decide(inventory, now)
 	if dryRun {
 		return decisions, nil
 	}

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -17,7 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
-// ErrOtherCluster is returned if a repository has backups of another cluster.
+// ErrOtherCluster is returned if a repository has backups of another history, or of several.
 var ErrOtherCluster = errors.New("backup: the repository belongs to another cluster")
 
 // Options are the options of Run.
@@ -44,6 +45,8 @@ type Options struct {
 	// UsedBefore is set if the cluster has written backups to the repository before. Run then returns an error if the
 	// repository is missing.
 	UsedBefore bool
+	// Claim shows that the cluster continues the history in the repository. If it is nil, Run trusts ClusterID.
+	Claim *Claim
 	// Force allows a repository that has backups of another cluster.
 	Force bool
 	// Progress, if set, is called with the progress of the current phase; total is 0 if it is unknown.
@@ -55,6 +58,11 @@ type Options struct {
 	// majority of the members has a different history. Without this check, later backups might continue the wrong
 	// history.
 	Agree func(ctx context.Context, hash snapshot.KVHash) error
+
+	// Run sets these fields.
+	inventory *Inventory
+	branch    Branch
+	previous  *Manifest // see Manifest.Previous; may be nil
 }
 
 func (o *Options) fill() {
@@ -73,19 +81,31 @@ func Run(ctx context.Context, o Options) (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range inventory.Backups {
-		if uint64(m.ClusterID) != o.ClusterID && !o.Force {
-			return nil, fmt.Errorf("%w: %s has backups of cluster %v, but this is cluster %v; use a separate directory or prefix "+
-				"for each cluster", ErrOtherCluster, o.Repository.Location(), m.ClusterID, HexID(o.ClusterID))
-		}
+	t := inventory.tree()
+	branch, begins, err := o.chooseBranch(ctx, inventory, t)
+	if err != nil {
+		return nil, err
+	}
+	if !branchPattern.MatchString(branch.Name) {
+		return nil, fmt.Errorf("backup: %q is not the name of a branch", branch.Name)
 	}
 	if err := o.Repository.checkMarker(ctx, inventory, o.UsedBefore); err != nil {
 		return nil, err
 	}
+	o.inventory, o.branch = inventory, branch
+	own := t.named(branch.Name)
+	for _, b := range t {
+		if _, precedes := branch.fork(b.Name); b == own || own == nil && precedes {
+			o.previous = b.backups[len(b.backups)-1]
+		}
+	}
 	if o.Kind == Incremental {
-		m, why, err := o.incremental(ctx, inventory)
+		m, why, err := o.incremental(ctx, inventory, own)
 		if m != nil || err != nil {
 			return m, err
+		}
+		if o.previous != nil {
+			why = cmp.Or(begins, why)
 		}
 		o.Logger.Info("taking a full backup instead of an incremental one", zap.String("reason", why))
 		o.Reason = joinReasons(o.Reason, why)
@@ -101,8 +121,15 @@ func joinReasons(a, b string) string {
 }
 
 func (o *Options) manifest(kind Kind, position Position, taken time.Time) *Manifest {
+	id, previous := "", ""
+	for id == "" || o.inventory.Find(id) != nil {
+		id = newID(kind, taken, position.Revision, o.branch.Name)
+	}
+	if o.previous != nil {
+		previous = o.previous.ID
+	}
 	return &Manifest{
-		Format: manifestFormat, ID: newID(kind, taken, position.Revision), Kind: kind,
+		Format: manifestFormat, ID: id, Kind: kind, Branch: new(o.branch), Previous: previous,
 		ClusterID: HexID(o.ClusterID), MemberID: HexID(o.MemberID), MemberName: o.MemberName,
 		ToRevision: position.Revision, CompactRevision: position.CompactRevision, TakenAt: taken,
 		Index: position.Index, Term: position.Term, Reason: o.Reason,
@@ -146,7 +173,7 @@ func (o *Options) tryFull(ctx context.Context) (_ *Manifest, err error) {
 	if m.Marks, err = marksOf(image.Scan, position); err != nil {
 		return nil, err
 	}
-	m.Samples = samplesUntil(o.Source.Samples(m.FromRevision-1), m)
+	m.Samples = append(o.gapBefore(m), samplesUntil(o.Source.Samples(m.FromRevision-1), m)...)
 	o.Progress("hash", 0, 0)
 	if m.Hash, err = o.hash(ctx, position.Revision); err != nil {
 		return nil, err
@@ -165,6 +192,21 @@ func (o *Options) tryFull(ctx context.Context) (_ *Manifest, err error) {
 	closeErr := image.Close() // before the verification, because an open image prevents pages from being freed
 	closeImage = func() error { return closeErr }
 	return o.finish(ctx, m, []*Manifest{m})
+}
+
+// gapBefore returns the first sample of a revision that was compacted between the previous backup and the full backup
+// m, if there is one. Without it, a restore to that time would return the state of the previous backup.
+func (o *Options) gapBefore(m *Manifest) (gap []Sample) {
+	if o.previous == nil {
+		return nil
+	}
+	for _, s := range o.Source.Samples(o.previous.ToRevision) {
+		lost := s.Revision > o.previous.ToRevision && s.Revision < m.FromRevision && s.Time.Before(m.TakenAt)
+		if lost && (gap == nil || s.Time.Before(gap[0].Time)) {
+			gap = []Sample{{s.Time.UTC(), s.Revision}}
+		}
+	}
+	return gap
 }
 
 // finish verifies the uploaded data and then publishes the manifest, which makes the data a backup.
@@ -252,13 +294,10 @@ func samplesUntil(samples []Sample, m *Manifest) []Sample {
 	return append(kept, Sample{m.TakenAt, m.ToRevision})
 }
 
-// parentIn returns the backup that an incremental one continues: the newest backup that is complete. If there is none,
-// or if it may be damaged, parentIn returns the reason why a full backup is needed.
-func (o *Options) parentIn(inventory *Inventory) (parent *Manifest, reason string) {
-	for _, m := range slices.Backward(inventory.Backups) {
-		if uint64(m.ClusterID) != o.ClusterID {
-			continue
-		}
+// parentIn returns the backup that an incremental one continues: the newest complete backup of its branch. If
+// there is none, or if it may be damaged, parentIn returns the reason why a full backup is needed.
+func parentIn(inventory *Inventory, own *listedBranch) (parent *Manifest, reason string) {
+	for _, m := range slices.Backward(cmp.Or(own, &listedBranch{}).backups) {
 		chain, err := inventory.Chain(m)
 		if err != nil {
 			continue
@@ -276,8 +315,10 @@ func (o *Options) parentIn(inventory *Inventory) (parent *Manifest, reason strin
 }
 
 // incremental takes an incremental backup. If that is impossible, it returns the reason.
-func (o *Options) incremental(ctx context.Context, inventory *Inventory) (_ *Manifest, reason string, err error) {
-	parent, reason := o.parentIn(inventory)
+func (o *Options) incremental(
+	ctx context.Context, inventory *Inventory, own *listedBranch,
+) (_ *Manifest, reason string, err error) {
+	parent, reason := parentIn(inventory, own)
 	if parent == nil {
 		return nil, reason, nil
 	}
@@ -315,13 +356,10 @@ func (o *Options) incremental(ctx context.Context, inventory *Inventory) (_ *Man
 // continues returns the reason why the member cannot continue the parent backup, or "" if it can.
 func (o *Options) continues(ctx context.Context, parent *Manifest, position Position, scan Scan) (reason string, err error) {
 	floor := max(position.CompactRevision, o.Source.CompactRevision())
-	switch {
-	case position.Revision < parent.ToRevision:
-		return fmt.Sprintf("the last backup ends at revision %d, but this member is at %d: the cluster was restored, or the "+
-			"member lags", parent.ToRevision, position.Revision), nil
-	case position.Index < parent.Index || position.Term < parent.Term:
-		return "the log differs from that of the last backup: the cluster was restored", nil
-	case floor > parent.ToRevision:
+	if reason := behind(position, parent); reason != "" {
+		return reason, nil
+	}
+	if floor > parent.ToRevision {
 		return fmt.Sprintf("the history since the last backup, at revision %d, was compacted at %d", parent.ToRevision, floor), nil
 	}
 	position.CompactRevision = floor
@@ -340,10 +378,26 @@ func (o *Options) continues(ctx context.Context, parent *Manifest, position Posi
 		same = hash == parent.Hash
 	}
 	if !same {
-		return fmt.Sprintf("the last backup and this member have different histories up to revision %d: the cluster was "+
-			"restored since", parent.ToRevision), nil
+		return differentHistories(parent), nil
 	}
 	return "", nil
+}
+
+// behind returns a reason if a position is before the end of the backup m, and otherwise "".
+func behind(position Position, m *Manifest) string {
+	switch {
+	case position.Revision < m.ToRevision:
+		return fmt.Sprintf("the last backup ends at revision %d, but this member is at %d: the cluster was restored, "+
+			"or the member lags", m.ToRevision, position.Revision)
+	case position.Index < m.Index || position.Term < m.Term:
+		return "the log differs from that of the last backup: the cluster was restored"
+	}
+	return ""
+}
+
+func differentHistories(m *Manifest) string {
+	return fmt.Sprintf("the last backup and this member have different histories up to revision %d: the cluster was "+
+		"restored since", m.ToRevision)
 }
 
 // copyTables writes the tables as frames.

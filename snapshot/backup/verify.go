@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
@@ -34,18 +35,19 @@ func (i *Inventory) root(m *Manifest) *Manifest {
 // ErrDamaged if one is missing.
 func (i *Inventory) Chain(m *Manifest) ([]*Manifest, error) {
 	chain := []*Manifest{m}
-	for chain[0].Kind != Full {
-		parent := i.Find(chain[0].Parent)
+	for child := m; child.Kind != Full; child = chain[len(chain)-1] {
+		parent := i.Find(child.Parent)
 		switch {
 		case parent == nil:
-			return nil, fmt.Errorf("%w: backup %s continues %s, which is missing", ErrDamaged, chain[0].ID, chain[0].Parent)
+			return nil, fmt.Errorf("%w: backup %s continues %s, which is missing", ErrDamaged, child.ID, child.Parent)
 		case len(chain) > len(i.Backups):
 			return nil, fmt.Errorf("%w: backup %s continues itself", ErrDamaged, m.ID)
-		case parent.ToRevision != chain[0].FromRevision || parent.ClusterID != m.ClusterID:
-			return nil, fmt.Errorf("%w: backup %s does not continue %s", ErrDamaged, chain[0].ID, parent.ID)
+		case parent.ToRevision != child.FromRevision || parent.ClusterID != m.ClusterID:
+			return nil, fmt.Errorf("%w: backup %s does not continue %s", ErrDamaged, child.ID, parent.ID)
 		}
-		chain = append([]*Manifest{parent}, chain...)
+		chain = append(chain, parent)
 	}
+	slices.Reverse(chain)
 	for _, part := range chain {
 		if i.Broken[part.ID] {
 			return nil, fmt.Errorf("%w: backup %s needs %s, whose data is missing or incomplete", ErrDamaged, m.ID, part.ID)

@@ -25,8 +25,10 @@ func newRestore(a *app) *cobra.Command {
 		Long: `Creates the data directory of a new member from the backups in a repository, as
 of a time, a revision or the newest backup. It uses the last full backup before
 that point and the incremental backups that follow. Keys and their history are
-restored exactly as they were at that revision. Leases, users and roles are
-restored as of the end of the backup that contains the revision.
+restored exactly as they were at that revision. Leases, users and roles come
+from the newest backup that ends at this revision and is not after this time, or
+else from the one that contains the revision. If the backups cannot give this
+state, the command fails, and names the newest state that they can give.
 
 With --online, it restores the running cluster at --endpoints instead, on all
 members at once and without a restart. The cluster returns to a snapshot file
@@ -45,9 +47,11 @@ do not change.`,
 	}
 	open := repositoryFlag(cmd, "from")
 	restore := newRestoreFlags(cmd)
-	var at, cluster string
+	var at, cluster, newest string
 	cmd.Flags().StringVar(&at, "at", "", "time to restore, such as 2026-11-20T12:00:00Z (default: the newest backup)")
 	cmd.Flags().StringVar(&cluster, "cluster-id", "", "hexadecimal ID of the cluster; required if the repository has backups of several clusters")
+	cmd.Flags().StringVar(&newest, "backup", "",
+		"ID of the backup to treat as the newest one; required if several clusters have continued the history")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show what would be done")
 	var live onlineRestore
 	online := live.register(cmd)
@@ -70,6 +74,7 @@ do not change.`,
 		if err != nil {
 			return err
 		}
+		target.Backup = newest
 		if moment := target.At.Format(time.RFC3339); at != "" && at != moment {
 			fmt.Fprintf(a.err, "--at %q means %s\n", at, moment)
 		}
@@ -82,6 +87,9 @@ do not change.`,
 			return err
 		}
 		describePlan(a.out, plan, target)
+		for _, note := range plan.Notes {
+			fmt.Fprintln(a.err, "Note:", note)
+		}
 		if *dryRun {
 			return snapshot.Check(options)
 		}
@@ -160,4 +168,6 @@ func describePlan(out io.Writer, plan *backup.RestorePlan, target backup.Target)
 		fmt.Fprintf(out, "  %-11s  %s  revisions %d to %d  %s\n", m.Kind, m.ID, m.FirstRevision(), m.ToRevision,
 			humanize.IBytes(uint64(m.Object.SizeBytes)))
 	}
+	last := plan.Chain[len(plan.Chain)-1]
+	fmt.Fprintf(out, "Users, roles and leases are those of backup %s\n", last.ID)
 }

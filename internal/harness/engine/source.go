@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,7 +80,10 @@ func detach(path string, successor bool) error {
 		if err := state.UnmarshalVT(bucket.Get(key)); err != nil {
 			return fmt.Errorf("reading the maintenance schedule: %w", err)
 		}
-		state.Open, state.Runs, state.Outcomes, state.Waiting = nil, nil, nil, nil
+		state.Open, state.Runs, state.Waiting = nil, nil, nil
+		state.Outcomes = slices.DeleteFunc(state.Outcomes, func(o *schedulepb.Outcome) bool {
+			return o.Kind != schedulepb.Kind_BACKUP // from these, the first start learns where the data comes from
+		})
 		if state.Policy != nil && successor {
 			state.Policy.Members = nil
 		} else if state.Policy != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"go.uber.org/zap"
 
@@ -45,6 +46,9 @@ func (s *Starter) mayFound(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--upkeep-backup-to: %w", err)
 	}
+	if s.restoresInPlaceOf(repository) {
+		return nil
+	}
 	found, err := repository.List(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot check whether --upkeep-backup-to %s has backups of an earlier cluster: %w", to, err)
@@ -52,8 +56,18 @@ func (s *Starter) mayFound(ctx context.Context) error {
 	if len(found.Backups)+len(found.Unreadable) == 0 {
 		return nil
 	}
-	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster, and each cluster needs a location of its own. Set another one on "+
-		"all machines. To continue with the data of the earlier cluster, also set --found-from %[1]s", to)
+	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster. To continue with its data, set "+
+		"--found-from %[1]s on all machines. A new cluster needs a location of its own", to)
+}
+
+// restoresInPlaceOf reports whether --found-from is this repository, or a snapshot file. The first backup shows whether
+// such a file is from the history in the repository.
+func (s *Starter) restoresInPlaceOf(repository *backup.Repository) bool {
+	if info, err := os.Stat(s.Config.FoundFrom); err == nil && !info.IsDir() {
+		return true
+	}
+	source, err := s.Repository(s.Config.FoundFrom)
+	return err == nil && strings.TrimRight(source.Location(), "/") == strings.TrimRight(repository.Location(), "/")
 }
 
 // restoreScratch is the directory, inside the data directory, into which --found-from is restored. A restore needs an empty directory, and the
@@ -123,5 +137,7 @@ func (s *Starter) restoreInto(ctx context.Context, options snapshot.RestoreOptio
 	if err != nil {
 		return snapshot.RestoreResult{}, err
 	}
+	options.Logger.Info("chose the backup to restore", zap.String("id", plan.Chain[len(plan.Chain)-1].ID),
+		zap.Strings("notes", plan.Notes))
 	return plan.Run(ctx, options)
 }

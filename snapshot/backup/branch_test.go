@@ -1,0 +1,86 @@
+package backup_test
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+)
+
+// runWith takes a full backup with a claim.
+func (m *member) runWith(r *backup.Repository, claim backup.Claim) (*backup.Manifest, error) {
+	m.apply(func(*backend.Batch) {})
+	o := m.options(r, backup.Full)
+	o.Claim, o.Verify = &claim, false
+	return backup.Run(m.t.Context(), o)
+}
+
+// asEarlierRelease rewrites a manifest without the fields that release 0.7.0 does not know.
+func asEarlierRelease(t *testing.T, r *backup.Repository, m *backup.Manifest) {
+	earlier := *m
+	earlier.Branch, earlier.Previous = nil, ""
+	text, err := json.Marshal(earlier)
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(r.Location(), m.ID+".json"), text, 0o600))
+}
+
+func TestUpgradedClusterContinuesItsRepository(t *testing.T) {
+	m, r := newMember(t), repository(t)
+	m.write("a=1")
+	asEarlierRelease(t, r, m.run(r, backup.Full))
+	if _, err := newMember(t).runWith(r, backup.Claim{}); !errors.Is(err, backup.ErrOtherCluster) {
+		t.Errorf("the backup of an empty cluster: %v", err)
+	}
+	m.compact(m.write("a=2")) // no entry is left to compare
+	earlier := backup.Memory{Branch: backup.Branch{Name: backup.EarlierBranch(0xc1)}, Revision: 1}
+	first, err := m.runWith(r, backup.Claim{Memory: earlier})
+	must(t, err)
+	m.write("a=3")
+	second, err := m.runWith(r, backup.Claim{Memory: first.Memory()})
+	must(t, err)
+	asEarlierRelease(t, r, second) // as a member that is not upgraded yet does when it verifies the backup
+	_, err = r.PruneBranch(t.Context(), first.Branch.Name, backup.Retention{Count: 1})
+	must(t, err)
+	inventory, err := r.List(t.Context())
+	must(t, err)
+	// The first backup was verified, so it stays.
+	if n := len(inventory.Backups); n != 2 || inventory.Backups[1].ID != second.ID {
+		t.Errorf("%d backups are left, want the verified one and the newest one", n)
+	}
+}
+
+func TestFirstBackupWithoutAnOutcome(t *testing.T) {
+	m, r := newMember(t), repository(t)
+	m.write("a=1")
+	_, err := m.runWith(r, backup.Claim{NewName: "aaaaaa"})
+	must(t, err)
+	m.compact(m.write("a=2"))
+	second, err := m.runWith(r, backup.Claim{NewName: "bbbbbb", Tried: []string{"aaaaaa"}})
+	must(t, err)
+	_, err = m.runWith(r, backup.Claim{Memory: second.Memory()})
+	must(t, err)
+	decisions, err := r.PruneBranch(t.Context(), "bbbbbb", backup.Retention{Count: 1})
+	if err != nil || len(decisions) != 3 || !decisions[0].Remove {
+		t.Errorf("the retention has decided %+v, %v", decisions, err)
+	}
+}
+
+func TestTimeThatWasCompactedBeforeItsBackup(t *testing.T) {
+	m, r := newMember(t), repository(t)
+	m.write("a=1")
+	before := m.run(r, backup.Full)
+	lost := backup.Sample{Time: time.Now(), Revision: m.write("a=2")}
+	m.known = []backup.Sample{lost}
+	m.compact(m.write("a=3"))
+	m.run(r, backup.Incremental)
+	_, err := r.PlanRestore(t.Context(), backup.Target{At: lost.Time})
+	if !errors.Is(err, backup.ErrNotHeld) || !strings.Contains(err.Error(), "--backup "+before.ID) {
+		t.Errorf("the restore returns %v, want an error that offers %s", err, before.ID)
+	}
+}

@@ -1,0 +1,257 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+// Memory is a cluster's record of its place in a history. The cluster keeps it in its replicated state. So a copy of
+// the cluster has it too, and a member that starts without its data does not.
+type Memory struct {
+	// Branch has no name before the first backup, and after a restore. Its forks are only those that it descends from.
+	Branch Branch `json:"branch"`
+	// Revision is that of the last backup.
+	Revision int64 `json:"revision,omitempty"`
+}
+
+// maxAncestors is the number of earlier branches that a Memory names.
+const maxAncestors = 16
+
+// Memory returns the memory of the cluster that has taken the backup.
+func (m *Manifest) Memory() Memory {
+	if m.Branch == nil {
+		return Memory{Branch: Branch{Name: EarlierBranch(m.ClusterID), ClusterID: m.ClusterID}, Revision: m.ToRevision}
+	}
+	memory := Memory{Branch: *m.Branch, Revision: m.ToRevision}
+	memory.Branch.Forks = ancestors(m.Branch.Forks, math.MaxInt64)
+	return memory
+}
+
+// Restored returns the memory of a copy of the cluster as of a revision. 0 means the revision of the last backup.
+func (m Memory) Restored(revision int64) Memory {
+	forks := m.Branch.Forks
+	if m.Branch.Name != "" {
+		revision = cmp.Or(revision, m.Revision)
+		forks = append(slices.Clip(forks), Fork{Name: m.Branch.Name, Revision: revision})
+	}
+	return Memory{Branch: Branch{Forks: ancestors(forks, cmp.Or(revision, math.MaxInt64))}}
+}
+
+// ancestors returns the newest forks that have revisions in common with their branch, but none above limit. It drops
+// the indexes, because they apply to one repository.
+func ancestors(forks []Fork, limit int64) (kept []Fork) {
+	for _, f := range forks {
+		if f.Revision = min(f.Revision, limit); f.Revision > 0 {
+			kept = append(kept, Fork{Name: f.Name, Revision: f.Revision})
+		}
+	}
+	return kept[max(0, len(kept)-maxAncestors):]
+}
+
+// Claim is the evidence with which a cluster shows that it continues the history in a repository.
+type Claim struct {
+	Memory Memory
+	// Lineage distinguishes clusters with the same ID. 0 means that it is unknown.
+	Lineage uint64
+	// NewName is the name for a branch that this backup begins: at least 6 hexadecimal digits that no other backup
+	// of any cluster gets. If it is empty, Run chooses one.
+	NewName string
+	// Tried contains NewName of earlier attempts. One may have succeeded, although Memory does not show it.
+	Tried []string
+	// CatchUp, if not nil, blocks until the member has applied everything that the cluster has committed.
+	CatchUp func(context.Context) error
+}
+
+// kinship describes how the history of the member relates to a branch in the repository.
+type kinship struct {
+	// differs says why the member does not continue the newest backup. It is "" if nothing suggests that.
+	differs string
+	// proven is the end of the newest backup whose last entries the member has, or 0.
+	proven int64
+}
+
+// chooseBranch returns the branch of the new backup. If the backup begins it, reason says why. If the cluster does not
+// continue the history in the repository, the error is an ErrOtherCluster.
+func (o *Options) chooseBranch(ctx context.Context, inventory *Inventory, t tree) (b Branch, reason string, err error) {
+	claim, err := o.claim(t)
+	if err != nil {
+		return b, "", err
+	}
+	t = slices.DeleteFunc(slices.Clone(t), func(b *listedBranch) bool { return b.head == nil })
+	kin, err := o.compare(ctx, t)
+	if err == nil && claim.CatchUp != nil && slices.ContainsFunc(t, func(b *listedBranch) bool {
+		return kin[b.Name].differs != "" && o.mayOwn(b.Branch, claim)
+	}) { // a backup that was given up may have ended after this one began
+		if err = claim.CatchUp(ctx); err == nil {
+			kin, err = o.compare(ctx, t)
+		}
+	}
+	if err != nil {
+		return b, "", err
+	}
+	memory, own := claim.Memory, t.named(claim.Memory.Branch.Name)
+	b = memory.Branch
+	switch {
+	case b.Name == "" || strings.HasPrefix(b.Name, earlierPrefix):
+		reason = "this cluster begins a branch of the history"
+	case !o.mayOwn(b, claim):
+		reason = "this cluster was forced or restored since its last backup"
+	case own != nil:
+		reason = kin[own.Name].differs
+	}
+	switch {
+	case reason != "":
+		b = memory.Restored(0).Branch
+		if memory.Branch.Name == "" {
+			b.Forks = slices.Clone(memory.Branch.Forks) // with the indexes that the restore has recorded
+		}
+		b.Name = cmp.Or(claim.NewName, randomName())
+	case own != nil:
+		b = own.Branch
+	}
+	b.ClusterID, b.Lineage = HexID(o.ClusterID), cmp.Or(HexID(claim.Lineage), b.Lineage)
+	b.Forks = slices.Clone(b.Forks)
+	continued := own != nil && reason == ""
+	related := o.addForks(&b, t, kin, claim, continued)
+	knowsNone := len(inventory.Unreadable) > 0 && memory.Branch.Name == "" && len(memory.Branch.Forks) == 0
+	if !continued && !related && !o.Force && (len(t) > 0 || knowsNone && o.Claim != nil) {
+		return b, "", fmt.Errorf("%w: %s has backups of a history that this cluster does not continue. If the cluster "+
+			"has started without its data, stop it, and bring the data back or run `upkeepctl restore --from %s`. "+
+			"If it is meant to be a new cluster, give it another location",
+			ErrOtherCluster, o.Repository.Location(), quoted(o.Repository.Location()))
+	}
+	return b, reason, nil
+}
+
+// claim returns Options.Claim. Without one, it trusts the ID of the cluster.
+func (o *Options) claim(t tree) (claim Claim, err error) {
+	if o.Claim != nil {
+		return *o.Claim, nil
+	}
+	for _, b := range t {
+		switch {
+		case b.head == nil:
+		case uint64(b.ClusterID) == o.ClusterID:
+			claim.Memory = Memory{Branch: b.Branch, Revision: b.head.ToRevision}
+		case !o.Force:
+			return claim, fmt.Errorf("%w: %s has backups of cluster %v, but this is cluster %v; use a separate "+
+				"directory or prefix for each cluster",
+				ErrOtherCluster, o.Repository.Location(), b.ClusterID, HexID(o.ClusterID))
+		}
+	}
+	return claim, nil
+}
+
+// mayOwn reports whether a branch has the ID and the lineage of this cluster.
+func (o *Options) mayOwn(b Branch, claim Claim) bool {
+	sameLineage := b.Lineage == 0 || claim.Lineage == 0 || uint64(b.Lineage) == claim.Lineage
+	return uint64(b.ClusterID) == o.ClusterID && sameLineage
+}
+
+// addForks adds the related branches in t to the forks of b, and reports whether there are any. If b is continued, it
+// adds only the branches that earlier attempts of this cluster have begun.
+func (o *Options) addForks(b *Branch, t tree, kin map[string]kinship, claim Claim, continued bool) (related bool) {
+	record := func(f Fork) {
+		b.Forks = append(slices.DeleteFunc(b.Forks, func(old Fork) bool { return old.Name == f.Name }), f)
+	}
+	known := Branch{Forks: slices.Clone(b.Forks)}
+	tips := t.tips()
+	for _, other := range slices.Backward(t) {
+		if _, descends := other.fork(b.Name); descends || other.Name == b.Name {
+			related = true
+			continue
+		}
+		f, listed := b.fork(other.Name)
+		k, tried := kin[other.Name], slices.Contains(claim.Tried, other.Name)
+		same := o.mayOwn(other.Branch, claim) && k.differs == ""
+		// An earlier release records only that it has used a repository.
+		unnamed := other.isEarlier() || strings.HasPrefix(claim.Memory.Branch.Name, earlierPrefix)
+		switch {
+		case continued && (listed || !tried):
+			continue
+		case same && (tried || other.isEarlier() && listed || unnamed && o.UsedBefore):
+			f.Revision = slices.MaxFunc(other.backups, inHistory).ToRevision
+		case listed || tried || k.proven == other.head.ToRevision && slices.Contains(tips, other) && !o.Force:
+			f.Revision = max(f.Revision, k.proven, 1)
+		case !slices.ContainsFunc(other.Forks, func(f Fork) bool { _, ok := known.fork(f.Name); return ok }):
+			continue
+		}
+		if !other.wroteAfter(f.Index) {
+			f.Index = other.head.Index
+		}
+		record(f)
+		related, b.Number = true, max(b.Number, other.Number+1)
+		for _, older := range ancestors(other.Forks, f.Revision) {
+			if mine, _ := b.fork(older.Name); mine.Revision < older.Revision && older.Name != b.Name {
+				record(Fork{Name: older.Name, Revision: older.Revision, Index: mine.Index})
+			}
+		}
+	}
+	b.Number = max(b.Number, 1)
+	// The oldest come first, because a Memory drops them. The sort is stable for those that the repository lacks.
+	slices.SortStableFunc(b.Forks, func(x, y Fork) int {
+		return cmp.Compare(slices.Index(t, t.named(x.Name)), slices.Index(t, t.named(y.Name)))
+	})
+	return related
+}
+
+// wroteAfter reports whether the branch has revisions that it did not have at its backup with the given index.
+func (b *listedBranch) wroteAfter(index uint64) bool {
+	then := first(b.backups, func(m *Manifest) bool { return m.Index >= index })
+	return index != 0 && then != nil && (then.Index > index || then.ToRevision < b.head.ToRevision)
+}
+
+// compare compares the member with each branch.
+func (o *Options) compare(ctx context.Context, t tree) (kin map[string]kinship, err error) {
+	if len(t) == 0 {
+		return nil, nil
+	}
+	kin = make(map[string]kinship)
+	return kin, o.Source.Tables(ctx, func(position Position, scan Scan) (err error) {
+		position.CompactRevision = max(position.CompactRevision, o.Source.CompactRevision())
+		for _, b := range t {
+			if kin[b.Name], err = kinshipWith(b, position, scan); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func kinshipWith(b *listedBranch, position Position, scan Scan) (k kinship, err error) {
+	k.differs = behind(position, b.head)
+	for _, m := range slices.Backward(b.backups) {
+		if len(m.Marks) == 0 || m.ToRevision > position.Revision {
+			continue
+		}
+		same, _, err := sameHistory(scan, position, m.Marks, m.ToRevision)
+		if err != nil {
+			return k, err
+		}
+		// Entries before a compaction prove no difference, because an online restore may have replaced them.
+		if !same && m == b.head && position.CompactRevision <= m.ToRevision {
+			k.differs = cmp.Or(k.differs, differentHistories(m))
+		}
+		if !same {
+			continue
+		}
+		last := m.Marks[len(m.Marks)-1:]
+		if _, hasLast, err := sameHistory(scan, position, last, m.ToRevision); err != nil || hasLast {
+			k.proven = m.ToRevision
+			return k, err
+		}
+	}
+	return k, nil
+}
+
+func randomName() string {
+	var random [8]byte
+	rand.Read(random[:])
+	return hex.EncodeToString(random[:])
+}

@@ -1,0 +1,110 @@
+package backup
+
+import (
+	"cmp"
+	"sort"
+	"time"
+)
+
+// sighting is a sample with its place in a line.
+type sighting struct {
+	Sample
+	stretch int
+	backup  int // the position in line.backups of the backup that has the sample
+	// setBack means that a backup of an earlier state has a clearly later date, so a clock was set back in between.
+	setBack bool
+}
+
+// inLine compares the states of two sightings.
+func inLine(a, b sighting) int {
+	return cmp.Or(cmp.Compare(a.stretch, b.stretch), cmp.Compare(a.Revision, b.Revision))
+}
+
+// sightings returns the samples of all readable backups, even if their data is damaged.
+func (l *line) sightings() (all []sighting) {
+	var ends []sighting // for each backup so far, its state and the latest date up to it
+	position, latest := -1, time.Time{}
+	for n, s := range l.stretches {
+		began := latest
+		for _, m := range s.backups {
+			position++
+			for _, sample := range m.Samples {
+				if n > 0 && sample.Revision <= l.stretches[n-1].shared && !sample.Time.After(began) {
+					continue // it comes from the time before the branch began
+				}
+				seen := sighting{Sample: sample, stretch: n, backup: position}
+				before := sort.Search(len(ends), func(e int) bool { return inLine(ends[e], seen) >= 0 })
+				if before > 0 {
+					seen.setBack = ends[before-1].Time.Sub(sample.Time) > maxSkew
+				}
+				all = append(all, seen)
+			}
+			if len(m.Samples) > 0 {
+				latest = later(latest, m.TakenAt)
+				ends = append(ends, sighting{Sample: Sample{latest, m.ToRevision}, stretch: n})
+			}
+		}
+	}
+	return all
+}
+
+// atTime returns the backup from which to restore the state at a time, or nil. It sets the revision and the times of
+// the plan.
+//
+// A sample shows that the cluster had at least its revision, because the member may have lagged. So the highest
+// revision up to the time counts. If a clock has shown the time twice, the sample that is closer to the time decides.
+func (l *line) atTime(at time.Time, plan *RestorePlan) *Manifest {
+	var found, again sighting
+	var closest time.Time
+	all := l.sightings()
+	for _, s := range all {
+		switch {
+		case s.Time.After(at):
+			if plan.Next.IsZero() || s.Time.Before(plan.Next) {
+				plan.Next = s.Time
+			}
+		case s.setBack:
+			if !s.Time.Before(again.Time) {
+				again = s
+			}
+		default:
+			closest = later(closest, s.Time)
+			if cmp.Or(inLine(s, found), s.Time.Compare(found.Time)) > 0 {
+				found = s
+			}
+		}
+	}
+	if again.Time.After(closest) {
+		found, closest = again, again.Time
+	}
+	if found.Time.IsZero() || plan.Next.IsZero() && closest.Before(at) {
+		return nil
+	}
+	for _, s := range all {
+		if inLine(s, found) == 0 && !s.Time.After(at) {
+			found.backup = max(found.backup, s.backup)
+		}
+	}
+	if closest.Before(at) && l.lacksSamples(found, at) {
+		return nil
+	}
+	plan.Revision, plan.Known = found.Revision, found.Time
+	return l.source(found.stretch, found.Revision, at)
+}
+
+// lacksSamples reports whether a lost manifest may have recorded a later revision than found, up to the given time.
+func (l *line) lacksSamples(found sighting, at time.Time) bool {
+	position := -1
+	for n, s := range l.stretches {
+		for _, m := range s.backups {
+			switch position++; {
+			case position < found.backup:
+			case len(m.Samples) > 0 && !m.TakenAt.Before(at):
+				return false
+			case len(m.Samples) == 0 && (n != found.stretch || m.ToRevision != found.Revision):
+				return true
+			}
+		}
+	}
+	return false
+}
