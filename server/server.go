@@ -28,6 +28,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/internal/observers"
 	"github.com/upkeep-kv/upkeep/server/internal/services"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
+	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
 	"github.com/upkeep-kv/upkeep/server/listen"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/membership"
@@ -187,6 +188,9 @@ func (s *Server) open(ctx context.Context, a lifetime.Attempt, opts Options) err
 	}
 	if err := s.loadReplica(o); err != nil {
 		return s.dir.Unusable(err)
+	}
+	if s.cfg.UsersFile != "" && o.IsRestored() {
+		usersfile.Keeper{Auth: s.replica.Auth, Dir: s.dir.Snap, Files: s.disk.Files(), Logger: s.logger}.MarkRestored()
 	}
 	if err := o.ForceNewCluster(s.replica.Cluster.Members(), s.logger); err != nil {
 		return err

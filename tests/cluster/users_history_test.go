@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -190,4 +191,37 @@ func TestUsersFileChangesDuringUpgrade(t *testing.T) {
 			c.expect("root", "third", getCart, nil)
 		})
 	}
+}
+
+// The file has returned to its first list of users since the snapshot, and has a new password.
+func TestRestoredClusterTakesItsUsersFile(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := startWithUsers(t)
+		c.write("guest", "g", "m0", "m1", "m2")
+		withGuest := strings.TrimSuffix(shopUsers, "}") + ", guest: {password-file: guest, read: [/shop/]}}"
+		c.write("users", withGuest, "m0", "m1", "m2")
+		c.expect("guest", "g", getCart, nil)
+		for _, m := range c.Members() {
+			m.Stop()
+		}
+		file := filepath.Join(t.TempDir(), "db")
+		must(t, os.Rename(c.Member(0).DatabaseFile(), file))
+		c.write("users", shopUsers, "m0", "m1", "m2")
+		c.write("root", "second", "m0", "m1", "m2")
+		for _, m := range c.Members() {
+			m.Wipe()
+			_, err := snapshot.Restore(ctx, snapshot.RestoreOptions{
+				SnapshotPath: file, SkipHashCheck: true, Name: m.Name, DataDir: m.DataDir(),
+				InitialCluster:           config.FormatInitialCluster(cluster.Founders(3)),
+				InitialAdvertisePeerURLs: []string{m.PeerURL()},
+			})
+			must(t, err)
+			m.Launch()
+		}
+		for _, m := range c.Members() {
+			m.WaitReady()
+		}
+		c.expect("guest", "g", getCart, rpctypes.ErrAuthFailed)
+		c.expect("root", "second", getCart, nil)
+	})
 }

@@ -89,6 +89,15 @@ func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) {
 	}
 }
 
+// MarkRestored must be called before a restored member applies its first entry. It makes the member's file count as
+// current. The history in the snapshot lacks the later versions, so it cannot show that a file is outdated. Without a
+// mark, a file that has returned to an earlier list of users since the snapshot would be ignored forever.
+func (k Keeper) MarkRestored() {
+	if newest := readHistory(k.Auth).newest().key; newest != "" && k.readMark() == "" {
+		k.writeMark(newest)
+	}
+}
+
 // readMark returns the content of markFile. Without it, the member takes every earlier version of the file as outdated, which is safe.
 func (k Keeper) readMark() string {
 	mark, _ := vfs.ReadFile(k.Files, filepath.Join(k.Dir, markFile))
