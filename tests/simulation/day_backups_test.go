@@ -66,7 +66,7 @@ func (d *day) restoreAtRandom(h *linearizability.History) {
 	newest := slices.MaxFunc(inventory.Backups, byTime)
 	for range 3 {
 		at := oldest.TakenAt.Add(d.upTo(newest.TakenAt.Sub(oldest.TakenAt)))
-		if err := d.restoreTime(h, at); err != nil {
+		if err := d.restoreTime(h, at); err != nil && !d.isOverwritten(inventory, at, err) {
 			d.t.Errorf("restoring %s: %v", timeOfDay(at), err)
 		}
 		rev := oldest.ToRevision + d.rng.Int64N(newest.ToRevision-oldest.ToRevision+1)
@@ -74,6 +74,13 @@ func (d *day) restoreAtRandom(h *linearizability.History) {
 			d.t.Errorf("restoring revision %d: %v", rev, err)
 		}
 	}
+}
+
+// isOverwritten reports whether err refuses a time whose state the online restore has replaced before the next backup.
+func (d *day) isOverwritten(inventory *backup.Inventory, at time.Time, err error) bool {
+	next := slices.IndexFunc(inventory.Backups, func(m *backup.Manifest) bool { return !m.TakenAt.Before(at) })
+	return errors.Is(err, backup.ErrNotHeld) && next >= 0 && inventory.Backups[next].Kind == backup.Full &&
+		inventory.Backups[next].FromRevision == d.restoredAt
 }
 
 func (d *day) restoreRevision(rev int64) error {
