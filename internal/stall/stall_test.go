@@ -2,8 +2,9 @@ package stall
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 func timeToPass(g *Gates, s Stage) time.Duration {
@@ -13,7 +14,7 @@ func timeToPass(g *Gates, s Stage) time.Duration {
 }
 
 func TestGateStopsOnlyItsStage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
 		var g Gates
 		g.Close(Log, time.Minute)
 		g.Close(Log, time.Second)
@@ -31,7 +32,7 @@ func TestGateStopsOnlyItsStage(t *testing.T) {
 }
 
 func TestOpenEndsStalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
 		var g Gates
 		g.Close(Commit, time.Minute)
 		time.AfterFunc(time.Second, g.Open)
