@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/leftover"
 	"github.com/upkeep-kv/upkeep/proto/snappb"
 )
 
@@ -167,7 +168,7 @@ func Purge(fs vfs.FS, dir string, keep int) (removed []string, err error) {
 		return nil, err
 	}
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), tempPrefix) && strings.HasSuffix(e.Name(), suffix) {
+		if leftover.Is(e.Name()) && strings.HasSuffix(e.Name(), suffix) {
 			doomed = append(doomed, e.Name())
 		}
 	}

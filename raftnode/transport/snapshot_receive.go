@@ -93,8 +93,8 @@ type transfer struct {
 	file         vfs.File
 }
 
-// imageFile is the name of a received image in the snapshot directory, until its recipient moves it. Like all files whose names begin with
-// "tmp", it is removed at the next start.
+// imageFile is the name of a received image in the snapshot directory, until its recipient moves it. The next start
+// removes it; see package leftover.
 const imageFile = "tmp-image"
 
 // SnapshotFile returns the name of a received database in the snapshot directory.
@@ -106,7 +106,8 @@ func newReceiver(disk vfs.FS, dir string) (*receiver, error) {
 		return nil, fmt.Errorf("transport: cannot read the snapshot directory: %w", err)
 	}
 	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), partSuffix) {
+		index, isPart := strings.CutSuffix(e.Name(), partSuffix)
+		if isPart && len(index) == 16 && strings.Trim(index, "0123456789abcdef") == "" {
 			if err := disk.Remove(filepath.Join(dir, e.Name())); err != nil {
 				return nil, err
 			}

@@ -128,6 +128,14 @@ func readSegment(fsys vfs.FS, path string, buf []byte) (seg []byte, zeroes int64
 	return buf, info.Size() - used, err
 }
 
+// isTemp reports whether Upkeep or etcd gives this name to an unfinished segment. The directory may be a volume on which
+// an operator keeps other files.
+func isTemp(name string) bool {
+	base, temporary := strings.CutSuffix(name, tempSuffix)
+	_, isSegment := parseSegment(base)
+	return temporary && (base == "0" || base == "1" || isSegment)
+}
+
 // removeTemps deletes segments that were prepared but never used.
 func removeTemps(fsys vfs.FS, dir string) error {
 	files, err := fsys.ReadDir(dir)
@@ -135,7 +143,7 @@ func removeTemps(fsys vfs.FS, dir string) error {
 		return err
 	}
 	for _, f := range files {
-		if strings.HasSuffix(f.Name(), tempSuffix) && !f.IsDir() {
+		if isTemp(f.Name()) && !f.IsDir() {
 			if err := fsys.Remove(filepath.Join(dir, f.Name())); err != nil {
 				return err
 			}
