@@ -99,6 +99,8 @@ type call struct {
 	result chan callResult // capacity 1
 	taken  bool            // whether the agent has taken the task, and will therefore deliver a result; guarded by Agent.mu
 	orphan *Asked          // the request, if it waits without its caller; guarded by Agent.mu
+	// registered is a time before the call has proposed its task.
+	registered time.Time
 }
 
 type callResult struct {
@@ -228,7 +230,7 @@ func (a *Agent) execute(ctx context.Context, task *schedulepb.Task, waiting *cal
 	watch.latest.phase = "starting"
 	watch.advanced()
 	// The first report assigns the task to this process. Apply refuses the report if the task has been closed in the meantime.
-	if err := watch.firstReport(ctx); err != nil {
+	if err := watch.firstReport(ctx, waiting); err != nil {
 		return nil, err
 	}
 	var watching sync.WaitGroup

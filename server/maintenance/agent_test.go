@@ -26,6 +26,8 @@ type fakeSchedule struct {
 	plain   int // how many of the next Finish commands fail because the log must be plain
 	lost    int // how many of the next Begin commands create a task, but return a timeout
 	ended   []*schedulepb.Outcome
+	// lags means that the open task was closed by an entry that this member has not applied yet.
+	lags bool
 }
 
 func newFakeSchedule() *fakeSchedule {
@@ -81,7 +83,8 @@ func (f *fakeSchedule) Propose(ctx context.Context, c *schedulepb.Command) (any,
 			return nil, errors.New("timed out")
 		}
 	case *schedulepb.Command_Progress:
-		if open.GetSequence() != a.Progress.Task || open.Incarnation != 0 && open.Incarnation != a.Progress.Incarnation {
+		isOthers := open.GetIncarnation() != 0 && open.Incarnation != a.Progress.Incarnation
+		if f.lags || open.GetSequence() != a.Progress.Task || isOthers {
 			return nil, schedule.ErrNotOpen
 		}
 		f.change(func(s *schedulepb.State) {
@@ -464,6 +467,18 @@ func TestRunIsCancelled(t *testing.T) {
 		synctest.Wait()
 		if got := f.outcomes(); got != "cancelled: "+errRunCancelled.Error() {
 			t.Errorf("the task ended as %q", got)
+		}
+	})
+}
+
+// The applier of a member stalls while a call opens a task. When the member sees the task, the leader has closed it.
+func TestCallDoesNotStartATaskThatWasClosedDuringAStall(t *testing.T) {
+	withAgent(t, func(t *testing.T, f *fakeSchedule, w *slowWorker, a *Agent) {
+		f.set(func(*schedulepb.State) { f.cut, f.lags = true, true })
+		time.AfterFunc(2*time.Minute, func() { f.set(func(*schedulepb.State) { f.cut = false }) })
+		_, err := a.Call(t.Context(), Asked{Kind: schedulepb.Kind_DEFRAG, HasLeader: func() bool { return true }})
+		if !errors.Is(err, errTakenAway) || w.runs != 0 {
+			t.Errorf("the work has started %d times, and the call returns %v; want %v", w.runs, err, errTakenAway)
 		}
 	})
 }

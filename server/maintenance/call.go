@@ -172,6 +172,7 @@ func (a *Agent) withdraw(c *call, number uint64) bool {
 func (a *Agent) register(c *call) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	c.registered = time.Now()
 	a.mu.lastCall++
 	a.mu.calls[a.mu.lastCall] = c
 	return a.mu.lastCall

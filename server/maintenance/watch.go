@@ -74,10 +74,13 @@ func (w *watch) report(phase string, done, total int64) {
 	}
 }
 
-// firstReport blocks until a report has been applied. It returns an error if the task belongs to another process.
-func (w *watch) firstReport(ctx context.Context) error {
-	if w.task.Incarnation == w.agent.cfg.Incarnation {
-		w.lastSign = time.Now() // no report is needed, because this process has created the task itself
+// firstReport blocks until a report has been applied. It returns an error if the task is closed, or belongs to another
+// process. waiting is the call that has created the task, or nil.
+func (w *watch) firstReport(ctx context.Context, waiting *call) error {
+	// The command with which a call creates its task counts as a report. But if this member has applied that command
+	// late, the leader may already have closed the task.
+	if waiting != nil && time.Since(waiting.registered) < w.agent.cfg.Timing.Report {
+		w.lastSign = waiting.registered
 		return nil
 	}
 	for start := time.Now(); ; {
