@@ -84,3 +84,43 @@ func TestTimeThatWasCompactedBeforeItsBackup(t *testing.T) {
 		t.Errorf("the restore returns %v, want an error that offers %s", err, before.ID)
 	}
 }
+
+// The backups of earlier releases have no lineage, and after a compaction nothing shows that they differ from a copy
+// with the same cluster ID. Only the copy's memory says where the two have parted.
+func TestCopyKeepsTheLaterBackupsOfAnEarlierRelease(t *testing.T) {
+	for name, forced := range map[string]bool{"first backup": false, "forced later": true} {
+		t.Run(name, func(t *testing.T) {
+			original, r := newMember(t), repository(t)
+			shared := original.write("a=1")
+			asEarlierRelease(t, r, original.run(r, backup.Full))
+			original.write("a=only in the original")
+			later := original.run(r, backup.Full)
+			asEarlierRelease(t, r, later)
+			m, _, _ := restored(t, r, backup.Target{Revision: shared})
+			memory := originOf(m)
+			take := func(lineage uint64) {
+				m.apply(func(*backend.Batch) {})
+				o := m.options(r, backup.Full)
+				o.Claim, o.UsedBefore = &backup.Claim{Memory: memory, Lineage: lineage}, memory.Branch.Name != ""
+				taken, err := backup.Run(t.Context(), o)
+				must(t, err)
+				memory = taken.Memory()
+			}
+			if forced {
+				take(1)
+			}
+			for range 5 {
+				m.compact(m.write("a=only in the copy"))
+			}
+			take(2)
+			take(2)
+			_, err := r.PruneBranch(t.Context(), memory.Branch.Name, backup.Retention{Count: 1})
+			must(t, err)
+			inventory, err := r.List(t.Context())
+			must(t, err)
+			if inventory.Find(later.ID) == nil {
+				t.Errorf("the copy has removed %s, although it was restored at revision %d", later.ID, shared)
+			}
+		})
+	}
+}

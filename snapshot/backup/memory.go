@@ -16,7 +16,7 @@ import (
 type Memory struct {
 	// Branch has no name before the first backup, and after a restore. Its forks are only those that it descends from.
 	Branch Branch `json:"branch"`
-	// Revision is that of the last backup.
+	// Revision is that of the last backup. It is 1 if it is unknown, because an earlier release has taken that backup.
 	Revision int64 `json:"revision,omitempty"`
 }
 
@@ -172,10 +172,12 @@ func (o *Options) addForks(b *Branch, t tree, kin map[string]kinship, claim Clai
 		same := o.mayOwn(other.Branch, claim) && k.differs == ""
 		// An earlier release records only that it has used a repository.
 		unnamed := other.isEarlier() || strings.HasPrefix(claim.Memory.Branch.Name, earlierPrefix)
+		// If the cluster knows where it has left a branch, the later revisions of that branch are not its own.
+		parted := f.Revision > 1
 		switch {
 		case continued && (listed || !tried):
 			continue
-		case same && (tried || other.isEarlier() && listed || unnamed && o.UsedBefore):
+		case same && !parted && (tried || other.isEarlier() && listed || unnamed && o.UsedBefore):
 			f.Revision = slices.MaxFunc(other.backups, inHistory).ToRevision
 		case listed || tried || k.proven == other.head.ToRevision && slices.Contains(tips, other) && !o.Force:
 			f.Revision = max(f.Revision, k.proven, 1)
