@@ -124,3 +124,17 @@ func TestCopyKeepsTheLaterBackupsOfAnEarlierRelease(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoreNamesNewerDataWithoutAManifest(t *testing.T) {
+	m, r := newMember(t), repository(t)
+	m.write("a=1")
+	m.run(r, backup.Full)
+	m.grant(7) // like a change of the users, this adds no revision
+	lost := m.run(r, backup.Incremental)
+	must(t, os.Remove(filepath.Join(r.Location(), lost.ID+".json")))
+	plan, err := r.PlanRestore(t.Context(), backup.Target{})
+	must(t, err)
+	if len(plan.Notes) != 1 || !strings.Contains(plan.Notes[0], lost.ID) {
+		t.Errorf("the notes are %q, want one about %s", plan.Notes, lost.ID)
+	}
+}

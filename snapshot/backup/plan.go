@@ -254,7 +254,10 @@ func (l *line) notes(last *Manifest, target Target) (notes []string) {
 	}
 	for _, o := range l.inventory.Strays {
 		id, _, _ := strings.Cut(o.Name, ".")
-		if m := fromID(id); m.ToRevision > last.ToRevision && !strings.Contains(o.Name, intentInfix) {
+		m := fromID(id)
+		// A change of the users adds no revision, and a new branch may begin with a lower one.
+		mayFollow := m.ToRevision > last.ToRevision || !m.TakenAt.Before(last.TakenAt.Truncate(time.Second))
+		if mayFollow && !strings.Contains(o.Name, intentInfix) {
 			notes = append(notes, fmt.Sprintf("%s has revision %d, but no manifest: this backup is unfinished, or its "+
 				"manifest is lost", o.Name, m.ToRevision))
 		}
