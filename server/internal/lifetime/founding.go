@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
@@ -29,8 +30,9 @@ func (s *Starter) foundOrJoin(ctx context.Context, o boot.Options, listen boot.L
 	return err
 }
 
-// mayFound returns an error if the backup repository has the backups of an earlier cluster. A new cluster would hide that they must be restored.
-// It also returns an error while the permissions of --found-from keep this process from reading it.
+// mayFound returns an error if the backup repository has the backups of an earlier cluster, unless --found-from takes
+// their place. A new cluster would hide that they must be restored. It also returns an error while the permissions of
+// --found-from keep this process from reading it.
 func (s *Starter) mayFound(ctx context.Context) error {
 	if file, err := os.Open(s.Config.FoundFrom); err == nil {
 		file.Close()
@@ -46,7 +48,7 @@ func (s *Starter) mayFound(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--upkeep-backup-to: %w", err)
 	}
-	if s.restoresInPlaceOf(repository) {
+	if s.foundsFrom(repository) {
 		return nil
 	}
 	found, err := repository.List(ctx)
@@ -56,16 +58,43 @@ func (s *Starter) mayFound(ctx context.Context) error {
 	if len(found.Backups)+len(found.Unreadable) == 0 {
 		return nil
 	}
+	if s.foundsFromFile() {
+		return s.checkFileAgainst(ctx, found)
+	}
 	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster. To continue with its data, set "+
 		"--found-from %[1]s on all machines. A new cluster needs a location of its own", to)
 }
 
-// restoresInPlaceOf reports whether --found-from is this repository, or a snapshot file. The first backup shows whether
-// such a file is from the history in the repository.
-func (s *Starter) restoresInPlaceOf(repository *backup.Repository) bool {
-	if info, err := os.Stat(s.Config.FoundFrom); err == nil && !info.IsDir() {
-		return true
+// checkFileAgainst returns an error if a cluster from the snapshot file in --found-from would reuse revisions that are
+// in the backups. The flag may then remain from an earlier founding. Whether the file belongs to the history in the
+// repository is left to the first backup.
+func (s *Starter) checkFileAgainst(ctx context.Context, found *backup.Inventory) error {
+	file, err := snapshot.Status(ctx, s.Config.FoundFrom, snapshot.FileOptions{})
+	if err != nil {
+		return fmt.Errorf("--found-from %s: %w", s.Config.FoundFrom, err)
 	}
+	var newest int64
+	for _, m := range slices.Concat(found.Backups, found.Unreadable) {
+		newest = max(newest, m.ToRevision)
+	}
+	ahead := newest - file.Revision
+	if ahead <= 0 || uint64(ahead) < s.Config.FoundFromBumpRevision {
+		return nil
+	}
+	return fmt.Errorf("--upkeep-backup-to %s has backups of an earlier cluster up to revision %d, but --found-from %s "+
+		"ends at revision %d. To continue with the backups, set --found-from %[1]s on all machines. To return to the "+
+		"snapshot, set --found-from-bump-revision to more than %[5]d",
+		s.Config.Upkeep.BackupTo, newest, s.Config.FoundFrom, file.Revision, ahead)
+}
+
+// foundsFromFile reports whether --found-from is a snapshot file.
+func (s *Starter) foundsFromFile() bool {
+	info, err := os.Stat(s.Config.FoundFrom)
+	return err == nil && !info.IsDir()
+}
+
+// foundsFrom reports whether --found-from is this repository.
+func (s *Starter) foundsFrom(repository *backup.Repository) bool {
 	source, err := s.Repository(s.Config.FoundFrom)
 	return err == nil && strings.TrimRight(source.Location(), "/") == strings.TrimRight(repository.Location(), "/")
 }
@@ -125,7 +154,7 @@ func stagedPath(path, final, staged string) string {
 
 // restoreInto restores a snapshot file, or the newest backup of a repository.
 func (s *Starter) restoreInto(ctx context.Context, options snapshot.RestoreOptions) (snapshot.RestoreResult, error) {
-	if info, err := os.Stat(s.Config.FoundFrom); err == nil && !info.IsDir() {
+	if s.foundsFromFile() {
 		options.SnapshotPath = s.Config.FoundFrom
 		return snapshot.Restore(ctx, options)
 	}

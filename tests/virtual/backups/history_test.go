@@ -196,3 +196,39 @@ func TestRestoredClusterInheritsNoDestination(t *testing.T) {
 		})
 	}
 }
+
+// --found-from may stay in the flags. If all disks are lost later, the backups are newer than its snapshot file.
+func TestSnapshotFileFoundsOnlyOnceBesideBackups(t *testing.T) {
+	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "snapshot")
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), cluster.Joined(), cluster.Upkeep(func(u *config.Upkeep) {
+			u.BackupTo = dir
+		}))
+		m := c.Member(0)
+		foundFrom := func(source string) {
+			wipe(m)
+			m.Reconfigure(func(cfg *config.Config) { cfg.FoundFrom = source })
+			m.Run()
+		}
+		takeFull(c)
+		m.Snapshot(file)
+		c.Put("k", "after the snapshot")
+		takeFull(c)
+		foundFrom(file)
+		m.AwaitReady()
+		_, err := m.Client().Put(t.Context(), "k", "precious")
+		check(t, err)
+		takeFull(c)
+		foundFrom(file)
+		time.Sleep(time.Minute)
+		if m.Running() {
+			t.Fatal("the snapshot file has founded a second cluster")
+		}
+		foundFrom(dir)
+		m.AwaitReady()
+		resp, err := m.Client().Get(t.Context(), "k")
+		if err != nil || len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != "precious" {
+			t.Errorf("the restored key: %v, %v", resp, err)
+		}
+	})
+}
