@@ -183,6 +183,7 @@ func TestPurge(t *testing.T) {
 		}
 	}
 	others := []string{"db", "0000000000000007.snap.db", "note.snap", "tmp-0000000000000001-0000000000000001.snap"}
+	others = append(others, "tmp-note.snap", "tmp-1-1.snap") // only similar to a temporary file
 	for _, name := range others {
 		f, _ := disk.Create(filepath.Join("snap", name))
 		f.Close()
@@ -197,7 +198,7 @@ func TestPurge(t *testing.T) {
 	if left, _ := List(disk, "snap"); !slices.Equal(left, []string{Name(10, 8), Name(2, 1000)}) {
 		t.Errorf("files left: %v", left)
 	}
-	if entries, _ := disk.ReadDir("snap"); len(entries) != 5 {
+	if entries, _ := disk.ReadDir("snap"); len(entries) != 7 {
 		t.Errorf("other files were changed: %v", entries)
 	}
 }

@@ -653,3 +653,22 @@ func TestSnapshotResumesThoughFreePagesChange(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyUnfinishedTransfersAreRemoved(t *testing.T) {
+	for file, removed := range map[string]bool{
+		"00000000000000af.snap.db.part": true, "00000000000000af.snap.db": false,
+		"af.snap.db.part": false, "copy-of-database.snap.db.part": false,
+	} {
+		disk := vfs.NewMem()
+		err := errors.Join(disk.MkdirAll("snap", 0o700), vfs.WriteFile(disk, "snap/new", "snap/"+file, nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := newReceiver(disk, "snap"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := disk.Stat("snap/" + file); (err != nil) != removed {
+			t.Errorf("%s: %v; want it removed: %t", file, err, removed)
+		}
+	}
+}

@@ -130,3 +130,20 @@ func TestReadSegmentWithHoles(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyUnfinishedSegmentsAreRemoved(t *testing.T) {
+	name := segment{seq: 1, first: 2}.name()
+	for file, removed := range map[string]bool{
+		"0.tmp": true, "1.tmp": true, name + ".tmp": true,
+		"notes.tmp": false, "10.tmp": false, name + ".copy.tmp": false, name: false,
+	} {
+		fsys := vfs.NewMem()
+		if err := errors.Join(fsys.MkdirAll("wal", 0o700), vfs.WriteFile(fsys, "wal/new", "wal/"+file, nil),
+			removeTemps(fsys, "wal")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := fsys.Stat("wal/" + file); (err != nil) != removed {
+			t.Errorf("%s: %v; want it removed: %t", file, err, removed)
+		}
+	}
+}
