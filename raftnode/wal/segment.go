@@ -128,8 +128,8 @@ func readSegment(fsys vfs.FS, path string, buf []byte) (seg []byte, zeroes int64
 	return buf, info.Size() - used, err
 }
 
-// isTemp reports whether Upkeep or etcd gives this name to an unfinished segment. The directory may be a volume on which
-// an operator keeps other files.
+// isTemp reports whether Upkeep or etcd gives this name to an unfinished segment. The directory may be a volume on
+// which an operator keeps other files.
 func isTemp(name string) bool {
 	base, temporary := strings.CutSuffix(name, tempSuffix)
 	_, isSegment := parseSegment(base)

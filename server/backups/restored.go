@@ -36,7 +36,7 @@ func Detach(ctx context.Context, db *backend.Backend, clusterID uint64, logger *
 		if err := json.Unmarshal([]byte(from.Origin), &memory); err != nil {
 			return fmt.Errorf("bucket upkeep: %s: %w", schema.UpkeepRestoredFrom, err)
 		}
-	case from.Revision != 0 || memory.Branch.Name != "": // otherwise an earlier start has done this
+	case from.Revision != 0 || memory.Branch.Name != "": // otherwise an earlier start has detached the copy
 		memory = memory.Restored(from.Revision)
 	}
 	state := proto.CloneOf(original.Now())

@@ -10,8 +10,8 @@ import (
 // Branch is the part of a history that one cluster has written. Each manifest describes its branch, so the description
 // outlasts the removal of any other backup.
 type Branch struct {
-	// Name consists of hexadecimal digits. Releases up to 0.7.0 record no branch. Their backups form one for each
-	// cluster, whose name is that of EarlierBranch.
+	// Name consists of hexadecimal digits. Releases up to 0.7.0 record no branch. Their backups form one branch for
+	// each cluster ID, and EarlierBranch returns its name.
 	Name string `json:"name,omitempty"`
 	// Number is higher than that of the branches in Forks. It is 0 for the backups of earlier releases.
 	Number int `json:"number,omitempty"`
@@ -59,7 +59,7 @@ func (b *Branch) hasTag(id string) bool {
 type listedBranch struct {
 	Branch
 	backups []*Manifest // in the order of the history, including those with unreadable manifests
-	head    *Manifest   // the last readable one; nil only if the cluster has none
+	head    *Manifest   // the last readable one; nil if the branch has none
 }
 
 func (b *listedBranch) isEarlier() bool { return strings.HasPrefix(b.Name, earlierPrefix) }

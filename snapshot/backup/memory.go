@@ -14,7 +14,7 @@ import (
 // Memory is a cluster's record of its place in a history. The cluster keeps it in its replicated state. So a copy of
 // the cluster has it too, and a member that starts without its data does not.
 type Memory struct {
-	// Branch has no name before the first backup, and after a restore. Its forks are only those that it descends from.
+	// Branch has no name until the first backup of a new or restored cluster. Its forks are only its ancestors.
 	Branch Branch `json:"branch"`
 	// Revision is that of the last backup. It is 1 if it is unknown, because an earlier release has taken that backup.
 	Revision int64 `json:"revision,omitempty"`
@@ -62,7 +62,7 @@ type Claim struct {
 	// NewName is the name for a branch that this backup begins: at least 6 hexadecimal digits that no other backup
 	// of any cluster gets. If it is empty, Run chooses one.
 	NewName string
-	// Tried contains NewName of earlier attempts. One may have succeeded, although Memory does not show it.
+	// Tried contains the NewName of each earlier attempt. One may have succeeded, although Memory does not show it.
 	Tried []string
 	// CatchUp, if not nil, blocks until the member has applied everything that the cluster has committed.
 	CatchUp func(context.Context) error
@@ -209,7 +209,7 @@ func (b *listedBranch) wroteAfter(index uint64) bool {
 	return index != 0 && then != nil && (then.Index > index || then.ToRevision < b.head.ToRevision)
 }
 
-// compare compares the member with each branch.
+// compare returns the kinship of the member with each branch, by the name of the branch.
 func (o *Options) compare(ctx context.Context, t tree) (kin map[string]kinship, err error) {
 	if len(t) == 0 {
 		return nil, nil

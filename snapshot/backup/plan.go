@@ -80,10 +80,10 @@ func (r *Repository) PlanRestore(ctx context.Context, target Target) (*RestorePl
 	return plan, nil
 }
 
-// stretch is a sequence of backups in which a revision always means the same state.
+// stretch is a sequence of backups that agree on the keys at each revision.
 type stretch struct {
 	backups []*Manifest
-	// shared is the last revision that means this state at the end of the line, too.
+	// shared is the last revision that the stretch has in common with the end of the line, or 0 if that is unknown.
 	shared int64
 }
 

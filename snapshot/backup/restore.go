@@ -89,7 +89,7 @@ func (p *RestorePlan) explain(err error) error {
 	}
 	isDamaged := func(m *Manifest) bool { return m.ID == damaged.id }
 	intact := func(m *Manifest) bool {
-		chain, _ := p.line.inventory.Chain(m) // instead passes only whole backups
+		chain, _ := p.line.inventory.Chain(m) // line.instead asks only about backups with a complete chain
 		return !slices.ContainsFunc(chain, isDamaged)
 	}
 	all := p.line.backups()

@@ -69,8 +69,9 @@ func Retain(inventory *Inventory, now time.Time, retention Retention) []Decision
 	return decisions
 }
 
-// retainOwn is like Retain, for the cluster that writes a branch. It decides on the backups of this branch. If the
-// branch is the only successor of another one, it also decides on those of its backups that have no other revisions.
+// retainOwn is like Retain, for the cluster that writes a branch. It decides on the backups of this branch. If it is
+// the only successor of an earlier branch, the decisions include that branch's backups up to their last common
+// revision.
 func retainOwn(inventory *Inventory, branch string, now time.Time, retention Retention) []Decision {
 	t := inventory.tree()
 	own := t.named(branch)
@@ -79,7 +80,7 @@ func retainOwn(inventory *Inventory, branch string, now time.Time, retention Ret
 	}
 	backups := slices.Clone(own.backups)
 	for n, b := range t {
-		// An original that still runs has until the second backup after it to show that.
+		// Wait for the second backup of the later branches. An original that still runs can add a backup until then.
 		if f, _ := own.fork(b.Name); b != own && t.heir(b) == own && len(t[n+1:].backups()) > 1 {
 			foreign := func(m *Manifest) bool { return m.ToRevision > f.Revision }
 			backups = append(backups, slices.DeleteFunc(slices.Clone(b.backups), foreign)...)
