@@ -285,6 +285,18 @@ func TestBracketsInPath(t *testing.T) {
 	}
 }
 
+// TestUnfinishedSeal checks that a start removes the seal that an interrupted Close was writing.
+func TestUnfinishedSeal(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	unfinished := path + tempInfix + "seal"
+	must(t, os.WriteFile(unfinished, nil, 0o600))
+	b := open(t, Config{Path: path})
+	if _, err := os.Stat(unfinished); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("%s was not removed: %v", unfinished, err)
+	}
+	closeAndCheck(t, b)
+}
+
 // TestCreationsAtOnce checks that if several processes create the file at the same time, all of
 // them use the same file.
 func TestCreationsAtOnce(t *testing.T) {

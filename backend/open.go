@@ -120,8 +120,9 @@ func linkNew(temp, path string) error {
 // defragmentations and snapshots make.
 const tempInfix = ".tmp."
 
-// tempEnding matches the rest of these names: a random number or, on Windows, the time when the file was replaced.
-var tempEnding = regexp.MustCompile(`^([0-9]+|replaced\.[0-9a-f]{16})$`)
+// tempEnding matches the rest of these names: a random number, the ending of an unfinished seal or, on Windows, the
+// time when the file was replaced.
+var tempEnding = regexp.MustCompile(`^([0-9]+|seal|replaced\.[0-9a-f]{16})$`)
 
 // removeLeftovers removes the temporary files of an interrupted process. The caller must hold the
 // lock of the store, because the files could otherwise belong to a running defragmentation.

@@ -637,6 +637,20 @@ func TestInterruptedBetweenLogAndMember(t *testing.T) {
 	checkMember(t, o.DataDir, o.WALDir)
 }
 
+// TestInterruptedRestoreKeepsOtherFiles puts an operator's file next to the log of an interrupted restore.
+func TestInterruptedRestoreKeepsOtherFiles(t *testing.T) {
+	_, o, plan := unpublished(t)
+	must(t, plan.publishLog())
+	foreign := filepath.Join(o.WALDir, "orders.wal")
+	must(t, os.WriteFile(foreign, nil, 0o600))
+	if _, err := Restore(t.Context(), o); err == nil {
+		t.Error("a log directory with another file was accepted")
+	}
+	if _, err := os.Stat(foreign); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestSnapshotWithDamagedFreeList restores a snapshot of etcd with a damaged list of free pages. If bbolt used the
 // list, it would crash or overwrite data.
 func TestSnapshotWithDamagedFreeList(t *testing.T) {

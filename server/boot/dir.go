@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/leftover"
+	"github.com/upkeep-kv/upkeep/internal/segment"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -217,13 +217,10 @@ func removeFiles(dir string, matches func(name string) bool) error {
 	return err
 }
 
-// segmentName matches the names of the files of a log.
-var segmentName = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
-
 // segments returns the paths of the files of the log.
 func (d Dir) segments() ([]string, error) {
 	found, err := vfs.Find(d.WAL, "*.wal")
-	foreign := func(path string) bool { return !segmentName.MatchString(filepath.Base(path)) }
+	foreign := func(path string) bool { return !segment.Is(path) }
 	return slices.DeleteFunc(found, foreign), err
 }
 

@@ -34,12 +34,15 @@ type Part struct {
 	Holds string `json:"holds"`
 }
 
+// unfinished stands for the files that package leftover recognizes, and not for other files that match it.
+const unfinished = "member/snap/" + leftover.Prefix + "*"
+
 // partsOf describes the files of a data directory by patterns. For each file, the first pattern that matches applies.
 // A pattern that matches a directory at the top level covers all files in it.
 var partsOf = []struct{ pattern, holds string }{
 	{"member/snap/db", "the database"},
 	{"member/wal/*.wal", "the log"},
-	{"member/snap/" + leftover.Prefix + "*", "files that are not finished; the next start removes them"},
+	{unfinished, "files that are not finished; the next start removes them"},
 	{"member/snap/*.snap", "raft snapshots: each names a log entry up to which everything was applied, and contains no keys"},
 	{"member/snap/users-file.mark", "the last version of --users-file that this member has had"},
 	{"member/snap/lineage.json", "which of several clusters with the same ID this member belongs to, and how it was last started"},
@@ -121,6 +124,9 @@ func partFor(path string) int {
 	for i, p := range partsOf {
 		matchesFile, _ := filepath.Match(p.pattern, path)
 		matchesTop, _ := filepath.Match(p.pattern, top)
+		if matchesFile && p.pattern == unfinished && !leftover.Is(filepath.Base(path)) {
+			break
+		}
 		if matchesFile || matchesTop {
 			return i
 		}

@@ -18,6 +18,7 @@ func TestFilesAreAssignedToTheirParts(t *testing.T) {
 		"fixtures/peer/cert.pem":                    "fixtures",
 		"member.old-20260101/snap/db":               "member.old-*",
 		"restore.part/member/snap/db":               "restore.part",
+		"member/snap/tmp-notes.snap":                "*",
 		"member/snap/notes.txt":                     "*",
 		"backup.db.part":                            "*",
 	} {
