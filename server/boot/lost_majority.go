@@ -95,15 +95,21 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 	}
 }
 
+// peersFromFlags returns the URLs of the others in --initial-cluster, if the data directory has no member list with
+// this member. The flag is then all that the member knows about its cluster.
+func (r *resting) peersFromFlags() (urls []string) {
+	for _, m := range r.cfg.InitialCluster {
+		if !r.cfg.Joins() && m.Name != r.cfg.Name && !r.isListed() {
+			urls = append(urls, m.PeerURLs...)
+		}
+	}
+	return urls
+}
+
 // askWidely is askAround, and also asks successors, and the members in --initial-cluster and in the answers. This member
 // may have missed their addition, and members of etcd do not reveal themselves by their calls.
 func (r *resting) askWidely(ctx context.Context) []reply {
-	more := r.record.Successors.URLs()
-	for _, m := range r.cfg.InitialCluster {
-		if !r.cfg.Joins() && m.Name != r.cfg.Name && !r.isListed() {
-			more = append(more, m.PeerURLs...)
-		}
-	}
+	more := slices.Concat(r.record.Successors.URLs(), r.peersFromFlags())
 	replies, asked := r.askAround(ctx, more...), len(more)
 	for _, a := range replies {
 		for _, m := range a.Members {
@@ -192,12 +198,16 @@ func (r *resting) listedURLs() []string {
 // parting returns what a member that is forced must remember about its cluster.
 func (r *resting) parting(verdict lineage.Verdict, place lineage.Place, replies []reply) lineage.Parting {
 	p := r.record.Leave(cmp.Or(r.record.Lineage, r.clusterID), r.id)
+	others := r.peersFromFlags()
 	for _, m := range slices.Concat(r.members, r.pending) {
 		if m.ID != r.id {
-			p.Former, p.Home = lineage.Remember(p.Former, m.PeerURLs...), r.listedURLs()
-			if place == lineage.AtHome {
-				p.Home = lineage.Remember(p.Home, r.cfg.PeerURLs()...)
-			}
+			others = append(others, m.PeerURLs...)
+		}
+	}
+	if len(others) > 0 {
+		p.Former, p.Home = lineage.Remember(p.Former, others...), r.listedURLs()
+		if place == lineage.AtHome {
+			p.Home = lineage.Remember(p.Home, r.cfg.PeerURLs()...)
 		}
 	}
 	// Other copies call nobody anyway. They may be survivors that were forced on spare ports, and return home later.
