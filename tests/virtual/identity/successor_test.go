@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -210,6 +211,40 @@ func TestEmptyClusterBesideRealOne(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		expectRival(t, "has the data of cluster", listed, other)
 		listed.Kill()
+	})
+}
+
+// A member that is forced without any data has no member list. It finds the old cluster through --initial-cluster,
+// although that cluster has removed it, and does not call it.
+func TestForcedMemberWithoutDataFindsOldCluster(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		forced, old := c.Member(0), c.Members()[1:]
+		id := forced.Server().ID()
+		c.Put("k", "v")
+		time.Sleep(6 * time.Second)
+		forced.Kill()
+		forced.Wipe()
+		forced.Reconfigure(func(cfg *config.Config) { cfg.InitialClusterState = config.ClusterExisting })
+		forced.Run()
+		c.Wait("the empty member to stop", func() bool { return forced.Ended() != nil })
+		c.Forget(forced)
+		kill(c.Members()...)
+		forced.Kill()
+		forced.Reconfigure(force)
+		forced.Restart()
+		forced.Kill()
+		for _, m := range old {
+			m.Run()
+		}
+		time.Sleep(10 * time.Second)
+		if _, err := old[0].Client().MemberRemove(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		forced.Restart()
+		time.Sleep(30 * time.Second)
+		expectRival(t, "same ID", forced, old[0], old[1])
+		forced.Kill()
 	})
 }
 
