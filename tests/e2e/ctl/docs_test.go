@@ -23,6 +23,9 @@ var (
 // otherCalls matches commands for the v2 API, which the help of the tools does not list, and commands in which upkeep is only a name.
 var otherCalls = regexp.MustCompile("(ETCDCTL_API=2 etcdctl|helm install|kubectl scale|kubectl delete) [^`\n]*")
 
+// innerCall matches `upkeep local exec` up to the program that it runs, which has flags of its own.
+var innerCall = regexp.MustCompile("(upkeep local exec[^`\n]*?) -- ")
+
 // TestDocumentedCommands checks that every command and flag in the documentation exists. Package tests/e2e/manual runs
 // those in console blocks.
 func TestDocumentedCommands(t *testing.T) {
@@ -51,6 +54,7 @@ func TestDocumentedCommands(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		text = innerCall.ReplaceAll(text, []byte("$1 ; "))
 		for _, m := range calls.FindAllStringSubmatch(joined.ReplaceAllString(otherCalls.ReplaceAllString(string(text), ""), ""), -1) {
 			seen++
 			var wrong []string
