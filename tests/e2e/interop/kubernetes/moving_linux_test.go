@@ -45,11 +45,11 @@ func (r *release) restoreBackups() {
 	for n, p := range old {
 		r.replaced(n, p)
 	}
-	r.logs(0, "also set --found-from /backups/upkeep")
+	r.logs(0, "set --found-from /backups/upkeep")
 	r.isAliveButNotReady(0)
 
 	// A rolling update would wait for the last pod.
-	r.deploy("{backup: {existingClaim: backups, to: /backups/second}, startFromSnapshot: {enabled: true, from: /backups/upkeep},\n" +
+	r.deploy("{backup: {existingClaim: backups}, startFromSnapshot: {enabled: true, from: /backups/upkeep},\n" +
 		"extraEnvVars: [{name: UPKEEP_SETTLE, value: 1s}]}")
 	r.deletePods(0, 1, 2)
 	restored := r.has(3)
@@ -57,6 +57,7 @@ func (r *release) restoreBackups() {
 	if restored == earlier {
 		r.t.Error("the restored cluster has the ID of the earlier one")
 	}
+	r.ctl(0, "backup", "run") // the restored cluster continues in the same repository
 	// The pod that has restored the backup loses its volume. It must join the others, and not restore the backup again.
 	r.ctl(0, "put", "later", "1")
 	r.deleteWithVolumes(0)
