@@ -291,9 +291,23 @@ func (l *line) refuse(target Target) error {
 	if problems := l.problems(); len(problems) > 0 {
 		parts = append(parts, "there are problems: "+strings.Join(problems, "; "))
 	}
+	if m := l.lastAt(target.Revision); m != nil && len(m.Samples) == 0 {
+		parts = append(parts, fmt.Sprintf("the newest backup with the users of this revision is %s, which was removed "+
+			"or cannot be read", m.ID))
+	}
 	parts = append(parts, l.otherBranches()...)
 	anyOne := func(*Manifest) bool { return true }
 	return fmt.Errorf("%w: %s%s", ErrNotHeld, strings.Join(parts, "; "), cmp.Or(l.instead(fits), l.instead(anyOne)))
+}
+
+// lastAt returns the newest backup that ends at a revision, or nil.
+func (l *line) lastAt(rev int64) *Manifest {
+	for _, m := range slices.Backward(l.backups()) {
+		if rev != 0 && m.ToRevision == rev {
+			return m
+		}
+	}
+	return nil
 }
 
 // instead returns the end of an error message that names the newest whole backup that fits, or "" if there is none.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
@@ -194,6 +195,14 @@ func (w *world) judgeTime(c *modelCluster, at time.Time, rev int64) {
 	}
 }
 
+// isOutdated reports whether the error names a later backup that ends at the revision, and that the retention has
+// removed. It can keep b nonetheless, because it spares the last verified backup. The users of b may then be too old.
+func (w *world) isOutdated(b *modelBackup, rev int64, err error) bool {
+	return slices.ContainsFunc(w.taken[slices.Index(w.taken, b)+1:], func(later *modelBackup) bool {
+		return later.ToRevision == rev && !later.listed() && strings.Contains(err.Error(), later.ID)
+	})
+}
+
 var offeredBackup = regexp.MustCompile("instead, run `upkeepctl restore --from .* --backup (\\S+)`")
 
 // judgeFailure fails if the backups can give the target, or if the error does not name an alternative.
@@ -214,7 +223,8 @@ func (w *world) judgeFailure(target backup.Target, err error) {
 		var gives bool
 		switch {
 		case target.Revision != 0:
-			gives = !w.damage && b.FirstRevision() <= target.Revision && target.Revision <= b.ToRevision
+			gives = !w.damage && b.FirstRevision() <= target.Revision && target.Revision <= b.ToRevision &&
+				!w.isOutdated(b, target.Revision, err)
 		case !target.At.IsZero():
 			gives = !w.damage && !w.jumps && b.at.Equal(target.At)
 		default:
