@@ -297,6 +297,9 @@ func TestReplacedFileMayReturn(t *testing.T) {
 			if index, _ := b.Durable(); index != before {
 				t.Errorf("the durable index changed from %d to %d", before, index)
 			}
+			for openFiles(b) > 1 { // Close would end a truncation before its first step
+				time.Sleep(time.Millisecond)
+			}
 			if err := b.Close(); !errors.Is(err, syscall.EIO) {
 				t.Errorf("Close: %v, want EIO", err)
 			}
@@ -310,6 +313,12 @@ func TestReplacedFileMayReturn(t *testing.T) {
 			}
 		})
 	}
+}
+
+func openFiles(b *Backend) int {
+	b.reaper.mu.Lock()
+	defer b.reaper.mu.Unlock()
+	return b.reaper.mu.open
 }
 
 // TestOpenSyncsDirectory checks that a store does not rely on a file whose name may not survive a power failure.
