@@ -132,6 +132,10 @@ func (w *world) judgeRemovals(c *modelCluster, before []*modelBackup) {
 			w.t.Fatalf("%s was removed, although the retention is %+v", b.ID, keep)
 		}
 	}
+	newest, earlier := w.taken[len(w.taken)-1], w.taken[:len(w.taken)-1]
+	if !slices.ContainsFunc(earlier, func(b *modelBackup) bool { return b.Branch.Name == newest.Branch.Name }) {
+		return // the retention spares the previous branch until the new one has a second backup
+	}
 	fulls := slices.DeleteFunc(w.listed(), func(b *modelBackup) bool { return b.of != c || b.Parent != "" || b.harmed })
 	if limit := c.retention.Count; limit > 0 && len(fulls) > limit+1 && !w.damage { // one more may be the verified one
 		w.t.Fatalf("cluster %d keeps %d full backups", c.number, len(fulls))
