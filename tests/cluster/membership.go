@@ -42,6 +42,7 @@ func (c *Cluster) Prepare() *Member {
 func (c *Cluster) Forget(m *Member) {
 	c.t.Helper()
 	c.drop(m)
+	m.excuseTask()
 	if m.Running() {
 		c.Wait(m.Name+" to stop after its removal", m.machine.Ended)
 		m.core.CloseClient()
