@@ -1,6 +1,10 @@
 package backend
 
-import "context"
+import (
+	"context"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+)
 
 // replayPeriod is a time during which the state is older than it has been before.
 type replayPeriod struct{ ended chan struct{} }
@@ -17,17 +21,7 @@ func (b *Backend) BeginReplay() (end func()) {
 }
 
 // running reports whether the replay has not ended yet. r may be nil.
-func (r *replayPeriod) running() bool {
-	if r == nil {
-		return false
-	}
-	select {
-	case <-r.ended:
-		return false
-	default:
-		return true
-	}
-}
+func (r *replayPeriod) running() bool { return r != nil && !routine.Closed(r.ended) }
 
 // await blocks until the replay has ended. r may be nil.
 func (r *replayPeriod) await(ctx context.Context) error {

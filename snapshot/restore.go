@@ -17,7 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/hostnames"
-	"github.com/upkeep-kv/upkeep/internal/segment"
+	"github.com/upkeep-kv/upkeep/internal/walname"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
@@ -284,7 +284,7 @@ func (p *RestorePlan) walEmpty() bool {
 	claimed := p.claimed()
 	for _, e := range entries {
 		path := filepath.Join(p.options.WALDir, e.Name())
-		if path != p.stagedWAL && !isOfVolume(path) && !(claimed && segment.Is(path)) {
+		if path != p.stagedWAL && !isOfVolume(path) && !(claimed && walname.IsSegment(path)) {
 			return false
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
-	"github.com/upkeep-kv/upkeep/internal/segment"
+	"github.com/upkeep-kv/upkeep/internal/walname"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -137,7 +137,7 @@ func (p *RestorePlan) removeLog() error {
 	}
 	segments, err := vfs.Find(p.options.WALDir, "*"+segmentSuffix)
 	for _, path := range segments {
-		if segment.Is(path) {
+		if walname.IsSegment(path) {
 			err = errors.Join(err, os.Remove(path))
 		}
 	}

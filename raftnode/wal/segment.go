@@ -10,15 +10,15 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/walname"
 )
 
 // DefaultSegmentBytes is the segment size of etcd, which allocates this space in advance and starts a new segment when it is used up.
 const DefaultSegmentBytes = 64 * 1000 * 1000
 
 const (
-	segmentSuffix = ".wal"
-	brokenSuffix  = ".broken"
-	tempSuffix    = ".tmp"
+	brokenSuffix = ".broken"
+	tempSuffix   = ".tmp"
 )
 
 // segment names one file of the log.
@@ -35,14 +35,11 @@ type sizedSegment struct {
 	bytes int64
 }
 
-func (s segment) name() string { return fmt.Sprintf("%016x-%016x%s", s.seq, s.first, segmentSuffix) }
+func (s segment) name() string { return walname.Format(s.seq, s.first) }
 
 func parseSegment(name string) (segment, bool) {
-	var s segment
-	if n, err := fmt.Sscanf(name, "%016x-%016x", &s.seq, &s.first); err != nil || n != 2 {
-		return s, false
-	}
-	return s, s.name() == name
+	seq, first, ok := walname.Parse(name)
+	return segment{seq, first}, ok
 }
 
 // Exists reports whether dir contains a log. A member with a log is initialized.

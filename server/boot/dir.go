@@ -17,7 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/leftover"
-	"github.com/upkeep-kv/upkeep/internal/segment"
+	"github.com/upkeep-kv/upkeep/internal/walname"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -220,7 +220,7 @@ func removeFiles(dir string, matches func(name string) bool) error {
 // segments returns the paths of the files of the log.
 func (d Dir) segments() ([]string, error) {
 	found, err := vfs.Find(d.WAL, "*.wal")
-	foreign := func(path string) bool { return !segment.Is(path) }
+	foreign := func(path string) bool { return !walname.IsSegment(path) }
 	return slices.DeleteFunc(found, foreign), err
 }
 
