@@ -343,5 +343,11 @@ func durabilityMutations() []mutation {
 		old:     "\treturn min(limit, h.index)\n",
 		mutated: "\treturn limit\n",
 		tests:   []suite{{"tests/virtual/integrity", "TestReplacedDatabaseFitsModel"}},
+	}, {
+		what:    "models: the first entry after the image of a rebuild is skipped",
+		pkg:     "raftnode",
+		old:     "a.store.Entries(job.index+1,",
+		mutated: "a.store.Entries(job.index+2,",
+		tests:   []suite{{"tests/virtual/integrity", "TestReplacedDatabaseFitsModel"}},
 	}}
 }
