@@ -362,6 +362,9 @@ func (o *operator) read(dir string) map[string]bool {
 	started := func() bool { return isReady(m) || m.Ended() != nil }
 	o.c.Wait("the first start of a copy", func() bool { return started() || time.Now().After(patience) })
 	if !started() { // a member without any data cannot tell that it is a copy, and needs a new flag
+		if m.Server() != nil && m.Status().RaftAppliedIndex == 0 && reportsRival(m) {
+			return nil // it knows a successor that runs, so no flag acts
+		}
 		o.on[m] = true
 		o.askForForcing(m)
 		delete(o.on, m)
