@@ -91,3 +91,11 @@ func Seed(t testing.TB, def ...uint64) (seed uint64, given bool) {
 	}
 	return seed, true
 }
+
+// Only skips the test unless this is a long run. It moves a test from the gate of CI to the full run.
+func Only(t testing.TB) {
+	t.Helper()
+	if !Asked(t) {
+		t.Skip("is part of the full run")
+	}
+}

@@ -1,0 +1,39 @@
+package mixed
+
+import (
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/internal/releases"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/proc"
+)
+
+// TestUpgradeAndBack replaces the members of the newest release with those of this source, one by one, while clients
+// write. Then it goes back in the same way. After each change, the member leads, is defragmented, and takes a backup.
+func TestUpgradeAndBack(t *testing.T) {
+	longrun.Only(t)
+	needsUpkeep(t)
+	t.Parallel()
+	old, oldCtl := releases.Newest(t).Build(t)
+	repository := filepath.Join(t.TempDir(), "backups")
+	c := proc.Start(t, old, 3, "--upkeep-backup-to="+repository, "--upkeep-settle=0s")
+	w := startWriter(t, c)
+	w.check("at first")
+	for _, to := range []struct{ name, upkeep, upkeepctl string }{
+		{"this source", proc.Build(t, "upkeep"), proc.Build(t, "upkeepctl")},
+		{"the release", old, oldCtl},
+	} {
+		for _, m := range c.Members {
+			change(m, to.upkeep)
+			w.check(m.Name + " runs " + to.name)
+			proc.Run(t, exec.Command(to.upkeepctl, "--endpoints", m.ClientURL, "backup", "run", "--member", m.Name))
+			proc.Run(t, exec.Command(to.upkeepctl, "--endpoints", m.ClientURL, "defrag"))
+			c.MoveLeader(c.Client(), m)
+			shareEntries(t, c)
+			w.check(m.Name + " leads with " + to.name)
+		}
+		proc.Run(t, exec.Command(to.upkeepctl, "backup", "verify", "--all", "--repository", repository))
+	}
+}
