@@ -6,8 +6,8 @@
 //	PASS in 0:09: 71 tests passed, 0 failed. Skipped: 2 × "is slow".
 //
 // The output of a test is shown only if the test fails. If the command fails, Report repeats an excerpt of each
-// failure, so that the end of a long log shows what went wrong. Only the exit status of the command decides whether
-// Report fails.
+// failure, so that the end of a long log shows what went wrong. Report fails if the command does. With -strict, it
+// also fails if a test is skipped for a reason that skips.go does not list.
 package main
 
 import (
@@ -25,16 +25,17 @@ func main() {
 	flag.BoolVar(&r.verbose, "v", false, "show the output of all tests")
 	flag.StringVar(&r.leftOut, "left-out", "", "the folders that the command leaves out, for the last line")
 	flag.StringVar(&r.skipFile, "skipped", "", "list the skipped tests and their reasons in this file")
+	flag.StringVar(&r.timeFile, "times", "", "show the slowest packages and tests, and list all in this file")
+	flag.StringVar(&r.set, "strict", "", "fail if a test is skipped that this set must run: gate or full")
 	flag.Parse()
-	if flag.NArg() == 0 {
+	if flag.NArg() == 0 || r.set != "" && r.set != gate && r.set != full {
 		fmt.Fprintln(os.Stderr, "usage: report [FLAG...] COMMAND [ARGUMENT...]")
 		os.Exit(2)
 	}
 	started := time.Now()
 	r.elapsed = func() time.Duration { return time.Since(started) }
 	err := run(exec.Command(flag.Arg(0), flag.Args()[1:]...), r)
-	r.finish(err)
-	if err != nil {
+	if !r.finish(err) {
 		os.Exit(1)
 	}
 }

@@ -19,6 +19,7 @@ type event struct {
 	Package string
 	Test    string // is empty for an event of the whole package
 	Output  string
+	Elapsed float64 // in seconds, if a test or a package has ended
 }
 
 // report follows the events of go test.
@@ -29,20 +30,26 @@ type report struct {
 	verbose  bool
 	leftOut  string
 	skipFile string
+	timeFile string
+	// set names the set of tests whose rules for skipping apply. If it is empty, any test may be skipped.
+	set string
 
 	// running contains the output of the tests that have not ended, by package and test.
 	running map[string]map[string][]string
 	// other contains the output of make, of the go command and of the compiler.
 	other         []string
 	endedPackages int
-	passed        int // does not count subtests
-	failed        int // does not count subtests
+	passed        int             // does not count subtests
+	failed        int             // does not count subtests
+	ran           map[string]bool // the tests and subtests that have passed or failed, by name
 	failures      []failure
 	skips         []skip
+	packageTimes  []timing
+	testTimes     []timing // does not contain subtests
 }
 
 func newReport(out io.Writer) *report {
-	return &report{out: out, running: map[string]map[string][]string{}}
+	return &report{out: out, running: map[string]map[string][]string{}, ran: map[string]bool{}}
 }
 
 // add takes a line that the command has printed.
@@ -88,6 +95,10 @@ func (r *report) endTest(e event) {
 	delete(r.running[e.Package], e.Test)
 	name := e.Package + " " + e.Test
 	isSubtest := strings.Contains(e.Test, "/")
+	r.ran[name] = r.ran[name] || e.Action != "skip"
+	if !isSubtest {
+		r.testTimes = append(r.testTimes, timing{name, e.Elapsed})
+	}
 	switch e.Action {
 	case "skip":
 		r.skips = append(r.skips, skip{name, skipReason(output)})
@@ -121,6 +132,7 @@ func (r *report) endPackage(e event) {
 			}
 		}
 	}
+	r.packageTimes = append(r.packageTimes, timing{e.Package, e.Elapsed})
 	percent := min(100, 100*r.endedPackages/max(1, r.packages))
 	fmt.Fprintf(r.out, "%3d%% %5s  %-4s  %s\n", percent, r.clock(), result, e.Package)
 }

@@ -25,9 +25,9 @@ func send(t *testing.T, r *report, action, pkg, test, output string) {
 	t.Helper()
 	var events []event
 	for line := range strings.Lines(output) {
-		events = append(events, event{"output", module + pkg, test, line})
+		events = append(events, event{Action: "output", Package: module + pkg, Test: test, Output: line})
 	}
-	for _, e := range append(events, event{action, module + pkg, test, ""}) {
+	for _, e := range append(events, event{Action: action, Package: module + pkg, Test: test}) {
 		line, err := json.Marshal(e)
 		if err != nil {
 			t.Fatal(err)
@@ -91,6 +91,56 @@ func TestFailuresWithoutAFailedTest(t *testing.T) {
 		"--- FAIL: a\nsignal: killed\n\n"+
 		"--- FAIL: a TestA (has not ended)\npanic: test timed out\n\n"+
 		"FAIL a\nFAIL a TestA (has not ended)\nFAIL b\nFAIL in 1:05: 0 tests passed, 0 failed. Skipped: nothing.\n")
+}
+
+func TestStrictRunFailsForASkipWithoutAListedReason(t *testing.T) {
+	const noBrowser = "no browser found"
+	for _, c := range []struct {
+		set, reason string
+		passes      bool
+	}{
+		{"", noBrowser, true},
+		{gate, noBrowser, false},
+		{full, noBrowser, false},
+		{gate, "is part of the full run", true},
+		{full, "is part of the full run", false},
+		{full, "runs only as a child process", true},
+	} {
+		r, out := start()
+		r.set = c.set
+		send(t, r, "skip", "a", "TestA/sub", "    a_test.go:2: "+c.reason+"\n")
+		send(t, r, "pass", "a", "", "")
+		if passes := r.finish(nil); passes != c.passes || strings.Contains(out.String(), "FAIL a TestA/sub") == passes {
+			t.Errorf("the set %q with the reason %q passes: %v, and prints\n%s", c.set, c.reason, passes, out)
+		}
+	}
+}
+
+func TestSkipInOneStageIsNoGap(t *testing.T) {
+	r, out := start()
+	r.set = gate
+	send(t, r, "skip", "a", "TestA", "    a_test.go:2: is slow\n")
+	send(t, r, "pass", "a", "TestA", "")
+	if !r.finish(nil) || !strings.Contains(out.String(), "Skipped: nothing") {
+		t.Errorf("the report is\n%s", out)
+	}
+}
+
+func TestSlowest(t *testing.T) {
+	r, out := start()
+	r.timeFile = filepath.Join(t.TempDir(), "times.txt")
+	r.add(`{"Action":"pass","Package":"a","Test":"TestQuick","Elapsed":0.5}`)
+	r.add(`{"Action":"pass","Package":"a","Test":"TestSlow/sub","Elapsed":11}`)
+	r.add(`{"Action":"pass","Package":"a","Test":"TestSlow","Elapsed":12}`)
+	r.add(`{"Action":"pass","Package":"a","Elapsed":13}`)
+	r.finish(nil)
+	const want = "The slowest packages:\n   13.0 s  a\n" +
+		"The slowest tests:\n   12.0 s  a TestSlow\n    0.5 s  a TestQuick\n"
+	list, err := os.ReadFile(r.timeFile)
+	if err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("%v; the output is\n%s", err, out)
+	}
+	expect(t, string(list), want)
 }
 
 func TestCommandDecidesTheResult(t *testing.T) {

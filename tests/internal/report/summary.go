@@ -21,8 +21,12 @@ const shownLines, shownBytes = 8, 300
 // shownReasons is the number of reasons for skipping that the last line names.
 const shownReasons = 3
 
-// finish prints the summary. err is the error of the command.
-func (r *report) finish(err error) {
+// finish prints the summary, and reports whether the run has passed. err is the error of the command.
+func (r *report) finish(err error) bool {
+	r.printSlowest()
+	if n := r.judgeSkips(); err == nil && n > 0 {
+		err = fmt.Errorf("skipped tests that must run: %d", n)
+	}
 	result := "PASS"
 	if err != nil {
 		result = "FAIL"
@@ -31,6 +35,7 @@ func (r *report) finish(err error) {
 	skipped := r.describeSkipped()
 	fmt.Fprintf(r.out, "%s in %s: %d tests passed, %d failed. Skipped: %s.\n",
 		result, r.clock(), r.passed, r.failed, skipped)
+	return err == nil
 }
 
 // repeatFailures prints an excerpt of each failure, followed by a list of all of them.
