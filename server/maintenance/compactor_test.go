@@ -123,6 +123,18 @@ func TestWindowKeepsYoungerRevisions(t *testing.T) {
 	})
 }
 
+func TestWithoutRetentionNothingIsCompacted(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFake(true)
+		c := StartCompactor(f, Retention{}, zap.NewNop())
+		defer c.Close()
+		f.write(48 * time.Hour)
+		if got := f.CompactRevision(); got != -1 {
+			t.Errorf("compacted to %d", got)
+		}
+	})
+}
+
 func TestWindowSurvivesRestartsAndLeaderChanges(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		f := newFake(true)

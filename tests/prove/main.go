@@ -18,13 +18,14 @@
 // `go build -overlay` or `go test -overlay`.
 //
 // Tests are skipped if a program that they need is missing, such as spin or Wine. If no other test catches the mutation, it
-// counts as not tested.
+// counts as not tested, which is a failure with -strict.
 //
 // The exit status is 1 if no test catches a mutation. It is 2 if a mutation does not apply because the source code has
 // changed; the mutation must then be updated.
 //
-// Mutations quote the source code, so each one is a cost to those who change it. There are at most 150: the known bugs,
-// and faults of durability, identity, access and space. To add a mutation, remove one that proves less.
+// Mutations quote the source code, so each one is a cost to those who change it. There are at most 175: the known bugs,
+// faults of durability, identity, access and space, and one for each promise of the five parts in the README. To add a
+// mutation, remove one that proves less.
 package main
 
 import (
@@ -49,6 +50,7 @@ import (
 func main() {
 	only := flag.String("only", "", "run only the mutations whose description matches this regular expression")
 	fit := flag.Bool("fit", false, "only check that the mutations fit the source code")
+	strict := flag.Bool("strict", false, "fail if a mutation is not tested because a program is missing")
 	markdown := flag.Bool("markdown", false, "print the table as markdown")
 	overlay := flag.String("overlay", "", "write the overlay of the one chosen mutation to this directory, print its path, and run nothing")
 	simulation := flag.Bool("simulation", false, "run only the simulation, with the mutations of raft, storage and membership")
@@ -96,7 +98,7 @@ func main() {
 		fail(err)
 	}
 	fmt.Printf("\n%d mutations, %d caught, %d survived, %d not tested\n", len(chosen), counts[caught], counts[survived], counts[notTested])
-	if counts[survived] > 0 && !*simulation {
+	if counts[survived] > 0 && !*simulation || counts[notTested] > 0 && *strict {
 		os.Exit(1)
 	}
 }
