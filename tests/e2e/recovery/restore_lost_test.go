@@ -17,19 +17,12 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-// loseStaged deletes the staged files in the directory of a member, and reports whether there were any. In an online
-// restore, each member first receives a file with the new state, the staged file. When a member applies the restore
-// command in the log, it replaces its database by this file.
-func loseStaged(dir string) (lost bool) {
-	files, _ := filepath.Glob(filepath.Join(dir, "member", "snap", "*.restore.db"))
-	for _, file := range files {
-		lost = os.Remove(file) == nil || lost
-	}
-	return lost
-}
+// stagedSuffix ends the name of a staged file. In an online restore, each member first receives such a file with the
+// new state. When a member applies the restore command in the log, it replaces its database by this file.
+const stagedSuffix = ".restore.db"
 
 // TestOnlineRestoreWithoutTheFileByProcesses: a real process loses the staged file before the restore command arrives.
-// It must restart itself and get the state from another member. In every other round, it is also killed.
+// It must restart itself and get the state from another member. In the second round, it is also killed.
 func TestOnlineRestoreWithoutTheFileByProcesses(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
@@ -42,15 +35,19 @@ func TestOnlineRestoreWithoutTheFileByProcesses(t *testing.T) {
 	})
 	victim, conductor, last := c.Members[0], c.Members[1], c.Members[2]
 	last.Stop()
-	disk := last.GateSyncs()
+	disk := last.WatchChanges(last.DataDir)
 	last.Restart()
-	byItself := func() bool { return strings.Contains(victim.Output(), "put the database of another member in place") }
-	for round := 0; round < 2 || !byItself() && round < 10; round++ {
+	if err := disk.Err(); err != nil {
+		t.Skipf("system calls cannot be intercepted: %v", err)
+	}
+	for round, killed := range []bool{false, true} {
 		value := fmt.Sprint("round ", round)
 		restoreWhileLosing(t, conductor, victim, disk, value)
-		if round%2 == 1 {
+		if killed {
 			victim.Kill()
 			victim.Restart()
+		} else {
+			victim.WaitOutput("put the database of another member in place")
 		}
 		hashes := map[uint32]string{}
 		for _, m := range c.Members {
@@ -65,17 +62,12 @@ func TestOnlineRestoreWithoutTheFileByProcesses(t *testing.T) {
 			t.Fatalf("round %d: the members' histories differ: %v", round, hashes)
 		}
 	}
-	if !byItself() {
-		t.Error("the member did not lose the file in time in any round")
-	}
 }
 
-// restoreWhileLosing writes a value, overwrites it, and restores the cluster to the revision of the first write. It
-// deletes the staged file of the victim as soon as the file exists.
-//
-// The restore command must not arrive before that. To delay it, the test slows down the disk of the member that
-// receives its file last.
-func restoreWhileLosing(t *testing.T, conductor, victim *proc.Member, disk *proc.SyncGate, value string) {
+// restoreWhileLosing writes a value, overwrites it, and restores the cluster to the revision of the first write. While
+// the last member waits for its disk, the victim has its staged file and the restore command cannot arrive. At that
+// moment, restoreWhileLosing deletes the victim's file.
+func restoreWhileLosing(t *testing.T, conductor, victim *proc.Member, disk *proc.Changes, value string) {
 	t.Helper()
 	client := conductor.Client()
 	before, err := client.Put(t.Context(), "k", value)
@@ -85,41 +77,44 @@ func restoreWhileLosing(t *testing.T, conductor, victim *proc.Member, disk *proc
 	if err != nil {
 		t.Fatal(err)
 	}
-	for refused := true; refused; time.Sleep(100 * time.Millisecond) {
-		refused = restoreOnceWhileLosing(t, client, before.Header.Revision, victim, disk)
+	reached, release := disk.Hold(func(c proc.Change) bool { return strings.HasSuffix(c.To, stagedSuffix) })
+	defer release()
+	ended := make(chan error, 1)
+	go func() { ended <- restoreOnceConnected(t.Context(), client, before.Header.Revision) }()
+	select {
+	case err := <-ended:
+		t.Fatalf("the restore has ended before the last member had its file: %v", err)
+	case <-reached:
 	}
+	staged, _ := filepath.Glob(filepath.Join(victim.DataDir, "member", "snap", "*"+stagedSuffix))
+	if len(staged) != 1 {
+		t.Fatalf("the victim has the staged files %q, want one", staged)
+	}
+	if err := os.Remove(staged[0]); err != nil {
+		t.Fatal(err)
+	}
+	release()
+	<-ended // the restore ends with a comparison of the members, which may fail because the victim has just stopped
 }
 
-// restoreOnceWhileLosing makes one attempt of restoreWhileLosing. It reports whether the restore was refused. This
-// happens if a member has just started, and the coordinating member has not reconnected to it yet.
-func restoreOnceWhileLosing(t *testing.T, client *clientv3.Client, revision int64, victim *proc.Member, disk *proc.SyncGate) (refused bool) {
-	disk.SetDelay(500 * time.Millisecond)
-	defer disk.SetDelay(0)
-	over := make(chan error)
-	go func() {
-		stream, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).Restore(t.Context())
+// restoreOnceConnected restores a running cluster to a revision. The cluster refuses this until it has reconnected to a
+// member that has just started.
+func restoreOnceConnected(ctx context.Context, client *clientv3.Client, revision int64) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	for ; ; time.Sleep(100 * time.Millisecond) {
+		stream, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).Restore(ctx)
 		if err == nil {
-			_ = stream.Send(&upkeeppb.RestoreRequest{Live: true, ToRevision: revision}) // if this fails, Recv returns the error
+			_ = stream.Send(&upkeeppb.RestoreRequest{Live: true, ToRevision: revision}) // Recv returns the error
 			err = stream.CloseSend()
 		}
 		for err == nil {
-			// The restore ends with a comparison of the members. This comparison may fail, because the victim has just
-			// stopped.
 			_, err = stream.Recv()
 		}
-		over <- err
-	}()
-	for lost := false; !lost; {
-		select {
-		case err := <-over:
-			return strings.Contains(err.Error(), "nothing was restored")
-		case <-time.After(100 * time.Microsecond): // the file exists only for some milliseconds
-			lost = loseStaged(victim.DataDir)
+		if !strings.Contains(err.Error(), "nothing was restored") {
+			return err
 		}
 	}
-	disk.SetDelay(0)
-	<-over
-	return false
 }
 
 // awaitValue waits until a member returns a value. The member may be starting.

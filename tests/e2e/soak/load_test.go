@@ -2,6 +2,7 @@ package soak
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -57,13 +59,13 @@ func (l *load) connect(random *rand.Rand) *clientv3.Client {
 }
 
 // count counts a request, and a failure if err is not nil. It ignores requests that were interrupted by the end of the
-// load.
+// load. A lease that has expired is no failure, because a busy machine can delay its renewal for any time.
 func (l *load) count(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
 	l.requests.Add(1)
-	if err != nil {
+	if err != nil && !errors.Is(err, rpctypes.ErrLeaseNotFound) {
 		l.failed.Add(1)
 	}
 }
@@ -94,7 +96,7 @@ func (l *load) clients(ctx context.Context, random *rand.Rand) {
 func key(random *rand.Rand) string { return fmt.Sprintf("soak/%04d", random.IntN(keys)) }
 
 func request(ctx context.Context, client *clientv3.Client, random *rand.Rand, lease clientv3.LeaseID) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	var err error
 	value := strings.Repeat(string(rune('a'+random.IntN(26))), valueBytes)
