@@ -1,5 +1,5 @@
 # `make` lists the targets. They need Go and git. `make lint` also needs ruff, oxlint, shellcheck and actionlint, and
-# tests are skipped if they need a program that is missing.
+# tests are skipped if they need a program that is missing, except in .ci/run and `make test-full`.
 
 GO        ?= go
 BIN       := bin
@@ -9,6 +9,8 @@ MEMBERS   ?= 3
 SECONDS   ?= 600
 ALL       ?=
 RACE      ?=
+STRICT    ?=
+PART      ?=
 TESTFLAGS ?=
 BENCHARGS ?=
 REV       ?= HEAD
@@ -50,41 +52,61 @@ E2E     := ./tests/e2e/... ./packaging/... ./cmd/upkeep/learn/...
 CODE     = $(filter-out $(shell $(GO) list $(VIRTUAL) $(E2E)),$(shell $(GO) list ./...))
 # A module of its own, with the test suites of HTTP/2 and gRPC.
 CONFORMANCE := server/internal/grpcserver/conformance
-TEST_ARGS = $(JSON) -vet=off -timeout 40m $(if $(ALL),,-short) $(TESTFLAGS)
+# The race detector also covers these folders of VIRTUAL. It leaves out the packages that only start compilers.
+RACED_VIRTUAL := $(addprefix ./tests/virtual/,backups identity integrity)
+NEVER_RACED   := ./tests/models ./tests/internal/exercises
+# These tests next to the code skip themselves with the race detector, so they run a second time without it.
+UNRACED_TESTS := -run '^Test(Account|PowerCutDuringCheckpoint|ResetIsCheap)$$' \
+	./mvcc ./tests/cluster ./internal/harness/engine
+without = $(filter-out $(shell $(GO) list $(2)),$(shell $(GO) list $(1)))
+
+# Many tests mostly wait, so more of them run at a time than there are processors.
+PROCESSORS := $(or $(shell getconf _NPROCESSORS_ONLN),2)
+AT_A_TIME  := -p $$(( $(PROCESSORS) + 1 )) -parallel $$(( 2 * $(PROCESSORS) ))
+# With STRICT=gate or STRICT=full, no result comes from Go's cache, and the report fails if a test is skipped without a
+# reason that it lists for this set.
+REPORT    = $(GO) run ./tests/internal/report $(if $(STRICT),-strict $(STRICT)) $(filter -v,$(TESTFLAGS))
+UNCACHED  = $(if $(STRICT),-count=1)
+TEST_ARGS = $(JSON) -vet=off -timeout 40m $(AT_A_TIME) $(UNCACHED) $(if $(ALL),,-short) $(TESTFLAGS)
 # Sets the shell variable race to RACE, if this machine can use the race detector.
 CHOOSE_RACE = race="$(RACE)"; if [ "$$race" ] && ! command -v "$$($(GO) env CC)" >/dev/null; then \
-	race=; echo "no C compiler: without the race detector" >&2; fi; [ -z "$$race" ] || export CGO_ENABLED=1
+	race=; echo "no C compiler for the race detector" >&2; [ -z "$(STRICT)" ] || exit 1; fi; \
+	[ -z "$$race" ] || export CGO_ENABLED=1
 
 # With the race detector, each test program waits at its end for late reports, by default for a second.
 test: export GORACE := atexit_sleep_ms=50
-# UPKEEP_TEST_PROGRAMS tells tests/proc that the programs are already built, and identifies them. The stages run one
-# after the other, because tests in virtual time use all processors, and would starve processes and browsers.
-test: build $(if $(ALL),peer) ## run the tests next to the code (ALL=1 RACE=-race: all tests, as in CI)
-	@export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"; \
-	$(GO) run ./tests/internal/report -skipped $(BIN)/skipped.txt $(filter -v,$(TESTFLAGS)) \
+# UPKEEP_TEST_PROGRAMS tells tests/proc that the programs are already built, and identifies them.
+BUILT = export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"
+# The stages run one after the other, because tests in virtual time use all processors, and would starve processes and
+# browsers.
+test: build $(if $(ALL),peer) ## run the tests next to the code (ALL=1 RACE=-race: the tests of the gate, as in CI)
+	@$(BUILT); $(REPORT) -skipped $(BIN)/skipped.txt $(if $(ALL),-times $(BIN)/times.txt) \
 		-packages $(words $(CODE) $(if $(ALL),$(shell $(GO) list $(VIRTUAL) $(E2E)))) \
 		$(if $(ALL),,-left-out 'what needs ALL=1 ($(subst /...,,$(VIRTUAL) $(E2E)))') \
 		$(MAKE) --no-print-directory --keep-going --jobs=1 JSON=-json \
 		test-with-race $(if $(ALL),test-without-race test-e2e test-conformance)
 
-# With the race detector, the simulation chooses a few short seeds.
+# tests/cluster takes longest, so it begins first. With the race detector, the simulation chooses a few short seeds.
+RACED = ./tests/cluster $(if $(ALL),$(RACED_VIRTUAL) $(call without,$(CODE),$(NEVER_RACED)),$(CODE))
 test-with-race: ## a stage of make test: the tests next to the code, with the race detector if RACE=-race
-	@$(CHOOSE_RACE); $(GO) test $$race $(TEST_ARGS) $(CODE) && \
-		if [ "$$race" ]; then $(GO) test $$race -run '^TestSimulation$$' $(TEST_ARGS) ./tests/simulation; fi
-test-without-race: ## a stage of make test ALL=1: whole clusters in virtual time
-	@$(GO) test $(TEST_ARGS) $(VIRTUAL)
+	@$(CHOOSE_RACE); $(GO) test $$race $(TEST_ARGS) $(RACED) && if [ "$$race" ]; then \
+		$(GO) test $$race -run '^TestSimulation$$' $(TEST_ARGS) ./tests/simulation && \
+		$(GO) test $(TEST_ARGS) $(UNRACED_TESTS); fi
+test-without-race: ## a stage of make test ALL=1: whole clusters in virtual time, the models and the exercises
+	@$(GO) test $(TEST_ARGS) $(call without,$(VIRTUAL),$(RACED_VIRTUAL)) $(NEVER_RACED)
 test-e2e: ## a stage of make test ALL=1: processes and other programs
-	@$(GO) test $(TEST_ARGS) $(E2E)
+	@$(GO) test $(TEST_ARGS) ./cmd/upkeep/learn $(E2E)
 test-real-time: test-e2e ## the same as test-e2e
 test-conformance: ## a stage of make test ALL=1: the test suites of HTTP/2 and gRPC
 	@cd $(CONFORMANCE) && $(GO) test $(TEST_ARGS) .
 
-# tests/longrun divides SECONDS among the random tests. The race detector is used where `make test` omits it.
-LONG_TEST = UPKEEP_TEST_SECONDS=$(SECONDS) $(GO) test -count=1 -p 1 -timeout $$(( $(SECONDS) + 7200 ))s $(TESTFLAGS)
-test-long: build peer ## run all tests in full, and let the random ones search for SECONDS=600 in total
-	$(LONG_TEST) -race $(VIRTUAL)
-	@$(LONG_TEST) $(CODE) $(E2E)
-	$(MAKE) --no-print-directory test-suites
+include tests/full.mk
+test-full: ## the full run: all that the gate leaves out, in hours (PART=code: one part; make full-parts lists them)
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 STRICT=full $(addprefix full-,$(or $(PART),$(FULL_PARTS)))
+full-parts: ## list the parts of the full run
+	@echo $(FULL_PARTS)
+test-long: ## the tests and suites of the full run, with skips allowed; the random tests search for SECONDS=600 in total
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 $(addprefix full-,$(LONG_PARTS) $(SUITE_PARTS))
 
 # The suites are compiled from their own modules, which no other target needs. Their tests mostly wait for servers, so
 # several run at a time.
@@ -94,10 +116,11 @@ test-suites: build $(addprefix $(PEER)/,etcdctl etcdutl) ## run the tests of etc
 	cd tests/e2e/interop/suites/etcd && $(COMPILE_SUITES) -tags e2e $(addprefix go.etcd.io/etcd/tests/v3/,common e2e)
 	cd tests/e2e/interop/suites/kubernetes && $(COMPILE_SUITES) -gcflags='k8s.io/api/...=$(PLAIN)' -gcflags='k8s.io/client-go/...=$(PLAIN)' \
 		$(addprefix k8s.io/apiserver/pkg/storage/,cacher etcd3 storagebackend/factory)
-	$(GO) test -tags suites -count=1 -parallel 4 -timeout 2h ./tests/e2e/interop/suites $(TESTFLAGS)
+	$(GO) test $(JSON) -tags suites -count=1 -parallel 4 -timeout 2h ./tests/e2e/interop/suites $(TESTFLAGS)
 
 test-libraries: build $(PEER)/etcd ## compare --explore and lock tests with etcd, on published libraries
-	PATH="$(abspath $(BIN)):$(abspath $(PEER)):$$PATH" $(GO) -C tests/libraries test -count=1 -timeout 1h -v $(TESTFLAGS) .
+	PATH="$(abspath $(BIN)):$(abspath $(PEER)):$$PATH" $(GO) -C tests/libraries test \
+		$(JSON) -count=1 -timeout 1h -v $(TESTFLAGS) .
 
 # SECONDS is divided among the fuzz targets. Inputs that fail are stored in testdata/fuzz, and `make test` tests them
 # from then on.
@@ -116,7 +139,7 @@ simulate: ## search for a simulation that fails, on all processors, for SECONDS=
 	@$(GO) run ./tests/internal/replay/simulate -seconds $(SECONDS) -seed "$(SEED)"
 
 prove: build peer ## break the code on purpose, and show which tests notice
-	$(GO) run ./tests/prove
+	$(GO) run ./tests/prove $(if $(STRICT),-strict) $(if $(ONLY),-only '$(ONLY)')
 
 cover: build peer ## test coverage of our own packages, as bin/cover.html
 	$(GO) test -timeout 60m -coverpkg=./... -coverprofile=$(BIN)/cover.out ./...
@@ -129,7 +152,7 @@ lint: ## the linters of all languages, the types of all code on every system, an
 	$(CHOOSE_RACE); export GOFLAGS="$$GOFLAGS $$race"; \
 		$(GO) vet -tags lint,suites ./... && $(GO) -C $(CONFORMANCE) vet . && $(GO) -C tests/libraries vet ./... && \
 		$(BIN)/staticcheck -tags lint,suites ./...
-	$(GO) test -tags lint -timeout 30m ./tests/internal/systems
+	$(REPORT) $(GO) test -json -tags lint $(UNCACHED) -timeout 30m ./tests/internal/systems
 
 bench: build peer ## compare with etcd, side by side on this machine (BENCHARGS="--help" lists the rows)
 	$(GO) build -o $(BIN)/upkeep-bench ./tests/e2e/bench
@@ -158,7 +181,7 @@ dist: scenes ## archives, packages and an image for PLATFORMS="linux/amd64 …",
 
 test-dist: $(PEER)/etcd-3.5 ## make the packages for this machine, install them, and use them
 	$(MAKE) dist PLATFORMS="$$($(GO) env GOOS)/$$($(GO) env GOARCH)"
-	UPKEEP_DIST=$(CURDIR)/$(BIN)/dist $(GO) test -count=1 -v -timeout 60m ./tests/e2e/install
+	UPKEEP_DIST=$(CURDIR)/$(BIN)/dist $(GO) test $(JSON) -count=1 -v -timeout 60m ./tests/e2e/install
 
 # go vet compiles everything except the tests. This takes a minute for each system the first time.
 cross: ## build the programs for PLATFORMS="windows/amd64 …", and vet everything there
@@ -173,6 +196,15 @@ record-api: ## after a release: let `make lint` keep the exported names of REV=H
 		$(GO) test -tags lint -count=1 -v -run '^TestCallersOfReleases$$' ./tests/internal/systems -release $$dir; \
 		status=$$?; rm -rf $$dir; exit $$status
 
+# The version is that of server/version.go in REV.
+RELEASES := tests/internal/releases
+record-release: record-api ## after a release: let the tests keep the exported names and the stored data of REV=HEAD
+	commit=$$(git rev-parse --verify '$(REV)^{commit}') && \
+		version=$$(git show $$commit:server/version.go | sed -n 's/^[[:space:]]*Version *= "\(.*\)"/\1/p') && \
+		{ grep -q $$commit $(RELEASES)/releases.txt || echo $$version $$commit >>$(RELEASES)/releases.txt; }
+	$(GO) test -count=1 -timeout 1h -run '^TestRecord$$' ./$(RELEASES) -record
+	$(GO) test ./$(RELEASES)
+
 # Settings that only save time, and the programs of others.
 
 # CGO_ENABLED keeps Go's default, so that make and a plain `go test` share the compiled packages. Only the programs that
@@ -183,7 +215,7 @@ bench cross: export CGO_ENABLED = 0
 # needs about a tenth less processor time. The results are the same, so the build cache stays shared. Unlike the
 # environment, -toolexec does not affect the tests.
 THRIFTY := $(shell $(GO) env GOFLAGS) '-toolexec=env GOMAXPROCS=1 GOGC=400'
-test lint peer: export GOFLAGS := $(THRIFTY)
+test test-full lint peer: export GOFLAGS := $(THRIFTY)
 # staticcheck and tests/internal/systems keep large programs in memory, and would spend a quarter of their time on
 # garbage collection.
 lint: export GOGC := 400

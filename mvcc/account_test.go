@@ -108,7 +108,7 @@ func TestAccountIsExact(t *testing.T) {
 // TestAccount keeps every third write. The account must predict the size of the file before and after the compaction,
 // also if the file is too large for a sample to read all of it.
 func TestAccount(t *testing.T) {
-	if testing.Short() {
+	if testing.Short() || virtual.RaceDetector {
 		t.Skip("is slow")
 	}
 	for _, size := range []int{200, 600, 2100, 4100, 100_000} {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -43,6 +44,7 @@ func alertsForEtcd() []alert {
 // TestAlertsOnMembers evaluates the alerts on the metrics that members emit during incidents. An alert fires if its
 // condition holds for as long as the rule requires.
 func TestAlertsOnMembers(t *testing.T) {
+	longrun.Only(t)
 	ours := alerts(t)
 	rules := slices.Concat(ours, alertsForEtcd())
 	for _, in := range incidents(t) {

@@ -45,9 +45,6 @@ func TestSingleMemberRestarts(t *testing.T) {
 // With a retention of one hour, older revisions are compacted and newer ones are kept, across a leader change and a
 // restart of every member.
 func TestOneHourOfHistory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Retention(time.Hour), cluster.Heartbeat(5*time.Second))
 		start := time.Now()

@@ -1,10 +1,11 @@
 // Package models checks small models of Upkeep's own protocols. Raft is proven, but Upkeep adds protocols to it, and a random test rarely
 // finds the one order of events that breaks a protocol. Spin tries all of them:
 //
-//	go test ./tests/models -v -run TestModels/read_index
+//	UPKEEP_TEST_SECONDS=0 go test ./tests/models -v -run TestModels/read_index
 //
 // Each .pml file is one model. Its heading names the code, the invariants, and what is simplified. The test checks the model in a small
-// configuration, and in a larger one in `make test-long`. Then it makes one deliberate mistake for each invariant, which Spin has to find.
+// configuration, and in a larger one in the full run. Then it makes one deliberate mistake for each invariant, which
+// Spin has to find. It skips a model that has not changed since it passed, unless UPKEEP_TEST_SECONDS is set.
 //
 //	read_index          a leader answers a request for a read index at once
 //	lost_log            a member that has lost its log does not vote

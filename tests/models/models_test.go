@@ -5,14 +5,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/internal/proved"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 )
 
 // model is a file with a model, and the runs that check it.
 type model struct {
 	file string
-	// The configurations that are checked in every run, and larger ones that `make test-long` checks in addition. A configuration is a list
-	// of constants, which replace the defaults in the file.
+	// The configurations that are checked in every run, and larger ones that the full run checks in addition.
+	// A configuration is a list of constants, which replace the defaults in the file.
 	small, large [][]string
 	mistakes     []mistake
 }
@@ -36,6 +37,7 @@ func TestModels(t *testing.T) {
 	for _, m := range models() {
 		t.Run(strings.TrimSuffix(m.file, ".pml"), func(t *testing.T) {
 			original := read(t, m.file, "raft.h")
+			proved.Skip(t, original[m.file], original["raft.h"], fmt.Sprint(m))
 			runs := m.small
 			if longrun.Asked(t) {
 				runs = append(runs, m.large...)

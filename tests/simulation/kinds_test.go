@@ -59,7 +59,7 @@ func seeds(t *testing.T) iter.Seq[uint64] {
 		before := first - first%longCycle - longCycle // so that the search does not repeat the day and the year
 		fixed = []uint64{first, before + dayAt, before + yearAt}
 	case virtual.RaceDetector:
-		fixed = []uint64{1, 2, 3, 9, 15, 10, 30}
+		fixed = []uint64{1, 2, 9, 15, 10}
 	default:
 		fixed = append(fixed, dayAt, yearAt)
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // world is a set of machines in one list, whose steps are executed in random order.
@@ -272,7 +274,7 @@ func (w *world) advance(c *computer) {
 // be members of the same one.
 func TestOneCluster(t *testing.T) {
 	seeds := 5_000
-	if testing.Short() {
+	if testing.Short() || virtual.RaceDetector { // the test has only one goroutine
 		seeds = 1_000
 	}
 	joined, lost := 0, 0

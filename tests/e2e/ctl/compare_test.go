@@ -69,7 +69,7 @@ type starter func(t *testing.T, at addresses) (stop func())
 //
 // Normally, each server runs the script once. etcdctl runs one out of sixteen lines, which shows that the recording is
 // still correct, and that Upkeep also works with the real etcdctl. upkeepctl runs the others. On the second server,
-// etcdctl runs different lines than on the first, so upkeepctl runs every line at least once. In `make test-long`, each
+// etcdctl runs different lines than on the first, so upkeepctl runs every line at least once. In the full run, each
 // tool runs every line. With -short, only upkeepctl and Upkeep run.
 func compareHistories(t *testing.T, script []step) {
 	t.Helper()

@@ -31,7 +31,7 @@ var notCompared = map[string]string{
 	"etcdctl --discovery-srv-name":       "the same",
 	"etcdctl --insecure-discovery":       "the same",
 	"etcdctl --insecure-skip-tls-verify": "tests/e2e/tls",
-	"etcdctl check perf --auto-compact":  "a minute long: TestCheckPerf in `make test-long`",
+	"etcdctl check perf --auto-compact":  "a minute long: TestCheckPerf in the full run",
 	"etcdctl check perf --auto-defrag":   "the same",
 }
 

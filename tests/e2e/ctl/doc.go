@@ -8,7 +8,7 @@
 //	{args: `get a -w table`},             // all fail with exit code 4
 //
 // Normally, upkeepctl runs every line, most of them in a single process (shell_test.go), and etcdctl runs one line out
-// of sixteen. `make test-long` runs each script completely with each tool, and every line in its own process. With
+// of sixteen. The full run executes each script completely with each tool, and every line in its own process. With
 // -short, upkeepctl runs every line on Upkeep, and no program of etcd is needed. After a change of a script, or of the
 // etcd version in tests/e2e/interop/peer, `go test ./tests/e2e/ctl -rewrite` updates the recordings. After an update of etcd, the
 // diff of the recordings shows how the output of its tools has changed.

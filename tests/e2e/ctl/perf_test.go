@@ -25,9 +25,7 @@ $`)
 
 // TestCheckPerf runs both tools on etcd, and etcdctl on Upkeep, for a minute each.
 func TestCheckPerf(t *testing.T) {
-	if !longrun.Asked(t) {
-		t.Skip("takes a minute; `make test-long` runs it")
-	}
+	longrun.Only(t)
 	t.Parallel()
 	var wait sync.WaitGroup
 	defer wait.Wait()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -41,7 +42,10 @@ func native(t testing.TB) *programs {
 
 func TestNative(t *testing.T) { play(native(t)) }
 
-func TestWindows(t *testing.T) { play(windows(t)) }
+func TestWindows(t *testing.T) {
+	longrun.Only(t)
+	play(windows(t))
+}
 
 // play runs all steps with the given programs, and checks the result of each step with a read.
 func play(p *programs) {

@@ -38,8 +38,11 @@ func TestSolutions(t *testing.T) {
 		t.Skip("is slow")
 	}
 	root := newWorkshop(t).root
-	for _, e := range exercises() {
+	for i, e := range exercises() {
 		t.Run(e.name, func(t *testing.T) {
+			if i >= 2 { // each exercise compiles and links a package
+				longrun.Only(t)
+			}
 			for _, reference := range []bool{false, true} {
 				if reference && !longrun.Asked(t) {
 					return // the package's own tests run on the same code
@@ -65,9 +68,7 @@ func TestSolutions(t *testing.T) {
 // The tests must notice the usual mistakes. Each mistake is an edit of the reference solution. With -v, the test prints the output for the
 // student.
 func TestMistakes(t *testing.T) {
-	if !longrun.Asked(t) {
-		t.Skip("compiles every package twice; part of make test-long")
-	}
+	longrun.Only(t)
 	root := newWorkshop(t).root
 	mistakes := map[string][][2]string{
 		"01-revision-index":  {{"e.created, e.version, e.lease = 0, 0, 0", "e.version, e.lease = 0, 0"}, {"older[i].main > main", "older[i].main >= main"}},

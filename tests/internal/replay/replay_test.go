@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/proctime"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -59,9 +60,7 @@ func buildBroken(t *testing.T) *Program {
 }
 
 func TestReplay(t *testing.T) {
-	if testing.Short() {
-		t.Skip("is slow")
-	}
+	longrun.Only(t)
 	p := buildBroken(t)
 
 	// The two runs compete for the processors, and only one of them records a page.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/tests/internal/proved"
 	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -25,7 +26,12 @@ func TestEtcd(t *testing.T) {
 		// lease in the scripts longer.
 		Flags: []string{"--election-timeout=3000", "--unsafe-no-fsync"},
 	}
-	scenario.Each(t, "testdata/*", func(t *testing.T, path string) { scenario.Test(t, path, stage) })
+	scenario.Each(t, "testdata/*", func(t *testing.T, path string) {
+		if !scenario.Rewriting() {
+			proved.SkipOnEtcd(t, path)
+		}
+		scenario.Test(t, path, stage)
+	})
 }
 
 // shrinkage executes a command, and compares the size of the member's file before and after it.

@@ -5,11 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestBesideEtcd34 checks that members of etcd 3.4 and of Upkeep never form a cluster, regardless of the order in which they are started.
 func TestBesideEtcd34(t *testing.T) {
+	longrun.Only(t)
 	t.Parallel()
 	old, upkeep := proc.Peer(t, "etcd-3.4"), proc.Build(t, "upkeep")
 	c := proc.Start(t, old, 3)

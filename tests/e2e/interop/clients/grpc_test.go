@@ -12,8 +12,8 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-// TestOtherImplementations calls a member with the implementations of gRPC that most clients in other languages use. .ci/run installs
-// them from Debian's packages.
+// TestOtherImplementations calls a member with the implementations of gRPC that most clients in other languages use.
+// .ci/install installs them from Debian's packages.
 func TestOtherImplementations(t *testing.T) {
 	t.Parallel()
 	var jars []string

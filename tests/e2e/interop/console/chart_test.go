@@ -9,6 +9,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/tests/browser"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 )
 
@@ -107,6 +108,7 @@ func TestChart(t *testing.T) {
 
 // TestChartOfHealthyDay lets a cluster maintain itself for most of a day. With -rewrite, it takes the README's picture.
 func TestChartOfHealthyDay(t *testing.T) {
+	longrun.Only(t)
 	s := startStory(t, "--quota-backend-bytes=16777216", "--auto-compaction-retention=2h", "--upkeep-settle=15m",
 		"--upkeep-defrag-rule=free > 5MiB")
 	s.do("hide(true)", `write(20, 128, (i) => "data/" + i)`)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 )
 
 // fill clicks the button "Put 1 MiB" in the view File until a member exceeds its quota.
@@ -33,6 +34,7 @@ func missAnswers(page *browser.Page) {
 // TestFull fills the members up to their quota, and makes them accept writes again: first with the steps in the view File,
 // and then with the button in the view Maintenance.
 func TestFull(t *testing.T) {
+	longrun.Only(t)
 	origin, path := startLocal(t, "--unsafe-no-fsync", "--upkeep-settle=100ms", "--quota-backend-bytes=12000000")
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)

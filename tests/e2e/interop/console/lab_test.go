@@ -39,6 +39,7 @@ func TestLab(t *testing.T) {
 
 // TestRepeatQuestion disturbs a lab with a click. The page must say so, and continue on a clean cluster.
 func TestRepeatQuestion(t *testing.T) {
+	longrun.Only(t)
 	origin, path := start(t, "learn", "3")
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
@@ -86,6 +87,7 @@ why: So it is.
 // TestOwnLab does a lab from a file. The page must not name the misconception before the end, and must accept an answer with a unit. The store
 // is empty, but the page must not offer sample data, which would change the revisions that a lab expects.
 func TestOwnLab(t *testing.T) {
+	longrun.Only(t)
 	file := filepath.Join(t.TempDir(), "own.md")
 	if err := os.WriteFile(file, []byte(ownLab), 0o600); err != nil {
 		t.Fatal(err)
@@ -112,6 +114,7 @@ func TestOwnLab(t *testing.T) {
 
 // TestLabWaitsForPicture runs commands in a lab about replication. Their output must not appear before the picture shows what they did.
 func TestLabWaitsForPicture(t *testing.T) {
+	longrun.Only(t)
 	origin, path := start(t, "learn", "15")
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
@@ -123,6 +126,7 @@ func TestLabWaitsForPicture(t *testing.T) {
 
 // TestMission repairs the broken cluster of a mission with commands that it types into the prompt on the page.
 func TestMission(t *testing.T) {
+	longrun.Only(t)
 	origin, path := start(t, "learn", "rescue", "stuck")
 	page := browser.Start(t, origin)
 	page.Size(390, 844, true)
@@ -143,9 +147,7 @@ func TestMission(t *testing.T) {
 
 // TestEveryLab plays all labs and missions in the page, with the keyboard alone.
 func TestEveryLab(t *testing.T) {
-	if !longrun.Asked(t) {
-		t.Skip("part of make test-long")
-	}
+	longrun.Only(t)
 	var all [][]string
 	for i := range labs.Names() {
 		all = append(all, []string{"learn", strconv.Itoa(i + 1)})

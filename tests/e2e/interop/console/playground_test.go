@@ -24,14 +24,12 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-var everyLesson = flag.Bool("every-lesson", false, "play all labs, missions and scenes in the playground")
+var everyLesson = flag.Bool("every-lesson", true, "play all labs, missions and scenes in the playground")
 
 // TestPlayground builds the static files of the playground, and uses them from a plain web server. Each subtest continues where the previous
 // one has ended.
 func TestPlayground(t *testing.T) {
-	if longrun.Asked(t) {
-		*everyLesson = true
-	}
+	longrun.Only(t)
 	first, site, origin := servePlayground(t)
 	downloads := t.TempDir()
 	first.SaveDownloads(downloads)

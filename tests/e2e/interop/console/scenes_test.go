@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -33,6 +34,7 @@ func TestScenes(t *testing.T) {
 
 // TestPublishedScenes opens the pages of docs/scenes without a server.
 func TestPublishedScenes(t *testing.T) {
+	longrun.Only(t)
 	dir := filepath.Join(proc.Root(t), "docs", "scenes")
 	files, err := os.ReadDir(dir)
 	if err != nil {

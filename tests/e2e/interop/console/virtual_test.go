@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/browser"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -91,6 +92,7 @@ func TestTime(t *testing.T) {
 
 // TestTimeRunsWithoutPage stops time on the page, and then reloads or leaves the page. The time of the cluster must then continue.
 func TestTimeRunsWithoutPage(t *testing.T) {
+	longrun.Only(t)
 	page := startVirtual(t)
 	for _, leave := range []string{"location.reload()", `location.href = "about:blank"`} {
 		page.Click(".player button", "Stop time")
@@ -106,6 +108,7 @@ func TestTimeRunsWithoutPage(t *testing.T) {
 // TestWordsWaitForPicture puts a key in slow motion. The result and the new revision must not appear before the picture shows that a majority
 // has the entry.
 func TestWordsWaitForPicture(t *testing.T) {
+	longrun.Only(t)
 	page := startVirtual(t)
 	page.Move()
 	leader(page)
@@ -151,6 +154,7 @@ func TestWayOfPut(t *testing.T) {
 
 // TestLostEntry works through the experiment on a cluster in virtual time, which shows the votes, too.
 func TestLostEntry(t *testing.T) {
+	longrun.Only(t)
 	page := startVirtual(t, proc.Steady()...) // the member that is cut off must still lead when the put arrives
 	loseEntry(page)
 }
@@ -158,6 +162,7 @@ func TestLostEntry(t *testing.T) {
 // TestPutAfterLeaderSteppedDown holds back the put of the experiment. The page must not claim that the leader has the entry, and must offer
 // another attempt.
 func TestPutAfterLeaderSteppedDown(t *testing.T) {
+	longrun.Only(t)
 	page := startVirtual(t)
 	page.Eval(`void (window.fetch = ((send) => (path, options) => path.endsWith("kv/put") ? new Promise(() => {}) : send(path, options))(fetch))`)
 	page.Click("button", "Can a leader lose an entry?")
@@ -171,6 +176,7 @@ func TestPutAfterLeaderSteppedDown(t *testing.T) {
 // TestPictureAfterKill kills a follower. The leader continues to send messages to it. They are lost, so they must not stay in the picture,
 // which slows down while a message is under way.
 func TestPictureAfterKill(t *testing.T) {
+	longrun.Only(t)
 	page := startVirtual(t)
 	page.Move()
 	first, second, _ := leader(page)

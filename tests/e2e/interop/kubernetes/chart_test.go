@@ -31,7 +31,7 @@ func tool(t *testing.T, name string) string {
 			return path
 		}
 	}
-	t.Skipf("%s is not installed; .ci/run shows how to install it", name)
+	t.Skipf("%s is not installed; .ci/install shows how to install it", name)
 	return ""
 }
 

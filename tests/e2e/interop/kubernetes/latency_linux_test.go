@@ -35,9 +35,7 @@ const (
 // work on the machine slows both of them down equally. Each object is created, changed, read and deleted. Then both stores are killed three
 // times.
 func TestAPIServerWaitsNoLonger(t *testing.T) {
-	if !longrun.Asked(t) {
-		t.Skip("set UPKEEP_TEST_SECONDS=0 to compare with etcd")
-	}
+	longrun.Only(t)
 	upkeep, etcd := &stored{program: proc.Build(t, "upkeep")}, &stored{program: proc.Peer(t, "etcd")}
 	both := []*stored{upkeep, etcd}
 	for _, s := range both {

@@ -144,9 +144,7 @@ func (r *release) replaceEtcd() {
 
 // compareWithEtcd logs how a plain StatefulSet of etcd does in some of the scenarios. Each failure takes a minute, so only long runs do this.
 func (r *release) compareWithEtcd() {
-	if !longrun.Asked(r.t) {
-		r.t.Skip("set UPKEEP_TEST_SECONDS=0 to compare with etcd")
-	}
+	longrun.Only(r.t)
 	outcome := func(scenario string, pods int) error {
 		var err error
 		for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Second) {

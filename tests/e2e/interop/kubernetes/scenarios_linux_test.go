@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,7 +12,11 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 )
 
 // TestScenarios runs all scenarios in one Kubernetes cluster, which takes long to start. Each has a namespace with its name.
@@ -37,6 +42,9 @@ func TestScenarios(t *testing.T) {
 		"etcd":        (*release).compareWithEtcd,
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "install" && name != "pods" && name != "backups" {
+				longrun.Only(t)
+			}
 			t.Parallel()
 			scenario(p.newRelease(t, name))
 		})
@@ -169,7 +177,7 @@ func (r *release) scaleWithEndedPod() {
 	r.deploy("")
 	r.has(3)
 	w := r.write()
-	time.Sleep(5 * time.Second) // from then on, a member counts as healthy for as long as it seems connected
+	r.connectedFor(5 * time.Second) // from then on, a member counts as healthy for as long as it seems connected
 	ended := r.pod(1)
 	if r.leader(3) == 1 {
 		ended = r.pod(2)
@@ -180,6 +188,28 @@ func (r *release) scaleWithEndedPod() {
 	r.has(1)
 	w.Continues()
 	w.Stop()
+}
+
+// connectedFor waits until each of three members has been connected to both others for the given time.
+func (r *release) connectedFor(least time.Duration) {
+	r.t.Helper()
+	wait.ForSuccess(r.t, "the members are connected", func() error {
+		return r.with(r.podHost(0), func(ctx context.Context, c *clientv3.Client) error {
+			status, err := upkeeppb.NewUpkeepClient(c.ActiveConnection()).Status(ctx, &upkeeppb.StatusRequest{})
+			missing := 3 * 2
+			for _, m := range status.GetMembers() {
+				for _, contact := range m.Contacts {
+					if time.Duration(contact.Connected) >= least {
+						missing--
+					}
+				}
+			}
+			if err == nil && missing > 0 {
+				err = fmt.Errorf("%d connections are missing or younger", missing)
+			}
+			return err
+		})
+	})
 }
 
 // loseMajority loses two of three volumes, and continues as the manual says.

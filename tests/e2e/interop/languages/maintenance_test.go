@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -65,19 +65,27 @@ func TestCatalog(t *testing.T) {
 	}
 	recipes := func(t *testing.T, etcd string) {
 		t.Parallel()
-		var runs sync.WaitGroup // most of their time is spent waiting
-		defer runs.Wait()
-		runs.Go(func() { expect(t, "", etcd, "PASS: TestRecipeEmbed", tests, "-test.v", "-test.run=TestRecipe") })
+		t.Run("no bug", func(t *testing.T) {
+			t.Parallel()
+			expect(t, "", etcd, "PASS: TestRecipeEmbed", tests, "-test.v", "-test.run=TestRecipe")
+		})
 		for name, bug := range bugs {
 			for recipe, message := range bug.recipes {
-				runs.Go(func() { expect(t, name, etcd, message, tests, "-patience=3s", "-test.run=TestRecipe"+recipe) })
+				t.Run(name+" in "+recipe, func(t *testing.T) {
+					t.Parallel() // with a limit, because the requests of the recipes time out within seconds
+					expect(t, name, etcd, message, tests, "-patience=3s", "-test.run=TestRecipe"+recipe)
+				})
 			}
 		}
 	}
 	t.Run("recipes", func(t *testing.T) { recipes(t, "") })
-	t.Run("recipes on etcd", func(t *testing.T) { recipes(t, proc.Peer(t, "etcd")) })
+	t.Run("recipes on etcd", func(t *testing.T) {
+		longrun.Only(t)
+		recipes(t, proc.Peer(t, "etcd"))
+	})
 	for _, older := range []string{"etcd-3.5", "etcd-3.6"} {
 		t.Run("recipes on "+older, func(t *testing.T) {
+			longrun.Only(t)
 			t.Parallel()
 			expect(t, "", proc.Peer(t, older), "PASS: TestRecipeEmbed", tests, "-test.v", "-test.run=TestRecipe")
 		})
@@ -87,13 +95,18 @@ func TestCatalog(t *testing.T) {
 		proc.Needs(t, "sh")
 		explore := exploring(t).Args // the tests start clusters of their own
 		runs := map[bool]string{false: "--runs=12", true: "--runs=50"}[*exploreAll]
-		var searches sync.WaitGroup
-		searches.Go(func() {
-			expect(t, "", "", "has passed under", slices.Concat(explore, []string{runs, "--", tests, "-test.run=TestPart"})...)
+		t.Run("no bug", func(t *testing.T) {
+			t.Parallel()
+			command := []string{runs, "--", tests, "-test.run=TestPart"}
+			expect(t, "", "", "has passed under", slices.Concat(explore, command)...)
 		})
 		for name, bug := range bugs {
-			only := map[bool]string{false: bug.part}[*exploreAll]
-			searches.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				if name != "skips-gap" && name != "two-steps" {
+					longrun.Only(t)
+				}
+				t.Parallel()
+				only := map[bool]string{false: bug.part}[*exploreAll]
 				// Without faults, the tests must pass however busy the machine is.
 				command := []string{
 					runs, "--", "sh", "-c", `exec "$0" -test.run=TestPart$1 ${UPKEEP_FAULTS:+-patience=2s}`, tests, only,
@@ -104,7 +117,6 @@ func TestCatalog(t *testing.T) {
 				}
 			})
 		}
-		searches.Wait()
 	})
 }
 

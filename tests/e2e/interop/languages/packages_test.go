@@ -18,6 +18,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/tests/browser"
 	"github.com/upkeep-kv/upkeep/tests/internal/runners"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -158,7 +159,7 @@ var compare = flag.Bool("compare", false, "run TestComparison, which takes half 
 // TestComparison runs the same tests in virtual time and against etcd, and logs how long they take.
 func TestComparison(t *testing.T) {
 	if !*compare {
-		t.Skip("needs -compare")
+		longrun.Only(t)
 	}
 	for _, variable := range []string{"UPKEEP_ETCD=", "UPKEEP_ETCD=" + proc.Peer(t, "etcd")} {
 		s := suites["python"](t, "services/python")

@@ -26,7 +26,7 @@
 // A stalled snapshot causes a long defragmentation in etcd itself. Locks and elections are held by etcd's Go client
 // (session_test.go).
 //
-// TestSearch runs in `make test-long`. It generates stories from seeds, and shrinks and prints those that differ:
+// TestSearch runs in the full run. It generates stories from seeds, and shrinks and prints those that differ:
 //
 //	go test ./tests/e2e/interop/stories -run TestSearch -timeout 2h -stories 500
 //

@@ -24,8 +24,8 @@ var (
 
 func TestSearch(t *testing.T) {
 	first, given := longrun.Seed(t)
-	if !given && *count == 0 && !longrun.Asked(t) {
-		t.Skip("runs in `make test-long`, or with -stories")
+	if !given && *count == 0 {
+		longrun.Only(t)
 	}
 	s := search{t: t, etcd: proc.Peer(t, "etcd")}
 	end := time.Now().Add(longrun.Length(t, 10*time.Second))

@@ -1,0 +1,46 @@
+# The parts of the full run, for the Makefile. Each is a target full-NAME, which `make test-full PART=NAME` starts.
+# Split a part if it takes more than half an hour on two processors.
+
+# These parts run packages of tests in their long form. tests/longrun divides SECONDS among the random tests.
+LONG_PARTS  := code virtual race processes steps overload interop kubernetes browser course
+SUITE_PARTS := suite-common suite-e2e suite-kubernetes
+FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) libraries dist cross simulate fuzz prove-1 prove-2
+.PHONY: $(addprefix full-,$(FULL_PARTS))
+
+code.packages       = $(CODE)
+virtual.packages    = $(VIRTUAL)
+race.packages       = $(VIRTUAL)
+steps.packages      = ./tests/e2e/steps
+overload.packages   = ./tests/e2e/overload
+kubernetes.packages = ./tests/e2e/interop/kubernetes
+browser.packages    = ./tests/e2e/interop/console
+course.packages     = ./cmd/upkeep/learn/... ./tests/e2e/manual
+# The last two parts take all other packages, so a new one needs no entry. The part dist runs tests/e2e/install.
+interop.packages    = $(call without,./tests/e2e/interop/...,$(kubernetes.packages) $(browser.packages))
+processes.packages  = $(call without,$(E2E),./tests/e2e/interop/... ./tests/e2e/install \
+	$(steps.packages) $(overload.packages) $(course.packages))
+
+full-race: FLAGS := -race
+$(addprefix full-,$(LONG_PARTS)): full-%: build peer
+	@$(BUILT); UPKEEP_TEST_SECONDS=$(SECONDS) $(REPORT) -times $(BIN)/times-$*.txt \
+		-packages $(words $(shell $(GO) list $($*.packages))) \
+		$(GO) test -json -vet=off -count=1 -timeout $$(( $(SECONDS) + 1800 ))s $(FLAGS) $(TESTFLAGS) $($*.packages)
+
+# The other parts are targets of the Makefile.
+REPORTED = $(REPORT) $(MAKE) --no-print-directory JSON=-json
+
+full-suite-common:
+	@$(REPORTED) test-suites TESTFLAGS='-run TestSuites/^common'
+full-suite-e2e:
+	@$(REPORTED) test-suites TESTFLAGS='-run TestSuites/^e2e'
+full-suite-kubernetes:
+	@$(REPORTED) test-suites TESTFLAGS="-skip 'TestSuites/^(common|e2e)'"
+full-libraries full-dist: full-%:
+	@$(REPORTED) test-$*
+full-cross full-simulate full-fuzz: full-%:
+	@$(MAKE) --no-print-directory $*
+# Each half has the mutations whose descriptions begin with certain letters.
+full-prove-1:
+	@$(MAKE) --no-print-directory prove ONLY='^[a-l]'
+full-prove-2:
+	@$(MAKE) --no-print-directory prove ONLY='^[^a-l]'
