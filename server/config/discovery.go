@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/server/internal/textfile"
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
 const discoverySection section = "Discovery"

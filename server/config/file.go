@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/server/internal/textfile"
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 )
 
 // file reads all settings from a YAML or JSON file.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
-	"github.com/upkeep-kv/upkeep/server/internal/textfile"
 )
 
 const (

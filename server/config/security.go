@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
-	"github.com/upkeep-kv/upkeep/server/internal/textfile"
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
 

@@ -270,7 +270,7 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 		t.say("Type an answer, or type skip.")
 	case line == "":
 		err = t.goOn(ctx)
-	case lab.IsCommand(line):
+	case lab.IsCommand(line) && !(question && !step.Done && step.Fits(line)): // a choice may begin with "compact"
 		err = t.command(ctx, line)
 	case question:
 		// Clear the last result, so that the reply is printed again if the learner repeats a mistake.

@@ -26,8 +26,8 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/internal/keyrange"
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 	"github.com/upkeep-kv/upkeep/proto/authpb"
-	"github.com/upkeep-kv/upkeep/server/internal/textfile"
 )
 
 const (

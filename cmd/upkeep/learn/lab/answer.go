@@ -9,8 +9,8 @@ import (
 )
 
 // Answer answers the question of the current step, and reports whether the answer is right. For a prediction, it always
-// returns true. If the question has choices, text is the text or the letter of a choice. Otherwise, it is one value of
-// the question's type. For any other text, the error wraps ErrChoice, and there is no verdict.
+// returns true. If the question has choices, text is the letter of a choice, or the beginning of exactly one. Otherwise,
+// it is one value of the question's type. For any other text, the error wraps ErrChoice, and there is no verdict.
 func (s *Session) Answer(ctx context.Context, text string) (right bool, err error) {
 	index, _, err := s.begin(ctx)
 	if err != nil {
@@ -113,7 +113,7 @@ func (q Question) hasConditions() bool {
 	return slices.ContainsFunc(q.Choices, func(c Choice) bool { return c.Right.Operator != "" })
 }
 
-// chosen returns the choice with the given text or letter. It returns nil if the question has no choices.
+// chosen returns the choice that a typed text stands for. It returns nil if the question has no choices.
 func (q Question) chosen(text string) (*Choice, error) {
 	if len(q.Choices) == 0 {
 		if strings.TrimSpace(text) == "" {
@@ -121,21 +121,18 @@ func (q Question) chosen(text string) (*Choice, error) {
 		}
 		return nil, nil
 	}
-	for i := range q.Choices {
-		if same(text, q.Choices[i].Text) {
-			return &q.Choices[i], nil
-		}
+	var texts []string
+	for _, c := range q.Choices {
+		texts = append(texts, c.Text)
 	}
-	for i := range q.Choices {
-		if same(strings.Trim(text, "(). "), Letter(i)) {
-			return &q.Choices[i], nil
-		}
+	switch fitting := fittingChoices(texts, text); {
+	case len(fitting) == 1:
+		return &q.Choices[fitting[0]], nil
+	case len(fitting) > 1:
+		return nil, fmt.Errorf("%w: %q fits several choices; type the letter of one", ErrChoice, text)
 	}
 	return nil, fmt.Errorf("%w: %q is not one of the choices a to %s", ErrChoice, text, Letter(len(q.Choices)-1))
 }
-
-// Letter returns the letter of the choice with this index: "a" for 0.
-func Letter(index int) string { return string(rune('a' + index)) }
 
 // typed compares a typed answer with the right value. If the answer is wrong, it also returns the lab's
 // explanation for this wrong answer, or "" if there is none.

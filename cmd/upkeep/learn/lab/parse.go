@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/internal/textfile"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -22,8 +23,14 @@ func (e *Error) Error() string { return fmt.Sprintf("%s:%d: %v", e.File, e.Line,
 func (e *Error) Unwrap() error { return e.Err }
 
 // Parse parses the text of a lab. Its error lists all mistakes, each as "NAME:LINE: MISTAKE", where NAME is the given
-// name of the file.
+// name of the file. The text is in UTF-8 or UTF-16, with or without a byte order mark.
 func Parse(name, text string) (*Lab, error) {
+	if decoded, err := textfile.Decode([]byte(text)); err == nil {
+		text = decoded
+	} else if strings.ContainsRune(text, 0) { // in other encodings, only some letters look wrong
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	text = strings.Join(textfile.Lines(text), "\n")
 	p := &parser{file: name, lab: &Lab{Members: 1}, notes: map[string]bool{}, later: map[string]bool{}}
 	for line := range strings.Lines(text) {
 		if m := noteLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
@@ -31,7 +38,7 @@ func Parse(name, text string) (*Lab, error) {
 		}
 	}
 	begun := "" // a condition that continues in the next line
-	for i, line := range strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		p.line, line = i+1, begun+strings.TrimSpace(line)
 		if begun = ""; continuedCondition.MatchString(line) {
 			begun = strings.TrimSuffix(line, `\`)

@@ -1,5 +1,6 @@
-// Package textfile reads the files that people write: the config file, the users file with its passwords, and the list of machines. It
-// accepts them in the forms in which editors, shells and templates save them, and it never changes the spelling of a value.
+// Package textfile reads the files that people write: the config file, the users file with its passwords, the list of
+// machines, and labs. It accepts them in the forms in which editors, shells and templates save them, and it never
+// changes the spelling of a value.
 //
 // An error about the content starts with the number of the line. The caller adds the name of the file.
 package textfile
