@@ -152,6 +152,9 @@ func TestRescue(t *testing.T) {
 		// The command "yes busy" prints "busy" until Ctrl-C. Wait for this word twice before Ctrl-C, because the
 		// terminal first shows the typed command itself.
 		{"rescue$ ", "member status\r"}, {"leader", "member heal\r"}, {"unknown command", "yes busy\r"}, {"busy\r\nbusy", "\x03"},
+		{"rescue$ ", "before=$rev; write 2 k; echo more=$((rev - before)); rev=1; write 1 k; echo own=$rev\r"},
+		{"more=2", ""}, {"own=1", "sleep 300 & kill %1; wait $!; echo job=$?\r"}, {"job=143", "kill 1; start 1\r"},
+		{"m1 was killed", ""}, {"m1 serves clients", ""},
 		{"rescue$ ", "etcdctl get packing/next; upkeepctl del packing/next\r"}, {"Type exit to read what happened", "exit\r"},
 		{"The cluster is well again.", ""}, {"A quick way to repair it", ""}, {"upkeepctl del packing/next", ""},
 	} {
@@ -176,6 +179,21 @@ func TestRescue(t *testing.T) {
 	text, err := os.ReadFile(report)
 	if want := `{"mission":"stuck","title":"The packers have nothing to do","finished":"`; err != nil || !strings.HasPrefix(string(text), want) || !strings.HasSuffix(string(text), `"skipped":0}`+"\n") {
 		t.Errorf("the report is %s, %v", text, err)
+	}
+}
+
+// TestChoiceThatBeginsWithACommand checks that the beginning of a choice answers the question, and is not run.
+func TestChoiceThatBeginsWithACommand(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "lab.md")
+	text := "# Order\n## Answer\nWhat helps?\n- wait\n  else: No.\n- compact the history\n\nanswer: b\nwhy: So.\n"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd, _ := learner(t, file)
+	cmd.Stdin = strings.NewReader("status\ncompact\n")
+	out, err := cmd.CombinedOutput()
+	if err != nil || !bytes.Contains(out, []byte("leader")) || !bytes.Contains(out, []byte("Right: compact the")) {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
 

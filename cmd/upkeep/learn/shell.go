@@ -3,6 +3,7 @@ package learn
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,9 @@ const (
 	maxLineBytes  = 4 << 10
 )
 
+//go:embed mission.sh
+var missionScript []byte
+
 // shell runs a shell in which the learner repairs the cluster.
 func (t *terminal) shell(ctx context.Context) error {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -42,6 +46,10 @@ func (t *terminal) shell(ctx context.Context) error {
 	if err := t.cluster.linkPrograms(programs); err != nil {
 		return err
 	}
+	script := filepath.Join(programs, "mission.sh")
+	if err := os.WriteFile(script, missionScript, 0o600); err != nil {
+		return err
+	}
 	name := "bash"
 	args := []string{"--norc", "--noprofile"}
 	if _, err := exec.LookPath(name); err != nil {
@@ -51,7 +59,9 @@ func (t *terminal) shell(ctx context.Context) error {
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = t.cluster.Dir, os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = child.Attributes(false)
 	cmd.Env = append(t.cluster.missionEnviron(), memberAddress+"=http://"+listener.Addr().String(),
-		"PATH="+programs+string(filepath.ListSeparator)+os.Getenv("PATH"), "PS1=rescue$ ")
+		"PATH="+programs+string(filepath.ListSeparator)+os.Getenv("PATH"), "PS1=rescue$ ",
+		// These make bash with a terminal, bash without one, and sh read the script.
+		"PROMPT_COMMAND=. "+shell.Join(script), "BASH_ENV="+script, "ENV="+script)
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := cmd.Run(); err != nil && !errors.As(err, new(*exec.ExitError)) { // the exit code of the last command is not a failure of the shell
@@ -77,7 +87,7 @@ func (c *cluster) missionEnviron() []string {
 const clientScript = `case " $*" in *" --endpoints"*) ;; *) export ETCDCTL_ENDPOINTS="${ETCDCTL_ENDPOINTS:-%s}" ;; esac
 exec %s`
 
-// linkPrograms creates a directory with the clients, `etcd` and `member`.
+// linkPrograms creates a directory with the clients, `member`, and the commands of labs that `member` executes.
 func (c *cluster) linkPrograms(dir string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -85,7 +95,7 @@ func (c *cluster) linkPrograms(dir string) error {
 	}
 	member := "exec " + shell.Join(self, "learn", memberCommand)
 	scripts := map[string]string{memberCommand: member}
-	for _, name := range []string{"etcd", "status", "start", "stop", "restart"} {
+	for _, name := range []string{"etcd", "status", "start", "stop", "restart", "pause", "resume", "write"} {
 		scripts[name] = member + " " + name
 	}
 	links := filepath.Join(dir, "clients") // upkeepctl follows the rules of the tool under whose name it runs
@@ -110,7 +120,9 @@ func (t *terminal) serveMember(w http.ResponseWriter, r *http.Request) {
 	}
 	line, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxLineBytes))
 	printed := ""
-	if err == nil {
+	if string(line) == "revision" { // for $rev
+		printed = t.cluster.Revision(r.Context()) + "\n"
+	} else if err == nil {
 		printed, err = t.session.Command(r.Context(), memberCommand+" "+string(line))
 	}
 	if err != nil {

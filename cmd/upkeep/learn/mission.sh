@@ -1,0 +1,45 @@
+# The shell of a mission reads this file at its start. It adds the words of the labs that cannot be programs, because a
+# shell has commands or variables with these names. Only bash runs the last part.
+# shellcheck shell=bash
+
+# kill ends a member if it is given one, as in `kill 2`. For jobs and processes, it is the shell's own.
+kill() {
+	for _last; do :; done
+	case $1,$_last in
+	-l,*) command kill "$@" ;;
+	[1-9],* | *,[1-9] | *,m[1-9] | *,leader | *,follower)
+		case $1 in -9 | -KILL | -SIGKILL) shift ;; esac
+		for _member; do member kill "$_member" || return; done
+		;;
+	*) command kill "$@" ;;
+	esac
+}
+
+# wait lets time pass if it is given a duration, as in `wait 1h`.
+wait() {
+	case $1 in
+	[0-9]*[smhdw]) member wait "$@" ;;
+	*) command wait "$@" ;;
+	esac
+}
+
+# _refresh_rev runs before each command, and sets $rev to the current revision if the command uses it. Once the learner
+# has assigned to the variable, it is an ordinary one until it is unset.
+_refresh_rev() {
+	case " $BASH_COMMAND " in
+	*" rev="*) _given_rev=none ;;
+	*[$]rev[!A-Za-z0-9_]* | *[$][{]rev[!A-Za-z0-9_]* | *"(("*rev*)
+		if [ "${rev-$_given_rev}" = "$_given_rev" ]; then
+			_given_rev=$(member revision)
+			rev=$_given_rev
+		fi
+		;;
+	esac
+	return 0
+}
+
+if [ -n "$BASH_VERSION" ]; then
+	unset PROMPT_COMMAND
+	set -o functrace # for functions and subshells, too
+	trap '_refresh_rev "$_"' DEBUG # the argument keeps $_
+fi
