@@ -9,17 +9,13 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/dustin/go-humanize"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/statustable"
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
 // Run implements lab.Cluster.
@@ -27,7 +23,7 @@ func (r *Runner) Run(ctx context.Context, line string) (printed string, err erro
 	var all bytes.Buffer
 	out := &Limited{Out: &all}
 	err = r.run(ctx, line, r.Plain, out)
-	return cut(withoutLogs(all.String()), out.dropped), err
+	return cut(WithoutLogs(all.String()), out.dropped), err
 }
 
 // run runs a line in a new shell, so the learner's variables do not affect it.
@@ -117,8 +113,8 @@ func (r *Runner) status(ctx context.Context, c *shell.Call) error {
 // mostPrinted is how many bytes of a command's output are kept.
 const mostPrinted = 16 << 10
 
-// withoutLogs replaces each JSON log line in a program's output with its message.
-func withoutLogs(printed string) string {
+// WithoutLogs replaces each JSON log line in a program's output with its message.
+func WithoutLogs(printed string) string {
 	var out strings.Builder
 	for line := range strings.Lines(printed) {
 		var logged struct{ Level, Msg, Error string }
@@ -151,40 +147,4 @@ func (r *Runner) Endpoints() string {
 		urls = append(urls, strings.TrimPrefix(m.ClientURL, "http://"))
 	}
 	return strings.Join(urls, ",")
-}
-
-// write sends puts, one after another, and stops at the first that is refused.
-func (r *Runner) write(ctx context.Context, c *shell.Call) error {
-	w, err := lab.ParseWrite(c.Args)
-	if err != nil {
-		return err
-	}
-	value := valueOf(w)
-	var revision int64
-	done := 0
-	_, err = call(r.Cluster.List()[0], func(conn *grpc.ClientConn) (struct{}, error) {
-		for ; done < w.Count; done++ {
-			put, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: keyOf(w, done+1), Value: value})
-			if err != nil {
-				return struct{}{}, err
-			}
-			revision = put.Header.Revision
-			if !isPlain(ctx) { // a pause would let the next step of a link overtake this one
-				time.Sleep((time.Duration(w.Bytes) * r.ByteTime).Truncate(time.Millisecond))
-			}
-		}
-		return struct{}{}, nil
-	})
-	switch done {
-	case 0:
-		fmt.Fprintln(c.Out, "0 puts were acknowledged")
-	case 1:
-		fmt.Fprintln(c.Out, "1 put was acknowledged, at revision", revision)
-	default:
-		fmt.Fprintln(c.Out, done, "puts were acknowledged, the last at revision", revision)
-	}
-	if err != nil {
-		return fmt.Errorf("put %d was refused: %s", done+1, status.Convert(err).Message())
-	}
-	return nil
 }

@@ -7,9 +7,12 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/grpc"
+
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 )
 
 // NewShell returns a shell for the lines that a learner types. It has the commands of labs and those in more, and the
@@ -35,6 +38,18 @@ func (r *Runner) NewShell(session *lab.Session, more map[string]shell.Command) *
 			return func(context.Context) string { return value }
 		}
 		return r.variable(name)
+	}
+	return shell.New(config)
+}
+
+// PromptShell returns a shell for a cluster without a lab, which may use the files in dir. It has the given commands,
+// and the variables and the command write of labs.
+func PromptShell(cluster *localcluster.Cluster, dir string, commands map[string]shell.Command) *shell.Shell {
+	r := &Runner{Cluster: cluster, Dir: dir, Root: dir}
+	config := r.shellConfig(nil)
+	config.Commands = maps.Clone(commands)
+	config.Commands["write"] = func(ctx context.Context, c *shell.Call) error {
+		return r.writeTo(ctx, c, func() (*grpc.ClientConn, error) { return cluster.DialServing(ctx) })
 	}
 	return shell.New(config)
 }

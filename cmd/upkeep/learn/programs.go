@@ -7,14 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"syscall"
-	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
 
@@ -53,24 +50,7 @@ func (p programs) path(name string) string { return cmp.Or(p[name], p["upkeepctl
 
 // program runs upkeepctl, etcdctl or etcdutl in the directory of the cluster.
 func (c *cluster) program(ctx context.Context, call *shell.Call) error {
-	cmd := exec.CommandContext(ctx, c.programs.path(call.Name), call.Args...)
-	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Dir, cmp.Or(call.In, call.Keyboard), call.Out, call.Err
-	cmd.Args[0] = call.Name // upkeepctl follows the rules of the tool that it stands in for
-	cmd.Env = ownEnviron()
-	// A compaction or defragmentation may take longer than etcdctl's default timeout. etcdctl refuses to run if a
-	// setting has both a flag and an environment variable.
-	if !slices.ContainsFunc(call.Args, func(arg string) bool { return strings.HasPrefix(arg, "--command-timeout") }) {
-		cmd.Env = append(cmd.Env, "ETCDCTL_COMMAND_TIMEOUT=1m")
-	}
-	cmd.Env = append(cmd.Env, call.Env...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
-	cmd.WaitDelay = 2 * time.Second
-	// On Linux, these attributes make the kernel kill the command when the thread that started it ends, and thus also
-	// when this program ends. Keep the thread until the command has ended.
-	cmd.SysProcAttr = child.Attributes(false)
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	return cmd.Run()
+	return client.Program{Path: c.programs.path(call.Name), Dir: c.Dir, Environ: ownEnviron()}.Run(ctx, call)
 }
 
 // ownEnviron returns the environment without the settings of clients, which are meant for another cluster.

@@ -13,7 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
-// banner lists the members, their flags and their alarms, and shows how to use them.
+// banner lists the members, their flags and their alarms, and shows how to use them. At a prompt, it is shorter.
 func (i *instance) banner(ctx context.Context, p localcluster.Palette) string {
 	var b strings.Builder
 	plan, members := i.Plan(), i.List()
@@ -25,6 +25,9 @@ func (i *instance) banner(ctx context.Context, p localcluster.Palette) string {
 		title += ", like " + plan.Like
 	}
 	fmt.Fprintf(&b, "\n%s\n\n", p.Bold(title))
+	if i.w.atPrompt {
+		return b.String() + i.promptBanner(ctx, p)
+	}
 	for _, m := range members {
 		// In virtual time, the network between the members is in memory, so nobody else can use their peer URLs.
 		if fmt.Fprintf(&b, "  %s clients %s", p.Member(m.Number), m.ClientURL); !plan.Virtual {
@@ -35,13 +38,7 @@ func (i *instance) banner(ctx context.Context, p localcluster.Palette) string {
 		}
 		b.WriteString("\n")
 	}
-	if len(plan.Flags) > 0 {
-		fmt.Fprintf(&b, "\nFlags of every member: %s\n", shownFlags(plan.Flags))
-	}
-	status, _ := i.Status(ctx) // fails only if the cluster is stopping
-	if text := problems(status.Members) + i.hostWarning(ctx); text != "" {
-		b.WriteString("\n" + p.Bold(strings.TrimSpace(text)) + "\n")
-	}
+	b.WriteString(i.peculiarities(ctx, p))
 	if i.console != "" {
 		fmt.Fprintf(&b, "\nInspect and control it in a browser on this machine:\n\n  %s\n", i.console)
 	}
@@ -49,6 +46,46 @@ func (i *instance) banner(ctx context.Context, p localcluster.Palette) string {
 		return b.String() + backgroundHints(i.w.Dir)
 	}
 	return b.String() + i.foregroundHints()
+}
+
+// promptBanner returns what a user at the prompt needs next. "help connect" has the rest.
+func (i *instance) promptBanner(ctx context.Context, p localcluster.Palette) string {
+	_, endpoints, _ := strings.Cut(i.clientEnviron()[0], "=")
+	text := "  clients  " + endpoints + "\n"
+	if i.console != "" {
+		text += "  console  " + i.console + "\n"
+	}
+	for _, m := range i.List() {
+		if program := i.Plan().Programs[m.Number]; program != "" {
+			text += "  " + m.Name + " runs  " + program + "\n"
+		}
+	}
+	examples := "put greeting hello, get greeting, status, kill leader"
+	if i.w.demo {
+		examples = "write 20 big 1MB to fill the files, clock 1 for real time"
+	} else if i.w.Virtual {
+		examples = "put greeting hello, status, advance 2h, kill leader"
+	}
+	return text + i.peculiarities(ctx, p) + "\nTry " + examples + ", or help.\nCtrl-C stops all.\n"
+}
+
+// peculiarities returns a paragraph each for the flags, the demo, and the problems, if the cluster has them.
+func (i *instance) peculiarities(ctx context.Context, p localcluster.Palette) (text string) {
+	flags := i.Plan().Flags
+	if i.w.demo && i.w.atPrompt {
+		flags = flags[len(demoFlags):] // demoText explains them
+	}
+	if len(flags) > 0 {
+		text = "\nFlags of every member: " + shownFlags(flags) + "\n"
+	}
+	if i.w.demo {
+		text += "\n" + demoText
+	}
+	status, _ := i.Status(ctx) // fails only if the cluster is stopping
+	if found := problems(status.Members) + i.hostWarning(ctx); found != "" {
+		text += "\n" + p.Bold(strings.TrimSpace(found)) + "\n"
+	}
+	return text
 }
 
 func shownFlags(flags []string) string {
@@ -106,12 +143,22 @@ func backgroundHints(dir string) string {
 }
 
 func (i *instance) foregroundHints() string {
+	examples := "kill N, pause N, resume N"
+	if i.w.Virtual {
+		examples = "advance 2h, kill N, reset"
+	}
+	return fmt.Sprintf("\n%s\nType status, %s, a number to start a member that has\n"+
+		"ended, or help. Ctrl-C stops all.\n", i.connectionHints(), examples)
+}
+
+// connectionHints shows how to use the cluster from another terminal.
+func (i *instance) connectionHints() string {
 	var b strings.Builder
 	environ, ctl, members := i.clientEnviron(), findCtl(), i.List()
 	if i.w.dir == nil {
 		environ = append(environ, controlVariable+"="+i.url)
 	}
-	b.WriteString("\nUse it from another terminal (etcdctl works too):\n\n" + assignments("sh", "  ", environ))
+	b.WriteString("Use it from another terminal (etcdctl works too):\n\n" + assignments("sh", "  ", environ))
 	for _, command := range []string{"put greeting hello", "get greeting", "endpoint status -w table", "defrag"} {
 		fmt.Fprintf(&b, "  %s %s\n", ctl, command)
 	}
@@ -119,17 +166,12 @@ func (i *instance) foregroundHints() string {
 		ctl = first + " " + ctl // etcdctl accepts only one endpoint for this command
 	}
 	fmt.Fprintf(&b, "  %s snapshot save backup.db\n  %s\n", ctl, commandFor(i.w.Dir, "status"))
-	curl, examples := "curl ", "kill N, pause N, resume N"
+	curl := "curl "
 	if i.Plan().TLS {
 		curl = `curl --cacert "$ETCDCTL_CACERT" --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" `
 	}
 	if len(members) > 0 { // a reset may be replacing them
 		b.WriteString("\n  " + curl + members[0].ClientURL + "/health\n")
 	}
-	if i.w.Virtual {
-		examples = "advance 2h, kill N, reset"
-	}
-	fmt.Fprintf(&b, "\nType status, %s, a number to start a member that has\n"+
-		"ended, or help. Ctrl-C stops all.\n", examples)
 	return b.String()
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"slices"
 	"strings"
+	"sync/atomic"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
@@ -14,7 +16,7 @@ import (
 
 // words returns all commands, for completion.
 func words(supports func(verbs.Verb) bool) []string {
-	out := []string{"help", "quit", "exit"}
+	out := slices.Concat([]string{"help", "logs", "quit", "exit"}, clientWords)
 	for _, v := range verbs.Table {
 		if supports(v) {
 			out = append(out, v.Name)
@@ -25,14 +27,17 @@ func words(supports func(verbs.Verb) bool) []string {
 
 // prompt executes typed commands, one after the other.
 type prompt struct {
-	cluster *localcluster.Cluster
-	out     io.Writer
+	cluster *instance
+	out     *quietOutput
 	// script is set if the lines come from a pipe or a file. Nobody may read the errors, so they make the run fail.
 	script bool
+	shell  *shell.Shell // created by the first line that needs it
+	// running ends the command that is running. It is nil if there is none, or if it has been interrupted.
+	running atomic.Pointer[context.CancelFunc]
 }
 
 // play executes lines until quit is entered or ctx ends. It also returns at the end of a script that has failed.
-func (p prompt) play(ctx context.Context, lines <-chan string) (failure error) {
+func (p *prompt) play(ctx context.Context, lines <-chan string) (failure error) {
 	for lines != nil || failure == nil {
 		var line string
 		var open bool
@@ -51,11 +56,8 @@ func (p prompt) play(ctx context.Context, lines <-chan string) (failure error) {
 		case plain == "quit" || plain == "exit":
 			return failure
 		default:
-			err := p.execute(ctx, strings.Fields(line))
-			if err == nil || ctx.Err() != nil {
-				continue
-			}
-			if fmt.Fprintln(p.out, err); p.script && failure == nil && !errors.Is(err, engine.ErrUnconfirmed) {
+			err := p.attempt(ctx, strings.TrimSpace(line))
+			if err != nil && p.script && failure == nil && !errors.Is(err, engine.ErrUnconfirmed) {
 				failure = fmt.Errorf("the command %q has failed: %w", line, err)
 			}
 		}
@@ -63,18 +65,77 @@ func (p prompt) play(ctx context.Context, lines <-chan string) (failure error) {
 	return failure
 }
 
-// execute executes a command of the cluster, or explains some.
-func (p prompt) execute(ctx context.Context, words []string) error {
-	if !strings.EqualFold(words[0], "help") {
-		_, err := p.cluster.Execute(ctx, words, localcluster.AtPrompt)
-		return err
+// attempt executes a line, and prints its error. An interruption is no error.
+func (p *prompt) attempt(ctx context.Context, line string) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	p.running.Store(&cancel)
+	defer p.running.Store(nil)
+	if script, ok := scriptFor(line); ok {
+		err = p.runScript(ctx, script) // prints its errors
+	} else if err = p.execute(ctx, strings.Fields(line)); err != nil && ctx.Err() == nil {
+		fmt.Fprintln(p.out, err)
 	}
-	for _, topic := range words[1:] {
-		text, err := helpOn(strings.ToLower(topic), p.cluster.Supports)
-		if err != nil {
-			return err
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// interrupt ends the command that is running, and reports whether there was one. It does so once for each command.
+func (p *prompt) interrupt() bool {
+	cancel := p.running.Swap(nil)
+	if cancel != nil {
+		fmt.Fprintln(p.out.out, "^C")
+		(*cancel)()
+	}
+	return cancel != nil
+}
+
+// execute executes a command of the cluster or of the prompt itself.
+func (p *prompt) execute(ctx context.Context, words []string) error {
+	switch strings.ToLower(words[0]) {
+	case "help":
+		return p.explain(ctx, words[1:])
+	case "logs":
+		return p.switchLogs(strings.ToLower(strings.Join(words[1:], " ")))
+	case "kill", "stop", "pause", "cut":
+		defer p.out.delayReports()()
+	}
+	_, err := p.cluster.Execute(ctx, words, localcluster.AtPrompt)
+	return err
+}
+
+// explain prints the help on some topics.
+func (p *prompt) explain(ctx context.Context, topics []string) error {
+	for i, topic := range topics {
+		switch topic = strings.ToLower(topic); {
+		case topic == "connect":
+			fmt.Fprint(p.out, p.cluster.connectionHints())
+		case slices.Contains(ctlCommands, topic):
+			_ = p.runScript(ctx, "upkeepctl help "+shell.Join(topics[i:]...)) // prints its errors
+			return nil
+		default:
+			text, err := helpOn(topic, p.cluster.Supports)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(p.out, text)
 		}
-		fmt.Fprintln(p.out, text)
+	}
+	return nil
+}
+
+// switchLogs executes the command "logs".
+func (p *prompt) switchLogs(how string) error {
+	if how != "" && how != "on" && how != "off" {
+		return fmt.Errorf("logs takes no argument %q; usage: logs [on|off]", how)
+	}
+	all := how == "on" || how == "" && !p.out.showsLogs()
+	if p.out.showLogs(all); all {
+		fmt.Fprintln(p.out, "All logs of the members are shown. Type logs to hide them.")
+	} else {
+		fmt.Fprintln(p.out, "Only the errors of the members are shown. Type logs to see all.")
 	}
 	return nil
 }

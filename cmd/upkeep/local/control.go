@@ -86,6 +86,7 @@ var knowsUsers = sync.OnceValue(func() bool {
 type description struct {
 	Plan         localcluster.Plan
 	Virtual      bool
+	Demo         bool
 	Speed        float64
 	Seed         uint64
 	StrictLeases bool
@@ -106,7 +107,7 @@ func (i *instance) routes() http.Handler {
 	mux.HandleFunc("GET /local/describe", func(w http.ResponseWriter, _ *http.Request) {
 		d := description{
 			Plan: i.Plan(), Virtual: i.w.Virtual, Speed: i.w.speed, Seed: i.w.seed, StrictLeases: i.w.strictLeases,
-			Console: i.console, Environ: i.clientEnviron(),
+			Demo: i.w.demo, Console: i.console, Environ: i.clientEnviron(),
 		}
 		if i.w.log != nil {
 			d.Log = i.w.log.path

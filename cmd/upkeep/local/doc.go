@@ -1,7 +1,8 @@
 // Package local is the command `upkeep local`, which runs a whole cluster on this machine. docs/local.md is its manual.
 //
 //	upkeep local                    foreground.go   a prompt in this terminal
-//	upkeep local start              start.go        the same in a detached process, without a prompt
+//	upkeep local --demo             demo.go         the same with a load and a fast clock
+//	upkeep local start              start.go        a cluster in a detached process, without a prompt
 //	upkeep local --json             json.go         for the program that has started this one
 //	upkeep local exec -- make test  exec.go         for one command
 //	upkeep local --explore          explore.go      for one command, under many schedules of faults

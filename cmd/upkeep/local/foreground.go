@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/history"
 )
 
 // runInForeground runs a cluster, and executes the lines on standard input.
@@ -14,10 +16,12 @@ func (o *options) runInForeground(ctx context.Context) error {
 	defer interrupt()
 	screen := &screen{in: os.Stdin, out: os.Stdout}
 	defer screen.restore()
-	color := o.useColor(isTerminal(os.Stdout))
-	return o.runForUser(ctx, o.quiet(screen), color, func(ctx context.Context, i *instance, serves <-chan struct{}) error {
-		p := prompt{cluster: i.Cluster, out: i.w.config.Out, script: !isTerminal(os.Stdin)}
-		lines := screen.read(words(o.Supports), interrupt)
+	o.terminal = isTerminal(os.Stdout)
+	o.atPrompt = o.terminal && isTerminal(os.Stdin)
+	out, color := o.quiet(screen), o.useColor(o.terminal)
+	return o.runForUser(ctx, out, color, func(ctx context.Context, i *instance, serves <-chan struct{}) error {
+		p := &prompt{cluster: i, out: out, script: !isTerminal(os.Stdin)}
+		lines := screen.read(words(o.Supports), p.interrupt, interrupt)
 		if p.script || o.Virtual {
 			select {
 			case <-serves:
@@ -39,6 +43,13 @@ func (o *options) runForUser(ctx context.Context, out *quietOutput, color bool, 
 	defer out.giveUp()
 	return o.withWorkspace(ctx, out.out, func(w *workspace) error {
 		w.quit, w.config.Out, w.config.Palette.On = quit, out, color
+		if o.terminal {
+			w.config.Engine.Report = func(r history.Report) {
+				if ctx.Err() == nil && !(r.Frequent && o.demo) {
+					out.report(r.Text)
+				}
+			}
+		}
 		page, err := w.openConsole()
 		if err != nil {
 			return err

@@ -10,27 +10,43 @@ import (
 
 // commonCommands are the commands that help explains. It only names the others, so that it fits on a screen.
 var commonCommands = [][2]string{
+	{"put KEY VALUE", "also get, del, watch and all other commands of upkeepctl"},
+	{"write 20 k 1MB", "put 20 values of 1 MB to the key k"},
 	{"status", "show every member"},
 	{"kill MEMBER", "end a member as in a crash; stop ends it gracefully"},
 	{"start MEMBER", "start it again; its number alone does the same"},
 	{"pause MEMBER", "suspend it, until resume"},
 	{"cut MEMBER", "cut it off from the others, until join"},
-	{"quit", "stop all members and exit, as Ctrl-C does"},
+	{"logs", "show all logs of the members, or hide them again"},
+	{"help connect", "show how to use the cluster from another terminal"},
+	{"quit", "stop all members and exit, as Ctrl-C does if no command runs"},
 }
 
 const (
 	aboutMembers = "MEMBER is a number, leader or follower. Several are possible, as in kill 2 3.\n"
-	quitHelp     = "Stop all members and exit, as Ctrl-C does."
 	helpWidth    = 79
+
+	quitHelp  = "Stop all members and exit, as Ctrl-C does if no command runs."
+	logsHelp  = "Show all logs of the members, or only their errors. Without an argument, switch between the two."
+	writeHelp = "Put values of a size to a key, as in write 20 k 500KB. A # in the key stands for the number of the put."
+	ctlHelp   = "Run upkeepctl, also for words that the cluster has, too, such as defrag. " +
+		"Such a line can have quotes, pipes, loops, and $rev for the current revision."
 )
+
+// promptItems explains the commands that are not in the table of package verbs.
+var promptItems = map[string]string{
+	"write": helptext.Item("write COUNT KEY [SIZE]", writeHelp), "logs": helptext.Item("logs [on|off]", logsHelp),
+	"etcdctl": helptext.Item("etcdctl ARGUMENTS", ctlHelp), "upkeepctl": helptext.Item("upkeepctl ARGUMENTS", ctlHelp),
+	"quit": helptext.Item("quit", quitHelp), "exit": helptext.Item("exit", quitHelp),
+}
 
 // help returns the output of the command "help", for the verbs for which supports returns true.
 func help(supports func(verbs.Verb) bool) string {
 	text := aboutMembers + "\n"
 	for _, c := range commonCommands {
-		text += fmt.Sprintf("  %-14s%s\n", c[0], c[1])
+		text += fmt.Sprintf("  %-16s%s\n", c[0], c[1])
 	}
-	text += "\nAll commands; help kill explains one of them, and help all each of them:\n"
+	text += "\nAll commands for the cluster; help kill explains one, and help all each:\n"
 	line := " "
 	for _, v := range verbs.Table {
 		if !supports(v) {
@@ -42,7 +58,7 @@ func help(supports func(verbs.Verb) bool) string {
 		}
 		line += " " + v.Name
 	}
-	return text + line + "\n\nTo put and get keys, run upkeepctl or etcdctl in another terminal."
+	return text + line
 }
 
 // helpOn returns the output of "help TOPIC".
@@ -50,9 +66,12 @@ func helpOn(topic string, supports func(verbs.Verb) bool) (string, error) {
 	text := verbs.HelpText(func(v verbs.Verb) bool { return v.Name == topic })
 	switch {
 	case topic == "all":
-		text = aboutMembers + verbs.HelpText(supports) + helptext.Item("quit", quitHelp)
-	case topic == "quit" || topic == "exit":
-		text = helptext.Item(topic, quitHelp)
+		text = aboutMembers + verbs.HelpText(supports)
+		for _, name := range []string{"write", "etcdctl", "logs", "quit"} {
+			text += promptItems[name]
+		}
+	case promptItems[topic] != "":
+		text = promptItems[topic]
 	case topic == "help":
 		text = help(supports)
 	case text == "":

@@ -178,8 +178,9 @@ func startSession(t *testing.T, o *options) *session {
 	o.logs = true
 	go func() {
 		defer close(s.done)
-		s.err = o.runForUser(ctx, o.quiet(s.out), false, func(ctx context.Context, i *instance, _ <-chan struct{}) error {
-			return prompt{cluster: i.Cluster, out: s.out}.play(ctx, s.commands)
+		out := o.quiet(s.out)
+		s.err = o.runForUser(ctx, out, false, func(ctx context.Context, i *instance, _ <-chan struct{}) error {
+			return (&prompt{cluster: i, out: out}).play(ctx, s.commands)
 		})
 	}()
 	t.Cleanup(func() { cancel(); <-s.done })
@@ -393,8 +394,11 @@ func programArgs(o *options, more ...string) []string {
 
 func TestProgramOnTerminal(t *testing.T) {
 	o := testOptions(t, 3)
-	cmd, out, keys := program(t, true, programArgs(o)...)
-	out.await(t, "A cluster of 3 on this machine", "export ETCDCTL_ENDPOINTS="+o.Specs()[0].ClientAddress()+","+o.Specs()[1].ClientAddress(), "snapshot save", "upkeep> ")
+	cmd, out, keys := program(t, true, programArgs(o, "--logs")...)
+	endpoints := o.Spec(1).ClientAddress() + "," + o.Spec(2).ClientAddress()
+	out.await(t, "A cluster of 3 on this machine", endpoints, "Ctrl-C stops all", "upkeep> ")
+	fmt.Fprint(keys, "help connect\r")
+	out.await(t, "export ETCDCTL_ENDPOINTS="+endpoints, "snapshot save")
 	if !strings.Contains(out.String(), "\x1b[36mm1 │\x1b[0m") {
 		t.Errorf("no colours on a terminal:\n%s", out)
 	}
@@ -402,6 +406,7 @@ func TestProgramOnTerminal(t *testing.T) {
 	out.await(t, "m1 was killed")
 	fmt.Fprint(keys, "1\r")
 	out.await(t, "m1 was killed", "serves clients on "+o.Specs()[0].ClientURL())
+	out.await(t, "starting m1", "upkeep> ")
 	fmt.Fprint(keys, "\x03") // Ctrl-C
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, out)

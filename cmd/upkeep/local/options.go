@@ -26,6 +26,10 @@ const usageFormat = `Usage:
     Run a whole cluster on this machine until Ctrl-C, with one process per
     member. The next run continues with the same data and flags.
 
+  upkeep local --demo
+    Run a cluster with a load and a fast clock, and watch in a browser how it
+    compacts and defragments. The data is deleted at the end.
+
   upkeep local start [flags] [-- flags of every member]
     Run it in the background, and return once it serves clients.
 
@@ -77,11 +81,15 @@ type options struct {
 	mode  string   // "start", "exec" or ""
 	force bool     // see takeForce
 	fresh bool
+	demo  bool
 	from  string // the value of --from
 	color string
 	// consolePort is the port of the console; 0 selects a free port.
 	consolePort int
 	noConsole   bool
+
+	// terminal is set if a user reads the output in a terminal, and atPrompt if they also type there.
+	terminal, atPrompt bool
 
 	json, logs   bool
 	speed        float64
@@ -155,7 +163,10 @@ func (o *options) flags() *helptext.Flags {
 		"Without --data-dir, the data is deleted at the end.")
 	f.Add("end-with-parent", &o.endWithParent, "With --json, also stop when the parent process ends, although its children keep standard "+
 		"input open. On Linux, this is the default if the parent has the other end of the pipe.")
-	f.Add("logs", &o.logs, "Show the members' logs of a healthy start, too. With --json, write all logs to standard error.")
+	f.Add("logs", &o.logs, "Show all logs of the members; at the prompt, the command logs switches this on and off. "+
+		"With --json, write all logs to standard error.")
+	f.Add("demo", &o.demo, "Run a cluster that maintains itself under a load, in virtual time: an hour passes in five "+
+		"seconds, unless --clock sets another speed.")
 	f.Add("virtual", &o.Virtual, "Run the members in virtual time.")
 	f.Add("clock", &o.speed, "Speed of virtual time: 0 freezes it, except for requests that need time to pass; 1 is real time; 60 makes a "+
 		"minute of every second.")
@@ -245,6 +256,10 @@ func (o *options) checkVirtual() error {
 		}
 	}
 	switch {
+	case o.demo && o.forProgram():
+		return errors.New("--demo cannot be combined with exec, --json or --explore")
+	case o.demo && (len(o.Programs) > 0 || o.given["data-dir"] && o.mode != "start"):
+		return errors.New("--demo cannot be combined with --etcd or --data-dir: it runs Upkeep with temporary data")
 	case o.Virtual && o.given["data-dir"] && o.mode != "start":
 		return errors.New("--data-dir cannot be combined with --virtual: the data is temporary")
 	case o.fresh && (o.Virtual || !o.usesDataDir()):

@@ -60,6 +60,7 @@ func parseOptions(args []string) (*options, error) {
 	}
 	o.Relayed = o.forProgram()
 	o.takeForce()
+	o.useDemo()
 	if err := errors.Join(o.check(), o.checkVirtual()); err != nil {
 		return o, err
 	}

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"fmt"
 	"io"
 	"regexp"
 	"strings"
@@ -16,6 +17,9 @@ var (
 	// startLine matches the lines that members cause. All others come from a command, or report that a member has exited.
 	startLine = regexp.MustCompile(`^m\d+ (│|serves clients on) `)
 	warning   = regexp.MustCompile(`^m\d+ │ \S+ (WARN|ERROR|D?PANIC|FATAL) `)
+	// logLine matches a line of a member's log, but not other output, such as a panic.
+	logLine   = regexp.MustCompile(`^(m\d+ │ )?\d\d:\d\d:\d\d\.\d+ `)
+	errorLine = regexp.MustCompile(`^(m\d+ │ )?\S+ (ERROR|D?PANIC|FATAL) `)
 	// routineLine matches what members log in each start, in part after the banner. They warn because they do not start at the same moment.
 	routineLine = regexp.MustCompile(`peer became (in)?active|cannot found or join a cluster yet|established TCP streaming|elected leader|` +
 		`set cluster version|published local member|serving client traffic|ready to serve|--like=etcd: this member|` +
@@ -24,19 +28,28 @@ var (
 
 // quietOutput hides the log lines of a healthy start, so that the user sees only the banner and unusual warnings. If anything else happens
 // first, or the start is slow, it shows all lines. Each call of Write must pass whole lines.
+//
+// In a terminal, reports take the place of the logs after the banner.
 type quietOutput struct {
 	out io.Writer
+	// brief makes the banner begin the phase showingErrors.
+	brief bool
 
-	mu    sync.Mutex
-	phase outputPhase
-	held  []string
+	mu        sync.Mutex
+	phase     outputPhase
+	held      []string
+	hasBanner bool
+	// While a command causes a fault, the reports of its effects wait for its answer.
+	delaying bool
+	delayed  []string
 }
 
 type outputPhase int
 
 const (
-	beforeBanner outputPhase = iota // log lines are held back
-	afterBanner                     // routine lines are dropped, until another line arrives
+	beforeBanner  outputPhase = iota // log lines are held back
+	afterBanner                      // routine lines are dropped, until another line arrives
+	showingErrors                    // of the log lines, only errors are shown
 	showingAll
 	showingNothing
 )
@@ -46,7 +59,7 @@ const bannerStart = "\nA cluster of "
 
 // quiet returns the output for a cluster that is about to start. With --logs, it hides nothing.
 func (o *options) quiet(out io.Writer) *quietOutput {
-	q := &quietOutput{out: out}
+	q := &quietOutput{out: out, brief: o.terminal && !o.logs}
 	if o.logs {
 		q.phase = showingAll
 	}
@@ -57,12 +70,19 @@ func (o *options) quiet(out io.Writer) *quietOutput {
 func (q *quietOutput) Write(text []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	switch plain := colorCode.ReplaceAllString(string(text), ""); {
+	plain := colorCode.ReplaceAllString(string(text), "")
+	isBanner := strings.HasPrefix(plain, bannerStart)
+	q.hasBanner = q.hasBanner || isBanner
+	switch {
 	case q.phase == showingNothing:
 		return len(text), nil
-	case q.phase == showingAll:
-	case q.phase == beforeBanner && strings.HasPrefix(plain, bannerStart):
-		q.releaseLocked(afterBanner, func(line string) bool { return warning.MatchString(line) && !routineLine.MatchString(line) })
+	case isBanner && q.brief:
+		q.releaseLocked(showingErrors, isUnusual)
+	case q.phase == showingErrors && logLine.MatchString(plain) && !errorLine.MatchString(plain):
+		return len(text), nil
+	case q.phase == showingAll, q.phase == showingErrors:
+	case q.phase == beforeBanner && isBanner:
+		q.releaseLocked(afterBanner, isUnusual)
 	case q.phase == beforeBanner && startLine.MatchString(plain):
 		q.held = append(q.held, string(text))
 		return len(text), nil
@@ -72,6 +92,54 @@ func (q *quietOutput) Write(text []byte) (int, error) {
 		q.releaseLocked(showingAll, func(string) bool { return true })
 	}
 	return q.out.Write(text)
+}
+
+func isUnusual(line string) bool { return warning.MatchString(line) && !routineLine.MatchString(line) }
+
+// report prints an event. Up to the banner, events are only the usual steps of a start.
+func (q *quietOutput) report(sentence string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch {
+	case !q.hasBanner || q.phase == showingNothing:
+	case q.delaying:
+		q.delayed = append(q.delayed, sentence)
+	default:
+		fmt.Fprintln(q.out, sentence)
+	}
+}
+
+// delayReports holds the reports back until release is called.
+func (q *quietOutput) delayReports() (release func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.delaying = true
+	return func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		for _, sentence := range q.delayed {
+			fmt.Fprintln(q.out, sentence)
+		}
+		q.delaying, q.delayed = false, nil
+	}
+}
+
+// showsLogs reports whether all lines are shown.
+func (q *quietOutput) showsLogs() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.phase == showingAll
+}
+
+// showLogs switches between all lines and only errors.
+func (q *quietOutput) showLogs(all bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.brief = !all; all {
+		q.releaseLocked(showingAll, func(string) bool { return true })
+	} else {
+		q.releaseLocked(showingErrors, isUnusual)
+	}
 }
 
 // releaseLocked prints those of the held lines for which show returns true, and begins the next phase.

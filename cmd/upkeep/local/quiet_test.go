@@ -38,3 +38,31 @@ func TestQuietStart(t *testing.T) {
 		}
 	}
 }
+
+func TestReportsReplaceLogsInTerminal(t *testing.T) {
+	var out strings.Builder
+	q := &quietOutput{out: &out, brief: true}
+	const log = "m1 │ 10:04:05.123 "
+	q.report("m1 leads now (term 2).")
+	for _, line := range []string{
+		log + "starting", "\nA cluster of 3", log + "raft: 8e9e05c5 became follower", log + "WARN peer became inactive",
+		log + "ERROR the disk has failed", "m1 │ panic: no way", "m1 exited on its own", log + "still hidden",
+	} {
+		fmt.Fprintln(q, line)
+	}
+	release := q.delayReports()
+	q.report("m3 leads now (term 3).")
+	fmt.Fprintln(q, "m2 was killed")
+	release()
+	for _, all := range []bool{true, false} {
+		q.showLogs(all)
+		fmt.Fprintln(q, log+"shown:", all)
+	}
+	want := []string{
+		"\nA cluster of 3", log + "ERROR the disk has failed", "m1 │ panic: no way", "m1 exited on its own",
+		"m2 was killed", "m3 leads now (term 3).", log + "shown: true",
+	}
+	if out.String() != strings.Join(want, "\n")+"\n" {
+		t.Errorf("the terminal shows\n%s", &out)
+	}
+}

@@ -35,29 +35,31 @@ func (s *screen) Write(text []byte) (int, error) {
 }
 
 // read returns the lines of the input. In a terminal, there is a prompt once the program is in the foreground: Tab
-// completes the given words, and Ctrl-C and Ctrl-D call interrupted.
+// completes the given words, and Ctrl-D calls quit. Ctrl-C calls endCommand, and then quit if that returns false.
 //
-// The goroutine that reads the input cannot be interrupted. It ends with the input or with the program.
-func (s *screen) read(words []string, interrupted func()) <-chan string {
-	// The buffer lets the reader continue while a command runs. Otherwise, it would not notice Ctrl-C.
-	lines, in := make(chan string, 100), foregroundReader(s.in)
+// The goroutines that read the input cannot be interrupted. They end with the input or with the program.
+func (s *screen) read(words []string, endCommand func() bool, quit func()) <-chan string {
+	lines, in := make(chan string), foregroundReader(s.in)
 	go func() {
 		defer close(lines)
 		awaitForeground(s.in)
-		editor := s.openEditor(in, words)
+		keys := newKeyboard()
+		editor := s.openEditor(keys, words)
 		if editor == nil {
 			for plain := bufio.NewScanner(in); plain.Scan(); {
 				lines <- plain.Text()
 			}
 			return
 		}
-		defer interrupted()
+		defer quit()
+		go keys.listen(in, endCommand, quit)
 		for {
 			line, err := editor.ReadLine()
 			if err != nil && !errors.Is(err, term.ErrPasteIndicator) {
 				return
 			}
 			lines <- line
+			lines <- "" // is received once the command has ended, so there is no prompt until then
 		}
 	}()
 	return lines

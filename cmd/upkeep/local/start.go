@@ -60,6 +60,7 @@ func (o *options) differsFrom(d description) bool {
 		"virtual": o.Virtual == d.Virtual, "clock": o.speed == d.Speed, "seed": o.seed == d.Seed,
 		"strict-leases": o.strictLeases == d.StrictLeases, "no-console": o.noConsole == (d.Console == ""),
 		"console-port": o.consolePort == 0 || strings.Contains(d.Console, fmt.Sprintf(":%d/", o.consolePort)),
+		"demo":         o.demo == d.Demo,
 		"fresh":        !o.fresh, "from": false, "host": plan.Host == d.Plan.Host, "like": plan.Like == d.Plan.Like,
 		"etcd": maps.Equal(plan.Programs, d.Plan.Programs), "--": slices.Equal(plan.Flags, d.Plan.Flags),
 	} {

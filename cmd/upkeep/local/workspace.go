@@ -38,6 +38,7 @@ type workspace struct {
 func (o *options) withWorkspace(ctx context.Context, notes io.Writer, run func(*workspace) error) (err error) {
 	w := &workspace{options: o, config: localcluster.Config{Plan: o.Plan}}
 	defer func() {
+		err = withPortOwner(err)
 		for _, cleanup := range slices.Backward(w.cleanups) {
 			err = errors.Join(err, cleanup())
 		}
@@ -87,6 +88,9 @@ func (w *workspace) prepare(ctx context.Context, notes io.Writer) (err error) {
 func (w *workspace) setEngine() (err error) {
 	s := &w.config.Engine
 	s.Speed, s.StrictLeases, s.Seed = w.speed, w.strictLeases, w.seed
+	if w.demo {
+		s.Load = demoLoad
+	}
 	if s.LongestAdvance, err = longestAdvance(); err != nil || !w.forProgram() {
 		return err
 	}

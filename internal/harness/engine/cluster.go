@@ -71,6 +71,9 @@ func newCluster(s Settings, bubble *vclock.Bubble, own map[string]commandFunc) (
 	c.fleet, c.messages = &fleet.Fleet{Imitates: s.LikeEtcd, TLS: s.ClientTLS}, fleet.NewMessages(recording.New())
 	c.files = files{dir: s.DataDir, durable: s.KeepsData, snapshots: map[string]string{}}
 	c.test = history.NewTest(c.fleet.Holder, s.Observed)
+	if s.Report != nil {
+		c.test.Timeline.News = &history.News{Tell: s.Report}
+	}
 	var network *memnet.Network
 	bubble.Run(func() { network = memnet.New(1) }) // waiting for a channel from outside would stop virtual time
 	c.path = clientpath.New(clientpath.Config{
@@ -134,6 +137,12 @@ func (c *Cluster) resolve(ctx context.Context, command verbs.Command) (string, e
 
 // perform executes a command that names its members by number. The caller must have the turn.
 func (c *Cluster) perform(ctx context.Context, command verbs.Command) (string, error) {
+	switch name := fleet.NameOf(command.Member); command.Verb {
+	case "kill", "stop", "pause", "cut":
+		c.test.Timeline.News.Lose(name)
+	case "resume", "join":
+		c.test.Timeline.News.Regain(name)
+	}
 	return c.commands[command.Verb](c, ctx, command)
 }
 

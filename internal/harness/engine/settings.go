@@ -1,15 +1,18 @@
 package engine
 
 import (
+	"context"
 	"crypto/tls"
 	"net"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
+	"github.com/upkeep-kv/upkeep/internal/harness/history"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 )
@@ -46,6 +49,11 @@ type Settings struct {
 	Identities []tls.Certificate
 	// Logger receives the logs of the members; nil discards them.
 	Logger *zap.Logger
+	// Report receives elections, alarms and maintenance as they happen. It may be nil.
+	Report func(history.Report)
+	// Load runs in virtual time from the start of the cluster until ctx ends. It may be nil. The function client
+	// returns a client for one request, because members come and go.
+	Load func(ctx context.Context, client func() *clientv3.Client)
 	// DataDir is an existing directory. Close does not delete it.
 	DataDir string
 	// BeginAtOnce makes Start and "reset" return without waiting for the next heartbeat of virtual members.

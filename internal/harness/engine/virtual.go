@@ -76,6 +76,9 @@ func Start(s Settings) (*Cluster, error) {
 		if err = c.found(context.Background()); err == nil {
 			c.beginTest(context.Background())
 		}
+		if err == nil && s.Load != nil {
+			c.startLoad()
+		}
 	})
 	if err != nil {
 		return nil, errors.Join(err, c.Close())

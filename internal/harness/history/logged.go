@@ -85,6 +85,7 @@ func (t *Timeline) Logged(member, line string) {
 
 func (t *Timeline) logged(member, message string, fields logFields) {
 	if describe := loggedEvents[message]; describe != nil {
+		t.News.logged(member, message, fields)
 		// A member may finish the compaction of a reset when the next test has begun.
 		if text := describe(fields); text != "" && text != compactedText(t.Emptied.Load()) {
 			t.report(member, text)

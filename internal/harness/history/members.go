@@ -60,10 +60,12 @@ func (c *Members) Event(name string, e raftnode.Event) {
 		case role == m.role:
 		case role == "leader":
 			c.Timeline.Note(name, "leads, in term %d", e.Standing.Term)
+			c.Timeline.News.elected(name, e.Standing.Term)
 		case role == "candidate":
 			c.Timeline.Note(name, "starts an election")
 		case m.role == "leader":
 			c.Timeline.Note(name, "no longer leads")
+			c.Timeline.News.resigned(name)
 		}
 		m.role = e.Standing.Role
 	case raftnode.Replaced, raftnode.Appended:
@@ -105,8 +107,10 @@ func (c *Members) Printed(name string, line string) {
 	if last := c.byName[name]; found[1] == found[2] {
 		m.role = "leader"
 		c.Timeline.Note(name, "leads, in term %s", found[3])
+		c.Timeline.News.elected(name, found[3])
 	} else if last != nil && last.role == "leader" {
 		c.Timeline.Note(name, "no longer leads")
+		c.Timeline.News.resigned(name)
 	}
 	c.setLocked(name, m)
 }

@@ -16,6 +16,8 @@ type Timeline struct {
 	RealTime bool // the members are processes
 	// Emptied is the revision at which the last reset has compacted the history. That compaction is not listed.
 	Emptied atomic.Int64
+	// News also gets the events of the members. It may be nil.
+	News *News
 
 	mu      sync.Mutex
 	begin   time.Time

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -104,4 +105,20 @@ func (c *Cluster) Execute(ctx context.Context, words []string, origin Origin) (s
 
 func (c *Cluster) namesStranger(command verbs.Command) bool {
 	return command.Member > 0 && !slices.ContainsFunc(c.List(), func(m Member) bool { return m.Number == command.Member })
+}
+
+var (
+	fault = regexp.MustCompile(`^m(\d+) (was killed|has stopped|is paused|is cut off from the others)$`)
+	hints = map[string]string{
+		"kill": "Type $1 to start it again.", "stop": "Type $1 to start it again.",
+		"pause": "Type resume $1 to let it continue.", "cut": "Type join $1 to reconnect it.",
+	}
+)
+
+// withHint adds to the answer of a command how to undo it, if it has caused a fault.
+func (c *Cluster) withHint(command verbs.Command, said string) string {
+	if !fault.MatchString(said) {
+		return said
+	}
+	return c.config.Palette.Bold(fault.ReplaceAllString(said, "$0. "+hints[command.Verb]))
 }

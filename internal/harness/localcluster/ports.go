@@ -1,7 +1,6 @@
 package localcluster
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -48,22 +47,25 @@ func (p *Plan) ChoosePorts() (release func(), err error) {
 	return func() {}, fmt.Errorf("no ports are free: %w", err)
 }
 
-// CheckPorts returns an error for each port of the processes that is in use.
-func (p Plan) CheckPorts() (err error) {
+// CheckPorts returns an error for the first port of the processes that is in use. Usually, another cluster has all.
+func (p Plan) CheckPorts() error {
 	for _, s := range p.Specs() {
-		err = errors.Join(err, s.checkPorts(s.publicAddress(), s.servedAddress(), s.PeerAddress(), s.linkedAddress()))
-	}
-	return err
-}
-
-func (s Spec) checkPorts(addresses ...string) (failures error) {
-	for _, address := range slices.Compact(addresses) {
-		l, err := s.listen(address)
-		if failures = errors.Join(failures, err); err == nil {
-			l.Close()
+		if err := s.checkPorts(s.publicAddress(), s.servedAddress(), s.PeerAddress(), s.linkedAddress()); err != nil {
+			return err
 		}
 	}
-	return failures
+	return nil
+}
+
+func (s Spec) checkPorts(addresses ...string) error {
+	for _, address := range slices.Compact(addresses) {
+		l, err := s.listen(address)
+		if err != nil {
+			return err
+		}
+		l.Close()
+	}
+	return nil
 }
 
 func (s Spec) listen(address string) (net.Listener, error) {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -192,21 +191,10 @@ func (p *processes) states(context.Context) (members []control.Member, _ error) 
 
 func (p *processes) console() control.Cluster { return p.Cluster }
 
-var (
-	fault = regexp.MustCompile(`^m(\d+) (was killed|has stopped|is paused|is cut off from the others)$`)
-	hints = map[string]string{
-		"kill": "Type $1 to start it again.", "stop": "Type $1 to start it again.",
-		"pause": "Type resume $1 to let it continue.", "cut": "Type join $1 to reconnect it.",
-	}
-)
-
 // show prints the answer to a command, and how to undo a fault.
 func (p *processes) show(command verbs.Command, said string) {
-	switch {
-	case fault.MatchString(said):
-		p.say("%s", p.config.Palette.Bold(fault.ReplaceAllString(said, "$0. "+hints[command.Verb])))
-	case !strings.HasSuffix(said, " serves clients"): // onServing prints this, with the address
-		p.say("%s", said)
+	if !strings.HasSuffix(said, " serves clients") { // onServing prints this, with the address
+		p.say("%s", p.withHint(command, said))
 	}
 }
 

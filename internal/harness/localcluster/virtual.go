@@ -98,9 +98,15 @@ func (v virtualMembers) states(ctx context.Context) (members []control.Member, e
 	return members, err
 }
 
-func (v virtualMembers) show(_ verbs.Command, said string) { v.say("%s", said) }
-func (v virtualMembers) console() control.Cluster          { return v }
-func (v virtualMembers) close() error                      { return v.engine.Close() }
+func (v virtualMembers) show(command verbs.Command, said string) {
+	if v.config.Engine.Report != nil { // a user is watching
+		said = v.withHint(command, said)
+	}
+	v.say("%s", said)
+}
+
+func (v virtualMembers) console() control.Cluster { return v }
+func (v virtualMembers) close() error             { return v.engine.Close() }
 
 // Recording implements control.Recorder.
 func (v virtualMembers) Recording(ctx context.Context, after int) (any, error) {

@@ -49,6 +49,60 @@ func (term *terminal) types(keys, want string) {
 	})
 }
 
+// enters types a line at the prompt of upkeep local, and waits for a text and for the next prompt.
+func (term *terminal) enters(line, want string) {
+	term.t.Helper()
+	before := len(term.output.String())
+	term.types(line+"\r", want)
+	wait.ForSuccess(term.t, "the prompt", func() error {
+		if _, after, _ := strings.Cut(term.output.String()[before:], line+"\r\n"); !strings.HasSuffix(after, "upkeep> ") {
+			return fmt.Errorf("after %q, the terminal shows\n%s", line, after)
+		}
+		return nil
+	})
+}
+
+// TestPrompt follows a newcomer through the first minutes. A script starts the cluster, as make does.
+func TestPrompt(t *testing.T) {
+	// An election among processes would take seconds, so their leader hands over.
+	for flags, fault := range map[string]string{"--tls": "stop", "--virtual --clock 10": "kill"} {
+		t.Run(flags, func(t *testing.T) {
+			d := newDeveloper(t)
+			term := d.openTerminal()
+			term.types("sh -c 'upkeep local --base-port $port "+flags+"; echo status=$?'\n", "Ctrl-C stops all")
+			for _, step := range [][2]string{
+				{`put greeting "hello, world"`, "OK"},
+				{"get greeting", "greeting\r\nhello, world\r\n"},
+				{"maintenance status", "nothing is under maintenance"},
+				{"defrag", "m2 was defragmented, from "},
+				{"defrag --cluster", "Finished defragmenting"},
+				{"snapshot save 'my backup.db'", "Snapshot saved at my backup.db"},
+				{"alarm nospace 2", "The alarm NOSPACE of m2 is raised"},
+				{"alarm list", "alarm:NOSPACE"},
+				{"write 2 k", "put 1 was refused"},
+				{"alarm disarm", "The alarm NOSPACE of m2 is cleared."},
+				{"etcdctl compact $rev", "compacted revision 2"},
+				{"lead 1", "m1"},
+				{fault + " leader", " leads now (term "},
+				{"write 2 k 1KB", "2 puts were acknowledged"},
+			} {
+				term.enters(step[0], step[1])
+			}
+			d.run("test -s 'my backup.db'")
+			term.types("watch greeting --rev 2\r", "PUT")
+			term.types("\x03", "upkeep> ")
+			term.types("put a 1\rget a\r", "a\r\n1\r\n") // pasted lines wait for their turn
+			if shown := term.output.String(); !strings.Contains(shown, "Type 1 to start it again.") ||
+				strings.Contains(shown, "raft") || strings.Contains(shown, "peer became") {
+				t.Errorf("the terminal shows\n%s", shown)
+			}
+			term.enters("logs", "All logs")
+			term.enters("defrag 2", "finished defragmenting directory")
+			term.types("quit\r", "status=0")
+		})
+	}
+}
+
 func TestJobControl(t *testing.T) {
 	d := newDeveloper(t)
 	term := d.openTerminal()
@@ -58,7 +112,7 @@ func TestJobControl(t *testing.T) {
 	d.run("ctl put k v")
 	term.types("jobs\n", "Running")
 	term.types("fg\n", "upkeep> ")
-	term.types("status\r", "leader")
+	term.enters("status", "leader")
 	term.types("\x03", "ready> ")
 
 	// The job is already reading the terminal when it moves to the background.

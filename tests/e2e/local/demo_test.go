@@ -1,0 +1,15 @@
+package local
+
+import "testing"
+
+// TestDemo lets the load run through its import, and then fills the files and recovers, as docs/local.md describes.
+func TestDemo(t *testing.T) {
+	d := newDeveloper(t)
+	d.run("upkeep local start --demo --clock 0 --base-port $port; upkeep local advance 70m")
+	d.run("ctl get report --keys-only -w fields; ctl get data/ --prefix --count-only -w fields",
+		`"Version" : 18\n`, `"Count" : 20\n`)
+	d.run("upkeep local stop")
+	d.exits(1, `printf '%s\n' 'advance 1m' 'write 20 big 1MB' compact defrag disarm 'advance 20m' \
+		'get report --keys-only -w fields' | upkeep local --demo --clock 0 --base-port $port`,
+		"was refused: .*space exceeded", "no alarm is raised", `"Version" : 4\n`)
+}
