@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
@@ -74,8 +76,8 @@ func (o outlook) advice() string {
 	case o.Window > 0:
 		return fmt.Sprintf("%s. A retention of %s needs %s; %s would fit", text, retentionText(o.Window), needs, fits)
 	case o.Revisions > 0:
-		return fmt.Sprintf("%s. A retention of %d revisions needs %s; one of %s would fit",
-			text, o.Revisions, needs, fits)
+		return fmt.Sprintf("%s. A retention of %s needs %s; one of %s would fit",
+			text, english.Plural(int(o.Revisions), "revision", ""), needs, fits)
 	}
 	return fmt.Sprintf("%s. With the compactions of its clients, it needs %s; a retention of %s would fit",
 		text, needs, fits)

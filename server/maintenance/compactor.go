@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
@@ -117,7 +118,7 @@ func (c *Compactor) keepWindow(ctx context.Context, interval time.Duration) erro
 // keepRevisions compacts everything except the newest revisions.
 func (c *Compactor) keepRevisions(ctx context.Context, _ time.Duration) error {
 	return c.compact(ctx, c.cluster.Revision()-c.retention.Revisions,
-		fmt.Sprintf("retention is %d revisions", c.retention.Revisions), "revision",
+		"retention is "+english.Plural(int(c.retention.Revisions), "revision", ""), "revision",
 		zap.Int64("revision-compaction-retention", c.retention.Revisions))
 }
 

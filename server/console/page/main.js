@@ -8,6 +8,7 @@ import { Boundary } from "./boundary.js";
 import { count } from "./format.js";
 import { Commands } from "./commands.js";
 import { isFramed } from "./framed.js";
+import { homeOf } from "./home.js";
 import { Login } from "./login.js";
 import { Lab } from "./lab.js";
 import { asShown, caughtUp, useMoment } from "./moment.js";
@@ -37,7 +38,11 @@ function Page({ settings }) {
   const [size, setSize] = useState(0);
   const [dark, setDark] = useState(() => matchMedia("(prefers-color-scheme: dark)").matches);
   const [log, setLog] = useState([]);
-  const { value: latest, error, again } = usePoll(async (signal) => before.current = await look(settings, before.current, signal), []);
+  const { value: latest, error, again } = usePoll(async (/** @type {AbortSignal} */ signal) => {
+    before.current = await look(settings, before.current, signal);
+    home.current ||= await homeOf(settings, before.current.members, signal);
+    return before.current;
+  }, []);
   const cluster = asShown(useMoment(latest));
 
   useEffect(() => {
@@ -86,8 +91,6 @@ function Page({ settings }) {
   if (error?.status === 401 && !cluster) return html`<main class="alone"><h1>Upkeep</h1><p>${error.message}</p></main>`;
   if (!cluster) return html`<main class="alone"><h1>Upkeep</h1><p role="status">${error ? `${error.message}. Is the program that serves this page still running?` : "Connecting to the members…"}</p></main>`;
 
-  // Labs that name no view are about keys. Users other than root get no state of raft, and can see only the history.
-  if (member?.raft) home.current ||= settings.lab ? "history" : "file";
   const nameless = login || cluster.members.some((m) => m.error?.nameless);
   const [, title, View] = views.find(([name]) => name === (route.view || home.current)) || views[0];
   const hasLab = settings.lab && !isFramed;

@@ -37,6 +37,8 @@ type DayRecorder struct {
 	mu struct {
 		sync.Mutex
 		record
+		// waiting is the time of the latest change, while that has no point yet. Otherwise, it is 0.
+		waiting int64
 	}
 }
 
@@ -102,6 +104,11 @@ func (r *DayRecorder) Run(ctx context.Context) {
 		}
 		g := r.glance()
 		r.markChanges(seen, g)
+		if g.file != seen.file || g.inUse != seen.inUse || g.revision != seen.revision {
+			r.mu.Lock()
+			r.mu.waiting = r.now()
+			r.mu.Unlock()
+		}
 		seen = g
 		change := max(g.file-shown.file, shown.file-g.file, g.inUse-shown.inUse, shown.inUse-g.inUse)
 		wait := leastRest
@@ -119,6 +126,10 @@ func (r *DayRecorder) Run(ctx context.Context) {
 		}
 		p := r.point()
 		r.mu.Lock()
+		if wait > 0 && r.mu.waiting > 0 {
+			p.At = r.mu.waiting // the file has not changed at the end of the rest
+		}
+		r.mu.waiting = 0
 		r.mu.add(p)
 		r.mu.Unlock()
 		shown = g

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -58,6 +59,11 @@ func (s DayService) Day(_ context.Context, request *inspectpb.DayRequest) (*insp
 	day.Now.At = r.now() // no point and no mark may be later
 	r.mu.forget(day.Now.At)
 	day.Points, day.Marks = r.mu.since(from)
+	if r.mu.waiting > 0 && r.mu.waiting >= from { // otherwise, a chart would show this change at the present
+		latest := proto.CloneOf(day.Now)
+		latest.At = r.mu.waiting
+		day.Points = append(day.Points, latest)
+	}
 	return day, nil
 }
 

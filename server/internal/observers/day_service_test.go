@@ -104,3 +104,21 @@ func TestDay(t *testing.T) {
 		}
 	})
 }
+
+// A small change gets its point only after a rest. The point must still have the time of the change, before and after.
+func TestSmallChangeKeepsItsTime(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), cluster.LongRun())
+		m := c.Member(0)
+		time.Sleep(10 * time.Second)
+		put := daysOf(t, m)[m.Name].Now.At
+		revision := c.Put("greeting", "hello")
+		for _, later := range []time.Duration{20 * time.Second, 2 * time.Minute} {
+			time.Sleep(later)
+			points := daysOf(t, m)[m.Name].Points
+			if last := points[len(points)-1]; last.Revision != revision || last.At < put || last.At > put+1000 {
+				t.Errorf("%v after a put at %d, the points are %v", later, put, points)
+			}
+		}
+	})
+}

@@ -68,7 +68,7 @@ func TestTypesOfNode(t *testing.T) {
 // TestTypesOfScenes checks the modules of the scenes and the console that are marked with @ts-check.
 func TestTypesOfScenes(t *testing.T) {
 	checkTypes(t, filepath.Join(root, "server", "console", "page"), typeScript(t, "--allowJs", "--target", "es2023",
-		"--module", "preserve", "scenes/main.js", "views/file.js", "unloaded.js")...)
+		"--module", "preserve", "scenes/main.js", "views/file.js", "home.js", "unloaded.js")...)
 }
 
 // TestTypesOfPlayground checks all modules of the playground's page, as its tsconfig.json says.

@@ -17,6 +17,9 @@ import { dayLength, fileOf, liveRun } from "./days.js";
 
 const second = 1e3, minute = 60 * second, hour = 60 * minute;
 
+/** A lane shows at least this size. Otherwise, a few pages would look like a full file, and one more like a leap. */
+const leastBytes = 1 << 20;
+
 /** The present state has this width, so that it is visible at once. */
 export const presentWidth = 10;
 
@@ -39,7 +42,7 @@ export function axesOf({ now, members }, length, left, right) {
 
   const files = runs.filter((run) => run.last.at >= begin).flatMap((run) =>
     [...run.points, run.last].filter((_, i, all) => (all[i + 1]?.at ?? now) >= begin).map(fileOf));
-  const largest = files.reduce((a, b) => Math.max(a, b), 1);
+  const largest = files.reduce((a, b) => Math.max(a, b), leastBytes);
   // Below a quota of gigabytes, a small file would be invisible.
   const near = Math.max(64 << 20, 4 * largest);
   const quotas = runs.filter((run) => run.quota <= near || run.fullIn > 0).map((run) => run.quota);
@@ -55,14 +58,31 @@ export function axesOf({ now, members }, length, left, right) {
 const steps = [2, 5, 10, 30].map((n) => n * second).concat([1, 2, 5, 10, 30].map((n) => n * minute),
   [1, 2, 3, 6, 12, 24].map((n) => n * hour));
 
-/** @type {(axes: Axes, room: number) => { x: number, text: string }[]} room is the width of a text */
-export function ticksOf({ begin, now, end, x }, room) {
-  const step = steps.find((it) => x(now) - x(now - it) >= room) ?? dayLength, ticks = [];
-  for (let n = Math.ceil((begin - now) / step); now + n * step <= end; n++) {
-    const text = n === 0 ? "now" : n < 0 ? `${span(-n * step)} ago` : `in ${span(n * step)}`;
-    ticks.push({ x: x(now + n * step), text });
+/**
+ * ticksOf returns the most ticks of time whose texts do not touch.
+ * @type {(axes: Axes, letter: number) => { x: number, text: string }[]} letter is the width of a letter
+ */
+export function ticksOf({ begin, now, end, x }, letter) {
+  const fits = (/** @type {number} */ step, /** @type {number} */ letters) =>
+    x(now) - x(now - step) >= (letters + 4) * letter;
+  for (const step of steps.filter((it) => fits(it, 9))) {
+    const ticks = [];
+    for (let n = Math.ceil((begin - now) / step); now + n * step <= end; n++) {
+      const text = n === 0 ? "now" : n < 0 ? `${span(-n * step)} ago` : `in ${span(n * step)}`;
+      ticks.push({ x: x(now + n * step), text });
+    }
+    if (ticks.every(({ text }) => fits(step, text.length))) return ticks;
   }
-  return ticks;
+  return [{ x: x(now), text: "now" }];
+}
+
+/**
+ * amountsOf returns round sizes for the axis of a lane, without 0.
+ * @type {(most: number, height: number, room: number) => number[]} room is the height of a text
+ */
+export function amountsOf(most, height, room) {
+  const step = 2 ** Math.ceil(Math.log2(most * Math.max(1 / 5, room / height)));
+  return Array.from({ length: Math.floor(most / step) }, (_, i) => (i + 1) * step);
 }
 
 /**

@@ -4,7 +4,7 @@ import { html, useLayoutEffect, useRef, useState } from "../ui.js";
 import { distinct } from "../format.js";
 import { Marked } from "../parts.js";
 import { axesOf, presentWidth, ticksOf, timeOf } from "./axes.js";
-import { liveRun } from "./days.js";
+import { alarmsOf, liveRun } from "./days.js";
 import { Lane } from "./lane.js";
 import { explain, groupsOf, marksOf } from "./marks.js";
 import { pastText, presentText, retentionText, storyText, warningText } from "./words.js";
@@ -38,7 +38,9 @@ export function Chart({ days, selected, scale }) {
   }, []);
 
   const line = 17 * scale, letter = 6.8 * scale, axes = axesOf(days, length, 62 * scale, Math.max(width, 200) - 1);
-  const top = 2.2 * line, around = 1.9 * line, room = Math.min(innerHeight - 230 * scale, 500 * scale) - top;
+  const alarms = alarmsOf(members).filter(({ to }) => to >= axes.begin);
+  const top = (alarms.length > 0 ? 3.25 : 2.2) * line, around = 1.9 * line;
+  const room = Math.min(innerHeight - 230 * scale, 500 * scale) - top;
   const height = Math.round(Math.min(300 * scale, Math.max(44 * scale, room / members.length - around)));
   const laneTop = (/** @type {number} */ i) => top + i * (height + around) + 1.2 * line;
   const bottom = top + members.length * (height + around);
@@ -88,8 +90,9 @@ export function Chart({ days, selected, scale }) {
         <rect width="6" height="6" /><line x1="3" x2="3" y2="6" /></pattern>
       ${width > 0 && html`<g aria-hidden="true">
         ${ruled && html`<${Windows} day=${ruled} axes=${axes} line=${line} bottom=${bottom} />`}
-        ${ticksOf(axes, 13 * letter).map(({ x, text }) => html`<g class="tick" transform=${`translate(${x} 0)`}>
+        ${ticksOf(axes, letter).map(({ x, text }) => html`<g class="tick" transform=${`translate(${x} 0)`}>
           <line y1=${top} y2=${bottom} /><text y=${bottom + 0.75 * line}>${text}</text></g>`)}
+        ${alarms.length > 0 && html`<${Refusals} alarms=${alarms} axes=${axes} line=${line} />`}
         ${lanes.map(({ day, groups }, i) => html`<g key=${day.id} transform=${`translate(0 ${laneTop(i)})`}>
           <${Lane} ...${{ day, groups, pointed, axes, height, line }} name=${short(day.name)}
             point=${(/** @type {import("./marks.js").Group} */ group) => point(day, group)} /></g>`)}
@@ -118,4 +121,23 @@ function Windows({ day, axes, line, bottom }) {
       ${band(retained === undefined ? end : axes.x(retained), 0, retentionText(run))}</g>
     <g class="readable">${band(compacted, 1.05 * line, run.compacted > 0 ? "readable history" : "never compacted")}
       ${compacted > axes.left && html`<line x1=${compacted} x2=${compacted} y1=${1.05 * line} y2=${bottom} />`}</g>`;
+}
+
+/**
+ * Refusals draws the times in which puts were refused. The alarm of one member stops all, so it is in no lane.
+ * @param {{ alarms: { from: number, to: number }[], axes: Axes, line: number }} props
+ */
+function Refusals({ alarms, axes, line }) {
+  const y = 2.1 * line, text = "puts refused", needed = 0.5 * line * text.length;
+  const bands = alarms.map(({ from, to }) => {
+    const x = axes.x(from);
+    return { x, width: Math.max(2, axes.x(to) - x + (to >= axes.now ? presentWidth : 0)) };
+  });
+  // The text is in the first band that is wide enough, or else in the first gap that is.
+  const wide = bands.find(({ width }) => width > needed);
+  const next = bands.findIndex(({ x }, i) => x - (i > 0 ? bands[i - 1].x + bands[i - 1].width : 0) > needed);
+  const last = bands[bands.length - 1];
+  const x = wide ? wide.x + 4 : next >= 0 ? bands[next].x - needed : last.x + last.width + 4;
+  return html`<g class="refused">${bands.map((band) => html`<rect ...${band} y=${y} height=${0.9 * line} />`)}
+    <text class=${wide ? "inside" : ""} x=${x} y=${y + 0.7 * line}>${text}</text></g>`;
 }

@@ -49,6 +49,22 @@ export function stateAt({ runs }, at) {
 }
 
 /**
+ * alarmsOf returns the times in which any member had an alarm, so that all refused puts. The oldest is first.
+ * @type {(members: Day[]) => { from: number, to: number }[]}
+ */
+export function alarmsOf(members) {
+  const all = members.flatMap((day) => day.runs).flatMap(({ points, last }) => [...points, last]
+    .flatMap(({ at, alarmed }, i, states) => alarmed ? [{ from: at, to: (states[i + 1] ?? last).at }] : []));
+  /** @type {typeof all} */ const joined = [];
+  for (const { from, to } of all.sort((a, b) => a.from - b.from)) {
+    const before = joined.at(-1);
+    if (before && from <= before.to) before.to = Math.max(before.to, to);
+    else joined.push({ from, to });
+  }
+  return joined;
+}
+
+/**
  * readDays adds the news of all members to the days that are known.
  * @type {(call: import("../storage/read.js").Call, known?: Days) => Promise<Days | null>} null if the member is too old
  */

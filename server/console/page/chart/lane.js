@@ -2,7 +2,7 @@
 // @ts-check
 import { html } from "../ui.js";
 import { size, span } from "../format.js";
-import { presentWidth } from "./axes.js";
+import { amountsOf, presentWidth } from "./axes.js";
 import { fileOf, liveRun } from "./days.js";
 import { explain } from "./marks.js";
 
@@ -31,12 +31,15 @@ export function Lane({ day, name, groups, pointed, point, ...frame }) {
   const runs = day.runs.filter((run) => run.last.at >= axes.begin), latest = runs.at(-1);
   const isNear = latest && latest.quota > 0 && latest.quota <= axes.most, top = isNear ? latest.quota : axes.most;
   const quota = !latest?.quota ? "" : `quota${isNear ? "" : ` ${size(latest.quota)}, above the chart`}`;
+  const amounts = amountsOf(axes.most, height, line).filter((it) => !isNear || area.y(it) - area.y(top) >= 0.8 * line);
   return html`<g class="lane" data-member=${day.name}>
     <text class="name" y=${-0.35 * line}>${name}</text>
-    <text class="amount" x=${axes.left - 5} y=${Math.max(0.6 * line, area.y(top) + 0.25 * line)}>${size(top)}</text>
+    ${(isNear ? [...amounts, top] : amounts).map((bytes) => html`<text class="amount" x=${axes.left - 5}
+      y=${Math.max(0.6 * line, area.y(bytes) + 0.25 * line)}>${size(bytes)}</text>`)}
     <text class="amount" x=${axes.left - 5} y=${height}>0</text>
     <${Gaps} day=${day} runs=${runs} ...${area} />
     ${runs.map((run) => html`<${Stack} key=${run.started} run=${run} isLive=${run === live} ...${area} />`)}
+    ${amounts.map(area.y).map((y) => html`<line class="level" x1=${axes.left - 3} x2=${axes.right} y1=${y} y2=${y} />`)}
     ${live && live.fullIn > 0 && html`<${Forecast} run=${live} ...${area} />`}
     <text class="note quota" x=${axes.left + 4} y=${area.y(top) + 0.8 * line}>${quota}</text>
     <line class="axis" x1=${axes.left} x2=${axes.right} y1=${height} y2=${height} />
@@ -46,19 +49,15 @@ export function Lane({ day, name, groups, pointed, point, ...frame }) {
 }
 
 /** @param {Area & { run: Run, isLive: boolean }} props draws one run. Each state lasts until the next. */
-function Stack({ run, isLive, axes, height, line, y }) {
+function Stack({ run, isLive, axes, height, y }) {
   const points = [...run.points, run.last].filter((_, i, all) => (all[i + 1]?.at ?? Infinity) > axes.begin);
   const first = axes.x(run.begin), last = axes.x(run.last.at) + (isLive ? presentWidth : 0);
   const edges = [first, ...points.slice(1).map(({ at }) => axes.x(at)), last];
   /** @type {(top: (point: Point) => number) => string} */
   const steps = (top) => points.map((point, i) => `V${y(top(point))}H${edges[i + 1]}`).join("");
-  /** @type {(bottom: number) => string} */
-  const alarms = (bottom) =>
-    points.map(({ alarmed }, i) => alarmed ? `M${edges[i]} -1H${edges[i + 1]}V${bottom}H${edges[i]}` : "").join("");
-  return html`<g class="run"><path class="alarmed" d=${alarms(height)} />
+  return html`<g class="run">
     ${layers.map(([part, top]) => html`<path class=${part} d=${`M${first} ${height}${steps(top)}V${height}Z`} />`)}
     <path class="file" d=${`M${first} ${y(fileOf(points[0]))}${steps(fileOf)}`} />
-    <path class="alarm-band" d=${alarms(0.25 * line)} />
     ${run.quota > 0 && run.quota <= axes.most && html`
       <line class="quota" x1=${first} x2=${isLive ? axes.right : last} y1=${y(run.quota)} y2=${y(run.quota)} />`}
   </g>`;
@@ -90,7 +89,7 @@ function Gaps({ day, runs, axes, height, line }) {
  * Flag draws a compaction below the lane, and any other mark above it.
  * @param {Area & { group: Group, member: string, isPointed: boolean, point: (group: Group) => void }} props
  */
-function Flag({ group, member, isPointed, point, height, line }) {
+function Flag({ group, member, isPointed, point, axes, height, line }) {
   const { marks, x, left, width, label } = group, kind = marks[0].kind.toLowerCase(), half = 0.2 * line;
   /** @param {Event} event */
   const onPointer = (event) => {
@@ -99,7 +98,8 @@ function Flag({ group, member, isPointed, point, height, line }) {
   };
   return html`<g class=${`mark ${kind} ${isPointed ? "pointed" : ""}`} data-count=${marks.length}
     onPointerMove=${onPointer} onPointerDown=${onPointer}><title>${explain(marks, member)}</title>
-    ${(label || isPointed) && html`<path class="stem" d=${`M${label ? left + 0.35 * line : x} -3L${x} 2V${height}`} />`}
+    ${(label || isPointed) && [...new Set(marks.map(({ at }) => axes.x(at)))].map((place) => html`
+      <path class="stem" d=${`M${label ? left + 0.35 * line : place} -3L${place} 2V${height}`} />`)}
     ${label ? html`<rect x=${left} y=${-line} width=${width} height=${line} />
       <text x=${left + 2} y=${-0.3 * line}>${label}</text>`
       : html`<rect x=${x - half} y=${height} width=${2 * half} height=${0.6 * line} />

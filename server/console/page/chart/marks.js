@@ -4,7 +4,7 @@ import { clock, count, plural, size } from "../format.js";
 
 /**
  * @typedef {import("./days.js").Mark} Mark
- * @typedef {object} Group marks of one kind that are too close to be drawn apart
+ * @typedef {object} Group marks of one kind that are too close for a label each
  * @property {Mark[]} marks
  * @property {number} x the position of the first mark
  * @property {string} label
@@ -45,18 +45,31 @@ export function explain(marks, member) {
   return `${clock(last.at * 1e6)}${several}: ${kinds[last.kind].explain(last, member)}`;
 }
 
+/** @type {(group: Group) => boolean} Compactions have no label, because there are so many. */
+const hasLabel = ({ marks }) => marks[0].kind !== "COMPACTION";
+
+/** @type {(mark: Mark, times?: number) => string} */
+const nameOf = ({ kind, alarm }, times = 1) =>
+  `${kinds[kind].glyph} ${times > 1 ? `${times} × ` : ""}${kind === "ALARM" ? alarm : kinds[kind].name}`;
+
+/** @type {(text: string, mark: Mark, letter: number) => number} The name of an alarm is in bold capitals. */
+const widthOf = (text, { kind }, letter) => (text.length + 1.5) * letter * (kind === "ALARM" ? 1.2 : 1);
+
 /**
- * groupsOf returns the groups of a lane, oldest first. Compactions have no label, because there are so many.
+ * groupsOf returns the groups of a lane, oldest first.
  * @type {(marks: Mark[], axes: import("./axes.js").Axes, letter: number) => Group[]} letter is the width of a letter
  */
 export function groupsOf(marks, axes, letter) {
   /** @type {Group[]} */ const groups = [];
   for (const mark of marks) {
-    const x = axes.x(mark.at), near = groups.findLast((group) => group.marks[0].kind === mark.kind);
-    if (near && x - near.x < letter) near.marks.push(mark);
+    const x = axes.x(mark.at);
+    const near = groups.findLast(({ marks: [m] }) => m.kind === mark.kind && m.alarm === mark.alarm);
+    // Marks also share a label that would cover the next one, unless another label is between them.
+    const reach = near === groups.findLast(hasLabel) ? widthOf(nameOf(mark), mark, letter) : letter;
+    if (near && x - near.x < reach) near.marks.push(mark);
     else groups.push({ marks: [mark], x, label: "", left: x, width: 0 });
   }
-  label(groups.filter(({ marks: [{ kind }] }) => kind !== "COMPACTION"), axes, letter);
+  label(groups.filter(hasLabel), axes, letter);
   return groups;
 }
 
@@ -72,9 +85,9 @@ function label(groups, { left, right }, letter) {
   ];
   for (const isNamed of choices) {
     for (const group of groups) {
-      const [{ kind, alarm }] = group.marks, { glyph, name } = kinds[kind];
-      group.label = isNamed(group) ? `${glyph} ${kind === "ALARM" ? alarm : name}` : glyph;
-      group.width = (group.label.length + 1.5) * letter * (kind === "ALARM" ? 1.2 : 1); // in bold capitals
+      const [first] = group.marks;
+      group.label = isNamed(group) ? nameOf(first, group.marks.length) : kinds[first.kind].glyph;
+      group.width = widthOf(group.label, first, letter);
     }
     if (groups.reduce((sum, { width }) => sum + width, 0) < 0.95 * (right - left)) break;
   }

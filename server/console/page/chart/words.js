@@ -1,6 +1,6 @@
 // The chart in words: for the line below it, and for screen readers.
 // @ts-check
-import { clock, count, list, size, span } from "../format.js";
+import { clock, list, plural, size, span } from "../format.js";
 import { fileOf, liveRun, stateAt } from "./days.js";
 import { explain, kinds, marksOf } from "./marks.js";
 
@@ -25,7 +25,7 @@ export function pastText(day, at) {
 /** @type {(run: import("./days.js").Run) => string} */
 export function retentionText({ retention, retainedRevisions }) {
   if (retention) return `retention: ${span(retention)}`;
-  return retainedRevisions ? `retention: ${count(retainedRevisions)} revisions` : "no retention";
+  return retainedRevisions ? `retention: ${plural(retainedRevisions, "revision")}` : "no retention";
 }
 
 /** @type {(members: Day[]) => string} returns the most urgent warning, or "" */

@@ -5,13 +5,15 @@ import { usePoll } from "../poll.js";
 import { encode, encodeText } from "../bytes.js";
 import { list, plural } from "../format.js";
 import { compactedOf, revisionOf } from "../cluster.js";
+import { Marked } from "../parts.js";
+import { defragmentation, progressText } from "./defragment.js";
 import { Fill, nameOf, problemOf, sorted, tooFull } from "./space.js";
 
 const fillBytes = 1 << 20;
 
 // Recovery has a button that fills the files, and the three steps of a recovery. The next step is highlighted.
 export function Recovery() {
-  const { ctl, call, perform, member } = useApp();
+  const { ctl, call, perform, member, cluster } = useApp();
   const { value: status, again } = usePoll((signal) => call("upkeep/status", {}, { signal, timeout: 8000 }), []);
   const revision = revisionOf(member), members = sorted(status), alarms = status?.alarms || [];
   const problem = status && problemOf(status), full = tooFull(members), compacted = compactedOf(member) >= revision;
@@ -27,16 +29,9 @@ export function Recovery() {
     await call("kv/compaction", { revision: String(revision), physical: true }, { timeout: 60000 });
     return "deleted the older history; the files keep their size";
   } });
-  const defragment = act({ line: `${ctl} maintenance run defrag --cluster`, run: async () => {
-    const { run } = await call("upkeep/run", { kind: "DEFRAG" });
-    for (;;) {
-      const { runs = [] } = await call("upkeep/status");
-      const it = runs.find((r) => r.id === run);
-      if (it?.state === "FAILED" || it?.state === "CANCELLED") throw new Error(it.message);
-      if (!it || it.state) return "defragmented all members";
-      await new Promise((done) => setTimeout(done, 500));
-    }
-  } });
+  const present = cluster.members.filter((m) => !m.removed);
+  const defragment = act(defragmentation(ctl, present, member?.number));
+  const progress = progressText(status);
   const disarm = act({ same: true, line: `${ctl} alarm disarm`, run: async () => {
     for (const a of alarms) await call("maintenance/alarm", { action: "DEACTIVATE", memberID: a.member, alarm: a.type });
     return `disarmed ${plural(alarms.length, "alarm")}`;
@@ -50,5 +45,6 @@ export function Recovery() {
         "packs the pairs into a new file, on one member after the other.")}
       ${step(3, "Disarm", disarm, !alarms.length || full.length > 0, !alarms.length ? "clears the alarm, if one is raised." : full.length ? `clears the alarm. First, ${list(full.map(nameOf))} must be below 90 % of the quota.` : "clears the alarm. Then all members accept writes again.")}
     </ol>
+    ${progress && html`<p class="progress" role="status"><${Marked} text=${progress} /></p>`}
     ${members.some((m) => Number(m.quota) > 0) && html`<p class="muted">Quota used: <${Fill} members=${members} /></p>`}</div>`;
 }

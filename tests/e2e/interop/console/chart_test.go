@@ -19,20 +19,20 @@ type story struct {
 	t *testing.T
 }
 
-// startStory starts a cluster whose clock is frozen, and opens its console.
+// startStory starts upkeep local with a frozen clock, and opens its console.
 func startStory(t *testing.T, flags ...string) story {
 	t.Helper()
 	script, err := os.ReadFile("testdata/chart.js")
 	if err != nil {
 		t.Fatal(err)
 	}
-	local := []string{"local", "--virtual", "--clock=0", "--base-port", strconv.Itoa(ports.FreeWith(t, 10, 20)), "--"}
+	local := []string{"local", "--clock=0", "--base-port", strconv.Itoa(ports.FreeWith(t, 10, 20))}
 	origin, path := start(t, append(local, flags...)...)
 	s := story{browser.Start(t, origin), t}
 	s.Size(1366, 768, false)
 	s.Open(path)
 	bePatient(s.Page)
-	s.See("The files over time") // the console opens with it
+	s.Wait("the views", `Boolean(document.querySelector("nav a"))`)
 	s.Eval(string(script))
 	s.Wait("the functions of the story", "Boolean(window.story)")
 	return s
@@ -62,7 +62,11 @@ func (s story) picture(name string) { tab(s).picture(name) }
 
 // TestChart follows a cluster without a retention into NOSPACE, through its recovery, and over a restart.
 func TestChart(t *testing.T) {
-	s := startStory(t, "--quota-backend-bytes=16777216")
+	s := startStory(t, "--virtual", "--", "--quota-backend-bytes=16777216")
+	s.Click("nav a", "File")
+	s.Wait("low files", `document.querySelector(".chart path.file")?.getBBox().y >
+		0.9 * document.querySelector(".chart line.axis")?.y1.baseVal.value`)
+	s.picture("empty")
 	s.do("hide(true)", `write(10, 100, (i) => "data/" + i)`)
 	for range 8 {
 		s.do("write(8, 64)", `pass("4m")`)
@@ -88,6 +92,13 @@ func TestChart(t *testing.T) {
 	}
 	s.do(`noteAlarms("disarm")`, `command("disarm")`, "write(8, 64)", `pass("4m")`)
 	s.matches()
+	s.Wait("one band above the members, from the alarm to its end", `(() => {
+		const box = (selector) => document.querySelector(selector).getBoundingClientRect(), band = box(".refused rect");
+		return document.querySelectorAll(".refused rect").length === 1 && band.bottom <= box(".lane").top + 1
+			&& Math.abs(band.left - box(".mark.alarm .stem").right) < 8
+			&& Math.abs(band.right - box(".mark.disarm .stem").right) < 8;
+	})()`)
+	s.See("8.0 MiB")
 	s.picture("recovery")
 
 	s.Focus(".chart svg")
@@ -106,21 +117,12 @@ func TestChart(t *testing.T) {
 	s.picture("restart")
 }
 
-// TestChartOfHealthyDay lets a cluster maintain itself for most of a day. With -rewrite, it takes the README's picture.
+// TestChartOfHealthyDay runs upkeep local --demo for most of a day. With -rewrite, it takes the README's picture.
 func TestChartOfHealthyDay(t *testing.T) {
 	longrun.Only(t)
-	s := startStory(t, "--quota-backend-bytes=16777216", "--auto-compaction-retention=2h", "--upkeep-settle=15m",
-		"--upkeep-defrag-rule=free > 5MiB")
-	s.do("hide(true)", `write(20, 128, (i) => "data/" + i)`)
-	for hour := range 18 {
-		puts := 2
-		if hour%6 == 1 { // an import
-			puts = 12
-		}
-		for range 3 {
-			s.do(fmt.Sprintf("write(%d, 128)", puts), `command("advance 20m")`)
-		}
-	}
+	s := startStory(t, "--demo")
+	s.See("The files over time") // the console opens with it, because the files are not tiny
+	s.do("hide(true)", `command("advance 17h59m")`)
 	s.do("hide(false)")
 	s.matches()
 	s.Wait("the turns of the members", `document.querySelectorAll(".lane:has(.mark.defragmentation)").length === 3`)

@@ -39,6 +39,7 @@ func TestFull(t *testing.T) {
 	page := browser.Start(t, origin)
 	page.Size(1280, 800, false)
 	page.Open(path)
+	page.Click("nav a", "File")
 	page.See("Put 1 MiB")
 	fill(page)
 	page.See("so all members refuse writes")
@@ -47,7 +48,7 @@ func TestFull(t *testing.T) {
 		t.Error("the chart shows the first start of a member as a restart")
 	}
 	missAnswers(page)
-	for _, step := range [][2]string{{"Compact", "compact"}, {"Defragment", "maintenance run defrag --cluster"}, {"Disarm", "alarm disarm"}} {
+	for _, step := range [][2]string{{"Compact", "compact"}, {"Defragment", "ctl defrag --cluster"}, {"Disarm", "alarm disarm"}} {
 		page.Click(".steps .next button", step[0])
 		command(page, step[1])
 	}

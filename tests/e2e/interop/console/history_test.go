@@ -12,9 +12,7 @@ func put(page *browser.Page, key, value string) {
 }
 
 func history(page *browser.Page) {
-	page.See("The files over time") // the view File, with which the console opens
-	page.Click("nav a", "History")
-	page.See("The store is empty")
+	page.See("The store is empty") // the console opens with this view while the files are tiny
 	page.See("Add sample data")
 	put(page, "greeting", "hello")
 	put(page, "greeting", "world")

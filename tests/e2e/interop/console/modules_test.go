@@ -9,8 +9,8 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/browser"
 )
 
-// TestReplicationModules runs testdata/replication.js, the tests of the modules that compute the picture of replication.
-func TestReplicationModules(t *testing.T) {
+// TestModules runs the tests of the modules that compute the picture of replication and the chart of the files.
+func TestModules(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.Handle("/", console.Page(console.Settings{}))
 	mux.Handle("/testdata/", http.StripPrefix("/testdata/", http.FileServer(http.Dir("testdata"))))
@@ -18,7 +18,9 @@ func TestReplicationModules(t *testing.T) {
 	defer server.Close()
 	page := browser.Start(t, server.URL)
 	page.Open("/testdata/blank.html")
-	for _, failure := range page.Eval(`import("/testdata/replication.js").then((m) => m.run())`).([]any) {
-		t.Error(failure)
+	for _, file := range []string{"replication.js", "chart-modules.js"} {
+		for _, failure := range page.Eval(`import("/testdata/` + file + `").then((m) => m.run())`).([]any) {
+			t.Error(failure)
+		}
 	}
 }

@@ -19,7 +19,7 @@ func file(page *browser.Page) {
 	page.Click(".steps button", "Compact")
 	command(page, "compact")
 	page.Click(".steps button", "Defragment")
-	command(page, "maintenance run defrag --cluster")
+	command(page, "ctl defrag --cluster")
 
 	// Move through the map with the keyboard, down to the keys of a page.
 	page.Wait("a map", `document.querySelector("canvas.map")?.width > 0`)
@@ -113,10 +113,9 @@ func maintenance(page *browser.Page) {
 	page.See("Paused: requested in the console")
 	page.Click("button", "Resume all")
 	command(page, "maintenance resume")
-	page.See("run ended") // the defragmentation in the view File
 	page.Click("form button", "Run")
 	command(page, "maintenance run defrag --cluster")
-	page.Wait("the end of the second run", `document.body.innerText.split("run ended").length > 2`)
+	page.See("run ended")
 	// Backspace returns to the previous view, as in a slide show.
 	page.Press("Backspace")
 	page.See("Watchers of")

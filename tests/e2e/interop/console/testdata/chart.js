@@ -79,7 +79,7 @@ void (async () => {
           const marks = all(`.mark.${kind}`, lane(name)), n = want.length + (kind === "compaction" ? automatic : 0);
           const drawn = marks.reduce((sum, mark) => sum + Number(mark.dataset.count), 0);
           if (drawn !== n) wrong.push(`${name} has ${drawn} marks for ${n} × ${kind}`);
-          const places = marks.map((mark) => mark.querySelector(".tick, .stem"))
+          const places = marks.flatMap((mark) => all(".tick, .stem", mark))
             .map((path) => path.getPointAtLength(path.matches(".stem") ? path.getTotalLength() : 0).x);
           for (const x of want.map(({ at }) => positionOf(at, now))) {
             if (!places.some((place) => Math.abs(place - x) < 3)) wrong.push(`${name}: ${kind} at ${places}, not ${x}`);

@@ -1,4 +1,4 @@
-// Tests of the modules that compute the picture of replication. TestReplicationModules runs them in a browser.
+// Tests of the modules that compute the picture of replication. TestModules runs them in a browser.
 import { distinct } from "/format.js";
 import { folding, isAutomatic, isRoutine } from "/replication/automatic.js";
 import { caption } from "/replication/caption.js";
