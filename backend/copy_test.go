@@ -11,6 +11,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -284,6 +285,28 @@ func TestPiecesAreSmall(t *testing.T) {
 	must(t, err)
 	if largest < value || largest > most+value {
 		t.Errorf("the largest piece had %d bytes, want at most %d", largest, most)
+	}
+}
+
+// Keys that have changed count towards the size of a piece, too.
+func TestBacklogIsCopiedInPieces(t *testing.T) {
+	db, err := bolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bolt.Options{NoSync: true})
+	must(t, err)
+	defer db.Close()
+	tx, err := db.Begin(true)
+	must(t, err)
+	defer func() { must(t, tx.Rollback()) }()
+	_, err = tx.CreateBucket(schema.Key.Bytes())
+	must(t, err)
+	c := copier{job: (*pace.Governor)(nil).Start(pace.Sizes{First: 2 * replayCost})}
+	defer c.job.Close()
+	for _, key := range []string{"a", "b", "c"} {
+		c.backlog = append(c.backlog, touch{schema.Key, key})
+	}
+	moved, atEnd, err := c.update(&sharedTx{tx: tx}, tx)
+	if moved != 2 || atEnd || err != nil || len(c.backlog) != 1 || c.backlog[0].key != "c" {
+		t.Errorf("with a budget for 2 of the keys a, b and c, update returns %d, %v, %v, and leaves %v",
+			moved, atEnd, err, c.backlog)
 	}
 }
 

@@ -87,7 +87,9 @@ func TestRefusals(t *testing.T) {
 		{"a delete during NOSPACE", []Alarm{noSpace}, remove, nil},
 		{"a compaction during NOSPACE", []Alarm{noSpace}, compaction, nil},
 		{"a delete during CORRUPT", []Alarm{corrupt}, remove, ErrCorrupt},
+		{"a compaction during CORRUPT", []Alarm{corrupt}, compaction, ErrCorrupt},
 		{"a put during both", []Alarm{corrupt, noSpace}, put, ErrCorrupt},
+		{"a put during both in reverse", []Alarm{noSpace, corrupt}, put, ErrCorrupt},
 		{"the end of an alarm during both", []Alarm{corrupt, noSpace}, disarm, nil},
 	} {
 		t.Run(test.name, func(t *testing.T) {

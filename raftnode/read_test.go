@@ -9,7 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -106,6 +108,38 @@ func TestIsMajority(t *testing.T) {
 	} {
 		if got := isMajority(test.voters, test.a, test.b); got != test.want {
 			t.Errorf("isMajority(%v, %d, %d) = %v", test.voters, test.a, test.b, got)
+		}
+	}
+}
+
+// In a joint configuration, a majority of the new voters does not show that the leader still leads.
+func TestOutgoingVotersAreAsked(t *testing.T) {
+	storage := raft.NewMemoryStorage()
+	if err := storage.ApplySnapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{
+		Index: new(uint64(1)), Term: new(uint64(1)), ConfState: &raftpb.ConfState{Voters: []uint64{1}},
+	}}); err != nil {
+		t.Fatal(err)
+	}
+	raw, err := raft.NewRawNode(&raft.Config{
+		ID: 1, ElectionTick: 10, HeartbeatTick: 1, Storage: storage, MaxInflightMsgs: 1, MaxSizePerMsg: 1 << 20,
+		Logger: newRaftLogger(zap.NewNop()),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = raw.Campaign()
+	raw.Advance(raw.Ready()) // counts the own vote
+	status := raw.BasicStatus()
+	if err != nil || status.RaftState != raft.StateLeader {
+		t.Fatalf("the member is %v: %v", status.RaftState, err)
+	}
+	for _, outgoing := range [][]uint64{nil, {3, 4, 5}} {
+		r := readIndexer{cfg: &Config{ID: 1}, raft: &raftState{
+			raw: raw, role: raft.StateLeader, term: status.GetTerm(), termCommitted: true,
+			conf: configurations{{conf: &raftpb.ConfState{Voters: []uint64{1, 2, 3}, VotersOutgoing: outgoing}}},
+		}}
+		if got := r.mayAnswer(2); got != (outgoing == nil) {
+			t.Errorf("with the voters 1, 2 and 3, and the outgoing voters %v, mayAnswer(2) is %v", outgoing, got)
 		}
 	}
 }

@@ -66,3 +66,34 @@ func TestRenewalAfterRestartCancelsCheckpoint(t *testing.T) {
 		}
 	})
 }
+
+// The leader applies the cancellation of a checkpoint, for a renewal that its predecessor has received.
+func TestCancelledCheckpoint(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		d := disk{}
+		l := openFake(t, d, Config{CheckpointEnabled: true})
+		defer l.Close()
+		if _, err := l.Grant(d, 7, 600); err != nil {
+			t.Fatal(err)
+		}
+		l.Checkpoint(d, 7, 100)
+		l.Promote(2, time.Second)
+		l.Checkpoint(d, 7, 0)
+		select {
+		case due := <-l.DueCheckpoints():
+			if due.Items[0].RemainingTTL != 301 {
+				t.Errorf("the next checkpoint is %+v, want one with 301 s", due.Items)
+			}
+		case <-time.After(400 * time.Second):
+			t.Error("the renewed lease has got no checkpoint within 400 s")
+		}
+
+		l.mu.Lock()
+		l.leases[7].deadline = time.Now().Add(time.Hour)
+		l.mu.Unlock()
+		l.Checkpoint(d, 7, 0)
+		if info, err := l.TimeToLive(7, false); err != nil || info.Remaining != 3600 {
+			t.Errorf("the lease had 3600 s left, and after a renewal, it has %+v, %v", info, err)
+		}
+	})
+}

@@ -78,6 +78,7 @@ func exercises() []exercise {
 			{promise: "a read waits until its member has applied the read index", test: "TestReadWaitsForApply"},
 			{promise: "in a cluster of three, a follower's read takes one exchange with the leader", test: "TestFollowerReadTakesOneExchange"},
 			{promise: "a leader that is cut off does not answer other members", test: "TestStaleLeaderDoesNotAnswerOthers"},
+			{promise: "during a change of the voters, the leader asks the others", test: "TestOutgoingVotersAreAsked"},
 			{promise: "a new leader waits for an entry of its own term", test: "TestRegister/unaware_leader"},
 		},
 	}, {
@@ -88,6 +89,7 @@ func exercises() []exercise {
 		properties: []property{
 			{promise: "a new leader gives each lease its whole TTL, and the time of the election", test: "TestScripts/leader"},
 			{promise: "a lease with a checkpoint continues from there", test: "TestScripts/checkpoints"},
+			{promise: "a renewal keeps a later deadline, and schedules a checkpoint", test: "TestCancelledCheckpoint"},
 			{promise: "hours of random grants, renewals and elections: each lease expires on time", test: "TestRandomAgainstModel"},
 		},
 	}, {
@@ -102,6 +104,9 @@ func exercises() []exercise {
 			{promise: "NOSPACE allows deletes", test: "TestRefusals/a_delete_during_NOSPACE"},
 			{promise: "NOSPACE allows compactions", test: "TestRefusals/a_compaction_during_NOSPACE"},
 			{promise: "CORRUPT refuses every change of the data", test: "TestRefusals/a_delete_during_CORRUPT"},
+			{promise: "CORRUPT refuses compactions", test: "TestRefusals/a_compaction_during_CORRUPT"},
+			{promise: "CORRUPT takes precedence over NOSPACE", test: "TestRefusals/a_put_during_both"},
+			{promise: "the order of the alarms does not matter", test: "TestRefusals/a_put_during_both_in_reverse"},
 			{promise: "an alarm can always be ended", test: "TestRefusals/the_end_of_an_alarm_during_both"},
 		},
 	}, {
@@ -112,6 +117,7 @@ func exercises() []exercise {
 		properties: []property{
 			{promise: "a defragmentation returns free pages to the disk", test: "TestDefragShrinks"},
 			{promise: "a key that is deleted during the copy does not come back", test: "TestDeletionWhileLevelling"},
+			{promise: "a long backlog is copied in pieces", test: "TestBacklogIsCopiedInPieces"},
 			{promise: "a compact snapshot, which is made in the same way, has the same content", test: "TestCompactSnapshot"},
 			{promise: "under load, the new file has the same content as the old one", test: "TestMaintenanceUnderLoad"},
 		},

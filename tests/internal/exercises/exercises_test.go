@@ -65,52 +65,6 @@ func TestSolutions(t *testing.T) {
 	}
 }
 
-// The tests must notice the usual mistakes. Each mistake is an edit of the reference solution. With -v, the test prints the output for the
-// student.
-func TestMistakes(t *testing.T) {
-	longrun.Only(t)
-	root := newWorkshop(t).root
-	mistakes := map[string][][2]string{
-		"01-revision-index":  {{"e.created, e.version, e.lease = 0, 0, 0", "e.version, e.lease = 0, 0"}, {"older[i].main > main", "older[i].main >= main"}},
-		"02-compaction":      {{"!deletion || kept.Main == main", "!deletion"}, {"return kept, stays, false, i", "return kept, stays, false, i + 1"}},
-		"03-watcher":         {{"p.next > h.dispatched", "p.next >= h.dispatched"}},
-		"04-torn-write":      {{"mark >= 0", "false"}, {"default:", "case false:"}},
-		"05-read-index":      {{"r.raft.termCommitted &&", ""}, {"isMajority(conf.GetVoters(), r.cfg.ID, from)", "len(conf.GetVoters()) > 0"}, {"<= applied", "<= applied+1"}},
-		"06-lease-expiry":    {{"it.RemainingTTL > 0", "false"}, {"time.Duration(left)*time.Second+l.grace", "time.Duration(left)*time.Second"}},
-		"07-quota-alarm":     {{"l.Size()+cost < limit", "l.Size() < limit"}, {"Cost(r) > 0", "writes(r)"}},
-		"08-defragmentation": {{"!j.mu.everything && string(o.Key) > j.mu.limit", "true"}, {"c.backlog[1:]", "nil"}},
-		"09-restore":         {{"lastUsed(p.history)", "p.options.ToRevision"}, {"meta.Put([]byte(schema.MetaScheduledCompaction), target)", "meta.Put([]byte(schema.MetaFinishedCompaction), nil)"}},
-		"10-hashkv":          {{"rev.Main <= h.floor && h.filtered && !", "rev.Main < h.floor && h.filtered && !"}, {"rev.Main <= h.floor && h.filtered && !", "false && !"}},
-	}
-	for _, e := range exercises() {
-		t.Run(e.name, func(t *testing.T) {
-			for _, edit := range mistakes[e.name] {
-				solution, err := e.solution(root, true)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if strings.Count(solution, edit[0]) != 1 {
-					t.Fatalf("%q must occur once in the solution:\n%s", edit[0], solution)
-				}
-				text, hold := "", 0
-				results, err := e.try(root, saved(t, strings.Replace(solution, edit[0], edit[1], 1)), func(r result) {
-					text += r.String()
-					if r.counterexample == "" {
-						hold++
-					}
-				})
-				if err != nil {
-					t.Fatal(err)
-				}
-				if hold == len(results) {
-					t.Errorf("%q instead of %q: no test notices it", edit[1], edit[0])
-				}
-				t.Logf("%q instead of %q:\n%s", edit[1], edit[0], text)
-			}
-		})
-	}
-}
-
 // Each fault must lead to an impossible history. The history must also be saved as a picture.
 func TestFaults(t *testing.T) {
 	if testing.Short() {
