@@ -28,7 +28,7 @@ wait() {
 _refresh_rev() {
 	case " $BASH_COMMAND " in
 	*" rev="*) _given_rev=none ;;
-	*[$]rev[!A-Za-z0-9_]* | *[$][{]rev[!A-Za-z0-9_]* | *"(("*rev*)
+	*\$rev[!A-Za-z0-9_]* | *\$\{rev[!A-Za-z0-9_]* | *"(("*rev*)
 		if [ "${rev-$_given_rev}" = "$_given_rev" ]; then
 			_given_rev=$(member revision)
 			rev=$_given_rev

@@ -23,7 +23,8 @@ import (
 // ctlCommands are the commands of upkeepctl, apart from those in sharedWords. Linking the program for this list would
 // make every member larger.
 var ctlCommands = strings.Fields("adopt auth backup compaction completion del downgrade elect endpoint get hashkv " +
-	"inspect lease limit lock maintenance make-mirror member migrate move-leader options put role txn user version watch")
+	"inspect lease limit lock maintenance make-mirror member migrate move-leader options put role txn user version " +
+	"watch")
 
 // clientWords are the commands that only the shell executes.
 var clientWords = slices.Concat(ctlCommands, lab.Programs, []string{"write"})

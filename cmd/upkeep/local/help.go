@@ -28,7 +28,7 @@ const (
 
 	quitHelp  = "Stop all members and exit, as Ctrl-C does if no command runs."
 	logsHelp  = "Show all logs of the members, or only their errors. Without an argument, switch between the two."
-	writeHelp = "Put values of a size to a key, as in write 20 k 500KB. A # in the key stands for the number of the put."
+	writeHelp = "Put values of a size to a key, as in write 20 k 500KB. A # in the key becomes the number of the put."
 	ctlHelp   = "Run upkeepctl, also for words that the cluster has, too, such as defrag. " +
 		"Such a line can have quotes, pipes, loops, and $rev for the current revision."
 )

@@ -259,7 +259,7 @@ func (o *options) checkVirtual() error {
 	case o.demo && o.forProgram():
 		return errors.New("--demo cannot be combined with exec, --json or --explore")
 	case o.demo && (len(o.Programs) > 0 || o.given["data-dir"] && o.mode != "start"):
-		return errors.New("--demo cannot be combined with --etcd or --data-dir: it runs Upkeep with temporary data")
+		return errors.New("--demo cannot be combined with --etcd or --data-dir: its members are virtual")
 	case o.Virtual && o.given["data-dir"] && o.mode != "start":
 		return errors.New("--data-dir cannot be combined with --virtual: the data is temporary")
 	case o.fresh && (o.Virtual || !o.usesDataDir()):

@@ -56,7 +56,7 @@ func TestParseOptions(t *testing.T) {
 		{"--demo --clock 60 --members 1", ""},
 		{"start --demo --data-dir x", ""},
 		{"--demo --json", "--demo cannot be combined with exec, --json or --explore"},
-		{"--demo --etcd 1=go", "--demo cannot be combined with --etcd or --data-dir: it runs Upkeep with temporary data"},
+		{"--demo --etcd 1=go", "--demo cannot be combined with --etcd or --data-dir: its members are virtual"},
 		{"--color sometimes", `--color "sometimes" must be auto, always or never`},
 		{"--quota-backend-bytes=1", "flag provided but not defined: --quota-backend-bytes (put flags for the members after --)"},
 		{"three", `there is no command "three" (upkeep local --help and upkeep local commands list the commands)`},

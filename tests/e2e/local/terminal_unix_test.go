@@ -55,7 +55,8 @@ func (term *terminal) enters(line, want string) {
 	before := len(term.output.String())
 	term.types(line+"\r", want)
 	wait.ForSuccess(term.t, "the prompt", func() error {
-		if _, after, _ := strings.Cut(term.output.String()[before:], line+"\r\n"); !strings.HasSuffix(after, "upkeep> ") {
+		_, after, _ := strings.Cut(term.output.String()[before:], line+"\r\n")
+		if !strings.HasSuffix(after, "upkeep> ") {
 			return fmt.Errorf("after %q, the terminal shows\n%s", line, after)
 		}
 		return nil

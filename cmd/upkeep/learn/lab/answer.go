@@ -9,8 +9,9 @@ import (
 )
 
 // Answer answers the question of the current step, and reports whether the answer is right. For a prediction, it always
-// returns true. If the question has choices, text is the letter of a choice, or the beginning of exactly one. Otherwise,
-// it is one value of the question's type. For any other text, the error wraps ErrChoice, and there is no verdict.
+// returns true. If the question has choices, text is the letter of a choice, or the beginning of exactly one.
+// Otherwise, it is one value of the question's type. For any other text, the error wraps ErrChoice, and there is no
+// verdict.
 func (s *Session) Answer(ctx context.Context, text string) (right bool, err error) {
 	index, _, err := s.begin(ctx)
 	if err != nil {

@@ -56,7 +56,6 @@ func answerWords(text string) (words []string) {
 // sameMeaning reports whether two lists have the same words, or spell the same number, duration or size.
 func sameMeaning(a, b []string) bool {
 	x, y := strings.Join(a, " "), strings.Join(b, " ")
-	return x != "" && x == y || slices.ContainsFunc([]string{numberType, durationType, sizeType}, func(name string) bool {
-		return Type{Name: name}.equal(x, y)
-	})
+	sameValue := func(name string) bool { return Type{Name: name}.equal(x, y) }
+	return x != "" && x == y || slices.ContainsFunc([]string{numberType, durationType, sizeType}, sameValue)
 }

@@ -88,7 +88,8 @@ func TestFollowerServesConsole(t *testing.T) {
 	page.Click("nav a", "File")
 	page.Wait("the files of all members", `document.querySelectorAll(".lane:has(.run)").length === 3`)
 	page.Click(".steps button", "Defragment") // this page cannot call the others, so it asks for a run
-	page.Wait("the reason for the wait", `/pauses for 10 s|has to wait/.test(document.querySelector(".progress")?.innerText)`)
+	page.Wait("the reason for the wait",
+		`/pauses for 10 s|has to wait/.test(document.querySelector(".progress")?.innerText)`)
 	page.Click("nav a", "Replication")
 	members.Without(follower).Kill()
 	page.See("Only 1 of 3 voters can reach each other")

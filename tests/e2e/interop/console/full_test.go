@@ -48,7 +48,9 @@ func TestFull(t *testing.T) {
 		t.Error("the chart shows the first start of a member as a restart")
 	}
 	missAnswers(page)
-	for _, step := range [][2]string{{"Compact", "compact"}, {"Defragment", "ctl defrag --cluster"}, {"Disarm", "alarm disarm"}} {
+	for _, step := range [][2]string{
+		{"Compact", "compact"}, {"Defragment", "ctl defrag --cluster"}, {"Disarm", "alarm disarm"},
+	} {
 		page.Click(".steps .next button", step[0])
 		command(page, step[1])
 	}
