@@ -3,12 +3,13 @@ package history
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 func TestNews(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
 		var told []string
 		news := &News{Tell: func(r Report) { told = append(told, r.Text) }}
 		members := Members{Timeline: &Timeline{News: news}}
