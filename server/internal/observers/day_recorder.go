@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// A change of the file is visible if it is more than a fiftieth of the file, and more than visibleBytes.
+	// A change is visible if it is more than a fiftieth of the file. A change of only the pages in use must also be
+	// more than visibleBytes.
 	visiblePart  = 50
 	visibleBytes = 32 << 10
 	// leastRest is the shortest time between two points.
@@ -110,14 +111,14 @@ func (r *DayRecorder) Run(ctx context.Context) {
 			r.mu.Unlock()
 		}
 		seen = g
-		change := max(g.file-shown.file, shown.file-g.file, g.inUse-shown.inUse, shown.inUse-g.inUse)
+		ofFile, ofUse := max(g.file-shown.file, shown.file-g.file), max(g.inUse-shown.inUse, shown.inUse-g.inUse)
 		wait := leastRest
 		switch {
 		case r.marked.Swap(false):
 			wait = 0
-		case change == 0 && g.revision == shown.revision:
+		case ofFile == 0 && ofUse == 0 && g.revision == shown.revision:
 			continue
-		case change <= max(g.file/visiblePart, visibleBytes):
+		case ofFile <= g.file/visiblePart && ofUse <= max(g.file/visiblePart, visibleBytes):
 			wait = smallChangeRest
 		}
 		if left := wait - time.Since(added); left > 0 {

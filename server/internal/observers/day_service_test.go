@@ -122,3 +122,26 @@ func TestSmallChangeKeepsItsTime(t *testing.T) {
 		}
 	})
 }
+
+// A tiny file grows by a few pages. The next defragmentation must not seem to be the cause.
+func TestGrowthOfTinyFileHasItsOwnPoint(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), cluster.LongRun())
+		m := c.Member(0)
+		time.Sleep(5 * time.Second)
+		c.Put("greeting", strings.Repeat("v", 4000))
+		time.Sleep(5 * time.Second)
+		must(m.Client().Defragment(t.Context(), m.Client().Endpoints()[0]))
+		time.Sleep(time.Second)
+		day := daysOf(t, m)[m.Name]
+		var drawn int64
+		for _, p := range day.Points {
+			if p.At < day.Marks[0].At-1000 {
+				drawn = p.Data + p.History + p.Unused + p.Free
+			}
+		}
+		if drawn != day.Marks[0].Before {
+			t.Errorf("before %v, the points are %v", day.Marks[0], day.Points)
+		}
+	})
+}

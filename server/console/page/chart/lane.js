@@ -90,7 +90,7 @@ function Gaps({ day, runs, axes, height, line }) {
  * @param {Area & { group: Group, member: string, isPointed: boolean, point: (group: Group) => void }} props
  */
 function Flag({ group, member, isPointed, point, axes, height, line }) {
-  const { marks, x, left, width, label } = group, kind = marks[0].kind.toLowerCase(), half = 0.2 * line;
+  const { marks, x, left, width, label, anchor } = group, kind = marks[0].kind.toLowerCase(), half = 0.2 * line;
   /** @param {Event} event */
   const onPointer = (event) => {
     event.stopPropagation();
@@ -99,7 +99,7 @@ function Flag({ group, member, isPointed, point, axes, height, line }) {
   return html`<g class=${`mark ${kind} ${isPointed ? "pointed" : ""}`} data-count=${marks.length}
     onPointerMove=${onPointer} onPointerDown=${onPointer}><title>${explain(marks, member)}</title>
     ${(label || isPointed) && [...new Set(marks.map(({ at }) => axes.x(at)))].map((place) => html`
-      <path class="stem" d=${`M${label ? left + 0.35 * line : place} -3L${place} 2V${height}`} />`)}
+      <path class="stem" d=${`M${label ? anchor : place} -3L${place} 2V${height}`} />`)}
     ${label ? html`<rect x=${left} y=${-line} width=${width} height=${line} />
       <text x=${left + 2} y=${-0.3 * line}>${label}</text>`
       : html`<rect x=${x - half} y=${height} width=${2 * half} height=${0.6 * line} />

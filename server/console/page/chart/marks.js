@@ -10,6 +10,7 @@ import { clock, count, plural, size } from "../format.js";
  * @property {string} label
  * @property {number} left the position of the label
  * @property {number} width of the label
+ * @property {number} anchor the position at which its stems reach the label
  * @typedef {{ glyph: string, name: string, explain: (mark: Mark, member: string) => string }} Kind
  */
 
@@ -67,9 +68,10 @@ export function groupsOf(marks, axes, letter) {
     // Marks also share a label that would cover the next one, unless another label is between them.
     const reach = near === groups.findLast(hasLabel) ? widthOf(nameOf(mark), mark, letter) : letter;
     if (near && x - near.x < reach) near.marks.push(mark);
-    else groups.push({ marks: [mark], x, label: "", left: x, width: 0 });
+    else groups.push({ marks: [mark], x, label: "", left: x, width: 0, anchor: x });
   }
   label(groups.filter(hasLabel), axes, letter);
+  join(groups.filter(hasLabel), letter);
   return groups;
 }
 
@@ -100,5 +102,27 @@ function label(groups, { left, right }, letter) {
   for (const group of groups.toReversed()) {
     group.left = Math.min(group.left, edge - group.width);
     edge = Math.max(left + letter, group.left);
+  }
+}
+
+/**
+ * join makes one label of those whose marks are in the same place, such as an alarm and its end: they become a list,
+ * and their stems meet.
+ * @type {(groups: Group[], letter: number) => void}
+ */
+function join(groups, letter) {
+  /** @type {Group[][]} */ const lists = [];
+  for (const group of groups) {
+    const list = lists.at(-1);
+    if (list && group.x - list[0].x < 3 * letter) list.push(group);
+    else lists.push([group]);
+  }
+  for (const list of lists) {
+    const [first] = list, last = list[list.length - 1];
+    const reach = list.length > 1 ? last.left + last.width - 2 * letter : first.left + 0.9 * letter;
+    for (const group of list) {
+      group.anchor = Math.min(reach, Math.max(first.left + 0.9 * letter, first.x));
+      if (group !== last) group.label += ",";
+    }
   }
 }

@@ -42,7 +42,8 @@ export const run = () => Object.entries({
   "one revision": [retentionText({ retainedRevisions: 1 }), "retention: 1 revision"],
   "close marks": [labelsOf([100, "DEFRAGMENTATION"], [130, "DEFRAGMENTATION"], [400, "DEFRAGMENTATION"]),
     ["▼ 2 × defrag", "▼ defrag"]],
-  "a mark in between": [labelsOf([100, "START"], [115, "SNAPSHOT"], [130, "START"]),
+  "marks in one place": [labelsOf([100, "DEFRAGMENTATION"], [101, "DISARM"]), ["▼ defrag,", "✓ disarm"]],
+  "a mark in between": [labelsOf([100, "START"], [125, "SNAPSHOT"], [150, "START"]),
     ["↻ restart", "■ snapshot", "↻ restart"]],
   "the alarms of two members": [
     alarmsOf([[[0, false], [2, true], [5, false], [8, true], [9, true]], [[4, true], [6, false]]].map(dayOf)),
