@@ -39,7 +39,8 @@ var mistakes = map[string][]mistake{
 		{"", "default:", "case false:"},
 		{"the values that you need", "mark >= 0", "mark >= -1"},
 		{"the order", "mark >= 0", "false"},
-		{"the order", "case err == errEnd,", "case d.seg[f.record-1] == 0 && allZero(d.seg[f.record:]), err == errEnd,"},
+		{"the order", "case err == errEnd,",
+			"case d.seg[f.record-1] == 0 && allZero(d.seg[f.record:]), err == errEnd,"},
 	},
 	"05-read-index": {
 		{"", "r.raft.termCommitted &&", ""},
