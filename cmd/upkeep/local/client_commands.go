@@ -31,7 +31,7 @@ var clientWords = slices.Concat(ctlCommands, lab.Programs, []string{"write"})
 
 // sharedWords are commands of both the cluster and upkeepctl, with the subcommands that only upkeepctl has.
 var sharedWords = map[string][]string{
-	"alarm": {"list", "disarm"}, "snapshot": {"save", "status", "restore"},
+	"alarm": {"list", "disarm"}, "snapshot": {"save", "status", "verify", "restore"},
 	"check": nil, "compact": nil, "defrag": nil, "restore": nil,
 }
 

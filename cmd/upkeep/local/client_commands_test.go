@@ -20,7 +20,8 @@ func TestWhoGetsALine(t *testing.T) {
 	}
 	for _, line := range []string{
 		`put k "a b"`, "put k 'open", "watch k", "maintenance status", "write 20 k 1MB", "etcdctl defrag", "upkeepctl",
-		"snapshot save", "snapshot save f.db", "alarm list", "alarm disarm", "defrag --cluster", "compact $rev",
+		"snapshot save", "snapshot save f.db", "snapshot verify f.db", "alarm list",
+		"alarm disarm", "defrag --cluster", "compact $rev",
 		"compact 7 --physical", "check f.db", "kill 2; get k", "for i in 1 2; do put k $i; done", "echo v | put k",
 	} {
 		if script, ok := scriptFor(line); !ok || script != line {
