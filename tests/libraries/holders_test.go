@@ -25,7 +25,8 @@ const (
 	toleranceSeconds = 4
 )
 
-// outage has the commands that begin and end a fault. m2 leads before it, and the member witness answers during it.
+// outage has the commands that begin and end a fault. m2 leads before it, and the member witness answers during it. If
+// begin contains HOLDER, it is sent for each holder, with its name.
 type outage struct {
 	name, begin, end string
 	witness          int
@@ -37,6 +38,7 @@ var outages = []outage{
 	{"defrag", fmt.Sprintf("defrag?member=1&by=%ds", outageSeconds+2), "", 2},
 	{"majority", "kill/2 kill/3", "start/2 start/3", 1},
 	{"restore", "restore", "", 2},
+	{"isolate", "isolate?client=HOLDER", "heal", 2},
 }
 
 // holder is a program with three arguments: "correct" or "broken", a key, and endpoints. It writes the key with a
@@ -151,7 +153,11 @@ func (o outage) suffer(t *testing.T, etcd string, step int, holders ...holder) [
 			}
 		}
 	}
-	c.do(t, o.begin)
+	for i, h := range holders {
+		if i == 0 || strings.Contains(o.begin, "HOLDER") {
+			c.do(t, strings.ReplaceAll(o.begin, "HOLDER", h.name))
+		}
+	}
 	pass(outageSeconds)
 	c.do(t, o.end)
 	pass(aftermathSeconds)

@@ -25,6 +25,10 @@ type leaseBreak struct {
 	release func()
 	// lateAnswer is the time at which the client got an answer after a whole TTL without one, or zero.
 	lateAnswer time.Time
+	// optional is set if a command that runs out of real time continues with a jump, instead of failing.
+	optional bool
+	// trial is set while no fault is known; see trial.go.
+	trial bool
 }
 
 // phase is the progress of a break in which the client has not renewed its lease.
@@ -42,31 +46,41 @@ const reactionTime = 2 * time.Second
 
 // breakLocked records a break, unless the lease already has one. The goroutine of the lease then slows the clock down.
 func (s *standIn) breakLocked(k *keptLease, cause string) {
-	if k.broken == nil {
+	switch {
+	case k.broken == nil:
 		k.broken = &leaseBreak{cause: cause}
 		routine.Signal(k.wake)
+	case k.isOnTrial():
+		k.broken.cause, k.broken.trial, k.broken.optional = cause, false, false
 	}
 }
 
 // awaitClientLocked gives the client of a broken lease its time. It returns the time until it must be called again.
 func (s *standIn) awaitClientLocked(ctx context.Context, k *keptLease, stream *ownStream) time.Duration {
 	switch b := k.broken; {
-	case b.phase == abandoned:
+	case b.phase == abandoned, b.phase == unreachable && k.from.isolated.Load():
 		return k.ttl
 	case b.phase == unreachable:
 		s.probeLocked(ctx, k, stream)
 		return k.ttl / 3
 	case b.release == nil:
 		s.slowLocked(k)
+	case b.trial && time.Since(b.began) >= k.ttl+reactionTime:
+		s.endTrialLocked(k, k.from.name+" renews it by itself")
 	case time.Since(b.began) >= k.allowance() && !s.leases.ExpectsRenewal(): // the client may have replaced the lease
-		s.resumeLocked(k, k.from.name+" has not renewed it")
-		if b.phase == firstChance && (k.isTrying() || k.mayTryUnseen()) {
-			b.phase = unreachable
-		} else if b.phase = abandoned; k.gone {
-			s.dropLocked(k)
-		}
+		s.endChanceLocked(k, k.from.name+" has not renewed it")
 	}
 	return atOnce
+}
+
+// endChanceLocked lets time jump again, although the client has not renewed its lease.
+func (s *standIn) endChanceLocked(k *keptLease, reason string) {
+	s.resumeLocked(k, reason)
+	if b := k.broken; b.phase == firstChance && (k.isTrying() || k.mayTryUnseen()) {
+		b.phase = unreachable
+	} else if b.phase = abandoned; k.gone {
+		s.dropLocked(k)
+	}
 }
 
 // allowance returns for how long the clock follows real time for a broken lease. Most clients give up after one TTL,
@@ -86,9 +100,11 @@ func (k *keptLease) isTrying() bool {
 	return !k.asked.IsZero() && time.Since(k.asked) < k.ttl/3+reactionTime/2
 }
 
-// mayTryUnseen reports whether a member is stopped. The client's attempts to reach it cannot be observed.
+// mayTryUnseen reports whether the client is cut off, or a member is stopped. The client's attempts to reach a member
+// can then not be observed.
 func (k *keptLease) mayTryUnseen() bool {
-	return slices.ContainsFunc(k.route.port.path.Ports(), func(p *Port) bool { return p.down.Load() })
+	return k.from.isolated.Load() ||
+		slices.ContainsFunc(k.route.port.path.Ports(), func(p *Port) bool { return p.down.Load() })
 }
 
 // probeLocked finds out whether the member of a lease answers again. It renews no lease, because none has the ID 0. It
@@ -132,7 +148,7 @@ func (k *keptLease) describe() string {
 
 // resumeLocked ends the brake of a lease, if it has one.
 func (s *standIn) resumeLocked(k *keptLease, reason string) {
-	if k.broken == nil || k.broken.release == nil {
+	if !k.slowsClock() {
 		return
 	}
 	k.broken.release()
@@ -144,7 +160,7 @@ func (s *standIn) resumeLocked(k *keptLease, reason string) {
 }
 
 // Bridge runs a command in virtual time, and keeps the leases of clients alive during its jumps. It ends the command
-// with an error if breaks make the clock follow real time for longer than Config.LongestAdvance.
+// with an error if breaks that are not optional make the clock follow real time for longer than Config.LongestAdvance.
 func (p *Path) Bridge(
 	ctx context.Context, command verbs.Command, run func(context.Context) (string, error),
 ) (string, error) {
@@ -164,6 +180,7 @@ func (p *Path) Bridge(
 		s.renewAll(0)
 	}
 	said, err := run(ctx)
+	s.endTrials()
 	switch skipped := time.Since(begin) - (virtualtime.Real() - real); {
 	case skipped <= atOnce:
 	case s.Bubble.Held():
@@ -184,30 +201,64 @@ func (s *standIn) reportBreaksTo(slowed chan struct{}) {
 }
 
 // limitRealTime returns an error once breaks have slowed down a command for too long, or nil when ctx has ended.
+// Optional breaks end at the limit, and the time that only they have taken does not count towards the error.
 func (s *standIn) limitRealTime(ctx context.Context, slowed <-chan struct{}, command verbs.Command) error {
-	for left := s.LongestAdvance; ctx.Err() == nil; {
-		begin := virtualtime.Real()
-		s.Bubble.AwaitReal(ctx, left, func() bool { return !s.Bubble.Braking() })
-		left -= virtualtime.Real() - begin
-		if awaited := s.awaited(); left <= 0 && awaited != "" {
-			return verbs.Impossible("%s needs more than %v of real time: the cluster has left %s; "+
-				"use a shorter TTL, or raise UPKEEP_LONGEST_ADVANCE", command, s.LongestAdvance, awaited)
+	var total, required time.Duration
+	for ctx.Err() == nil {
+		if !s.Bubble.Braking() {
+			select {
+			case <-slowed:
+			case <-ctx.Done():
+			}
+			continue
 		}
-		select {
-		case <-slowed:
-		case <-ctx.Done():
+		begin := virtualtime.Real()
+		s.Bubble.SleepReal(ctx, time.Millisecond) // until the next tick
+		took := virtualtime.Real() - begin
+		if total += took; total >= s.LongestAdvance && ctx.Err() == nil {
+			s.endOptionalBreaks()
+		}
+		awaited := s.awaited()
+		if awaited == "" {
+			continue
+		}
+		// The packages would skip the test after verbs.Impossible, although it may be about to fail.
+		if required += took; required >= s.LongestAdvance {
+			return verbs.Conflict("%s needs more than %v of real time: the cluster has left %s; "+
+				"use a shorter TTL, or raise UPKEEP_LONGEST_ADVANCE", command, s.LongestAdvance, awaited)
 		}
 	}
 	return nil
 }
 
-// awaited describes the lease with the longest TTL among those that slow down the clock, or returns "".
+// endOptionalBreaks is called when a command has used up its real time.
+func (s *standIn) endOptionalBreaks() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	reason := fmt.Sprintf("time jumps, because the command has reached UPKEEP_LONGEST_ADVANCE (%v)", s.LongestAdvance)
+	for _, k := range s.mu.byID {
+		if !k.slowsClock() || !k.broken.optional {
+			continue
+		}
+		if k.isOnTrial() {
+			s.endTrialLocked(k, reason)
+		}
+		if k.broken != nil {
+			s.endChanceLocked(k, reason)
+		}
+	}
+}
+
+func (k *keptLease) slowsClock() bool { return k.broken != nil && k.broken.release != nil }
+
+// awaited describes the lease with the longest TTL among those that slow down the clock for a break that is not
+// optional, or returns "".
 func (s *standIn) awaited() (text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var longest time.Duration
 	for _, k := range s.mu.byID {
-		if k.broken != nil && k.broken.release != nil && k.ttl > longest {
+		if k.slowsClock() && !k.broken.optional && k.ttl > longest {
 			longest = k.ttl
 			text = fmt.Sprintf("%s, and its TTL is %v", k.describe(), k.ttl)
 		}

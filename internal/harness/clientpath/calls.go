@@ -72,6 +72,8 @@ type call struct {
 	from   *Client
 	port   *Port
 	conn   *conn // nil for calls through the gateway
+	// renewals is the stream of a call that renews leases.
+	renewals *renewalStream
 
 	// A stream is read and written on different goroutines, and may still be read when its handler has returned.
 	mu struct {

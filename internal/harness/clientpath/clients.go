@@ -153,12 +153,14 @@ func (p *Path) Harm(command verbs.Command, c *Client, lease int64) (string, erro
 		return "", verbs.Conflict("the client %s is already disconnected", c.name)
 	case command.Verb == "disconnect":
 		c.isolated.Store(true)
+		p.standIn.cutOff(c)
 		p.standIn.streamsEnded(true, func(stream *call) bool { return stream.from == c })
 		p.lockOut(c, &c.disconnected)
 		return "the connections of the client " + c.name + " have ended, and new ones are refused until heal", nil
 	case c.isolated.Swap(true):
 		return "", verbs.Conflict("the client %s is already isolated", c.name)
 	}
+	p.standIn.cutOff(c)
 	p.Network.Isolate(c.host)
 	return "the connections of the client " + c.name + " hang until heal, and its leases are not renewed", nil
 }
@@ -166,6 +168,7 @@ func (p *Path) Harm(command verbs.Command, c *Client, lease int64) (string, erro
 // Heal ends all faults between clients and members.
 func (p *Path) Heal() {
 	p.Faults.Heal()
+	p.standIn.reconnecting()
 	defer p.standIn.review()
 	for _, c := range p.Clients() {
 		c.isolated.Store(false)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/clientpath"
+	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 )
@@ -71,7 +72,9 @@ func TestCrashOfSharedClient(t *testing.T) {
 }
 
 func TestIsolatedClient(t *testing.T) {
-	c, other := Start(t, FrozenPatiently)
+	t.Parallel()
+	// The limit is less than two TTLs, so time jumps.
+	c, other := Start(t, func(s *engine.Settings) { FrozenPatiently(s); s.LongestAdvance = 15 * time.Second })
 	a := Named(t, c, "a")
 	Lock(t, a, "lock")
 	Do(t, c, "isolate owner=lock")

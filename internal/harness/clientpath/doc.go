@@ -9,5 +9,6 @@
 //
 // Clients renew their leases in real time, so they would lose them when two virtual hours pass in a second. A stand-in
 // therefore repeats their renewals (standin.go). If a fault breaks these, the clock follows real time, and the clients
-// act by themselves (breaks.go).
+// act by themselves (breaks.go). The same holds for clients that the test has cut off (cutoff.go), and for the lease of
+// a key whose end the test waits for (trial.go).
 package clientpath

@@ -86,7 +86,7 @@ func TestLeaseDuringOutage(t *testing.T) {
 	for steps, want := range map[string]struct{ kept, slows bool }{
 		"cut 3; advance 20s":                  {true, false},
 		"pause 3; advance 20s; resume 3":      {true, false},
-		"isolate a; advance 5s":               {true, false},
+		"isolate a; advance 5s":               {true, true},
 		"cut 2; advance 2s":                   {true, true},
 		"kill 1; advance 20s":                 {true, true},
 		"kill 1; kill 3; advance 2s; start 1": {true, true},
@@ -94,6 +94,8 @@ func TestLeaseDuringOutage(t *testing.T) {
 		"defrag member=2 by=2s; advance 3s":   {true, true},
 		"disconnect a; advance 5s":            {true, true},
 		"restart 2":                           {true, true},
+		"isolate a; advance 1m":               {false, true},
+		"disconnect a; advance 1m":            {false, true},
 		"cut 2; advance 1m":                   {false, true},
 		"pause 2; advance 1m; resume 2":       {false, true},
 		"kill 1; kill 3; advance 1m; start 1": {false, true},
@@ -188,7 +190,7 @@ func TestBreakIsTooLong(t *testing.T) {
 	Do(t, c, "kill 1")
 	_, err := Try(t, c, "advance 2h")
 	var refusal *verbs.Error
-	if !errors.As(err, &refusal) || refusal.Code != http.StatusNotImplemented ||
+	if !errors.As(err, &refusal) || refusal.Code != http.StatusConflict ||
 		!strings.Contains(refusal.Message, "to m1 has broken, and its TTL is 1h0m0s") {
 		t.Errorf("the error is %v", err)
 	}

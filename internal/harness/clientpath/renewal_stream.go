@@ -26,6 +26,7 @@ type renewalStream struct {
 	// waiting has the renewals that the member has not read. It is closed after err has been set.
 	waiting chan *pb.LeaseKeepAliveRequest
 	err     error
+	used    atomic.Bool // a renewal has arrived
 	// turn is used as a mutex, because virtual time stands still while a goroutine waits for a sync.Mutex.
 	turn   chan struct{}
 	ended  bool
@@ -41,6 +42,8 @@ func newRenewalStream(stream grpc.ServerStream, o Observer, c *call) *renewalStr
 		waiting:      make(chan *pb.LeaseKeepAliveRequest, mostWaitingRenewals),
 		turn:         make(chan struct{}, 1),
 	}
+	c.renewals = s
+	go s.reportLosses()
 	go func() {
 		s.err = s.readAhead()
 		close(s.waiting)
@@ -54,6 +57,7 @@ func (s *renewalStream) readAhead() error {
 		if err := s.ServerStream.RecvMsg(request); err != nil {
 			return err
 		}
+		s.used.Store(true)
 		s.o.path.standIn.asked(s.call, request.ID)
 		select {
 		case s.waiting <- request:

@@ -54,6 +54,7 @@ func (s *standIn) answered(ctx context.Context, c *call, id, ttl int64) {
 		k.broken.began = time.Now()
 		k.broken.lateAnswer = time.Now()
 		routine.Signal(k.wake)
+	case k.isOnTrial():
 	case k.broken != nil && time.Since(k.broken.lateAnswer) >= atOnce: // earlier ones have waited in the same stream
 		s.resumeLocked(k, c.from.name+" has renewed it through "+c.port.name)
 		k.broken = nil
@@ -63,6 +64,7 @@ func (s *standIn) answered(ctx context.Context, c *call, id, ttl int64) {
 	k.route = route{c.port, c.from.logins.userOf(ctx)}
 	k.stream = c
 	k.real = virtualtime.Real()
+	k.virtual = time.Now()
 	if k.asking == c {
 		k.took = max(k.took, time.Since(k.waiting))
 	}
@@ -70,6 +72,10 @@ func (s *standIn) answered(ctx context.Context, c *call, id, ttl int64) {
 	k.asked = time.Time{}
 	k.confirmed = time.Now()
 	k.gone = false
+	k.unaware = false
+	if k.from.isolated.Load() { // the renewal was already on its way
+		s.cutOffLocked(k)
+	}
 }
 
 // leaseEnded records that a lease has expired or was revoked. wanted is set if its client needs no time to notice that.
@@ -87,7 +93,10 @@ func (s *standIn) leaseEnded(id int64, wanted bool) {
 func (s *standIn) goneLocked(k *keptLease) {
 	switch {
 	case k == nil:
-	case k.broken != nil && k.broken.phase != abandoned && !k.from.isolated.Load():
+	case k.unaware && !k.from.isolated.Load():
+		s.mu.reactedBy = virtualtime.Real() + reactionTime
+		s.dropLocked(k)
+	case k.unaware || k.broken != nil && k.broken.phase != abandoned:
 		k.gone = true
 	default:
 		s.dropLocked(k)
@@ -134,7 +143,7 @@ func (s *standIn) streamsEnded(faulty bool, match func(*call) bool) {
 		switch {
 		case faulty || k.route.port.down.Load():
 			s.breakLocked(k, "its stream of renewals to "+k.route.port.name+" has broken")
-		case k.broken == nil && k.from.keep == verbs.KeepStreamed:
+		case (k.broken == nil || k.isOnTrial()) && k.from.keep == verbs.KeepStreamed:
 			s.dropLocked(k)
 		}
 	}

@@ -29,6 +29,8 @@ type standIn struct {
 		byID map[int64]*keptLease
 		// slowed is signalled at each break, for the running command. It is nil between commands.
 		slowed chan struct{}
+		// reactedBy is the real time by which all clients have had the time to react to notifyLocked.
+		reactedBy time.Duration
 	}
 }
 
@@ -43,10 +45,11 @@ type keptLease struct {
 	wake chan struct{} // makes the goroutine of the lease look at it
 
 	// These fields describe the last renewal that the client has completed by itself.
-	from   *Client
-	route  route
-	stream *call         // nil once it has ended
-	real   time.Duration // the real time of the answer
+	from    *Client
+	route   route
+	stream  *call         // nil once it has ended
+	real    time.Duration // the real time of the answer
+	virtual time.Time     // its virtual time
 
 	// asking is the call in which the client waits for an answer, or nil. waiting is the time at which it began to
 	// wait. asked is the time of its last attempt, or zero once that has had an answer.
@@ -62,6 +65,9 @@ type keptLease struct {
 	broken *leaseBreak
 	// gone is set if the members are known to have dropped the lease.
 	gone bool
+	// unaware is set while time jumps although the client is cut off. If the lease ends meanwhile, it stays set until
+	// the client has been notified.
+	unaware bool
 }
 
 // route is the way that a renewal takes.
@@ -177,8 +183,9 @@ func (s *standIn) attend(ctx context.Context, k *keptLease, stream *ownStream) (
 	case ctx.Err() != nil:
 	case k.from.crashed.Load() || s.leases.fateOf(k.id) == crashed:
 		s.dropLocked(k)
-	case k.from.isolated.Load():
-		s.resumeLocked(k, "the test has taken its client away")
+	case k.unaware && k.from.isolated.Load():
+	case k.unaware:
+		s.notifyLocked(ctx, k)
 	case k.broken != nil:
 		return s.awaitClientLocked(ctx, k, stream)
 	case !k.owed && age < interval:
@@ -206,6 +213,9 @@ func (s *standIn) repeatLocked(ctx context.Context, k *keptLease, stream *ownStr
 	case err == nil:
 		k.confirmed = time.Now()
 		k.took = time.Since(begin)
+		if time.Since(k.virtual) >= k.ttl/3 { // earlier renewals only look for a fault
+			s.Test.Changes.Renewed(k.id, k.from.name)
+		}
 	case k.real == own: // otherwise, the client has found a way in the meantime
 		k.gone = k.gone || errors.Is(err, errGone)
 		s.breakLocked(k, fmt.Sprint(via.port.name, " ", err))

@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/history"
 	"github.com/upkeep-kv/upkeep/internal/harness/vclock"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 )
 
@@ -81,8 +82,10 @@ func play(fault string, script func(scene)) {
 	})
 }
 
-func (s scene) clientRenews(member int) {
-	s.standIn.answered(context.Background(), &call{from: s.client, port: s.Port(member)}, 7, ttlSeconds)
+func (s scene) clientRenews(member int) { s.clientRenewsFor(member, ttlSeconds) }
+
+func (s scene) clientRenewsFor(member int, ttl int64) {
+	s.standIn.answered(context.Background(), &call{from: s.client, port: s.Port(member)}, 7, ttl)
 }
 
 // clientWaits pretends that real time has passed since the client's last renewal.
@@ -97,11 +100,11 @@ func (s scene) renewals() [2]int64 {
 }
 
 // advance executes the command of this name.
-func (s scene) advance(d time.Duration) {
-	_, _ = s.Bridge(context.Background(), verbs.Command{Verb: "advance"}, func(context.Context) (string, error) {
-		time.Sleep(d)
-		return "", nil
+func (s scene) advance(d time.Duration) error {
+	_, err := s.Bridge(context.Background(), verbs.Command{Verb: "advance"}, func(ctx context.Context) (string, error) {
+		return "", routine.Sleep(ctx, d)
 	})
+	return err
 }
 
 // TestStandInBridgesJumps expects a renewal at both ends of a jump, and three for each TTL in between.
@@ -181,4 +184,47 @@ func TestHoldNeverSlowsDown(t *testing.T) {
 			t.Error(s.Test.Timeline.Text())
 		}
 	})
+}
+
+// TestCutOffClientAtTheLimit has the longest TTL for which the clock follows real time.
+func TestCutOffClientAtTheLimit(t *testing.T) {
+	t.Parallel()
+	play("", func(s scene) {
+		s.standIn.forget()
+		s.standIn.LongestAdvance = 2 * time.Second
+		s.clientRenewsFor(0, 1)
+		s.client.isolated.Store(true)
+		s.standIn.cutOff(s.client)
+		err := s.advance(time.Hour)
+		if timeline := s.Test.Timeline.Text(); err != nil || !strings.Contains(timeline, "time jumps, because") {
+			t.Errorf("%v\n%s", err, timeline)
+		}
+		if got := s.renewals(); got != [2]int64{} {
+			t.Errorf("the stand-in has renewed for a client that is cut off: %v", got)
+		}
+	})
+}
+
+// TestTrial checks when the stand-in renews a lease again that was on trial.
+func TestTrial(t *testing.T) {
+	for name, c := range map[string]struct {
+		silence time.Duration
+		renews  bool
+	}{"working client": {0, true}, "silent client": {ttlSeconds * time.Second, false}} {
+		play("", func(s scene) {
+			s.BeginTrial(7)
+			s.clientRenews(0)
+			if time.Sleep(atOnce); !s.Bubble.Braking() {
+				t.Errorf("%s: a renewal has ended the trial", name)
+				return
+			}
+			s.clientWaits(c.silence)
+			s.standIn.mu.Lock()
+			s.standIn.mu.byID[7].broken.began = time.Now().Add(-ttlSeconds*time.Second - reactionTime)
+			s.standIn.mu.Unlock()
+			if time.Sleep(time.Hour); (s.renewals()[0] > 0) != c.renews {
+				t.Errorf("%s: renewals %v\n%s", name, s.renewals(), s.Test.Timeline.Text())
+			}
+		})
+	}
 }

@@ -110,6 +110,9 @@ func (c *Cluster) Do(ctx context.Context, command verbs.Command) (said string, e
 	if command.Verb == "lead" && command.FromProgram && c.settings.LikeEtcd {
 		defer c.path.Handover.Linger(ctx, virtualtime.Real())
 	}
+	if command.Verb == "heal" {
+		defer c.path.AwaitNotifications(ctx)
+	}
 	return c.command(ctx, func(ctx context.Context) (string, error) {
 		return c.test.Command(command, func() (string, error) {
 			return c.path.Bridge(ctx, command, func(ctx context.Context) (string, error) {

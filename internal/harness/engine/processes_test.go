@@ -111,7 +111,7 @@ func TestProcessDoesNotAnswer(t *testing.T) {
 	c, process, _ := drive(t)
 	Do(t, c, "advance until=leader")
 	Do(t, process, "kill 1")
-	if holds, _ := engine.Condition(c.Parts().Fleet, verbs.Command{Until: "no-alarm"})(t.Context()); holds {
+	if holds, _ := engine.Condition(c, verbs.Command{Until: "no-alarm"})(t.Context()); holds {
 		t.Error("there is said to be no alarm, although no member has answered")
 	}
 }

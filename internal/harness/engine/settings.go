@@ -26,7 +26,7 @@ type Settings struct {
 	// Speed is the number of virtual seconds per second.
 	Speed float64
 	// LongestAdvance is how long the command "advance" may sleep if the members are processes. In virtual time, it is
-	// how long a command may wait for clients whose renewals have failed; 0 then means a minute.
+	// how long a command may wait for clients to renew their leases or to give them up; 0 then means a minute.
 	LongestAdvance time.Duration
 	// StrictLeases turns off the automatic renewal of leases. If virtual time passes faster than real time, leases then
 	// expire although their clients are connected.

@@ -26,7 +26,7 @@ const (
 // advance sleeps for the duration of a command, or until its condition holds. It checks the condition at least once per
 // interval, and returns the error of giveUp if the condition does not hold.
 func advance(
-	ctx context.Context, f *fleet.Fleet, command verbs.Command, interval time.Duration,
+	c *Cluster, ctx context.Context, command verbs.Command, interval time.Duration,
 	giveUp func(waited time.Duration) error,
 ) (string, error) {
 	begin := time.Now()
@@ -36,7 +36,7 @@ func advance(
 		}
 		return fmt.Sprintf("%v passed; it is %s", command.By, stamp(time.Now())), nil
 	}
-	holds, refusal := condition(f, command), f.Root.Watch()
+	holds, refusal := condition(c, command), c.fleet.Root.Watch()
 	for wait := firstLook; ; wait = min(2*wait, interval) {
 		held, err := holds(ctx)
 		if err := cmp.Or(err, refusal()); err != nil {
@@ -57,7 +57,8 @@ func advance(
 func stamp(t time.Time) string { return t.Format("2006-01-02 15:04:05") }
 
 // condition returns a function that reports whether the condition of a command holds.
-func condition(f *fleet.Fleet, command verbs.Command) func(context.Context) (bool, error) {
+func condition(c *Cluster, command verbs.Command) func(context.Context) (bool, error) {
+	f := c.fleet
 	switch command.Until {
 	case "leader":
 		return func(ctx context.Context) (bool, error) { return f.AgreedLeader(ctx) != nil, nil }
@@ -78,13 +79,14 @@ func condition(f *fleet.Fleet, command verbs.Command) func(context.Context) (boo
 			return !slices.ContainsFunc(f.Running(), func(m *fleet.Member) bool { return m.Busy(ctx) }), nil
 		}
 	}
-	return keyGone(f, command.Key)
+	return keyGone(f, command.Key, c.path.BeginTrial)
 }
 
 // keyGone returns a function that reports whether a key no longer exists, or whether the holder that a lock had at
-// first has lost it. To save requests, the function reads only if the store has changed since the last call.
-func keyGone(f *fleet.Fleet, named string) func(context.Context) (bool, error) {
-	read, awaited := int64(0), ""
+// first has lost it. To save requests, the function reads only if the store has changed since the last call. It
+// calls found once for each lease that the key has.
+func keyGone(f *fleet.Fleet, named string, found func(lease int64)) func(context.Context) (bool, error) {
+	read, awaited, lease := int64(0), "", int64(0)
 	return func(ctx context.Context) (bool, error) {
 		var revision int64
 		for _, m := range f.Connected() {
@@ -99,6 +101,13 @@ func keyGone(f *fleet.Fleet, named string) func(context.Context) (bool, error) {
 		}
 		key := string(pair.Key)
 		read, awaited = revision, cmp.Or(awaited, key)
-		return key != awaited || key != named && pair.Lease == 0, nil // the key of a lock has a lease
+		if key != awaited || key != named && pair.Lease == 0 { // the key of a lock has a lease
+			return true, nil
+		}
+		if pair.Lease != lease {
+			lease = pair.Lease
+			found(lease)
+		}
+		return false, nil
 	}
 }

@@ -43,9 +43,9 @@ func Start(s Settings) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.commands["advance"] = onFleet(func(ctx context.Context, f *fleet.Fleet, command verbs.Command) (string, error) {
-		return jump(ctx, f, &beats, command)
-	})
+	c.commands["advance"] = func(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
+		return jump(c, ctx, &beats, command)
+	}
 	c.prepare = func(ctx context.Context, command verbs.Command) { awaitClients(c, ctx, command) }
 	c.end = func() (err error) {
 		c.bubble.Run(func() { err = c.fleet.KillAll() })
@@ -112,7 +112,7 @@ func (c *Cluster) configure(number int, cfg *config.Config) {
 // awaitClients keeps a command from overtaking the clients, which run in real time.
 func awaitClients(c *Cluster, ctx context.Context, command verbs.Command) {
 	switch {
-	case command.Verb == "advance":
+	case command.Verb == "advance", command.Verb == "isolate", command.Verb == "disconnect":
 		c.path.AwaitClients(ctx)
 	case command.Verb == "step" && command.FromProgram:
 		awaitRequest(c, ctx)
@@ -204,22 +204,26 @@ func setClock(c *Cluster, _ context.Context, command verbs.Command) (string, err
 }
 
 // jump is the command "advance" in virtual time.
-func jump(ctx context.Context, f *fleet.Fleet, beats *vclock.Heartbeats, command verbs.Command) (string, error) {
-	lastLed := time.Now()
+func jump(c *Cluster, ctx context.Context, beats *vclock.Heartbeats, command verbs.Command) (string, error) {
+	f, lastLed := c.fleet, time.Now()
 	if len(f.Connected()) == len(f.All()) && f.AgreedLeader(ctx) != nil {
 		beats.SetRare(true)
 		defer beats.SetRare(false)
 	}
-	return advance(ctx, f, command, longestLook, func(waited time.Duration) error {
+	return advance(c, ctx, command, longestLook, func(waited time.Duration) error {
 		if f.AgreedLeader(ctx) != nil {
 			lastLed = time.Now()
 		} else if time.Since(lastLed) > longestElection {
 			return cmp.Or(f.Majority(ctx), verbs.Conflict("there has been no leader for %v, although enough members "+
 				"are running; undo the faults of the network and the disks", longestElection))
 		}
-		if waited > longestWait {
-			return verbs.Conflict("the condition %s still does not hold after %v", command.Until, longestWait)
+		if waited <= longestWait {
+			return nil
 		}
-		return nil
+		renewals := ""
+		if command.Until == "key-gone" {
+			renewals = c.test.Changes.RenewalsText()
+		}
+		return verbs.Conflict("the condition %s still does not hold after %v%s", command.Until, longestWait, renewals)
 	})
 }

@@ -28,6 +28,8 @@ type Changes struct {
 		keysOf   map[int64]map[string]bool // the inverse of leaseOf
 		expected map[string]expectation
 		diverged []divergence
+		// renewedFor has the leases that the cluster has renewed, with the names of their clients.
+		renewedFor map[int64]string
 		// listeners maps the channels of the method Deletions to their prefixes.
 		listeners map[chan struct{}]string
 	}
@@ -62,6 +64,7 @@ func (c *Changes) Clear() {
 	defer c.mu.Unlock()
 	c.mu.leaseOf, c.mu.keysOf = map[string]int64{}, map[int64]map[string]bool{}
 	c.mu.expected, c.mu.diverged = map[string]expectation{}, nil
+	c.mu.renewedFor = map[int64]string{}
 }
 
 // ExpectsLeasedKey reports whether a key with a lease is expected to stay.

@@ -55,7 +55,8 @@ func (t *Test) Command(command verbs.Command, run func() (string, error)) (strin
 	t.Changes.TestContinues()
 	switch {
 	case err != nil:
-		answered("error: " + err.Error())
+		first, _, _ := strings.Cut(err.Error(), "\n")
+		answered("error: " + first)
 	case command.Verb == "advance":
 		answered("") // the next line shows the time
 	default:
@@ -80,7 +81,8 @@ func (t *Test) Check(ctx context.Context, afterCleanup bool) (unmet []string) {
 // shownCauses is the maximum number of causes below a timeline.
 const shownCauses = 3
 
-// Report returns the timeline, and the mistakes of clients that the traffic shows.
+// Report returns the timeline, the leases that the cluster has renewed, and the mistakes of clients that the traffic
+// shows.
 func (t *Test) Report() string {
 	var lines []string
 	for _, cause := range t.Traffic.Test().Causes() {
@@ -89,5 +91,5 @@ func (t *Test) Report() string {
 			lines = append(lines, "\nPossible cause: "+cause.Text+". "+cause.Remedy)
 		}
 	}
-	return t.Timeline.Text() + strings.Join(lines, "")
+	return t.Timeline.Text() + t.Changes.RenewalsText() + strings.Join(lines, "")
 }
