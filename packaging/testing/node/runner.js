@@ -6,6 +6,7 @@ const { Cluster, UnsupportedError, withLike } = require('./cluster');
 // file of tests, and would otherwise collect a cluster for each.
 const idle = new Set();
 const idleTime = 2000; // ms
+const mostIdle = 3; // each takes more than 100 MB
 
 async function take(flags) {
   const found = [...idle].find(entry => entry.flags === JSON.stringify(flags));
@@ -21,13 +22,22 @@ async function take(flags) {
   }
 }
 
-function giveBack(flags, cluster) {
+async function giveBack(flags, cluster) {
   const entry = { flags: JSON.stringify(flags), cluster };
-  entry.timer = setTimeout(() => {
-    idle.delete(entry);
-    cluster.close({ check: false });
-  }, idleTime).unref();
+  entry.timer = setTimeout(() => end(entry), idleTime).unref();
   idle.add(entry);
+  if (idle.size > mostIdle) await end([...idle][0]);
+}
+
+/**
+ * Ends an idle cluster.
+ * @param {{ cluster: Cluster, timer?: Parameters<typeof clearTimeout>[0] }} entry
+ * @returns {Promise<void>}
+ */
+function end(entry) {
+  idle.delete(entry);
+  clearTimeout(entry.timer);
+  return entry.cluster.close({ check: false });
 }
 
 // testName returns the name of the running test in Vitest, node:test or Jest.
@@ -67,7 +77,7 @@ function withCluster(body, { flags: further = [], like } = {}) {
       if (thrown?.code === 'VITEST_PENDING') throw thrown; // the test has skipped itself
       throw withTimeline(thrown, await cluster.timeline(name).catch(err => `There is no timeline: ${err.message}`));
     } finally {
-      giveBack(flags, cluster);
+      await giveBack(flags, cluster);
     }
   };
 }

@@ -4,10 +4,17 @@
 //	a, b := NewWorker(etcd.Client("a")), NewWorker(etcd.Client("b"))
 //	etcd.Kill("leader")
 //	etcd.Crash("a")
-//	etcd.Advance(time.Minute) // returns within milliseconds
+//	etcd.Advance(time.Minute) // a minute of virtual time
 //
-// The cluster runs in the program upkeep, which must be in PATH or be named by the environment variable UPKEEP. If UPKEEP_ETCD names a
-// program, the members are processes of it, and run in real time. A command that is not possible with them skips the test.
+// Virtual time jumps, unless a fault keeps a running client from renewing a lease. It then follows real time for up to
+// three TTLs, so that the client can act by itself. So use short TTLs. A command that would have to wait for more than
+// a minute, or UPKEEP_LONGEST_ADVANCE, fails the test; after Isolate and Disconnect, time jumps instead.
+//
+// The cluster runs in the program that the environment variable UPKEEP names, or else in upkeep from PATH. Without
+// either, the package builds upkeep into the user's cache, which takes a few minutes the first time.
+//
+// If UPKEEP_ETCD names a program, the members are processes of it, and run in real time. A command that is not possible
+// with them skips the test.
 //
 // A member is named by its number, its name or its role: "2", "m2", "leader" or "follower". If the cluster refuses a command, the method ends
 // the test, so only the goroutine of the test may call methods. Most of them return a sentence that describes the effect.
@@ -40,7 +47,7 @@ const LikeEtcd = "--like=etcd"
 // Start returns an empty cluster for a test. If the test fails, its log shows the timeline of the cluster. flags are further flags of
 // `upkeep local`, such as "--members=5".
 //
-// Later tests use the same process again, and it ends with the test program.
+// Later tests with the same flags use the process again. Up to three unused processes stay until the test program ends.
 func Start(t testing.TB, flags ...string) *Cluster {
 	t.Helper()
 	p, err := take(flags)

@@ -1,11 +1,8 @@
 package upkeeptest_test
 
 import (
-	"cmp"
 	"io"
 	"net/http"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -17,9 +14,6 @@ import (
 var t *testing.T
 
 func TestExample(test *testing.T) {
-	if _, err := exec.LookPath(cmp.Or(os.Getenv("UPKEEP"), "upkeep")); err != nil {
-		test.Skip(err)
-	}
 	t = test
 	Example()
 }

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -21,29 +22,34 @@ type process struct {
 	TLS       struct{ CA, Cert, Key string }
 
 	flags string
+	cmd   *exec.Cmd
 	input io.Closer // the cluster ends when it is closed
 }
 
-// idle contains the processes that no test uses, by their flags.
-var idle = struct {
+// mostIdle limits the processes that no test uses, because each takes more than 100 MB.
+const mostIdle = 3
+
+// idle contains the processes that no test uses, in the order in which their tests have ended.
+var idle struct {
 	sync.Mutex
-	byFlags map[string][]*process
-}{byFlags: map[string][]*process{}}
+	all []*process
+}
 
 // take returns an empty cluster that no other test uses.
 func take(flags []string) (*process, error) {
 	key := strings.Join(flags, "\x00")
 	idle.Lock()
 	var p *process
-	if all := idle.byFlags[key]; len(all) > 0 {
-		p, idle.byFlags[key] = all[0], all[1:]
+	if i := slices.IndexFunc(idle.all, func(p *process) bool { return p.flags == key }); i >= 0 {
+		p = idle.all[i]
+		idle.all = slices.Delete(idle.all, i, i+1)
 	}
 	idle.Unlock()
 	if p != nil {
 		if _, err := p.send("reset", nil); err == nil {
 			return p, nil
 		}
-		p.input.Close()
+		p.end()
 	}
 	p = &process{flags: key}
 	return p, p.start(flags)
@@ -51,8 +57,20 @@ func take(flags []string) (*process, error) {
 
 func (p *process) giveBack() {
 	idle.Lock()
-	defer idle.Unlock()
-	idle.byFlags[p.flags] = append(idle.byFlags[p.flags], p)
+	var oldest *process
+	if idle.all = append(idle.all, p); len(idle.all) > mostIdle {
+		oldest, idle.all = idle.all[0], idle.all[1:]
+	}
+	idle.Unlock()
+	if oldest != nil {
+		oldest.end()
+	}
+}
+
+// end ends the cluster, and waits until it has deleted its data.
+func (p *process) end() {
+	p.input.Close()
+	_ = p.cmd.Wait() // its tests have their results
 }
 
 func (p *process) start(flags []string) (err error) {
@@ -60,9 +78,13 @@ func (p *process) start(flags []string) (err error) {
 	for _, name := range []string{"ETCD", "LIKE", "FAULTS", "EXPLORE_REQUESTS", "LONGEST_ADVANCE"} {
 		_ = os.Getenv("UPKEEP_" + name)
 	}
-	program := cmp.Or(os.Getenv("UPKEEP"), "upkeep")
+	program, err := findProgram()
+	if err != nil {
+		return err
+	}
 	cmd := exec.Command(program, append([]string{"local", "--virtual", "--json", "--clock=0", "--end-with-parent"}, flags...)...)
 	cmd.Stderr = os.Stderr
+	p.cmd = cmd
 	if p.input, err = cmd.StdinPipe(); err != nil {
 		return err
 	}
@@ -71,7 +93,7 @@ func (p *process) start(flags []string) (err error) {
 		return err
 	}
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("%w; add upkeep to PATH, or set UPKEEP to its path", err)
+		return fmt.Errorf("%w; set UPKEEP to the path of a program for this machine", err)
 	}
 	if err := json.NewDecoder(output).Decode(p); err != nil {
 		p.input.Close()

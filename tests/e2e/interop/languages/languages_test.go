@@ -144,7 +144,7 @@ func TestShortExample(t *testing.T) {
 func TestReadmeIsTested(t *testing.T) {
 	_, code, _ := strings.Cut(readFile(t, "../../../../README.md"), "```go\n")
 	code, _, found := strings.Cut(code, "```")
-	if !found || !strings.HasSuffix(readFile(t, "services/go/readme_test.go"), ".\n"+code) {
+	if !found || !strings.HasSuffix(readFile(t, "services/go/readme_test.go"), "README.\n\n"+code) {
 		t.Errorf("the README differs from services/go/readme_test.go:\n%s", code)
 	}
 }

@@ -1,3 +1,5 @@
+// The rest of this file is the example in the project's README.
+
 package worker
 
 import (
@@ -10,7 +12,6 @@ import (
 	"github.com/upkeep-kv/upkeep/packaging/testing/go/upkeeptest"
 )
 
-// TestOldRevisionIsGone is the example in the project's README.
 func TestOldRevisionIsGone(t *testing.T) {
 	etcd := upkeeptest.Start(t, upkeeptest.LikeEtcd, "--", "--auto-compaction-retention=10m")
 	client, _ := clientv3.New(clientv3.Config{Endpoints: etcd.Client("shop")})

@@ -75,7 +75,8 @@ public final class Cluster extends Verbs implements AutoCloseable {
     }
   }
 
-  private void end() {
+  /** Is like {@link #close}, without the check. */
+  void end() {
     try {
       process.getOutputStream().close();
     } catch (IOException e) {

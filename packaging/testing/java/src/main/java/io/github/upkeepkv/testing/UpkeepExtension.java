@@ -1,10 +1,9 @@
 package io.github.upkeepkv.testing;
 
+import java.util.ArrayDeque;
 import java.util.List;
-import java.util.Map;
+import java.util.Optional;
 import java.util.Queue;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ConcurrentLinkedQueue;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
@@ -18,8 +17,13 @@ import org.opentest4j.TestAbortedException;
 /** Passes an empty {@link Cluster} to each test that has such a parameter. If the test fails, the timeline is attached to its exception. */
 public final class UpkeepExtension
     implements ParameterResolver, AfterTestExecutionCallback, AfterEachCallback, TestExecutionExceptionHandler, LifecycleMethodExecutionExceptionHandler {
-  /** The clusters that no test uses, by their flags. They end with this process. */
-  private static final Map<List<String>, Queue<Cluster>> IDLE = new ConcurrentHashMap<>();
+  /** Limits the clusters that no test uses, because each takes more than 100 MB. */
+  private static final int MOST_IDLE = 3;
+
+  /** The clusters that no test uses, in the order in which their tests have ended. It is its own lock. */
+  private static final Queue<Idle> IDLE = new ArrayDeque<>();
+
+  private record Idle(List<String> flags, Cluster cluster) {}
 
   private static final ExtensionContext.Namespace NAMESPACE = ExtensionContext.Namespace.create(UpkeepExtension.class);
 
@@ -88,19 +92,31 @@ public final class UpkeepExtension
     context.getExecutionException()
         .filter(failure -> !(failure instanceof TestAbortedException))
         .ifPresent(failure -> failure.addSuppressed(new Timeline(lent.cluster().timeline(Option.name(name)))));
-    idle().add(lent.cluster());
+    giveBack(lent.cluster());
   }
 
   private Cluster take() {
-    Cluster cluster = idle().poll();
-    if (cluster == null) {
+    Optional<Idle> found;
+    synchronized (IDLE) {
+      found = IDLE.stream().filter(idle -> idle.flags().equals(List.of(flags))).findFirst();
+      found.ifPresent(IDLE::remove);
+    }
+    if (found.isEmpty()) {
       return Cluster.launch(flags);
     }
+    Cluster cluster = found.get().cluster();
     cluster.reset();
     return cluster;
   }
 
-  private Queue<Cluster> idle() {
-    return IDLE.computeIfAbsent(List.of(flags), key -> new ConcurrentLinkedQueue<>());
+  private void giveBack(Cluster cluster) {
+    Idle oldest;
+    synchronized (IDLE) {
+      IDLE.add(new Idle(List.of(flags), cluster));
+      oldest = IDLE.size() > MOST_IDLE ? IDLE.remove() : null;
+    }
+    if (oldest != null) {
+      oldest.cluster().end();
+    }
   }
 }
