@@ -73,7 +73,7 @@ func TestIsolatedWorkerCannotFinish(t *testing.T) {
 	check(t, a.Submit(t.Context(), "report"))
 	mustClaim(t, a, "report")
 	etcd.Isolate("a")
-	etcd.Advance(time.Minute)
+	etcd.AdvanceUntil("key-gone", upkeeptest.Key("claims/report")) // takes a TTL of real time
 	mustClaim(t, b, "report")
 	etcd.Heal()
 	check(t, a.Finish(t.Context(), "report"))

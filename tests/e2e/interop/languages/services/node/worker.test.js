@@ -39,7 +39,7 @@ test('an isolated worker cannot finish', withWorkers(async (etcd, a, b) => {
   await a.submit('report');
   assert.equal(await a.claim(), 'report');
   await etcd.isolate('a');
-  await etcd.advance('1m');
+  await etcd.advance({ until: 'key-gone', key: 'claims/report' }); // takes a TTL of real time
   assert.equal(await b.claim(), 'report');
   await etcd.heal();
   await a.finish('report');

@@ -49,7 +49,7 @@ def test_isolated_worker_cannot_finish(etcd, workers):
     a.submit("report")
     assert a.claim() == "report"
     etcd.isolate(owner="claims/report")
-    etcd.advance("1m")
+    etcd.advance(until="key-gone", key="claims/report")  # takes a TTL of real time
     assert b.claim() == "report"
     etcd.heal()
     a.finish("report")
