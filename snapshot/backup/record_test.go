@@ -178,6 +178,18 @@ func TestVerificationOfLostData(t *testing.T) {
 	}
 }
 
+// A backup whose files are intact is still bad if it restores another history than the member had.
+func TestVerificationComparesWithTheMember(t *testing.T) {
+	r := backup.NewRepository(oneBackup(t)())
+	inventory, err := r.List(t.Context())
+	must(t, err)
+	inventory.Backups[0].Hash.Hash++
+	v, err := r.VerifyByRestoring(t.Context(), inventory.Backups, t.TempDir())
+	if err != nil || !strings.Contains(v.Error, "but the member had") {
+		t.Errorf("result %+v, %v; want a difference of the hashes", v, err)
+	}
+}
+
 // listedStore has a fixed list of objects, which may be out of date.
 type listedStore struct {
 	backup.Store

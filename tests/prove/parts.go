@@ -54,7 +54,7 @@ func windowMutations() []mutation {
 		pkg:     "server/apply",
 		old:     "\tt.mu.samples = samples\n",
 		mutated: "",
-		tests:   []suite{{"server/apply", "TestTimeline"}},
+		tests:   []suite{{"server/apply", "TestRestart"}},
 	}}
 }
 
@@ -145,7 +145,7 @@ func snapshotMutations() []mutation {
 		pkg:     "snapshot/backup",
 		old:     "\treturn compareHash(ctx, last, filepath.Join(data, \"member\", \"snap\", \"db\"))",
 		mutated: "\treturn nil",
-		tests:   []suite{{"snapshot/backup", "TestDamage|TestVerificationOfLostData"}},
+		tests:   []suite{{"snapshot/backup", "TestVerificationComparesWithTheMember"}},
 	}, {
 		what:    "backups: a field of the manifest has another name than in the releases",
 		pkg:     "snapshot/backup",
