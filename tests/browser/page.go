@@ -132,8 +132,7 @@ const place = `(async () => {
 	const box = e.getBoundingClientRect(), x = box.x + box.width / 2, y = box.y + box.height / 2;
 	const top = document.elementFromPoint(x, y);
 	if (!e.contains(top) && !(top?.contains(e) && top.closest("label, svg g"))) return null;
-	window.clickCame = false;
-	e.addEventListener("click", () => { window.clickCame = true; }, { capture: true, once: true });
+	window.found = e;
 	return { x, y };
 })()`
 
@@ -148,13 +147,22 @@ func (p *Page) mouse(kind string, x, y float64, buttons int) {
 	p.call("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": x, "y": y, "button": "left", "buttons": buttons, "clickCount": 1}, nil)
 }
 
-// Click clicks the first element that matches a CSS selector and contains the text. If the page moves the element
-// before the click arrives, Click tries again.
+// expectClick is a JavaScript expression. It notes whether the next click reaches the element that place has found. If
+// the element no longer contains a text, the page does not get the click: a button may mean the opposite by then.
+const expectClick = `void (window.clickCame = false, addEventListener("click", (click) => {
+	if (!click.composedPath().includes(found)) return;
+	window.clickCame = found.textContent.includes(%s);
+	if (!clickCame) { click.stopImmediatePropagation(); click.preventDefault(); }
+}, { capture: true, once: true }))`
+
+// Click clicks the first element that matches a CSS selector and contains the text. If the page moves the element or
+// changes its text before the click arrives, Click tries again.
 func (p *Page) Click(selector, text string) {
 	p.t.Helper()
 	const tries = 5
 	for range tries {
 		x, y := p.find(selector, text)
+		p.Eval(fmt.Sprintf(expectClick, quote(text)))
 		p.mouse("mouseMoved", x, y, 0)
 		p.mouse("mousePressed", x, y, 1)
 		p.mouse("mouseReleased", x, y, 0)
