@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -71,7 +72,12 @@ func (o *operator) keepOldSide() {
 			time.Sleep(25 * time.Second)
 		}
 	}
-	if removals := removeAdvice.FindAllStringSubmatch(advice, -1); len(removals) > 0 && o.takesWrites(m) {
+	// If the snapshot of the forced member was restored again, its ID runs in the old cluster, which may need its vote.
+	namesFellow := slices.ContainsFunc(side, func(one *cluster.Member) bool {
+		return isReady(one) && strings.Contains(advice, fmt.Sprintf("member remove %x`", one.Server().ID()))
+	})
+	removals := removeAdvice.FindAllStringSubmatch(advice, -1)
+	if len(removals) > 0 && !namesFellow && o.takesWrites(m) {
 		for _, removal := range removals {
 			o.removeForced(m, removal[1], named)
 		}
