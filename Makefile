@@ -84,7 +84,7 @@ test: build $(if $(ALL),peer) ## run the tests next to the code (ALL=1 RACE=-rac
 		-packages $(words $(CODE) $(if $(ALL),$(shell $(GO) list $(VIRTUAL) $(E2E)))) \
 		$(if $(ALL),,-left-out 'what needs ALL=1 ($(subst /...,,$(VIRTUAL) $(E2E)))') \
 		$(MAKE) --no-print-directory --keep-going --jobs=1 JSON=-json \
-		test-with-race $(if $(ALL),test-without-race test-e2e test-conformance)
+		$(if $(ALL),test-e2e) test-with-race $(if $(ALL),test-without-race test-conformance)
 
 # tests/cluster takes longest, so it begins first. With the race detector, the simulation chooses a few short seeds.
 RACED = ./tests/cluster $(if $(ALL),$(RACED_VIRTUAL) $(call without,$(CODE),$(NEVER_RACED)),$(CODE))

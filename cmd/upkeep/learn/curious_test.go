@@ -20,9 +20,7 @@ import (
 // TestCuriousStudent plays each lab with other commands of the course typed in between. Whatever they do to the
 // cluster, the lab calls only the answers right that TestLabsHold proves, and can be finished.
 func TestCuriousStudent(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many programs")
-	}
+	longrun.Only(t)
 	ctl := proc.Build(t, "upkeepctl")
 	t.Setenv("TMPDIR", t.TempDir())
 	seed := uint64(1)

@@ -17,6 +17,7 @@ var stepsDir = flag.String("steps", "", "directory in which TestPublishedScenes 
 
 // TestScenes tests the pages of `upkeep learn --scenes`, which are recorded anew for this test.
 func TestScenes(t *testing.T) {
+	longrun.Only(t)
 	origin, path := start(t, "learn", "--scenes")
 	page := browser.Start(t, origin)
 	page.Size(1280, 720, false)

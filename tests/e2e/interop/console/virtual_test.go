@@ -126,6 +126,7 @@ func TestWordsWaitForPicture(t *testing.T) {
 
 // TestWayOfPut follows a put from the client to the majority and back. The sentence below the picture must describe each step while it is visible.
 func TestWayOfPut(t *testing.T) {
+	longrun.Only(t)
 	page := startVirtual(t)
 	page.Move()
 	first, _, _ := leader(page)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/runners"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -39,9 +40,7 @@ def testCount(): assert os.system("sh count") == 0, "wrong count"`
 )
 
 func TestExploreTestByTest(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs go test and pytest many times")
-	}
+	longrun.Only(t)
 	t.Parallel()
 	proc.Needs(t, "sh", "curl")
 	dir := t.TempDir()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -76,6 +77,7 @@ func TestExamples(t *testing.T) {
 
 // TestWithEtcd runs an example on a cluster in which one of three members runs etcd, and on one in which all of them do.
 func TestWithEtcd(t *testing.T) {
+	longrun.Only(t)
 	t.Parallel()
 	proc.Needs(t, "python3")
 	etcd := proc.Peer(t, "etcd")

@@ -96,13 +96,14 @@ func TestCatalog(t *testing.T) {
 		explore := exploring(t).Args // the tests start clusters of their own
 		runs := map[bool]string{false: "--runs=12", true: "--runs=50"}[*exploreAll]
 		t.Run("no bug", func(t *testing.T) {
+			longrun.Only(t)
 			t.Parallel()
 			command := []string{runs, "--", tests, "-test.run=TestPart"}
 			expect(t, "", "", "has passed under", slices.Concat(explore, command)...)
 		})
 		for name, bug := range bugs {
 			t.Run(name, func(t *testing.T) {
-				if name != "skips-gap" && name != "two-steps" {
+				if name != "two-steps" {
 					longrun.Only(t)
 				}
 				t.Parallel()

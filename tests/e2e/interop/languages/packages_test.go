@@ -104,6 +104,9 @@ func TestPackages(t *testing.T) {
 			s := suites[language](t, "testdata/"+language)
 			runners.CheckFailures(t, s.cmd(t), summary)
 			t.Run("etcd", func(t *testing.T) {
+				if language != "go" {
+					longrun.Only(t)
+				}
 				s.environ = append(s.environ, "UPKEEP_ETCD="+proc.Peer(t, "etcd"), "ETCD_ELECTION_TIMEOUT=5000",
 					"ETCD_UNSAFE_NO_FSYNC=true", "NO_COLOR=1", "PYTEST_ADDOPTS=-rs")
 				out, _ := s.cmd(t).CombinedOutput() // some tests fail on purpose

@@ -9,12 +9,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
 // TestDowngradeToOlderEtcd changes an Upkeep cluster back to an older etcd, in the same way as an etcd cluster: the
 // downgrade is enabled, and then the members are replaced. Each downgrade covers one minor version.
 func TestDowngradeToOlderEtcd(t *testing.T) {
+	longrun.Only(t)
 	needsUpkeep(t)
 	t.Parallel()
 	for program, to := range map[string]struct {

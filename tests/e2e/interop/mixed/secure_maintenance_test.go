@@ -11,6 +11,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/tests/certs"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/ports"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -19,6 +20,7 @@ import (
 // authentication. The leader uses its own certificate, and creates a token for the user root. This must work with every
 // type of token.
 func TestSecureMixedClusterIsMaintained(t *testing.T) {
+	longrun.Only(t)
 	needsUpkeep(t)
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
