@@ -100,7 +100,10 @@ func (w worker) work(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case response := <-changes:
+		case response, open := <-changes:
+			if !open { // the end of ctx also closes the channel
+				return ctx.Err()
+			}
 			if err := response.Err(); err != nil {
 				return err
 			}
