@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/raftnode/wal"
 )
 
 // A follower that lacks entries catches up from one of three sources:
@@ -58,6 +60,8 @@ var (
 // unreadableError ends a feed that cannot send the log. The log is damaged, has a gap where this member received the state, or contains
 // entries that the follower may be unable to apply.
 type unreadableError struct{ error }
+
+func (e *unreadableError) Unwrap() error { return e.error }
 
 // feed sends entries to one member. The loop starts and ends it, and tells it which entries the member has acknowledged.
 type feed struct {
@@ -240,6 +244,10 @@ func (w *feedWriter) catchUp(logSuffices bool) {
 	w.cfg.report(Event{Kind: Feeding, Index: w.from, Message: w.request})
 	w.connected = w.cfg.Transport.ActiveSince(w.to)
 	err := w.run()
+	if damage, found := errors.AsType[*wal.CorruptError](err); found {
+		w.cfg.Logger.Warn("cannot read a file of the log; sending the state instead",
+			zap.String("file", damage.File), zap.Int64("offset", damage.Offset), zap.String("reason", damage.Reason))
+	}
 	w.cfg.Logger.Info("stopped sending log entries", zap.Uint64("to", w.to), zap.Uint64("up-to-index", w.sent.Load()), zap.Error(err))
 	w.loop.calls.put(func(l *loop) {
 		switch {

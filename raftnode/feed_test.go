@@ -13,6 +13,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -61,6 +62,35 @@ func TestFeedToAMemberThatIsBehind(t *testing.T) {
 		c.converge(keys...)
 		if took := time.Since(began); took > feedStall/2 {
 			t.Errorf("the member needed %v to catch up", took)
+		}
+	})
+}
+
+// If the leader cannot read the missing entries from its last segment, it sends the state.
+func TestFeedFromADamagedLog(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, keepsLog(1<<30))
+		leader, away := c.leader(), c.follower()
+		leader.mustPut("first")
+		c.converge("first")
+		c.isolate(away.id)
+		var keys []string
+		for i := range 100 {
+			keys = append(keys, fmt.Sprint("key", i))
+			leader.mustPut(keys[i])
+		}
+		c.writeSegments(0) // drops the entries from memory
+		const path = "data/wal/0000000000000000-0000000000000000.wal"
+		content, err := vfs.ReadFile(leader.disk, path)
+		c.must(err)
+		f, err := leader.disk.OpenFile(path, os.O_RDWR, 0)
+		c.must(err)
+		_, err = f.WriteAt([]byte("K"), int64(strings.Index(string(content), "key20")))
+		c.must(errors.Join(err, f.Close()))
+		c.setDrop(nil)
+		c.converge(keys...)
+		if n := c.count(raftpb.MsgSnap); n != 1 {
+			t.Errorf("the state was sent %d times, want once", n)
 		}
 	})
 }

@@ -42,6 +42,8 @@
 // once, and a part of it has been lost since. That is corruption: Open returns a
 // *CorruptError with the file, the offset and what to do.
 //
+// The checksum omits the type and the length of a record; header.go checks them.
+//
 // The records after the last mark may be readable without being on the disk, if
 // their sync has failed. Open writes them again before it syncs; see rewrite.go.
 package wal

@@ -263,6 +263,9 @@ func (d *decoder) next() (frame, error) {
 		if crc != f.crc {
 			return f, errChecksum
 		}
+		if !f.typeFits(d.off) {
+			return f, errType
+		}
 		d.crc = crc
 	}
 	d.off = f.end

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -27,6 +28,8 @@ type Reader struct {
 	dir string
 	// next is the index of the next entry to return.
 	next uint64
+	// flushedCommit is the field of the WAL.
+	flushedCommit *atomic.Uint64
 
 	buf []byte // the memory for a segment, reused for the next one
 	// pending contains entries that were read but are not known to be committed yet, beginning with the next one to return.
@@ -34,7 +37,9 @@ type Reader struct {
 }
 
 // ReadFrom returns a reader for the entry at index and all later ones. One goroutine may use it while another one uses w.
-func (w *WAL) ReadFrom(index uint64) *Reader { return &Reader{fs: w.fs, dir: w.dir, next: index} }
+func (w *WAL) ReadFrom(index uint64) *Reader {
+	return &Reader{fs: w.fs, dir: w.dir, next: index, flushedCommit: &w.flushedCommit}
+}
 
 // BytesFrom returns the approximate size of the log after the entry with the given index. ok is false if that entry is no longer in the
 // files. Any goroutine may call it.
@@ -71,7 +76,9 @@ func (r *Reader) Next() uint64 { return r.next }
 
 // Read calls fn with the committed entries, in order and without gaps, up to the current end of the log. The next call continues from
 // there. fn may keep the entries. Read returns ErrReleased if the next entry is no longer in the log.
+// It returns a *CorruptError if damage hides a committed entry.
 func (r *Reader) Read(fn func([]*raftpb.Entry) error) error {
+	commit := r.flushedCommit.Load() // before the files are read, so that they contain it
 	segs, err := listSegments(r.fs, r.dir)
 	if err != nil {
 		return err
@@ -103,6 +110,9 @@ func (r *Reader) Read(fn func([]*raftpb.Entry) error) error {
 		// The last segment may end in a record that is being written. All others must be readable up to their end.
 		if !last && !allZero(d.seg[d.off:]) {
 			return corrupt(path, d.off, "a record that was synced cannot be read")
+		}
+		if last && r.next <= commit {
+			return corrupt(path, d.off, "entry %d cannot be read, but entries up to %d are committed", r.next, commit)
 		}
 	}
 	return nil

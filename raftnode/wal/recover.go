@@ -108,6 +108,12 @@ func scanSegment(d *decoder, path string, fn func(Record) error) (*torn, error) 
 		if d.extend() {
 			continue // decode this record again, with the whole file in memory
 		}
+		if d.hasFlippedLength() {
+			err = errLength
+		}
+		if err == errType || err == errLength {
+			return nil, corrupt(path, at, "%v", err) // the checksum proves that the whole record was written
+		}
 		return d.judge(path, f, err)
 	}
 }

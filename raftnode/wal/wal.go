@@ -101,6 +101,8 @@ type WAL struct {
 
 	state     *raftpb.HardState // the last appended hard state
 	lastIndex uint64            // index of the last appended entry or snapshot record
+	// flushedCommit is the commit index in the files as of the last Flush. A Reader must get at least this far.
+	flushedCommit atomic.Uint64
 
 	// mustSync is true if a record since the last sync must be durable before raft sends messages that depend on it.
 	mustSync bool
@@ -207,7 +209,11 @@ func (w *WAL) Flush() error {
 	if w.err != nil {
 		return w.err
 	}
-	return w.write(len(w.enc.buf))
+	if err := w.write(len(w.enc.buf)); err != nil {
+		return err
+	}
+	w.flushedCommit.Store(w.state.GetCommit())
+	return nil
 }
 
 // flushPages writes the buffer up to its last page boundary, so that no page is written twice before a sync.

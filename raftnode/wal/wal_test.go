@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"strings"
 	"syscall"
 	"testing"
@@ -140,10 +141,11 @@ func TestEncodingMatchesProtobuf(t *testing.T) {
 		must(t, err)
 		enc := &encoder{}
 		enc.entry(e)
-		d := &decoder{seg: enc.buf, chained: true}
-		f, err := d.next()
+		d := &decoder{seg: enc.buf}
+		f, err := d.peek(0)
 		must(t, err)
-		record, err := (&walpb.Record{Type: new(int64(f.typ)), Crc: new(f.crc), Data: want}).MarshalVT()
+		sum := crc32.Checksum(want, castagnoli)
+		record, err := (&walpb.Record{Type: new(int64(f.typ)), Crc: &sum, Data: want}).MarshalVT()
 		must(t, err)
 		if !bytes.Equal(f.data, want) || !bytes.Equal(enc.buf[lengthBytes:f.record], record) {
 			t.Errorf("%v:\n%x\n%x", e, enc.buf, record)
