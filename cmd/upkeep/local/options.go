@@ -84,7 +84,7 @@ type options struct {
 	demo  bool
 	from  string // the value of --from
 	color string
-	// consolePort is the port of the console; 0 selects a free port.
+	// consolePort is the port of the console; 0 selects that of the last run, or a free one.
 	consolePort int
 	noConsole   bool
 
@@ -156,7 +156,8 @@ func (o *options) flags() *helptext.Flags {
 		"stored and still fail, and nothing maintains itself. The default is $"+likeVariable+".")
 	f.Add("tls", &o.TLS, "Use TLS. Certificates for members and clients are created in the data directory, and members accept only "+
 		"connections that present one.")
-	f.Add("console-port", &o.consolePort, "Port of the console, a web page for browsers on this machine. 0 selects a free port.")
+	f.Add("console-port", &o.consolePort, "Port of the console, a web page for browsers on this machine. "+
+		"With 0, the console keeps the port of the last run if it is free, and otherwise selects another one.")
 	f.Add("no-console", &o.noConsole, "Do not serve the console.")
 	f.Add("json", &o.json, "Run for a program instead of a user: use free ports, print one line of JSON with the addresses once the "+
 		"cluster serves clients, and stop when standard input is closed. "+
