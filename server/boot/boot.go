@@ -125,6 +125,7 @@ func (b *Boot) Open(ctx context.Context) (*Opened, error) {
 	if err := b.openBackend(ctx); err != nil {
 		return nil, err
 	}
+	b.renewSmallFiles()
 	o, err := b.openWAL(ctx)
 	if err != nil {
 		return nil, err

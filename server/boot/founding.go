@@ -2,7 +2,6 @@ package boot
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,44 +13,36 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/leftover"
+	"github.com/upkeep-kv/upkeep/internal/smallfile"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 )
 
 // foundingFile is the name of the file that a member with --join has next to its database. It contains the ID of the disk, the name and the
 // peer URLs of the member, and the founders if it is one of them.
-const foundingFile = "founding.json"
+const foundingFile = smallfile.Founding
 
 // ReadFounding returns the content of the file, or the zero value if there is none. A damaged file counts as none: a member finds the same
 // information in its member list, and a machine without data continues like one with a new disk.
 func (d Dir) ReadFounding(files vfs.FS) (joining.FoundingState, error) {
-	var s joining.FoundingState
-	path := filepath.Join(d.Snap, foundingFile)
-	content, err := vfs.ReadFile(files, path)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+	s, err := smallfile.ReadJSON[joining.FoundingState](files, filepath.Join(d.Snap, foundingFile))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, smallfile.ErrDamaged) {
 		return s, nil
 	}
 	if err != nil {
 		return s, dirError("--data-dir", d.Root, err)
 	}
-	if json.Unmarshal(content, &s) != nil {
-		return joining.FoundingState{}, nil
-	}
 	return s, nil
 }
 
 func (d Dir) writeFounding(files vfs.FS, s joining.FoundingState) error {
-	content, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	return vfs.WriteFile(files, filepath.Join(d.Snap, "tmp-"+foundingFile), filepath.Join(d.Snap, foundingFile), content)
+	return smallfile.WriteJSON(files, filepath.Join(d.Snap, foundingFile), s)
 }
 
 // RemoveUnstarted removes the directory of a member that has no data. It fails if the directory has other files than
 // those of a machine that waits to join.
 func (d Dir) RemoveUnstarted() error {
-	own := func(name string) bool { return name == foundingFile || name == "lineage.json" || leftover.Is(name) }
+	own := func(name string) bool { return name == foundingFile || name == smallfile.Lineage || leftover.Is(name) }
 	if err := removeFiles(d.Snap, own); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

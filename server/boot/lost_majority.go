@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/smallfile"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
@@ -22,6 +23,10 @@ import (
 // MayForce reports whether --force-new-cluster acts at this start. It may first wait for the other members.
 func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err error) {
 	err = whileResting(o, listen, false, func(r *resting) error {
+		if r.record.Damaged {
+			r.logger.Warn("the record of the last start is damaged, so --force-new-cluster does not count as new",
+				zap.String("file", filepath.Join(r.dir.Snap, smallfile.Lineage)))
+		}
 		may, err = r.decideForcing(ctx, r.record.Flag(), "--force-new-cluster")
 		return err
 	})

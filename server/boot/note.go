@@ -1,15 +1,14 @@
 package boot
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"syscall"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/smallfile"
 )
 
 // Note is the content of a file in the data directory. If the file exists, the member must fetch the state of another member at its next
@@ -37,29 +36,26 @@ type Note struct {
 }
 
 // NotePath returns the path of the note, which need not exist.
-func (d Dir) NotePath() string { return filepath.Join(d.Snap, "rebuild.json") }
+func (d Dir) NotePath() string { return filepath.Join(d.Snap, smallfile.Note) }
 
 // WriteNote writes and syncs the note. It replaces an earlier one.
 func (d Dir) WriteNote(files vfs.FS, n Note) error {
-	content, err := json.Marshal(n)
-	if err != nil {
-		return err
-	}
-	return vfs.WriteFile(files, filepath.Join(d.Snap, "tmp-rebuild.json"), d.NotePath(), content)
+	return smallfile.WriteJSON(files, d.NotePath(), n)
 }
 
-// ReadNote returns the note, or nil if there is none.
+// ReadNote returns the note, or nil if there is none. A damaged note is an error, because it may have said that the
+// member must not vote, or that an operator has removed it.
 func (d Dir) ReadNote() (*Note, error) {
-	content, err := os.ReadFile(d.NotePath())
+	n, err := smallfile.ReadJSON[Note](vfs.OS{}, d.NotePath())
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil // no note; if the data directory itself is a file, CheckDirectory or Prepare returns an error
+	}
+	if errors.Is(err, smallfile.ErrDamaged) {
+		return nil, fmt.Errorf("%w; it has recorded a repair or the removal of this member: start all other members, "+
+			"so that they can check this one, and then remove the file", err)
 	}
 	if err != nil {
 		return nil, dirError("--data-dir", d.Root, err)
 	}
-	n := &Note{}
-	if err := json.Unmarshal(content, n); err != nil {
-		return nil, fmt.Errorf("%s: %w; remove the file", d.NotePath(), err)
-	}
-	return n, nil
+	return &n, nil
 }

@@ -107,7 +107,7 @@ func (r *resting) recall(log *wal.Recovered) (err error) {
 	r.id = cmp.Or(log.Metadata.GetNodeID(), id)
 	r.clusterID = cmp.Or(log.Metadata.GetClusterID(), r.record.Cluster)
 	if r.record.Cluster != r.clusterID {
-		r.record = lineage.Record{Cluster: r.clusterID}
+		r.record = lineage.Record{Cluster: r.clusterID, Damaged: r.record.Damaged}
 	}
 	known, after := r.dir.membersBefore(r.disk.Files(), log), log.Snapshot.GetIndex()
 	if file, err := backend.OpenSealed(context.Background(), r.dir.DB); err == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/leftover"
+	"github.com/upkeep-kv/upkeep/internal/smallfile"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
@@ -32,9 +33,10 @@ func newCheck(a *app) *cobra.Command {
 		Short:       "Checks a member's files, or a snapshot, for damage",
 		Long: `Checks a file for damage and prints each problem on a line. It checks the pages
 and records of a database, the checksum of a snapshot, the records of a log
-segment (.wal) and .snap files. For a directory, such as a member's data
-directory, it checks all of these files, except for the temporary files of a
-member or a restore that was interrupted. Files are only read.
+segment (.wal), .snap files, and a member's small files such as lineage.json.
+For a directory, such as a member's data directory, it checks all of these
+files, except for the temporary files of a member or a restore that was
+interrupted. Files are only read.
 
 The commands below check a running cluster: its speed, and the memory that it
 needs.`,
@@ -87,7 +89,7 @@ func (c fileCheck) directory(ctx context.Context, dir string) error {
 			if segments, _ := vfs.Find(path, "*"+segmentSuffix); len(segments) > 0 {
 				check(c.log(path, wal.Read))
 			}
-		case name == "db", strings.HasSuffix(name, ".db"), strings.HasSuffix(name, snapFileSuffix):
+		case name == "db", strings.HasSuffix(name, ".db"), strings.HasSuffix(name, snapFileSuffix), isSmallFile(path):
 			check(c.file(ctx, path))
 		}
 		return nil
@@ -115,6 +117,8 @@ func (c fileCheck) file(ctx context.Context, path string) error {
 	switch kind, err := kindOf(path); {
 	case err != nil:
 		return err
+	case isSmallFile(path):
+		return c.smallFile(path)
 	case kind == segmentSuffix:
 		return c.log(path, wal.ReadSegment)
 	case kind == snapFileSuffix:
@@ -220,6 +224,22 @@ func (c fileCheck) snapFile(path string) error {
 		return c.damaged(path, err.Error())
 	}
 	fmt.Fprintf(c.out, "%s is sound: index %d, term %d, %d members\n", path, s.Index, s.Term, len(s.Members))
+	return nil
+}
+
+func isSmallFile(path string) bool { return slices.Contains(smallfile.Names(), filepath.Base(path)) }
+
+func (c fileCheck) smallFile(path string) error {
+	switch _, state, err := smallfile.Read(vfs.OS{}, path); {
+	case err != nil:
+		return c.damaged(path, err.Error())
+	case state == smallfile.Corrected:
+		return c.damaged(path, path+": one bit is wrong, and the next start corrects it")
+	case state == smallfile.Unchecked:
+		fmt.Fprintf(c.out, "%s is not checked: an earlier release has written it without a checksum\n", path)
+	default:
+		fmt.Fprintf(c.out, "%s is sound\n", path)
+	}
 	return nil
 }
 

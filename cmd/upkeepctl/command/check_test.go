@@ -73,7 +73,7 @@ func TestCheckEveryKindOfFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]string{
-		dir:    snapSound + dbSound + logSound,
+		dir:    snapSound + dbSound + "m1/member/snap/log.id is sound\n" + logSound,
 		snap:   snapSound,
 		copied: "copied is sound: entries 1 to 1\n",
 	} {
@@ -115,6 +115,7 @@ func TestCheckSkipsUnfinishedFiles(t *testing.T) {
 		{"member/snap/tmp-rebuild.db", "tmp-rebuild.db" + temporary, exitOK},
 		{"restore.part/member/snap/db", "m1/restore.part is not checked", exitOK},
 		{"member/snap/0000000000000002-000000000000001e.snap", "1e.snap is damaged", exitError},
+		{"member/snap/lineage.json", "lineage.json is damaged", exitError},
 		{"tmp-backup.db", "tmp-backup.db", exitError},
 	} {
 		root := t.TempDir()

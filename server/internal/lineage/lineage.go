@@ -21,7 +21,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -32,10 +31,8 @@ import (
 	"syscall"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/smallfile"
 )
-
-// fileName is the name of the file with the Record, next to the database.
-const fileName = "lineage.json"
 
 // Record says to which cluster a data directory belongs, and how the member was last started.
 type Record struct {
@@ -63,11 +60,16 @@ type Record struct {
 
 	// Successors contains the members of the forced clusters beside which this member was held.
 	Successors Successors `json:"successors,omitempty"`
+
+	// Damaged means that the content of the file is lost.
+	Damaged bool `json:"-"`
 }
 
 // Flag returns the meaning that --force-new-cluster has at the next start.
 func (r Record) Flag() Flag {
 	switch {
+	case r.Damaged: // the flag may have stayed in the settings, so it gets the meaning with the least effect
+		return PresetFlag
 	case !r.Forced:
 		return NewFlag
 	case r.Pending:
@@ -136,27 +138,20 @@ func Remember[T comparable](list []T, more ...T) []T {
 	return list[max(0, len(list)-mostRemembered):]
 }
 
-// Read returns the record in the directory of a database. It returns the zero value if there is no file, or if the file is damaged: the member
-// then learns its lineage again.
+// Read returns the record in the directory of a database. It returns the zero value if there is no file, and sets only
+// Damaged if the file is damaged. In both cases, the member learns its lineage again.
 func Read(files vfs.FS, dir string) (Record, error) {
-	content, err := vfs.ReadFile(files, filepath.Join(dir, fileName))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-		return Record{}, nil
+	r, err := smallfile.ReadJSON[Record](files, filepath.Join(dir, smallfile.Lineage))
+	r.Damaged = errors.Is(err, smallfile.ErrDamaged)
+	if r.Damaged || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return r, nil
 	}
-	var r Record
-	if err != nil || json.Unmarshal(content, &r) != nil {
-		return Record{}, err
-	}
-	return r, nil
+	return r, err
 }
 
 // Write stores the record durably in the directory of a database.
 func (r Record) Write(files vfs.FS, dir string) error {
-	content, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return vfs.WriteFile(files, filepath.Join(dir, "tmp-"+fileName), filepath.Join(dir, fileName), content)
+	return smallfile.WriteJSON(files, filepath.Join(dir, smallfile.Lineage), r)
 }
 
 // WALOf returns Record.WAL for a value of --wal-dir.

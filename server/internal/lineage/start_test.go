@@ -44,7 +44,7 @@ func TestAfter(t *testing.T) {
 
 func TestDamagedFileCountsAsNone(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, fileName), []byte(`{"cluster":7,"lineage":`), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "lineage.json"), []byte(`{"cluster":7,"lineage":`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := Read(vfs.OS{}, dir); err != nil || r.Cluster != 0 {
