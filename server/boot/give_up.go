@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
@@ -28,26 +29,46 @@ func IsLogLost(err error) bool {
 // If the log is missing or damaged, it returns cause in two cases: no other machine is known, or --wal-dir has changed, so that the log may only be
 // somewhere else.
 func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) error {
-	return whileResting(o, listen, true, func(r *resting) error {
-		list, _ := r.cfg.Machines() // none if the list cannot be read
-		isAlone := len(list) <= 1 && !slices.ContainsFunc(r.members, func(m member.Member) bool { return m.ID != r.id })
-		switch {
-		case !IsLogLost(cause):
-		case isAlone:
+	return whileResting(o, listen, true, func(r *resting) error { return r.awaitMajority(ctx, cause) })
+}
+
+// AwaitReadmission is AwaitMajority for a member with --rebuild-from-peers. It returns the note with which Rebuild
+// gives the member a new ID and a new log. It also returns cause if the remaining files do not identify the member.
+func AwaitReadmission(ctx context.Context, o Options, listen Listen, cause error) (note Note, err error) {
+	err = whileResting(o, listen, true, func(r *resting) error {
+		isOwn := func(m member.Member) bool { return identity.Match(m.PeerURLs, r.cfg.PeerURLs()) }
+		i := slices.IndexFunc(r.members, isOwn)
+		if i < 0 || r.clusterID == 0 || r.id != 0 && r.id != r.members[i].ID || len(r.members) == 1 {
 			return cause
-		case r.record.WAL != "" && r.record.WAL != lineage.WALOf(r.cfg.WALDir):
-			return fmt.Errorf("%w. The last start had its log in %s. If this log is lost, move %s away, so that this machine joins anew", cause,
-				r.record.WAL, r.dir.MemberPath())
 		}
-		for replies := r.askAround(ctx); !r.hasMajority(replies) && !r.hasGoneOver(replies, list); replies = r.askAround(ctx) {
-			if err := r.wait(ctx, fmt.Sprintf("%v. This machine keeps its data until a majority of its cluster answers, and then joins anew. If "+
-				"another member was forced to continue alone, or the cluster was restored, stop this machine, move %s away, and start it again",
-				cause, r.dir.Data())); err != nil {
-				return err
-			}
-		}
-		return nil
+		note = Note{Reason: cause.Error(), Readmit: r.members[i].ID, Cluster: r.clusterID}
+		return r.awaitMajority(ctx, cause)
 	})
+	return note, err
+}
+
+func (r *resting) awaitMajority(ctx context.Context, cause error) error {
+	list, _ := r.cfg.Machines() // none if the list cannot be read
+	isAlone := len(list) <= 1 && !slices.ContainsFunc(r.members, func(m member.Member) bool { return m.ID != r.id })
+	switch {
+	case !IsLogLost(cause):
+	case isAlone:
+		return cause
+	case r.record.WAL != "" && r.record.WAL != lineage.WALOf(r.cfg.WALDir):
+		return fmt.Errorf("%w. The last start had its log in %s. If this log is lost, move %s away, so that this "+
+			"machine joins anew", cause, r.record.WAL, r.dir.MemberPath())
+	}
+	reason := fmt.Sprintf("%v. This machine keeps its data until a majority of its cluster answers, and then joins "+
+		"anew. If another member was forced to continue alone, or the cluster was restored, stop this machine, "+
+		"move %s away, and start it again", cause, r.dir.Data())
+	for {
+		if replies := r.askAround(ctx); r.hasMajority(replies) || r.hasGoneOver(replies, list) {
+			return nil
+		}
+		if err := r.wait(ctx, reason); err != nil {
+			return err
+		}
+	}
 }
 
 // hasGoneOver reports whether most of the other voters, and at least two, belong to a forced cluster or have lost their data, too. The cluster of

@@ -61,7 +61,11 @@ func (s *Starter) Run(ctx context.Context) error {
 			return err
 		}
 	}
-	return s.startFromDirectory(ctx)
+	err := s.startFromDirectory(ctx)
+	if boot.IsLogLost(err) && !s.Config.ForceNewCluster {
+		return s.replaceLog(ctx, err)
+	}
+	return err
 }
 
 // startFromDirectory starts the member from its data directory. If the database is damaged, it is replaced first.
