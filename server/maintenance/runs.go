@@ -1,0 +1,90 @@
+package maintenance
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+)
+
+// seeRuns records when this member first saw each open run. Every member does this, because any of them may become the leader.
+func (c *Coordinator) seeRuns() {
+	open := map[uint64]time.Time{}
+	for _, run := range c.cfg.Schedule.Now().Runs {
+		if run.State != schedulepb.Run_OPEN {
+			continue
+		}
+		seen, known := c.opened[run.Id]
+		if !known {
+			seen = time.Now()
+		}
+		open[run.Id] = seen
+	}
+	c.opened = open
+}
+
+// timeLeft returns the remaining part of a run's timeout. The timeout starts when this member first saw the run. run.Deadline cannot be
+// compared with this member's clock, because it comes from the clock of the member that received the request.
+func (c *Coordinator) timeLeft(run *schedulepb.Run) time.Duration {
+	timeout := time.Duration(run.Deadline - run.Requested)
+	seen, known := c.opened[run.Id]
+	if !known { // the run was opened during this step, so its whole timeout is left
+		return timeout
+	}
+	return timeout - time.Since(seen)
+}
+
+// planRun returns the remaining steps of a run. If the run is complete or has failed, planRun ends it instead.
+func (c *Coordinator) planRun(ctx context.Context, in PlanInput, run *schedulepb.Run) (steps []Proposal, ended bool) {
+	at := slices.IndexFunc(c.cfg.Planners, func(p NamedPlanner) bool { return p.Kind == run.Kind })
+	if at < 0 {
+		c.endRun(ctx, run, schedulepb.Run_FAILED, fmt.Sprintf("the leader does not support %s", KindName(run.Kind)))
+		return nil, true
+	}
+	in.Run = run
+	steps = c.cfg.Planners[at].Plan(in)
+	blocked := ""
+	for _, p := range steps {
+		if p.Fail != "" {
+			c.endRun(ctx, run, schedulepb.Run_FAILED, p.Fail)
+			return nil, true
+		}
+		blocked = cmp.Or(blocked, p.Blocked)
+	}
+	switch {
+	case len(steps) == 0:
+		c.endRun(ctx, run, schedulepb.Run_SUCCEEDED, "")
+		return nil, true
+	case run.Deadline != 0 && c.timeLeft(run) <= 0:
+		message := "the run did not finish in time"
+		if blocked != "" {
+			message += ": " + blocked
+		}
+		c.endRun(ctx, run, schedulepb.Run_FAILED, message)
+		return nil, true
+	}
+	return steps, false
+}
+
+// endRuns ends the runs that have nothing left to do. The coordinator calls it during the pause after a task: the next task must wait for
+// the end of the pause, but a run can end at once.
+func (c *Coordinator) endRuns(ctx context.Context, s *schedulepb.State) {
+	if !slices.ContainsFunc(s.Runs, func(r *schedulepb.Run) bool { return r.State == schedulepb.Run_OPEN }) {
+		return
+	}
+	in := Gather(ctx, c.cfg.ClusterView, c.cfg.Schedule)
+	for _, run := range in.State.Runs {
+		if run.State == schedulepb.Run_OPEN {
+			c.planRun(ctx, in, run)
+		}
+	}
+}
+
+func (c *Coordinator) endRun(ctx context.Context, run *schedulepb.Run, s schedulepb.Run_State, message string) {
+	c.put(ctx, &schedulepb.Command{Action: &schedulepb.Command_EndRun{EndRun: &schedulepb.EndRun{
+		Run: run.Id, State: s, Message: message,
+	}}})
+}

@@ -1,0 +1,57 @@
+package maintenance
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+)
+
+// minNote is the minimum time between two events about the same blocked step.
+const minNote = time.Minute
+
+type waitKey struct {
+	kind   schedulepb.Kind
+	member uint64
+}
+
+// note records events for steps whose reason to wait has changed, and for steps that no longer wait.
+func (c *Coordinator) note(ctx context.Context, in PlanInput, steps []Proposal) {
+	waiting := map[waitKey]string{}
+	var order []waitKey
+	for _, p := range steps {
+		key := waitKey{p.Kind, p.Member}
+		if _, known := waiting[key]; !known {
+			waiting[key] = p.Blocked
+			order = append(order, key)
+		}
+	}
+	before := map[waitKey]string{}
+	for _, w := range in.State.Waiting {
+		key := waitKey{w.Kind, w.Member}
+		before[key] = w.Reason
+		if _, still := waiting[key]; !still {
+			isMember := func(f *schedulepb.Figures) bool { return f.Member == key.member }
+			if key.member != 0 && !slices.ContainsFunc(in.Members, isMember) {
+				delete(c.noted, key) // the member was removed, so nothing else will replace this entry
+			}
+			c.noteOne(ctx, in, key, schedulepb.Event_IDLE, "no longer due")
+		}
+	}
+	for _, key := range order {
+		if before[key] != waiting[key] {
+			c.noteOne(ctx, in, key, schedulepb.Event_WAITING, waiting[key])
+		}
+	}
+}
+
+func (c *Coordinator) noteOne(ctx context.Context, in PlanInput, key waitKey, kind schedulepb.Event_Type, reason string) {
+	if last, ok := c.noted[key]; ok && time.Since(last) < minNote {
+		return
+	}
+	c.noted[key] = time.Now()
+	c.put(ctx, &schedulepb.Command{Action: &schedulepb.Command_Note{Note: &schedulepb.Note{Event: &schedulepb.Event{
+		Type: kind, Kind: key.kind, Member: key.member, Reason: reason,
+	}}}})
+}
