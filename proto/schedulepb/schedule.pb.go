@@ -2738,8 +2738,14 @@ type Figures struct {
 	ShortenedRetention string `protobuf:"bytes,53,opt,name=shortened_retention,json=shortenedRetention,proto3" json:"shortened_retention,omitempty"`
 	// Whether the member refuses an online restore whose task is no longer open.
 	ChecksRestoreTask bool `protobuf:"varint,54,opt,name=checks_restore_task,json=checksRestoreTask,proto3" json:"checks_restore_task,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The history that the member's flags keep, such as "1h", "1000 revisions" or "unlimited"; "" for earlier releases.
+	Retention string `protobuf:"bytes,60,opt,name=retention,proto3" json:"retention,omitempty"`
+	// During an alarm, the time until enough history has expired for the content to fit; 0 if waiting does not help.
+	FitsIn int64 `protobuf:"varint,61,opt,name=fits_in,json=fitsIn,proto3" json:"fits_in,omitempty"`
+	// How long the recent syncs of the log have taken; 0 if there were none.
+	LogSync       int64 `protobuf:"varint,62,opt,name=log_sync,json=logSync,proto3" json:"log_sync,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Figures) Reset() {
@@ -3036,6 +3042,27 @@ func (x *Figures) GetChecksRestoreTask() bool {
 		return x.ChecksRestoreTask
 	}
 	return false
+}
+
+func (x *Figures) GetRetention() string {
+	if x != nil {
+		return x.Retention
+	}
+	return ""
+}
+
+func (x *Figures) GetFitsIn() int64 {
+	if x != nil {
+		return x.FitsIn
+	}
+	return 0
+}
+
+func (x *Figures) GetLogSync() int64 {
+	if x != nil {
+		return x.LogSync
+	}
+	return 0
 }
 
 // Account divides a database file into four parts, and predicts its size after maintenance. All figures are in bytes.
@@ -3782,7 +3809,8 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1c.upkeep.schedulepb.Run.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\"6\n" +
 	"\x04Note\x12.\n" +
-	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xfd\t\n" +
+	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xcf\n" +
+	"\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -3825,7 +3853,10 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\bforecast\x183 \x01(\tR\bforecast\x12&\n" +
 	"\x0fwrites_wait_for\x184 \x01(\tR\rwritesWaitFor\x12/\n" +
 	"\x13shortened_retention\x185 \x01(\tR\x12shortenedRetention\x12.\n" +
-	"\x13checks_restore_task\x186 \x01(\bR\x11checksRestoreTask\"\xe8\x01\n" +
+	"\x13checks_restore_task\x186 \x01(\bR\x11checksRestoreTask\x12\x1c\n" +
+	"\tretention\x18< \x01(\tR\tretention\x12\x17\n" +
+	"\afits_in\x18= \x01(\x03R\x06fitsIn\x12\x19\n" +
+	"\blog_sync\x18> \x01(\x03R\alogSync\"\xe8\x01\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\x03R\x04data\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x03R\ahistory\x12\x16\n" +

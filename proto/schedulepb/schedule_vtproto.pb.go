@@ -2148,6 +2148,29 @@ func (m *Figures) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.LogSync != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LogSync))
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xf0
+	}
+	if m.FitsIn != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.FitsIn))
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xe8
+	}
+	if len(m.Retention) > 0 {
+		i -= len(m.Retention)
+		copy(dAtA[i:], m.Retention)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Retention)))
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xe2
+	}
 	if m.ChecksRestoreTask {
 		i--
 		if m.ChecksRestoreTask {
@@ -3915,6 +3938,16 @@ func (m *Figures) SizeVT() (n int) {
 	}
 	if m.ChecksRestoreTask {
 		n += 3
+	}
+	l = len(m.Retention)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.FitsIn != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.FitsIn))
+	}
+	if m.LogSync != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.LogSync))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -10295,6 +10328,76 @@ func (m *Figures) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.ChecksRestoreTask = bool(v != 0)
+		case 60:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Retention", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Retention = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 61:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field FitsIn", wireType)
+			}
+			m.FitsIn = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.FitsIn |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 62:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LogSync", wireType)
+			}
+			m.LogSync = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.LogSync |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
