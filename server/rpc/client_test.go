@@ -226,7 +226,7 @@ func TestClientMaintenance(t *testing.T) {
 	}
 	f.noLeader.Store(true)
 	st := must(c.Status(h.ctx, "http://member:2379"))(t)
-	want := []string{"etcdserver: no leader", "memberID:5  alarm:NOSPACE", "alarm:CORRUPT"}
+	want := []string{"etcdserver: no leader", "memberID:5 alarm:NOSPACE", "alarm:CORRUPT"}
 	if len(st.Errors) != 3 || st.Errors[0] != want[0] || st.Errors[1] != want[1] || st.Errors[2] != want[2] {
 		t.Errorf("status errors %q, want %q", st.Errors, want)
 	}

@@ -127,7 +127,7 @@ func alarmLine(a *pb.AlarmMember) string {
 	case a.Alarm == pb.AlarmType_NONE:
 		return fmt.Sprintf("memberID:%d", a.MemberID)
 	}
-	return fmt.Sprintf("memberID:%d  alarm:%s", a.MemberID, a.Alarm)
+	return fmt.Sprintf("memberID:%d alarm:%s", a.MemberID, a.Alarm)
 }
 
 // Defragment returns a response without a header, as in etcd.

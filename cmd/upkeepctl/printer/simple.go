@@ -35,7 +35,7 @@ func (p *simplePrinter) Print(response any) error {
 		p.watch(r)
 	case *clientv3.AlarmResponse:
 		for _, alarm := range r.Alarms {
-			fmt.Fprintf(p.out, "memberID:%d  alarm:%v\n", alarm.MemberID, alarm.Alarm)
+			fmt.Fprintf(p.out, "memberID:%d alarm:%v\n", alarm.MemberID, alarm.Alarm)
 		}
 	case Answer:
 		fmt.Fprint(p.out, r.Text)
