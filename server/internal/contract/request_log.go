@@ -47,10 +47,11 @@ func (s SlowLog) Range(took time.Duration, r *pb.RangeRequest, pairs, bytes int,
 func (s SlowLog) ReadTxn(took time.Duration, r *pb.TxnRequest, resp *pb.TxnResponse, err error) {
 	response := ""
 	if err == nil {
-		counts := list(resp.Responses, func(op *pb.ResponseOp) string {
-			return fmt.Sprint("range_response_count:", len(op.GetResponseRange().GetKvs()))
+		var counts strings.Builder
+		writeList(&counts, resp.Responses, func(b *strings.Builder, op *pb.ResponseOp) {
+			fmt.Fprint(b, "range_response_count:", len(op.GetResponseRange().GetKvs()))
 		})
-		response = fmt.Sprintf("responses:<%s> size:%d", counts, resp.SizeVT())
+		response = fmt.Sprintf("responses:<%s> size:%d", cut(counts.String()), resp.SizeVT())
 	}
 	s.log(took, "read-only txn ", RequestText(r), response, err)
 }
@@ -74,12 +75,4 @@ func sizeText(response any, err error) string {
 		return fmt.Sprint("size:", proto.Size(message))
 	}
 	return ""
-}
-
-func list[T any](items []T, text func(T) string) string {
-	texts := make([]string, len(items))
-	for i, item := range items {
-		texts[i] = text(item)
-	}
-	return strings.Join(texts, " ")
 }

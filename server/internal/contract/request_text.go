@@ -6,11 +6,13 @@ import (
 
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 )
 
-// maxText limits the text of a request, because its keys may have megabytes.
+// maxText limits the text of a request, because its keys may have megabytes. The applier writes such texts, so the
+// work must end at this limit, too: see clip and writeList.
 const maxText = 4 << 10
 
 // RequestText returns the text of a range, a put, a delete or a transaction, with the sizes of values instead of the values.
@@ -42,11 +44,11 @@ func commandText(r *pb.InternalRaftRequest) string {
 	case r.LeaseRevoke != nil:
 		text = fmt.Sprintf("lease_revoke:<id:%016x>", r.LeaseRevoke.ID)
 	case r.Authenticate != nil:
-		text = fmt.Sprintf("authenticate:<name:%s>", r.Authenticate.Name)
+		text = fmt.Sprintf("authenticate:<name:%s>", cut(r.Authenticate.Name))
 	case r.AuthUserAdd != nil:
-		text = fmt.Sprintf("auth_user_add:<name:%s>", r.AuthUserAdd.Name)
+		text = fmt.Sprintf("auth_user_add:<name:%s>", cut(r.AuthUserAdd.Name))
 	case r.AuthUserChangePassword != nil:
-		text = fmt.Sprintf("auth_user_change_password:<name:%s>", r.AuthUserChangePassword.Name)
+		text = fmt.Sprintf("auth_user_change_password:<name:%s>", cut(r.AuthUserChangePassword.Name))
 	case r.Range != nil, r.DeleteRange != nil, r.Compaction != nil, r.Alarm != nil, r.LeaseCheckpoint != nil,
 		r.AuthEnable != nil, r.AuthDisable != nil, r.AuthUserDelete != nil, r.AuthUserGrantRole != nil,
 		r.AuthUserRevokeRole != nil, r.AuthRoleAdd != nil, r.AuthRoleDelete != nil, r.AuthRoleGrantPermission != nil,
@@ -97,24 +99,69 @@ func withoutValue(before proto.Message, value []byte, after proto.Message) strin
 }
 
 func txnText(r *pb.TxnRequest) string {
-	return fmt.Sprintf("compare:<%s> success:<%s> failure:<%s>",
-		list(r.Compare, compareText), list(r.Success, operationText), list(r.Failure, operationText))
+	var b strings.Builder
+	writeTxn(&b, r)
+	return b.String()
 }
 
-func operationText(op *pb.RequestOp) string {
+func writeTxn(b *strings.Builder, r *pb.TxnRequest) {
+	b.WriteString("compare:<")
+	writeList(b, r.Compare, func(b *strings.Builder, c *pb.Compare) { b.WriteString(compareText(c)) })
+	b.WriteString("> success:<")
+	writeList(b, r.Success, writeOperation)
+	b.WriteString("> failure:<")
+	writeList(b, r.Failure, writeOperation)
+	b.WriteString(">")
+}
+
+func writeOperation(b *strings.Builder, op *pb.RequestOp) {
 	switch r := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestPut:
-		return fmt.Sprintf("request_put:<%s>", putText(r.RequestPut))
+		fmt.Fprintf(b, "request_put:<%s>", putText(r.RequestPut))
 	case *pb.RequestOp_RequestTxn:
-		return fmt.Sprintf("request_txn:<%s>", txnText(r.RequestTxn))
+		b.WriteString("request_txn:<")
+		writeTxn(b, r.RequestTxn)
+		b.WriteString(">")
+	default:
+		b.WriteString(fields(op))
 	}
-	return fields(op)
+}
+
+// writeList writes items with spaces between them, until b exceeds maxText.
+func writeList[T any](b *strings.Builder, items []T, write func(*strings.Builder, T)) {
+	for i, item := range items {
+		if b.Len() > maxText {
+			return
+		}
+		if i > 0 {
+			b.WriteString(" ")
+		}
+		write(b, item)
+	}
 }
 
 // fields returns the fields of a message in protobuf's text format, on one line.
 func fields(message proto.Message) string {
-	text, _ := prototext.Marshal(message) // fails only for invalid UTF-8 in a string, which is then left out
+	// Marshal fails only for invalid UTF-8 in a string, which is then left out.
+	text, _ := prototext.Marshal(clip(message.ProtoReflect()).Interface())
 	return string(text)
+}
+
+// clip returns a copy of a message whose keys and names end after maxText bytes.
+func clip(message protoreflect.Message) protoreflect.Message {
+	clipped := message.New()
+	for field, value := range message.Range {
+		switch v := value.Interface().(type) {
+		case []byte:
+			value = protoreflect.ValueOfBytes(v[:min(len(v), maxText)])
+		case string:
+			value = protoreflect.ValueOfString(cut(v))
+		case protoreflect.Message:
+			value = protoreflect.ValueOfMessage(clip(v))
+		}
+		clipped.Set(field, value)
+	}
+	return clipped
 }
 
 func cut(text string) string {
