@@ -14,8 +14,12 @@ groups:
           description: Start members until a majority is running, and check the network between their peer ports.
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#status
 
+      # A rolling restart may change the leader once for each member, and a member also counts the leader that it finds
+      # at its start. One more change is allowed, because increase() extrapolates.
       - alert: UpkeepFrequentLeaderChanges
-        expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) > 3
+        expr: |
+          max by (job) (increase(etcd_server_leader_changes_seen_total[15m]))
+            > count by (job) (increase(etcd_server_leader_changes_seen_total[15m])) + 2
         labels: {severity: warning}
         annotations:
           summary: "The cluster {{ $labels.job }} elected {{ $value | humanize }} leaders in 15 minutes."

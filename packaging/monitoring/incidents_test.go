@@ -127,7 +127,7 @@ func loseMembers(_ *testing.T, c *cluster.Cluster) {
 }
 
 func moveLeaders(_ *testing.T, c *cluster.Cluster) {
-	for range 5 {
+	for range 6 {
 		time.Sleep(time.Minute)
 		c.MoveLeader(c.Follower())
 	}
