@@ -4,8 +4,10 @@ package memory
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -27,14 +29,16 @@ const (
 // Near the limit, the garbage collector runs more often. Package server/budget uses the same limit to determine how
 // much memory client requests may use.
 //
-// GOMEMLIMIT in the environment takes precedence, and AUTOMEMLIMIT=off prevents a limit. If a limit of the cgroup cannot be read, Limit returns the error, and
-// uses the limits that it could read. If nothing is known, no limit is set.
+// GOMEMLIMIT in the environment takes precedence. AUTOMEMLIMIT sets another fraction, or prevents a limit if it is
+// "off". If this variable or a limit of the cgroup cannot be read, Limit returns the error, and continues without it.
+// If nothing is known, no limit is set.
 func Limit() error {
 	if os.Getenv("GOMEMLIMIT") != "" || os.Getenv("AUTOMEMLIMIT") == "off" {
 		return nil
 	}
 	a := &available{machine: memlimit.FromSystem, cgroup: cgroupLimit, known: noLimit}
 	_, err := a.cgroup()
+	err = errors.Join(err, dropInvalidShare())
 	_, _ = memlimit.Set(
 		memlimit.WithRatio(share),
 		memlimit.WithProvider(func() (uint64, error) {
@@ -44,6 +48,20 @@ func Limit() error {
 		memlimit.WithRefreshInterval(context.Background(), checkInterval),
 	)
 	return err
+}
+
+// dropInvalidShare removes AUTOMEMLIMIT from the environment unless it is a fraction, because package memlimit would
+// then set no limit at all. An empty value is no error.
+func dropInvalidShare() error {
+	text := os.Getenv("AUTOMEMLIMIT")
+	if fraction, err := strconv.ParseFloat(text, 64); err == nil && 0 < fraction && fraction <= 1 {
+		return nil
+	}
+	if err := os.Unsetenv("AUTOMEMLIMIT"); err != nil || text == "" {
+		return err
+	}
+	return fmt.Errorf("ignored AUTOMEMLIMIT=%q, and used %v: set it to a number above 0 and at most 1, or to off",
+		text, share)
 }
 
 // available determines the memory that the process may use.
