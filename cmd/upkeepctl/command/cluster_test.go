@@ -76,3 +76,21 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 		}
 	})
 }
+
+// A line break in a name must not look like a further line of the output.
+func TestLineBreaksInNamesAreEscaped(t *testing.T) {
+	const name = "a\nb"
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1))
+		n := &network{t: t, host: c.Network().Host("127.0.9.9")}
+		for _, words := range [][]string{
+			{"role add", name}, {"user add --no-password", name}, {"user grant-role", name, name},
+			{"user get", name}, {"user get --detail", name}, {"role get", name}, {"user list"}, {"user delete", name},
+		} {
+			_, out, errOut := n.run(words[0]+" --endpoints "+c.Leader().ClientURL(), words[1:]...)
+			if strings.Contains(out, name) || !strings.Contains(out, `a\nb`) {
+				t.Errorf("%s prints %q and %q", words[0], out, errOut)
+			}
+		}
+	})
+}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
 func newUser(a *app) *cobra.Command {
@@ -58,10 +59,14 @@ func newNamed(a *app, count int, use, short, usage string,
 }
 
 // done returns the result of a request that changes something and returns no data. The user sees only the sentence that
-// is built from format and args.
-func done(resp proto.Message, err error, format string, args ...any) (any, error) {
+// is built from format and names.
+func done(resp proto.Message, err error, format string, names ...string) (any, error) {
 	if err != nil {
 		return nil, err
+	}
+	args := make([]any, len(names))
+	for i, name := range names {
+		args[i] = printable.Line(name)
 	}
 	return printer.Answer{Text: fmt.Sprintf(format, args...), Response: resp}, nil
 }
@@ -154,13 +159,13 @@ func newUserGet(a *app) *cobra.Command {
 			return err
 		}
 		if !detail {
-			text := fmt.Sprintf("User: %s\nRoles:", name)
+			text := fmt.Sprintf("User: %s\nRoles:", printable.Line(name))
 			for _, role := range resp.Roles {
-				text += " " + role
+				text += " " + printable.Line(role)
 			}
 			return out.Print(printer.Answer{Text: text + "\n", Response: (*pb.AuthUserGetResponse)(resp), NoFields: true})
 		}
-		fmt.Fprintf(a.out, "User: %s\n", name)
+		fmt.Fprintf(a.out, "User: %s\n", printable.Line(name))
 		for _, role := range resp.Roles {
 			fmt.Fprintln(a.out)
 			resp, err := client.RoleGet(ctx, role)

@@ -50,7 +50,7 @@ func Lines(names []string) string {
 }
 
 func (p *simplePrinter) role(r Role) {
-	fmt.Fprintf(p.out, "Role %s\n", r.Name)
+	fmt.Fprintf(p.out, "Role %s\n", printable.Line(r.Name))
 	write := func(title string, kind authpb.Permission_Type) {
 		fmt.Fprintln(p.out, title)
 		for _, perm := range r.Response.Perm {
