@@ -15,9 +15,10 @@ import (
 // network connects commands and servers in virtual time. There, a timeout expires only after everything else has happened, however
 // busy the machine is.
 type network struct {
-	t    *testing.T
-	host *memnet.Host
-	port int // of the last listener
+	t     *testing.T
+	host  *memnet.Host
+	port  int    // of the last listener
+	input string // the standard input of each command
 }
 
 // inVirtualTime runs a test with a new network.
@@ -44,7 +45,7 @@ func (n *network) listen() net.Listener {
 // run runs a command with the words of line and the given flags.
 func (n *network) run(line string, flags ...string) (code int, out, errOut string) {
 	var printed, errors bytes.Buffer
-	a := newApp(strings.NewReader(""), &printed, &errors)
+	a := newApp(strings.NewReader(n.input), &printed, &errors)
 	a.dial = n.host.Dial
 	code = a.run(n.t.Context(), append(strings.Fields(line), flags...))
 	return code, printed.String(), errors.String()

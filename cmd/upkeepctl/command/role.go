@@ -27,6 +27,7 @@ func newRole(a *app) *cobra.Command {
 		newNamed(a, 1, "delete <role name>", "Deletes a role", "role delete command requires role name as its argument",
 			func(ctx context.Context, client *clientv3.Client, args []string) (any, error) {
 				resp, err := client.RoleDelete(ctx, args[0])
+				a.warnOfFileRole(args[0], err)
 				return done((*pb.AuthRoleDeleteResponse)(resp), err, "Role %s deleted\n", args[0])
 			}),
 		newNamed(a, 1, "get <role name>", "Shows what a role permits", "role get command requires role name as its argument",
@@ -91,6 +92,7 @@ func newRoleGrant(a *app) *cobra.Command {
 		}
 		return a.call(cmd, func(ctx context.Context, client *clientv3.Client) (any, error) {
 			resp, err := client.RoleGrantPermission(ctx, args[0], key, end, clientv3.PermissionType(kind))
+			a.warnOfFileRole(args[0], err)
 			return done((*pb.AuthRoleGrantPermissionResponse)(resp), err, "Role %s updated\n", args[0])
 		})
 	}
@@ -119,6 +121,7 @@ func newRoleRevoke(a *app) *cobra.Command {
 		}
 		return a.call(cmd, func(ctx context.Context, client *clientv3.Client) (any, error) {
 			resp, err := client.RoleRevokePermission(ctx, args[0], key, end)
+			a.warnOfFileRole(args[0], err)
 			return done((*pb.AuthRoleRevokePermissionResponse)(resp), err, "Permission of %s is revoked from role %s\n", what, args[0])
 		})
 	}

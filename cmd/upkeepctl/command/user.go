@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/fileroles"
 	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
@@ -28,7 +29,11 @@ func newUser(a *app) *cobra.Command {
 			}),
 		newNamed(a, 1, "delete <user name>", "Deletes a user", "user delete command requires user name as its argument",
 			func(ctx context.Context, client *clientv3.Client, args []string) (any, error) {
+				fromFile := isFromFile(ctx, client, args[0])
 				resp, err := client.UserDelete(ctx, args[0])
+				if err == nil && fromFile {
+					a.warnOfFile("remove the user from the file")
+				}
 				return done((*pb.AuthUserDeleteResponse)(resp), err, "User %s deleted\n", args[0])
 			}),
 		newNamed(a, 2, "grant-role <user name> <role name>", "Grants a role to a user",
@@ -41,6 +46,9 @@ func newUser(a *app) *cobra.Command {
 			"user revoke-role requires user name and role name as its argument",
 			func(ctx context.Context, client *clientv3.Client, args []string) (any, error) {
 				resp, err := client.UserRevokeRole(ctx, args[0], args[1])
+				if args[1] == fileroles.Prefix+args[0] {
+					a.warnOfFileRole(args[1], err)
+				}
 				return done((*pb.AuthUserRevokeRoleResponse)(resp), err, "Role %s is revoked from user %s\n", args[1], args[0])
 			}))
 	return cmd
@@ -131,7 +139,11 @@ func newUserPasswd(a *app) *cobra.Command {
 			}
 			ctx, cancel := a.afterPrompt(ctx)
 			defer cancel()
+			fromFile := isFromFile(ctx, client, args[0])
 			resp, err := client.UserChangePassword(ctx, args[0], password)
+			if err == nil && fromFile {
+				a.warnOfFile("write the new password to the user's password file")
+			}
 			return done((*pb.AuthUserChangePasswordResponse)(resp), err, "Password updated\n")
 		})
 	cmd.Flags().BoolVar(&interactive, "interactive", true, "prompt for the password; if false, read it from standard input")

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/upkeep-kv/upkeep/internal/fileroles"
 	"github.com/upkeep-kv/upkeep/proto/authpb"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/auth"
@@ -20,8 +21,8 @@ import (
 
 const (
 	// historyRole is a role without users, whose permissions store the history. Members of earlier releases and of etcd replicate a role
-	// like any other, and snapshots contain it. The name must not start with rolePrefix.
-	historyRole = "users-file-history"
+	// like any other, and snapshots contain it.
+	historyRole = fileroles.History
 
 	// The number of versions that the history keeps of the list of users, and of each password. Checking a new password takes one bcrypt
 	// hash for each of its versions.

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/fileroles"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/authpb"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
@@ -27,7 +28,7 @@ const (
 	retryInterval = 100 * time.Millisecond
 	quietAttempts = 10
 
-	rolePrefix = "users-file:"
+	rolePrefix = fileroles.Prefix
 	// markFile contains the member's mark in the history; see history.changes.
 	markFile = "users-file.mark"
 	// neverCurrent is the mark of a member that has had only outdated files. Unlike a missing mark, it lets new versions take effect.

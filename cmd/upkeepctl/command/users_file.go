@@ -1,0 +1,39 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/internal/fileroles"
+)
+
+// This file warns of changes that a member with --users-file will undo. They are not refused: a leaked password must
+// be replaced at once, and the members may no longer have the flag.
+
+// isFromFile reports whether a file of users has set up the user. Call it before a change, which may end the caller's
+// access. If the roles cannot be listed, the change will fail as well, and report the reason.
+func isFromFile(ctx context.Context, client *clientv3.Client, user string) bool {
+	mark := fileroles.Prefix + user
+	if user == "root" { // every file has this user
+		mark = fileroles.History
+	}
+	resp, err := client.RoleList(ctx)
+	return err == nil && slices.Contains(resp.Roles, mark)
+}
+
+// warnOfFile warns that a change does not last, and names the remedy.
+func (a *app) warnOfFile(remedy string) {
+	fmt.Fprintf(a.err, "Warning: a member with --users-file undoes this change when it starts, or when its files "+
+		"change. To keep the change, %s on all members.\n", remedy)
+}
+
+// warnOfFileRole calls warnOfFile if a changed role belongs to a file of users. err is the error of the change.
+func (a *app) warnOfFileRole(role string, err error) {
+	if user, found := strings.CutPrefix(role, fileroles.Prefix); found && err == nil {
+		a.warnOfFile(fmt.Sprintf("edit the prefixes of the user %q in the file", user))
+	}
+}
