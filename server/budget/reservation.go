@@ -1,0 +1,133 @@
+package budget
+
+import (
+	"context"
+	"time"
+)
+
+// Reservation is the memory for one response and, until the response has been read, a processor. Very small responses need no
+// reservation, and have a nil *Reservation, on which FreeProcessor and Release do nothing.
+type Reservation struct {
+	budget  *Budget
+	client  Client
+	granted chan struct{} // closed when the reservation is granted; nil if small or spare
+	small   bool          // granted by TryReserve
+	spare   bool          // granted by TryReserveSpare
+
+	// The fields below are guarded by Budget.mu.
+	bytes   int64     // bytes not yet released
+	reading bool      // whether the request has a processor
+	since   time.Time // time at which the request received the processor
+	// due is the time by which the client must have received the response; zero while nothing is being sent. progress
+	// is the time at which it last received a part.
+	due, progress time.Time
+	// writtenBefore is the value of Client.Written at the time progress.
+	writtenBefore int64
+	// writtenLast is the latest known value of Client.Written, and grew is the time at which it was first seen.
+	writtenLast int64
+	grew        time.Time
+	// outlive prevents the release at the end of Client.Lifetime; nil before Send.
+	outlive func() bool
+}
+
+// FreeProcessor releases the processor, but keeps the memory. Call it before proposing a command that returns keys. These are read when the
+// command is applied, and until then the request would keep the processor, even while the proposal waits for a leader.
+func (r *Reservation) FreeProcessor() {
+	if r == nil {
+		return
+	}
+	r.budget.mu.Lock()
+	defer r.budget.mu.Unlock()
+	r.freeProcessorLocked()
+	r.budget.admitLocked()
+}
+
+// Send must be called when the response is complete. bytes is the size of the response. Send releases the memory that
+// was reserved beyond this size, and limits the time in which the client must receive the response. If the connection
+// closes, the rest of the memory is released, because grpc-go does not free data that it could not send.
+//
+// After a read of 10 ms, the processor stays reserved for another 10 ms. In this time, small requests that have arrived
+// during the read can run before the next large one. This shortens the longest waits of small requests by a fifth, and
+// does not reduce the throughput of large reads.
+func (r *Reservation) Send(bytes int64) {
+	b := r.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r.noteProgressLocked()
+	if took := r.progress.Sub(r.since); r.reading && took > 0 {
+		time.AfterFunc(took, r.FreeProcessor)
+	} else {
+		r.freeProcessorLocked()
+	}
+	if r.client.Copies > 0 {
+		bytes = min(r.client.Copies*bytes, r.bytes)
+	}
+	r.due = r.progress.Add(patience + time.Duration(float64(bytes)/leastRate*float64(time.Second)))
+	r.giveLocked(r.bytes - bytes)
+	if r.client.Lifetime != nil && r.bytes > 0 {
+		r.outlive = context.AfterFunc(r.client.Lifetime, r.Release)
+	}
+	b.admitLocked()
+}
+
+// Split moves a part of the memory to a new reservation, for a response that is sent in pieces. Reserving memory for each piece instead could
+// block forever: other responses that also wait for their next piece might use all memory.
+func (r *Reservation) Split(bytes int64) *Reservation {
+	if r == nil {
+		return nil
+	}
+	r.budget.mu.Lock()
+	defer r.budget.mu.Unlock()
+	part := &Reservation{budget: r.budget, client: r.client, small: r.small, bytes: min(bytes, r.bytes)}
+	part.client.Copies = 0 // a gateway forwards each piece before it receives the next one
+	r.bytes -= part.bytes
+	r.budget.reserved[part] = struct{}{}
+	return part
+}
+
+// Give releases the memory of a part that the client has received. If a gateway has received it, the memory stays reserved.
+func (r *Reservation) Give(bytes int64) {
+	r.budget.mu.Lock()
+	defer r.budget.mu.Unlock()
+	r.noteProgressLocked()
+	if r.client.Copies > 0 {
+		return
+	}
+	r.giveLocked(bytes)
+	r.budget.admitLocked()
+}
+
+// Release releases the processor and all memory. It may be called more than once.
+func (r *Reservation) Release() {
+	if r == nil {
+		return
+	}
+	r.budget.mu.Lock()
+	defer r.budget.mu.Unlock()
+	r.freeProcessorLocked()
+	r.giveLocked(r.bytes)
+	r.budget.admitLocked()
+}
+
+func (r *Reservation) freeProcessorLocked() {
+	if r.reading {
+		r.reading = false
+		r.budget.reading--
+	}
+}
+
+// giveLocked releases at most the remaining memory. A negative number reserves more, for a response that turned out larger than expected.
+func (r *Reservation) giveLocked(bytes int64) {
+	bytes = min(bytes, r.bytes)
+	r.bytes -= bytes
+	r.budget.answers -= bytes
+	if r.small {
+		r.budget.small -= bytes
+	}
+	if r.bytes == 0 {
+		delete(r.budget.reserved, r)
+		if r.outlive != nil {
+			r.outlive()
+		}
+	}
+}
