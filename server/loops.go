@@ -27,7 +27,7 @@ func (s *Server) startLoops() {
 		func(ctx context.Context) { s.space.WatchDisk(ctx, s.maintainer.SparesDisk, s.leadership.HandOver) },
 		s.space.WatchQuota,
 		s.followMemory, s.snapFiles.purge, failures.WatchNode, failures.WatchBackend, failures.CompleteCheck,
-		s.logStall().Report,
+		s.logStall().Report, s.expiry.Watch,
 		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
 		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
 		func(ctx context.Context) { s.selfCheck.WatchStart(ctx, s.joining.Survey) },

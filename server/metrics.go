@@ -38,6 +38,9 @@ func (s *Server) observeLevels() {
 		DBPacked:         func() int64 { return s.maintainer.Account().Packed },
 		SecondsUntilFull: s.maintainer.SecondsUntilFull,
 
+		ExpiringCertificates:   func() int64 { return int64(len(s.expiry.Warnings())) },
+		CertificateSecondsLeft: s.expiry.SecondsLeft,
+
 		ClientConnections:        s.listeners.Clients.Open,
 		MaxClientConnections:     s.listeners.Clients.Max,
 		RefusedClientConnections: s.listeners.Clients.Refused,

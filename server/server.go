@@ -71,6 +71,7 @@ type Server struct {
 
 	// The network.
 	certificates listen.Certificates
+	expiry       *lifetime.Expiry
 	listeners    listen.Listeners
 	endpoints    endpoints.Servers // the servers on these ports
 
@@ -172,6 +173,7 @@ func (s *Server) open(ctx context.Context, a lifetime.Attempt, opts Options) err
 		return err
 	}
 	s.listeners.Secure(s.certificates, s.logger)
+	s.expiry = &lifetime.Expiry{Member: s.cfg.Name, Read: s.certificates.InUse, Now: s.clock, Logger: s.logger}
 	o, err := s.boot.Open(ctx)
 	if err != nil {
 		return err

@@ -68,7 +68,7 @@ func (s *Server) maintained() maintainer.Member {
 		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.space.Limit, Space: s.space.Disk,
 		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
 		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
-		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups,
+		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups, Expiring: s.expiry.Warnings,
 		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
 		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
 		LogStall: s.logStall().Err, Lineage: s.selfCheck.Lineage,

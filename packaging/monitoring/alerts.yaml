@@ -112,6 +112,17 @@ groups:
           description: Check whether its disk hangs or is full. If the other members are a majority, stop this one.
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#when-a-disk-hangs
 
+  # A certificate counts for its last 30 days or the last sixth of its life, whichever is shorter.
+  - name: certificates
+    rules:
+      - alert: UpkeepCertificateExpires
+        expr: upkeep_tls_expiring_certificates > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires soon or has expired."
+          description: Renew it. The log and `upkeepctl maintenance status` name the file and the date.
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/security.md#when-a-certificate-expires
+
   - name: maintenance
     rules:
       # The value is infinite if there is no backup yet, and 0 if none are configured. Raise the limit if you take backups less often.

@@ -21,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/tests/certs"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 )
 
@@ -46,6 +47,7 @@ func incidents(t *testing.T) []incident {
 		{name: "restless leaders", play: moveLeaders, fires: []string{"FrequentLeaderChanges"}},
 		{name: "slow and cut off", play: slowMembers, fires: []string{"SlowLogSync", "SlowCommit", "MemberLags"}},
 		{name: "hanging disk", play: hangDisk, fires: []string{"LogStalled"}},
+		{name: "old certificate", play: useOldCertificate, options: alone(), fires: []string{"CertificateExpires"}},
 		{name: "damage", play: damage, fires: []string{"Corrupt"}},
 		{name: "crash in a task", play: crashInTask, fires: []string{"MaintenanceFails"}},
 		{name: "forced member", play: force, fires: []string{"TwoClusters"}},
@@ -124,6 +126,13 @@ func loseMembers(_ *testing.T, c *cluster.Cluster) {
 	time.Sleep(17 * time.Minute)
 	leader.Kill()
 	time.Sleep(2 * time.Minute)
+}
+
+func useOldCertificate(t *testing.T, c *cluster.Cluster) {
+	pair := certs.NewAuthority(t, "ca").Issue(t, certs.Spec{NotAfter: time.Now().Add(time.Hour)})
+	c.Leader().Reconfigure(func(cfg *config.Config) {
+		cfg.PeerTLS.CertFile, cfg.PeerTLS.KeyFile = pair.CertFile, pair.KeyFile
+	})
 }
 
 func moveLeaders(_ *testing.T, c *cluster.Cluster) {

@@ -2248,6 +2248,17 @@ func (m *Figures) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0xc0
 	}
+	if len(m.ExpiringCertificates) > 0 {
+		for iNdEx := len(m.ExpiringCertificates) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.ExpiringCertificates[iNdEx])
+			copy(dAtA[i:], m.ExpiringCertificates[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.ExpiringCertificates[iNdEx])))
+			i--
+			dAtA[i] = 0x2
+			i--
+			dAtA[i] = 0x9a
+		}
+	}
 	if m.VotersKnown != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.VotersKnown))
 		i--
@@ -3910,6 +3921,12 @@ func (m *Figures) SizeVT() (n int) {
 	}
 	if m.VotersKnown != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.VotersKnown))
+	}
+	if len(m.ExpiringCertificates) > 0 {
+		for _, s := range m.ExpiringCertificates {
+			l = len(s)
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	if m.Debt != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Debt))
@@ -10118,6 +10135,38 @@ func (m *Figures) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 35:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ExpiringCertificates", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.ExpiringCertificates = append(m.ExpiringCertificates, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
 		case 40:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Debt", wireType)

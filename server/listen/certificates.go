@@ -90,6 +90,16 @@ func (c *Certificates) SelfSign(cfg *config.Config, logger *zap.Logger) error {
 	return err
 }
 
+// InUse returns the certificates for clients and peers; see [tlsconfig.Keyring.InUse].
+func (c *Certificates) InUse() (used []tlsconfig.UsedCertificate) {
+	for _, ring := range []*tlsconfig.Keyring{c.client, c.peer} {
+		if ring != nil {
+			used = append(used, ring.InUse()...)
+		}
+	}
+	return used
+}
+
 // serverName returns the name that the certificate of a server must contain. This is the host in its URL or, for a Unix socket, the name of
 // the file. etcd's client uses the same rule.
 func serverName(u *url.URL) string {

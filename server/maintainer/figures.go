@@ -34,6 +34,8 @@ type memberFigures struct {
 	peers  links
 	votes  *membership.Votes
 
+	expiring func() []string // see Member.Expiring
+
 	// The space of the member.
 	limit      quota.Limit
 	disk       dataDisk
@@ -89,6 +91,9 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.Debt = paced.Debt
 	f.AllowedDebt = paced.AllowedDebt
 	f.CompactionWaits = m.state.Store.CompactionWaits()
+	if m.expiring != nil {
+		f.ExpiringCertificates = m.expiring()
+	}
 	f.Contacts = m.contacts()
 	f.VotersKnown = int64(m.votes.Known())
 	job := m.state.Cluster.Downgrade()

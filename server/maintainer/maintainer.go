@@ -69,6 +69,8 @@ type Member struct {
 	Rival func() error
 	// LogStall returns an error while the log has been waiting for its disk for longer than a request may take.
 	LogStall func() error
+	// Expiring returns the warnings about certificates that expire. It may be nil.
+	Expiring func() []string
 	// WritesWait reports whether a write to this member is waiting for room.
 	WritesWait func() bool
 	// LeaderlessAdvice is added to the status while there is no leader. It may be empty.

@@ -54,7 +54,7 @@ func (m *Maintainer) openFigures() {
 		id: of.ID, cfg: of.Config, clock: of.Clock, state: of.State, alarms: m.alarms,
 		node: of.Node, peers: of.Transport, votes: of.Votes,
 		limit: of.Limit, disk: dataDisk{of.Disk, of.Dir.Snap}, space: of.Space, account: m.Account,
-		writesWait: of.WritesWait, waitsFor: m.WritesWaitFor, logStall: of.LogStall,
+		writesWait: of.WritesWait, waitsFor: m.WritesWaitFor, logStall: of.LogStall, expiring: of.Expiring,
 		jobs: of.Jobs, pace: of.Pace, defrag: m.defrag,
 	}
 	tokens := newRootTokens(of.State.Auth, of.Log)

@@ -21,6 +21,9 @@ type Sources struct {
 	AuthRevision                           func() uint64
 	BackupTime, BackupAge                  func() float64 // of the latest backup of the cluster
 
+	ExpiringCertificates   func() int64
+	CertificateSecondsLeft func() float64
+
 	ClientConnections, MaxClientConnections func() int64
 	RefusedClientConnections                func() int64
 
@@ -51,6 +54,10 @@ func (m *Metrics) Observe(s Sources) {
 	truth("upkeep_server_two_clusters", "Whether a second cluster runs on the machines of this one.", s.HasRival)
 	truth("upkeep_server_log_stalled", "Whether a write or a sync of the log has taken longer than a request may take.",
 		s.LogStalled)
+	level(r, "upkeep_tls_expiring_certificates", "Certificates that expire soon or have expired.",
+		s.ExpiringCertificates)
+	level(r, "upkeep_tls_expires_in_seconds", "Time until the first certificate expires; +Inf without TLS.",
+		s.CertificateSecondsLeft)
 	level(r, "etcd_server_proposals_committed_total", "Index of the last committed log entry.", s.Committed)
 	level(r, "etcd_server_proposals_applied_total", "Index of the last applied log entry.", s.Applied)
 	level(r, "etcd_server_quota_backend_bytes", "Quota of the database in bytes.", s.QuotaBytes)

@@ -56,6 +56,13 @@ func (w *watched[T]) last() (T, bool) {
 	return w.mu.value, w.mu.loaded
 }
 
+// lastValid reads the files, and returns the value of the last successful load, which must exist.
+func (w *watched[T]) lastValid() T {
+	_, _ = w.load()
+	value, _ := w.last()
+	return value
+}
+
 // pair is a certificate and its key.
 type pair = watched[*tls.Certificate]
 
@@ -69,9 +76,15 @@ func newPair(certFile, keyFile string) *pair {
 	}}
 }
 
-func newAuthorities(path string) *watched[*x509.CertPool] {
-	return &watched[*x509.CertPool]{paths: []string{path}, parse: func(contents [][]byte) (*x509.CertPool, error) {
-		pool, found := x509.NewCertPool(), false
+// authorities are the CA certificates of a file.
+type authorities struct {
+	pool *x509.CertPool
+	list []*x509.Certificate // not empty
+}
+
+func newAuthorities(path string) *watched[*authorities] {
+	return &watched[*authorities]{paths: []string{path}, parse: func(contents [][]byte) (*authorities, error) {
+		found := &authorities{pool: x509.NewCertPool()}
 		for rest := contents[0]; ; {
 			var block *pem.Block
 			if block, rest = pem.Decode(rest); block == nil {
@@ -84,13 +97,13 @@ func newAuthorities(path string) *watched[*x509.CertPool] {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
-			pool.AddCert(cert)
-			found = true
+			found.pool.AddCert(cert)
+			found.list = append(found.list, cert)
 		}
-		if !found {
+		if len(found.list) == 0 {
 			return nil, fmt.Errorf("%s contains no certificate in PEM format", path)
 		}
-		return pool, nil
+		return found, nil
 	}}
 }
 

@@ -25,8 +25,8 @@ type Keyring struct {
 	// own is the certificate for accepted connections, and outgoing the one for connections that this member opens. Both may be nil, or
 	// identical.
 	own, outgoing *pair
-	authorities   *watched[*x509.CertPool] // CA certificates; nil means those of the machine
-	revoked       *watched[revoked]        // nil if there is no revocation list
+	authorities   *watched[*authorities] // CA certificates; nil means those of the machine
+	revoked       *watched[revoked]      // nil if there is no revocation list
 }
 
 // Open returns a Keyring. It reads the files of s once, so that a missing or invalid file is detected at the start. The error then names
@@ -140,11 +140,11 @@ func (r *Keyring) pool() (*x509.CertPool, error) {
 	if r.authorities == nil {
 		return nil, nil
 	}
-	pool, err := r.authorities.load()
+	trusted, err := r.authorities.load()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r.kind.flag("trusted-ca-file"), err)
 	}
-	return pool, nil
+	return trusted.pool, nil
 }
 
 // admit checks a certificate whose chain has been verified. It checks the revocation list, the allowed names and the origin of the

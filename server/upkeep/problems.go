@@ -90,6 +90,9 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		}
 	}
 	found = append(found, roomProblems(members)...)
+	for _, f := range members {
+		found = append(found, f.ExpiringCertificates...)
+	}
 	for _, w := range maintenance.WrongClocks(members) {
 		found = append(found, w.String())
 	}

@@ -2,9 +2,11 @@ package cluster_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/tlsconfig"
 	"github.com/upkeep-kv/upkeep/tests/certs"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -24,6 +26,16 @@ func TestCertificatesExpireAndAreRenewed(t *testing.T) {
 			CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: ca.CertFile,
 		}, client))
 		c.Put("k", "1")
+		expectWarnings := func(text string, want int) {
+			t.Helper()
+			status, err := c.Member(0).UpkeepClient().Status(ctx, &upkeeppb.StatusRequest{})
+			must(t, err)
+			if strings.Count(strings.Join(status.Problems, "\n"), text) != want {
+				t.Errorf("the problems are %q, want %d with %q", status.Problems, want, text)
+			}
+		}
+		expectWarnings(pair.CertFile, 3)
+		expectWarnings(ca.CertFile, 0)
 		away := c.Member(2)
 		c.Network().Isolate(away.Host)
 		time.Sleep(15 * time.Minute) // less than the 30 minutes after which the idle client would disconnect
@@ -49,5 +61,7 @@ func TestCertificatesExpireAndAreRenewed(t *testing.T) {
 		if err := brief(); err != nil {
 			t.Error(err)
 		}
+		time.Sleep(11 * time.Second)
+		expectWarnings("certificate", 0)
 	})
 }
