@@ -5,6 +5,7 @@ package endpoints
 import (
 	"context"
 	"errors"
+	"math"
 	"net"
 	"net/http"
 	"sync"
@@ -143,6 +144,7 @@ func (e *Servers) serveHTTP(handler http.Handler, ports []listen.Port, forwardCa
 	for _, l := range ports {
 		server := &http.Server{
 			Handler: handler, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, ConnState: listen.ConnState,
+			HTTP2: &http.HTTP2Config{MaxConcurrentStreams: int(min(e.Config.MaxConcurrentStreams, math.MaxInt32))},
 		}
 		if identity.IsSecure(&l.URL) {
 			httpapi.PrepareTLS(server, forwardCalls)
