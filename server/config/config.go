@@ -197,7 +197,8 @@ type Config struct {
 	// located means that the member has found out its peer URLs or client URLs by itself; see Located.
 	located struct{ peer, client bool }
 
-	fallbackProxy bool // whether --discovery-fallback is "proxy", which Validate rejects
+	forEtcd       location // see EtcdDirs
+	fallbackProxy bool     // whether --discovery-fallback is "proxy", which Validate rejects
 }
 
 // LogConfig contains the level, format and outputs of the log.

@@ -30,7 +30,7 @@ func (p *parser) file(path string) error {
 	if err != nil {
 		return fmt.Errorf("--config-file %s: %w", path, err)
 	}
-	p.cfg.File = path
+	p.cfg.File, p.raw.fileContent = path, content
 	return nil
 }
 

@@ -48,6 +48,7 @@ type option struct {
 	given      bool // whether a flag, a variable or the config file has set the option
 
 	lastText string // the last text to which the option was set
+	verbatim string // the text of the flag or the variable before clean
 	source   string // the flag, variable or file that this text comes from
 }
 
@@ -55,7 +56,10 @@ func (o *option) String() string   { return o.preset }
 func (o *option) IsBoolFlag() bool { return o.boolean }
 
 // Set implements flag.Value.
-func (o *option) Set(text string) error { return o.setFrom(text, "--"+o.name) }
+func (o *option) Set(text string) error {
+	o.verbatim = text
+	return o.setFrom(text, "--"+o.name)
+}
 
 // setFrom sets the option to a text from the given source: a flag, a variable or a file. Explain prints this source.
 func (o *option) setFrom(text, source string) error {
@@ -93,6 +97,7 @@ func (o *option) env() string {
 // raw contains the texts of settings that depend on each other, so parser.finish parses them together.
 type raw struct {
 	configFile     string
+	fileContent    []byte
 	version        bool
 	compactionMode string
 	retention      string

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -229,6 +230,7 @@ func (p *parser) environment(environ []string) error {
 		}
 		o := byEnv[name]
 		if o != nil && !o.secret {
+			o.verbatim = cmp.Or(o.verbatim, value)
 			value = clean(value)
 		}
 		switch {
@@ -315,6 +317,7 @@ func (p *parser) finish(fromFile bool) (*Config, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
+	p.locateAsEtcd()
 	p.fitQuota(mostQuotaBytes)
 	p.warnUnusual()
 	p.warnSecurity()

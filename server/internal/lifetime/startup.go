@@ -41,6 +41,9 @@ type Attempt struct {
 // Run returns nil as soon as a call of Open has succeeded.
 func (s *Starter) Run(ctx context.Context) error {
 	cfg := s.Config
+	if err := checkMisplaced(cfg, s.Logger); err != nil {
+		return err
+	}
 	// A member with data starts despite a mistake in the file. Otherwise, one mistake that nobody has noticed could stop all members later.
 	if started, _ := boot.NewDir(cfg).Started(); cfg.UsersFile != "" && !started { // the start reports an error of the directory
 		if _, err := usersfile.Read(cfg.UsersFile); err != nil {

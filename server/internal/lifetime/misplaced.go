@@ -1,0 +1,47 @@
+package lifetime
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/server/boot"
+	"github.com/upkeep-kv/upkeep/server/config"
+)
+
+// checkMisplaced returns an error if the member lacks a database or a log that etcd would find with the same settings.
+// It would otherwise found an empty cluster. The tools for restores read their flags as etcd does.
+func checkMisplaced(cfg *config.Config, logger *zap.Logger) error {
+	dataDir, walDir, differ := cfg.EtcdDirs()
+	if !differ {
+		return nil
+	}
+	own, other := boot.NewDir(cfg), boot.NewDir(&config.Config{DataDir: dataDir, WALDir: walDir})
+	ownDB, _ := os.Stat(own.DB) // the start reports the errors of its own directories
+	ownLog, _ := own.Started()
+	otherDB, _ := os.Stat(other.DB)
+	otherLog, _ := other.Started()
+	if ownDB == nil && otherDB != nil || !ownLog && otherLog {
+		setting := fmt.Sprintf("data-dir to %q", absolute(dataDir))
+		if walDir != cfg.WALDir {
+			setting += fmt.Sprintf(" and wal-dir to %q", absolute(other.WAL))
+		}
+		return fmt.Errorf("this member has no data in %s, but etcd would find data with the same settings, because it "+
+			"takes ~, quotes and the keys of a config file literally: to use that data, set %s; to start without it, "+
+			"move it away", own.Data(), setting)
+	}
+	if otherDB != nil && !os.SameFile(ownDB, otherDB) {
+		logger.Warn("ignored other data that etcd would use with the same settings; to use it, set data-dir to its path",
+			zap.String("data-dir", absolute(cfg.DataDir)), zap.String("ignored", absolute(dataDir)))
+	}
+	return nil
+}
+
+func absolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil {
+		return full
+	}
+	return path
+}
