@@ -26,8 +26,8 @@ type Value struct {
 	Line int // in a mapping, the line of the key
 
 	// Text is a Scalar exactly as written. Decoding it as YAML would turn the name 007 into a number, and the value no into a boolean.
-	Text    string
-	Integer bool // whether Text is a whole number without quotes
+	Text   string
+	Number bool // whether Text is a number without quotes
 
 	Items  []Value          // of a List
 	Fields map[string]Value // of a Mapping
@@ -110,7 +110,7 @@ func (r *reader) read(n *yaml.Node) Value {
 		v.Kind, v.Fields = Mapping, r.fields(n)
 	case n.Tag == "!!null", n.Value == "" && n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) == 0:
 	default:
-		v.Kind, v.Text, v.Integer = Scalar, n.Value, n.Tag == "!!int"
+		v.Kind, v.Text, v.Number = Scalar, n.Value, n.Tag == "!!int" || n.Tag == "!!float"
 		if n.Tag == "!!binary" {
 			_ = n.Decode(&v.Text) // invalid base64 stays as written
 		}

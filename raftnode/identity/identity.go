@@ -59,6 +59,9 @@ type Member struct {
 func ParseCluster(text, token string) (members []Member, clusterID uint64, err error) {
 	urls := make(map[string][]string)
 	for _, pair := range strings.Split(text, ",") {
+		if strings.TrimSpace(pair) == "" {
+			continue // loops in templates leave a comma at the end
+		}
 		name, u, found := strings.Cut(strings.TrimSpace(pair), "=")
 		if !found || u == "" {
 			return nil, 0, fmt.Errorf("empty URL given for %q", name)
@@ -67,6 +70,9 @@ func ParseCluster(text, token string) (members []Member, clusterID uint64, err e
 			return nil, 0, fmt.Errorf("no name given for URL %q", u)
 		}
 		urls[name] = append(urls[name], u)
+	}
+	if len(urls) == 0 {
+		return nil, 0, fmt.Errorf("empty URL given for %q", text)
 	}
 	return NewCluster(urls, token)
 }

@@ -45,7 +45,7 @@ func TestOrderDoesNotMatter(t *testing.T) {
 }
 
 func TestParseCluster(t *testing.T) {
-	members, _, err := ParseCluster("a=http://h:1,b=http://h:2,a=http://h:3", "t")
+	members, _, err := ParseCluster("a=http://h:1,b=http://h:2,,a=http://h:3,", "t")
 	if err != nil {
 		t.Fatal(err)
 	}

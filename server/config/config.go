@@ -197,6 +197,7 @@ type Config struct {
 	// located means that the member has found out its peer URLs or client URLs by itself; see Located.
 	located struct{ peer, client bool }
 
+	bootstrapErr  error    // a mistake that only matters to a member without data; see CheckBootstrap
 	forEtcd       location // see EtcdDirs
 	fallbackProxy bool     // whether --discovery-fallback is "proxy", which Validate rejects
 }
@@ -206,7 +207,7 @@ type LogConfig struct {
 	Level    string   // debug, info, warn, error, dpanic, panic, fatal
 	Format   string   // json, console, or auto: short lines on a terminal, otherwise JSON
 	Outputs  []string // default, stderr, stdout, systemd/journal, or file paths
-	Rotate   bool     // requires that Outputs is exactly one file
+	Rotate   bool     // requires that Outputs has exactly one file
 	Rotation Rotation
 }
 

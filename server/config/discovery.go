@@ -131,10 +131,10 @@ func (c *Config) checkDiscovery() error {
 	if (d.Token == "") != (len(d.Endpoints) == 0) {
 		return errors.New("both --discovery-token and --discovery-endpoints must be set")
 	}
-	if d.SRVName != "" && d.SRV == "" {
-		return errors.New("--discovery-srv-name has no effect without a domain: set --discovery-srv")
+	if d.ByToken() {
+		return d.checkClient()
 	}
-	return errors.Join(d.checkClient(), checkDomain(d.SRV))
+	return checkDomain(d.SRV)
 }
 
 func (d *Discovery) checkClient() error {
@@ -155,10 +155,10 @@ func (d *Discovery) checkClient() error {
 			return fmt.Errorf("--%s must not be negative (set to %s)", limit.flag, limit.is)
 		}
 	}
-	if d.ByToken() && d.RequestTimeout == 0 {
+	if d.RequestTimeout == 0 {
 		return errors.New("--discovery-request-timeout must be >0: with 0, every request would time out")
 	}
-	if d.ByToken() && strings.ContainsRune(d.Token, '/') {
+	if strings.ContainsRune(d.Token, '/') {
 		return fmt.Errorf("--discovery-token %q must not contain a slash", d.Token)
 	}
 	return nil

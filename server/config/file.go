@@ -86,7 +86,9 @@ func (p *parser) fileKey(path, name string, value textfile.Value) error {
 		p.warn("ignored a key of the config file, because there is no v2 proxy", "key", name)
 		return nil
 	}
-	if err := o.setFrom(text, path); err != nil {
+	if err := o.setFrom(text, path); err != nil && o.section == acceptedSection { // etcd does not check these keys
+		p.warn("ignored an invalid value of a key that has no effect", "key", name, "value", text)
+	} else if err != nil {
 		return fmt.Errorf("invalid value %q: %w", text, err)
 	}
 	return nil
@@ -99,8 +101,8 @@ func notInFile(name string) bool { return name == "config-file" || name == "vers
 func (p *parser) fileText(o *option, value textfile.Value) (string, error) {
 	switch value.Kind {
 	case textfile.Empty, textfile.Scalar:
-		if o.nanos && value.Integer {
-			return p.nanoseconds(o, strings.ReplaceAll(value.Text, "_", ""))
+		if o.nanos && value.Number {
+			return p.nanoseconds(o, decimal(value.Text))
 		}
 		return value.Text, nil
 	case textfile.List:
@@ -125,7 +127,7 @@ func (p *parser) nanoseconds(o *option, digits string) (string, error) {
 	text := digits + "ns"
 	d, err := time.ParseDuration(text)
 	switch {
-	case err != nil:
+	case err != nil, strings.Contains(digits, "."):
 		return digits, nil // not a valid duration, so setting the option returns an error
 	case o.upkeepOnly && d%time.Second != 0:
 		return "", fmt.Errorf("%s has no unit: write %[1]ss for seconds or %[1]sm for minutes", digits)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/big"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -27,12 +28,12 @@ func clean(text string) string {
 	return text
 }
 
-// parseTruth parses a boolean: true, yes, on, t or 1, or their opposites, in any letter case.
+// parseTruth parses a boolean: true, t, yes, y, on or 1, or their opposites, in any letter case.
 func parseTruth(text string) (bool, error) {
 	switch strings.ToLower(text) {
-	case "true", "t", "1", "yes", "on":
+	case "true", "t", "1", "yes", "y", "on":
 		return true, nil
-	case "false", "f", "0", "no", "off":
+	case "false", "f", "0", "no", "n", "off":
 		return false, nil
 	}
 	return false, fmt.Errorf("expected true or false")
@@ -46,6 +47,33 @@ var (
 	sizeParts = regexp.MustCompile(`^([0-9][0-9.,]*)\s*(\pL*)$`)
 )
 
+// items splits a list at its commas. It leaves out empty items, which loops in templates produce.
+func items(list string) (found []string) {
+	for item := range strings.SplitSeq(list, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			found = append(found, item)
+		}
+	}
+	return found
+}
+
+// decimal returns a whole number in plain decimal digits, whether it is written as +16, 016, 1_6, 0x10, 16.0 or
+// 1.6e+01. It returns any other text unchanged.
+func decimal(text string) string {
+	plain := strings.ReplaceAll(text, "_", "")
+	for _, base := range []int{10, 0} {
+		if n, ok := new(big.Int).SetString(plain, base); ok {
+			return n.String()
+		}
+	}
+	// A float64 represents every whole number up to 2^53 exactly.
+	f, err := strconv.ParseFloat(plain, 64)
+	if err == nil && f == math.Trunc(f) && math.Abs(f) <= 1<<53 && !dotted.MatchString(plain) {
+		return strconv.FormatInt(int64(f), 10)
+	}
+	return text
+}
+
 // ParseSize parses a number of bytes, with or without a unit: 8GiB and 8Gi are 8 * 2^30, 8GB and 8G are 8 * 10^9. Commas may group the
 // digits of a number without a unit. Any other comma is an error, because in many countries it is the decimal point.
 func ParseSize(text string) (int64, error) {
@@ -54,13 +82,8 @@ func ParseSize(text string) (int64, error) {
 	if grouped.MatchString(plain) {
 		plain = strings.ReplaceAll(plain, ",", "")
 	}
-	if n, err := strconv.ParseInt(plain, 10, 64); err == nil {
+	if n, err := strconv.ParseInt(decimal(plain), 10, 64); err == nil {
 		return n, nil
-	}
-	// Config files that were generated from templates may contain large numbers as 8589934592.0 or 8.589934592e+09. A float64 represents
-	// every whole number up to 2^53 exactly.
-	if f, err := strconv.ParseFloat(plain, 64); err == nil && f == math.Trunc(f) && math.Abs(f) <= 1<<53 && !dotted.MatchString(plain) {
-		return int64(f), nil
 	}
 	parts := sizeParts.FindStringSubmatch(plain)
 	switch {

@@ -60,8 +60,9 @@ func ParseFeatureGates(text string) (FeatureGates, []Warning, error) {
 		return gates, nil, nil
 	}
 	values := map[string]bool{}
-	for pair := range strings.SplitSeq(text, ",") {
-		name, value, ok := strings.Cut(strings.TrimSpace(pair), "=")
+	for _, pair := range items(text) {
+		name, value, ok := strings.Cut(pair, "=")
+		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
 		if !ok {
 			return gates, nil, fmt.Errorf("missing bool value for %s", pair)
 		}

@@ -48,7 +48,7 @@ func (l *LogConfig) validate() error {
 }
 
 func (l *LogConfig) validateRotation() error {
-	if len(l.Outputs) != 1 || !isLogFile(l.Outputs[0]) {
+	if others := slices.DeleteFunc(slices.Clone(l.Outputs), isLogFile); len(l.Outputs)-len(others) != 1 {
 		return errors.New("--enable-log-rotation requires exactly one file in --log-outputs")
 	}
 	if r := l.Rotation; r.MaxSizeMBytes < 0 || r.MaxAgeDays < 0 || r.MaxBackups < 0 {

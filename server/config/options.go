@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -99,6 +100,7 @@ type raw struct {
 	configFile     string
 	fileContent    []byte
 	version        bool
+	initialCluster string
 	compactionMode string
 	retention      string
 	gates          string
@@ -144,15 +146,7 @@ func clusterOptions(c *Config, r *raw) []*option {
 	return []*option{
 		urls("initial-advertise-peer-urls", clusterSection, DefaultListenPeerURL, "Peer URLs of this member to advertise to the other members.", &c.AdvertisePeerURLs),
 		urls("advertise-client-urls", clusterSection, DefaultListenClientURL, "Client URLs of this member to advertise to clients and other members.", &c.AdvertiseClientURLs),
-		{name: "initial-cluster", section: clusterSection, preset: "default=" + DefaultListenPeerURL,
-			usage: "Founding members of the cluster: name=peerURL,... Ignored if this member already has data.",
-			set: func(text string) (err error) {
-				c.InitialCluster = nil
-				if text != "" {
-					c.InitialCluster, err = ParseInitialCluster(text)
-				}
-				return err
-			}, get: func() string { return FormatInitialCluster(c.InitialCluster) }},
+		initialClusterOption(c, r),
 		choice("initial-cluster-state", clusterSection, "'new' to found a cluster, 'existing' to join one.", &c.InitialClusterState, ClusterNew, ClusterExisting),
 		text("initial-cluster-token", clusterSection, DefaultInitialClusterToken, "Token that distinguishes clusters whose members have the same addresses.", &c.InitialClusterToken),
 		truth("strict-reconfig-check", clusterSection, true, "Reject membership changes that would cost the cluster its quorum.", &c.StrictReconfigCheck),
@@ -236,7 +230,7 @@ func httpOptions(c *Config) []*option {
 		{name: "cors", section: httpSection, preset: "*", usage: "Comma-separated origins (http://host:port) whose web pages may call the API, or '*' for all.",
 			set: func(text string) error {
 				c.CORSOrigins = nil
-				if text == "*" {
+				if text == "*" || text == "" {
 					return nil
 				}
 				origins, err := ParseURLs(text)
@@ -260,7 +254,7 @@ func observingOptions(c *Config, r *raw) []*option {
 	return []*option{
 		{name: "logger", section: loggingSection, preset: "zap", usage: "Type of logger. Only 'zap' is supported.",
 			set: func(text string) error {
-				if strings.ToLower(text) != "zap" {
+				if text != "" && strings.ToLower(text) != "zap" {
 					return fmt.Errorf("unknown logger, supported value zap")
 				}
 				return nil
@@ -268,8 +262,11 @@ func observingOptions(c *Config, r *raw) []*option {
 		{name: "log-outputs", section: loggingSection, preset: "default", usage: "Comma-separated outputs: 'default' (stderr), 'stderr', 'stdout', 'systemd/journal' or file paths.",
 			set: func(text string) error {
 				c.Log.Outputs = nil
-				for output := range strings.SplitSeq(text, ",") {
-					c.Log.Outputs = append(c.Log.Outputs, ExpandHome(strings.TrimSpace(output)))
+				for _, output := range items(text) {
+					c.Log.Outputs = append(c.Log.Outputs, ExpandHome(output))
+				}
+				if c.Log.Outputs == nil {
+					c.Log.Outputs = []string{logDefault}
 				}
 				slices.Sort(c.Log.Outputs)
 				c.Log.Outputs = slices.Compact(c.Log.Outputs)
@@ -277,7 +274,7 @@ func observingOptions(c *Config, r *raw) []*option {
 			}},
 		word("log-level", loggingSection, "info", "Lowest level that is logged: debug, info, warn, error, dpanic, panic or fatal.", &c.Log.Level),
 		word("log-format", loggingSection, logAuto, "json, console, or auto: short lines on a terminal, and otherwise json.", &c.Log.Format),
-		truth("enable-log-rotation", loggingSection, false, "Rotate the log file. Requires that --log-outputs is exactly one file.", &c.Log.Rotate),
+		truth("enable-log-rotation", loggingSection, false, "Rotate the log file. Requires that --log-outputs has exactly one file.", &c.Log.Rotate),
 		text("log-rotation-config-json", loggingSection, defaultRotation,
 			"Log rotation: maxsize is in MiB, maxage in days.", &r.rotation),
 		truth("enable-pprof", observingSection, false, "Serve profiles under /debug/pprof/ on the client URL.", &c.EnablePprof),
@@ -348,10 +345,10 @@ func text(name string, in section, preset, usage string, field *string) *option 
 	}
 }
 
-// word returns an option whose value is not case-sensitive.
+// word returns an option whose value is not case-sensitive. An empty value means the default.
 func word(name string, in section, preset, usage string, field *string) *option {
 	o := text(name, in, preset, usage, field)
-	o.set = func(text string) error { *field = strings.ToLower(text); return nil }
+	o.set = func(text string) error { *field = cmp.Or(strings.ToLower(text), preset); return nil }
 	return o
 }
 
@@ -377,7 +374,7 @@ func truth(name string, in section, preset bool, usage string, field *bool) *opt
 
 func choice[T ~string](name string, in section, usage string, field *T, values ...T) *option {
 	return &option{name: name, section: in, preset: string(values[0]), usage: usage, set: func(text string) error {
-		text = strings.ToLower(text)
+		text = cmp.Or(strings.ToLower(text), string(values[0]))
 		if !slices.Contains(values, T(text)) {
 			return fmt.Errorf("expected one of %v", values)
 		}
@@ -389,7 +386,7 @@ func choice[T ~string](name string, in section, usage string, field *T, values .
 func whole[T ~int | ~int64 | ~uint | ~uint32 | ~uint64](name string, in section, preset, usage string, field *T) *option {
 	return &option{name: name, section: in, preset: preset, usage: usage, number: true, set: func(text string) error {
 		var n T
-		digits := strings.ReplaceAll(text, "_", "")
+		digits := decimal(text)
 		if err := json.Unmarshal([]byte(digits), &n); err != nil || digits == "null" { // json.Unmarshal ignores null
 			return errors.New("expected a whole number" + bounds[T]())
 		}
@@ -434,7 +431,7 @@ func milliseconds(name string, preset time.Duration, usage string, field *time.D
 			*field = d
 			return nil
 		}
-		n, err := strconv.ParseUint(text, 10, 31)
+		n, err := strconv.ParseUint(decimal(text), 10, 31)
 		if err != nil {
 			return fmt.Errorf("expected a whole number of milliseconds")
 		}

@@ -96,10 +96,8 @@ func parse(args, environ []string) (*parser, error) {
 	if p.raw.version {
 		return nil, ErrVersion
 	}
-	path, err := p.configFile(environ)
-	if err != nil {
-		return nil, err
-	}
+	path := p.configFile(environ)
+	var err error
 	if path != "" {
 		dropped := p.givenBeside(environ)
 		p = newParser()
@@ -176,24 +174,20 @@ func FlagError(err error, names []string) error {
 	return errors.New(twoDashes.Replace(err.Error()))
 }
 
-// configFile returns the path of the config file, or "" if there is none. It is an error to set both the flag and the variable.
-func (p *parser) configFile(environ []string) (string, error) {
-	o := p.option("config-file")
+// configFile returns the path of the config file, or "" if there is none. As in etcd, this flag overrides its variable.
+func (p *parser) configFile(environ []string) string {
 	for _, pair := range environ {
-		if name, value, _ := strings.Cut(pair, "="); name == o.env() && clean(value) != "" {
-			if o.given {
-				return "", conflict(o)
-			}
-			return ExpandHome(clean(value)), nil
+		if value, found := strings.CutPrefix(pair, "ETCD_CONFIG_FILE="); found && p.raw.configFile == "" {
+			return ExpandHome(clean(value))
 		}
 	}
-	return p.raw.configFile, nil
+	return p.raw.configFile
 }
 
 // givenBeside returns the names of flags and variables that are set, although --config-file makes them ineffective.
 func (p *parser) givenBeside(environ []string) []string {
 	var given []string
-	byEnv := map[string]bool{}
+	byEnv := map[string]bool{"ETCD_CONFIG_FILE": p.raw.configFile != ""}
 	for _, o := range p.options {
 		if o.hidden || o.noEnv || notInFile(o.name) {
 			continue
@@ -285,9 +279,13 @@ func (p *parser) finish(fromFile bool) (*Config, error) {
 	if c.Upkeep.Policy().Backup.KeepCount == 0 {
 		c.Upkeep.BackupKeepCount = 0 // so that Explain shows the value in force
 	}
+	if err := p.finishInitialCluster(); err != nil {
+		return nil, err
+	}
 	if c.Joins() {
 		c.completeJoin(func(name string) bool { return p.option(name).given })
 	}
+	p.replaceUnusable()
 	var err error
 	if c.AutoCompaction, err = ParseRetention(p.raw.compactionMode, p.raw.retention); err != nil {
 		return nil, err
@@ -301,15 +299,8 @@ func (p *parser) finish(fromFile bool) (*Config, error) {
 	}
 	c.Gates = gates
 	c.Warnings = append(c.Warnings, warnings...)
-	if p.raw.rotation != "" {
-		if err := json.Unmarshal([]byte(p.raw.rotation), &c.Log.Rotation); err != nil {
-			return nil, fmt.Errorf("--log-rotation-config-json: %w", err)
-		}
-		strict := json.NewDecoder(strings.NewReader(p.raw.rotation))
-		strict.DisallowUnknownFields()
-		if err := strict.Decode(new(Rotation)); err != nil {
-			p.warn("ignored an unknown key of --log-rotation-config-json", "error", err.Error())
-		}
+	if err := p.finishRotation(); err != nil {
+		return nil, err
 	}
 	advertiseHost(c.ListenPeerURLs, c.AdvertisePeerURLs, DefaultListenPeerURL, defaultHost)
 	advertiseHost(c.ListenClientURLs, c.AdvertiseClientURLs, DefaultListenClientURL, defaultHost)
@@ -323,6 +314,26 @@ func (p *parser) finish(fromFile bool) (*Config, error) {
 	p.warnSecurity()
 	p.warnJoin()
 	return c, nil
+}
+
+// finishRotation parses --log-rotation-config-json. A mistake in it is an error only if the log is rotated.
+func (p *parser) finishRotation() error {
+	log, text := &p.cfg.Log, cmp.Or(p.raw.rotation, defaultRotation)
+	if err := json.Unmarshal([]byte(text), &log.Rotation); err != nil {
+		if log.Rotate {
+			return fmt.Errorf("--log-rotation-config-json: %w", err)
+		}
+		p.warn("ignored an invalid --log-rotation-config-json, because the log is not rotated", "error", err.Error())
+		return nil
+	}
+	log.Rotation.MaxAgeDays = max(log.Rotation.MaxAgeDays, 0) // as in etcd, a negative number means no limit
+	log.Rotation.MaxBackups = max(log.Rotation.MaxBackups, 0)
+	strict := json.NewDecoder(strings.NewReader(text))
+	strict.DisallowUnknownFields()
+	if err := strict.Decode(new(Rotation)); err != nil {
+		p.warn("ignored an unknown key of --log-rotation-config-json", "error", err.Error())
+	}
+	return nil
 }
 
 // bcrypt supports only costs in this range.

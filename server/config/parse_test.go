@@ -142,6 +142,7 @@ func TestAdvertiseHost(t *testing.T) {
 func TestCheckBootstrap(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"", ""},
+		{"--initial-cluster n=", `invalid value "n=" for --initial-cluster: "n=" is not of the form name=peerURL`},
 		{"--name m1 --initial-advertise-peer-urls=http://127.0.0.1:9", ""},
 		{"--name m1 --initial-cluster m1=http://localhost:2380,m2=http://localhost:3380", ""},
 		{"--name m3 --initial-cluster m1=http://localhost:2380", `--initial-cluster "m1=http://localhost:2380" does not contain --name "m3"`},

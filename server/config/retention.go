@@ -38,7 +38,7 @@ func (r *Retention) String() string {
 // revisions in mode revision. Mode periodic also accepts a duration such as 30m.
 func ParseRetention(mode, retention string) (Retention, error) {
 	r := Retention{Mode: mode}
-	number, numberErr := strconv.ParseInt(retention, 10, 64)
+	number, numberErr := strconv.ParseInt(decimal(retention), 10, 64)
 	if retention == "" {
 		number, numberErr = 0, nil
 	}

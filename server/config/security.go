@@ -59,12 +59,7 @@ func securityOptions(c *Config, r *raw) []*option {
 
 func list(name string, in section, usage string, field *[]string) *option {
 	return &option{name: name, section: in, usage: usage, set: func(text string) error {
-		*field = nil
-		for part := range strings.SplitSeq(text, ",") {
-			if part = strings.TrimSpace(part); part != "" {
-				*field = append(*field, part)
-			}
-		}
+		*field = items(text)
 		return nil
 	}, get: func() string { return strings.Join(*field, ",") }}
 }

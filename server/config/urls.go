@@ -29,7 +29,7 @@ func parseURL(text string) (*url.URL, error) {
 	if text == "" {
 		return nil, fmt.Errorf("empty URL, expected something like %s", DefaultListenClientURL)
 	}
-	if !strings.Contains(text, "://") {
+	if !strings.Contains(text, ":/") {
 		return nil, fmt.Errorf("URL %q has no scheme, expected http://%s", text, text)
 	}
 	u, err := identity.ParseURL(text)
@@ -46,16 +46,19 @@ func parseURL(text string) (*url.URL, error) {
 // of them. The result is sorted by name.
 func ParseInitialCluster(text string) ([]Member, error) {
 	byName := map[string][]string{}
-	for pair := range strings.SplitSeq(text, ",") {
-		name, address, ok := strings.Cut(strings.TrimSpace(pair), "=")
+	for _, pair := range items(text) {
+		name, address, ok := strings.Cut(pair, "=")
 		if !ok || name == "" || address == "" {
 			return nil, fmt.Errorf("%q is not of the form name=peerURL", pair)
 		}
-		u, err := parseURL(address)
+		u, err := parseURL(strings.TrimSpace(address))
 		if err != nil {
 			return nil, fmt.Errorf("member %s: %w", name, err)
 		}
 		byName[name] = append(byName[name], u.String())
+	}
+	if len(byName) == 0 {
+		return nil, fmt.Errorf("%q is not of the form name=peerURL", text)
 	}
 	members := make([]Member, 0, len(byName))
 	owner := map[string]string{}

@@ -124,6 +124,9 @@ func (c *Config) checkLimits() error {
 // CheckBootstrap returns an error if this member cannot found or join a cluster with the value of --initial-cluster. Call it only for a
 // member without data, because all others ignore the flag.
 func (c *Config) CheckBootstrap() error {
+	if c.bootstrapErr != nil {
+		return c.bootstrapErr
+	}
 	at := slices.IndexFunc(c.InitialCluster, func(m Member) bool { return m.Name == c.Name })
 	if at < 0 {
 		return fmt.Errorf("--initial-cluster %q does not contain --name %q", FormatInitialCluster(c.InitialCluster), c.Name)

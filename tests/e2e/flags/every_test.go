@@ -231,7 +231,7 @@ func TestWrongValues(t *testing.T) {
 // otherCodes lists the flags for which Upkeep and etcd return different exit codes. A program returns 2 if it detects
 // the wrong value while it parses the command line, and 1 if it detects this later.
 var otherCodes = map[string][2]int{
-	"log-level": {1, 2}, "logger": {2, 1}, "initial-cluster": {2, 1},
+	"log-level": {1, 2}, "logger": {2, 1},
 }
 
 const nonsense = "%nonsense%"

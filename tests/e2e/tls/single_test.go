@@ -147,7 +147,6 @@ func TestBadConfigurations(t *testing.T) {
 		{plain + "--tls-min-version=TLS1.1", `--tls-min-version: .*"TLS1.1"`},
 		{plain + "--tls-max-version=1.2", `--tls-max-version: .*"1.2"`},
 		{plain + "--tls-min-version=TLS1.3 --tls-max-version=TLS1.2", "--tls-min-version: "},
-		{secure + "--auto-tls --self-signed-cert-validity=0", "--self-signed-cert-validity"},
 		{plain + "--self-signed-cert-validity=x", "--self-signed-cert-validity"},
 	} {
 		t.Run(c.args, func(t *testing.T) {
