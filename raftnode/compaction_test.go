@@ -1,10 +1,12 @@
 package raftnode
 
 import (
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+	"weak"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -142,6 +144,23 @@ func TestSnapshotIsLoggedWhenItIsDurable(t *testing.T) {
 			time.Sleep(time.Minute) // in virtual time; the next tick begins the record
 			if logged := logs.FilterMessage("saved snapshot to disk").Len() > 0; logged == syncFails {
 				t.Errorf("the sync of the record fails: %t; the snapshot is logged: %t", syncFails, logged)
+			}
+		})
+	}
+}
+
+// The entries that a start has read become garbage once all members have them, and at once on a lone member.
+func TestRecoveredEntriesAreFreed(t *testing.T) {
+	for members, patience := range map[int]time.Duration{1: 0, 3: 5 * time.Second} {
+		virtual.Test(t, func(t *testing.T) {
+			var first weak.Pointer[raftpb.Entry]
+			c := newCluster(t, members, func(cfg *Config) { first = weak.Make(cfg.Recovered.Entries[0]) })
+			c.writeSegments(24)
+			c.halt(1)
+			c.start(1)
+			time.Sleep(patience)
+			if runtime.GC(); first.Value() != nil {
+				t.Errorf("with %d members, the first entry is still in memory", members)
 			}
 		})
 	}

@@ -60,6 +60,10 @@ func newLogStore(cfg *Config) (*logStore, error) {
 	if cfg.Barrier <= cfg.Applied {
 		s.cut(cfg.Barrier)
 	}
+	if len(conf.Voters)+len(conf.Learners) == 1 && s.size() > unneededLogBytes {
+		// No other member can need the applied entries. Drop them before the member collects the garbage of its start.
+		s.trim(cfg.Applied, cfg.CatchUpEntries, unneededLogBytes)
+	}
 	s.initialState = initialState(cfg)
 	term, err := s.Term(cfg.Applied)
 	if err != nil {

@@ -98,8 +98,10 @@ func Start(cfg Config) (*Node, error) {
 		// Keep the whole log until the leader's heartbeats say which part of it other members need.
 		cfg.WAL.Keep(0, math.MaxInt64)
 	}
-	go newLoop(n, raw).run()
-	go newAppender(n).run()
+	loop, appender := newLoop(n, raw), newAppender(n)
+	cfg.Recovered = nil // otherwise, its entries would stay in memory after the store has dropped them
+	go loop.run()
+	go appender.run()
 	go newApplier(n).run()
 	go n.end()
 	return n, nil

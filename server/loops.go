@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"runtime/debug"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
@@ -46,14 +45,10 @@ func (s *Server) startLoops() {
 			lifetime.MakeRoom(ctx, s.boot.Options, s.replica.Backend, func() bool { return s.life.IsReady() && s.node.LinearizableRead(ctx) == nil })
 		})
 	}
-	s.life.Run(s.observers.Day.Run)
+	s.life.Run(s.observers.Day.Run, s.releaseOldEntries)
 	s.life.Run(s.maintainer.Loops()...)
 	s.maintainer.Plan()
 }
-
-// manyKeys is the number of keys above which a member returns unused memory to the operating system after its start. This takes 0.1 s,
-// which is not worthwhile for fewer keys.
-const manyKeys = 100_000
 
 // join publishes this member's name and URLs through the log, which requires a quorum. Then it starts to serve clients.
 func (s *Server) join(ctx context.Context) {
@@ -65,10 +60,7 @@ func (s *Server) join(ctx context.Context) {
 	if !readmitted {
 		s.notes.DropWanted()
 	}
-	if s.replica.Store.Stats().Keys > manyKeys {
-		// Loading the keys has left about as much garbage as live memory. Return the memory of the garbage to the operating system.
-		debug.FreeOSMemory()
-	}
+	s.releaseGarbage()
 	if !s.keepUsers(ctx, len(before.ClientURLs) > 0) {
 		return
 	}

@@ -59,6 +59,7 @@ type Server struct {
 	gates     *stall.Gates // Options.Gates
 	// raftTransport wraps the transport for raft. It is Options.raftTransport.
 	raftTransport func(raftnode.Transport) raftnode.Transport
+	ownsProcess   bool        // Options.OwnsProcess
 	killed        atomic.Bool // set by Kill before it stops the member; the database is then closed without a last commit
 
 	// The data directory.
@@ -111,7 +112,7 @@ func newServer(a lifetime.Attempt, opts Options) *Server {
 	cfg := a.Config
 	s := &Server{
 		cfg: settings{cfg, opts.Clients}, dir: boot.NewDir(cfg), disk: opts.Disk, clock: opts.Clock, copied: opts.Copied, raftTransport: opts.raftTransport,
-		limits: opts.Limits, gates: opts.Gates,
+		limits: opts.Limits, gates: opts.Gates, ownsProcess: opts.OwnsProcess,
 	}
 	if s.clock == nil {
 		s.clock = time.Now

@@ -66,6 +66,9 @@ type Options struct {
 	// time, and compares it with the times that other members have recorded. If nil, the system's clock is used.
 	Clock   func() time.Time
 	Clients Clients
+	// OwnsProcess says that nothing but this member runs in the process. The member then runs the garbage collector
+	// after its start, however small its store is.
+	OwnsProcess bool
 }
 
 // Clients are constructors of clients for other services. They are passed as functions so that only programs that need them link the

@@ -22,7 +22,7 @@ func startServer(ctx context.Context, cfg *config.Config, logger *zap.Logger) (m
 	// At the log level debug, gRPC keeps the latest calls, and /debug/requests shows them.
 	grpc.EnableTracing = cfg.Log.Level == "debug"
 	s, err := server.Start(ctx, cfg, server.Options{
-		Logger: logger, Clients: server.Clients{OpenBackups: s3.Open, OpenTracer: otlp.Open},
+		Logger: logger, Clients: server.Clients{OpenBackups: s3.Open, OpenTracer: otlp.Open}, OwnsProcess: true,
 	})
 	if err != nil {
 		return nil, err // not s: a nil *Server in the interface would not compare equal to nil
