@@ -176,6 +176,9 @@ func (g *Gateway) build() (http.Handler, error) {
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newMarshaler()),
 		runtime.WithErrorHandler(handleError),
 		runtime.WithStreamErrorHandler(handleStreamError),
+		// As with etcd, clients send tokens and other metadata in headers that begin with Grpc-Metadata-. They cannot
+		// override the keys that origin sets.
+		runtime.WithLegacyHeaderMatching(),
 		runtime.WithMetadata(g.origin),
 	)
 	if err := register(mux, etcdNames{conn}); err != nil {
