@@ -79,7 +79,10 @@ func TestExitCodes(t *testing.T) {
 		{name: "unknown flag", args: "--qouta-backend-bytes=1", want: 2,
 			err: "flag provided but not defined: --qouta-backend-bytes; did you mean --quota-backend-bytes?\nRun upkeep --help for all flags.\n"},
 		{name: "bad value", args: "--pre-vote=maybe", want: 2, err: "for flag --pre-vote"},
-		{name: "validation", args: "--max-request-bytes=0", want: 1, err: "upkeep: --max-request-bytes must be positive\n"},
+		{
+			name: "validation", args: "--max-request-bytes=0", want: 1,
+			err: "upkeep: --max-request-bytes must be positive\n",
+		},
 		{name: "no such log directory", args: "--log-outputs=/no/such/dir/log", want: 1, err: "upkeep: --log-outputs: open /no/such/dir/log"},
 		{name: "does not start", startErr: errors.New("port 2379 is taken"), want: 1, log: "port 2379 is taken"},
 		{name: "stops by itself", server: &fakeServer{done: closed, err: errors.New("disk on fire")}, want: 1, log: "disk on fire"},

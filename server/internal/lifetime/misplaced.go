@@ -33,7 +33,7 @@ func checkMisplaced(cfg *config.Config, logger *zap.Logger) error {
 			"move it away", own.Data(), setting)
 	}
 	if otherDB != nil && !os.SameFile(ownDB, otherDB) {
-		logger.Warn("ignored other data that etcd would use with the same settings; to use it, set data-dir to its path",
+		logger.Warn("ignored data that etcd would use with the same settings; to use it, set data-dir to its path",
 			zap.String("data-dir", absolute(cfg.DataDir)), zap.String("ignored", absolute(dataDir)))
 	}
 	return nil

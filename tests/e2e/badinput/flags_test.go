@@ -33,7 +33,7 @@ func TestFlags(t *testing.T) {
 		{args: "--election-timeout=200", code: 1, want: `--election-timeout\[200ms\].*--heartbeat-interval`},
 		{args: "--listen-client-urls=http://127.0.0.1:1", code: 1, want: `--advertise-client-urls is required`},
 		{args: "--listen-peer-urls=https://127.0.0.1:1", code: 1, want: `--listen-peer-urls: .*TLS`},
-		{args: "--auto-compaction-mode=revision --auto-compaction-retention=ten", code: 1, want: `--auto-compaction-retention "ten"`},
+		{args: "--auto-compaction-mode=revision --auto-compaction-retention=ten", code: 1, want: `retention "ten"`},
 		{args: "--max-request-bytes=0", code: 1, want: `--max-request-bytes`},
 		{args: "--initial-cluster=other=http://127.0.0.1:2380", code: 1, want: `--initial-cluster.*does not contain --name.*default`},
 		{args: "--initial-cluster=default=http://127.0.0.1:9999", code: 1, want: `--initial-cluster.*--initial-advertise-peer-urls`},

@@ -60,7 +60,8 @@ func spellings(v string) (texts, values []string) {
 		return []string{"True", "F", "1"}, []string{"True", "y", "N", "off", `"false"`}
 	}
 	if d, err := time.ParseDuration(v); err == nil {
-		return []string{"0s", "-1s", "+1.5m"}, []string{"-1", v, "6e+10", fmt.Sprintf("%d.0", d), fmt.Sprintf("%#x", int64(d))}
+		texts = []string{"0s", "-1s", "+1.5m"}
+		return texts, []string{"-1", v, "6e+10", fmt.Sprintf("%d.0", d), fmt.Sprintf("%#x", int64(d))}
 	}
 	texts = []string{v, " ", ",", v + ",", "," + v, v + ", " + v, strings.ToUpper(v)}
 	if strings.Contains(v, "=") {
