@@ -74,7 +74,7 @@ func SampleInterval(window time.Duration) time.Duration {
 	return max(min(window/samplesPerWindow, maxSampleInterval), time.Millisecond)
 }
 
-// run calls step when this member becomes the leader, and then at every interval while it leads.
+// run calls step when this member becomes the leader, and then at least once per interval while it leads.
 func (c *Compactor) run(ctx context.Context, interval time.Duration, step func(context.Context, time.Duration) error) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -91,17 +91,36 @@ func (c *Compactor) run(ctx context.Context, interval time.Duration, step func(c
 		if !c.cluster.IsLeader() {
 			continue
 		}
+		began := c.cluster.Now()
 		if err := step(ctx, interval); err != nil && !errors.Is(err, context.Canceled) {
 			c.logger.Warn("auto compaction failed; retrying", zap.Error(err), zap.Duration("in", interval))
+		} else if c.retention.Window > 0 {
+			timer.Reset(c.untilDue(began, interval))
 		}
 	}
+}
+
+// untilDue returns the time until the next sample is due, or until an old one expires. Both follow from the replicated
+// samples, so a new leader keeps to the times of the previous one. began is the start of the last step.
+func (c *Compactor) untilDue(began time.Time, interval time.Duration) time.Duration {
+	due := began.Add(interval)
+	advance := func(to time.Time) {
+		if to.After(began) && to.Before(due) {
+			due = to
+		}
+	}
+	advance(c.cluster.LastSample().Add(interval))
+	if _, at, found := c.cluster.Expired(due, c.retention.Window); found {
+		advance(at.Add(c.retention.Window))
+	}
+	return min(interval, due.Sub(c.cluster.Now())) // the clock may have been set back
 }
 
 // keepWindow takes a sample if one is due, and compacts at the newest sample that is older than the window.
 func (c *Compactor) keepWindow(ctx context.Context, interval time.Duration) error {
 	now := c.cluster.Now()
 	rev, at, found := c.cluster.Expired(now, c.retention.Window)
-	if last := c.cluster.LastSample(); last.IsZero() || last.After(now) || now.Sub(last) >= interval*9/10 {
+	if last := c.cluster.LastSample(); last.IsZero() || last.After(now) || now.Sub(last) >= interval {
 		// Sample also drops all samples that are older than the one at which this step compacts. That sample itself is kept, because the
 		// next step needs it if the compaction fails.
 		if err := c.cluster.Sample(ctx, now, at); err != nil {

@@ -185,3 +185,27 @@ func TestRevisionModeAndRetry(t *testing.T) {
 		}
 	})
 }
+
+// The history is at most one interval longer than the window, whenever the leader changes, and also if the window is no
+// multiple of the interval.
+func TestHistoryIsAtMostOneIntervalLonger(t *testing.T) {
+	for _, window := range []time.Duration{time.Hour, 61 * time.Minute} {
+		virtual.Test(t, func(t *testing.T) {
+			f := newFake(true)
+			c := StartCompactor(f, Retention{Window: window}, zap.NewNop())
+			defer c.Close()
+			time.Sleep(time.Second) // so that no write coincides with a sample
+			f.write(2 * time.Hour)
+			for minute := 1; minute < 600; minute++ {
+				if minute%23 == 0 {
+					f.setLeader(true)
+				}
+				f.write(time.Minute)
+				kept := time.Duration(f.Revision()-f.CompactRevision()) * time.Minute
+				if kept < window || kept > window+SampleInterval(window) {
+					t.Fatalf("in minute %d, a retention of %v keeps %v", minute, window, kept)
+				}
+			}
+		})
+	}
+}
