@@ -16,5 +16,6 @@
 //
 // The schedule also contains the limits that operators set for prefixes and users. Package quota/limits defines their meaning.
 //
-// The state and the newest 1000 events are stored in the bucket `upkeep` of the database. Package backend/schema describes their format.
+// The state and up to 1000 events are stored in the bucket `upkeep` of the database. Package backend/schema describes
+// their format.
 package schedule

@@ -154,8 +154,9 @@ func (s *State) Apply(batch Batch, c *schedulepb.Command) (any, error) {
 		events = append(events, e)
 	}
 	for len(events) > maxEvents {
-		batch.Delete(schema.Upkeep, eventKey(events[0].Sequence))
-		events = events[1:]
+		at := evicted(events)
+		batch.Delete(schema.Upkeep, eventKey(events[at].Sequence))
+		events = slices.Concat(events[:at], events[at+1:])
 	}
 	batch.Put(schema.Upkeep, []byte(schema.UpkeepMaintenanceState), encode(next.State))
 	s.setLocked(next.State, events)
