@@ -19,12 +19,17 @@ type DefragOptions struct {
 	// up", "verify structure", "verify" or "swap"), the number of bytes completed in that phase,
 	// and the estimated total. It must return quickly.
 	Progress pace.ProgressFunc
+	// MayGrowTo, if positive, is the size up to which the file may grow. A copy can be larger than the original; see
+	// repack.go. If it also exceeds this size, it is discarded, and the old file stays.
+	MayGrowTo int64
 }
 
 // DefragResult describes a completed defragmentation.
 type DefragResult struct {
 	SizeBefore, SizeAfter int64 // as in Sizes.File
 	BytesCopied           int64
+	// DiscardedBytes is the size of the copy if the old file has stayed because of DefragOptions.MayGrowTo, or else 0.
+	DiscardedBytes int64
 	// LongestPause is the time for which the committer was blocked at the end. Requests were delayed
 	// by at most that time, and only if both batches filled up meanwhile.
 	LongestPause time.Duration
@@ -51,7 +56,7 @@ func (b *Backend) Defrag(ctx context.Context, opts DefragOptions) (DefragResult,
 		return DefragResult{}, err
 	}
 	defer release()
-	d := &defrag{b: b, started: time.Now()}
+	d := &defrag{b: b, mayGrowTo: opts.MayGrowTo, started: time.Now()}
 	if err := d.run(ctx, opts); err != nil {
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
@@ -65,9 +70,10 @@ func (b *Backend) Defrag(ctx context.Context, opts DefragOptions) (DefragResult,
 // on the committer goroutine.
 type defrag struct {
 	*copier
-	b       *Backend
-	started time.Time
-	result  DefragResult
+	b         *Backend
+	mayGrowTo int64
+	started   time.Time
+	result    DefragResult
 }
 
 func (d *defrag) run(ctx context.Context, opts DefragOptions) (err error) {
@@ -129,7 +135,16 @@ func (d *defrag) finish() error {
 	if err := d.newDB.Update(func(*bolt.Tx) error { return nil }); err != nil {
 		return err
 	}
-	if err := d.truncate(); err != nil {
+	var size int64
+	if err := d.newDB.View(func(tx *bolt.Tx) error { size = tx.Size(); return nil }); err != nil {
+		return err
+	}
+	if d.mayGrowTo > 0 && size > max(d.mayGrowTo, d.b.Sizes().File) {
+		d.result.DiscardedBytes = size
+		d.ended(started)
+		return nil
+	}
+	if err := d.truncate(size); err != nil {
 		return err
 	}
 	d.b.cfg.step("swap", d.path)
@@ -143,23 +158,24 @@ func (d *defrag) finish() error {
 		return err
 	}
 	d.b.cfg.step("swapped", d.b.cfg.Path)
+	d.ended(started)
+	return nil
+}
+
+// ended completes the result. paused is the time at which finish began.
+func (d *defrag) ended(paused time.Time) {
 	d.result.SizeAfter = d.b.Sizes().File
 	d.result.BytesCopied = d.copied
-	d.result.LongestPause = time.Since(started)
+	d.result.LongestPause = time.Since(paused)
 	d.result.Duration = time.Since(d.started)
 	// The level is debug because the caller logs the result too.
 	d.b.cfg.Logger.Debug("finished defragmenting", zap.String("path", d.b.cfg.Path),
 		zap.Int64("size-before-bytes", d.result.SizeBefore), zap.Int64("size-after-bytes", d.result.SizeAfter),
 		zap.Duration("took", d.result.Duration), zap.Duration("longest-pause", d.result.LongestPause))
-	return nil
 }
 
-// truncate removes the reserve by which bbolt has extended the file beyond its last page.
-func (d *defrag) truncate() error {
-	var size int64
-	if err := d.newDB.View(func(tx *bolt.Tx) error { size = tx.Size(); return nil }); err != nil {
-		return err
-	}
+// truncate removes the reserve by which bbolt has extended the file beyond its last page, which ends at size.
+func (d *defrag) truncate(size int64) error {
 	info, err := os.Stat(d.path)
 	if err != nil || info.Size() <= size {
 		return err

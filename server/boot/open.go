@@ -8,10 +8,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
 
 func (b *Boot) openBackend(ctx context.Context) error {
@@ -74,7 +76,8 @@ func (b *Boot) defragAtBoot(ctx context.Context) error {
 			zap.Int64("free-bytes", free), zap.Int64("threshold-bytes", threshold))
 		return nil
 	}
-	result, err := b.backend.Defrag(ctx, backend.DefragOptions{})
+	limit := quota.Limit{MaxBytes: b.Config.QuotaBackendBytes}
+	result, err := b.backend.Defrag(ctx, backend.DefragOptions{MayGrowTo: room.MayGrowTo(limit.Bytes())})
 	if err != nil {
 		return fmt.Errorf("--bootstrap-defrag-threshold-megabytes: %w", err)
 	}

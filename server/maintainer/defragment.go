@@ -2,6 +2,7 @@ package maintainer
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"sync/atomic"
 
@@ -13,6 +14,7 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 )
@@ -21,6 +23,7 @@ import (
 type defragmenter struct {
 	id      uint64
 	dir     string // the directory of the database
+	quota   int64
 	backend *backend.Backend
 	store   *mvcc.Store
 	jobs    *Jobs
@@ -44,14 +47,15 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	d.metrics.DefragStarted()
 	job := d.jobs.Start(JobDefrag, "copy", d.logger)
 	defer job.End()
-	result, err := d.backend.Defrag(ctx, backend.DefragOptions{Progress: func(phase string, done, total int64) {
+	progress := func(phase string, done, total int64) {
 		d.metrics.DefragProgress(phase, done, total)
 		job.Report(phase, done, total)
 		report(phase, done, total)
 		if d.copied != nil && phase == "copy" {
 			d.copied(done, total)
 		}
-	}})
+	}
+	result, err := d.backend.Defrag(ctx, backend.DefragOptions{Progress: progress, MayGrowTo: room.MayGrowTo(d.quota)})
 	d.metrics.DefragDone(metrics.Defrag{
 		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter,
 		Took: result.Duration, LongestPause: result.LongestPause, Err: err,
@@ -69,6 +73,10 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	outcome := &schedulepb.Outcome{
 		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter, Bytes: result.BytesCopied,
 		LongestPause: int64(result.LongestPause), Duration: int64(result.Duration),
+	}
+	if result.DiscardedBytes > 0 {
+		outcome.Message = fmt.Sprintf("the old file stays, because its copy would take %s more of the quota",
+			maintenance.SizeText(result.DiscardedBytes-result.SizeAfter))
 	}
 	job.Report("hash", 0, 0)
 	report("hash", 0, 0)

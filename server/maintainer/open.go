@@ -42,7 +42,7 @@ func (m *Maintainer) openState() {
 		id: of.ID, clock: of.Clock, state: of.State, schedule: m.schedule, node: of.Node, peers: of.Transport,
 	}
 	m.defrag = &defragmenter{
-		id: of.ID, dir: of.Dir.Snap, backend: of.State.Backend, store: of.State.Store,
+		id: of.ID, dir: of.Dir.Snap, quota: of.Limit.Bytes(), backend: of.State.Backend, store: of.State.Store,
 		jobs: of.Jobs, copied: of.Observer.Copied, metrics: of.Metrics, logger: of.Logger,
 	}
 }

@@ -187,7 +187,10 @@ func (a *app) defragFile(cmd *cobra.Command, path string, timeout time.Duration)
 	if err != nil {
 		return err
 	}
-	_, err = db.Defrag(cmd.Context(), backend.DefragOptions{Progress: shown.setPhase})
+	// The member's quota is unknown, so the file may grow only by the few free pages that each new file has.
+	const newFileSlack = 128 << 10
+	options := backend.DefragOptions{Progress: shown.setPhase, MayGrowTo: db.Sizes().File + newFileSlack}
+	_, err = db.Defrag(cmd.Context(), options)
 	if closeErr := db.Close(); err == nil {
 		err = closeErr
 	}

@@ -201,6 +201,9 @@ func (m Member) diskHolds(copyBytes int64) bool {
 // Idle reports whether a file is so small that nothing is due, whatever it contains. It spares callers the figures.
 func Idle(file, quota int64) bool { return file < percent(quota, idlePercent) }
 
+// MayGrowTo returns the size up to which a defragmentation may enlarge a file. It is 0 if there is no quota.
+func MayGrowTo(quota int64) int64 { return percent(max(0, quota), idlePercent) }
+
 // TrimBytes returns the amount of history that is worth a compaction near the quota.
 func TrimBytes(quota int64) int64 { return quota / stepsInQuota }
 
