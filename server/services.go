@@ -71,7 +71,7 @@ func (s *Server) maintained() maintainer.Member {
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups, Expiring: s.expiry.Warnings,
 		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
 		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
-		LogStall: s.logStall().Err, Lineage: s.selfCheck.Lineage,
+		LogStall: s.logStall().Err, LogSync: o.LogSync, Lineage: s.selfCheck.Lineage,
 	}
 }
 

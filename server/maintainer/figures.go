@@ -45,6 +45,7 @@ type memberFigures struct {
 	writesWait func() bool                 // see Member.WritesWait
 	waitsFor   func() string               // see Maintainer.WritesWaitFor
 	logStall   func() error                // see Member.LogStall
+	logSync    func() time.Duration        // see Member.LogSync
 
 	// Its background work.
 	jobs   *Jobs
@@ -101,6 +102,9 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.PlainLog = m.state.Cluster.PlainLog() && m.node.StopsEtcd() == 0 && versionFits
 	if err != nil {
 		f.Unhealthy = "cannot determine the free space of its disk: " + err.Error()
+	}
+	if m.logSync != nil {
+		f.LogSync = int64(m.logSync())
 	}
 	if m.logStall != nil && m.logStall() != nil {
 		f.Unhealthy = upkeep.LogStalled

@@ -31,7 +31,7 @@ import (
 )
 
 // Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups,
-// WantedVoters, Rival, LogStall, WritesWait and Compactor.
+// WantedVoters, Rival, LogStall, LogSync, WritesWait and Compactor.
 type Member struct {
 	ID, ClusterID uint64
 	Config        *config.Config
@@ -71,6 +71,8 @@ type Member struct {
 	LogStall func() error
 	// Expiring returns the warnings about certificates that expire. It may be nil.
 	Expiring func() []string
+	// LogSync returns how long the recent syncs of the log have taken.
+	LogSync func() time.Duration
 	// WritesWait reports whether a write to this member is waiting for room.
 	WritesWait func() bool
 	// LeaderlessAdvice is added to the status while there is no leader. It may be empty.

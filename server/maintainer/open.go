@@ -55,7 +55,7 @@ func (m *Maintainer) openFigures() {
 		node: of.Node, peers: of.Transport, votes: of.Votes,
 		limit: of.Limit, disk: dataDisk{of.Disk, of.Dir.Snap}, space: of.Space, account: m.Account,
 		writesWait: of.WritesWait, waitsFor: m.WritesWaitFor, logStall: of.LogStall, expiring: of.Expiring,
-		jobs: of.Jobs, pace: of.Pace, defrag: m.defrag,
+		logSync: of.LogSync, jobs: of.Jobs, pace: of.Pace, defrag: m.defrag,
 	}
 	tokens := newRootTokens(of.State.Auth, of.Log)
 	m.view = &clusterView{

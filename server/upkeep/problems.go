@@ -60,17 +60,13 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		}
 	}
 	for _, f := range members {
-		if f.Unhealthy != LogStalled {
-			continue
-		}
-		add("%s %s: check whether its disk hangs or is full", maintenance.NameOf(f), LogStalled)
-		if f.Member == s.MemberID {
-			sync = 0 // one line about this disk is enough
+		if f.Unhealthy == LogStalled {
+			add("%s %s: check whether its disk hangs or is full", maintenance.NameOf(f), LogStalled)
 		}
 	}
-	if sync >= slowSync {
-		add("the disk of %s is slow: a sync takes %v, and every write waits for one; stop other programs that use the disk, or move the "+
-			"log to a faster one", s.Name, sync.Round(100*time.Millisecond))
+	if slow := s.slowDisks(members, sync); slow != "" {
+		add("%s, and writes may wait for it; stop other programs that use the disk, or move the log to a faster one",
+			slow)
 	}
 	if leader == 0 && reached >= majority && !hasRival { // beside a forced member, there is no election
 		add("there is no leader and writes fail, although %s reaches %d of %d voters: wait for the election to end; if it does not, check the "+
@@ -97,6 +93,23 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		found = append(found, w.String())
 	}
 	return append(found, lagging(members)...)
+}
+
+// slowDisks names the members with slow disks, or returns "". A disk that hangs has a line of its own. ownSync is a
+// new measurement on this member, which also shows a slow disk while nothing is written.
+func (s Service) slowDisks(members []*schedulepb.Figures, ownSync time.Duration) string {
+	var slow []string
+	for _, f := range members {
+		took := time.Duration(f.LogSync)
+		if f.Member == s.MemberID {
+			took = max(took, ownSync)
+		}
+		if took >= slowSync && f.Unhealthy != LogStalled {
+			slow = append(slow, fmt.Sprintf("the disk of %s is slow: a sync takes %v",
+				maintenance.NameOf(f), took.Round(100*time.Millisecond)))
+		}
+	}
+	return strings.Join(slow, "; ")
 }
 
 // roomProblems returns the lines about files that are at their quota, or will be.

@@ -93,7 +93,7 @@ func TestProblems(t *testing.T) {
 			}); err != nil {
 				t.Fatal(err)
 			}
-			got := Service{Name: "m0", Cluster: cluster}.problems(test.members, test.leader, test.sync)
+			got := Service{MemberID: 1, Name: "m0", Cluster: cluster}.problems(test.members, test.leader, test.sync)
 			if len(got) != len(test.want) {
 				t.Fatalf("problems returned %q, want %d lines", got, len(test.want))
 			}

@@ -49,6 +49,7 @@ type Set struct {
 	// has a leader.
 	LeaderlessSince atomic.Int64
 	syncWarned      atomic.Int64 // time of the last log line about a slow sync, in Unix nanoseconds
+	syncs           recentSyncs
 	// compacting is the job of the running compaction, or nil. It needs no lock, because only CompactionPiece uses it, which is never
 	// called concurrently.
 	compacting *maintainer.Job
@@ -266,6 +267,7 @@ func (o *Set) LogSynced(took time.Duration) {
 	o.Governor.Synced(took)
 	o.Metrics.WALSynced(took)
 	now := time.Now()
+	o.syncs.add(took, now)
 	if last := o.syncWarned.Load(); took > slowSync && now.UnixNano()-last > int64(slowSyncPause) && o.syncWarned.CompareAndSwap(last, now.UnixNano()) {
 		o.Logger.Warn("slow fdatasync", zap.Duration("took", took), zap.Duration("expected-duration", slowSync))
 	}

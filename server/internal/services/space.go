@@ -41,6 +41,8 @@ type SpaceGuard struct {
 	// waiting is the number of writes that wait for room, and logged the time of the last log line about them.
 	waiting atomic.Int64
 	logged  atomic.Pointer[time.Time]
+	// filled is nil while the file has room.
+	filled atomic.Pointer[filledFile]
 }
 
 // NewSpaceGuard returns a SpaceGuard whose remaining fields the caller must set.
@@ -55,7 +57,9 @@ func (g *SpaceGuard) alone() bool { return len(g.Log.Cluster.ConfState().GetVote
 
 // Grown is called after the database file has grown. It checks the quota and the disks.
 func (g *SpaceGuard) Grown(fileBytes int64) {
+	g.forgetReplaced(fileBytes)
 	if limit := g.Limit.Bytes(); limit >= 0 && fileBytes >= limit {
+		g.fullFor(fileBytes)
 		routine.Signal(g.exceed)
 	}
 	if g.Disk.Measure() {

@@ -15,8 +15,9 @@ import (
 const (
 	// roomLook is the interval at which a waiting write looks for room.
 	roomLook = 10 * time.Millisecond
-	// After usualWait, a write is admitted beyond the quota if the content fits; see room.Overdraft. Further writes
-	// wait for up to longestWait, which outlasts the open task of a member that has died.
+	// Once the file has been full for usualWait, writes are admitted beyond the quota if the content fits; see
+	// room.Overdraft. Further writes wait for up to longestWait, which outlasts the open task of a member that has
+	// died.
 	usualWait, longestWait = 4 * time.Second, 90 * time.Second
 	// A write gives up refusalLead before its deadline, or after three quarters of a shorter time. The client then
 	// knows that it has had no effect.
@@ -45,8 +46,11 @@ func (g *SpaceGuard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest,
 		outOfTime := patient.Err() != nil
 		late := outOfTime || time.Since(start) >= usualWait
 		hasPages := g.hasPages(ctx, cost)
+		full := g.Limit.Admit(req) != nil
+		overdue := full && g.fullFor(g.Backend.Sizes().File) >= usualWait
 		switch {
-		case hasPages && g.Limit.Admit(req) == nil:
+		case hasPages && !full:
+			g.filled.Store(nil)
 			return false, nil
 		case !hasPages && !late:
 		case !g.MakesRoom(patient, cost):
@@ -54,7 +58,7 @@ func (g *SpaceGuard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest,
 				return false, raftnode.ErrTooManyRequests
 			}
 			return false, nil
-		case late && g.Limit.Size()+cost <= room.Overdraft(g.Limit.Bytes()):
+		case (late || overdue) && g.Limit.Size()+cost <= room.Overdraft(g.Limit.Bytes()):
 			return true, nil
 		case outOfTime:
 			return false, raftnode.ErrTooManyRequests
@@ -64,6 +68,29 @@ func (g *SpaceGuard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest,
 		}
 	}
 	return false, ctx.Err()
+}
+
+// filledFile describes the file at the moment when it first had no room for a write.
+type filledFile struct {
+	at    time.Time
+	bytes int64
+}
+
+// fullFor records that the file is full, and returns for how long it has been.
+func (g *SpaceGuard) fullFor(fileBytes int64) time.Duration {
+	g.forgetReplaced(fileBytes)
+	if f := g.filled.Load(); f != nil {
+		return time.Since(f.at)
+	}
+	g.filled.CompareAndSwap(nil, &filledFile{time.Now(), fileBytes})
+	return 0
+}
+
+// forgetReplaced forgets that the file was full if a smaller one has replaced it.
+func (g *SpaceGuard) forgetReplaced(fileBytes int64) {
+	if f := g.filled.Load(); f != nil && fileBytes < f.bytes {
+		g.filled.CompareAndSwap(f, nil)
+	}
 }
 
 // hasPages reports false if a write should wait for the pages that a running compaction frees.

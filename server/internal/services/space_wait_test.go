@@ -3,6 +3,7 @@ package services
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -31,7 +32,12 @@ func TestTimeRunsOutWhileMaintenanceIsAsked(t *testing.T) {
 			virtual.Test(t, func(t *testing.T) {
 				limit := quota.Limit{MaxBytes: quotaBytes, Size: func() int64 { return test.fileBytes }}
 				g := NewSpaceGuard(limit, nil, zap.NewNop())
-				g.Backend, g.Log.Alarms = new(backend.Backend), new(quota.Alarms)
+				db, err := backend.Open(backend.Config{Path: filepath.Join(t.TempDir(), "db"), NoSync: true})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer db.Close()
+				g.Backend, g.Log.Alarms = db, new(quota.Alarms)
 				g.WaitsFor = func() string { return "a defragmentation" }
 				g.MakesRoom = func(ctx context.Context, _ int64) bool {
 					<-ctx.Done()

@@ -96,6 +96,9 @@ func TestBackupGivesWay(t *testing.T) {
 				hangs.Store(hanging)
 				c := startWithBucket(t, 6*time.Second, &hangs)
 				longest := churn(t, c.Leader(), 80)
+				if !hanging { // the writes must outlast the second attempt
+					churn(t, c.Leader(), 40)
+				}
 				results := map[schedulepb.Outcome_Result]int{}
 				for _, e := range c.Events(0) {
 					if e.Type == schedulepb.Event_ENDED && e.Kind == schedulepb.Kind_BACKUP {
