@@ -75,7 +75,7 @@ func scheduleOptions(c *Config) []*option {
 			"Time window in which members may be defragmented, such as 'Mon-Fri 01:00-05:00 UTC; Sat,Sun 00:00-24:00'. "+
 				"Empty means any time. Requested defragmentations and --auto-recover-nospace ignore it.", &u.Window),
 		span("upkeep-settle", upkeepSection, preset.Settle,
-			"Pause between two maintenance tasks, except for those with which --auto-recover-nospace makes room. "+
+			"Pause between two maintenance tasks, except for those that make room or end a NOSPACE alarm. "+
 				"The next task starts only if all members are healthy then.", &u.Settle),
 		truth("auto-recover-nospace", upkeepSection, preset.RecoverNoSpace,
 			"Defragment before the quota is reached, so that data which fits raises no NOSPACE alarm. After an alarm, "+

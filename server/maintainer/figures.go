@@ -41,6 +41,7 @@ type memberFigures struct {
 	disk       dataDisk
 	space      *quota.DiskSpace
 	account    func() *schedulepb.Account
+	fitsIn     func() time.Duration
 	forecast   atomic.Pointer[fullWarning] // nil if there is none
 	writesWait func() bool                 // see Member.WritesWait
 	waitsFor   func() string               // see Maintainer.WritesWaitFor
@@ -82,6 +83,9 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.Account = account
 	if warning := m.forecast.Load(); warning != nil && len(m.alarms.list()) == 0 {
 		f.Forecast = warning.Text
+	}
+	if len(m.state.Alarms.List(pb.AlarmType_NOSPACE)) > 0 {
+		f.FitsIn = int64(m.fitsIn())
 	}
 	if m.writesWait != nil && m.writesWait() {
 		f.WritesWaitFor = m.waitsFor()

@@ -53,7 +53,7 @@ func (m *Maintainer) openFigures() {
 	m.figures = &memberFigures{
 		id: of.ID, cfg: of.Config, clock: of.Clock, state: of.State, alarms: m.alarms,
 		node: of.Node, peers: of.Transport, votes: of.Votes,
-		limit: of.Limit, disk: dataDisk{of.Disk, of.Dir.Snap}, space: of.Space, account: m.Account,
+		limit: of.Limit, disk: dataDisk{of.Disk, of.Dir.Snap}, space: of.Space, account: m.Account, fitsIn: m.fitsIn,
 		writesWait: of.WritesWait, waitsFor: m.WritesWaitFor, logStall: of.LogStall, expiring: of.Expiring,
 		logSync: of.LogSync, jobs: of.Jobs, pace: of.Pace, defrag: m.defrag,
 	}

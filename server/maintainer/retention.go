@@ -37,9 +37,14 @@ type samples struct {
 
 // expired returns the newest sample that is at least as old as the window. ok is false if there is none.
 func (s samples) expired(now time.Time, window time.Duration) (_ apply.Sample, ok bool) {
+	return apply.Expired(s.all(), now, window, maintenance.SampleInterval(window))
+}
+
+// all returns the samples in the order of their times.
+func (s samples) all() []apply.Sample {
 	all := append(s.replicated.After(0), s.own.After(0)...)
 	slices.SortStableFunc(all, func(a, b apply.Sample) int { return a.Time.Compare(b.Time) })
-	return apply.Expired(all, now, window, maintenance.SampleInterval(window))
+	return all
 }
 
 // last returns the time of the newest sample, or the zero time if there is none.

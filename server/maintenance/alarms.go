@@ -29,6 +29,8 @@ func (in PlanInput) raised(t pb.AlarmType) []uint64 {
 	return ids
 }
 
+func isNoSpace(a *pb.AlarmMember) bool { return a.Alarm == pb.AlarmType_NOSPACE }
+
 // corrupt returns the members of the cluster for which CORRUPT is raised.
 func (in PlanInput) corrupt() []*schedulepb.Figures {
 	ids := in.raised(pb.AlarmType_CORRUPT)
@@ -98,7 +100,16 @@ func WayOut(in PlanInput) string {
 	if slices.ContainsFunc(steps, func(p Proposal) bool { return p.Blocked == "" }) {
 		out = "the cluster recovers automatically; `upkeepctl maintenance plan` shows the steps"
 	}
-	if text := prospect(in.Members); text != "" {
+	text, wait := prospect(in.Members), untilContentFits(recovering(in))
+	needsCompaction := strings.Contains(out, "; "+compactOrRaise)
+	switch {
+	case text == "":
+	case needsCompaction && wait > 0 && in.Policy.GetRecover().GetAutoRecoverNospace():
+		out = fmt.Sprintf("the cluster recovers automatically in about %v, when enough history has expired; "+
+			"if you cannot wait, %s", wait, text)
+	case needsCompaction: // the prospect gives the same advice, with the revision
+		out = strings.Replace(out, compactOrRaise, text+"; or raise --quota-backend-bytes", 1)
+	default:
 		out += "; " + text
 	}
 	if in.State.GetPaused() != nil {

@@ -3,6 +3,7 @@ package maintenance
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -137,15 +138,22 @@ func (c *Coordinator) step(ctx context.Context) time.Duration {
 	if s.Paused != nil {
 		return c.cfg.Timing.Look
 	}
-	if rest := Settling(s, InForce(c.cfg.Schedule.Now(), c.cfg.ClusterView.Flags()), c.cfg.ClusterView.Now()); rest > 0 {
-		c.endRuns(ctx, s)
-		return rest
+	pause := Settling(s, InForce(s, c.cfg.ClusterView.Flags()), c.cfg.ClusterView.Now())
+	if pause > 0 && !slices.ContainsFunc(c.cfg.ClusterView.Alarms(), isNoSpace) {
+		if slices.ContainsFunc(s.Runs, isOpen) {
+			c.settle(ctx, Gather(ctx, c.cfg.ClusterView, c.cfg.Schedule))
+		}
+		return pause
 	}
 	if rest := c.last.Add(minStep).Sub(now); rest > 0 {
 		return rest
 	}
 	in := Gather(ctx, c.cfg.ClusterView, c.cfg.Schedule)
 	c.last = now
+	if pause > 0 {
+		c.settle(ctx, in)
+		return min(pause, urgentLook)
+	}
 	c.logClocks(in.Members)
 	c.logFewVoters(in)
 	next := c.cfg.Timing.Look

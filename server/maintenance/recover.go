@@ -61,6 +61,7 @@ func (p RecoverPlanner) Plan(in PlanInput) []Proposal {
 	plan.compact()
 	plan.defrag()
 	plan.disarm()
+	plan.markUrgent()
 	return plan.steps
 }
 
@@ -338,6 +339,9 @@ func (r *recoverSteps) disarm() {
 	r.steps = append(r.steps, p)
 }
 
+// compactOrRaise is the advice if the retained history does not fit. It names no revision; see Proposal.Blocked.
+const compactOrRaise = "compact with `upkeepctl compaction REVISION`, or raise --quota-backend-bytes"
+
 // advice returns the reason why recovery is blocked, and what an operator can do about it.
 func (r *recoverSteps) advice(tooFull, hopeless []string) string {
 	names := tooFull
@@ -356,12 +360,12 @@ func (r *recoverSteps) advice(tooFull, hopeless []string) string {
 		why += ", and no compaction is allowed, because no retention is configured (--auto-compaction-retention, " +
 			"--upkeep-recover-keep-revisions)"
 	}
-	step := "delete keys and compact"
+	step := "delete keys and " + compactOrRaise
 	needsDeletion := func(f *schedulepb.Figures) bool { return r.verdicts[f.Member].Step == room.DeleteKeys }
 	if !slices.ContainsFunc(r.in.Members, needsDeletion) {
-		step = "compact"
+		step = compactOrRaise
 	}
-	why += "; " + step + " with `upkeepctl compaction REVISION`, or raise --quota-backend-bytes"
+	why += "; " + step
 	if r.in.Run != nil {
 		why += "; then " + commandRecover
 	}

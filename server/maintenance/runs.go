@@ -69,22 +69,10 @@ func (c *Coordinator) planRun(ctx context.Context, in PlanInput, run *schedulepb
 	return steps, false
 }
 
-// endRuns ends the runs that have nothing left to do. The coordinator calls it during the pause after a task: the next task must wait for
-// the end of the pause, but a run can end at once.
-func (c *Coordinator) endRuns(ctx context.Context, s *schedulepb.State) {
-	if !slices.ContainsFunc(s.Runs, func(r *schedulepb.Run) bool { return r.State == schedulepb.Run_OPEN }) {
-		return
-	}
-	in := Gather(ctx, c.cfg.ClusterView, c.cfg.Schedule)
-	for _, run := range in.State.Runs {
-		if run.State == schedulepb.Run_OPEN {
-			c.planRun(ctx, in, run)
-		}
-	}
-}
-
 func (c *Coordinator) endRun(ctx context.Context, run *schedulepb.Run, s schedulepb.Run_State, message string) {
 	c.put(ctx, &schedulepb.Command{Action: &schedulepb.Command_EndRun{EndRun: &schedulepb.EndRun{
 		Run: run.Id, State: s, Message: message,
 	}}})
 }
+
+func isOpen(run *schedulepb.Run) bool { return run.State == schedulepb.Run_OPEN }

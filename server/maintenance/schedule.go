@@ -74,6 +74,8 @@ type Proposal struct {
 	Blocked string
 	// Yields means that the step starts only if no other step of any planner can. The plan of a run must not use it.
 	Yields bool
+	// Urgent means that the step does not wait for the pause after the last task, because writes are refused.
+	Urgent bool
 	// NextAt is the time at which the step may no longer be blocked, or the zero time if that is unknown.
 	NextAt time.Time
 	// Fail, if not empty, ends the run as failed with this message. It is used only in the plan of a run.

@@ -3,6 +3,7 @@ package maintenance
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
@@ -82,4 +83,19 @@ func prospect(members []*schedulepb.Figures) string {
 		from, to = fmt.Sprintf("%d KiB", worst.File>>10), fmt.Sprintf("%d KiB", v.Size>>10)
 	}
 	return fmt.Sprintf("%s %s from %s to about %s", step, NameOf(worst), from, to)
+}
+
+// untilContentFits returns the time until the retention allows a compaction that is enough for all full members. It
+// returns 0 if waiting does not help one of them.
+func untilContentFits(members []*schedulepb.Figures) (wait time.Duration) {
+	verdicts := recoveryOf(members)
+	for _, f := range members {
+		if v := verdicts[f.Member]; v.State == room.Full && v.Step > room.Compact {
+			if f.FitsIn == 0 {
+				return 0
+			}
+			wait = max(wait, time.Duration(f.FitsIn))
+		}
+	}
+	return wait
 }

@@ -155,12 +155,12 @@ func (s Service) Plan(ctx context.Context, r *upkeeppb.PlanRequest) (*upkeeppb.P
 // steps returns the steps that the planners of the given kind propose now, including blocked ones. Kind ANY selects all planners that can
 // be used now. Some cannot be used while the log may contain only entries that etcd understands.
 func (s Service) steps(in maintenance.PlanInput, kind schedulepb.Kind) (steps []*upkeeppb.PlanStep) {
-	held, until := s.held(in)
 	for _, planner := range s.Planners {
 		if kind == schedulepb.Kind_ANY && in.PlainLog && !planner.Plain || kind != schedulepb.Kind_ANY && planner.Kind != kind {
 			continue
 		}
 		for _, p := range planner.Plan(in) {
+			held, until := s.held(in, p)
 			step := &upkeeppb.PlanStep{Kind: p.Kind, Member: p.Member, Reason: p.Reason, Blocked: p.Blocked}
 			switch {
 			case p.Fail != "":
@@ -181,14 +181,14 @@ func (s Service) steps(in maintenance.PlanInput, kind schedulepb.Kind) (steps []
 
 // held returns the reason why the leader cannot begin a task now, or "" if it can. The returned time is when the leader can begin one, or
 // zero if this is unknown.
-func (s Service) held(in maintenance.PlanInput) (reason string, until time.Time) {
+func (s Service) held(in maintenance.PlanInput, step maintenance.Proposal) (reason string, until time.Time) {
 	rest := maintenance.Settling(in.State, in.Policy, in.Now)
 	switch {
 	case in.State.Paused != nil:
 		return "maintenance is paused", time.Time{}
 	case in.State.Open != nil:
 		return fmt.Sprintf("task %d is open", in.State.Open.Sequence), time.Time{}
-	case rest > 0:
+	case rest > 0 && !step.Urgent:
 		return "waiting for the members to settle after the last task", in.Now.Add(rest)
 	}
 	return "", time.Time{}
