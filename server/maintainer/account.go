@@ -8,6 +8,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/inspect"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
@@ -55,12 +56,17 @@ func (m *Maintainer) forecast(ctx context.Context) {
 			Prefix: func() string { return a.MostHistory(inspect.FirstPart) },
 			Room:   quota - a.File + of.State.Backend.ReusableBytes(),
 			Window: of.Config.AutoCompaction.Period, Revisions: of.Config.AutoCompaction.Revisions,
+			ByRevision: of.Config.AutoCompaction.Mode == config.CompactRevision, Revision: store.Revision(),
 		}
 		used := a.File - a.Free
 		if packs {
 			used = own.Packed[room.Defragment]
 			file.Room = file.Verdict.Goal - used
 			file.Window = cmp.Or(of.Config.Upkeep.MinRetention, file.Window)
+			file.Shortens = of.Config.Upkeep.MinRetention > 0
+		}
+		if file.Window > 0 && of.Compactor == nil && !m.view.PlainLog() { // otherwise, the member may have no samples
+			file.FirstExpiry = m.room.untilExpired(file.Window, func(int64) bool { return true })
 		}
 		series = series.Add(filePoint{
 			Used: float64(used), Data: float64(a.Data),

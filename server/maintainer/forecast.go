@@ -21,6 +21,8 @@ import (
 // of data are overwritten at 1 MB a minute, in a quota of 100 MB. With a retention of an hour, the file levels off at
 // 76 MB, and there is no warning. With two hours, it is full after 90 minutes. A file is therefore full at the later of
 // two times: when its growth has used up the room, and when its data and the history of a whole window no longer fit.
+//
+// The exception is a new retention. It counts all earlier history as new, so the file may be full before any expires.
 
 // forecastInterval is the time between two points of a fileSeries. All rates are per interval.
 const forecastInterval = time.Minute
@@ -64,6 +66,13 @@ type fileState struct {
 	// At most one kind of retention is set.
 	Window    time.Duration
 	Revisions int64
+	// ByRevision reports whether --auto-compaction-retention means revisions, even if it is not set.
+	ByRevision bool
+	// Shortens reports whether Window is --upkeep-min-retention.
+	Shortens bool
+	// FirstExpiry is the time until any history is older than Window. It is 0 once the retention has run for that long.
+	FirstExpiry time.Duration
+	Revision    int64 // the current one
 }
 
 // perByte returns the space that one byte of data or history takes in filePoint.Used.
@@ -86,6 +95,7 @@ type outlook struct {
 	points         int
 	current        float64 // the part of Used that is due to the current data
 	data, history  float64 // the growth of the data, and the rate at which writes add history
+	revisions      float64 // the rate of new revisions
 	kept           float64 // the size at which the history levels off; infinite if nothing compacts
 	capacity, left float64 // the most that may be used, and the number of intervals until then
 }
@@ -124,6 +134,8 @@ func (s fileSeries) steadyGrowth(f fileState) *fullWarning {
 
 func intervals(n float64) time.Duration { return time.Duration(n * float64(forecastInterval)) }
 
+func inIntervals(d time.Duration) float64 { return float64(d) / float64(forecastInterval) }
+
 // look makes a forecast with the rates of the recent points.
 func (s fileSeries) look(f fileState, recent fileSeries) outlook {
 	last := s[len(s)-1]
@@ -139,21 +151,24 @@ func (s fileSeries) look(f fileState, recent fileSeries) outlook {
 	o.data = perByte * recent.rate(func(p filePoint) float64 { return p.Data })
 	written := recent.rate(func(p filePoint) float64 { return p.Written })
 	o.history = max(0, max(growth, written*perByte)-o.data)
+	o.revisions = recent.rate(func(p filePoint) float64 { return p.Revision })
 	switch {
 	case f.Window > 0:
 		o.kept = o.history * float64(f.Window+maintenance.SampleInterval(f.Window)) / float64(forecastInterval)
 	case f.Revisions > 0:
-		revisions := recent.rate(func(p filePoint) float64 { return p.Revision })
-		o.kept = o.history * (float64(f.Revisions)/max(revisions, 1.0/day) + revisionsLag)
+		o.kept = o.history * (float64(f.Revisions)/max(o.revisions, 1.0/day) + revisionsLag)
 	default:
 		o.kept = s.keptByClients(o.history, perByte)
 	}
 	o.left = max(0, float64(f.Room)/growth)
-	if spare := o.capacity - o.current - o.kept; spare > 0 {
+	if spare := o.capacity - o.current - o.kept; spare > 0 && !o.expiresTooLate() {
 		o.left = max(o.left, spare/o.data) // infinite if the data does not grow
 	}
 	return o
 }
+
+// expiresTooLate reports whether the file is full before the retention allows its first compaction.
+func (o outlook) expiresTooLate() bool { return o.left < inIntervals(o.FirstExpiry) }
 
 // rate returns the growth of a figure that has lasted for the whole series: the smallest step between the averages of
 // its quarters. So neither an import that has ended nor the ups and downs between compactions count.

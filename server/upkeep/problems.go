@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
@@ -125,12 +127,30 @@ func roomProblems(members []*schedulepb.Figures) (found []string) {
 	if shortened != "" {
 		found = append(found, shortened)
 	}
-	for _, f := range members {
-		if f.Forecast != "" {
-			found = append(found, f.Forecast)
-		}
+	if text := forecast(members); text != "" {
+		found = append(found, text)
 	}
 	return found
+}
+
+// forecast returns one warning for all files that fill up, or "" if none does. All members have the same content, so
+// the advice for the one with the least room also helps the others.
+func forecast(members []*schedulepb.Figures) string {
+	warned := slices.DeleteFunc(slices.Clone(members), func(f *schedulepb.Figures) bool { return f.Forecast == "" })
+	if len(warned) == 0 {
+		return ""
+	}
+	slices.SortFunc(warned, func(a, b *schedulepb.Figures) int {
+		return cmp.Or(cmp.Compare(a.Quota-a.InUse, b.Quota-b.InUse), cmp.Compare(a.Name, b.Name))
+	})
+	var others []string
+	for _, f := range warned[1:] {
+		others = append(others, maintenance.NameOf(f))
+	}
+	if len(others) == 0 {
+		return warned[0].Forecast
+	}
+	return fmt.Sprintf("%s. Room is also running out on %s", warned[0].Forecast, english.WordSeries(others, "and"))
 }
 
 func mebibytes(n int64) float64 { return float64(n) / (1 << 20) }

@@ -107,50 +107,23 @@ func TestAdviceAfterAnAlarm(t *testing.T) {
 	}
 }
 
-// If the forecast advises a defragmentation or a retention, following it must end the warning.
-func TestAdviceOfTheForecast(t *testing.T) {
-	problems := func(t *testing.T, c *cluster.Cluster) string { return strings.Join(statusOf(t, c).Problems, "\n") }
-	t.Run("a defragmentation", func(t *testing.T) {
-		virtual.Test(t, func(t *testing.T) {
-			c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.LongRun())
-			for i := 0; c.Leader().Status().DbSizeInUse < smallQuota*92/100; i++ {
-				if err := putMany(t, c.Leader(), strconv.Itoa(i), 10, 2100); err != nil {
-					t.Fatal(err)
-				}
-				time.Sleep(200 * time.Millisecond)
-			}
-			time.Sleep(2 * time.Minute)
-			advice := problems(t, c)
-			find(t, `(defragment it)`, advice)
-			c.Leader().Defrag()
-			checkPromise(t, advice, c.Leader().Status().DbSize)
-			if time.Sleep(2 * time.Minute); problems(t, c) != "" {
-				t.Errorf("after the defragmentation: %s", problems(t, c))
-			}
-		})
-	})
-	t.Run("a retention", func(t *testing.T) {
-		virtual.Test(t, func(t *testing.T) {
-			c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.LongRun())
-			write := func(minutes int) {
-				for range minutes {
-					if err := putMany(t, c.Leader(), "hot", 60, 900); err != nil {
-						t.Fatal(err)
-					}
-					time.Sleep(time.Minute)
-				}
-			}
-			write(15)
-			retention, err := time.ParseDuration(find(t, `--auto-compaction-retention=(\w+) would fit`, problems(t, c)))
-			if err != nil {
+// If the forecast advises a defragmentation, following it must end the warning.
+func TestAdvisedDefragmentation(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.LongRun())
+		for i := 0; c.Leader().Status().DbSizeInUse < smallQuota*92/100; i++ {
+			if err := putMany(t, c.Leader(), strconv.Itoa(i), 10, 2100); err != nil {
 				t.Fatal(err)
 			}
-			c.Compact(c.Leader().Server().Revision()) // the window begins with the flag
-			c.SetRetention(retention)
-			write(2 * int(retention.Minutes()))
-			if text := problems(t, c); strings.Contains(text, "is full in") {
-				t.Errorf("with a retention of %v: %s", retention, text)
-			}
-		})
+			time.Sleep(200 * time.Millisecond)
+		}
+		time.Sleep(2 * time.Minute)
+		advice := warningsOf(t, c)
+		find(t, `(defragment it)`, advice)
+		c.Leader().Defrag()
+		checkPromise(t, advice, c.Leader().Status().DbSize)
+		if time.Sleep(2 * time.Minute); warningsOf(t, c) != "" {
+			t.Errorf("after the defragmentation: %s", warningsOf(t, c))
+		}
 	})
 }

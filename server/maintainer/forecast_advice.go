@@ -1,0 +1,91 @@
+package maintainer
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+)
+
+// advisedShare is the part of the capacity, and of the remaining time, that the advised retention would use.
+const advisedShare = 0.8
+
+// advice names the cause, and a remedy that works if an operator follows it now.
+func (o outlook) advice() string {
+	// fitting is the retention for which the data leaves room.
+	fitting := (advisedShare*o.capacity - o.current - o.data*o.left) / o.history
+	levelsOff := o.current+o.kept < o.capacity
+	switch {
+	case !(fitting > 0) || o.history == 0 || levelsOff && !o.expiresTooLate():
+		return o.remedy()
+	case levelsOff:
+		return fmt.Sprintf("%s. The retention compacts it only in %s; run %s",
+			o.historyText(), timeText(inIntervals(o.FirstExpiry)), o.compaction())
+	}
+	return fmt.Sprintf("%s. %s; %s", o.historyText(), o.cause(), o.retentionAdvice(min(fitting, 365*day)))
+}
+
+// cause says why the history does not level off in time.
+func (o outlook) cause() string {
+	if math.IsInf(o.kept, 1) {
+		return "Nothing compacts it"
+	}
+	needs := maintenance.SizeText(int64(o.current + o.kept))
+	switch {
+	case o.Window > 0:
+		return fmt.Sprintf("A retention of %s needs %s", retentionText(o.Window), needs)
+	case o.Revisions > 0:
+		return fmt.Sprintf("A retention of %s needs %s", english.Plural(int(o.Revisions), "revision", ""), needs)
+	}
+	return "With the compactions of its clients, it needs " + needs
+}
+
+// retentionAdvice names the flags that keep the history of at most the given number of intervals.
+//
+// A retention of revisions acts at once. A time must also be short enough for the first history to expire before the
+// file is full. If that would cost more than half of the retention, the advice includes a compaction instead.
+func (o outlook) retentionAdvice(fitting float64) string {
+	flags := o.retentionFlag()
+	if o.ByRevision {
+		if revisions := int64((fitting - revisionsLag) * o.revisions); revisions > 0 {
+			return fmt.Sprintf("%s=%d would fit", flags, revisions)
+		}
+		flags = "--auto-compaction-mode=periodic " + flags // the other mode does not compact often enough
+	}
+	if inTime := advisedShare*o.left + o.knownAge(intervals(fitting/2)); inTime >= fitting/2 {
+		return fmt.Sprintf("%s=%s would fit", flags, retentionText(intervals(min(fitting, inTime))))
+	}
+	return fmt.Sprintf("%s=%s would fit, if you also run %s", flags, retentionText(intervals(fitting)), o.compaction())
+}
+
+// knownAge returns the age in intervals that a new retention would find for the oldest history. A much shorter
+// retention takes the time between the old samples for downtime; see apply.Expired.
+func (f fileState) knownAge(retention time.Duration) float64 {
+	if !f.Shortens && maintenance.SampleInterval(f.Window) >= 2*maintenance.SampleInterval(retention) {
+		return 0
+	}
+	return inIntervals(max(0, f.Window-f.FirstExpiry))
+}
+
+// retentionFlag returns the flag that limits the history near the quota.
+func (f fileState) retentionFlag() string {
+	if f.Shortens {
+		return "--upkeep-min-retention"
+	}
+	return "--auto-compaction-retention"
+}
+
+// compaction returns the command that removes the whole history.
+func (f fileState) compaction() string { return fmt.Sprintf("`upkeepctl compaction %d`", f.Revision) }
+
+// retentionText formats a duration as a value of the flag, such as 1h45m.
+func retentionText(d time.Duration) string {
+	if d >= 10*time.Minute {
+		d = d.Truncate(time.Minute)
+	}
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(max(d.Truncate(time.Second), time.Second).String())
+}

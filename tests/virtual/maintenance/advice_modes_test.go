@@ -1,0 +1,180 @@
+package maintenance
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+)
+
+// follow executes the first advice in a warning as an operator would: the commands, and a restart with the flags.
+func follow(t *testing.T, c *cluster.Cluster, warning string) {
+	t.Helper()
+	t.Log(warning)
+	if strings.Contains(warning, "`upkeepctl compaction ") {
+		rev, _ := strconv.ParseInt(find(t, `upkeepctl compaction (\d+)`, warning), 10, 64)
+		c.Compact(rev)
+	}
+	flags := map[string]string{}
+	for _, flag := range regexp.MustCompile(`--([a-z-]+)=(\w+)`).FindAllStringSubmatch(warning, -1) {
+		flags[flag[1]] = flag[2]
+	}
+	c.Leader().Reconfigure(func(c *config.Config) {
+		var err error
+		mode := cmp.Or(flags["auto-compaction-mode"], c.AutoCompaction.Mode)
+		retention := cmp.Or(flags["auto-compaction-retention"], c.AutoCompaction.String())
+		c.AutoCompaction, err = config.ParseRetention(mode, retention)
+		if least := flags["upkeep-min-retention"]; least != "" && err == nil {
+			c.Upkeep.MinRetention, err = time.ParseDuration(least)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// addHistory adds history at a rate that fills smallQuota in about an hour.
+func addHistory(t *testing.T, c *cluster.Cluster, minutes int) {
+	t.Helper()
+	for minute := range minutes {
+		if err := putMany(t, c.Leader(), "hot", 60, 900); err != nil {
+			t.Fatalf("in minute %d of %d: %v", minute, minutes, err)
+		}
+		time.Sleep(time.Minute)
+	}
+}
+
+func warningsOf(t *testing.T, c *cluster.Cluster) string {
+	return strings.Join(statusOf(t, c).Problems, "\n")
+}
+
+// inEachMode runs a test with each way of keeping too much history, with and without automatic recovery.
+func inEachMode(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
+	for name, mode := range map[string]struct {
+		retention config.Retention
+		least     time.Duration
+	}{
+		"no time":        {retention: config.Retention{Mode: config.CompactPeriodic}},
+		"no revisions":   {retention: config.Retention{Mode: config.CompactRevision}},
+		"a day":          {retention: config.Retention{Mode: config.CompactPeriodic, Period: 24 * time.Hour}},
+		"many revisions": {retention: config.Retention{Mode: config.CompactRevision, Revisions: 1000}},
+		"a minimum":      {config.Retention{Mode: config.CompactPeriodic, Period: 24 * time.Hour}, 5 * time.Hour},
+	} {
+		for _, automatic := range []bool{false, true} {
+			if mode.least > 0 && !automatic {
+				continue
+			}
+			t.Run(fmt.Sprintf("%s,recovery=%t", name, automatic), func(t *testing.T) {
+				virtual.Test(t, func(t *testing.T) {
+					test(t, cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.LongRun(),
+						cluster.LogSegments(1<<20), cluster.Configure(func(c *config.Config) {
+							c.AutoCompaction = mode.retention
+							c.Upkeep.RecoverNoSpace, c.Upkeep.MinRetention = automatic, mode.least
+						})))
+				})
+			})
+		}
+	}
+}
+
+// Whether an operator follows the forecast early or late, no write is refused, and the warning ends.
+func TestAdvisedRetention(t *testing.T) {
+	for name, minutes := range map[string]int{"early": 20, "late": 42} {
+		t.Run(name, func(t *testing.T) {
+			inEachMode(t, func(t *testing.T, c *cluster.Cluster) {
+				addHistory(t, c, minutes)
+				follow(t, c, warningsOf(t, c))
+				addHistory(t, c, 75)
+				if text := warningsOf(t, c); strings.Contains(text, "is full in") {
+					t.Errorf("after following the advice: %s", text)
+				}
+			})
+		})
+	}
+}
+
+// A file that is nearly full and does not grow gets advice on its history, or on its data.
+func TestAdviceForANearlyFullFile(t *testing.T) {
+	inEachMode(t, func(t *testing.T, c *cluster.Cluster) {
+		fill := func(prefix func(int) string) string {
+			for i := 0; c.Leader().Server().Figures().Account.Packed < smallQuota*82/100; i++ {
+				if err := putMany(t, c.Leader(), prefix(i), 50, 1950); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(200 * time.Millisecond)
+			}
+			time.Sleep(time.Minute)
+			return warningsOf(t, c)
+		}
+		ends := func(warning string) {
+			if time.Sleep(2 * time.Minute); warningsOf(t, c) != "" {
+				t.Fatalf("after following %q: %s", warning, warningsOf(t, c))
+			}
+		}
+		warning := fill(func(int) string { return "hot" })
+		follow(t, c, find(t, `(.* of its content is history.*)`, warning))
+		ends(warning)
+
+		warning = fill(strconv.Itoa)
+		find(t, `(delete keys and compact, or raise --quota-backend-bytes)`, warning)
+		c.Leader().SetQuota(2 * smallQuota)
+		ends(warning)
+		c.Leader().SetQuota(smallQuota)
+		deleted, err := c.Leader().Client().Delete(t.Context(), "1", clientv3.WithPrefix())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Compact(deleted.Header.Revision)
+		ends(warning)
+	})
+}
+
+// A retention that would fit does not end the warning if the file is full before the first compaction.
+func TestRetentionThatBeginsTooLate(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.LongRun())
+		addHistory(t, c, 30)
+		c.SetRetention(40 * time.Minute)
+		addHistory(t, c, 10)
+		follow(t, c, find(t, `(.*is full in.*)`, warningsOf(t, c)))
+		addHistory(t, c, 60)
+	})
+}
+
+// Clients such as Kubernetes compact by themselves. If they keep too much, the advised retention must take over.
+func TestAdviceIfClientsCompact(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.LongRun())
+		addHistory(t, c, 35)
+		c.Compact(3)
+		addHistory(t, c, 10)
+		follow(t, c, find(t, `(.*the compactions of its clients.*)`, warningsOf(t, c)))
+		addHistory(t, c, 75)
+	})
+}
+
+func TestAdviceIsGivenOnce(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Quota(smallQuota), cluster.Retention(24*time.Hour), cluster.LongRun())
+		addHistory(t, c, 10)
+		mentions(t, c, "m0", "m1", "m2")
+		if text := warningsOf(t, c); strings.Count(text, "would fit") != 1 {
+			t.Errorf("the problems are:\n%s", text)
+		}
+		for putMany(t, c.Leader(), "hot", 50, 1950) == nil {
+			time.Sleep(200 * time.Millisecond)
+		}
+		if text := statusOf(t, c).WayOut; strings.Count(text, "upkeepctl compaction") != 1 {
+			t.Errorf("the advice is %q", text)
+		}
+	})
+}
