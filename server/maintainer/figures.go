@@ -90,6 +90,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	if m.writesWait != nil && m.writesWait() {
 		f.WritesWaitFor = m.waitsFor()
 	}
+	f.Retention = describeRetention(m.cfg)
 	f.ShortenedRetention = m.shortenedRetention()
 	f.LogKept, f.LogLimit = m.node.KeptLog()
 	paced := m.pace.Stats()

@@ -143,6 +143,12 @@ func (m *Maintenance) Status(r *upkeeppb.StatusResponse) error {
 		m.wrap("Now", 10, "nothing is under maintenance")
 	}
 	m.wrap("Policy", 10, policyText(r.Policy)+" ("+sourceText(r.PolicySource)+")")
+	if retention := retentionText(r); retention != "" {
+		m.wrap("Retention", 10, retention)
+	}
+	if backup := lastBackupText(r); backup != "" {
+		m.wrap("Backup", 10, backup)
+	}
 	if voters := votersText(r); voters != "" {
 		m.wrap("Voters", 10, voters)
 	}
@@ -171,7 +177,7 @@ func (m *Maintenance) Status(r *upkeeppb.StatusResponse) error {
 	}
 	if len(r.Next) > 0 {
 		fmt.Fprintln(m.out, "\nNext")
-		m.steps(r.Next[:min(len(r.Next), maxNextSteps)])
+		m.steps(nextSteps(r))
 	}
 	m.runs(r.Runs)
 	return nil
@@ -179,6 +185,18 @@ func (m *Maintenance) Status(r *upkeeppb.StatusResponse) error {
 
 // maxNextSteps is how many of the next steps Status prints. `maintenance plan` prints all of them.
 const maxNextSteps = 5
+
+// nextSteps returns the steps that Status prints. If the recovery can do nothing, the advice is next to the alarms, and
+// the step does not repeat it.
+func nextSteps(r *upkeeppb.StatusResponse) []*upkeeppb.PlanStep {
+	steps := slices.Clone(r.Next[:min(len(r.Next), maxNextSteps)])
+	if first := steps[0]; r.WayOut != "" && first.Kind == schedulepb.Kind_RECOVER && first.Blocked != "" &&
+		first.NextAt == 0 && r.Open == nil {
+		steps[0] = proto.CloneOf(first)
+		steps[0].Blocked = "see Alarms above"
+	}
+	return steps
+}
 
 func alarmsText(r *upkeeppb.StatusResponse) string {
 	var alarms []*pb.AlarmMember

@@ -28,6 +28,30 @@ func policyText(p *schedulepb.Policy) string {
 	return text
 }
 
+// retentionText returns the retention of the leader, which compacts, or without one, that of the called member. It
+// returns "" if this member does not report it.
+func retentionText(r *upkeeppb.StatusResponse) string {
+	for _, f := range r.Members {
+		if f.Member == cmp.Or(r.Leader, r.MemberId) {
+			return f.Retention
+		}
+	}
+	return ""
+}
+
+// lastBackupText says when the last backup was taken. It returns "" if there is none, and the policy requires none.
+func lastBackupText(r *upkeeppb.StatusResponse) string {
+	newest, _ := maintenance.KnownBackups(&schedulepb.State{Outcomes: r.Outcomes})
+	switch {
+	case !newest.IsZero():
+		age := max(0, time.Unix(0, r.Time).Sub(newest)).Truncate(time.Second)
+		return fmt.Sprintf("last at %s, %v ago", at(newest.UnixNano()), age)
+	case r.Policy.GetBackup().GetEnabled():
+		return "none yet"
+	}
+	return ""
+}
+
 // votersText says how many of the wanted voters answer, and what happens to lost ones. It returns "" if no number is wanted.
 func votersText(r *upkeeppb.StatusResponse) string {
 	p := r.Policy.GetMembers()
