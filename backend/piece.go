@@ -9,6 +9,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -94,7 +95,11 @@ func (b *Backend) pieceBytes() int64 {
 		most = min(most, (b.cfg.QuotaBytes-file+b.sizes.reusable())/piecesInRoom)
 	}
 	if free, err := b.cfg.FreeBytes(filepath.Dir(b.cfg.Path)); err == nil {
-		most = min(most, free/piecesInRoom+b.sizes.reusable()/piecesInRoom)
+		onDisk := free / piecesInRoom
+		if onDisk < most && vfs.OverwritingOf(b.cfg.Path) == vfs.InPlace {
+			onDisk += b.sizes.reusable() / piecesInRoom
+		}
+		most = min(most, onDisk)
 	}
 	return most
 }

@@ -9,6 +9,9 @@ const (
 	// recoveryBytes is the minimum free space on every disk. It is reserved for the time when writes are refused: for log entries with
 	// deletions, compactions and alarms, and for commits of the database.
 	recoveryBytes = 8 << 20
+	// mostRewrittenBytes limits the reserve for DatabaseSpace.Rewritten, so that a large database does not refuse
+	// writes while many gigabytes are free.
+	mostRewrittenBytes = 1 << 30
 )
 
 // Disk describes the free space on the disk of a directory.
@@ -26,12 +29,14 @@ type DatabaseSpace struct {
 	Reusable  int64 // free pages of the file, which new data uses first
 	Pending   int64 // accepted writes that are not in the file yet
 	Temporary int64 // copies of the database that will be deleted soon, such as that of a defragmentation
+	Rewritten int64 // pages that a compaction may write again, if the file system then keeps their old space
 }
 
 // DatabaseDisk returns the state of the disk with the database. refused reports whether this member currently refuses writes because of a
 // lack of space.
 func DatabaseDisk(dir string, free int64, space DatabaseSpace, refused bool) Disk {
-	return newDisk(dir, free, reserveBytes+space.Pending-space.Reusable/reusablePart-space.Temporary, refused)
+	reserve := reserveBytes + min(space.Rewritten, mostRewrittenBytes)
+	return newDisk(dir, free, reserve+space.Pending-space.Reusable/reusablePart-space.Temporary, refused)
 }
 
 // LogDisk returns the state of a disk that contains only the log. It needs less free space, because the log deletes its oldest segments.

@@ -19,6 +19,8 @@ func TestDatabaseDisk(t *testing.T) {
 		{name: "what is pending comes on top", free: 25 * mib, space: DatabaseSpace{Pending: 10 * mib}, full: true},
 		{name: "a defragmentation gives its copy back", free: 12 * mib, space: DatabaseSpace{Temporary: 10 * mib}},
 		{name: "after a compaction the file has space", free: 14 * mib, space: DatabaseSpace{Reusable: 40 * mib}, refused: true},
+		{name: "a compaction needs new space", free: 50 * mib, space: DatabaseSpace{Rewritten: 40 * mib}, full: true},
+		{name: "this reserve has a limit", free: 1100 * mib, space: DatabaseSpace{Rewritten: 8000 * mib}},
 		{name: "commits and the log need some in any case", free: 7 * mib, space: DatabaseSpace{Reusable: 1000 * mib}, full: true},
 	} {
 		if d := DatabaseDisk("data", test.free, test.space, test.refused); d.Full() != test.full {

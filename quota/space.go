@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/leftover"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
@@ -114,7 +115,13 @@ func (d *Disk) Fields() []zap.Field {
 func (s *DiskSpace) findFull(database *backend.Backend, refused bool) (full []Disk) {
 	sizes := database.Sizes()
 	if free, err := s.free(s.dataDir); err == nil {
-		space := DatabaseSpace{Reusable: sizes.File - sizes.InUse, Pending: sizes.Pending}
+		space := DatabaseSpace{Pending: sizes.Pending}
+		switch vfs.OverwritingOf(database.Path()) {
+		case vfs.InPlace:
+			space.Reusable = sizes.File - sizes.InUse
+		case vfs.KeepsExtents:
+			space.Rewritten = sizes.Live()
+		}
 		d := DatabaseDisk(s.dataDir, free, space, refused)
 		if d.Full() {
 			space.Temporary = temporaryBytes(s.dataDir) + database.NamelessBytes()
