@@ -14,7 +14,7 @@
 //
 // The reason for the delay is recorded in the schedule, where operators can read it. When m3 answers again, the coordinator writes the
 // first step that is not blocked to the log, as a task. Apply refuses the task if another one is open. So at most one member is under
-// maintenance, even while the leader changes.
+// maintenance, even while the leader changes; see Exceptions below.
 //
 // # Agent
 //
@@ -26,8 +26,19 @@
 //	9 s  finish {task 7, DONE, 1.0 GiB → 450 MiB}
 //
 // The reports renew a lease. If none has been applied for 20 s, m2 stops the task. The leader closes the task only after 60 s without a
-// report, or after 30 s if m2 has been unreachable for that long. So two members never execute tasks at the same time, even if one of them
-// is partitioned. After a restart, m2 finds its open task with the incarnation of the previous process, and closes it as interrupted.
+// report, or after 30 s if m2 has been unreachable for that long. So a partitioned member has stopped before the next
+// task begins. After a restart, m2 finds its open task with the incarnation of the previous process, and closes it as
+// interrupted.
+//
+// # Exceptions
+//
+// Two members can be under maintenance at the same time in four cases, which docs/maintenance.md lists, too:
+//
+//   - A client calls Defragment while there is no leader, or while the log is plain; see [Asked].
+//   - A member is full, and the member with the open task no longer answers; see package maintainer.
+//   - The machine of m2 rejects connections, so the leader takes m2 for stopped, and closes its task after 10 s. If the
+//     cause is a firewall, m2 continues for the remaining 10 s of its lease.
+//   - A member copies its file without a task: at its start, or in a compaction; see backend/repack.go.
 //
 // # Planners
 //

@@ -103,8 +103,7 @@ type Schedule interface {
 }
 
 // Timing contains the intervals of reports, and the timeouts that apply if reports are missing. Lease must be much shorter than Abandon, so
-// that a member that cannot report stops its task well before the leader closes the task. This ensures that two members never execute tasks
-// at the same time.
+// that a member that cannot report stops its task well before the leader closes the task.
 type Timing struct {
 	// Report is the interval at which the agent reports on its running task.
 	Report time.Duration
