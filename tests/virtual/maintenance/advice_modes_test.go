@@ -13,6 +13,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -90,6 +91,9 @@ func inEachMode(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
 func TestAdvisedRetention(t *testing.T) {
 	for name, minutes := range map[string]int{"early": 20, "late": 42} {
 		t.Run(name, func(t *testing.T) {
+			if name == "early" {
+				longrun.Only(t)
+			}
 			inEachMode(t, func(t *testing.T, c *cluster.Cluster) {
 				addHistory(t, c, minutes)
 				follow(t, c, warningsOf(t, c))
