@@ -63,12 +63,10 @@ func TestFullBtrfs(t *testing.T) {
 			_, err = client.Compact(ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
 			check(t, err)
 			t.Logf("%d MiB are free after the compaction", disk.free()>>20)
-			if copies {
-				wait.ForSuccess(t, "space for a copy, which Btrfs frees with a delay", func() error {
-					_, err := client.Defragment(ctx, m.ClientURL)
-					return err
-				})
-			}
+			wait.ForSuccess(t, "space for a copy, which Btrfs frees with a delay", func() error {
+				_, err := client.Defragment(ctx, m.ClientURL)
+				return err
+			})
 			takesWrites(t, client)
 		})
 	}
