@@ -37,6 +37,9 @@ type Config struct {
 	// Walked is the result of File.Walk for the file at Path. With it, Open need not check all
 	// pages again. If it is nil, Open checks them.
 	Walked *Walk
+	// NoChecksums makes the backend trust its data, as etcd does. Copies are not checked for damage, and seals have no
+	// checksums.
+	NoChecksums bool
 	// Mlock locks the file in memory.
 	Mlock bool
 	// OnCommit is called on the committer goroutine after every commit, when readers already see
@@ -59,7 +62,7 @@ type Config struct {
 	// fresh is set when a copier opens the copy that it has just created. Opening it needs no check:
 	// the copier checks the pages later, and the free list is known to be correct.
 	fresh bool
-	// largeBytes (LargeBytes) is the size from which a file gets a seal. Tests lower it.
+	// largeBytes (LargeBytes) is the size from which a seal allows a quick start. Tests lower it.
 	largeBytes int64
 
 	// step is a hook for tests. It is called before each step of a defragmentation or a snapshot,
@@ -135,8 +138,9 @@ type Backend struct {
 	sizes   sizeGauges
 	cold    coldReads
 
-	unchecked *handle     // the file that Open has opened, if CompleteCheck has to check it
-	damaged   atomic.Bool // set by CompleteCheck
+	unchecked     atomic.Bool   // OpenSealed has left out pages, and they have not been checked since
+	provenance    atomic.Int32  // a Provenance
+	damageChanged chan struct{} // capacity 1
 
 	journals journals
 	freeing  atomic.Int64 // number of tasks that will free pages; see Freeing
@@ -167,13 +171,14 @@ type applied struct{ index, term uint64 }
 // error is a *LockedError. If the file is not a valid store, the error matches ErrCorrupt.
 func Open(cfg Config) (*Backend, error) {
 	cfg.setDefaults()
-	b := &Backend{cfg: cfg, reaper: newReaper()}
+	b := &Backend{cfg: cfg, reaper: newReaper(), damageChanged: make(chan struct{}, 1)}
+	seal := readSeal(cfg.Path) // first, because opening the file may change its state
 	db, err := openBolt(cfg.Path, &cfg)
 	if err != nil {
 		return nil, err
 	}
 	b.cfg.Walked = nil // release it: the list of free pages may be long
-	err = errors.Join(RemoveSeal(cfg.Path), removeLeftovers(&cfg))
+	err = removeLeftovers(&cfg)
 	if err == nil && !cfg.NoSync {
 		// The last process may have created or replaced the file without a successful sync of the directory.
 		err = cfg.syncDir(filepath.Dir(cfg.Path))
@@ -181,17 +186,18 @@ func Open(cfg Config) (*Backend, error) {
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	if b.current, err = newHandle(db, b.reaper); err != nil {
+	if b.current, err = b.newHandle(db); err != nil {
 		return nil, err
 	}
-	if boltfile.IsPartial(cfg.Walked) {
-		b.unchecked = b.current
-	}
+	b.unchecked.Store(boltfile.IsPartial(cfg.Walked))
 	shared, err := b.prepare(b.current)
 	if err != nil {
 		return nil, errors.Join(err, db.Close(), b.current.file.Close())
 	}
 	state, err := countState(shared)
+	if err == nil {
+		err = b.breakSeal(seal, shared)
+	}
 	if err != nil {
 		return nil, errors.Join(err, shared.tx.Rollback(), db.Close(), b.current.file.Close())
 	}
@@ -333,6 +339,14 @@ func (b *Backend) Err() error {
 		return b.pipeline.mu.failure
 	}
 	return b.pipeline.mu.lastError
+}
+
+// Settled reports whether the last log entry was applied completely, and the last commit has succeeded.
+func (b *Backend) Settled() bool {
+	b.pipeline.mu.Lock()
+	inEntry := b.pipeline.mu.inEntry
+	b.pipeline.mu.Unlock()
+	return !inEntry && b.Err() == nil
 }
 
 // Failed returns a channel that is closed when a commit has failed permanently and will not be retried.

@@ -20,10 +20,15 @@ const maxGrowthBytes = 16 << 20
 
 // write commits a job, and measures the processor time if it has background operations.
 func (b *Backend) write(j *job) (err error) {
+	write := func() error { return catch(func() error { return b.writeNow(j) }) }
 	if len(j.background) == 0 {
-		return b.writeNow(j)
+		err = write()
+	} else {
+		j.worked, err = pace.Worked(write)
 	}
-	j.worked, err = pace.Worked(func() error { return b.writeNow(j) })
+	if errors.Is(err, ErrCorrupt) {
+		b.Condemn(err)
+	}
 	return err
 }
 
@@ -47,18 +52,20 @@ func (b *Backend) writeNow(j *job) (err error) {
 	b.current.db.AllocSize = growthBytes(tx.Size())
 	committed := false
 	defer func() {
-		if r := recover(); r != nil { // bbolt panics on a damaged page
-			err = boltfile.Corruptf("%s: %v", b.cfg.Path, r)
-		}
 		if !committed {
 			_ = tx.Rollback() // if Commit has failed, this returns ErrTxClosed, which does not matter
 		}
 	}()
+	last := b.state.Load().shared
+	if tx.ID() <= last.tx.ID() {
+		return errOldState
+	}
 	if err := b.cutPieces(tx, j); err != nil {
 		return err
 	}
 	small := smallOps(j)
 	growth := stateGrowth(tx, small)
+	b.current.lastCommit.Store(&lastCommit{tx.ID(), last.written, last.written.with(tx, j, small)})
 	if err := writeJob(tx, j, small); err != nil {
 		return err
 	}
@@ -115,6 +122,11 @@ func smallOps(j *job) []Op {
 			Op{Bucket: schema.Meta, Key: []byte(schema.MetaConsistentIndex), Value: schema.Uint64(j.batch.index)},
 			Op{Bucket: schema.Meta, Key: []byte(schema.MetaTerm), Value: schema.Uint64(j.batch.term)})
 	}
+	return lastOps(ops)
+}
+
+// lastOps sorts operations in place by bucket and key, and keeps only the last one for each key.
+func lastOps(ops []Op) []Op {
 	slices.SortStableFunc(ops, compareOps)
 	last := ops[:0]
 	for i, o := range ops {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 
@@ -102,6 +101,9 @@ type copier struct {
 // newCopier checks that there is enough disk space and creates the file for the copy. The caller must
 // call discard, which removes the file. To keep the file, set c.path to "" first.
 func (b *Backend) newCopier(ctx context.Context, report pace.ProgressFunc) (*copier, error) {
+	if err := b.refuseCopy(); err != nil {
+		return nil, err
+	}
 	sizes := b.Sizes()
 	size, err := b.copyBytes(ctx)
 	if err != nil {
@@ -164,7 +166,11 @@ func (c *copier) create() (err error) {
 		return err
 	}
 	c.file, c.path = f, f.Name()
-	hasPages, err := c.listBuckets()
+	hasPages := false
+	err = catch(func() (err error) {
+		hasPages, err = c.listBuckets()
+		return err
+	})
 	c.b.cfg.step("create", c.path)
 	switch {
 	case err != nil:
@@ -350,26 +356,22 @@ func (c *copier) catchUpWith(source *sharedTx) error {
 	return c.journal.dropped()
 }
 
-// write copies one piece from source. bbolt panics on a damaged page. If that happens, write
-// returns an error, because a damaged copy must not end the process.
+// write copies one piece from source.
 func (c *copier) write(source *sharedTx) (moved int, atEnd bool, err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: %v", ErrCopyDiffers, r)
-		}
-	}()
 	if err := c.ctx.Err(); err != nil {
 		return 0, false, context.Cause(c.ctx)
 	}
 	before := c.copied
-	if c.loader != nil {
-		moved, err = c.loadFrom(source)
-	} else {
-		err = c.newDB.Update(func(tx *bolt.Tx) error {
+	err = c.catch(func() (err error) {
+		if c.loader != nil {
+			moved, err = c.loadFrom(source)
+			return err
+		}
+		return c.newDB.Update(func(tx *bolt.Tx) error {
 			moved, atEnd, err = c.update(source, tx)
 			return err
 		})
-	}
+	})
 	if err != nil {
 		return 0, false, err
 	}

@@ -61,7 +61,7 @@ func (b *Backend) Defrag(ctx context.Context, opts DefragOptions) (DefragResult,
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
 		}
-		return DefragResult{}, fmt.Errorf("defragment %s: %w", b.cfg.Path, err)
+		return DefragResult{}, fmt.Errorf("defragment %s: %w", b.cfg.Path, b.blame(ctx, err))
 	}
 	return d.result, nil
 }

@@ -93,6 +93,12 @@
 // package pace controls. None of them holds a lock that a request needs. Compactions delete old
 // revisions through the method BackgroundPiece.
 //
+// # Damage
+//
+// A page that makes bbolt panic leads to an error that matches ErrCorrupt, and the backend remembers it (damage.go).
+// Copies and Verify also compare the file with checksums (file_check.go), and a seal keeps these while the member is
+// stopped (seal.go).
+//
 // # Lock order
 //
 // pipeline.mu, then journal.mu, then reaper.mu. No lock is held during a call to bbolt or to the disk.

@@ -1,14 +1,17 @@
 package backend
 
 import (
+	"cmp"
 	"errors"
 	"os"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 )
@@ -30,17 +33,21 @@ type handle struct {
 	mayReturn bool
 	refs      atomic.Int64
 	reaper    *reaper
+
+	content    *content
+	lastCommit atomic.Pointer[lastCommit]
 }
 
 // newHandle returns a handle for db. It takes ownership of db, even if it returns an error.
-func newHandle(db *bolt.DB, r *reaper) (*handle, error) {
+func (b *Backend) newHandle(db *bolt.DB) (*handle, error) {
 	file, err := vfs.OpenShared(db.Path(), os.O_RDWR, 0)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	h := &handle{db: db, file: file, reaper: r}
+	h := &handle{db: db, file: file, reaper: b.reaper, content: &content{found: b.damageChanged}}
+	h.lastCommit.Store(&lastCommit{})
 	h.refs.Store(1)
-	r.opened()
+	b.reaper.opened()
 	return h, nil
 }
 
@@ -90,18 +97,32 @@ type sharedTx struct {
 	// cursors are reused by get, because a new cursor costs four allocations.
 	cursors     sync.Pool
 	index, term uint64 // index and term of the last log entry that tx contains
+	written     written
 }
 
 // newSharedTx opens a read transaction on the committed state. The caller must hold a reference to the handle.
 func newSharedTx(h *handle) (*sharedTx, error) {
-	shared, err := sharedTxOf(h.db, h.file)
-	if err != nil {
-		return nil, err
+	for {
+		before := h.lastCommit.Load()
+		shared, err := sharedTxOf(h.db, h.file)
+		if err != nil {
+			return nil, err
+		}
+		last, ok := h.lastCommit.Load(), false
+		if shared.written, ok = last.at(shared.tx.ID()); ok {
+			shared.handle = h
+			h.refs.Add(1)
+			return shared, nil
+		}
+		// If commits have overtaken this call, try again.
+		if err := shared.tx.Rollback(); err != nil || last == before {
+			return nil, cmp.Or(err, errOldState)
+		}
 	}
-	shared.handle = h
-	h.refs.Add(1)
-	return shared, nil
 }
+
+// errOldState means that bbolt has silently returned to the previous state.
+var errOldState = boltfile.Corruptf("the newest meta page is not valid")
 
 // sharedTxOf returns a sharedTx without a handle. The caller must keep the file open, and must
 // roll back the transaction itself.
@@ -112,15 +133,23 @@ func sharedTxOf(db *bolt.DB, file *os.File) (*sharedTx, error) {
 	}
 	shared := &sharedTx{tx: tx, file: file}
 	shared.refs.Store(1)
-	// The buckets are looked up once, here. A lookup writes to a cache in the transaction, so
-	// concurrent readers must not do it. Reading from a bucket changes nothing.
-	for b := range schema.BucketCount {
-		shared.buckets[b] = tx.Bucket(b.Bytes())
+	if err := catch(shared.findBuckets); err != nil {
+		return nil, errors.Join(err, tx.Rollback())
 	}
-	shared.cursors.New = func() any { return shared.buckets[schema.Key].Cursor() }
-	shared.index = uint64Of(shared.buckets[schema.Meta], schema.MetaConsistentIndex)
-	shared.term = uint64Of(shared.buckets[schema.Meta], schema.MetaTerm)
 	return shared, nil
+}
+
+// findBuckets looks up the buckets and the applied index, so that readers need not do it.
+func (s *sharedTx) findBuckets() error {
+	for b := range schema.BucketCount {
+		if s.buckets[b] = s.tx.Bucket(b.Bytes()); s.buckets[b] == nil && b != schema.Upkeep {
+			return boltfile.Corruptf("bucket %q is missing", b.Name())
+		}
+	}
+	s.cursors.New = func() any { return s.buckets[schema.Key].Cursor() }
+	s.index = uint64Of(s.buckets[schema.Meta], schema.MetaConsistentIndex)
+	s.term = uint64Of(s.buckets[schema.Meta], schema.MetaTerm)
+	return nil
 }
 
 func uint64Of(b *bolt.Bucket, key string) uint64 {
@@ -180,20 +209,32 @@ func (s *sharedTx) end() error {
 	return err
 }
 
-// get returns the value of a key in bucket Key, or nil if the key does not exist. The bytes are
+// get returns the value of a key in bucket Key, or nil if the key does not exist or its page is damaged. The bytes are
 // part of the memory map, so they are valid only until the sharedTx is released.
-func (s *sharedTx) get(key []byte) []byte {
-	c := s.cursors.Get().(*bolt.Cursor)
-	k, v := c.Seek(key)
-	s.cursors.Put(c)
-	if string(k) != string(key) {
+func (s *sharedTx) get(key []byte) (value []byte) {
+	_ = s.guard(schema.Key, func() error {
+		c := s.cursors.Get().(*bolt.Cursor)
+		k, v := c.Seek(key)
+		s.cursors.Put(c)
+		if string(k) == string(key) {
+			value = readable(v)
+		}
 		return nil
+	})
+	return value
+}
+
+// readable returns v after reading its last byte. If damage has made v longer than the file, the fault occurs here,
+// where it is caught, and not in the code that receives v.
+func readable(v []byte) []byte {
+	if len(v) > 0 {
+		runtime.KeepAlive(v[len(v)-1])
 	}
 	return v
 }
 
 func (s *sharedTx) scan(bucket schema.Bucket, start, end []byte, fn func(k, v []byte) error) error {
-	return scanBolt(s.buckets[bucket], s.warmer(false), start, end, fn)
+	return s.guard(bucket, func() error { return scanBolt(s.buckets[bucket], s.warmer(false), start, end, fn) })
 }
 
 func (s *sharedTx) warmer(values bool) *warmer { return newWarmer(s.tx, s.file, values) }

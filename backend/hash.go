@@ -30,7 +30,11 @@ var hashSizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
 // copy takes disk space until Hash returns. If the disk has no room for it, Hash continues with the
 // file and logs a warning.
 func (b *Backend) Hash(ctx context.Context) (uint32, error) {
-	return b.hash(ctx, b.untilHeld)
+	if err := b.CompleteCheck(ctx); err != nil {
+		return 0, err
+	}
+	sum, err := b.hash(ctx, b.untilHeld)
+	return sum, b.blame(ctx, err)
 }
 
 // deriveContext derives a context that is canceled with errUseCopy when the hash should be computed
@@ -82,7 +86,12 @@ func (b *Backend) hashFile(ctx context.Context, until deriveContext) (uint32, er
 	defer shared.unref()
 	ctx, stop := until(ctx)
 	defer stop()
-	return hashBuckets(ctx, b.cfg.Pace, shared.tx, shared.warmer(true), schema.NotCompared)
+	var sum uint32
+	err = catch(func() (err error) {
+		sum, err = hashBuckets(ctx, b.cfg.Pace, shared.tx, shared.warmer(true), schema.NotCompared)
+		return err
+	})
+	return sum, err
 }
 
 func (b *Backend) hashCopy(ctx context.Context) (uint32, error) {

@@ -52,7 +52,11 @@ func (b *Backend) Census(ctx context.Context, cells int) (Census, error) {
 		if shared.handle != of { // a defragmentation has replaced the file, so start again
 			of, counted = shared.handle, boltfile.NewCounter(cells)
 		}
-		whole, err := counted.Piece(shared.tx, shared.file, job.Size())
+		whole := false
+		err = catch(func() (err error) {
+			whole, err = counted.Piece(shared.tx, shared.file, job.Size())
+			return err
+		})
 		free := int64(shared.handle.db.Stats().FreePageN)
 		shared.unref()
 		if err != nil {
@@ -80,5 +84,10 @@ func (b *Backend) Page(ctx context.Context, id uint64, skip, limit int) (Page, e
 		return Page{}, err
 	}
 	defer shared.unref()
-	return boltfile.Show(ctx, shared.tx, shared.file, id, skip, limit)
+	var page Page
+	err = catch(func() (err error) {
+		page, err = boltfile.Show(ctx, shared.tx, shared.file, id, skip, limit)
+		return err
+	})
+	return page, err
 }

@@ -296,7 +296,7 @@ func TestDefragFailures(t *testing.T) {
 				t.Errorf("the store contains %q after the failure", got)
 			}
 			closeAndCheck(t, b)
-			if left, _ := filepath.Glob(b.cfg.Path + ".*"); len(left) > 0 {
+			if left, _ := filepath.Glob(b.cfg.Path + ".tmp.*"); len(left) > 0 {
 				t.Errorf("temporary files were left: %v", left)
 			}
 		})

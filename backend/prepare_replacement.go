@@ -25,6 +25,9 @@ func (b *Backend) PrepareReplacement(ctx context.Context, file string, keep []sc
 		return err
 	}
 	defer shared.unref()
+	if err := shared.checkSmall(); err != nil { // the new file would hide the damage
+		return err
+	}
 	db, err := openBolt(file, &b.cfg)
 	if err != nil {
 		return fmt.Errorf("prepare %s: %w", file, err)

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // ErrDirectorySync marks a replacement of the file that has taken place, but may not survive a crash. Views show the
@@ -21,9 +24,13 @@ var ErrDirectorySync = errors.New("backend: the directory could not be synced af
 // If db contains the same state as the old file, drop must be nil. Otherwise the pending changes
 // are dropped, and calls that wait for them return the error drop.
 func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
-	h, err := newHandle(db, b.reaper)
+	h, err := b.newHandle(db)
 	if err != nil {
 		return err
+	}
+	if drop == nil {
+		h.content = b.current.content
+		h.lastCommit.Store(&lastCommit{after: b.state.Load().shared.written})
 	}
 	shared, err := b.prepare(h)
 	if err != nil {
@@ -33,6 +40,7 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 	state := b.StateBytes()
 	if drop != nil {
 		state, err = countState(shared)
+		err = cmp.Or(err, h.learn(shared))
 	}
 	if err == nil {
 		err = b.takePlace(from)
@@ -66,6 +74,14 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 	}
 	b.pipeline.mu.Unlock()
 	old.unref()
+	if drop != nil && syncErr == nil {
+		routine.Signal(b.damageChanged)
+		b.unchecked.Store(false)
+		b.provenance.Store(int32(Sealed))
+		if err := b.unseal(); err != nil {
+			b.cfg.Logger.Warn("could not remove the record of the old file's damage", zap.Error(err))
+		}
+	}
 	if b.cfg.OnReplace != nil {
 		b.cfg.OnReplace()
 	}

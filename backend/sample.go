@@ -63,16 +63,13 @@ func (b *Backend) sample(ctx context.Context, use func(boltfile.Sample, *sharedT
 		return err
 	}
 	defer shared.unref()
-	defer func() {
-		if r := recover(); r != nil { // bbolt panics on a damaged page
-			err = boltfile.Corruptf("%s: %v", b.cfg.Path, r)
+	return catch(func() error {
+		s, err := boltfile.TakeSample(ctx, shared.tx, shared.file, schema.Key.Name())
+		if err != nil {
+			return err
 		}
-	}()
-	s, err := boltfile.TakeSample(ctx, shared.tx, shared.file, schema.Key.Name())
-	if err != nil {
-		return err
-	}
-	return use(s, shared)
+		return use(s, shared)
+	})
 }
 
 // usualUnused is the unused space for each byte of heads, if the sample has too few revisions to tell.

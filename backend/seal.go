@@ -6,125 +6,217 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"time"
+	"path/filepath"
 
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
-	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 )
 
-// To open a file, the backend reads all of it, because it has to check the pages and find the free ones. A seal saves
-// this time after a clean stop:
+// A seal lets a start find the damage that has occurred since a clean stop. For a large file, it also saves the time
+// for reading all pages, which the backend otherwise needs to check them and to find the free ones:
 //
-//	Close          stores the free list in the file, and writes the seal to a small file next to it
-//	OpenSealed     checks only the small buckets, if the file still matches its seal
-//	Open           removes the seal, and uses the stored free list
-//	CompleteCheck  checks the bucket Key while the member serves requests
+//	            small file                            large file
+//	Close       seals the checksums of all buckets    seals those of the small buckets, and stores the free list
+//	OpenSealed  checks all pages, and small buckets   checks only the small buckets
+//	Open        checks bucket Key, removes the seal   uses the stored free list, removes the seal
+//	Verify                                            checks bucket Key while the member serves requests
 //
-// The seal names the last transaction and has a hash of the free list. So it no longer matches once etcd or an earlier
-// release has committed anything to the file. A request may reach a damaged page before CompleteCheck does, and make
-// bbolt panic. But the seal is gone by then, so the next start checks all pages first.
+// The seal names the last transaction. So it no longer applies once etcd or an earlier release has committed anything
+// to the file. While the file is open, a seal exists only to record damage.
 
-// LargeBytes is the size from which a file gets a seal. A basic cloud volume reads a smaller file within a second.
+// LargeBytes is the size from which a start after a clean stop does not read the file. A basic cloud volume reads a
+// smaller file within a second.
 const LargeBytes = boltfile.LargeBytes
 
-// checkSizes limits the number of pages in one piece of CompleteCheck.
-var checkSizes = pace.Sizes{First: 256, Most: boltfile.WalkPages}
+// Provenance says who has last written a file.
+type Provenance int32
 
-func sealPath(path string) string { return path + ".seal" }
+const (
+	// Unsealed means that it is unknown, as after a crash.
+	Unsealed Provenance = iota
+	// Sealed means that nothing has been committed since a clean stop, or that the file was installed with Replace.
+	Sealed
+	// Foreign means that another program has committed since a clean stop. It may have rewritten anything.
+	Foreign
+)
 
-// RemoveSeal makes sure that the next start checks all pages of the file at path before it uses any.
-func RemoveSeal(path string) error {
-	if err := os.Remove(sealPath(path)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+// Provenance returns who has written the file before this backend.
+func (b *Backend) Provenance() Provenance { return Provenance(b.provenance.Load()) }
 
-// OpenSealed is like OpenFile. But if the file has not changed since a Backend has closed it, the pages of the bucket
-// Key are checked only when they are first scanned. A Backend that gets the result of File.Walk checks them in
-// CompleteCheck.
+// OpenSealed is like OpenFile, but also compares the small buckets with the seal. If a large file has not changed since
+// a Backend has closed it, the pages of the bucket Key are checked only when they are first scanned. A Backend that
+// gets the result of File.Walk checks them in CompleteCheck.
 func OpenSealed(ctx context.Context, path string) (*File, error) {
-	seal, _ := os.ReadFile(sealPath(path)) // without a seal, all pages are checked
-	return openChecked(ctx, path, string(seal))
+	seal := readSeal(path)
+	file, err := openChecked(ctx, path, seal.FreeList)
+	if err != nil {
+		return nil, err
+	}
+	if err := seal.checkSmall(file.tx); err != nil {
+		return nil, errors.Join(refused(path, err), file.Close())
+	}
+	return file, nil
 }
 
-// CompleteCheck checks the pages that OpenSealed has left out, at the pace of background work. It returns at once if
-// there are none. If a page is damaged, the error matches ErrCorrupt, and the caller must close the backend.
-func (b *Backend) CompleteCheck(ctx context.Context) error {
-	if b.unchecked == nil {
+// refused returns the error for a file that only its seal accuses.
+func refused(path string, reason error) error {
+	return fmt.Errorf("%s: %w (if you have replaced or repaired this file, remove %s)", path, reason, sealPath(path))
+}
+
+// checkSmall returns an error if a start cannot rely on the buckets other than Key.
+func (s *seal) checkSmall(tx *bolt.Tx) error {
+	if s.Damage != nil && s.Damage.UpTo == everything {
+		return s.Damage
+	}
+	if s.Sums == nil {
 		return nil
 	}
-	ctx, done, err := b.jobs.start(ctx)
-	if err != nil {
+	sum, err := sumSmall(tx)
+	if err != nil || sum == s.Sums.Small {
 		return err
 	}
-	defer done()
-	started := time.Now()
-	job := b.cfg.Pace.Start(checkSizes)
-	defer job.Close()
-	var check boltfile.LiveCheck
-	defer check.Close()
-	for {
-		whole, err := b.checkPiece(&check, job.Size())
-		if errors.Is(err, ErrCorrupt) {
-			b.damaged.Store(true)
+	// A defragmentation numbers the transactions anew, so another program may reach the sealed state by chance. It has
+	// then changed the applied index and other pairs, too. Damage to that many bytes would also break the page.
+	applied := uint64Of(tx.Bucket(schema.Meta.Bytes()), schema.MetaConsistentIndex)
+	if applied > s.Sums.Applied && sum-appliedSum(applied) != s.Sums.Small-appliedSum(s.Sums.Applied) {
+		s.provenance, s.Sums = Foreign, nil
+		return nil
+	}
+	return errSmallDiffers
+}
+
+func appliedSum(index uint64) uint64 {
+	return pairSum(schema.Meta, []byte(schema.MetaConsistentIndex), schema.Uint64(index))
+}
+
+// breakSeal compares a file that was just opened with its seal, and then removes the seal. Damaged changes are recorded,
+// but are not an error, because the store may be able to tell them from the others.
+func (b *Backend) breakSeal(s seal, shared *sharedTx) error {
+	if err := b.current.learn(shared); err != nil {
+		return fmt.Errorf("%s: %w", b.cfg.Path, err)
+	}
+	err := s.checkSmall(shared.tx)
+	if err == nil && s.Sums != nil && s.Sums.Revision != shared.written.revision {
+		err = boltfile.Corruptf("the history ends at revision %d instead of %d",
+			shared.written.revision, s.Sums.Revision)
+	}
+	if err != nil {
+		return errors.Join(refused(b.cfg.Path, shared.damaged(schema.Meta, err)), b.unseal())
+	}
+	if s.Damage != nil {
+		b.current.content.note(s.Damage, s.Damage.UpTo)
+	}
+	if s.Sums != nil && s.Sums.Changes != nil {
+		if sum, err := shared.sumChanges(); err == nil && sum != *s.Sums.Changes {
+			_ = shared.damaged(schema.Key, boltfile.Corruptf("the history has changed since the member stopped"))
 		}
-		if err != nil {
-			return fmt.Errorf("check %s: %w", b.cfg.Path, err)
-		}
-		if whole {
-			b.cfg.Logger.Info("checked the pages of the database", zap.Duration("took", time.Since(started)))
-			return nil
-		}
-		if err := job.Rest(ctx); err != nil {
+	}
+	b.provenance.Store(int32(s.provenance))
+	return b.unseal()
+}
+
+// sumChanges returns the value of sealedSums.Changes.
+func (s *sharedTx) sumChanges() (sum uint64, err error) {
+	err = s.scan(schema.Key, nil, nil, func(k, v []byte) error {
+		sum += pairSum(schema.Key, k, v)
+		return nil
+	})
+	return sum, err
+}
+
+// unseal replaces the seal with one that has only the known damage, or removes it if there is none. No commit may be
+// in progress.
+func (b *Backend) unseal() (err error) {
+	if s := (seal{Damage: b.current.content.damage.Load()}); s.Damage != nil && !b.cfg.NoChecksums {
+		if s.State, err = boltfile.StateOf(b.current.file); err != nil {
 			return err
 		}
+		return s.write(&b.cfg)
 	}
+	switch err := os.Remove(sealPath(b.cfg.Path)); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil || b.cfg.NoSync:
+		return err
+	}
+	return b.cfg.syncDir(filepath.Dir(b.cfg.Path))
 }
 
-func (b *Backend) checkPiece(check *boltfile.LiveCheck, pages int) (whole bool, err error) {
-	shared, err := b.pin()
-	if err != nil {
-		return false, err
-	}
-	defer shared.unref()
-	if shared.handle != b.unchecked {
-		return true, nil // every file that replaces the first one was checked before
-	}
-	return check.Piece(shared.buckets[schema.Key], shared.file, pages)
-}
-
-// seal seals a large file whose last commit has succeeded. Close calls it after the committer has ended.
+// seal seals the file if its last commit has succeeded. Close calls it after the committer has ended.
 func (b *Backend) seal() {
-	size := b.sizes.file.Load()
-	// Without syncs, a power failure could leave the seal, but not the pages.
-	if size < b.cfg.largeBytes || b.cfg.NoSync || b.Err() != nil || b.damaged.Load() {
-		return
+	var err error
+	switch failure := b.Err(); {
+	case failure == nil:
+		err = b.writeSeal(b.state.Load().shared)
+	case !errors.Is(failure, ErrAbandoned) && b.Damage() != nil:
+		err = b.unseal()
 	}
-	if err := b.writeSeal(size); err != nil {
+	if err != nil {
 		b.cfg.Logger.Warn("could not seal the database, so the next start will read all of it", zap.Error(err))
 	}
 }
 
-func (b *Backend) writeSeal(size int64) error {
+func (b *Backend) writeSeal(shared *sharedTx) (err error) {
+	var s seal
+	large := shared.tx.Size() >= b.cfg.largeBytes
+	if !b.cfg.NoChecksums {
+		s.Sums = shared.sealedSums(!large)
+		s.Damage = b.current.content.damage.Load()
+	}
+	var listErr error
+	// Without syncs, a power failure could leave the seal, but not the pages.
+	if large && !b.cfg.NoSync && b.Damage() == nil {
+		s.FreeList, listErr = b.storeFreeList(shared.tx.Size())
+	}
+	if s.Sums == nil && s.FreeList == "" {
+		return listErr
+	}
+	// If only a tool has used a foreign file, the store has yet to learn of that. So the state stays unsealed.
+	if b.Provenance() != Foreign || b.current.content.expect.Load() != nil {
+		if s.State, err = boltfile.StateOf(b.current.file); err != nil {
+			return err
+		}
+	}
+	return errors.Join(listErr, s.write(&b.cfg))
+}
+
+// sealedSums returns the checksums for a seal, with that of bucket Key if changes is set. It records any damage that it
+// meets, because the seal must not confirm damaged data.
+func (s *sharedTx) sealedSums(changes bool) *sealedSums {
+	sums := &sealedSums{Applied: s.index, Small: s.written.small}
+	err := s.guard(schema.Key, func() error {
+		main, _ := s.lastRevision()
+		sums.Revision = min(int64(main), s.written.revision)
+		return nil
+	})
+	if err != nil || !changes {
+		return sums
+	}
+	sum, err := s.sumChanges()
+	var check fileCheck
+	defer check.close()
+	for err == nil && !check.done {
+		err = check.piece(s, s.expectation(), checkSizes.Most)
+	}
+	if err == nil {
+		sums.Changes = &sum
+	}
+	return sums
+}
+
+// storeFreeList stores the free list in a file of the given size, and returns the value of seal.FreeList.
+func (b *Backend) storeFreeList(size int64) (string, error) {
 	// The list takes 8 bytes for each free page. After a failed commit, bbolt would read the whole file.
 	if err := b.checkRoom(size / int64(newPageBytes) * 8); err != nil {
-		return err
+		return "", err
 	}
 	db := b.current.db
 	db.NoFreelistSync = false
 	if err := db.Update(func(*bolt.Tx) error { return nil }); err != nil {
-		return err
+		return "", err
 	}
-	seal, err := boltfile.Seal(b.current.file)
-	if err != nil {
-		return err
-	}
-	temp := b.cfg.Path + tempInfix + "seal"
-	return vfs.WriteFile(vfs.OS{}, temp, sealPath(b.cfg.Path), []byte(seal))
+	return boltfile.Seal(b.current.file)
 }

@@ -46,7 +46,7 @@ func startFrom(t *testing.T, cfg Config) (b *Backend, quick bool) {
 	cfg.Walked = file.Walk()
 	cfg.largeBytes = 1
 	b = open(t, cfg)
-	return b, b.unchecked != nil
+	return b, b.unchecked.Load()
 }
 
 // changePage calls change with the page that contains a text, which must not be on an overflow page.
@@ -99,19 +99,9 @@ func TestBrokenSeal(t *testing.T) {
 			must(t, db.Update(func(tx *bolt.Tx) error { return tx.Bucket(schema.Meta.Bytes()).Put([]byte("k"), nil) }))
 			must(t, db.Close())
 		},
-		"the free list is damaged": func(t *testing.T, path string) {
-			var transaction, root, pages, list int
-			seal, err := os.ReadFile(sealPath(path))
-			must(t, err)
-			_, err = fmt.Sscanf(string(seal), "transaction %d, root %d, %d pages, free list on page %d",
-				&transaction, &root, &pages, &list)
-			must(t, err)
-			data, err := os.ReadFile(path)
-			must(t, err)
-			data[list*newPageBytes+16] ^= 0x10
-			must(t, os.WriteFile(path, data, 0o600))
-		},
-		"the seal is cut off": func(t *testing.T, path string) { must(t, os.Truncate(sealPath(path), 20)) },
+		"the free list is damaged":     func(t *testing.T, path string) { flipInFreeList(t, path, 16) },
+		"its header claims more pages": func(t *testing.T, path string) { flipInFreeList(t, path, 12) },
+		"the seal is cut off":          func(t *testing.T, path string) { must(t, os.Truncate(sealPath(path), 20)) },
 		"a crash": func(t *testing.T, path string) {
 			b, _ := startFrom(t, Config{Path: path})
 			b.Abandon()
@@ -166,5 +156,47 @@ func TestScanOfSealedFile(t *testing.T) {
 	defer file.Close()
 	if err := file.Scan(schema.Key, nil, nil, func(_, _ []byte) error { return nil }); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("the scan returns %v", err)
+	}
+}
+
+// flipInFreeList flips a bit at an offset in the stored free list of a sealed file.
+func flipInFreeList(t *testing.T, path string, offset int) {
+	var transaction, root, pages, list int
+	_, err := fmt.Sscanf(readSeal(path).FreeList, "transaction %d, root %d, %d pages, free list on page %d",
+		&transaction, &root, &pages, &list)
+	must(t, err)
+	data, err := os.ReadFile(path)
+	must(t, err)
+	data[list*newPageBytes+offset] ^= 1
+	must(t, os.WriteFile(path, data, 0o600))
+}
+
+func TestSealOfEarlierRelease(t *testing.T) {
+	path, _ := sealed(t)
+	line, _, _ := strings.Cut(readSeal(path).FreeList, "\n")
+	must(t, os.WriteFile(sealPath(path), []byte(line+"\n"), 0o600))
+	b, quick := startFrom(t, Config{Path: path})
+	if !quick {
+		t.Error("the start has read all pages")
+	}
+	closeAndCheck(t, b)
+}
+
+// Open reads the newest leaf before any check has seen it.
+func TestDamagedLastLeafOfSealedFile(t *testing.T) {
+	path, _ := sealed(t)
+	data, err := os.ReadFile(path)
+	must(t, err)
+	at := bytes.Index(data, []byte("<2999>"))
+	for at -= at % newPageBytes; binary.LittleEndian.Uint64(data[at:]) != uint64(at/newPageBytes); {
+		at -= newPageBytes
+	}
+	clear(data[at : at+newPageBytes])
+	must(t, os.WriteFile(path, data, 0o600))
+	file, err := OpenSealed(t.Context(), path)
+	must(t, err)
+	must(t, file.Close())
+	if _, err := Open(Config{Path: path, Walked: file.Walk()}); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("Open returns %v", err)
 	}
 }

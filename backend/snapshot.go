@@ -34,6 +34,7 @@ type Snapshot struct {
 	index, term uint64
 	head        []byte // meta pages of the snapshot; the meta pages in the file belong to a newer state
 	compact     bool
+	check       snapshotCheck
 
 	// source is the file that the snapshot is read from. It changes at most once, from the database
 	// to the copy. Reads hold the lock shared.
@@ -87,7 +88,22 @@ var streamSizes = pace.Sizes{First: 256 << 10, Most: 4 << 20}
 
 // Snapshot writes all pending changes to the file and returns a snapshot of the state. The caller
 // must close the snapshot. Backend.Close waits for this.
+//
+// If the file is damaged, either Snapshot or the read of the snapshot fails with an error that matches ErrCorrupt.
 func (b *Backend) Snapshot(ctx context.Context) (*Snapshot, error) {
+	if err := b.refuseCopy(); err != nil {
+		return nil, err
+	}
+	return b.snapshot(ctx, !b.cfg.NoChecksums)
+}
+
+// UncheckedSnapshot is like Snapshot, but the result includes any damage. It is for keeping a file that is about to be
+// replaced.
+func (b *Backend) UncheckedSnapshot(ctx context.Context) (*Snapshot, error) {
+	return b.snapshot(ctx, false)
+}
+
+func (b *Backend) snapshot(ctx context.Context, checked bool) (*Snapshot, error) {
 	shared, err := b.pinLatest(ctx)
 	if err != nil {
 		return nil, err
@@ -98,6 +114,9 @@ func (b *Backend) Snapshot(ctx context.Context) (*Snapshot, error) {
 		return nil, err
 	}
 	s.source.release = shared.unref
+	if checked {
+		s.check.expected = shared.expectation()
+	}
 	copying, cancel := context.WithCancelCause(context.Background())
 	s.cancel = cancel
 	go s.copyLater(copying)
@@ -156,7 +175,7 @@ func (b *Backend) CompactSnapshot(ctx context.Context, progress pace.ProgressFun
 	defer done()
 	c, err := b.newCopier(ctx, progress)
 	if err != nil {
-		return nil, err
+		return nil, b.blame(ctx, err)
 	}
 	s, err := c.snapshot()
 	c.stop()
@@ -165,7 +184,7 @@ func (b *Backend) CompactSnapshot(ctx context.Context, progress pace.ProgressFun
 		if cause := context.Cause(ctx); cause != nil {
 			err = cause
 		}
-		return nil, fmt.Errorf("snapshot of %s: %w", b.cfg.Path, err)
+		return nil, fmt.Errorf("snapshot of %s: %w", b.cfg.Path, b.blame(ctx, err))
 	}
 	return s, nil
 }
@@ -189,6 +208,7 @@ func (c *copier) snapshot() (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
+	expected := source.expectation()
 	err = c.catchUpWith(source)
 	source.unref()
 	if err != nil {
@@ -209,7 +229,10 @@ func (c *copier) snapshot() (*Snapshot, error) {
 		_ = shared.tx.Rollback() // an error does not matter, because the caller discards the copy
 		return nil, err
 	}
-	s.compact = true
+	s.compact, shared.written = true, source.written
+	if !c.b.cfg.NoChecksums {
+		s.check.expected = expected
+	}
 	s.source.release = func() {
 		_ = shared.tx.Rollback() // an error loses nothing, because the file is only temporary
 		c.discard()
@@ -244,7 +267,7 @@ func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64) (writt
 	buffer := make([]byte, streamSizes.Most)
 	for at < s.size {
 		piece := buffer[:min(int64(job.Size()), s.size-at)]
-		if err := s.readAt(piece, at); err != nil {
+		if err := s.readChecked(ctx, job, piece, at); err != nil {
 			return written, err
 		}
 		n, err := w.Write(piece)
@@ -289,6 +312,7 @@ func (s *Snapshot) Close() error {
 		s.b.views.Add(-1)
 		s.source.Lock()
 		defer s.source.Unlock()
+		s.check.close()
 		s.source.shared = nil
 		s.source.release()
 	})
@@ -317,6 +341,7 @@ func (s *Snapshot) copyLater(ctx context.Context) {
 	}
 	s.source.Lock()
 	defer s.source.Unlock()
+	s.check.close()
 	s.source.release()
 	s.source.from, s.source.shared = file, nil
 	s.source.release = func() {
@@ -348,7 +373,7 @@ func (s *Snapshot) copyImage(ctx context.Context, debt *pace.Debt) (_ *os.File, 
 	buffer := make([]byte, copySizes.Most)
 	for at := int64(0); err == nil && at < s.size; {
 		piece := buffer[:min(int64(job.Size()), s.size-at)]
-		if err = s.readAt(piece, at); err != nil {
+		if err = s.readChecked(ctx, job, piece, at); err != nil {
 			break
 		}
 		if _, err = file.WriteAt(piece, at); err != nil {

@@ -2,6 +2,8 @@ package backend
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 
 	bolt "go.etcd.io/bbolt"
@@ -19,7 +21,7 @@ const comparedPerCopied = 2
 //
 // The comparison proceeds in pieces, each in a new transaction, so that it does not pin pages for
 // long. Before a piece is compared, the copy catches up with that transaction, so the two must be
-// equal byte for byte. Their hashes are therefore equal too.
+// equal byte for byte. Their hashes are therefore equal too. The original is checked for damage along the way.
 func (c *copier) verify() error {
 	// The copy cannot catch up during this check.
 	if err := c.debt.Excuse(c.verifyStructure); err != nil {
@@ -32,6 +34,7 @@ func (c *copier) verify() error {
 	v := verifier{copier: c}
 	defer v.aheadInSource.Close()
 	defer v.aheadInCopy.Close()
+	defer v.check.close()
 	for done := false; !done; {
 		var err error
 		if done, err = v.piece(); err != nil {
@@ -77,6 +80,7 @@ type verifier struct {
 	compared        int64  // bytes of keys and values
 
 	aheadInSource, aheadInCopy Prefetcher
+	check                      fileCheck // of the original
 }
 
 func (v *verifier) piece() (done bool, err error) {
@@ -91,16 +95,41 @@ func (v *verifier) piece() (done bool, err error) {
 	}
 	// However fast the database grows, the comparison must come closer to its end.
 	budget := comparedPerCopied * (v.job.Size() + int(v.copied-before))
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: %v", ErrCopyDiffers, r)
-		}
-	}()
-	err = v.newDB.View(func(tx *bolt.Tx) error {
-		done, err = v.compare(source, tx, budget)
-		return err
+	err = v.catch(func() error {
+		return v.newDB.View(func(tx *bolt.Tx) (err error) {
+			done, err = v.compare(source, tx, budget)
+			return err
+		})
 	})
+	// The check follows the comparison closely, so that the pages are still in memory.
+	for err == nil && !v.b.cfg.NoChecksums && !v.check.done && (done || v.checkIsBehind()) {
+		err = v.check.piece(source, source.expectation(), budget/4)
+	}
 	return done, err
+}
+
+// checkIsBehind reports whether changes have been compared, but not checked.
+func (v *verifier) checkIsBehind() bool {
+	return v.comparedBuckets == len(v.buckets) && bytes.Compare(v.check.last, v.last) < 0
+}
+
+// catch calls use, which reads both files. A damaged page in either of them must not end the process.
+func (c *copier) catch(use func() error) error {
+	err := catch(use)
+	if errors.Is(err, ErrCorrupt) {
+		return fmt.Errorf("%w: %v", ErrCopyDiffers, err)
+	}
+	return err
+}
+
+// blame returns the error of a copy that has failed. If the reason may be damage of the original, it finds out.
+func (b *Backend) blame(ctx context.Context, err error) error {
+	if b.Damage() == nil && (errors.Is(err, ErrCopyDiffers) || errors.Is(err, ErrCorrupt)) {
+		if found := b.Verify(ctx); errors.Is(found, ErrCorrupt) {
+			return found
+		}
+	}
+	return err
 }
 
 func (v *verifier) compare(source *sharedTx, target *bolt.Tx, budget int) (done bool, err error) {

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"errors"
 	"sync/atomic"
 
 	"github.com/upkeep-kv/upkeep/backend/schema"
@@ -109,7 +110,8 @@ func (v *View) scan(values bool, start, end []byte, fn func(k, v []byte) error) 
 	}
 	revisions := v.shared.buckets[schema.Key]
 	warm := v.shared.warmer(values).prefetching(v.ahead, revisions)
-	if err := scanBolt(revisions, warm, start, end, fn); err != nil {
+	err := v.shared.guard(schema.Key, func() error { return scanBolt(revisions, warm, start, end, fn) })
+	if err != nil {
 		return err
 	}
 	if err := v.committing.scan(start, end, fn); err != nil {
@@ -146,9 +148,21 @@ func (b *Backend) pin() (*sharedTx, error) {
 			return nil, ErrClosed
 		}
 		if s.shared.tryRef() {
-			shared, err := newSharedTx(s.shared.handle)
-			s.shared.unref()
-			return shared, err
+			defer s.shared.unref()
+			return s.shared.renew()
 		}
 	}
+}
+
+// renew opens another read transaction on the same file.
+func (s *sharedTx) renew() (*sharedTx, error) {
+	newer, err := newSharedTx(s.handle)
+	if err == nil && newer.tx.ID() < s.tx.ID() {
+		newer.unref()
+		err = errOldState
+	}
+	if errors.Is(err, ErrCorrupt) {
+		return nil, s.damaged(schema.Meta, err)
+	}
+	return newer, err
 }

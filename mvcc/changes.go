@@ -138,12 +138,15 @@ func (s *Store) ReadChange(rev revision.Revision, deletion bool, fn func(*mvccpb
 		return false, err
 	}
 	defer s.gate.RUnlock()
-	view := s.backend.View()
+	view := s.view()
 	defer view.Close()
 	var at [revision.TombstoneLen]byte
 	raw := view.Get(revision.AppendKey(at[:0], rev, deletion))
 	if len(raw) == 0 {
 		return false, view.Err()
+	}
+	if err := view.sums.Check(rev, deletion, raw); err != nil {
+		return false, view.damaged(err)
 	}
 	event, err := makeEvent(rev, deletion, raw)
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
+	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -71,7 +72,7 @@ func (f *fixture) checkIndex() {
 	f.t.Helper()
 	view := f.backend.View()
 	defer view.Close()
-	want, _, _, err := loadIndex(view)
+	want, _, _, err := loadIndex(view, checksums.New(0, 0))
 	must(f.t, err)
 	mustEqual(f.t, "the index", histories(f.index, f.CompactRevision()), histories(want, f.CompactRevision()))
 }
@@ -137,6 +138,7 @@ func TestChangesAfterACheckpoint(t *testing.T) {
 		{Bucket: schema.Key, Key: revision.AppendKey(nil, revision.Revision{Main: gone}, true), Delete: true},
 	})
 	must(t, err)
+	c.backend.Abandon() // a clean stop would take the deletion for damage
 	c.reopened("has left other changes")
 }
 
@@ -164,6 +166,7 @@ func TestCheckpointOfAnotherState(t *testing.T) {
 	must(t, c.checkpoint())
 	c.close()
 	must(t, os.WriteFile(c.path, old, 0o600))
+	must(t, backend.RemoveSeal(c.path)) // as after a crash
 	c.open()
 	c.put("c", "another history")
 	c.put("c", "another history")

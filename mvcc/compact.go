@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"time"
@@ -91,9 +92,11 @@ func (s *Store) compact(ctx context.Context, job *compaction, debt *pace.Debt) e
 		return err
 	}
 	s.checkpoints.compacted.Store(job.rev)
+	s.sums.Doom(job.rev, doomedIn(cmp.Or(d.dropped, d.kept), d.dropped != nil))
 	if err := d.run(ctx); err != nil {
 		return err
 	}
+	s.sums.Purge()
 	s.accountant.reset(s.index)
 	d.info.Duration = time.Since(started)
 	hash := zap.Skip()

@@ -23,6 +23,8 @@
 // When the store is opened, it builds the index from all values in bucket `key`. If there are many, it loads a
 // checkpoint of the index instead, and reads only the later changes. See checkpoint.go.
 //
+// The store also keeps a checksum of each change, and compares whatever it reads with it. See checked.go.
+//
 // # Concurrency
 //
 // One goroutine, the one that applies the log, calls Begin, the methods of WriteTxn, Writable, Compact, Replace,
@@ -50,5 +52,5 @@
 // # Lock order
 //
 // Take Store.gate first, and then at most one of pins.mu, compactor.mu, hashCache.mu, hashWalks.mu, accountant.mu and
-// the lock of the index.
+// the locks of the index and of the checksums.
 package mvcc

@@ -37,15 +37,12 @@ func (s *Store) encode(res *RangeResult, buf *buffer, opt RangeOptions, add func
 	for i := range buf.found {
 		buf.order = append(buf.order, int32(i))
 	}
-	view := s.backend.View()
+	view := s.view()
 	defer view.Close()
-	if err := buf.fetch(view); err != nil {
-		return cause(view, err)
+	if err := buf.fetch(&view); err != nil {
+		return err
 	}
-	for i, raw := range buf.raw {
-		if len(raw) == 0 {
-			return cause(view, missing(&buf.found[i]))
-		}
+	for _, raw := range buf.raw {
 		res.Bytes += int64(len(raw))
 	}
 	if opt.MaxBytes > 0 && res.Bytes > opt.MaxBytes {

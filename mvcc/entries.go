@@ -3,8 +3,6 @@ package mvcc
 import (
 	"context"
 	"fmt"
-
-	"github.com/upkeep-kv/upkeep/backend"
 )
 
 // entriesBytes is the approximate number of bytes that Entries copies before it closes its view.
@@ -56,13 +54,13 @@ func (p *entriesPiece) read(s *Store, h *historyReader) error {
 	defer s.gate.RUnlock()
 	// Take the view before checking for a compaction. Otherwise a compaction could delete changes between the two
 	// steps.
-	view := s.backend.View()
+	view := s.view()
 	defer view.Close()
 	if h.nextRev <= s.CompactRevision() {
 		return ErrCompacted
 	}
 	p.bytes, p.lengths = p.bytes[:0], p.lengths[:0]
-	err := h.piece(view, (*backend.View).Scan, func(r record) error {
+	err := view.piece(h, false, func(r record) error {
 		if len(p.bytes) >= entriesBytes {
 			return errStop
 		}

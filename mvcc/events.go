@@ -2,9 +2,9 @@ package mvcc
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
@@ -52,13 +52,13 @@ func (s *Store) history(from int64, maxRevs int) (revs []revisionEvents, next in
 	}
 	// Take the view before checking for a compaction. Otherwise a compaction could delete changes between the two
 	// steps.
-	view := s.backend.View()
+	view := s.view()
 	defer view.Close()
 	if from < s.CompactRevision() {
 		return nil, from, ErrCompacted
 	}
 	size, h := 0, newHistoryReader(from, next-1)
-	err = h.piece(view, (*backend.View).ScanValues, func(r record) error {
+	err = view.piece(h, false, func(r record) error {
 		if len(r.v) == 0 {
 			return nil // not a change: restoring with --bump-revision adds an empty entry
 		}
@@ -75,6 +75,9 @@ func (s *Store) history(from int64, maxRevs int) (revs []revisionEvents, next in
 		last.events = append(last.events, event)
 		return err
 	})
+	if last := len(revs) - 1; last > 0 && errors.Is(err, ErrCorrupt) {
+		return revs[:last], revs[last].rev, nil // the last revision may be incomplete; the next call gets the error
+	}
 	if err != nil {
 		return nil, from, err
 	}

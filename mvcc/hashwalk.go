@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 )
 
@@ -125,7 +124,7 @@ func (s *Store) walkHash(ctx context.Context, rev int64) (HashKVResult, error) {
 	}
 	defer s.walks.remove(w)
 	err = s.walkHistory(ctx, &historyWalk{
-		historyReader: w.historyReader, content: w.content, scan: (*backend.View).ScanValues, sizes: hashSizes,
+		historyReader: w.historyReader, content: w.content, values: true, sizes: hashSizes,
 		visit: func(r record) (cost int, err error) {
 			w.add(r)
 			return len(r.k) + len(r.v) + keyOverhead, nil

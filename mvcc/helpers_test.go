@@ -3,6 +3,7 @@ package mvcc
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -48,8 +49,13 @@ func (f *fixture) open() {
 
 func (f *fixture) close() {
 	f.checkAccount()
+	if !f.edited && !f.unusable {
+		if err := cmp.Or(f.backend.Damage(), f.backend.Verify(context.Background())); err != nil {
+			f.t.Errorf("a false alarm: %v", err)
+		}
+	}
 	f.Store.Close()
-	if err := f.backend.Close(); err != nil {
+	if err := f.backend.Close(); err != nil && !errors.Is(err, backend.ErrAbandoned) {
 		f.t.Error(err)
 	}
 }

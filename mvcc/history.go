@@ -77,6 +77,7 @@ func (h *historyReader) piece(view *backend.View, scan viewScan, fn func(record)
 	err := scan(view, h.next, h.end, func(k, v []byte) error {
 		r, err := parseRecord(k, v)
 		if err != nil {
+			view.ReportDamage(err)
 			return err
 		}
 		if err = fn(r); err == errStop {
@@ -99,7 +100,9 @@ var ErrReplaced = errors.New("mvcc: the store was replaced")
 type historyWalk struct {
 	*historyReader
 	content int64 // Store.content at the start
-	scan    viewScan
+	// values is set if visit reads whole values. They are then checked, but damage is only reported to the backend: the
+	// hash of a damaged history must differ from that of the other members, as in etcd.
+	values bool
 	// sizes bounds the total cost of the records in one piece. The walk holds Store.gate while it reads a piece, so
 	// large pieces would delay Store.Replace.
 	sizes pace.Sizes
@@ -136,15 +139,19 @@ func (s *Store) walkPiece(job *pace.Job, w *historyWalk) error {
 	if w.content != s.content {
 		return ErrReplaced
 	}
-	view := s.backend.View()
+	view := s.view()
 	defer view.Close()
 	left := job.Size()
-	return w.piece(view, w.scan, func(r record) error {
+	visit := func(r record) error {
 		if left <= 0 {
 			return errStop
 		}
 		cost, err := w.visit(r)
 		left -= cost
 		return err
-	})
+	}
+	if w.values {
+		return view.piece(w.historyReader, true, visit)
+	}
+	return w.piece(view.View, (*backend.View).Scan, visit)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
+	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
@@ -26,12 +27,18 @@ func (s *Store) restore() error {
 	if err != nil {
 		return err
 	}
-	idx, records, last := s.checkpoints.load(view, scheduled, finished)
-	if idx == nil {
-		if idx, records, last, err = loadIndex(view); err != nil {
+	got := s.checkpoints.load(view, scheduled, finished)
+	if got == nil {
+		got = &loadedIndex{sums: s.newSums(0, finished)}
+		if got.index, got.records, got.last, err = loadIndex(view, got.sums); err != nil {
 			return err
 		}
 	}
+	if view.DamagedUpTo() > got.confirmed && !s.cfg.NoChecksums {
+		return fmt.Errorf("%w, and no checkpoint shows which changes are damaged (to use them as they are, remove %s)",
+			s.backend.Damage(), s.backend.Path()+".seal")
+	}
+	idx, records, last := got.index, got.records, got.last
 	newest := max(last, finished, scheduled, 1)
 	if last < 0 || newest == math.MaxInt64 {
 		return fmt.Errorf("%w: the revision has reached the end of its range, because a snapshot was restored with a --bump-revision that was "+
@@ -39,6 +46,7 @@ func (s *Store) restore() error {
 	}
 	idx.Recount()
 	s.index = idx
+	s.adoptSums(got, newest, scheduled)
 	s.accountant.reset(idx)
 	s.content++
 	s.checkpoints.loaded(records, finished)
@@ -49,6 +57,39 @@ func (s *Store) restore() error {
 		s.compactor.add(&compaction{rev: scheduled, previous: finished, resumed: true})
 	}
 	return nil
+}
+
+// loadedIndex is an index and the checksums of its changes, as read from the database or from a checkpoint.
+type loadedIndex struct {
+	index     *index.Index
+	sums      *checksums.Table
+	confirmed int64 // the main revision up to which the checksums are from a checkpoint, and not from the database
+	records   int   // the number of changes that were read from the database
+	last      int64 // the highest main revision
+}
+
+// newSums returns an empty table; see checksums.New.
+func (s *Store) newSums(unknown, purged int64) *checksums.Table {
+	if s.cfg.NoChecksums {
+		unknown = math.MaxInt64
+	}
+	return checksums.New(unknown, purged)
+}
+
+// adoptSums starts to use the checksums of a database with the given newest revision and newest compaction.
+func (s *Store) adoptSums(got *loadedIndex, newest, scheduled int64) {
+	s.sums, s.unlearned = got.sums, nil
+	known := s.sums.View()
+	if scheduled > known.Purged { // it is not known yet which changes this compaction keeps
+		s.sums.Doom(scheduled, doomedIn(&index.Set{}, false))
+	}
+	if known.Unknown > 0 && !s.cfg.NoChecksums {
+		s.unlearned = newHistoryReader(0, known.Unknown)
+	}
+	applied, _ := s.backend.Durable()
+	large := s.content == 0 && s.backend.Sizes().File >= backend.LargeBytes // its seal does not cover the changes
+	s.trusted.Store(applied > 0 && (s.backend.Provenance() != backend.Sealed || large && got.confirmed < got.last))
+	s.expect(s.sums, newest)
 }
 
 // compactRevisions returns the revisions of the newest compactions that were scheduled and finished, according to the
@@ -64,7 +105,7 @@ func compactRevisions(scan revision.Scan) (scheduled, finished int64, err error)
 // loadIndex builds the index from all values in bucket `key`. It reads and decodes them on one core, and distributes
 // the records by key to loaders, which build the index on the other cores. It also returns the number of records and
 // the highest main revision, or 0 if there are none.
-func loadIndex(view *backend.View) (idx *index.Index, records int, last int64, err error) {
+func loadIndex(view *backend.View, sums *checksums.Table) (idx *index.Index, records int, last int64, err error) {
 	loaders := make([]*index.Loader, max(2, runtime.GOMAXPROCS(0)))
 	feeds := make([]chan []index.Record, len(loaders))
 	free := make(chan []index.Record, 4*len(loaders))
@@ -73,7 +114,7 @@ func loadIndex(view *backend.View) (idx *index.Index, records int, last int64, e
 		loaders[i], feeds[i] = index.NewLoader(), make(chan []index.Record, 2)
 		loading.Go(func() { loadFrom(loaders[i], feeds[i], free) })
 	}
-	records, last, err = deal(view, feeds, free)
+	records, last, err = deal(view, sums, feeds, free)
 	for _, feed := range feeds {
 		close(feed)
 	}
@@ -97,10 +138,12 @@ func loadFrom(l *index.Loader, feed <-chan []index.Record, free chan<- []index.R
 }
 
 // deal passes each record to the loader for its key. The keys refer to the memory of the view.
-func deal(view *backend.View, feeds []chan []index.Record, free <-chan []index.Record) (records int, last int64, err error) {
+func deal(
+	view *backend.View, sums *checksums.Table, feeds []chan []index.Record, free <-chan []index.Record,
+) (records int, last int64, err error) {
 	batches := make([][]index.Record, len(feeds))
 	seed := maphash.MakeSeed()
-	records, last, err = readRecords(view, nil, func(r *index.Record) {
+	records, last, err = readRecords(view, sums, nil, func(r *index.Record) {
 		r.Hash = maphash.Bytes(seed, r.Key)
 		i := int(r.Hash % uint64(len(feeds)))
 		batches[i] = append(batches[i], *r)
@@ -122,15 +165,18 @@ func deal(view *backend.View, feeds []chan []index.Record, free <-chan []index.R
 
 // readRecords calls fn for each change in bucket `key`, starting at the given database key, or at the first one if
 // start is nil. It returns the number of changes and the highest main revision, or 0 if there are none. The record is
-// valid only during the call of fn, but its key is valid until the view is closed.
-func readRecords(view *backend.View, start []byte, fn func(*index.Record)) (records int, last int64, err error) {
+// valid only during the call of fn, but its key is valid until the view is closed. The checksums of the changes are
+// added to sums.
+func readRecords(
+	view *backend.View, sums *checksums.Table, start []byte, fn func(*index.Record),
+) (records int, last int64, err error) {
 	var kv mvccpb.KeyValue
 	var r index.Record
 	var ahead backend.Prefetcher
 	defer ahead.Close()
 	view.Prefetch(&ahead)
 	defer view.Prefetch(nil)
-	err = view.Scan(start, nil, func(k, v []byte) error {
+	err = view.ScanValues(start, nil, func(k, v []byte) error {
 		rev, deletion, err := revision.ParseKey(k)
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -143,13 +189,13 @@ func readRecords(view *backend.View, start []byte, fn func(*index.Record)) (reco
 			// Not a change: restoring with --bump-revision adds an empty entry.
 			return nil
 		}
-		kv.Key, kv.CreateRevision, kv.Version, kv.Lease = nil, 0, 0, 0
-		if err := kv.UnmarshalVTUnsafe(v); err != nil {
-			return fmt.Errorf("%w: revision %v: %w", ErrCorrupt, rev, err)
+		if err := (record{k, v, rev, deletion}).decode(&kv); err != nil {
+			return err
 		}
-		if !deletion && (kv.Version <= 0 || kv.CreateRevision <= 0) {
-			return fmt.Errorf("%w: revision %v: version %d, created %d", ErrCorrupt, rev, kv.Version, kv.CreateRevision)
+		if !rev.GreaterThan(r.Rev) {
+			return fmt.Errorf("%w: revision %v follows revision %v", ErrCorrupt, rev, r.Rev)
 		}
+		sums.Add(checksums.Of(rev, deletion, v))
 		r = index.Record{Key: kv.Key, Rev: rev, Deletion: deletion, Created: kv.CreateRevision, Version: kv.Version, Lease: kv.Lease}
 		r.Bytes = backend.PairBytes(len(k), len(v))
 		fn(&r)
@@ -157,4 +203,16 @@ func readRecords(view *backend.View, start []byte, fn func(*index.Record)) (reco
 		return nil
 	})
 	return records, last, err
+}
+
+// decode sets the fields of kv that the index needs. kv then refers to the memory of r.
+func (r record) decode(kv *mvccpb.KeyValue) error {
+	kv.Key, kv.CreateRevision, kv.Version, kv.Lease = nil, 0, 0, 0
+	if err := kv.UnmarshalVTUnsafe(r.v); err != nil {
+		return fmt.Errorf("%w: revision %v: %w", ErrCorrupt, r.rev, err)
+	}
+	if !r.deletion && (kv.Version <= 0 || kv.CreateRevision <= 0) {
+		return fmt.Errorf("%w: revision %v: version %d, created %d", ErrCorrupt, r.rev, kv.Version, kv.CreateRevision)
+	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
+	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
 
@@ -43,6 +44,8 @@ type Config struct {
 	// SkipCompactionHash, if not nil, is called before each compaction, except a resumed one. If it returns true, the
 	// compaction computes no hash (see HashKV). It then reads only the changes that it deletes.
 	SkipCompactionHash func() bool
+	// NoChecksums makes the store trust the changes in its database, as etcd does.
+	NoChecksums bool
 	// Checkpoints configures the checkpoints of the index, which spare the next start from reading the whole database.
 	Checkpoints Checkpoints
 	// OnCompactionPiece, if not nil, is called on the background goroutine after each piece of a compaction.
@@ -62,6 +65,7 @@ type Store struct {
 	// fields below are rebuilt from it.
 	gate     gate
 	index    *index.Index
+	sums     *checksums.Table
 	content  int64        // incremented whenever the store is rebuilt from the database
 	revision atomic.Int64 // of the newest complete transaction; written by the apply goroutine
 	// hidden has the revisions of a content that is being loaded, and is otherwise nil. Readers see the previous ones
@@ -70,6 +74,9 @@ type Store struct {
 	// unusable is set if a replacement has failed after the swap. The index may then belong to another content than
 	// that of the backend.
 	unusable bool
+	// unlearned reads the changes whose checksums Verify has yet to compute. It is nil if the table had all.
+	unlearned *historyReader
+	trusted   atomic.Bool // see Trusted
 
 	pins        pins
 	hashes      hashCache

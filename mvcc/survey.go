@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
@@ -44,7 +43,7 @@ func (s *Store) Survey(ctx context.Context, wanted func(key []byte) bool, fn fun
 	var cursor index.Cursor
 	var read int64
 	return s.walkHistory(ctx, &historyWalk{
-		historyReader: newHistoryReader(0, at), content: content, scan: (*backend.View).Scan, sizes: surveySizes,
+		historyReader: newHistoryReader(0, at), content: content, sizes: surveySizes,
 		visit: func(r record) (cost int, err error) {
 			change, err := r.stored()
 			read += change.Bytes

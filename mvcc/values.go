@@ -7,7 +7,6 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
@@ -67,15 +66,22 @@ func (s *Store) getAt(key []byte, rev int64, opt RangeOptions) (*RangeResult, er
 		withoutValue(&one.kv, &f, []byte(f.Key))
 		return &one.res, nil
 	}
-	view := s.backend.View()
+	view := s.view()
 	defer view.Close()
 	var at [revision.Len]byte
 	raw := view.Get(revision.AppendKey(at[:0], f.Rev, false))
+	if len(raw) == 0 && s.CompactRevision() > rev {
+		// This read may have pinned nothing, so it cannot accuse the file; see tryGet.
+		return nil, fmt.Errorf("%w: revision %v is missing", ErrCorrupt, f.Rev)
+	}
+	if err := view.checkPair(&f, raw); err != nil {
+		return nil, err
+	}
 	if one.res.Bytes = pairBytes + int64(len(raw)); opt.MaxBytes > 0 && one.res.Bytes > opt.MaxBytes {
 		return nil, &TooLargeError{Estimate: one.res.Bytes}
 	}
 	if err := decode(&one.kv, &f, bytes.Clone(raw), opt.KeysOnly); err != nil {
-		return nil, cause(view, err)
+		return nil, view.damaged(err)
 	}
 	return &one.res, nil
 }
@@ -96,29 +102,13 @@ func withoutValue(kv *mvccpb.KeyValue, f *index.Found, key []byte) {
 // decode decodes raw into kv, which then refers to the memory of raw. If keysOnly is set, kv gets no value, and does
 // not refer to raw.
 func decode(kv *mvccpb.KeyValue, f *index.Found, raw []byte, keysOnly bool) error {
-	if len(raw) == 0 {
-		return missing(f)
-	}
 	if err := kv.UnmarshalVTUnsafe(raw); err != nil {
-		return fmt.Errorf("%w: revision %v of key %q: %w", ErrCorrupt, f.Rev, f.Key, err)
+		return fmt.Errorf("%w: revision %v: %w", ErrCorrupt, f.Rev, err)
 	}
 	if keysOnly {
 		kv.Key, kv.Value = []byte(f.Key), nil
 	}
 	return nil
-}
-
-func missing(f *index.Found) error {
-	return fmt.Errorf("%w: revision %v of key %q is in the index but not in the database", ErrCorrupt, f.Rev, f.Key)
-}
-
-// cause returns ErrClosed instead of err if the backend is closed. A closed backend finds nothing, which
-// would look like a damaged database.
-func cause(view *backend.View, err error) error {
-	if view.Err() != nil {
-		return ErrClosed
-	}
-	return err
 }
 
 // load reads the pairs in buf, and returns res.KVs with these pairs appended. It adds their memory to res.Bytes. If the
@@ -141,9 +131,9 @@ func (s *Store) load(res *RangeResult, buf *buffer, opt RangeOptions) ([]*mvccpb
 	if len(buf.order) == 0 {
 		return dst, nil
 	}
-	view := s.backend.View()
+	view := s.view()
 	defer view.Close()
-	if err := buf.fetch(view); err != nil {
+	if err := buf.fetch(&view); err != nil {
 		return nil, err
 	}
 	size := 0
@@ -165,7 +155,7 @@ func (s *Store) load(res *RangeResult, buf *buffer, opt RangeOptions) ([]*mvccpb
 			raw = arena[from:len(arena):len(arena)]
 		}
 		if err := decode(&kvs[i], &buf.found[i], raw, keysOnly); err != nil {
-			return nil, cause(view, err)
+			return nil, view.damaged(err)
 		}
 	}
 	return dst, nil
@@ -198,8 +188,8 @@ var errStop = errors.New("stop")
 
 // fetch fills b.raw with the encoded pairs whose positions are in b.order. It reads them in the order of their
 // revisions, because pairs with similar revisions are close to each other in the file. If the revisions are dense, it
-// scans the file instead of searching for each.
-func (b *buffer) fetch(view *backend.View) error {
+// scans the file instead of searching for each. It checks all pairs.
+func (b *buffer) fetch(view *checkedView) error {
 	b.raw = slices.Grow(b.raw[:0], len(b.found))[:len(b.found)]
 	byRevision := func(i, j int32) int { return b.found[i].Rev.Compare(b.found[j].Rev) }
 	if !slices.IsSortedFunc(b.order, byRevision) {
@@ -216,6 +206,9 @@ func (b *buffer) fetch(view *backend.View) error {
 				if at, _, err := revision.ParseKey(k); err != nil {
 					return fmt.Errorf("%w: %w", ErrCorrupt, err)
 				} else if at == rev(next) {
+					if err := view.checkPair(&b.found[b.order[next]], v); err != nil {
+						return err
+					}
 					b.raw[b.order[next]] = v
 					next++
 				}
@@ -226,12 +219,16 @@ func (b *buffer) fetch(view *backend.View) error {
 				return nil
 			})
 		if err != nil && err != errStop {
-			return err
+			return view.damaged(err)
 		}
 	}
 	var at [revision.Len]byte
 	for ; next <= last; next++ {
-		b.raw[b.order[next]] = view.Get(revision.AppendKey(at[:0], rev(next), false))
+		i := b.order[next]
+		b.raw[i] = view.Get(revision.AppendKey(at[:0], rev(next), false))
+		if err := view.checkPair(&b.found[i], b.raw[i]); err != nil {
+			return err
+		}
 	}
 	return nil
 }

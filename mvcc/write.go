@@ -6,6 +6,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
+	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
@@ -82,6 +83,7 @@ func (w *WriteTxn) Put(key, value []byte, lease int64) (prevLease, rev int64) {
 	})
 	buf := revision.AppendKey(make([]byte, 0, revision.Len+size), at, false)[:revision.Len+size]
 	encoded := marshal(kv, buf[revision.Len:])
+	w.store.sums.Add(checksums.Of(at, false, encoded))
 	w.batch.Append(buf[:revision.Len:revision.Len], encoded)
 	// Watchers may keep kv for a long time, and key and value may be parts of a large log entry. So let kv point into the encoded pair.
 	kv.Key, kv.Value = nil, nil
@@ -125,7 +127,9 @@ func (w *WriteTxn) delete(f index.Found) {
 		panic("mvcc: a key disappeared while it was being deleted: " + f.Key)
 	}
 	buf := revision.AppendKey(make([]byte, 0, revision.TombstoneLen+size), at, true)[:revision.TombstoneLen+size]
-	w.batch.Append(buf[:revision.TombstoneLen:revision.TombstoneLen], marshal(&filed, buf[revision.TombstoneLen:]))
+	encoded := marshal(&filed, buf[revision.TombstoneLen:])
+	w.store.sums.Add(checksums.Of(at, true, encoded))
+	w.batch.Append(buf[:revision.TombstoneLen:revision.TombstoneLen], encoded)
 	kv := &mvccpb.KeyValue{Key: filed.Key, ModRevision: w.main}
 	w.changes = append(w.changes, Change{Type: mvccpb.Event_DELETE, KV: kv, PrevLease: prevLease})
 }

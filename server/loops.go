@@ -16,16 +16,13 @@ func (s *Server) startLoops() {
 		ID: s.id, Node: s.node, Cluster: s.replica.Cluster, Log: s.log, Transport: s.transport, API: APIVersion, Newest: ClusterVersion,
 		Changed: s.replica.Changed.Version, CheckTime: s.cfg.DowngradeCheckTime, Logger: s.logger,
 	}
-	failures := lifetime.Watchdog{
-		ID: s.id, Notes: s.notes, Node: s.node, Backend: s.replica.Backend, Life: s.life, Config: s.cfg.Config, SelfCheck: s.selfCheck,
-		Leaves: func() bool { return s.replica.Cluster.HasLeft(s.id) || s.pods.Leaving.Load() },
-	}
+	failures := s.watchdog()
 	s.life.Run(
 		s.join, s.publication.Renew, s.selfCheck.FindDuplicate, version.Follow,
 		s.leases.FollowLeadership, s.leases.RevokeExpired, s.leases.Checkpoint,
 		func(ctx context.Context) { s.space.WatchDisk(ctx, s.maintainer.SparesDisk, s.leadership.HandOver) },
 		s.space.WatchQuota,
-		s.followMemory, s.snapFiles.purge, failures.WatchNode, failures.WatchBackend, failures.CompleteCheck,
+		s.followMemory, s.snapFiles.purge, failures.WatchNode, failures.WatchBackend,
 		s.logStall().Report, s.expiry.Watch,
 		func(ctx context.Context) { s.lineage.Complete(ctx, s.life.Ready, s.selfCheck) },
 		func(ctx context.Context) { s.selfCheck.WatchRemoval(ctx, s.joining.Inquire) },
@@ -34,7 +31,7 @@ func (s *Server) startLoops() {
 		func(ctx context.Context) { s.endpoints.ServeBesideRival(ctx, s.rival) }, s.joining.CallStrangers,
 	)
 	if s.like != nil {
-		s.life.Run(s.like.Defragmentations, s.like.RaiseAlarms)
+		s.life.Run(s.like.Defragmentations, s.like.RaiseAlarms, failures.CompleteCheck)
 	} else {
 		s.life.Run(s.tokenUses.Announce, s.endpoints.ServeStatusAlone, func(ctx context.Context) {
 			services.CancelDeniedWatchers(ctx, s.replica.Auth, s.replica.Hub)

@@ -9,6 +9,8 @@ func (s *Server) observeLevels() {
 		IsLeader:        s.node.IsLeader,
 		HasRival:        func() bool { return s.rival() != nil },
 		LogStalled:      func() bool { return s.logStall().Err() != nil },
+		Damaged:         func() bool { return s.replica.Backend.Damage() != nil },
+		DamageFoundAt:   s.healer.FoundAt,
 		IsLearner:       s.replica.Learner.Load,
 		Committed:       s.node.CommittedIndex,
 		Applied:         s.node.AppliedIndex,

@@ -34,6 +34,7 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 		Correct:     boot.CorrectMembers,
 		Dial:        s.boot.Dial, Secure: s.certificates.SecurePeer, FS: s.disk.Files(), SnapDir: s.dir.Snap, FreeBytes: s.disk.Free,
 		AwaitName:     s.boot.AwaitName,
+		CheckImage:    checkImage,
 		ProbeInterval: max(minProbeInterval, heartbeatsPerProbe*s.cfg.HeartbeatInterval),
 		Admit:         s.selfCheck.Admit, Refused: s.selfCheck.Refused,
 		Known: s.selfCheck.Known, Recognize: s.selfCheck.Recognize, Spare: s.observers.Governor.Spare,

@@ -22,6 +22,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/budget"
 	"github.com/upkeep-kv/upkeep/server/inspect"
 	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
+	"github.com/upkeep-kv/upkeep/server/internal/healing"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
@@ -100,6 +101,7 @@ type Server struct {
 	members     membership.Changer
 	votes       membership.Votes
 	publication membership.Publication
+	healer      *healing.Healer // nil with --like=etcd
 	maintainer  *maintainer.Maintainer
 	days        observers.DayService
 	joining     *joining.Member
@@ -190,6 +192,7 @@ func (s *Server) open(ctx context.Context, a lifetime.Attempt, opts Options) err
 		}
 	}
 	if err := s.loadReplica(o); err != nil {
+		o.Backend.Abandon() // so that closing does not write to the damaged file
 		return s.dir.Unusable(err)
 	}
 	if s.cfg.UsersFile != "" && o.IsRestored() {
@@ -205,6 +208,7 @@ func (s *Server) open(ctx context.Context, a lifetime.Attempt, opts Options) err
 	if err := s.startNode(ctx, o, opts); err != nil {
 		return err
 	}
+	s.openHealer(a)
 	s.openServices()
 	s.openDays()
 	s.openLike(o)
@@ -253,6 +257,7 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 		Watches: s.watches(),
 		Apply: apply.Config{
 			Logger: s.logger, MembershipChanged: s.membershipChanged, Staged: s.images.Staged, AppliedElsewhere: s.appliedElsewhere,
+			Irreparable: s.irreparable,
 		},
 		Metrics: s.metrics, Logger: s.logger, WarnApply: s.cfg.WarningApplyDuration,
 	})
@@ -329,6 +334,9 @@ func (s *Server) close() error {
 		s.transport.Close()
 	}
 	s.life.Background.Wait()
+	if r.Digests != nil {
+		r.Digests.Close()
+	}
 	if r.Auth != nil {
 		r.Auth.Close()
 	}

@@ -64,7 +64,7 @@ func (s *Server) maintained() maintainer.Member {
 	o := s.observers
 	return maintainer.Member{
 		ID: s.id, ClusterID: s.clusterID, Config: s.cfg.Config, Dir: s.dir, Disk: s.disk, Clock: s.clock,
-		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images,
+		State: &s.replica, Node: s.node, Transport: s.transport, Images: s.images, Healer: s.healer,
 		Log: s.log, Leadership: s.leadership, Members: s.members, Votes: &s.votes, Publication: s.publication, Limit: s.space.Limit, Space: s.space.Disk,
 		Writers: s.writers, WantedVoters: s.pods.WantedVoters(), Rival: s.rival, Compactor: s.cfg.compactor(),
 		UntilStopping: s.life.UntilStopping, Stopping: s.life.Stopping, LeaderlessAdvice: s.lineage.FlagAdvice(),
@@ -156,6 +156,7 @@ func (s *Server) serve() error {
 	health := endpoints.Health{
 		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Life: s.life, Competitor: s.joining.Competitor,
 		Held: s.selfCheck.Held, LogStall: s.logStall().Err, API: APIVersion, Program: Version, Metrics: s.metrics,
+		Refusal: s.healer.Refusal,
 	}
 	s.endpoints = endpoints.Servers{
 		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,
@@ -165,7 +166,12 @@ func (s *Server) serve() error {
 	peerpb.RegisterTokensServer(forPeers, s.tokenUses)
 	inspectpb.RegisterDaysServer(forPeers, s.days)
 	peerpb.RegisterJoiningServer(forPeers, s.joining.Service())
-	if err := s.endpoints.Open(s.rpcDeps(), s.cfg.rpcOptions(), forPeers, s.metrics); err != nil {
+	peerpb.RegisterIntegrityServer(forPeers, s.maintainer.IntegrityService())
+	options := s.cfg.rpcOptions()
+	if s.healer != nil {
+		options.Withdrawal = s.healer
+	}
+	if err := s.endpoints.Open(s.rpcDeps(), options, forPeers, s.metrics); err != nil {
 		return err
 	}
 	s.endpoints.ServePeers()

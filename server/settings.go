@@ -55,7 +55,7 @@ func (s *Server) store() mvcc.Config {
 	c, o, disk, dir := s.cfg, s.observers, s.disk, s.dir
 	checkpoints := mvcc.Checkpoints{
 		Path: dir.IndexCheckpoint(), Files: disk.Files(), FreeBytes: disk.Free,
-		LeastChanges: s.limits.CheckpointChanges, Interval: s.limits.CheckpointInterval,
+		LeastChanges: s.limits.CheckpointChanges, Interval: s.limits.CheckpointInterval, Always: !c.likeEtcd(),
 	}
 	return mvcc.Config{
 		Logger:               o.Logger,
@@ -63,6 +63,7 @@ func (s *Server) store() mvcc.Config {
 		CompactionSleep:      c.CompactionSleepInterval,
 		Pace:                 o.Governor,
 		Checkpoints:          checkpoints,
+		NoChecksums:          c.likeEtcd(),
 		SkipCompactionHash:   s.skipsCompactionHash,
 		OnCompactionPiece: func(p mvcc.CompactionProgress) {
 			o.CompactionPiece(p)
@@ -118,6 +119,7 @@ func (c settings) database(disk Disk, o *observers.Set) backend.Config {
 		InitialMmapBytes: initialMmapBytes(disk, c.QuotaBackendBytes),
 		FreelistArray:    c.BackendFreelistArray,
 		NoSync:           c.UnsafeNoFsync || disk.NoSync,
+		NoChecksums:      c.likeEtcd(),
 		Mlock:            c.MemoryMlock,
 		OnCommit:         o.Committed,
 		OnReplace:        o.Day.Changed,

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
 
@@ -99,10 +100,26 @@ func (h *Hub) catchUpRound() (more bool, err error) {
 		if from < h.store.CompactRevision() {
 			return true, nil // the next round cancels the watchers
 		}
+		if errors.Is(err, mvcc.ErrCorrupt) {
+			h.cancelDamagedLocked(p, from)
+			return true, nil
+		}
 		return false, err
 	}
 	h.feedLocked(p, hist)
 	return true, nil
+}
+
+// cancelDamagedLocked cancels the watchers of a pass that need a revision which is damaged. They end as if the history
+// were compacted, because clients then read their keys again.
+func (h *Hub) cancelDamagedLocked(p *pass, rev int64) {
+	for _, w := range p.index.watchers() {
+		if w.position() <= rev {
+			h.becomeCancelledLocked(w)
+			w.stream.pushControl(entry{kind: kindCanceled, w: w, compactRev: rev + 1})
+		}
+	}
+	p.next = rev + 1
 }
 
 // history is a piece of the store's history: all events in [from, next).

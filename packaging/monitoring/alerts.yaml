@@ -79,6 +79,15 @@ groups:
           description: Run `upkeepctl maintenance check` to see which member differs, and then `upkeepctl maintenance rebuild` with its name.
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/members.md#a-member-whose-data-differs
 
+      # It lasts for a day after the repair, because the disk may fail again.
+      - alert: UpkeepDamage
+        expr: upkeep_server_damaged > 0 or time() - (upkeep_server_damage_found_timestamp_seconds > 0) < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in its database."
+          description: Check its disk. `upkeepctl maintenance status` shows whether the member still needs a repair.
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/members.md#repair-a-member
+
   # Each limit is the upper bound of a histogram bucket.
   - name: disk
     rules:

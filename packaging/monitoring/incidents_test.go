@@ -48,7 +48,7 @@ func incidents(t *testing.T) []incident {
 		{name: "slow and cut off", play: slowMembers, fires: []string{"SlowLogSync", "SlowCommit", "MemberLags"}},
 		{name: "hanging disk", play: hangDisk, fires: []string{"LogStalled"}},
 		{name: "old certificate", play: useOldCertificate, options: alone(), fires: []string{"CertificateExpires"}},
-		{name: "damage", play: damage, fires: []string{"Corrupt"}},
+		{name: "damage", play: damage, fires: []string{"Corrupt", "Damage", "MaintenanceFails"}},
 		{name: "crash in a task", play: crashInTask, fires: []string{"MaintenanceFails"}},
 		{name: "forced member", play: force, fires: []string{"TwoClusters"}},
 		{
@@ -166,7 +166,7 @@ func hangDisk(t *testing.T, c *cluster.Cluster) {
 }
 
 func damage(t *testing.T, c *cluster.Cluster) {
-	c.Put("k", "precious")
+	c.Put("k", "precious"+strings.Repeat(".", 3000)) // bbolt may keep a smaller bucket in memory
 	c.WaitApplied()
 	c.Follower().DamageValue("precious")
 	_, err := c.Leader().UpkeepClient().Run(t.Context(), &upkeeppb.RunRequest{Kind: schedulepb.Kind_CHECK})

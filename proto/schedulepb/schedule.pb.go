@@ -208,7 +208,7 @@ func (x Run_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Run_State.Descriptor instead.
 func (Run_State) EnumDescriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{3, 0}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{4, 0}
 }
 
 type Event_Type int32
@@ -297,7 +297,7 @@ func (x Event_Type) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Event_Type.Descriptor instead.
 func (Event_Type) EnumDescriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{4, 0}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type Parameter struct {
@@ -533,7 +533,9 @@ type Outcome struct {
 	Begun  int64  `protobuf:"varint,14,opt,name=begun,proto3" json:"begun,omitempty"`
 	Ended  int64  `protobuf:"varint,15,opt,name=ended,proto3" json:"ended,omitempty"`
 	// The number of consecutive failures of this kind on this member.
-	Failures      uint32 `protobuf:"varint,16,opt,name=failures,proto3" json:"failures,omitempty"`
+	Failures uint32 `protobuf:"varint,16,opt,name=failures,proto3" json:"failures,omitempty"`
+	// For a comparison: the members that it, or an earlier one, has found equal.
+	Agreements    []*Agreement `protobuf:"bytes,40,rep,name=agreements,proto3" json:"agreements,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -680,6 +682,66 @@ func (x *Outcome) GetFailures() uint32 {
 	return 0
 }
 
+func (x *Outcome) GetAgreements() []*Agreement {
+	if x != nil {
+		return x.Agreements
+	}
+	return nil
+}
+
+// Agreement records that all members were equal in a part of the state, such as the users.
+type Agreement struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Part          string                 `protobuf:"bytes,1,opt,name=part,proto3" json:"part,omitempty"`
+	Members       []uint64               `protobuf:"varint,2,rep,packed,name=members,proto3" json:"members,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Agreement) Reset() {
+	*x = Agreement{}
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Agreement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Agreement) ProtoMessage() {}
+
+func (x *Agreement) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Agreement.ProtoReflect.Descriptor instead.
+func (*Agreement) Descriptor() ([]byte, []int) {
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Agreement) GetPart() string {
+	if x != nil {
+		return x.Part
+	}
+	return ""
+}
+
+func (x *Agreement) GetMembers() []uint64 {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
 // Run is maintenance that a user has requested. It consists of one or more tasks.
 type Run struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -702,7 +764,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[3]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +776,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[3]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +789,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{3}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Run) GetId() uint64 {
@@ -824,7 +886,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[4]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -836,7 +898,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[4]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -849,7 +911,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{4}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -942,7 +1004,7 @@ type Waiting struct {
 
 func (x *Waiting) Reset() {
 	*x = Waiting{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[5]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1016,7 @@ func (x *Waiting) String() string {
 func (*Waiting) ProtoMessage() {}
 
 func (x *Waiting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[5]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1029,7 @@ func (x *Waiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
 func (*Waiting) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{5}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Waiting) GetKind() Kind {
@@ -1017,7 +1079,7 @@ type DefragPolicy struct {
 
 func (x *DefragPolicy) Reset() {
 	*x = DefragPolicy{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[6]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1091,7 @@ func (x *DefragPolicy) String() string {
 func (*DefragPolicy) ProtoMessage() {}
 
 func (x *DefragPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[6]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1104,7 @@ func (x *DefragPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DefragPolicy.ProtoReflect.Descriptor instead.
 func (*DefragPolicy) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{6}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DefragPolicy) GetEnabled() bool {
@@ -1108,7 +1170,7 @@ type BackupPolicy struct {
 
 func (x *BackupPolicy) Reset() {
 	*x = BackupPolicy{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[7]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1182,7 @@ func (x *BackupPolicy) String() string {
 func (*BackupPolicy) ProtoMessage() {}
 
 func (x *BackupPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[7]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1195,7 @@ func (x *BackupPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPolicy.ProtoReflect.Descriptor instead.
 func (*BackupPolicy) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{7}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BackupPolicy) GetEnabled() bool {
@@ -1223,7 +1285,7 @@ type IntegrityPolicy struct {
 
 func (x *IntegrityPolicy) Reset() {
 	*x = IntegrityPolicy{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[8]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1297,7 @@ func (x *IntegrityPolicy) String() string {
 func (*IntegrityPolicy) ProtoMessage() {}
 
 func (x *IntegrityPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[8]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1310,7 @@ func (x *IntegrityPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntegrityPolicy.ProtoReflect.Descriptor instead.
 func (*IntegrityPolicy) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{8}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *IntegrityPolicy) GetEnabled() bool {
@@ -1276,7 +1338,7 @@ type RecoverPolicy struct {
 
 func (x *RecoverPolicy) Reset() {
 	*x = RecoverPolicy{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[9]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1350,7 @@ func (x *RecoverPolicy) String() string {
 func (*RecoverPolicy) ProtoMessage() {}
 
 func (x *RecoverPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[9]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1363,7 @@ func (x *RecoverPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverPolicy.ProtoReflect.Descriptor instead.
 func (*RecoverPolicy) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{9}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RecoverPolicy) GetAutoRecoverNospace() bool {
@@ -1333,7 +1395,7 @@ type MembersPolicy struct {
 
 func (x *MembersPolicy) Reset() {
 	*x = MembersPolicy{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[10]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1345,7 +1407,7 @@ func (x *MembersPolicy) String() string {
 func (*MembersPolicy) ProtoMessage() {}
 
 func (x *MembersPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[10]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1358,7 +1420,7 @@ func (x *MembersPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersPolicy.ProtoReflect.Descriptor instead.
 func (*MembersPolicy) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{10}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *MembersPolicy) GetVoters() int32 {
@@ -1400,7 +1462,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[11]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1474,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[11]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1487,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{11}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Policy) GetDefrag() *DefragPolicy {
@@ -1498,7 +1560,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[12]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1572,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[12]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1585,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{12}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *State) GetTaskSequence() uint64 {
@@ -1616,7 +1678,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[13]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1690,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[13]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1703,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{13}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Limit) GetPrefix() []byte {
@@ -1712,7 +1774,7 @@ type LimitUse struct {
 
 func (x *LimitUse) Reset() {
 	*x = LimitUse{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[14]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1786,7 @@ func (x *LimitUse) String() string {
 func (*LimitUse) ProtoMessage() {}
 
 func (x *LimitUse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[14]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1799,7 @@ func (x *LimitUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUse.ProtoReflect.Descriptor instead.
 func (*LimitUse) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{14}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LimitUse) GetLimit() *Limit {
@@ -1823,7 +1885,7 @@ type LimitedRequest struct {
 
 func (x *LimitedRequest) Reset() {
 	*x = LimitedRequest{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[15]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +1897,7 @@ func (x *LimitedRequest) String() string {
 func (*LimitedRequest) ProtoMessage() {}
 
 func (x *LimitedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[15]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1910,7 @@ func (x *LimitedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitedRequest.ProtoReflect.Descriptor instead.
 func (*LimitedRequest) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{15}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LimitedRequest) GetTime() int64 {
@@ -1882,7 +1944,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[16]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1894,7 +1956,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[16]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1907,7 +1969,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{16}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Pause) GetReason() string {
@@ -1947,7 +2009,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[17]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2021,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[17]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2034,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{17}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Command) GetTime() int64 {
@@ -2144,7 +2206,7 @@ type SetLimit struct {
 
 func (x *SetLimit) Reset() {
 	*x = SetLimit{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[18]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2218,7 @@ func (x *SetLimit) String() string {
 func (*SetLimit) ProtoMessage() {}
 
 func (x *SetLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[18]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2231,7 @@ func (x *SetLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimit.ProtoReflect.Descriptor instead.
 func (*SetLimit) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{18}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetLimit) GetPrefix() []byte {
@@ -2228,7 +2290,7 @@ type Begin struct {
 
 func (x *Begin) Reset() {
 	*x = Begin{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[19]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2302,7 @@ func (x *Begin) String() string {
 func (*Begin) ProtoMessage() {}
 
 func (x *Begin) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[19]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2315,7 @@ func (x *Begin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Begin.ProtoReflect.Descriptor instead.
 func (*Begin) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{19}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Begin) GetTask() *Task {
@@ -2285,7 +2347,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[20]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2359,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[20]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2372,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{20}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Progress) GetTask() uint64 {
@@ -2359,7 +2421,7 @@ type Finish struct {
 
 func (x *Finish) Reset() {
 	*x = Finish{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[21]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2433,7 @@ func (x *Finish) String() string {
 func (*Finish) ProtoMessage() {}
 
 func (x *Finish) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[21]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2446,7 @@ func (x *Finish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finish.ProtoReflect.Descriptor instead.
 func (*Finish) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{21}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Finish) GetTask() uint64 {
@@ -2414,7 +2476,7 @@ type SetPolicy struct {
 
 func (x *SetPolicy) Reset() {
 	*x = SetPolicy{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[22]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2426,7 +2488,7 @@ func (x *SetPolicy) String() string {
 func (*SetPolicy) ProtoMessage() {}
 
 func (x *SetPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[22]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2439,7 +2501,7 @@ func (x *SetPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicy.ProtoReflect.Descriptor instead.
 func (*SetPolicy) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{22}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetPolicy) GetPolicy() *Policy {
@@ -2474,7 +2536,7 @@ type SetPause struct {
 
 func (x *SetPause) Reset() {
 	*x = SetPause{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[23]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2486,7 +2548,7 @@ func (x *SetPause) String() string {
 func (*SetPause) ProtoMessage() {}
 
 func (x *SetPause) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[23]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2499,7 +2561,7 @@ func (x *SetPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPause.ProtoReflect.Descriptor instead.
 func (*SetPause) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{23}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetPause) GetPaused() bool {
@@ -2525,7 +2587,7 @@ type OpenRun struct {
 
 func (x *OpenRun) Reset() {
 	*x = OpenRun{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[24]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2537,7 +2599,7 @@ func (x *OpenRun) String() string {
 func (*OpenRun) ProtoMessage() {}
 
 func (x *OpenRun) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[24]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2550,7 +2612,7 @@ func (x *OpenRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenRun.ProtoReflect.Descriptor instead.
 func (*OpenRun) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{24}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *OpenRun) GetRun() *Run {
@@ -2571,7 +2633,7 @@ type EndRun struct {
 
 func (x *EndRun) Reset() {
 	*x = EndRun{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[25]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2583,7 +2645,7 @@ func (x *EndRun) String() string {
 func (*EndRun) ProtoMessage() {}
 
 func (x *EndRun) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[25]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2596,7 +2658,7 @@ func (x *EndRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRun.ProtoReflect.Descriptor instead.
 func (*EndRun) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{25}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *EndRun) GetRun() uint64 {
@@ -2630,7 +2692,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[26]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2704,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[26]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2717,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{26}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Note) GetEvent() *Event {
@@ -2745,14 +2807,20 @@ type Figures struct {
 	// During an alarm, the time until enough history has expired for the content to fit; 0 if waiting does not help.
 	FitsIn int64 `protobuf:"varint,61,opt,name=fits_in,json=fitsIn,proto3" json:"fits_in,omitempty"`
 	// How long the recent syncs of the log have taken; 0 if there were none.
-	LogSync       int64 `protobuf:"varint,62,opt,name=log_sync,json=logSync,proto3" json:"log_sync,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LogSync int64 `protobuf:"varint,62,opt,name=log_sync,json=logSync,proto3" json:"log_sync,omitempty"`
+	// Whether the member checks its database with checksums. Releases up to 0.7.0 do not.
+	ChecksItself bool `protobuf:"varint,70,opt,name=checks_itself,json=checksItself,proto3" json:"checks_itself,omitempty"`
+	// The known damage of its database, and what happens next. Empty if there is none.
+	Damage string `protobuf:"bytes,71,opt,name=damage,proto3" json:"damage,omitempty"`
+	// Whether the member asks for a comparison, because its start had to trust the database without a check.
+	WantsComparison bool `protobuf:"varint,72,opt,name=wants_comparison,json=wantsComparison,proto3" json:"wants_comparison,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Figures) Reset() {
 	*x = Figures{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[27]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2832,7 @@ func (x *Figures) String() string {
 func (*Figures) ProtoMessage() {}
 
 func (x *Figures) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[27]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2845,7 @@ func (x *Figures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Figures.ProtoReflect.Descriptor instead.
 func (*Figures) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{27}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Figures) GetMember() uint64 {
@@ -3074,6 +3142,27 @@ func (x *Figures) GetLogSync() int64 {
 	return 0
 }
 
+func (x *Figures) GetChecksItself() bool {
+	if x != nil {
+		return x.ChecksItself
+	}
+	return false
+}
+
+func (x *Figures) GetDamage() string {
+	if x != nil {
+		return x.Damage
+	}
+	return ""
+}
+
+func (x *Figures) GetWantsComparison() bool {
+	if x != nil {
+		return x.WantsComparison
+	}
+	return false
+}
+
 // Account divides a database file into four parts, and predicts its size after maintenance. All figures are in bytes.
 // Data and history are counted. In the predictions, only the unused space inside pages is estimated.
 type Account struct {
@@ -3100,7 +3189,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[28]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3201,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[28]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3214,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{28}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Account) GetData() int64 {
@@ -3203,7 +3292,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3215,7 +3304,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3228,7 +3317,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{29}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Contact) GetMember() uint64 {
@@ -3292,7 +3381,7 @@ type Writer struct {
 
 func (x *Writer) Reset() {
 	*x = Writer{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3304,7 +3393,7 @@ func (x *Writer) String() string {
 func (*Writer) ProtoMessage() {}
 
 func (x *Writer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3317,7 +3406,7 @@ func (x *Writer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Writer.ProtoReflect.Descriptor instead.
 func (*Writer) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{30}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Writer) GetPrefix() []byte {
@@ -3391,7 +3480,7 @@ type FullDisk struct {
 
 func (x *FullDisk) Reset() {
 	*x = FullDisk{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +3492,7 @@ func (x *FullDisk) String() string {
 func (*FullDisk) ProtoMessage() {}
 
 func (x *FullDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +3505,7 @@ func (x *FullDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FullDisk.ProtoReflect.Descriptor instead.
 func (*FullDisk) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{31}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FullDisk) GetPath() string {
@@ -3457,7 +3546,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3469,7 +3558,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3482,7 +3571,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{32}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Job) GetJob() string {
@@ -3532,7 +3621,7 @@ type FiguresRequest struct {
 
 func (x *FiguresRequest) Reset() {
 	*x = FiguresRequest{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +3633,7 @@ func (x *FiguresRequest) String() string {
 func (*FiguresRequest) ProtoMessage() {}
 
 func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +3646,7 @@ func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FiguresRequest.ProtoReflect.Descriptor instead.
 func (*FiguresRequest) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{33}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FiguresRequest) GetLimits() bool {
@@ -3599,7 +3688,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x04done\x18\v \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\f \x01(\x03R\x05total\x12\x1a\n" +
 	"\breported\x18\r \x01(\x03R\breported\x12\x18\n" +
-	"\areports\x18\x0e \x01(\x04R\areports\"\xd0\x04\n" +
+	"\areports\x18\x0e \x01(\x04R\areports\"\x8e\x05\n" +
 	"\aOutcome\x129\n" +
 	"\x06result\x18\x01 \x01(\x0e2!.upkeep.schedulepb.Outcome.ResultR\x06result\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1f\n" +
@@ -3619,7 +3708,10 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x03run\x18\r \x01(\x04R\x03run\x12\x14\n" +
 	"\x05begun\x18\x0e \x01(\x03R\x05begun\x12\x14\n" +
 	"\x05ended\x18\x0f \x01(\x03R\x05ended\x12\x1a\n" +
-	"\bfailures\x18\x10 \x01(\rR\bfailures\"Z\n" +
+	"\bfailures\x18\x10 \x01(\rR\bfailures\x12<\n" +
+	"\n" +
+	"agreements\x18( \x03(\v2\x1c.upkeep.schedulepb.AgreementR\n" +
+	"agreements\"Z\n" +
 	"\x06Result\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\b\n" +
 	"\x04DONE\x10\x01\x12\n" +
@@ -3627,7 +3719,10 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x06FAILED\x10\x02\x12\r\n" +
 	"\tCANCELLED\x10\x03\x12\x0f\n" +
 	"\vINTERRUPTED\x10\x04\x12\r\n" +
-	"\tABANDONED\x10\x05\"\xad\x03\n" +
+	"\tABANDONED\x10\x05\"9\n" +
+	"\tAgreement\x12\x12\n" +
+	"\x04part\x18\x01 \x01(\tR\x04part\x12\x18\n" +
+	"\amembers\x18\x02 \x03(\x04R\amembers\"\xad\x03\n" +
 	"\x03Run\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x17.upkeep.schedulepb.KindR\x04kind\x12\x18\n" +
@@ -3818,7 +3913,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1c.upkeep.schedulepb.Run.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\"6\n" +
 	"\x04Note\x12.\n" +
-	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\x84\v\n" +
+	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xec\v\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -3865,7 +3960,10 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x13checks_restore_task\x186 \x01(\bR\x11checksRestoreTask\x12\x1c\n" +
 	"\tretention\x18< \x01(\tR\tretention\x12\x17\n" +
 	"\afits_in\x18= \x01(\x03R\x06fitsIn\x12\x19\n" +
-	"\blog_sync\x18> \x01(\x03R\alogSync\"\xe8\x01\n" +
+	"\blog_sync\x18> \x01(\x03R\alogSync\x12#\n" +
+	"\rchecks_itself\x18F \x01(\bR\fchecksItself\x12\x16\n" +
+	"\x06damage\x18G \x01(\tR\x06damage\x12)\n" +
+	"\x10wants_comparison\x18H \x01(\bR\x0fwantsComparison\"\xe8\x01\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\x03R\x04data\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x03R\ahistory\x12\x16\n" +
@@ -3931,7 +4029,7 @@ func file_proto_schedulepb_schedule_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_schedulepb_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_proto_schedulepb_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_proto_schedulepb_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_proto_schedulepb_schedule_proto_goTypes = []any{
 	(Kind)(0),               // 0: upkeep.schedulepb.Kind
 	(Outcome_Result)(0),     // 1: upkeep.schedulepb.Outcome.Result
@@ -3940,37 +4038,38 @@ var file_proto_schedulepb_schedule_proto_goTypes = []any{
 	(*Parameter)(nil),       // 4: upkeep.schedulepb.Parameter
 	(*Task)(nil),            // 5: upkeep.schedulepb.Task
 	(*Outcome)(nil),         // 6: upkeep.schedulepb.Outcome
-	(*Run)(nil),             // 7: upkeep.schedulepb.Run
-	(*Event)(nil),           // 8: upkeep.schedulepb.Event
-	(*Waiting)(nil),         // 9: upkeep.schedulepb.Waiting
-	(*DefragPolicy)(nil),    // 10: upkeep.schedulepb.DefragPolicy
-	(*BackupPolicy)(nil),    // 11: upkeep.schedulepb.BackupPolicy
-	(*IntegrityPolicy)(nil), // 12: upkeep.schedulepb.IntegrityPolicy
-	(*RecoverPolicy)(nil),   // 13: upkeep.schedulepb.RecoverPolicy
-	(*MembersPolicy)(nil),   // 14: upkeep.schedulepb.MembersPolicy
-	(*Policy)(nil),          // 15: upkeep.schedulepb.Policy
-	(*State)(nil),           // 16: upkeep.schedulepb.State
-	(*Limit)(nil),           // 17: upkeep.schedulepb.Limit
-	(*LimitUse)(nil),        // 18: upkeep.schedulepb.LimitUse
-	(*LimitedRequest)(nil),  // 19: upkeep.schedulepb.LimitedRequest
-	(*Pause)(nil),           // 20: upkeep.schedulepb.Pause
-	(*Command)(nil),         // 21: upkeep.schedulepb.Command
-	(*SetLimit)(nil),        // 22: upkeep.schedulepb.SetLimit
-	(*Begin)(nil),           // 23: upkeep.schedulepb.Begin
-	(*Progress)(nil),        // 24: upkeep.schedulepb.Progress
-	(*Finish)(nil),          // 25: upkeep.schedulepb.Finish
-	(*SetPolicy)(nil),       // 26: upkeep.schedulepb.SetPolicy
-	(*SetPause)(nil),        // 27: upkeep.schedulepb.SetPause
-	(*OpenRun)(nil),         // 28: upkeep.schedulepb.OpenRun
-	(*EndRun)(nil),          // 29: upkeep.schedulepb.EndRun
-	(*Note)(nil),            // 30: upkeep.schedulepb.Note
-	(*Figures)(nil),         // 31: upkeep.schedulepb.Figures
-	(*Account)(nil),         // 32: upkeep.schedulepb.Account
-	(*Contact)(nil),         // 33: upkeep.schedulepb.Contact
-	(*Writer)(nil),          // 34: upkeep.schedulepb.Writer
-	(*FullDisk)(nil),        // 35: upkeep.schedulepb.FullDisk
-	(*Job)(nil),             // 36: upkeep.schedulepb.Job
-	(*FiguresRequest)(nil),  // 37: upkeep.schedulepb.FiguresRequest
+	(*Agreement)(nil),       // 7: upkeep.schedulepb.Agreement
+	(*Run)(nil),             // 8: upkeep.schedulepb.Run
+	(*Event)(nil),           // 9: upkeep.schedulepb.Event
+	(*Waiting)(nil),         // 10: upkeep.schedulepb.Waiting
+	(*DefragPolicy)(nil),    // 11: upkeep.schedulepb.DefragPolicy
+	(*BackupPolicy)(nil),    // 12: upkeep.schedulepb.BackupPolicy
+	(*IntegrityPolicy)(nil), // 13: upkeep.schedulepb.IntegrityPolicy
+	(*RecoverPolicy)(nil),   // 14: upkeep.schedulepb.RecoverPolicy
+	(*MembersPolicy)(nil),   // 15: upkeep.schedulepb.MembersPolicy
+	(*Policy)(nil),          // 16: upkeep.schedulepb.Policy
+	(*State)(nil),           // 17: upkeep.schedulepb.State
+	(*Limit)(nil),           // 18: upkeep.schedulepb.Limit
+	(*LimitUse)(nil),        // 19: upkeep.schedulepb.LimitUse
+	(*LimitedRequest)(nil),  // 20: upkeep.schedulepb.LimitedRequest
+	(*Pause)(nil),           // 21: upkeep.schedulepb.Pause
+	(*Command)(nil),         // 22: upkeep.schedulepb.Command
+	(*SetLimit)(nil),        // 23: upkeep.schedulepb.SetLimit
+	(*Begin)(nil),           // 24: upkeep.schedulepb.Begin
+	(*Progress)(nil),        // 25: upkeep.schedulepb.Progress
+	(*Finish)(nil),          // 26: upkeep.schedulepb.Finish
+	(*SetPolicy)(nil),       // 27: upkeep.schedulepb.SetPolicy
+	(*SetPause)(nil),        // 28: upkeep.schedulepb.SetPause
+	(*OpenRun)(nil),         // 29: upkeep.schedulepb.OpenRun
+	(*EndRun)(nil),          // 30: upkeep.schedulepb.EndRun
+	(*Note)(nil),            // 31: upkeep.schedulepb.Note
+	(*Figures)(nil),         // 32: upkeep.schedulepb.Figures
+	(*Account)(nil),         // 33: upkeep.schedulepb.Account
+	(*Contact)(nil),         // 34: upkeep.schedulepb.Contact
+	(*Writer)(nil),          // 35: upkeep.schedulepb.Writer
+	(*FullDisk)(nil),        // 36: upkeep.schedulepb.FullDisk
+	(*Job)(nil),             // 37: upkeep.schedulepb.Job
+	(*FiguresRequest)(nil),  // 38: upkeep.schedulepb.FiguresRequest
 }
 var file_proto_schedulepb_schedule_proto_depIdxs = []int32{
 	0,  // 0: upkeep.schedulepb.Task.kind:type_name -> upkeep.schedulepb.Kind
@@ -3978,55 +4077,56 @@ var file_proto_schedulepb_schedule_proto_depIdxs = []int32{
 	1,  // 2: upkeep.schedulepb.Outcome.result:type_name -> upkeep.schedulepb.Outcome.Result
 	4,  // 3: upkeep.schedulepb.Outcome.details:type_name -> upkeep.schedulepb.Parameter
 	0,  // 4: upkeep.schedulepb.Outcome.kind:type_name -> upkeep.schedulepb.Kind
-	0,  // 5: upkeep.schedulepb.Run.kind:type_name -> upkeep.schedulepb.Kind
-	4,  // 6: upkeep.schedulepb.Run.parameters:type_name -> upkeep.schedulepb.Parameter
-	2,  // 7: upkeep.schedulepb.Run.state:type_name -> upkeep.schedulepb.Run.State
-	6,  // 8: upkeep.schedulepb.Run.outcomes:type_name -> upkeep.schedulepb.Outcome
-	3,  // 9: upkeep.schedulepb.Event.type:type_name -> upkeep.schedulepb.Event.Type
-	0,  // 10: upkeep.schedulepb.Event.kind:type_name -> upkeep.schedulepb.Kind
-	6,  // 11: upkeep.schedulepb.Event.outcome:type_name -> upkeep.schedulepb.Outcome
-	0,  // 12: upkeep.schedulepb.Waiting.kind:type_name -> upkeep.schedulepb.Kind
-	10, // 13: upkeep.schedulepb.Policy.defrag:type_name -> upkeep.schedulepb.DefragPolicy
-	11, // 14: upkeep.schedulepb.Policy.backup:type_name -> upkeep.schedulepb.BackupPolicy
-	12, // 15: upkeep.schedulepb.Policy.integrity:type_name -> upkeep.schedulepb.IntegrityPolicy
-	13, // 16: upkeep.schedulepb.Policy.recover:type_name -> upkeep.schedulepb.RecoverPolicy
-	14, // 17: upkeep.schedulepb.Policy.members:type_name -> upkeep.schedulepb.MembersPolicy
-	5,  // 18: upkeep.schedulepb.State.open:type_name -> upkeep.schedulepb.Task
-	20, // 19: upkeep.schedulepb.State.paused:type_name -> upkeep.schedulepb.Pause
-	15, // 20: upkeep.schedulepb.State.policy:type_name -> upkeep.schedulepb.Policy
-	6,  // 21: upkeep.schedulepb.State.outcomes:type_name -> upkeep.schedulepb.Outcome
-	7,  // 22: upkeep.schedulepb.State.runs:type_name -> upkeep.schedulepb.Run
-	9,  // 23: upkeep.schedulepb.State.waiting:type_name -> upkeep.schedulepb.Waiting
-	17, // 24: upkeep.schedulepb.State.limits:type_name -> upkeep.schedulepb.Limit
-	17, // 25: upkeep.schedulepb.LimitUse.limit:type_name -> upkeep.schedulepb.Limit
-	19, // 26: upkeep.schedulepb.LimitUse.last_waited:type_name -> upkeep.schedulepb.LimitedRequest
-	19, // 27: upkeep.schedulepb.LimitUse.last_refused:type_name -> upkeep.schedulepb.LimitedRequest
-	23, // 28: upkeep.schedulepb.Command.begin:type_name -> upkeep.schedulepb.Begin
-	24, // 29: upkeep.schedulepb.Command.progress:type_name -> upkeep.schedulepb.Progress
-	25, // 30: upkeep.schedulepb.Command.finish:type_name -> upkeep.schedulepb.Finish
-	26, // 31: upkeep.schedulepb.Command.set_policy:type_name -> upkeep.schedulepb.SetPolicy
-	27, // 32: upkeep.schedulepb.Command.set_pause:type_name -> upkeep.schedulepb.SetPause
-	28, // 33: upkeep.schedulepb.Command.open_run:type_name -> upkeep.schedulepb.OpenRun
-	29, // 34: upkeep.schedulepb.Command.end_run:type_name -> upkeep.schedulepb.EndRun
-	30, // 35: upkeep.schedulepb.Command.note:type_name -> upkeep.schedulepb.Note
-	22, // 36: upkeep.schedulepb.Command.set_limit:type_name -> upkeep.schedulepb.SetLimit
-	5,  // 37: upkeep.schedulepb.Begin.task:type_name -> upkeep.schedulepb.Task
-	6,  // 38: upkeep.schedulepb.Finish.outcome:type_name -> upkeep.schedulepb.Outcome
-	15, // 39: upkeep.schedulepb.SetPolicy.policy:type_name -> upkeep.schedulepb.Policy
-	7,  // 40: upkeep.schedulepb.OpenRun.run:type_name -> upkeep.schedulepb.Run
-	2,  // 41: upkeep.schedulepb.EndRun.state:type_name -> upkeep.schedulepb.Run.State
-	8,  // 42: upkeep.schedulepb.Note.event:type_name -> upkeep.schedulepb.Event
-	36, // 43: upkeep.schedulepb.Figures.jobs:type_name -> upkeep.schedulepb.Job
-	18, // 44: upkeep.schedulepb.Figures.limits:type_name -> upkeep.schedulepb.LimitUse
-	35, // 45: upkeep.schedulepb.Figures.full_disk:type_name -> upkeep.schedulepb.FullDisk
-	34, // 46: upkeep.schedulepb.Figures.writers:type_name -> upkeep.schedulepb.Writer
-	33, // 47: upkeep.schedulepb.Figures.contacts:type_name -> upkeep.schedulepb.Contact
-	32, // 48: upkeep.schedulepb.Figures.account:type_name -> upkeep.schedulepb.Account
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	7,  // 5: upkeep.schedulepb.Outcome.agreements:type_name -> upkeep.schedulepb.Agreement
+	0,  // 6: upkeep.schedulepb.Run.kind:type_name -> upkeep.schedulepb.Kind
+	4,  // 7: upkeep.schedulepb.Run.parameters:type_name -> upkeep.schedulepb.Parameter
+	2,  // 8: upkeep.schedulepb.Run.state:type_name -> upkeep.schedulepb.Run.State
+	6,  // 9: upkeep.schedulepb.Run.outcomes:type_name -> upkeep.schedulepb.Outcome
+	3,  // 10: upkeep.schedulepb.Event.type:type_name -> upkeep.schedulepb.Event.Type
+	0,  // 11: upkeep.schedulepb.Event.kind:type_name -> upkeep.schedulepb.Kind
+	6,  // 12: upkeep.schedulepb.Event.outcome:type_name -> upkeep.schedulepb.Outcome
+	0,  // 13: upkeep.schedulepb.Waiting.kind:type_name -> upkeep.schedulepb.Kind
+	11, // 14: upkeep.schedulepb.Policy.defrag:type_name -> upkeep.schedulepb.DefragPolicy
+	12, // 15: upkeep.schedulepb.Policy.backup:type_name -> upkeep.schedulepb.BackupPolicy
+	13, // 16: upkeep.schedulepb.Policy.integrity:type_name -> upkeep.schedulepb.IntegrityPolicy
+	14, // 17: upkeep.schedulepb.Policy.recover:type_name -> upkeep.schedulepb.RecoverPolicy
+	15, // 18: upkeep.schedulepb.Policy.members:type_name -> upkeep.schedulepb.MembersPolicy
+	5,  // 19: upkeep.schedulepb.State.open:type_name -> upkeep.schedulepb.Task
+	21, // 20: upkeep.schedulepb.State.paused:type_name -> upkeep.schedulepb.Pause
+	16, // 21: upkeep.schedulepb.State.policy:type_name -> upkeep.schedulepb.Policy
+	6,  // 22: upkeep.schedulepb.State.outcomes:type_name -> upkeep.schedulepb.Outcome
+	8,  // 23: upkeep.schedulepb.State.runs:type_name -> upkeep.schedulepb.Run
+	10, // 24: upkeep.schedulepb.State.waiting:type_name -> upkeep.schedulepb.Waiting
+	18, // 25: upkeep.schedulepb.State.limits:type_name -> upkeep.schedulepb.Limit
+	18, // 26: upkeep.schedulepb.LimitUse.limit:type_name -> upkeep.schedulepb.Limit
+	20, // 27: upkeep.schedulepb.LimitUse.last_waited:type_name -> upkeep.schedulepb.LimitedRequest
+	20, // 28: upkeep.schedulepb.LimitUse.last_refused:type_name -> upkeep.schedulepb.LimitedRequest
+	24, // 29: upkeep.schedulepb.Command.begin:type_name -> upkeep.schedulepb.Begin
+	25, // 30: upkeep.schedulepb.Command.progress:type_name -> upkeep.schedulepb.Progress
+	26, // 31: upkeep.schedulepb.Command.finish:type_name -> upkeep.schedulepb.Finish
+	27, // 32: upkeep.schedulepb.Command.set_policy:type_name -> upkeep.schedulepb.SetPolicy
+	28, // 33: upkeep.schedulepb.Command.set_pause:type_name -> upkeep.schedulepb.SetPause
+	29, // 34: upkeep.schedulepb.Command.open_run:type_name -> upkeep.schedulepb.OpenRun
+	30, // 35: upkeep.schedulepb.Command.end_run:type_name -> upkeep.schedulepb.EndRun
+	31, // 36: upkeep.schedulepb.Command.note:type_name -> upkeep.schedulepb.Note
+	23, // 37: upkeep.schedulepb.Command.set_limit:type_name -> upkeep.schedulepb.SetLimit
+	5,  // 38: upkeep.schedulepb.Begin.task:type_name -> upkeep.schedulepb.Task
+	6,  // 39: upkeep.schedulepb.Finish.outcome:type_name -> upkeep.schedulepb.Outcome
+	16, // 40: upkeep.schedulepb.SetPolicy.policy:type_name -> upkeep.schedulepb.Policy
+	8,  // 41: upkeep.schedulepb.OpenRun.run:type_name -> upkeep.schedulepb.Run
+	2,  // 42: upkeep.schedulepb.EndRun.state:type_name -> upkeep.schedulepb.Run.State
+	9,  // 43: upkeep.schedulepb.Note.event:type_name -> upkeep.schedulepb.Event
+	37, // 44: upkeep.schedulepb.Figures.jobs:type_name -> upkeep.schedulepb.Job
+	19, // 45: upkeep.schedulepb.Figures.limits:type_name -> upkeep.schedulepb.LimitUse
+	36, // 46: upkeep.schedulepb.Figures.full_disk:type_name -> upkeep.schedulepb.FullDisk
+	35, // 47: upkeep.schedulepb.Figures.writers:type_name -> upkeep.schedulepb.Writer
+	34, // 48: upkeep.schedulepb.Figures.contacts:type_name -> upkeep.schedulepb.Contact
+	33, // 49: upkeep.schedulepb.Figures.account:type_name -> upkeep.schedulepb.Account
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_proto_schedulepb_schedule_proto_init() }
@@ -4034,8 +4134,8 @@ func file_proto_schedulepb_schedule_proto_init() {
 	if File_proto_schedulepb_schedule_proto != nil {
 		return
 	}
-	file_proto_schedulepb_schedule_proto_msgTypes[11].OneofWrappers = []any{}
-	file_proto_schedulepb_schedule_proto_msgTypes[17].OneofWrappers = []any{
+	file_proto_schedulepb_schedule_proto_msgTypes[12].OneofWrappers = []any{}
+	file_proto_schedulepb_schedule_proto_msgTypes[18].OneofWrappers = []any{
 		(*Command_Begin)(nil),
 		(*Command_Progress)(nil),
 		(*Command_Finish)(nil),
@@ -4046,14 +4146,14 @@ func file_proto_schedulepb_schedule_proto_init() {
 		(*Command_Note)(nil),
 		(*Command_SetLimit)(nil),
 	}
-	file_proto_schedulepb_schedule_proto_msgTypes[18].OneofWrappers = []any{}
+	file_proto_schedulepb_schedule_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_schedulepb_schedule_proto_rawDesc), len(file_proto_schedulepb_schedule_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

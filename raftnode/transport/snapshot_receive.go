@@ -446,6 +446,11 @@ func (s *service) receive(stream grpc.ClientStreamingServer[peerpb.SnapshotChunk
 // Otherwise the forwarder has requested the file, as an image with this name. install removes the file if the forwarder refuses it, or if
 // raft ignores the state transfer.
 func (s *service) install(handler raftnode.Handler, m *raftpb.Message, image, file string) error {
+	if check := s.transport.config.CheckImage; check != nil {
+		if err := check(s.transport.ctx, file); err != nil {
+			return status.Error(codes.Aborted, errors.Join(err, s.transport.config.FS.Remove(file)).Error())
+		}
+	}
 	var err error
 	if image == "" {
 		err = handler.InstallSnapshot(m, file)

@@ -60,6 +60,8 @@ type Config struct {
 	// FreeBytes returns the free space of a directory, so that a database that does not fit is refused immediately. nil means that
 	// the free space is unknown.
 	FreeBytes func(dir string) (int64, error)
+	// CheckImage, if not nil, checks a received database before anything uses it. After an error, the file is removed.
+	CheckImage func(ctx context.Context, file string) error
 	// SnapshotBytesPerSecond limits the rate at which databases are sent, so that they do not delay the log. 0 means 64 MiB per second, and
 	// a negative number means no limit.
 	SnapshotBytesPerSecond int64

@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/quota/limits"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -50,6 +51,11 @@ type Config struct {
 	KeysRevoked func(n int)
 	// Worked, if not nil, is called with the work of each put, delete and transaction, for metrics.
 	Worked func(Work)
+	// TaskBegun, if not nil, is called right after a command has opened a maintenance task.
+	TaskBegun func(*schedulepb.Task)
+	// Irreparable, if not nil, reports whether no other member, and no rebuild from the log, will ever apply the
+	// current entry to a sound database. It is called only when a command meets damage.
+	Irreparable func() bool
 }
 
 // Observer is notified of applied entries, on the apply goroutine. It must not influence the state. So unlike the Machine, it may read the
@@ -97,7 +103,7 @@ func (m *Machine) Apply(e raftnode.Entry) []raftnode.Result {
 	m.revisions = append(m.revisions[:0], m.Store.AppliedRevision())
 	for i, command := range e.Commands {
 		value, err := m.command(batch, e, command)
-		if m.damaged(err) {
+		if m.damaged(err) && !m.mayRefuse(e, command, err) {
 			// The batch is not committed, so no write of this entry reaches the file.
 			results[i].Err = &raftnode.FatalError{Err: fmt.Errorf("the database %s is damaged: %w", m.Backend.Path(), err)}
 			return results
@@ -138,6 +144,12 @@ func (m *Machine) setRevision(value any) {
 // apply the command without this error. So this member must stop before its state diverges from theirs.
 func (m *Machine) damaged(err error) bool {
 	return err != nil && (errors.Is(err, errHalfTxn) || errors.Is(err, mvcc.ErrCorrupt) || errors.Is(err, backend.ErrCorrupt))
+}
+
+// mayRefuse reports whether a command that has met damage may simply fail. It must not have written anything, and its
+// client must still be waiting: an entry that is applied again after a crash may have been acknowledged.
+func (m *Machine) mayRefuse(e raftnode.Entry, r *pb.InternalRaftRequest, err error) bool {
+	return !errors.Is(err, errHalfTxn) && m.answered(e, r) && m.Irreparable != nil && m.Irreparable()
 }
 
 // command applies one command, unless missing permissions or alarms forbid it.

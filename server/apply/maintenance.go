@@ -38,6 +38,9 @@ func (m *Machine) maintain(batch *backend.Batch, c *schedulepb.Command) (any, er
 	if err == nil && c.GetSetLimit() != nil {
 		m.Limits.Set(m.Schedule.Now().Limits)
 	}
+	if err == nil && c.GetBegin() != nil && m.TaskBegun != nil {
+		m.TaskBegun(m.Schedule.Now().Open)
+	}
 	return value, err
 }
 

@@ -17,7 +17,7 @@ import (
 // ignored.
 const agreeTimeout = 2 * time.Minute
 
-// agreesWithOthers returns an error if a majority of the comparable members has a different history than this member. A backup would then
+// agreesWithOthers returns an error unless most of the comparable members have the history of this one. A backup could otherwise
 // preserve the damage, and later incremental backups could not be restored on top of it. Members that do not answer or cannot be compared
 // now are ignored.
 func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) error {
@@ -46,7 +46,7 @@ func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) erro
 		})
 	}
 	asking.Wait()
-	if other.Load() > same.Load() {
+	if other.Load() >= same.Load() {
 		return fmt.Errorf("this member's history up to revision %d differs from that of %d other members, so no backup is taken on "+
 			"it; run `upkeepctl maintenance check` for details and `upkeepctl maintenance rebuild` to repair it", own.HashRevision, other.Load())
 	}

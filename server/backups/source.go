@@ -77,13 +77,16 @@ func (s *Source) Tables(ctx context.Context, fn func(at backup.Position, scan ba
 		return err
 	}
 	at.Index, at.Term = view.Applied()
-	return fn(at, scan)
+	if err := fn(at, scan); err != nil {
+		return err
+	}
+	return view.CheckBuckets()
 }
 
 // HashKV implements backup.Source. The hash leaves out the entry of a bump, so that it is the same on all members.
 func (s *Source) HashKV(ctx context.Context, rev int64) (snapshot.KVHash, error) {
 	h, err := s.Store.ReadHashKV(ctx, rev)
-	if err != nil {
+	if err = cmp.Or(err, s.Backend.Damage()); err != nil { // a hash continues after damage
 		return snapshot.KVHash{}, err
 	}
 	return snapshot.KVHash{Hash: cmp.Or(h.WithoutBump, h.Hash), HashRevision: h.HashRevision, CompactRevision: h.CompactRevision}, nil

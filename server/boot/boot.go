@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"net/url"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -70,6 +71,8 @@ type Boot struct {
 	corrections writes
 	offline     bool // the directory is only being converted, so no other member is contacted
 	backend     *backend.Backend
+
+	logIncomplete atomic.Bool // set by CanReplay
 }
 
 // New returns a Boot without open files.

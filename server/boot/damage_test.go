@@ -3,9 +3,7 @@ package boot_test
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -143,8 +141,8 @@ func TestLoneMemberRebuildsDamagedDatabase(t *testing.T) {
 }
 
 // A note says that the database was found to be damaged while it was in use, so the member should fetch the state of another member. The
-// only member of a cluster must start nevertheless, even with --rebuild-from-peers. It then reads every record, and does not use the
-// checkpoint of the key index.
+// only member of a cluster must start nevertheless, even with --rebuild-from-peers. It keeps the checkpoint of the key
+// index, whose checksums can find the damage.
 func TestLoneMemberStartsDespiteNote(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Members(1))
@@ -156,15 +154,12 @@ func TestLoneMemberStartsDespiteNote(t *testing.T) {
 		if err := dir.WriteNote(vfs.OS{}, boot.Note{Reason: "an entry cannot be applied"}); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(dir.IndexCheckpoint(), []byte("checkpoint"), 0o600); err != nil {
-			t.Fatal(err)
-		}
 		m.Restart()
 		if value, _ := c.Get("k"); value != "v" {
 			t.Errorf("k is %q", value)
 		}
-		if _, err := os.Stat(dir.IndexCheckpoint()); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("the checkpoint is still there: %v", err)
+		if _, err := os.Stat(dir.IndexCheckpoint()); err != nil {
+			t.Errorf("the checkpoint is gone: %v", err)
 		}
 	})
 }

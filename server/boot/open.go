@@ -51,6 +51,9 @@ func (b *Boot) openBackend(ctx context.Context) error {
 	case err != nil:
 		return dirError("--data-dir", b.dir.Root, err)
 	}
+	if damage := b.backend.Damage(); damage != nil && b.CanReplay() {
+		return b.dir.Unusable(damage)
+	}
 	if err := b.dir.removeLeftovers(); err != nil {
 		return err
 	}
@@ -68,7 +71,7 @@ func (o *Opened) IsRestored() bool {
 // --bootstrap-defrag-threshold-megabytes.
 func (b *Boot) defragAtBoot(ctx context.Context) error {
 	sizes, threshold := b.backend.Sizes(), int64(b.Config.BootstrapDefragThresholdMBytes)<<20
-	if threshold == 0 {
+	if threshold == 0 || b.backend.Damage() != nil {
 		return nil
 	}
 	if free := sizes.File - sizes.InUse; free < threshold {

@@ -338,6 +338,9 @@ func (r *rebuild) install(ctx context.Context, got peers.Image) error {
 	if err := vfs.RenameDurably(r.disk.Files(), got.File, r.dir.DB); err != nil {
 		return err
 	}
+	if err := backend.RemoveSeal(r.dir.DB); err != nil { // it may say that the database is damaged
+		return err
+	}
 	if err := r.finishNote(); err != nil {
 		return err
 	}
@@ -393,6 +396,15 @@ func (d Dir) keepDamaged() (string, error) {
 		err = os.Rename(d.DB, aside)
 	}
 	return aside, err
+}
+
+// LinkDamaged is like keepDamaged for a database that is in use, so it fails if the file system has no hard links.
+func (d Dir) LinkDamaged() (string, error) {
+	aside := d.DB + asideSuffix(".damaged")
+	if err := os.Link(d.DB, aside); err != nil {
+		return "", err
+	}
+	return aside, nil
 }
 
 // setAside renames the damaged database, and returns the new name. It returns "" if there is no database.

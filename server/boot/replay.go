@@ -51,6 +51,27 @@ func (b *Boot) replayFrom(applied uint64) error {
 	return nil
 }
 
+// CanReplay reports whether a start could rebuild the database from the log alone. It reads the whole log, which may be
+// in use, until the answer is no.
+func (b *Boot) CanReplay() bool {
+	if b.logIncomplete.Load() {
+		return false
+	}
+	trial := &Boot{Options: b.Options, dir: b.dir}
+	trial.Logger = zap.NewNop()
+	var err error
+	for range 3 { // a record that is being appended may look damaged
+		if trial.found, err = trial.loadLog(); err == nil {
+			err = trial.replayFrom(0)
+		}
+		if !errors.Is(err, wal.ErrCorrupt) {
+			break
+		}
+	}
+	b.logIncomplete.Store(err != nil && !errors.Is(err, errNotAlone))
+	return err == nil
+}
+
 // isAlone reports whether the owner of the log is the only member of its cluster.
 func isAlone(log *wal.Recovered) bool {
 	members := rolesAtStart(log)

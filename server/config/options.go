@@ -151,7 +151,11 @@ func clusterOptions(c *Config, r *raw) []*option {
 		text("initial-cluster-token", clusterSection, DefaultInitialClusterToken, "Token that distinguishes clusters whose members have the same addresses.", &c.InitialClusterToken),
 		truth("strict-reconfig-check", clusterSection, true, "Reject membership changes that would cost the cluster its quorum.", &c.StrictReconfigCheck),
 		whole("max-learners", clusterSection, "1", "Maximum number of learners in the cluster.", &c.MaxLearners),
-		upkeepOnly(truth("rebuild-from-peers", clusterSection, false, "If this member's database is damaged or missing, copy it from another member before serving. The member keeps its log, its vote and its ID. A member whose log is lost or damaged is removed from the cluster and added again as a learner, which is promoted once it has caught up. No effect if both the database and the log are intact.", &c.RebuildFromPeers)),
+		upkeepOnly(truth("rebuild-from-peers", clusterSection, false,
+			"If this member's database is damaged or missing, or differs from the majority, copy it from another "+
+				"member. The member keeps its log, its vote and its ID. A member whose log is lost or damaged is "+
+				"removed from the cluster and added again as a learner, which is promoted once it has caught up. "+
+				"No effect if both the database and the log are intact.", &c.RebuildFromPeers)),
 		truth("pre-vote", clusterSection, true, "Before a member starts an election, let it check whether it could win. This keeps members that were disconnected from disrupting the cluster.", &c.PreVote),
 		text("feature-gates", clusterSection, "", "Comma-separated Name=true|false pairs: InitialCorruptCheck, CompactHashCheck, LeaseCheckpoint, LeaseCheckpointPersist, SetMemberLocalAddr, StopGRPCServiceOnDefrag, AllAlpha, AllBeta. FastLeaseKeepAlive, PriorityRequest and TxnModeWriteWithSharedBuffer are accepted but have no effect.", &r.gates),
 	}

@@ -16,6 +16,9 @@ import (
 // ErrNotComparable means that the members have different compacted revisions, or that some did not answer.
 var ErrNotComparable = errors.New("integrity: the members' histories cannot be compared at the moment")
 
+// ErrHealing is the answer of a member that knows of its damage, and rebuilds itself.
+var ErrHealing = errors.New("its database is damaged, and it rebuilds itself")
+
 const (
 	// A comparison is repeated compareTries times, with pauses of compareRetry, because members may apply a compaction at different times.
 	compareTries = 5
@@ -37,6 +40,12 @@ type Cluster interface {
 	CompactionHashes() []Hash
 	// RaiseCorrupt raises a CORRUPT alarm for a member through the log. member is 0 if it is unknown which member is wrong.
 	RaiseCorrupt(ctx context.Context, member uint64) error
+}
+
+// healer is a Cluster whose members may be able to rebuild themselves.
+type healer interface {
+	// Heal informs a member that it differs from the majority, and reports whether it rebuilds itself.
+	Heal(ctx context.Context, m Member) bool
 }
 
 // Config contains the settings of a Checker. An interval of 0 disables the check.
@@ -145,7 +154,7 @@ func Compare(ctx context.Context, cluster Cluster) (Verdict, error) {
 		}
 		v := Judge(ask(ctx, cluster, rev))
 		switch {
-		case v.Equal() && v.Complete():
+		case v.Equal() && v.Compared+v.healing() == len(v.Answers):
 			return v, nil
 		case try == compareTries && v.Compared > 1:
 			return v, nil // the verdict shows which members did not answer
@@ -171,7 +180,7 @@ func ask(ctx context.Context, cluster Cluster, rev int64) []Answer {
 }
 
 // Report does nothing if the members agree. Otherwise it calls found with the verdict, and raises a CORRUPT alarm for each member that
-// differs from the majority. In a tie, it raises the alarm for member 0.
+// differs from the majority and does not rebuild itself. In a tie, it raises the alarm for member 0.
 func Report(ctx context.Context, cluster Cluster, v Verdict, logger *zap.Logger, found func(Verdict)) error {
 	if v.Equal() {
 		return nil
@@ -184,6 +193,11 @@ func Report(ctx context.Context, cluster Cluster, v Verdict, logger *zap.Logger,
 	}
 	var errs []error
 	for _, m := range v.Differing {
+		if h, ok := cluster.(healer); ok && h.Heal(ctx, m) {
+			logger.Error("a member differs from the majority, and rebuilds itself",
+				zap.Stringer("member", m), zap.String("answers", v.Detail()))
+			continue
+		}
 		logger.Error("a member differs from the majority; raising the CORRUPT alarm for it",
 			zap.Stringer("member", m), zap.String("answers", v.Detail()))
 		errs = append(errs, cluster.RaiseCorrupt(ctx, m.ID))

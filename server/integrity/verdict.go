@@ -2,6 +2,7 @@ package integrity
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -83,6 +84,16 @@ func (v Verdict) Equal() bool { return !v.Tie && len(v.Differing) == 0 }
 
 // Complete reports whether every member could be compared.
 func (v Verdict) Complete() bool { return v.Compared == len(v.Answers) }
+
+// healing returns the number of members that have answered with ErrHealing.
+func (v Verdict) healing() (n int) {
+	for _, a := range v.Answers {
+		if errors.Is(a.Err, ErrHealing) {
+			n++
+		}
+	}
+	return n
+}
 
 // MajorityHash returns the revision and the hash of the majority, or 0 and 0 if there is no majority.
 func (v Verdict) MajorityHash() (rev int64, sum uint32) {

@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/healing"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/replica"
@@ -33,6 +34,7 @@ type memberFigures struct {
 	node   raft
 	peers  links
 	votes  *membership.Votes
+	healer *healing.Healer
 
 	expiring func() []string // see Member.Expiring
 
@@ -78,6 +80,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 		Corrupt: m.alarms.raised(m.id, pb.AlarmType_CORRUPT),
 	}
 	f.KnowsLimits, f.ChecksRestoreTask = true, true
+	f.ChecksItself, f.Damage, f.WantsComparison = m.healer != nil, m.healer.Status(), m.healer.WantsComparison()
 	f.Time = m.clock().UnixNano()
 	f.FullDisk = fullDisk(m.space)
 	f.Account = account

@@ -2,6 +2,7 @@ package maintainer
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -14,6 +15,8 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/server/integrity"
+	"github.com/upkeep-kv/upkeep/server/internal/digest"
+	"github.com/upkeep-kv/upkeep/server/internal/healing"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/peers"
@@ -35,13 +38,15 @@ type histories struct {
 	jobs    *Jobs
 	metrics *metrics.Metrics
 	logger  *zap.Logger
+	healer  *healing.Healer
+	digests *digest.Recorder
 }
 
 func newHistories(of *Member) histories {
 	return histories{
 		id: of.ID, store: of.State.Store, cluster: of.State.Cluster, alarms: newAlarms(of),
 		node: of.Node, peers: of.Transport, jobs: of.Jobs, metrics: of.Metrics, logger: of.Logger,
-		sizes: of.State.Backend.Sizes,
+		sizes: of.State.Backend.Sizes, healer: of.Healer, digests: of.State.Digests,
 	}
 }
 
@@ -62,8 +67,14 @@ func (h histories) hashForClient(ctx context.Context, rev int64) (*pb.HashKVResp
 func (h histories) hashForPeer(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
 	defer h.jobs.Start(JobHash, "history", h.logger).End()
 	start := time.Now()
+	if h.healer.Heals() {
+		return nil, errHealing
+	}
 	found, err := h.store.HashKV(ctx, rev)
 	h.metrics.HashedToRev(time.Since(start))
+	if h.healer.Heals() { // the hash has found the damage
+		return nil, errHealing
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +123,8 @@ func (h histories) Hash(ctx context.Context, m integrity.Member, rev int64) inte
 		a.Ambiguous = h.isAmbiguous(ctx, a.Hash)
 	case isFutureRevision(a.Err):
 		a.Err, a.Short = nil, true
+	case errors.Is(a.Err, errHealing):
+		a.Err = integrity.ErrHealing
 	}
 	return a
 }

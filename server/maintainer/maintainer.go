@@ -19,6 +19,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/integrity"
+	"github.com/upkeep-kv/upkeep/server/internal/healing"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/metrics"
@@ -44,6 +45,7 @@ type Member struct {
 	Transport *transport.Transport
 	Images    *peers.Images // receives database images from other members
 
+	Healer      *healing.Healer // nil with --like=etcd
 	Log         proposal.Log
 	Leadership  *membership.Leadership
 	Members     membership.Changer
@@ -155,7 +157,7 @@ func (m *Maintainer) Plan() {
 func (m *Maintainer) Loops() []func(context.Context) {
 	loops := []func(context.Context){
 		m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders, m.logLostLeader,
-		m.room.defragment, m.room.trim, m.forecast,
+		m.room.defragment, m.room.trim, m.forecast, m.heal,
 	}
 	if compact := m.member.Compactor; compact != nil {
 		loops = append(loops, func(ctx context.Context) { compact(ctx, m.retention) })

@@ -52,7 +52,7 @@ func (m *Maintainer) openFigures() {
 	of := m.member
 	m.figures = &memberFigures{
 		id: of.ID, cfg: of.Config, clock: of.Clock, state: of.State, alarms: m.alarms,
-		node: of.Node, peers: of.Transport, votes: of.Votes,
+		node: of.Node, peers: of.Transport, votes: of.Votes, healer: of.Healer,
 		limit: of.Limit, disk: dataDisk{of.Disk, of.Dir.Snap}, space: of.Space, account: m.Account, fitsIn: m.fitsIn,
 		writesWait: of.WritesWait, waitsFor: m.WritesWaitFor, logStall: of.LogStall, expiring: of.Expiring,
 		logSync: of.LogSync, jobs: of.Jobs, pace: of.Pace, defrag: m.defrag,
@@ -73,7 +73,13 @@ func (m *Maintainer) openWorkers() {
 	m.rebuilder = rebuild.New(rebuild.Config{
 		MemberID: of.ID, Cluster: r.Cluster, Alarms: r.Alarms, Node: of.Node, Transport: of.Transport,
 		Images: of.Images, Histories: m.histories, Logger: of.Logger, Pause: &r.LoadNanos,
-		StrayCorrupt: m.alarms.strayCorrupt, Lower: m.alarms.lower,
+		StrayCorrupt: m.alarms.strayCorrupt, Lower: m.alarms.lower, Figures: m.view.Figures,
+		KeepDamaged: func() (string, error) {
+			if r.Backend.Damage() == nil {
+				return "", nil
+			}
+			return of.Dir.LinkDamaged()
+		},
 	})
 	m.backups = backups.NewWorker(backups.Config{
 		Backend: r.Backend, Store: r.Store, ClusterID: of.ClusterID, MemberID: of.ID, MemberName: of.Config.Name,

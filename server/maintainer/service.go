@@ -58,6 +58,9 @@ func (m *etcdService) Status() *pb.StatusResponse {
 			problems = append(problems, stall.Error())
 		}
 	}
+	if damage := m.histories.healer.Status(); damage != "" {
+		problems = append(problems, "the database is damaged: "+damage)
+	}
 	if raft.Lead == 0 && m.leaderlessAdvice != "" {
 		problems = append(problems, m.leaderlessAdvice)
 	}

@@ -29,7 +29,7 @@ func (w *workers) recover(ctx context.Context, task *schedulepb.Task, report pac
 	alarms, lowered := w.alarms.applied.List(pb.AlarmType_NOSPACE), "NOSPACE"
 	if maintenance.Parameter(task.Parameters, maintenance.ParamAlarm) == pb.AlarmType_CORRUPT.String() {
 		report("comparing", 0, 0)
-		if err := w.mustBeEqual(ctx); err != nil {
+		if err := w.mustBeEqual(ctx, task.Sequence); err != nil {
 			return nil, err
 		}
 		alarms, lowered = w.alarms.strayCorrupt(), "CORRUPT"
@@ -48,16 +48,17 @@ func (w *workers) recover(ctx context.Context, task *schedulepb.Task, report pac
 	return &schedulepb.Outcome{Message: message + "; writes are accepted again"}, nil
 }
 
-// mustBeEqual returns an error unless all members have the same history. It raises CORRUPT for members that differ.
-func (w *workers) mustBeEqual(ctx context.Context) error {
-	v, err := integrity.Compare(ctx, w.histories)
+// mustBeEqual returns an error unless all members have the same data. It raises CORRUPT for members that differ.
+func (w *workers) mustBeEqual(ctx context.Context, task uint64) error {
+	v, err := w.compare(ctx, task)
 	switch {
 	case err != nil:
 		return fmt.Errorf("CORRUPT stays raised, because the members could not be compared: %w", err)
-	case v.Equal() && v.Complete():
+	case v.Equal() && len(v.missing) == 0:
 		return nil
 	case v.Equal():
-		return fmt.Errorf("CORRUPT stays raised, because not all members could be compared: %s", v.Detail())
+		return fmt.Errorf("CORRUPT stays raised, because not all members could be compared: %s",
+			strings.Join(v.missing, "; "))
 	}
 	what := "CORRUPT stays raised: no history has a majority; decide which member has the right data, and copy its database to the others " +
 		"with `upkeepctl maintenance rebuild MEMBER --from MEMBER --disarm`"
@@ -68,7 +69,7 @@ func (w *workers) mustBeEqual(ctx context.Context) error {
 		}
 		what = "CORRUPT stays raised, because members differ from the majority; rebuild them with " + strings.Join(commands, ", ")
 	}
-	if err := integrity.Report(ctx, w.histories, v, w.logger, func(integrity.Verdict) {}); err != nil {
+	if err := integrity.Report(ctx, w.histories, v.Verdict, w.logger, func(integrity.Verdict) {}); err != nil {
 		// Not critical: another CORRUPT alarm already blocks writes.
 		w.logger.Warn("failed to raise the CORRUPT alarm for members that differ", zap.Error(err))
 	}

@@ -191,7 +191,11 @@ func outcomeOf(outcome *schedulepb.Outcome, err error) *schedulepb.Outcome {
 
 // withDetails adds the details of the newest backup to the outcome of a backup task that has none, for example because it failed. The
 // schedule stores only the last outcome of each kind on a member, so the details would otherwise be lost.
+// The same applies to the agreements of a comparison.
 func withDetails(outcome *schedulepb.Outcome, task *schedulepb.Task, s *schedulepb.State) *schedulepb.Outcome {
+	if task.Kind == schedulepb.Kind_CHECK && outcome.Agreements == nil {
+		outcome.Agreements = Agreements(s)
+	}
 	if task.Kind != schedulepb.Kind_BACKUP || len(outcome.Details) > 0 {
 		return outcome
 	}

@@ -231,7 +231,7 @@ func backupMember(in PlanInput, named []uint64) (chosen *schedulepb.Figures, why
 	}
 	alone := leaderIsAlone(in.Members)
 	spareLeader := slices.ContainsFunc(in.Members, func(f *schedulepb.Figures) bool {
-		return !f.IsLeader && !f.NotStarted && f.FullDisk == nil
+		return !f.IsLeader && !f.NotStarted && f.FullDisk == nil && f.Damage == ""
 	})
 	blocked := "there is no follower; the leader is backed up only if it is the only member or is named in the request"
 	for _, f := range in.Members {
@@ -257,6 +257,8 @@ func backupMember(in PlanInput, named []uint64) (chosen *schedulepb.Figures, why
 		why = "is the only member"
 	case chosen.IsLeader && alone:
 		why = "is the only member that has been started"
+	case chosen.IsLeader && len(named) == 0 && slices.ContainsFunc(in.Members, isDamaged):
+		why = "leads, and the others are damaged or have full disks"
 	case chosen.IsLeader && len(named) == 0:
 		why = "leads, and the disks of the others are full"
 	case chosen.IsLeader:
@@ -267,6 +269,8 @@ func backupMember(in PlanInput, named []uint64) (chosen *schedulepb.Figures, why
 	return chosen, why, time.Time{}
 }
 
+func isDamaged(f *schedulepb.Figures) bool { return f.Damage != "" }
+
 // unfitForBackup returns the reason why a member cannot be backed up now, or "" if it can. It also returns the time at which this may
 // change, if known. The reason must not contain figures that change, because each new reason is recorded as an event.
 func unfitForBackup(in PlanInput, f, leader *schedulepb.Figures) (until time.Time, reason string) {
@@ -275,6 +279,8 @@ func unfitForBackup(in PlanInput, f, leader *schedulepb.Figures) (until time.Tim
 		return until, fmt.Sprintf("%s %s", NameOf(f), f.Unhealthy)
 	case slices.Contains(in.corrupt(), f):
 		return until, fmt.Sprintf("%s has raised CORRUPT", NameOf(f))
+	case f.Damage != "":
+		return until, fmt.Sprintf("the database of %s is damaged", NameOf(f))
 	case f.Busy != "":
 		return until, fmt.Sprintf("%s is busy: %s", NameOf(f), f.Busy)
 	case f.Applied+backupLag < leader.Commit:

@@ -48,7 +48,7 @@ func Gate(in PlanInput) string {
 }
 
 // fit reports whether a member can take on work.
-func fit(f *schedulepb.Figures) bool { return f.Unhealthy == "" && f.FullDisk == nil }
+func fit(f *schedulepb.Figures) bool { return f.Unhealthy == "" && f.FullDisk == nil && f.Damage == "" }
 
 const noLeader = "there is no leader"
 

@@ -49,7 +49,8 @@ func (CheckPlanner) Plan(in PlanInput) []Proposal {
 	last := newestOutcome(in.State, schedulepb.Kind_CHECK)
 	// An operator who cancels a requested comparison does not want another one at once.
 	done := last != nil && (last.Result == schedulepb.Outcome_DONE || last.Result == schedulepb.Outcome_CANCELLED && last.Run != 0)
-	if done && in.Now.Sub(in.endedAt(last)) < in.interval(policy.Interval) {
+	asking := slices.IndexFunc(in.Members, (*schedulepb.Figures).GetWantsComparison)
+	if done && asking < 0 && in.Now.Sub(in.endedAt(last)) < in.interval(policy.Interval) {
 		return nil
 	}
 	switch {
@@ -57,6 +58,8 @@ func (CheckPlanner) Plan(in PlanInput) []Proposal {
 		p.Reason = "the members' histories have never been compared"
 	case !done:
 		p.Reason = fmt.Sprintf("the last comparison of the members' histories did not complete (%s)", ResultName(last.Result))
+	case asking >= 0:
+		p.Reason = NameOf(in.Members[asking]) + " has started with data that it could not check by itself"
 	case in.endedAt(last).IsZero():
 		p.Reason = "the time of the last comparison of the members' histories lies in the future, because a clock is or was wrong"
 	default:
@@ -69,7 +72,13 @@ func (CheckPlanner) Plan(in PlanInput) []Proposal {
 	return []Proposal{p}
 }
 
-// RebuildPlanner plans the replacement of a member's database with an image from another member. This happens only on request.
+// Agreements returns the members that the comparisons have found equal in each part of the state.
+func Agreements(s *schedulepb.State) []*schedulepb.Agreement {
+	return newestOutcome(s, schedulepb.Kind_CHECK).GetAgreements()
+}
+
+// RebuildPlanner plans the replacement of a member's database with an image from another member. It does so only on request;
+// a member that rebuilds itself opens its own task.
 type RebuildPlanner struct{}
 
 // Plan implements Planner.

@@ -5,6 +5,8 @@ package metrics
 type Sources struct {
 	HasLeader, IsLeader, IsLearner func() bool
 	HasRival, LogStalled           func() bool
+	Damaged                        func() bool
+	DamageFoundAt                  func() int64  // Unix time
 	Committed, Applied             func() uint64 // raft indexes
 
 	QuotaBytes                             func() int64
@@ -58,6 +60,9 @@ func (m *Metrics) Observe(s Sources) {
 		s.ExpiringCertificates)
 	level(r, "upkeep_tls_expires_in_seconds", "Time until the first certificate expires; +Inf without TLS.",
 		s.CertificateSecondsLeft)
+	truth("upkeep_server_damaged", "Whether the database is known to be damaged.", s.Damaged)
+	level(r, "upkeep_server_damage_found_timestamp_seconds",
+		"When damage in the database was last found, also if it is repaired; 0 for never.", s.DamageFoundAt)
 	level(r, "etcd_server_proposals_committed_total", "Index of the last committed log entry.", s.Committed)
 	level(r, "etcd_server_proposals_applied_total", "Index of the last applied log entry.", s.Applied)
 	level(r, "etcd_server_quota_backend_bytes", "Quota of the database in bytes.", s.QuotaBytes)

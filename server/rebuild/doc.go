@@ -10,6 +10,7 @@
 //	swap      The received file replaces the old one, and m2 applies the entries after 5000 again.
 //	verify    The HashKVs are compared again. With Options.Disarm, m2 lowers the alarm.
 //
-// m2 continues to serve requests. They block only during the swap. If m2 has watchers, it then compares the old history
-// with the new one, and cancels the watchers of the keys that differ.
+// Unless m2 has withdrawn (see package healing), it continues to serve requests. They block only during the swap.
+// If m2 has watchers, it then compares the old history with the new one, and cancels the watchers of the keys that
+// differ.
 package rebuild

@@ -13,12 +13,14 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/integrity"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
@@ -46,6 +48,8 @@ type Result struct {
 	Hash     uint32
 	Revision int64
 	Disarmed bool
+	// Kept is the new name of the old database, if it was known to be damaged.
+	Kept string
 }
 
 // These are errors of Rebuild.
@@ -71,6 +75,10 @@ type Config struct {
 	StrayCorrupt func() []quota.Alarm
 	// Lower lowers alarms through the log.
 	Lower func(ctx context.Context, alarms []quota.Alarm) error
+	// Figures, if not nil, returns the figures of all members.
+	Figures func(ctx context.Context) []*schedulepb.Figures
+	// KeepDamaged, if not nil, gives the database a second name if it is known to be damaged, and returns this name.
+	KeepDamaged func() (string, error)
 }
 
 // Rebuilder replaces the database of a running member.
@@ -119,13 +127,55 @@ func (r *Rebuilder) rebuild(ctx context.Context, o Options) (result Result, err 
 	result.Index, result.SizeBytes = got.Index, got.SizeBytes
 	o.Report("swap", 0, 0)
 	r.Pause.Store(0)
-	if err := r.Node.Rebuild(ctx, got.File, got.Index, got.Term, got.ConfState); err != nil {
+	if result.Kept, err = r.swap(ctx, got); err != nil {
 		return result, err
 	}
 	result.Pause = time.Duration(r.Pause.Load())
 	o.Report("verify", 0, 0)
 	err = r.verify(ctx, o, &result)
 	return result, err
+}
+
+// swap replaces the database with an image, and returns Result.Kept.
+func (r *Rebuilder) swap(ctx context.Context, got peers.Image) (kept string, err error) {
+	if r.KeepDamaged != nil {
+		if kept, err = r.KeepDamaged(); err != nil {
+			r.Logger.Warn("could not keep the damaged database", zap.Error(err))
+		}
+	}
+	err = r.Node.Rebuild(ctx, got.File, got.Index, got.Term, got.ConfState)
+	if _, statErr := os.Stat(got.File); statErr == nil && kept != "" { // the old file is still the database
+		return "", errors.Join(err, os.Remove(kept))
+	}
+	return kept, err
+}
+
+// without is a cluster whose comparisons leave out some members.
+type without struct {
+	integrity.Cluster
+	omitted map[uint64]bool
+}
+
+func (w without) Members() []integrity.Member {
+	return slices.DeleteFunc(w.Cluster.Members(), func(m integrity.Member) bool { return w.omitted[m.ID] })
+}
+
+// candidates returns the members that decide on the source. Those that know of their damage have no say. If this member
+// is one of them, any other copy is better than its own, so it does not need members that are down for a majority.
+func (r *Rebuilder) candidates(ctx context.Context) integrity.Cluster {
+	if r.Figures == nil {
+		return r.Histories
+	}
+	all, omitted := r.Figures(ctx), map[uint64]bool{}
+	for _, f := range all {
+		omitted[f.Member] = f.Damage != ""
+	}
+	for _, f := range all {
+		if omitted[r.MemberID] && f.Unhealthy == maintenance.NoAnswer {
+			omitted[f.Member] = true
+		}
+	}
+	return without{r.Histories, omitted}
 }
 
 // source returns the member whose database is copied. If requested is 0, it selects a member of the majority, and prefers voters to
@@ -141,7 +191,7 @@ func (r *Rebuilder) source(ctx context.Context, requested uint64) (uint64, error
 		}
 		return requested, nil
 	}
-	v, err := integrity.Compare(ctx, r.Histories)
+	v, err := integrity.Compare(ctx, r.candidates(ctx))
 	if err != nil {
 		return 0, err
 	}
@@ -151,6 +201,8 @@ func (r *Rebuilder) source(ctx context.Context, requested uint64) (uint64, error
 	}
 	rank := func(m integrity.Member) int {
 		switch {
+		case r.Alarms.Raised(quota.Alarm{Member: m.ID, Type: pb.AlarmType_CORRUPT}): // it may differ in its users
+			return 3
 		case r.Cluster.IsLearner(m.ID):
 			return 2
 		case m.ID == r.Node.Lead():

@@ -20,11 +20,13 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/quota/limits"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/auth"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
+	"github.com/upkeep-kv/upkeep/server/internal/digest"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/schedule"
@@ -44,6 +46,7 @@ type State struct {
 	Schedule *schedule.State
 	Limits   *limits.Limits // the limits in Schedule, with their current usage
 	Machine  *apply.Machine
+	Digests  *digest.Recorder
 
 	Learner   atomic.Bool  // whether this member is a learner
 	LoadNanos atomic.Int64 // time for which the last replacement of the state blocked apply
@@ -131,6 +134,8 @@ func (r *State) Load(c Config) (err error) {
 	o.slow = contract.SlowLog{Logger: c.Logger, Limit: c.WarnApply, Count: c.Metrics.SlowApply}
 	a.Observer = o
 	a.Worked = o.worked
+	r.Digests = &digest.Recorder{}
+	a.TaskBegun = func(task *schedulepb.Task) { r.Digests.Record(task, r.Backend, r.Store) }
 	a.KeysRevoked = func(n int) { o.worked(apply.Work{Deletes: n}) }
 	a.MembershipChanged = func() {
 		c.Apply.MembershipChanged()

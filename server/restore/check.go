@@ -9,7 +9,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/peers"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
@@ -80,6 +82,27 @@ func (r *Restorer) confirmLive(ctx context.Context, o Options) error {
 	}
 	if sum := fmt.Sprintf("%x", h.Hash); o.Confirm != "" && !strings.EqualFold(o.Confirm, sum) {
 		return refuse("the hash given is %s, but that of the history up to revision %d is %s", o.Confirm, o.ToRevision, sum)
+	}
+	return nil
+}
+
+// agreesWithOthers returns an error unless this member is fit to give its history to all others.
+func (r *Restorer) agreesWithOthers(ctx context.Context) error {
+	const advice = "send the request to a sound member; `upkeepctl maintenance check` shows which"
+	v, err := integrity.Compare(ctx, r.Histories)
+	if damage := r.Backend.Damage(); damage != nil {
+		return refuse("the database of this member is damaged: %s; %s", damage, advice)
+	}
+	if err != nil {
+		return refuse("the history of this member cannot be compared with the others: %s", err)
+	}
+	if !slices.ContainsFunc(v.Healthy, func(m integrity.Member) bool { return m.ID == r.MemberID }) {
+		return refuse("no majority has the history of this member: %s; %s", v.Detail(), advice)
+	}
+	if r.Figures != nil && slices.ContainsFunc(r.Figures(ctx), func(f *schedulepb.Figures) bool {
+		return f.Member == r.MemberID && f.Corrupt && len(v.Answers) > 1
+	}) {
+		return refuse("CORRUPT is raised for this member; %s", advice)
 	}
 	return nil
 }

@@ -192,7 +192,12 @@ func (r *Restorer) restore(ctx context.Context, o Options, task uint64) (result 
 	if err != nil {
 		return result, err
 	}
-	if result.SafetySnapshot, err = r.saveSafety(ctx, o.Report); err != nil {
+	if o.Snapshot == "" {
+		if err := r.agreesWithOthers(ctx); err != nil {
+			return result, err
+		}
+	}
+	if result.SafetySnapshot, err = r.saveSafety(ctx, o); err != nil {
 		return result, err
 	}
 	proposed := false // whether the command may have been applied

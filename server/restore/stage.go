@@ -26,7 +26,8 @@ import (
 const stagedPiece = 256 << 10
 
 // saveSafety saves a snapshot of the current state on this member. It can be used to undo the restore.
-func (r *Restorer) saveSafety(ctx context.Context, report pace.ProgressFunc) (string, error) {
+func (r *Restorer) saveSafety(ctx context.Context, o Options) (string, error) {
+	report := o.Report
 	report("safety snapshot", 0, 0)
 	dir := r.SafetyDir
 	if err := os.MkdirAll(dir, dirMode); err != nil {
@@ -40,9 +41,13 @@ func (r *Restorer) saveSafety(ctx context.Context, report pace.ProgressFunc) (st
 		return "", refuse("the disk of %s has %d free bytes, but the safety snapshot, the staged snapshot and the new database need about %d",
 			dir, free, 3*size)
 	}
-	image, err := r.Backend.Snapshot(ctx)
+	take := r.Backend.Snapshot
+	if o.Snapshot != "" && r.Backend.Damage() != nil { // the restore may be the repair
+		take = r.Backend.UncheckedSnapshot
+	}
+	image, err := take(ctx)
 	if err != nil {
-		return "", err
+		return "", refuse("the safety snapshot could not be saved: %s", err)
 	}
 	defer image.Close()
 	path := filepath.Join(dir, fmt.Sprintf("before-restore-%s-revision-%d.db", time.Now().UTC().Format("20060102T150405Z"), r.Store.Revision()))

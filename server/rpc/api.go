@@ -77,6 +77,8 @@ type Options struct {
 	Leaving context.Context
 	// OutlastsLeaving, if not nil, reports whether the calls of a method last until Stop despite Leaving.
 	OutlastsLeaving func(method string) bool
+	// Withdrawal, if not nil, says when the member serves only calls for its status and its maintenance.
+	Withdrawal Withdrawal
 	// Ready is closed when the member serves clients. Until then, it answers only requests for its status. If Ready is nil, the member is
 	// ready from the start.
 	Ready <-chan struct{}

@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/inspectpb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 )
 
@@ -61,7 +62,7 @@ func (i *interceptors) guardedUnary(ctx context.Context, req any, name string, h
 	if err := i.check(ctx, "unary", name, learnerServes(req)); err != nil {
 		return nil, err
 	}
-	ctx, leave := i.untilLeaving(ctx, name)
+	ctx, leave := i.untilWithdrawn(ctx, name)
 	defer leave()
 	resp, err := handler(ctx, req)
 	return resp, cutShort(ctx, err)
@@ -81,19 +82,23 @@ func (i *interceptors) guardedStream(
 	if err := i.check(ctx, "stream", info.FullMethod, strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot")); err != nil {
 		return err
 	}
-	ctx, leave := i.untilLeaving(ctx, info.FullMethod)
+	ctx, leave := i.untilWithdrawn(ctx, info.FullMethod)
 	defer leave()
 	if requiresLeader(ctx) {
 		var leaveLeader func()
 		ctx, leaveLeader = i.leader.join(ctx)
 		defer leaveLeader()
 	}
-	return cutShort(ctx, handler(srv, &framedStream{ServerStream: stream, ctx: ctx, call: call}))
+	refusal := func() error { return i.refusal(info.FullMethod) }
+	return cutShort(ctx, handler(srv, &framedStream{ServerStream: stream, ctx: ctx, call: call, refusal: refusal}))
 }
 
 // check returns an error if this member does not serve a call. forLearners says whether a learner would serve it.
 func (i *interceptors) check(ctx context.Context, kind, method string, forLearners bool) error {
 	if err := i.awaitReady(ctx, method); err != nil {
+		return err
+	}
+	if err := i.refusal(method); err != nil {
 		return err
 	}
 	if i.State.IsLearner() && !forLearners && !isOfMember(method) {
@@ -150,7 +155,8 @@ func cutShort(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	if cause := context.Cause(ctx); errors.Is(cause, raftnode.ErrNoLeader) || errors.Is(cause, raftnode.ErrStopped) {
+	cause := context.Cause(ctx)
+	if errors.Is(cause, raftnode.ErrNoLeader) || errors.Is(cause, raftnode.ErrStopped) || cause == contract.ErrDamaged {
 		return cause
 	}
 	return err
@@ -251,11 +257,16 @@ type framedStream struct {
 	grpc.ServerStream
 	ctx  context.Context
 	call *call
+	// refusal is checked before each message, because the read for this message may have found the damage.
+	refusal func() error
 }
 
 func (s *framedStream) Context() context.Context { return s.ctx }
 
 func (s *framedStream) SendMsg(m any) error {
+	if err := s.refusal(); err != nil {
+		return err
+	}
 	err := s.ServerStream.SendMsg(m)
 	s.call.sent()
 	return err

@@ -47,6 +47,11 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		}
 	}
 	majority, hasRival := voters/2+1, len(found) > 0
+	for _, f := range members {
+		if f.Damage != "" {
+			add("the database of %s is damaged: %s", maintenance.NameOf(f), f.Damage)
+		}
+	}
 	if leader == 0 && reached < majority {
 		var remedies []string
 		if len(silent) > 0 {

@@ -253,6 +253,24 @@ func durabilityMutations() []mutation {
 		mutated: "o.Repository.store.Delete(ctx, m.Object.Name); removeErr != nil",
 		tests:   []suite{{"snapshot/backup", "TestManifestWithUnknownOutcome"}},
 	}, {
+		what:    "damage: a snapshot ends before it is checked",
+		pkg:     "backend",
+		old:     "if end == s.size {",
+		mutated: "if end > s.size {",
+		tests:   []suite{{"mvcc", "TestEveryReaderFindsDamage"}},
+	}, {
+		what:    "damage: a start takes its checksums from damaged changes",
+		pkg:     "mvcc",
+		old:     "view.DamagedUpTo() > got.confirmed &&",
+		mutated: "false &&",
+		tests:   []suite{{"mvcc", "TestDamageWhileStopped"}},
+	}, {
+		what:    "damage: members compare their leases as of different entries",
+		pkg:     "backend",
+		old:     "v.pending = append(v.pending, p.mu.open.ops)",
+		mutated: "",
+		tests:   []suite{{"tests/virtual/integrity", "TestComparisonWhileLeasesChange"}},
+	}, {
 		what:    "power cut: the commits of the database are not synced",
 		pkg:     "server",
 		old:     "c.UnsafeNoFsync || disk.NoSync,",

@@ -21,19 +21,17 @@ type LiveCheck struct {
 // Close ends the check.
 func (c *LiveCheck) Close() { c.prefetch.Close() }
 
+// Next returns the lowest key whose pages are not checked yet. It has no meaning once the check is complete.
+func (c *LiveCheck) Next() []byte { return c.next }
+
 // Piece checks about the given number of pages, and reports whether the check is complete. file is the file of the
 // bucket. The error for a damaged page matches ErrCorrupt.
 func (c *LiveCheck) Piece(bucket *bolt.Bucket, file *os.File, pages int) (whole bool, err error) {
 	if bucket.Root() == 0 {
 		return true, nil // an inline bucket is checked with the page that contains it
 	}
-	tx := bucket.Tx()
-	w := newWalker(file, Mapped(tx.DB(), tx.Size()), 1, &c.prefetch)
+	w := liveWalker(bucket, file, &c.prefetch)
 	w.from = c.next
-	w.pageSize = uint64(tx.DB().Info().PageSize)
-	w.pages = uint64(tx.Size()) / w.pageSize
-	w.tree = uint64(bucket.Root())
-	w.subtrees = []subtree{{id: w.tree}}
 	more := w.Step(pages)
 	for more && bytes.Compare(w.nextKey(), c.next) <= 0 { // the piece has only descended to its first leaf
 		more = w.Step(1)
@@ -45,6 +43,31 @@ func (c *LiveCheck) Piece(bucket *bolt.Bucket, file *os.File, pages int) (whole 
 		c.next = bytes.Clone(w.nextKey())
 	}
 	return !more, nil
+}
+
+// CheckOthers checks the pages of a file that is in use, except those of one bucket. The error matches ErrCorrupt.
+func CheckOthers(tx *bolt.Tx, file *os.File, omitted string) error {
+	w := liveWalker(tx.Cursor().Bucket(), file, &Prefetcher{})
+	defer func() { w.prefetch.Close() }()
+	w.omitted = omitted
+	if w.Step(int(w.pages)) {
+		return Corruptf("the branches of the file form a cycle")
+	}
+	if w.full() {
+		return Corruptf("%s", w.problems[0])
+	}
+	return nil
+}
+
+// liveWalker returns a walker for the tree of a bucket. It uses the memory map of bbolt, and must not be closed.
+func liveWalker(bucket *bolt.Bucket, file *os.File, p *Prefetcher) *Walker {
+	tx := bucket.Tx()
+	w := newWalker(file, Mapped(tx.DB(), tx.Size()), 1, p)
+	w.pageSize = uint64(tx.DB().Info().PageSize)
+	w.pages = uint64(tx.Size()) / w.pageSize
+	w.tree = uint64(bucket.Root())
+	w.subtrees = []subtree{{id: w.tree}}
+	return w
 }
 
 // nextKey returns the lowest key that the walker has yet to visit.

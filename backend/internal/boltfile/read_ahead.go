@@ -42,7 +42,7 @@ func (r *readAhead) read(id, size uint64) {
 		want = 1
 	}
 	if uint64(len(r.buf)) < want*size {
-		r.buf = make([]byte, max(want*size, readAheadBytes))
+		r.buf = make([]byte, want*size)
 	}
 	n, _ := r.file.ReadAt(r.buf[:want*size], int64(id*size))
 	r.first, r.pages, r.used = id, uint64(n)/size, 0

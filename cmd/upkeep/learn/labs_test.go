@@ -111,10 +111,10 @@ func TestLabsOfScenesHold(t *testing.T) {
 	}
 }
 
-// basePort returns the first port for up to four members. No other test uses these ports.
+// basePort returns the first port for up to five members. No other test uses these ports.
 func basePort(t *testing.T) int {
 	t.Helper()
-	return ports.FreeWith(t, 1, 2, 10, 11, 12, 20, 21, 22, 30, 31, 32)
+	return ports.FreeWith(t, 1, 2, 10, 11, 12, 20, 21, 22, 30, 31, 32, 40, 41, 42)
 }
 
 // playWell plays a lab, giving every wrong answer before the right one.

@@ -16,9 +16,11 @@ func newMaintenanceCheck(a *app) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: "check", Short: "Compares the members' histories and reports members that differ", Args: cobra.NoArgs,
-		Long: `Compares the members' histories now, by hash. If a member differs from the
-majority, the command reports it with the first revision that differs, and the
-CORRUPT alarm is raised for it. "maintenance rebuild" repairs the member.`,
+		Long: `Compares the members' histories, users, roles, leases and member lists now, by
+hash. The command fails if a member differs, is damaged or cannot be compared.
+With --join or --rebuild-from-peers, a member that differs from the majority
+rebuilds itself. Otherwise the CORRUPT alarm is raised for it, and
+"maintenance rebuild" repairs it.`,
 	}
 	spanVar(cmd.Flags(), &timeout, "timeout", 0, "maximum duration, including waiting (default one hour)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -80,11 +80,13 @@ func bestSource(members printer.Statuses) (printer.Status, error) {
 	}), nil
 }
 
-// isCorrupt reports whether the alarm CORRUPT names the member. A status lists alarms as "memberID:7 alarm:CORRUPT".
+// isCorrupt reports whether the member has found damage, or the alarm CORRUPT names it. A status lists alarms as
+// "memberID:7 alarm:CORRUPT".
 func isCorrupt(m printer.Status) bool {
 	own := fmt.Sprintf("memberID:%d", m.Status.Header.GetMemberId())
 	return slices.ContainsFunc(m.Status.Errors, func(text string) bool {
 		words := strings.Fields(text)
-		return slices.Contains(words, own) && slices.Contains(words, "alarm:CORRUPT")
+		return slices.Contains(words, own) && slices.Contains(words, "alarm:CORRUPT") ||
+			strings.HasPrefix(text, "the database is damaged")
 	})
 }

@@ -78,6 +78,9 @@ func requestErrors() []wireError {
 	}
 }
 
+// ErrDamaged is returned by a member that has withdrawn from its clients.
+var ErrDamaged = errors.New("the database of this member is damaged; use another member")
+
 // stateErrors returns the errors of the store, of leases and of the disk.
 func stateErrors() []wireError {
 	return []wireError{
@@ -94,6 +97,7 @@ func stateErrors() []wireError {
 		{sentinel: watch.ErrClosed, code: codes.Unavailable, text: "server stopped"},
 
 		// etcd does not have these errors.
+		{sentinel: ErrDamaged, code: codes.Unavailable, text: ErrDamaged.Error()},
 		{sentinel: backend.ErrBusy, code: codes.FailedPrecondition, text: "defragmentation is already running"},
 		{sentinel: mvcc.ErrRevisionsUsedUp, code: codes.ResourceExhausted, text: mvcc.ErrRevisionsUsedUp.Error()},
 		{sentinel: backend.ErrNoDiskSpace, code: codes.ResourceExhausted, text: "not enough free disk space"},
@@ -206,6 +210,9 @@ func Status(err error) error {
 		if errors.Is(err, line.sentinel) {
 			return withFigures(line.status, err)
 		}
+	}
+	if errors.Is(err, mvcc.ErrCorrupt) || errors.Is(err, backend.ErrCorrupt) {
+		return status.Error(codes.Unavailable, err.Error()) // clients then try another member
 	}
 	return status.Error(codes.Unknown, err.Error())
 }

@@ -32,6 +32,7 @@ type Health struct {
 	Competitor   func() error
 	Held         func() error // returns an error while the member waits beside a forced cluster
 	LogStall     func() error // returns an error while the log waits too long for its disk
+	Refusal      func() error // returns an error while the member has withdrawn because of damage
 	API, Program string       // the versions of etcd's API and of Upkeep
 }
 
@@ -79,7 +80,7 @@ func (h Health) IsLearner() bool {
 
 // unfit returns the reason if clients should use other members, although this one can read.
 func (h Health) unfit() error {
-	if err := cmp.Or(h.Held(), h.LogStall()); err != nil {
+	if err := cmp.Or(h.Held(), h.LogStall(), h.Refusal()); err != nil {
 		return err
 	}
 	switch {

@@ -3,10 +3,7 @@ package lifetime
 import (
 	"context"
 	"errors"
-	"io/fs"
-	"os"
 
-	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
@@ -25,15 +22,17 @@ type Starter struct {
 	// Open starts the member from its data directory. After an error, it may be called again.
 	Open func(context.Context, Attempt) error
 
-	set     *statefulset.Set // set by startJoined
-	hasFlag bool             // set by decideForcing
+	set      *statefulset.Set // set by startJoined
+	replaced error            // set by rebuildStopped
+	hasFlag  bool             // set by decideForcing
 }
 
 // Attempt contains the decisions for one call of Starter.Open.
 type Attempt struct {
-	Config *config.Config
-	Damage error            // the reason why an earlier attempt could not use the database, or nil
-	Set    *statefulset.Set // nil without --join-statefulset
+	Config   *config.Config
+	Damage   error            // the reason why an earlier attempt could not use the database, or nil
+	Replaced error            // the damage because of which this start has fetched the database of another member, or nil
+	Set      *statefulset.Set // nil without --join-statefulset
 	// HasFlag means that the member has --force-new-cluster. Config.ForceNewCluster says whether this start forces.
 	HasFlag bool
 }
@@ -78,16 +77,6 @@ func (s *Starter) startFromDirectory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if note != nil && note.Reason != "" {
-		// The database may be damaged. Remove its seal and the checkpoint of the key index, so that the start reads
-		// every page and every record, and detects the damage.
-		if err := backend.RemoveSeal(dir.DB); err != nil {
-			return err
-		}
-		if err := os.Remove(dir.IndexCheckpoint()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
 	if note != nil && note.Reason != "" && (note.Automatic || cfg.RebuildFromPeers) {
 		err := s.rebuildStopped(ctx, *note)
 		if err == nil {
@@ -122,10 +111,13 @@ func (s *Starter) startFromDirectory(ctx context.Context) error {
 }
 
 func (s *Starter) open(ctx context.Context, damage error) error {
-	return s.Open(ctx, Attempt{Config: s.Config, Damage: damage, Set: s.set, HasFlag: s.hasFlag})
+	return s.Open(ctx, Attempt{Config: s.Config, Damage: damage, Replaced: s.replaced, Set: s.set, HasFlag: s.hasFlag})
 }
 
 // rebuildStopped replaces the database of this member with that of another member. This member must not be running.
 func (s *Starter) rebuildStopped(ctx context.Context, note boot.Note) error {
+	if !note.Automatic && note.Readmit == 0 {
+		s.replaced = errors.New(note.Reason)
+	}
 	return s.Stopped(s.Options, func(o boot.Options, listen boot.Listen) error { return boot.Rebuild(ctx, o, note, listen) })
 }

@@ -26,6 +26,8 @@ type Watchdog struct {
 	SelfCheck *selfcheck.Checker
 	// Leaves reports whether an operator has taken this member out of the cluster.
 	Leaves func() bool
+	// IsAlone reports whether the cluster has no other member, and CanReplay whether the log can rebuild the database.
+	IsAlone, CanReplay func() bool
 }
 
 // remedyLog is the advice for a log that contradicts the leader's log. Only an operator can decide which of the two is right.
@@ -49,8 +51,7 @@ func (w Watchdog) WatchNode(ctx context.Context) {
 			w.Notes.Leave(boot.Note{Reason: err.Error(), Index: lost.Index, Automatic: true})
 			w.Life.Fail(fmt.Errorf("%w: %w", err, selfcheck.ErrStartAgain))
 		case errors.As(err, new(*raftnode.FatalError)):
-			w.Notes.Leave(boot.Note{Reason: err.Error()})
-			w.Life.Fail(&boot.DamagedError{Reason: err})
+			w.stopDamaged(err)
 		case errors.Is(err, raftnode.ErrLogLost) && w.Config.RebuildFromPeers:
 			_ = w.SelfCheck.LoseLog(err.Error()) // the directory is a copy that is more recent than the last published position
 		case errors.Is(err, raftnode.ErrLogLost):
@@ -63,13 +64,45 @@ func (w Watchdog) WatchNode(ctx context.Context) {
 
 // WatchBackend stops the server when its database can no longer be written and a retry would not help.
 func (w Watchdog) WatchBackend(ctx context.Context) {
-	if routine.Await(ctx, w.Backend.Failed()) == nil {
+	if routine.Await(ctx, w.Backend.Failed()) != nil {
+		return
+	}
+	if err := w.Backend.Err(); errors.Is(err, backend.ErrCorrupt) {
+		w.stopDamaged(fmt.Errorf("the database %s can no longer be written: %w", w.Notes.Dir.DB, err))
+	} else {
 		w.Life.Fail(fmt.Errorf("the database %s can no longer be written: %w; no acknowledged write is lost: they are all in the log "+
 			"and will be applied at the next start", w.Notes.Dir.DB, w.Backend.Err()))
 	}
 }
 
-// CompleteCheck checks the pages of the database that the start has left out. If one is damaged, the member starts
+// stopDamaged stops a member that cannot continue with its database. If the file is known to be damaged, and the next
+// start can replace it, the member starts again by itself.
+func (w Watchdog) stopDamaged(reason error) {
+	w.Notes.Leave(boot.Note{Reason: reason.Error()})
+	if w.Backend.Damage() != nil && w.Config.Like != config.LikeEtcd {
+		if w.ReplayLog(reason) {
+			return
+		}
+		if w.Config.RebuildFromPeers && !w.IsAlone() {
+			w.Life.Fail(damageFound{reason})
+			return
+		}
+	}
+	w.Life.Fail(&boot.DamagedError{Reason: reason})
+}
+
+// ReplayLog makes the only member of a cluster start again, if that start can rebuild its damaged database from the
+// log. It reports whether this is so.
+func (w Watchdog) ReplayLog(damage error) bool {
+	if !w.IsAlone() || !w.CanReplay() {
+		return false
+	}
+	w.Life.Fail(damageFound{damage})
+	return true
+}
+
+// CompleteCheck is for --like=etcd, where no healer runs.
+// It checks the pages of the database that the start has left out. If one is damaged, the member starts
 // again. That start checks all pages first, and treats the damage as it would have after a crash.
 func (w Watchdog) CompleteCheck(ctx context.Context) {
 	if err := w.Backend.CompleteCheck(ctx); errors.Is(err, backend.ErrCorrupt) {

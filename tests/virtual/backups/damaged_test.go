@@ -32,6 +32,7 @@ func TestDamagedMemberIsNotBackedUp(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		m := c.Follower()
+		m.Kill() // the start then computes the checksums from the damaged file, so only a comparison can tell
 		content, err := os.ReadFile(m.DatabaseFile())
 		check(t, err)
 		hit := 0
@@ -47,6 +48,7 @@ func TestDamagedMemberIsNotBackedUp(t *testing.T) {
 		if hit == 0 {
 			t.Fatal("the file does not contain the value")
 		}
+		m.Restart()
 		opened, err := c.Leader().UpkeepClient().Run(context.Background(), &upkeeppb.RunRequest{
 			Kind: schedulepb.Kind_BACKUP, Members: []uint64{m.Server().ID()},
 			Parameters: []*schedulepb.Parameter{{Name: "backup", Value: "full"}},

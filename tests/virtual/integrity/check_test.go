@@ -18,6 +18,14 @@ import (
 // parent, and may copy the bucket to memory when opening it. Readers would then not see the damage in the file.
 func fill(c *cluster.Cluster) { c.Put("filler", strings.Repeat("x", 3000)) }
 
+// diverge damages a value so that the member cannot notice it: after a crash, and without a checkpoint.
+func diverge(m *cluster.Member, value string) {
+	time.Sleep(time.Second) // until the value is in the file
+	m.Kill()
+	m.DamageValue(value)
+	m.Restart()
+}
+
 func corruptAlarms(c *cluster.Cluster) []uint64 {
 	var ids []uint64
 	for _, a := range c.Alarms() {

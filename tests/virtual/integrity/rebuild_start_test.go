@@ -271,8 +271,9 @@ func TestRebuildAtStartRefusals(t *testing.T) {
 		fill(c)
 		c.Put("k", "a value that rots")
 		c.WaitApplied()
-		m, rotten := c.Follower(), c.Leader()
-		rotten.DamageValue("a value that rots")
+		m, rotten := c.Leader(), c.Follower()
+		rotten.Reconfigure(func(c *config.Config) { c.RebuildFromPeers = false })
+		diverge(rotten, "a value that rots")
 		m.Kill()
 		for _, page := range []int64{0, 4096} { // damages both meta pages, so that the database is unusable
 			m.FlipBit(m.DatabaseFile(), page+16)

@@ -60,11 +60,11 @@ func TestRebuild(t *testing.T) {
 					c.Put(fmt.Sprint("k", i), fmt.Sprint("precious-", i, "."))
 				}
 				c.WaitApplied()
-				m := c.Leader()
-				if who == "follower" {
-					m = c.Follower()
+				m := c.Follower()
+				diverge(m, "precious-7.")
+				if who == "leader" {
+					c.MoveLeader(m)
 				}
-				m.DamageValue("precious-7.")
 				before := m.Server()
 				watched := m.Watch(&pb.WatchCreateRequest{Key: []byte(writes.Key(0))})
 				l := startLoad(c, t)

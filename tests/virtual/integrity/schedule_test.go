@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -63,7 +64,10 @@ func TestRegularCheckAndRebuildByCommand(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		last := history.Events[len(history.Events)-1].GetOutcome().GetMessage()
+		last := ""
+		for _, e := range history.Events {
+			last = cmp.Or(e.GetOutcome().GetMessage(), last)
+		}
 		for _, want := range []string{m.Name, fmt.Sprintf("from revision %d on", at), "hash"} {
 			if !strings.Contains(last, want) {
 				t.Errorf("the event does not contain %q: %s", want, last)

@@ -1,0 +1,81 @@
+package backend
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/smallfile"
+)
+
+// seal is the content of a small file next to the database. The file of 0.7.0 contains only the text of FreeList.
+type seal struct {
+	State boltfile.State `json:"state"`
+	// FreeList is the result of boltfile.Seal. Only large files without known damage have it.
+	FreeList string `json:"freeList,omitempty"`
+	// Sums is nil unless a clean stop has written the seal.
+	Sums   *sealedSums `json:"sums,omitempty"`
+	Damage *damage     `json:"damage,omitempty"`
+
+	provenance Provenance // set by readSeal
+}
+
+// sealedSums has the checksums of a file at a clean stop.
+type sealedSums struct {
+	Applied  uint64 `json:"applied"`
+	Small    uint64 `json:"small"`    // see written
+	Revision int64  `json:"revision"` // of the last entry in bucket Key
+	// Changes is the sum of the checksums of all entries in bucket Key. Large files and damaged ones lack it.
+	Changes *uint64 `json:"changes,omitempty"`
+}
+
+func sealPath(path string) string { return path + ".seal" }
+
+// RemoveSeal makes the next start treat the file at path as after a crash. It also forgets that the file is damaged.
+func RemoveSeal(path string) error {
+	if err := os.Remove(sealPath(path)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// readSeal returns the parts of the seal that still apply to the database at path. A seal that cannot be read counts as
+// none.
+func readSeal(path string) (s seal) {
+	text, condition, err := smallfile.Read(vfs.OS{}, sealPath(path))
+	if condition == smallfile.Unchecked {
+		return seal{FreeList: string(text)}
+	}
+	if err != nil || json.Unmarshal(text, &s) != nil {
+		return seal{}
+	}
+	state, err := stateAt(path)
+	if err != nil {
+		return seal{}
+	}
+	if state.Transaction < s.State.Transaction {
+		s.Damage = nil // an older copy has replaced the file
+	}
+	switch {
+	case s.Sums == nil:
+	case state == s.State:
+		s.provenance = Sealed
+	default:
+		s.provenance, s.Sums = Foreign, nil
+	}
+	return s
+}
+
+func stateAt(path string) (boltfile.State, error) {
+	f, err := vfs.OpenShared(path, os.O_RDONLY, 0)
+	if err != nil {
+		return boltfile.State{}, err
+	}
+	defer f.Close()
+	return boltfile.StateOf(f)
+}
+
+func (s seal) write(cfg *Config) error { return smallfile.WriteJSON(vfs.OS{}, sealPath(cfg.Path), s) }

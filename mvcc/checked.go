@@ -1,0 +1,124 @@
+package mvcc
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/mvcc/index"
+	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
+	"github.com/upkeep-kv/upkeep/mvcc/revision"
+	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+)
+
+// checkedView is a view of the database with the checksums of its changes. Whatever leaves the store is read through
+// one. Its errors about damage match ErrCorrupt, and are reported to the backend.
+type checkedView struct {
+	*backend.View
+	sums checksums.Cursor
+	rev  int64 // the view has all changes up to this revision
+}
+
+// view returns a view of the present state. The caller must close it.
+func (s *Store) view() checkedView {
+	rev := s.Revision() // the order of these three steps matters; see checksums.View
+	view := s.backend.View()
+	return checkedView{view, s.sums.Cursor(), rev}
+}
+
+// damaged reports damage to the backend, and returns the error for it. A closed backend finds nothing, which only looks
+// like damage.
+func (v *checkedView) damaged(reason error) error {
+	if v.Err() != nil {
+		return ErrClosed
+	}
+	if !errors.Is(reason, ErrCorrupt) {
+		reason = fmt.Errorf("%w: %w", ErrCorrupt, reason)
+	}
+	v.ReportDamage(reason)
+	return reason
+}
+
+// checkPair checks the encoded pair that was read for f.
+func (v *checkedView) checkPair(f *index.Found, raw []byte) error {
+	if len(raw) == 0 {
+		return v.damaged(fmt.Errorf("revision %v is in the index but not in the database", f.Rev))
+	}
+	if err := v.sums.Check(f.Rev, false, raw); err != nil {
+		return v.damaged(err)
+	}
+	return nil
+}
+
+// piece is like h.piece for whole values, but checks each record before fn gets it, and that none is missing. If
+// tolerant is set, a wrong or missing change is only reported, and the piece continues.
+func (v *checkedView) piece(h *historyReader, tolerant bool, fn func(record) error) error {
+	from, _, _ := revision.ParseKey(h.next)
+	v.sums.Seek(from)
+	var found error
+	err := h.piece(v.View, (*backend.View).ScanValues, func(r record) error {
+		if found == nil {
+			found = v.sums.Next(r.k, r.v)
+		}
+		if found != nil && !tolerant {
+			return errStop
+		}
+		return fn(r)
+	})
+	if found == nil && h.done {
+		found = v.sums.End(min(h.lastRev, v.rev))
+	}
+	if found != nil {
+		if found = v.damaged(found); !tolerant {
+			return found
+		}
+	}
+	if errors.Is(err, backend.ErrCorrupt) {
+		return v.damaged(err)
+	}
+	return err
+}
+
+// expect lets the backend check its file against a table. The file has all changes up to revision loaded.
+func (s *Store) expect(table *checksums.Table, loaded int64) {
+	s.backend.Expect(func() backend.Expectation {
+		start := table.Cursor()
+		unknown := table.View().Unknown
+		return func(after []byte) backend.ChangeCheck {
+			c := &changeCheck{start, loaded, unknown}
+			if rev, _, err := revision.ParseKey(after); err == nil {
+				c.Seek(revision.Revision{Main: rev.Main, Sub: rev.Sub + 1})
+			}
+			return c
+		}
+	})
+}
+
+// changeCheck implements backend.ChangeCheck.
+type changeCheck struct {
+	checksums.Cursor
+	loaded  int64
+	unknown int64 // see checksums.View
+}
+
+func (c *changeCheck) End(main int64) error { return c.Cursor.End(max(main, c.loaded)) }
+
+func (c *changeCheck) Next(k, v []byte) error {
+	if err := c.Cursor.Next(k, v); err != nil || c.unknown == 0 || len(v) == 0 {
+		return err
+	}
+	// There may be no checksum, but a start must at least be able to read the change.
+	r, err := parseRecord(k, v)
+	if err != nil {
+		return err
+	}
+	return r.decode(new(mvccpb.KeyValue))
+}
+
+// doomedIn returns the changes that a compaction deletes: those in a set if listed is true, and otherwise the others.
+func doomedIn(set *index.Set, listed bool) checksums.Doomed {
+	return func() func(revision.Revision) bool {
+		var cursor index.Cursor
+		return func(rev revision.Revision) bool { return set.Contains(rev, &cursor) == listed }
+	}
+}

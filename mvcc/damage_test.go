@@ -1,0 +1,174 @@
+package mvcc
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"testing"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
+	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+)
+
+// filled returns a store with some leaves of changes, in which each value is stored once.
+func filled(t *testing.T) checkpointed {
+	c := newCheckpointed(t)
+	c.edited = true
+	for i := range 300 {
+		c.put(fmt.Sprint("k", i), fmt.Sprintf("<value %d>%050d", i, 0))
+	}
+	must(t, c.backend.Flush(t.Context()))
+	_, err := c.backend.Defrag(t.Context(), backend.DefragOptions{})
+	must(t, err)
+	return c
+}
+
+// damageLeaf changes the leaf with the value of k150. at is the offset of this value.
+func (f *fixture) damageLeaf(change func(leaf []byte, at int)) {
+	data, err := os.ReadFile(f.path)
+	must(f.t, err)
+	at, size := bytes.Index(data, []byte("<value 150>")), os.Getpagesize()
+	leaf := data[at-at%size:][:size]
+	change(leaf, at%size)
+	file, err := os.OpenFile(f.path, os.O_WRONLY, 0)
+	must(f.t, err)
+	defer file.Close()
+	_, err = file.WriteAt(leaf, int64(at-at%size))
+	must(f.t, err)
+}
+
+func flipValue(leaf []byte, at int) { leaf[at] ^= 1 }
+
+// readers has all ways in which changes leave a store.
+func readers(ctx context.Context) map[string]func(s *Store) error {
+	all := []byte{0}
+	stream := func(image *backend.Snapshot, err error) error {
+		if err != nil {
+			return err
+		}
+		defer image.Close()
+		if written, err := image.WriteTo(io.Discard); written < image.Size() {
+			return err
+		}
+		return nil
+	}
+	return map[string]func(s *Store) error{
+		"get": func(s *Store) (err error) {
+			for i := 0; i < 300 && err == nil; i++ {
+				_, err = s.Range(ctx, fmt.Append(nil, "k", i), nil, RangeOptions{})
+			}
+			return err
+		},
+		"range": func(s *Store) error { _, err := s.Range(ctx, all, all, RangeOptions{}); return err },
+		"encoded": func(s *Store) error {
+			_, err := s.Encoded(ctx, all, all, RangeOptions{}, func([]byte) {})
+			return err
+		},
+		"events": func(s *Store) (err error) {
+			for next := int64(1); next <= s.Revision() && err == nil; {
+				next, err = s.Events(next, 7, func(int64, []*mvccpb.Event) error { return nil })
+			}
+			return err
+		},
+		"entries": func(s *Store) error {
+			return s.Entries(ctx, 0, s.Revision(), func(_, _ []byte) error { return nil })
+		},
+		"hash":             func(s *Store) error { _, _ = s.HashKV(ctx, 0); return s.backend.Damage() },
+		"verify":           func(s *Store) error { return s.Verify(ctx) },
+		"snapshot":         func(s *Store) error { return stream(s.backend.Snapshot(ctx)) },
+		"compact snapshot": func(s *Store) error { return stream(s.backend.CompactSnapshot(ctx, nil)) },
+		"defrag":           func(s *Store) error { _, err := s.backend.Defrag(ctx, backend.DefragOptions{}); return err },
+	}
+}
+
+func TestEveryReaderFindsDamage(t *testing.T) {
+	for name, damage := range map[string]func(leaf []byte, at int){
+		"none":                  func([]byte, int) {},
+		"value":                 flipValue,
+		"zeros":                 func(leaf []byte, _ int) { clear(leaf) },
+		"lost change":           func(leaf []byte, _ int) { leaf[10]-- },
+		"value beyond the file": func(leaf []byte, _ int) { leaf[31] ^= 1 },
+		"key beyond the file":   func(leaf []byte, _ int) { leaf[23] ^= 1 },
+	} {
+		for reader, read := range readers(t.Context()) {
+			t.Run(name+"/"+reader, func(t *testing.T) {
+				c := filled(t)
+				c.damageLeaf(damage)
+				err, want := read(c.Store), name != "none"
+				if (err != nil) != want || (c.backend.Damage() != nil) != want {
+					t.Errorf("the read returns %v, and the backend knows of %v", err, c.backend.Damage())
+				}
+			})
+		}
+	}
+}
+
+// A start must not take its checksums from changes that it knows to be suspect.
+func TestDamageWhileStopped(t *testing.T) {
+	c := filled(t)
+	must(t, c.checkpoint())
+	c.close()
+	c.damageLeaf(flipValue)
+	must(t, os.Rename(c.checkpointPath(), c.checkpointPath()+".away"))
+	for range 2 {
+		b, err := backend.Open(backend.Config{Path: c.path})
+		must(t, err)
+		if _, err := Open(b, c.cfg); !errors.Is(err, backend.ErrCorrupt) {
+			t.Fatalf("without a checkpoint, Open returns %v", err)
+		}
+		must(t, b.Close())
+	}
+	must(t, os.Rename(c.checkpointPath()+".away", c.checkpointPath()))
+	c.open()
+	if _, err := c.Range(t.Context(), []byte("k150"), nil, RangeOptions{}); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("the read of the damaged key returns %v", err)
+	}
+	_, err := c.Range(t.Context(), []byte("k151"), nil, RangeOptions{})
+	must(t, err)
+
+	must(t, c.compact(c.put("k150", "new")))
+	must(t, c.Verify(t.Context()))
+	must(t, c.backend.Damage())
+}
+
+func TestAnotherProgramMayRewriteChanges(t *testing.T) {
+	c := filled(t)
+	must(t, c.checkpoint())
+	c.close()
+	c.damageLeaf(flipValue)
+	must(t, backend.Edit(c.path, nil))
+	tool, err := backend.Open(backend.Config{Path: c.path}) // its seal must not confirm the checkpoint
+	must(t, err)
+	must(t, tool.Close())
+	c.open()
+	must(t, c.Verify(t.Context()))
+	if !c.Trusted() {
+		t.Error("the store does not say that it has trusted the file")
+	}
+}
+
+// The checkpoint of 0.7.0 has no checksums. The store learns them after its start.
+func TestCheckpointWithoutChecksums(t *testing.T) {
+	c := filled(t)
+	must(t, c.checkpoint())
+	data, err := os.ReadFile(c.checkpointPath())
+	must(t, err)
+	_, size, err := checksums.Read(bytes.NewReader(data))
+	must(t, err)
+	must(t, os.WriteFile(c.checkpointPath(), data[size:], 0o600))
+	c.reopened("")
+	_, err = c.learnPiece(&backend.Prefetcher{}, 5000)
+	must(t, err)
+	c.put("k1", "new")
+	must(t, c.compact(c.put("k299", "new"))) // deletes one change that is learned, and one that is not
+	must(t, c.CompleteCheck(t.Context()))
+	must(t, c.Verify(t.Context()))
+	c.damageLeaf(flipValue)
+	if err := c.Verify(t.Context()); !errors.Is(err, backend.ErrCorrupt) {
+		t.Errorf("Verify returns %v", err)
+	}
+}

@@ -1,0 +1,47 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/server/internal/healing"
+	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
+)
+
+// This file connects the parts that deal with a damaged database. Package healing has the rules.
+
+// openHealer opens the healer, unless the member behaves like etcd.
+func (s *Server) openHealer(a lifetime.Attempt) {
+	if s.cfg.likeEtcd() {
+		return
+	}
+	s.healer = healing.New(healing.Config{
+		ID: s.id, State: &s.replica, Node: s.node, Logger: s.logger, MayRebuild: s.cfg.RebuildFromPeers,
+		Repaired: cmp.Or(a.Damage, a.Replaced), StartAgain: s.watchdog().ReplayLog,
+	})
+}
+
+func (s *Server) watchdog() lifetime.Watchdog {
+	return lifetime.Watchdog{
+		ID: s.id, Notes: s.notes, Node: s.node, Backend: s.replica.Backend, Life: s.life, Config: s.cfg.Config,
+		SelfCheck: s.selfCheck, IsAlone: s.isAlone, CanReplay: s.boot.CanReplay,
+		Leaves: func() bool { return s.replica.Cluster.HasLeft(s.id) || s.pods.Leaving.Load() },
+	}
+}
+
+func (s *Server) isAlone() bool { return len(s.replica.Cluster.Members()) == 1 }
+
+// irreparable implements apply.Config.Irreparable.
+func (s *Server) irreparable() bool { return !s.cfg.likeEtcd() && s.isAlone() && !s.boot.CanReplay() }
+
+// checkImage checks the pages of a database from another member. The sender has checked the changes, unless it runs
+// etcd or an earlier release.
+func checkImage(ctx context.Context, path string) error {
+	file, err := backend.OpenFile(ctx, path)
+	if err != nil {
+		return fmt.Errorf("the received database cannot be used: %w", err)
+	}
+	return file.Close()
+}

@@ -1,0 +1,186 @@
+// Package healing decides what a running member does while its database is damaged. The backend knows whether it is:
+// any read may find damage, and so may a comparison of the members.
+//
+//	another member may be sound    withdraw: refuse clients, and hand over leadership, but keep voting
+//	  and the flags allow it       rebuild the database from that member, as a maintenance task
+//	there is no other member       start again, if the log is complete and can rebuild the database
+//	otherwise                      serve what is intact; requests that meet the damage fail
+//
+// A member that cannot apply an entry or commit has to stop instead; see lifetime.Watchdog.
+package healing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
+	"github.com/upkeep-kv/upkeep/server/replica"
+)
+
+const (
+	// lookInterval is how often a damaged member asks the others how they are.
+	lookInterval = 2 * time.Second
+	// A single rebuild may fail only because a member restarts. After alarmFailures of them, the member raises CORRUPT.
+	// It keeps trying, with pauses that grow up to longestPause.
+	alarmFailures = 3
+	longestPause  = 10 * time.Minute
+)
+
+// Cluster is the part of the member that a Healer needs, besides its state.
+type Cluster interface {
+	Figures(ctx context.Context) []*schedulepb.Figures
+	// Note adds an event about this member to the history of maintenance.
+	Note(ctx context.Context, text string) error
+	// Rebuild rebuilds this member as a maintenance task. The outcome is nil if no task was executed.
+	Rebuild(ctx context.Context, reason string) (*schedulepb.Outcome, error)
+	// SetCorrupt raises or lowers this member's CORRUPT alarm.
+	SetCorrupt(ctx context.Context, raised bool) error
+	// CheckInterval returns the time between two checks of the whole database, or 0 for none.
+	CheckInterval() time.Duration
+}
+
+// Config contains the settings and the parts of a Healer.
+type Config struct {
+	ID     uint64
+	State  *replica.State
+	Node   *raftnode.Node
+	Logger *zap.Logger
+	// MayRebuild is set by --rebuild-from-peers and --join.
+	MayRebuild bool
+	// Repaired is the damage that this start has already repaired, or nil.
+	Repaired error
+	// StartAgain stops the member and returns true if the next start can rebuild the database from the log.
+	StartAgain func(damage error) bool
+}
+
+// Healer keeps the damage of a member from its clients, and repairs it. A nil Healer does nothing.
+type Healer struct {
+	cfg     Config
+	cluster Cluster // set by Run
+
+	serving      atomic.Pointer[period]
+	lastResort   atomic.Bool  // all other members are damaged, too
+	contradicted atomic.Bool  // the checksums confirm the wrong data, so no part of it counts as intact
+	compared     atomic.Bool  // a comparison has included this member since its start
+	foundAt      atomic.Int64 // see FoundAt
+}
+
+// period is a time during which the member serves clients. Its context ends when the member withdraws.
+type period struct {
+	ctx context.Context
+	end context.CancelCauseFunc
+}
+
+// New returns a Healer. The caller must call Run.
+func New(cfg Config) *Healer {
+	h := &Healer{cfg: cfg}
+	h.serve()
+	return h
+}
+
+func (h *Healer) serve() {
+	if p := h.serving.Load(); p == nil || p.ctx.Err() != nil {
+		ctx, end := context.WithCancelCause(context.Background())
+		h.serving.Store(&period{ctx, end})
+	}
+}
+
+func (h *Healer) withdraw() { h.serving.Load().end(contract.ErrDamaged) }
+
+func (h *Healer) damage() error { return h.cfg.State.Backend.Damage() }
+
+// Serving returns a context that ends when the member withdraws from its clients.
+func (h *Healer) Serving() context.Context { return h.serving.Load().ctx }
+
+// Refusal returns an error if the member must not serve clients. It does so from the moment at which damage is found.
+func (h *Healer) Refusal() error {
+	if h == nil {
+		return nil
+	}
+	if damaged := h.damage() != nil; damaged && h.withdraws() || !damaged && h.Serving().Err() != nil {
+		return contract.ErrDamaged
+	}
+	return nil
+}
+
+// withdraws reports whether the member refuses clients while it is damaged. If CORRUPT waits for an operator, clients
+// get the answers that they know from etcd instead, except that reads of damaged data fail.
+func (h *Healer) withdraws() bool {
+	return h.hasSubstitute() && (h.mayRebuild() || len(h.cfg.State.Alarms.List(pb.AlarmType_CORRUPT)) == 0)
+}
+
+// hasSubstitute reports whether another member may be sound.
+func (h *Healer) hasSubstitute() bool {
+	return h.contradicted.Load() || !h.lastResort.Load() && len(h.cfg.State.Cluster.Members()) > 1
+}
+
+// mayRebuild reports whether this member would rebuild itself. That needs a task, which a plain log cannot contain.
+func (h *Healer) mayRebuild() bool {
+	return h != nil && h.cfg.MayRebuild && !h.cfg.State.Cluster.PlainLog()
+}
+
+// Heals reports whether the member is damaged, and is going to rebuild itself.
+func (h *Healer) Heals() bool { return h.mayRebuild() && h.damage() != nil && h.hasSubstitute() }
+
+// Contradict is called if a majority has other data than this member. It returns false, and does nothing, if the member
+// would not rebuild itself.
+func (h *Healer) Contradict(reason string) bool {
+	if !h.mayRebuild() {
+		return false
+	}
+	h.contradicted.Store(true)
+	h.cfg.State.Backend.Condemn(errors.New(reason))
+	return true
+}
+
+// Status describes the damage and what happens next, or returns "" if there is none.
+func (h *Healer) Status() string {
+	if h == nil {
+		return ""
+	}
+	switch damage := h.damage(); {
+	case damage == nil:
+		return ""
+	case h.Heals():
+		return fmt.Sprintf("%v; it serves no clients until it has rebuilt itself from another member", damage)
+	case h.hasSubstitute() && h.cfg.State.Cluster.PlainLog():
+		return fmt.Sprintf("%v; replace it with a new member", damage)
+	case h.hasSubstitute():
+		own, _ := h.cfg.State.Cluster.Member(h.cfg.ID)
+		return fmt.Sprintf("%v; repair it with `upkeepctl maintenance rebuild %s --disarm`",
+			damage, cmp.Or(own.Name, identity.Hex(h.cfg.ID)))
+	default:
+		return fmt.Sprintf("%v; no sound member exists, so requests that meet the damage fail: "+
+			"restore a backup with `upkeepctl restore --online`", damage)
+	}
+}
+
+// FoundAt returns the Unix time at which this run has last found damage, or 0.
+func (h *Healer) FoundAt() int64 {
+	if h == nil {
+		return 0
+	}
+	return h.foundAt.Load()
+}
+
+// WantsComparison reports whether only a comparison can show that the data from before the start is sound.
+func (h *Healer) WantsComparison() bool {
+	return h.mayRebuild() && !h.compared.Load() && h.cfg.State.Store.Trusted()
+}
+
+// Compared is called when a comparison includes this member.
+func (h *Healer) Compared() {
+	if h != nil {
+		h.compared.Store(true)
+	}
+}

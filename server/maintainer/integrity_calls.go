@@ -1,0 +1,106 @@
+package maintainer
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/integrity"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
+	"github.com/upkeep-kv/upkeep/server/internal/digest"
+	"github.com/upkeep-kv/upkeep/server/member"
+)
+
+// errHealing is integrity.ErrHealing in a call between members.
+var errHealing = status.Error(codes.DataLoss, integrity.ErrHealing.Error())
+
+// digestTimeout limits the wait for the digest of another member.
+const digestTimeout = time.Minute
+
+// IntegrityService returns the calls with which the leader compares this member with the others.
+func (m *Maintainer) IntegrityService() peerpb.IntegrityServer {
+	return integrityService{h: m.histories}
+}
+
+type integrityService struct {
+	peerpb.UnimplementedIntegrityServer
+	h histories
+}
+
+func (s integrityService) Digest(ctx context.Context, r *peerpb.DigestRequest) (*peerpb.DigestResponse, error) {
+	s.h.healer.Compared() // if this comparison fails, it is repeated anyway
+	if err := s.h.node.LinearizableRead(ctx); err != nil {
+		return nil, contract.Status(err)
+	}
+	parts, err := s.h.digests.Of(ctx, r.Task)
+	if s.h.healer.Heals() {
+		return nil, errHealing
+	}
+	return &peerpb.DigestResponse{Parts: parts}, contract.Status(err)
+}
+
+func (s integrityService) Contradict(
+	_ context.Context, r *peerpb.ContradictRequest,
+) (*peerpb.ContradictResponse, error) {
+	if !s.h.healer.Contradict(r.Reason) {
+		return nil, status.Error(codes.FailedPrecondition, "this member does not rebuild itself")
+	}
+	return &peerpb.ContradictResponse{}, nil
+}
+
+// digestOf returns the digest of a member for a task. Both results are nil if the member runs etcd or an earlier
+// release.
+func (h histories) digestOf(ctx context.Context, id, task uint64) (digest.Digest, error) {
+	ctx, cancel := context.WithTimeout(ctx, digestTimeout)
+	defer cancel()
+	request := &peerpb.DigestRequest{Task: task}
+	if id == h.id {
+		resp, err := integrityService{h: h}.Digest(ctx, request)
+		return resp.GetParts(), err
+	}
+	conn, err := h.peers.Conn(id)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := peerpb.NewIntegrityClient(conn).Digest(ctx, request)
+	if status.Code(err) == codes.Unimplemented {
+		return nil, nil
+	}
+	return resp.GetParts(), err
+}
+
+// Heal informs a member that it differs from the majority, and reports whether it rebuilds itself. Beside members of
+// etcd or of earlier releases, it does not: they pass on their damage unchecked, so their majority proves less.
+func (h histories) Heal(ctx context.Context, differing integrity.Member) bool {
+	const reason = "its data differs from that of the majority"
+	for _, m := range h.cluster.Members() {
+		if f := h.figuresOf(ctx, m); f.GetFile() > 0 && !f.ChecksItself {
+			return false
+		}
+	}
+	if differing.ID == h.id {
+		return h.healer.Contradict(reason)
+	}
+	conn, err := h.peers.Conn(differing.ID)
+	if err != nil || h.cluster.PlainLog() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, figuresTimeout)
+	defer cancel()
+	_, err = peerpb.NewIntegrityClient(conn).Contradict(ctx, &peerpb.ContradictRequest{Reason: reason})
+	return err == nil
+}
+
+// figuresOf returns the figures of another member, or nil for this one.
+func (h histories) figuresOf(ctx context.Context, m member.Member) *schedulepb.Figures {
+	if m.ID == h.id {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, figuresTimeout)
+	defer cancel()
+	return AskFigures(ctx, h.peers, m)
+}
