@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/mvcc"
@@ -18,6 +19,7 @@ const lateBytes = 64 << 10
 type Late struct {
 	Value any // the response, without the pairs of the large ranges
 	reads []lateRead
+	err   error // see lateReads.damage
 }
 
 // lateRead is a range to be read at a pinned revision. The function visit stores the result in the response.
@@ -33,6 +35,9 @@ type lateRead struct {
 // revisions, the error is backend.ErrReplaced.
 func (l *Late) Read(ctx context.Context) (any, error) {
 	defer l.Discard()
+	if l.err != nil {
+		return nil, l.err
+	}
 	for _, r := range l.reads {
 		found, err := Range(ctx, r.at, r.request)
 		if errors.Is(err, mvcc.ErrCompacted) {
@@ -67,6 +72,18 @@ type lateReads struct {
 	// afterWrite contains the ranges after the latest write. They are read at the revision that the command creates. But if another write
 	// follows, flush reads them before that write.
 	afterWrite []lateRead
+	// damage is the error of a range that has met damage. It replaces the response, but the command still takes effect,
+	// as it does on the other members and after a crash, where the range is not read.
+	damage error
+}
+
+// unlessDamage returns err. If err describes damage, it is kept for the response instead.
+func (l *lateReads) unlessDamage(err error) error {
+	if !errors.Is(err, mvcc.ErrCorrupt) {
+		return err
+	}
+	l.damage = fmt.Errorf("the request was applied, but its response cannot be read: %w", err)
+	return nil
 }
 
 // readsOf returns a new lateReads. If no call waits for the response, the ranges need not be read, and readsOf returns nil.
@@ -89,7 +106,7 @@ func (l *lateReads) read(w *mvcc.WriteTxn, request *pb.RangeRequest, visit func(
 		return nil
 	}
 	if !errors.As(err, new(*mvcc.TooLargeError)) {
-		return err
+		return l.unlessDamage(err)
 	}
 	later := lateRead{request: request, rev: w.Revision(), visit: visit}
 	if len(w.Changes()) == 0 {
@@ -109,7 +126,7 @@ func (l *lateReads) flush(w *mvcc.WriteTxn) error {
 	for _, r := range l.afterWrite {
 		found, err := Range(context.Background(), writing{w}, r.request)
 		if err != nil {
-			return err
+			return l.unlessDamage(err)
 		}
 		r.visit(found)
 	}
@@ -120,6 +137,9 @@ func (l *lateReads) flush(w *mvcc.WriteTxn) error {
 // result returns the response in value. If there are ranges left to read, it returns a *Late with this response
 // instead. It must be called after the transaction has ended, so that its revision can be pinned.
 func (l *lateReads) result(store *mvcc.Store, value any) (any, error) {
+	if l != nil && l.damage != nil {
+		return &Late{Value: value, err: l.damage}, nil
+	}
 	if l == nil || len(l.beforeWrites)+len(l.afterWrite) == 0 {
 		return value, nil
 	}
