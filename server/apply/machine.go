@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -101,8 +102,10 @@ func (m *Machine) Apply(e raftnode.Entry) []raftnode.Result {
 	batch := m.Backend.Begin()
 	results := make([]raftnode.Result, len(e.Commands))
 	m.revisions = append(m.revisions[:0], m.Store.AppliedRevision())
+	metDamage := false
 	for i, command := range e.Commands {
 		value, err := m.command(batch, e, command)
+		metDamage = metDamage || m.damaged(err)
 		if m.damaged(err) && !m.mayRefuse(e, command, err) {
 			// The batch is not committed, so no write of this entry reaches the file.
 			results[i].Err = &raftnode.FatalError{Err: fmt.Errorf("the database %s is damaged: %w", m.Backend.Path(), err)}
@@ -120,7 +123,20 @@ func (m *Machine) Apply(e raftnode.Entry) []raftnode.Result {
 	}
 	m.Revisions.entry(e.Index, m.revisions, m.refusing)
 	batch.Commit(e.Index, e.Term)
+	if metDamage {
+		m.commitRefusal()
+	}
 	return results
+}
+
+// commitRefusal waits until the file includes an entry with a command that has met damage, because a start could not
+// apply this entry again. The wait is limited, so that a member with a full disk can still stop.
+func (m *Machine) commitRefusal() {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	if err := m.Backend.Flush(ctx); err != nil {
+		m.Logger.Warn("could not commit the refusal of a command that has met damage", zap.Error(err))
+	}
 }
 
 // refusing reports whether commands can currently be refused because of alarms or missing permissions. Each applied
