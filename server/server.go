@@ -257,7 +257,7 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 		Watches: s.watches(),
 		Apply: apply.Config{
 			Logger: s.logger, MembershipChanged: s.membershipChanged, Staged: s.images.Staged, AppliedElsewhere: s.appliedElsewhere,
-			Irreparable: s.irreparable,
+			Irreparable: s.irreparable, LogEndAtStart: o.End().Index,
 		},
 		Metrics: s.metrics, Logger: s.logger, WarnApply: s.cfg.WarningApplyDuration,
 	})

@@ -57,6 +57,8 @@ type Config struct {
 	// Irreparable, if not nil, reports whether no other member, and no rebuild from the log, will ever apply the
 	// current entry to a sound database. It is called only when a command meets damage.
 	Irreparable func() bool
+	// LogEndAtStart is the index of the last entry that an earlier run may have applied.
+	LogEndAtStart uint64
 }
 
 // Observer is notified of applied entries, on the apply goroutine. It must not influence the state. So unlike the Machine, it may read the
@@ -106,7 +108,7 @@ func (m *Machine) Apply(e raftnode.Entry) []raftnode.Result {
 	for i, command := range e.Commands {
 		value, err := m.command(batch, e, command)
 		metDamage = metDamage || m.damaged(err)
-		if m.damaged(err) && !m.mayRefuse(e, command, err) {
+		if m.damaged(err) && !m.mayRefuse(e, err) {
 			// The batch is not committed, so no write of this entry reaches the file.
 			results[i].Err = &raftnode.FatalError{Err: fmt.Errorf("the database %s is damaged: %w", m.Backend.Path(), err)}
 			return results
@@ -162,10 +164,11 @@ func (m *Machine) damaged(err error) bool {
 	return err != nil && (errors.Is(err, errHalfTxn) || errors.Is(err, mvcc.ErrCorrupt) || errors.Is(err, backend.ErrCorrupt))
 }
 
-// mayRefuse reports whether a command that has met damage may simply fail. It must not have written anything, and its
-// client must still be waiting: an entry that is applied again after a crash may have been acknowledged.
-func (m *Machine) mayRefuse(e raftnode.Entry, r *pb.InternalRaftRequest, err error) bool {
-	return !errors.Is(err, errHalfTxn) && m.answered(e, r) && m.Irreparable != nil && m.Irreparable()
+// mayRefuse reports whether a command that has met damage may simply fail. It must not have written anything, and
+// must be new: an entry that is applied again after a crash may have been acknowledged.
+func (m *Machine) mayRefuse(e raftnode.Entry, err error) bool {
+	isNew := !m.again && e.Index > m.LogEndAtStart
+	return !errors.Is(err, errHalfTxn) && isNew && m.Irreparable != nil && m.Irreparable()
 }
 
 // command applies one command, unless missing permissions or alarms forbid it.
