@@ -148,6 +148,9 @@ func (b *Backend) Verify(ctx context.Context) error {
 	if known != nil && known.UpTo != everything {
 		checked.damage.CompareAndSwap(known, nil)
 		routine.Signal(b.damageChanged)
+		if err := b.RecordDamage(ctx); err != nil {
+			return err
+		}
 	}
 	b.unchecked.Store(false)
 	b.cfg.Logger.Info("checked the pages of the database", zap.Duration("took", time.Since(started)))
