@@ -120,6 +120,12 @@ func (b *Backend) content() *content {
 // Condemn records that the file is wrong in a way that no check of it can locate. No later start uses the file.
 func (b *Backend) Condemn(reason error) { b.content().note(reason, everything) }
 
+// Condemned reports whether the known damage may affect more than single changes.
+func (b *Backend) Condemned() bool {
+	d := b.content().damage.Load()
+	return d != nil && d.UpTo == everything
+}
+
 // Damage returns the known damage of the file, or nil if there is none. The error matches ErrCorrupt.
 func (b *Backend) Damage() error { return b.content().err() }
 

@@ -25,6 +25,13 @@ func (r *Restorer) check(ctx context.Context, o Options) error {
 		return err
 	}
 	o.Report("verify", 0, 0)
+	view := r.Backend.View()
+	err := view.CheckBuckets()
+	view.Close()
+	if err != nil { // this member would stop at the log entry of the restore
+		return refuse("an online restore keeps the users and the members, but cannot read them: %s; rebuild this "+
+			"member, or use `upkeepctl snapshot restore`", err)
+	}
 	if o.Snapshot != "" {
 		return confirmSnapshot(ctx, o.Snapshot, o.Confirm)
 	}

@@ -159,6 +159,9 @@ func (h *Healer) Status() string {
 		own, _ := h.cfg.State.Cluster.Member(h.cfg.ID)
 		return fmt.Sprintf("%v; repair it with `upkeepctl maintenance rebuild %s --disarm`",
 			damage, cmp.Or(own.Name, identity.Hex(h.cfg.ID)))
+	case h.cfg.State.Backend.Condemned():
+		return fmt.Sprintf("%v; no sound member exists, and this one will not start again: "+
+			"restore a backup into a new directory with `upkeepctl snapshot restore`", damage)
 	default:
 		return fmt.Sprintf("%v; no sound member exists, so requests that meet the damage fail: "+
 			"restore a backup with `upkeepctl restore --online`", damage)
