@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -70,6 +71,10 @@ func (s *Server) migrate(ctx context.Context, opts MigrateOptions) error {
 	}
 	defer log.WAL.Close()
 	if err := s.loadReplica(log); err != nil {
+		return s.dir.Unusable(err)
+	}
+	// The migration drops the checksums, so this is the last chance to notice damage.
+	if err := cmp.Or(s.replica.Store.CompleteCheck(ctx), s.replica.Backend.Damage()); err != nil {
 		return s.dir.Unusable(err)
 	}
 	return s.migrateLog(ctx, log, opts)
