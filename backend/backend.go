@@ -140,6 +140,7 @@ type Backend struct {
 
 	unchecked     atomic.Bool   // OpenSealed has left out pages, and they have not been checked since
 	provenance    atomic.Int32  // a Provenance
+	trusted       atomic.Bool   // see Trusted
 	damageChanged chan struct{} // capacity 1
 
 	journals journals

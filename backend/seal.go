@@ -46,6 +46,13 @@ const (
 // Provenance returns who has written the file before this backend.
 func (b *Backend) Provenance() Provenance { return Provenance(b.provenance.Load()) }
 
+// Trusted reports whether the file has data that was accepted without a check, as after a crash. A seal preserves this,
+// because its checksums only show that this data has not changed since.
+func (b *Backend) Trusted() bool { return b.trusted.Load() }
+
+// SetTrusted sets the result of Trusted.
+func (b *Backend) SetTrusted(trusted bool) { b.trusted.Store(trusted) }
+
 // OpenSealed is like OpenFile, but also compares the small buckets with the seal. If a large file has not changed since
 // a Backend has closed it, the pages of the bucket Key are checked only when they are first scanned. A Backend that
 // gets the result of File.Walk checks them in CompleteCheck.
@@ -115,6 +122,7 @@ func (b *Backend) breakSeal(s seal, shared *sharedTx) error {
 		}
 	}
 	b.provenance.Store(int32(s.provenance))
+	b.SetTrusted(s.Trusted || s.provenance != Sealed && shared.index > 0)
 	return b.unseal()
 }
 
@@ -160,7 +168,7 @@ func (b *Backend) seal() {
 }
 
 func (b *Backend) writeSeal(shared *sharedTx) (err error) {
-	var s seal
+	s := seal{Trusted: b.Trusted()}
 	large := shared.tx.Size() >= b.cfg.largeBytes
 	if !b.cfg.NoChecksums {
 		s.Sums = shared.sealedSums(!large)

@@ -19,6 +19,8 @@ type seal struct {
 	// Sums is nil unless a clean stop has written the seal.
 	Sums   *sealedSums `json:"sums,omitempty"`
 	Damage *damage     `json:"damage,omitempty"`
+	// Trusted is the result of Backend.Trusted.
+	Trusted bool `json:"trusted,omitempty"`
 
 	provenance Provenance // set by readSeal
 }

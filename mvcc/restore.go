@@ -86,9 +86,10 @@ func (s *Store) adoptSums(got *loadedIndex, newest, scheduled int64) {
 	if known.Unknown > 0 && !s.cfg.NoChecksums {
 		s.unlearned = newHistoryReader(0, known.Unknown)
 	}
-	applied, _ := s.backend.Durable()
 	large := s.content == 0 && s.backend.Sizes().File >= backend.LargeBytes // its seal does not cover the changes
-	s.trusted.Store(applied > 0 && (s.backend.Provenance() != backend.Sealed || large && got.confirmed < got.last))
+	if large && got.confirmed < got.last {
+		s.backend.SetTrusted(true)
+	}
 	s.expect(s.sums, newest)
 }
 

@@ -76,7 +76,6 @@ type Store struct {
 	unusable bool
 	// unlearned reads the changes whose checksums Verify has yet to compute. It is nil if the table had all.
 	unlearned *historyReader
-	trusted   atomic.Bool // see Trusted
 
 	pins        pins
 	hashes      hashCache

@@ -9,7 +9,7 @@ import (
 
 // Trusted reports whether the store has taken data from the file that neither a checksum nor a seal confirms. Only a
 // comparison with other members can find damage that this data had before.
-func (s *Store) Trusted() bool { return s.trusted.Load() }
+func (s *Store) Trusted() bool { return s.backend.Trusted() }
 
 // CompleteCheck checks the parts of the database that Open has not read, like Verify.
 func (s *Store) CompleteCheck(ctx context.Context) error {

@@ -71,7 +71,6 @@ type Healer struct {
 	serving      atomic.Pointer[period]
 	lastResort   atomic.Bool  // all other members are damaged, too
 	contradicted atomic.Bool  // the checksums confirm the wrong data, so no part of it counts as intact
-	compared     atomic.Bool  // a comparison has included this member since its start
 	foundAt      atomic.Int64 // see FoundAt
 }
 
@@ -178,12 +177,12 @@ func (h *Healer) FoundAt() int64 {
 
 // WantsComparison reports whether only a comparison can show that the data from before the start is sound.
 func (h *Healer) WantsComparison() bool {
-	return h.mayRebuild() && !h.compared.Load() && h.cfg.State.Store.Trusted()
+	return h.mayRebuild() && h.cfg.State.Store.Trusted()
 }
 
 // Compared is called when a comparison includes this member.
 func (h *Healer) Compared() {
 	if h != nil {
-		h.compared.Store(true)
+		h.cfg.State.Backend.SetTrusted(false)
 	}
 }
