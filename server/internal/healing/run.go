@@ -11,7 +11,9 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 )
 
@@ -26,6 +28,10 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 	helpers.Go(func() { h.check(ctx) })
 	if damage := h.cfg.Repaired; damage != nil {
 		helpers.Go(func() { h.record(ctx, "the start has replaced a damaged database", damage) })
+		alarm := quota.Alarm{Member: h.cfg.ID, Type: pb.AlarmType_CORRUPT}
+		if h.mayRebuild() && h.hasSubstitute() && h.cfg.State.Alarms.Raised(alarm) {
+			helpers.Go(func() { h.lowerAlarm(ctx) })
+		}
 	}
 	for range routine.Each(ctx, h.cfg.State.Backend.DamageChanged()) {
 		damage := h.damage()
@@ -137,7 +143,14 @@ func (h *Healer) rebuild(ctx context.Context, sources <-chan struct{}) {
 			_ = h.cluster.SetCorrupt(ctx, true) // repeated after the next failure
 		}
 	}
-	for failures >= alarmFailures && ctx.Err() == nil && h.cluster.SetCorrupt(ctx, false) != nil {
+	if failures >= alarmFailures {
+		h.lowerAlarm(ctx)
+	}
+}
+
+// lowerAlarm lowers this member's CORRUPT alarm as soon as there is a leader.
+func (h *Healer) lowerAlarm(ctx context.Context) {
+	for ctx.Err() == nil && h.cluster.SetCorrupt(ctx, false) != nil {
 		_ = routine.Sleep(ctx, lookInterval) // the loop checks ctx
 	}
 }
