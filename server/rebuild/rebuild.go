@@ -162,11 +162,8 @@ func (w without) Members() []integrity.Member {
 
 // candidates returns the members that decide on the source. Those that know of their damage have no say. If this member
 // is one of them, any other copy is better than its own, so it does not need members that are down for a majority.
-func (r *Rebuilder) candidates(ctx context.Context) integrity.Cluster {
-	if r.Figures == nil {
-		return r.Histories
-	}
-	all, omitted := r.Figures(ctx), map[uint64]bool{}
+func (r *Rebuilder) candidates(all []*schedulepb.Figures) integrity.Cluster {
+	omitted := map[uint64]bool{}
 	for _, f := range all {
 		omitted[f.Member] = f.Damage != ""
 	}
@@ -191,7 +188,11 @@ func (r *Rebuilder) source(ctx context.Context, requested uint64) (uint64, error
 		}
 		return requested, nil
 	}
-	v, err := integrity.Compare(ctx, r.candidates(ctx))
+	var all []*schedulepb.Figures
+	if r.Figures != nil {
+		all = r.Figures(ctx)
+	}
+	v, err := integrity.Compare(ctx, r.candidates(all))
 	if err != nil {
 		return 0, err
 	}
@@ -200,10 +201,13 @@ func (r *Rebuilder) source(ctx context.Context, requested uint64) (uint64, error
 		return 0, fmt.Errorf("%w: %s", ErrTie, v.Detail())
 	}
 	rank := func(m integrity.Member) int {
+		unchecked := func(f *schedulepb.Figures) bool { return f.Member == m.ID && f.WantsComparison }
 		switch {
 		case r.Alarms.Raised(quota.Alarm{Member: m.ID, Type: pb.AlarmType_CORRUPT}): // it may differ in its users
-			return 3
+			return 4
 		case r.Cluster.IsLearner(m.ID):
+			return 3
+		case slices.ContainsFunc(all, unchecked):
 			return 2
 		case m.ID == r.Node.Lead():
 			return 1

@@ -98,19 +98,24 @@ func (h *Healer) pause(ctx context.Context) bool {
 }
 
 // look asks the other members how they are, and reports whether a sound one answers. A leader hands over to it.
-func (h *Healer) look(ctx context.Context) (answers bool) {
-	exists := false
+//
+// One member with unchecked data is not enough while another one is down. The copy would repeat its damage, and the two
+// would outvote the member that returns.
+func (h *Healer) look(ctx context.Context) bool {
+	others, answers, confirmed := 0, 0, false
 	var successor *schedulepb.Figures
 	for _, f := range h.cluster.Figures(ctx) {
 		if f.Member == h.cfg.ID || f.NotStarted || f.Damage != "" || f.Corrupt {
 			continue
 		}
-		exists, answers = true, answers || f.File > 0
+		if others++; f.File > 0 {
+			answers, confirmed = answers+1, confirmed || !f.WantsComparison
+		}
 		if !f.IsLearner && f.Unhealthy == "" && f.Applied > successor.GetApplied() {
 			successor = f
 		}
 	}
-	if h.lastResort.Store(!exists); !h.withdraws() && h.damage() != nil {
+	if h.lastResort.Store(others == 0); !h.withdraws() && h.damage() != nil {
 		h.serve()
 	}
 	if successor != nil && h.cfg.Node.IsLeader() {
@@ -121,7 +126,7 @@ func (h *Healer) look(ctx context.Context) (answers bool) {
 				zap.String("to", identity.Hex(successor.Member)), zap.Error(err))
 		}
 	}
-	return answers
+	return confirmed || answers > 1 || answers == 1 && others == 1
 }
 
 // rebuild tries to rebuild the member whenever sources says that a sound member answers, until this channel is closed.
