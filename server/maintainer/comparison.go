@@ -32,6 +32,9 @@ func (w *workers) compare(ctx context.Context, task uint64) (*comparison, error)
 	if err != nil && !errors.Is(err, integrity.ErrNotComparable) {
 		return nil, err
 	}
+	if len(v.Differing) > 0 && !w.isSoundMajority(ctx, v) {
+		v.Tie, v.Healthy, v.Differing = true, nil, nil
+	}
 	c := &comparison{Verdict: v, histories: v, parts: map[uint64][]string{}}
 	c.Differing = slices.Clone(v.Differing)
 	if !v.Complete() {
@@ -56,6 +59,17 @@ func (w *workers) compare(ctx context.Context, task uint64) (*comparison, error)
 		c.add(d, members)
 	}
 	return c, context.Cause(ctx)
+}
+
+// isSoundMajority reports whether v has a majority even without the members that know of their own damage.
+func (w *workers) isSoundMajority(ctx context.Context, v integrity.Verdict) bool {
+	sound := len(v.Healthy)
+	for _, f := range w.view.Figures(ctx) {
+		if f.Damage != "" && slices.ContainsFunc(v.Healthy, func(m integrity.Member) bool { return m.ID == f.Member }) {
+			sound--
+		}
+	}
+	return sound > len(v.Answers)/2
 }
 
 func (c *comparison) add(d digest.Difference, members map[uint64]integrity.Member) {
