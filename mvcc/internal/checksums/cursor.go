@@ -84,6 +84,8 @@ func (c *Cursor) Next(k, v []byte) error {
 		return c.take(want, deletion, v)
 	case rev.Main <= max(c.view.Unknown, c.view.Purged), len(v) == 0: // an empty entry only raises the revision
 		return nil
+	case rev.Main <= c.view.doomedUpTo: // the compaction may have deleted it before Learn reached it
+		return nil
 	}
 	return fmt.Errorf("revision %v was never written", rev)
 }
