@@ -152,7 +152,7 @@ func Compare(ctx context.Context, cluster Cluster) (Verdict, error) {
 		if err != nil {
 			return Verdict{}, err
 		}
-		v := Judge(ask(ctx, cluster, rev))
+		v := Judge(renew(ctx, cluster, rev, ask(ctx, cluster, rev)))
 		switch {
 		case v.Equal() && v.Compared+v.healing() == len(v.Answers):
 			return v, nil
@@ -165,6 +165,24 @@ func Compare(ctx context.Context, cluster Cluster) (Verdict, error) {
 			return v, ctx.Err()
 		}
 	}
+}
+
+// renew makes the answers of an idle cluster comparable if it is compacted at its current revision, rev. Members return
+// the hash from before that compaction, unless they have restarted since. A request for revision 0 yields a new hash.
+func renew(ctx context.Context, cluster Cluster, rev int64, answers []Answer) []Answer {
+	isNew := func(a Answer) bool { return a.Err == nil && a.Revision == rev && a.CompactRevision == rev }
+	if !slices.ContainsFunc(answers, isNew) {
+		return answers
+	}
+	for i, a := range answers {
+		if a.Err != nil || a.Short || isNew(a) {
+			continue
+		}
+		if again := cluster.Hash(ctx, a.Member, 0); isNew(again) {
+			answers[i] = again
+		}
+	}
+	return answers
 }
 
 // ask requests the hashes of all members in parallel, and returns their answers.

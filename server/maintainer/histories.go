@@ -1,6 +1,7 @@
 package maintainer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -119,7 +120,7 @@ func (h histories) Hash(ctx context.Context, m integrity.Member, rev int64) inte
 	switch {
 	case a.Err == nil:
 		a.SetSums(resp.Hash, resp.HashWithBump)
-		a.CompactRevision = resp.CompactRevision
+		a.Revision, a.CompactRevision = cmp.Or(rev, resp.HashRevision), resp.CompactRevision
 		a.Ambiguous = h.isAmbiguous(ctx, a.Hash)
 	case isFutureRevision(a.Err):
 		a.Err, a.Short = nil, true
