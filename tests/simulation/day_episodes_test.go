@@ -150,10 +150,10 @@ func (d *day) noSpace() {
 }
 
 // flippedBit damages the file of a follower. The members must detect the damage within the check interval. The run
-// then rebuilds the member, as an operator would. Meanwhile, neither clients nor invariants read the wrong value.
+// then rebuilds the member, as an operator would. Its clients stay, and must not get the wrong value.
 func (d *day) flippedBit() {
 	m := d.c.Follower()
-	d.load.use(d.without(m))
+	d.suspects.harm(m)
 	d.load.Rest(true)
 	time.Sleep(d.pace.patience)
 	m.DamageValue(d.put("precious"))
@@ -172,7 +172,7 @@ func (d *day) flippedBit() {
 	d.c.WaitApplied()
 	d.corrupt.to = d.load.now()
 	m.Repaired()
-	d.load.use(d.c.Members())
+	d.suspects.harmed.Clear()
 }
 
 // goBack restores the running cluster at a revision of the last hour. The clients rest, so that the history has every

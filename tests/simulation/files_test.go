@@ -55,6 +55,8 @@ func (r *run) loseDatabase(m *cluster.Member) {
 		return
 	}
 	r.note("%s loses its database", m.Name)
+	r.suspects.harm(m)
+	defer r.suspects.harmed.Clear()
 	r.kill(m)
 	if len(r.c.Members()) == 1 {
 		r.startFromLog(m)

@@ -120,8 +120,12 @@ func (r *run) check() {
 		}
 	}
 	for _, m := range r.up() {
-		r.checkHash(m, lowest)
+		if !r.suspects.isHarmed(m.Name) { // otherwise, a hash would find the damage before any client
+			r.checkHash(m, lowest)
+			r.verifyMeanwhile(m)
+		}
 	}
+	r.checkSeals()
 	if r.backups != nil {
 		r.checkBackups()
 	}

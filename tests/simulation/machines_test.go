@@ -100,6 +100,7 @@ func (r *run) changeMachines() {
 		r.must(os.RemoveAll(filepath.Join(m.DataDir(), "member", "wal")))
 	case 6:
 		r.note("%s loses its database", m.Name)
+		r.suspects.harm(m)
 		r.must(os.Remove(m.DatabaseFile()))
 	}
 	r.publish()

@@ -79,7 +79,7 @@ func (r *run) stalls(plan replay.Plan) *linearizability.History {
 		r.swarm.kinds = append(r.swarm.kinds, stepKind{take: r.restoreNow})
 		options = append(options, r.useRepository()...)
 	}
-	return r.randomSteps(plan, options)
+	return r.randomSteps(plan, append(options, r.mayCompare()...))
 }
 
 // hastyStep takes one step of a run with stalls. Most steps hit a member that has a stalled stage, if there is one.

@@ -122,7 +122,7 @@ func (s *states) print() {
 }
 
 // logWatcher is a logger that passes the lines of the members to a function.
-type logWatcher func(message string, fields []zapcore.Field)
+type logWatcher func(zapcore.Entry, []zapcore.Field)
 
 func (w logWatcher) Enabled(level zapcore.Level) bool  { return level >= zapcore.InfoLevel }
 func (w logWatcher) With([]zapcore.Field) zapcore.Core { return w }
@@ -133,6 +133,6 @@ func (w logWatcher) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapco
 }
 
 func (w logWatcher) Write(e zapcore.Entry, fields []zapcore.Field) error {
-	w(e.Message, fields)
+	w(e, fields)
 	return nil
 }
