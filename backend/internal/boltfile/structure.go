@@ -283,10 +283,8 @@ func (w *Walker) branch(t subtree, pg *page) {
 			w.report("page %d: key %d is out of order", t.id, i)
 			return
 		}
-		// The parent contains a lower bound for the keys in each child. The first key of a branch
-		// may therefore be greater than its key in the parent, but never less.
-		if i == 0 && t.low != nil && bytes.Compare(key, t.low) < 0 {
-			w.report("page %d: first key is below the parent's", t.id)
+		if i == 0 && !fitsParent(key, t.low) {
+			w.report("page %d: first key differs from the parent's", t.id)
 			return
 		}
 		if until == nil || bytes.Compare(until, w.from) > 0 {
@@ -294,6 +292,11 @@ func (w *Walker) branch(t subtree, pg *page) {
 		}
 	}
 }
+
+// fitsParent reports whether the first key of a page equals its key in the parent, which is nil for a root. A lower key
+// in the parent would do for reads. But when bbolt rewrites the page, it would not find the old element of the parent,
+// and would leave it pointing to a free page.
+func fitsParent(first, inParent []byte) bool { return inParent == nil || bytes.Equal(first, inParent) }
 
 // leaf checks a leaf, which may be an inline page, and the buckets in it.
 func (w *Walker) leaf(where string, pg *page, low, high []byte, depth int) {
@@ -311,6 +314,10 @@ func (w *Walker) leaf(where string, pg *page, low, high []byte, depth int) {
 		order := bytes.Compare(last, key)
 		if last != nil && (order > 0 || order == 0 && i > 0) || high != nil && bytes.Compare(key, high) >= 0 {
 			w.report("%s: key %d (%x) is out of order", where, i, key)
+			return
+		}
+		if i == 0 && !fitsParent(key, low) {
+			w.report("%s: first key differs from the parent's", where)
 			return
 		}
 		last = key
