@@ -177,7 +177,7 @@ func (p *peer) trySnapshot(ctx context.Context, m *raftpb.Message, image string,
 
 // resumable reports whether err means that the stream broke, and not that the receiver refused the transfer.
 func resumable(err error) bool {
-	if errors.Is(err, errImage) || errors.Is(err, errForgotten) {
+	if errors.Is(err, errImage) || errors.Is(err, errUnreadable) || errors.Is(err, errForgotten) {
 		return false
 	}
 	switch status.Code(err) {
@@ -219,6 +219,8 @@ func (p *peer) snapshotAttempt(
 	}
 	if err == nil {
 		err = w.finish()
+	} else if !w.failed {
+		return from, from, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	to = from + uint64(w.sent)
 	if err != nil {
@@ -242,6 +244,8 @@ func stalled(until, attempt context.Context, err error) error {
 var (
 	errStalled = errors.New("transport: the receiver accepts no more data")
 	errImage   = errors.New("transport: the database image does not have the announced size")
+
+	errUnreadable = errors.New("transport: the database image cannot be read")
 )
 
 // chunkWriter splits an image into chunks, and hashes and sends them at a limited rate.
@@ -259,6 +263,7 @@ type chunkWriter struct {
 	buffer   []byte
 	sent     int64
 	throttle *throttle
+	failed   bool // Write has returned an error
 }
 
 func (w *chunkWriter) Write(p []byte) (int, error) {
@@ -278,6 +283,7 @@ func (w *chunkWriter) Write(p []byte) (int, error) {
 		p = p[n:]
 		if len(w.buffer) == chunkBytes {
 			if err := w.flush(false); err != nil {
+				w.failed = true
 				return 0, err
 			}
 		}

@@ -258,6 +258,25 @@ func TestSnapshotThatFails(t *testing.T) {
 	}
 }
 
+type damagedImage struct{ *image }
+
+func (damagedImage) WriteTo(io.Writer) (int64, error) { return 0, errors.New("a page is damaged") }
+
+// Another attempt would meet the same damage, and keep the receiver from a sound source.
+func TestDamagedImageIsNotResumed(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		network := memnet.New(1)
+		a, b := start(t, network, 1, nil), start(t, network, 2, nil)
+		connect(a, b)
+		img := randomImage(1 << 10)
+		m, s := snapshotOf(1, 2, 5, img)
+		s.Image = damagedImage{img}
+		if a.SendSnapshot(m, s); outcome(t, a, resumeWindow/2) {
+			t.Error("the transfer has succeeded")
+		}
+	})
+}
+
 // TestSnapshotWithoutRoom: a receiver without enough room refuses the transfer before it writes anything. The sender then
 // waits before it tries again.
 func TestSnapshotWithoutRoom(t *testing.T) {
