@@ -78,8 +78,9 @@ func (w Watchdog) WatchBackend(ctx context.Context) {
 // stopDamaged stops a member that cannot continue with its database. If the file is known to be damaged, and the next
 // start can replace it, the member starts again by itself.
 func (w Watchdog) stopDamaged(reason error) {
+	known := w.Backend.Damage() != nil // a rebuild may replace the file while the note is written
 	w.Notes.Leave(boot.Note{Reason: reason.Error()})
-	if w.Backend.Damage() != nil && w.Config.Like != config.LikeEtcd {
+	if known && w.Config.Like != config.LikeEtcd {
 		if w.ReplayLog(reason) {
 			return
 		}
