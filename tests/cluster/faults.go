@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -121,6 +122,17 @@ func (m *Member) Wipe() {
 func (m *Member) FlipBit(file string, offset int64) {
 	m.cluster.t.Helper()
 	m.harmed("FlipBit", machine.FlipBit(file, offset))
+}
+
+// Overwrite is like FlipBit, but replaces the bytes at offset with data.
+func (m *Member) Overwrite(file string, offset int64, data []byte) {
+	m.cluster.t.Helper()
+	f, err := os.OpenFile(file, os.O_WRONLY, 0)
+	if err == nil {
+		_, err = f.WriteAt(data, offset)
+		err = errors.Join(err, f.Close())
+	}
+	m.harmed("Overwrite", err)
 }
 
 // DamageAnyValue inverts a bit of a value from the middle of the member's history, and returns its offset in the database

@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/internal/harness/machine"
 	"github.com/upkeep-kv/upkeep/raftnode"
@@ -152,13 +154,13 @@ func (m *Member) newClient() *clientv3.Client {
 	return m.cluster.newClient(m)
 }
 
-// Stop shuts the member down cleanly.
+// Stop shuts the member down cleanly. If the test has damaged its files, the last commit may fail because of that.
 func (m *Member) Stop() {
 	m.cluster.t.Helper()
 	if !m.control.HasProgram() || m.machine.Paused() { // a program may have no server yet
 		m.mustRun("Stop")
 	}
-	if err := m.core.Stop(); err != nil {
+	if err := m.core.Stop(); err != nil && !(m.damaged && errors.Is(err, backend.ErrCorrupt)) {
 		m.cluster.t.Errorf("cluster: stopping %s: %v", m.Name, err)
 	}
 }

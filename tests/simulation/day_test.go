@@ -79,7 +79,7 @@ func (r *run) day(plan replay.Plan) *linearizability.History {
 		d.checkSizes(m)
 	}
 	h := r.conclude()
-	d.excuseCorruption(h)
+	excuseAlarm(h, d.corrupt)
 	d.checkCancellations(h)
 	d.restoreAtRandom(h)
 	return h
@@ -181,11 +181,11 @@ func (d *day) checkCancellations(h *linearizability.History) {
 	}
 }
 
-// excuseCorruption lets the judge accept the requests that the alarm CORRUPT has stopped while a member was damaged.
-func (d *day) excuseCorruption(h *linearizability.History) {
+// excuseAlarm lets the judge accept the requests that the alarm CORRUPT has stopped while a member was damaged.
+func excuseAlarm(h *linearizability.History, damaged period) {
 	for _, op := range h.Ops {
 		stopped := strings.HasSuffix(op.Err, rpctypes.ErrCorrupt.Error())
-		if stopped && d.corrupt.from <= op.ReturnTime && op.CallTime <= d.corrupt.to {
+		if stopped && damaged.from <= op.ReturnTime && op.CallTime <= damaged.to {
 			op.Code = codes.Unavailable.String()
 		}
 	}

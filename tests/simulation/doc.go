@@ -1,9 +1,9 @@
 // Package simulation runs whole clusters in virtual time. It injects random faults and random maintenance, and checks a
-// list of invariants after every step. A seed selects one of seven kinds of runs (kinds_test.go).
+// list of invariants after every step. A seed selects one of eight kinds of runs (kinds_test.go).
 //
 // # Swarms
 //
-// Most seeds are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
+// Two seeds in 5 are swarms (swarm_test.go). A swarm has 1, 2, 3 or 5 members, and the clients and watchers of package
 // linearizability. It takes a few kinds of steps, and many of them. Its limits are small, and background work takes
 // time, so that faults strike in the middle of it. Some steps leave a minority broken, and require that the others
 // serve clients and complete maintenance (progress_test.go). Others damage the files of a member (files_test.go), or
@@ -17,6 +17,25 @@
 // So elections, state transfers, rebuilds, restores and crashes overtake the stalled stage. An operator adds, promotes
 // and removes members meanwhile, and repeats the requests that fail (changes_test.go). Swarms and runs with all kinds
 // of steps have such stalls and changes, too.
+//
+// # Damage
+//
+// One seed in 10 damages the files of one member at a time, out of 3 or 5, while it runs or after a clean stop
+// (damage_test.go). A bit flips, or a block turns into zeros or junk: in the database, mostly in a page that is in use,
+// or in db.seal or index.checkpoint (damage_bytes_test.go). Clients stay with that member. Among other faults, it is
+// asked to lead, and to be the source of snapshots, backups, rebuilds and restores. No answer may be wrong, and no
+// damage may spread. With --rebuild-from-peers, the member must heal without an operator and without CORRUPT. A quarter
+// of these runs lack the flag, and an operator rebuilds the member.
+//
+// The runs avoid these known limits:
+//
+//   - A start after a crash cannot check the small buckets, or the changes that no checkpoint has. If their damage was
+//     not recorded before the crash, or occurs after it, only the next comparison finds it. So a damaged member loses
+//     its power only once db.seal records the damage. A damaged seal has the effect of a crash, so the seal and the
+//     database are never damaged together.
+//   - If a branch page comes to point to itself or to an ancestor while the member runs, bbolt overflows its stack.
+//   - If the number of overflow pages in a page's header rises while the member runs, a commit that rewrites this page
+//     frees that many pages. They may be in use, and a large number exhausts the memory.
 //
 // # An operator in a panic
 //
@@ -75,6 +94,9 @@
 // `make replay` runs them, but not exactly: they need the garbage collector, which depends on real time.
 //
 // # Invariants
+//
+// In every kind of run, a member whose database no step has damaged never reports damage, in its log or in its seal,
+// and neither a comparison nor CORRUPT accuses it (false_alarms_test.go).
 //
 // The disks are audited all the time, so a missing sync needs no power cut to show; see cluster.AuditDisks. Runs with
 // clients also check these invariants:

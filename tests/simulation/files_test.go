@@ -144,20 +144,21 @@ func (r *run) rebuildNow(m *cluster.Member) {
 	}
 }
 
+func checkpointFile(m *cluster.Member) string {
+	return filepath.Join(m.DataDir(), "member", "snap", "index.checkpoint")
+}
+
 // spoilCheckpoint gives a member the checkpoint of another one, or inverts a bit in its own. Its start must notice.
 func (r *run) spoilCheckpoint(m, other *cluster.Member) {
 	r.t.Helper()
-	path := func(m *cluster.Member) string {
-		return filepath.Join(m.DataDir(), "member", "snap", "index.checkpoint")
-	}
 	r.kill(m)
 	source := oneOf(r.rng, m, other)
-	if data, err := os.ReadFile(path(source)); err == nil && len(data) > 0 {
+	if data, err := os.ReadFile(checkpointFile(source)); err == nil && len(data) > 0 {
 		r.note("%s loses its power, and finds a bad checkpoint from %s", m.Name, source.Name)
 		if source == m {
 			data[r.rng.IntN(len(data))] ^= 1 << r.rng.IntN(8)
 		}
-		r.must(os.WriteFile(path(m), data, 0o600))
+		r.must(os.WriteFile(checkpointFile(m), data, 0o600))
 	}
 	r.launch(m)
 	time.Sleep(r.upTo(30 * r.pace.heartbeat))

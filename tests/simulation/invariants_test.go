@@ -102,6 +102,9 @@ func (r *run) check() {
 		if s == nil || stopped(s) && r.machines != nil && errors.Is(s.Err(), server.ErrStartAgain) {
 			continue // the machine was removed from the cluster, and joins again
 		}
+		if stopped(s) && r.decay != nil && m == r.decay.victim {
+			continue // see awaitRepair
+		}
 		if stopped(s) {
 			r.t.Fatalf("%s stopped unexpectedly: %v", m.Name, s.Err())
 		}
@@ -200,12 +203,15 @@ func (r *run) checkHash(m *cluster.Member, rev int64) {
 	if err != nil {
 		return // this member has compacted meanwhile, or is installing a state transfer
 	}
-	at := state{rev, h.CompactRevision}
+	r.compareHash(state{rev, h.CompactRevision}, hashed{h.Hash, m.Name})
+}
+
+func (r *run) compareHash(at state, now hashed) {
 	before, known := r.seen.hashes[at]
-	if known && before.hash != h.Hash {
-		r.t.Fatalf("the history %+v has hash %08x on %s and %08x on %s", at, before.hash, before.by, h.Hash, m.Name)
+	if known && before.hash != now.hash {
+		r.t.Fatalf("the history %+v has hash %08x on %s and %08x on %s", at, before.hash, before.by, now.hash, now.by)
 	}
-	r.seen.hashes[at] = hashed{h.Hash, m.Name}
+	r.seen.hashes[at] = now
 }
 
 // checkLogs compares the log entries of all members after they have stopped.

@@ -34,6 +34,8 @@ var rareStates = []rareState{
 	{"a read index is requested again", "waiting for ReadIndex response took too long"},
 	{"an alarm is raised", "alarm raised"},
 	{"a member rebuilds its database", "rebuilt this member's database"},
+	{"a running member finds damage", "found damage in the database"},
+	{"a running member recovers from damage", "the database is sound again"},
 	{"the cluster is restored online", "restored a snapshot"},
 	{"a cluster is founded from a backup", "founded a cluster with the restored data"},
 	{"a member moves to another address", "this member has moved"},
