@@ -77,7 +77,7 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 	if drop != nil && syncErr == nil {
 		routine.Signal(b.damageChanged)
 		b.unchecked.Store(false)
-		b.SetTrusted(false)
+		b.SetTrusted(true)
 		b.provenance.Store(int32(Sealed))
 		if err := b.unseal(); err != nil {
 			b.cfg.Logger.Warn("could not remove the record of the old file's damage", zap.Error(err))

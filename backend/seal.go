@@ -46,8 +46,8 @@ const (
 // Provenance returns who has written the file before this backend.
 func (b *Backend) Provenance() Provenance { return Provenance(b.provenance.Load()) }
 
-// Trusted reports whether the file has data that was accepted without a check, as after a crash. A seal preserves this,
-// because its checksums only show that this data has not changed since.
+// Trusted reports whether the file has data that was accepted without a check, after a crash or with Replace. A seal
+// preserves this, because its checksums only show that this data has not changed since.
 func (b *Backend) Trusted() bool { return b.trusted.Load() }
 
 // SetTrusted sets the result of Trusted.
@@ -85,10 +85,11 @@ func (s *seal) checkSmall(tx *bolt.Tx) error {
 	if err != nil || sum == s.Sums.Small {
 		return err
 	}
-	// A defragmentation numbers the transactions anew, so another program may reach the sealed state by chance. It has
-	// then changed the applied index and other pairs, too. Damage to that many bytes would also break the page.
+	// Each new file numbers its transactions from the start, so another program, or another copy, may have the sealed
+	// state by chance. It then differs in the applied index and in other pairs, too. Damage to that many bytes would
+	// also break the page.
 	applied := uint64Of(tx.Bucket(schema.Meta.Bytes()), schema.MetaConsistentIndex)
-	if applied > s.Sums.Applied && sum-appliedSum(applied) != s.Sums.Small-appliedSum(s.Sums.Applied) {
+	if applied != s.Sums.Applied && sum-appliedSum(applied) != s.Sums.Small-appliedSum(s.Sums.Applied) {
 		s.provenance, s.Sums = Foreign, nil
 		return nil
 	}

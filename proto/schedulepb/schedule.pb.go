@@ -2814,8 +2814,10 @@ type Figures struct {
 	Damage string `protobuf:"bytes,71,opt,name=damage,proto3" json:"damage,omitempty"`
 	// Whether the member asks for a comparison, because its start had to trust the database without a check.
 	WantsComparison bool `protobuf:"varint,72,opt,name=wants_comparison,json=wantsComparison,proto3" json:"wants_comparison,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Whether it has data from a crash or from another member that has not passed a comparison since.
+	Unconfirmed   bool `protobuf:"varint,73,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Figures) Reset() {
@@ -3159,6 +3161,13 @@ func (x *Figures) GetDamage() string {
 func (x *Figures) GetWantsComparison() bool {
 	if x != nil {
 		return x.WantsComparison
+	}
+	return false
+}
+
+func (x *Figures) GetUnconfirmed() bool {
+	if x != nil {
+		return x.Unconfirmed
 	}
 	return false
 }
@@ -3913,7 +3922,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1c.upkeep.schedulepb.Run.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\"6\n" +
 	"\x04Note\x12.\n" +
-	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xec\v\n" +
+	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\x8e\f\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -3963,7 +3972,8 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\blog_sync\x18> \x01(\x03R\alogSync\x12#\n" +
 	"\rchecks_itself\x18F \x01(\bR\fchecksItself\x12\x16\n" +
 	"\x06damage\x18G \x01(\tR\x06damage\x12)\n" +
-	"\x10wants_comparison\x18H \x01(\bR\x0fwantsComparison\"\xe8\x01\n" +
+	"\x10wants_comparison\x18H \x01(\bR\x0fwantsComparison\x12 \n" +
+	"\vunconfirmed\x18I \x01(\bR\vunconfirmed\"\xe8\x01\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\x03R\x04data\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x03R\ahistory\x12\x16\n" +

@@ -54,6 +54,8 @@ type Config struct {
 	Worked func(Work)
 	// TaskBegun, if not nil, is called right after a command has opened a maintenance task.
 	TaskBegun func(*schedulepb.Task)
+	// TaskEnded, if not nil, is called right after a command has closed one.
+	TaskEnded func(*schedulepb.Finish)
 	// Irreparable, if not nil, reports whether no other member, and no rebuild from the log, will ever apply the
 	// current entry to a sound database. It is called only when a command meets damage.
 	Irreparable func() bool

@@ -41,6 +41,9 @@ func (m *Machine) maintain(batch *backend.Batch, c *schedulepb.Command) (any, er
 	if err == nil && c.GetBegin() != nil && m.TaskBegun != nil {
 		m.TaskBegun(m.Schedule.Now().Open)
 	}
+	if err == nil && c.GetFinish() != nil && m.TaskEnded != nil {
+		m.TaskEnded(c.GetFinish())
+	}
 	return value, err
 }
 

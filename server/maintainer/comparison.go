@@ -19,6 +19,7 @@ type comparison struct {
 	// Verdict is that about the histories, but Differing and Tie also cover the other parts.
 	integrity.Verdict
 	histories integrity.Verdict
+	doubtful  bool // there is a majority, but it counts as a tie; see mayOutvote
 
 	parts      map[uint64][]string // the other parts in which each member differs; member 0 stands for a tie
 	missing    []string            // says which members could not be compared
@@ -31,9 +32,6 @@ func (w *workers) compare(ctx context.Context, task uint64) (*comparison, error)
 	v, err := integrity.Compare(ctx, w.histories)
 	if err != nil && !errors.Is(err, integrity.ErrNotComparable) {
 		return nil, err
-	}
-	if len(v.Differing) > 0 && !w.isSoundMajority(ctx, v) {
-		v.Tie, v.Healthy, v.Differing = true, nil, nil
 	}
 	c := &comparison{Verdict: v, histories: v, parts: map[uint64][]string{}}
 	c.Differing = slices.Clone(v.Differing)
@@ -58,18 +56,31 @@ func (w *workers) compare(ctx context.Context, task uint64) (*comparison, error)
 	for _, d := range found {
 		c.add(d, members)
 	}
+	if len(c.Differing) > 0 && !mayOutvote(w.view.Figures(ctx), c.Differing) {
+		c.Tie, c.doubtful = true, true
+	}
 	return c, context.Cause(ctx)
 }
 
-// isSoundMajority reports whether v has a majority even without the members that know of their own damage.
-func (w *workers) isSoundMajority(ctx context.Context, v integrity.Verdict) bool {
-	sound := len(v.Healthy)
-	for _, f := range w.view.Figures(ctx) {
-		if f.Damage != "" && slices.ContainsFunc(v.Healthy, func(m integrity.Member) bool { return m.ID == f.Member }) {
-			sound--
+// mayOutvote reports whether the other members are credible enough to prove some members wrong. They must be a majority
+// without those that know of their own damage. And if all of them have unconfirmed data, one may have copied its damage
+// to the rest, so they cannot outvote a member that its own checksums confirm.
+func mayOutvote(all []*schedulepb.Figures, differing []integrity.Member) bool {
+	members, sound, witness, defended := 0, 0, false, false
+	for _, f := range all {
+		if f.NotStarted {
+			continue
+		}
+		members++
+		switch {
+		case f.Damage != "" || f.Unhealthy == maintenance.NoAnswer:
+		case slices.ContainsFunc(differing, func(m integrity.Member) bool { return m.ID == f.Member }):
+			defended = defended || f.ChecksItself && !f.Unconfirmed
+		default:
+			sound, witness = sound+1, witness || !f.Unconfirmed
 		}
 	}
-	return sound > len(v.Answers)/2
+	return sound > members/2 && (witness || !defended)
 }
 
 func (c *comparison) add(d digest.Difference, members map[uint64]integrity.Member) {

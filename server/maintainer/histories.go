@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/internal/digest"
 	"github.com/upkeep-kv/upkeep/server/internal/healing"
@@ -41,6 +42,7 @@ type histories struct {
 	logger  *zap.Logger
 	healer  *healing.Healer
 	digests *digest.Recorder
+	figures func(context.Context) []*schedulepb.Figures // of all members; nil in CheckInitially
 }
 
 func newHistories(of *Member) histories {

@@ -2,6 +2,7 @@ package maintainer
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -12,7 +13,6 @@ import (
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/digest"
-	"github.com/upkeep-kv/upkeep/server/member"
 )
 
 // errHealing is integrity.ErrHealing in a call between members.
@@ -32,7 +32,6 @@ type integrityService struct {
 }
 
 func (s integrityService) Digest(ctx context.Context, r *peerpb.DigestRequest) (*peerpb.DigestResponse, error) {
-	s.h.healer.Compared() // if this comparison fails, it is repeated anyway
 	if err := s.h.node.LinearizableRead(ctx); err != nil {
 		return nil, contract.Status(err)
 	}
@@ -77,10 +76,10 @@ func (h histories) digestOf(ctx context.Context, id, task uint64) (digest.Digest
 // etcd or of earlier releases, it does not: they pass on their damage unchecked, so their majority proves less.
 func (h histories) Heal(ctx context.Context, differing integrity.Member) bool {
 	const reason = "its data differs from that of the majority"
-	for _, m := range h.cluster.Members() {
-		if f := h.figuresOf(ctx, m); f.GetFile() > 0 && !f.ChecksItself {
-			return false
-		}
+	all := h.figures(ctx)
+	isEarlier := func(f *schedulepb.Figures) bool { return f.File > 0 && !f.ChecksItself }
+	if slices.ContainsFunc(all, isEarlier) || !mayOutvote(all, []integrity.Member{differing}) {
+		return false
 	}
 	if differing.ID == h.id {
 		return h.healer.Contradict(reason)
@@ -93,14 +92,4 @@ func (h histories) Heal(ctx context.Context, differing integrity.Member) bool {
 	defer cancel()
 	_, err = peerpb.NewIntegrityClient(conn).Contradict(ctx, &peerpb.ContradictRequest{Reason: reason})
 	return err == nil
-}
-
-// figuresOf returns the figures of another member, or nil for this one.
-func (h histories) figuresOf(ctx context.Context, m member.Member) *schedulepb.Figures {
-	if m.ID == h.id {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, figuresTimeout)
-	defer cancel()
-	return AskFigures(ctx, h.peers, m)
 }

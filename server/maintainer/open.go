@@ -1,9 +1,11 @@
 package maintainer
 
 import (
+	"context"
 	"math/rand/v2"
 	"path/filepath"
 
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/server/etcdmembers"
@@ -34,6 +36,7 @@ func (m *Maintainer) openState() {
 	m.schedule = replicatedSchedule{State: of.State.Schedule, log: of.Log, clock: of.Clock}
 	m.alarms = newAlarms(of)
 	m.histories = newHistories(of)
+	m.histories.figures = func(ctx context.Context) []*schedulepb.Figures { return m.view.Figures(ctx) }
 	m.retention = retention{
 		clock: of.Clock, store: of.State.Store, schedule: m.schedule, node: of.Node, log: of.Log, logger: of.Logger,
 		samples: samples{replicated: of.State.Timeline, own: &apply.Timeline{}},

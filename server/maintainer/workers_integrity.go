@@ -64,6 +64,10 @@ func (w *workers) reportDifference(ctx context.Context, c *comparison, report pa
 	switch {
 	case c.histories.Tie:
 		return fmt.Errorf("members differ and no history has a majority, %s: %s", forNobody, c.Detail())
+	case c.doubtful:
+		return fmt.Errorf("%s differs from a majority whose own data is damaged or unconfirmed, %s: decide which is "+
+			"right, and run `upkeepctl maintenance rebuild MEMBER --from SOURCE --disarm`; %s",
+			c.Differing[0], forNobody, c.Detail())
 	case c.Tie:
 		return fmt.Errorf("members differ in their %s, and there is no majority, %s",
 			strings.Join(c.parts[0], " and "), forNobody)

@@ -50,7 +50,8 @@ func (CheckPlanner) Plan(in PlanInput) []Proposal {
 	// An operator who cancels a requested comparison does not want another one at once.
 	done := last != nil && (last.Result == schedulepb.Outcome_DONE || last.Result == schedulepb.Outcome_CANCELLED && last.Run != 0)
 	asking := slices.IndexFunc(in.Members, (*schedulepb.Figures).GetWantsComparison)
-	if done && asking < 0 && in.Now.Sub(in.endedAt(last)) < in.interval(policy.Interval) {
+	wanted := asking >= 0 && last.GetResult() == schedulepb.Outcome_DONE
+	if done && !wanted && in.Now.Sub(in.endedAt(last)) < in.interval(policy.Interval) {
 		return nil
 	}
 	switch {
@@ -58,7 +59,7 @@ func (CheckPlanner) Plan(in PlanInput) []Proposal {
 		p.Reason = "the members' histories have never been compared"
 	case !done:
 		p.Reason = fmt.Sprintf("the last comparison of the members' histories did not complete (%s)", ResultName(last.Result))
-	case asking >= 0:
+	case wanted:
 		p.Reason = NameOf(in.Members[asking]) + " has started with data that it could not check by itself"
 	case in.endedAt(last).IsZero():
 		p.Reason = "the time of the last comparison of the members' histories lies in the future, because a clock is or was wrong"

@@ -136,6 +136,7 @@ func (r *State) Load(c Config) (err error) {
 	a.Worked = o.worked
 	r.Digests = &digest.Recorder{}
 	a.TaskBegun = func(task *schedulepb.Task) { r.Digests.Record(task, r.Backend, r.Store) }
+	a.TaskEnded = func(end *schedulepb.Finish) { r.Digests.Confirm(end, r.Backend) }
 	a.KeysRevoked = func(n int) { o.worked(apply.Work{Deletes: n}) }
 	a.MembershipChanged = func() {
 		c.Apply.MembershipChanged()

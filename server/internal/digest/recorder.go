@@ -20,6 +20,7 @@ type Recorder struct {
 
 type recording struct {
 	task   uint64
+	asked  atomic.Bool   // false if the entry was only applied again, after a start
 	done   chan struct{} // closed when the next fields are set
 	digest Digest
 	err    error
@@ -50,10 +51,21 @@ func (r *Recorder) Of(ctx context.Context, task uint64) (Digest, error) {
 	if found == nil || found.task != task {
 		return nil, errors.New("it was started, or received its state, after the comparison had begun")
 	}
+	found.asked.Store(true)
 	if err := routine.Await(ctx, found.done); err != nil {
 		return nil, err
 	}
 	return found.digest, found.err
+}
+
+// Confirm must be called when a task has ended. If this member has passed a comparison in it, its data no longer counts
+// as merely trusted.
+func (r *Recorder) Confirm(end *schedulepb.Finish, b *backend.Backend) {
+	found := r.latest.Load()
+	if found != nil && found.task == end.Task && found.asked.Load() &&
+		end.Outcome.GetResult() == schedulepb.Outcome_DONE {
+		b.SetTrusted(false)
+	}
 }
 
 // Close waits until no digest is being computed.

@@ -65,8 +65,9 @@ type Config struct {
 
 // Healer keeps the damage of a member from its clients, and repairs it. A nil Healer does nothing.
 type Healer struct {
-	cfg     Config
-	cluster Cluster // set by Run
+	cfg              Config
+	cluster          Cluster // set by Run
+	startedUnchecked bool    // the result of Store.Trusted at the start
 
 	serving      atomic.Pointer[period]
 	lastResort   atomic.Bool  // all other members are damaged, too
@@ -82,7 +83,7 @@ type period struct {
 
 // New returns a Healer. The caller must call Run.
 func New(cfg Config) *Healer {
-	h := &Healer{cfg: cfg}
+	h := &Healer{cfg: cfg, startedUnchecked: cfg.State.Store.Trusted()}
 	h.serve()
 	return h
 }
@@ -177,12 +178,5 @@ func (h *Healer) FoundAt() int64 {
 
 // WantsComparison reports whether only a comparison can show that the data from before the start is sound.
 func (h *Healer) WantsComparison() bool {
-	return h.mayRebuild() && h.cfg.State.Store.Trusted()
-}
-
-// Compared is called when a comparison includes this member.
-func (h *Healer) Compared() {
-	if h != nil {
-		h.cfg.State.Backend.SetTrusted(false)
-	}
+	return h.mayRebuild() && h.startedUnchecked && h.cfg.State.Store.Trusted()
 }

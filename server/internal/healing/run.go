@@ -73,6 +73,7 @@ func (h *Healer) whileDamaged(ctx context.Context) {
 		}
 		if damage != recorded && h.cfg.State.Backend.RecordDamage(ctx) == nil {
 			recorded = damage
+			h.cfg.State.Store.CheckpointSoon()
 		}
 		if !h.pause(ctx) {
 			return
