@@ -2,6 +2,8 @@ package simulation
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -150,7 +152,7 @@ func (d *day) noSpace() {
 }
 
 // flippedBit damages the file of a follower. The members must detect the damage within the check interval. The run
-// then rebuilds the member, as an operator would. Its clients stay, and must not get the wrong value.
+// then rebuilds the member, as an operator would. Its clients stay until it withdraws, and get no wrong value.
 func (d *day) flippedBit() {
 	m := d.c.Follower()
 	d.suspects.harm(m)
@@ -160,6 +162,10 @@ func (d *day) flippedBit() {
 	d.corrupt.from = d.load.now()
 	d.load.Rest(false)
 	d.c.WaitFor(checkInterval+time.Hour, "the flipped bit to be found", func() bool {
+		return m.Server().Replica().Backend.Damage() != nil
+	})
+	d.load.use(d.without(m)) // it may refuse them for hours
+	d.c.WaitFor(checkInterval+time.Hour, "the alarm", func() bool {
 		alarms := d.c.Leader().Server().Alarms()
 		return len(alarms) == 1 && alarms[0].MemberID == m.Server().ID() &&
 			int32(alarms[0].Alarm) == int32(pb.AlarmType_CORRUPT)
@@ -171,8 +177,14 @@ func (d *day) flippedBit() {
 	m.WaitAlarm(pb.AlarmType_CORRUPT, false)
 	d.c.WaitApplied()
 	d.corrupt.to = d.load.now()
+	kept, _ := filepath.Glob(m.DatabaseFile() + ".damaged-*") // the pattern is well-formed
+	if len(kept) != 1 {
+		d.t.Fatalf("%s has kept the damaged files %v, want one", m.Name, kept)
+	}
+	d.must(os.Remove(kept[0]))
 	m.Repaired()
 	d.suspects.harmed.Clear()
+	d.load.use(d.c.Members())
 }
 
 // goBack restores the running cluster at a revision of the last hour. The clients rest, so that the history has every
