@@ -100,8 +100,8 @@ func appliedSum(index uint64) uint64 {
 	return pairSum(schema.Meta, []byte(schema.MetaConsistentIndex), schema.Uint64(index))
 }
 
-// breakSeal compares a file that was just opened with its seal, and then removes the seal. Damaged changes are recorded,
-// but are not an error, because the store may be able to tell them from the others.
+// breakSeal compares a file that was just opened with its seal, and then removes the seal. Damaged changes are
+// recorded, but are not an error, because the store may be able to tell them from the others.
 func (b *Backend) breakSeal(s seal, shared *sharedTx) error {
 	if err := b.current.learn(shared); err != nil {
 		return fmt.Errorf("%s: %w", b.cfg.Path, err)

@@ -104,7 +104,8 @@ func (c *checkpointer) follow(
 // compacted is the revision of the newest compaction of the database.
 func belongs(state index.Checkpoint, view *backend.View, compacted int64) error {
 	if compacted > state.Revision {
-		return fmt.Errorf("the checkpoint is at revision %d, but the database is compacted at %d", state.Revision, compacted)
+		return fmt.Errorf("the checkpoint is at revision %d, but the database is compacted at %d",
+			state.Revision, compacted)
 	}
 	named := false
 	start, end := schema.KeyRange(schema.UpkeepIndexCheckpoints)

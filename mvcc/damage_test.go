@@ -81,7 +81,10 @@ func readers(ctx context.Context) map[string]func(s *Store) error {
 		"verify":           func(s *Store) error { return s.Verify(ctx) },
 		"snapshot":         func(s *Store) error { return stream(s.backend.Snapshot(ctx)) },
 		"compact snapshot": func(s *Store) error { return stream(s.backend.CompactSnapshot(ctx, nil)) },
-		"defrag":           func(s *Store) error { _, err := s.backend.Defrag(ctx, backend.DefragOptions{}); return err },
+		"defrag": func(s *Store) error {
+			_, err := s.backend.Defrag(ctx, backend.DefragOptions{})
+			return err
+		},
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 // ignored.
 const agreeTimeout = 2 * time.Minute
 
-// agreesWithOthers returns an error unless most of the comparable members have the history of this one. A backup could otherwise
-// preserve the damage, and later incremental backups could not be restored on top of it. Members that do not answer or cannot be compared
-// now are ignored.
+// agreesWithOthers returns an error unless most of the comparable members have the history of this one. A backup could
+// otherwise preserve the damage, and later incremental backups could not be restored on top of it. Members that do not
+// answer or cannot be compared now are ignored.
 func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) error {
 	ctx, cancel := context.WithTimeout(ctx, routine.Patience(agreeTimeout, w.cfg.Backend.Sizes().File))
 	defer cancel()

@@ -78,8 +78,8 @@ func Agreements(s *schedulepb.State) []*schedulepb.Agreement {
 	return newestOutcome(s, schedulepb.Kind_CHECK).GetAgreements()
 }
 
-// RebuildPlanner plans the replacement of a member's database with an image from another member. It does so only on request;
-// a member that rebuilds itself opens its own task.
+// RebuildPlanner plans the replacement of a member's database with an image from another member. It does so only on
+// request; a member that rebuilds itself opens its own task.
 type RebuildPlanner struct{}
 
 // Plan implements Planner.

@@ -31,7 +31,7 @@ type Starter struct {
 type Attempt struct {
 	Config   *config.Config
 	Damage   error            // the reason why an earlier attempt could not use the database, or nil
-	Replaced error            // the damage because of which this start has fetched the database of another member, or nil
+	Replaced error            // why this start has fetched another member's database, or nil
 	Set      *statefulset.Set // nil without --join-statefulset
 	// HasFlag means that the member has --force-new-cluster. Config.ForceNewCluster says whether this start forces.
 	HasFlag bool

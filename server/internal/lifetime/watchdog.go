@@ -102,9 +102,9 @@ func (w Watchdog) ReplayLog(damage error) bool {
 	return true
 }
 
-// CompleteCheck is for --like=etcd, where no healer runs.
-// It checks the pages of the database that the start has left out. If one is damaged, the member starts
-// again. That start checks all pages first, and treats the damage as it would have after a crash.
+// CompleteCheck is for --like=etcd, where no healer runs. It checks the pages of the database that the start has left
+// out. If one is damaged, the member starts again. That start checks all pages first, and treats the damage as it would
+// have after a crash.
 func (w Watchdog) CompleteCheck(ctx context.Context) {
 	if err := w.Backend.CompleteCheck(ctx); errors.Is(err, backend.ErrCorrupt) {
 		w.Life.Fail(damageFound{err})
