@@ -39,13 +39,15 @@ func (v *checkedView) damaged(reason error) error {
 	return reason
 }
 
-// checkPair checks the encoded pair that was read for f.
+// checkPair checks the encoded pair that was read for f. Only the reader's error names the key, because the status
+// shows the reported damage to users who may not read this key.
 func (v *checkedView) checkPair(f *index.Found, raw []byte) error {
+	err := v.sums.Check(f.Rev, false, raw)
 	if len(raw) == 0 {
-		return v.damaged(fmt.Errorf("revision %v is in the index but not in the database", f.Rev))
+		err = fmt.Errorf("revision %v is in the index but not in the database", f.Rev)
 	}
-	if err := v.sums.Check(f.Rev, false, raw); err != nil {
-		return v.damaged(err)
+	if err != nil {
+		return fmt.Errorf("%w (key %q)", v.damaged(err), f.Key)
 	}
 	return nil
 }
