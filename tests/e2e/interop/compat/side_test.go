@@ -266,8 +266,9 @@ func (s *side) sendRaw(ctx context.Context, st step) error {
 	for _, why := range []string{"error unmarshalling request", "failed to unmarshal the received message"} {
 		if before, _, found := strings.Cut(status.Convert(err).Message(), why); found {
 			// The decoder's description of the error follows. It is left out, because the decoders of the two servers
-			// use different words.
-			return status.Error(status.Code(err), before+why)
+			// use different words. The two texts count as one: the released etcd and Upkeep have the first for unary
+			// calls, but the tests build etcd with a newer gRPC, which always has the second.
+			return status.Error(status.Code(err), before+"cannot decode the request")
 		}
 	}
 	return err
