@@ -16,7 +16,7 @@ var (
 	others = regexp.MustCompile(`^tmp(` +
 		`[0-9]+|` + // etcd receives a database under this name
 		`-upload\.db[0-9]*|-image|-rebuild\.db|-restore\.db|-index\.checkpoint|-[0-9a-f]{16}-[0-9a-f]{16}\.snap|` +
-		`-(founding|lineage|rebuild)\.json|-(full-disk|users-file)\.mark|-log\.id)$`)
+		`-(founding|lineage|rebuild)\.json|-(full-disk|users-file)\.mark|-log\.id|-db\.seal)$`)
 )
 
 // Is reports whether a file with this name, in the directory of the database, is temporary.

@@ -51,7 +51,7 @@ var partsOf = []struct{ pattern, holds string }{
 	{"member/snap/full-disk.mark", "a sign that this member has raised NOSPACE for its disk, and will lower it"},
 	{"member/snap/log.id", "the ID of the log to which the database belongs"},
 	{"member/snap/index.checkpoint", "the revisions of each key, so that a start need not read the whole database"},
-	{"member/snap/db.seal", "a sign of a clean stop, so that a large database can be checked after the start"},
+	{"member/snap/db.seal", "checksums from a clean stop, so that a start can find damage"},
 	{"member/snap/*.restore.db", "the database for an online restore"},
 	{"member/snap/*.snap.db", "a database that another member has sent"},
 	{"member/snap/*.snap.db.part", "the start of a database that another member sends; the next start removes it"},

@@ -329,6 +329,7 @@ func TestDamagedDatabase(t *testing.T) {
 		}
 		put(t, m.Client(), "key-000", strings.Repeat("v", 100))
 		m.Stop()
+		check(t, os.Remove(p.db()+".seal")) // as after a crash; the seal would show the damage first
 		data, err := os.ReadFile(p.db())
 		check(t, err)
 		const name = schema.MetaConsistentIndex
@@ -392,9 +393,8 @@ func TestDamagedDatabase(t *testing.T) {
 	})
 }
 
-// TestDamageWhileRunning damages the database of a running member. Reads of the damaged data fail. A write that depends
-// on the damaged data stops the member: other members of a cluster could apply that write, and their data would then
-// differ. The next start rebuilds the database from the log.
+// TestDamageWhileRunning damages the database of a lone member that runs. As soon as a read meets the damage, the
+// process starts the member again, and rebuilds the database from the log.
 func TestDamageWhileRunning(t *testing.T) {
 	t.Parallel()
 	p := killedMember{dir: filepath.Join(t.TempDir(), "data"), peerURL: peerURL(t)}
@@ -404,7 +404,6 @@ func TestDamageWhileRunning(t *testing.T) {
 	// which every commit writes to a new place. The damage below could then hit an outdated copy.
 	put(t, client, "large", strings.Repeat("x", 8<<10))
 	put(t, client, "rotten-key", "v")
-	put(t, client, "sound-key", "v")
 	key := []byte("rotten-key")
 	backup, err := client.Snapshot(t.Context()) // the snapshot commits all pending writes to the file first
 	check(t, err)
@@ -420,26 +419,12 @@ func TestDamageWhileRunning(t *testing.T) {
 		}
 		at += 1 + next
 	}
-	if _, err := client.Get(t.Context(), "rotten-key"); err == nil || !strings.Contains(err.Error(), "corrupt store") {
-		t.Errorf("get of a damaged value: %v", err)
+	_, _ = client.Get(t.Context(), "rotten-key") // it fails, unless the client repeats it until after the repair
+	m.WaitOutput("rebuilding it from the log")
+	mustMatch(t, m.Output(), `rebuilding it from the log.*member/snap/db cannot be used: .*does not match its checksum`)
+	if got := get(t, m.Client(), "rotten-key"); got != "v" {
+		t.Errorf("rotten-key is %q", got)
 	}
-	if got := get(t, client, "sound-key"); got != "v" {
-		t.Errorf("sound-key is %q", got)
-	}
-	done := make(chan error, 1)
-	go func() {
-		_, err := client.Txn(t.Context()).Then(clientv3.OpPut("sound-key", "w"), clientv3.OpDelete("rotten-key", clientv3.WithPrevKV())).Commit()
-		done <- err
-	}()
-	ended{m.WaitExit(), m.Output()}.says(t, 1, `the server stops.*member/snap/db is damaged: .*corrupt store.*rotten-key`, `restore a snapshot`)
-	if err := <-done; err == nil {
-		t.Error("the transaction was acknowledged")
-	}
-	m, serves := p.start(t)
-	if !serves {
-		t.Fatalf("the member did not start:\n%s", m.Output())
-	}
-	mustMatch(t, m.Output(), `rebuilding it from the log.*member/snap/db cannot be used: .*corrupt store`)
 	if got := get(t, m.Client(), "large"); len(got) != 8<<10 {
 		t.Errorf("large has %d bytes", len(got))
 	}

@@ -122,7 +122,7 @@ func (w *world) inPlace(verb string) command {
 		prepare: func() { datadir.Copy(w.t, w.original, dir) },
 		killed:  func() { w.starts(dir) },
 		after: func() {
-			if left, _ := filepath.Glob(dir + "/member/snap/db.*"); len(left) > 0 {
+			if left, _ := filepath.Glob(dir + "/member/snap/*tmp*"); len(left) > 0 {
 				w.t.Errorf("temporary files that were not removed: %v", left)
 			}
 			w.starts(dir)

@@ -243,7 +243,8 @@ func (v *victim) checkFiles(m *proc.Member) {
 }
 
 // permanent matches the names of files that are not temporary.
-var permanent = regexp.MustCompile(`^(member/snap/(db|log\.id|lineage\.json|index\.checkpoint|[0-9a-f-]+\.snap|[0-9a-f]{64}\.restore\.db)|member/wal/([0-9a-f-]+\.wal|[01]\.tmp)|safety/.*)$`)
+var permanent = regexp.MustCompile(`^(member/snap/(db|db\.seal|log\.id|lineage\.json|index\.checkpoint|` +
+	`[0-9a-f-]+\.snap|[0-9a-f]{64}\.restore\.db)|member/wal/([0-9a-f-]+\.wal|[01]\.tmp)|safety/.*)$`)
 
 // leftovers returns the temporary files of a member. There must be none when no operation is in progress. The staged
 // file of an abandoned online restore does not count: the member keeps it for an hour, in case the command that uses it
