@@ -46,7 +46,7 @@ func exercises() []exercise {
 		pkg:       "mvcc/watch",
 		functions: []string{"(*Hub).catchUpRound"},
 		uses: []string{"Hub", "pass", "history", "(*Hub).pickLocked", "(*Hub).cancelCompactedLocked", "(*Hub).readHistory", "(*Hub).feedLocked",
-			"(*Hub).endPassLocked"},
+			"(*Hub).cancelDamagedLocked", "(*Hub).endPassLocked"},
 		properties: []property{
 			{promise: "a watcher that starts in the past gets all events, each once", test: "TestScripts/catchup"},
 			{promise: "watchers at the same position share one read of the history", test: "TestHistoryIsReadOnce"},
