@@ -6,7 +6,6 @@ import (
 	"hash/maphash"
 	"iter"
 	"maps"
-	"runtime/debug"
 	"slices"
 
 	"github.com/upkeep-kv/upkeep/backend"
@@ -87,14 +86,7 @@ type digest struct {
 
 // digests calls yield for each change, oldest first. The digest is valid only during the call. Members delete compacted
 // changes at different times, so of the changes up to the compacted revision, digests passes only those that are live.
-func (c *Content) digests(seed maphash.Seed, yield func(*digest) bool) (err error) {
-	// bbolt panics or faults on a damaged page.
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("%w: %v", ErrCorrupt, reason)
-		}
-	}()
+func (c *Content) digests(seed maphash.Seed, yield func(*digest) bool) error {
 	live, _, _ := c.index.Live(c.rev, c.floor, func(int) error { return nil }) // only this function could fail
 	live.Sort()
 	var cursor index.Cursor

@@ -387,15 +387,10 @@ func (r *rebuild) rebase(got *peers.Image) error {
 // database replaces the file. If the file system has no hard links, keepDamaged renames the file instead. If there is no database, it
 // returns "".
 func (d Dir) keepDamaged() (string, error) {
-	aside := d.DB + asideSuffix(".damaged")
-	err := os.Link(d.DB, aside)
-	if errors.Is(err, os.ErrNotExist) {
-		return "", nil
+	if aside, err := d.LinkDamaged(); err == nil {
+		return aside, nil
 	}
-	if err != nil { // the database is a directory, or the file system has no links
-		err = os.Rename(d.DB, aside)
-	}
-	return aside, err
+	return d.setAside() // the database is missing or a directory, or the file system has no links
 }
 
 // LinkDamaged is like keepDamaged for a database that is in use, so it fails if the file system has no hard links.
