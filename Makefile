@@ -89,9 +89,9 @@ test: build $(if $(ALL),peer) ## run the tests next to the code (ALL=1 RACE=-rac
 # tests/cluster takes longest, so it begins first. With the race detector, the simulation chooses a few short seeds.
 RACED = ./tests/cluster $(if $(ALL),$(RACED_VIRTUAL) $(call without,$(CODE),$(NEVER_RACED)),$(CODE))
 test-with-race: ## a stage of make test: the tests next to the code, with the race detector if RACE=-race
-	@$(CHOOSE_RACE); $(GO) test $$race $(TEST_ARGS) $(RACED) && if [ "$$race" ]; then \
-		$(GO) test $$race -run '^TestSimulation$$' $(TEST_ARGS) ./tests/simulation && \
-		$(GO) test $(TEST_ARGS) $(UNRACED_TESTS); fi
+	@$(CHOOSE_RACE); $(GO) test $$race $(TEST_ARGS) $(RACED); status=$$?; if [ "$$race" ]; then \
+		$(GO) test $$race -run '^TestSimulation$$' $(TEST_ARGS) ./tests/simulation || status=$$?; \
+		$(GO) test $(TEST_ARGS) $(UNRACED_TESTS) || status=$$?; fi; exit $$status
 test-without-race: ## a stage of make test ALL=1: whole clusters in virtual time, the models and the exercises
 	@$(GO) test $(TEST_ARGS) $(call without,$(VIRTUAL),$(RACED_VIRTUAL)) $(NEVER_RACED)
 test-e2e: ## a stage of make test ALL=1: processes and other programs

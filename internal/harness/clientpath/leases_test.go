@@ -58,9 +58,9 @@ func keepAliveFor(t *testing.T, client *clientv3.Client, key string, ttl int64) 
 // When the client ends, the lease must expire.
 func TestClientMovesAfterKill(t *testing.T) {
 	t.Parallel()
-	c, _ := Start(t, Patiently)
+	c, _ := Start(t, FrozenPatiently)
 	client := ConnectTo(t, c, 1)
-	keepAlive(t, client, "a")
+	keepAliveFor(t, client, "a", 30)
 	client.SetEndpoints(c.Endpoints()...)
 	Do(t, c, "kill 1")
 	Do(t, c, "advance 1m")
@@ -80,8 +80,9 @@ func TestLeaseDuringOutage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("is slow")
 	}
-	t.Parallel()
-	var cases sync.WaitGroup // they mostly wait
+	// The cases mostly wait, so they all run at once. But their starts can delay the rest of the process for longer
+	// than a short TTL, so this test does not run in parallel with others.
+	var cases sync.WaitGroup
 	defer cases.Wait()
 	for steps, want := range map[string]struct{ kept, slows bool }{
 		"cut 3; advance 20s":                  {true, false},
