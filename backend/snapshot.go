@@ -252,6 +252,10 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.Stream(context
 
 // Stream writes the snapshot to w at the pace that requests allow. It may be called repeatedly. It
 // reads through the file descriptor, not the memory map, so that the kernel reads ahead.
+//
+// It rests for reading and checking, but not for the time in w. That time includes hashing and compression, so a
+// snapshot can use most of one processor. Resting for them would double the duration, and shorten the longest wait of a
+// request by only a few milliseconds.
 func (s *Snapshot) Stream(ctx context.Context, w io.Writer) (written int64, err error) {
 	return s.streamFrom(ctx, w, 0)
 }
@@ -270,7 +274,9 @@ func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64) (writt
 		if err := s.readChecked(ctx, job, piece, at); err != nil {
 			return written, err
 		}
+		began := time.Now()
 		n, err := w.Write(piece)
+		job.Waited(time.Since(began))
 		if written, at = written+int64(n), at+int64(n); err != nil {
 			return written, err
 		}

@@ -148,6 +148,33 @@ func TestSlowSnapshot(t *testing.T) {
 	})
 }
 
+// slowReceiver takes 4 ms for each write, and adds up this time.
+type slowReceiver struct{ took time.Duration }
+
+func (r *slowReceiver) Write(p []byte) (int, error) {
+	time.Sleep(4 * time.Millisecond)
+	r.took += 4 * time.Millisecond
+	return len(p), nil
+}
+
+func TestSnapshotDoesNotRestForItsReceiver(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		governor := pace.New(false)
+		b := holed(t, Config{Pace: governor}, 100)
+		defer closeAndCheck(t, b)
+		s, err := b.Snapshot(t.Context())
+		must(t, err)
+		defer s.Close()
+		governor.Begin()
+		var receiver slowReceiver
+		start := time.Now()
+		_, err = s.WriteTo(&receiver)
+		if must(t, err); time.Since(start) != receiver.took {
+			t.Errorf("the snapshot took %v, and its receiver %v", time.Since(start), receiver.took)
+		}
+	})
+}
+
 // TestStalledSnapshot checks that a snapshot leaves its share of the time to other background work while
 // its reader accepts no data.
 func TestStalledSnapshot(t *testing.T) {

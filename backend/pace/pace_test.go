@@ -229,6 +229,28 @@ func TestUntil(t *testing.T) {
 	}
 }
 
+// slowSource takes 3 ms for each read.
+type slowSource struct{}
+
+func (slowSource) Read(p []byte) (int, error) {
+	time.Sleep(3 * time.Millisecond)
+	return len(p), nil
+}
+
+func TestReaderRestsOnlyForWork(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		g := New(false)
+		g.Begin()
+		job, start := g.Start(pieces), time.Now()
+		defer job.Close()
+		time.Sleep(2 * time.Millisecond)
+		_, err := Reader(With(t.Context(), job), slowSource{}).Read(make([]byte, pieces.First))
+		if took := time.Since(start); err != nil || took != 7*time.Millisecond {
+			t.Errorf("2 ms of work, 3 ms of waiting and the rest took %v: %v", took, err)
+		}
+	})
+}
+
 func BenchmarkEnd(b *testing.B) {
 	g := New(false)
 	b.ReportAllocs()
