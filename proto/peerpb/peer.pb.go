@@ -436,7 +436,9 @@ type SnapshotHeader struct {
 	Id        string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
 	SizeBytes uint64 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// The name under which the receiver has requested the image. Empty for raft's state transfers.
-	Image         string `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`
+	Image string `protobuf:"bytes,5,opt,name=image,proto3" json:"image,omitempty"`
+	// The last chunk has xxh64 instead of sha256.
+	UsesXxh64     bool `protobuf:"varint,6,opt,name=uses_xxh64,json=usesXxh64,proto3" json:"uses_xxh64,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -506,9 +508,18 @@ func (x *SnapshotHeader) GetImage() string {
 	return ""
 }
 
+func (x *SnapshotHeader) GetUsesXxh64() bool {
+	if x != nil {
+		return x.UsesXxh64
+	}
+	return false
+}
+
 type SnapshotPosition struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Offset        uint64                 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Offset uint64                 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	// The receiver accepts a transfer with uses_xxh64.
+	AcceptsXxh64  bool `protobuf:"varint,2,opt,name=accepts_xxh64,json=acceptsXxh64,proto3" json:"accepts_xxh64,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -550,14 +561,22 @@ func (x *SnapshotPosition) GetOffset() uint64 {
 	return 0
 }
 
+func (x *SnapshotPosition) GetAcceptsXxh64() bool {
+	if x != nil {
+		return x.AcceptsXxh64
+	}
+	return false
+}
+
 type SnapshotChunk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Set only in the first chunk.
 	Header *SnapshotHeader `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Offset uint64          `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	Data   []byte          `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
-	// The SHA-256 hash of the whole file. Set only in the last chunk.
+	// The last chunk has one of these two checksums of the whole file.
 	Sha256        []byte `protobuf:"bytes,4,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	Xxh64         []byte `protobuf:"bytes,5,opt,name=xxh64,proto3" json:"xxh64,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -616,6 +635,13 @@ func (x *SnapshotChunk) GetData() []byte {
 func (x *SnapshotChunk) GetSha256() []byte {
 	if x != nil {
 		return x.Sha256
+	}
+	return nil
+}
+
+func (x *SnapshotChunk) GetXxh64() []byte {
+	if x != nil {
+		return x.Xxh64
 	}
 	return nil
 }
@@ -978,21 +1004,25 @@ const file_proto_peerpb_peer_proto_rawDesc = "" +
 	"\x05hello\x18\x01 \x01(\v2\x14.upkeep.peerpb.HelloR\x05hello\x12\x1a\n" +
 	"\bmessages\x18\x02 \x03(\fR\bmessages\"\f\n" +
 	"\n" +
-	"RaftClosed\"\x9b\x01\n" +
+	"RaftClosed\"\xba\x01\n" +
 	"\x0eSnapshotHeader\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.upkeep.peerpb.HelloR\x05hello\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\fR\amessage\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\x12\x14\n" +
-	"\x05image\x18\x05 \x01(\tR\x05image\"*\n" +
+	"\x05image\x18\x05 \x01(\tR\x05image\x12\x1d\n" +
+	"\n" +
+	"uses_xxh64\x18\x06 \x01(\bR\tusesXxh64\"O\n" +
 	"\x10SnapshotPosition\x12\x16\n" +
-	"\x06offset\x18\x01 \x01(\x04R\x06offset\"\x8a\x01\n" +
+	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12#\n" +
+	"\raccepts_xxh64\x18\x02 \x01(\bR\facceptsXxh64\"\xa0\x01\n" +
 	"\rSnapshotChunk\x125\n" +
 	"\x06header\x18\x01 \x01(\v2\x1d.upkeep.peerpb.SnapshotHeaderR\x06header\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x16\n" +
-	"\x06sha256\x18\x04 \x01(\fR\x06sha256\"o\n" +
+	"\x06sha256\x18\x04 \x01(\fR\x06sha256\x12\x14\n" +
+	"\x05xxh64\x18\x05 \x01(\fR\x05xxh64\"o\n" +
 	"\fImageRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.upkeep.peerpb.HelloR\x05hello\x12\x14\n" +
 	"\x05image\x18\x02 \x01(\tR\x05image\x12\x1d\n" +

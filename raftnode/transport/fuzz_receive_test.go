@@ -57,15 +57,17 @@ func FuzzSnapshotChunks(f *testing.F) {
 				}
 				epoch = begun
 			}
-			if epoch == 0 || r.write(epoch, chunk) != nil || len(chunk.Sha256) == 0 {
+			if epoch == 0 || r.write(epoch, chunk) != nil || len(checksumOf(chunk)) == 0 {
 				continue
 			}
-			installing, err := r.finish(epoch, chunk.Sha256)
+			installing, err := r.finish(epoch, checksumOf(chunk))
 			if err != nil {
 				continue
 			}
 			content, err := vfs.ReadFile(disk, installing.file)
-			if got := sha256.Sum256(content); err != nil || !bytes.Equal(got[:], chunk.Sha256) || uint64(len(content)) != installing.size {
+			hash := newChecksum(&peerpb.SnapshotHeader{UsesXxh64: len(checksumOf(chunk)) != sha256.Size})
+			hash.Write(content)
+			if err != nil || !bytes.Equal(hash.Sum(nil), checksumOf(chunk)) || uint64(len(content)) != installing.size {
 				t.Errorf("accepted a file of %d bytes that does not match the announced checksum or size: %v", len(content), err)
 			}
 			r.end(installing, nil)

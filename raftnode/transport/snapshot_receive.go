@@ -3,7 +3,6 @@ package transport
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash"
@@ -164,7 +163,7 @@ func (r *receiver) begin(header *peerpb.SnapshotHeader, index, offset uint64) (e
 		}
 		r.mu.transfer = &transfer{
 			id: header.Id, image: header.Image, from: header.Hello.GetFrom(), path: path, final: final,
-			size: header.SizeBytes, hash: sha256.New(), file: file,
+			size: header.SizeBytes, hash: newChecksum(header), file: file,
 		}
 	}
 	r.mu.transfer.hasStream = true
@@ -329,7 +328,7 @@ func (s *service) SnapshotOffset(_ context.Context, header *peerpb.SnapshotHeade
 	if err := s.checkHello(header.Hello); err != nil {
 		return nil, err
 	}
-	return &peerpb.SnapshotPosition{Offset: s.transport.receiver.offset(header.Id)}, nil
+	return &peerpb.SnapshotPosition{Offset: s.transport.receiver.offset(header.Id), AcceptsXxh64: true}, nil
 }
 
 // Snapshot receives one stream of a transfer. When the transfer is complete, it installs the database.
@@ -425,7 +424,7 @@ func (s *service) receive(stream grpc.ClientStreamingServer[peerpb.SnapshotChunk
 		if err := arrives(chunk.Offset + uint64(len(chunk.Data))); err != nil {
 			return err
 		}
-		if len(chunk.Sha256) > 0 {
+		if len(checksumOf(chunk)) > 0 {
 			break
 		}
 		if chunk, err = stream.Recv(); err == io.EOF {
@@ -434,7 +433,7 @@ func (s *service) receive(stream grpc.ClientStreamingServer[peerpb.SnapshotChunk
 			return err
 		}
 	}
-	if installing, err = r.finish(epoch, chunk.Sha256); err != nil {
+	if installing, err = r.finish(epoch, checksumOf(chunk)); err != nil {
 		return err
 	}
 	err = s.install(handler, m, header.Image, installing.file)

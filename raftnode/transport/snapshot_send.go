@@ -201,7 +201,9 @@ func (p *peer) snapshotAttempt(
 		return 0, 0, stalled(until, ctx, err)
 	}
 	from = position.Offset
-	hash, err := sent.at(from)
+	header = proto.CloneOf(header) // tracing may still read the one that was sent
+	header.UsesXxh64 = position.AcceptsXxh64
+	hash, err := sent.at(header, from)
 	if err != nil {
 		return from, from, err
 	}
@@ -300,7 +302,7 @@ func (w *chunkWriter) flush(last bool) error {
 	}
 	chunk := &peerpb.SnapshotChunk{Header: w.header, Offset: w.position - uint64(len(w.buffer)), Data: w.buffer}
 	if last {
-		chunk.Sha256 = w.hash.Sum(nil)
+		setChecksum(chunk, w.hash)
 	}
 	if err := w.throttle.wait(w.ctx, len(w.buffer)); err != nil {
 		return err
