@@ -317,22 +317,24 @@ func (r *Repository) Remove(ctx context.Context, m *Manifest) error {
 }
 
 // upload writes the data of a backup and describes it in m.Object.
-func (r *Repository) upload(ctx context.Context, m *Manifest, compress bool, expected int64, write func(io.Writer) error) error {
+func (r *Repository) upload(
+	ctx context.Context, m *Manifest, compress bool, expected int64, write func(content *countingHash) error,
+) error {
 	if compress {
 		m.Object.Compression = compressionZstd
 	}
 	m.Object.Name = m.ID + suffixOf(m.Kind, m.Object.Compression)
 	return r.store.Put(ctx, m.Object.Name, expected, func(w io.Writer) error {
 		stored := &countingHash{hash: sha256.New(), to: w}
-		content := &countingHash{hash: sha256.New(), to: stored}
+		content := stored
 		var err error
 		if compress {
 			var z *zstd.Encoder
 			// Compress without starting goroutines, because the processors are shared with requests.
-			if z, err = zstd.NewWriter(stored, zstd.WithEncoderConcurrency(1)); err != nil {
+			if z, err = zstd.NewWriter(stored, zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(true)); err != nil {
 				return err
 			}
-			content.to = z
+			content = &countingHash{hash: sha256.New(), to: z}
 			err = write(content)
 			err = errors.Join(err, z.Close())
 		} else {
@@ -347,14 +349,18 @@ func (r *Repository) upload(ctx context.Context, m *Manifest, compress bool, exp
 // download calls read with the data of a backup, and compares the data with the manifest. It may detect damage only
 // after read has returned, so the caller must not use the result unless download returns nil. If the data does not
 // match, the error is an ErrDamaged that names the object.
+//
+// It computes the SHA-256 of the stored bytes, but not that of the decompressed ones, which would take longer than the
+// decompression. zstd compares them with a checksum that it took before it compressed them.
 func (r *Repository) download(ctx context.Context, m *Manifest, read func(io.Reader) error) error {
 	in, err := r.store.Get(ctx, m.Object.Name)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
-	stored := &hashingReader{from: pace.Reader(ctx, in), hash: sha256.New()}
-	content := &hashingReader{from: stored, hash: sha256.New()}
+	hash := sha256.New()
+	stored := &countingReader{from: io.TeeReader(pace.Reader(ctx, in), hash)}
+	content := &countingReader{from: stored}
 	switch m.Object.Compression {
 	case "":
 	case compressionZstd:
@@ -383,14 +389,14 @@ func (r *Repository) download(ctx context.Context, m *Manifest, read func(io.Rea
 	if _, err := io.Copy(io.Discard, stored); err != nil {
 		return err
 	}
-	switch {
+	switch sum := hex.EncodeToString(hash.Sum(nil)); {
 	case stored.size != m.Object.SizeBytes:
 		return fmt.Errorf("%w: %s has %d bytes instead of %d", ErrDamaged, m.Object.Name, stored.size, m.Object.SizeBytes)
-	case stored.sum() != m.Object.SHA256:
-		return fmt.Errorf("%w: %s: its SHA-256 is %s instead of %s", ErrDamaged, m.Object.Name, stored.sum(), m.Object.SHA256)
+	case sum != m.Object.SHA256:
+		return fmt.Errorf("%w: %s: its SHA-256 is %s instead of %s", ErrDamaged, m.Object.Name, sum, m.Object.SHA256)
 	case readErr != nil:
 		return fmt.Errorf("%w: %s: %w", ErrDamaged, m.Object.Name, readErr)
-	case content.size != m.Object.ContentBytes || content.sum() != m.Object.ContentSHA256:
+	case content.size != m.Object.ContentBytes:
 		return fmt.Errorf("%w: %s: its content does not match the manifest", ErrDamaged, m.Object.Name)
 	}
 	return nil
@@ -433,21 +439,17 @@ func (c *countingHash) Write(p []byte) (int, error) {
 
 func (c *countingHash) sum() string { return hex.EncodeToString(c.hash.Sum(nil)) }
 
-type hashingReader struct {
+type countingReader struct {
 	from io.Reader
-	hash hash.Hash
 	size int64
 	err  error // the last error other than io.EOF
 }
 
-func (h *hashingReader) Read(p []byte) (int, error) {
-	n, err := h.from.Read(p)
-	h.hash.Write(p[:n])
-	h.size += int64(n)
+func (c *countingReader) Read(p []byte) (int, error) {
+	n, err := c.from.Read(p)
+	c.size += int64(n)
 	if err != nil && err != io.EOF {
-		h.err = err
+		c.err = err
 	}
 	return n, err
 }
-
-func (h *hashingReader) sum() string { return hex.EncodeToString(h.hash.Sum(nil)) }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -178,11 +177,10 @@ func (o *Options) tryFull(ctx context.Context) (_ *Manifest, err error) {
 	if m.Hash, err = o.hash(ctx, position.Revision); err != nil {
 		return nil, err
 	}
-	err = o.Repository.upload(ctx, m, o.Compress, total, func(w io.Writer) error {
-		hash := sha256.New()
-		_, err := image.WriteTo(&progressWriter{io.MultiWriter(w, hash), func(done int64) { o.Progress("upload", done, total) }, 0})
+	err = o.Repository.upload(ctx, m, o.Compress, total, func(w *countingHash) error {
+		_, err := image.WriteTo(&progressWriter{w, func(done int64) { o.Progress("upload", done, total) }, 0})
 		if err == nil {
-			_, err = w.Write(hash.Sum(nil)) // the trailer of a snapshot file
+			_, err = w.Write(w.hash.Sum(nil)) // the trailer of a snapshot file
 		}
 		return err
 	})
@@ -418,7 +416,7 @@ func copyTables(w io.Writer, scan Scan) error {
 func (o *Options) uploadHistory(ctx context.Context, m, parent *Manifest, tables []byte) error {
 	marks := marker{slices.Clone(parent.Marks)}
 	expected := max(int64(len(tables))+(m.ToRevision-m.FromRevision)*512, o.DatabaseBytes)
-	err := o.Repository.upload(ctx, m, o.Compress, expected, func(w io.Writer) error {
+	err := o.Repository.upload(ctx, m, o.Compress, expected, func(w *countingHash) error {
 		h, err := newHistoryWriter(&progressWriter{w, func(done int64) { o.Progress("upload", done, 0) }, 0})
 		if err != nil {
 			return err
