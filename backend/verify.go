@@ -31,7 +31,9 @@ func (c *copier) verify() error {
 	if err := c.copyAndCatchUp("", ""); err != nil {
 		return err
 	}
-	v := verifier{copier: c}
+	// The copy takes over changes, but no pages. So a damaged page matters only if it alters or hides a change, which
+	// the checksums show. Only a file whose pages were never checked may also lack checksums.
+	v := verifier{copier: c, check: fileCheck{pagesDone: !c.b.unchecked.Load()}}
 	defer v.aheadInSource.Close()
 	defer v.aheadInCopy.Close()
 	defer v.check.close()
