@@ -201,13 +201,13 @@ func (r *Rebuilder) source(ctx context.Context, requested uint64) (uint64, error
 		return 0, fmt.Errorf("%w: %s", ErrTie, v.Detail())
 	}
 	rank := func(m integrity.Member) int {
-		unchecked := func(f *schedulepb.Figures) bool { return f.Member == m.ID && f.WantsComparison }
+		unconfirmed := func(f *schedulepb.Figures) bool { return f.Member == m.ID && f.Unconfirmed }
 		switch {
 		case r.Alarms.Raised(quota.Alarm{Member: m.ID, Type: pb.AlarmType_CORRUPT}): // it may differ in its users
 			return 4
 		case r.Cluster.IsLearner(m.ID):
 			return 3
-		case slices.ContainsFunc(all, unchecked):
+		case slices.ContainsFunc(all, unconfirmed):
 			return 2
 		case m.ID == r.Node.Lead():
 			return 1

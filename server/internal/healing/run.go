@@ -38,14 +38,19 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 		if damage == nil {
 			continue
 		}
-		h.cfg.Logger.Error("found damage in the database; check the disk of this member",
-			zap.String("path", h.cfg.State.Backend.Path()), zap.String("damage", h.Status()))
 		if h.cfg.StartAgain(damage) {
+			h.logDamage(fmt.Sprintf("%v; it starts again to rebuild the database from its log", damage))
 			return
 		}
+		h.logDamage(h.Status())
 		helpers.Go(func() { h.record(ctx, "the database is damaged", damage) })
 		h.whileDamaged(ctx)
 	}
+}
+
+func (h *Healer) logDamage(status string) {
+	h.cfg.Logger.Error("found damage in the database; check the disk of this member",
+		zap.String("path", h.cfg.State.Backend.Path()), zap.String("damage", status))
 }
 
 // record sets the metric, and adds the damage to the history as soon as there is a leader.
@@ -100,8 +105,8 @@ func (h *Healer) pause(ctx context.Context) bool {
 
 // look asks the other members how they are, and reports whether a sound one answers. A leader hands over to it.
 //
-// One member with unchecked data is not enough while another one is down. The copy would repeat its damage, and the two
-// would outvote the member that returns.
+// One member with unconfirmed data is not enough while another one is down. The copy would repeat its damage, and the
+// two would outvote the member that returns.
 func (h *Healer) look(ctx context.Context) bool {
 	others, answers, confirmed := 0, 0, false
 	var successor *schedulepb.Figures
@@ -110,7 +115,7 @@ func (h *Healer) look(ctx context.Context) bool {
 			continue
 		}
 		if others++; f.File > 0 {
-			answers, confirmed = answers+1, confirmed || !f.WantsComparison
+			answers, confirmed = answers+1, confirmed || !f.Unconfirmed
 		}
 		if !f.IsLearner && f.Unhealthy == "" && f.Applied > successor.GetApplied() {
 			successor = f
