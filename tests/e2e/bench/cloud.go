@@ -47,7 +47,9 @@ func (b *bench) cloud(ctx context.Context) error {
 
 // cloudSteps returns a table with the results of all steps, up to the first error.
 func (b *bench) cloudSteps(ctx context.Context, c *cluster) (table [][]string, err error) {
-	table = [][]string{{c.server.name, "took s", "longest wait ms", "file after it, MB", "heap after it, MiB"}}
+	table = [][]string{
+		{c.server.name, "took s", "p99 ms", "longest wait ms", "file after it, MB", "heap after it, MiB"},
+	}
 	for _, step := range []struct {
 		name   string
 		starts bool
@@ -58,13 +60,14 @@ func (b *bench) cloudSteps(ctx context.Context, c *cluster) (table [][]string, e
 		{name: "compaction of half of the revisions", do: compactEverything},
 		{name: "first read after kill -9", starts: true},
 		{name: "defragmentation", do: defragment},
+		{name: "at rest", do: rest},
 	} {
 		var took time.Duration
-		longest := "-"
+		waits := []string{"-", "-"}
 		if step.starts {
 			took, err = startCold(ctx, c)
 		} else {
-			took, longest, err = b.underRandomKeys(ctx, c, step.do)
+			took, waits, err = b.underRandomKeys(ctx, c, step.do)
 		}
 		if err != nil {
 			return table, fmt.Errorf("%s: %w", step.name, err)
@@ -73,7 +76,8 @@ func (b *bench) cloudSteps(ctx context.Context, c *cluster) (table [][]string, e
 		if err != nil {
 			return table, err
 		}
-		row := []string{step.name, number(took.Seconds()), longest, fmt.Sprint(file / 1e6), fmt.Sprint(heap >> 20)}
+		row := append([]string{step.name, number(took.Seconds())}, waits...)
+		row = append(row, fmt.Sprint(file/1e6), fmt.Sprint(heap>>20))
 		table = append(table, row)
 		if b.verbose {
 			fmt.Fprintln(os.Stderr, strings.Join(row, " | "))
@@ -119,13 +123,14 @@ func startCold(ctx context.Context, c *cluster) (time.Duration, error) {
 	return took, err
 }
 
-// underRandomKeys runs an operation while clients put and get random keys. No request may fail.
+// underRandomKeys runs an operation while clients put and get random keys. No request may fail. waits has the p99 and
+// the longest wait, each for the slower kind of request.
 func (b *bench) underRandomKeys(
 	ctx context.Context, c *cluster, do maintain,
-) (took time.Duration, longest string, err error) {
+) (took time.Duration, waits []string, err error) {
 	clients, closeClients, err := dialMany(c.endpoints, 11)
 	if err != nil {
-		return 0, "", err
+		return 0, nil, err
 	}
 	defer closeClients()
 	put := func(ctx context.Context, client *clientv3.Client, random *rand.Rand) error {
@@ -147,15 +152,23 @@ func (b *bench) underRandomKeys(
 	err = do(limited, c, clients[0])
 	end := time.Now()
 	load.Stop()
-	most := 0.0
+	p99, most := 0.0, 0.0
 	for _, loop := range []*openLoop{puts, gets} {
 		_, during := loop.samples.beforeAndDuring(start, start, end, b.machine)
 		if during.errors+during.refused > 0 {
 			err = errors.Join(err, fmt.Errorf("%d requests have failed", during.errors+during.refused))
 		}
-		most = max(most, during.longest())
+		p99, most = max(p99, during.quantile(99)), max(most, during.longest())
+		if b.verbose {
+			fmt.Fprintln(os.Stderr, "  from", start.UTC().Format(time.TimeOnly),
+				"longest:", loop.samples.longestWaits(start, end, b.machine))
+		}
 	}
-	return end.Sub(start), number(most), err
+	return end.Sub(start), []string{number(p99), number(most)}, err
+}
+
+func rest(ctx context.Context, _ *cluster, _ *clientv3.Client) error {
+	return routine.Sleep(ctx, 20*time.Second)
 }
 
 func compactEverything(ctx context.Context, _ *cluster, operator *clientv3.Client) error {
