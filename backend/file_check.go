@@ -24,15 +24,19 @@ type ChangeCheck interface {
 	Next(k, v []byte) error
 	// End is called after the last entry of a file that must have the changes up to the given main revision.
 	End(revision int64) error
+	// Complete reports whether there is a checksum for every change.
+	Complete() bool
 }
 
 // Expect sets the source of the expectations for the current file. Each result of expect must hold for the states that
 // were committed before that call. After Replace, Expect must be called again.
 func (b *Backend) Expect(expect func() Expectation) { b.content().expect.Store(&expect) }
 
-// expectation returns the expectation for s, which accepts everything if Expect was not called.
-func (s *sharedTx) expectation() Expectation {
-	if expect := s.handle.content.expect.Load(); expect != nil {
+func (s *sharedTx) expectation() Expectation { return s.handle.content.expectation() }
+
+// expectation returns the expectation for the committed states. It accepts everything if Expect was not called.
+func (c *content) expectation() Expectation {
+	if expect := c.expect.Load(); expect != nil {
 		return (*expect)()
 	}
 	return func([]byte) ChangeCheck { return anyChanges{} }
@@ -42,6 +46,7 @@ type anyChanges struct{}
 
 func (anyChanges) Next(_, _ []byte) error { return nil }
 func (anyChanges) End(int64) error        { return nil }
+func (anyChanges) Complete() bool         { return false }
 
 // checkSizes limits the bytes in one piece of a fileCheck.
 var checkSizes = pace.Sizes{First: 1 << 20, Busy: 2 << 20, Most: 8 << 20}
@@ -112,17 +117,23 @@ func (c *fileCheck) checkChanges(s *sharedTx, check ChangeCheck, budget int) err
 	return nil
 }
 
-// CompleteCheck calls Verify if OpenSealed has left out pages, and they have not been checked since.
+// CompleteCheck checks the file like Verify if OpenSealed has left out pages, and they have not been checked since. It
+// does not pause for a defragmentation, because a request may be waiting.
 func (b *Backend) CompleteCheck(ctx context.Context) error {
 	if !b.unchecked.Load() {
 		return nil
 	}
-	return b.Verify(ctx)
+	return b.verify(ctx, false)
 }
 
 // Verify checks all pages and all pairs of the file, at the pace of background work. If it finds damage, the error
 // matches ErrCorrupt. Otherwise the backend forgets earlier damage to changes, which a compaction may have deleted.
-func (b *Backend) Verify(ctx context.Context) error {
+//
+// Verify pauses during a defragmentation, which checks the same changes and needs the same disk. It then continues in
+// the new file.
+func (b *Backend) Verify(ctx context.Context) error { return b.verify(ctx, !b.cfg.NoChecksums) }
+
+func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 	ctx, done, err := b.jobs.start(ctx)
 	if err != nil {
 		return err
@@ -135,6 +146,11 @@ func (b *Backend) Verify(ctx context.Context) error {
 	var check fileCheck
 	defer check.close()
 	for {
+		if pauseForDefrag {
+			if err := b.defrag.awaitEnd(ctx); err != nil {
+				return err
+			}
+		}
 		if err := b.verifyPiece(&check, checked, job.Size()); err != nil {
 			return fmt.Errorf("check %s: %w", b.cfg.Path, err)
 		}

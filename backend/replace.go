@@ -152,6 +152,17 @@ func (s *defragSlot) begin(ctx context.Context) (_ context.Context, release func
 	}, nil
 }
 
+// awaitEnd waits for the end of the running defragmentation, if any.
+func (s *defragSlot) awaitEnd(ctx context.Context) error {
+	s.mu.Lock()
+	done := s.mu.done
+	s.mu.Unlock()
+	if done == nil {
+		return nil
+	}
+	return routine.Await(ctx, done)
+}
+
 // takeOver cancels the running defragmentation, if any, and waits for its end. No other
 // defragmentation can start until release is called.
 func (s *defragSlot) takeOver(ctx context.Context, why error) (release func(), err error) {

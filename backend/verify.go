@@ -32,8 +32,8 @@ func (c *copier) verify() error {
 		return err
 	}
 	// The copy takes over changes, but no pages. So a damaged page matters only if it alters or hides a change, which
-	// the checksums show. Only a file whose pages were never checked may also lack checksums.
-	v := verifier{copier: c, check: fileCheck{pagesDone: !c.b.unchecked.Load()}}
+	// the checksums show. The pages are checked only if some checksums are missing.
+	v := verifier{copier: c, check: fileCheck{pagesDone: c.b.content().expectation()(nil).Complete()}}
 	defer v.aheadInSource.Close()
 	defer v.aheadInCopy.Close()
 	defer v.check.close()
@@ -127,7 +127,7 @@ func (c *copier) catch(use func() error) error {
 // blame returns the error of a copy that has failed. If the reason may be damage of the original, it finds out.
 func (b *Backend) blame(ctx context.Context, err error) error {
 	if b.Damage() == nil && (errors.Is(err, ErrCopyDiffers) || errors.Is(err, ErrCorrupt)) {
-		if found := b.Verify(ctx); errors.Is(found, ErrCorrupt) {
+		if found := b.verify(ctx, false); errors.Is(found, ErrCorrupt) { // the caller may be a defragmentation
 			return found
 		}
 	}

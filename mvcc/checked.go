@@ -103,6 +103,8 @@ type changeCheck struct {
 	unknown int64 // see checksums.View
 }
 
+func (c *changeCheck) Complete() bool { return c.unknown == 0 }
+
 func (c *changeCheck) End(main int64) error { return c.Cursor.End(max(main, c.loaded)) }
 
 func (c *changeCheck) Next(k, v []byte) error {

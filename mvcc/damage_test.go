@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -154,8 +155,8 @@ func TestAnotherProgramMayRewriteChanges(t *testing.T) {
 	}
 }
 
-// The checkpoint of 0.7.0 has no checksums. The store learns them after its start.
-func TestCheckpointWithoutChecksums(t *testing.T) {
+// withoutChecksums returns a store that has started from a checkpoint of 0.7.0, which has none.
+func withoutChecksums(t *testing.T) checkpointed {
 	c := filled(t)
 	must(t, c.checkpoint())
 	data, err := os.ReadFile(c.checkpointPath())
@@ -164,7 +165,25 @@ func TestCheckpointWithoutChecksums(t *testing.T) {
 	must(t, err)
 	must(t, os.WriteFile(c.checkpointPath(), data[size:], 0o600))
 	c.reopened("")
-	_, err = c.learnPiece(&backend.Prefetcher{}, 5000)
+	return c
+}
+
+func TestDefragMeetsDamagedKey(t *testing.T) {
+	for name, c := range map[string]checkpointed{"with checksums": filled(t), "without": withoutChecksums(t)} {
+		c.damageLeaf(func(page []byte, _ int) {
+			firstKey := page[16+binary.LittleEndian.Uint32(page[20:]):]
+			firstKey[16] ^= 1 // the sub revision
+		})
+		if _, err := c.backend.Defrag(t.Context(), backend.DefragOptions{}); !errors.Is(err, backend.ErrCorrupt) {
+			t.Errorf("%s: the defragmentation has ended with %v", name, err)
+		}
+	}
+}
+
+// The store learns the missing checksums after its start.
+func TestCheckpointWithoutChecksums(t *testing.T) {
+	c := withoutChecksums(t)
+	_, err := c.learnPiece(&backend.Prefetcher{}, 5000)
 	must(t, err)
 	c.put("k1", "new")
 	must(t, c.compact(c.put("k299", "new"))) // deletes one change that is learned, and one that is not

@@ -39,7 +39,7 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 			continue
 		}
 		if h.cfg.StartAgain(damage) {
-			h.logDamage(fmt.Sprintf("%v; it starts again to rebuild the database from its log", damage))
+			h.logDamage(fmt.Sprintf("%v; the member starts again to rebuild the database from its log", damage))
 			return
 		}
 		h.logDamage(h.Status())
@@ -105,8 +105,9 @@ func (h *Healer) pause(ctx context.Context) bool {
 
 // look asks the other members how they are, and reports whether a sound one answers. A leader hands over to it.
 //
-// One member with unconfirmed data is not enough while another one is down. The copy would repeat its damage, and the
-// two would outvote the member that returns.
+// One member that waits for a comparison is not enough while another one is down. The copy would repeat its damage, and
+// the two would outvote the member that returns. A member that is unconfirmed only because of a state transfer is
+// enough, since its sender has checked the data.
 func (h *Healer) look(ctx context.Context) bool {
 	others, answers, confirmed := 0, 0, false
 	var successor *schedulepb.Figures
@@ -115,7 +116,7 @@ func (h *Healer) look(ctx context.Context) bool {
 			continue
 		}
 		if others++; f.File > 0 {
-			answers, confirmed = answers+1, confirmed || !f.Unconfirmed
+			answers, confirmed = answers+1, confirmed || !f.WantsComparison
 		}
 		if !f.IsLearner && f.Unhealthy == "" && f.Applied > successor.GetApplied() {
 			successor = f

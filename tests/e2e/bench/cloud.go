@@ -58,9 +58,9 @@ func (b *bench) cloudSteps(ctx context.Context, c *cluster) (table [][]string, e
 		{name: "first read after a clean stop", starts: true},
 		{name: "hash, while the member checks its pages", do: hashKV},
 		{name: "compaction of half of the revisions", do: compactEverything},
+		{name: "at rest", do: rest},
 		{name: "first read after kill -9", starts: true},
 		{name: "defragmentation", do: defragment},
-		{name: "at rest", do: rest},
 	} {
 		var took time.Duration
 		waits := []string{"-", "-"}

@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -25,5 +26,33 @@ func TestRebuildPrefersConfirmedSource(t *testing.T) {
 			}
 			m.Repaired()
 		}
+	})
+}
+
+// A member that has received a state transfer is enough as a source, even while the third member is down.
+func TestSourceAfterTransfer(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := precious(t, cluster.Configure(heals), keepsLittleLog())
+		lost, source, damaged := c.Member(0), c.Member(1), c.Member(2)
+		c.MoveLeader(lost)
+		source.Stop()
+		time.Sleep(time.Minute)
+		for range 300 {
+			c.Put("other", strings.Repeat("v", 1000))
+		}
+		time.Sleep(time.Minute)
+		source.Restart()
+		if time.Sleep(time.Minute); !source.Server().Replica().Store.Trusted() {
+			t.Fatal("the source is confirmed")
+		}
+		lost.Stop()
+		time.Sleep(time.Minute)
+		damaged.DamageValue("precious")
+		_ = read(t, damaged, "k")
+		time.Sleep(5 * time.Minute)
+		if err := read(t, damaged, "k"); err != nil {
+			t.Errorf("the member has not healed: %v", err)
+		}
+		damaged.Repaired()
 	})
 }
