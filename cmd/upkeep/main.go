@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc/experimental"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/commandline"
@@ -23,6 +24,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/local"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/timers"
+	"github.com/upkeep-kv/upkeep/proto/buffers"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -39,6 +41,8 @@ func main() {
 			os.Exit(commandline.Complete(args, os.Stdout, os.Stderr))
 		}
 	}
+	// For each chunk of a state transfer, gRPC's own pool would clear four times as many bytes.
+	experimental.SetDefaultBufferPool(&buffers.Pool{})
 	prepare := func() error {
 		timers.Relax()
 		memory.FollowLoad()
