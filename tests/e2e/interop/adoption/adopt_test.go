@@ -155,9 +155,11 @@ func (l life) change(t *testing.T, ctx context.Context, client *clientv3.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
+	finishChange(t, ctx, client)
 	if _, err := client.MemberRemove(ctx, added.Member.ID); err != nil {
 		t.Fatal(err)
 	}
+	finishChange(t, ctx, client)
 	added, err = client.MemberAddAsLearner(ctx, []string{"http://127.0.0.1:2"})
 	if err != nil {
 		t.Fatal(err)
@@ -165,7 +167,18 @@ func (l life) change(t *testing.T, ctx context.Context, client *clientv3.Client)
 	if l.program == "etcd-3.4" { // this version lists an updated learner as a voter, but does not let it vote
 		return
 	}
+	finishChange(t, ctx, client)
 	if _, err := client.MemberUpdate(ctx, added.Member.ID, []string{"http://127.0.0.1:3"}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// finishChange waits until the next change of the membership can begin. etcd 3.4 and 3.5 may answer a change before
+// they tell raft that it is applied. Raft then drops the next change, whose caller waits forever. Raft answers a
+// linearizable read only after it has been told.
+func finishChange(t *testing.T, ctx context.Context, client *clientv3.Client) {
+	t.Helper()
+	if _, err := client.Get(ctx, "any key"); err != nil {
 		t.Fatal(err)
 	}
 }
