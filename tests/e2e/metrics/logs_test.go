@@ -53,12 +53,13 @@ var (
 			`^etcdserver/(server|raft|snapshot_merge)\.|^wal/wal\.`)
 	// ofStarts matches what these files log about the start and the membership.
 	ofStarts = regexp.MustCompile(`cluster version|election tick|publish|starting etcd server|bootstrap|` +
-		`configuration change|promote learner|remote peer|removed member|created a new WAL`)
+		`configuration change|promote learner|remote peer|removed member|created a new WAL|detect schema version`)
 
 	// incidentalLine matches the lines that a busy machine causes at random. They are compared if both have them.
 	incidentalLine = regexp.MustCompile(`^(slow fdatasync|leader failed to send out|waiting for ReadIndex|timed out|` +
 		`ignored out-of-date|first commit in|snapshotting taking too long|` +
-		`failed to (send|receive|read|decode|process|save|revoke))|isn't a leader|member's leadership`)
+		`failed to (send|receive|read|decode|process|save|revoke|get read index)|failed auto periodic|retrying WAL)|` +
+		`isn't a leader|member's leadership`)
 	// ofEveryElection matches the lines of the raft library that do not depend on the order of messages.
 	ofEveryElection = regexp.MustCompile(
 		`starting a new election|became (candidate|leader)|elected leader|starts to transfer`)
