@@ -2,9 +2,13 @@ package integrity
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -43,4 +47,24 @@ func TestResponseMeetsDamage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An operator who was told to restore a backup would lose writes that the member can recover by itself.
+func TestLoneMemberAnnouncesItsRepair(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		core, logs := observer.New(zap.ErrorLevel)
+		c := precious(t, cluster.Members(1), cluster.Logger(zap.New(core)))
+		m := c.Member(0)
+		m.DamageValue("precious")
+		_ = read(t, m, "k")
+		time.Sleep(time.Minute) // until it has started again
+		awaitHealed(t, c, m)
+		lines := logs.FilterMessageSnippet("found damage in the database").All()
+		if len(lines) != 1 {
+			t.Fatalf("the log reports the damage %d times, want once", len(lines))
+		}
+		if text, _ := lines[0].ContextMap()["damage"].(string); !strings.HasSuffix(text, "the database from its log") {
+			t.Errorf("the log says %q, want it to announce the repair", text)
+		}
+	})
 }

@@ -12,16 +12,22 @@ import (
 
 // A rebuild compares only the histories. If it copied a wrong role, the two copies would outvote the right one.
 func TestRebuildPrefersConfirmedSource(t *testing.T) {
+	t.Run("all members heal", func(t *testing.T) { rebuildBesideWrongRole(t, true) })
+	t.Run("the member with the wrong role does not", func(t *testing.T) { rebuildBesideWrongRole(t, false) })
+}
+
+func rebuildBesideWrongRole(t *testing.T, crashedHeals bool) {
 	virtual.Test(t, func(t *testing.T) {
 		c := precious(t, cluster.Configure(heals), cluster.Upkeep(func(u *config.Upkeep) { u.Settle = time.Minute }))
 		c.MoveLeader(c.Member(0))
 		crashed, damaged := c.Member(1), c.Member(2)
+		crashed.Reconfigure(func(c *config.Config) { c.RebuildFromPeers = crashedHeals })
 		diverge(crashed, "treasurer")
 		damaged.DamageValue("precious")
 		_ = read(t, damaged, "k")
 		time.Sleep(20 * time.Minute)
 		for _, m := range c.Members() {
-			if _, err := m.Client().RoleGet(t.Context(), "treasurer"); err != nil {
+			if _, err := m.Client().RoleGet(t.Context(), "treasurer"); err != nil && (m != crashed || crashedHeals) {
 				t.Errorf("%s: %v", m.Name, err)
 			}
 			m.Repaired()
