@@ -1,0 +1,111 @@
+package mixed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/tests/internal/releases"
+	"github.com/upkeep-kv/upkeep/tests/internal/wait"
+	"github.com/upkeep-kv/upkeep/tests/internal/writes"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
+	"github.com/upkeep-kv/upkeep/tests/proc"
+)
+
+// TestUpgradeNearQuota upgrades members whose data takes 80 % of their quota, and then goes back. Meanwhile, clients
+// replace values, and the cluster compacts and takes backups by itself. No write may be refused for lack of space, and
+// the backups must restore all keys.
+func TestUpgradeNearQuota(t *testing.T) {
+	longrun.Only(t)
+	needsUpkeep(t)
+	const quota = 32 << 20
+	old, oldCtl := releases.Newest(t).Build(t) // before t.Parallel, so that no other test builds it at the same time
+	t.Parallel()
+	repository := filepath.Join(t.TempDir(), "backups")
+	c := proc.Start(t, old, 3, append(proc.Steady(), fmt.Sprint("--quota-backend-bytes=", quota),
+		"--auto-compaction-retention=5s", "--upkeep-settle=0s", "--upkeep-backup-to="+repository,
+		"--upkeep-backup-full-interval=1m", "--upkeep-backup-incremental-interval=2s")...)
+	client := c.Client()
+	keys := 0
+	for ; keys%20 != 0 || c.Members[0].Status().DbSizeInUse < quota*8/10; keys++ {
+		if err := putUneven(t.Context(), client, keys); err != nil {
+			t.Fatal(err)
+		}
+	}
+	counters := writes.StartCounters(t, writerKeys, writerKeys*writerPause, client)
+	keepReplacing(t, client, keys)
+	for _, to := range []struct{ name, upkeep, upkeepctl string }{
+		{"this source", proc.Build(t, "upkeep"), proc.Build(t, "upkeepctl")},
+		{"the release", old, oldCtl},
+	} {
+		for _, m := range c.Members {
+			change(m, to.upkeep)
+			c.MoveLeader(client, m)
+			proc.Run(t, exec.Command(to.upkeepctl, "--endpoints", m.ClientURL, "--command-timeout=2m", "defrag"))
+			before := counters.Count()
+			wait.Until(t, "writes continue", func() bool { return counters.Count() > before+enoughWrites })
+			counters.Check(m.Name+" runs "+to.name, m.Client())
+			checkRestore(t, client, to.upkeep, to.upkeepctl, repository)
+			t.Logf("%s runs %s, with a file of %d %% of the quota", m.Name, to.name, 100*m.Status().DbSize/quota)
+		}
+		proc.Run(t, exec.Command(to.upkeepctl, "--endpoints", c.Endpoints(), "maintenance", "check"))
+	}
+}
+
+// putUneven writes a value of up to 20 KB, whose size depends on the key.
+func putUneven(ctx context.Context, client *clientv3.Client, key int) error {
+	_, err := client.Put(ctx, fmt.Sprint("uneven", key), strings.Repeat("v", key*7919%20_000))
+	return err
+}
+
+// keepReplacing writes the keys again until the test ends. Writes may fail while a member restarts.
+func keepReplacing(t *testing.T, client *clientv3.Client, keys int) {
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		for n := 0; routine.Sleep(t.Context(), 100*time.Millisecond) == nil; n++ {
+			if err := putUneven(t.Context(), client, n*31%keys); errors.Is(err, rpctypes.ErrNoSpace) {
+				t.Errorf("replacing a value: %v", err)
+				return
+			}
+		}
+	})
+	t.Cleanup(writing.Wait)
+}
+
+// checkRestore waits until the backups contain the current revision, restores it, and compares all keys.
+func checkRestore(t *testing.T, client *clientv3.Client, upkeep, upkeepctl, repository string) {
+	t.Helper()
+	want, err := client.Get(t.Context(), "", clientv3.WithPrefix())
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, peerURL := filepath.Join(t.TempDir(), "restored"), proc.PeerURLs(t, "http", 1)[0]
+	wait.ForSuccess(t, "a backup contains the revision", func() error {
+		out, err := exec.Command(upkeepctl, "restore", "--from", repository, "--data-dir", dir,
+			"--to-revision", fmt.Sprint(want.Header.Revision), "--name", "m0",
+			"--initial-cluster", "m0="+peerURL, "--initial-advertise-peer-urls", peerURL).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+	restored := proc.Single(t, upkeep, dir, peerURL)
+	defer restored.Stop()
+	got, err := restored.Client().Get(t.Context(), "", clientv3.WithPrefix())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if fmt.Sprint(got.Kvs) != fmt.Sprint(want.Kvs) {
+		t.Fatalf("the %d restored keys differ from the %d at revision %d", got.Count, want.Count, want.Header.Revision)
+	}
+}
