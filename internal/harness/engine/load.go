@@ -15,10 +15,6 @@ func (c *Cluster) startLoad() {
 		c.bubble.Run(func() {
 			cancel()
 			<-ended
-			// A request may have opened the client of a member that was stopped.
-			for _, m := range c.fleet.All() {
-				m.CloseClient()
-			}
 		})
 		return endMembers()
 	}

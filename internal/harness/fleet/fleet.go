@@ -153,6 +153,7 @@ func (f *Fleet) Repair(ctx context.Context) error {
 func (f *Fleet) KillAll() (err error) {
 	f.audit(f.All()...)
 	for _, m := range f.All() {
+		m.discarded.Store(true)
 		err = errors.Join(err, m.Kill())
 	}
 	return err

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,17 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
+// newVirtual returns a fleet whose method Replace starts three virtual members.
+func newVirtual(t *testing.T) *Fleet {
+	return &Fleet{Patience: 10 * time.Second, Runner: &Machines{
+		Founders: 3, Network: memnet.New(1), Messages: NewMessages(recording.New()),
+		NewDir: func() (string, error) { return t.TempDir(), nil },
+		Configure: func(int, *config.Config) server.Options {
+			return server.Options{Logger: zap.NewNop(), Event: func(raftnode.Event) {}}
+		},
+	}}
+}
+
 func TestFleet(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		check := func(err error) {
@@ -24,13 +36,7 @@ func TestFleet(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		ctx, f := t.Context(), &Fleet{Patience: 10 * time.Second, Runner: &Machines{
-			Founders: 3, Network: memnet.New(1), Messages: NewMessages(recording.New()),
-			NewDir: func() (string, error) { return t.TempDir(), nil },
-			Configure: func(int, *config.Config) server.Options {
-				return server.Options{Logger: zap.NewNop(), Event: func(raftnode.Event) {}}
-			},
-		}}
+		ctx, f := t.Context(), newVirtual(t)
 		defer func() { check(f.KillAll()) }()
 		for range 2 { // the second cluster has none of the faults of the first
 			check(f.Replace(ctx, nil))
@@ -44,6 +50,31 @@ func TestFleet(t *testing.T) {
 			if err := f.Majority(ctx); err == nil || !strings.Contains(err.Error(), "m1 is stopped, m2 is cut off") {
 				t.Errorf("with one voter and a learner: %v", err)
 			}
+		}
+	})
+}
+
+// A fault of a schedule may still be at work when its cluster is replaced or closed. If it could open a client, the
+// goroutines of that client would remain, and Go would panic at the end of the bubble.
+func TestDiscardedMembersOpenNoClients(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newVirtual(t)
+		if err := f.Replace(t.Context(), nil); err != nil {
+			t.Fatal(err)
+		}
+		members := f.All()
+		if err := errors.Join(f.Remove(t.Context(), members[2]), f.KillAll()); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range members {
+			if m.Client().Ctx().Err() == nil {
+				t.Errorf("%s has an open client", m.Name)
+			}
+		}
+		repaired := f.Repair(t.Context())
+		_, err := f.Client().Put(t.Context(), "k", "")
+		if err := errors.Join(repaired, err, f.KillAll()); err != nil {
+			t.Errorf("after another start: %v", err)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 // Start starts a member that is not running, and does not wait until it serves clients.
 func (m *Member) Start() error {
+	m.discarded.Store(false)
 	m.CloseClient() // it may have tried to connect while the member was stopped
 	err := m.Control.Start()
 	m.launched.Store(err == nil)

@@ -84,6 +84,8 @@ type Member struct {
 	lastView atomic.Pointer[View]
 	// launched is set from the start of the member until the fleet notices its end.
 	launched atomic.Bool
+	// discarded is set if the fleet may never start or end the member again, so that nobody would close its client.
+	discarded atomic.Bool
 
 	mu struct {
 		sync.Mutex
@@ -177,12 +179,16 @@ func (m *Member) MustRun() error {
 	return nil
 }
 
-// Client returns the member's shared client. It is closed when the member ends.
+// Client returns the member's shared client. It is closed when the member ends. After Fleet.KillAll or a removal,
+// Client returns a closed one, because a goroutine that is left in a bubble ends the program.
 func (m *Member) Client() *clientv3.Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.client == nil {
 		m.mu.client = m.newClient()
+		if m.discarded.Load() {
+			m.mu.client.Close()
+		}
 	}
 	return m.mu.client
 }

@@ -70,6 +70,7 @@ func (f *Fleet) ForgetRemoved(ctx context.Context) error {
 }
 
 func (f *Fleet) drop(m *Member) {
+	m.discarded.Store(true)
 	f.Spoiled = true
 	f.current.Store(new(slices.DeleteFunc(f.All(), func(other *Member) bool { return other == m })))
 }
