@@ -20,6 +20,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
@@ -59,9 +60,14 @@ func Newest(t testing.TB) Release {
 	return all[len(all)-1]
 }
 
+// building keeps parallel tests from compiling into the same directory.
+var building sync.Mutex
+
 // Build returns the paths of the release's programs. The first call compiles them into bin/releases.
 func (r Release) Build(t testing.TB) (upkeep, upkeepctl string) {
 	t.Helper()
+	building.Lock()
+	defer building.Unlock()
 	dir := filepath.Join(proc.Root(t), "bin", "releases", r.Commit)
 	if _, err := os.Stat(dir); err != nil {
 		r.compile(t, dir)

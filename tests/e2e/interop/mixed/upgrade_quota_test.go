@@ -15,7 +15,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
-	"github.com/upkeep-kv/upkeep/tests/internal/releases"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
@@ -28,15 +27,16 @@ import (
 func TestUpgradeNearQuota(t *testing.T) {
 	longrun.Only(t)
 	needsUpkeep(t)
-	const quota = 32 << 20
-	old, oldCtl := releases.Newest(t).Build(t) // before t.Parallel, so that no other test builds it at the same time
 	t.Parallel()
+	const quota = 32 << 20
+	old, current := oldAndCurrent(t)
 	repository := filepath.Join(t.TempDir(), "backups")
-	c := proc.Start(t, old, 3, append(proc.Steady(), fmt.Sprint("--quota-backend-bytes=", quota),
+	c := proc.Start(t, old.upkeep, 3, append(proc.Steady(), fmt.Sprint("--quota-backend-bytes=", quota),
 		"--auto-compaction-retention=5s", "--upkeep-settle=0s", "--upkeep-backup-to="+repository,
 		"--upkeep-backup-full-interval=1m", "--upkeep-backup-incremental-interval=2s")...)
 	client := c.Client()
 	keys := 0
+	// The size is read only after every 20th key.
 	for ; keys%20 != 0 || c.Members[0].Status().DbSizeInUse < quota*8/10; keys++ {
 		if err := putUneven(t.Context(), client, keys); err != nil {
 			t.Fatal(err)
@@ -44,10 +44,7 @@ func TestUpgradeNearQuota(t *testing.T) {
 	}
 	counters := writes.StartCounters(t, writerKeys, writerKeys*writerPause, client)
 	keepReplacing(t, client, keys)
-	for _, to := range []struct{ name, upkeep, upkeepctl string }{
-		{"this source", proc.Build(t, "upkeep"), proc.Build(t, "upkeepctl")},
-		{"the release", old, oldCtl},
-	} {
+	for _, to := range []programs{current, old} {
 		for _, m := range c.Members {
 			change(m, to.upkeep)
 			c.MoveLeader(client, m)

@@ -16,15 +16,12 @@ func TestUpgradeAndBack(t *testing.T) {
 	longrun.Only(t)
 	needsUpkeep(t)
 	t.Parallel()
-	old, oldCtl := releases.Newest(t).Build(t)
+	old, current := oldAndCurrent(t)
 	repository := filepath.Join(t.TempDir(), "backups")
-	c := proc.Start(t, old, 3, "--upkeep-backup-to="+repository, "--upkeep-settle=0s")
+	c := proc.Start(t, old.upkeep, 3, "--upkeep-backup-to="+repository, "--upkeep-settle=0s")
 	w := startWriter(t, c)
 	w.check("at first")
-	for _, to := range []struct{ name, upkeep, upkeepctl string }{
-		{"this source", proc.Build(t, "upkeep"), proc.Build(t, "upkeepctl")},
-		{"the release", old, oldCtl},
-	} {
+	for _, to := range []programs{current, old} {
 		for _, m := range c.Members {
 			change(m, to.upkeep)
 			w.check(m.Name + " runs " + to.name)
@@ -36,4 +33,14 @@ func TestUpgradeAndBack(t *testing.T) {
 		}
 		proc.Run(t, exec.Command(to.upkeepctl, "backup", "verify", "--all", "--repository", repository))
 	}
+}
+
+// programs has the paths of the programs of one version.
+type programs struct{ name, upkeep, upkeepctl string }
+
+// oldAndCurrent builds the programs of the newest release, and those of this source.
+func oldAndCurrent(t *testing.T) (old, current programs) {
+	upkeep, upkeepctl := releases.Newest(t).Build(t)
+	return programs{"the release", upkeep, upkeepctl},
+		programs{"this source", proc.Build(t, "upkeep"), proc.Build(t, "upkeepctl")}
 }
