@@ -94,9 +94,13 @@ func TestChart(t *testing.T) {
 	s.matches()
 	s.Wait("one band above the members, from the alarm to its end", `(() => {
 		const box = (selector) => document.querySelector(selector).getBoundingClientRect(), band = box(".refused rect");
+		// A stem ends at the time of its mark. It begins at the label, which another label can push aside.
+		const foot = (kind) => {
+			const stem = document.querySelector(".mark." + kind + " .stem");
+			return stem.getPointAtLength(stem.getTotalLength()).matrixTransform(stem.getScreenCTM()).x;
+		};
 		return document.querySelectorAll(".refused rect").length === 1 && band.bottom <= box(".lane").top + 1
-			&& Math.abs(band.left - box(".mark.alarm .stem").right) < 8
-			&& Math.abs(band.right - box(".mark.disarm .stem").right) < 8;
+			&& Math.abs(band.left - foot("alarm")) < 8 && Math.abs(band.right - foot("disarm")) < 8;
 	})()`)
 	s.See("8.0 MiB")
 	s.picture("recovery")
