@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
 	"github.com/upkeep-kv/upkeep/tests/internal/wait"
 	"github.com/upkeep-kv/upkeep/tests/internal/writes"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
@@ -52,7 +54,7 @@ func TestUpgradeNearQuota(t *testing.T) {
 			before := counters.Count()
 			wait.Until(t, "writes continue", func() bool { return counters.Count() > before+enoughWrites })
 			counters.Check(m.Name+" runs "+to.name, m.Client())
-			checkRestore(t, client, to.upkeep, to.upkeepctl, repository)
+			checkRestore(t, client, to, repository)
 			t.Logf("%s runs %s, with a file of %d %% of the quota", m.Name, to.name, 100*m.Status().DbSize/quota)
 		}
 		proc.Run(t, exec.Command(to.upkeepctl, "--endpoints", c.Endpoints(), "maintenance", "check"))
@@ -79,30 +81,57 @@ func keepReplacing(t *testing.T, client *clientv3.Client, keys int) {
 	t.Cleanup(writing.Wait)
 }
 
-// checkRestore waits until the backups contain the current revision, restores it, and compares all keys.
-func checkRestore(t *testing.T, client *clientv3.Client, upkeep, upkeepctl, repository string) {
+// checkRestore restores a new revision from the backups, and compares all keys.
+func checkRestore(t *testing.T, client *clientv3.Client, version programs, repository string) {
 	t.Helper()
-	want, err := client.Get(t.Context(), "", clientv3.WithPrefix())
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := awaitBackup(t, client, repository)
 	dir, peerURL := filepath.Join(t.TempDir(), "restored"), proc.PeerURLs(t, "http", 1)[0]
-	wait.ForSuccess(t, "a backup contains the revision", func() error {
-		out, err := exec.Command(upkeepctl, "restore", "--from", repository, "--data-dir", dir,
-			"--to-revision", fmt.Sprint(want.Header.Revision), "--name", "m0",
-			"--initial-cluster", "m0="+peerURL, "--initial-advertise-peer-urls", peerURL).CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("%w: %s", err, out)
-		}
-		return nil
-	})
-	restored := proc.Single(t, upkeep, dir, peerURL)
+	proc.Run(t, exec.Command(version.upkeepctl, "restore", "--from", repository, "--data-dir", dir,
+		"--to-revision", fmt.Sprint(want.revision), "--name", "m0",
+		"--initial-cluster", "m0="+peerURL, "--initial-advertise-peer-urls", peerURL))
+	restored := proc.Single(t, version.upkeep, dir, peerURL)
 	defer restored.Stop()
-	got, err := restored.Client().Get(t.Context(), "", clientv3.WithPrefix())
+	if got := summarize(t, restored.Client()); got != want {
+		t.Fatalf("the restored member has %+v, want %+v", got, want)
+	}
+}
+
+// awaitBackup keeps reading all keys until a backup contains one of the states that it has read, and returns that one.
+// A single state would not do: if a backup takes longer than the retention, some revisions are in no backup.
+func awaitBackup(t *testing.T, client *clientv3.Client, dir string) (saved summary) {
+	t.Helper()
+	repository, err := backup.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if fmt.Sprint(got.Kvs) != fmt.Sprint(want.Kvs) {
-		t.Fatalf("the %d restored keys differ from the %d at revision %d", got.Count, want.Count, want.Header.Revision)
+	var seen []summary
+	wait.ForSuccess(t, "a backup contains a new revision", func() (err error) {
+		seen = append(seen, summarize(t, client))
+		for _, saved = range seen {
+			if _, err = repository.PlanRestore(t.Context(), backup.Target{Revision: saved.revision}); err == nil {
+				break
+			}
+		}
+		return err
+	})
+	return saved
+}
+
+// summary describes all keys at one revision.
+type summary struct {
+	revision, keys int64
+	checksum       uint32
+}
+
+func summarize(t *testing.T, client *clientv3.Client) summary {
+	t.Helper()
+	all, err := client.Get(t.Context(), "", clientv3.WithPrefix())
+	if err != nil {
+		t.Fatal(err)
 	}
+	sum := crc32.NewIEEE()
+	for _, kv := range all.Kvs {
+		fmt.Fprintln(sum, string(kv.Key), string(kv.Value), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease)
+	}
+	return summary{all.Header.Revision, all.Count, sum.Sum32()}
 }
