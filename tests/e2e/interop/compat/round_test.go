@@ -167,6 +167,9 @@ func (r round) shrunk(t *testing.T, steps []step) string {
 		}
 		return false
 	})
+	if last == nil && ctx.Err() != nil {
+		return "\nno replay has failed before the time for shrinking was over; UPKEEP_TEST_SHRINK=10m allows more"
+	}
 	if last == nil {
 		return "\nthe failure did not occur again in a replay of the sequence"
 	}

@@ -263,9 +263,10 @@ func (g *generator) queued() step {
 		g.burst--
 	}
 	st := step{}
-	lease := 1000 + g.Int64N(3)
+	grantable := 1000 + g.Int64N(3)
+	lease := grantable
 	if g.oneIn(20) {
-		lease = 4711
+		lease = 4711 // is never granted, because a malformed Lock or Campaign with this ID must fail instead of wait
 	}
 	lock, office := fmt.Appendf(nil, "lock%d", g.IntN(2)), fmt.Appendf(nil, "office%d", g.IntN(2))
 	leader := &v3electionpb.LeaderKey{Name: office, Key: fmt.Appendf(nil, "%s/%x", office, lease), Rev: currentRev, Lease: lease}
@@ -278,7 +279,7 @@ func (g *generator) queued() step {
 	g.calls++
 	switch n := g.IntN(24) - 4; {
 	case n < 0:
-		st.req = &pb.LeaseGrantRequest{ID: lease, TTL: 3600}
+		st.req = &pb.LeaseGrantRequest{ID: grantable, TTL: 3600}
 	case n < 5:
 		st.req, st.call = &v3lockpb.LockRequest{Name: lock, Lease: lease}, g.calls
 	case n < 8:
