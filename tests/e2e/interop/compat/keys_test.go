@@ -57,10 +57,13 @@ func (g *generator) revision() int64 {
 	return 0
 }
 
+// missingLease is never granted, so a Lock or Campaign with this ID fails instead of waiting.
+const missingLease = 4711
+
 func (g *generator) lease() int64 {
 	switch {
 	case g.oneIn(40):
-		return 4711 // no lease has this ID
+		return missingLease
 	case len(g.leases) > 0 && g.oneIn(4):
 		return g.leases[g.IntN(len(g.leases))]
 	}

@@ -43,10 +43,10 @@ func (g *generator) sample(c *call) (req proto.Message, keepWhole bool) {
 		return &pb.AuthUserAddRequest{Name: "u0", Password: "pw0"}, true // a truncated request could create a user with the hash of an empty password
 	case *pb.AuthUserChangePasswordRequest:
 		return &pb.AuthUserChangePasswordRequest{Name: "u0", Password: "pw0"}, true
-	case *v3lockpb.LockRequest:
-		return &v3lockpb.LockRequest{Name: []byte("lock0"), Lease: 4711}, true // without a lease, the server would create one
+	case *v3lockpb.LockRequest: // without a lease, the server would create one
+		return &v3lockpb.LockRequest{Name: []byte("lock0"), Lease: missingLease}, true
 	case *v3electionpb.CampaignRequest:
-		return &v3electionpb.CampaignRequest{Name: []byte("election0"), Lease: 4711}, true
+		return &v3electionpb.CampaignRequest{Name: []byte("election0"), Lease: missingLease}, true
 	case *v3electionpb.LeaderRequest:
 		return &v3electionpb.LeaderRequest{Name: []byte("none")}, true
 	case *v3electionpb.ProclaimRequest:

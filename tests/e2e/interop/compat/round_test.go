@@ -171,7 +171,7 @@ func (r round) shrunk(t *testing.T, steps []step) string {
 		return "\nno replay has failed before the time for shrinking was over; UPKEEP_TEST_SHRINK=10m allows more"
 	}
 	if last == nil {
-		return "\nthe failure did not occur again in a replay of the sequence"
+		return "\nno shorter sequence has failed; the whole sequence was not replayed"
 	}
 	var out strings.Builder
 	fmt.Fprintf(&out, "\nreduced from %d to %d steps, which fail with:\n%v\nthe steps:", len(steps), len(short), last)

@@ -266,7 +266,7 @@ func (g *generator) queued() step {
 	grantable := 1000 + g.Int64N(3)
 	lease := grantable
 	if g.oneIn(20) {
-		lease = 4711 // is never granted, because a malformed Lock or Campaign with this ID must fail instead of wait
+		lease = missingLease
 	}
 	lock, office := fmt.Appendf(nil, "lock%d", g.IntN(2)), fmt.Appendf(nil, "office%d", g.IntN(2))
 	leader := &v3electionpb.LeaderKey{Name: office, Key: fmt.Appendf(nil, "%s/%x", office, lease), Rev: currentRev, Lease: lease}

@@ -51,11 +51,11 @@ func TestUpgradeNearQuota(t *testing.T) {
 			change(m, to.upkeep)
 			c.MoveLeader(client, m)
 			proc.Run(t, exec.Command(to.upkeepctl, "--endpoints", m.ClientURL, "--command-timeout=2m", "defrag"))
-			before := counters.Count()
-			wait.Until(t, "writes continue", func() bool { return counters.Count() > before+enoughWrites })
-			counters.Check(m.Name+" runs "+to.name, m.Client())
+			step := m.Name + " runs " + to.name
+			awaitWrites(t, counters, step)
+			counters.Check(step, m.Client())
 			checkRestore(t, client, to, repository)
-			t.Logf("%s runs %s, with a file of %d %% of the quota", m.Name, to.name, 100*m.Status().DbSize/quota)
+			t.Logf("%s, with a file of %d %% of the quota", step, 100*m.Status().DbSize/quota)
 		}
 		proc.Run(t, exec.Command(to.upkeepctl, "--endpoints", c.Endpoints(), "maintenance", "check"))
 	}

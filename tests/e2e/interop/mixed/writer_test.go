@@ -59,12 +59,18 @@ func (w *writer) watch(ctx context.Context, client *clientv3.Client) {
 	}
 }
 
+// awaitWrites waits until further writes have succeeded.
+func awaitWrites(t *testing.T, counters *writes.Counters, step string) {
+	t.Helper()
+	before := counters.Count()
+	wait.Until(t, step+": writes continue", func() bool { return counters.Count() > before+enoughWrites })
+}
+
 // check waits for further writes. It then checks that all members have the same history with all acknowledged writes,
 // and that the watcher has received all of them.
 func (w *writer) check(step string) {
 	w.t.Helper()
-	before := w.Count()
-	wait.Until(w.t, step+": writes continue", func() bool { return w.Count() > before+enoughWrites })
+	awaitWrites(w.t, w.Counters, step)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	var revision int64
