@@ -37,8 +37,17 @@ type sum struct {
 	kinds, outcomes map[string]int
 }
 
-// run executes rounds with consecutive seeds for the given time, and at least one. A long test also continues until its rounds have
-// executed the minimum number of steps.
+// enough reports whether the rounds have executed the minimum number of steps, and a step of each kind. Some kinds
+// occur only about twice in that many steps, so a missing one is given up only after ten times the minimum.
+func (a *sum) enough(minimum int, kinds []string) bool {
+	if slices.ContainsFunc(kinds, func(kind string) bool { return a.kinds[kind] == 0 }) {
+		minimum *= 10
+	}
+	return a.steps >= minimum
+}
+
+// run executes rounds with consecutive seeds for the given time, and at least one. A long test also continues until its
+// rounds have executed enough steps.
 func (r round) run(t *testing.T, length time.Duration, minimum int) {
 	first, given := longrun.Seed(t)
 	lanes := r.lanes
@@ -56,7 +65,7 @@ func (r round) run(t *testing.T, length time.Duration, minimum int) {
 	more := func() (seed uint64, more bool) {
 		all.Lock()
 		defer all.Unlock()
-		more = all.rounds == 0 || !given && !t.Failed() && (time.Now().Before(end) || all.steps < minimum)
+		more = all.rounds == 0 || !given && !t.Failed() && (time.Now().Before(end) || !all.enough(minimum, r.kinds))
 		if more {
 			all.rounds++
 		}
@@ -78,7 +87,7 @@ func (r round) run(t *testing.T, length time.Duration, minimum int) {
 	t.Logf("%d steps in %d rounds, first seed %d, %d kinds of answers; steps by kind:%s",
 		all.steps, all.rounds, first, len(all.outcomes), table(all.kinds))
 	for _, kind := range r.kinds {
-		if minimum > 0 && !t.Failed() && all.kinds[kind] == 0 {
+		if minimum > 0 && !given && !t.Failed() && all.kinds[kind] == 0 {
 			t.Errorf("no step of kind %q was executed", kind)
 		}
 	}
