@@ -31,6 +31,9 @@ var scaleMetrics = []string{
 const (
 	rangeKeys    = 1000
 	scaleCallers = 10
+	// scalePuts is a count instead of a duration, because the faster server would otherwise have more data in all later
+	// steps. It exceeds the 5000 log entries that etcd keeps, so that a new member needs a state transfer.
+	scalePuts = 10_000
 )
 
 func scaleRow(keys int) string { return humanize.Comma(int64(keys)) + " keys" }
@@ -58,17 +61,17 @@ func (b *bench) scaleTo(ctx context.Context, server contender, keys int) error {
 		return err
 	}
 	row := scaleRow(keys)
-	for _, w := range []struct {
-		metric  string
-		request request
-	}{{metricPut, putOne(keys)}, {metricRange, getSome("many", keys)}} {
-		loop := closedLoop{callers: scaleCallers, warmup: b.warmup, duration: b.duration, request: w.request}
-		result, err := loop.runAgain(ctx, c)
-		if err != nil {
-			return fmt.Errorf("%s: %w", w.metric, err)
-		}
-		b.record(server, row, w.metric, result.quantile(50))
+	loop := closedLoop{callers: scaleCallers, warmup: b.warmup, duration: b.duration, request: getSome("many", keys)}
+	ranges, err := loop.runAgain(ctx, c)
+	if err != nil {
+		return fmt.Errorf("%s: %w", metricRange, err)
 	}
+	b.record(server, row, metricRange, ranges.quantile(50))
+	puts, err := timePuts(ctx, c, putOne(keys))
+	if err != nil {
+		return fmt.Errorf("%s: %w", metricPut, err)
+	}
+	b.record(server, row, metricPut, median(puts))
 	// Write a tenth of the keys again, so that the compaction has old revisions to delete.
 	if err := fill(ctx, c, "many", max(1, keys/10), valueBytes); err != nil {
 		return err
@@ -103,6 +106,18 @@ func (b *bench) scaleTo(ctx context.Context, server contender, keys int) error {
 	b.record(server, row, metricRestart, took.Seconds())
 	b.record(server, row, metricMemory, float64(anonymous)/(1<<20))
 	return nil
+}
+
+// timePuts sends scalePuts requests, which are the same for each server, and returns their latencies in milliseconds.
+func timePuts(ctx context.Context, c *cluster, put request) ([]float64, error) {
+	took := make([]float64, scalePuts)
+	err := inParallel(ctx, c, scaleCallers, scalePuts, func(ctx context.Context, client *clientv3.Client, n int) error {
+		start := time.Now()
+		err := put(ctx, client, rand.New(rand.NewPCG(uint64(n), 1)))
+		took[n] = time.Since(start).Seconds() * 1000
+		return err
+	})
+	return took, err
 }
 
 // getSome returns a request that reads consecutive keys from a random position.
