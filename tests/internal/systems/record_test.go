@@ -93,15 +93,21 @@ func (w *callers) object(object types.Object) {
 	case *types.Func:
 		w.value(signature(nil, t), name)
 	case *types.TypeName:
+		if w.parameters != "" {
+			t = instance(t)
+		}
 		w.structure(t, name)
 		w.methods(t, name)
 	}
 }
 
+// parameterized is a type that can be generic.
+type parameterized interface{ TypeParams() *types.TypeParamList }
+
 // declareParameters sets w.parameters, and returns the same parameters as a list of arguments, such as "[K]".
 func (w *callers) declareParameters(object types.Object) (arguments string) {
 	w.parameters = ""
-	generic, ok := object.Type().(interface{ TypeParams() *types.TypeParamList })
+	generic, ok := object.Type().(parameterized)
 	if named, isNamed := generic.(*types.Named); !ok || generic.TypeParams().Len() == 0 || isNamed && named.TypeArgs().Len() > 0 {
 		return ""
 	}
@@ -111,6 +117,16 @@ func (w *callers) declareParameters(object types.Object) (arguments string) {
 	}
 	w.parameters = "[" + strings.Join(declarations, ", ") + "]"
 	return "[" + strings.Join(names, ", ") + "]"
+}
+
+// instance applies a generic type to its own parameters, so that it is printed as "T[K]" instead of "T[K comparable]".
+func instance(generic types.Type) types.Type {
+	var arguments []types.Type
+	for p := range generic.(parameterized).TypeParams().TypeParams() {
+		arguments = append(arguments, p)
+	}
+	t, _ := types.Instantiate(nil, generic, arguments, false) // cannot fail without validation
+	return t
 }
 
 // structure adds uses of the fields of a struct, or of the underlying type of any other type. An interface may
