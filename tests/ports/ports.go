@@ -13,12 +13,12 @@ package ports
 import (
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 )
 
 // The range lies below the ports that Linux uses for outgoing connections by default, and below those that `upkeep
@@ -89,7 +89,7 @@ func reserve(t testing.TB, dir string, port int) error {
 		f.Close()
 		return err
 	}
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	l, err := tcpport.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
 		f.Close()
 		return err

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 )
 
 // Network connects member processes over loopback. Each member advertises a port of the network as its peer URL. The
@@ -69,7 +71,7 @@ func (n *Network) Join(name, target string, pid func() int) (address string, err
 
 // JoinAt is like Join, but listens on the given address.
 func (n *Network) JoinAt(listen, name, target string, pid func() int) (address string, err error) {
-	l, err := net.Listen("tcp4", listen)
+	l, err := tcpport.Listen("tcp4", listen)
 	if err != nil {
 		return "", err
 	}

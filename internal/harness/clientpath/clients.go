@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 )
 
 // Client is a client outside of the bubble. One that has asked for endpoints of its own can be told from all others,
@@ -100,7 +101,7 @@ func (p *Path) AddClient(name, keep string, ports []*Port) (string, error) {
 	c := &Client{host: fmt.Sprint(outsideHost, "-", p.mu.added), keep: cmp.Or(keep, verbs.KeepStreamed)}
 	c.name = cmp.Or(name, fmt.Sprint("#", len(p.mu.clients)+1))
 	for _, port := range ports {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		l, err := tcpport.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			c.closeEndpoints()
 			return "", verbs.Conflict("the client %s gets no port: %v", c.name, err)

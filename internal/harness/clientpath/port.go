@@ -7,6 +7,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 )
 
 // Member is whatever serves the calls that arrive at a port.
@@ -111,7 +113,7 @@ func (p *Port) reopenLocked(e *endpoint) (err error) {
 	if e == &p.main {
 		l, err = p.path.Listen(p.number)
 	} else {
-		l, err = net.Listen("tcp", e.Addr().String())
+		l, err = tcpport.Listen("tcp", e.Addr().String())
 	}
 	if err == nil {
 		e.Close() // releases the placeholders
@@ -147,7 +149,7 @@ func (e *endpoint) Close() error {
 // refuse closes a port that the system has chosen, and tries to keep it from choosing the same one for another socket.
 func (e *endpoint) refuse() {
 	e.Close()
-	l, err := net.Listen("tcp", e.Addr().String())
+	l, err := tcpport.Listen("tcp", e.Addr().String())
 	if err != nil {
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
 
@@ -30,7 +31,7 @@ func (p *Plan) ChoosePorts() (release func(), err error) {
 	}
 	for _, block := range rand.Perm((endOfPorts - firstPort) / blockSize) {
 		base := firstPort + block*blockSize
-		claim, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(base+blockSize-1))
+		claim, err := tcpport.Listen("tcp", "127.0.0.1:"+strconv.Itoa(base+blockSize-1))
 		if err != nil {
 			continue
 		}
@@ -69,7 +70,7 @@ func (s Spec) checkPorts(addresses ...string) error {
 }
 
 func (s Spec) listen(address string) (net.Listener, error) {
-	l, err := net.Listen("tcp", address)
+	l, err := tcpport.Listen("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("member %s: %w; choose other ports with --base-port", s.Name, portuse.Explain(err, address))
 	}
