@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -114,6 +115,8 @@ type Manifest struct {
 	Branch *Branch `json:"branch,omitempty"`
 	// Previous is the backup that was the newest one when this one began. It shows whether a backup is missing.
 	Previous string `json:"previous,omitempty"`
+	// PreviousFullAt is, in a full backup, the time of the branch's previous one, which may have been removed since.
+	PreviousFullAt time.Time `json:"previousFullAt,omitzero"`
 	// Parent is the backup that an incremental backup continues.
 	Parent string `json:"parent,omitempty"`
 	// FromRevision is the last revision of the parent. An incremental backup has the entries after it, up to and
@@ -164,6 +167,12 @@ func (m *Manifest) FirstRevision() int64 {
 		return m.FromRevision
 	}
 	return min(m.FromRevision+1, m.ToRevision)
+}
+
+// firstTime returns the earliest time that the backup can restore.
+func (m *Manifest) firstTime() time.Time {
+	held := slices.IndexFunc(m.Samples, func(s Sample) bool { return s.Revision >= m.FromRevision })
+	return m.Samples[max(held, 0)].Time
 }
 
 var idPattern = regexp.MustCompile(`^[0-9]{8}T[0-9]{6}Z-(full|incremental)-[0-9]+-[0-9a-f]{10}$`)

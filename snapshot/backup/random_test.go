@@ -25,7 +25,8 @@ import (
 )
 
 // TestRandomRepository lets a cluster and its copies use one repository, among wrong clocks, empty starts, damage and
-// files of an operator. The model in random_model_test.go judges each removal and each restore.
+// files of an operator. With even seeds, months pass, with drills, recoveries and frequent compactions. The model in
+// random_model_test.go and random_branches_test.go judges each removal, each status and each restore.
 func TestRandomRepository(t *testing.T) {
 	seed, given := longrun.Seed(t)
 	seeds, end := 8, time.Now()
@@ -56,11 +57,16 @@ type world struct {
 	repository *backup.Repository
 	now        time.Time // the true time
 	clusters   []*modelCluster
+	main       *modelCluster     // takes most of the steps
 	taken      []*modelBackup    // in the order of the true time
 	foreign    map[string][]byte // the contents of the operator's files, by path
 	tasks      int
 	// Each run has only some kinds of trouble, because each of them excuses some failures.
 	jumps, lags, damage bool
+	months              bool // whether steps take days, and most of them are backups
+	// promised is the backup that a plain restore must return, according to the last status. It is nil if that has
+	// warned, or if the repository has changed since.
+	promised *modelBackup
 }
 
 // lastingDisk needs no syncs.
@@ -88,6 +94,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w.now = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	w.repository = backup.NewRepository(datedStore{backup.NewDirectory(vfs.OS{}, w.dir), &w.now})
 	w.jumps, w.lags, w.damage = w.oneIn(2), w.oneIn(2), w.oneIn(2)
+	w.months = seed%2 == 0
 	w.add(&modelCluster{member: newMember(t), id: 1, lineage: 1, states: map[int64]string{1: ""}})
 	return w
 }
@@ -102,9 +109,10 @@ func (w *world) note(format string, args ...any) {
 }
 
 func (w *world) add(c *modelCluster) {
-	c.number, c.began = len(w.clusters), len(w.taken)
+	c.number = len(w.clusters)
+	w.main = c
 	c.retention = pick(w, backup.Retention{}, backup.Retention{Count: 1}, backup.Retention{Count: 3},
-		backup.Retention{Age: 6 * time.Hour})
+		backup.Retention{Age: 6 * time.Hour}, byDefault)
 	c.retention.Periodic = true
 	w.clusters = append(w.clusters, c)
 	w.sample(c)
@@ -116,9 +124,14 @@ func (w *world) step() {
 	if w.oneIn(60) {
 		w.now = w.now.Add(72 * time.Hour) // an outage
 	}
-	c := w.clusters[len(w.clusters)-1]
-	if w.oneIn(8) {
+	c := w.main
+	if w.oneIn(8) && (!w.months || w.oneIn(4)) {
 		c = pick(w, w.clusters...)
+	}
+	defer w.judgePromise()
+	if w.months && w.oneIn(2) {
+		w.passDays(c)
+		return
 	}
 	switch n := w.rng.IntN(100); {
 	case n < 27:
@@ -145,6 +158,26 @@ func (w *world) step() {
 		w.leaveFile(pick(w, w.taken...))
 	default:
 		w.restore()
+	}
+}
+
+// passDays lets up to four days pass, which end with a drill, a recovery, or a few backups between compactions.
+func (w *world) passDays(c *modelCluster) {
+	w.now = w.now.Add(time.Duration(w.rng.IntN(5)) * oneDay)
+	if w.oneIn(7) {
+		w.copyOf(c)
+		w.now = w.now.Add(time.Minute)
+		w.backUp(w.main)
+		w.main = pick(w, c, w.main)
+		return
+	}
+	for range pick(w, 1, 1, 1, 5) {
+		w.now = w.now.Add(time.Hour)
+		if w.write(c); !w.oneIn(4) && c.store.Revision() > c.store.CompactRevision() {
+			c.compact(c.store.Revision())
+		}
+		w.now = w.now.Add(time.Minute)
+		w.backUp(c)
 	}
 }
 
@@ -199,14 +232,17 @@ func (w *world) backUp(c *modelCluster) {
 	must(w.t, err)
 	w.note("cluster %d takes %s %s", c.number, m.ID, m.Reason)
 	w.taken = append(w.taken, &modelBackup{Manifest: m, of: c, at: w.now, users: c.users, world: w})
+	w.promised = nil
 	if w.oneIn(8) && c.memory.Branch.Name != "" {
 		return // the member is killed before it reports the backup
 	}
-	c.memory = m.Memory()
+	c.memory, w.find(m.ID).reported = m.Memory(), true
 	before := w.listed()
 	_, err = w.repository.PruneBranch(ctx, m.Branch.Name, c.retention)
 	must(w.t, err)
 	w.judgeRemovals(c, before)
+	w.judgeSize(c)
+	w.judgeOutlook(c, w.repository.Outlook(ctx, m.Branch.Name))
 }
 
 // startEmpty starts a member with the flags of the first cluster, but without its data.
@@ -258,6 +294,7 @@ func (w *world) copyOf(c *modelCluster) {
 		next.memory, next.tried = c.memory.Restored(next.shared), slices.Clip(c.tried)
 	default:
 		next.member = openMember(w.t, c.saveImage())
+		next.forced = true
 		next.id, next.memory, next.tried = c.id, c.memory, slices.Clip(c.tried)
 	}
 	next.states = maps.Clone(next.parent.states)
@@ -274,6 +311,7 @@ func (w *world) harm(b *modelBackup) {
 	if err != nil || len(content) < 2 {
 		return
 	}
+	w.promised = nil
 	b.harmed, b.unreadable = true, b.unreadable || name != b.Object.Name
 	must(w.t, os.Remove(path)) // the operator's links keep the content
 	how := pick(w, "remove", "cut", "flip")
@@ -335,6 +373,7 @@ func (w *world) restore() {
 		w.judgeFailure(target, err)
 		return
 	}
+	w.judgeRepetition(plan)
 	w.judgeRestore(target, plan, openMember(w.t, filepath.Join(dir, "member", "snap", "db")))
 }
 

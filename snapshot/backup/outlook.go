@@ -1,0 +1,93 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Outlook says what a cluster can expect from a restore, as far as a listing of its repository shows that.
+type Outlook struct {
+	// Problem says why a restore without further flags would fail, ask, or return the data of another cluster, and what
+	// to do about it. It is "" if the restore would return the newest backup of this cluster.
+	Problem string `json:"problem,omitempty"`
+	// From is the earliest time that can be restored. It is zero if there is none.
+	From time.Time `json:"from,omitzero"`
+	// Gaps is the number of later periods whose revisions were compacted, and are in no backup. The last one ends at
+	// GaplessFrom.
+	Gaps        int       `json:"gaps,omitempty"`
+	GaplessFrom time.Time `json:"gaplessFrom,omitzero"`
+	// OtherBytes is the size of the backups that other clusters have written.
+	OtherBytes int64 `json:"otherBytes,omitempty"`
+}
+
+// Outlook returns the outlook of the cluster that writes the branch with the given name.
+func (r *Repository) Outlook(ctx context.Context, branch string) (o Outlook) {
+	const fails, cure = "a restore from %s would fail: %s", "; take a new backup with `upkeepctl backup run --full`"
+	inventory, err := r.List(context.WithValue(ctx, clockKey{}, nil)) // a restore does not have the cluster's clock
+	if err != nil {
+		return Outlook{Problem: fmt.Sprintf(fails, r.Location(), err)}
+	}
+	t := inventory.tree()
+	own := t.named(branch)
+	if own == nil {
+		return Outlook{Problem: fmt.Sprintf(fails, r.Location(), "it has no backup of this cluster"+cure)}
+	}
+	l := newLine(inventory, t, own, Target{}, r.Location())
+	switch {
+	case !t.isNewest(own):
+		o.Problem = l.rivalry()
+	case l.newest(Target{}) == nil:
+		problems := l.problems()
+		o.Problem = fmt.Sprintf(fails, l.place, strings.Join(problems[max(0, len(problems)-maxProblems):], "; ")+cure+
+			", and repair or delete any manifest that cannot be read")
+	}
+	l.measure(&o)
+	for _, b := range t {
+		if f, _ := own.fork(b.Name); b != own && !f.Own {
+			for _, m := range b.backups {
+				o.OtherBytes += m.Object.SizeBytes
+			}
+		}
+	}
+	return o
+}
+
+// maxProblems limits the length of an Outlook, which a cluster keeps in its replicated state.
+const maxProblems = 3
+
+// rivalry returns the problem of a cluster whose branch is not the newest one.
+func (l *line) rivalry() string {
+	effect := "would not take the backups of this cluster"
+	var others []string
+	for _, b := range l.tree.offered() {
+		if b == l.branch {
+			effect = "would ask which cluster is meant"
+		} else {
+			others = append(others, b.describe())
+		}
+	}
+	return fmt.Sprintf("a restore from %s %s: this cluster writes branch %s, but there is also %s. Stop the cluster "+
+		"that does not belong there, or give it another repository. Then run `upkeepctl backup drop --repository %s` "+
+		"with its branch, and `upkeepctl backup run`",
+		l.place, effect, l.branch.label(), strings.Join(others, " and "), quoted(l.place))
+}
+
+// measure sets the fields that say how far back the line reaches.
+func (l *line) measure(o *Outlook) {
+	var held int64
+	for _, s := range l.stretches {
+		for n, m := range s.backups {
+			if !l.isWhole(m) {
+				continue
+			}
+			if o.From.IsZero() {
+				o.From = m.firstTime()
+			} else if n > 0 && m.FromRevision > held+1 { // between two branches, a restore may have bumped the revision
+				o.Gaps, o.GaplessFrom = o.Gaps+1, m.firstTime()
+			}
+			held = m.ToRevision
+		}
+	}
+}
