@@ -55,6 +55,7 @@ func (s *Server) observeLevels() {
 		ToleratedLosses:    s.maintainer.ToleratedLosses,
 		BackupTime:         s.maintainer.Backups().Newest,
 		BackupAge:          s.maintainer.Backups().Age,
+		RestoreBlocked:     func() bool { return s.maintainer.Backups().RestoreProblem() != "" },
 		Limits:             s.maintainer.LimitLevels,
 		PaceShare:          func() float64 { return s.observers.Governor.Stats().Share },
 		Debt:               func() int64 { return s.observers.Governor.Stats().Debt },

@@ -152,6 +152,15 @@ groups:
           description: "`upkeepctl maintenance history` shows the reason. Failed backups are retried automatically."
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/backups.md#failed-backups
 
+      - alert: UpkeepRestoreBlocked
+        expr: max by (job) (upkeep_backup_restore_blocked) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A restore of {{ $labels.job }} would fail, or would ask which cluster is meant."
+          description: "`upkeepctl maintenance status` shows the reason, and what to do."
+          runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/backups.md#would-a-restore-work
+
       - alert: UpkeepMaintenanceFails
         expr: increase(upkeep_maintenance_tasks_total{kind!="backup", result=~"failed|abandoned"}[1h]) > 0
         labels: {severity: warning}

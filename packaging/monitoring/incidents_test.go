@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -35,6 +36,7 @@ func incidents(t *testing.T) []incident {
 		return unwritable{s}, err
 	}})
 	nextWeek := cluster.Upkeep(func(u *config.Upkeep) { u.Window = "Wed 01:00-02:00 UTC" })
+	lost := t.TempDir()
 	return []incident{
 		{
 			name: "healthy", play: maintain,
@@ -59,6 +61,16 @@ func incidents(t *testing.T) []incident {
 			name: "unwritable repository", options: alone(backups(t.TempDir()), readOnly),
 			play:  func(_ *testing.T, c *cluster.Cluster) { write(c, 15*time.Minute, 10) },
 			fires: []string{"BackupFails", "BackupOld"},
+		},
+		{
+			name: "lost repository", options: alone(backups(lost)), fires: []string{"BackupFails", "RestoreBlocked"},
+			play: func(t *testing.T, c *cluster.Cluster) {
+				write(c, 2*time.Minute, 10)
+				if err := os.RemoveAll(lost); err != nil {
+					t.Fatal(err)
+				}
+				write(c, 17*time.Minute, 10)
+			},
 		},
 		{
 			name: "forgotten pause", play: pause, interval: 4,

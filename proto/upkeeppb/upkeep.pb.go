@@ -1940,7 +1940,9 @@ type ListBackupsResponse struct {
 	// The backups, oldest first.
 	Backups []*Backup `protobuf:"bytes,2,rep,name=backups,proto3" json:"backups,omitempty"`
 	// Problems with the contents of the repository.
-	Problems      []string `protobuf:"bytes,3,rep,name=problems,proto3" json:"problems,omitempty"`
+	Problems []string `protobuf:"bytes,3,rep,name=problems,proto3" json:"problems,omitempty"`
+	// The name of each backup's branch, by the ID of the backup. Each restored or forced cluster writes a branch.
+	Branches      map[string]string `protobuf:"bytes,4,rep,name=branches,proto3" json:"branches,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1996,11 +1998,18 @@ func (x *ListBackupsResponse) GetProblems() []string {
 	return nil
 }
 
+func (x *ListBackupsResponse) GetBranches() map[string]string {
+	if x != nil {
+		return x.Branches
+	}
+	return nil
+}
+
 type VerifyBackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The location of the repository; "" for the policy's destination.
 	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
-	// Empty for the newest backup.
+	// Empty for the newest backup of this cluster.
 	Ids []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
 	All bool     `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
 	// Only read the data and compare its checksums. This needs no disk space and no maintenance task.
@@ -2857,11 +2866,15 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\x11CancelRunResponse\x12(\n" +
 	"\x03run\x18\x01 \x01(\v2\x16.upkeep.schedulepb.RunR\x03run\"6\n" +
 	"\x12ListBackupsRequest\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\"\x80\x01\n" +
+	"\vdestination\x18\x01 \x01(\tR\vdestination\"\x87\x02\n" +
 	"\x13ListBackupsResponse\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12+\n" +
 	"\abackups\x18\x02 \x03(\v2\x11.upkeep.v1.BackupR\abackups\x12\x1a\n" +
-	"\bproblems\x18\x03 \x03(\tR\bproblems\"x\n" +
+	"\bproblems\x18\x03 \x03(\tR\bproblems\x12H\n" +
+	"\bbranches\x18\x04 \x03(\v2,.upkeep.v1.ListBackupsResponse.BranchesEntryR\bbranches\x1a;\n" +
+	"\rBranchesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"x\n" +
 	"\x13VerifyBackupRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x10\n" +
@@ -2948,7 +2961,7 @@ func file_proto_upkeeppb_upkeep_proto_rawDescGZIP() []byte {
 	return file_proto_upkeeppb_upkeep_proto_rawDescData
 }
 
-var file_proto_upkeeppb_upkeep_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_proto_upkeeppb_upkeep_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_proto_upkeeppb_upkeep_proto_goTypes = []any{
 	(*StatusRequest)(nil),        // 0: upkeep.v1.StatusRequest
 	(*StatusResponse)(nil),       // 1: upkeep.v1.StatusResponse
@@ -2993,105 +3006,107 @@ var file_proto_upkeeppb_upkeep_proto_goTypes = []any{
 	(*LimitsResponse)(nil),       // 40: upkeep.v1.LimitsResponse
 	(*SetLimitRequest)(nil),      // 41: upkeep.v1.SetLimitRequest
 	(*SetLimitResponse)(nil),     // 42: upkeep.v1.SetLimitResponse
-	(*schedulepb.Task)(nil),      // 43: upkeep.schedulepb.Task
-	(*schedulepb.Pause)(nil),     // 44: upkeep.schedulepb.Pause
-	(*schedulepb.Policy)(nil),    // 45: upkeep.schedulepb.Policy
-	(*schedulepb.Waiting)(nil),   // 46: upkeep.schedulepb.Waiting
-	(*schedulepb.Run)(nil),       // 47: upkeep.schedulepb.Run
-	(*schedulepb.Outcome)(nil),   // 48: upkeep.schedulepb.Outcome
-	(*schedulepb.Figures)(nil),   // 49: upkeep.schedulepb.Figures
-	(schedulepb.Kind)(0),         // 50: upkeep.schedulepb.Kind
-	(*schedulepb.Parameter)(nil), // 51: upkeep.schedulepb.Parameter
-	(*schedulepb.Event)(nil),     // 52: upkeep.schedulepb.Event
-	(*schedulepb.Job)(nil),       // 53: upkeep.schedulepb.Job
-	(*schedulepb.LimitUse)(nil),  // 54: upkeep.schedulepb.LimitUse
-	(*schedulepb.SetLimit)(nil),  // 55: upkeep.schedulepb.SetLimit
-	(*schedulepb.Limit)(nil),     // 56: upkeep.schedulepb.Limit
+	nil,                          // 43: upkeep.v1.ListBackupsResponse.BranchesEntry
+	(*schedulepb.Task)(nil),      // 44: upkeep.schedulepb.Task
+	(*schedulepb.Pause)(nil),     // 45: upkeep.schedulepb.Pause
+	(*schedulepb.Policy)(nil),    // 46: upkeep.schedulepb.Policy
+	(*schedulepb.Waiting)(nil),   // 47: upkeep.schedulepb.Waiting
+	(*schedulepb.Run)(nil),       // 48: upkeep.schedulepb.Run
+	(*schedulepb.Outcome)(nil),   // 49: upkeep.schedulepb.Outcome
+	(*schedulepb.Figures)(nil),   // 50: upkeep.schedulepb.Figures
+	(schedulepb.Kind)(0),         // 51: upkeep.schedulepb.Kind
+	(*schedulepb.Parameter)(nil), // 52: upkeep.schedulepb.Parameter
+	(*schedulepb.Event)(nil),     // 53: upkeep.schedulepb.Event
+	(*schedulepb.Job)(nil),       // 54: upkeep.schedulepb.Job
+	(*schedulepb.LimitUse)(nil),  // 55: upkeep.schedulepb.LimitUse
+	(*schedulepb.SetLimit)(nil),  // 56: upkeep.schedulepb.SetLimit
+	(*schedulepb.Limit)(nil),     // 57: upkeep.schedulepb.Limit
 }
 var file_proto_upkeeppb_upkeep_proto_depIdxs = []int32{
-	43, // 0: upkeep.v1.StatusResponse.open:type_name -> upkeep.schedulepb.Task
-	44, // 1: upkeep.v1.StatusResponse.paused:type_name -> upkeep.schedulepb.Pause
-	45, // 2: upkeep.v1.StatusResponse.policy:type_name -> upkeep.schedulepb.Policy
-	46, // 3: upkeep.v1.StatusResponse.waiting:type_name -> upkeep.schedulepb.Waiting
-	47, // 4: upkeep.v1.StatusResponse.runs:type_name -> upkeep.schedulepb.Run
-	48, // 5: upkeep.v1.StatusResponse.outcomes:type_name -> upkeep.schedulepb.Outcome
-	49, // 6: upkeep.v1.StatusResponse.members:type_name -> upkeep.schedulepb.Figures
+	44, // 0: upkeep.v1.StatusResponse.open:type_name -> upkeep.schedulepb.Task
+	45, // 1: upkeep.v1.StatusResponse.paused:type_name -> upkeep.schedulepb.Pause
+	46, // 2: upkeep.v1.StatusResponse.policy:type_name -> upkeep.schedulepb.Policy
+	47, // 3: upkeep.v1.StatusResponse.waiting:type_name -> upkeep.schedulepb.Waiting
+	48, // 4: upkeep.v1.StatusResponse.runs:type_name -> upkeep.schedulepb.Run
+	49, // 5: upkeep.v1.StatusResponse.outcomes:type_name -> upkeep.schedulepb.Outcome
+	50, // 6: upkeep.v1.StatusResponse.members:type_name -> upkeep.schedulepb.Figures
 	4,  // 7: upkeep.v1.StatusResponse.alarms:type_name -> upkeep.v1.Alarm
 	6,  // 8: upkeep.v1.StatusResponse.next:type_name -> upkeep.v1.PlanStep
 	2,  // 9: upkeep.v1.StatusResponse.log:type_name -> upkeep.v1.Log
 	3,  // 10: upkeep.v1.Log.reasons:type_name -> upkeep.v1.PlainLogReason
-	50, // 11: upkeep.v1.PlanRequest.kind:type_name -> upkeep.schedulepb.Kind
-	51, // 12: upkeep.v1.PlanRequest.parameters:type_name -> upkeep.schedulepb.Parameter
-	45, // 13: upkeep.v1.PlanRequest.policy:type_name -> upkeep.schedulepb.Policy
-	50, // 14: upkeep.v1.PlanStep.kind:type_name -> upkeep.schedulepb.Kind
+	51, // 11: upkeep.v1.PlanRequest.kind:type_name -> upkeep.schedulepb.Kind
+	52, // 12: upkeep.v1.PlanRequest.parameters:type_name -> upkeep.schedulepb.Parameter
+	46, // 13: upkeep.v1.PlanRequest.policy:type_name -> upkeep.schedulepb.Policy
+	51, // 14: upkeep.v1.PlanStep.kind:type_name -> upkeep.schedulepb.Kind
 	6,  // 15: upkeep.v1.PlanResponse.steps:type_name -> upkeep.v1.PlanStep
-	49, // 16: upkeep.v1.PlanResponse.members:type_name -> upkeep.schedulepb.Figures
-	50, // 17: upkeep.v1.RunRequest.kind:type_name -> upkeep.schedulepb.Kind
-	51, // 18: upkeep.v1.RunRequest.parameters:type_name -> upkeep.schedulepb.Parameter
-	52, // 19: upkeep.v1.FollowResponse.event:type_name -> upkeep.schedulepb.Event
-	43, // 20: upkeep.v1.FollowResponse.open:type_name -> upkeep.schedulepb.Task
-	47, // 21: upkeep.v1.FollowResponse.run:type_name -> upkeep.schedulepb.Run
-	50, // 22: upkeep.v1.HistoryRequest.kind:type_name -> upkeep.schedulepb.Kind
-	52, // 23: upkeep.v1.HistoryResponse.events:type_name -> upkeep.schedulepb.Event
-	45, // 24: upkeep.v1.GetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
-	45, // 25: upkeep.v1.GetPolicyResponse.flags:type_name -> upkeep.schedulepb.Policy
-	45, // 26: upkeep.v1.GetPolicyResponse.set:type_name -> upkeep.schedulepb.Policy
-	45, // 27: upkeep.v1.SetPolicyRequest.policy:type_name -> upkeep.schedulepb.Policy
-	45, // 28: upkeep.v1.SetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
+	50, // 16: upkeep.v1.PlanResponse.members:type_name -> upkeep.schedulepb.Figures
+	51, // 17: upkeep.v1.RunRequest.kind:type_name -> upkeep.schedulepb.Kind
+	52, // 18: upkeep.v1.RunRequest.parameters:type_name -> upkeep.schedulepb.Parameter
+	53, // 19: upkeep.v1.FollowResponse.event:type_name -> upkeep.schedulepb.Event
+	44, // 20: upkeep.v1.FollowResponse.open:type_name -> upkeep.schedulepb.Task
+	48, // 21: upkeep.v1.FollowResponse.run:type_name -> upkeep.schedulepb.Run
+	51, // 22: upkeep.v1.HistoryRequest.kind:type_name -> upkeep.schedulepb.Kind
+	53, // 23: upkeep.v1.HistoryResponse.events:type_name -> upkeep.schedulepb.Event
+	46, // 24: upkeep.v1.GetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
+	46, // 25: upkeep.v1.GetPolicyResponse.flags:type_name -> upkeep.schedulepb.Policy
+	46, // 26: upkeep.v1.GetPolicyResponse.set:type_name -> upkeep.schedulepb.Policy
+	46, // 27: upkeep.v1.SetPolicyRequest.policy:type_name -> upkeep.schedulepb.Policy
+	46, // 28: upkeep.v1.SetPolicyResponse.policy:type_name -> upkeep.schedulepb.Policy
 	22, // 29: upkeep.v1.SetPolicyResponse.trials:type_name -> upkeep.v1.RuleTrial
-	45, // 30: upkeep.v1.SetPolicyResponse.before:type_name -> upkeep.schedulepb.Policy
-	50, // 31: upkeep.v1.ProgressResponse.kind:type_name -> upkeep.schedulepb.Kind
-	53, // 32: upkeep.v1.ProgressResponse.jobs:type_name -> upkeep.schedulepb.Job
+	46, // 30: upkeep.v1.SetPolicyResponse.before:type_name -> upkeep.schedulepb.Policy
+	51, // 31: upkeep.v1.ProgressResponse.kind:type_name -> upkeep.schedulepb.Kind
+	54, // 32: upkeep.v1.ProgressResponse.jobs:type_name -> upkeep.schedulepb.Job
 	27, // 33: upkeep.v1.RestoreResponse.progress:type_name -> upkeep.v1.RestoreProgress
-	47, // 34: upkeep.v1.CancelRunResponse.run:type_name -> upkeep.schedulepb.Run
+	48, // 34: upkeep.v1.CancelRunResponse.run:type_name -> upkeep.schedulepb.Run
 	34, // 35: upkeep.v1.ListBackupsResponse.backups:type_name -> upkeep.v1.Backup
-	34, // 36: upkeep.v1.VerifyBackupResponse.backups:type_name -> upkeep.v1.Backup
-	35, // 37: upkeep.v1.Backup.verification:type_name -> upkeep.v1.BackupVerification
-	2,  // 38: upkeep.v1.SetPlainLogResponse.log:type_name -> upkeep.v1.Log
-	38, // 39: upkeep.v1.SetPlainLogResponse.not_ready:type_name -> upkeep.v1.MemberNotReady
-	54, // 40: upkeep.v1.LimitsResponse.limits:type_name -> upkeep.schedulepb.LimitUse
-	38, // 41: upkeep.v1.LimitsResponse.missing:type_name -> upkeep.v1.MemberNotReady
-	55, // 42: upkeep.v1.SetLimitRequest.limit:type_name -> upkeep.schedulepb.SetLimit
-	56, // 43: upkeep.v1.SetLimitResponse.limit:type_name -> upkeep.schedulepb.Limit
-	0,  // 44: upkeep.v1.Upkeep.Status:input_type -> upkeep.v1.StatusRequest
-	5,  // 45: upkeep.v1.Upkeep.Plan:input_type -> upkeep.v1.PlanRequest
-	8,  // 46: upkeep.v1.Upkeep.Run:input_type -> upkeep.v1.RunRequest
-	10, // 47: upkeep.v1.Upkeep.Follow:input_type -> upkeep.v1.FollowRequest
-	12, // 48: upkeep.v1.Upkeep.Pause:input_type -> upkeep.v1.PauseRequest
-	14, // 49: upkeep.v1.Upkeep.Resume:input_type -> upkeep.v1.ResumeRequest
-	16, // 50: upkeep.v1.Upkeep.History:input_type -> upkeep.v1.HistoryRequest
-	18, // 51: upkeep.v1.Upkeep.GetPolicy:input_type -> upkeep.v1.GetPolicyRequest
-	20, // 52: upkeep.v1.Upkeep.SetPolicy:input_type -> upkeep.v1.SetPolicyRequest
-	23, // 53: upkeep.v1.Upkeep.Progress:input_type -> upkeep.v1.ProgressRequest
-	28, // 54: upkeep.v1.Upkeep.CancelRun:input_type -> upkeep.v1.CancelRunRequest
-	30, // 55: upkeep.v1.Upkeep.ListBackups:input_type -> upkeep.v1.ListBackupsRequest
-	32, // 56: upkeep.v1.Upkeep.VerifyBackup:input_type -> upkeep.v1.VerifyBackupRequest
-	25, // 57: upkeep.v1.Upkeep.Restore:input_type -> upkeep.v1.RestoreRequest
-	36, // 58: upkeep.v1.Upkeep.SetPlainLog:input_type -> upkeep.v1.SetPlainLogRequest
-	39, // 59: upkeep.v1.Upkeep.Limits:input_type -> upkeep.v1.LimitsRequest
-	41, // 60: upkeep.v1.Upkeep.SetLimit:input_type -> upkeep.v1.SetLimitRequest
-	1,  // 61: upkeep.v1.Upkeep.Status:output_type -> upkeep.v1.StatusResponse
-	7,  // 62: upkeep.v1.Upkeep.Plan:output_type -> upkeep.v1.PlanResponse
-	9,  // 63: upkeep.v1.Upkeep.Run:output_type -> upkeep.v1.RunResponse
-	11, // 64: upkeep.v1.Upkeep.Follow:output_type -> upkeep.v1.FollowResponse
-	13, // 65: upkeep.v1.Upkeep.Pause:output_type -> upkeep.v1.PauseResponse
-	15, // 66: upkeep.v1.Upkeep.Resume:output_type -> upkeep.v1.ResumeResponse
-	17, // 67: upkeep.v1.Upkeep.History:output_type -> upkeep.v1.HistoryResponse
-	19, // 68: upkeep.v1.Upkeep.GetPolicy:output_type -> upkeep.v1.GetPolicyResponse
-	21, // 69: upkeep.v1.Upkeep.SetPolicy:output_type -> upkeep.v1.SetPolicyResponse
-	24, // 70: upkeep.v1.Upkeep.Progress:output_type -> upkeep.v1.ProgressResponse
-	29, // 71: upkeep.v1.Upkeep.CancelRun:output_type -> upkeep.v1.CancelRunResponse
-	31, // 72: upkeep.v1.Upkeep.ListBackups:output_type -> upkeep.v1.ListBackupsResponse
-	33, // 73: upkeep.v1.Upkeep.VerifyBackup:output_type -> upkeep.v1.VerifyBackupResponse
-	26, // 74: upkeep.v1.Upkeep.Restore:output_type -> upkeep.v1.RestoreResponse
-	37, // 75: upkeep.v1.Upkeep.SetPlainLog:output_type -> upkeep.v1.SetPlainLogResponse
-	40, // 76: upkeep.v1.Upkeep.Limits:output_type -> upkeep.v1.LimitsResponse
-	42, // 77: upkeep.v1.Upkeep.SetLimit:output_type -> upkeep.v1.SetLimitResponse
-	61, // [61:78] is the sub-list for method output_type
-	44, // [44:61] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	43, // 36: upkeep.v1.ListBackupsResponse.branches:type_name -> upkeep.v1.ListBackupsResponse.BranchesEntry
+	34, // 37: upkeep.v1.VerifyBackupResponse.backups:type_name -> upkeep.v1.Backup
+	35, // 38: upkeep.v1.Backup.verification:type_name -> upkeep.v1.BackupVerification
+	2,  // 39: upkeep.v1.SetPlainLogResponse.log:type_name -> upkeep.v1.Log
+	38, // 40: upkeep.v1.SetPlainLogResponse.not_ready:type_name -> upkeep.v1.MemberNotReady
+	55, // 41: upkeep.v1.LimitsResponse.limits:type_name -> upkeep.schedulepb.LimitUse
+	38, // 42: upkeep.v1.LimitsResponse.missing:type_name -> upkeep.v1.MemberNotReady
+	56, // 43: upkeep.v1.SetLimitRequest.limit:type_name -> upkeep.schedulepb.SetLimit
+	57, // 44: upkeep.v1.SetLimitResponse.limit:type_name -> upkeep.schedulepb.Limit
+	0,  // 45: upkeep.v1.Upkeep.Status:input_type -> upkeep.v1.StatusRequest
+	5,  // 46: upkeep.v1.Upkeep.Plan:input_type -> upkeep.v1.PlanRequest
+	8,  // 47: upkeep.v1.Upkeep.Run:input_type -> upkeep.v1.RunRequest
+	10, // 48: upkeep.v1.Upkeep.Follow:input_type -> upkeep.v1.FollowRequest
+	12, // 49: upkeep.v1.Upkeep.Pause:input_type -> upkeep.v1.PauseRequest
+	14, // 50: upkeep.v1.Upkeep.Resume:input_type -> upkeep.v1.ResumeRequest
+	16, // 51: upkeep.v1.Upkeep.History:input_type -> upkeep.v1.HistoryRequest
+	18, // 52: upkeep.v1.Upkeep.GetPolicy:input_type -> upkeep.v1.GetPolicyRequest
+	20, // 53: upkeep.v1.Upkeep.SetPolicy:input_type -> upkeep.v1.SetPolicyRequest
+	23, // 54: upkeep.v1.Upkeep.Progress:input_type -> upkeep.v1.ProgressRequest
+	28, // 55: upkeep.v1.Upkeep.CancelRun:input_type -> upkeep.v1.CancelRunRequest
+	30, // 56: upkeep.v1.Upkeep.ListBackups:input_type -> upkeep.v1.ListBackupsRequest
+	32, // 57: upkeep.v1.Upkeep.VerifyBackup:input_type -> upkeep.v1.VerifyBackupRequest
+	25, // 58: upkeep.v1.Upkeep.Restore:input_type -> upkeep.v1.RestoreRequest
+	36, // 59: upkeep.v1.Upkeep.SetPlainLog:input_type -> upkeep.v1.SetPlainLogRequest
+	39, // 60: upkeep.v1.Upkeep.Limits:input_type -> upkeep.v1.LimitsRequest
+	41, // 61: upkeep.v1.Upkeep.SetLimit:input_type -> upkeep.v1.SetLimitRequest
+	1,  // 62: upkeep.v1.Upkeep.Status:output_type -> upkeep.v1.StatusResponse
+	7,  // 63: upkeep.v1.Upkeep.Plan:output_type -> upkeep.v1.PlanResponse
+	9,  // 64: upkeep.v1.Upkeep.Run:output_type -> upkeep.v1.RunResponse
+	11, // 65: upkeep.v1.Upkeep.Follow:output_type -> upkeep.v1.FollowResponse
+	13, // 66: upkeep.v1.Upkeep.Pause:output_type -> upkeep.v1.PauseResponse
+	15, // 67: upkeep.v1.Upkeep.Resume:output_type -> upkeep.v1.ResumeResponse
+	17, // 68: upkeep.v1.Upkeep.History:output_type -> upkeep.v1.HistoryResponse
+	19, // 69: upkeep.v1.Upkeep.GetPolicy:output_type -> upkeep.v1.GetPolicyResponse
+	21, // 70: upkeep.v1.Upkeep.SetPolicy:output_type -> upkeep.v1.SetPolicyResponse
+	24, // 71: upkeep.v1.Upkeep.Progress:output_type -> upkeep.v1.ProgressResponse
+	29, // 72: upkeep.v1.Upkeep.CancelRun:output_type -> upkeep.v1.CancelRunResponse
+	31, // 73: upkeep.v1.Upkeep.ListBackups:output_type -> upkeep.v1.ListBackupsResponse
+	33, // 74: upkeep.v1.Upkeep.VerifyBackup:output_type -> upkeep.v1.VerifyBackupResponse
+	26, // 75: upkeep.v1.Upkeep.Restore:output_type -> upkeep.v1.RestoreResponse
+	37, // 76: upkeep.v1.Upkeep.SetPlainLog:output_type -> upkeep.v1.SetPlainLogResponse
+	40, // 77: upkeep.v1.Upkeep.Limits:output_type -> upkeep.v1.LimitsResponse
+	42, // 78: upkeep.v1.Upkeep.SetLimit:output_type -> upkeep.v1.SetLimitResponse
+	62, // [62:79] is the sub-list for method output_type
+	45, // [45:62] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_proto_upkeeppb_upkeep_proto_init() }
@@ -3105,7 +3120,7 @@ func file_proto_upkeeppb_upkeep_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_upkeeppb_upkeep_proto_rawDesc), len(file_proto_upkeeppb_upkeep_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -104,7 +104,8 @@ func backupOptions(u *Upkeep, preset Upkeep) []*option {
 		text("upkeep-backup-window", upkeepSection, "", "Time window in which backups may be taken, in the format of --upkeep-window. Empty means any time.", &u.BackupWindow),
 		whole("upkeep-backup-keep-count", upkeepSection, strconv.Itoa(preset.BackupKeepCount),
 			"Number of full backups to keep, together with the incremental backups that depend on them. "+
-				"0 means no limit, which is the default if the age or the size is limited.", &u.BackupKeepCount),
+				"0 means no limit, which is the default if the age or the size is limited. If no limit is set, each "+
+				"of the last 7 intervals of full backups keeps one, and there are at most 14.", &u.BackupKeepCount),
 		span("upkeep-backup-keep-age", upkeepSection, 0, "Period for which a restore to any point in time must stay possible. Backups that are not needed for this are removed. 0 means no limit.", &u.BackupKeepAge),
 		size("upkeep-backup-keep-bytes", upkeepSection, "0", "Maximum total size of the backups. The latest valid full backup is always kept. 0 means no limit.", &u.BackupKeepBytes),
 		truth("upkeep-backup-compress", upkeepSection, preset.BackupCompress, "Compress backups with zstd.", &u.BackupCompress),

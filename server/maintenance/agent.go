@@ -200,7 +200,7 @@ func withDetails(outcome *schedulepb.Outcome, task *schedulepb.Task, s *schedule
 		return outcome
 	}
 	for _, p := range backupDetails(s) {
-		if p.Name == DetailBackupAt || p.Name == DetailFullAt || p.Name == DetailRepository {
+		if p.Name == DetailBackupAt || p.Name == DetailFullAt || p.Name == DetailRepository || p.Name == DetailOutlook {
 			outcome.Details = append(outcome.Details, p)
 		}
 	}

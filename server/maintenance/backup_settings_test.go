@@ -12,6 +12,7 @@ import (
 func TestBackupSettings(t *testing.T) {
 	for _, want := range []BackupSettings{
 		{},
+		{KeepCount: 7, KeepInterval: time.Hour},
 		{Full: true, Destination: "/b", Elsewhere: true, Compress: true, SkipVerify: true, FullInterval: time.Hour, KeepCount: 3, KeepAge: time.Minute, KeepBytes: 1 << 40},
 	} {
 		if got, err := ParseBackup(want.parameters()); err != nil || got != want {

@@ -22,6 +22,7 @@ type Sources struct {
 	WriteDelay                             func() float64 // total delay of writes because of the debt, in seconds
 	AuthRevision                           func() uint64
 	BackupTime, BackupAge                  func() float64 // of the latest backup of the cluster
+	RestoreBlocked                         func() bool
 
 	ExpiringCertificates   func() int64
 	CertificateSecondsLeft func() float64
@@ -94,6 +95,8 @@ func (m *Metrics) Observe(s Sources) {
 	}
 	level(r, "upkeep_backup_last_timestamp_seconds", "When the cluster's newest backup was taken, by whichever member; 0 if none is known.", s.BackupTime)
 	level(r, "upkeep_backup_last_age_seconds", "How old that is; +Inf if there is none, 0 where no backups are to be taken.", s.BackupAge)
+	truth("upkeep_backup_restore_blocked",
+		"1 if a restore of the newest backup would fail, or would ask which cluster is meant.", s.RestoreBlocked)
 	level(r, "upkeep_lease_total", "Leases.", s.Leases)
 	level(r, "upkeep_client_connections", "Open connections of clients, on all ports but those of peers.", s.ClientConnections)
 	level(r, "upkeep_client_connections_limit", "Connections that clients may have, by the limit of file descriptors; 0 if there is none.", s.MaxClientConnections)

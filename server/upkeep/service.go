@@ -93,6 +93,9 @@ func (s Service) Status(ctx context.Context) (*upkeeppb.StatusResponse, error) {
 	if warning := maintenance.FewVoters(in, s.View.Flags()); warning != "" {
 		resp.Problems = append(resp.Problems, warning)
 	}
+	if problem := s.Backups.RestoreProblem(); problem != "" {
+		resp.Problems = append(resp.Problems, problem)
+	}
 	for _, a := range in.Alarms {
 		_, member := s.Cluster.Member(a.MemberID)
 		resp.Alarms = append(resp.Alarms, &upkeeppb.Alarm{Type: a.Alarm.String(), Member: a.MemberID, InCluster: member})

@@ -42,7 +42,7 @@ AWS_SECRET_ACCESS_KEY or from ~/.aws/credentials.`,
   # Show which backups would be removed if ten full backups were kept
   %[1]s backup prune --repository /var/backups/upkeep --keep-count 10 --dry-run`, programName),
 	}
-	cmd.AddCommand(newBackupList(a), newBackupRun(a), newBackupVerify(a), newBackupPrune(a))
+	cmd.AddCommand(newBackupList(a), newBackupRun(a), newBackupVerify(a), newBackupPrune(a), newBackupDrop(a))
 	return cmd
 }
 
@@ -83,7 +83,9 @@ func newBackupList(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Args: cobra.NoArgs, Short: "Lists the backups in a repository, oldest first",
 		Long: `Lists the backups in a repository, oldest first. Without --repository, it asks a
-member for the backups in the repository of the current policy.`,
+member for the backups in the repository of the current policy. If the
+repository has several branches, it also describes each of them on standard
+error, and the table has a column with the branch.`,
 	}
 	location := cmd.Flags().String("repository", "", "repository: a directory or s3://bucket/prefix?endpoint=URL (default: the repository of the cluster)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -91,11 +93,11 @@ member for the backups in the repository of the current policy.`,
 		if err != nil {
 			return err
 		}
-		manifests, problems, where, err := a.backupsOf(cmd, *location)
+		listing, problems, where, err := a.backupsOf(cmd, *location)
 		if err != nil {
 			return err
 		}
-		if err := out.Print(printer.Backups(manifests)); err != nil {
+		if err := listing.Print(out, a.err); err != nil {
 			return err
 		}
 		for _, problem := range problems {
@@ -111,29 +113,33 @@ member for the backups in the repository of the current policy.`,
 
 // backupsOf returns the backups in the repository at location. If location is empty, it returns the backups in the
 // cluster's own repository.
-func (a *app) backupsOf(cmd *cobra.Command, location string) (manifests []*backup.Manifest, problems []string, where string, err error) {
+func (a *app) backupsOf(
+	cmd *cobra.Command, location string,
+) (listing printer.BackupListing, problems []string, where string, err error) {
 	if location == "" {
 		err = a.askMember(cmd, func(ctx context.Context, client *clientv3.Client) error {
 			r, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).ListBackups(ctx, &upkeeppb.ListBackupsRequest{})
 			if err == nil {
-				manifests, problems, where = manifestsOf(r.Backups), r.Problems, r.Destination
+				listing = printer.BackupListing{Backups: manifestsOf(r.Backups), Branches: r.Branches}
+				problems, where = r.Problems, r.Destination
 			}
 			return err
 		})
-		return manifests, problems, where, err
+		return listing, problems, where, err
 	}
 	r, err := openRepository(location)
 	if err != nil {
-		return nil, nil, "", err
+		return listing, nil, "", err
 	}
 	inventory, err := r.List(cmd.Context())
 	if err != nil {
-		return nil, nil, "", err
+		return listing, nil, "", err
 	}
 	for _, problem := range inventory.Problems {
 		problems = append(problems, fmt.Sprint(problem))
 	}
-	return inventory.Backups, problems, r.Location(), nil
+	listing = printer.BackupListing{Backups: inventory.Backups, Branches: inventory.Branches()}
+	return listing, problems, r.Location(), nil
 }
 
 // manifestsOf converts a member's response to manifests.
@@ -163,9 +169,11 @@ func newBackupVerify(a *app) *cobra.Command {
 		Short: "Verifies backups by restoring them and comparing hashes",
 		Long: `Restores each backup, together with the backups that it is based on, to a
 temporary directory, and compares its HashKV with the one that the member
-recorded. Without arguments, it verifies the newest backup. The result is stored
-in the repository. Without --repository, a member of the cluster verifies the
-backups in the repository of the policy, as a maintenance task.`,
+recorded. The result is stored in the repository. Without --repository, a member
+verifies backups in the repository of the policy, as a maintenance task.
+
+Without arguments, it verifies the newest backup of the cluster or, with
+--repository, the newest backup of each branch that a restore would offer.`,
 	}
 	location := cmd.Flags().String("repository", "", "repository: a directory or s3://bucket/prefix?endpoint=URL (default: the repository of the cluster)")
 	all := cmd.Flags().Bool("all", false, "verify every backup")
@@ -254,7 +262,8 @@ func newBackupPrune(a *app) *cobra.Command {
 		Short: "Removes old backups",
 		Long: `Removes the oldest full backups until the limits are met, together with the
 incremental backups that are based on them. It never removes the newest verified
-full backup. Run it with --dry-run first.`,
+full backup. The limits apply to each branch, and "backup drop" removes a whole
+one. Run it with --dry-run first.`,
 	}
 	open := repositoryFlag(cmd, "repository")
 	var keep backup.Retention
@@ -280,22 +289,27 @@ full backup. Run it with --dry-run first.`,
 			return err
 		}
 		decisions, err := r.Prune(cmd.Context(), clusterID, keep, *dryRun)
-		done := map[bool]string{true: "would remove", false: "removed"}[*dryRun]
-		for _, d := range decisions {
-			what := "keep"
-			if d.Remove {
-				what = done
-			}
-			fmt.Fprintf(a.out, "%s %s (%s): %s\n", what, d.Backup.ID,
-				humanize.IBytes(uint64(d.Backup.Object.SizeBytes)), d.Reason)
-		}
-		if remains := new(backup.RemainsError); errors.As(err, &remains) {
-			fmt.Fprintln(a.err, "Warning:", remains)
-			return nil
-		}
-		return err
+		return a.reportRemovals(decisions, *dryRun, err)
 	}
 	return cmd
+}
+
+// reportRemovals prints the results of removing backups, and returns the error unless it is only a warning.
+func (a *app) reportRemovals(decisions []backup.Decision, dryRun bool, err error) error {
+	done := map[bool]string{true: "would remove", false: "removed"}[dryRun]
+	for _, d := range decisions {
+		what := "keep"
+		if d.Remove {
+			what = done
+		}
+		fmt.Fprintf(a.out, "%s %s (%s): %s\n", what, d.Backup.ID,
+			humanize.IBytes(uint64(d.Backup.Object.SizeBytes)), d.Reason)
+	}
+	if remains := new(backup.RemainsError); errors.As(err, &remains) {
+		fmt.Fprintln(a.err, "Warning:", remains)
+		return nil
+	}
+	return err
 }
 
 func parseClusterID(text string) (uint64, error) {

@@ -170,4 +170,5 @@ func describePlan(out io.Writer, plan *backup.RestorePlan, target backup.Target)
 	}
 	last := plan.Chain[len(plan.Chain)-1]
 	fmt.Fprintf(out, "Users, roles and leases are those of backup %s\n", last.ID)
+	fmt.Fprintf(out, "For the same data on other members, use --backup %s --to-revision %d\n", last.ID, plan.Revision)
 }

@@ -104,7 +104,7 @@ watch a
 
 // fileCommands lists the commands that never connect to the cluster.
 var fileCommands = []string{
-	"backup list", "backup prune", "backup verify", "check", "completion", "hashkv", "inspect", "migrate", "options",
+	"backup list", "backup drop", "backup prune", "backup verify", "check", "completion", "hashkv", "inspect", "migrate", "options",
 	"snapshot restore", "snapshot status", "snapshot verify", "version",
 }
 

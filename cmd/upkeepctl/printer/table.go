@@ -62,6 +62,11 @@ func cellsOf(response any) (header string, rows [][]string) {
 	case FileHash:
 		header = "HASH|HASH REVISION|COMPACT REVISION"
 		rows = [][]string{fileHashRow(r)}
+	case BackupListing:
+		header = backupHeader + "|BRANCH"
+		for _, m := range r.Backups {
+			rows = append(rows, append(backupRow(m), r.Branches[m.ID]))
+		}
 	case Backups:
 		header = backupHeader
 		for _, m := range r {

@@ -48,6 +48,10 @@ func restoreNewest(ctx context.Context, location string, open func(string) (back
 		return err
 	}
 	plan, err := backup.NewRepository(store).PlanRestore(ctx, backup.Target{})
+	if errors.Is(err, backup.ErrOtherCluster) {
+		return fmt.Errorf("%w. These are flags of `upkeepctl restore`: run it with --data-dir DIR, and then use "+
+			"DIR/member/snap/db here", err)
+	}
 	if err == nil {
 		_, err = plan.Run(ctx, o)
 	}
