@@ -27,7 +27,7 @@ func (b *Backend) write(j *job) (err error) {
 		j.worked, err = pace.Worked(write)
 	}
 	if errors.Is(err, ErrCorrupt) {
-		b.Condemn(err)
+		b.content().note(err, everything)
 	}
 	return err
 }
@@ -45,7 +45,7 @@ func (b *Backend) writeNow(j *job) (err error) {
 	if err := b.lastFailure.check(&b.cfg); err != nil {
 		return err
 	}
-	tx, err := b.current.db.Begin(true)
+	tx, err := beginTx(b.current.db, true)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,11 @@ func (b *Backend) writeNow(j *job) (err error) {
 // still use the previous state, and a crash may bring it back. Therefore no further commit is allowed.
 func (b *Backend) afterFailedCommit(id int, err error) error {
 	newest := id
-	viewErr := b.current.db.View(func(tx *bolt.Tx) error { newest = tx.ID(); return nil })
+	tx, viewErr := beginTx(b.current.db, false)
+	if viewErr == nil {
+		newest = tx.ID()
+		viewErr = tx.Rollback()
+	}
 	if newest < id {
 		return err
 	}

@@ -1,19 +1,23 @@
 package backend
 
 import (
-	"context"
+	"crypto/rand"
 	"errors"
 	"math"
-	"runtime/debug"
 	"sync/atomic"
 
-	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
-// Any read may find that the file is damaged. The backend remembers this until the file is replaced, or until Verify
-// finds no damage any more. Meanwhile it makes no copies of the file. Its owner decides on everything else.
+// Any read may find that the file is damaged. The backend remembers the gravest of three findings:
+//
+//	finding                                          damage.UpTo   ends with another file, or
+//	the disk has failed to read a page               suspicion     when Verify finds no damage
+//	a change is wrong or missing                     a revision    when Verify finds no damage
+//	a small bucket is wrong, or Condemn was called   everything    never
+//
+// Meanwhile it makes no copies of the file. Its owner decides on everything else.
 
 // content is the knowledge about the data in a file. It passes to the copy of a defragmentation, but not to a file from
 // another member. So a late read of a replaced file cannot accuse the new one.
@@ -29,22 +33,35 @@ type damage struct {
 	// UpTo is the newest revision that may be affected. A start can use the file only if it has the checksums of all
 	// changes up to this revision.
 	UpTo int64 `json:"upTo"`
+	// Mark is a random text that RecordDamage writes into the file, by which a start recognizes the damaged data.
+	Mark string `json:"mark,omitempty"`
 }
 
-// everything is the value of damage.UpTo if no checksums can tell the damaged data from the rest.
-const everything = math.MaxInt64
+// Special values of damage.UpTo.
+const (
+	suspicion  = 0             // no data is known to be wrong, so a start needs no checksums
+	everything = math.MaxInt64 // no checksums can tell the damaged data from the rest
+)
 
 func (d *damage) Error() string        { return d.Reason }
 func (d *damage) Is(target error) bool { return target == ErrCorrupt }
 
-// note records damage, unless damage of the same kind is already known.
+// note records damage, unless a finding of the same or a graver kind is already known.
 func (c *content) note(reason error, upTo int64) {
+	if errors.Is(reason, errReadFailed) {
+		upTo = suspicion
+	}
 	for {
-		known := c.damage.Load()
-		if known != nil && (known.UpTo == everything || upTo != everything) {
+		known, found := c.damage.Load(), &damage{Reason: reason.Error(), UpTo: upTo}
+		switch {
+		case known == nil:
+			found.Mark = rand.Text()
+		case upTo > known.UpTo && (known.UpTo == suspicion || upTo == everything):
+			found.Mark = known.Mark
+		default:
 			return
 		}
-		if c.damage.CompareAndSwap(known, &damage{reason.Error(), upTo}) {
+		if c.damage.CompareAndSwap(known, found) {
 			routine.Signal(c.found)
 			return
 		}
@@ -68,7 +85,10 @@ func (s *sharedTx) damaged(bucket schema.Bucket, reason error) error {
 	if s.handle != nil { // otherwise, the file is only a temporary copy
 		s.handle.content.note(reason, upTo)
 	}
-	return &damage{reason.Error(), upTo}
+	if errors.Is(reason, errReadFailed) {
+		return reason // it must stay a suspicion if the caller reports it again
+	}
+	return &damage{Reason: reason.Error(), UpTo: upTo}
 }
 
 // guard calls read, which uses the pages of a bucket, and records the damage that read meets.
@@ -80,26 +100,15 @@ func (s *sharedTx) guard(bucket schema.Bucket, read func() error) error {
 	return err
 }
 
-// catch calls use. On a damaged page, bbolt panics, or follows an offset to memory that is not mapped. In both cases,
-// catch returns an error that matches ErrCorrupt.
-func catch(use func() error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = boltfile.Corruptf("a page cannot be read: %v", reason)
-		}
-	}()
-	return use()
-}
-
-// ReportDamage records that a change in bucket Key of this view is wrong or missing.
+// ReportDamage records that a change in bucket Key of this view is wrong or missing. It does nothing after the disk
+// has failed in a call of Get, because the change then only seems to be missing, and the failure is already recorded.
 func (v *View) ReportDamage(reason error) {
-	if v.shared != nil {
+	if v.shared != nil && !v.getFailed.Load() {
 		_ = v.shared.damaged(schema.Key, reason)
 	}
 }
 
-// DamagedUpTo returns the newest revision that the known damage may affect, or 0 if none is known.
+// DamagedUpTo returns the newest revision that the known damage may affect, or 0 if no data is known to be wrong.
 func (v *View) DamagedUpTo() int64 {
 	if v.shared != nil {
 		if d := v.shared.handle.content.damage.Load(); d != nil {
@@ -132,12 +141,6 @@ func (b *Backend) Damage() error { return b.content().err() }
 // DamageChanged returns a channel that receives a signal whenever the result of Damage may have changed. It must have
 // only one receiver.
 func (b *Backend) DamageChanged() <-chan struct{} { return b.damageChanged }
-
-// RecordDamage makes the result of Damage durable. Otherwise, a start after a crash could take damaged data for
-// correct.
-func (b *Backend) RecordDamage(ctx context.Context) error {
-	return b.pipeline.exclusively(ctx, b.unseal)
-}
 
 // refuseCopy returns an error if the file is known to be damaged.
 func (b *Backend) refuseCopy() error {

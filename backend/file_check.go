@@ -127,7 +127,8 @@ func (b *Backend) CompleteCheck(ctx context.Context) error {
 }
 
 // Verify checks all pages and all pairs of the file, at the pace of background work. If it finds damage, the error
-// matches ErrCorrupt. Otherwise the backend forgets earlier damage to changes, which a compaction may have deleted.
+// matches ErrCorrupt. Otherwise the backend forgets failed reads, and earlier damage to changes: the read may have been
+// wrong and not the file, or a compaction may have deleted these changes.
 //
 // Verify pauses during a defragmentation, which checks the same changes and needs the same disk. It then continues in
 // the new file.

@@ -127,7 +127,7 @@ var errOldState = boltfile.Corruptf("the newest meta page is not valid")
 // sharedTxOf returns a sharedTx without a handle. The caller must keep the file open, and must
 // roll back the transaction itself.
 func sharedTxOf(db *bolt.DB, file *os.File) (*sharedTx, error) {
-	tx, err := db.Begin(false)
+	tx, err := beginTx(db, false)
 	if err != nil {
 		return nil, err
 	}
@@ -211,8 +211,14 @@ func (s *sharedTx) end() error {
 
 // get returns the value of a key in bucket Key, or nil if the key does not exist or its page is damaged. The bytes are
 // part of the memory map, so they are valid only until the sharedTx is released.
-func (s *sharedTx) get(key []byte) (value []byte) {
-	_ = s.guard(schema.Key, func() error {
+func (s *sharedTx) get(key []byte) []byte {
+	value, _ := s.lookUp(key) // the damage is recorded
+	return value
+}
+
+// lookUp is like get, but also returns the error for a damaged page.
+func (s *sharedTx) lookUp(key []byte) (value []byte, err error) {
+	err = s.guard(schema.Key, func() error {
 		c := s.cursors.Get().(*bolt.Cursor)
 		k, v := c.Seek(key)
 		s.cursors.Put(c)
@@ -221,7 +227,7 @@ func (s *sharedTx) get(key []byte) (value []byte) {
 		}
 		return nil
 	})
-	return value
+	return value, err
 }
 
 // readable returns v after reading its last byte. If damage has made v longer than the file, the fault occurs here,

@@ -47,7 +47,7 @@ func (b *Backend) PrepareReplacement(ctx context.Context, file string, keep []sc
 				return err
 			}
 		}
-		return nil
+		return removeMark(tx)
 	})
 	if err == nil {
 		err = db.Sync()

@@ -1,7 +1,9 @@
 package backend
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // A seal lets a start find the damage that has occurred since a clean stop. For a large file, it also saves the time
@@ -75,7 +78,7 @@ func refused(path string, reason error) error {
 
 // checkSmall returns an error if a start cannot rely on the buckets other than Key.
 func (s *seal) checkSmall(tx *bolt.Tx) error {
-	if s.Damage != nil && s.Damage.UpTo == everything {
+	if s.accuses(tx) && s.Damage.UpTo == everything {
 		return s.Damage
 	}
 	if s.Sums == nil {
@@ -88,7 +91,7 @@ func (s *seal) checkSmall(tx *bolt.Tx) error {
 	// Each new file numbers its transactions from the start, so another program, or another copy, may have the sealed
 	// state by chance. It then differs in the applied index and in other pairs, too. Damage to that many bytes would
 	// also break the page.
-	applied := uint64Of(tx.Bucket(schema.Meta.Bytes()), schema.MetaConsistentIndex)
+	applied := appliedIn(tx)
 	if applied != s.Sums.Applied && sum-appliedSum(applied) != s.Sums.Small-appliedSum(s.Sums.Applied) {
 		s.provenance, s.Sums = Foreign, nil
 		return nil
@@ -106,16 +109,18 @@ func (b *Backend) breakSeal(s seal, shared *sharedTx) error {
 	if err := b.current.learn(shared); err != nil {
 		return fmt.Errorf("%s: %w", b.cfg.Path, err)
 	}
+	if s.accuses(shared.tx) {
+		s.Damage.Mark = cmp.Or(s.Damage.Mark, rand.Text()) // the seal of 0.8.0 has none
+		b.current.content.damage.Store(s.Damage)
+		routine.Signal(b.damageChanged)
+	}
 	err := s.checkSmall(shared.tx)
-	if err == nil && s.Sums != nil && s.Sums.Revision != shared.written.revision {
+	if err == nil && s.Sums != nil && s.Sums.Revision != unknownRevision && s.Sums.Revision != shared.written.revision {
 		err = boltfile.Corruptf("the history ends at revision %d instead of %d",
 			shared.written.revision, s.Sums.Revision)
 	}
 	if err != nil {
-		return errors.Join(refused(b.cfg.Path, shared.damaged(schema.Meta, err)), b.unseal())
-	}
-	if s.Damage != nil {
-		b.current.content.note(s.Damage, s.Damage.UpTo)
+		return errors.Join(refused(b.cfg.Path, shared.damaged(schema.Meta, err)), b.unsealAt(shared))
 	}
 	if s.Sums != nil && s.Sums.Changes != nil {
 		if sum, err := shared.sumChanges(); err == nil && sum != *s.Sums.Changes {
@@ -124,7 +129,7 @@ func (b *Backend) breakSeal(s seal, shared *sharedTx) error {
 	}
 	b.provenance.Store(int32(s.provenance))
 	b.SetTrusted(s.Trusted || s.provenance != Sealed && shared.index > 0)
-	return b.unseal()
+	return b.unsealAt(shared)
 }
 
 // sumChanges returns the value of sealedSums.Changes.
@@ -138,8 +143,12 @@ func (s *sharedTx) sumChanges() (sum uint64, err error) {
 
 // unseal replaces the seal with one that has only the known damage, or removes it if there is none. No commit may be
 // in progress.
-func (b *Backend) unseal() (err error) {
-	if s := (seal{Damage: b.current.content.damage.Load()}); s.Damage != nil && !b.cfg.NoChecksums {
+func (b *Backend) unseal() error { return b.unsealAt(b.state.Load().shared) }
+
+// unsealAt is like unseal. shared is the newest state, which need not be installed yet.
+func (b *Backend) unsealAt(shared *sharedTx) (err error) {
+	var s seal
+	if s.recordDamage(shared); s.Damage != nil && !b.cfg.NoChecksums {
 		if s.State, err = boltfile.StateOf(b.current.file); err != nil {
 			return err
 		}
@@ -173,7 +182,7 @@ func (b *Backend) writeSeal(shared *sharedTx) (err error) {
 	large := shared.tx.Size() >= b.cfg.largeBytes
 	if !b.cfg.NoChecksums {
 		s.Sums = shared.sealedSums(!large)
-		s.Damage = b.current.content.damage.Load()
+		s.recordDamage(shared)
 	}
 	var listErr error
 	// Without syncs, a power failure could leave the seal, but not the pages.
@@ -195,7 +204,7 @@ func (b *Backend) writeSeal(shared *sharedTx) (err error) {
 // sealedSums returns the checksums for a seal, with that of bucket Key if changes is set. It records any damage that it
 // meets, because the seal must not confirm damaged data.
 func (s *sharedTx) sealedSums(changes bool) *sealedSums {
-	sums := &sealedSums{Applied: s.index, Small: s.written.small}
+	sums := &sealedSums{Applied: s.index, Small: s.written.small, Revision: unknownRevision}
 	err := s.guard(schema.Key, func() error {
 		main, _ := s.lastRevision()
 		sums.Revision = min(int64(main), s.written.revision)

@@ -19,10 +19,15 @@ type seal struct {
 	// Sums is nil unless a clean stop has written the seal.
 	Sums   *sealedSums `json:"sums,omitempty"`
 	Damage *damage     `json:"damage,omitempty"`
+	// Marked reports whether the damaged file has Damage.Mark, and Applied is its applied index; see accuses.
+	Marked  bool   `json:"marked,omitempty"`
+	Applied uint64 `json:"applied,omitempty"`
 	// Trusted is the result of Backend.Trusted.
 	Trusted bool `json:"trusted,omitempty"`
 
-	provenance Provenance // set by readSeal
+	// readSeal sets these fields.
+	provenance Provenance
+	present    boltfile.State // of the file
 }
 
 // sealedSums has the checksums of a file at a clean stop.
@@ -34,6 +39,9 @@ type sealedSums struct {
 	Changes *uint64 `json:"changes,omitempty"`
 }
 
+// unknownRevision is the value of sealedSums.Revision if the stop could not read the last entry.
+const unknownRevision = -1
+
 func sealPath(path string) string { return path + ".seal" }
 
 // RemoveSeal makes the next start treat the file at path as after a crash. It also forgets that the file is damaged.
@@ -44,8 +52,8 @@ func RemoveSeal(path string) error {
 	return nil
 }
 
-// readSeal returns the parts of the seal that still apply to the database at path. A seal that cannot be read counts as
-// none.
+// readSeal returns the seal of the database at path, without the checksums if they no longer apply. A seal that cannot
+// be read counts as none.
 func readSeal(path string) (s seal) {
 	text, condition, err := smallfile.Read(vfs.OS{}, sealPath(path))
 	if condition == smallfile.Unchecked {
@@ -54,16 +62,15 @@ func readSeal(path string) (s seal) {
 	if err != nil || json.Unmarshal(text, &s) != nil {
 		return seal{}
 	}
-	state, err := stateAt(path)
-	if err != nil {
+	if s.present, err = stateAt(path); err != nil {
 		return seal{}
 	}
-	if state.Transaction < s.State.Transaction {
-		s.Damage = nil // an older copy has replaced the file
+	if s.Sums != nil {
+		s.Applied = s.Sums.Applied // the seal of 0.8.0 has it only there
 	}
 	switch {
 	case s.Sums == nil:
-	case state == s.State:
+	case s.present == s.State:
 		s.provenance = Sealed
 	default:
 		s.provenance, s.Sums = Foreign, nil

@@ -28,6 +28,7 @@ type View struct {
 	open       rows
 	ahead      *Prefetcher // may be nil
 	closed     atomic.Bool
+	getFailed  atomic.Bool // see ReportDamage
 }
 
 // View returns a view of the current state. It never blocks. After Close of the backend, the view
@@ -87,7 +88,11 @@ func (v *View) Get(key []byte) []byte {
 		}
 	}
 	v.b.cold.load(v.shared, key)
-	return v.shared.get(key)
+	value, err := v.shared.lookUp(key)
+	if errors.Is(err, errReadFailed) {
+		v.getFailed.Store(true)
+	}
+	return value
 }
 
 // Scan calls fn for the keys of bucket Key in [start,end), in ascending order. If end is nil, there

@@ -25,8 +25,9 @@ func (c *checkpointer) load(view *backend.View, scheduled, finished int64) *load
 	if c.cfg.Path == "" {
 		return nil
 	}
-	if c.store.backend.Provenance() == backend.Foreign {
-		// The other program may have rewritten changes. After a crash, nothing would show this any more.
+	if c.store.backend.Provenance() == backend.Foreign && view.DamagedUpTo() == 0 {
+		// The other program may have rewritten changes. After a crash, nothing would show this any more. But if damage
+		// is known, only the checkpoint can tell the damaged changes from the others.
 		if err := c.cfg.Files.Remove(c.cfg.Path); !errors.Is(err, fs.ErrNotExist) {
 			c.store.logger.Info("dropped the checkpoint of the key index, because another program has used the "+
 				"database", zap.String("path", c.cfg.Path), zap.Error(err))

@@ -155,6 +155,18 @@ func TestAnotherProgramMayRewriteChanges(t *testing.T) {
 	}
 }
 
+func TestAnotherProgramDoesNotHideKnownDamage(t *testing.T) {
+	c := filled(t)
+	must(t, c.checkpoint())
+	c.damageLeaf(flipValue)
+	c.close() // finds the damage
+	must(t, backend.Edit(c.path, nil))
+	c.open()
+	if err := c.CompleteCheck(t.Context()); !errors.Is(err, backend.ErrCorrupt) {
+		t.Errorf("the check returns %v", err)
+	}
+}
+
 // withoutChecksums returns a store that has started from a checkpoint of 0.7.0, which has none.
 func withoutChecksums(t *testing.T) checkpointed {
 	c := filled(t)

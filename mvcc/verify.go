@@ -11,9 +11,10 @@ import (
 // comparison with other members can find damage that this data had before.
 func (s *Store) Trusted() bool { return s.backend.Trusted() }
 
-// CompleteCheck checks the parts of the database that Open has not read, like Verify.
+// CompleteCheck checks the parts of the database that Open has not read, like Verify. If damage is known, it checks all
+// of the database, because the cause may be gone.
 func (s *Store) CompleteCheck(ctx context.Context) error {
-	if s.checkpoints.used.Load() && !s.cfg.NoChecksums {
+	if (s.checkpoints.used.Load() || s.backend.Damage() != nil) && !s.cfg.NoChecksums {
 		return s.Verify(ctx)
 	}
 	return s.backend.CompleteCheck(ctx)

@@ -28,6 +28,7 @@
 //	               - term                           uint64: term of the entry at consistent_index
 //	upkeep         - auth/token/ + SHA-256          time, seal and user of a simple token; see server/auth
 //	               - auth/uses                      when simple tokens were last used
+//	               - damage/mark                    a random text; if db.seal has it, its damage is in this database
 //	               - index/checkpoints              IDs, 16 bytes each, of the checkpoint files that match this database
 //	               - log/plain                      {"time":…,"plain":true}: whether a client has requested a plain log
 //	               - maintenance/event/ + uint64    schedulepb.Event; the number is its sequence number

@@ -25,6 +25,7 @@ const (
 	MetaStorageVersion      = "storageVersion"
 	MetaTerm                = "term"
 
+	UpkeepDamageMark       = "damage/mark"
 	UpkeepIndexCheckpoints = "index/checkpoints"
 	UpkeepMaintenanceState = "maintenance/state"
 	UpkeepPlainLog         = "log/plain"

@@ -1,0 +1,94 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/backend/schema"
+)
+
+// failReads makes the reads from a page on fail, until repair is called. In a memory map, the end of the file causes
+// the same signal as an error of the disk.
+func failReads(t *testing.T, path string, page int) (repair func()) {
+	data, err := os.ReadFile(path)
+	must(t, err)
+	must(t, os.Truncate(path, int64(page*newPageBytes)))
+	return func() { must(t, os.WriteFile(path, data, 0o600)) }
+}
+
+// withLeaves returns a backend whose revisions have pages of their own.
+func withLeaves(t *testing.T) *Backend {
+	b := open(t, Config{NoSync: true})
+	put(b, 2, strings.Repeat("v", newPageBytes))
+	flush(t, b)
+	return b
+}
+
+func TestFailedReadIsASuspicion(t *testing.T) {
+	for name, read := range map[string]func(b *Backend){
+		"get": func(b *Backend) {
+			v := b.View()
+			defer v.Close()
+			v.Get(revKey(2))
+			v.ReportDamage(errors.New("the change is missing"))
+		},
+		"scan": func(b *Backend) {
+			v := b.View()
+			defer v.Close()
+			v.ReportDamage(v.ScanBucket(schema.Key, nil, nil, func(_, _ []byte) error { return nil }))
+		},
+		"check":  func(b *Backend) { _ = b.Verify(t.Context()) },
+		"commit": func(b *Backend) { put(b, 3, "v"); _ = b.Flush(t.Context()) },
+		"stop":   func(b *Backend) { _ = b.Close() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := withLeaves(t)
+			repair := failReads(t, b.Path(), 2)
+			read(b)
+			repair()
+			_ = b.Close()
+			b = open(t, Config{Path: b.Path()})
+			defer closeAndCheck(t, b)
+			if d := b.content().damage.Load(); d == nil || d.UpTo != suspicion {
+				t.Fatalf("the start knows of %#v, want a suspicion", d)
+			}
+			must(t, b.Verify(t.Context()))
+			must(t, b.Damage())
+		})
+	}
+}
+
+func TestSuspicionDoesNotHideDamage(t *testing.T) {
+	b := withLeaves(t)
+	defer b.Close()
+	v := b.View()
+	defer v.Close()
+	for _, reason := range []error{errReadFailed, errors.New("a wrong checksum"), errReadFailed} {
+		v.ReportDamage(reason)
+	}
+	if v.DamagedUpTo() != 2 {
+		t.Errorf("the known damage is %q, up to revision %d", b.Damage(), v.DamagedUpTo())
+	}
+}
+
+func TestUnreadableMetaPageEndsTheProcess(t *testing.T) {
+	const child = "UPKEEP_TEST_META_PAGE"
+	if os.Getenv(child) != "" {
+		b := withLeaves(t)
+		failReads(t, b.Path(), 0)
+		put(b, 3, "v")
+		t.Fatal(b.Flush(t.Context()))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run="+t.Name())
+	cmd.Env = append(os.Environ(), child+"=1", "TMPDIR="+t.TempDir())
+	if out, err := cmd.CombinedOutput(); !strings.Contains(string(out), "panic: read the meta pages") {
+		t.Errorf("the process has ended with %v:\n%s", err, out)
+	}
+}
