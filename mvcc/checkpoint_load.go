@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -51,29 +52,69 @@ func (c *checkpointer) load(view *backend.View, scheduled, finished int64) *load
 	return got
 }
 
-func (c *checkpointer) read(view *backend.View, scheduled, finished int64) (index.Checkpoint, *loadedIndex, error) {
+func (c *checkpointer) read(
+	view *backend.View, scheduled, finished int64,
+) (state index.Checkpoint, got *loadedIndex, err error) {
+	err = c.open(view, func(checkpoint *index.CheckpointFile, sums *checksums.Table) (err error) {
+		state = checkpoint.Checkpoint
+		if compacted := max(scheduled, finished); compacted > state.Revision {
+			return fmt.Errorf("the checkpoint is at revision %d, but the database is compacted at %d",
+				state.Revision, compacted)
+		}
+		got, err = c.follow(checkpoint, sums, view, finished)
+		return err
+	})
+	return state, got, err
+}
+
+// checkRebuilt compares the changes from which an index was built with the checksums in the checkpoint, which remain
+// valid if its index is not. A difference is an error, because a damaged change may be indexed under the wrong key.
+func (c *checkpointer) checkRebuilt(view *backend.View, read *checksums.Table) error {
+	if c.cfg.Path == "" || c.store.cfg.NoChecksums {
+		return nil
+	}
+	var damage error
+	// load has already logged why the file cannot be used.
+	_ = c.open(view, func(checkpoint *index.CheckpointFile, stored *checksums.Table) error {
+		restore, err := ownValue(view, schema.UpkeepRestoreBarrier)
+		if err == nil && stored != nil && bytes.HasPrefix(checkpoint.ID[:], restore) {
+			damage = stored.Confirm(read, checkpoint.Revision)
+		}
+		return err
+	})
+	if damage == nil {
+		return nil
+	}
+	damage = fmt.Errorf("%w: %w", ErrCorrupt, damage)
+	view.ReportDamage(damage)
+	return fmt.Errorf("%w (to use the changes as they are, remove %s and %s.seal)",
+		damage, c.cfg.Path, c.store.backend.Path())
+}
+
+// open calls use with the two parts of the checkpoint, if the database has its ID. The checksums are nil for a
+// checkpoint of 0.7.0.
+func (c *checkpointer) open(view *backend.View, use func(*index.CheckpointFile, *checksums.Table) error) error {
 	file, err := c.cfg.Files.Open(c.cfg.Path)
 	if err != nil {
-		return index.Checkpoint{}, nil, err
+		return err
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return index.Checkpoint{}, nil, err
+		return err
 	}
 	sums, offset, err := checksums.Read(io.NewSectionReader(file, 0, info.Size()))
 	if err != nil && err != checksums.ErrNone {
-		return index.Checkpoint{}, nil, fmt.Errorf("%w: %w", index.ErrCheckpoint, err)
+		return fmt.Errorf("%w: %w", index.ErrCheckpoint, err)
 	}
 	checkpoint, err := index.OpenCheckpoint(io.NewSectionReader(file, offset, info.Size()-offset), info.Size()-offset)
 	if err != nil {
-		return index.Checkpoint{}, nil, err
+		return err
 	}
-	if err := belongs(checkpoint.Checkpoint, view, max(scheduled, finished)); err != nil {
-		return index.Checkpoint{}, nil, err
+	if err := belongs(checkpoint.ID, view); err != nil {
+		return err
 	}
-	got, err := c.follow(checkpoint, sums, view, finished)
-	return checkpoint.Checkpoint, got, err
+	return use(checkpoint, sums)
 }
 
 // follow loads a checkpoint, and adds what has happened to the database since. sums is nil for a checkpoint of 0.7.0.
@@ -101,25 +142,25 @@ func (c *checkpointer) follow(
 	return got, err
 }
 
-// belongs returns an error unless the database has every change in the checkpoint, and still has all changes after it.
-// compacted is the revision of the newest compaction of the database.
-func belongs(state index.Checkpoint, view *backend.View, compacted int64) error {
-	if compacted > state.Revision {
-		return fmt.Errorf("the checkpoint is at revision %d, but the database is compacted at %d",
-			state.Revision, compacted)
+// belongs returns an error unless the database has the ID of a checkpoint.
+func belongs(id [16]byte, view *backend.View) error {
+	ids, err := ownValue(view, schema.UpkeepIndexCheckpoints)
+	if err != nil {
+		return err
 	}
-	named := false
-	start, end := schema.KeyRange(schema.UpkeepIndexCheckpoints)
-	err := view.ScanBucket(schema.Upkeep, start, end, func(_, ids []byte) error {
-		for ; len(ids) >= len(state.ID); ids = ids[len(state.ID):] {
-			named = named || bytes.Equal(ids[:len(state.ID)], state.ID[:])
+	for stored := range slices.Chunk(ids, len(id)) {
+		if bytes.Equal(stored, id[:]) {
+			return nil
 		}
-		return nil
-	})
-	if err == nil && !named {
-		err = errors.New("the checkpoint belongs to another database, or to another state of this one")
 	}
-	return err
+	return errors.New("the checkpoint belongs to another database, or to another state of this one")
+}
+
+// ownValue returns the value of a key in the bucket Upkeep, or nil if there is none.
+func ownValue(view *backend.View, key string) (value []byte, err error) {
+	start, end := schema.KeyRange(key)
+	err = view.ScanBucket(schema.Upkeep, start, end, func(_, v []byte) error { value = bytes.Clone(v); return nil })
+	return value, err
 }
 
 // catchUp compacts the index at revision rev, because the database has been compacted at this revision since the

@@ -297,7 +297,7 @@ func TestLastCheckpoint(t *testing.T) {
 	if c.reopen(); exists() {
 		t.Error("Close wrote a checkpoint for 9 changes")
 	}
-	c.cfg.Checkpoints.FreeBytes = func(string) (int64, error) { return 100 << 20, nil }
+	c.cfg.Checkpoints.FreeBytes = func(string) (int64, error) { return 5 << 20, nil }
 	c.reopen()
 	c.put("a", "v")
 	if c.reopen(); exists() {
@@ -318,6 +318,21 @@ func TestLastCheckpoint(t *testing.T) {
 	c.reopen()
 	if c.reopened(""); c.checkpoints.unread.Load() != 0 {
 		t.Errorf("the next start has to read %d changes", c.checkpoints.unread.Load())
+	}
+}
+
+func TestCheckpointOnSmallDisk(t *testing.T) {
+	for free, fits := range map[int64]bool{20 << 20: true, leastSpare + 1000: false, 1 << 20: false} {
+		c := newCheckpointed(t)
+		c.cfg.Checkpoints.Always = true
+		c.cfg.Checkpoints.FreeBytes = func(string) (int64, error) { return free, nil }
+		c.reopen()
+		c.put(strings.Repeat("long", 500), "v")
+		c.reopen()
+		warned := c.logged.FilterMessageSnippet("could not write a checkpoint").Len() > 0
+		if written := c.checkpoints.used.Load(); written != fits || warned == fits {
+			t.Errorf("with %d bytes free, Close has written a checkpoint: %v, and has warned: %v", free, written, warned)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 )
@@ -137,6 +138,44 @@ func TestDamageWhileStopped(t *testing.T) {
 	must(t, c.compact(c.put("k150", "new")))
 	must(t, c.Verify(t.Context()))
 	must(t, c.backend.Damage())
+}
+
+// A compaction voids the index in a checkpoint, but only a later online restore voids its checksums.
+func TestChecksumsOutliveTheIndex(t *testing.T) {
+	for restore, want := range map[string]error{"never": ErrCorrupt, "before": ErrCorrupt, "after": nil} {
+		t.Run("restore "+restore, func(t *testing.T) {
+			c := filled(t)
+			restoreIf := func(when string) {
+				if when == restore {
+					c.apply(func(b *backend.Batch) {
+						b.Put(schema.Upkeep, []byte(schema.UpkeepRestoreBarrier), schema.Uint64(c.applied))
+					})
+					must(t, c.backend.Flush(t.Context()))
+				}
+			}
+			restoreIf("before")
+			must(t, c.checkpoint())
+			restoreIf("after")
+			must(t, c.compact(c.put("k1", "new")))
+			c.backend.Abandon()
+			c.reopened("compacted at")
+
+			c.backend.Abandon()
+			c.close()
+			c.damageLeaf(flipValue)
+			b, err := backend.Open(backend.Config{Path: c.path})
+			must(t, err)
+			s, err := Open(b, c.cfg)
+			if !errors.Is(err, want) {
+				t.Errorf("Open returns %v, want %v", err, want)
+			}
+			if err == nil {
+				s.Close()
+			}
+			must(t, errors.Join(b.Close(), os.Remove(c.checkpointPath()), backend.RemoveSeal(c.path)))
+			c.open() // the advice of the error works
+		})
+	}
 }
 
 func TestAnotherProgramMayRewriteChanges(t *testing.T) {

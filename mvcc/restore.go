@@ -33,6 +33,9 @@ func (s *Store) restore() error {
 		if got.index, got.records, got.last, err = loadIndex(view, got.sums); err != nil {
 			return err
 		}
+		if err := s.checkpoints.checkRebuilt(view, got.sums); err != nil {
+			return err
+		}
 	}
 	if view.DamagedUpTo() > got.confirmed && !s.cfg.NoChecksums {
 		return fmt.Errorf("%w, and no checkpoint shows which changes are damaged (to use them as they are, remove %s)",

@@ -313,8 +313,8 @@ func durabilityMutations() []mutation {
 	}, {
 		what:    "start: the checkpoint of another database is accepted",
 		pkg:     "mvcc",
-		old:     "if err == nil && !named {",
-		mutated: "if err == nil && !named && state.Revision < 0 {",
+		old:     "if bytes.Equal(stored, id[:]) {",
+		mutated: "if len(stored) > 0 {",
 		tests:   []suite{{"mvcc", "TestCheckpointOfAnotherState"}},
 	}, {
 		what:    "start: a checkpoint contains changes that the database may lose",

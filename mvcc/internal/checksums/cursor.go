@@ -111,3 +111,25 @@ func (c *Cursor) skipTo(rev revision.Revision) (Entry, error) {
 		}
 	}
 }
+
+// Confirm checks the entries of another table up to a main revision. That table may lack any of the changes, because
+// it is not known which ones a compaction has deleted.
+func (t *Table) Confirm(other *Table, upTo int64) error {
+	own := t.Cursor()
+	for c := other.Cursor(); ; c.at++ {
+		got, ok := c.peek()
+		if !ok || got.rev.Main > upTo {
+			return nil
+		}
+		want, ok := own.peek()
+		for ; ok && less(want.rev, got.rev); want, ok = own.peek() {
+			own.at++
+		}
+		switch {
+		case want.rev == got.rev && want != got:
+			return fmt.Errorf("revision %v does not match its checksum", got.rev)
+		case want.rev != got.rev && got.rev.Main > max(own.view.Unknown, own.view.Purged):
+			return fmt.Errorf("revision %v was never written", got.rev)
+		}
+	}
+}
