@@ -106,10 +106,16 @@ func (c *Checker) every(ctx context.Context, interval time.Duration, step func(c
 
 func (c *Checker) compareNow(ctx context.Context) error {
 	v, err := Compare(ctx, c.cluster)
-	if err != nil {
+	switch {
+	case err != nil && !errors.Is(err, ErrNotComparable):
 		return err
+	case !v.Equal() || v.Compared+v.healing() == len(v.Answers):
+		return Report(ctx, c.cluster, v, c.config.Logger, c.config.Found)
 	}
-	return Report(ctx, c.cluster, v, c.config.Logger, c.config.Found)
+	if compacted := compareCompacted(ctx, c.cluster, v); !compacted.Equal() {
+		return Report(ctx, c.cluster, compacted, c.config.Logger, c.config.Found)
+	}
+	return fmt.Errorf("%w: %s", ErrNotComparable, v.Detail())
 }
 
 // compareCompactions compares the hashes of the latest compaction whose hash all members still have. It skips compactions that were already

@@ -116,8 +116,9 @@ func (v Verdict) Detail() string {
 
 // content is the part of an answer that must be equal on all members.
 type content struct {
-	sum   uint32
-	short bool
+	sum       uint32
+	short     bool
+	compacted int64 // only for judgeCompacted
 }
 
 // Judge compares the answers of all members of a cluster. Members that did not answer must be included, with Err set. A majority means a
@@ -148,14 +149,19 @@ func Judge(answers []Answer) Verdict {
 		}
 		groups[key] = append(groups[key], a.Member)
 	}
-	if len(groups) == 1 {
+	return v.decide(groups)
+}
+
+// decide completes a verdict. Each group has the members with the same answer.
+func (v Verdict) decide(groups map[content][]Member) Verdict {
+	if len(groups) <= 1 {
 		for _, members := range groups {
 			v.Healthy = members
 		}
 		return v
 	}
 	for key, members := range groups {
-		if len(members) > len(answers)/2 && !key.short {
+		if len(members) > len(v.Answers)/2 && !key.short {
 			v.Healthy = members
 		}
 	}
