@@ -38,7 +38,10 @@ func (s *Server) startLoops() {
 		})
 	}
 	if s.cfg.Joins() {
-		s.life.Run(s.joining.FollowAddresses, s.pods.Follow, func(ctx context.Context) {
+		s.life.Run(s.joining.FollowAddresses, s.pods.Follow)
+	}
+	if s.cfg.RebuildFromPeers { // --join sets it, too
+		s.life.Run(func(ctx context.Context) {
 			lifetime.MakeRoom(ctx, s.boot.Options, s.replica.Backend, func() bool { return s.life.IsReady() && s.node.LinearizableRead(ctx) == nil })
 		})
 	}

@@ -127,14 +127,19 @@ func errHasLeft(cfg *config.Config) error {
 // roomInterval is the interval at which a member with old data checks the free space of its disk.
 const roomInterval = 5 * time.Second
 
-// MakeRoom deletes data that was set aside when the running member needs its space. It ends when there is none. isInCluster must show that the
-// cluster runs with this member.
+// MakeRoom deletes data that was set aside when the running member needs its space, until ctx ends. isInCluster must
+// show that the cluster runs with this member.
 func MakeRoom(ctx context.Context, o boot.Options, database *backend.Backend, isInCluster func() bool) {
-	for left := true; left && routine.Sleep(ctx, roomInterval) == nil; {
+	left, origin := true, database.Origin()
+	for routine.Sleep(ctx, roomInterval) == nil {
+		if !left && database.Origin() == origin { // only a replacement of the database sets further data aside
+			continue
+		}
+		origin = database.Origin()
 		var err error
 		if left, err = boot.MakeRoom(o, database.Sizes().File, isInCluster); err != nil {
 			o.Logger.Warn("cannot delete old data that was set aside", zap.Error(err))
-			return
+			left = false
 		}
 	}
 }
