@@ -67,7 +67,7 @@ type contender struct {
 var (
 	allRows = []string{
 		"put", "get", "single", "kubernetes", "watch", "memory", "local",
-		"hash", "snapshot", "backup", "compaction", "defrag", "disk", "waits", "kept", "modest", "tests",
+		"hash", "snapshot", "backup", "compaction", "defrag", "disk", "waits", "kept", "modest", "sick", "tests",
 	}
 	// moreRows are measured only on request, because they take a long time.
 	moreRows = []string{"scale", "cloud", "overload", "sustained"}
@@ -94,6 +94,8 @@ round of a row takes about:
   kept          a minute: compactions of 10,000 revisions among 10,000 keys, and among --keys
   modest        twelve times --warmup and --duration, and a minute: maintenance under a light load,
                 also with slow syncs (needs strace) and beside busy loops
+  sick          two minutes: the failures of a client with all endpoints, while one member of three
+                is killed or frozen, or its disk hangs or is slow; needs strace and root
   tests         half a minute: a program's tests with a cluster, Upkeep's in virtual time
   scale         a minute, and half a minute for each million of --sizes
   cloud         10 minutes, for the second server only, once: --keys are written twice, and then
@@ -330,6 +332,7 @@ func (b *bench) all(ctx context.Context) error {
 		{[]string{"disk", "waits"}, b.disk},
 		{[]string{"kept"}, b.kept},
 		{[]string{"modest"}, b.modest},
+		{[]string{"sick"}, b.sick},
 		{[]string{"tests"}, b.tests},
 		{[]string{"scale"}, b.scale},
 		{[]string{"cloud"}, b.cloud},

@@ -190,7 +190,11 @@ const evenWithin = 1.05
 func medianRatio(a, b []float64) float64 {
 	var ratios []float64
 	for i := range min(len(a), len(b)) {
-		ratios = append(ratios, b[i]/a[i])
+		if a[i] == b[i] { // both may be 0
+			ratios = append(ratios, 1)
+		} else {
+			ratios = append(ratios, b[i]/a[i])
+		}
 	}
 	return median(ratios)
 }

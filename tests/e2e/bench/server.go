@@ -16,6 +16,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/harness/subprocess"
 	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/internal/tcpport"
 	"github.com/upkeep-kv/upkeep/tests/internal/proctime"
 )
 
@@ -43,7 +44,7 @@ func newCluster(server contender, dir string, members int) (*cluster, error) {
 		}
 	}()
 	for i := range 2 * members {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		l, err := tcpport.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return nil, err
 		}
