@@ -519,7 +519,9 @@ type SnapshotPosition struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Offset uint64                 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
 	// The receiver accepts a transfer with uses_xxh64.
-	AcceptsXxh64  bool `protobuf:"varint,2,opt,name=accepts_xxh64,json=acceptsXxh64,proto3" json:"accepts_xxh64,omitempty"`
+	AcceptsXxh64 bool `protobuf:"varint,2,opt,name=accepts_xxh64,json=acceptsXxh64,proto3" json:"accepts_xxh64,omitempty"`
+	// The log of the member hangs. Only set in the answer to a probe, which names no transfer.
+	LogStalled    bool `protobuf:"varint,3,opt,name=log_stalled,json=logStalled,proto3" json:"log_stalled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -564,6 +566,13 @@ func (x *SnapshotPosition) GetOffset() uint64 {
 func (x *SnapshotPosition) GetAcceptsXxh64() bool {
 	if x != nil {
 		return x.AcceptsXxh64
+	}
+	return false
+}
+
+func (x *SnapshotPosition) GetLogStalled() bool {
+	if x != nil {
+		return x.LogStalled
 	}
 	return false
 }
@@ -1013,10 +1022,12 @@ const file_proto_peerpb_peer_proto_rawDesc = "" +
 	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\x12\x14\n" +
 	"\x05image\x18\x05 \x01(\tR\x05image\x12\x1d\n" +
 	"\n" +
-	"uses_xxh64\x18\x06 \x01(\bR\tusesXxh64\"O\n" +
+	"uses_xxh64\x18\x06 \x01(\bR\tusesXxh64\"p\n" +
 	"\x10SnapshotPosition\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12#\n" +
-	"\raccepts_xxh64\x18\x02 \x01(\bR\facceptsXxh64\"\xa0\x01\n" +
+	"\raccepts_xxh64\x18\x02 \x01(\bR\facceptsXxh64\x12\x1f\n" +
+	"\vlog_stalled\x18\x03 \x01(\bR\n" +
+	"logStalled\"\xa0\x01\n" +
 	"\rSnapshotChunk\x125\n" +
 	"\x06header\x18\x01 \x01(\v2\x1d.upkeep.peerpb.SnapshotHeaderR\x06header\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x12\n" +

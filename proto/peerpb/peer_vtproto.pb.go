@@ -516,6 +516,16 @@ func (m *SnapshotPosition) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.LogStalled {
+		i--
+		if m.LogStalled {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x18
+	}
 	if m.AcceptsXxh64 {
 		i--
 		if m.AcceptsXxh64 {
@@ -1105,6 +1115,9 @@ func (m *SnapshotPosition) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Offset))
 	}
 	if m.AcceptsXxh64 {
+		n += 2
+	}
+	if m.LogStalled {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -2326,6 +2339,26 @@ func (m *SnapshotPosition) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.AcceptsXxh64 = bool(v != 0)
+		case 3:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LogStalled", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.LogStalled = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

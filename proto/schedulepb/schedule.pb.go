@@ -2815,7 +2815,9 @@ type Figures struct {
 	// Whether the member asks for a comparison, because its start had to trust the database without a check.
 	WantsComparison bool `protobuf:"varint,72,opt,name=wants_comparison,json=wantsComparison,proto3" json:"wants_comparison,omitempty"`
 	// Whether it has data from a crash or from another member that has not passed a comparison since.
-	Unconfirmed   bool `protobuf:"varint,73,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	Unconfirmed bool `protobuf:"varint,73,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	// How long its log has been waiting for the disk, in nanoseconds; 0 unless that is longer than a request may take.
+	LogStalledFor int64 `protobuf:"varint,79,opt,name=log_stalled_for,json=logStalledFor,proto3" json:"log_stalled_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3170,6 +3172,13 @@ func (x *Figures) GetUnconfirmed() bool {
 		return x.Unconfirmed
 	}
 	return false
+}
+
+func (x *Figures) GetLogStalledFor() int64 {
+	if x != nil {
+		return x.LogStalledFor
+	}
+	return 0
 }
 
 // Account divides a database file into four parts, and predicts its size after maintenance. All figures are in bytes.
@@ -3922,7 +3931,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1c.upkeep.schedulepb.Run.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\"6\n" +
 	"\x04Note\x12.\n" +
-	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\x8e\f\n" +
+	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xb6\f\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -3973,7 +3982,8 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\rchecks_itself\x18F \x01(\bR\fchecksItself\x12\x16\n" +
 	"\x06damage\x18G \x01(\tR\x06damage\x12)\n" +
 	"\x10wants_comparison\x18H \x01(\bR\x0fwantsComparison\x12 \n" +
-	"\vunconfirmed\x18I \x01(\bR\vunconfirmed\"\xe8\x01\n" +
+	"\vunconfirmed\x18I \x01(\bR\vunconfirmed\x12&\n" +
+	"\x0flog_stalled_for\x18O \x01(\x03R\rlogStalledFor\"\xe8\x01\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\x03R\x04data\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x03R\ahistory\x12\x16\n" +

@@ -2222,6 +2222,13 @@ func (m *Figures) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.LogStalledFor != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LogStalledFor))
+		i--
+		dAtA[i] = 0x4
+		i--
+		dAtA[i] = 0xf8
+	}
 	if m.Unconfirmed {
 		i--
 		if m.Unconfirmed {
@@ -4124,6 +4131,9 @@ func (m *Figures) SizeVT() (n int) {
 	}
 	if m.Unconfirmed {
 		n += 3
+	}
+	if m.LogStalledFor != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.LogStalledFor))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -10891,6 +10901,25 @@ func (m *Figures) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Unconfirmed = bool(v != 0)
+		case 79:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LogStalledFor", wireType)
+			}
+			m.LogStalledFor = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.LogStalledFor |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
