@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"errors"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -67,6 +68,11 @@ func newAppender(n *Node) *appender {
 func (a *appender) run() {
 	defer close(a.life.append.done)
 	a.wal.WaitForSpace(a.life.append.stop, func(err error) {
+		if errors.Is(err, wal.ErrDisplaced) {
+			a.log.Error("the data directory is gone: writes wait until it is back; if no other member has the data, "+
+				"run `upkeepctl snapshot save` before you stop this one", zap.Error(err))
+			return
+		}
 		a.log.Error("the disk of the log is full: writes wait until there is space, and nothing acknowledged is lost; free space", zap.Error(err))
 	})
 	var jobs []appendJob

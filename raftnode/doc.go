@@ -82,7 +82,7 @@
 // The message from A to B contains the current term, and B's raft ignores the message once that term has ended. So the put enters the log
 // in that term or never. The first entry of a later term that A applies settles the question: if the put has not been applied by then, it
 // is not in the log, and A proposes it again. A does not need to know why the put was lost. An explicit rejection by B would not be enough,
-// because a leader that has failed cannot send one.
+// because a leader that has failed cannot send one. A leader that was deposed repeats its own commands in the same way.
 //
 // If B tries to transfer leadership and the transfer fails, B remains the leader in the same term. B therefore keeps the proposals that it
 // receives during a transfer, and appends them afterwards.

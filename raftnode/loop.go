@@ -26,6 +26,7 @@ type loop struct {
 	feeds       *feeds
 	trimmer     *trimmer
 	successor   *succession
+	overtaking  *overtaking
 	opening     *opening
 	reporter    reporter
 
@@ -89,6 +90,7 @@ func newLoop(n *Node, raw *raft.RawNode) *loop {
 		successor: &succession{cfg: cfg, raft: r, applied: &n.indexes.applied, others: make(map[uint64]heartbeatResponse)},
 		opening:   newOpening(r, n.store),
 	}
+	l.overtaking = &overtaking{cfg: cfg, store: n.store, applied: &n.indexes.applied, keepsUp: &n.keepsUp}
 	l.trimmer.noteEntries(cfg.Recovered.Entries)
 	l.reporter = reporter{cfg: cfg, raft: r}
 	l.reporter.start(n.store)
@@ -207,6 +209,9 @@ func (l *loop) isBehind() bool {
 // stepPeer processes a message from a peer.
 func (l *loop) stepPeer(m *raftpb.Message) {
 	l.queues.taken(m)
+	if m.GetType() == raftpb.MsgApp {
+		l.overtaking.noteCommit(m.GetCommit())
+	}
 	if m.GetType() == raftpb.MsgApp && l.isBehind() {
 		return // the leader will repeat the append
 	}
@@ -371,6 +376,9 @@ func (l *loop) handOutAppend(m *raftpb.Message) {
 		job.own = true
 		l.raft.appending++
 	}
+	if len(m.Entries) > 0 {
+		l.overtaking.noteAppend(m.Entries[len(m.Entries)-1].GetIndex())
+	}
 	l.appends.put(job)
 }
 
@@ -392,6 +400,7 @@ func (l *loop) noteHardState(hs *raftpb.HardState) {
 		l.indexes.term.Store(r.term)
 	}
 	l.indexes.committed.Store(hs.GetCommit())
+	l.overtaking.noteCommit(hs.GetCommit())
 	if l.cfg.Observer.Committed != nil {
 		l.cfg.Observer.Committed(hs.GetCommit())
 	}
@@ -414,6 +423,7 @@ func (l *loop) noteSoftState(ss *raft.SoftState) {
 	from := r.lead
 	r.lead = ss.Lead
 	l.proposals.forgetShipments()
+	l.overtaking.leaderChanged()
 	log := newRaftLogger(l.cfg.Logger)
 	switch {
 	case ss.Lead == raft.None:
@@ -484,6 +494,9 @@ func (l *loop) tick() {
 	l.readIndexer.tick(now)
 	l.trimmer.tick()
 	l.successor.tick(now)
+	if l.overtaking.tick() {
+		l.successor.stepAside(now)
+	}
 	if l.cfg.Observer.ProposalsPending != nil {
 		l.cfg.Observer.ProposalsPending(l.proposals.waiters.len())
 	}

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // Node replicates a state machine. Its methods can be called from any goroutine. None of them calls raft, which belongs to the loop. They
@@ -28,6 +30,7 @@ import (
 //	feeds          feed.go        members that are sent the log from its files
 //	trimmer        compact.go     decides how much of the log is kept
 //	succession     succession.go  transfers leadership away from a leader that is slow or being removed
+//	overtaking     overtaken.go   notices that the log hangs while the others commit
 //	opening        opening.go     starts the first election without waiting for the election timeout
 //	reporter       event.go       reports the steps of raft, for tests and for teaching
 //
@@ -46,8 +49,9 @@ type Node struct {
 	waiters    waiters
 	readRounds readRounds
 	leader     leaderWatch
-	keepLimit  atomic.Int64  // maximum bytes of the log that are kept for other members; written by the loop
-	stopsEtcd  atomic.Uint64 // the result of StopsEtcd; written by the loop
+	keepsUp    routine.Period // owned by the loop
+	keepLimit  atomic.Int64   // maximum bytes of the log that are kept for other members; written by the loop
+	stopsEtcd  atomic.Uint64  // the result of StopsEtcd; written by the loop
 
 	// Queues between the goroutines.
 	loop    *loopQueues
@@ -94,6 +98,7 @@ func Start(cfg Config) (*Node, error) {
 	n.readRounds.init()
 	n.admission = newAdmission(n)
 	n.leader.init()
+	n.keepsUp.Begin()
 	if cfg.StateBytes != nil {
 		// Keep the whole log until the leader's heartbeats say which part of it other members need.
 		cfg.WAL.Keep(0, math.MaxInt64)

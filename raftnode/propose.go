@@ -34,11 +34,8 @@ type proposal struct {
 
 	// gone means that no call waits for the outcome any more, so the command need not be proposed.
 	gone atomic.Bool
-	// term is the term in which this member appended the proposal as leader, or 0.
+	// term is the term in which the proposal was shipped, or 0. Only the leader of that term can append it to the log.
 	term atomic.Uint64
-	// forwarded is the term in which this member forwarded the proposal to another leader, or 0. Only the leader of that term can append
-	// the proposal to the log.
-	forwarded atomic.Uint64
 	// shipped means that a leader may have received the proposal, so it may still be applied. Only the loop accesses it.
 	shipped bool
 	// slot means that this proposal is the first one in a shipment, so that the shipment ends when the call of this proposal returns. The

@@ -97,9 +97,9 @@ func TestProposalTimeouts(t *testing.T) {
 	})
 }
 
-// TestDroppedProposalFailsFast: a deposed leader has appended a command that no other member received. The command is known to be lost as
-// soon as the new leader's first entry is applied.
-func TestDroppedProposalFailsFast(t *testing.T) {
+// A deposed leader has appended a command that no other member received. The command is known to be lost as soon as the
+// new leader's first entry is applied, and is then proposed again.
+func TestDroppedProposalRepeats(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		old := c.leader()
@@ -109,12 +109,10 @@ func TestDroppedProposalFailsFast(t *testing.T) {
 		go func() { _, err := old.put("dropped"); done <- err }()
 		time.Sleep(3 * time.Second)
 		c.setDrop(nil)
-		c.converge("a")
-		if err := <-done; !errors.Is(err, ErrLeaderChanged) {
-			t.Errorf("put that was dropped: %v, want ErrLeaderChanged", err)
-		}
-		if slices.Contains(old.sm.log(), "dropped") {
-			t.Error("the command was applied, although its call failed")
+		c.must(<-done)
+		c.converge("a", "dropped")
+		if log := old.sm.log(); slices.Contains(log[slices.Index(log, "dropped")+1:], "dropped") {
+			t.Errorf("the command was applied twice: %v", log)
 		}
 	})
 }

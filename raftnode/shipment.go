@@ -202,7 +202,7 @@ func (q *proposalQueue) takeBack(m *raftpb.Message) {
 		}
 		commands, _ := decodeCommands(e.GetData(), nil) // commands that cannot be decoded are not from this member
 		for _, c := range commands {
-			if p := q.waiters.get(commandID(c)); p != nil && p.forwarded.Load() == m.GetTerm() {
+			if p := q.waiters.get(commandID(c)); p != nil && p.term.Load() == m.GetTerm() {
 				q.waiters.fail(p, ErrPlainLog)
 			}
 		}
@@ -277,7 +277,7 @@ func (q *proposalQueue) expired(p *proposal) error {
 	return q.raft.timeoutError(p.start)
 }
 
-// proposeAgain puts forwarded proposals back into the queue. They are certain not to be in the log.
+// proposeAgain puts shipped proposals back into the queue. They are certain not to be in the log.
 func (l *loop) proposeAgain(lost []*proposal) {
 	slices.SortFunc(lost, func(a, b *proposal) int { return cmp.Compare(a.id, b.id) })
 	var commands, changes []*proposal

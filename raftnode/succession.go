@@ -19,9 +19,11 @@ const (
 	slowTimeouts = 10
 	// stayTimeouts is the minimum time between an election and a transfer, so that leadership does not flap.
 	stayTimeouts = 30
+	// retryTimeouts is the time between two attempts of an overtaken leader. One that fails blocks writes for one.
+	retryTimeouts = 3
 )
 
-// succession transfers leadership to another voter in two cases. It is a part of the loop.
+// succession transfers leadership to another voter in three cases. It is a part of the loop.
 //
 // The first case is a slow leader, if another voter applies entries much earlier. A leader with a slow disk or state machine delays all writes
 // of the cluster (see backlog). If the other members are just as slow, leadership usually stays: an entry is applied only after a majority
@@ -33,6 +35,8 @@ const (
 //
 // Members report their applied index in their responses to heartbeats (see noteHeartbeat). Members of etcd do not report it. They are never
 // chosen in the first case, and in the second one only if there is no other voter.
+//
+// The third case is a leader whose log hangs (see overtaken.go). It hands over at once, also to etcd.
 type succession struct {
 	cfg     *Config
 	raft    *raftState
@@ -43,6 +47,8 @@ type succession struct {
 	since  time.Time // when this member changed its role
 	// earliest is the earliest time at which this member may transfer leadership again because it is slow.
 	earliest time.Time
+	// steppedAside is the time of the last attempt of stepAside.
+	steppedAside time.Time
 
 	// leaving is the last leader before whose removal another member was to take over, and leavingSince the time of the first attempt.
 	leaving      uint64
@@ -154,6 +160,28 @@ func (s *succession) callAgain() {
 		return
 	}
 	s.cfg.Transport.Send([]*raftpb.Message{s.call})
+}
+
+// stepAside transfers leadership, if this member has it, to the voter that has stored the most entries.
+func (s *succession) stepAside(now time.Time) {
+	if s.raft.role != raft.StateLeader || now.Sub(s.steppedAside) < retryTimeouts*s.cfg.electionTimeout() {
+		return
+	}
+	var to, stored uint64
+	s.raft.raw.WithProgress(func(id uint64, role raft.ProgressType, pr tracker.Progress) {
+		if id == s.cfg.ID || role != raft.ProgressTypePeer || !s.isConnected(id) {
+			return
+		}
+		if pr.Match > stored || pr.Match == stored && s.others[id].applied > s.others[to].applied {
+			to, stored = id, pr.Match
+		}
+	})
+	if to != raft.None {
+		s.cfg.Logger.Warn("transferring leadership, because the WAL of this member waits for the disk",
+			zap.String("to", identity.Hex(to)))
+		s.raft.raw.TransferLeader(to)
+		s.steppedAside = now
+	}
 }
 
 func (s *succession) tick(now time.Time) {

@@ -102,7 +102,6 @@ func (w *waiters) expire(now time.Time, reason func(p *proposal) error) {
 func (w *waiters) forgetTerms() {
 	w.failIf(func(p *proposal) error {
 		p.term.Store(0)
-		p.forwarded.Store(0)
 		return nil
 	})
 }
@@ -110,18 +109,15 @@ func (w *waiters) forgetTerms() {
 // failDropped is called when the first entry of the given term is about to be applied. In the log, that entry comes after all entries of
 // earlier terms. So a proposal that was appended in an earlier term and has not been applied by now is not in the log, and never will be.
 //
-// If this member appended the proposal as leader, failDropped answers it with ErrLeaderChanged. Proposals that this member forwarded to
-// another leader are returned, so that they can be proposed again: a change of leader elsewhere should not make them fail.
+// Such proposals are returned, so that they can be proposed again. Those that get only one attempt, or belong to the
+// leader of their term, fail with ErrLeaderChanged.
 func (w *waiters) failDropped(term uint64) (lost []*proposal) {
 	w.failIf(func(p *proposal) error {
 		if t := p.term.Load(); t != 0 && t < term {
-			return ErrLeaderChanged
-		}
-		if t := p.forwarded.Load(); t != 0 && t < term {
-			if p.once {
+			if p.once || p.leading != 0 {
 				return ErrLeaderChanged
 			}
-			p.forwarded.Store(0)
+			p.term.Store(0)
 			lost = append(lost, p)
 		}
 		return nil

@@ -64,6 +64,8 @@ type peer struct {
 	route         *route
 	// stranger is set while the last attempt to open a stream has reached another member or cluster.
 	stranger atomic.Bool
+	// logStalled is from the last answer to ping.
+	logStalled atomic.Bool
 	// transfers is the number of state transfers to the peer that have not ended.
 	transfers atomic.Int32
 	// images is the number of images that are being sent to the peer.
@@ -262,7 +264,11 @@ func (p *peer) probe() {
 func (p *peer) ping(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	_, err := peerpb.NewPeerClient(p.connection()).SnapshotOffset(ctx, &peerpb.SnapshotHeader{Hello: p.transport.hello(p.id)})
+	header := &peerpb.SnapshotHeader{Hello: p.transport.hello(p.id)}
+	answer, err := peerpb.NewPeerClient(p.connection()).SnapshotOffset(ctx, header)
+	if err == nil {
+		p.logStalled.Store(answer.LogStalled)
+	}
 	return err
 }
 

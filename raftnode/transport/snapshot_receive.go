@@ -328,6 +328,10 @@ func (s *service) SnapshotOffset(_ context.Context, header *peerpb.SnapshotHeade
 	if err := s.checkHello(header.Hello); err != nil {
 		return nil, err
 	}
+	if header.Id == "" { // a probe must not wait for the receiver, which may be waiting for the disk
+		stalled := s.transport.config.LogStalled
+		return &peerpb.SnapshotPosition{LogStalled: stalled != nil && stalled()}, nil
+	}
 	return &peerpb.SnapshotPosition{Offset: s.transport.receiver.offset(header.Id), AcceptsXxh64: true}, nil
 }
 

@@ -71,6 +71,8 @@ type Config struct {
 	// Spare returns the share of time in which this member is not busy with requests, from 0 to 1. The higher this share, the faster a
 	// database is sent: at 0.5, it is sent at twice the rate of SnapshotBytesPerSecond. nil means 0.
 	Spare func() float64
+	// LogStalled, if not nil, reports whether the log of this member hangs. Peers learn this from their probes.
+	LogStalled func() bool
 	// ProbeInterval is the interval at which the round trip to a peer is measured. 0 means 3 s.
 	ProbeInterval time.Duration
 	// Admit returns an error if the streams of a member must be refused, for example because it was removed. nil admits all members of this
@@ -323,6 +325,15 @@ func (t *Transport) Answers(ctx context.Context, id uint64) bool {
 	p := t.peer(id)
 	return p != nil && !p.activeSince().IsZero() && (p.etcd.Open() || p.ping(ctx) == nil)
 }
+
+// LogStalled reports whether a member has said in its last answer to a probe that its log hangs.
+func (t *Transport) LogStalled(id uint64) bool {
+	p := t.peer(id)
+	return p != nil && p.logStalled.Load() && !p.etcd.Open()
+}
+
+// CheckRoom returns an error if this member would refuse a database of the given size for lack of disk space.
+func (t *Transport) CheckRoom(size uint64) error { return t.receiver.checkRoom(size) }
 
 // Silence returns how long a member has been unreachable, or 0 if it is reachable. heard reports whether it was reachable at any time since
 // this process started to connect to it. known is false if the member is not a peer. A contact that ended within a few seconds does not

@@ -35,6 +35,9 @@ type Options struct {
 	NoSync bool
 	// NoFill does not write zeroes ahead of the log. They only make the syncs of a real disk faster.
 	NoFill bool
+	// InPlace, if not nil, is called with the path of the open segment, after each sync and before a release. While it
+	// returns an error, the log waits as on a full disk.
+	InPlace func(segment string) error
 	// OnWrite is called after each write, on the goroutine that uses the log. It may be nil.
 	OnWrite func(bytes int, d time.Duration)
 	// OnSync is called after each sync, on the goroutine that uses the log. It may be nil.
@@ -319,6 +322,9 @@ func (w *WAL) datasync() error {
 	if err := w.syncData(w.file, w.unsynced, w.off); err != nil {
 		return w.fail(fmt.Errorf("wal: sync: %w", err))
 	}
+	if err := w.awaitPlace(); err != nil {
+		return err
+	}
 	if w.unsynced = w.unsynced[:0]; cap(w.unsynced) > 2*flushBytes {
 		w.unsynced = nil
 	}
@@ -417,6 +423,9 @@ func (w *WAL) Release(index uint64) error {
 	}
 	w.busy.begin()
 	defer w.busy.end()
+	if err := w.awaitPlace(); err != nil { // another log may have segments with the same names
+		return err
+	}
 	n, size, free := 0, w.bytes(0), w.options.freeBytes(w.dir)
 	for n+1 < len(w.segments) && w.segments[n+1].first <= index && !w.spared(n, size, free) {
 		size -= w.segments[n].bytes

@@ -1,0 +1,88 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+)
+
+// The loop does not wait for the log, so a member whose disk hangs goes on sending and answering heartbeats. To raft it
+// looks healthy, but it applies nothing. Such a member is overtaken while both of these hold:
+//
+//   - The others have committed an entry that it has not stored. So they do not need this member.
+//   - One operation of its log has lasted for an election timeout plus twice the time of the last commit. So its disk
+//     is much slower than theirs. With a fixed limit, members would take turns at being overtaken if all disks are
+//     slow.
+//
+// It stays overtaken until it has applied the entries that it has missed. An overtaken leader hands over, and the
+// server sends its clients to the others.
+
+// ErrOvertaken is the cause with which the result of KeepsUp ends.
+var ErrOvertaken = errors.New("this member has fallen behind because its WAL waits for the disk; use another member")
+
+// LogBusy returns how long the current write or sync of the log has been in progress, or 0 if there is none. It waits
+// for no goroutine of the node.
+func (n *Node) LogBusy() time.Duration { return n.cfg.WAL.Busy() }
+
+// KeepsUp returns a context that ends when the log of this member hangs while a majority commits without it. Once the
+// member has caught up, KeepsUp returns a new context.
+func (n *Node) KeepsUp() context.Context { return n.keepsUp.Context() }
+
+// overtaking decides whether this member is overtaken. It is a part of the loop.
+type overtaking struct {
+	cfg     *Config
+	store   *logStore
+	applied *atomic.Uint64 // indexes.applied
+	keepsUp *routine.Period
+
+	// committed is the highest commit index that this member has heard of. Raft's own can be lower: it ignores an
+	// append that does not fit the log, and the rejection that would correct the leader waits for the disk.
+	committed uint64
+	// missed is the value of committed when the log last hung, or 0 if this member is not overtaken.
+	missed uint64
+
+	timed      uint64 // the entry whose commit is being timed, or 0
+	timedSince time.Time
+	commitTime time.Duration // from the append of the last timed entry to its commit
+}
+
+func (o *overtaking) noteAppend(index uint64) {
+	if o.timed == 0 && index > o.committed {
+		o.timed, o.timedSince = index, time.Now()
+	}
+}
+
+func (o *overtaking) noteCommit(index uint64) {
+	o.committed = max(o.committed, index)
+	if o.timed != 0 && index >= o.timed {
+		o.timed, o.commitTime = 0, time.Since(o.timedSince)
+	}
+}
+
+// leaderChanged drops the measurement in progress, which would include the time without a leader.
+func (o *overtaking) leaderChanged() { o.timed = 0 }
+
+// tick reports whether this member is overtaken.
+func (o *overtaking) tick() bool {
+	busy, limit := o.cfg.WAL.Busy(), o.cfg.electionTimeout()+2*o.commitTime
+	stored, _ := o.store.LastIndex() // never fails
+	switch {
+	case busy >= limit && stored < o.committed:
+		if o.missed == 0 {
+			o.cfg.Logger.Warn("the other members have committed without this one, whose WAL waits for the disk",
+				zap.Duration("waited", busy))
+			o.keepsUp.End(ErrOvertaken)
+		}
+		o.missed = o.committed
+	case o.missed != 0 && o.applied.Load() >= o.missed:
+		o.cfg.Logger.Info("caught up with the other members after waiting for the disk")
+		o.missed = 0
+		o.keepsUp.Begin()
+	}
+	return o.missed != 0
+}
