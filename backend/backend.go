@@ -53,6 +53,8 @@ type Config struct {
 	// QuotaBytes, if positive, is the size that the file should not reach. The backend refuses no write. But the less
 	// room is left, the more time Pace gives to tasks that free pages; see also AwaitRoom.
 	QuotaBytes int64
+	// InPlace, if set, is called before another file is renamed to Path. An error prevents this.
+	InPlace func() error
 	// BeforeCommit, if set, is called on the committer goroutine before every commit. It may block.
 	// If it returns an error, the commit fails as if the disk had returned that error.
 	BeforeCommit func() error

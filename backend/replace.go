@@ -42,6 +42,9 @@ func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
 		state, err = countState(shared)
 		err = cmp.Or(err, h.learn(shared))
 	}
+	if err == nil && b.cfg.InPlace != nil {
+		err = b.cfg.InPlace()
+	}
 	if err == nil {
 		err = b.takePlace(from)
 	}

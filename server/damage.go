@@ -26,7 +26,7 @@ func (s *Server) openHealer(a lifetime.Attempt) {
 func (s *Server) watchdog() lifetime.Watchdog {
 	return lifetime.Watchdog{
 		ID: s.id, Notes: s.notes, Node: s.node, Backend: s.replica.Backend, Life: s.life, Config: s.cfg.Config,
-		SelfCheck: s.selfCheck, IsAlone: s.isAlone, CanReplay: s.boot.CanReplay,
+		SelfCheck: s.selfCheck, IsAlone: s.isAlone, CanReplay: s.boot.CanReplay, InPlace: s.boot.InPlace,
 		Leaves: func() bool { return s.replica.Cluster.HasLeft(s.id) || s.pods.Leaving.Load() },
 	}
 }

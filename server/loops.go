@@ -31,7 +31,7 @@ func (s *Server) startLoops() {
 		func(ctx context.Context) { s.endpoints.ServeBesideRival(ctx, s.rival) }, s.joining.CallStrangers,
 	)
 	if s.like != nil {
-		s.life.Run(s.like.Defragmentations, s.like.RaiseAlarms, failures.CompleteCheck)
+		s.life.Run(s.like.Defragmentations, s.like.RaiseAlarms, failures.CompleteCheck, failures.WatchDirectory)
 	} else {
 		s.life.Run(s.tokenUses.Announce, s.endpoints.ServeStatusAlone, func(ctx context.Context) {
 			services.CancelDeniedWatchers(ctx, s.replica.Auth, s.replica.Hub)

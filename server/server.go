@@ -28,6 +28,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/internal/observers"
 	"github.com/upkeep-kv/upkeep/server/internal/services"
+	"github.com/upkeep-kv/upkeep/server/internal/serving"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
 	"github.com/upkeep-kv/upkeep/server/internal/usersfile"
 	"github.com/upkeep-kv/upkeep/server/listen"
@@ -102,6 +103,7 @@ type Server struct {
 	votes       membership.Votes
 	publication membership.Publication
 	healer      *healing.Healer // nil with --like=etcd
+	gate        serving.Gate
 	maintainer  *maintainer.Maintainer
 	days        observers.DayService
 	joining     *joining.Member
@@ -209,6 +211,7 @@ func (s *Server) open(ctx context.Context, a lifetime.Attempt, opts Options) err
 		return err
 	}
 	s.openHealer(a)
+	s.openGate()
 	s.openServices()
 	s.openDays()
 	s.openLike(o)
@@ -251,7 +254,7 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 			Tokens: s.tokens, SimpleTTL: time.Duration(s.cfg.AuthTokenTTLSeconds) * time.Second, BcryptCost: int(s.cfg.BcryptCost),
 			// These functions are called only while a request is served, so s.node is already set.
 			Applied: func() uint64 { return s.node.AppliedIndex() },
-			CatchUp: func(ctx context.Context) error { return s.node.LinearizableRead(ctx) },
+			CatchUp: s.catchUpWithToken,
 			Logger:  s.logger,
 		},
 		Watches: s.watches(),
@@ -313,7 +316,8 @@ func (s *Server) Kill() {
 // and clients, then the log, then the state.
 func (s *Server) close() error {
 	r := &s.replica
-	if s.killed.Load() && r.Backend != nil {
+	// The seal and the checkpoint must not be written to a directory that has replaced the member's own.
+	if r.Backend != nil && (s.killed.Load() || s.boot.InPlace() != nil) {
 		r.Backend.Abandon()
 	}
 	s.maintainer.Close()

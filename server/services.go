@@ -14,10 +14,10 @@ import (
 	"github.com/upkeep-kv/upkeep/server/internal/endpoints"
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
-	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/internal/observers"
 	"github.com/upkeep-kv/upkeep/server/internal/services"
+	"github.com/upkeep-kv/upkeep/server/internal/serving"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/proposal"
@@ -41,7 +41,7 @@ func (s *Server) openServices() {
 	}
 	s.leases = services.Leases{
 		Lessor: r.Lessor, Store: r.Store, Node: s.node, Log: s.log, Leadership: s.leadership, Metrics: s.metrics, Logger: s.logger,
-		StaleTTLs: s.cfg.likeEtcd(),
+		LikeEtcd: s.cfg.likeEtcd(),
 	}
 	s.members = membership.Changer{
 		ID: s.id, Cluster: r.Cluster, Node: s.node, Transport: s.transport, Leadership: s.leadership,
@@ -56,6 +56,7 @@ func (s *Server) openServices() {
 	}
 	s.maintainer = maintainer.Open(s.maintained())
 	s.space.MakesRoom = s.maintainer.MakesRoom
+	s.space.Withdrawn = func() bool { return s.gate.Refusal(serving.Data) != nil }
 	s.space.WaitsFor = s.maintainer.WritesWaitFor
 }
 
@@ -71,7 +72,7 @@ func (s *Server) maintained() maintainer.Member {
 		SecureClient: s.certificates.SecureClient, OpenBackups: s.cfg.OpenBackups, Expiring: s.expiry.Warnings,
 		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
 		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
-		LogStall: s.logStall().Err, LogSync: o.LogSync, Lineage: s.selfCheck.Lineage,
+		LogStall: s.logStall().Err, LogStalledFor: s.logStall().For, LogSync: o.LogSync, Lineage: s.selfCheck.Lineage,
 	}
 }
 
@@ -130,11 +131,6 @@ func (s *Server) rival() error {
 	return cmp.Or(s.selfCheck.Held(), s.joining.Rival(), s.selfCheck.Rival())
 }
 
-// logStall returns the check whether the disk of the log keeps this member from writing.
-func (s *Server) logStall() lifetime.LogStall {
-	return lifetime.LogStall{Busy: s.node.LogBusy, Limit: s.cfg.RequestTimeout(), Dir: s.dir.WAL, Logger: s.logger}
-}
-
 // move changes the addresses of this member in the member list.
 func (s *Server) move(ctx context.Context, peerURLs, clientURLs []string) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout())
@@ -156,7 +152,7 @@ func (s *Server) serve() error {
 	health := endpoints.Health{
 		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Life: s.life, Competitor: s.joining.Competitor,
 		Held: s.selfCheck.Held, LogStall: s.logStall().Err, API: APIVersion, Program: Version, Metrics: s.metrics,
-		Refusal: s.healer.Refusal,
+		Gate: &s.gate,
 	}
 	s.endpoints = endpoints.Servers{
 		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,
@@ -168,9 +164,7 @@ func (s *Server) serve() error {
 	peerpb.RegisterJoiningServer(forPeers, s.joining.Service())
 	peerpb.RegisterIntegrityServer(forPeers, s.maintainer.IntegrityService())
 	options := s.cfg.rpcOptions()
-	if s.healer != nil {
-		options.Withdrawal = s.healer
-	}
+	options.Gate = &s.gate
 	if err := s.endpoints.Open(s.rpcDeps(), options, forPeers, s.metrics); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
@@ -50,7 +51,8 @@ func incidents(t *testing.T) []incident {
 		{name: "slow and cut off", play: slowMembers, fires: []string{"SlowLogSync", "SlowCommit", "MemberLags"}},
 		{name: "hanging disk", play: hangDisk, fires: []string{"LogStalled"}},
 		{name: "old certificate", play: useOldCertificate, options: alone(), fires: []string{"CertificateExpires"}},
-		{name: "damage", play: damage, fires: []string{"Corrupt", "Damage", "MaintenanceFails"}},
+		{name: "damage", play: damage, fires: []string{"Damage", "MaintenanceFails"}},
+		{name: "members differ", play: raiseCorrupt, fires: []string{"Corrupt"}},
 		{name: "crash in a task", play: crashInTask, fires: []string{"MaintenanceFails"}},
 		{name: "forced member", play: force, fires: []string{"TwoClusters"}},
 		{
@@ -183,6 +185,11 @@ func damage(t *testing.T, c *cluster.Cluster) {
 	c.Follower().DamageValue("precious")
 	_, err := c.Leader().UpkeepClient().Run(t.Context(), &upkeeppb.RunRequest{Kind: schedulepb.Kind_CHECK})
 	check(t, err)
+	time.Sleep(time.Minute)
+}
+
+func raiseCorrupt(_ *testing.T, c *cluster.Cluster) {
+	c.Follower().RaiseAlarm(etcdserverpb.AlarmType_CORRUPT)
 	time.Sleep(time.Minute)
 }
 

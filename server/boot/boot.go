@@ -71,7 +71,9 @@ type Boot struct {
 	corrections writes
 	offline     bool // the directory is only being converted, so no other member is contacted
 	backend     *backend.Backend
+	places      []place
 
+	logDisplaced  atomic.Bool // set by segmentInPlace
 	logIncomplete atomic.Bool // set by CanReplay
 }
 
@@ -137,6 +139,7 @@ func (b *Boot) Open(ctx context.Context) (*Opened, error) {
 		_ = o.WAL.Close()
 		return nil, err
 	}
+	b.notePlaces()
 	o.ID, o.ClusterID, o.Config, o.Backend = b.id, b.clusterID, b.Config, b.backend
 	return o, nil
 }
@@ -149,7 +152,12 @@ func (b *Boot) Close() error {
 		err = b.lock.Close()
 	}
 	if b.backend != nil {
-		if closeErr := b.backend.Close(); closeErr != nil {
+		closeErr := b.backend.Close()
+		if displaced := b.InPlace(); displaced != nil {
+			b.Logger.Warn("stopped without writing to the data directory", zap.Error(displaced))
+			return nil
+		}
+		if closeErr != nil {
 			err = errors.Join(err, fmt.Errorf("closing the database: %w; what it lacks is in the log, and will be "+
 				"applied at the next start", closeErr))
 		}
@@ -171,7 +179,12 @@ func (b *Boot) walOptions() wal.Options {
 	if keep == 0 {
 		keep = math.MaxInt // --max-wals=0 keeps all segments
 	}
+	inPlace := b.segmentInPlace
+	if b.Config.Like == config.LikeEtcd { // see lifetime.Watchdog.WatchDirectory
+		inPlace = nil
+	}
 	return wal.Options{
+		InPlace:        inPlace,
 		KeepSegments:   keep,
 		SegmentBytes:   b.Disk.LogSegmentBytes,
 		FreeBytes:      b.Disk.Free,

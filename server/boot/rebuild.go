@@ -20,6 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
@@ -27,6 +28,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
+	"github.com/upkeep-kv/upkeep/server/internal/witness"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
@@ -272,10 +274,11 @@ func (r *rebuild) fetchFrom(ctx context.Context, source uint64) (peers.Image, er
 	return r.images.FetchApplied(ctx, r.transport, source, max(r.note.Index, r.log.Snapshot.GetIndex()))
 }
 
-// sources returns the members from which the state can be fetched, the one with the newest revision first. It compares their histories
-// and leaves out damaged members, because this member could not detect later that it has fetched a damaged state.
+// sources returns the members from which the state can be fetched, the most credible one first. It compares their
+// histories, because this member could not detect later that it has fetched a wrong one. It does not wait for sources
+// that are convincing, because the cluster may need its vote.
 func (r *rebuild) sources(ctx context.Context) ([]integrity.Member, error) {
-	revisions := map[uint64]int64{}
+	var all []*schedulepb.Figures
 	lowest := int64(0)
 	answers := []integrity.Answer{{Member: integrity.Member{ID: r.id}, Err: errors.New("its database is to be replaced")}}
 	for _, m := range r.peers {
@@ -288,7 +291,7 @@ func (r *rebuild) sources(ctx context.Context) ([]integrity.Member, error) {
 		if err != nil {
 			continue
 		}
-		revisions[m.ID] = resp.Header.Revision
+		all = append(all, r.figuresOf(ctx, m))
 		if lowest == 0 || resp.Header.Revision < lowest {
 			lowest = resp.Header.Revision
 		}
@@ -304,11 +307,24 @@ func (r *rebuild) sources(ctx context.Context) ([]integrity.Member, error) {
 		}
 	}
 	v := integrity.Judge(answers)
-	if v.Tie || len(v.Healthy) == 0 {
+	slices.SortStableFunc(all, func(a, b *schedulepb.Figures) int { return cmp.Compare(b.Applied, a.Applied) })
+	sources := witness.Choose(all, r.id).Agreeing(v)
+	if len(sources) == 0 {
 		return nil, fmt.Errorf("no member to take it from: %s", v.Detail())
 	}
-	slices.SortFunc(v.Healthy, func(a, b integrity.Member) int { return cmp.Compare(revisions[b.ID], revisions[a.ID]) })
-	return v.Healthy, nil
+	return sources, nil
+}
+
+// figuresOf returns the figures of a member that has just answered. If it gives none, its data counts as unconfirmed.
+func (r *rebuild) figuresOf(ctx context.Context, m member.Member) *schedulepb.Figures {
+	ctx, cancel := context.WithTimeout(ctx, peers.ReachTimeout)
+	defer cancel()
+	if conn, err := r.transport.Conn(m.ID); err == nil {
+		if f, err := peerpb.NewPeerClient(conn).Figures(ctx, &schedulepb.FiguresRequest{}); err == nil {
+			return f
+		}
+	}
+	return &schedulepb.Figures{Member: m.ID, IsLearner: m.IsLearner, Unconfirmed: true}
 }
 
 // install replaces the database with the image. If the process ends before the replacement is complete, the next start completes it, or

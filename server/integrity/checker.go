@@ -19,6 +19,9 @@ var ErrNotComparable = errors.New("integrity: the members' histories cannot be c
 // ErrHealing is the answer of a member that knows of its damage, and rebuilds itself.
 var ErrHealing = errors.New("its database is damaged, and it rebuilds itself")
 
+// ErrDamaged is the answer of a member that knows of its damage, and waits for an operator.
+var ErrDamaged = errors.New("its database is damaged")
+
 const (
 	// A comparison is repeated compareTries times, with pauses of compareRetry, because members may apply a compaction at different times.
 	compareTries = 5

@@ -85,10 +85,10 @@ func (v Verdict) Equal() bool { return !v.Tie && len(v.Differing) == 0 }
 // Complete reports whether every member could be compared.
 func (v Verdict) Complete() bool { return v.Compared == len(v.Answers) }
 
-// healing returns the number of members that have answered with ErrHealing.
+// healing returns the number of members that have answered with ErrHealing or ErrDamaged.
 func (v Verdict) healing() (n int) {
 	for _, a := range v.Answers {
-		if errors.Is(a.Err, ErrHealing) {
+		if errors.Is(a.Err, ErrHealing) || errors.Is(a.Err, ErrDamaged) {
 			n++
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/internal/digest"
+	"github.com/upkeep-kv/upkeep/server/internal/witness"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
@@ -19,7 +20,7 @@ type comparison struct {
 	// Verdict is that about the histories, but Differing and Tie also cover the other parts.
 	integrity.Verdict
 	histories integrity.Verdict
-	doubtful  bool // there is a majority, but it counts as a tie; see mayOutvote
+	doubtful  bool // there is a majority, but it counts as a tie; see package witness
 
 	parts      map[uint64][]string // the other parts in which each member differs; member 0 stands for a tie
 	missing    []string            // says which members could not be compared
@@ -56,31 +57,14 @@ func (w *workers) compare(ctx context.Context, task uint64) (*comparison, error)
 	for _, d := range found {
 		c.add(d, members)
 	}
-	if len(c.Differing) > 0 && !mayOutvote(w.view.Figures(ctx), c.Differing) {
+	var doubted []uint64
+	for _, m := range c.Differing {
+		doubted = append(doubted, m.ID)
+	}
+	if len(doubted) > 0 && !witness.Choose(w.view.Figures(ctx), doubted...).Convincing {
 		c.Tie, c.doubtful = true, true
 	}
 	return c, context.Cause(ctx)
-}
-
-// mayOutvote reports whether the other members are credible enough to prove some members wrong. They must be a majority
-// without those that know of their own damage. And if all of them have unconfirmed data, one may have copied its damage
-// to the rest, so they cannot outvote a member that its own checksums confirm.
-func mayOutvote(all []*schedulepb.Figures, differing []integrity.Member) bool {
-	members, sound, witness, defended := 0, 0, false, false
-	for _, f := range all {
-		if f.NotStarted {
-			continue
-		}
-		members++
-		switch {
-		case f.Damage != "" || f.Unhealthy == maintenance.NoAnswer:
-		case slices.ContainsFunc(differing, func(m integrity.Member) bool { return m.ID == f.Member }):
-			defended = defended || f.ChecksItself && !f.Unconfirmed
-		default:
-			sound, witness = sound+1, witness || !f.Unconfirmed
-		}
-	}
-	return sound > members/2 && (witness || !defended)
 }
 
 func (c *comparison) add(d digest.Difference, members map[uint64]integrity.Member) {

@@ -48,6 +48,7 @@ type memberFigures struct {
 	writesWait func() bool                 // see Member.WritesWait
 	waitsFor   func() string               // see Maintainer.WritesWaitFor
 	logStall   func() error                // see Member.LogStall
+	stalledFor func() time.Duration        // see Member.LogStalledFor
 	logSync    func() time.Duration        // see Member.LogSync
 
 	// Its background work.
@@ -115,10 +116,12 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	if m.logSync != nil {
 		f.LogSync = int64(m.logSync())
 	}
-	if m.logStall != nil && m.logStall() != nil {
-		f.Unhealthy = upkeep.LogStalled
+	if m.stalledFor != nil {
+		f.LogStalledFor = int64(m.stalledFor())
 	}
-	if p, _ := m.agent.Progress(); p.Task != nil {
+	if m.logStall != nil && m.logStall() != nil {
+		f.Unhealthy = upkeep.LogStalled // and not Busy: its work may hang, too, and the others must not wait for that
+	} else if p, _ := m.agent.Progress(); p.Task != nil {
 		f.Busy = p.Phase
 	} else if m.defrag.isRunning() {
 		f.Busy = "defragmentation without a maintenance task"

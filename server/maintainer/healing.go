@@ -36,10 +36,7 @@ func (m healed) Rebuild(ctx context.Context, reason string) (*schedulepb.Outcome
 	})
 }
 
-func (m healed) SetCorrupt(ctx context.Context, raised bool) error {
-	if raised {
-		return m.histories.RaiseCorrupt(ctx, m.member.ID)
-	}
+func (m healed) LowerCorrupt(ctx context.Context) error {
 	return m.alarms.lower(ctx, []quota.Alarm{{Member: m.member.ID, Type: pb.AlarmType_CORRUPT}})
 }
 

@@ -58,26 +58,34 @@ func (h histories) LeaderChanged() <-chan struct{} { return h.node.LeaderChanged
 
 // hashForClient hashes this member's history, and returns the response for a client.
 func (h histories) hashForClient(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
-	resp, err := h.hashForPeer(ctx, rev)
+	resp, err := h.hash(ctx, rev)
+	if h.healer.Heals() {
+		return nil, errHealing
+	}
 	if resp.GetHashWithBump() != 0 {
 		resp.Hash, resp.HashWithBump = resp.HashWithBump, 0
 	}
 	return resp, err
 }
 
-// hashForPeer hashes this member's history, and returns the response for a member of Upkeep. The hash is listed as a job and reported to
-// the metrics.
+// hashForPeer hashes this member's history for a comparison of the members.
 func (h histories) hashForPeer(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
+	if excuse := h.excuse(); excuse != nil {
+		return nil, excuse
+	}
+	resp, err := h.hash(ctx, rev)
+	if excuse := h.excuse(); excuse != nil { // the hash has found the damage
+		return nil, excuse
+	}
+	return resp, err
+}
+
+// hash hashes this member's history. The hash is listed as a job and reported to the metrics.
+func (h histories) hash(ctx context.Context, rev int64) (*pb.HashKVResponse, error) {
 	defer h.jobs.Start(JobHash, "history", h.logger).End()
 	start := time.Now()
-	if h.healer.Heals() {
-		return nil, errHealing
-	}
 	found, err := h.store.HashKV(ctx, rev)
 	h.metrics.HashedToRev(time.Since(start))
-	if h.healer.Heals() { // the hash has found the damage
-		return nil, errHealing
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -128,6 +136,8 @@ func (h histories) Hash(ctx context.Context, m integrity.Member, rev int64) inte
 		a.Err, a.Short = nil, true
 	case errors.Is(a.Err, errHealing):
 		a.Err = integrity.ErrHealing
+	case errors.Is(a.Err, errDamaged):
+		a.Err = integrity.ErrDamaged
 	}
 	return a
 }

@@ -13,10 +13,26 @@ import (
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/digest"
+	"github.com/upkeep-kv/upkeep/server/internal/witness"
 )
 
-// errHealing is integrity.ErrHealing in a call between members.
-var errHealing = status.Error(codes.DataLoss, integrity.ErrHealing.Error())
+// These are integrity.ErrHealing and integrity.ErrDamaged in a call between members.
+var (
+	errHealing = status.Error(codes.DataLoss, integrity.ErrHealing.Error())
+	errDamaged = status.Error(codes.DataLoss, integrity.ErrDamaged.Error())
+)
+
+// excuse returns an error if this member takes no part in comparisons, because it knows of its damage. It keeps the
+// damage from clients, so the CORRUPT alarm would only stop the sound members.
+func (h histories) excuse() error {
+	switch {
+	case h.healer.Heals():
+		return errHealing
+	case h.healer.Status() != "":
+		return errDamaged
+	}
+	return nil
+}
 
 // digestTimeout limits the wait for the digest of another member.
 const digestTimeout = time.Minute
@@ -36,8 +52,8 @@ func (s integrityService) Digest(ctx context.Context, r *peerpb.DigestRequest) (
 		return nil, contract.Status(err)
 	}
 	parts, err := s.h.digests.Of(ctx, r.Task)
-	if s.h.healer.Heals() {
-		return nil, errHealing
+	if excuse := s.h.excuse(); excuse != nil {
+		return nil, excuse
 	}
 	return &peerpb.DigestResponse{Parts: parts}, contract.Status(err)
 }
@@ -78,7 +94,7 @@ func (h histories) Heal(ctx context.Context, differing integrity.Member) bool {
 	const reason = "its data differs from that of the majority"
 	all := h.figures(ctx)
 	isEarlier := func(f *schedulepb.Figures) bool { return f.File > 0 && !f.ChecksItself }
-	if slices.ContainsFunc(all, isEarlier) || !mayOutvote(all, []integrity.Member{differing}) {
+	if slices.ContainsFunc(all, isEarlier) || !witness.Choose(all, differing.ID).Convincing {
 		return false
 	}
 	if differing.ID == h.id {

@@ -71,6 +71,8 @@ type Member struct {
 	Rival func() error
 	// LogStall returns an error while the log has been waiting for its disk for longer than a request may take.
 	LogStall func() error
+	// LogStalledFor, if not nil, returns the length of such a stall.
+	LogStalledFor func() time.Duration
 	// Expiring returns the warnings about certificates that expire. It may be nil.
 	Expiring func() []string
 	// LogSync returns how long the recent syncs of the log have taken.

@@ -23,7 +23,8 @@ func (m *Maintainer) membersPolicy() *schedulepb.MembersPolicy {
 	return maintenance.InForce(m.schedule.Now(), m.view.Flags()).GetMembers()
 }
 
-// RunningVoters returns the number of voters that this member reaches, including itself.
+// RunningVoters returns the number of voters that this member reaches, including itself. Those whose log
+// hangs do not count.
 func (m *Maintainer) RunningVoters() int64 {
 	_, running := m.voters()
 	return running
@@ -39,9 +40,16 @@ func (m *Maintainer) ToleratedLosses() int64 {
 func (m *Maintainer) voters() (all, running int64) {
 	for _, id := range m.member.State.Cluster.ConfState().Voters {
 		all++
-		if id == m.member.ID || !m.member.Transport.ActiveSince(id).IsZero() {
+		if m.runs(id) {
 			running++
 		}
 	}
 	return all, running
+}
+
+func (m *Maintainer) runs(id uint64) bool {
+	if id == m.member.ID {
+		return m.member.LogStall == nil || m.member.LogStall() == nil
+	}
+	return !m.member.Transport.ActiveSince(id).IsZero() && !m.member.Transport.LogStalled(id)
 }

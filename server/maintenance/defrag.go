@@ -175,7 +175,7 @@ func (d *defragSteps) defrag(f *schedulepb.Figures, reason string, afterCompacti
 			}
 		}
 	}
-	if p.Blocked != "" && d.waits == "" && lacksDisk(f) == "" { // only an operator can make room
+	if p.Blocked != "" && d.waits == "" && lacksDisk(f) == "" && f.Damage == "" { // these may need an operator
 		d.waits = NameOf(f)
 	}
 	d.steps = append(d.steps, p)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/maintenance/rule"
 )
 
@@ -53,7 +54,7 @@ func fit(f *schedulepb.Figures) bool { return f.Unhealthy == "" && f.FullDisk ==
 const noLeader = "there is no leader"
 
 // NoAnswer is the value of Unhealthy for a member that did not answer. Such a member has no figures.
-const NoAnswer = "does not answer"
+const NoAnswer = contract.NoAnswer
 
 // NameOf returns the name of a member for messages, or its ID if it has no name.
 func NameOf(f *schedulepb.Figures) string {

@@ -106,6 +106,9 @@ func (RebuildPlanner) Plan(in PlanInput) []Proposal {
 		p.Reason = "on demand; it has raised CORRUPT"
 	}
 	in.Alarms = nil // CORRUPT does not block a rebuild, which repairs the members for which it was raised
-	p.Blocked = cmp.Or(Gate(in), lacksDisk(left[0]))
+	// A damaged member keeps voting, and its clients have left, so it need not wait for the others.
+	if left[0].Damage == "" {
+		p.Blocked = cmp.Or(Gate(in), lacksDisk(left[0]))
+	}
 	return []Proposal{p}
 }

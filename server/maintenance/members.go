@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 )
 
 // The parameters of MEMBERS tasks: the hexadecimal IDs of the member to remove, and of the learner that becomes a voter. A task with both
@@ -77,7 +78,7 @@ func (MembersPlanner) Plan(in PlanInput) []Proposal {
 			continue
 		}
 		plan.voters = append(plan.voters, f)
-		if Answers(f) {
+		if TakesPart(f) {
 			plan.answering++
 		}
 	}
@@ -101,7 +102,7 @@ type memberSteps struct {
 	wanted    int           // the wanted number of voters
 	after     time.Duration // how long a voter must have been unreachable before it is replaced
 	voters    []*schedulepb.Figures
-	answering int                   // the number of voters that answer
+	answering int                   // the number of voters that answer and can write
 	standbys  []*schedulepb.Figures // the learners that have caught up and are not part of a step yet; stable ones first
 	steps     []Proposal
 }
@@ -109,19 +110,22 @@ type memberSteps struct {
 // Answers reports whether a member answers calls. If it does, it may still lag.
 func Answers(f *schedulepb.Figures) bool { return f.Unhealthy != NoAnswer && !f.NotStarted }
 
+// TakesPart reports whether a member answers, and its log does not hang. Only such voters count towards a majority.
+func TakesPart(f *schedulepb.Figures) bool { return Answers(f) && f.Unhealthy != contract.LogStalled }
+
 // caresFor reports whether the policy allows the cluster to promote and remove a member. Other members belong to the operators who added
 // them.
 func (m *memberSteps) caresFor(f *schedulepb.Figures) bool {
 	return f.Joined || m.in.Policy.Members.All
 }
 
-// silence returns how long no member has reached f. It returns 0 if f answers, or if another member reaches it.
+// silence returns how long no member has reached f. If f answers, it returns how long its log has hung.
 //
 // A member that has restarted knows only about the time since then, so the longest time counts. But if a member has reached f more recently
 // than the others, its time counts.
 func silence(members []*schedulepb.Figures, f *schedulepb.Figures) time.Duration {
 	if Answers(f) {
-		return 0
+		return time.Duration(f.LogStalledFor)
 	}
 	longest, heard := int64(0), int64(math.MaxInt64)
 	for _, other := range members {
@@ -218,7 +222,7 @@ func (m *memberSteps) gate(remove, promote *schedulepb.Figures) string {
 	enough := answering > voters/2
 	if remove != nil && !remove.IsLearner {
 		voters--
-		if Answers(remove) {
+		if TakesPart(remove) {
 			answering--
 		}
 		enough = enough && answering > voters/2
@@ -288,7 +292,7 @@ func (m *memberSteps) replace() {
 		if len(m.voters) < m.wanted && (len(m.standbys) == 0 || silent < m.after) {
 			continue // grow comes first
 		}
-		reason := fmt.Sprintf("%s has not answered for %s", NameOf(f), spanText(silent))
+		reason := lostText(f, silent)
 		if f.NotStarted {
 			reason = fmt.Sprintf("%s was added %s ago and has not been started", NameOf(f), spanText(silent))
 		}
@@ -370,9 +374,17 @@ func (m *memberSteps) tidy() {
 			after = max(after, manualLearnerAfter)
 		}
 		if silent >= after {
-			m.step(f, f, nil, fmt.Sprintf("the learner %s has not answered for %s, and is removed", NameOf(f), spanText(silent)))
+			m.step(f, f, nil, fmt.Sprintf("the learner %s, and is removed", lostText(f, silent)))
 		}
 	}
+}
+
+// lostText says why a member counts as lost, given the result of silence.
+func lostText(f *schedulepb.Figures, silent time.Duration) string {
+	if Answers(f) {
+		return fmt.Sprintf("%s has been unable to write for %s", NameOf(f), spanText(silent))
+	}
+	return fmt.Sprintf("%s has not answered for %s", NameOf(f), spanText(silent))
 }
 
 func votersText(n int) string { return counted(int64(n), "voter") }

@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
 
@@ -66,13 +67,14 @@ func (p RecoverPlanner) Plan(in PlanInput) []Proposal {
 }
 
 // recovering returns the members that must have room before writes are accepted again. With automatic recovery, a
-// member that is down, or that the others do without because of its disk, makes room by itself when it returns.
+// member that is down, or that the others do without because of its disk or its damage, makes room when it returns.
 func recovering(in PlanInput) []*schedulepb.Figures {
 	if !in.Policy.GetRecover().GetAutoRecoverNospace() || in.PlainLog || len(in.raised(pb.AlarmType_CORRUPT)) > 0 {
 		return in.Members
 	}
 	return slices.DeleteFunc(slices.Clone(in.Members), func(f *schedulepb.Figures) bool {
-		return !f.IsLeader && (f.Unhealthy == NoAnswer || f.FullDisk != nil && !f.NoSpace)
+		down := f.Unhealthy == NoAnswer || f.Unhealthy == contract.LogStalled
+		return !f.IsLeader && (down || (f.FullDisk != nil || f.Damage != "") && !f.NoSpace)
 	})
 }
 

@@ -43,7 +43,7 @@ func (m Changer) Replace(ctx context.Context, old, next uint64) (removed bool, e
 		}
 	}
 	if old != 0 {
-		if next != 0 && !m.Transport.ActiveSince(old).IsZero() {
+		if next != 0 && !m.Transport.ActiveSince(old).IsZero() && !m.Transport.LogStalled(old) {
 			return false, fmt.Errorf("%w: member %x answers again", ErrOutdated, old)
 		}
 		if err := retry(ctx, func() error { return m.remove(ctx, term, old, true) }); err != nil {

@@ -186,5 +186,8 @@ func (i *Images) receive(
 	case resp.Index < atLeast:
 		return Image{}, fmt.Errorf("member %x has applied the log only up to index %d, but index %d is required", from, resp.Index, atLeast)
 	}
+	if err := through.CheckRoom(resp.SizeBytes); err != nil {
+		return Image{}, err
+	}
 	return e.await(ctx, i.stopping, report)
 }

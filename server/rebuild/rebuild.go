@@ -20,7 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/integrity"
-	"github.com/upkeep-kv/upkeep/server/maintenance"
+	"github.com/upkeep-kv/upkeep/server/internal/witness"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
@@ -153,30 +153,30 @@ func (r *Rebuilder) swap(ctx context.Context, got peers.Image) (kept string, err
 // without is a cluster whose comparisons leave out some members.
 type without struct {
 	integrity.Cluster
-	omitted map[uint64]bool
+	omitted []uint64
 }
 
 func (w without) Members() []integrity.Member {
-	return slices.DeleteFunc(w.Cluster.Members(), func(m integrity.Member) bool { return w.omitted[m.ID] })
+	isOmitted := func(m integrity.Member) bool { return slices.Contains(w.omitted, m.ID) }
+	return slices.DeleteFunc(w.Cluster.Members(), isOmitted)
 }
 
-// candidates returns the members that decide on the source. Those that know of their damage have no say. If this member
-// is one of them, any other copy is better than its own, so it does not need members that are down for a majority.
-func (r *Rebuilder) candidates(all []*schedulepb.Figures) integrity.Cluster {
-	omitted := map[uint64]bool{}
-	for _, f := range all {
-		omitted[f.Member] = f.Damage != ""
+// figures returns the figures of all members, or without Config.Figures, their roles and alarms.
+func (r *Rebuilder) figures(ctx context.Context) (all []*schedulepb.Figures) {
+	if r.Figures != nil {
+		return r.Figures(ctx)
 	}
-	for _, f := range all {
-		if omitted[r.MemberID] && f.Unhealthy == maintenance.NoAnswer {
-			omitted[f.Member] = true
-		}
+	for _, m := range r.Cluster.Members() {
+		all = append(all, &schedulepb.Figures{
+			Member: m.ID, IsLearner: m.IsLearner, IsLeader: m.ID == r.Node.Lead(),
+			Corrupt: r.Alarms.Raised(quota.Alarm{Member: m.ID, Type: pb.AlarmType_CORRUPT}),
+		})
 	}
-	return without{r.Histories, omitted}
+	return all
 }
 
-// source returns the member whose database is copied. If requested is 0, it selects a member of the majority, and prefers voters to
-// learners and followers to the leader.
+// source returns the member whose database is copied. If requested is 0, it selects the most credible member that has
+// the history of the majority.
 func (r *Rebuilder) source(ctx context.Context, requested uint64) (uint64, error) {
 	members := r.Cluster.Members()
 	if len(members) == 1 {
@@ -188,44 +188,28 @@ func (r *Rebuilder) source(ctx context.Context, requested uint64) (uint64, error
 		}
 		return requested, nil
 	}
-	var all []*schedulepb.Figures
-	if r.Figures != nil {
-		all = r.Figures(ctx)
-	}
-	v, err := integrity.Compare(ctx, r.candidates(all))
+	panel := witness.Choose(r.figures(ctx), r.MemberID)
+	v, err := integrity.Compare(ctx, without{r.Histories, panel.Excused})
 	if err != nil {
 		return 0, err
 	}
-	healthy := slices.DeleteFunc(slices.Clone(v.Healthy), func(m integrity.Member) bool { return m.ID == r.MemberID })
-	if v.Tie || len(healthy) == 0 {
+	sources := panel.Agreeing(v)
+	if len(sources) == 0 {
 		return 0, fmt.Errorf("%w: %s", ErrTie, v.Detail())
 	}
-	rank := func(m integrity.Member) int {
-		unconfirmed := func(f *schedulepb.Figures) bool { return f.Member == m.ID && f.Unconfirmed }
-		switch {
-		case r.Alarms.Raised(quota.Alarm{Member: m.ID, Type: pb.AlarmType_CORRUPT}): // it may differ in its users
-			return 4
-		case r.Cluster.IsLearner(m.ID):
-			return 3
-		case slices.ContainsFunc(all, unconfirmed):
-			return 2
-		case m.ID == r.Node.Lead():
-			return 1
-		}
-		return 0
-	}
-	return slices.MinFunc(healthy, func(a, b integrity.Member) int { return rank(a) - rank(b) }).ID, nil
+	return sources[0].ID, nil
 }
 
-// stepAside transfers leadership to another member, so that the swap blocks only requests to this member.
+// stepAside transfers leadership to the source, so that the swap blocks only requests to this member. If the source is
+// a learner, this member may be the only voter, and keeps leading.
 func (r *Rebuilder) stepAside(ctx context.Context, to uint64) error {
-	if !r.Node.IsLeader() {
+	if !r.Node.IsLeader() || r.Cluster.IsLearner(to) {
 		return nil
 	}
-	if r.Cluster.IsLearner(to) {
-		return fmt.Errorf("this member is the leader, and cannot transfer leadership, because %s is a learner: promote it first", identity.Hex(to))
+	if err := r.Node.TransferLeadership(ctx, to); r.Node.IsLeader() { // the healer may have chosen another successor
+		return err
 	}
-	return r.Node.TransferLeadership(ctx, to)
+	return nil
 }
 
 // verify returns an error unless this member's history now equals that of the source. With Options.Disarm, it then lowers this member's

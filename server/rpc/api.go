@@ -16,6 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/auth"
 	"github.com/upkeep-kv/upkeep/server/budget"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
+	"github.com/upkeep-kv/upkeep/server/internal/serving"
 )
 
 // Deps contains the parts of the server that the services use. All fields except those described as optional are
@@ -77,6 +78,8 @@ type Options struct {
 	Leaving context.Context
 	// OutlastsLeaving, if not nil, reports whether the calls of a method last until Stop despite Leaving.
 	OutlastsLeaving func(method string) bool
+	// Gate decides whether the member serves a call. If it is nil, Withdrawal and Ready decide.
+	Gate *serving.Gate
 	// Withdrawal, if not nil, says when the member serves only calls for its status and its maintenance.
 	Withdrawal Withdrawal
 	// Ready is closed when the member serves clients. Until then, it answers only requests for its status. If Ready is nil, the member is

@@ -7,7 +7,7 @@
 // upkeep.etcdserverpb.KV, which is the name in our generated code (names.go). The put passes through these steps:
 //
 //	codec.go         decodes the request; its key and value point into the received bytes
-//	interceptors.go  calls the observer; refuses the call on a member that is not ready (starting.go), and on a learner;
+//	interceptors.go  calls the observer; refuses the call on a member that cannot serve (refusal.go), and on a learner;
 //	                 checks the client's version; refuses the call if the client requires a leader and there is none
 //	kv.go            Admission: is there space for the put?  ErrNoSpace  -> ResourceExhausted
 //	check.go         is the request valid?                   ErrEmptyKey -> InvalidArgument

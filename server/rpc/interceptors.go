@@ -17,6 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
+	"github.com/upkeep-kv/upkeep/server/internal/serving"
 )
 
 // Metadata keys that clients send.
@@ -59,10 +60,13 @@ func (i *interceptors) unary(
 }
 
 func (i *interceptors) guardedUnary(ctx context.Context, req any, name string, handler grpc.UnaryHandler) (any, error) {
+	if err := i.admit(ctx, name, req); err != nil {
+		return nil, err
+	}
 	if err := i.check(ctx, "unary", name, learnerServes(req)); err != nil {
 		return nil, err
 	}
-	ctx, leave := i.untilWithdrawn(ctx, name)
+	ctx, leave := i.whileServing(ctx, name)
 	defer leave()
 	resp, err := handler(ctx, req)
 	return resp, cutShort(ctx, err)
@@ -79,28 +83,26 @@ func (i *interceptors) guardedStream(
 	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, call *call, handler grpc.StreamHandler,
 ) error {
 	ctx := stream.Context()
+	if err := i.admit(ctx, info.FullMethod, nil); err != nil {
+		return err
+	}
 	if err := i.check(ctx, "stream", info.FullMethod, strings.HasSuffix(info.FullMethod, ".Maintenance/Snapshot")); err != nil {
 		return err
 	}
-	ctx, leave := i.untilWithdrawn(ctx, info.FullMethod)
+	ctx, leave := i.whileServing(ctx, info.FullMethod)
 	defer leave()
 	if requiresLeader(ctx) {
 		var leaveLeader func()
 		ctx, leaveLeader = i.leader.join(ctx)
 		defer leaveLeader()
 	}
-	refusal := func() error { return i.refusal(info.FullMethod) }
+	needs := needsOf(ctx, info.FullMethod, nil) & serving.Data
+	refusal := func() error { return i.opts.Gate.Refusal(needs) }
 	return cutShort(ctx, handler(srv, &framedStream{ServerStream: stream, ctx: ctx, call: call, refusal: refusal}))
 }
 
 // check returns an error if this member does not serve a call. forLearners says whether a learner would serve it.
 func (i *interceptors) check(ctx context.Context, kind, method string, forLearners bool) error {
-	if err := i.awaitReady(ctx, method); err != nil {
-		return err
-	}
-	if err := i.refusal(method); err != nil {
-		return err
-	}
 	if i.State.IsLearner() && !forLearners && !isOfMember(method) {
 		return ErrLearner
 	}
@@ -156,7 +158,8 @@ func cutShort(ctx context.Context, err error) error {
 		return nil
 	}
 	cause := context.Cause(ctx)
-	if errors.Is(cause, raftnode.ErrNoLeader) || errors.Is(cause, raftnode.ErrStopped) || cause == contract.ErrDamaged {
+	if errors.Is(cause, raftnode.ErrNoLeader) || errors.Is(cause, raftnode.ErrStopped) ||
+		cause == contract.ErrDamaged || cause == raftnode.ErrOvertaken {
 		return cause
 	}
 	return err

@@ -20,6 +20,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
 	"github.com/upkeep-kv/upkeep/server/budget"
 	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
+	"github.com/upkeep-kv/upkeep/server/internal/serving"
 )
 
 // grpcOverheadBytes is the maximum size of a gRPC message in addition to the command that it contains.
@@ -48,6 +49,9 @@ func (o Options) withDefaults() Options {
 	o.KeepAliveTimeout = cmp.Or(o.KeepAliveTimeout, defaultKeepAliveTimeout)
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, defaultElectionTimeout)
 	o.WarnUnaryDuration = cmp.Or(o.WarnUnaryDuration, defaultWarnUnaryDuration)
+	if o.Gate == nil {
+		o.Gate = &serving.Gate{Ready: o.Ready, Damage: o.Withdrawal, ElectionTimeout: o.ElectionTimeout}
+	}
 	return o
 }
 

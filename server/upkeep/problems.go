@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
@@ -68,7 +69,8 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 	}
 	for _, f := range members {
 		if f.Unhealthy == LogStalled {
-			add("%s %s: check whether its disk hangs or is full", maintenance.NameOf(f), LogStalled)
+			add("%s %s: check whether its disk hangs or is full, or its data directory is gone",
+				maintenance.NameOf(f), LogStalled)
 		}
 	}
 	if slow := s.slowDisks(members, sync); slow != "" {
@@ -180,7 +182,7 @@ const Lags = "has not caught up with the log"
 
 // LogStalled is the value of Unhealthy for a member whose log has been waiting for its disk for longer than a request
 // may take.
-const LogStalled = "cannot write to its log"
+const LogStalled = contract.LogStalled
 
 // addressOf returns the peer URLs of a member. They identify a new member, which has no name before its first start.
 func (s Service) addressOf(id uint64) string {

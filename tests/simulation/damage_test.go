@@ -19,9 +19,6 @@ import (
 type decay struct {
 	heals  bool            // the members have --rebuild-from-peers; otherwise, an operator repairs them
 	victim *cluster.Member // its database may be damaged until the next call of quiet; nil if there is none
-	// corrupt has the periods in which the alarm CORRUPT may stop requests. There are none if the members heal.
-	corrupt []period
-	since   time.Duration // the time of the victim's damage in the history
 }
 
 func (r *run) damageRun(plan replay.Plan) *linearizability.History {
@@ -43,11 +40,7 @@ func (r *run) damageRun(plan replay.Plan) *linearizability.History {
 		m.Stop()
 		r.launch(m)
 	}
-	h := r.stepsUnderLoad(plan)
-	for _, p := range r.decay.corrupt {
-		excuseAlarm(h, p)
-	}
-	return h
+	return r.stepsUnderLoad(plan)
 }
 
 // decayStep takes one step of a run with damage.
@@ -84,7 +77,7 @@ func (r *run) damage(m *cluster.Member) {
 	case n == 2:
 		r.damageFile(m, checkpointFile(m))
 	}
-	r.decay.victim, r.decay.since = m, r.load.now()
+	r.decay.victim = m
 	r.suspects.harm(m)
 	r.damageDatabase(m)
 }
@@ -158,19 +151,11 @@ func (r *run) awaitRepair() {
 		r.load.Rest(false)
 		r.note("%s is sound", m.Name)
 		m.Repaired()
+		d.victim = nil
 	}
 	for _, m := range r.c.Members() {
 		m.AwaitReady()
 	}
-}
-
-// endDamage is called after awaitRepair, when all alarms are lowered.
-func (r *run) endDamage() {
-	d := r.decay
-	if d.victim != nil && !d.heals {
-		d.corrupt = append(d.corrupt, period{d.since, r.load.now()})
-	}
-	d.victim = nil
 }
 
 // isSound reports whether a member serves clients after a check of its database, which stands in for the daily one.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -159,24 +158,17 @@ func (d *day) flippedBit() {
 	d.load.Rest(true)
 	time.Sleep(d.pace.patience)
 	m.DamageValue(d.put("precious"))
-	d.corrupt.from = d.load.now()
 	d.load.Rest(false)
 	d.c.WaitFor(checkInterval+time.Hour, "the flipped bit to be found", func() bool {
 		return m.Server().Replica().Backend.Damage() != nil
 	})
 	d.load.use(d.without(m)) // it may refuse them for hours
-	d.c.WaitFor(checkInterval+time.Hour, "the alarm", func() bool {
-		alarms := d.c.Leader().Server().Alarms()
-		return len(alarms) == 1 && alarms[0].MemberID == m.Server().ID() &&
-			int32(alarms[0].Alarm) == int32(pb.AlarmType_CORRUPT)
-	})
-	d.overseer.setCorrupt(m)
 	time.Sleep(10 * time.Minute)
-	d.awaitRun(d.startRun(schedulepb.Kind_REBUILD, m, &schedulepb.Parameter{Name: "disarm", Value: "true"}))
-	d.overseer.setCorrupt(nil)
-	m.WaitAlarm(pb.AlarmType_CORRUPT, false)
+	if alarms := d.c.Leader().Server().Alarms(); len(alarms) > 0 {
+		d.t.Errorf("%s knows of its damage, but the others are stopped by %v", m.Name, alarms)
+	}
+	d.awaitRun(d.startRun(schedulepb.Kind_REBUILD, m))
 	d.c.WaitApplied()
-	d.corrupt.to = d.load.now()
 	kept, _ := filepath.Glob(m.DatabaseFile() + ".damaged-*") // the pattern is well-formed
 	if len(kept) != 1 {
 		d.t.Fatalf("%s has kept the damaged files %v, want one", m.Name, kept)

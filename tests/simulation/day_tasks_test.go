@@ -30,7 +30,6 @@ type overseer struct {
 
 	mu      sync.Mutex
 	down    map[*cluster.Member]time.Time // the members that are stopped or cut off, and since when
-	corrupt *cluster.Member
 	events  map[uint64]*schedulepb.Event
 	task    *schedulepb.Event            // the BEGUN event of the task in progress
 	defrags map[uint64]*schedulepb.Event // by member: the last scheduled defragmentation that was completed
@@ -133,9 +132,6 @@ func (o *overseer) begun(e *schedulepb.Event) {
 			o.blame(e, "%s has been down since %s", m.Name, timeOfDay(since))
 		}
 	}
-	if o.corrupt != nil && e.Run == 0 && (e.Kind != schedulepb.Kind_BACKUP || o.corrupt.Server().ID() == e.Member) {
-		o.blame(e, "%s has raised CORRUPT", o.corrupt.Name)
-	}
 	if e.Kind != schedulepb.Kind_DEFRAG || e.Run != 0 || isRecovery(e) {
 		return
 	}
@@ -216,14 +212,6 @@ func (o *overseer) setDown(m *cluster.Member, down bool) {
 	if down {
 		o.down[m] = time.Now()
 	}
-}
-
-// setCorrupt records the member for which CORRUPT is raised, after all members have applied the alarm. It is called
-// with nil after the alarm was disarmed.
-func (o *overseer) setCorrupt(m *cluster.Member) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.corrupt = m
 }
 
 // expectDone checks that at least the given number of tasks of each kind was completed. Call it after stop.

@@ -4,12 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -45,8 +42,6 @@ type day struct {
 	keeper   *keeper
 	// The online restore has continued at the revision restoredAt, after the revision beforeRestore.
 	beforeRestore, restoredAt int64
-	// corrupt is the period from the damage of a member to its rebuild.
-	corrupt period
 }
 
 func (r *run) day(plan replay.Plan) *linearizability.History {
@@ -79,7 +74,6 @@ func (r *run) day(plan replay.Plan) *linearizability.History {
 		d.checkSizes(m)
 	}
 	h := r.conclude()
-	excuseAlarm(h, d.corrupt)
 	d.checkCancellations(h)
 	d.restoreAtRandom(h)
 	return h
@@ -177,16 +171,6 @@ func (d *day) checkCancellations(h *linearizability.History) {
 	for watcher, got := range canceledAt {
 		if !slices.Equal(got, want) {
 			d.t.Errorf("the watcher of %s was canceled with the compacted revisions %v, want %v", watcher, got, want)
-		}
-	}
-}
-
-// excuseAlarm lets the judge accept the requests that the alarm CORRUPT has stopped while a member was damaged.
-func excuseAlarm(h *linearizability.History, damaged period) {
-	for _, op := range h.Ops {
-		stopped := strings.HasSuffix(op.Err, rpctypes.ErrCorrupt.Error())
-		if stopped && damaged.from <= op.ReturnTime && op.CallTime <= damaged.to {
-			op.Code = codes.Unavailable.String()
 		}
 	}
 }

@@ -52,8 +52,8 @@ func (r *run) checkAccusation(e zapcore.Entry, fields []zapcore.Field) {
 	author, _, _ := strings.Cut(e.LoggerName, ".")
 	if name, accuses := accused(author, e.Message, fields); accuses && !r.suspects.isHarmed(name) {
 		r.t.Errorf("a false alarm of %s: %s: %v", author, e.Message, valuesOf(fields))
-	} else if accuses && e.Message == "alarm raised" && r.decay != nil && r.decay.heals {
-		r.t.Errorf("CORRUPT is raised for %s, although it can heal", name)
+	} else if accuses && e.Message == "alarm raised" && r.decay != nil {
+		r.t.Errorf("CORRUPT is raised for %s, although its checksums show the damage", name)
 	}
 }
 

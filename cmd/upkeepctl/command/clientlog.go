@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
 // clientLogger returns a logger for the client library. The library logs the error of each failed call. The command
@@ -65,8 +66,8 @@ func (u *unreachable) of(endpoints []string) string {
 	return ""
 }
 
-// explain completes an error text that says only that the deadline was exceeded: it adds the reason why the endpoint
-// cannot be reached. If endpoint is empty, it adds the latest reason for any endpoint.
+// explain completes an error text that says only that the deadline was exceeded or the call was refused: it adds the
+// reason why the endpoint cannot be used. If endpoint is empty, it adds the latest reason for any endpoint.
 func (u *unreachable) explain(text, endpoint string) string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -76,7 +77,8 @@ func (u *unreachable) explain(text, endpoint string) string {
 	}
 	// Some errors end with a parenthesis: "failed to grant lease (context deadline exceeded)".
 	body, inside := strings.CutSuffix(text, ")")
-	if reason == "" || !strings.HasSuffix(body, context.DeadlineExceeded.Error()) {
+	vague := strings.HasSuffix(body, context.DeadlineExceeded.Error()) || strings.HasSuffix(body, notExecuted)
+	if reason == "" || !vague {
 		return text
 	}
 	if inside {
@@ -117,15 +119,24 @@ func (c errorFilter) Write(entry zapcore.Entry, fields []zapcore.Field) error {
 			c.reasons.note(c.endpoints, reason)
 			return nil
 		}
-		if answered(err) || status.Convert(err).Message() == memberStarts {
+		if refusal := status.Convert(err); refusal.Message() == notExecuted {
+			for _, detail := range refusal.Details() {
+				if reason, ok := detail.(*wrapperspb.StringValue); ok {
+					c.reasons.note(c.endpoints, reason.Value)
+				}
+			}
+			return nil
+		}
+		if answered(err) {
 			return nil
 		}
 	}
 	return c.Core.Write(entry, fields)
 }
 
-// memberStarts is the error of a member that has restarted without a majority. The library repeats the call until the deadline.
-const memberStarts = "there is no connection available"
+// notExecuted is the error of a member that is starting or cannot serve. The library repeats the call. The details of
+// the error may have the reason.
+const notExecuted = "there is no connection available"
 
 func answered(err error) bool {
 	code := status.Code(err)

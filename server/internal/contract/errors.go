@@ -98,6 +98,7 @@ func stateErrors() []wireError {
 
 		// etcd does not have these errors.
 		{sentinel: ErrDamaged, code: codes.Unavailable, text: ErrDamaged.Error()},
+		{sentinel: raftnode.ErrOvertaken, code: codes.Unavailable, text: raftnode.ErrOvertaken.Error()},
 		{sentinel: backend.ErrBusy, code: codes.FailedPrecondition, text: "defragmentation is already running"},
 		{sentinel: mvcc.ErrRevisionsUsedUp, code: codes.ResourceExhausted, text: mvcc.ErrRevisionsUsedUp.Error()},
 		{sentinel: backend.ErrNoDiskSpace, code: codes.ResourceExhausted, text: "not enough free disk space"},

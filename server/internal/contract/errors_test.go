@@ -39,6 +39,7 @@ var textExceptions = map[string]codes.Code{
 	schedule.ErrTooManyRuns.Error():                                         codes.FailedPrecondition,
 	schedule.ErrTooManyLimits.Error():                                       codes.FailedPrecondition,
 	TextPrefix + ErrDamaged.Error():                                         codes.Unavailable,
+	TextPrefix + raftnode.ErrOvertaken.Error():                              codes.Unavailable,
 	schedule.ErrNoLimit.Error():                                             codes.NotFound,
 	"RangeStream does not support revision filters":                         codes.Unimplemented,
 	"context deadline exceeded":                                             codes.DeadlineExceeded,

@@ -61,7 +61,6 @@ type Servers struct {
 func (e *Servers) Open(services rpc.Deps, options rpc.Options, peers *grpc.Server, m *metrics.Metrics) (err error) {
 	e.peers = peers
 	options.Leaving, e.leave = context.WithCancel(context.Background())
-	options.Ready = e.Life.Ready
 	options.GatewayRequest = func(id string) (context.Context, func()) { return e.gateway.Request(id) }
 	options.GatewayProgress = func(id string) time.Time { return e.gateway.Progress(id) }
 	if e.Like != nil {

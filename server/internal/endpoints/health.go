@@ -16,6 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/httpapi"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
+	"github.com/upkeep-kv/upkeep/server/internal/serving"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/replica"
 )
@@ -27,12 +28,12 @@ type Health struct {
 	State   *replica.State
 	Node    *raftnode.Node
 	Life    *lifetime.Tracker
+	Gate    *serving.Gate
 	Metrics *metrics.Metrics
 	// Competitor returns an error while another cluster runs in the same StatefulSet.
 	Competitor   func() error
 	Held         func() error // returns an error while the member waits beside a forced cluster
 	LogStall     func() error // returns an error while the log waits too long for its disk
-	Refusal      func() error // returns an error while the member has withdrawn because of damage
 	API, Program string       // the versions of etcd's API and of Upkeep
 }
 
@@ -80,7 +81,7 @@ func (h Health) IsLearner() bool {
 
 // unfit returns the reason if clients should use other members, although this one can read.
 func (h Health) unfit() error {
-	if err := cmp.Or(h.Held(), h.LogStall(), h.Refusal()); err != nil {
+	if err := cmp.Or(h.Held(), h.LogStall(), h.Gate.Refusal(serving.Data|serving.Log)); err != nil {
 		return err
 	}
 	switch {

@@ -1,10 +1,12 @@
 // Package healing decides what a running member does while its database is damaged. The backend knows whether it is:
 // any read may find damage, and so may a comparison of the members.
 //
-//	another member may be sound    withdraw: refuse clients, and hand over leadership, but keep voting
-//	  and the flags allow it       rebuild the database from that member, as a maintenance task
+//	another member may serve       withdraw: refuse clients, and hand over leadership, but keep voting
 //	there is no other member       start again, if the log is complete and can rebuild the database
 //	otherwise                      serve what is intact; requests that meet the damage fail
+//
+// If the flags allow it, the member also rebuilds its database from a sound one, as a maintenance task. It never raises
+// CORRUPT, because damage that is known reaches no client, and the alarm would stop the other members.
 //
 // A member that cannot apply an entry or commit has to stop instead; see lifetime.Watchdog.
 package healing
@@ -19,7 +21,7 @@ import (
 
 	"go.uber.org/zap"
 
-	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
@@ -30,10 +32,8 @@ import (
 const (
 	// lookInterval is how often a damaged member asks the others how they are.
 	lookInterval = 2 * time.Second
-	// A single rebuild may fail only because a member restarts. After alarmFailures of them, the member raises CORRUPT.
-	// It keeps trying, with pauses that grow up to longestPause.
-	alarmFailures = 3
-	longestPause  = 10 * time.Minute
+	// longestPause limits the growing pauses between rebuilds that fail.
+	longestPause = 10 * time.Minute
 )
 
 // Cluster is the part of the member that a Healer needs, besides its state.
@@ -43,8 +43,8 @@ type Cluster interface {
 	Note(ctx context.Context, text string) error
 	// Rebuild rebuilds this member as a maintenance task. The outcome is nil if no task was executed.
 	Rebuild(ctx context.Context, reason string) (*schedulepb.Outcome, error)
-	// SetCorrupt raises or lowers this member's CORRUPT alarm.
-	SetCorrupt(ctx context.Context, raised bool) error
+	// LowerCorrupt lowers this member's CORRUPT alarm.
+	LowerCorrupt(ctx context.Context) error
 	// CheckInterval returns the time between two checks of the whole database, or 0 for none.
 	CheckInterval() time.Duration
 }
@@ -69,38 +69,24 @@ type Healer struct {
 	cluster          Cluster // set by Run
 	startedUnchecked bool    // the result of Store.Trusted at the start
 
-	serving      atomic.Pointer[period]
+	serving      routine.Period
 	lastResort   atomic.Bool  // all other members are damaged, too
+	needed       atomic.Bool  // no sound member can take over the clients
 	contradicted atomic.Bool  // the checksums confirm the wrong data, so no part of it counts as intact
 	foundAt      atomic.Int64 // see FoundAt
-}
-
-// period is a time during which the member serves clients. Its context ends when the member withdraws.
-type period struct {
-	ctx context.Context
-	end context.CancelCauseFunc
 }
 
 // New returns a Healer. The caller must call Run.
 func New(cfg Config) *Healer {
 	h := &Healer{cfg: cfg, startedUnchecked: cfg.State.Store.Trusted()}
-	h.serve()
+	h.serving.Begin()
 	return h
 }
-
-func (h *Healer) serve() {
-	if p := h.serving.Load(); p == nil || p.ctx.Err() != nil {
-		ctx, end := context.WithCancelCause(context.Background())
-		h.serving.Store(&period{ctx, end})
-	}
-}
-
-func (h *Healer) withdraw() { h.serving.Load().end(contract.ErrDamaged) }
 
 func (h *Healer) damage() error { return h.cfg.State.Backend.Damage() }
 
 // Serving returns a context that ends when the member withdraws from its clients.
-func (h *Healer) Serving() context.Context { return h.serving.Load().ctx }
+func (h *Healer) Serving() context.Context { return h.serving.Context() }
 
 // Refusal returns an error if the member must not serve clients. It does so from the moment at which damage is found.
 func (h *Healer) Refusal() error {
@@ -113,10 +99,9 @@ func (h *Healer) Refusal() error {
 	return nil
 }
 
-// withdraws reports whether the member refuses clients while it is damaged. If CORRUPT waits for an operator, clients
-// get the answers that they know from etcd instead, except that reads of damaged data fail.
+// withdraws reports whether the member refuses clients while it is damaged.
 func (h *Healer) withdraws() bool {
-	return h.hasSubstitute() && (h.mayRebuild() || len(h.cfg.State.Alarms.List(pb.AlarmType_CORRUPT)) == 0)
+	return h.contradicted.Load() || h.hasSubstitute() && !h.needed.Load()
 }
 
 // hasSubstitute reports whether another member may be sound.
@@ -151,6 +136,8 @@ func (h *Healer) Status() string {
 	switch damage := h.damage(); {
 	case damage == nil:
 		return ""
+	case h.Heals() && !h.withdraws():
+		return fmt.Sprintf("%v; it serves what is intact until it has rebuilt itself from another member", damage)
 	case h.Heals():
 		return fmt.Sprintf("%v; it serves no clients until it has rebuilt itself from another member", damage)
 	case h.hasSubstitute() && h.cfg.State.Cluster.PlainLog():

@@ -1,6 +1,7 @@
 package healing
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -13,6 +14,8 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
+	"github.com/upkeep-kv/upkeep/server/internal/witness"
 )
 
 // Run looks for damage and reacts to it, until ctx ends.
@@ -24,12 +27,17 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	helpers.Go(func() { h.check(ctx) })
-	if damage := h.cfg.Repaired; damage != nil {
-		helpers.Go(func() { h.record(ctx, "the start has replaced a damaged database", damage) })
-		alarm := quota.Alarm{Member: h.cfg.ID, Type: pb.AlarmType_CORRUPT}
-		if h.mayRebuild() && h.hasSubstitute() && h.cfg.State.Alarms.Raised(alarm) {
+	// Release 0.8.0 raises CORRUPT for a member whose rebuilds fail. That alarm ends with the damage.
+	inherited := h.mayRebuild() && h.hasSubstitute() && cmp.Or(h.cfg.Repaired, h.damage()) != nil &&
+		h.cfg.State.Alarms.Raised(quota.Alarm{Member: h.cfg.ID, Type: pb.AlarmType_CORRUPT})
+	healed := sync.OnceFunc(func() {
+		if inherited {
 			helpers.Go(func() { h.lowerAlarm(ctx) })
 		}
+	})
+	if damage := h.cfg.Repaired; damage != nil {
+		helpers.Go(func() { h.record(ctx, "the start has replaced a damaged database", damage) })
+		healed()
 	}
 	for range routine.Each(ctx, h.cfg.State.Backend.DamageChanged()) {
 		damage := h.damage()
@@ -43,6 +51,7 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 		h.logDamage(h.Status())
 		helpers.Go(func() { h.record(ctx, "the database is damaged", damage) })
 		h.whileDamaged(ctx)
+		healed()
 	}
 }
 
@@ -69,9 +78,11 @@ func (h *Healer) whileDamaged(ctx context.Context) {
 	var recorded error
 	for damage := h.damage(); damage != nil; damage = h.damage() {
 		if h.withdraws() {
-			h.withdraw()
+			h.serving.End(contract.ErrDamaged)
 		}
-		if h.look(ctx) {
+		all := h.cluster.Figures(ctx)
+		h.stepAside(ctx, all)
+		if witness.Choose(all, h.cfg.ID).Convincing {
 			routine.Signal(sources)
 		}
 		if damage != recorded && h.cfg.State.Backend.RecordDamage(ctx) == nil {
@@ -85,7 +96,8 @@ func (h *Healer) whileDamaged(ctx context.Context) {
 	h.cfg.State.Store.Stats() // waits until the users and leases of a new database are in place
 	h.contradicted.Store(false)
 	h.lastResort.Store(false)
-	h.serve()
+	h.needed.Store(false)
+	h.serving.Begin()
 	h.cfg.Logger.Info("the database is sound again")
 }
 
@@ -101,27 +113,27 @@ func (h *Healer) pause(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// look asks the other members how they are, and reports whether a sound one answers. A leader hands over to it.
-//
-// One member that waits for a comparison is not enough while another one is down. The copy would repeat its damage, and
-// the two would outvote the member that returns. A member that is unconfirmed only because of a state transfer is
-// enough, since its sender has checked the data.
-func (h *Healer) look(ctx context.Context) bool {
-	others, answers, confirmed := 0, 0, false
+// stepAside finds out whether the others can take over the clients of this member. A leader hands over to a sound one.
+func (h *Healer) stepAside(ctx context.Context, all []*schedulepb.Figures) {
+	lastResort, needed := true, true
 	var successor *schedulepb.Figures
-	for _, f := range h.cluster.Figures(ctx) {
+	for _, f := range all {
 		if f.Member == h.cfg.ID || f.NotStarted || f.Damage != "" || f.Corrupt {
 			continue
 		}
-		if others++; f.File > 0 {
-			answers, confirmed = answers+1, confirmed || !f.WantsComparison
+		lastResort = false
+		// A voter that does not answer may be serving beyond a partition. Of the learners, only standbys take writes.
+		if !f.IsLearner || f.Joined && f.Unhealthy != contract.NoAnswer {
+			needed = false
 		}
 		if !f.IsLearner && f.Unhealthy == "" && f.Applied > successor.GetApplied() {
 			successor = f
 		}
 	}
-	if h.lastResort.Store(others == 0); !h.withdraws() && h.damage() != nil {
-		h.serve()
+	h.lastResort.Store(lastResort)
+	h.needed.Store(needed)
+	if !h.withdraws() && h.damage() != nil {
+		h.serving.Begin()
 	}
 	if successor != nil && h.cfg.Node.IsLeader() {
 		ctx, cancel := context.WithTimeout(ctx, lookInterval)
@@ -131,36 +143,28 @@ func (h *Healer) look(ctx context.Context) bool {
 				zap.String("to", identity.Hex(successor.Member)), zap.Error(err))
 		}
 	}
-	return confirmed || answers > 1 || answers == 1 && others == 1
 }
 
 // rebuild tries to rebuild the member whenever sources says that a sound member answers, until this channel is closed.
 func (h *Healer) rebuild(ctx context.Context, sources <-chan struct{}) {
-	failures, pause, next := 0, lookInterval, time.Now()
+	pause, next := lookInterval, time.Now()
 	for range sources {
 		damage := h.damage()
 		if damage == nil || !h.mayRebuild() || time.Now().Before(next) {
 			continue
 		}
-		outcome, err := h.cluster.Rebuild(ctx, "its database is damaged")
+		outcome, _ := h.cluster.Rebuild(ctx, "its database is damaged") // the log and the history have the error
 		if outcome.GetResult() != schedulepb.Outcome_FAILED || h.damage() == nil {
 			continue
 		}
 		pause = min(4*pause, longestPause)
 		next = time.Now().Add(pause)
-		if failures++; failures >= alarmFailures {
-			h.cfg.Logger.Error("could not rebuild the database; raising the CORRUPT alarm", zap.Error(err))
-			_ = h.cluster.SetCorrupt(ctx, true) // repeated after the next failure
-		}
-	}
-	if failures >= alarmFailures {
-		h.lowerAlarm(ctx)
 	}
 }
 
 // lowerAlarm lowers this member's CORRUPT alarm as soon as there is a leader.
 func (h *Healer) lowerAlarm(ctx context.Context) {
-	for ctx.Err() == nil && h.cluster.SetCorrupt(ctx, false) != nil {
+	for ctx.Err() == nil && h.cluster.LowerCorrupt(ctx) != nil {
 		_ = routine.Sleep(ctx, lookInterval) // the loop checks ctx
 	}
 }

@@ -2,6 +2,7 @@ package lifetime
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -17,18 +18,32 @@ const stallPoll = time.Second
 // may take. It keeps no state, so a stall is no longer reported once the operation has ended, for example right after a
 // paused process continues.
 type LogStall struct {
-	Busy   func() time.Duration // see raftnode.Node.LogBusy
-	Limit  time.Duration        // the timeout of requests
-	Dir    string               // the directory of the log
-	Logger *zap.Logger
+	Busy      func() time.Duration // see raftnode.Node.LogBusy
+	Limit     time.Duration        // the timeout of requests
+	Dir       string               // the directory of the log
+	Displaced func() bool          // see boot.Boot.LogDisplaced
+	Logger    *zap.Logger
+}
+
+// For returns how long the log has been waiting, or 0 unless it is stalled.
+func (s LogStall) For() time.Duration {
+	if busy := s.Busy(); busy >= s.Limit {
+		return busy
+	}
+	return 0
 }
 
 // Err returns an error while the log is stalled. Health checks show it to anyone, so it does not name the directory.
 func (s LogStall) Err() error {
-	if busy := s.Busy(); busy >= s.Limit {
-		return fmt.Errorf("the log has been waiting for its disk for %v", busy.Round(time.Second))
+	switch waited := s.For(); {
+	case waited == 0:
+		return nil
+	case s.Displaced():
+		return errors.New("the data directory is gone: if no other member has the data, run " +
+			"`upkeepctl snapshot save` before you stop this one")
+	default:
+		return fmt.Errorf("the log has been waiting for its disk for %v", waited.Round(time.Second))
 	}
-	return nil
 }
 
 // Report logs the start and the end of each stall, until ctx ends.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/internal/routine"
@@ -28,6 +29,8 @@ type Watchdog struct {
 	Leaves func() bool
 	// IsAlone reports whether the cluster has no other member, and CanReplay whether the log can rebuild the database.
 	IsAlone, CanReplay func() bool
+	// InPlace returns an error if the data directory is gone.
+	InPlace func() error
 }
 
 // remedyLog is the advice for a log that contradicts the leader's log. Only an operator can decide which of the two is right.
@@ -108,6 +111,18 @@ func (w Watchdog) ReplayLog(damage error) bool {
 func (w Watchdog) CompleteCheck(ctx context.Context) {
 	if err := w.Backend.CompleteCheck(ctx); errors.Is(err, backend.ErrCorrupt) {
 		w.Life.Fail(damageFound{err})
+	}
+}
+
+// WatchDirectory is for --like=etcd. If its data directory is gone, etcd acknowledges writes until it next looks for
+// old files, and then exits.
+func (w Watchdog) WatchDirectory(ctx context.Context) {
+	const purgeInterval = 30 * time.Second
+	for routine.Sleep(ctx, purgeInterval) == nil {
+		if err := w.InPlace(); err != nil {
+			w.Life.Fail(err)
+			return
+		}
 	}
 }
 

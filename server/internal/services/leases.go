@@ -30,16 +30,47 @@ type Leases struct {
 	Leadership *membership.Leadership
 	Metrics    *metrics.Metrics
 	Logger     *zap.Logger
-	// StaleTTLs makes a leader report remaining times without asking a majority, as etcd does.
-	StaleTTLs bool
+	// LikeEtcd makes a leader report remaining times without asking a majority, and calls wait for a lost leader.
+	LikeEtcd bool
+}
+
+// underOneLeader executes a call that is safe to repeat. If the leader changes meanwhile, the old one may never answer.
+// The call then ends with raftnode.ErrNotLeader, after which membership.OnLeader asks the next leader.
+func (l Leases) underOneLeader(ctx context.Context, call func(context.Context) error) error {
+	if l.LikeEtcd {
+		return call(ctx)
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	attempt, cancel := context.WithCancel(ctx)
+	defer cancel()
+	changed := l.Node.LeaderChanged()
+	watching.Go(func() {
+		_ = routine.Await(attempt, changed) // the attempt ends in both cases
+		cancel()
+	})
+	err := call(attempt)
+	if err != nil && attempt.Err() != nil && ctx.Err() == nil {
+		return raftnode.ErrNotLeader
+	}
+	return err
+}
+
+// catchUp executes a linearizable read on the leader.
+func (l Leases) catchUp(ctx context.Context) error {
+	return l.underOneLeader(ctx, l.Node.LinearizableRead)
 }
 
 func (l Leases) Renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
 	before := l.Store.Revision()
 	resp, err := membership.OnLeader(ctx, l.Leadership, func() (*pb.LeaseKeepAliveResponse, error) {
 		return l.RenewHere(ctx, id)
-	}, func(ctx context.Context, peer peerpb.PeerClient) (*pb.LeaseKeepAliveResponse, error) {
-		return peer.LeaseKeepAlive(ctx, &pb.LeaseKeepAliveRequest{ID: id})
+	}, func(ctx context.Context, peer peerpb.PeerClient) (resp *pb.LeaseKeepAliveResponse, err error) {
+		err = l.underOneLeader(ctx, func(ctx context.Context) (err error) {
+			resp, err = peer.LeaseKeepAlive(ctx, &pb.LeaseKeepAliveRequest{ID: id})
+			return err
+		})
+		return resp, err
 	})
 	if err == nil && resp.Header == nil { // the leader runs an earlier release, which sends no header
 		resp.Header = &pb.ResponseHeader{Revision: before}
@@ -60,14 +91,14 @@ func (l Leases) Renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse
 // revocation would end the lease right after the client was promised a whole TTL.
 func (l Leases) RenewHere(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
 	if l.Node.AppliedTerm() != l.Node.LeadingTerm() {
-		if err := l.Node.LinearizableRead(ctx); err != nil {
+		if err := l.catchUp(ctx); err != nil {
 			return nil, err
 		}
 	}
 	header := &pb.ResponseHeader{Revision: l.Store.Revision()}
 	ttl, err := l.Lessor.Renew(ctx, id)
 	if errors.Is(err, lease.ErrNotFound) {
-		if err := l.Node.LinearizableRead(ctx); err != nil {
+		if err := l.catchUp(ctx); err != nil {
 			return nil, err
 		}
 		header.Revision = l.Store.Revision()
@@ -87,8 +118,12 @@ func (l Leases) TimeToLive(ctx context.Context, req *pb.LeaseTimeToLiveRequest) 
 	before := l.Store.Revision()
 	resp, err := membership.OnLeader(ctx, l.Leadership, func() (*pb.LeaseTimeToLiveResponse, error) {
 		return l.TimeToLiveHere(ctx, req)
-	}, func(ctx context.Context, peer peerpb.PeerClient) (*pb.LeaseTimeToLiveResponse, error) {
-		return peer.LeaseTimeToLive(ctx, req)
+	}, func(ctx context.Context, peer peerpb.PeerClient) (resp *pb.LeaseTimeToLiveResponse, err error) {
+		err = l.underOneLeader(ctx, func(ctx context.Context) (err error) {
+			resp, err = peer.LeaseTimeToLive(ctx, req)
+			return err
+		})
+		return resp, err
 	})
 	if err == nil && resp.Header == nil {
 		resp.Header = &pb.ResponseHeader{Revision: before}
@@ -99,8 +134,8 @@ func (l Leases) TimeToLive(ctx context.Context, req *pb.LeaseTimeToLiveRequest) 
 // TimeToLiveHere returns the remaining time of a lease. This member must be the leader.
 func (l Leases) TimeToLiveHere(ctx context.Context, req *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
 	caughtUp := l.Node.AppliedTerm() == l.Node.LeadingTerm() && l.Node.AppliedIndex() >= l.Node.CommittedIndex()
-	if !l.StaleTTLs || !caughtUp {
-		if err := l.Node.LinearizableRead(ctx); err != nil {
+	if !l.LikeEtcd || !caughtUp {
+		if err := l.catchUp(ctx); err != nil {
 			return nil, err
 		}
 	}

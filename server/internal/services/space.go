@@ -19,8 +19,11 @@ import (
 // if the database has outgrown it, or if a disk is nearly full. Package quota defines the limits and the alarms, and
 // package room decides whether a write can wait instead.
 type SpaceGuard struct {
-	Limit quota.Limit
-	Disk  *quota.DiskSpace
+	// Withdrawn reports whether this member refuses clients because of damage. It cannot defragment then, and its file
+	// is no reason to stop the writes of the others.
+	Withdrawn func() bool
+	Limit     quota.Limit
+	Disk      *quota.DiskSpace
 	// These fields must be set before any method other than Grown is called.
 	ID      uint64
 	Log     proposal.Log
@@ -181,7 +184,7 @@ func NoSpaceAlarm(member uint64) quota.Alarm {
 // WatchQuota raises NOSPACE when the database has grown beyond the quota, because other members admitted requests.
 func (g *SpaceGuard) WatchQuota(ctx context.Context) {
 	for range routine.Each(ctx, g.exceed) {
-		if !g.raiseForQuota(ctx, func() bool { return g.outgrown() && !g.MakesRoom(ctx, 0) }) {
+		if !g.raiseForQuota(ctx, func() bool { return !g.Withdrawn() && g.outgrown() && !g.MakesRoom(ctx, 0) }) {
 			routine.Signal(g.exceed)
 			_ = routine.Sleep(ctx, proposal.RetryInterval) // the loop checks ctx
 		}

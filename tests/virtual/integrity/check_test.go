@@ -2,6 +2,8 @@ package integrity
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +24,7 @@ func fill(c *cluster.Cluster) { c.Put("filler", strings.Repeat("x", 3000)) }
 func diverge(m *cluster.Member, value string) {
 	time.Sleep(time.Second) // until the value is in the file
 	m.Kill()
+	_ = os.Remove(filepath.Join(filepath.Dir(m.DatabaseFile()), "index.checkpoint")) // there may be none
 	m.DamageValue(value)
 	m.Restart()
 }
@@ -60,7 +63,7 @@ func TestPeriodicCheckNamesTheMember(t *testing.T) {
 				if who == "follower" {
 					m = c.Follower()
 				}
-				m.DamageValue("precious-7.")
+				diverge(m, "precious-7.")
 				m.WaitAlarm(pb.AlarmType_CORRUPT, false) // only the next comparison may raise the alarm
 				c.WaitFor(3*time.Minute, "the alarm to be raised", func() bool { return len(m.Server().Alarms()) > 0 })
 				if found := corruptAlarms(c); len(found) != 1 || found[0] != m.Server().ID() {
@@ -83,7 +86,7 @@ func TestPeriodicCheckOfATie(t *testing.T) {
 		fill(c)
 		c.Put("k", "precious")
 		c.WaitApplied()
-		c.Follower().DamageValue("precious")
+		diverge(c.Follower(), "precious")
 		c.WaitFor(3*time.Minute, "the alarm", func() bool { return len(corruptAlarms(c)) > 0 })
 		if found := corruptAlarms(c); len(found) != 1 || found[0] != 0 {
 			t.Fatalf("alarms for %x, want one for no member in particular", found)

@@ -176,7 +176,7 @@ func TestMemberWithdraws(t *testing.T) {
 	})
 }
 
-func TestFailingRebuildRaisesCorrupt(t *testing.T) {
+func TestFailingRebuildStopsNoWrites(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := precious(t, cluster.Configure(heals))
 		m := c.Follower()
@@ -186,12 +186,15 @@ func TestFailingRebuildRaisesCorrupt(t *testing.T) {
 		}
 		m.DamageValue("precious")
 		_ = read(t, m, "k")
-		c.WaitFor(20*time.Minute, "the alarm", func() bool { return len(m.Server().Alarms()) > 0 })
+		time.Sleep(20 * time.Minute)
+		if _, err := c.Leader().Client().Put(t.Context(), "still", "written"); err != nil {
+			t.Fatal(err)
+		}
 		if err := os.RemoveAll(obstacle); err != nil {
 			t.Fatal(err)
 		}
-		c.WaitFor(20*time.Minute, "the repair", func() bool { return len(m.Server().Alarms()) == 0 })
-		m.Repaired()
+		time.Sleep(10 * time.Minute)
+		awaitHealed(t, c, m)
 	})
 }
 

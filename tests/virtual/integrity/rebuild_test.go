@@ -118,7 +118,7 @@ func TestRebuildDisarms(t *testing.T) {
 		c.Put("k", "precious")
 		c.WaitApplied()
 		m := c.Follower()
-		m.DamageValue("precious")
+		diverge(m, "precious")
 		m.WaitAlarm(pb.AlarmType_CORRUPT, false)
 		c.WaitFor(3*time.Minute, "the alarm", func() bool { return len(corruptAlarms(c)) == 1 })
 		result, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{Disarm: true})
@@ -210,15 +210,15 @@ func TestRebuildRefusals(t *testing.T) {
 		fill(c)
 		c.Put("k", "precious")
 		c.WaitApplied()
-		m := c.Follower()
-		m.DamageValue("precious")
+		m, sound := c.Follower(), c.Leader()
+		diverge(m, "precious")
 		if _, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{}); err == nil || !strings.Contains(err.Error(), "majority") {
 			t.Errorf("rebuild of one of two members that differ: %v", err)
 		}
 		if _, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{From: m.Server().ID()}); err == nil {
 			t.Error("the member was rebuilt from its own database")
 		}
-		if _, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{From: c.Leader().Server().ID()}); err != nil {
+		if _, err := m.Server().Rebuild(t.Context(), server.RebuildOptions{From: sound.Server().ID()}); err != nil {
 			t.Errorf("rebuild from a given member: %v", err)
 		}
 		sameHashes(t, c)

@@ -24,7 +24,7 @@ func differing(t *testing.T, options ...cluster.Option) (*cluster.Cluster, *clus
 	c.Put("k", "precious")
 	c.WaitApplied()
 	m := c.Follower()
-	m.DamageValue("precious")
+	diverge(m, "precious")
 	c.WaitFor(3*time.Minute, "the alarm", func() bool { return len(corruptAlarms(c)) > 0 })
 	return c, m
 }
@@ -94,7 +94,7 @@ func TestRecoveryFindsAnotherCorruptMember(t *testing.T) {
 			m.Restart()
 		}
 		m := c.Follower()
-		m.DamageValue("precious")
+		diverge(m, "precious")
 		ended := run(t, c, &upkeeppb.RunRequest{Kind: schedulepb.Kind_RECOVER})
 		if ended.State != schedulepb.Run_FAILED || !strings.Contains(ended.Message, "`upkeepctl maintenance rebuild "+m.Name+" --disarm`") {
 			t.Errorf("%v", ended)

@@ -51,7 +51,7 @@ func TestRegularCheckAndRebuildByCommand(t *testing.T) {
 		c.WaitApplied()
 		time.Sleep(time.Minute) // until the members have been compared for the first time
 		m := c.Follower()
-		m.DamageValue("precious-17.")
+		diverge(m, "precious-17.")
 		time.Sleep(30 * time.Minute)
 		if found := corruptAlarms(c); len(found) != 0 {
 			t.Fatalf("the members were compared after only half an hour; alarms for %x", found)

@@ -14,7 +14,7 @@ func TestDamagedMembersAccuseNobody(t *testing.T) {
 		c.Member(0).DamageValue("precious")
 		c.Member(1).DamageValue("precious")
 		ended := check(t, c)
-		if ids := corruptAlarms(c); len(ids) != 1 || ids[0] != 0 {
+		if ids := corruptAlarms(c); len(ids) != 0 {
 			t.Errorf("CORRUPT is raised for %x: %s", ids, ended.Message)
 		}
 	})

@@ -1,0 +1,120 @@
+// Package serving decides whether a member serves a call. A member that cannot do so should cost its clients no more
+// than a dead one, so it sends them to the other members.
+//
+//	the member            lacks   a client that repeats the call    any other client
+//	--------------------  ------  --------------------------------  ------------------------------------------
+//	is starting           Start   waits for an election timeout     the same
+//	has found damage      Data    is refused at once                the same
+//	has a log that hangs  Log     is refused after a short pause    waits for as long as a request may take
+//
+// A data directory that was deleted or replaced counts as a log that hangs. The waits are for clients that have no
+// other member to go to: a start or a stall often ends in time.
+//
+// The Gate keeps no state. Packages lifetime, healing and raftnode observe the three conditions, and package rpc knows
+// what each call needs.
+package serving
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+)
+
+// Needs is the set of conditions without which a member cannot serve a call.
+type Needs uint8
+
+const (
+	Start Needs = 1 << iota // it has reached a majority since its start, so its data and its users are recent
+	Data                    // it has not withdrawn because of damage
+	Log                     // it stores and applies new entries
+)
+
+// ErrStarting is the refusal of a member that lacks Start.
+var ErrStarting = errors.New("this member is starting")
+
+// etcd's Go client makes this many attempts. If it has one endpoint, it pauses for at least clientPause between them.
+const clientAttempts, clientPause = 100, 22 * time.Millisecond
+
+// Damage says whether the member has withdrawn because of damage.
+type Damage interface {
+	// Refusal returns an error from the moment at which the member withdraws.
+	Refusal() error
+	// Serving returns a context that ends soon after that moment.
+	Serving() context.Context
+}
+
+// Gate admits calls. If one of the first three fields is nil, its condition always holds.
+type Gate struct {
+	Ready   <-chan struct{} // closed at the end of the start
+	Damage  Damage
+	KeepsUp func() context.Context // see raftnode.Node.KeepsUp
+
+	ElectionTimeout, RequestTimeout time.Duration
+}
+
+// Refusal returns the reason why the member cannot serve a call now, or nil if it can. It does not block.
+func (g *Gate) Refusal(needs Needs) error {
+	if needs&Start != 0 && g.Ready != nil {
+		select {
+		case <-g.Ready:
+		default:
+			return ErrStarting
+		}
+	}
+	if needs&Data != 0 && g.Damage != nil {
+		if err := g.Damage.Refusal(); err != nil {
+			return err
+		}
+	}
+	if needs&Log != 0 && g.KeepsUp != nil {
+		if keepsUp := g.KeepsUp(); keepsUp.Err() != nil {
+			return context.Cause(keepsUp)
+		}
+	}
+	return nil
+}
+
+// Admit is like Refusal, but first waits as the table in the package comment says, or until ctx ends. repeats says
+// whether the client repeats a call that is refused.
+func (g *Gate) Admit(ctx context.Context, needs Needs, repeats bool) error {
+	if g.Refusal(needs&Start) != nil {
+		select {
+		case <-g.Ready:
+		case <-ctx.Done():
+		case <-time.After(g.ElectionTimeout):
+		}
+	}
+	// With this pause, the attempts of a client with one endpoint together last as long as a request may take.
+	pause := g.RequestTimeout/clientAttempts - clientPause
+	waitsForLog := func() bool { return g.Refusal(needs&^Log) == nil && g.Refusal(needs) != nil }
+	for end := time.Now().Add(g.RequestTimeout); waitsForLog() && time.Now().Before(end); {
+		if routine.Sleep(ctx, pause) != nil || repeats {
+			break
+		}
+	}
+	return g.Refusal(needs)
+}
+
+// While returns a context that ends when the member can no longer serve a call that it has admitted. The cause is the
+// refusal. The caller must call release at the end of the call.
+func (g *Gate) While(ctx context.Context, needs Needs) (_ context.Context, release func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var forget []func() bool
+	endWith := func(period context.Context) {
+		forget = append(forget, context.AfterFunc(period, func() { cancel(context.Cause(period)) }))
+	}
+	if needs&Data != 0 && g.Damage != nil {
+		endWith(g.Damage.Serving())
+	}
+	if needs&Log != 0 && g.KeepsUp != nil {
+		endWith(g.KeepsUp())
+	}
+	return ctx, func() {
+		for _, f := range forget {
+			f()
+		}
+		cancel(nil)
+	}
+}

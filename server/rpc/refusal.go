@@ -1,0 +1,118 @@
+package rpc
+
+import (
+	"context"
+	"path"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/raftnode"
+	"github.com/upkeep-kv/upkeep/server/internal/grpcserver"
+	"github.com/upkeep-kv/upkeep/server/internal/serving"
+)
+
+// This file says what each call needs from its member, and how a client learns of a refusal. Package serving decides.
+
+// Withdrawal tells whether a member has withdrawn from its clients, because its database is damaged.
+type Withdrawal interface {
+	// Refusal returns the error for clients, or nil if the member serves them. It is called for each message.
+	Refusal() error
+	// Serving returns a context that ends soon after Refusal begins to return an error, with this error as its cause.
+	Serving() context.Context
+}
+
+// notExecuted is the only text after which etcd's Go client repeats a write, with its next endpoint. It must never be
+// sent once the handler has run, or a write could happen twice.
+const notExecuted = "there is no connection available"
+
+// admit returns an error unless the member serves a call. req is nil for a stream.
+func (s *service) admit(ctx context.Context, method string, req any) error {
+	if s.opts.Gate.Refusal(serving.Start|serving.Data|serving.Log) == nil {
+		return nil
+	}
+	repeats := isGoClient(ctx) && (req != nil || path.Base(method) == "Watch")
+	reason := s.opts.Gate.Admit(ctx, needsOf(ctx, method, req), repeats)
+	_, isRange := req.(*pb.RangeRequest)
+	switch {
+	case reason == nil:
+		return nil
+	case ctx.Err() != nil:
+		return status.FromContextError(ctx.Err()).Err()
+	case reason == serving.ErrStarting:
+		return status.Error(codes.Unavailable, notExecuted)
+	case !repeats || req == nil:
+		return reason
+	case isRange && reason != raftnode.ErrOvertaken: // the client repeats it anyway, and can show the damage
+		return reason
+	}
+	refusal, _ := status.New(codes.Unavailable, notExecuted).WithDetails(wrapperspb.String(reason.Error())) // encodable
+	return refusal.Err()
+}
+
+// isGoClient reports whether a call comes from etcd's Go client, which sends its version.
+func isGoClient(ctx context.Context) bool {
+	return len(grpcserver.Metadata(ctx, metaClientAPIVersion)) > 0
+}
+
+// needsOf returns what a call needs. req is nil for a stream.
+func needsOf(ctx context.Context, method string, req any) (needs serving.Needs) {
+	if !strings.HasSuffix(method, ".Maintenance/Status") && method != upkeepMethods+"Status" {
+		needs |= serving.Start
+	}
+	if needsData(method) {
+		needs |= serving.Data
+	}
+	if needsLog(ctx, method, req) {
+		needs |= serving.Log
+	}
+	return needs
+}
+
+// needsData reports whether a damaged member refuses a method. The others return no keys, and serve its repair.
+func needsData(method string) bool {
+	switch path.Base(method) {
+	case "Snapshot":
+		return true
+	case "Authenticate", "MemberList":
+		return false
+	}
+	return !isForOperators(method) && !strings.Contains(method, ".Maintenance/") &&
+		!strings.HasPrefix(method, "/grpc.reflection.")
+}
+
+// needsLog reports whether a call would wait for a log that hangs, and another member can serve it instead.
+func needsLog(ctx context.Context, method string, req any) bool {
+	switch r := req.(type) {
+	case *pb.RangeRequest:
+		return !r.Serializable
+	case *pb.TxnRequest:
+		return !readOnly(r) || !serializable(r)
+	case *pb.MemberListRequest:
+		return r.Linearizable
+	case *pb.LeaseTimeToLiveRequest, *pb.LeaseLeasesRequest:
+		return false
+	case *pb.AlarmRequest:
+		return true
+	case nil: // Many other clients do not resume a watch. Renewals go to the leader, and a snapshot rescues the data.
+		return path.Base(method) == "Watch" && isGoClient(ctx) && !isOfMember(method)
+	}
+	return !isForOperators(method) && !isOfMember(method) && !strings.Contains(method, ".Maintenance/")
+}
+
+// whileServing is like untilLeaving, but a long-lived call also ends when the member can no longer serve it. A call
+// that waits for a lock outlasts a log that hangs, because no client would repeat it.
+func (i *interceptors) whileServing(ctx context.Context, method string) (context.Context, func()) {
+	ctx, leave := i.untilLeaving(ctx, method)
+	if !isLongLived(method) {
+		return ctx, leave
+	}
+	ctx, release := i.opts.Gate.While(ctx, needsOf(ctx, method, nil))
+	return ctx, func() {
+		release()
+		leave()
+	}
+}

@@ -1,0 +1,40 @@
+package server
+
+import (
+	"context"
+
+	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
+	"github.com/upkeep-kv/upkeep/server/internal/serving"
+)
+
+// This file connects the parts that decide whether the member serves clients. Package serving has the rules.
+
+// openGate opens the gate for calls. A member that behaves like etcd refuses them only while it starts.
+func (s *Server) openGate() {
+	s.gate = serving.Gate{
+		Ready: s.life.Ready, ElectionTimeout: s.cfg.ElectionTimeout, RequestTimeout: s.cfg.RequestTimeout(),
+	}
+	if !s.cfg.likeEtcd() {
+		s.gate.Damage, s.gate.KeepsUp = s.healer, s.node.KeepsUp
+	}
+}
+
+// catchUpWithToken waits for the entry with which another member has issued a token. Even a renewal or a serializable
+// read then needs the log. If that hangs, the client should return to the other member.
+func (s *Server) catchUpWithToken(ctx context.Context) error {
+	ctx, release := s.gate.While(ctx, serving.Log)
+	defer release()
+	err := s.node.LinearizableRead(ctx)
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// logStall returns the check whether the disk of the log keeps this member from writing.
+func (s *Server) logStall() lifetime.LogStall {
+	return lifetime.LogStall{
+		Busy: s.node.LogBusy, Limit: s.cfg.RequestTimeout(), Dir: s.dir.WAL, Displaced: s.boot.LogDisplaced,
+		Logger: s.logger,
+	}
+}

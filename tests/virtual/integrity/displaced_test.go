@@ -1,0 +1,82 @@
+package integrity
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+)
+
+func TestDisplacedFilesAcknowledgeNothing(t *testing.T) {
+	for name, pathOf := range map[string]func(*cluster.Member) string{
+		"directory": func(m *cluster.Member) string { return filepath.Dir(filepath.Dir(m.DatabaseFile())) },
+		"segment":   func(m *cluster.Member) string { return m.LogFiles()[0] },
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual.Test(t, func(t *testing.T) {
+				c := cluster.Start(t, cluster.Members(1))
+				m := c.Member(0)
+				c.Put("k", "precious")
+				path, saved := pathOf(m), filepath.Join(t.TempDir(), "saved.db")
+				move(t, path, path+".old")
+				if putSoon(t, m.Client(), "lost") == nil {
+					t.Error("a put was acknowledged")
+				}
+				time.Sleep(10 * time.Second)
+				if said := strings.Join(m.Status().Errors, ";"); !strings.Contains(said, "snapshot save") {
+					t.Errorf("the status has the errors %q", said)
+				}
+				m.Snapshot(saved)
+				move(t, path+".old", path)
+				c.Put("after", "")
+				if value, _ := cluster.Start(t, cluster.Members(1), cluster.Restored(saved)).Get("k"); value == "" {
+					t.Error("the snapshot lacks the data")
+				}
+			})
+		})
+	}
+}
+
+// A member whose directory was swapped steps aside, gives a snapshot, and leaves the other directory alone.
+func TestSwappedDirectory(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		m, client := c.Follower(), c.NewClient()
+		dir := filepath.Dir(m.DatabaseFile())
+		move(t, dir, dir+".old")
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		hang(t, c, m, 0)
+		expectPuts(t, client)
+		snapshot, err := m.Client().Snapshot(t.Context())
+		if err == nil {
+			_, err = io.Copy(io.Discard, snapshot)
+		}
+		if err != nil {
+			t.Errorf("the snapshot: %v", err)
+		}
+		if _, err := m.Server().Replica().Backend.Defrag(t.Context(), backend.DefragOptions{}); err == nil {
+			t.Error("a defragmentation has succeeded")
+		}
+		m.Stop()
+		if err := os.Remove(dir); err != nil { // fails unless it is empty
+			t.Fatal(err)
+		}
+		move(t, dir+".old", dir)
+		m.Restart()
+	})
+}
+
+func move(t *testing.T, from, to string) {
+	t.Helper()
+	if err := os.Rename(from, to); err != nil {
+		t.Fatal(err)
+	}
+}
