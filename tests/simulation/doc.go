@@ -1,5 +1,5 @@
 // Package simulation runs whole clusters in virtual time. It injects random faults and random maintenance, and checks a
-// list of invariants after every step. A seed selects one of eight kinds of runs (kinds_test.go).
+// list of invariants after every step. A seed selects one of nine kinds of runs (kinds_test.go).
 //
 // # Swarms
 //
@@ -11,7 +11,7 @@
 //
 // # Stalls
 //
-// In a third of the seeds, single stages of members stall: the log, the applier, the commits of the database, a
+// In a quarter of the seeds, single stages of members stall: the log, the applier, the commits of the database, a
 // compaction, a copy, or the dispatcher of watches (stalls_test.go). A stall lasts from less than a millisecond to
 // three minutes. No step of these runs waits for the cluster to recover, and most steps hit a member that is stalled.
 // So elections, state transfers, rebuilds, restores and crashes overtake the stalled stage. An operator adds, promotes
@@ -36,6 +36,15 @@
 //   - If a branch page comes to point to itself or to an ancestor while the member runs, bbolt overflows its stack.
 //   - If the number of overflow pages in a page's header rises while the member runs, a commit that rewrites this page
 //     frees that many pages. They may be in use, and a large number exhausts the memory.
+//
+// # Liveness
+//
+// The other runs heal all faults in the end, so they cannot see what a lasting one costs. One seed in 10 takes random
+// faults for a while, chooses a majority, heals it, and gives each other member a fault that stays (liveness_test.go).
+// After a bound that depends on the fault, no request of a client with all endpoints may fail, its watcher must get
+// each event in time, and its lease must be renewed (customer_test.go). No write may be applied twice. If a member
+// cannot notice its fault, this is required of a client of the healthy members. The idea is from TigerBeetle's
+// "Simulation Testing For Liveness", 2023.
 //
 // # An operator in a panic
 //

@@ -24,10 +24,13 @@ type runKind struct {
 const cycle, mixedAt, panicAt, unevenAt = 20, 10, 15, 19
 
 // stallsAt are the seeds of a cycle in which stages stall.
-var stallsAt = []uint64{9, 11, 12, 13, 14, 16, 17}
+var stallsAt = []uint64{9, 11, 12, 14, 16}
 
 // damageAt are the seeds of a cycle that damage files.
 var damageAt = []uint64{0, 18}
+
+// livenessAt are the seeds of a cycle that leave a minority sick.
+var livenessAt = []uint64{13, 17}
 
 // Days and years take much longer than the other runs. There is one of each in longCycle seeds.
 const longCycle, dayAt, yearAt = 200, 197, 198
@@ -47,6 +50,8 @@ func kindOf(seed uint64) runKind {
 		return runKind{name: "uneven", simulate: (*run).uneven}
 	case slices.Contains(damageAt, seed%cycle):
 		return runKind{name: "damage", simulate: (*run).damageRun}
+	case slices.Contains(livenessAt, seed%cycle):
+		return runKind{name: "liveness", simulate: (*run).liveness}
 	case slices.Contains(stallsAt, seed%cycle):
 		return runKind{name: "stalls", simulate: (*run).stalls}
 	}
@@ -56,7 +61,7 @@ func kindOf(seed uint64) runKind {
 // seeds yields the seeds of the test, until one fails.
 func seeds(t *testing.T) iter.Seq[uint64] {
 	first, single := longrun.Seed(t)
-	fixed := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 14, 15, 35, 10, 30, 50, 70, 90, 110, 18, 20, 38}
+	fixed := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 14, 15, 35, 10, 30, 50, 70, 90, 110, 18, 20, 38, 13, 17}
 	switch {
 	case single:
 		fixed = []uint64{first}
