@@ -63,7 +63,7 @@ func TestOtherCompactedRevision(t *testing.T) {
 				defer checker.Close()
 				err := checker.compareNow(t.Context())
 				if !slices.Equal(cluster.alarms, c.alarms) || (err != nil) != (c.alarms == nil) {
-					t.Errorf("the check returns %v, with alarms for %v; want alarms for %v", err, cluster.alarms, c.alarms)
+					t.Errorf("the check returns %v, with alarms for %v, want %v", err, cluster.alarms, c.alarms)
 				}
 			})
 		})
