@@ -249,11 +249,11 @@ type dataDisk struct {
 	dir  string
 }
 
-// freeBytes returns the free space, or -1 if the file system has no figures. Such a file system reports an amount that
-// no disk has.
+// freeBytes returns the free space, or -1 if it is unknown. A file system without figures reports an amount that no
+// disk has.
 func (d dataDisk) freeBytes() (int64, error) {
 	free, err := d.disk.Free(d.dir)
-	if free >= math.MaxInt64/2 {
+	if err != nil || free >= math.MaxInt64/2 {
 		return -1, err
 	}
 	return free, err

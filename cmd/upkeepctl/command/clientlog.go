@@ -119,15 +119,11 @@ func (c errorFilter) Write(entry zapcore.Entry, fields []zapcore.Field) error {
 			c.reasons.note(c.endpoints, reason)
 			return nil
 		}
-		if refusal := status.Convert(err); refusal.Message() == notExecuted {
-			for _, detail := range refusal.Details() {
-				if reason, ok := detail.(*wrapperspb.StringValue); ok {
-					c.reasons.note(c.endpoints, reason.Value)
-				}
-			}
+		if reason := refusalOf(err); reason != "" {
+			c.reasons.note(c.endpoints, reason)
 			return nil
 		}
-		if answered(err) {
+		if answered(err) || status.Convert(err).Message() == notExecuted {
 			return nil
 		}
 	}
@@ -137,6 +133,20 @@ func (c errorFilter) Write(entry zapcore.Entry, fields []zapcore.Field) error {
 // notExecuted is the error of a member that is starting or cannot serve. The library repeats the call. The details of
 // the error may have the reason.
 const notExecuted = "there is no connection available"
+
+// refusalOf returns the reason why a member has sent the client on to the others, or "" if err is something else.
+func refusalOf(err error) string {
+	refusal := status.Convert(err)
+	for _, detail := range refusal.Details() {
+		if reason, ok := detail.(*wrapperspb.StringValue); ok && refusal.Message() == notExecuted {
+			return reason.Value
+		}
+	}
+	if strings.HasSuffix(refusal.Message(), "; use another member") {
+		return refusal.Message()
+	}
+	return ""
+}
 
 func answered(err error) bool {
 	code := status.Code(err)

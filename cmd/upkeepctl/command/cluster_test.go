@@ -41,6 +41,22 @@ func TestDisarmNamesFullMember(t *testing.T) {
 	})
 }
 
+func TestRefusalPrintsItsReasonOnce(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		c.Put("k", "precious"+strings.Repeat(".", 3000)) // bbolt may keep a smaller bucket in memory
+		m, n := c.Follower(), &network{t: t, host: c.Network().Host("127.0.9.9")}
+		m.DamageValue("precious")
+		n.run("get k", "--endpoints", m.ClientURL())
+		for _, line := range []string{"get other", "put other value"} {
+			_, _, errOut := n.run(line, "--endpoints", m.ClientURL())
+			if strings.Count(errOut, "the database of this member is damaged") != 1 {
+				t.Errorf("%q prints %q", line, errOut)
+			}
+		}
+	})
+}
+
 func TestPolicyResetPrintsVotersOfJoin(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
