@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
@@ -33,6 +34,7 @@ type customer struct {
 	requests []request
 	watched  map[string]time.Time // when the event for each key has arrived
 	renewed  time.Time
+	gaveUp   bool // no renewal was answered for a whole TTL
 }
 
 // request is a request of a customer that has ended.
@@ -62,15 +64,7 @@ func (r *run) startCustomer(name string, of []*cluster.Member) *customer {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	renewals, err := client.KeepAlive(ctx, lease.ID)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	running.Go(func() {
-		for range renewals {
-			c.record(func() { c.renewed = time.Now() })
-		}
-	})
+	running.Go(func() { c.keepAlive(ctx, lease.ID) })
 	events := client.Watch(ctx, c.prefix, clientv3.WithPrefix(), clientv3.WithRev(lease.Revision+1))
 	running.Go(func() {
 		for response := range events {
@@ -79,10 +73,11 @@ func (r *run) startCustomer(name string, of []*cluster.Member) *customer {
 			}
 		}
 	})
-	value := strings.Repeat("v", r.padding)
+	value, rng := strings.Repeat("v", r.padding), rand.New(rand.NewPCG(r.rng.Uint64(), 0))
 	running.Go(func() {
 		for n := 0; routine.Sleep(ctx, electionTimeout/7) == nil; n++ {
-			running.Go(func() { c.send(ctx, n, value) })
+			isPut := rng.IntN(2) == 0 // in a fixed order, only the gets might meet the sick member
+			running.Go(func() { c.send(ctx, n, isPut, value) })
 		}
 	})
 	return c
@@ -94,12 +89,23 @@ func (c *customer) record(change func()) {
 	change()
 }
 
+// keepAlive renews the lease until ctx ends. If the client gives it up for lack of answers, it starts again.
+func (c *customer) keepAlive(ctx context.Context, id clientv3.LeaseID) {
+	for routine.Sleep(ctx, swarmHeartbeat) == nil {
+		renewals, _ := c.client.KeepAlive(ctx, id) // after an error, the channel is closed
+		for range renewals {
+			c.record(func() { c.renewed = time.Now() })
+		}
+		c.record(func() { c.gaveUp = true })
+	}
+}
+
 // send sends request number n.
-func (c *customer) send(ctx context.Context, n int, value string) {
+func (c *customer) send(ctx context.Context, n int, isPut bool, value string) {
 	ctx, cancel := context.WithTimeout(ctx, customerPatience)
 	defer cancel()
 	r := request{began: time.Now()}
-	if n%2 == 0 {
+	if isPut {
 		r.put = fmt.Sprint(c.prefix, n)
 		_, r.err = c.client.Put(ctx, r.put, value)
 	} else {
@@ -127,8 +133,9 @@ func (c *customer) expectRequests(from time.Time) (since []request) {
 	return since
 }
 
-// expectService is like expectRequests, but also checks the watcher and the lease.
-func (c *customer) expectService(from time.Time) {
+// expectService is like expectRequests, but also checks the watcher and the lease. The client may have given the lease
+// up only if the bound has allowed an outage of about its TTL.
+func (c *customer) expectService(from time.Time, bound time.Duration) {
 	c.t.Helper()
 	since := c.expectRequests(from)
 	c.mu.Lock()
@@ -141,6 +148,9 @@ func (c *customer) expectService(from time.Time) {
 		if r.put != "" && at.Sub(r.began) > customerPatience {
 			c.t.Fatalf("customer %s: the event for %s has not arrived within %v", c.prefix, r.put, customerPatience)
 		}
+	}
+	if c.gaveUp && bound <= electionBound {
+		c.t.Fatalf("customer %s: the client has given up its lease", c.prefix)
 	}
 	if ago := time.Since(c.renewed); ago > customerTTL*time.Second/2 {
 		c.t.Fatalf("customer %s: the lease was last renewed %v ago", c.prefix, ago)

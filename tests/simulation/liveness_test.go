@@ -114,7 +114,7 @@ func (r *run) leaveMinoritySick(seed uint64) {
 	r.askForComparison(healthy[0])
 	time.Sleep(15 * electionTimeout)
 	for _, c := range customers {
-		c.expectService(from)
+		c.expectService(from, bound)
 	}
 	r.cure(sick)
 	from = time.Now()
