@@ -197,6 +197,11 @@ func (r *Rebuilder) source(ctx context.Context, requested uint64) (uint64, error
 	if len(sources) == 0 {
 		return 0, fmt.Errorf("%w: %s", ErrTie, v.Detail())
 	}
+	// Without a majority, a wrong source and its copy would outvote a sound member that returns.
+	if slices.Contains(panel.Excused, r.MemberID) && !panel.Convincing {
+		return 0, fmt.Errorf("the data of %s is in doubt, too: wait until a sound member answers, "+
+			"or name the member whose database to copy", sources[0])
+	}
 	return sources[0].ID, nil
 }
 

@@ -84,7 +84,8 @@ func needsData(method string) bool {
 		!strings.HasPrefix(method, "/grpc.reflection.")
 }
 
-// needsLog reports whether a call would wait for a log that hangs, and another member can serve it instead.
+// needsLog reports whether a call would wait for a log that hangs, or miss its entries, and another member can serve
+// it instead.
 func needsLog(ctx context.Context, method string, req any) bool {
 	switch r := req.(type) {
 	case *pb.RangeRequest:
@@ -93,7 +94,7 @@ func needsLog(ctx context.Context, method string, req any) bool {
 		return !readOnly(r) || !serializable(r)
 	case *pb.MemberListRequest:
 		return r.Linearizable
-	case *pb.LeaseTimeToLiveRequest, *pb.LeaseLeasesRequest:
+	case *pb.LeaseTimeToLiveRequest:
 		return false
 	case *pb.AlarmRequest:
 		return true

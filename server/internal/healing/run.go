@@ -27,7 +27,9 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	helpers.Go(func() { h.check(ctx) })
-	// Release 0.8.0 raises CORRUPT for a member whose rebuilds fail. That alarm ends with the damage.
+	// Release 0.8.0 raises CORRUPT for a member whose rebuilds fail. That alarm ends with the database. If only the
+	// damage ends, the alarm stays, because a comparison may have raised it for another difference.
+	origin := h.cfg.State.Backend.Origin()
 	inherited := h.mayRebuild() && h.hasSubstitute() && cmp.Or(h.cfg.Repaired, h.damage()) != nil &&
 		h.cfg.State.Alarms.Raised(quota.Alarm{Member: h.cfg.ID, Type: pb.AlarmType_CORRUPT})
 	healed := sync.OnceFunc(func() {
@@ -51,7 +53,9 @@ func (h *Healer) Run(ctx context.Context, cluster Cluster) {
 		h.logDamage(h.Status())
 		helpers.Go(func() { h.record(ctx, "the database is damaged", damage) })
 		h.whileDamaged(ctx)
-		healed()
+		if now := h.cfg.State.Backend.Origin(); now != origin && !now.Defragmented {
+			healed()
+		}
 	}
 }
 

@@ -83,6 +83,12 @@ func TestHangingLogSendsClientsOn(t *testing.T) {
 					t.Error("the member still leads")
 				}
 				expectPuts(t, client)
+				_, _ = client.Grant(t.Context(), 60) // the lists show a failure
+				for range 3 {
+					if list, err := client.Leases(t.Context()); err != nil || len(list.Leases) != 1 {
+						t.Errorf("the leases are %v, %v", list, err)
+					}
+				}
 				_, ended := watcher.NextWithin(time.Second)
 				_, refused := pb.NewKVClient(otherClient(t, c, m)).Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
 				for _, err := range []error{ended, refused} {
