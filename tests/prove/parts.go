@@ -52,7 +52,7 @@ func windowMutations() []mutation {
 	}, {
 		what:    "window: a restart forgets when the revisions were written",
 		pkg:     "server/apply",
-		old:     "\tt.mu.samples = samples\n",
+		old:     "\tt.ages.Load(samples)\n",
 		mutated: "",
 		tests:   []suite{{"server/apply", "TestRestart"}},
 	}}

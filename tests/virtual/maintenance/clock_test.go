@@ -16,7 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// A new leader whose clock is ahead does not compact history that is younger than the retention window.
+// A new leader keeps the history of the retention window, whether its clock is ahead or behind.
 func TestRetentionUnderClocksThatDiffer(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Heartbeat(5*time.Second), cluster.Retention(time.Hour))
@@ -35,17 +35,18 @@ func TestRetentionUnderClocksThatDiffer(t *testing.T) {
 			return resp.Header.Revision - max(resp.CompactRevision, 1)
 		}
 		write(90)
-		for _, ahead := range []time.Duration{8 * time.Hour, -8 * time.Hour, 365 * 24 * time.Hour, 0} {
+		const little, much = 5 * time.Minute, 8 * time.Hour
+		for _, ahead := range []time.Duration{little, 2 * little, much, -much, 1000 * much, 0} {
 			next := c.Follower()
 			next.SetClock(ahead)
 			c.MoveLeader(next)
 			write(10)
-			if n := historyMinutes(); n < 54 {
+			if n := historyMinutes(); n < 59 || n > 67 {
 				t.Errorf("a leader whose clock is %v ahead has kept %d minutes of history, want an hour", ahead, n)
 			}
 		}
-		write(150)
-		if n := historyMinutes(); n > 75 {
+		write(90)
+		if n := historyMinutes(); n > 67 {
 			t.Errorf("%d minutes of history are kept, want an hour", n)
 		}
 	})
