@@ -1455,7 +1455,12 @@ type Policy struct {
 	// The pause between two tasks. Afterwards, the members must be healthy before the next task starts.
 	Settle *int64 `protobuf:"varint,5,opt,name=settle,proto3,oneof" json:"settle,omitempty"`
 	// There are no flags for this part. Without it, only operators change the membership.
-	Members       *MembersPolicy `protobuf:"bytes,6,opt,name=members,proto3" json:"members,omitempty"`
+	Members *MembersPolicy `protobuf:"bytes,6,opt,name=members,proto3" json:"members,omitempty"`
+	// The time for which history is kept, in place of --auto-compaction-retention; 0 stops automatic compaction. Unlike
+	// the parts above, it is absent from responses unless it was set.
+	Retention *int64 `protobuf:"varint,7,opt,name=retention,proto3,oneof" json:"retention,omitempty"`
+	// The quota in bytes of each member whose --quota-backend-bytes is smaller; 0 if only the flags apply.
+	Quota         int64 `protobuf:"varint,8,opt,name=quota,proto3" json:"quota,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1530,6 +1535,20 @@ func (x *Policy) GetMembers() *MembersPolicy {
 		return x.Members
 	}
 	return nil
+}
+
+func (x *Policy) GetRetention() int64 {
+	if x != nil && x.Retention != nil {
+		return *x.Retention
+	}
+	return 0
+}
+
+func (x *Policy) GetQuota() int64 {
+	if x != nil {
+		return x.Quota
+	}
+	return 0
 }
 
 // State is the replicated schedule. Events are stored separately.
@@ -2802,12 +2821,16 @@ type Figures struct {
 	ShortenedRetention string `protobuf:"bytes,53,opt,name=shortened_retention,json=shortenedRetention,proto3" json:"shortened_retention,omitempty"`
 	// Whether the member refuses an online restore whose task is no longer open.
 	ChecksRestoreTask bool `protobuf:"varint,54,opt,name=checks_restore_task,json=checksRestoreTask,proto3" json:"checks_restore_task,omitempty"`
-	// The history that the member's flags keep, such as "1h", "1000 revisions" or "unlimited"; "" for earlier releases.
+	// The history that the member keeps, such as "1h", "1000 revisions" or "unlimited"; "" for earlier releases.
 	Retention string `protobuf:"bytes,60,opt,name=retention,proto3" json:"retention,omitempty"`
 	// During an alarm, the time until enough history has expired for the content to fit; 0 if waiting does not help.
 	FitsIn int64 `protobuf:"varint,61,opt,name=fits_in,json=fitsIn,proto3" json:"fits_in,omitempty"`
 	// How long the recent syncs of the log have taken; 0 if there were none.
 	LogSync int64 `protobuf:"varint,62,opt,name=log_sync,json=logSync,proto3" json:"log_sync,omitempty"`
+	// Absent for members of etcd and of releases up to 0.8.0, which ignore the retention and the quota of the policy.
+	Settings *SpaceSettings `protobuf:"bytes,63,opt,name=settings,proto3" json:"settings,omitempty"`
+	// The recent rate of writes, in bytes per second; 0 if it is unknown.
+	WriteRate float64 `protobuf:"fixed64,64,opt,name=write_rate,json=writeRate,proto3" json:"write_rate,omitempty"`
 	// Whether the member checks its database with checksums. Releases up to 0.7.0 do not.
 	ChecksItself bool `protobuf:"varint,70,opt,name=checks_itself,json=checksItself,proto3" json:"checks_itself,omitempty"`
 	// The known damage of its database, and what happens next. Empty if there is none.
@@ -3146,6 +3169,20 @@ func (x *Figures) GetLogSync() int64 {
 	return 0
 }
 
+func (x *Figures) GetSettings() *SpaceSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *Figures) GetWriteRate() float64 {
+	if x != nil {
+		return x.WriteRate
+	}
+	return 0
+}
+
 func (x *Figures) GetChecksItself() bool {
 	if x != nil {
 		return x.ChecksItself
@@ -3181,6 +3218,96 @@ func (x *Figures) GetLogStalledFor() int64 {
 	return 0
 }
 
+// SpaceSettings are the settings of a member that, together with the policy, determine its quota and its retention.
+type SpaceSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The quota in bytes that the flags set; negative if there is none.
+	FlagQuota int64 `protobuf:"varint,1,opt,name=flag_quota,json=flagQuota,proto3" json:"flag_quota,omitempty"`
+	// The largest quota in bytes that the policy can give to the member.
+	MostQuota int64 `protobuf:"varint,2,opt,name=most_quota,json=mostQuota,proto3" json:"most_quota,omitempty"`
+	// The retention that the flags set, as a time or as a number of revisions. Both are 0 if there is none.
+	FlagRetention int64 `protobuf:"varint,3,opt,name=flag_retention,json=flagRetention,proto3" json:"flag_retention,omitempty"`
+	FlagRevisions int64 `protobuf:"varint,4,opt,name=flag_revisions,json=flagRevisions,proto3" json:"flag_revisions,omitempty"`
+	// The value of --upkeep-min-retention.
+	MinRetention int64 `protobuf:"varint,5,opt,name=min_retention,json=minRetention,proto3" json:"min_retention,omitempty"`
+	// Whether the member has --like=etcd, and so follows only its flags.
+	LikeEtcd      bool `protobuf:"varint,6,opt,name=like_etcd,json=likeEtcd,proto3" json:"like_etcd,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SpaceSettings) Reset() {
+	*x = SpaceSettings{}
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SpaceSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SpaceSettings) ProtoMessage() {}
+
+func (x *SpaceSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SpaceSettings.ProtoReflect.Descriptor instead.
+func (*SpaceSettings) Descriptor() ([]byte, []int) {
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *SpaceSettings) GetFlagQuota() int64 {
+	if x != nil {
+		return x.FlagQuota
+	}
+	return 0
+}
+
+func (x *SpaceSettings) GetMostQuota() int64 {
+	if x != nil {
+		return x.MostQuota
+	}
+	return 0
+}
+
+func (x *SpaceSettings) GetFlagRetention() int64 {
+	if x != nil {
+		return x.FlagRetention
+	}
+	return 0
+}
+
+func (x *SpaceSettings) GetFlagRevisions() int64 {
+	if x != nil {
+		return x.FlagRevisions
+	}
+	return 0
+}
+
+func (x *SpaceSettings) GetMinRetention() int64 {
+	if x != nil {
+		return x.MinRetention
+	}
+	return 0
+}
+
+func (x *SpaceSettings) GetLikeEtcd() bool {
+	if x != nil {
+		return x.LikeEtcd
+	}
+	return false
+}
+
 // Account divides a database file into four parts, and predicts its size after maintenance. All figures are in bytes.
 // Data and history are counted. In the predictions, only the unused space inside pages is estimated.
 type Account struct {
@@ -3207,7 +3334,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3219,7 +3346,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[29]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3232,7 +3359,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{29}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Account) GetData() int64 {
@@ -3310,7 +3437,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3322,7 +3449,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[30]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3335,7 +3462,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{30}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Contact) GetMember() uint64 {
@@ -3399,7 +3526,7 @@ type Writer struct {
 
 func (x *Writer) Reset() {
 	*x = Writer{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3411,7 +3538,7 @@ func (x *Writer) String() string {
 func (*Writer) ProtoMessage() {}
 
 func (x *Writer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[31]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3424,7 +3551,7 @@ func (x *Writer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Writer.ProtoReflect.Descriptor instead.
 func (*Writer) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{31}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Writer) GetPrefix() []byte {
@@ -3498,7 +3625,7 @@ type FullDisk struct {
 
 func (x *FullDisk) Reset() {
 	*x = FullDisk{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3637,7 @@ func (x *FullDisk) String() string {
 func (*FullDisk) ProtoMessage() {}
 
 func (x *FullDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[32]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3650,7 @@ func (x *FullDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FullDisk.ProtoReflect.Descriptor instead.
 func (*FullDisk) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{32}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FullDisk) GetPath() string {
@@ -3564,7 +3691,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3576,7 +3703,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[33]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3589,7 +3716,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{33}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Job) GetJob() string {
@@ -3639,7 +3766,7 @@ type FiguresRequest struct {
 
 func (x *FiguresRequest) Reset() {
 	*x = FiguresRequest{}
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[34]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3651,7 +3778,7 @@ func (x *FiguresRequest) String() string {
 func (*FiguresRequest) ProtoMessage() {}
 
 func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_schedulepb_schedule_proto_msgTypes[34]
+	mi := &file_proto_schedulepb_schedule_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3664,7 +3791,7 @@ func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FiguresRequest.ProtoReflect.Descriptor instead.
 func (*FiguresRequest) Descriptor() ([]byte, []int) {
-	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{34}
+	return file_proto_schedulepb_schedule_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FiguresRequest) GetLimits() bool {
@@ -3831,15 +3958,19 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\rMembersPolicy\x12\x16\n" +
 	"\x06voters\x18\x01 \x01(\x05R\x06voters\x12#\n" +
 	"\rreplace_after\x18\x02 \x01(\x03R\freplaceAfter\x12\x10\n" +
-	"\x03all\x18\x03 \x01(\bR\x03all\"\xdc\x02\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\"\xa3\x03\n" +
 	"\x06Policy\x127\n" +
 	"\x06defrag\x18\x01 \x01(\v2\x1f.upkeep.schedulepb.DefragPolicyR\x06defrag\x127\n" +
 	"\x06backup\x18\x02 \x01(\v2\x1f.upkeep.schedulepb.BackupPolicyR\x06backup\x12@\n" +
 	"\tintegrity\x18\x03 \x01(\v2\".upkeep.schedulepb.IntegrityPolicyR\tintegrity\x12:\n" +
 	"\arecover\x18\x04 \x01(\v2 .upkeep.schedulepb.RecoverPolicyR\arecover\x12\x1b\n" +
 	"\x06settle\x18\x05 \x01(\x03H\x00R\x06settle\x88\x01\x01\x12:\n" +
-	"\amembers\x18\x06 \x01(\v2 .upkeep.schedulepb.MembersPolicyR\amembersB\t\n" +
-	"\a_settle\"\xd4\x03\n" +
+	"\amembers\x18\x06 \x01(\v2 .upkeep.schedulepb.MembersPolicyR\amembers\x12!\n" +
+	"\tretention\x18\a \x01(\x03H\x01R\tretention\x88\x01\x01\x12\x14\n" +
+	"\x05quota\x18\b \x01(\x03R\x05quotaB\t\n" +
+	"\a_settleB\f\n" +
+	"\n" +
+	"_retention\"\xd4\x03\n" +
 	"\x05State\x12#\n" +
 	"\rtask_sequence\x18\x01 \x01(\x04R\ftaskSequence\x12!\n" +
 	"\frun_sequence\x18\x02 \x01(\x04R\vrunSequence\x12%\n" +
@@ -3931,7 +4062,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x1c.upkeep.schedulepb.Run.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\"6\n" +
 	"\x04Note\x12.\n" +
-	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\xb6\f\n" +
+	"\x05event\x18\x01 \x01(\v2\x18.upkeep.schedulepb.EventR\x05event\"\x93\r\n" +
 	"\aFigures\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -3978,12 +4109,24 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\x13checks_restore_task\x186 \x01(\bR\x11checksRestoreTask\x12\x1c\n" +
 	"\tretention\x18< \x01(\tR\tretention\x12\x17\n" +
 	"\afits_in\x18= \x01(\x03R\x06fitsIn\x12\x19\n" +
-	"\blog_sync\x18> \x01(\x03R\alogSync\x12#\n" +
+	"\blog_sync\x18> \x01(\x03R\alogSync\x12<\n" +
+	"\bsettings\x18? \x01(\v2 .upkeep.schedulepb.SpaceSettingsR\bsettings\x12\x1d\n" +
+	"\n" +
+	"write_rate\x18@ \x01(\x01R\twriteRate\x12#\n" +
 	"\rchecks_itself\x18F \x01(\bR\fchecksItself\x12\x16\n" +
 	"\x06damage\x18G \x01(\tR\x06damage\x12)\n" +
 	"\x10wants_comparison\x18H \x01(\bR\x0fwantsComparison\x12 \n" +
 	"\vunconfirmed\x18I \x01(\bR\vunconfirmed\x12&\n" +
-	"\x0flog_stalled_for\x18O \x01(\x03R\rlogStalledFor\"\xe8\x01\n" +
+	"\x0flog_stalled_for\x18O \x01(\x03R\rlogStalledFor\"\xdd\x01\n" +
+	"\rSpaceSettings\x12\x1d\n" +
+	"\n" +
+	"flag_quota\x18\x01 \x01(\x03R\tflagQuota\x12\x1d\n" +
+	"\n" +
+	"most_quota\x18\x02 \x01(\x03R\tmostQuota\x12%\n" +
+	"\x0eflag_retention\x18\x03 \x01(\x03R\rflagRetention\x12%\n" +
+	"\x0eflag_revisions\x18\x04 \x01(\x03R\rflagRevisions\x12#\n" +
+	"\rmin_retention\x18\x05 \x01(\x03R\fminRetention\x12\x1b\n" +
+	"\tlike_etcd\x18\x06 \x01(\bR\blikeEtcd\"\xe8\x01\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\x03R\x04data\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x03R\ahistory\x12\x16\n" +
@@ -4049,7 +4192,7 @@ func file_proto_schedulepb_schedule_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_schedulepb_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_proto_schedulepb_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_proto_schedulepb_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_proto_schedulepb_schedule_proto_goTypes = []any{
 	(Kind)(0),               // 0: upkeep.schedulepb.Kind
 	(Outcome_Result)(0),     // 1: upkeep.schedulepb.Outcome.Result
@@ -4084,12 +4227,13 @@ var file_proto_schedulepb_schedule_proto_goTypes = []any{
 	(*EndRun)(nil),          // 30: upkeep.schedulepb.EndRun
 	(*Note)(nil),            // 31: upkeep.schedulepb.Note
 	(*Figures)(nil),         // 32: upkeep.schedulepb.Figures
-	(*Account)(nil),         // 33: upkeep.schedulepb.Account
-	(*Contact)(nil),         // 34: upkeep.schedulepb.Contact
-	(*Writer)(nil),          // 35: upkeep.schedulepb.Writer
-	(*FullDisk)(nil),        // 36: upkeep.schedulepb.FullDisk
-	(*Job)(nil),             // 37: upkeep.schedulepb.Job
-	(*FiguresRequest)(nil),  // 38: upkeep.schedulepb.FiguresRequest
+	(*SpaceSettings)(nil),   // 33: upkeep.schedulepb.SpaceSettings
+	(*Account)(nil),         // 34: upkeep.schedulepb.Account
+	(*Contact)(nil),         // 35: upkeep.schedulepb.Contact
+	(*Writer)(nil),          // 36: upkeep.schedulepb.Writer
+	(*FullDisk)(nil),        // 37: upkeep.schedulepb.FullDisk
+	(*Job)(nil),             // 38: upkeep.schedulepb.Job
+	(*FiguresRequest)(nil),  // 39: upkeep.schedulepb.FiguresRequest
 }
 var file_proto_schedulepb_schedule_proto_depIdxs = []int32{
 	0,  // 0: upkeep.schedulepb.Task.kind:type_name -> upkeep.schedulepb.Kind
@@ -4136,17 +4280,18 @@ var file_proto_schedulepb_schedule_proto_depIdxs = []int32{
 	8,  // 41: upkeep.schedulepb.OpenRun.run:type_name -> upkeep.schedulepb.Run
 	2,  // 42: upkeep.schedulepb.EndRun.state:type_name -> upkeep.schedulepb.Run.State
 	9,  // 43: upkeep.schedulepb.Note.event:type_name -> upkeep.schedulepb.Event
-	37, // 44: upkeep.schedulepb.Figures.jobs:type_name -> upkeep.schedulepb.Job
+	38, // 44: upkeep.schedulepb.Figures.jobs:type_name -> upkeep.schedulepb.Job
 	19, // 45: upkeep.schedulepb.Figures.limits:type_name -> upkeep.schedulepb.LimitUse
-	36, // 46: upkeep.schedulepb.Figures.full_disk:type_name -> upkeep.schedulepb.FullDisk
-	35, // 47: upkeep.schedulepb.Figures.writers:type_name -> upkeep.schedulepb.Writer
-	34, // 48: upkeep.schedulepb.Figures.contacts:type_name -> upkeep.schedulepb.Contact
-	33, // 49: upkeep.schedulepb.Figures.account:type_name -> upkeep.schedulepb.Account
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	37, // 46: upkeep.schedulepb.Figures.full_disk:type_name -> upkeep.schedulepb.FullDisk
+	36, // 47: upkeep.schedulepb.Figures.writers:type_name -> upkeep.schedulepb.Writer
+	35, // 48: upkeep.schedulepb.Figures.contacts:type_name -> upkeep.schedulepb.Contact
+	34, // 49: upkeep.schedulepb.Figures.account:type_name -> upkeep.schedulepb.Account
+	33, // 50: upkeep.schedulepb.Figures.settings:type_name -> upkeep.schedulepb.SpaceSettings
+	51, // [51:51] is the sub-list for method output_type
+	51, // [51:51] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_proto_schedulepb_schedule_proto_init() }
@@ -4173,7 +4318,7 @@ func file_proto_schedulepb_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_schedulepb_schedule_proto_rawDesc), len(file_proto_schedulepb_schedule_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

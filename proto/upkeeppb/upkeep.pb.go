@@ -1178,9 +1178,11 @@ type GetPolicyResponse struct {
 	// The policy from the flags of the called member.
 	Flags *schedulepb.Policy `protobuf:"bytes,3,opt,name=flags,proto3" json:"flags,omitempty"`
 	// The policy that was set. Missing parts are taken from the flags.
-	Set           *schedulepb.Policy `protobuf:"bytes,4,opt,name=set,proto3" json:"set,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Set *schedulepb.Policy `protobuf:"bytes,4,opt,name=set,proto3" json:"set,omitempty"`
+	// Whether the called member knows these parts of a policy. Releases up to 0.8.0 accept them, but ignore them.
+	KnowsRetentionAndQuota bool `protobuf:"varint,5,opt,name=knows_retention_and_quota,json=knowsRetentionAndQuota,proto3" json:"knows_retention_and_quota,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *GetPolicyResponse) Reset() {
@@ -1241,6 +1243,13 @@ func (x *GetPolicyResponse) GetSet() *schedulepb.Policy {
 	return nil
 }
 
+func (x *GetPolicyResponse) GetKnowsRetentionAndQuota() bool {
+	if x != nil {
+		return x.KnowsRetentionAndQuota
+	}
+	return false
+}
+
 type SetPolicyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The new policy. Missing parts are taken from the flags. Without a policy, the flags apply again.
@@ -1294,7 +1303,9 @@ type SetPolicyResponse struct {
 	// The previous policy. The field policy has the new one.
 	Before *schedulepb.Policy `protobuf:"bytes,3,opt,name=before,proto3" json:"before,omitempty"`
 	// The source of the new policy: "flags" or "set".
-	Source        string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	// Warnings and next steps after a change of the retention or the quota.
+	Remarks       []string `protobuf:"bytes,5,rep,name=remarks,proto3" json:"remarks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1355,6 +1366,13 @@ func (x *SetPolicyResponse) GetSource() string {
 		return x.Source
 	}
 	return ""
+}
+
+func (x *SetPolicyResponse) GetRemarks() []string {
+	if x != nil {
+		return x.Remarks
+	}
+	return nil
 }
 
 type RuleTrial struct {
@@ -2431,9 +2449,11 @@ type SetPlainLogResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Log   *Log                   `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
 	// If a plain log was requested, the members from whose directories etcd cannot be started yet.
-	NotReady      []*MemberNotReady `protobuf:"bytes,2,rep,name=not_ready,json=notReady,proto3" json:"not_ready,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NotReady []*MemberNotReady `protobuf:"bytes,2,rep,name=not_ready,json=notReady,proto3" json:"not_ready,omitempty"`
+	// The flags that must take the place of the policy's retention and quota on a member of etcd; "" if it has neither.
+	FlagsForPolicy string `protobuf:"bytes,3,opt,name=flags_for_policy,json=flagsForPolicy,proto3" json:"flags_for_policy,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SetPlainLogResponse) Reset() {
@@ -2478,6 +2498,13 @@ func (x *SetPlainLogResponse) GetNotReady() []*MemberNotReady {
 		return x.NotReady
 	}
 	return nil
+}
+
+func (x *SetPlainLogResponse) GetFlagsForPolicy() string {
+	if x != nil {
+		return x.FlagsForPolicy
+	}
+	return ""
 }
 
 type MemberNotReady struct {
@@ -2813,19 +2840,21 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\x06member\x18\x03 \x01(\x04R\x06member\"C\n" +
 	"\x0fHistoryResponse\x120\n" +
 	"\x06events\x18\x01 \x03(\v2\x18.upkeep.schedulepb.EventR\x06events\"\x12\n" +
-	"\x10GetPolicyRequest\"\xbc\x01\n" +
+	"\x10GetPolicyRequest\"\xf7\x01\n" +
 	"\x11GetPolicyResponse\x121\n" +
 	"\x06policy\x18\x01 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x06policy\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12/\n" +
 	"\x05flags\x18\x03 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x05flags\x12+\n" +
-	"\x03set\x18\x04 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x03set\"E\n" +
+	"\x03set\x18\x04 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x03set\x129\n" +
+	"\x19knows_retention_and_quota\x18\x05 \x01(\bR\x16knowsRetentionAndQuota\"E\n" +
 	"\x10SetPolicyRequest\x121\n" +
-	"\x06policy\x18\x01 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x06policy\"\xbf\x01\n" +
+	"\x06policy\x18\x01 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x06policy\"\xd9\x01\n" +
 	"\x11SetPolicyResponse\x121\n" +
 	"\x06policy\x18\x01 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x06policy\x12,\n" +
 	"\x06trials\x18\x02 \x03(\v2\x14.upkeep.v1.RuleTrialR\x06trials\x121\n" +
 	"\x06before\x18\x03 \x01(\v2\x19.upkeep.schedulepb.PolicyR\x06before\x12\x16\n" +
-	"\x06source\x18\x04 \x01(\tR\x06source\"k\n" +
+	"\x06source\x18\x04 \x01(\tR\x06source\x12\x18\n" +
+	"\aremarks\x18\x05 \x03(\tR\aremarks\"k\n" +
 	"\tRuleTrial\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -2913,10 +2942,11 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\x04took\x18\x03 \x01(\x03R\x04took\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\"*\n" +
 	"\x12SetPlainLogRequest\x12\x14\n" +
-	"\x05plain\x18\x01 \x01(\bR\x05plain\"o\n" +
+	"\x05plain\x18\x01 \x01(\bR\x05plain\"\x99\x01\n" +
 	"\x13SetPlainLogResponse\x12 \n" +
 	"\x03log\x18\x01 \x01(\v2\x0e.upkeep.v1.LogR\x03log\x126\n" +
-	"\tnot_ready\x18\x02 \x03(\v2\x19.upkeep.v1.MemberNotReadyR\bnotReady\"T\n" +
+	"\tnot_ready\x18\x02 \x03(\v2\x19.upkeep.v1.MemberNotReadyR\bnotReady\x12(\n" +
+	"\x10flags_for_policy\x18\x03 \x01(\tR\x0eflagsForPolicy\"T\n" +
 	"\x0eMemberNotReady\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +

@@ -55,7 +55,7 @@ type UpkeepClient interface {
 	Run(ctx context.Context, in *RunRequest, opts ...grpc.CallOption) (*RunResponse, error)
 	// Follow sends new events and the progress of the open task.
 	Follow(ctx context.Context, in *FollowRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FollowResponse], error)
-	// Pause stops all maintenance, including the open task, until Resume is called.
+	// Pause stops all maintenance tasks, including the open one, until Resume is called. Automatic compaction continues.
 	Pause(ctx context.Context, in *PauseRequest, opts ...grpc.CallOption) (*PauseResponse, error)
 	Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error)
 	History(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*HistoryResponse, error)
@@ -297,7 +297,7 @@ type UpkeepServer interface {
 	Run(context.Context, *RunRequest) (*RunResponse, error)
 	// Follow sends new events and the progress of the open task.
 	Follow(*FollowRequest, grpc.ServerStreamingServer[FollowResponse]) error
-	// Pause stops all maintenance, including the open task, until Resume is called.
+	// Pause stops all maintenance tasks, including the open one, until Resume is called. Automatic compaction continues.
 	Pause(context.Context, *PauseRequest) (*PauseResponse, error)
 	Resume(context.Context, *ResumeRequest) (*ResumeResponse, error)
 	History(context.Context, *HistoryRequest) (*HistoryResponse, error)
