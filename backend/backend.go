@@ -53,6 +53,8 @@ type Config struct {
 	// QuotaBytes, if positive, is the size that the file should not reach. The backend refuses no write. But the less
 	// room is left, the more time Pace gives to tasks that free pages; see also AwaitRoom.
 	QuotaBytes int64
+	// Quota, if set, takes the place of QuotaBytes for a quota that can change. It must not block.
+	Quota func() int64
 	// InPlace, if set, is called before another file is renamed to Path. An error prevents this.
 	InPlace func() error
 	// BeforeCommit, if set, is called on the committer goroutine before every commit. It may block.
@@ -113,6 +115,9 @@ func (c *Config) setDefaults() {
 	disk := vfs.OS{}
 	if c.FreeBytes == nil {
 		c.FreeBytes = vfs.FreeBytes
+	}
+	if c.Quota == nil {
+		c.Quota = func() int64 { return c.QuotaBytes }
 	}
 	if c.rename == nil {
 		c.rename = disk.Rename

@@ -91,8 +91,8 @@ func (b *Backend) cutPieces(tx *bolt.Tx, j *job) error {
 func (b *Backend) pieceBytes() int64 {
 	file := b.sizes.file.Load()
 	most := max(leastPieceBytes, file/piecesInFile)
-	if file < b.cfg.QuotaBytes { // beyond the quota, small pieces would only delay the recovery
-		most = min(most, (b.cfg.QuotaBytes-file+b.sizes.reusable())/piecesInRoom)
+	if quota := b.cfg.Quota(); file < quota { // beyond the quota, small pieces would only delay the recovery
+		most = min(most, (quota-file+b.sizes.reusable())/piecesInRoom)
 	}
 	if free, err := b.cfg.FreeBytes(filepath.Dir(b.cfg.Path)); err == nil {
 		onDisk := free / piecesInRoom

@@ -20,7 +20,7 @@ const repackShare = 0.75
 // repack is called after a piece has split leaves, and has made the file grow.
 func (b *Backend) repack(ctx context.Context) {
 	sizes := b.Sizes()
-	if b.cfg.QuotaBytes <= 0 || float64(sizes.File) < repackShare*float64(b.cfg.QuotaBytes) {
+	if quota := b.cfg.Quota(); quota <= 0 || float64(sizes.File) < repackShare*float64(quota) {
 		return
 	}
 	if size, err := b.copyBytes(ctx); err != nil || size > sizes.File {

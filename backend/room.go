@@ -25,7 +25,7 @@ const (
 // room returns the size of the pages that writes can still fill before the file comes close to the quota. It may be
 // negative.
 func (b *Backend) room() int64 {
-	if b.cfg.QuotaBytes <= 0 {
+	if b.cfg.Quota() <= 0 {
 		return math.MaxInt64
 	}
 	if b.freeing.Load() > 0 {
@@ -36,7 +36,7 @@ func (b *Backend) room() int64 {
 
 // unused returns the part of the quota that writes can still fill, including the reserve.
 func (b *Backend) unused() int64 {
-	return b.cfg.QuotaBytes - b.sizes.file.Load() + b.sizes.reusable() - pageFactor*b.pipeline.pendingBytes.Load()
+	return b.cfg.Quota() - b.sizes.file.Load() + b.sizes.reusable() - pageFactor*b.pipeline.pendingBytes.Load()
 }
 
 // ReusableBytes returns the size of the free pages that writes can probably use before the file has to grow.
@@ -45,7 +45,7 @@ func (b *Backend) ReusableBytes() int64 { return b.sizes.reusable() }
 // nextReserve returns the reserve for a task that begins now. It leaves half of the unused space to writes. Otherwise,
 // each compaction of a nearly full database would stop them.
 func (b *Backend) nextReserve() int64 {
-	return max(0, min(b.cfg.QuotaBytes/reservePart, mostReserve, b.unused()/2))
+	return max(0, min(b.cfg.Quota()/reservePart, mostReserve, b.unused()/2))
 }
 
 // Freeing announces a task that will free pages, such as a compaction, and returns its debt. Until the task calls done,
@@ -72,7 +72,7 @@ func (b *Backend) Freeing() (debt *pace.Debt, done func(context.Context)) {
 // pages. It reports false if this is still so after the given time, or when ctx ends. It does not wait if the file is
 // already too large for the write, because free pages would not change that, or if commits fail.
 func (b *Backend) AwaitRoom(ctx context.Context, bytes int64, patience time.Duration) bool {
-	for b.freeing.Load() > 0 && b.room() < bytes && b.sizes.file.Load()+bytes < b.cfg.QuotaBytes {
+	for b.freeing.Load() > 0 && b.room() < bytes && b.sizes.file.Load()+bytes < b.cfg.Quota() {
 		if b.Err() != nil {
 			break
 		}

@@ -35,6 +35,7 @@ type sizeGauges struct {
 	file, inUse, free, freed atomic.Int64
 	held                     atomic.Int64 // not in use, but still needed by a view
 	state                    atomic.Int64 // see StateBytes
+	mapped                   atomic.Int64 // see MapBytes
 	// gaps is the part of free that was left when the file last grew. Large values need consecutive pages, so these
 	// pages were of no use.
 	gaps atomic.Int64
@@ -71,6 +72,7 @@ func (s *sizeGauges) set(shared *sharedTx, a pageAccounts, freed int64) {
 		gaps = min(gaps, s.gaps.Load())
 	}
 	s.gaps.Store(gaps)
+	s.mapped.Store(int64(shared.handle.db.MaxSize))
 	s.inUse.Store((boltfile.MetaPages + a.reachable + freed) * a.pageSize)
 	s.free.Store(a.free * a.pageSize)
 	s.freed.Store(freed * a.pageSize)
@@ -90,6 +92,9 @@ func (b *Backend) Sizes() Sizes {
 func (b *Backend) QuotaBytes() int64 {
 	return b.sizes.file.Load() + max(0, b.pipeline.pendingBytes.Load()-b.sizes.free.Load())
 }
+
+// MapBytes returns the size of the memory map, beyond which the current file cannot grow.
+func (b *Backend) MapBytes() int64 { return b.sizes.mapped.Load() }
 
 // Fields returns the size of the file and of the part that is in use, under the names that they have in etcd's log.
 func (s Sizes) Fields() []zap.Field {

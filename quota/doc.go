@@ -3,7 +3,7 @@
 // It combines two mechanisms:
 //
 //   - Admission is local. Before a request enters the log, the member that received it compares its
-//     cost with the space that is left below the limit, --quota-backend-bytes.
+//     cost with the space that is left below the limit, which --quota-backend-bytes or the policy sets.
 //   - Refusal is replicated. A member that exceeds its quota proposes a NOSPACE alarm. From the log
 //     index at which the alarm is applied, every member refuses requests that would grow the
 //     database, until the alarm is disarmed by an operator or by automatic maintenance.

@@ -17,6 +17,8 @@ const DefaultBytes int64 = 2 << 30
 type Limit struct {
 	// MaxBytes is the value of --quota-backend-bytes. 0 means DefaultBytes, and a negative number means no limit.
 	MaxBytes int64
+	// Current, if set, takes the place of MaxBytes for a quota that can change. It must be safe for concurrent use.
+	Current func() int64
 	// Size returns the size of the database in bytes, including pending changes. It must be safe
 	// for concurrent use.
 	Size func() int64
@@ -24,6 +26,9 @@ type Limit struct {
 
 // Bytes returns the effective limit. It is negative if there is none.
 func (l Limit) Bytes() int64 {
+	if l.Current != nil {
+		return l.Current()
+	}
 	if l.MaxBytes == 0 {
 		return DefaultBytes
 	}
