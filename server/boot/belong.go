@@ -29,8 +29,8 @@ var errOtherHistory = errors.New("they do not belong together")
 func (b *Boot) checkBelong(recovered *wal.Recovered, applied, term uint64) error {
 	if last := endOf(recovered).Index; applied > last {
 		return errShortLog{fmt.Errorf("the database %s is applied up to index %d, but its log %s ends at %d: "+
-			"they do not belong together, or the log has lost its end; restore a snapshot or remove and re-add the member",
-			b.dir.DB, applied, b.dir.WAL, last)}
+			"they do not belong together, or the log has lost its end; restore a snapshot or remove and re-add "+
+			"the member. %s", b.dir.DB, applied, b.dir.WAL, last, b.dir.Salvage())}
 	}
 	if logged := termAt(recovered, applied); term != 0 && logged != 0 && logged != term {
 		return &DamagedError{fmt.Errorf("the database %s is applied up to index %d of term %d, but that entry "+

@@ -169,7 +169,7 @@ func (b *Boot) checkWithoutLog(file *backend.File) error {
 		return nil
 	}
 	return errShortLog{fmt.Errorf("the database %s holds the log up to index %d, but there is no log in %s: point --wal-dir at "+
-		"it, or restore a snapshot into a new directory", b.dir.DB, applied, b.dir.WAL)}
+		"it, or restore a snapshot into a new directory. %s", b.dir.DB, applied, b.dir.WAL, b.dir.Salvage())}
 }
 
 // checkStarted checks the directory of a member that has started before.

@@ -166,6 +166,12 @@ func normalKey(key string) string {
 
 // Nearest returns the name that is most similar to a mistyped word, or "" if none is similar enough.
 func Nearest(word string, names []string) string {
+	// etcd's guide has --auto-compaction for --auto-compaction-retention, but --auto-compaction-mode is more similar.
+	for _, meant := range []string{word + "-retention", word + "_RETENTION"} {
+		if slices.Contains(names, meant) {
+			return meant
+		}
+	}
 	nearest, best := "", len(word)/3+1
 	for _, name := range names {
 		if d := distance(word, name); d < best {

@@ -40,6 +40,7 @@ var forms = []form{
 	{"--log-level=DEBUG", false, "log-level: debug"},
 	{"--pre-vote=off", false, "pre-vote: false"},
 	{"--data-dir=~/m7", false, "data-dir: /home/ann/m7"},
+	{"--auto-compaction=1", true, "did you mean --auto-compaction-retention?"},
 	{"--qouta-backend-bytes=1", true, "did you mean --quota-backend-bytes?"},
 	{`ETCD_NAME="m7"`, false, "name: m7"},
 	{"ETCD_QUOTA_BACKEND_BYTES= 8GiB ", false, "quota-backend-bytes: 8589934592"},

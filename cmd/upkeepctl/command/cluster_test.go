@@ -110,3 +110,19 @@ func TestLineBreaksInNamesAreEscaped(t *testing.T) {
 		}
 	})
 }
+
+func TestSnapshotWithoutALeaderWarns(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
+		c := cluster.Start(t)
+		m := c.Follower()
+		n.host = c.Network().Host("127.0.9.9")
+		for _, warns := range []bool{false, true} {
+			code, _, text := n.run("snapshot save -", "--endpoints", m.ClientURL())
+			if code != exitOK || strings.Contains(text, "has no leader") != warns {
+				t.Errorf("partitioned: %t, exit code %d: %s", warns, code, text)
+			}
+			c.Partition(m)
+			time.Sleep(10 * time.Second)
+		}
+	})
+}

@@ -88,6 +88,7 @@ Of several endpoints, the member that is furthest ahead is used.`,
 		if err != nil {
 			return fail(exitInterrupted, err)
 		}
+		a.warnWithoutLeader(ctx, client)
 		fmt.Fprintf(told, "Snapshot saved at %s\n", args[0])
 		if version != "" {
 			fmt.Fprintf(told, "Server version %s\n", version)

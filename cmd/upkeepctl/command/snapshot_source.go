@@ -2,6 +2,7 @@ package command
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
@@ -36,6 +38,17 @@ func (a *app) snapshotSource(cmd *cobra.Command) (*clientv3.Client, error) {
 	}
 	fmt.Fprintf(a.err, "Saving from %s (member %x)\n", source.Endpoint, source.Status.Header.GetMemberId())
 	return a.clientFor(cmd, []string{source.Endpoint})
+}
+
+// warnWithoutLeader prints a warning if the source of a snapshot reports that it has no leader.
+func (a *app) warnWithoutLeader(ctx context.Context, client *clientv3.Client) {
+	ctx, cancel := context.WithTimeout(ctx, explainPatience)
+	defer cancel()
+	status, err := pb.NewMaintenanceClient(client.ActiveConnection()).Status(ctx, &pb.StatusRequest{})
+	if err == nil && status.Leader == 0 {
+		fmt.Fprintf(a.err, "Warning: %s has no leader, so the snapshot may lack the latest writes; "+
+			"if other members run, save one from them\n", client.Endpoints()[0])
+	}
 }
 
 // askAll returns the status of the endpoints that answer, in their order, or an error if none does. After the first
