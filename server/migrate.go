@@ -10,6 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
 
 // MigrateOptions are the options of Migrate.
@@ -77,5 +78,12 @@ func (s *Server) migrate(ctx context.Context, opts MigrateOptions) error {
 	if err := cmp.Or(s.replica.Store.CompleteCheck(ctx), s.replica.Backend.Damage()); err != nil {
 		return s.dir.Unusable(err)
 	}
-	return s.migrateLog(ctx, log, opts)
+	if err := s.migrateLog(ctx, log, opts); err != nil {
+		return err
+	}
+	if flags := room.FlagsFor(s.room.Policy()); flags != "" {
+		opts.Logger.Warn("the migration removes the maintenance policy; "+
+			"start the member with these flags, but keep a larger quota", zap.String("flags", flags))
+	}
+	return nil
 }

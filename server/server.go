@@ -27,6 +27,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
 	"github.com/upkeep-kv/upkeep/server/internal/observers"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/internal/services"
 	"github.com/upkeep-kv/upkeep/server/internal/serving"
 	"github.com/upkeep-kv/upkeep/server/internal/statefulset"
@@ -94,6 +95,7 @@ type Server struct {
 	// The services on top of the log and the state.
 	budget      *budget.Budget
 	requests    *budget.Budget       // memory for large requests until they are answered
+	room        *room.Settings       // the quota and the retention
 	space       *services.SpaceGuard // enforces the quota
 	writers     *writers.Table       // counts the writes of each client
 	leadership  *membership.Leadership
@@ -128,17 +130,18 @@ func newServer(a lifetime.Attempt, opts Options) *Server {
 	s.pods.Set, s.pods.Logger = a.Set, s.logger
 	s.life = lifetime.New(s.logger, s.close)
 	s.metrics = metrics.New(prometheus.NewRegistry(), cfg.ExtensiveMetrics)
-	limit := quota.Limit{MaxBytes: cfg.QuotaBackendBytes, Size: func() int64 { return s.replica.Backend.QuotaBytes() }}
+	s.room = room.NewSettings(cfg)
+	limit := quota.Limit{Current: s.room.Quota, Size: func() int64 { return s.replica.Backend.QuotaBytes() }}
 	s.space = services.NewSpaceGuard(limit, quota.NewDiskSpace(s.dir.Snap, cfg.WALDir, s.disk.Free, s.logger), s.logger)
 	s.observers = observers.New(observers.Config{
 		Metrics: s.metrics, Governor: pace.New(cfg.OwnProcess), Logger: s.logger,
-		Changed: opts.Changed, Working: opts.Working, Event: opts.Event, Grown: s.space.Grown,
+		Changed: opts.Changed, Working: opts.Working, Event: opts.Event, Grown: s.space.Grown, Quota: s.room.Quota,
 	})
 	s.observers.Governor.Stretch(s.limits.PieceDivisor, s.limits.PieceTime)
 	s.writers = writers.New(inspect.FirstPart)
 	s.budget, s.requests = budget.New(s.memoryBytes()), budget.New(s.memoryBytes()/requestShare)
 	s.replica.Changed = replica.NewChanges()
-	o.Database = s.cfg.database(s.disk, s.observers)
+	o.Database = s.cfg.database(s.disk, s.room.Quota, s.observers)
 	o.Database.BatchBytes = s.batchBytes()
 	o.LogWritten, o.LogSynced = s.observers.LogWritten, s.observers.LogSynced
 	s.boot = boot.New(o)
@@ -267,6 +270,7 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 	if err != nil {
 		return err
 	}
+	s.room.Follow(s.replica.Schedule, o.Backend)
 	s.space.Disk.Open(o.Backend, s.replica.Alarms.Raised(services.NoSpaceAlarm(s.id)))
 	s.snapFiles = snapFiles{
 		FS: s.disk.Files(), Dir: s.dir.Snap, Keep: int(s.cfg.MaxSnapshots), Cluster: s.replica.Cluster, Images: s.images,

@@ -73,6 +73,7 @@ func (s *Server) maintained() maintainer.Member {
 		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
 		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
 		LogStall: s.logStall().Err, LogStalledFor: s.logStall().For, LogSync: o.LogSync, Lineage: s.selfCheck.Lineage,
+		Settings: s.room, WriteRate: o.WriteRate.PerSecond,
 	}
 }
 
@@ -82,7 +83,7 @@ func (s *Server) openDays() {
 	s.observers.Day.Open(s.id, &s.replica)
 	s.days = observers.DayService{
 		Recorder: s.observers.Day, Transport: s.transport, Config: s.cfg.Config,
-		Restarted: len(before.ClientURLs) > 0, QuotaBytes: max(0, s.space.Limit.Bytes()),
+		Restarted: len(before.ClientURLs) > 0, Settings: s.room,
 		Forecast: func() (string, float64) {
 			return s.maintainer.Figures().Forecast, s.maintainer.SecondsUntilFull()
 		},
@@ -202,7 +203,7 @@ func (s *Server) rpcDeps() rpc.Deps {
 func (s *Server) inspect() inspect.Member {
 	r := &s.replica
 	return inspect.New(inspect.Parts{
-		ClusterID: s.clusterID, MemberID: s.id, Name: s.cfg.Name, Version: Version, QuotaBytes: max(0, s.space.Limit.Bytes()),
+		ClusterID: s.clusterID, MemberID: s.id, Name: s.cfg.Name, Version: Version, Quota: s.room.Quota,
 		Backend: r.Backend, Store: r.Store, Hub: r.Hub, Lessor: r.Lessor, Node: s.node, Cluster: r.Cluster,
 		Account:   s.maintainer.Account,
 		Days:      s.days.All,

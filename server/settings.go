@@ -12,7 +12,6 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
-	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/auth"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/like"
@@ -106,13 +105,12 @@ func (c settings) parseTokens() (auth.Tokens, error) {
 	return tokens, nil
 }
 
-func (c settings) database(disk Disk, o *observers.Set) backend.Config {
-	quotaBytes := quota.Limit{MaxBytes: c.QuotaBackendBytes}.Bytes()
+func (c settings) database(disk Disk, quota func() int64, o *observers.Set) backend.Config {
 	if c.likeEtcd() {
-		quotaBytes = 0 // etcd raises NOSPACE without waiting for a compaction
+		quota = nil // etcd raises NOSPACE without waiting for a compaction
 	}
 	return backend.Config{
-		QuotaBytes:       quotaBytes,
+		Quota:            quota,
 		Logger:           o.Logger,
 		BatchInterval:    c.BackendBatchInterval,
 		BatchLimit:       c.BackendBatchLimit,

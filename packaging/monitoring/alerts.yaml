@@ -60,7 +60,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The database of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota."
-          description: Delete keys, configure --auto-compaction-retention, or raise --quota-backend-bytes. At 100 % the cluster refuses writes.
+          description: Delete keys, or set --retention or --quota with `upkeepctl maintenance policy set`. At 100 % the cluster refuses writes.
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#when-the-database-is-full
 
       - alert: UpkeepNoSpace
@@ -68,7 +68,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The cluster {{ $labels.job }} refuses writes, because member {{ $labels.server_id }} reached its quota or its disk is nearly full."
-          description: Run `upkeepctl maintenance run recover`. If it fails, its message says how to recover.
+          description: Run `upkeepctl maintenance status`. It names the cause, and the commands that end the alarm.
           runbook_url: https://github.com/upkeep-kv/upkeep/blob/main/docs/maintenance.md#when-the-database-is-full
 
       - alert: UpkeepCorrupt

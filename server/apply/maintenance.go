@@ -69,7 +69,8 @@ func (m *Machine) alarm(batch *backend.Batch, r *pb.AlarmRequest) (any, error) {
 		}
 		m.Alarms.Activate(batch, alarm)
 		m.Logger.Warn("alarm raised", zap.Stringer("alarm", alarm.Type),
-			zap.String("member-id", identity.Hex(alarm.Member)), zap.String("member-name", m.nameOf(alarm.Member)))
+			zap.String("member-id", identity.Hex(alarm.Member)), zap.String("member-name", m.nameOf(alarm.Member)),
+			zap.String("remedy", "see `upkeepctl maintenance status`"))
 	case pb.AlarmRequest_DEACTIVATE:
 		if !m.Alarms.Deactivate(batch, alarm) {
 			return resp, nil

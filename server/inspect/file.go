@@ -34,6 +34,9 @@ func (m Member) File(ctx context.Context, r *inspectpb.FileRequest) (*inspectpb.
 			return nil, err
 		}
 		resp.QuotaBytes = m.QuotaBytes
+		if m.Quota != nil {
+			resp.QuotaBytes = max(0, m.Quota())
+		}
 		if m.Account != nil {
 			m.Store.ExpireAccount() // a new sample costs little next to the census
 			resp.Account = m.Account()

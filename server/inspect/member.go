@@ -22,6 +22,8 @@ type Parts struct {
 	ClusterID, MemberID uint64
 	Name, Version       string
 	QuotaBytes          int64 // 0 means no quota
+	// Quota, if set, takes the place of QuotaBytes for a quota that can change.
+	Quota func() int64
 
 	Backend   *backend.Backend
 	Store     *mvcc.Store

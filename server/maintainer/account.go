@@ -34,10 +34,18 @@ func (m *Maintainer) Account() *schedulepb.Account {
 
 // SecondsUntilFull returns the forecast for this member. It is infinite if the file is not expected to reach its quota.
 func (m *Maintainer) SecondsUntilFull() float64 {
-	if warning := m.figures.forecast.Load(); warning != nil && warning.Left != unknownTime {
+	if warning := m.figures.warning(); warning != nil && warning.Left != unknownTime {
 		return warning.Left.Seconds()
 	}
 	return math.Inf(1)
+}
+
+// warning returns the last forecast, or nil if there is none or it was made for another retention or quota.
+func (m *memberFigures) warning() *fullWarning {
+	if w := m.forecast.Load(); w != nil && w.policy == room.FlagsFor(m.settings.Policy()) {
+		return w
+	}
+	return nil
 }
 
 // forecast watches the growth of the file until ctx ends.
@@ -45,7 +53,9 @@ func (m *Maintainer) forecast(ctx context.Context) {
 	var series fileSeries
 	var packs bool // whether the series has the sizes after a defragmentation
 	of, store := m.member, m.member.State.Store
-	for quota := of.Limit.Bytes(); quota > 0 && routine.Sleep(ctx, forecastInterval) == nil; {
+	for of.Limit.Bytes() > 0 && routine.Sleep(ctx, forecastInterval) == nil {
+		policy := room.FlagsFor(of.Settings.Policy())
+		quota, keep, least := of.Limit.Bytes(), of.Settings.Retention(), of.Settings.MinRetention()
 		if now := m.room.enabled(); now != packs {
 			series, packs = nil, now
 		}
@@ -55,15 +65,16 @@ func (m *Maintainer) forecast(ctx context.Context) {
 			Member: of.Config.Name, Account: a, Figures: own, Verdict: m.room.decide(own), Packs: packs,
 			Prefix: func() string { return a.MostHistory(inspect.FirstPart) },
 			Room:   quota - a.File + of.State.Backend.ReusableBytes(),
-			Window: of.Config.AutoCompaction.Period, Revisions: of.Config.AutoCompaction.Revisions,
-			ByRevision: of.Config.AutoCompaction.Mode == config.CompactRevision, Revision: store.Revision(),
+			Window: keep.Period, Revisions: keep.Revisions,
+			ByRevision: keep.Mode == config.CompactRevision, Revision: store.Revision(),
+			ByPolicy: m.room.policyApplies(), LargerQuota: m.room.largerQuota(quota),
 		}
 		used := a.File - a.Free
 		if packs {
 			used = own.Packed[room.Defragment]
 			file.Room = file.Verdict.Goal - used
-			file.Window = cmp.Or(of.Config.Upkeep.MinRetention, file.Window)
-			file.Shortens = of.Config.Upkeep.MinRetention > 0
+			file.Window = cmp.Or(least, file.Window)
+			file.Shortens = least > 0
 		}
 		if file.Window > 0 && of.Compactor == nil && !m.view.PlainLog() { // otherwise, the member may have no samples
 			file.FirstExpiry = m.room.untilExpired(file.Window, func(int64) bool { return true })
@@ -75,6 +86,9 @@ func (m *Maintainer) forecast(ctx context.Context) {
 		var warning *fullWarning
 		if a.File >= quota/forecastPart {
 			warning = series.Warn(file)
+		}
+		if warning != nil {
+			warning.policy = policy
 		}
 		m.figures.forecast.Store(warning)
 	}

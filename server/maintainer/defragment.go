@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
@@ -23,7 +24,7 @@ import (
 type defragmenter struct {
 	id      uint64
 	dir     string // the directory of the database
-	quota   int64
+	limit   quota.Limit
 	backend *backend.Backend
 	store   *mvcc.Store
 	jobs    *Jobs
@@ -55,7 +56,8 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 			d.copied(done, total)
 		}
 	}
-	result, err := d.backend.Defrag(ctx, backend.DefragOptions{Progress: progress, MayGrowTo: room.MayGrowTo(d.quota)})
+	options := backend.DefragOptions{Progress: progress, MayGrowTo: room.MayGrowTo(d.limit.Bytes())}
+	result, err := d.backend.Defrag(ctx, options)
 	d.metrics.DefragDone(metrics.Defrag{
 		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter,
 		Took: result.Duration, LongestPause: result.LongestPause, Err: err,

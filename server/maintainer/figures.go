@@ -18,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/boot"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/healing"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/replica"
@@ -40,6 +41,8 @@ type memberFigures struct {
 
 	// The space of the member.
 	limit      quota.Limit
+	settings   *room.Settings
+	writeRate  func() float64 // see Member.WriteRate
 	disk       dataDisk
 	space      *quota.DiskSpace
 	account    func() *schedulepb.Account
@@ -86,7 +89,7 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	f.Time = m.clock().UnixNano()
 	f.FullDisk = fullDisk(m.space)
 	f.Account = account
-	if warning := m.forecast.Load(); warning != nil && len(m.alarms.list()) == 0 {
+	if warning := m.warning(); warning != nil && len(m.alarms.list()) == 0 {
 		f.Forecast = warning.Text
 	}
 	if len(m.state.Alarms.List(pb.AlarmType_NOSPACE)) > 0 {
@@ -95,7 +98,11 @@ func (m *memberFigures) read() *schedulepb.Figures {
 	if m.writesWait != nil && m.writesWait() {
 		f.WritesWaitFor = m.waitsFor()
 	}
-	f.Retention = describeRetention(m.cfg)
+	if m.writeRate != nil {
+		f.WriteRate = m.writeRate()
+	}
+	f.Settings = m.settings.Report()
+	f.Retention = describeRetention(m.settings)
 	f.ShortenedRetention = m.shortenedRetention()
 	f.LogKept, f.LogLimit = m.node.KeptLog()
 	paced := m.pace.Stats()

@@ -68,6 +68,9 @@ type fileState struct {
 	Revisions int64
 	// ByRevision reports whether --auto-compaction-retention means revisions, even if it is not set.
 	ByRevision bool
+	// ByPolicy reports whether the policy can set the retention. LargerQuota is a quota that it can set, or 0.
+	ByPolicy    bool
+	LargerQuota int64
 	// Shortens reports whether Window is --upkeep-min-retention.
 	Shortens bool
 	// FirstExpiry is the time until any history is older than Window. It is 0 once the retention has run for that long.
@@ -87,6 +90,8 @@ const unknownTime time.Duration = math.MaxInt64
 type fullWarning struct {
 	Left time.Duration
 	Text string
+
+	policy string // the retention and the quota that the policy had
 }
 
 // outlook is the forecast from one span of points.

@@ -3,11 +3,11 @@ package maintainer
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
@@ -44,22 +44,25 @@ func (o outlook) cause() string {
 	return "With the compactions of its clients, it needs " + needs
 }
 
-// retentionAdvice names the flags that keep the history of at most the given number of intervals.
+// retentionAdvice names the setting that keeps the history of at most the given number of intervals.
 //
 // A retention of revisions acts at once. A time must also be short enough for the first history to expire before the
 // file is full. If that would cost more than half of the retention, the advice includes a compaction instead.
 func (o outlook) retentionAdvice(fitting float64) string {
 	flags := o.retentionFlag()
-	if o.ByRevision {
+	setting := func(d time.Duration) string { return flags + "=" + retentionText(d) }
+	if o.ByPolicy && !o.Shortens {
+		setting = func(d time.Duration) string { return room.Change{Retention: roundRetention(d)}.Command() }
+	} else if o.ByRevision {
 		if revisions := int64((fitting - revisionsLag) * o.revisions); revisions > 0 {
 			return fmt.Sprintf("%s=%d would fit", flags, revisions)
 		}
 		flags = "--auto-compaction-mode=periodic " + flags // the other mode does not compact often enough
 	}
 	if inTime := advisedShare*o.left + o.knownAge(intervals(fitting/2)); inTime >= fitting/2 {
-		return fmt.Sprintf("%s=%s would fit", flags, retentionText(intervals(min(fitting, inTime))))
+		return setting(intervals(min(fitting, inTime))) + " would fit"
 	}
-	return fmt.Sprintf("%s=%s would fit, if you also run %s", flags, retentionText(intervals(fitting)), o.compaction())
+	return fmt.Sprintf("%s would fit, if you also run %s", setting(intervals(fitting)), o.compaction())
 }
 
 // knownAge returns the age in intervals that a new retention would find for the oldest history. A much shorter
@@ -73,8 +76,11 @@ func (f fileState) knownAge(retention time.Duration) float64 {
 
 // retentionFlag returns the flag that limits the history near the quota.
 func (f fileState) retentionFlag() string {
-	if f.Shortens {
+	switch {
+	case f.Shortens:
 		return "--upkeep-min-retention"
+	case f.ByPolicy:
+		return "the --retention of the policy"
 	}
 	return "--auto-compaction-retention"
 }
@@ -82,10 +88,13 @@ func (f fileState) retentionFlag() string {
 // compaction returns the command that removes the whole history.
 func (f fileState) compaction() string { return fmt.Sprintf("`upkeepctl compaction %d`", f.Revision) }
 
-// retentionText formats a duration as a value of the flag, such as 1h45m.
-func retentionText(d time.Duration) string {
+// roundRetention rounds down to seconds, or a longer time to minutes.
+func roundRetention(d time.Duration) time.Duration {
 	if d >= 10*time.Minute {
-		d = d.Truncate(time.Minute)
+		return d.Truncate(time.Minute)
 	}
-	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(max(d.Truncate(time.Second), time.Second).String())
+	return max(d.Truncate(time.Second), time.Second)
 }
+
+// retentionText formats a duration as a value of the flag, such as 1h45m.
+func retentionText(d time.Duration) string { return room.TimeText(roundRetention(d)) }

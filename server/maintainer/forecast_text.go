@@ -38,11 +38,11 @@ func (f fileState) remedy() string {
 		return fmt.Sprintf("%d %% of its file is unused space inside pages: defragment it, which leaves about %s",
 			100*a.Unused/a.File, maintenance.SizeText(packed[room.Defragment]))
 	case a.History > a.Data:
-		return fmt.Sprintf("%s: run %s and keep less of it with %s, or raise --quota-backend-bytes",
-			f.historyText(), f.compaction(), f.retentionFlag())
+		return fmt.Sprintf("%s: run %s and keep less of it with %s, or %s",
+			f.historyText(), f.compaction(), f.retentionFlag(), raiseQuota(f.LargerQuota))
 	}
-	return fmt.Sprintf("%d %% of its content is current data: delete keys and compact, or raise --quota-backend-bytes",
-		f.percent(a.Data))
+	return fmt.Sprintf("%d %% of its content is current data: delete keys and compact, or %s",
+		f.percent(a.Data), raiseQuota(f.LargerQuota))
 }
 
 func (f fileState) historyText() string {

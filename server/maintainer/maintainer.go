@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
@@ -20,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/integrity"
 	"github.com/upkeep-kv/upkeep/server/internal/healing"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/membership"
 	"github.com/upkeep-kv/upkeep/server/metrics"
@@ -32,7 +34,7 @@ import (
 )
 
 // Member contains the parts of a member that its maintenance uses. All fields are required, except OpenBackups,
-// WantedVoters, Rival, LogStall, LogSync, WritesWait and Compactor.
+// WantedVoters, Rival, LogStall, LogSync, WritesWait, WriteRate, Settings and Compactor.
 type Member struct {
 	ID, ClusterID uint64
 	Config        *config.Config
@@ -52,6 +54,7 @@ type Member struct {
 	Votes       *membership.Votes
 	Publication membership.Publication
 	Limit       quota.Limit
+	Settings    *room.Settings // if nil, only the flags apply
 	Space       *quota.DiskSpace
 	Writers     *writers.Table // counts the writes that this member received
 
@@ -79,6 +82,8 @@ type Member struct {
 	LogSync func() time.Duration
 	// WritesWait reports whether a write to this member is waiting for room.
 	WritesWait func() bool
+	// WriteRate returns the recent rate of writes in bytes per second, or 0 if it is unknown.
+	WriteRate func() float64
 	// LeaderlessAdvice is added to the status while there is no leader. It may be empty.
 	LeaderlessAdvice string
 	// Compactor replaces the automatic compaction. It runs until ctx ends.
@@ -128,8 +133,8 @@ type components struct {
 	plain     *plainSchedule
 	room      *roomMaker
 
-	// These are nil until Plan is called.
-	compactor   *maintenance.Compactor
+	// Plan starts these parts.
+	compactor   routine.Loop
 	checker     *integrity.Checker
 	coordinator *maintenance.Coordinator
 }
@@ -137,11 +142,9 @@ type components struct {
 // Plan starts the coordinator, the compactor and the integrity checker. They act whenever this member leads.
 func (m *Maintainer) Plan() {
 	of := m.member
-	var keep maintenance.Retention
 	if of.Compactor == nil {
-		keep = maintenance.Retention{Window: of.Config.AutoCompaction.Period, Revisions: of.Config.AutoCompaction.Revisions}
+		m.compactor.Start(m.retention.compactAutomatically)
 	}
-	m.compactor = maintenance.StartCompactor(m.retention, keep, of.Logger)
 	checks := integrity.Config{Interval: of.Config.CorruptCheckTime, Logger: of.Logger}
 	if of.Config.Gates.CompactHashCheck {
 		checks.CompactionInterval = of.Config.CompactHashCheckTime
@@ -159,7 +162,7 @@ func (m *Maintainer) Plan() {
 func (m *Maintainer) Loops() []func(context.Context) {
 	loops := []func(context.Context){
 		m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders, m.logLostLeader,
-		m.room.defragment, m.room.trim, m.forecast, m.heal,
+		m.room.defragment, m.room.trim, m.forecast, m.heal, m.logSettings,
 	}
 	if compact := m.member.Compactor; compact != nil {
 		loops = append(loops, func(ctx context.Context) { compact(ctx, m.retention) })
@@ -172,8 +175,8 @@ func (m *Maintainer) Close() {
 	if m == nil {
 		return
 	}
-	if m.compactor != nil {
-		m.compactor.Close()
+	if m.coordinator != nil {
+		m.compactor.Stop()
 		m.checker.Close()
 		m.coordinator.Close()
 		m.plain.loop.Stop()

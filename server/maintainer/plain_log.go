@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/membership"
@@ -107,6 +108,7 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 	resp := &upkeeppb.SetPlainLogResponse{}
 	var err error
 	if plain {
+		resp.FlagsForPolicy = room.FlagsFor(p.schedule.Now().Policy)
 		resp.NotReady, err = p.await(ctx)
 	} else {
 		err = p.awaitLeader(ctx, p.node.AppliedIndex())

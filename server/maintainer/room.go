@@ -34,11 +34,12 @@ type roomMaker struct {
 	logger *zap.Logger
 
 	// The figures come from these parts.
-	state *replica.State
-	view  *clusterView
-	limit quota.Limit
-	disk  dataDisk
-	pace  *pace.Governor
+	state    *replica.State
+	view     *clusterView
+	limit    quota.Limit
+	settings *room.Settings
+	disk     dataDisk
+	pace     *pace.Governor
 
 	// These parts take the steps.
 	schedule replicatedSchedule
@@ -118,11 +119,11 @@ func (r *roomMaker) enabled() bool { return r.configured() && !r.view.PlainLog()
 
 // figures returns this member's input for room.Decide.
 func (r *roomMaker) figures(a mvcc.Account) room.Member {
-	store, window := r.state.Store, r.cfg.AutoCompaction.Period
+	store, window := r.state.Store, r.settings.Retention().Period
 	m := room.Member{Quota: r.limit.Bytes(), File: r.limit.Size(), DiskFree: -1}
 	m.Packed[room.Defragment] = a.Packed(store.CompactRevision()) // a defragmentation for room waits for the deletion
 	m.Packed[room.Compact] = a.Packed(r.soonCompactable(window))
-	m.Packed[room.Shorten] = a.Packed(r.soonCompactable(cmp.Or(r.cfg.Upkeep.MinRetention, window)))
+	m.Packed[room.Shorten] = a.Packed(r.soonCompactable(cmp.Or(r.settings.MinRetention(), window)))
 	m.Packed[room.DropHistory] = a.Packed(store.Revision())
 	m.Packed[room.DeleteKeys] = a.Packed(math.MaxInt64)
 	if free, err := r.disk.freeBytes(); err == nil {
@@ -136,7 +137,7 @@ func (r *roomMaker) recentFigures(ctx context.Context) room.Member {
 	revision, compacted := r.state.Store.Revision(), r.state.Store.CompactRevision()
 	f := r.recent.Load()
 	if f == nil || f.revision != revision || f.compacted != compacted || f.File != r.limit.Size() ||
-		time.Now().After(f.expires) {
+		f.Quota != r.limit.Bytes() || time.Now().After(f.expires) {
 		f = &recentFigures{r.figures(r.state.Store.Account(ctx)), revision, compacted, time.Now().Add(roomLook / 10)}
 		r.recent.Store(f)
 	}
@@ -181,7 +182,7 @@ func (r *roomMaker) admitRestore(ctx context.Context, fileBytes, dataBytes int64
 		if v.State != room.Full || v.Fits && r.enabled() {
 			continue
 		}
-		advice := "raise --quota-backend-bytes first"
+		advice := "first " + raiseQuota(r.largerQuota(fileBytes))
 		if v.Fits {
 			advice += ", or let the cluster defragment it with " +
 				"`upkeepctl maintenance policy set --auto-recover-nospace`"

@@ -11,6 +11,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/membership"
@@ -22,7 +23,7 @@ import (
 // etcdService implements rpc.Maintenance, which serves etcd's Maintenance service. Its calls affect this member only.
 type etcdService struct {
 	apiVersion       string
-	quotaBytes       int64
+	limit            quota.Limit
 	rival            func() error // see Member.Rival
 	logStall         func() error // see Member.LogStall
 	leaderlessAdvice string
@@ -69,7 +70,7 @@ func (m *etcdService) Status() *pb.StatusResponse {
 		Version:          m.apiVersion,
 		DbSize:           sizes.File,
 		DbSizeInUse:      sizes.Live(),
-		DbSizeQuota:      m.quotaBytes,
+		DbSizeQuota:      m.limit.Bytes(),
 		Leader:           raft.Lead,
 		RaftIndex:        raft.Commit,
 		RaftTerm:         raft.Term,

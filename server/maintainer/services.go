@@ -1,7 +1,6 @@
 package maintainer
 
 import (
-	"cmp"
 	"context"
 
 	"google.golang.org/grpc/codes"
@@ -10,7 +9,6 @@ import (
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
-	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/upkeep"
@@ -24,7 +22,7 @@ func (m *Maintainer) EtcdService(apiVersion string) contract.Maintenance {
 		logStall = nil // the status of etcd does not show it
 	}
 	return &etcdService{
-		apiVersion: apiVersion, quotaBytes: cmp.Or(of.Config.QuotaBackendBytes, quota.DefaultBytes),
+		apiVersion: apiVersion, limit: of.Limit,
 		rival: of.Rival, logStall: logStall, leaderlessAdvice: of.LeaderlessAdvice,
 		state: of.State, node: of.Node, leadership: of.Leadership, histories: m.histories, view: m.view,
 		agent: m.agent, workers: m.workers, jobs: of.Jobs, metrics: of.Metrics, logger: of.Logger,

@@ -41,6 +41,7 @@ func WithFlags(fromOperators, flags *schedulepb.Policy) *schedulepb.Policy {
 		Defrag: cmp.Or(fromOperators.Defrag, flags.GetDefrag()), Backup: cmp.Or(fromOperators.Backup, flags.GetBackup()),
 		Integrity: cmp.Or(fromOperators.Integrity, flags.GetIntegrity()), Recover: cmp.Or(fromOperators.Recover, flags.GetRecover()),
 		Settle: fromOperators.Settle, Members: fromOperators.Members,
+		Retention: fromOperators.Retention, Quota: fromOperators.Quota, // room.Settings combines them with the flags
 	}
 	if FollowsFlags(fromOperators.Backup) {
 		all.Backup = proto.CloneOf(fromOperators.Backup)

@@ -74,7 +74,8 @@ func prospect(members []*schedulepb.Figures) string {
 	case room.Compact, room.Shorten:
 		step = "the compaction that retention allows and a defragmentation take"
 	case room.DropHistory:
-		step = fmt.Sprintf("`upkeepctl compaction %d` and a defragmentation take", worst.Revision)
+		step = fmt.Sprintf("`upkeepctl compaction %d`, which gives up all history, and a defragmentation take",
+			worst.Revision)
 	case room.DeleteKeys:
 		return fmt.Sprintf("even without its history, %s needs about %s", NameOf(worst), SizeText(v.Size))
 	}

@@ -15,10 +15,10 @@ type Memory struct{ *State }
 // schedule. It has no open task, no runs and no events.
 func NewMemory(from *schedulepb.State) Memory {
 	s := New()
-	s.mu.now = &schedulepb.State{
+	s.now.Store(&schedulepb.State{
 		TaskSequence: from.TaskSequence, RunSequence: from.RunSequence, EventSequence: from.EventSequence,
 		Policy: from.Policy, Paused: from.Paused, Outcomes: from.Outcomes,
-	}
+	})
 	return Memory{s}
 }
 

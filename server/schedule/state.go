@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
@@ -47,10 +48,11 @@ const (
 
 // State is the schedule as this member has applied it. Only the apply goroutine changes it. Any goroutine may read it.
 type State struct {
-	mu struct {
+	// now points to the current schedule. The schedule itself is never modified: each command creates a new one. It is
+	// written with mu held, and read without, because each write and each commit asks for the quota.
+	now atomic.Pointer[schedulepb.State]
+	mu  struct {
 		sync.RWMutex
-		// now points to the current schedule. The schedule itself is never modified: each command creates a new one.
-		now     *schedulepb.State
 		events  []*schedulepb.Event // in ascending order, at most maxEvents
 		changed chan struct{}
 	}
@@ -59,7 +61,7 @@ type State struct {
 // New returns an empty schedule.
 func New() *State {
 	s := &State{}
-	s.mu.now = &schedulepb.State{}
+	s.now.Store(&schedulepb.State{})
 	s.mu.changed = make(chan struct{})
 	return s
 }
@@ -94,21 +96,18 @@ func (s *State) Load(view *backend.View) error {
 func (s *State) Adopt(draft *State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.setLocked(draft.mu.now, draft.mu.events)
+	s.setLocked(draft.Now(), draft.mu.events)
 }
 
 func (s *State) setLocked(now *schedulepb.State, events []*schedulepb.Event) {
-	s.mu.now, s.mu.events = now, events
+	s.now.Store(now)
+	s.mu.events = events
 	close(s.mu.changed)
 	s.mu.changed = make(chan struct{})
 }
 
 // Now returns the current schedule. The caller must not modify it.
-func (s *State) Now() *schedulepb.State {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.mu.now
-}
+func (s *State) Now() *schedulepb.State { return s.now.Load() }
 
 // Changed returns a channel that is closed at the next change. To miss no change, call Changed before Now.
 func (s *State) Changed() <-chan struct{} {
@@ -137,7 +136,7 @@ type Batch interface {
 func (s *State) Apply(batch Batch, c *schedulepb.Command) (any, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next := &change{State: proto.CloneOf(s.mu.now), time: c.Time}
+	next := &change{State: proto.CloneOf(s.Now()), time: c.Time}
 	value, err := next.apply(c)
 	if err != nil {
 		return nil, err

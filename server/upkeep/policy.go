@@ -10,6 +10,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/maintenance/policy"
 	"github.com/upkeep-kv/upkeep/server/maintenance/rule"
@@ -26,6 +27,11 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 	resp := &upkeeppb.SetPolicyResponse{Policy: maintenance.WithFlags(policy, s.View.Flags()), Source: "flags"}
 	resp.Before, _ = s.policy()
 	summary := "the flags apply again"
+	var members []*schedulepb.Figures
+	changesRoom := room.FlagsFor(resp.Before) != room.FlagsFor(resp.Policy)
+	if r.Policy != nil || changesRoom {
+		members = s.View.Figures(ctx)
+	}
 	if r.Policy != nil {
 		err := s.checkVoters(r.Policy.Members)
 		if err != nil {
@@ -34,11 +40,13 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 		if maintenance.FollowsFlags(policy.Backup) && !maintenance.FollowsFlags(s.Schedule.Now().Policy.GetBackup()) {
 			return nil, bad("%s", s.Backups.CheckDestination("")) // only a restore may leave it to the flags
 		}
-		members := s.View.Figures(ctx)
 		if err := suitRule(policy.Defrag, members); err != nil {
 			return nil, err
 		}
 		if resp.Trials, err = s.tryPolicy(resp.Policy, members); err != nil {
+			return nil, err
+		}
+		if err := checkRoom(resp.Before, resp.Policy, members); err != nil {
 			return nil, err
 		}
 		resp.Source, summary = "set", policySummary(resp.Policy)
@@ -46,6 +54,9 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 	_, err := s.Schedule.Propose(ctx, &schedulepb.Command{Time: s.View.Now().UnixNano(), Action: &schedulepb.Command_SetPolicy{
 		SetPolicy: &schedulepb.SetPolicy{Policy: policy, Summary: summary},
 	}})
+	if err == nil && changesRoom {
+		resp.Remarks = roomRemarks(resp.Before, maintenance.Input(s.View, s.Schedule.Now(), members))
+	}
 	return resp, err
 }
 
@@ -103,6 +114,12 @@ func policySummary(p *schedulepb.Policy) string {
 	}
 	if p.GetRecover().GetAutoRecoverNospace() {
 		summary += "; recover from NOSPACE"
+	}
+	if room.SetsRetention(p) {
+		summary += "; retention " + room.TimeText(time.Duration(p.GetRetention()))
+	}
+	if p.GetQuota() > 0 {
+		summary += "; quota " + room.QuotaText(p.Quota)
 	}
 	if text := maintenance.MembersText(p.GetMembers()); text != "" {
 		summary += "; " + text

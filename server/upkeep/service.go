@@ -96,6 +96,7 @@ func (s Service) Status(ctx context.Context) (*upkeeppb.StatusResponse, error) {
 	if problem := s.Backups.RestoreProblem(); problem != "" {
 		resp.Problems = append(resp.Problems, problem)
 	}
+	resp.Problems = append(resp.Problems, unmetPolicy(in)...)
 	for _, a := range in.Alarms {
 		_, member := s.Cluster.Member(a.MemberID)
 		resp.Alarms = append(resp.Alarms, &upkeeppb.Alarm{Type: a.Alarm.String(), Member: a.MemberID, InCluster: member})
@@ -385,6 +386,7 @@ func (s Service) Policy(ctx context.Context) (*upkeeppb.GetPolicyResponse, error
 		return nil, err
 	}
 	resp := &upkeeppb.GetPolicyResponse{Flags: s.View.Flags(), Set: s.Schedule.Now().Policy}
+	resp.KnowsRetentionAndQuota = true
 	resp.Policy, resp.Source = s.policy()
 	return resp, nil
 }

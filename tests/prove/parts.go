@@ -54,7 +54,7 @@ func windowMutations() []mutation {
 		pkg:     "server/apply",
 		old:     "\tt.ages.Load(samples)\n",
 		mutated: "",
-		tests:   []suite{{"server/apply", "TestRestart"}},
+		tests:   []suite{{"cmd/upkeepctl/command", "TestRetentionOfThePolicy"}},
 	}}
 }
 

@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
@@ -29,6 +31,27 @@ func newAlarm(a *app) *cobra.Command {
 	return cmd
 }
 
+const seeStatus = "`upkeepctl maintenance status` shows the cause and the remedy."
+
+// pointToStatus tells the user of a full database where to find the remedy. The line precedes the error, which stays
+// etcd's. There is none under the name etcdctl, or if the server runs etcd.
+func (a *app) pointToStatus(cmd *cobra.Command) {
+	endpoints, err := a.endpoints(cmd)
+	if err != nil || a.standsInFor != "" {
+		return
+	}
+	a.quiet = true
+	err = a.callAt(cmd, endpoints, func(ctx context.Context, client *clientv3.Client) error {
+		ctx, cancel := context.WithTimeout(ctx, explainPatience)
+		defer cancel()
+		_, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).GetPolicy(ctx, &upkeeppb.GetPolicyRequest{})
+		return err
+	})
+	if status.Code(err) != codes.Unimplemented {
+		fmt.Fprintln(a.err, "Out of space:", seeStatus)
+	}
+}
+
 // warnOfFullMembers names the members that will raise NOSPACE again. It prints nothing if the server runs etcd.
 func (a *app) warnOfFullMembers(ctx context.Context, client *clientv3.Client) {
 	ctx, cancel := context.WithTimeout(ctx, explainPatience)
@@ -37,8 +60,7 @@ func (a *app) warnOfFullMembers(ctx context.Context, client *clientv3.Client) {
 	for _, f := range status.GetMembers() { // none after an error
 		if f.Quota > 0 && f.File >= f.Quota {
 			fmt.Fprintf(a.err, "Warning: %s is still over its quota, with %d of %d bytes, so the alarm NOSPACE will "+
-				"return. Compact the history and defragment this member, or raise --quota-backend-bytes\n",
-				maintenance.NameOf(f), f.File, f.Quota)
+				"return. Run `upkeepctl maintenance run recover --follow`\n", maintenance.NameOf(f), f.File, f.Quota)
 		}
 	}
 }

@@ -98,6 +98,9 @@ func newEndpointHealth(a *app, cluster *bool) *cobra.Command {
 		if err := out.Print(healths); err != nil {
 			return err
 		}
+		if slices.ContainsFunc(healths, func(h printer.Health) bool { return strings.Contains(h.Error, "NOSPACE") }) {
+			a.pointToStatus(cmd)
+		}
 		if !allHealthy {
 			return fail(exitError, errors.New("unhealthy cluster"))
 		}

@@ -320,6 +320,9 @@ func (a *app) follow(cmd *cobra.Command, c *maintenanceCall, run uint64) error {
 			return err
 		}
 		if r.Run != nil && r.Run.State != schedulepb.Run_SUCCEEDED {
+			if r.Run.Kind == schedulepb.Kind_RECOVER {
+				_ = c.out.Remark(seeStatus) // the command fails anyway
+			}
 			return failed(exitError)
 		}
 	}
@@ -354,12 +357,16 @@ one run is open. To stop maintenance that the policy has started, use "pause".`,
 	return cmd
 }
 
+const stillCompacts = "If a retention is set, automatic compaction continues. To stop it, too, run\n" +
+	"`upkeepctl maintenance policy set --retention 0`."
+
 func newMaintenancePause(a *app) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:        "pause",
 		SuggestFor: []string{"stop", "halt", "disable"},
-		Short:      "Stops all maintenance, including the current task, until it is resumed",
+		Short:      "Stops all maintenance tasks, including the current one, until resumed",
+		Long:       "Stops the current task, and starts no other until maintenance is resumed.\n\n" + stillCompacts,
 		Args:       cobra.NoArgs,
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to show in the status and the history")
@@ -369,7 +376,7 @@ func newMaintenancePause(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.out.Done(r, "Maintenance is paused.")
+			return c.out.Done(r, "Maintenance is paused.\n"+stillCompacts)
 		})
 	}
 	return cmd

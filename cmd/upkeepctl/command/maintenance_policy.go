@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,13 +57,16 @@ type policyFlags struct {
 	backupFullInterval, backupIncrementalInterval, backupKeepAge time.Duration
 	keepRevisions, backupKeepBytes                               int64
 	backupKeepCount, voters                                      int32
-	replaceAfter                                                 time.Duration
+	replaceAfter, retention                                      time.Duration
+	quota                                                        int64
 	members                                                      string
 }
 
 // register adds the flags, grouped by the parts of the policy.
 func (f *policyFlags) register(flags *pflag.FlagSet) {
 	flags.SortFlags = false
+	spanVar(flags, &f.retention, "retention", 0, "time for which history is kept; 0 stops automatic compaction")
+	sizeVar(flags, &f.quota, "quota", "quota of each member, unless its --quota-backend-bytes is larger; 0 removes it")
 	flags.BoolVar(&f.defrag, "defrag", false, "defragment members automatically, as --rule says")
 	flags.StringVar(&f.rule, "rule", "", "condition for defragmenting a member")
 	spanVar(flags, &f.minInterval, "min-interval", 0, "minimum time between two defragmentations of a member")
@@ -88,6 +92,9 @@ func (f *policyFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.members, "members", "", "members to promote, replace and remove: \"joined\" for those started with --join, or \"all\"")
 }
 
+var errEarlierRelease = errors.New("the member runs an earlier release, which ignores --retention and --quota: " +
+	"upgrade all members, or restart them with --auto-compaction-retention and --quota-backend-bytes")
+
 func newPolicySet(a *app) *cobra.Command {
 	var f policyFlags
 	cmd := &cobra.Command{
@@ -96,16 +103,17 @@ func newPolicySet(a *app) *cobra.Command {
 		Long: `Changes the policy of the whole cluster. Settings that are not given keep their
 values. The policy is replicated.
 
-The policy has six parts: defrag, backup, check, recover, settle and voters.
-Once a part has been changed, it replaces the corresponding flags of the members
-until "policy reset". For the other parts, the flags still apply. There are no
-flags for voters. A rule is tested against the members' current state before it
-is accepted.
+The policy has eight parts: retention, quota, defrag, backup, check, recover,
+settle and voters. Once a part has been changed, it replaces the corresponding
+flags of the members until "policy reset", except that the larger quota wins.
+For the other parts, the flags still apply. There are no flags for voters. A
+rule is tested against the members' current state before it is accepted.
 
 With --voters, the cluster replaces lost voters by learners that have caught up,
 and changes the number of voters if necessary. Without --members, this applies
 to the members that were started with --join or, if there are none, to all.`,
-		Example: `  upkeepctl maintenance policy set --rule 'free > 1GiB || quota_used > 80%'
+		Example: `  upkeepctl maintenance policy set --retention 1h --quota 8GiB
+  upkeepctl maintenance policy set --rule 'free > 1GiB || quota_used > 80%'
   upkeepctl maintenance policy set --window 'Mon-Fri 01:00-05:00 UTC'
   upkeepctl maintenance policy set --backup-to /srv/backups --backup-incremental-interval 1m
   upkeepctl maintenance policy set --voters 3 --replace-after 10m`,
@@ -126,6 +134,10 @@ to the members that were started with --join or, if there are none, to all.`,
 			if err != nil {
 				return err
 			}
+			setsRoom := cmd.Flags().Changed("retention") || cmd.Flags().Changed("quota")
+			if setsRoom && !now.KnowsRetentionAndQuota {
+				return errEarlierRelease
+			}
 			changed := f.change(cmd, now)
 			remark, err := f.chooseMembers(ctx, cmd, c, now.Set.GetMembers() == nil, changed.Members)
 			if err != nil {
@@ -134,6 +146,11 @@ to the members that were started with --join or, if there are none, to all.`,
 			r, err := c.SetPolicy(ctx, &upkeeppb.SetPolicyRequest{Policy: changed})
 			if err != nil {
 				return err
+			}
+			// With several endpoints, another member may have answered this call.
+			if p := r.Policy; setsRoom && (p.Quota != changed.Quota || p.Retention == nil && changed.Retention != nil) {
+				return fmt.Errorf("%w. It may have stored the values for the other members; check that with "+
+					"`upkeepctl maintenance policy get`", errEarlierRelease)
 			}
 			if err := c.out.PolicySet(r); err != nil {
 				return err
@@ -209,6 +226,12 @@ func (f *policyFlags) change(cmd *cobra.Command, now *upkeeppb.GetPolicyResponse
 		"auto-recover-nospace":   func(p *schedulepb.RecoverPolicy) { p.AutoRecoverNospace = f.recover },
 		"recover-keep-revisions": func(p *schedulepb.RecoverPolicy) { p.KeepRevisions = f.keepRevisions },
 	})
+	if given("retention") {
+		set.Retention = new(int64(f.retention))
+	}
+	if given("quota") {
+		set.Quota = f.quota
+	}
 	if given("settle") {
 		set.Settle = new(int64(f.settle))
 	}

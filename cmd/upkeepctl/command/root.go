@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -67,6 +68,9 @@ func (a *app) run(ctx context.Context, args []string) int {
 		cmd, err = root.ExecuteContextC(ctx)
 	}
 	code, message := statusOf(err)
+	if strings.HasSuffix(message, quota.ErrNoSpace.Error()) {
+		a.pointToStatus(cmd)
+	}
 	if message != "" {
 		fmt.Fprintln(a.err, "Error:", a.withCause(cmd, inPlainWords(message)))
 	}

@@ -3,6 +3,7 @@ package printer
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -78,14 +79,17 @@ func (m *Maintenance) asJSON(message proto.Message) (bool, error) {
 // defaultWidth is the minimum width of the output in columns. It is also the width without a terminal.
 const defaultWidth = 80
 
+// unbroken matches a word, or a whole command, which must stay on one line to be pasted.
+var unbroken = regexp.MustCompile("`upkeepctl [^`]*`[^ ]*|[^ ]+")
+
 // wrap prints two columns: head, padded to indent characters, and text, folded to the width of the terminal.
 func (m *Maintenance) wrap(head string, indent int, text string) {
 	line := fmt.Sprintf("%-*s", indent, head)
-	if len(line) > indent && !strings.HasSuffix(line, " ") {
+	if line != "" && !strings.HasSuffix(line, " ") {
 		line += " "
 	}
 	empty := true
-	for _, word := range strings.Fields(text) {
+	for _, word := range unbroken.FindAllString(strings.Join(strings.Fields(text), " "), -1) {
 		word = printable.Line(word)
 		if !empty && len(line)+1+len(word) > m.width {
 			fmt.Fprintln(m.out, strings.TrimRight(line, " "))
@@ -146,6 +150,9 @@ func (m *Maintenance) Status(r *upkeeppb.StatusResponse) error {
 	if retention := retentionText(r); retention != "" {
 		m.wrap("Retention", 10, retention)
 	}
+	if quota := quotaText(r); quota != "" {
+		m.wrap("Quota", 10, quota)
+	}
 	if backup := lastBackupText(r); backup != "" {
 		m.wrap("Backup", 10, backup)
 	}
@@ -160,7 +167,9 @@ func (m *Maintenance) Status(r *upkeeppb.StatusResponse) error {
 	}
 	if alarms := alarmsText(r); alarms != "" {
 		m.wrap("Alarms", 10, alarms+"; writes are refused")
-		m.wrap("", 10, r.WayOut)
+		for line := range strings.Lines(r.WayOut) {
+			m.wrap("", 10, line)
+		}
 	}
 	fmt.Fprintln(m.out)
 	m.members(r)

@@ -28,6 +28,10 @@ func (m *Maintenance) PlainLog(r *upkeeppb.SetPlainLogResponse, wanted bool) err
 		}
 		fmt.Fprintln(m.out, "To wait for them, run the same command again.")
 	}
+	if r.FlagsForPolicy != "" {
+		fmt.Fprintln(m.out, "etcd ignores the maintenance policy. Give it these flags, but keep a larger quota:")
+		fmt.Fprintln(m.out, " ", r.FlagsForPolicy)
+	}
 	return nil
 }
 

@@ -3,14 +3,15 @@ package ages
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 // The example of the package comment has the same ages, whatever the clock of the second leader shows.
 func TestAgesDoNotDependOnTheSkew(t *testing.T) {
 	for _, skew := range []time.Duration{0, 11 * time.Minute, -11 * time.Minute, 1000 * time.Hour, -1000 * time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		virtual.Test(t, func(t *testing.T) {
 			var r Record
 			clock := func() time.Time { return time.Now().Add(skew) }
 			check := func(want ...float64) {

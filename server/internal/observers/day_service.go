@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 )
 
 const (
@@ -27,21 +28,22 @@ const (
 // DayService returns the record of this member to the others, and those of all members to clients.
 type DayService struct {
 	inspectpb.UnimplementedDaysServer
-	Recorder   *DayRecorder
-	Transport  *transport.Transport
-	Config     *config.Config
-	QuotaBytes int64 // 0 means no quota
-	Restarted  bool
+	Recorder  *DayRecorder
+	Transport *transport.Transport
+	Config    *config.Config
+	Settings  *room.Settings
+	Restarted bool
 	// Forecast returns a warning or "", and the seconds until the file is full, which may be infinite.
 	Forecast func() (warning string, seconds float64)
 }
 
 // Day implements inspectpb.DaysServer.
 func (s DayService) Day(_ context.Context, request *inspectpb.DayRequest) (*inspectpb.DayRecord, error) {
-	r, retention := s.Recorder, s.Config.AutoCompaction
+	r, retention := s.Recorder, s.Settings.Retention()
 	day := &inspectpb.DayRecord{
 		Member: r.member, Name: s.Config.Name, Started: r.started.UnixNano(), Restarted: s.Restarted,
-		Quota: s.QuotaBytes, Retention: retention.Period.Milliseconds(), RetentionRevisions: retention.Revisions,
+		Quota:     max(0, s.Settings.Quota()),
+		Retention: retention.Period.Milliseconds(), RetentionRevisions: retention.Revisions,
 		Now: r.point(), Compacted: r.state.Store.CompactRevision(),
 	}
 	var seconds float64

@@ -18,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/backups"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintainer"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/metrics"
@@ -36,13 +37,16 @@ type Config struct {
 	Working func(kind string, working bool)
 	Event   func(raftnode.Event)
 	Grown   func(fileBytes int64) // called after each commit that enlarged the database file
+	// Quota returns the quota in bytes.
+	Quota func() int64
 }
 
 // Set contains the callbacks for all parts of one member.
 type Set struct {
 	Config
-	Jobs maintainer.Jobs
-	Day  *DayRecorder
+	Jobs      maintainer.Jobs
+	Day       *DayRecorder
+	WriteRate room.WriteRate
 
 	committedBytes atomic.Int64 // size of the database file at the last commit
 	// LeaderlessSince is the start of the current period without a leader, in Unix nanoseconds. It is 0 while this member
@@ -86,6 +90,7 @@ func (o *Set) Committed(info backend.CommitInfo) {
 		Took: info.Duration, Write: info.Write, Rebalance: info.Rebalance, Spill: info.Spill,
 		Operations: info.Ops, Bytes: info.Bytes,
 	})
+	o.WriteRate.Note(o.Governor.Written(), o.Quota())
 	if info.Sizes.File > o.committedBytes.Swap(info.Sizes.File) {
 		o.Grown(info.Sizes.File)
 	}

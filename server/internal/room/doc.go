@@ -5,6 +5,9 @@
 // automatic tasks, the recovery from NOSPACE, the status, the plan and the forecast all call it, so they cannot
 // disagree. They decide only who acts, and when.
 //
+// The quota and the retention can change while a member runs. [Settings] derives both from the flags and the policy.
+// After an alarm, [FindCure] chooses the values that the status advises.
+//
 // # Two questions
 //
 // The quota limits the file. But the file also has free pages, unused space, and history that may be old enough to go.

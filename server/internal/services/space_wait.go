@@ -72,8 +72,8 @@ func (g *SpaceGuard) awaitRoom(ctx context.Context, req *pb.InternalRaftRequest,
 
 // filledFile describes the file at the moment when it first had no room for a write.
 type filledFile struct {
-	at    time.Time
-	bytes int64
+	at           time.Time
+	bytes, quota int64
 }
 
 // fullFor records that the file is full, and returns for how long it has been.
@@ -82,13 +82,13 @@ func (g *SpaceGuard) fullFor(fileBytes int64) time.Duration {
 	if f := g.filled.Load(); f != nil {
 		return time.Since(f.at)
 	}
-	g.filled.CompareAndSwap(nil, &filledFile{time.Now(), fileBytes})
+	g.filled.CompareAndSwap(nil, &filledFile{time.Now(), fileBytes, g.Limit.Bytes()})
 	return 0
 }
 
-// forgetReplaced forgets that the file was full if a smaller one has replaced it.
+// forgetReplaced forgets that the file was full if a smaller one has replaced it, or the quota has grown.
 func (g *SpaceGuard) forgetReplaced(fileBytes int64) {
-	if f := g.filled.Load(); f != nil && fileBytes < f.bytes {
+	if f := g.filled.Load(); f != nil && (fileBytes < f.bytes || g.Limit.Bytes() > f.quota) {
 		g.filled.CompareAndSwap(f, nil)
 	}
 }

@@ -67,6 +67,14 @@ func Check(p *schedulepb.Policy) []Fault {
 			"some seconds", leastReplaceAfter)
 		faults = append(faults, Fault{err, err})
 	}
+	if keep := time.Duration(p.GetRetention()); keep != 0 && keep < time.Second {
+		err := fmt.Errorf("the retention must be at least 1s, or 0 to stop automatic compaction, not %v", keep)
+		faults = append(faults, Fault{err, err})
+	}
+	if p.GetQuota() < 0 {
+		err := errors.New("the quota must not be negative: give a size such as 8GiB, or 0 to leave it to the flags")
+		faults = append(faults, Fault{err, err})
+	}
 	return append(faults, negative(p)...)
 }
 

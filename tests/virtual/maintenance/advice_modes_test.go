@@ -11,6 +11,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
@@ -24,6 +26,11 @@ func follow(t *testing.T, c *cluster.Cluster, warning string) {
 	if strings.Contains(warning, "`upkeepctl compaction ") {
 		rev, _ := strconv.ParseInt(find(t, `upkeepctl compaction (\d+)`, warning), 10, 64)
 		c.Compact(rev)
+	}
+	if strings.Contains(warning, "policy set --retention ") {
+		keep, _ := time.ParseDuration(find(t, `--retention (\w+)`, warning))
+		setSpacePolicy(t, c, &schedulepb.Policy{Retention: new(int64(keep))})
+		return
 	}
 	flags := map[string]string{}
 	for _, flag := range regexp.MustCompile(`--([a-z-]+)=(\w+)`).FindAllStringSubmatch(warning, -1) {
@@ -41,6 +48,13 @@ func follow(t *testing.T, c *cluster.Cluster, warning string) {
 			t.Fatal(err)
 		}
 	})
+}
+
+func setSpacePolicy(t *testing.T, c *cluster.Cluster, p *schedulepb.Policy) {
+	t.Helper()
+	if _, err := c.Leader().UpkeepClient().SetPolicy(t.Context(), &upkeeppb.SetPolicyRequest{Policy: p}); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // addHistory adds history at a rate that fills smallQuota in about an hour.
@@ -129,10 +143,10 @@ func TestAdviceForANearlyFullFile(t *testing.T) {
 		ends(warning)
 
 		warning = fill(strconv.Itoa)
-		find(t, `(delete keys and compact, or raise --quota-backend-bytes)`, warning)
-		c.Leader().SetQuota(2 * smallQuota)
+		find(t, `(delete keys and compact, or raise the quota with .* --quota 8MiB)`, warning)
+		setSpacePolicy(t, c, &schedulepb.Policy{Quota: 2 * smallQuota})
 		ends(warning)
-		c.Leader().SetQuota(smallQuota)
+		setSpacePolicy(t, c, nil)
 		deleted, err := c.Leader().Client().Delete(t.Context(), "1", clientv3.WithPrefix())
 		if err != nil {
 			t.Fatal(err)

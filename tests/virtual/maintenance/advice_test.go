@@ -68,8 +68,8 @@ func TestAdviceAfterAnAlarm(t *testing.T) {
 		valueBytes   int
 		deleteAll    bool
 	}{
-		{"half-empty pages", "a defragmentation takes m0", 0, strconv.Itoa, 2100, false},
-		{"expired history", "the compaction that retention allows and", 5, same, fillsPages, false},
+		{"half-empty pages", "gives up no history", 0, strconv.Itoa, 2100, false},
+		{"expired history", "again: run `upkeepctl maintenance run recover", 5, same, fillsPages, false},
 		{"history", "`upkeepctl compaction ", 0, same, fillsPages, false},
 		{"data", "`upkeepctl compaction ", 0, strconv.Itoa, fillsPages, true},
 		{"tombstones", "`upkeepctl compaction ", 0, long, 0, true},

@@ -17,7 +17,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-const commandRecover = "`upkeepctl maintenance run recover`"
+const commandRecover = "`upkeepctl maintenance run recover"
 
 // refuses fails the test unless a put is refused. The maintenance plan must give the reason, which names the member
 // with the alarm. Both the plan and the status must contain the remedy, that is, what the operator can do.

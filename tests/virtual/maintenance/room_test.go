@@ -165,7 +165,7 @@ func TestForecastAndAdvice(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		status, err := c.Leader().UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
-		want := fmt.Sprintf("`upkeepctl compaction %d` and a defragmentation take m0 from 4 MiB to about 1",
+		want := fmt.Sprintf("the history before revision %d, and leaves a file of about 1",
 			c.Leader().Server().Revision())
 		if advice := status.GetWayOut(); !strings.Contains(advice, want) || strings.Contains(advice, "delete keys") {
 			t.Errorf("the advice is %q: %v", advice, err)

@@ -72,7 +72,8 @@ export function Problem({ status, again }) {
       <p>${running ? "The cluster is recovering." : `Recover ${compacts ? `deletes the history before revision ${revision}, ` : ""}defragments the full members one after the other, and clears the alarm.`}</p>
       ${!running && failed?.state === "FAILED" && html`<p>The last attempt failed: <${Marked} text=${failed.message} /></p>`}
       <p class="actions"><button class="main" disabled=${running} onClick=${recover}>${running ? "Recovering…" : "Recover"}</button></p>
-      ${!status.open && html`<p class="muted"><${Marked} text=${status.way_out} /></p>`}`}</div>`;
+      ${!status.open && status.way_out?.split("\n").map((line) => html`
+        <p class="muted"><${Marked} text=${line} /></p>`)}`}</div>`;
 }
 
 // Fill shows how full each member is.

@@ -1,0 +1,112 @@
+package command
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/upkeep-kv/upkeep/tests/cluster"
+	"github.com/upkeep-kv/upkeep/tests/longrun"
+)
+
+const smallQuota = 4 << 20
+
+// paste runs the commands that a text contains, in their order, and returns their output. A command that is broken
+// across lines does not count.
+func paste(t *testing.T, c *cluster.Cluster, text string) (printed string) {
+	t.Helper()
+	t.Log("\n" + text)
+	for _, command := range regexp.MustCompile("`upkeepctl ([^`\n]*)`").FindAllStringSubmatch(text, -1) {
+		out, _ := runAt(t, c, command[1])
+		printed += out
+	}
+	return printed
+}
+
+// refusedAt runs a command that must fail, and returns its error output.
+func refusedAt(t *testing.T, c *cluster.Cluster, line string) string {
+	t.Helper()
+	n := &network{t: t, host: c.Network().Host("127.0.9.9")}
+	code, out, errOut := n.run(line, "--endpoints", c.Leader().ClientURL())
+	if code == exitOK {
+		t.Fatalf("%s succeeds: %s", line, out)
+	}
+	return errOut
+}
+
+// mustSay checks that a text has all parts, however it is folded.
+func mustSay(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(strings.Join(strings.Fields(text), " "), part) {
+			t.Errorf("%q is missing in:\n%s", part, text)
+		}
+	}
+}
+
+// putGroup writes about a fortieth of smallQuota to the keys of one group.
+func putGroup(t *testing.T, c *cluster.Cluster, group, valueBytes int) error {
+	var ops []clientv3.Op
+	for i := range 90_000 / valueBytes {
+		ops = append(ops, clientv3.OpPut(fmt.Sprint(group, "/", i), strings.Repeat("v", valueBytes)))
+	}
+	_, err := c.Leader().Client().Txn(t.Context()).Then(ops...).Commit()
+	return err
+}
+
+// An operator starts from the error of a put, and pastes only what the product prints.
+func TestFromNoSpaceToHealth(t *testing.T) { cureAndContinue(t, 5*time.Second, 8*time.Minute) }
+
+func TestHealthyForAWeekAfterNoSpace(t *testing.T) {
+	longrun.Only(t)
+	cureAndContinue(t, 10*time.Minute, 7*24*time.Hour)
+}
+
+// cureAndContinue fills three members that have no flags for maintenance, with one write per interval. After the cure,
+// the load continues for the given time, but adds no more keys.
+func cureAndContinue(t *testing.T, interval, length time.Duration) {
+	for name, load := range map[string]struct {
+		groups, valueBytes int
+		cause, loss        string
+	}{
+		"history":         {1, 1950, "history fills the database", "gives up the history before revision"},
+		"loose history":   {1, 2100, "history fills the database", "gives up the history before revision"},
+		"live data":       {1000, 1950, "the current data fills the database", "gives up no history"},
+		"loose live data": {1000, 2100, "the current data fills the database", "gives up no history"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if strings.HasPrefix(name, "loose") { // a defragmentation alone would end the alarm, for a while
+				longrun.Only(t)
+			}
+			inVirtualTime(t, func(t *testing.T, _ *network) {
+				c := cluster.Start(t, cluster.Quota(smallQuota), cluster.Heartbeat(5*time.Second))
+				written := 0
+				for ; putGroup(t, c, written%load.groups, load.valueBytes) == nil; written++ {
+					time.Sleep(interval)
+				}
+				time.Sleep(20 * interval)
+				mustSay(t, refusedAt(t, c, "endpoint health"), "`upkeepctl maintenance status`")
+				refusal := refusedAt(t, c, "put k v")
+				if !strings.HasSuffix(refusal, "\nError: etcdserver: mvcc: database space exceeded\n") {
+					t.Errorf("the last line is not etcd's: %s", refusal)
+				}
+				status := paste(t, c, refusal)
+				mustSay(t, status, load.cause, load.loss, "gives up the history that is older than")
+				t.Log("\n" + paste(t, c, status))
+				for i := range int(length / interval) {
+					if err := putGroup(t, c, i%min(written, load.groups), load.valueBytes); err != nil {
+						t.Fatalf("%v after the cure: %v", time.Duration(i)*interval, err)
+					}
+					time.Sleep(interval)
+				}
+				if status, _ = runAt(t, c, "maintenance status"); strings.Contains(status, "Problem") {
+					t.Errorf("in the end:\n%s", status)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,22 @@
+package backups
+
+import (
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
+)
+
+// dropRetention removes the retention from the policy of a restored copy, which may have been made to read its history.
+// The quota stays, because the data may need it.
+func dropRetention(p *schedulepb.Policy, logger *zap.Logger) {
+	if !room.SetsRetention(p) {
+		return
+	}
+	logger.Warn("this cluster was restored, and inherits the quota of the original's policy, but not the retention; "+
+		"it uses --auto-compaction-retention until you run `upkeepctl maintenance policy set --retention "+
+		room.TimeText(time.Duration(p.GetRetention()))+"`", zap.Int64("quota-of-policy-bytes", p.Quota))
+	p.Retention = nil
+}

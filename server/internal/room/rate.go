@@ -1,0 +1,51 @@
+package room
+
+import (
+	"sync"
+	"time"
+)
+
+// WriteRate measures how fast the last half of a quota was written. Its window is a number of bytes, and not a time, so
+// it suits a file that fills in seconds or in months, and keeps its value while an alarm stops the writes. The zero
+// value is ready for use.
+type WriteRate struct {
+	mu struct {
+		sync.Mutex
+		marks []writeMark // oldest first, and at least TrimBytes apart
+	}
+}
+
+type writeMark struct {
+	at      time.Time
+	written int64
+}
+
+// Note records the size of all writes so far.
+func (r *WriteRate) Note(written, quota int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	marks := r.mu.marks
+	if quota <= 0 || len(marks) > 0 && written-marks[len(marks)-1].written <= TrimBytes(quota) {
+		return
+	}
+	for len(marks) > 2 && written-marks[1].written >= quota/2 {
+		marks = marks[1:]
+	}
+	r.mu.marks = append(marks, writeMark{time.Now(), written})
+}
+
+// PerSecond returns the rate in bytes, or 0 if too little was written. The faster half of the window counts, because
+// the other may include an outage.
+func (r *WriteRate) PerSecond() float64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	marks := r.mu.marks
+	if len(marks) < 3 {
+		return 0
+	}
+	rate := func(from, to writeMark) float64 {
+		return float64(to.written-from.written) / max(to.at.Sub(from.at), time.Millisecond).Seconds()
+	}
+	middle := marks[len(marks)/2]
+	return max(rate(marks[0], middle), rate(middle, marks[len(marks)-1]))
+}

@@ -1,0 +1,35 @@
+package room
+
+import (
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/tests/virtual"
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+)
+
+func TestQuotaUnderAPolicy(t *testing.T) {
+	for _, c := range []struct{ flag, policy, want int64 }{
+		{10, 0, 10}, {10, 5, 10}, {10, 20, 20}, {-1, 20, -1}, {10, 500, 80}, {200, 500, 200},
+	} {
+		f := &schedulepb.Figures{Settings: &schedulepb.SpaceSettings{FlagQuota: c.flag, MostQuota: 80}}
+		if got := QuotaUnder(&schedulepb.Policy{Quota: c.policy}, f); got != c.want {
+			t.Errorf("%+v: the quota is %d", c, got)
+		}
+	}
+}
+
+func TestWriteRateIgnoresAnOutage(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var r WriteRate
+		for second := range int64(300) {
+			r.Note(1000*second, 100_000)
+			if got := r.PerSecond(); second > 10 && got != 1000 {
+				t.Fatalf("after %d seconds of writes, the rate is %v", second, got)
+			}
+			if time.Sleep(time.Second); second == 150 {
+				time.Sleep(time.Hour)
+			}
+		}
+	})
+}

@@ -1,0 +1,119 @@
+package maintainer
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/dustin/go-humanize/english"
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/internal/routine"
+	"github.com/upkeep-kv/upkeep/server/config"
+	"github.com/upkeep-kv/upkeep/server/internal/room"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
+)
+
+// This file follows the changes that the policy makes to the retention and the quota; see room.Settings.
+
+// await blocks until a change of the schedule makes done return true, or ctx ends.
+func (s replicatedSchedule) await(ctx context.Context, done func() bool) {
+	for {
+		if changed := s.Changed(); done() || routine.Await(ctx, changed) != nil {
+			return
+		}
+	}
+}
+
+// compactAutomatically runs a compactor for the current retention until ctx ends.
+func (r retention) compactAutomatically(ctx context.Context) {
+	for ctx.Err() == nil {
+		keep := r.settings.Retention()
+		compactor := maintenance.StartCompactor(
+			keeping{r, keep}, maintenance.Retention{Window: keep.Period, Revisions: keep.Revisions}, r.logger)
+		r.schedule.await(ctx, func() bool { return r.settings.Retention() != keep })
+		compactor.Close()
+	}
+}
+
+var errRetentionChanged = fmt.Errorf("the retention has changed: %w", context.Canceled)
+
+// confirm returns an error unless keep is still the retention. A leader may not have applied the latest policy yet, and
+// a compaction cannot be undone.
+func (r retention) confirm(ctx context.Context, keep config.Retention) error {
+	if err := r.node.LinearizableRead(ctx); err != nil {
+		return err
+	}
+	if r.settings.Retention() != keep {
+		return errRetentionChanged
+	}
+	return nil
+}
+
+// keeping compacts only while keep is the retention.
+type keeping struct {
+	retention
+	keep config.Retention
+}
+
+func (k keeping) Compact(ctx context.Context, rev int64, why string) error {
+	if err := k.confirm(ctx, k.keep); err != nil {
+		return err
+	}
+	return k.retention.Compact(ctx, rev, why)
+}
+
+// logSettings logs the retention and the quota at a start that finds them in the policy, and after each change.
+func (m *Maintainer) logSettings(ctx context.Context) {
+	s := m.member.Settings
+	for logged := ""; ; {
+		m.schedule.await(ctx, func() bool { return room.FlagsFor(s.Policy()) != logged })
+		if ctx.Err() != nil {
+			return
+		}
+		logged = room.FlagsFor(s.Policy())
+		m.member.Logger.Info("the maintenance policy changed the retention or the quota",
+			zap.String("retention", describeRetention(s)), zap.Int64("quota-size-bytes", s.Quota()),
+			zap.Int64("quota-backend-bytes", s.Report().FlagQuota))
+		if flag := s.OverriddenFlag(); flag != "" {
+			m.member.Logger.Warn("the retention of the maintenance policy overrides a flag", zap.String("flag", flag))
+		}
+	}
+}
+
+// describeRetention returns the retention of a member for the status.
+func describeRetention(s *room.Settings) string {
+	r := s.Retention()
+	text := r.String()
+	switch least := s.MinRetention(); {
+	case r.Revisions > 0:
+		text = english.Plural(int(r.Revisions), "revision", "")
+	case r.Period <= 0:
+		text = "unlimited"
+	case least > 0:
+		text += fmt.Sprintf(", or at least %s near the quota", retentionText(least))
+	}
+	if flag := s.OverriddenFlag(); flag != "" {
+		text += fmt.Sprintf(" (the policy overrides %s)", flag)
+	}
+	return text
+}
+
+// policyApplies reports whether an operator can set the retention and the quota in the policy, as far as this member
+// knows without asking the others.
+func (r *roomMaker) policyApplies() bool { return r.cfg.Like != config.LikeEtcd && !r.view.PlainLog() }
+
+// largerQuota returns the quota to advise for a file that is too large, or 0 if the policy cannot set it.
+func (r *roomMaker) largerQuota(fileBytes int64) int64 {
+	if !r.policyApplies() {
+		return 0
+	}
+	return room.LargerQuota(fileBytes, r.settings.Report().MostQuota)
+}
+
+// raiseQuota returns the advice for a result of largerQuota.
+func raiseQuota(bytes int64) string {
+	if bytes == 0 {
+		return "raise --quota-backend-bytes"
+	}
+	return "raise the quota with " + room.Change{Quota: bytes}.Command()
+}
