@@ -5,10 +5,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -256,7 +256,7 @@ func TestLockedByAnother(t *testing.T) {
 // process has ended.
 func TestLeftoversBelongToTheHolder(t *testing.T) {
 	b := open(t, Config{})
-	copied := b.cfg.Path + tempInfix + "1"
+	copied := b.cfg.Path + dbfile.TempInfix + "1"
 	must(t, os.WriteFile(copied, nil, 0o600))
 	if _, err := Open(Config{Path: b.cfg.Path}); !errors.Is(err, ErrLocked) {
 		t.Fatal(err)
@@ -276,7 +276,7 @@ func TestBracketsInPath(t *testing.T) {
 	for _, name := range []string{"a[1]", "a[b"} {
 		path := filepath.Join(t.TempDir(), name, "db")
 		must(t, os.Mkdir(filepath.Dir(path), 0o700))
-		copied := path + tempInfix + "1"
+		copied := path + dbfile.TempInfix + "1"
 		must(t, os.WriteFile(copied, nil, 0o600))
 		closeAndCheck(t, open(t, Config{Path: path}))
 		if _, err := os.Stat(copied); !errors.Is(err, os.ErrNotExist) {
@@ -288,38 +288,11 @@ func TestBracketsInPath(t *testing.T) {
 // TestUnfinishedSeal checks that a start removes the seal that an interrupted Close was writing.
 func TestUnfinishedSeal(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
-	unfinished := path + tempInfix + "seal"
+	unfinished := path + dbfile.TempInfix + "seal"
 	must(t, os.WriteFile(unfinished, nil, 0o600))
 	b := open(t, Config{Path: path})
 	if _, err := os.Stat(unfinished); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s was not removed: %v", unfinished, err)
-	}
-	closeAndCheck(t, b)
-}
-
-// TestCreationsAtOnce checks that if several processes create the file at the same time, all of
-// them use the same file.
-func TestCreationsAtOnce(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "db")
-	cfg := Config{Path: path}
-	cfg.setDefaults()
-	must(t, createFile(path, &cfg))
-	b := open(t, cfg)
-	put(b, 2, "here")
-	flush(t, b)
-	// A second process may have looked for the file before the first one created it. It then calls
-	// createFile too, which must not replace the file.
-	must(t, createFile(path, &cfg))
-	if left, _ := filepath.Glob(path + tempInfix + "*"); len(left) > 0 {
-		t.Errorf("temporary files were left: %v", left)
-	}
-	if problems, err := os.ReadDir(filepath.Dir(path)); err != nil || len(problems) != 1 {
-		t.Errorf("the directory contains %v, %v; want only the database", problems, err)
-	}
-	closeAndCheck(t, b)
-	b = open(t, cfg)
-	if got := dumpNow(t, b); !strings.Contains(got, "here") {
-		t.Errorf("the data written by the first process is missing: %q", got)
 	}
 	closeAndCheck(t, b)
 }

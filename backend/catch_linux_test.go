@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -17,14 +18,14 @@ import (
 func failReads(t *testing.T, path string, page int) (repair func()) {
 	data, err := os.ReadFile(path)
 	must(t, err)
-	must(t, os.Truncate(path, int64(page*newPageBytes)))
+	must(t, os.Truncate(path, int64(page*dbfile.NewPageBytes)))
 	return func() { must(t, os.WriteFile(path, data, 0o600)) }
 }
 
 // withLeaves returns a backend whose revisions have pages of their own.
 func withLeaves(t *testing.T) *Backend {
 	b := open(t, Config{NoSync: true})
-	put(b, 2, strings.Repeat("v", newPageBytes))
+	put(b, 2, strings.Repeat("v", dbfile.NewPageBytes))
 	flush(t, b)
 	return b
 }
@@ -54,7 +55,7 @@ func TestFailedReadIsASuspicion(t *testing.T) {
 			_ = b.Close()
 			b = open(t, Config{Path: b.Path()})
 			defer closeAndCheck(t, b)
-			if d := b.content().damage.Load(); d == nil || d.UpTo != suspicion {
+			if d := b.Damage(); d == nil || b.trust().DamagedUpTo() != 0 {
 				t.Fatalf("the start knows of %#v, want a suspicion", d)
 			}
 			must(t, b.Verify(t.Context()))
@@ -68,7 +69,7 @@ func TestSuspicionDoesNotHideDamage(t *testing.T) {
 	defer b.Close()
 	v := b.View()
 	defer v.Close()
-	for _, reason := range []error{errReadFailed, errors.New("a wrong checksum"), errReadFailed} {
+	for _, reason := range []error{dbfile.ErrReadFailed, errors.New("a wrong checksum"), dbfile.ErrReadFailed} {
 		v.ReportDamage(reason)
 	}
 	if v.DamagedUpTo() != 2 {

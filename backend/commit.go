@@ -1,16 +1,16 @@
 package backend
 
 import (
-	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
+	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
@@ -20,14 +20,14 @@ const maxGrowthBytes = 16 << 20
 
 // write commits a job, and measures the processor time if it has background operations.
 func (b *Backend) write(j *job) (err error) {
-	write := func() error { return catch(func() error { return b.writeNow(j) }) }
+	write := func() error { return dbfile.Catch(func() error { return b.writeNow(j) }) }
 	if len(j.background) == 0 {
 		err = write()
 	} else {
 		j.worked, err = pace.Worked(write)
 	}
 	if errors.Is(err, ErrCorrupt) {
-		b.content().note(err, everything)
+		b.trust().Condemn(err)
 	}
 	return err
 }
@@ -45,7 +45,7 @@ func (b *Backend) writeNow(j *job) (err error) {
 	if err := b.lastFailure.check(&b.cfg); err != nil {
 		return err
 	}
-	tx, err := beginTx(b.current.db, true)
+	tx, err := dbfile.Begin(b.current.db, true)
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (b *Backend) writeNow(j *job) (err error) {
 	}
 	small := smallOps(j)
 	growth := stateGrowth(tx, small)
-	b.current.lastCommit.Store(&lastCommit{tx.ID(), last.written, last.written.with(tx, j, small)})
+	last.advanceSums(tx, j, small)
 	if err := writeJob(tx, j, small); err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (b *Backend) writeNow(j *job) (err error) {
 		b.lastFailure.ended(&b.cfg, tx, started, err)
 	}
 	if err != nil {
-		return b.afterFailedCommit(id, err)
+		return afterFailedCommit(b.current.db, id, err)
 	}
 	committed = true
 	b.sizes.state.Add(growth)
@@ -85,25 +85,6 @@ func (b *Backend) writeNow(j *job) (err error) {
 	b.journals.each(func(jr *journal) { jr.record(small, j, b.next.version()) })
 	b.account(tx, j, started)
 	return nil
-}
-
-// afterFailedCommit returns the error of a failed commit. It makes the error permanent if bbolt now
-// reads the failed transaction as the newest state of the file. This happens if the meta page was
-// written but could not be synced.
-//
-// bbolt would continue from that state and reuse pages that only the previous state needs. But readers
-// still use the previous state, and a crash may bring it back. Therefore no further commit is allowed.
-func (b *Backend) afterFailedCommit(id int, err error) error {
-	newest := id
-	tx, viewErr := beginTx(b.current.db, false)
-	if viewErr == nil {
-		newest = tx.ID()
-		viewErr = tx.Rollback()
-	}
-	if newest < id {
-		return err
-	}
-	return errors.Join(fmt.Errorf("%w: %w", errInDoubt, err), viewErr)
 }
 
 // growthBytes returns the value of DB.AllocSize for a file of the given size: how far bbolt extends
@@ -126,26 +107,7 @@ func smallOps(j *job) []Op {
 			Op{Bucket: schema.Meta, Key: []byte(schema.MetaConsistentIndex), Value: schema.Uint64(j.batch.index)},
 			Op{Bucket: schema.Meta, Key: []byte(schema.MetaTerm), Value: schema.Uint64(j.batch.term)})
 	}
-	return lastOps(ops)
-}
-
-// lastOps sorts operations in place by bucket and key, and keeps only the last one for each key.
-func lastOps(ops []Op) []Op {
-	slices.SortStableFunc(ops, compareOps)
-	last := ops[:0]
-	for i, o := range ops {
-		if i+1 == len(ops) || compareOps(o, ops[i+1]) != 0 {
-			last = append(last, o)
-		}
-	}
-	return last
-}
-
-func compareOps(a, b Op) int {
-	if c := cmp.Compare(a.Bucket, b.Bucket); c != 0 {
-		return c
-	}
-	return slices.Compare(a.Key, b.Key)
+	return dbfile.LastOps(ops)
 }
 
 func writeJob(tx *bolt.Tx, j *job, small []Op) error {
@@ -160,7 +122,7 @@ func writeJob(tx *bolt.Tx, j *job, small []Op) error {
 		}
 	}
 	for _, o := range small {
-		if err := writeOp(tx, o); err != nil {
+		if err := dbfile.Write(tx, o); err != nil {
 			return err
 		}
 	}
@@ -170,65 +132,16 @@ func writeJob(tx *bolt.Tx, j *job, small []Op) error {
 func writeBackground(tx *bolt.Tx, writes []*backgroundWrite, revisions *bolt.Cursor) error {
 	for _, w := range writes {
 		for _, o := range w.ops {
-			if o.deletesRevision() {
+			if deletesRevision(o) {
 				continue
 			}
-			if err := writeOp(tx, o); err != nil {
+			if err := dbfile.Write(tx, o); err != nil {
 				return err
 			}
 		}
 		if err := deleteRevisions(revisions, w.ops); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func (o Op) deletesRevision() bool { return o.Bucket == schema.Key && o.Delete }
-
-// deleteRevisions performs the deletions of revisions in ops. Compactions delete many neighboring
-// revisions, and moving the cursor to a neighbor is cheaper than a search. The cursor moves
-// backwards, because after a deletion a bbolt cursor can only find the previous key.
-func deleteRevisions(revisions *bolt.Cursor, ops []Op) error {
-	var at []byte // key at the cursor, nil if there is none
-	for _, o := range slices.Backward(ops) {
-		if !o.deletesRevision() {
-			continue
-		}
-		if !bytes.Equal(at, o.Key) {
-			at, _ = revisions.Seek(o.Key)
-		}
-		if bytes.Equal(at, o.Key) {
-			if err := revisions.Delete(); err != nil {
-				return err
-			}
-			at, _ = revisions.Prev()
-		}
-	}
-	return nil
-}
-
-// writeOp applies one operation. The only possible errors are those that bbolt returns for invalid
-// keys and values, so a retry cannot succeed.
-func writeOp(tx *bolt.Tx, o Op) error {
-	bucket := tx.Bucket(o.Bucket.Bytes())
-	if bucket == nil {
-		if o.Delete {
-			return nil
-		}
-		var err error
-		if bucket, err = tx.CreateBucketIfNotExists(o.Bucket.Bytes()); err != nil {
-			return err
-		}
-	}
-	var err error
-	if o.Delete {
-		err = bucket.Delete(o.Key)
-	} else {
-		err = bucket.Put(o.Key, o.Value)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: bucket %s, key %q: %v", ErrCorrupt, o.Bucket.Name(), o.Key, err)
 	}
 	return nil
 }
@@ -251,7 +164,54 @@ func (b *Backend) account(tx *bolt.Tx, j *job, started time.Time) {
 	for _, w := range j.background {
 		b.info.Ops += len(w.ops)
 		for _, o := range w.ops {
-			b.info.Bytes += o.bytes()
+			b.info.Bytes += len(o.Key) + len(o.Value)
 		}
 	}
+}
+
+// frozen implements environment.frozen. It publishes to readers a state that contains the frozen
+// batch and a new open batch.
+func (b *Backend) frozen(committing, open *run) {
+	b.state.Store(&readState{shared: b.state.Load().shared, committing: committing, open: open})
+}
+
+// committed implements environment.committed. It makes readers find the changes of the latest
+// transaction in the file instead of in memory.
+func (b *Backend) committed() {
+	old := b.state.Load()
+	next := &readState{shared: b.next, open: b.pipeline.mu.open.run}
+	// If the transaction contained only background writes, a batch may have been frozen meanwhile.
+	// This batch is not in the file yet, so readers must still find it in memory.
+	if frozen := b.pipeline.mu.frozen; frozen != nil {
+		next.committing = frozen.run
+	}
+	b.state.Store(next)
+	b.durable.Store(&applied{b.next.index, b.next.term})
+	b.next, b.retired = nil, old.shared
+}
+
+func (b *Backend) finished(*job) {
+	if err := b.retired.unrefHere(); err != nil {
+		b.cfg.Logger.Error("could not end a read transaction", zap.Error(err))
+	}
+	b.retired = nil
+	if b.failing {
+		b.failing = false
+		b.cfg.Logger.Info("backend commits succeed again, nothing was lost", zap.String("path", b.cfg.Path))
+	}
+	if b.cfg.OnCommit != nil {
+		b.info.Sizes = b.Sizes()
+		b.cfg.OnCommit(b.info)
+	}
+}
+
+func (b *Backend) commitFailed(err error, retryIn time.Duration) {
+	b.failing = true
+	if retryIn == 0 {
+		b.cfg.Logger.Error("backend commit failed permanently; the file will not be updated any more",
+			zap.String("path", b.cfg.Path), zap.Error(err))
+		return
+	}
+	b.cfg.Logger.Error("backend commit failed, keeping the batch and trying again",
+		zap.String("path", b.cfg.Path), zap.Duration("retry-in", retryIn), zap.Error(err))
 }

@@ -3,14 +3,12 @@ package backend
 import (
 	"bytes"
 	"context"
-	"errors"
 	"os"
-	"path/filepath"
 
 	bolt "go.etcd.io/bbolt"
-	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
@@ -21,26 +19,9 @@ import (
 // MB/s, the size of a piece while there are requests is the work of 17 ms.
 var copySizes = pace.Sizes{First: 256 << 10, Most: 1 << 20}
 
-// cacheBytes is the amount of a copy after which the disk has to write its cache; see vfs.WriteCache. This takes a
-// sync, which would cost too much for each piece on a slow disk.
-const cacheBytes = 4 << 20
-
-// writeCache is called after a job has advanced a copy of source from one size to another.
-func (b *Backend) writeCache(job *pace.Job, source *sharedTx, from, to int64) error {
-	if b.cfg.NoSync || job.Urgent() || from/cacheBytes == to/cacheBytes {
-		return nil
-	}
-	return vfs.WriteCache(source.file)
-}
-
-const (
-	// keyOverhead is added to the size of every pair when the size of a piece is determined. Without it,
-	// a piece of many small pairs would take too long.
-	keyOverhead = 64
-	// When a changed key is copied again, it counts as replayCost bytes, regardless of its real size.
-	// The number is high because finding the key takes time.
-	replayCost = 256
-)
+// When a changed key is copied again, it counts as replayCost bytes, regardless of its real size.
+// The number is high because finding the key takes time.
+const replayCost = 256
 
 const (
 	// The database changes while it is copied. These changes are copied in rounds. The last round is the
@@ -53,11 +34,6 @@ const (
 	copyLead, copyDebt = 2, 32 << 20
 	// copyPart is the share of copying in the total work, for estimating the progress. The rest is verification.
 	copyPart = 0.6
-	// copySpare is the number of bytes that must remain free on the disk in addition to the copy.
-	copySpare = 16 << 20
-	// copyLeast is the free space, in bytes, below which a copy is abandoned. Writes to the store
-	// are refused only when even less space is free.
-	copyLeast = 10 << 20
 )
 
 // copier copies the backend's database to another bbolt file, without its free pages, while the
@@ -69,7 +45,6 @@ type copier struct {
 	job     *pace.Job
 	debt    *pace.Debt
 	report  pace.ProgressFunc
-	ahead   Prefetcher // for the loader
 
 	path string
 	file *os.File
@@ -90,18 +65,20 @@ type copier struct {
 	// has caught up with.
 	journaled, equal version
 
-	buckets      []string // names of the buckets that are copied to newDB first; bucket Key follows
-	bucketIndex  int      // index in buckets of the bucket that is being copied, or len(buckets) for Key
-	lastKey      []byte   // last key copied from the current bucket; for bucket Key, see lastRevision
-	lastRevision []byte   // last key copied from bucket Key
-	copied       int64    // size of the keys and values copied so far, in bytes
-	total        int64    // estimated size of all keys and values, in bytes
+	buckets     []string // names of the buckets that are copied to newDB first; bucket Key follows
+	bucketIndex int      // index in buckets of the bucket that is being copied, or len(buckets) for Key
+	total       int64    // estimated size of all keys and values, in bytes
+	// revisions is the position of the copy in bucket Key, and others that in the current one of the other buckets.
+	revisions, others dbfile.Cursor
 }
+
+// copied returns the size of the keys and values copied so far, in bytes.
+func (c *copier) copied() int64 { return c.revisions.Bytes() + c.others.Bytes() }
 
 // newCopier checks that there is enough disk space and creates the file for the copy. The caller must
 // call discard, which removes the file. To keep the file, set c.path to "" first.
-func (b *Backend) newCopier(ctx context.Context, report pace.ProgressFunc) (*copier, error) {
-	if err := b.refuseCopy(); err != nil {
+func newCopier(ctx context.Context, b *Backend, report pace.ProgressFunc) (*copier, error) {
+	if err := b.trust().RefuseCopy(); err != nil {
 		return nil, err
 	}
 	sizes := b.Sizes()
@@ -109,7 +86,7 @@ func (b *Backend) newCopier(ctx context.Context, report pace.ProgressFunc) (*cop
 	if err != nil {
 		return nil, err
 	}
-	if err := b.checkRoom(size); err != nil {
+	if err := b.cfg.checkRoom(size); err != nil {
 		return nil, err
 	}
 	if report == nil {
@@ -127,120 +104,13 @@ func (b *Backend) newCopier(ctx context.Context, report pace.ProgressFunc) (*cop
 	return c, nil
 }
 
-// copyBytes predicts the size of a copy.
-func (b *Backend) copyBytes(ctx context.Context) (int64, error) {
-	sizes := b.Sizes()
-	fill, err := b.Sample(ctx, nil)
-	return int64(fill.Copy*float64(sizes.Live())) + sizes.Pending, err
-}
-
-// DiskForCopy returns the free disk space that a copy of the given size needs.
-func DiskForCopy(copyBytes int64) int64 { return copyBytes + copySpare }
-
-func (b *Backend) checkRoom(bytes int64) error {
-	dir := filepath.Dir(b.cfg.Path)
-	free, err := b.cfg.FreeBytes(dir)
-	if err != nil {
-		return err
-	}
-	if need := DiskForCopy(bytes); free < need {
-		return &SpaceError{Dir: dir, NeededBytes: need, FreeBytes: free}
-	}
-	return nil
-}
-
-// stillHasRoom returns an error if the disk has too little free space to continue the copy: the store still
-// needs space for its own writes. left is the size of the part that is not copied yet, in bytes.
-func (b *Backend) stillHasRoom(left int64) error {
-	dir := filepath.Dir(b.cfg.Path)
-	free, err := b.cfg.FreeBytes(dir)
-	if err == nil && free < copyLeast {
-		return &SpaceError{Dir: dir, NeededBytes: DiskForCopy(left), FreeBytes: free}
-	}
-	return err
-}
-
-func (c *copier) create() (err error) {
-	f, err := vfs.CreateTemp(dirAndName(c.b.cfg.Path))
-	if err != nil {
-		return err
-	}
-	c.file, c.path = f, f.Name()
-	hasPages := false
-	err = catch(func() (err error) {
-		hasPages, err = c.listBuckets()
-		return err
-	})
-	c.b.cfg.step("create", c.path)
-	switch {
-	case err != nil:
-	case hasPages:
-		c.loader = boltfile.NewLoader(f, newPageBytes)
-	default:
-		err = c.open()
-	}
-	if err != nil {
-		c.discard()
-	}
-	return err
-}
-
-// finishLoading completes the file that the loader has written, and opens it as a bbolt database.
-func (c *copier) finishLoading() error {
-	if err := c.loader.Finish(schema.Key.Name()); err != nil {
-		return err
-	}
-	c.loader = nil
-	return c.open()
-}
-
-// open opens the new file as a bbolt database. Its pages are checked later, by verify.
-func (c *copier) open() (err error) {
-	cfg := c.b.cfg
-	cfg.Path, cfg.fresh = c.path, true
-	cfg.InitialMmapBytes = max(cfg.InitialMmapBytes, 8*c.total)
-	cfg.NoSync = true // the file is written back after each piece and synced at the end
-	if c.newDB, err = openBolt(c.path, &cfg); err != nil {
-		return err
-	}
-	c.newDB.NoGrowSync = true
-	return nil
-}
-
-// dirAndName returns the directory and the name pattern for a temporary file next to the file at path.
-func dirAndName(path string) (dir, pattern string) {
-	return filepath.Dir(path), filepath.Base(path) + tempInfix + "*"
-}
-
 // stop ends the copying, but keeps the file.
 func (c *copier) stop() {
 	c.b.journals.remove(c.journal)
-	c.ahead.Close()
+	c.revisions.Close()
+	c.others.Close()
 	c.job.Close()
 	c.debt.Close()
-}
-
-// discard closes everything that the copier still owns and removes the file.
-func (c *copier) discard() {
-	var err error
-	if c.newDB != nil {
-		// The size passed to closeMapped must not exceed the memory map. The map is larger than c.total;
-		// see open.
-		size := int64(0)
-		if info, statErr := c.file.Stat(); statErr == nil {
-			size = min(info.Size(), c.total)
-		}
-		err = closeMapped(c.newDB, size, c.b.reaper.pause)
-	}
-	if c.path != "" {
-		err = errors.Join(err, os.Remove(c.path))
-	}
-	c.b.reaper.opened()
-	c.b.reaper.release(c.file)
-	if err != nil {
-		c.b.cfg.Logger.Warn("could not remove a temporary copy of the database",
-			zap.String("path", c.path), zap.Error(err))
-	}
 }
 
 // listBuckets lists all buckets except schema.Key, and sets loadUpTo. It also reports whether schema.Key is large
@@ -273,17 +143,17 @@ func (c *copier) copyAndCatchUp(phase, chasePhase string) error {
 		if atEnd {
 			phase = chasePhase
 		}
-		all := max(c.total, c.copied)
+		all := max(c.total, c.copied())
 		if phase != "" {
-			c.report(phase, c.copied, all)
+			c.report(phase, c.copied(), all)
 		}
-		c.job.Progress(copyPart * float64(c.copied) / float64(max(all, 1)))
+		c.job.Progress(copyPart * float64(c.copied()) / float64(max(all, 1)))
 		if atEnd {
 			if rounds++; moved+c.journal.waiting() <= smallRest || rounds == maxRounds {
 				return nil
 			}
 		}
-		if err := c.b.stillHasRoom(max(0, c.total-c.copied)); err != nil {
+		if err := c.b.cfg.stillHasRoom(max(0, c.total-c.copied())); err != nil {
 			return err
 		}
 		if err := c.job.Rest(c.ctx); err != nil {
@@ -300,11 +170,11 @@ func (c *copier) piece() (moved int, atEnd bool, err error) {
 		return 0, false, err
 	}
 	defer source.unref()
-	before := c.copied
+	before := c.copied()
 	if moved, atEnd, err = c.write(source); err == nil {
-		err = c.b.writeCache(c.job, source, before, c.copied)
+		err = c.b.cfg.writeCache(c.job, source, before, c.copied())
 	}
-	c.journal.reached(c.lastRevision, len(c.backlog))
+	c.journal.reached(c.revisions.Last(), len(c.backlog))
 	return moved, atEnd, err
 }
 
@@ -352,7 +222,7 @@ func (c *copier) catchUpWith(source *sharedTx) error {
 		}
 	}
 	c.equal = source.version()
-	c.journal.reached(c.lastRevision, len(c.backlog))
+	c.journal.reached(c.revisions.Last(), len(c.backlog))
 	return c.journal.dropped()
 }
 
@@ -361,7 +231,7 @@ func (c *copier) write(source *sharedTx) (moved int, atEnd bool, err error) {
 	if err := c.ctx.Err(); err != nil {
 		return 0, false, context.Cause(c.ctx)
 	}
-	before := c.copied
+	before := c.copied()
 	err = c.catch(func() (err error) {
 		if c.loader != nil {
 			moved, err = c.loadFrom(source)
@@ -378,7 +248,7 @@ func (c *copier) write(source *sharedTx) (moved int, atEnd bool, err error) {
 	if err := c.journal.dropped(); err != nil {
 		return 0, false, err
 	}
-	if c.debt.Pay((c.copied - before) / copyLead); atEnd {
+	if c.debt.Pay((c.copied() - before) / copyLead); atEnd {
 		c.debt.Round()
 	}
 	return moved, atEnd, vfs.StartWriteBack(c.file) // the disk writes this piece while the job rests
@@ -386,31 +256,20 @@ func (c *copier) write(source *sharedTx) (moved int, atEnd bool, err error) {
 
 // loadFrom passes the next revisions to the loader. After the last one, it completes the file.
 func (c *copier) loadFrom(source *sharedTx) (moved int, err error) {
-	budget := c.job.Size()
-	cursor := source.buckets[schema.Key].Cursor()
-	k, v := seekAfter(cursor, c.lastRevision)
-	warm := source.warmer(true).prefetching(&c.ahead, cursor.Bucket())
-	var last []byte
-	for ; k != nil && budget > 0; k, v = cursor.Next() {
-		if v == nil {
-			return 0, boltfile.Corruptf("unexpected bucket %q in bucket %s", k, schema.Key.Name())
+	from := &c.revisions
+	for from.Resume(source.buckets[schema.Key], source.file, c.job.Size()); from.InPiece(); from.Next() {
+		if from.Value == nil {
+			return 0, boltfile.Corruptf("unexpected bucket %q in bucket %s", from.Key, schema.Key.Name())
 		}
-		warm.pass(k, v)
-		c.loader.Add(k, v)
-		last = k
+		c.loader.Add(from.Key, from.Value)
 		moved++
-		budget -= len(k) + len(v) + keyOverhead
-		c.copied += int64(len(k) + len(v))
-	}
-	if last != nil {
-		c.lastRevision = append(c.lastRevision[:0], last...)
 	}
 	if err := c.loader.Flush(); err != nil {
 		return 0, err
 	}
 	// The loader cannot delete, so a full journal stops compactions until its end. Near the quota, they cannot wait.
-	blocks := c.journal.full() && c.b.room() < c.total-c.copied
-	if k == nil || blocks || bytes.Compare(k, c.loadUpTo) > 0 {
+	blocks := c.journal.full() && c.b.room() < c.total-c.copied()
+	if from.AtEnd() || blocks || bytes.Compare(from.Key, c.loadUpTo) > 0 {
 		err = c.finishLoading()
 	}
 	return moved, err
@@ -435,38 +294,34 @@ func (c *copier) update(source *sharedTx, tx *bolt.Tx) (moved int, atEnd bool, e
 	return moved + copied, atEnd, err
 }
 
+// copyFrom copies about budget bytes of the keys that were not copied yet, bucket by bucket. It does not read ahead,
+// because the loader usually leaves only the small buckets and the newest revisions.
 func (c *copier) copyFrom(source *sharedTx, tx *bolt.Tx, budget int) (moved int, atEnd bool, err error) {
-	for {
-		name, last := c.bucketAt(c.bucketIndex), &c.lastKey
-		if c.bucketIndex == len(c.buckets) {
-			last = &c.lastRevision
+	for ; ; c.bucketIndex++ {
+		name, from := []byte(c.bucketAt(c.bucketIndex)), &c.others
+		isLast := c.bucketIndex == len(c.buckets)
+		if isLast {
+			from = &c.revisions
 		}
-		to, err := tx.CreateBucketIfNotExists([]byte(name))
+		to, err := tx.CreateBucketIfNotExists(name)
 		if err != nil {
 			return moved, false, err
 		}
 		to.FillPercent = boltfile.KeyFill
-		cursor := source.tx.Bucket([]byte(name)).Cursor()
-		for k, v := seekAfter(cursor, *last); k != nil; k, v = cursor.Next() {
-			if budget <= 0 {
-				return moved, false, nil
+		for from.Resume(source.tx.Bucket(name), nil, budget); from.InPiece(); from.Next() {
+			if from.Value == nil {
+				return moved, false, boltfile.Corruptf("unexpected bucket %q in bucket %s", from.Key, name)
 			}
-			if v == nil {
-				return moved, false, boltfile.Corruptf("unexpected bucket %q in bucket %s", k, name)
-			}
-			if err := to.Put(k, v); err != nil {
+			if err := to.Put(from.Key, from.Value); err != nil {
 				return moved, false, err
 			}
-			*last = append((*last)[:0], k...)
 			moved++
-			budget -= len(k) + len(v) + keyOverhead
-			c.copied += int64(len(k) + len(v))
 		}
-		if c.bucketIndex == len(c.buckets) {
-			return moved, true, nil
+		if isLast || !from.AtEnd() {
+			return moved, from.AtEnd(), nil
 		}
-		c.bucketIndex++
-		c.lastKey = nil
+		budget = from.Budget
+		from.Rewind()
 	}
 }
 
@@ -478,17 +333,6 @@ func (c *copier) bucketAt(position int) string {
 	return schema.Key.Name()
 }
 
-func seekAfter(c *bolt.Cursor, last []byte) (k, v []byte) {
-	if last == nil {
-		return c.First()
-	}
-	k, v = c.Seek(last)
-	if bytes.Equal(k, last) {
-		return c.Next()
-	}
-	return k, v
-}
-
 // replay copies a changed key from source to tx. If source does not have the key, replay deletes it from
 // tx.
 func replay(source *sharedTx, tx *bolt.Tx, t touch) error {
@@ -497,5 +341,5 @@ func replay(source *sharedTx, tx *bolt.Tx, t touch) error {
 		o.Value = from.Get(o.Key)
 	}
 	o.Delete = o.Value == nil
-	return writeOp(tx, o)
+	return dbfile.Write(tx, o)
 }

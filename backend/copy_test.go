@@ -11,6 +11,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
@@ -187,7 +188,7 @@ func TestDeletionWhileLevelling(t *testing.T) {
 	b := open(t, Config{NoSync: true})
 	defer closeAndCheck(t, b)
 	ctx := &onAsk{context.Background(), func() {}}
-	c, err := b.newCopier(ctx, nil)
+	c, err := newCopier(ctx, b, nil)
 	must(t, err)
 	defer c.discard()
 	defer c.stop()
@@ -198,7 +199,7 @@ func TestDeletionWhileLevelling(t *testing.T) {
 	flush(t, b)
 	deleted := false
 	ctx.fn = func() {
-		if !deleted && len(c.lastRevision) > 0 && bytes.Compare(c.lastRevision, revKey(revisions-1)) < 0 {
+		if !deleted && len(c.revisions.Last()) > 0 && bytes.Compare(c.revisions.Last(), revKey(revisions-1)) < 0 {
 			deleted = true
 			background(t, b, []Op{{Bucket: schema.Key, Key: revKey(revisions - 1), Delete: true}})
 		}
@@ -242,7 +243,7 @@ func TestCopyNeedsRoomForLivePagesOnly(t *testing.T) {
 	free++
 	result, err := b.Defrag(context.Background(), DefragOptions{})
 	must(t, err)
-	if max(result.SizeAfter-packed, packed-result.SizeAfter) > int64(6*newPageBytes) {
+	if max(result.SizeAfter-packed, packed-result.SizeAfter) > int64(6*dbfile.NewPageBytes) {
 		t.Errorf("expected a file of about %d bytes, got %d", packed, result.SizeAfter)
 	}
 }
@@ -261,7 +262,7 @@ func TestCopyIsGivenUp(t *testing.T) {
 	if !errors.Is(err, ErrNoDiskSpace) {
 		t.Errorf("with space that went: %v", err)
 	}
-	if left, _ := filepath.Glob(b.Path() + tempInfix + "*"); len(left) > 0 {
+	if left, _ := filepath.Glob(b.Path() + dbfile.TempInfix + "*"); len(left) > 0 {
 		t.Errorf("%v was left", left)
 	}
 }

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
 // DefragOptions configures Defrag.
@@ -20,7 +23,7 @@ type DefragOptions struct {
 	// and the estimated total. It must return quickly.
 	Progress pace.ProgressFunc
 	// MayGrowTo, if positive, is the size up to which the file may grow. A copy can be larger than the original; see
-	// repack.go. If it also exceeds this size, it is discarded, and the old file stays.
+	// Backend.repack. If it also exceeds this size, it is discarded, and the old file stays.
 	MayGrowTo int64
 }
 
@@ -76,24 +79,31 @@ type defrag struct {
 	result    DefragResult
 }
 
+// run goes through the phases. Commits continue during all but the last one.
 func (d *defrag) run(ctx context.Context, opts DefragOptions) (err error) {
 	d.result.SizeBefore = d.b.Sizes().File
-	if d.copier, err = d.b.newCopier(ctx, opts.Progress); err != nil {
+	if d.copier, err = newCopier(ctx, d.b, opts.Progress); err != nil {
 		return err
 	}
 	defer d.discard()
 	defer d.stop()
+
+	// 1. Copy all pairs, and then those that have changed meanwhile, until few changes are left.
 	d.b.cfg.step("copy", d.path)
 	if err := d.copyAndCatchUp("copy", "catch up"); err != nil {
 		return err
 	}
+
+	// 2. Verify that the copy is sound, and equal to the original.
 	d.b.cfg.step("verify", d.path)
 	if err := d.verify(); err != nil {
 		return err
 	}
+
+	// 3. Catch up once more, and sync, so that the last phase has little to write.
 	d.b.cfg.step("sync", d.path)
 	d.journal.ending.Store(true)
-	if err := d.copyAndCatchUp("swap", "swap"); err != nil { // copies changes made during the last part of the verification
+	if err := d.copyAndCatchUp("swap", "swap"); err != nil {
 		return err
 	}
 	if !d.b.cfg.NoSync {
@@ -101,7 +111,9 @@ func (d *defrag) run(ctx context.Context, opts DefragOptions) (err error) {
 			return err
 		}
 	}
-	d.report("swap", d.copied, d.copied)
+
+	// 4. Between two commits, copy the last changes, and swap the files.
+	d.report("swap", d.copied(), d.copied())
 	return d.b.pipeline.exclusively(d.ctx, d.finish)
 }
 
@@ -150,7 +162,7 @@ func (d *defrag) finish() error {
 	d.b.cfg.step("swap", d.path)
 	target := d.newDB
 	d.newDB = nil // swap takes ownership, even if it returns an error
-	err = d.b.swap(target, d.path, nil)
+	err = d.b.swap(target, d.path, sameState)
 	if err == nil || errors.Is(err, ErrDirectorySync) {
 		d.path = "" // the file was renamed, so discard must not remove it
 	}
@@ -165,7 +177,7 @@ func (d *defrag) finish() error {
 // ended completes the result. paused is the time at which finish began.
 func (d *defrag) ended(paused time.Time) {
 	d.result.SizeAfter = d.b.Sizes().File
-	d.result.BytesCopied = d.copied
+	d.result.BytesCopied = d.copied()
 	d.result.LongestPause = time.Since(paused)
 	d.result.Duration = time.Since(d.started)
 	// The level is debug because the caller logs the result too.
@@ -180,5 +192,65 @@ func (d *defrag) truncate(size int64) error {
 	if err != nil || info.Size() <= size {
 		return err
 	}
-	return cutMapped(d.path, size)
+	return dbfile.CutMapped(d.path, size)
+}
+
+// defragSlot ensures that only one defragmentation runs at a time, and lets other calls cancel it.
+type defragSlot struct {
+	mu struct {
+		sync.Mutex
+		cancel context.CancelCauseFunc // nil if no defragmentation is running
+		done   chan struct{}
+	}
+}
+
+func (s *defragSlot) begin(ctx context.Context) (_ context.Context, release func(), err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.cancel != nil {
+		return nil, nil, ErrBusy
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	done := make(chan struct{})
+	s.mu.cancel, s.mu.done = cancel, done
+	return ctx, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		cancel(nil)
+		s.mu.cancel = nil
+		close(done)
+	}, nil
+}
+
+// awaitEnd waits for the end of the running defragmentation, if any.
+func (s *defragSlot) awaitEnd(ctx context.Context) error {
+	s.mu.Lock()
+	done := s.mu.done
+	s.mu.Unlock()
+	if done == nil {
+		return nil
+	}
+	return routine.Await(ctx, done)
+}
+
+// takeOver cancels the running defragmentation, if any, and waits for its end. No other
+// defragmentation can start until release is called.
+func (s *defragSlot) takeOver(ctx context.Context, why error) (release func(), err error) {
+	for {
+		if _, release, err = s.begin(ctx); err == nil {
+			return release, nil
+		}
+		s.mu.Lock()
+		cancel, done := s.mu.cancel, s.mu.done
+		s.mu.Unlock()
+		if cancel == nil {
+			continue
+		}
+		cancel(why)
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
 }

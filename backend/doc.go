@@ -1,7 +1,44 @@
 // Package backend stores the state of one member in a bbolt file. Writes go through a pipeline, so that
 // no request ever blocks on bbolt. Package schema documents the buckets, keys and values in the file.
 //
-// # A worked example
+// # Order of reading
+//
+// backend.go and config.go open and close the file. Each part then builds on the ones above it:
+//
+//	write             write.go              what the apply goroutine calls
+//	                  batch.go              changes in memory
+//	                  pipeline.go           the two batches
+//	                  committer.go          the goroutine that decides when to commit
+//	                  commit.go             one bbolt transaction; commit_failure.go if it fails
+//	read              view.go               the file and the batches together
+//	                  shared_tx.go          read transactions and their files; reaper.go closes them
+//	compaction        compaction.go         deleting revisions in pieces
+//	defragmentation   defrag.go             the four phases, in defrag.run
+//	                  copy.go               copying a database that changes; copy_file.go has the new file
+//	                  copy_journal.go       the keys that change meanwhile
+//	                  copy_verify.go        comparing the copy with the original
+//	                  swap.go               switching to another file
+//	quota             sizes.go              what the file takes; sample.go predicts what a copy would take
+//	                  quota.go              making writes wait for pages that are about to become free
+//	snapshot          snapshot.go           sending the file
+//	                  snapshot_slow.go      moving a slow reader to a copy; hash.go has the same problem
+//	                  snapshot_compact.go   sending a defragmented copy
+//	                  replace.go            installing a file that was received
+//
+// The other files can be skipped, and so can the packages below this one. This is enough to know of them:
+//
+//   - Long work proceeds in pieces. A pace.Job gives the Size of the next piece, and a Rest after it. If the work
+//     falls behind the writes of clients, its pace.Debt delays them.
+//   - Package dbfile opens, locks and maps files. A dbfile.Cursor scans a bucket in pieces, each of which may use
+//     another transaction: Resume continues after the last key, and InPiece holds until the budget or the bucket ends.
+//     dbfile.Catch turns bbolt's panic on a damaged page into an error that matches ErrCorrupt.
+//   - Package integrity knows whether the data can be trusted (trust.go). An integrity.Scrubber compares the file with
+//     its checksums, piece by piece, so that no copy passes damage on.
+//   - Package boltfile reads and writes pages in bbolt's format, without bbolt.
+//
+// Calls of Config.step only let tests interrupt the work. The small buckets are all buckets except Key.
+//
+// # Writes
 //
 // A log entry is durable in the raft log before it is applied, so the file is only a checkpoint of the
 // applied state. The apply goroutine passes the effects of one log entry at a time to the backend:
@@ -43,10 +80,13 @@
 // and shares no lock with the committer. Closing the last View of an old transaction does not close
 // the transaction itself, because that takes bbolt's locks; a separate goroutine, the reaper, does it.
 //
-// The file may be larger than memory. Scans therefore read ahead through the file descriptor
-// (warmer.go). The memory map would load one page per page fault, and Go cannot run another
-// goroutine on that processor during a page fault. Long scans of a large file also use a Prefetcher,
-// which finds their pages in the branches, wherever they are in the file. cold.go avoids the page faults of Get.
+// bbolt never changes a page in place, and cannot reuse an old page while a transaction may read it: the transaction
+// pins its pages. So long work takes a new transaction for each piece (Backend.pin), or the file would grow.
+//
+// # Compaction
+//
+// A compaction deletes old revisions through BackgroundPiece. The committer adds these deletions to its next
+// transaction. They free pages for later writes, but do not make the file smaller.
 //
 // # Defragmentation
 //
@@ -75,6 +115,11 @@
 //     closed, because freeing gigabytes at once would block the file system's journal, and with it
 //     the syncs of the raft log.
 //
+// # Quota
+//
+// The backend refuses no write; package quota does, by the result of QuotaBytes. But while a compaction is about to
+// free pages, AwaitRoom lets writes wait for them, instead of growing the file up to the quota.
+//
 // # Snapshots and hashes
 //
 // A Snapshot is read from the file. The reader gets its first byte at once, and no disk space is
@@ -90,16 +135,27 @@
 // copy is complete, and the copy needs disk space, so this is not the default.
 //
 // Defragmentations, snapshots, hashes and the Census work in pieces whose size and frequency
-// package pace controls. None of them holds a lock that a request needs. Compactions delete old
-// revisions through the method BackgroundPiece.
-//
-// # Damage
-//
-// A page that makes bbolt panic leads to an error that matches ErrCorrupt, and the backend remembers it (damage.go).
-// Copies and Verify also compare the file with checksums (file_check.go), and a seal keeps these while the member is
-// stopped (seal.go).
+// package pace controls. None of them holds a lock that a request needs.
 //
 // # Lock order
 //
-// pipeline.mu, then journal.mu, then reaper.mu. No lock is held during a call to bbolt or to the disk.
+// A goroutine that holds a lock takes only those that are indented below it:
+//
+//	pipeline.mu
+//	    journals.mu
+//	        journal.mu
+//	    reaper.mu
+//	    the lock of the pace.Governor
+//	Snapshot.once
+//	    Snapshot.source
+//	        Snapshot.check
+//	        namelessFiles.mu
+//	        reaper.mu
+//	defragSlot.mu
+//	jobs.mu
+//	Packing.mu
+//
+// The locks of a Snapshot are held while it reads from the disk, and namelessFiles.mu while it asks for the sizes of
+// files. Writes need pipeline.mu, so it is not held during a commit. Only swap calls bbolt with it, to read the
+// statistics and the last revision of the new file.
 package backend

@@ -3,10 +3,9 @@ package backend
 import (
 	"errors"
 	"fmt"
-	"syscall"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 )
 
 var (
@@ -26,7 +25,7 @@ var (
 	// ErrNoPage is returned for a page number beyond the end of the file.
 	ErrNoPage = boltfile.ErrNoPage
 	// ErrLocked matches every LockedError.
-	ErrLocked = errors.New("backend: file is locked by another process")
+	ErrLocked = dbfile.ErrLocked
 )
 
 // SpaceError reports that a copy of the database does not fit on the disk.
@@ -47,38 +46,3 @@ func (e *SpaceError) Figures() string {
 }
 
 func (e *SpaceError) Is(target error) bool { return target == ErrNoDiskSpace }
-
-// LockedError reports that a file could not be opened because another process holds its lock. PID
-// is 0 if that process could not be determined.
-type LockedError struct {
-	Path    string
-	PID     int
-	Command string
-}
-
-func (e *LockedError) Error() string {
-	if e.PID == 0 {
-		return fmt.Sprintf("backend: %s is locked by another process", e.Path)
-	}
-	return fmt.Sprintf("backend: %s is locked by process %d (%s)", e.Path, e.PID, e.Command)
-}
-
-func (e *LockedError) Is(target error) bool { return target == ErrLocked }
-
-// errInDoubt marks a commit that failed so late that, after a crash, the file may contain either
-// the new or the previous state.
-var errInDoubt = errors.New("backend: the file may or may not hold the last transaction")
-
-// isPermanent reports whether retrying a failed commit is pointless. After all other errors, such
-// as a full disk or an I/O error, the batch is kept and the commit is retried. Nothing is lost,
-// because the log still has the entries.
-//
-// Retrying is safe if pages could not be written or synced. bbolt has rolled back the transaction,
-// so its pages are free and will be written again, and the pages of the last durable state are
-// untouched. Retrying is not safe if the meta page could not be synced; see afterFailedCommit.
-func isPermanent(err error) bool {
-	if errors.Is(err, ErrCorrupt) || errors.Is(err, errInDoubt) {
-		return true
-	}
-	return errors.Is(err, syscall.EBADF) || vfs.IsReadOnly(err)
-}

@@ -3,21 +3,13 @@ package backend
 import (
 	"context"
 	"errors"
-	"hash/crc32"
 	"sync"
 
-	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
-
-// hashCheckEvery is the number of keys after which a long scan checks its context.
-const hashCheckEvery = 4096
-
-// hashSizes limits the size of one piece of a hash, in bytes of keys and values.
-var hashSizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
 
 // Hash returns the same value as etcd's Maintenance.Hash: a CRC-32C over the name, keys and values
 // of every bucket in order, including pending writes. It omits the applied index and term, the
@@ -87,8 +79,8 @@ func (b *Backend) hashFile(ctx context.Context, until deriveContext) (uint32, er
 	ctx, stop := until(ctx)
 	defer stop()
 	var sum uint32
-	err = catch(func() (err error) {
-		sum, err = hashBuckets(ctx, b.cfg.Pace, shared.tx, shared.warmer(true), schema.NotCompared)
+	err = dbfile.Catch(func() (err error) {
+		sum, err = dbfile.Hash(ctx, b.cfg.Pace, shared.tx, shared.file, schema.NotCompared)
 		return err
 	})
 	return sum, err
@@ -101,70 +93,6 @@ func (b *Backend) hashCopy(ctx context.Context) (uint32, error) {
 	}
 	b.cfg.step("hash copy", b.cfg.Path)
 	copied := s.source.shared
-	sum, err := hashBuckets(ctx, b.cfg.Pace, copied.tx, copied.warmer(true), schema.NotCompared)
+	sum, err := dbfile.Hash(ctx, b.cfg.Pace, copied.tx, copied.file, schema.NotCompared)
 	return sum, errors.Join(err, s.Close())
-}
-
-// hashBuckets hashes a whole file. It works in pieces, and rests between them for as long as the
-// governor demands. It omits the keys for which skip returns true. If skip returns true for the
-// empty key, the whole bucket is omitted.
-func hashBuckets(ctx context.Context, g *pace.Governor, tx *bolt.Tx, warm *warmer, skip func(bucket, key string) bool) (uint32, error) {
-	h := fileHash{skip: skip, warm: warm, table: crc32.MakeTable(crc32.Castagnoli), buckets: tx.Cursor()}
-	defer h.ahead.Close()
-	h.name, _ = h.buckets.First()
-	job := g.Start(hashSizes)
-	defer job.Close()
-	for {
-		if h.piece(tx, job.Size()); h.name == nil {
-			return h.sum, nil
-		}
-		if err := job.Rest(ctx); err != nil {
-			return 0, err
-		}
-	}
-}
-
-// fileHash is the state of a hash that is being computed.
-type fileHash struct {
-	skip    func(bucket, key string) bool
-	warm    *warmer
-	ahead   Prefetcher
-	table   *crc32.Table
-	sum     uint32
-	buckets *bolt.Cursor
-	name    []byte       // name of the current bucket, nil at the end
-	keys    *bolt.Cursor // cursor in the current bucket, nil before its first key
-}
-
-func (h *fileHash) aheadFor(bucket []byte) *Prefetcher {
-	if string(bucket) != schema.Key.Name() {
-		return nil
-	}
-	return &h.ahead
-}
-
-// piece hashes the next keys and values. budget is their approximate size in bytes.
-func (h *fileHash) piece(tx *bolt.Tx, budget int) {
-	for ; h.name != nil; h.name, _ = h.buckets.Next() {
-		var k, v []byte
-		if h.keys != nil {
-			k, v = h.keys.Next()
-		} else if bucket := tx.Bucket(h.name); bucket != nil && !h.skip(string(h.name), "") {
-			h.sum = crc32.Update(h.sum, h.table, h.name)
-			h.warm.prefetching(h.aheadFor(h.name), bucket)
-			h.keys = bucket.Cursor()
-			k, v = h.keys.First()
-		}
-		for ; k != nil; k, v = h.keys.Next() {
-			h.warm.pass(k, v)
-			if string(h.name) == schema.Key.Name() || !h.skip(string(h.name), string(k)) {
-				h.sum = crc32.Update(h.sum, h.table, k)
-				h.sum = crc32.Update(h.sum, h.table, v)
-			}
-			if budget -= len(k) + len(v) + keyOverhead; budget <= 0 {
-				return
-			}
-		}
-		h.keys = nil
-	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
-	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 )
 
 // The results of Census and Page. Package boltfile documents their fields.
@@ -27,9 +27,6 @@ const (
 	PageFree     = boltfile.PageFree
 )
 
-// censusSizes limits the number of pages in one piece of a census.
-var censusSizes = pace.Sizes{First: 1000, Most: 20000}
-
 // Census visits every page and counts it. It also divides the file into about the given number of parts,
 // the cells, and counts the pages in each. If cells is 0, this is omitted.
 //
@@ -41,7 +38,7 @@ func (b *Backend) Census(ctx context.Context, cells int) (Census, error) {
 		return Census{}, err
 	}
 	defer done()
-	job := b.cfg.Pace.Start(censusSizes)
+	job := b.cfg.Pace.Start(dbfile.CensusSizes)
 	defer job.Close()
 	var counted *boltfile.Counter
 	for of := (*handle)(nil); ; {
@@ -53,7 +50,7 @@ func (b *Backend) Census(ctx context.Context, cells int) (Census, error) {
 			of, counted = shared.handle, boltfile.NewCounter(cells)
 		}
 		whole := false
-		err = catch(func() (err error) {
+		err = dbfile.Catch(func() (err error) {
 			whole, err = counted.Piece(shared.tx, shared.file, job.Size())
 			return err
 		})
@@ -85,7 +82,7 @@ func (b *Backend) Page(ctx context.Context, id uint64, skip, limit int) (Page, e
 	}
 	defer shared.unref()
 	var page Page
-	err = catch(func() (err error) {
+	err = dbfile.Catch(func() (err error) {
 		page, err = boltfile.Show(ctx, shared.tx, shared.file, id, skip, limit)
 		return err
 	})

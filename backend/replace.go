@@ -1,96 +1,18 @@
 package backend
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"sync"
 
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
+	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
-
-// ErrDirectorySync marks a replacement of the file that has taken place, but may not survive a crash. Views show the
-// new file, and commits have failed permanently.
-var ErrDirectorySync = errors.New("backend: the directory could not be synced after a rename")
-
-// swap renames a synced bbolt file over the backend's file and switches to it. It runs on the
-// committer goroutine. It takes ownership of db, even if it returns an error.
-//
-// If db contains the same state as the old file, drop must be nil. Otherwise the pending changes
-// are dropped, and calls that wait for them return the error drop.
-func (b *Backend) swap(db *bolt.DB, from string, drop error) error {
-	h, err := b.newHandle(db)
-	if err != nil {
-		return err
-	}
-	if drop == nil {
-		h.content = b.current.content
-		h.lastCommit.Store(&lastCommit{after: b.state.Load().shared.written})
-	}
-	shared, err := b.prepare(h)
-	if err != nil {
-		h.unref()
-		return err
-	}
-	state := b.StateBytes()
-	if drop != nil {
-		state, err = countState(shared)
-		err = cmp.Or(err, h.learn(shared))
-	}
-	if err == nil && b.cfg.InPlace != nil {
-		err = b.cfg.InPlace()
-	}
-	if err == nil {
-		err = b.takePlace(from)
-	}
-	if err != nil {
-		shared.unref()
-		h.unref()
-		return err
-	}
-	b.sizes.state.Store(state)
-	syncErr := b.cfg.syncDir(filepath.Dir(b.cfg.Path))
-	b.pipeline.mu.Lock()
-	if drop != nil {
-		b.journals.each(func(j *journal) { j.drop(drop) })
-		b.pipeline.dropLocked(drop)
-		b.pipeline.lastAppended.main, b.pipeline.lastAppended.sub = shared.lastRevision()
-	}
-	old := b.current
-	b.current, b.lastFailure = h, failedCommit{}
-	b.noteReplacement(shared, drop == nil)
-	b.install(shared)
-	if durable, _ := b.Durable(); syncErr == nil || shared.index < durable {
-		b.durable.Store(&applied{shared.index, shared.term})
-	}
-	if syncErr != nil {
-		// A power failure could leave either file. So the old one must stay complete, the log must keep the entries
-		// that only one of them contains, and no further commit may be reported as durable.
-		old.mayReturn = true
-		syncErr = fmt.Errorf("%w: %w", ErrDirectorySync, syncErr)
-		b.pipeline.failLocked(syncErr)
-	}
-	b.pipeline.mu.Unlock()
-	old.unref()
-	if drop != nil && syncErr == nil {
-		routine.Signal(b.damageChanged)
-		b.unchecked.Store(false)
-		b.SetTrusted(true)
-		b.provenance.Store(int32(Sealed))
-		if err := b.unseal(); err != nil {
-			b.cfg.Logger.Warn("could not remove the record of the old file's damage", zap.Error(err))
-		}
-	}
-	if b.cfg.OnReplace != nil {
-		b.cfg.OnReplace()
-	}
-	return syncErr
-}
 
 // Replace installs newFile, a database received from another member. newFile is renamed to Path and
 // becomes the current state. All pending changes are dropped, and calls that wait for them return
@@ -110,14 +32,14 @@ func (b *Backend) Replace(ctx context.Context, newFile string) error {
 	}
 	defer release()
 	err = b.pipeline.exclusively(ctx, func() error {
-		db, err := openBolt(newFile, &b.cfg)
+		db, err := dbfile.Open(newFile, b.cfg.fileOptions())
 		if err != nil {
 			return err
 		}
 		if err := db.Sync(); err != nil {
 			return errors.Join(err, db.Close())
 		}
-		return b.swap(db, newFile, ErrReplaced)
+		return b.swap(db, newFile, otherState)
 	})
 	if err != nil {
 		return fmt.Errorf("replace %s with %s: %w", b.cfg.Path, newFile, err)
@@ -128,62 +50,106 @@ func (b *Backend) Replace(ctx context.Context, newFile string) error {
 	return nil
 }
 
-// defragSlot ensures that only one defragmentation runs at a time, and lets other calls cancel it.
-type defragSlot struct {
-	mu struct {
-		sync.Mutex
-		cancel context.CancelCauseFunc // nil if no defragmentation is running
-		done   chan struct{}
-	}
+// dropPendingLocked ends the copies of the old state, and drops the changes that were meant for it. next is the state
+// that replaces it. The caller must hold the pipeline's lock.
+func (b *Backend) dropPendingLocked(next *sharedTx) {
+	b.journals.each(func(j *journal) { j.drop(ErrReplaced) })
+	b.pipeline.dropLocked(ErrReplaced)
+	b.pipeline.lastAppended.main, b.pipeline.lastAppended.sub = next.lastRevision()
 }
 
-func (s *defragSlot) begin(ctx context.Context) (_ context.Context, release func(), err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.cancel != nil {
-		return nil, nil, ErrBusy
+// PrepareReplacement prepares a database file for Replace, so that it matches the current position
+// of the log. It replaces the buckets listed in keep with those of the current database. Then it
+// executes the puts in ops.
+//
+// It must be called by the apply goroutine, between two entries. When it returns, the file is
+// synced. It is idempotent: repeating it after a crash produces the same file.
+func (b *Backend) PrepareReplacement(ctx context.Context, file string, keep []schema.Bucket, ops []Op) error {
+	if err := b.Flush(ctx); err != nil {
+		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	done := make(chan struct{})
-	s.mu.cancel, s.mu.done = cancel, done
-	return ctx, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		cancel(nil)
-		s.mu.cancel = nil
-		close(done)
-	}, nil
+	shared, err := b.pin()
+	if err != nil {
+		return err
+	}
+	defer shared.unref()
+	if err := shared.forCheck().CheckSmall(); err != nil { // the new file would hide the damage
+		return err
+	}
+	db, err := dbfile.Open(file, b.cfg.fileOptions())
+	if err != nil {
+		return fmt.Errorf("prepare %s: %w", file, err)
+	}
+	err = db.Update(func(tx *bolt.Tx) error {
+		for _, bucket := range keep {
+			if err := replaceBucket(tx, shared, bucket); err != nil {
+				return err
+			}
+		}
+		for _, op := range ops {
+			to, err := tx.CreateBucketIfNotExists(op.Bucket.Bytes())
+			if err != nil {
+				return err
+			}
+			if err := to.Put(op.Key, op.Value); err != nil {
+				return err
+			}
+		}
+		return integrity.RemoveMark(tx)
+	})
+	if err == nil {
+		err = db.Sync()
+	}
+	if err = errors.Join(err, CloseBolt(db)); err != nil {
+		return fmt.Errorf("prepare %s: %w", file, err)
+	}
+	return nil
 }
 
-// awaitEnd waits for the end of the running defragmentation, if any.
-func (s *defragSlot) awaitEnd(ctx context.Context) error {
-	s.mu.Lock()
-	done := s.mu.done
-	s.mu.Unlock()
-	if done == nil {
+// replaceBucket replaces a bucket with the one in shared. If shared has no such bucket, the bucket is removed.
+func replaceBucket(tx *bolt.Tx, shared *sharedTx, bucket schema.Bucket) error {
+	if tx.Bucket(bucket.Bytes()) != nil {
+		if err := tx.DeleteBucket(bucket.Bytes()); err != nil {
+			return err
+		}
+	}
+	from := shared.buckets[bucket]
+	if from == nil {
 		return nil
 	}
-	return routine.Await(ctx, done)
+	to, err := tx.CreateBucket(bucket.Bytes())
+	if err != nil {
+		return err
+	}
+	return from.ForEach(to.Put)
 }
 
-// takeOver cancels the running defragmentation, if any, and waits for its end. No other
-// defragmentation can start until release is called.
-func (s *defragSlot) takeOver(ctx context.Context, why error) (release func(), err error) {
-	for {
-		if _, release, err = s.begin(ctx); err == nil {
-			return release, nil
-		}
-		s.mu.Lock()
-		cancel, done := s.mu.cancel, s.mu.done
-		s.mu.Unlock()
-		if cancel == nil {
-			continue
-		}
-		cancel(why)
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
+// replayPeriod is a time during which the state is older than it has been before.
+type replayPeriod struct{ ended chan struct{} }
+
+// BeginReplay announces that the apply goroutine is about to install an older state with Replace, and to apply the
+// later entries again. It must call end when it has done so.
+//
+// Until then, Flush blocks, and so do snapshots and hashes, because they would lack acknowledged writes. Begin does not
+// wait for background work, which cannot proceed during a replay.
+func (b *Backend) BeginReplay() (end func()) {
+	r := &replayPeriod{ended: make(chan struct{})}
+	b.replay.Store(r)
+	return func() { close(r.ended) }
+}
+
+// running reports whether the replay has not ended yet. r may be nil.
+func (r *replayPeriod) running() bool { return r != nil && !routine.Closed(r.ended) }
+
+// await blocks until the replay has ended. r may be nil.
+func (r *replayPeriod) await(ctx context.Context) error {
+	if !r.running() {
+		return nil
+	}
+	select {
+	case <-r.ended:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }

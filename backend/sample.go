@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -63,7 +64,7 @@ func (b *Backend) sample(ctx context.Context, use func(boltfile.Sample, *sharedT
 		return err
 	}
 	defer shared.unref()
-	return catch(func() error {
+	return dbfile.Catch(func() error {
 		s, err := boltfile.TakeSample(ctx, shared.tx, shared.file, schema.Key.Name())
 		if err != nil {
 			return err
@@ -153,4 +154,11 @@ func (p *Packing) unusedPerHead(rev int64) float64 {
 		p.unused[step] = unused / heads
 	}
 	return p.unused[step]
+}
+
+// copyBytes predicts the size of a copy.
+func (b *Backend) copyBytes(ctx context.Context) (int64, error) {
+	sizes := b.Sizes()
+	fill, err := b.Sample(ctx, nil)
+	return int64(fill.Copy*float64(sizes.Live())) + sizes.Pending, err
 }

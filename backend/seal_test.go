@@ -11,6 +11,8 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
@@ -46,7 +48,7 @@ func startFrom(t *testing.T, cfg Config) (b *Backend, quick bool) {
 	cfg.Walked = file.Walk()
 	cfg.largeBytes = 1
 	b = open(t, cfg)
-	return b, b.unchecked.Load()
+	return b, b.trust().PagesUnchecked()
 }
 
 // changePage calls change with the page that contains a text, which must not be on an overflow page.
@@ -55,11 +57,11 @@ func changePage(t *testing.T, path, text string, change func(page []byte)) {
 	data, err := os.ReadFile(path)
 	must(t, err)
 	at := bytes.Index(data, []byte(text))
-	at -= at % newPageBytes
-	if at < 0 || binary.LittleEndian.Uint64(data[at:]) != uint64(at/newPageBytes) {
+	at -= at % dbfile.NewPageBytes
+	if at < 0 || binary.LittleEndian.Uint64(data[at:]) != uint64(at/dbfile.NewPageBytes) {
 		t.Fatalf("%q is not on the first page of a leaf", text)
 	}
-	change(data[at : at+newPageBytes])
+	change(data[at : at+dbfile.NewPageBytes])
 	must(t, os.WriteFile(path, data, 0o600))
 }
 
@@ -74,7 +76,7 @@ func TestSeal(t *testing.T) {
 	if !quick || dumpNow(t, b) != content {
 		t.Fatalf("the start has used the seal: %v; otherwise, the content has changed", quick)
 	}
-	if _, err := os.Stat(sealPath(path)); err == nil {
+	if _, err := os.Stat(integrity.SealPath(path)); err == nil {
 		t.Error("the seal is still there, so a crash at a damaged page would repeat itself")
 	}
 	pieces := 0
@@ -101,7 +103,9 @@ func TestBrokenSeal(t *testing.T) {
 		},
 		"the free list is damaged":     func(t *testing.T, path string) { flipInFreeList(t, path, 16) },
 		"its header claims more pages": func(t *testing.T, path string) { flipInFreeList(t, path, 12) },
-		"the seal is cut off":          func(t *testing.T, path string) { must(t, os.Truncate(sealPath(path), 20)) },
+		"the seal is cut off": func(t *testing.T, path string) {
+			must(t, os.Truncate(integrity.SealPath(path), 20))
+		},
 		"a crash": func(t *testing.T, path string) {
 			b, _ := startFrom(t, Config{Path: path})
 			b.Abandon()
@@ -162,19 +166,19 @@ func TestScanOfSealedFile(t *testing.T) {
 // flipInFreeList flips a bit at an offset in the stored free list of a sealed file.
 func flipInFreeList(t *testing.T, path string, offset int) {
 	var transaction, root, pages, list int
-	_, err := fmt.Sscanf(readSeal(path).FreeList, "transaction %d, root %d, %d pages, free list on page %d",
+	_, err := fmt.Sscanf(integrity.ReadSeal(path).FreeList, "transaction %d, root %d, %d pages, free list on page %d",
 		&transaction, &root, &pages, &list)
 	must(t, err)
 	data, err := os.ReadFile(path)
 	must(t, err)
-	data[list*newPageBytes+offset] ^= 1
+	data[list*dbfile.NewPageBytes+offset] ^= 1
 	must(t, os.WriteFile(path, data, 0o600))
 }
 
 func TestSealOfEarlierRelease(t *testing.T) {
 	path, _ := sealed(t)
-	line, _, _ := strings.Cut(readSeal(path).FreeList, "\n")
-	must(t, os.WriteFile(sealPath(path), []byte(line+"\n"), 0o600))
+	line, _, _ := strings.Cut(integrity.ReadSeal(path).FreeList, "\n")
+	must(t, os.WriteFile(integrity.SealPath(path), []byte(line+"\n"), 0o600))
 	b, quick := startFrom(t, Config{Path: path})
 	if !quick {
 		t.Error("the start has read all pages")
@@ -188,10 +192,10 @@ func TestDamagedLastLeafOfSealedFile(t *testing.T) {
 	data, err := os.ReadFile(path)
 	must(t, err)
 	at := bytes.Index(data, []byte("<2999>"))
-	for at -= at % newPageBytes; binary.LittleEndian.Uint64(data[at:]) != uint64(at/newPageBytes); {
-		at -= newPageBytes
+	for at -= at % dbfile.NewPageBytes; binary.LittleEndian.Uint64(data[at:]) != uint64(at/dbfile.NewPageBytes); {
+		at -= dbfile.NewPageBytes
 	}
-	clear(data[at : at+newPageBytes])
+	clear(data[at : at+dbfile.NewPageBytes])
 	must(t, os.WriteFile(path, data, 0o600))
 	file, err := OpenSealed(t.Context(), path)
 	must(t, err)

@@ -3,19 +3,15 @@ package backend
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"os"
+	"math"
 	"sync"
 	"time"
 
-	bolt "go.etcd.io/bbolt"
-	"go.uber.org/zap"
-
-	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -33,8 +29,12 @@ type Snapshot struct {
 	size        int64
 	index, term uint64
 	head        []byte // meta pages of the snapshot; the meta pages in the file belong to a newer state
-	compact     bool
-	check       snapshotCheck
+
+	// check compares the state with its checksums while it is read. The stream and the move to a copy both advance it.
+	check struct {
+		sync.Mutex
+		*integrity.Scrubber
+	}
 
 	// source is the file that the snapshot is read from. It changes at most once, from the database
 	// to the copy. Reads hold the lock shared.
@@ -49,39 +49,6 @@ type Snapshot struct {
 	joined chan struct{}
 }
 
-// Snapshots and hashes start by reading the database file. Until they end, bbolt cannot reuse the
-// pages of the state that they read, so the file may grow. To release the pages, they can continue
-// with a copy of this state.
-//
-// Every 20 seconds (pinLimit), awaitHeld checks whether the pages that bbolt cannot reuse amount to
-// a quarter of the state (1/heldShare). If so, the copy is made. Before the first check, there is
-// enough time to read a gigabyte while requests are served. Slow reading alone is no reason for a
-// copy: if little changes, bbolt loses few pages, while a copy takes as much disk space as the
-// state. The copy is made at once if these pages amount to a quarter of the room below the quota.
-const (
-	pinLimit  = 20 * time.Second
-	heldLook  = 200 * time.Millisecond
-	heldShare = 4
-)
-
-// awaitHeld blocks until a snapshot or a hash should continue with a copy, because it keeps bbolt
-// from reusing too many pages. size is the size of the state that it reads, in bytes.
-func (b *Backend) awaitHeld(ctx context.Context, size int64) error {
-	before := b.sizes.held.Load()
-	for waited := heldLook; ; waited += heldLook {
-		if err := routine.Sleep(ctx, heldLook); err != nil {
-			return err
-		}
-		held := b.sizes.held.Load()
-		if waited%pinLimit == 0 && held >= size/heldShare {
-			return nil
-		}
-		if before = min(before, held); held-before > max(b.room(), size/reservePart)/heldShare {
-			return nil
-		}
-	}
-}
-
 // streamSizes limits the number of bytes read at a time. The limit is low while there are requests,
 // because the receiver may process the bytes on the same machine, and nothing paces that work.
 var streamSizes = pace.Sizes{First: 256 << 10, Most: 4 << 20}
@@ -91,10 +58,10 @@ var streamSizes = pace.Sizes{First: 256 << 10, Most: 4 << 20}
 //
 // If the file is damaged, either Snapshot or the read of the snapshot fails with an error that matches ErrCorrupt.
 func (b *Backend) Snapshot(ctx context.Context) (*Snapshot, error) {
-	if err := b.refuseCopy(); err != nil {
+	if err := b.trust().RefuseCopy(); err != nil {
 		return nil, err
 	}
-	return b.snapshot(ctx, !b.cfg.NoChecksums)
+	return b.snapshot(ctx, true)
 }
 
 // UncheckedSnapshot is like Snapshot, but the result includes any damage. It is for keeping a file that is about to be
@@ -108,136 +75,34 @@ func (b *Backend) snapshot(ctx context.Context, checked bool) (*Snapshot, error)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newSnapshot(b, shared)
+	check := integrity.NoScrub()
+	if checked {
+		check = shared.handle.trust.ScrubForSnapshot()
+	}
+	s, err := newSnapshot(b, shared, check)
 	if err != nil {
 		shared.unref()
 		return nil, err
 	}
 	s.source.release = shared.unref
-	if checked {
-		s.check.expected = shared.expectation()
-	}
 	copying, cancel := context.WithCancelCause(context.Background())
 	s.cancel = cancel
 	go s.copyLater(copying)
 	return s, nil
 }
 
-func newSnapshot(b *Backend, shared *sharedTx) (*Snapshot, error) {
+func newSnapshot(b *Backend, shared *sharedTx, check *integrity.Scrubber) (*Snapshot, error) {
 	s := &Snapshot{
 		b: b, size: shared.tx.Size(), index: shared.index, term: shared.term,
 		cancel: func(error) {}, joined: make(chan struct{}),
 	}
 	var err error
-	if s.head, err = headOf(shared.tx); err != nil {
+	if s.head, err = dbfile.MetaPages(shared.tx); err != nil {
 		return nil, err
 	}
 	s.source.from, s.source.shared = shared.file, shared
+	s.check.Scrubber = check
 	b.views.Add(1)
-	return s, nil
-}
-
-// headOf returns the meta pages of a transaction.
-func headOf(tx *bolt.Tx) ([]byte, error) {
-	w := headWriter{want: boltfile.MetaPages * tx.DB().Info().PageSize}
-	if _, err := tx.WriteTo(&w); err != nil && !errors.Is(err, errHead) {
-		return nil, err
-	}
-	return w.head, nil
-}
-
-var errHead = errors.New("the head is complete")
-
-type headWriter struct {
-	head []byte
-	want int
-}
-
-func (w *headWriter) Write(p []byte) (int, error) {
-	if len(w.head) >= w.want {
-		return 0, errHead
-	}
-	w.head = append(w.head, p...)
-	return len(p), nil
-}
-
-// CompactSnapshot copies the state to a separate file without free pages and returns a snapshot
-// that is read from this file. Requests continue to be served.
-//
-// The error is ErrNoDiskSpace if the copy would not fit on the disk. The copy is verified like that
-// of a defragmentation, and the error is ErrCopyDiffers if it is not equal to the original.
-// progress may be nil.
-func (b *Backend) CompactSnapshot(ctx context.Context, progress pace.ProgressFunc) (*Snapshot, error) {
-	ctx, done, err := b.jobs.start(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	c, err := b.newCopier(ctx, progress)
-	if err != nil {
-		return nil, b.blame(ctx, err)
-	}
-	s, err := c.snapshot()
-	c.stop()
-	if err != nil {
-		c.discard()
-		if cause := context.Cause(ctx); cause != nil {
-			err = cause
-		}
-		return nil, fmt.Errorf("snapshot of %s: %w", b.cfg.Path, b.blame(ctx, err))
-	}
-	return s, nil
-}
-
-// snapshot makes the copy and returns a snapshot that is read from it.
-func (c *copier) snapshot() (*Snapshot, error) {
-	c.b.cfg.step("snapshot copy", c.path)
-	if err := c.b.AwaitCommits(c.ctx, c.b.Flush); err != nil {
-		return nil, err
-	}
-	if err := c.copyAndCatchUp("copy", "catch up"); err != nil {
-		return nil, err
-	}
-	// A snapshot ends with a checksum, which is computed from the copy. Without verification, the
-	// checksum would confirm even a damaged copy.
-	c.b.cfg.step("snapshot verify", c.path)
-	if err := c.verify(); err != nil {
-		return nil, err
-	}
-	source, err := c.cut(false)
-	if err != nil {
-		return nil, err
-	}
-	expected := source.expectation()
-	err = c.catchUpWith(source)
-	source.unref()
-	if err != nil {
-		return nil, err
-	}
-	c.b.cfg.step("snapshot done", c.path)
-	// The copy needs no name. If the system cannot remove a mapped file, discard removes it later.
-	if os.Remove(c.path) == nil {
-		c.path = ""
-		c.b.reaper.nameless.add(c.file)
-	}
-	shared, err := sharedTxOf(c.newDB, c.file)
-	if err != nil {
-		return nil, err
-	}
-	s, err := newSnapshot(c.b, shared)
-	if err != nil {
-		_ = shared.tx.Rollback() // an error does not matter, because the caller discards the copy
-		return nil, err
-	}
-	s.compact, shared.written = true, source.written
-	if !c.b.cfg.NoChecksums {
-		s.check.expected = expected
-	}
-	s.source.release = func() {
-		_ = shared.tx.Rollback() // an error loses nothing, because the file is only temporary
-		c.discard()
-	}
-	close(s.joined)
 	return s, nil
 }
 
@@ -288,6 +153,51 @@ func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64) (writt
 	return written, nil
 }
 
+// checkLagBytes is how far the check of a snapshot stays behind its reader.
+//
+// A check before the read would miss damage that occurs in between. A check after the read of a large file would leave
+// the receiver without data for minutes, and read everything from the disk a second time.
+const checkLagBytes = LargeBytes
+
+// readChecked reads a part of the snapshot, and lets the check follow. It returns the last part only after the check is
+// complete, so no receiver gets all of a damaged snapshot.
+func (s *Snapshot) readChecked(ctx context.Context, job *pace.Job, p []byte, offset int64) error {
+	if err := s.readAt(p, offset); err != nil {
+		return err
+	}
+	end := offset + int64(len(p))
+	goal := end - checkLagBytes
+	if end == s.size {
+		goal = math.MaxInt64
+	}
+	for {
+		if reached, err := s.checkPiece(goal, max(len(p), integrity.PieceSizes.Busy)); reached || err != nil {
+			return err
+		}
+		if err := job.Rest(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// checkPiece advances the check, unless it has covered goal bytes, and reports whether it has done so afterwards.
+func (s *Snapshot) checkPiece(goal int64, budget int) (reached bool, err error) {
+	s.source.RLock()
+	defer s.source.RUnlock()
+	c := &s.check
+	c.Lock()
+	defer c.Unlock()
+	switch {
+	case c.Done() || c.Bytes() >= goal:
+		return true, nil
+	case s.source.shared == nil:
+		return false, ErrClosed
+	}
+	err = c.Piece(s.source.shared.forCheck(), budget)
+	return c.Done() || c.Bytes() >= goal, err
+}
+
+// readAt reads a part of the snapshot: the meta pages from memory, and all other pages from the file.
 func (s *Snapshot) readAt(p []byte, offset int64) error {
 	n := 0
 	if offset < int64(len(s.head)) {
@@ -318,86 +228,9 @@ func (s *Snapshot) Close() error {
 		s.b.views.Add(-1)
 		s.source.Lock()
 		defer s.source.Unlock()
-		s.check.close()
+		s.check.Close()
 		s.source.shared = nil
 		s.source.release()
 	})
 	return nil
-}
-
-// copyLater waits until the snapshot keeps bbolt from reusing too many pages. It then moves the
-// snapshot from the database file to a copy. If the copy fails, the snapshot continues to use the
-// database file.
-func (s *Snapshot) copyLater(ctx context.Context) {
-	defer close(s.joined)
-	if s.b.awaitHeld(ctx, s.size) != nil {
-		return
-	}
-	debt, done := s.b.Freeing()
-	defer done(ctx)
-	file, err := s.copyImage(ctx, debt)
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return
-	case err != nil:
-		s.b.cfg.Logger.Warn("could not copy a snapshot that is being read slowly; until the snapshot is closed, "+
-			"the database cannot reuse space and may grow", zap.String("path", s.b.cfg.Path),
-			zap.Int64("size-bytes", s.size), zap.Error(err))
-		return
-	}
-	s.source.Lock()
-	defer s.source.Unlock()
-	s.check.close()
-	s.source.release()
-	s.source.from, s.source.shared = file, nil
-	s.source.release = func() {
-		s.b.reaper.opened()
-		s.b.reaper.release(file)
-	}
-}
-
-// copyImage copies the pages of the snapshot to a temporary file without a name.
-func (s *Snapshot) copyImage(ctx context.Context, debt *pace.Debt) (_ *os.File, err error) {
-	if err := s.b.checkRoom(s.size); err != nil {
-		return nil, err
-	}
-	file, err := vfs.CreateTemp(dirAndName(s.b.cfg.Path))
-	if err != nil {
-		return nil, err
-	}
-	s.b.cfg.step("snapshot image", file.Name())
-	err = os.Remove(file.Name())
-	s.b.reaper.nameless.add(file)
-	defer func() {
-		if err != nil {
-			s.b.reaper.opened()
-			s.b.reaper.release(file)
-		}
-	}()
-	job := s.b.cfg.Pace.Start(copySizes)
-	defer job.Close()
-	buffer := make([]byte, copySizes.Most)
-	for at := int64(0); err == nil && at < s.size; {
-		piece := buffer[:min(int64(job.Size()), s.size-at)]
-		if err = s.readChecked(ctx, job, piece, at); err != nil {
-			break
-		}
-		if _, err = file.WriteAt(piece, at); err != nil {
-			break
-		}
-		// Until the copy is complete, writes may take half of the room.
-		share := float64(max(s.b.room(), 0)/2/pageFactor) / float64(s.size-at)
-		debt.Pay(int64(min(share, 1) * float64(len(piece))))
-		at += int64(len(piece))
-		if err = vfs.WriteBack(file); err != nil {
-			break
-		}
-		if err = s.b.writeCache(job, s.source.shared, at-int64(len(piece)), at); err != nil {
-			break
-		}
-		if err = s.b.stillHasRoom(s.size - at); err == nil {
-			err = job.Rest(ctx)
-		}
-	}
-	return file, err
 }

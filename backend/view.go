@@ -1,9 +1,12 @@
 package backend
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
@@ -87,9 +90,9 @@ func (v *View) Get(key []byte) []byte {
 			return value
 		}
 	}
-	v.b.cold.load(v.shared, key)
+	v.b.cold.Load(v.shared.buckets[schema.Key], v.shared.file, key)
 	value, err := v.shared.lookUp(key)
-	if errors.Is(err, errReadFailed) {
+	if errors.Is(err, dbfile.ErrReadFailed) {
 		v.getFailed.Store(true)
 	}
 	return value
@@ -108,14 +111,17 @@ func (v *View) ScanValues(start, end []byte, fn func(k, v []byte) error) error {
 	return v.scan(true, start, end, fn)
 }
 
+// Prefetch makes Scan and ScanValues use p, which may be nil. Only one goroutine may use the view from then on.
+func (v *View) Prefetch(p *Prefetcher) { v.ahead = p }
+
 func (v *View) scan(values bool, start, end []byte, fn func(k, v []byte) error) error {
 	v.mustBeOpen()
 	if v.shared == nil {
 		return ErrClosed
 	}
 	revisions := v.shared.buckets[schema.Key]
-	warm := v.shared.warmer(values).prefetching(v.ahead, revisions)
-	err := v.shared.guard(schema.Key, func() error { return scanBolt(revisions, warm, start, end, fn) })
+	ahead := dbfile.ReadAhead{File: v.shared.file, Values: values, Leaves: v.ahead}
+	err := v.shared.guard(schema.Key, func() error { return dbfile.Scan(revisions, ahead, start, end, fn) })
 	if err != nil {
 		return err
 	}
@@ -159,15 +165,55 @@ func (b *Backend) pin() (*sharedTx, error) {
 	}
 }
 
-// renew opens another read transaction on the same file.
-func (s *sharedTx) renew() (*sharedTx, error) {
-	newer, err := newSharedTx(s.handle)
-	if err == nil && newer.tx.ID() < s.tx.ID() {
-		newer.unref()
-		err = errOldState
+// pinLatest is like pin, but the transaction contains every entry that was applied before the call.
+func (b *Backend) pinLatest(ctx context.Context) (*sharedTx, error) {
+	for {
+		last := b.replay.Load()
+		if err := b.AwaitCommits(ctx, b.Flush); err != nil {
+			return nil, err
+		}
+		shared, err := b.pin()
+		if err != nil || b.replay.Load() == last {
+			return shared, err
+		}
+		shared.unref() // another replay has begun, perhaps between the flush and the pin
 	}
-	if errors.Is(err, ErrCorrupt) {
-		return nil, s.damaged(schema.Meta, err)
+}
+
+// AppliedView is a View that also has the changes to the small buckets that are not committed yet. So it shows these
+// buckets as of one command in the log, however each member divides the log into commits.
+type AppliedView struct {
+	*View
+	pending [][]Op // oldest first
+}
+
+// AppliedView returns a view with all that the apply goroutine has written so far. Only this goroutine may call it. It
+// does not wait for a commit.
+func (b *Backend) AppliedView() *AppliedView {
+	p := b.pipeline
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	v := &AppliedView{View: b.View()}
+	if p.mu.frozen != nil {
+		v.pending = append(v.pending, p.mu.frozen.ops)
 	}
-	return newer, err
+	v.pending = append(v.pending, p.mu.open.ops)
+	return v
+}
+
+// Each calls fn for each pair in a bucket other than Key, in no particular order.
+func (v *AppliedView) Each(bucket schema.Bucket, fn func(k, v []byte)) error {
+	changed := slices.DeleteFunc(slices.Concat(v.pending...), func(o Op) bool { return o.Bucket != bucket })
+	changed = dbfile.LastOps(changed)
+	for _, o := range changed {
+		if !o.Delete {
+			fn(o.Key, o.Value)
+		}
+	}
+	return v.ScanBucket(bucket, nil, nil, func(k, v []byte) error {
+		if _, found := slices.BinarySearchFunc(changed, Op{Bucket: bucket, Key: k}, dbfile.CompareOps); !found {
+			fn(k, v)
+		}
+		return nil
+	})
 }

@@ -22,7 +22,6 @@ import (
 // checkpoint, or if the checkpoint is not known to match the database.
 func (c *checkpointer) load(view *backend.View, scheduled, finished int64) *loadedIndex {
 	c.id, c.revision = [16]byte{}, 0
-	c.used.Store(false)
 	if c.cfg.Path == "" {
 		return nil
 	}
@@ -46,7 +45,6 @@ func (c *checkpointer) load(view *backend.View, scheduled, finished int64) *load
 		return nil
 	}
 	c.id, c.revision = state.ID, state.Revision
-	c.used.Store(true)
 	c.store.logger.Info("read the key index from its checkpoint", zap.Int64("revision", state.Revision),
 		zap.Int("changes-since", got.records), zap.Duration("took", time.Since(started)))
 	return got
@@ -70,7 +68,7 @@ func (c *checkpointer) read(
 // checkRebuilt compares the changes from which an index was built with the checksums in the checkpoint, which remain
 // valid if its index is not. A difference is an error, because a damaged change may be indexed under the wrong key.
 func (c *checkpointer) checkRebuilt(view *backend.View, read *checksums.Table) error {
-	if c.cfg.Path == "" || c.store.cfg.NoChecksums {
+	if c.cfg.Path == "" || c.store.sums.off {
 		return nil
 	}
 	var damage error
@@ -121,14 +119,8 @@ func (c *checkpointer) open(view *backend.View, use func(*index.CheckpointFile, 
 func (c *checkpointer) follow(
 	checkpoint *index.CheckpointFile, sums *checksums.Table, view *backend.View, finished int64,
 ) (got *loadedIndex, err error) {
-	s := c.store
-	got = &loadedIndex{sums: sums}
-	switch {
-	case sums == nil || s.cfg.NoChecksums:
-		got.sums = s.newSums(checkpoint.Revision, finished)
-	case sums.View().Unknown == 0:
-		got.confirmed = checkpoint.Revision
-	}
+	got = &loadedIndex{fromCheckpoint: true}
+	got.sums, got.confirmed = c.store.sums.resume(sums, checkpoint.Revision, finished)
 	if got.index, err = checkpoint.Load(); err != nil {
 		return nil, err
 	}

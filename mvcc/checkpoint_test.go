@@ -330,7 +330,7 @@ func TestCheckpointOnSmallDisk(t *testing.T) {
 		c.put(strings.Repeat("long", 500), "v")
 		c.reopen()
 		warned := c.logged.FilterMessageSnippet("could not write a checkpoint").Len() > 0
-		if written := c.checkpoints.used.Load(); written != fits || warned == fits {
+		if written := c.sums.unchecked.Load(); written != fits || warned == fits {
 			t.Errorf("with %d bytes free, Close has written a checkpoint: %v, and has warned: %v", free, written, warned)
 		}
 	}

@@ -23,7 +23,7 @@
 // When the store is opened, it builds the index from all values in bucket `key`. If there are many, it loads a
 // checkpoint of the index instead, and reads only the later changes. See checkpoint.go.
 //
-// The store also keeps a checksum of each change, and compares whatever it reads with it. See checked.go.
+// The store also keeps a checksum of each change, and compares whatever it reads with it. See checksums.go.
 //
 // # Concurrency
 //

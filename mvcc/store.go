@@ -12,7 +12,6 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/mvcc/index"
-	"github.com/upkeep-kv/upkeep/mvcc/internal/checksums"
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 )
 
@@ -65,7 +64,7 @@ type Store struct {
 	// fields below are rebuilt from it.
 	gate     gate
 	index    *index.Index
-	sums     *checksums.Table
+	sums     changeSums
 	content  int64        // incremented whenever the store is rebuilt from the database
 	revision atomic.Int64 // of the newest complete transaction; written by the apply goroutine
 	// hidden has the revisions of a content that is being loaded, and is otherwise nil. Readers see the previous ones
@@ -74,8 +73,6 @@ type Store struct {
 	// unusable is set if a replacement has failed after the swap. The index may then belong to another content than
 	// that of the backend.
 	unusable bool
-	// unlearned reads the changes whose checksums Verify has yet to compute. It is nil if the table had all.
-	unlearned *historyReader
 
 	pins        pins
 	hashes      hashCache
@@ -97,12 +94,13 @@ func Open(b *backend.Backend, cfg Config) (*Store, error) {
 		cfg.OnCompactionPiece = func(CompactionProgress) {}
 	}
 	s := &Store{backend: b, cfg: cfg, logger: cfg.Logger}
+	s.sums.backend, s.sums.off = b, cfg.NoChecksums
 	s.pins.init()
 	s.walks.init()
 	s.compactor.init(s)
 	s.checkpoints.init(s, cfg.Checkpoints)
 	s.buffers.New = func() any { return new(buffer) }
-	if err := s.restore(); err != nil {
+	if err := s.loadContent(); err != nil {
 		return nil, fmt.Errorf("restoring the key index: %w", err)
 	}
 	s.publish()
@@ -163,7 +161,7 @@ func (s *Store) replaceLocked(swap, adjust func() error) (swapped bool, err erro
 	}
 	s.compactor.drop()
 	s.hashes.clear()
-	if err := s.restore(); err != nil {
+	if err := s.loadContent(); err != nil {
 		return true, fmt.Errorf("restoring the key index: %w", err)
 	}
 	if err := adjust(); err != nil {

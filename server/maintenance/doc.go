@@ -38,7 +38,7 @@
 //   - A member is full, and the member with the open task no longer answers; see package maintainer.
 //   - The machine of m2 rejects connections, so the leader takes m2 for stopped, and closes its task after 10 s. If the
 //     cause is a firewall, m2 continues for the remaining 10 s of its lease.
-//   - A member copies its file without a task: at its start, or in a compaction; see backend/repack.go.
+//   - A member copies its file without a task: at its start, or in a compaction; see backend/compaction.go.
 //
 // # Planners
 //

@@ -158,8 +158,8 @@ func durabilityMutations() []mutation {
 	}, {
 		what:    "defragmentation: the last keys of a piece are dropped",
 		pkg:     "backend",
-		old:     "\t\tc.loader.Add(k, v)\n",
-		mutated: "\t\tif moved%97 != 96 {\n\t\t\tc.loader.Add(k, v)\n\t\t}\n",
+		old:     "\t\tc.loader.Add(from.Key, from.Value)\n",
+		mutated: "\t\tif moved%97 != 96 {\n\t\t\tc.loader.Add(from.Key, from.Value)\n\t\t}\n",
 		tests: []suite{
 			{"backend", "TestMaintenanceUnderLoad|TestDefragShrinks"},
 			{"tests/crash", "TestKilledMember"},
@@ -168,7 +168,7 @@ func durabilityMutations() []mutation {
 		what:    "defragmentation: keys that are deleted between two pieces stay in the copy",
 		pkg:     "backend",
 		old:     "\treturn moved, atEnd, vfs.StartWriteBack(c.file)",
-		mutated: "\tc.journal.reached(c.lastRevision, 0)\n\treturn moved, atEnd, vfs.StartWriteBack(c.file)",
+		mutated: "\tc.journal.reached(c.revisions.Last(), 0)\n\treturn moved, atEnd, vfs.StartWriteBack(c.file)",
 		tests:   []suite{{"backend", "TestDeletionWhileLevelling"}},
 	}, {
 		what:    "compaction: a live revision is deleted",
@@ -279,13 +279,8 @@ func durabilityMutations() []mutation {
 	}, {
 		what: "power cut: a defragmented copy is not synced before the rename",
 		pkg:  "backend",
-		old: "\tif !d.b.cfg.NoSync {\n" +
-			"\t\tif err := d.newDB.Sync(); err != nil {\n" +
-			"\t\t\treturn err\n" +
-			"\t\t}\n" +
-			"\t}\n" +
-			"\td.report(\"swap\", d.copied, d.copied)\n" +
-			"\treturn d.b.pipeline.exclusively(d.ctx, d.finish)",
+		also: [][2]string{{"d.newDB.Sync()", "error(nil)"}},
+		old:  "\treturn d.b.pipeline.exclusively(d.ctx, d.finish)",
 		mutated: "\treturn d.b.pipeline.exclusively(d.ctx, func() error {\n" +
 			"\t\td.b.cfg.NoSync = true\n" +
 			"\t\tdefer func() { d.b.cfg.NoSync, d.b.current.db.NoSync = false, false }()\n" +

@@ -83,7 +83,7 @@ func knownMutations() []mutation {
 		pkg:     "backend",
 		old:     "b.defrag.takeOver(ctx, ErrReplaced)",
 		mutated: "func() {}, error(nil)",
-		also:    [][2]string{{"b.journals.each(func(j *journal) { j.drop(drop) })", ""}},
+		also:    [][2]string{{"b.journals.each(func(j *journal) { j.drop(ErrReplaced) })", ""}},
 		tests:   []suite{{"backend", "TestReplace.*"}},
 	}, {
 		known:   "etcd 13766",

@@ -12,7 +12,8 @@ import (
 
 // corePackages are the packages of raft, storage and membership.
 var corePackages = []string{
-	"raftnode", "raftnode/transport", "raftnode/wal", "backend", "backend/internal/boltfile", "mvcc", "mvcc/index",
+	"raftnode", "raftnode/transport", "raftnode/wal", "mvcc", "mvcc/index",
+	"backend", "backend/internal/boltfile", "backend/internal/dbfile", "backend/internal/integrity",
 	"server/boot", "server/member", "server/membership", "server/selfcheck", "server/internal/joining",
 }
 

@@ -36,7 +36,7 @@ func spaceMutations() []mutation {
 		what:    "debt: a copy under load is larger than the original",
 		excuse:  onlyCosts,
 		pkg:     "backend",
-		old:     " || bytes.Compare(k, c.loadUpTo) > 0",
+		old:     " || bytes.Compare(from.Key, c.loadUpTo) > 0",
 		mutated: "",
 		tests:   []suite{{"backend", "TestCopyReusesPages"}},
 	}, {

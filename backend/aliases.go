@@ -1,0 +1,64 @@
+package backend
+
+import (
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/integrity"
+	"github.com/upkeep-kv/upkeep/backend/schema"
+)
+
+// Bucket identifies a bucket of the database. It and its values are defined and documented in
+// package schema. The aliases are for programs that import only this package.
+type Bucket = schema.Bucket
+
+// The buckets are documented in package schema.
+const (
+	Alarm          = schema.Alarm
+	Auth           = schema.Auth
+	AuthRoles      = schema.AuthRoles
+	AuthUsers      = schema.AuthUsers
+	Cluster        = schema.Cluster
+	Key            = schema.Key
+	Lease          = schema.Lease
+	Members        = schema.Members
+	MembersRemoved = schema.MembersRemoved
+	Meta           = schema.Meta
+	Upkeep         = schema.Upkeep
+)
+
+// Op is a put or a deletion of one key. Its fields are Bucket, Key, Value and Delete.
+type Op = dbfile.Op
+
+// LockedError reports that another process holds the lock of the file at Path. PID and Command describe this process.
+// PID is 0 if it could not be determined.
+type LockedError = dbfile.LockedError
+
+// MostBytes is the maximum size of a database, which depends on the address space of the system.
+const MostBytes = dbfile.MostBytes
+
+// LargeBytes is the size from which a start after a clean stop does not read the file. A basic cloud volume reads a
+// smaller file within a second.
+const LargeBytes = boltfile.LargeBytes
+
+// Prefetcher loads the pages of a large file ahead of a long scan of the bucket Key, which may use several views. The
+// zero value is ready to use. If the scan skips keys, set the field Wanted. The caller must call Close.
+type Prefetcher = boltfile.Prefetcher
+
+// Provenance says who has last written a file.
+type Provenance = integrity.Provenance
+
+const (
+	// Unsealed means that it is unknown, as after a crash.
+	Unsealed = integrity.Unsealed
+	// Sealed means that nothing has been committed since a clean stop, or that the file was installed with Replace.
+	Sealed = integrity.Sealed
+	// Foreign means that another program has committed since a clean stop. It may have rewritten anything.
+	Foreign = integrity.Foreign
+)
+
+type (
+	// Expectation describes the changes that bucket Key must contain; see Backend.Expect.
+	Expectation = integrity.Expectation
+	// ChangeCheck receives consecutive entries of bucket Key. Its errors describe a change that is wrong or missing.
+	ChangeCheck = integrity.ChangeCheck
+)

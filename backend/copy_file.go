@@ -1,0 +1,134 @@
+package backend
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"github.com/upkeep-kv/upkeep/backend/internal/boltfile"
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+)
+
+// This file creates and removes the file of a copy, and keeps it from filling or stalling the disk.
+
+func (c *copier) create() (err error) {
+	f, err := dbfile.CreateTemp(c.b.cfg.Path)
+	if err != nil {
+		return err
+	}
+	c.file, c.path = f, f.Name()
+	hasPages := false
+	err = dbfile.Catch(func() (err error) {
+		hasPages, err = c.listBuckets()
+		return err
+	})
+	c.b.cfg.step("create", c.path)
+	switch {
+	case err != nil:
+	case hasPages:
+		c.loader = boltfile.NewLoader(f, dbfile.NewPageBytes)
+	default:
+		err = c.open()
+	}
+	if err != nil {
+		c.discard()
+	}
+	return err
+}
+
+// finishLoading completes the file that the loader has written, and opens it as a bbolt database.
+func (c *copier) finishLoading() error {
+	if err := c.loader.Finish(schema.Key.Name()); err != nil {
+		return err
+	}
+	c.loader = nil
+	return c.open()
+}
+
+// open opens the new file as a bbolt database. Its pages are checked later, by verify.
+func (c *copier) open() (err error) {
+	options := c.b.cfg.fileOptions()
+	options.Fresh = true
+	options.InitialMmapBytes = max(options.InitialMmapBytes, 8*c.total)
+	options.NoSync = true // the file is written back after each piece and synced at the end
+	if c.newDB, err = dbfile.Open(c.path, options); err != nil {
+		return err
+	}
+	c.newDB.NoGrowSync = true
+	return nil
+}
+
+// discard closes everything that the copier still owns and removes the file.
+func (c *copier) discard() {
+	var err error
+	if c.newDB != nil {
+		// The size passed to dbfile.CloseMapped must not exceed the memory map. The map is larger than c.total;
+		// see open.
+		size := int64(0)
+		if info, statErr := c.file.Stat(); statErr == nil {
+			size = min(info.Size(), c.total)
+		}
+		err = dbfile.CloseMapped(c.newDB, size, c.b.reaper.pause)
+	}
+	if c.path != "" {
+		err = errors.Join(err, os.Remove(c.path))
+	}
+	c.b.reaper.opened()
+	c.b.reaper.release(c.file)
+	if err != nil {
+		c.b.cfg.Logger.Warn("could not remove a temporary copy of the database",
+			zap.String("path", c.path), zap.Error(err))
+	}
+}
+
+const (
+	// copySpare is the number of bytes that must remain free on the disk in addition to the copy.
+	copySpare = 16 << 20
+	// copyLeast is the free space, in bytes, below which a copy is abandoned. Writes to the store
+	// are refused only when even less space is free.
+	copyLeast = 10 << 20
+)
+
+// DiskForCopy returns the free disk space that a copy of the given size needs.
+func DiskForCopy(copyBytes int64) int64 { return copyBytes + copySpare }
+
+// checkRoom returns a *SpaceError unless a copy of the given size fits on the disk.
+func (c *Config) checkRoom(bytes int64) error {
+	dir := filepath.Dir(c.Path)
+	free, err := c.FreeBytes(dir)
+	if err != nil {
+		return err
+	}
+	if need := DiskForCopy(bytes); free < need {
+		return &SpaceError{Dir: dir, NeededBytes: need, FreeBytes: free}
+	}
+	return nil
+}
+
+// stillHasRoom returns an error if the disk has too little free space to continue the copy: the store still
+// needs space for its own writes. left is the size of the part that is not copied yet, in bytes.
+func (c *Config) stillHasRoom(left int64) error {
+	dir := filepath.Dir(c.Path)
+	free, err := c.FreeBytes(dir)
+	if err == nil && free < copyLeast {
+		return &SpaceError{Dir: dir, NeededBytes: DiskForCopy(left), FreeBytes: free}
+	}
+	return err
+}
+
+// cacheBytes is the amount of a copy after which the disk has to write its cache; see vfs.WriteCache. This takes a
+// sync, which would cost too much for each piece on a slow disk.
+const cacheBytes = 4 << 20
+
+// writeCache is called after a job has advanced a copy of source from one size to another.
+func (c *Config) writeCache(job *pace.Job, source *sharedTx, from, to int64) error {
+	if c.NoSync || job.Urgent() || from/cacheBytes == to/cacheBytes {
+		return nil
+	}
+	return vfs.WriteCache(source.file)
+}

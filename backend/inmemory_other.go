@@ -1,6 +1,0 @@
-//go:build !linux
-
-package backend
-
-// inMemory always returns false, because this system cannot tell whether a part of a memory map is in memory.
-func inMemory(uintptr, uintptr) bool { return false }

@@ -1,0 +1,52 @@
+package dbfile
+
+import (
+	"context"
+	"hash/crc32"
+	"os"
+
+	bolt "go.etcd.io/bbolt"
+
+	"github.com/upkeep-kv/upkeep/backend/pace"
+	"github.com/upkeep-kv/upkeep/backend/schema"
+)
+
+// hashSizes limits the size of one piece of a hash, in bytes of keys and values.
+var hashSizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
+
+// Hash hashes a whole file. It works in pieces, and rests between them for as long as the
+// governor demands. It omits the keys for which skip returns true. If skip returns true for the
+// empty key, the whole bucket is omitted.
+func Hash(
+	ctx context.Context, g *pace.Governor, tx *bolt.Tx, file *os.File, skip func(bucket, key string) bool,
+) (sum uint32, err error) {
+	table := crc32.MakeTable(crc32.Castagnoli)
+	job := g.Start(hashSizes)
+	defer job.Close()
+	c := Cursor{Budget: job.Size()}
+	defer c.Close()
+	err = tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
+		if bucket == nil || skip(string(name), "") {
+			return nil
+		}
+		sum = crc32.Update(sum, table, name)
+		whole := string(name) == schema.Key.Name()
+		c.Rewind()
+		for c.Resume(bucket, file, c.Budget); !c.AtEnd(); c.Next() {
+			if !c.InPiece() {
+				if err := job.Rest(ctx); err != nil {
+					return err
+				}
+				c.Budget = job.Size()
+			}
+			if whole || !skip(string(name), string(c.Key)) {
+				sum = crc32.Update(crc32.Update(sum, table, c.Key), table, c.Value)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	return sum, nil
+}

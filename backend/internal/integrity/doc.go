@@ -1,0 +1,38 @@
+// Package integrity decides how far the data in a database file can be trusted. One State has all that is known about
+// it. The backend reports what it sees, and chooses the time for checks.
+//
+// # What is checked, and when
+//
+// "Pages" is the structure of bbolt's trees. "Small buckets" are all buckets except Key, and "changes" are the pairs in
+// bucket Key. A file is large from boltfile.LargeBytes.
+//
+//		after                    pages          small buckets      changes                  Provenance   Unconfirmed
+//		a clean stop             at the start   against the seal   against the seal         Sealed       as before
+//		the same, a large file   later (1)      against the seal   against a checkpoint (2) Sealed       as before (3)
+//		a crash                  at the start   accepted           against a checkpoint (2) Unsealed     yes
+//		another program          at the start   accepted           accepted                 Foreign      yes
+//		a received file          on arrival     accepted           accepted                 Sealed       yes
+//
+//	 1. Those of bucket Key are checked while the member serves requests; see PagesUnchecked.
+//	 2. The store keeps a checksum of each change, and saves them in its checkpoint. It compares a change when it reads
+//	    it, and all changes soon after the start. Changes that no checkpoint covers are accepted.
+//	 3. Yes, if the store has accepted changes.
+//
+// Accepted data gets its checksums from the file, so only a comparison with other members can confirm it.
+//
+// From then on, each commit updates the Sums, and the store supplies an Expectation for the changes. A Scrubber
+// compares the file with both: on request, during each copy and each snapshot, and before a small file is sealed.
+//
+// Without checksums, pages are still checked, and damage is still noted. But it stops no copy, and no seal records it.
+//
+// # Findings
+//
+// Any read may find damage. The State remembers the gravest of three findings:
+//
+//	finding                                          damage.UpTo   ends with another file, or
+//	the disk has failed to read a page               suspicion     when a whole check finds no damage
+//	a change is wrong or missing                     a revision    when a whole check finds no damage
+//	a small bucket is wrong, or Condemn was called   everything    never
+//
+// Meanwhile the file is not copied. The owner of the backend decides on everything else.
+package integrity
