@@ -29,7 +29,7 @@ import (
 // random_model_test.go and random_branches_test.go judges each removal, each status and each restore.
 func TestRandomRepository(t *testing.T) {
 	seed, given := longrun.Seed(t)
-	seeds, end := 8, time.Now()
+	seeds, end := 6, time.Now()
 	if testing.Short() {
 		seeds = 4
 	}

@@ -81,9 +81,10 @@ func (t tree) offered() tree {
 	if len(readable) == 0 {
 		return t
 	}
-	return readable.tips().without(func(b, other *listedBranch) bool {
-		return t.isOriginal(b, other) && b.outlasts(other)
-	})
+	// Outlasted copies go first. They were no recoveries, so they have not taken the place of any other branch.
+	return readable.without(func(b, other *listedBranch) bool {
+		return t.isOriginal(b, other) && !other.succeeds(b) && b.outlasts(other)
+	}).tips()
 }
 
 // isNewest reports whether a restore takes b without asking.

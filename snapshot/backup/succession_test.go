@@ -14,6 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
+	"github.com/upkeep-kv/upkeep/tests/adoption/recorded"
 )
 
 // take lets a cluster take a backup and apply its retention, a second later.
@@ -129,6 +130,7 @@ func TestStagingWinsOnlyByChoice(t *testing.T) {
 	w, production := inProduction(t)
 	staging := w.startCopy(production)
 	w.days(1, production)
+	w.startCopy(staging) // this drill counts as a recovery only until staging continues
 	w.days(9, staging)
 	w.asks(production, staging)
 	staging.lineage++ // it is forced
@@ -204,6 +206,17 @@ func TestFrequentCompactionsKeepAWeek(t *testing.T) {
 	w.keeps(production, 14)
 	if o := w.outlook(production); w.now.Sub(o.From)/oneDay != 6 || o.Gaps != 13 || !o.GaplessFrom.Equal(w.now) {
 		t.Errorf("at %v, the status is %+v", w.now, o)
+	}
+}
+
+// Release 0.8.0 has written this repository, and refuses to restore it. After a drill, the member "prod" has taken two
+// more full backups.
+func TestRepositoryThatADrillHasBlocked(t *testing.T) {
+	r, err := backup.Open(recorded.Unpack(t, "testdata/drill-0.8.0.tar.gz"))
+	must(t, err)
+	m, plan, _ := restored(t, r, backup.Target{})
+	if got := state(t, m.store, 0); !strings.HasPrefix(got, "day=3") || len(plan.Notes) != 1 {
+		t.Errorf("the restore gives %q with the notes %q, want day 3 and a note on the drill", got, plan.Notes)
 	}
 }
 
