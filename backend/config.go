@@ -48,8 +48,8 @@ type Config struct {
 	QuotaBytes int64
 	// Quota, if set, takes the place of QuotaBytes for a quota that can change. It must not block.
 	Quota func() int64
-	// InPlace, if set, is called before another file is renamed to Path. An error prevents this.
-	InPlace func() error
+	// InPlace, if set, is called before the file next is renamed to Path. An error prevents this.
+	InPlace func(next string) error
 	// BeforeCommit, if set, is called on the committer goroutine before every commit. It may block.
 	// If it returns an error, the commit fails as if the disk had returned that error.
 	BeforeCommit func() error

@@ -50,7 +50,7 @@ func (b *Backend) swap(db *bolt.DB, from string, kind swapKind) error {
 
 	// 2. Rename it. After that, there is no way back.
 	if err == nil && b.cfg.InPlace != nil {
-		err = b.cfg.InPlace()
+		err = b.cfg.InPlace(from)
 	}
 	if err == nil {
 		old.aside, err = dbfile.TakePlace(from, b.cfg.Path, b.cfg.rename)

@@ -68,10 +68,10 @@ type Boot struct {
 	walked *backend.Walk // the result of reading the database in CheckDirectory; nil if there is no database
 	old    *oldDatabase  // set if the database is from etcd 3.4, until it is converted
 	// corrections are changes to the members in a database of etcd; see correctMembers and addAttributes.
-	corrections writes
-	offline     bool // the directory is only being converted, so no other member is contacted
-	backend     *backend.Backend
-	places      []place
+	corrections       writes
+	offline           bool // the directory is only being converted, so no other member is contacted
+	backend           *backend.Backend
+	walPlace, dbPlace place
 
 	logDisplaced  atomic.Bool // set by segmentInPlace
 	logIncomplete atomic.Bool // set by CanReplay

@@ -40,7 +40,7 @@ func (b *Boot) openBackend(ctx context.Context) error {
 		b.corrections, b.walked = nil, nil
 	}
 	cfg := b.Database
-	cfg.InPlace = b.InPlace
+	cfg.InPlace = b.beforeSwap
 	cfg.Path, cfg.Walked, b.walked = b.dir.DB, b.walked, nil
 	err = b.awaitSpace(ctx, func() (err error) {
 		b.backend, err = backend.Open(cfg)

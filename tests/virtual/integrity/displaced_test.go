@@ -16,6 +16,7 @@ import (
 func TestDisplacedFilesAcknowledgeNothing(t *testing.T) {
 	for name, pathOf := range map[string]func(*cluster.Member) string{
 		"directory": func(m *cluster.Member) string { return filepath.Dir(filepath.Dir(m.DatabaseFile())) },
+		"database":  (*cluster.Member).DatabaseFile,
 		"segment":   func(m *cluster.Member) string { return m.LogFiles()[0] },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -23,6 +24,7 @@ func TestDisplacedFilesAcknowledgeNothing(t *testing.T) {
 				c := cluster.Start(t, cluster.Members(1))
 				m := c.Member(0)
 				c.Put("k", "precious")
+				m.Defrag() // the member's own renames do not count
 				path, saved := pathOf(m), filepath.Join(t.TempDir(), "saved.db")
 				move(t, path, path+".old")
 				if putSoon(t, m.Client(), "lost") == nil {
