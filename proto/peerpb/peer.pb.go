@@ -160,7 +160,9 @@ func (*UsedTokensResponse) Descriptor() ([]byte, []int) {
 }
 
 type ScheduleRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Requests the replicated schedule of the called member instead, without figures. Releases up to 0.8.0 ignore it.
+	Replicated    bool `protobuf:"varint,1,opt,name=replicated,proto3" json:"replicated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -193,6 +195,13 @@ func (x *ScheduleRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleRequest) Descriptor() ([]byte, []int) {
 	return file_proto_peerpb_peer_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ScheduleRequest) GetReplicated() bool {
+	if x != nil {
+		return x.Replicated
+	}
+	return false
 }
 
 type ScheduleResponse struct {
@@ -996,8 +1005,11 @@ const file_proto_peerpb_peer_proto_rawDesc = "" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x1d\n" +
 	"\n" +
 	"idle_nanos\x18\x02 \x01(\x03R\tidleNanos\"\x14\n" +
-	"\x12UsedTokensResponse\"\x11\n" +
-	"\x0fScheduleRequest\"~\n" +
+	"\x12UsedTokensResponse\"1\n" +
+	"\x0fScheduleRequest\x12\x1e\n" +
+	"\n" +
+	"replicated\x18\x01 \x01(\bR\n" +
+	"replicated\"~\n" +
 	"\x10ScheduleResponse\x124\n" +
 	"\bschedule\x18\x01 \x01(\v2\x18.upkeep.schedulepb.StateR\bschedule\x124\n" +
 	"\amembers\x18\x02 \x03(\v2\x1a.upkeep.schedulepb.FiguresR\amembers\"\x9c\x01\n" +

@@ -2021,6 +2021,7 @@ type Command struct {
 	//	*Command_EndRun
 	//	*Command_Note
 	//	*Command_SetLimit
+	//	*Command_Repair
 	Action        isCommand_Action `protobuf_oneof:"action"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2151,6 +2152,15 @@ func (x *Command) GetSetLimit() *SetLimit {
 	return nil
 }
 
+func (x *Command) GetRepair() *State {
+	if x != nil {
+		if x, ok := x.Action.(*Command_Repair); ok {
+			return x.Repair
+		}
+	}
+	return nil
+}
+
 type isCommand_Action interface {
 	isCommand_Action()
 }
@@ -2191,6 +2201,11 @@ type Command_SetLimit struct {
 	SetLimit *SetLimit `protobuf:"bytes,10,opt,name=set_limit,json=setLimit,proto3,oneof"`
 }
 
+type Command_Repair struct {
+	// The schedule of another member. It replaces the schedules that are behind it, and all other members refuse it.
+	Repair *State `protobuf:"bytes,11,opt,name=repair,proto3,oneof"`
+}
+
 func (*Command_Begin) isCommand_Action() {}
 
 func (*Command_Progress) isCommand_Action() {}
@@ -2208,6 +2223,8 @@ func (*Command_EndRun) isCommand_Action() {}
 func (*Command_Note) isCommand_Action() {}
 
 func (*Command_SetLimit) isCommand_Action() {}
+
+func (*Command_Repair) isCommand_Action() {}
 
 // SetLimit changes the limit of a prefix or a user. Values that are not set stay unchanged. A limit without values is
 // removed.
@@ -4009,7 +4026,7 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\"5\n" +
 	"\x05Pause\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05since\x18\x02 \x01(\x03R\x05since\"\x9e\x04\n" +
+	"\x05since\x18\x02 \x01(\x03R\x05since\"\xd2\x04\n" +
 	"\aCommand\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x120\n" +
 	"\x05begin\x18\x02 \x01(\v2\x18.upkeep.schedulepb.BeginH\x00R\x05begin\x129\n" +
@@ -4022,7 +4039,8 @@ const file_proto_schedulepb_schedule_proto_rawDesc = "" +
 	"\aend_run\x18\b \x01(\v2\x19.upkeep.schedulepb.EndRunH\x00R\x06endRun\x12-\n" +
 	"\x04note\x18\t \x01(\v2\x17.upkeep.schedulepb.NoteH\x00R\x04note\x12:\n" +
 	"\tset_limit\x18\n" +
-	" \x01(\v2\x1b.upkeep.schedulepb.SetLimitH\x00R\bsetLimitB\b\n" +
+	" \x01(\v2\x1b.upkeep.schedulepb.SetLimitH\x00R\bsetLimit\x122\n" +
+	"\x06repair\x18\v \x01(\v2\x18.upkeep.schedulepb.StateH\x00R\x06repairB\b\n" +
 	"\x06action\"\xca\x01\n" +
 	"\bSetLimit\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x12\n" +
@@ -4274,24 +4292,25 @@ var file_proto_schedulepb_schedule_proto_depIdxs = []int32{
 	30, // 35: upkeep.schedulepb.Command.end_run:type_name -> upkeep.schedulepb.EndRun
 	31, // 36: upkeep.schedulepb.Command.note:type_name -> upkeep.schedulepb.Note
 	23, // 37: upkeep.schedulepb.Command.set_limit:type_name -> upkeep.schedulepb.SetLimit
-	5,  // 38: upkeep.schedulepb.Begin.task:type_name -> upkeep.schedulepb.Task
-	6,  // 39: upkeep.schedulepb.Finish.outcome:type_name -> upkeep.schedulepb.Outcome
-	16, // 40: upkeep.schedulepb.SetPolicy.policy:type_name -> upkeep.schedulepb.Policy
-	8,  // 41: upkeep.schedulepb.OpenRun.run:type_name -> upkeep.schedulepb.Run
-	2,  // 42: upkeep.schedulepb.EndRun.state:type_name -> upkeep.schedulepb.Run.State
-	9,  // 43: upkeep.schedulepb.Note.event:type_name -> upkeep.schedulepb.Event
-	38, // 44: upkeep.schedulepb.Figures.jobs:type_name -> upkeep.schedulepb.Job
-	19, // 45: upkeep.schedulepb.Figures.limits:type_name -> upkeep.schedulepb.LimitUse
-	37, // 46: upkeep.schedulepb.Figures.full_disk:type_name -> upkeep.schedulepb.FullDisk
-	36, // 47: upkeep.schedulepb.Figures.writers:type_name -> upkeep.schedulepb.Writer
-	35, // 48: upkeep.schedulepb.Figures.contacts:type_name -> upkeep.schedulepb.Contact
-	34, // 49: upkeep.schedulepb.Figures.account:type_name -> upkeep.schedulepb.Account
-	33, // 50: upkeep.schedulepb.Figures.settings:type_name -> upkeep.schedulepb.SpaceSettings
-	51, // [51:51] is the sub-list for method output_type
-	51, // [51:51] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	17, // 38: upkeep.schedulepb.Command.repair:type_name -> upkeep.schedulepb.State
+	5,  // 39: upkeep.schedulepb.Begin.task:type_name -> upkeep.schedulepb.Task
+	6,  // 40: upkeep.schedulepb.Finish.outcome:type_name -> upkeep.schedulepb.Outcome
+	16, // 41: upkeep.schedulepb.SetPolicy.policy:type_name -> upkeep.schedulepb.Policy
+	8,  // 42: upkeep.schedulepb.OpenRun.run:type_name -> upkeep.schedulepb.Run
+	2,  // 43: upkeep.schedulepb.EndRun.state:type_name -> upkeep.schedulepb.Run.State
+	9,  // 44: upkeep.schedulepb.Note.event:type_name -> upkeep.schedulepb.Event
+	38, // 45: upkeep.schedulepb.Figures.jobs:type_name -> upkeep.schedulepb.Job
+	19, // 46: upkeep.schedulepb.Figures.limits:type_name -> upkeep.schedulepb.LimitUse
+	37, // 47: upkeep.schedulepb.Figures.full_disk:type_name -> upkeep.schedulepb.FullDisk
+	36, // 48: upkeep.schedulepb.Figures.writers:type_name -> upkeep.schedulepb.Writer
+	35, // 49: upkeep.schedulepb.Figures.contacts:type_name -> upkeep.schedulepb.Contact
+	34, // 50: upkeep.schedulepb.Figures.account:type_name -> upkeep.schedulepb.Account
+	33, // 51: upkeep.schedulepb.Figures.settings:type_name -> upkeep.schedulepb.SpaceSettings
+	52, // [52:52] is the sub-list for method output_type
+	52, // [52:52] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_proto_schedulepb_schedule_proto_init() }
@@ -4310,6 +4329,7 @@ func file_proto_schedulepb_schedule_proto_init() {
 		(*Command_EndRun)(nil),
 		(*Command_Note)(nil),
 		(*Command_SetLimit)(nil),
+		(*Command_Repair)(nil),
 	}
 	file_proto_schedulepb_schedule_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}

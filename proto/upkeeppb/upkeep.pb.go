@@ -86,7 +86,9 @@ type StatusResponse struct {
 	Next []*PlanStep `protobuf:"bytes,15,rep,name=next,proto3" json:"next,omitempty"`
 	Log  *Log        `protobuf:"bytes,16,opt,name=log,proto3" json:"log,omitempty"`
 	// The current problems of the cluster, the most severe first. Each is one line with the cause and the remedy.
-	Problems      []string `protobuf:"bytes,17,rep,name=problems,proto3" json:"problems,omitempty"`
+	Problems []string `protobuf:"bytes,17,rep,name=problems,proto3" json:"problems,omitempty"`
+	// Conditions that may be intended, but are mistakes otherwise. Each is one line with the remedy.
+	Notes         []string `protobuf:"bytes,25,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,6 +238,13 @@ func (x *StatusResponse) GetLog() *Log {
 func (x *StatusResponse) GetProblems() []string {
 	if x != nil {
 		return x.Problems
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
 	}
 	return nil
 }
@@ -2452,8 +2461,10 @@ type SetPlainLogResponse struct {
 	NotReady []*MemberNotReady `protobuf:"bytes,2,rep,name=not_ready,json=notReady,proto3" json:"not_ready,omitempty"`
 	// The flags that must take the place of the policy's retention and quota on a member of etcd; "" if it has neither.
 	FlagsForPolicy string `protobuf:"bytes,3,opt,name=flags_for_policy,json=flagsForPolicy,proto3" json:"flags_for_policy,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If a plain log was requested, what etcd needs in order to start: a minimum version, and possibly flags.
+	EtcdNeeds     []string `protobuf:"bytes,4,rep,name=etcd_needs,json=etcdNeeds,proto3" json:"etcd_needs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetPlainLogResponse) Reset() {
@@ -2505,6 +2516,13 @@ func (x *SetPlainLogResponse) GetFlagsForPolicy() string {
 		return x.FlagsForPolicy
 	}
 	return ""
+}
+
+func (x *SetPlainLogResponse) GetEtcdNeeds() []string {
+	if x != nil {
+		return x.EtcdNeeds
+	}
+	return nil
 }
 
 type MemberNotReady struct {
@@ -2759,7 +2777,7 @@ var File_proto_upkeeppb_upkeep_proto protoreflect.FileDescriptor
 const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/upkeeppb/upkeep.proto\x12\tupkeep.v1\x1a\x1fproto/schedulepb/schedule.proto\"\x0f\n" +
-	"\rStatusRequest\"\xa9\x05\n" +
+	"\rStatusRequest\"\xbf\x05\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -2779,7 +2797,8 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\away_out\x18\x0e \x01(\tR\x06wayOut\x12'\n" +
 	"\x04next\x18\x0f \x03(\v2\x13.upkeep.v1.PlanStepR\x04next\x12 \n" +
 	"\x03log\x18\x10 \x01(\v2\x0e.upkeep.v1.LogR\x03log\x12\x1a\n" +
-	"\bproblems\x18\x11 \x03(\tR\bproblems\"f\n" +
+	"\bproblems\x18\x11 \x03(\tR\bproblems\x12\x14\n" +
+	"\x05notes\x18\x19 \x03(\tR\x05notes\"f\n" +
 	"\x03Log\x12\x14\n" +
 	"\x05plain\x18\x01 \x01(\bR\x05plain\x123\n" +
 	"\areasons\x18\x02 \x03(\v2\x19.upkeep.v1.PlainLogReasonR\areasons\x12\x14\n" +
@@ -2942,11 +2961,13 @@ const file_proto_upkeeppb_upkeep_proto_rawDesc = "" +
 	"\x04took\x18\x03 \x01(\x03R\x04took\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\"*\n" +
 	"\x12SetPlainLogRequest\x12\x14\n" +
-	"\x05plain\x18\x01 \x01(\bR\x05plain\"\x99\x01\n" +
+	"\x05plain\x18\x01 \x01(\bR\x05plain\"\xb8\x01\n" +
 	"\x13SetPlainLogResponse\x12 \n" +
 	"\x03log\x18\x01 \x01(\v2\x0e.upkeep.v1.LogR\x03log\x126\n" +
 	"\tnot_ready\x18\x02 \x03(\v2\x19.upkeep.v1.MemberNotReadyR\bnotReady\x12(\n" +
-	"\x10flags_for_policy\x18\x03 \x01(\tR\x0eflagsForPolicy\"T\n" +
+	"\x10flags_for_policy\x18\x03 \x01(\tR\x0eflagsForPolicy\x12\x1d\n" +
+	"\n" +
+	"etcd_needs\x18\x04 \x03(\tR\tetcdNeeds\"T\n" +
 	"\x0eMemberNotReady\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
