@@ -107,36 +107,5 @@ func newAuthorities(path string) *watched[*authorities] {
 	}}
 }
 
-// revoked is the set of serial numbers in a revocation list, in hexadecimal.
-type revoked map[string]bool
-
-func newRevocations(path string) *watched[revoked] {
-	return &watched[revoked]{paths: []string{path}, parse: func(contents [][]byte) (revoked, error) {
-		der := contents[0]
-		if block, _ := pem.Decode(der); block != nil {
-			der = block.Bytes
-		}
-		list, err := x509.ParseRevocationList(der)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		set := revoked{}
-		for _, entry := range list.RevokedCertificateEntries {
-			set[entry.SerialNumber.Text(16)] = true
-		}
-		return set, nil
-	}}
-}
-
-// check returns an error if one of the certificates was revoked.
-func (r revoked) check(certs []*x509.Certificate) error {
-	for _, cert := range certs {
-		if serial := cert.SerialNumber.Text(16); r[serial] {
-			return fmt.Errorf("certificate serial %s revoked", serial)
-		}
-	}
-	return nil
-}
-
 // errNoPair is returned by handshakes if no certificate is configured.
 var errNoPair = errors.New("tlsconfig: no certificate and key are configured")

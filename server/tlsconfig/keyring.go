@@ -1,6 +1,7 @@
 package tlsconfig
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -129,8 +130,11 @@ func (r *Keyring) Dialer(serverName string) (*tls.Config, error) {
 	if r.outgoing != nil {
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return r.current(r.outgoing) }
 	}
-	if r.kind == Peer { // on the client port, the allowed names apply to clients, and not to servers
-		c.VerifyConnection = r.checkNames
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		if r.kind != Peer { // on the client port, the allowed names apply to clients, and not to servers
+			return r.checkRevoked(state)
+		}
+		return cmp.Or(r.checkRevoked(state), r.checkNames(state))
 	}
 	return c, nil
 }
@@ -150,22 +154,25 @@ func (r *Keyring) pool() (*x509.CertPool, error) {
 // admit checks a certificate whose chain has been verified. It checks the revocation list, the allowed names and the origin of the
 // connection.
 func (r *Keyring) admit(ctx context.Context, remote net.Addr, state tls.ConnectionState) error {
-	if r.revoked != nil {
-		list, err := r.revoked.load()
-		if err != nil {
-			return fmt.Errorf("%s: %w", r.kind.flag("crl-file"), err)
-		}
-		if err := list.check(state.PeerCertificates); err != nil {
-			return err
-		}
-	}
-	if err := r.checkNames(state); err != nil {
+	if err := cmp.Or(r.checkRevoked(state), r.checkNames(state)); err != nil {
 		return err
 	}
 	if r.kind == Peer && !r.settings.SkipClientSANVerification && len(state.PeerCertificates) > 0 {
 		return checkOrigin(ctx, state.PeerCertificates[0], remote, net.DefaultResolver)
 	}
 	return nil
+}
+
+// checkRevoked returns an error if the other side has shown a revoked certificate, or if the lists cannot be read.
+func (r *Keyring) checkRevoked(state tls.ConnectionState) error {
+	if r.revoked == nil {
+		return nil
+	}
+	lists, err := r.revoked.load()
+	if err != nil {
+		return fmt.Errorf("%s: %w", r.kind.flag("crl-file"), err)
+	}
+	return lists.check(state.PeerCertificates)
 }
 
 // checkNames returns an error if allowed names are configured and the certificate has none of them.

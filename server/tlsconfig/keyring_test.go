@@ -302,7 +302,10 @@ func TestOpenNamesTheFlag(t *testing.T) {
 // names is the resolver for TestOrigin.
 type names struct{ hosts, addresses map[string][]string }
 
-func (n names) LookupHost(_ context.Context, host string) ([]string, error) {
+func (n names) LookupHost(ctx context.Context, host string) ([]string, error) {
+	if host == "silent.test" {
+		<-ctx.Done()
+	}
 	if found, ok := n.hosts[host]; ok {
 		return found, nil
 	}
@@ -335,6 +338,10 @@ func TestOrigin(t *testing.T) {
 		"one of two names":        {certs.Spec{DNS: []string{"gone.test", "m0.test"}}, at("10.0.0.1"), true},
 		"address or name":         {certs.Spec{IPs: []string{"10.9.9.9"}, DNS: []string{"m0.test"}}, at("10.0.0.1"), true},
 		"wildcard":                {certs.Spec{DNS: []string{"*.pods.test"}}, at("10.0.0.7"), true},
+		"wildcard, two labels":    {certs.Spec{DNS: []string{"*.test"}}, at("10.0.0.7"), true},
+		"part of a label":         {certs.Spec{DNS: []string{"*.ods.test"}}, at("10.0.0.7"), false},
+		"only a reverse name":     {certs.Spec{DNS: []string{"m7.pods.test"}}, at("10.0.0.7"), true},
+		"after a silent query":    {certs.Spec{DNS: []string{"silent.test", "m0.test"}}, at("10.0.0.1"), true},
 		"wildcard of others":      {certs.Spec{DNS: []string{"*.pods.test"}}, at("10.0.0.1"), false},
 		"a Unix socket":           {certs.Spec{IPs: []string{"10.0.0.1"}}, &net.UnixAddr{Name: "@"}, true},
 	} {
