@@ -44,7 +44,17 @@ func (c callers) access(ctx context.Context) (access, error) {
 	return access{auth: c.auth, id: id}, err
 }
 
+type actingKey struct{}
+
+// actingAs returns a context whose requests have the current permissions of a user, whatever the call's token says.
+func actingAs(ctx context.Context, user string) context.Context {
+	return context.WithValue(ctx, actingKey{}, user)
+}
+
 func (c callers) identity(ctx context.Context) (auth.Identity, error) {
+	if user, ok := ctx.Value(actingKey{}).(string); ok {
+		return c.auth.Named(user), nil
+	}
 	for _, key := range [...]string{metaToken, metaAuthorization} {
 		if values := metadata.ValueFromIncomingContext(ctx, key); len(values) > 0 {
 			return c.auth.Identify(ctx, values[0])

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -12,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
+	"github.com/upkeep-kv/upkeep/server/auth"
 )
 
 // sessionTTLSeconds is the TTL of the lease that is created for a caller who has sent none. It is the same as in etcd.
@@ -27,7 +29,8 @@ const leaveTimeout = 10 * time.Second
 //	name "jobs", leases 0x7f and 0x80:    jobs/7f   created at revision 12: holds the lock
 //	                                      jobs/80   created at revision 15: waits until jobs/7f is deleted
 //
-// The queue sends ordinary requests on behalf of the caller, with the usual checks of permissions.
+// The queue sends ordinary requests on behalf of the caller, with the usual checks of permissions. Like a watcher, a
+// caller that waits outlives its token, but not its user or its permissions.
 type queue struct {
 	kv     kvServer
 	leases *leaseService
@@ -100,6 +103,14 @@ func (q *queue) wait(ctx context.Context, p place, lost error) (_ *pb.ResponseHe
 			q.leave(ctx, p)
 		}
 	}()
+	who, err := textOnly(q.kv.access(ctx))
+	if err != nil {
+		return nil, err
+	}
+	users, lasts := who.auth.(lastingUsers)
+	if lasts {
+		ctx = actingAs(ctx, who.id.Username)
+	}
 	before := &pb.RangeRequest{
 		Key: p.prefix, RangeEnd: keyrange.PrefixEnd(p.prefix), MaxCreateRevision: p.rev - 1, Limit: 1, KeysOnly: true,
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
@@ -114,6 +125,9 @@ func (q *queue) wait(ctx context.Context, p place, lost error) (_ *pb.ResponseHe
 		if len(mine) == 0 || mine[0].CreateRevision != p.rev {
 			return nil, lost
 		}
+		if lasts && !stillWrites(users, who, p.key) {
+			return textOnly[*pb.ResponseHeader](nil, auth.ErrPermissionDenied)
+		}
 		if len(earlier) == 0 {
 			return resp.Header, nil
 		}
@@ -125,6 +139,13 @@ func (q *queue) wait(ctx context.Context, p place, lost error) (_ *pb.ResponseHe
 			return nil, err
 		}
 	}
+}
+
+// stillWrites reports whether the user of who still exists, and may read and write key.
+func stillWrites(users lastingUsers, who access, key []byte) bool {
+	sameUser := users.StillReads(who.id, key, nil)
+	who.id.Revision = math.MaxUint64 // only the current permissions count
+	return sameUser && who.write(key, nil) == nil
 }
 
 // events creates watchers, and calls fn with each of their responses that contains events. It returns when fn returns false
@@ -152,11 +173,12 @@ func (q *queue) events(ctx context.Context, fn func(*watch.Response) (bool, erro
 }
 
 // leave deletes the caller's key, because other callers may be waiting for its deletion. It works even if ctx has ended.
+// It acts as root, because the caller may have lost the token or the permission with which it has entered the queue.
 func (q *queue) leave(ctx context.Context, p place) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer cancel()
 	// If this fails, the key is deleted together with its lease.
-	_, _ = q.resign(ctx, p.key, p.rev)
+	_, _ = q.resign(actingAs(ctx, "root"), p.key, p.rev)
 }
 
 // resign deletes key if its create revision is still rev.
@@ -175,7 +197,13 @@ func (q *queue) first(ctx context.Context, prefix []byte) (*pb.RangeResponse, er
 }
 
 func (q *queue) txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	return textOnly(q.kv.Txn(ctx, r))
+	for {
+		// If users or roles change during a request, only a caller with a token has to authenticate again.
+		resp, err := q.kv.Txn(ctx, r)
+		if !errors.Is(err, auth.ErrOldRevision) || ctx.Value(actingKey{}) == nil {
+			return textOnly(resp, err)
+		}
+	}
 }
 
 // textOnly removes the gRPC code from an error, so that clients get the code Unknown, as from etcd.

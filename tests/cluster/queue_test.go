@@ -14,6 +14,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/proto/v3electionpb"
 	"github.com/upkeep-kv/upkeep/proto/v3lockpb"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -291,4 +292,47 @@ func TestCallersWhoGiveUpEarlyLeaveTheQueue(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A caller that waits outlives its token, but not its user or its permission. If it fails, it leaves no key behind.
+func TestWaiterLosesAccess(t *testing.T) {
+	const denied = "etcdserver: permission denied"
+	for loss, want := range map[string]string{"token": "", "write": denied, "user": denied} {
+		virtual.Test(t, func(t *testing.T) {
+			c := cluster.Start(t, cluster.Members(1), cheapPasswords(),
+				cluster.Configure(func(cfg *config.Config) { cfg.AuthTokenTTLSeconds = 5 }))
+			c.Put("ann/lock/holder", "")
+			c.Put("ann/election/holder", "")
+			enableUsers(t, c)
+			m, client := c.Member(0), c.Member(0).Client()
+			ann, results := login(t, m, "ann", "apw"), make(chan error, 2)
+			go func() {
+				_, err := locks(m).Lock(ann, &v3lockpb.LockRequest{Name: []byte("ann/lock")})
+				results <- err
+			}()
+			go func() {
+				_, err := elections(m).Campaign(ann, &v3electionpb.CampaignRequest{Name: []byte("ann/election")})
+				results <- err
+			}()
+			time.Sleep(20 * time.Second)
+			root := login(t, m, "root", "rpw")
+			do := func(_ any, err error) { t.Helper(); must(t, err) }
+			switch loss {
+			case "write":
+				do(client.RoleGrantPermission(root, "ann", "ann/", "ann0", clientv3.PermissionType(clientv3.PermRead)))
+			case "user":
+				do(client.UserDelete(root, "ann"))
+				do(client.UserAdd(root, "ann", "other"))
+				do(client.UserGrantRole(root, "ann", "ann"))
+			}
+			for _, holder := range []string{"ann/lock/holder", "ann/election/holder"} {
+				do(client.Delete(root, holder))
+				wantText(t, "after the loss of the "+loss, <-results, want)
+			}
+			left, err := client.Get(root, "ann/", clientv3.WithPrefix())
+			if err != nil || (left.Count == 0) != (want == denied) {
+				t.Errorf("after the loss of the %s, the queues have %v, %v", loss, left, err)
+			}
+		})
+	}
 }
