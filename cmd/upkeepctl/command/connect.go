@@ -217,6 +217,9 @@ func canBeEndpoint(text string) bool {
 	if err != nil || strings.Contains(text, "/") && !hasScheme {
 		return false
 	}
+	if strings.HasPrefix(address, "[") && !strings.Contains(host, ":") && hasScheme {
+		return false // in a URL, only an IPv6 address may have brackets
+	}
 	_, err = net.LookupPort("tcp", port)
 	return err == nil && !strings.ContainsAny(host, " \t")
 }

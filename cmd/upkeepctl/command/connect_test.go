@@ -8,6 +8,7 @@ func TestCanBeEndpoint(t *testing.T) {
 		"unix:///run/upkeep.sock": true, "unixs://x:1": true,
 		"127.0.0.1": false, "http:/127.0.0.1:2379": false, "http//127.0.0.1:2379": false, "host:2379/": false, "host:2379 ": false,
 		"host:99999": false, "http://host": false, "dns:///host:2379": false, "ftp://host:2379": false, "::1": false,
+		"http://[host]:2379": false,
 	} {
 		if got := canBeEndpoint(text); got != want {
 			t.Errorf("%q: %v", text, got)

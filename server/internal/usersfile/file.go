@@ -160,6 +160,11 @@ func readPassword(path string) (string, error) {
 	return text, nil
 }
 
+// hasStraySpace reports whether the password has white space that an editor or a template has probably added.
+func (u User) hasStraySpace() bool {
+	return u.password != strings.TrimSpace(u.password) || strings.ContainsAny(u.password, "\r\n")
+}
+
 func (u Users) names() []string { return slices.Sorted(maps.Keys(u)) }
 
 func (u Users) equal(other Users) bool {

@@ -56,10 +56,15 @@ type Keeper struct {
 // member whose file is unusable serves even without authentication, as it did before the restart.
 func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) {
 	var handled Users // the version of the file that was applied, or found to be outdated
+	var seen Users    // the version that was read last
 	mark := k.readMark()
 	for failures := 0; ; {
 		users, err := Read(k.Path)
 		unusable := err != nil
+		if err == nil {
+			k.warnOfSpace(users, seen)
+			seen = users
+		}
 		if err == nil && !users.equal(handled) {
 			handled, err = nil, k.apply(ctx, users, &mark) // after an error, the cluster matches neither version of the file
 		}
@@ -86,6 +91,17 @@ func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) {
 		}
 		if routine.Sleep(ctx, pause) != nil {
 			return
+		}
+	}
+}
+
+// warnOfSpace warns of new passwords with stray white space. They stay as they are, because clients may rely on them.
+func (k Keeper) warnOfSpace(users, before Users) {
+	for _, name := range users.names() {
+		if u := users[name]; u.hasStraySpace() && u.password != before[name].password {
+			k.Logger.Warn("a password of --users-file has several lines, or begins or ends with white space; all of "+
+				"that is part of the password, so remove it from the password file unless it is intended",
+				zap.String("path", k.Path), zap.String("user", name))
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -44,12 +45,16 @@ func (s *Source) Register(f *pflag.FlagSet) {
 // certificates must be valid for this domain.
 func (s *Source) Domain() string { return s.domain }
 
+// bracketedIPv4 matches the beginning of an endpoint such as https://[127.0.0.1]:2379. Many guides have this form, which
+// Go's parser of URLs refuses.
+var bracketedIPv4 = regexp.MustCompile(`^((?i:https?://)?)\[([0-9.]+)\]`)
+
 // Find returns the endpoints.
 func (s *Source) Find(ctx context.Context) ([]string, error) {
 	if s.domain == "" {
 		found := make([]string, len(s.given))
 		for i, e := range s.given { // a list from a file may contain a byte order mark and spaces
-			found[i] = strings.TrimSpace(strings.Trim(e, "\ufeff"))
+			found[i] = bracketedIPv4.ReplaceAllString(strings.TrimSpace(strings.Trim(e, "\ufeff")), "$1$2")
 		}
 		return found, nil
 	}
