@@ -64,6 +64,7 @@ type Server struct {
 	raftTransport func(raftnode.Transport) raftnode.Transport
 	ownsProcess   bool        // Options.OwnsProcess
 	killed        atomic.Bool // set by Kill before it stops the member; the database is then closed without a last commit
+	closing       atomic.Bool // set by Close
 
 	// The data directory.
 	dir       boot.Dir
@@ -299,6 +300,7 @@ func (s *Server) newSelfCheck(o *boot.Opened) *selfcheck.Checker {
 // Close transfers leadership if possible, waits for open calls, stops serving, commits the database and releases the data directory. It
 // blocks until all of this is done. If the member runs in a pod that its StatefulSet no longer has, it also leaves the cluster.
 func (s *Server) Close() error {
+	s.closing.Store(true)
 	s.leadership.HandOver()
 	callsEnded := s.endpoints.Disconnect()
 	s.pods.Leave(s.life.IsStopping)

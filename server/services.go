@@ -153,7 +153,8 @@ func (s *Server) serve() error {
 	health := endpoints.Health{
 		ID: s.id, Config: s.cfg.Config, State: &s.replica, Node: s.node, Life: s.life, Competitor: s.joining.Competitor,
 		Held: s.selfCheck.Held, LogStall: s.logStall().Err, API: APIVersion, Program: Version, Metrics: s.metrics,
-		Gate: &s.gate,
+		Gate:    &s.gate,
+		Closing: s.closing.Load,
 	}
 	s.endpoints = endpoints.Servers{
 		Config: s.cfg.Config, Listeners: &s.listeners, Health: health, Node: s.node, Life: s.life, Logger: s.logger, Like: s.like,

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -39,6 +40,10 @@ type body struct {
 	large   *grpcserver.LargeRequest // the last large message; may be nil
 	// count reports the traffic of the request to the grpcserver.Intake. It is nil with HTTP/1, where requests do not share a connection.
 	count func(received, written int)
+
+	// finished is set when the body was read to its end without a large message, so that no deadline is pending. The
+	// connection can then serve another request, even after a stream.
+	finished atomic.Bool
 
 	control  *http.ResponseController
 	lifetime context.Context         // the context of the request
@@ -86,7 +91,8 @@ func (b *body) dropResponses() {
 // responseWriter writes a response in parts, and records the time of each part for Gateway.Progress.
 type responseWriter struct {
 	http.ResponseWriter
-	body *body
+	body   *body
+	closes bool // the headers are still unsent, and close the connection because the body may have an unread rest
 }
 
 // partBytes is the maximum size of a part. It is small, so that even a slow client receives a part from time to time. A client that
@@ -100,6 +106,10 @@ const countedBytes = 32 << 10
 func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 func (w *responseWriter) Write(text []byte) (written int, err error) {
+	if w.closes && w.body.finished.Load() {
+		w.Header().Del("Connection")
+	}
+	w.closes = false
 	for {
 		w.body.mu.Lock()
 		w.body.mu.progress = time.Now()
@@ -156,6 +166,7 @@ func (b *body) Read(p []byte) (int, error) {
 	}
 	if b.whole = errors.Is(err, io.EOF); b.whole {
 		b.large.End()
+		b.finished.Store(b.large == nil)
 	}
 	return n, err
 }
@@ -207,7 +218,7 @@ func (b *body) expire() {
 // on its own goroutine, but the HTTP server does not allow reads after the end of a request.
 func (b *body) end() {
 	b.cancel(nil) // interrupts the wait for memory, and must come before the deadline: see setReadDeadline
-	if b.control.SetReadDeadline(time.Unix(1, 0)) != nil {
+	if !b.finished.Load() && b.control.SetReadDeadline(time.Unix(1, 0)) != nil {
 		b.ReadCloser.Close() // websockets do not support deadlines
 	}
 	b.reading.Lock()
@@ -325,13 +336,15 @@ func (g *Gateway) limited(next http.Handler) http.Handler {
 			}
 		}()
 		defer g.begin(b)()
+		response := &responseWriter{ResponseWriter: w, body: b}
 		switch {
 		case r.Method != http.MethodPost:
 		case openStreams(r.URL.Path):
 			// Without full duplex, the server would read the whole body before sending the first response.
 			_ = control.EnableFullDuplex()
 			if r.ProtoMajor == 1 {
-				w.Header().Set("Connection", "close") // the rest of the body is never read
+				w.Header().Set("Connection", "close")
+				response.closes = true
 			}
 			defer b.end()
 		default:
@@ -340,7 +353,7 @@ func (g *Gateway) limited(next http.Handler) http.Handler {
 		}
 		r = r.WithContext(context.WithValue(ctx, bodyKey{}, b))
 		r.Body = b
-		next.ServeHTTP(&responseWriter{w, b}, r)
+		next.ServeHTTP(response, r)
 	})
 }
 

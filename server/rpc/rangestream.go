@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -104,8 +105,22 @@ func (s *kvService) openPieces(ctx context.Context, who access, r *pb.RangeReque
 	if err != nil {
 		return nil, err
 	}
+	// The gateway joins the pieces to one response, whose status it has sent before a later piece can fail.
+	if h, ok := reader.(holder); ok {
+		if progress := s.clientOf(ctx, who).Progress; progress != nil {
+			if err := h.Hold(progress); err != nil {
+				reader.Close()
+				return nil, err
+			}
+		}
+	}
 	return &walker{PinnedReader: reader, service: &s.service, who: who, key: r.Key, end: r.RangeEnd, keysOnly: r.KeysOnly,
 		countOnly: r.CountOnly, limit: max(r.Limit, 0)}, nil
+}
+
+// holder is a PinnedReader that can make compactions wait while its client makes progress.
+type holder interface {
+	Hold(progress func() time.Time) error
 }
 
 // cutter is the pieceSource that cuts a complete response into pieces.

@@ -82,10 +82,14 @@ func Open(l net.Listener, c Config) (*Relay, error) {
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
+	pings := keepalive.EnforcementPolicy{MinTime: max(c.Flags.GRPCKeepAliveMinTime, 1)}
+	if c.ClientTLS != nil { // as on the port of a member
+		pings = keepalive.EnforcementPolicy{MinTime: 1, PermitWithoutStream: true}
+	}
 	r.calls = grpc.NewServer(
 		grpc.UnknownServiceHandler(r.serve), c.Observer.ServerOption(), grpc.Creds(tlsconfig.Terminated()),
 		grpc.MaxRecvMsgSize(math.MaxInt32),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: max(c.Flags.GRPCKeepAliveMinTime, 1)}),
+		grpc.KeepaliveEnforcementPolicy(pings),
 		grpc.MaxConcurrentStreams(uint32(c.Flags.MaxConcurrentStreams)),
 	)
 	loopback := bufconn.Listen(windowBytes)

@@ -4,6 +4,7 @@ package endpoints
 
 import (
 	"net"
+	"net/http"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
@@ -20,16 +21,20 @@ type clientServer interface {
 	// Serve serves the connections of l. If requests is nil, large requests do not wait for memory.
 	Serve(l net.Listener, requests grpcserver.Requests) error
 	GetServiceInfo() map[string]grpc.ServiceInfo
+	DrainExcept(kept net.Listener)
 	GracefulStop()
 	Stop()
 }
 
-// newClientServer returns the gRPC server for clients. tracer may be nil.
+// newClientServer returns the gRPC server for clients. tracer may be nil, and so may pages, which is
+// grpcserver.Config.HTTP.
 //
 // A program that embeds a member may have a tracer without the method StatsHandler, which release 0.3.0 has added. Such a tracer works only
 // with the server of grpc-go. No other member uses that server.
-func newClientServer(services rpc.Deps, options rpc.Options, tracer tracing.Tracer) (clientServer, error) {
-	extra := grpcserver.Config{Credentials: tlsconfig.Terminated()}
+func newClientServer(
+	services rpc.Deps, options rpc.Options, tracer tracing.Tracer, pages http.Handler,
+) (clientServer, error) {
+	extra := grpcserver.Config{Credentials: tlsconfig.Terminated(), HTTP: pages}
 	if i, ok := tracer.(tracing.Interceptor); ok {
 		extra.Unary, extra.Stream = i.Interceptors()
 	}
@@ -53,3 +58,6 @@ type grpcGoServer struct{ *grpc.Server }
 func (s grpcGoServer) Serve(l net.Listener, requests grpcserver.Requests) error {
 	return s.Server.Serve(grpcconn.NewLimitedListener(l, requests))
 }
+
+// DrainExcept drains all listeners, because grpc-go can make no exception.
+func (s grpcGoServer) DrainExcept(net.Listener) { s.GracefulStop() }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -47,8 +48,9 @@ type Servers struct {
 
 	tracer  tracing.Tracer // nil without --enable-distributed-tracing
 	clients clientServer
-	calls   sync.Once // starts clients; see serveCalls
-	pages   sync.Once // see servePages
+	calls   sync.Once                   // starts clients; see serveCalls
+	pages   sync.Once                   // see servePages
+	web     atomic.Pointer[pageServers] // nil until servePages
 	// leave makes clients reconnect to other members, and ends long-lived calls such as watches.
 	leave    context.CancelFunc
 	gateway  *gateway.Gateway // nil without --enable-grpc-gateway
@@ -69,7 +71,11 @@ func (e *Servers) Open(services rpc.Deps, options rpc.Options, peers *grpc.Serve
 	if e.tracer, err = e.openTracer(); err != nil {
 		return err
 	}
-	if e.clients, err = newClientServer(services, options, e.tracer); err != nil {
+	var pages http.Handler
+	if e.sharesPorts() {
+		pages = http.HandlerFunc(e.servePage)
+	}
+	if e.clients, err = newClientServer(services, options, e.tracer, pages); err != nil {
 		return err
 	}
 	for service, info := range e.clients.GetServiceInfo() {
@@ -107,9 +113,27 @@ func (e *Servers) serveCalls() {
 // servePages starts to serve HTTP to clients, unless it has already done so.
 func (e *Servers) servePages(handler func(httpapi.Config) http.Handler) {
 	e.pages.Do(func() {
-		sharesPorts := len(e.Config.ListenClientHTTPURLs) == 0 // otherwise, gRPC has its own
-		e.serveHTTP(handler(e.HTTP), e.Listeners.ClientHTTP, sharesPorts)
+		pages := handler(e.HTTP)
+		e.web.Store(&pageServers{pages, e.serveHTTP(pages, e.Listeners.ClientHTTP, e.sharesPorts())})
 	})
+}
+
+// pageServers are the HTTP servers for clients.
+type pageServers struct {
+	handler http.Handler
+	servers []*http.Server
+}
+
+// sharesPorts reports whether clients use the same ports for gRPC and HTTP.
+func (e *Servers) sharesPorts() bool { return len(e.Config.ListenClientHTTPURLs) == 0 }
+
+// servePage serves an HTTP request that has arrived on a connection of the gRPC server.
+func (e *Servers) servePage(w http.ResponseWriter, r *http.Request) {
+	if web := e.web.Load(); web != nil {
+		web.handler.ServeHTTP(w, r)
+	} else {
+		httpapi.WaitingHandler().ServeHTTP(w, r)
+	}
 }
 
 // ServeClients starts to serve clients. Connections that arrived earlier have waited in the listen queue and are served as well.
@@ -139,7 +163,7 @@ const (
 
 // serveHTTP serves HTTP on the given ports. With TLS, gRPC calls can arrive there as well, because both use HTTP/2. If forwardCalls is set, the
 // gRPC server of the same port receives them, and otherwise handler.
-func (e *Servers) serveHTTP(handler http.Handler, ports []listen.Port, forwardCalls bool) {
+func (e *Servers) serveHTTP(handler http.Handler, ports []listen.Port, forwardCalls bool) (servers []*http.Server) {
 	for _, l := range ports {
 		server := &http.Server{
 			Handler: handler, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, ConnState: listen.ConnState,
@@ -153,12 +177,15 @@ func (e *Servers) serveHTTP(handler http.Handler, ports []listen.Port, forwardCa
 			<-e.Life.Stopping
 			server.Close()
 		})
+		servers = append(servers, server)
 	}
+	return servers
 }
 
 // ended logs the error that ended a listener, unless the server is stopping.
 func (e *Servers) ended(what string, err error) {
-	if err != nil && !errors.Is(err, grpc.ErrServerStopped) && !e.Life.IsStopping() {
+	stopped := errors.Is(err, grpc.ErrServerStopped) || errors.Is(err, http.ErrServerClosed)
+	if err != nil && !stopped && !e.Life.IsStopping() {
 		e.Logger.Error("a listener failed", zap.String("listener", what), zap.Error(err))
 	}
 }
@@ -171,13 +198,29 @@ func (e *Servers) Disconnect() <-chan struct{} {
 	e.leave()
 	go func() {
 		defer close(callsEnded)
-		e.clients.GracefulStop()
+		e.drain()
 	}()
 	e.awaitAnswers(callsEnded)
 	if e.Like != nil {
 		e.clients.Stop() // as in etcd, the connections break, and no error tells the clients why
 	}
 	return callsEnded
+}
+
+// drain closes the ports for clients, and returns when their requests have been answered. The connection of the gateway
+// goes last, because a request over HTTP may still have calls to make.
+func (e *Servers) drain() {
+	ctx, done := e.Life.UntilStopping(context.Background())
+	defer done()
+	var draining sync.WaitGroup
+	if web := e.web.Load(); web != nil {
+		for _, server := range web.servers {
+			draining.Go(func() { _ = server.Shutdown(ctx) }) // an error means that the time is up
+		}
+	}
+	e.clients.DrainExcept(e.loopback)
+	draining.Wait()
+	e.clients.GracefulStop()
 }
 
 // AwaitLast waits for the last calls to end. It is called after the rest of the server has stopped, so nothing is left that a call could

@@ -34,6 +34,7 @@ type Health struct {
 	Competitor   func() error
 	Held         func() error // returns an error while the member waits beside a forced cluster
 	LogStall     func() error // returns an error while the log waits too long for its disk
+	Closing      func() bool  // reports whether a graceful stop has begun; may be nil
 	API, Program string       // the versions of etcd's API and of Upkeep
 }
 
@@ -85,6 +86,8 @@ func (h Health) unfit() error {
 		return err
 	}
 	switch {
+	case h.Closing != nil && h.Closing():
+		return errors.New("this member is stopping")
 	case h.Config.UsersFile != "" && !h.Life.IsReady():
 		return errors.New("this member serves no clients until it has applied --users-file")
 	case h.Config.JoinStatefulSet != "": // one Service would lead clients to both clusters

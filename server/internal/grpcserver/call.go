@@ -73,7 +73,9 @@ func (k *call) abortLocked() {
 func (k *call) run() {
 	c := k.conn
 	var err error
-	if observer := c.server.cfg.Stats; observer != nil {
+	if x := k.description.http; x != nil {
+		err = x.serve()
+	} else if observer := c.server.cfg.Stats; observer != nil {
 		err = k.handleObserved(observer)
 	} else {
 		err = k.handle(&k.ctx)

@@ -2,6 +2,7 @@ package grpcserver
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"math"
@@ -63,7 +64,8 @@ type conn struct {
 	written  atomic.Int64 // bytes written to the socket
 
 	// Only the reader uses these fields.
-	base          context.Context // has the address and the credentials of the client, and is never canceled
+	base          context.Context      // has the address and the credentials of the client, and is never canceled
+	httpTLS       *tls.ConnectionState // nil unless the connection also serves Config.HTTP
 	input         input
 	framer        *http2.Framer
 	headers       headerReader
@@ -148,6 +150,9 @@ func (c *conn) handshake() (err error) {
 		if socket, who, err = creds.ServerHandshake(socket); err != nil {
 			return err
 		}
+	}
+	if secure, ok := who.(credentials.TLSInfo); ok && c.server.cfg.HTTP != nil {
+		c.httpTLS = &secure.State
 	}
 	remote := socket.RemoteAddr()
 	c.base = peer.NewContext(context.Background(), &peer.Peer{

@@ -123,6 +123,9 @@ func (c *conn) appendBlockLocked(to []byte, stream uint32, flags http2.Flags) []
 }
 
 func (k *call) appendHeadersLocked(to []byte) []byte {
+	if x := k.description.http; x != nil {
+		return x.appendHeadersLocked(to)
+	}
 	c := k.conn
 	c.beginResponseLocked("200", k.description.contentType)
 	if compressor := k.description.compressor; compressor != nil {
@@ -135,6 +138,9 @@ func (k *call) appendHeadersLocked(to []byte) []byte {
 // appendStatusLocked appends the frames that end the stream. If no headers were sent, one block has both the headers and the status.
 // Clients take this form as a sign that they may retry the call.
 func (k *call) appendStatusLocked(to []byte) []byte {
+	if x := k.description.http; x != nil {
+		return x.appendEndLocked(to)
+	}
 	c := k.conn
 	if !k.out.headerSent {
 		c.beginResponseLocked("200", k.description.contentType)

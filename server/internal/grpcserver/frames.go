@@ -117,7 +117,7 @@ func (c *conn) onHeaders(f *http2.HeadersFrame) error {
 	if stream <= c.lastStream || stream%2 == 0 { // only the reader changes lastStream
 		return c.onTrailers(stream, isLast)
 	}
-	k, err := c.newCall(stream)
+	k, err := c.newCall(stream, isLast)
 	if selfish {
 		err = http2.StreamError{StreamID: stream, Code: http2.ErrCodeProtocol}
 	}
@@ -125,7 +125,7 @@ func (c *conn) onHeaders(f *http2.HeadersFrame) error {
 	defer c.mu.Unlock()
 	c.lastStream = stream
 	if err == nil {
-		err = c.admitLocked(stream, k.bytes)
+		err = c.admitLocked(k)
 	}
 	if err == nil {
 		k.openLocked(isLast)

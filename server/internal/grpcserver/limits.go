@@ -54,20 +54,20 @@ func (c *conn) mustPauseLocked() bool {
 	return len(c.control) > maxControlBytes || c.abandoned > maxAbandoned
 }
 
-// admitLocked returns an error if there is no room for a call that needs the given memory.
-func (c *conn) admitLocked(stream uint32, bytes int64) error {
+// admitLocked returns an error if there is no room for a new call.
+func (c *conn) admitLocked(k *call) error {
 	cfg := &c.server.cfg
 	if c.state >= drained || cfg.MaxStreams > 0 && uint32(len(c.calls)) >= cfg.MaxStreams {
-		return http2.StreamError{StreamID: stream, Code: http2.ErrCodeRefusedStream} // the client may send the call again
+		return http2.StreamError{StreamID: k.stream, Code: http2.ErrCodeRefusedStream} // the client may send the call again
 	}
-	return c.checkRoomLocked(bytes)
+	return c.checkRoomLocked(k, k.bytes)
 }
 
-// checkRoomLocked returns an error unless the calls of the connection may use more memory.
-func (c *conn) checkRoomLocked(more int64) error {
+// checkRoomLocked returns an error unless the calls of the connection may use more memory for k.
+func (c *conn) checkRoomLocked(k *call, more int64) error {
 	cfg, need := &c.server.cfg, c.callBytes+more
 	if need > freeCallBytes && cfg.MaxCallBytes != nil && need/callShare > cfg.MaxCallBytes()-c.server.callBytes.Load() {
-		return cfg.Crowded
+		return k.crowded()
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func (c *conn) onPingLocked(f *http2.PingFrame) error {
 	if len(c.calls) == 0 {
 		interval = idlePingInterval
 	}
-	if p.answered {
+	if p.answered || c.httpTLS != nil {
 		p.early = 0
 	} else if !p.last.IsZero() && now.Sub(p.last) < interval {
 		p.early++

@@ -67,7 +67,7 @@ func (k *call) chargeInputLocked() {
 		return
 	}
 	// A stream that has responded continues in any case. Clients would not open it again after this error, and its window limits the bytes.
-	if err := c.checkRoomLocked(more); err != nil && !k.out.headerSent {
+	if err := c.checkRoomLocked(k, more); err != nil && !k.out.headerSent {
 		k.abortLocked()
 		c.refuseLocked(k.stream, in.ended, err)
 		return

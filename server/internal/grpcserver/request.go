@@ -54,6 +54,7 @@ type description struct {
 	metadata    metadata.MD
 	contentType string
 	compressor  encoding.Compressor // nil if messages are not compressed
+	http        *exchange           // set instead of the other fields if the request is no gRPC call
 }
 
 func (r *headerReader) init() { r.decoder = hpack.NewDecoder(tableBytes, r.add) }
@@ -217,10 +218,14 @@ func parseTimeout(text string) (timeout time.Duration, ok bool) {
 }
 
 // newCall returns the call for the headers that were read last, or the reason why it is refused.
-func (c *conn) newCall(stream uint32) (*call, error) {
+func (c *conn) newCall(stream uint32, isLast bool) (*call, error) {
 	r := &c.headers
+	fields := r.fields
 	d, err := r.describe(c.base, stream)
 	if err != nil {
+		if e, _ := err.(httpError); e.httpStatus == http.StatusUnsupportedMediaType && c.httpTLS != nil {
+			return c.newExchange(stream, fields, isLast)
+		}
 		return nil, err
 	}
 	m := c.server.methods[r.path]

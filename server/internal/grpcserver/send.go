@@ -107,13 +107,8 @@ func (k *call) enqueue(message mem.BufferSlice, size int, compressed bool) error
 	k.conn.mu.Lock()
 	defer k.conn.mu.Unlock()
 	out := &k.out
-	for out.bytes >= queueBytes || len(out.queue) >= queueBuffers {
-		if err := k.waitLocked(&out.shrunk, nil); err != nil {
-			return err
-		}
-	}
-	if err := k.ctx.Err(); err != nil { // always the case if the stream is closed, or the handler has returned
-		return asStatus(err)
+	if err := k.awaitRoomLocked(); err != nil {
+		return err
 	}
 	if size > firstWindow/2 {
 		k.conn.widenLocked()
@@ -128,6 +123,19 @@ func (k *call) enqueue(message mem.BufferSlice, size int, compressed bool) error
 	k.joinLineLocked()
 	if k.method.unary == nil {
 		k.conn.flushLocked()
+	}
+	return nil
+}
+
+// awaitRoomLocked waits until the queue may grow.
+func (k *call) awaitRoomLocked() error {
+	for out := &k.out; out.bytes >= queueBytes || len(out.queue) >= queueBuffers; {
+		if err := k.waitLocked(&out.shrunk, nil); err != nil {
+			return err
+		}
+	}
+	if err := k.ctx.Err(); err != nil { // always the case if the stream is closed, or the handler has returned
+		return asStatus(err)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"net"
+	"net/http"
 	"runtime"
 	"slices"
 	"sync"
@@ -45,6 +46,9 @@ type Config struct {
 
 	// Credentials performs the handshake of each connection, and tells handlers who the client is.
 	Credentials credentials.TransportCredentials
+	// HTTP, if not nil, serves the requests with TLS that are no gRPC calls. Proxies send both on one connection.
+	// MinPingInterval does not apply to such connections, because etcd serves them with net/http, which has no limit.
+	HTTP http.Handler
 	// Arrived adds values to the context of a call. It is called in the order in which the calls arrive on a connection, and must not block.
 	Arrived func(ctx context.Context, method string) context.Context
 	Unary   grpc.UnaryServerInterceptor
@@ -77,7 +81,7 @@ type Server struct {
 	mu struct {
 		sync.Mutex
 		listeners map[*closeOnce]struct{}
-		conns     map[*conn]struct{}
+		conns     map[*conn]net.Listener
 	}
 }
 
@@ -93,7 +97,7 @@ type method struct {
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, methods: map[string]*method{}, services: map[string]grpc.ServiceInfo{}, stopping: make(chan struct{})}
 	s.compressing = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
-	s.mu.listeners, s.mu.conns = map[*closeOnce]struct{}{}, map[*conn]struct{}{}
+	s.mu.listeners, s.mu.conns = map[*closeOnce]struct{}{}, map[*conn]net.Listener{}
 	return s
 }
 
@@ -135,8 +139,8 @@ func (s *Server) Serve(l net.Listener, requests Requests) error {
 		switch {
 		case err == nil:
 			pause = firstPause
-			s.accept(socket, memory)
-		case s.isStopping():
+			s.accept(l, socket, memory)
+		case s.isStopping() || closing.closed.Load():
 			return nil
 		case errors.As(err, &passing) && passing.Temporary(): // for example, the process has no free file descriptor
 			select {
@@ -153,17 +157,19 @@ func (s *Server) Serve(l net.Listener, requests Requests) error {
 // closeOnce is a listener that may be closed more than once.
 type closeOnce struct {
 	net.Listener
-	once sync.Once
+	once   sync.Once
+	closed atomic.Bool
 }
 
 func (l *closeOnce) Close() (err error) {
+	l.closed.Store(true)
 	l.once.Do(func() { err = l.Listener.Close() })
 	return err
 }
 
-func (s *Server) accept(socket net.Conn, requests *Intake) {
+func (s *Server) accept(from net.Listener, socket net.Conn, requests *Intake) {
 	c := newConn(s, socket, requests)
-	if !s.begin(func() { s.mu.conns[c] = struct{}{} }) {
+	if !s.begin(func() { s.mu.conns[c] = from }) {
 		c.close()
 		return
 	}
@@ -204,6 +210,25 @@ func (s *Server) Stop() { s.stop((*conn).close) }
 func (s *Server) GracefulStop() {
 	s.stop((*conn).drain)
 	s.handlers.Wait()
+}
+
+// DrainExcept is the beginning of GracefulStop, for all listeners but one. It returns when their connections have ended.
+func (s *Server) DrainExcept(kept net.Listener) {
+	s.mu.Lock()
+	listeners, conns := slices.Collect(maps.Keys(s.mu.listeners)), maps.Clone(s.mu.conns)
+	s.mu.Unlock()
+	for _, l := range listeners {
+		if l.Listener != kept {
+			l.Close()
+		}
+	}
+	var draining sync.WaitGroup
+	for c, from := range conns {
+		if from != kept {
+			draining.Go(func() { c.drain(); <-c.lifetime.Done() })
+		}
+	}
+	draining.Wait()
 }
 
 // stop closes the listeners, calls end for each connection, and waits until all connections are closed.

@@ -101,7 +101,7 @@ func (k *call) limitEarlyLocked() error {
 	switch {
 	case early > limit && !k.out.headerSent:
 		k.abortLocked()
-		c.refuseLocked(k.stream, k.in.ended, c.server.cfg.Crowded)
+		c.refuseLocked(k.stream, k.in.ended, k.crowded())
 	case early > 2*limit: // clients would not open a refused stream again, but they do so on a new connection
 		return violation{http2.ErrCodeEnhanceYourCalm, "there is no memory for the messages of a stream"}
 	}

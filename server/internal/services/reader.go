@@ -7,7 +7,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/mvcc"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/raftnode"
 	"github.com/upkeep-kv/upkeep/server/apply"
 	"github.com/upkeep-kv/upkeep/server/metrics"
@@ -110,56 +109,5 @@ func (r Reader) Pin(_ context.Context, rev int64) (rpc.PinnedReader, error) {
 		return nil, err
 	}
 	defer txn.Close()
-	return pages{store: r.state.Store, metrics: r.metrics, rev: txn.Rev(), storeRev: max(current, txn.Rev())}, nil
-}
-
-// pages reads one revision page by page. It holds no resources between two pages, so that a client that stops reading its stream does not
-// keep a compaction from freeing space. If a compaction removes the revision in the meantime, the next page returns mvcc.ErrCompacted.
-type pages struct {
-	store         *mvcc.Store
-	metrics       *metrics.Metrics
-	rev, storeRev int64
-}
-
-func (p pages) StoreRevision() int64 { return p.storeRev }
-func (p pages) Close()               {}
-
-func (p pages) read(ctx context.Context, key, end []byte, opt mvcc.RangeOptions) (*mvcc.RangeResult, error) {
-	opt.Rev = p.rev
-	start := time.Now()
-	found, err := p.store.Range(ctx, key, end, opt)
-	if !isRepeated(err) {
-		p.metrics.Ranged()
-		p.metrics.RangeDone(err == nil, time.Since(start))
-	}
-	if errors.Is(err, mvcc.ErrFutureRevision) {
-		// The database was damaged and has been rebuilt from another member, whose revision is lower.
-		return nil, mvcc.ErrCompacted
-	}
-	return found, err
-}
-
-func (p pages) Page(ctx context.Context, key, end []byte, limit int64, keysOnly bool) ([]*mvccpb.KeyValue, bool, error) {
-	return p.PageWithin(ctx, key, end, limit, keysOnly, 0)
-}
-
-func (p pages) PageWithin(
-	ctx context.Context, key, end []byte, limit int64, keysOnly bool, maxBytes int64,
-) ([]*mvccpb.KeyValue, bool, error) {
-	found, err := p.read(ctx, key, end, mvcc.RangeOptions{Limit: limit + 1, KeysOnly: keysOnly, NoCount: true, MaxBytes: maxBytes})
-	if err != nil {
-		return nil, false, err
-	}
-	if int64(len(found.KVs)) > limit {
-		return found.KVs[:limit], true, nil
-	}
-	return found.KVs, false, nil
-}
-
-func (p pages) Count(ctx context.Context, key, end []byte) (int64, error) {
-	found, err := p.read(ctx, key, end, mvcc.RangeOptions{CountOnly: true})
-	if err != nil {
-		return 0, err
-	}
-	return found.Count, nil
+	return &pages{store: r.state.Store, metrics: r.metrics, rev: txn.Rev(), storeRev: max(current, txn.Rev())}, nil
 }
