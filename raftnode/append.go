@@ -22,6 +22,7 @@ type appendJob struct {
 	install *install
 	// record is a snapshot record to write. The state machine has durably reached its index, so the log before it may be released.
 	record *walpb.Snapshot
+	synced chan struct{} // closed when record is durable
 	// keep is the part of the log that other members need, which must not be released.
 	keep *logKeep
 }
@@ -165,6 +166,7 @@ func (a *appender) appendGroup(jobs []appendJob) error {
 	for _, job := range jobs {
 		if job.record != nil {
 			a.log.Info("saved snapshot to disk", zap.Uint64("snapshot-index", job.record.GetIndex()))
+			close(job.synced)
 		}
 		if job.message == nil {
 			continue

@@ -266,7 +266,7 @@ func (a *applier) restore(job *restoreJob) error {
 	// The loop needs the configuration before it sees the applied index, because it writes both to a snapshot record.
 	if err := a.loop.call(func(l *loop) {
 		l.raft.conf = configurations{{index, conf}}
-		l.trimmer.recorded = index
+		l.trimmer.noteBareRecord(index)
 	}); err != nil {
 		return err
 	}

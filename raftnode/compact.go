@@ -40,8 +40,10 @@ type trimmer struct {
 	appends  *mailbox[appendJob]
 	recorder *recorder
 
-	// recorded is the index of the newest snapshot record that was passed to the WAL.
+	// recorded is the index of the newest snapshot record in the WAL.
 	recorded uint64
+	// lacksFile means that this record has no .snap file, without which etcd 3.5 and 3.6 do not start.
+	lacksFile bool
 	// recordedBytes is the size of all entries that had ever been appended when the last snapshot record was begun.
 	recordedBytes uint64
 	// recording means that a snapshot record is being written. There is at most one at a time.
@@ -63,10 +65,11 @@ type trimmer struct {
 	barrier uint64
 	// lastOwn is the index of the newest entry that etcd does not understand, or 0 if there is none.
 	lastOwn uint64
-	// lastVersionChange is the index of the newest entry that changes the cluster version, or 0 if there is none. If etcd is older than the
-	// new version, it stops at this entry.
-	lastVersionChange uint64
-	stopsEtcd         *atomic.Uint64 // the higher of the two, for Node.StopsEtcd
+	// lastChange is the index of the newest entry that an older etcd must not replay, or 0 if there is none. It stops
+	// at a cluster version above its own. And it judges a membership change again, by its own limit on learners and by
+	// the members in the .snap file, which may already include the change.
+	lastChange uint64
+	stopsEtcd  *atomic.Uint64 // the higher of the two, for Node.StopsEtcd
 }
 
 // noteEntries records the indexes of new entries at which etcd might stop.
@@ -75,29 +78,36 @@ func (c *trimmer) noteEntries(ents []*raftpb.Entry) {
 		switch field := commandIn(e); {
 		case field >= firstOwnField:
 			c.lastOwn = max(c.lastOwn, e.GetIndex())
-		case field == versionField || field == downgradeField:
-			c.lastVersionChange = max(c.lastVersionChange, e.GetIndex())
+		case field == versionField || field == downgradeField,
+			ChangesMembership(e) && e.GetTerm() > 1: // term 1 has the founders
+			c.lastChange = max(c.lastChange, e.GetIndex())
 		}
 	}
-	c.stopsEtcd.Store(max(c.lastOwn, c.lastVersionChange))
+	c.stopsEtcd.Store(max(c.lastOwn, c.lastChange))
+}
+
+// noteBareRecord notes that the newest snapshot record has no .snap file, as after a state transfer. The file is
+// written when the log has to be plain.
+func (c *trimmer) noteBareRecord(index uint64) {
+	c.recorded, c.lacksFile, c.lastChange = index, true, max(c.lastChange, index)
+	c.stopsEtcd.Store(max(c.lastOwn, c.lastChange))
 }
 
 // makePlain removes the entries that etcd does not understand, and everything before them, if the log has to be plain. If these entries
 // stayed in memory, raft could send them to a member of etcd. If they stayed on the disk, etcd would read them if it took over this
 // directory. A member that lacks the removed entries is sent the state instead.
 //
-// Entries that change the cluster version are removed only from the disk. etcd understands them, but an older etcd that took over this
-// directory would stop at them.
+// Entries that change the cluster version or the members are removed only from the disk; see lastChange.
 func (c *trimmer) makePlain() {
-	last := max(c.lastOwn, c.lastVersionChange)
+	last := max(c.lastOwn, c.lastChange)
 	if last == 0 || !c.cfg.plainLog() {
 		return
 	}
 	c.barrier = max(c.barrier, c.lastOwn)
-	if c.recorded >= last {
+	if c.recorded >= last && !c.lacksFile {
 		c.cfg.Logger.Info("the log contains only entries that etcd understands: etcd can be started on this directory",
 			zap.Uint64("after-index", last))
-		c.lastOwn, c.lastVersionChange = 0, 0
+		c.lastOwn, c.lastChange = 0, 0
 		c.cfg.report(Event{Kind: Plain, Index: c.recorded})
 		c.stopsEtcd.Store(0)
 	}
@@ -171,7 +181,7 @@ func (c *trimmer) record(durable uint64) {
 	due := durable >= c.recorded+c.cfg.SnapshotEntries ||
 		(durable > c.recorded && appended-c.recordedBytes >= c.recordInterval()) ||
 		(durable >= c.barrier && c.barrier > c.recorded) ||
-		(durable >= c.lastVersionChange && c.lastVersionChange > c.recorded && c.cfg.plainLog())
+		(durable >= c.lastChange && (c.lastChange > c.recorded || c.lacksFile) && c.cfg.plainLog())
 	if c.recording || !due {
 		return
 	}
@@ -182,7 +192,7 @@ func (c *trimmer) record(durable uint64) {
 	c.raft.conf = c.raft.conf.since(durable)
 	c.recording = true
 	c.recordedBytes = appended
-	c.recorder.record(durable, term, c.raft.conf[0].conf)
+	c.recorder.record(durable, term, c.raft.conf[0].conf, durable == c.recorded)
 }
 
 // cut drops the log up to the barrier from memory, so that raft does not send it to other members.
@@ -253,8 +263,9 @@ type recorder struct {
 	log     *zap.Logger
 }
 
-// record writes etcd's .snap file and then the snapshot record, on a separate goroutine.
-func (r *recorder) record(index, term uint64, conf *raftpb.ConfState) {
+// record writes etcd's .snap file and then the snapshot record, on a separate goroutine. onlyFile means that the
+// WAL already has the record.
+func (r *recorder) record(index, term uint64, conf *raftpb.ConfState, onlyFile bool) {
 	r.senders.Go(func() {
 		var err error
 		if r.save != nil {
@@ -263,15 +274,17 @@ func (r *recorder) record(index, term uint64, conf *raftpb.ConfState) {
 		if err != nil {
 			r.log.Warn("cannot write the snapshot file; the log is kept until it can be written", zap.Error(err))
 			_ = routine.Sleep(r.senders.ctx, recordRetry) // ends early if the node stops
-		} else {
-			r.appends.put(appendJob{record: &walpb.Snapshot{
+		} else if !onlyFile {
+			synced := make(chan struct{})
+			r.appends.put(appendJob{synced: synced, record: &walpb.Snapshot{
 				Index: new(index), Term: new(term), ConfState: wal.FromConfState(conf),
 			}})
+			err = routine.Await(r.senders.ctx, synced)
 		}
 		r.loop.calls.put(func(l *loop) {
 			l.trimmer.recording = false
-			if err == nil {
-				l.trimmer.recorded = max(l.trimmer.recorded, index)
+			if err == nil && index >= l.trimmer.recorded {
+				l.trimmer.recorded, l.trimmer.lacksFile = index, false
 			}
 		})
 	})

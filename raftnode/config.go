@@ -80,6 +80,8 @@ type Config struct {
 	// RequestTimeout limits a proposal or a read whose context has no earlier deadline. 0 means 5 s plus two election timeouts.
 	RequestTimeout time.Duration
 
+	// LacksSnapFile means that the snapshot record in Recovered has no .snap file.
+	LacksSnapFile bool
 	// SaveSnap writes etcd's .snap file. It is called before each snapshot record is written, on a separate goroutine, one call at a time.
 	// If it returns an error, the error is logged and the record is postponed. May be nil.
 	SaveSnap func(index, term uint64, cs *raftpb.ConfState) error

@@ -91,6 +91,9 @@ func newLoop(n *Node, raw *raft.RawNode) *loop {
 		opening:   newOpening(r, n.store),
 	}
 	l.overtaking = &overtaking{cfg: cfg, store: n.store, applied: &n.indexes.applied, keepsUp: &n.keepsUp}
+	if cfg.LacksSnapFile {
+		l.trimmer.noteBareRecord(l.trimmer.recorded)
+	}
 	l.trimmer.noteEntries(cfg.Recovered.Entries)
 	l.reporter = reporter{cfg: cfg, raft: r}
 	l.reporter.start(n.store)
