@@ -8,9 +8,12 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/etcdrelease"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
+	"github.com/upkeep-kv/upkeep/server/member"
 )
 
 // MigrateOptions are the options of Migrate.
@@ -31,8 +34,7 @@ var ErrUncommitted = errors.New(
 	"entries that etcd cannot read, and it is unknown whether a majority of the members has them")
 
 // Migrate converts the data directory of a stopped member so that etcd can start from it. It applies all entries that are known to be
-// committed and flushes the database. Then it replaces the log with one that starts after these entries, and removes the data that only
-// Upkeep understands.
+// committed and flushes the database. Then it replaces the log with one that starts after these entries.
 //
 // Migrate can be interrupted at any step. The directory then works with either Upkeep or etcd, and calling Migrate again completes the
 // conversion.
@@ -46,6 +48,7 @@ func Migrate(ctx context.Context, opts MigrateOptions) error {
 	if err != nil || done {
 		if done {
 			opts.Logger.Info("storage version up-to-date", zap.String("storage-version", strings.TrimSuffix(opts.Version, ".0")))
+			err = warnOfLearners(ctx, s.dir.DB, opts)
 		}
 		return errors.Join(err, s.life.Stop(nil))
 	}
@@ -57,6 +60,23 @@ func Migrate(ctx context.Context, opts MigrateOptions) error {
 		return err
 	}
 	opts.Logger.Info("updated storage version", zap.String("new-storage-version", opts.Version))
+	return warnOfLearners(ctx, s.dir.DB, opts)
+}
+
+// warnOfLearners logs a warning if etcd needs a flag to start with the learners in a database.
+func warnOfLearners(ctx context.Context, path string, opts MigrateOptions) error {
+	file, err := backend.OpenFile(ctx, path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	members := member.New(0, 0)
+	if err := members.Load(file.Scan); err != nil {
+		return err
+	}
+	if flag := etcdrelease.LearnersFlag(len(members.ConfState().Learners)); flag != "" {
+		opts.Logger.Warn("etcd does not start with its default flags", zap.String("needs", flag))
+	}
 	return nil
 }
 
@@ -82,7 +102,7 @@ func (s *Server) migrate(ctx context.Context, opts MigrateOptions) error {
 		return err
 	}
 	if flags := room.FlagsFor(s.room.Policy()); flags != "" {
-		opts.Logger.Warn("the migration removes the maintenance policy; "+
+		opts.Logger.Warn("etcd ignores the maintenance policy; "+
 			"start the member with these flags, but keep a larger quota", zap.String("flags", flags))
 	}
 	return nil

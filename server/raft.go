@@ -97,6 +97,7 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 		SnapshotEntries: s.cfg.SnapshotCount,
 		RequestTimeout:  s.cfg.RequestTimeout(),
 		SaveSnap:        s.snapFiles.save,
+		LacksSnapFile:   s.dir.LacksSnapFile(s.disk.Files(), o.Recovered),
 		Logger:          s.logger,
 		Observer:        s.observers.Node(&s.replica),
 	}

@@ -6,7 +6,8 @@
 data-dir: /var/lib/upkeep
 
 # Without changes, this is a cluster of one member for programs on this machine. In a cluster of three, each member has its own
-# name and address, and all have the same initial-cluster:
+# name and address, and all have the same initial-cluster. Set them before the first start, because a member that has
+# run alone stays alone:
 #
 #name: m1
 #listen-client-urls: http://10.0.0.1:2379,http://127.0.0.1:2379

@@ -35,7 +35,7 @@ func (m *Machine) compact(batch *backend.Batch, r *pb.CompactionRequest) (any, e
 // maintain applies a command to the maintenance schedule, which also contains the limits.
 func (m *Machine) maintain(batch *backend.Batch, c *schedulepb.Command) (any, error) {
 	value, err := m.Schedule.Apply(batch, c)
-	if err == nil && c.GetSetLimit() != nil {
+	if err == nil && (c.GetSetLimit() != nil || c.GetRepair() != nil) {
 		m.Limits.Set(m.Schedule.Now().Limits)
 	}
 	if err == nil && c.GetBegin() != nil && m.TaskBegun != nil {

@@ -147,6 +147,8 @@ func maintenanceText(c *schedulepb.Command) string {
 		return "end a maintenance run"
 	case *schedulepb.Command_Note:
 		return "record a maintenance event"
+	case *schedulepb.Command_Repair:
+		return "repeat the maintenance schedule for a member that has lost it"
 	case *schedulepb.Command_SetLimit:
 		return "change the limit of " + limits.Name(&schedulepb.Limit{Prefix: a.SetLimit.Prefix, User: a.SetLimit.User})
 	}

@@ -163,6 +163,7 @@ func (m *Maintainer) Loops() []func(context.Context) {
 	loops := []func(context.Context){
 		m.backups.SampleRevisions, m.plainLog.noteOwnLog, m.limiter.count, m.wantFounders, m.logLostLeader,
 		m.room.defragment, m.room.trim, m.forecast, m.heal, m.logSettings,
+		m.repairSchedule, m.logAlone,
 	}
 	if compact := m.member.Compactor; compact != nil {
 		loops = append(loops, func(ctx context.Context) { compact(ctx, m.retention) })

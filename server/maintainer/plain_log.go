@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/etcdrelease"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -110,6 +112,7 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 	if plain {
 		resp.FlagsForPolicy = room.FlagsFor(p.schedule.Now().Policy)
 		resp.NotReady, err = p.await(ctx)
+		resp.EtcdNeeds = p.etcdNeeds(ctx)
 	} else {
 		err = p.awaitLeader(ctx, p.node.AppliedIndex())
 	}
@@ -118,6 +121,23 @@ func (p plainLogSwitch) Set(ctx context.Context, plain bool) (*upkeeppb.SetPlain
 	}
 	resp.Log = p.State()
 	return resp, nil
+}
+
+// etcdNeeds returns the conditions, besides a plain log, under which etcd starts on the directory of any member.
+func (p plainLogSwitch) etcdNeeds(ctx context.Context) (needs []string) {
+	version := p.cluster.Version()
+	for _, id := range p.view.Members() { // `migrate` may have lowered the version of this member alone
+		if other := membersAt(ctx, p.peers, id).GetClusterVersion(); member.OlderVersion(version, other) {
+			version = other
+		}
+	}
+	if version != "" {
+		needs = append(needs, "at least the cluster version, "+strings.TrimSuffix(version, ".0"))
+	}
+	if flag := etcdrelease.LearnersFlag(len(p.cluster.ConfState().Learners)); flag != "" {
+		needs = append(needs, flag)
+	}
+	return needs
 }
 
 // awaitLeader blocks until the leader has applied the log up to index. Until then, the leader drops forwarded commands that etcd does not
@@ -201,6 +221,8 @@ func (p plainLogSwitch) notReady(ctx context.Context, level uint64) (missing []*
 		case etcd || f.NotStarted:
 		case f.File == 0: // the member sent no figures
 			reason = f.Unhealthy
+		case f.Damage != "":
+			reason = "has a damaged database"
 		case !f.PlainLog:
 			reason = "has entries in its log that etcd does not understand"
 		case level != math.MaxUint64 && f.Applied < level:

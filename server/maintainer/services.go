@@ -38,6 +38,7 @@ func (m *Maintainer) Service() upkeep.Service {
 		PlainLog: m.plainLog, LimitCalls: m.limiter, Stopping: of.Stopping, Rival: of.Rival,
 		LeaderlessAdvice: of.LeaderlessAdvice,
 		DefaultMembers:   m.foundersPolicy,
+		CheckMembers:     m.checkMembers,
 	}
 }
 
@@ -79,8 +80,12 @@ func (p PeerService) Figures(_ context.Context, r *schedulepb.FiguresRequest) (*
 	return f, nil
 }
 
-// Schedule returns the schedule that this member keeps in memory as leader while the log must be plain.
-func (p PeerService) Schedule(ctx context.Context, _ *peerpb.ScheduleRequest) (*peerpb.ScheduleResponse, error) {
+// Schedule returns the schedule that this member keeps in memory as leader while the log must be plain, or on
+// request the replicated one.
+func (p PeerService) Schedule(ctx context.Context, r *peerpb.ScheduleRequest) (*peerpb.ScheduleResponse, error) {
+	if r.GetReplicated() {
+		return &peerpb.ScheduleResponse{Schedule: p.m.schedule.Now()}, nil
+	}
 	memory := p.m.plain.memory.Load()
 	if memory == nil {
 		return nil, status.Error(codes.FailedPrecondition, "this member keeps no schedule in memory")

@@ -142,6 +142,12 @@ func (s *State) Apply(batch Batch, c *schedulepb.Command) (any, error) {
 		return nil, err
 	}
 	events := s.mu.events
+	if c.GetRepair() != nil { // the events are those of the replaced schedule
+		for _, e := range events {
+			batch.Delete(schema.Upkeep, eventKey(e.Sequence))
+		}
+		events = nil
+	}
 	for _, e := range next.events {
 		if next.renews {
 			if at := renew(events, e); at >= 0 {
@@ -202,6 +208,8 @@ func (c *change) apply(command *schedulepb.Command) (any, error) {
 		return nil, c.note(a.Note.GetEvent())
 	case *schedulepb.Command_SetLimit:
 		return c.setLimit(a.SetLimit)
+	case *schedulepb.Command_Repair:
+		return nil, c.repair(a.Repair)
 	}
 	return nil, ErrUnknownCommand
 }

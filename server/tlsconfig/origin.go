@@ -15,8 +15,8 @@ type resolver interface {
 	LookupAddr(ctx context.Context, address string) ([]string, error)
 }
 
-// checkOrigin returns an error if the certificate contains addresses or names, but not the remote address of the connection.
-// Connections over a Unix socket are always accepted. The rules are those of etcd.
+// checkOrigin returns an error if the certificate contains addresses or names, but not the remote address of the
+// connection. Connections over a Unix socket are always accepted. The rules are those of etcd.
 func checkOrigin(ctx context.Context, cert *x509.Certificate, remote net.Addr, dns resolver) error {
 	if len(cert.IPAddresses) == 0 && len(cert.DNSNames) == 0 {
 		return nil

@@ -58,7 +58,8 @@ func TestRevokedServer(t *testing.T) {
 	for _, revoked := range [][]certs.Pair{nil, {pair}} {
 		ca.Revoke(t, list, revoked...)
 		for _, kind := range []Kind{Peer, Client} {
-			client, err := open(t, kind, Settings{TrustedCAFile: ca.CertFile, CRLFile: list}, Protocol{}).Dialer("127.0.0.1")
+			ring := open(t, kind, Settings{TrustedCAFile: ca.CertFile, CRLFile: list}, Protocol{})
+			client, err := ring.Dialer("127.0.0.1")
 			if err != nil {
 				t.Fatal(err)
 			}

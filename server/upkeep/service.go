@@ -45,6 +45,8 @@ type Service struct {
 	Stopping <-chan struct{} // closed when this member stops
 	// DefaultMembers returns the policy for members that follows from --join, or nil. It may be nil itself.
 	DefaultMembers func() *schedulepb.MembersPolicy
+	// CheckMembers returns further problems and notes for the status, given the figures of all members. It may be nil.
+	CheckMembers func(context.Context, []*schedulepb.Figures) (problems, notes []string)
 }
 
 // View is the cluster as this member sees it.
@@ -90,6 +92,10 @@ func (s Service) Status(ctx context.Context) (*upkeeppb.StatusResponse, error) {
 		Log: s.PlainLog.State(),
 	}
 	resp.Waiting = s.waiting(in, resp.Next)
+	if s.CheckMembers != nil {
+		problems, notes := s.CheckMembers(ctx, in.Members)
+		resp.Problems, resp.Notes = append(resp.Problems, problems...), append(resp.Notes, notes...)
+	}
 	if warning := maintenance.FewVoters(in, s.View.Flags()); warning != "" {
 		resp.Problems = append(resp.Problems, warning)
 	}

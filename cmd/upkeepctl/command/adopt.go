@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/upkeep-kv/upkeep/internal/etcdrelease"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
 
@@ -38,7 +39,8 @@ each member. docs/changing-over.md describes the steps.`,
 			return err
 		}
 		obstacles := found.obstacles()
-		fmt.Fprint(a.out, found.steps(), list("Fix these problems first:", obstacles))
+		fmt.Fprint(a.out, found.steps(), list("Warnings:", found.warnings()),
+			list("Fix these problems first:", obstacles))
 		if len(obstacles) > 0 {
 			return fail(exitError, errors.New("the cluster is not ready for the next step"))
 		}
@@ -156,6 +158,16 @@ func (s survey) steps() string {
 		text += "Upkeep runs on " + strings.Join(ours, ", ") + ".\n"
 	}
 	return text
+}
+
+// warnings lists the risks that depend on how clients use the cluster.
+func (s survey) warnings() (out []string) {
+	for _, m := range s.members {
+		if warning := etcdrelease.OlderRules(m.name, m.version); warning != "" {
+			out = append(out, warning)
+		}
+	}
+	return out
 }
 
 // lagEntries is how many log entries a member may lack and still count as caught up.

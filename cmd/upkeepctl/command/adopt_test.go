@@ -31,6 +31,9 @@ Upkeep runs on b.
 ` {
 		t.Errorf("steps:\n%s", got)
 	}
+	if got := well.warnings(); len(got) != 2 || !strings.Contains(got[0], "upgrade it to etcd 3.6.11") {
+		t.Errorf("warnings: %q", got)
+	}
 	if got := well.obstacles(); len(got) != 0 {
 		t.Errorf("unexpected problems: %q", got)
 	}

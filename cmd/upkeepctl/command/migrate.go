@@ -25,9 +25,8 @@ func newMigrate(a *app) *cobra.Command {
 		Short: "Converts the data directory of a stopped member for use by etcd",
 		Long: `Converts the data directory of a stopped member, so that the target version of
 etcd can start from it. It applies all entries that are known to be committed to
-the database, replaces the log with a new one that starts after them, and
-removes data that etcd does not understand. To convert a cluster, stop all
-members and convert the directory of each.`,
+the database, and replaces the log with a new one that starts after them. To
+convert a cluster, stop all members and convert the directory of each.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&options.DataDir, "data-dir", "", "data directory of the stopped member")

@@ -133,6 +133,9 @@ func (m *Maintenance) Status(r *upkeeppb.StatusResponse) error {
 	for _, problem := range r.Problems {
 		m.wrap("Problem", 10, problem)
 	}
+	for _, note := range r.Notes {
+		m.wrap("Note", 10, note)
+	}
 	switch {
 	case r.Open != nil:
 		m.wrap("Now", 10, m.taskText(r.Open, r.Time))

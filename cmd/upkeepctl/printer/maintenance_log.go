@@ -21,6 +21,9 @@ func (m *Maintenance) PlainLog(r *upkeeppb.SetPlainLogResponse, wanted bool) err
 		fmt.Fprintf(m.out, "The log stays plain: %s.\n", plainLogReasons(r.Log))
 	case len(r.NotReady) == 0:
 		fmt.Fprintln(m.out, "The log is plain: etcd can be started on the directory of any member.")
+		for _, need := range r.EtcdNeeds {
+			fmt.Fprintf(m.out, "etcd needs %s.\n", need)
+		}
 	default:
 		fmt.Fprintln(m.out, "The log is becoming plain. Do not start etcd on the directories of these members yet:")
 		for _, member := range r.NotReady {

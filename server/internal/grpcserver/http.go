@@ -63,7 +63,8 @@ func (c *conn) newExchange(stream uint32, fields []hpack.HeaderField, isLast boo
 		return nil, http2.StreamError{StreamID: stream, Code: http2.ErrCodeProtocol}
 	}
 	r.Body = io.NopCloser(x)
-	x.call = &call{conn: c, stream: stream, description: &description{http: x}, bytes: int64(callBytes + c.headers.bytes)}
+	x.call = &call{conn: c, stream: stream, description: &description{http: x}}
+	x.call.bytes = int64(callBytes + c.headers.bytes)
 	x.call.ctx.Context = context.WithValue(context.Background(), http.LocalAddrContextKey, c.socket.LocalAddr())
 	return x.call, nil
 }

@@ -58,7 +58,7 @@ func (c *conn) mustPauseLocked() bool {
 func (c *conn) admitLocked(k *call) error {
 	cfg := &c.server.cfg
 	if c.state >= drained || cfg.MaxStreams > 0 && uint32(len(c.calls)) >= cfg.MaxStreams {
-		return http2.StreamError{StreamID: k.stream, Code: http2.ErrCodeRefusedStream} // the client may send the call again
+		return http2.StreamError{StreamID: k.stream, Code: http2.ErrCodeRefusedStream} // the client may send it again
 	}
 	return c.checkRoomLocked(k, k.bytes)
 }

@@ -212,7 +212,7 @@ func (s *Server) GracefulStop() {
 	s.handlers.Wait()
 }
 
-// DrainExcept is the beginning of GracefulStop, for all listeners but one. It returns when their connections have ended.
+// DrainExcept begins GracefulStop for all listeners but one. It returns when their connections have ended.
 func (s *Server) DrainExcept(kept net.Listener) {
 	s.mu.Lock()
 	listeners, conns := slices.Collect(maps.Keys(s.mu.listeners)), maps.Clone(s.mu.conns)

@@ -45,8 +45,8 @@ func (s *Source) Register(f *pflag.FlagSet) {
 // certificates must be valid for this domain.
 func (s *Source) Domain() string { return s.domain }
 
-// bracketedIPv4 matches the beginning of an endpoint such as https://[127.0.0.1]:2379. Many guides have this form, which
-// Go's parser of URLs refuses.
+// bracketedIPv4 matches the beginning of an endpoint such as https://[127.0.0.1]:2379. Many guides have this form,
+// which Go's parser of URLs refuses.
 var bracketedIPv4 = regexp.MustCompile(`^((?i:https?://)?)\[([0-9.]+)\]`)
 
 // Find returns the endpoints.

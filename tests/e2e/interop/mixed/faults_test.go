@@ -9,7 +9,8 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-// TestMixedCluster kills and pauses members and replaces their program at random, while clients write.
+// TestMixedCluster kills and stops members, replaces their program, and changes the membership at random, while
+// clients write.
 func TestMixedCluster(t *testing.T) {
 	t.Parallel()
 	etcd, upkeep := proc.Peer(t, "etcd"), ourProgram(t, "etcd")
@@ -48,5 +49,7 @@ func TestMixedCluster(t *testing.T) {
 		step := m.Name + " " + how + ", and is now " + name
 		t.Log(step)
 		w.check(step)
+		changeMembers(t, c, random)
+		w.check(step + ", and the members were changed")
 	}
 }
