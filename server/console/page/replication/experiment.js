@@ -12,6 +12,7 @@ export function Experiment({ state, close }) {
   const [begin, setBegin] = useState(0); // the last index before the experiment
   const [step, setStep] = useState(0);
   const [guess, setGuess] = useState("");
+  const [isWaiting, setWaiting] = useState(false); // for a client that still waits, the member would repeat the put
   const lead = cluster.leader, before = state.members.get(old), name = before?.name;
   const isNew = (key) => (entry) => entry.index > begin && subject(entry) === key;
   const next = [...state.members.values()].find((m) => m.role === "leader" && m.running && !m.cut && m.number !== old);
@@ -32,7 +33,8 @@ export function Experiment({ state, close }) {
       // A leader that has lost its majority soon stops accepting requests, so the put is sent immediately. Its result is not awaited,
       // because the leader cannot answer it.
       await perform({ ...typed(`cut ${lead.number}`), early: true });
-      perform(put(app, lead, "red", "1", 5000));
+      setWaiting(true);
+      perform(put(app, lead, "red", "1", 5000)).finally(() => setWaiting(false));
     }]],
   }, isLate ? {
     text: `${name} stopped leading before the put arrived, so its log has no “red”. A leader steps down when it no longer hears from a majority.`,
@@ -44,7 +46,8 @@ export function Experiment({ state, close }) {
     actions: [[`Put “blue” to ${next?.name}`, () => { perform(put(app, cluster.members.find((m) => m.number === next.number), "blue", "2")); }]],
   }, {
     text: blue && next.committed >= blue.index ? `${name} has “red”, and the others have “blue”. Which entry will all members have once ${name} is connected again?` : "A client sends “blue” to the new leader.",
-    waits: !(blue && next.committed >= blue.index) && "The others do not have “blue” yet…",
+    waits: !(blue && next.committed >= blue.index) ? "The others do not have “blue” yet…"
+      : isWaiting && "The client of “red” has not given up yet…",
     actions: ["“red”", "“blue”", "both"].map(connect),
   }];
   const current = steps[step];

@@ -1,6 +1,7 @@
 package scenes
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -115,10 +116,13 @@ func (t *attempt) rest() {
 }
 
 // request sends a put to a member, and moves the story to the moment at which it leaves the client. The channel receives its result.
-func (t *attempt) request(member int, key string) <-chan error {
+func (t *attempt) request(member int, key string) <-chan error { return t.requestIn(t.ctx, member, key) }
+
+// requestIn is like request, for a client that gives up when ctx ends.
+func (t *attempt) requestIn(ctx context.Context, member int, key string) <-chan error {
 	result := make(chan error, 1)
 	go func() { // ends with the attempt at the latest
-		_, err := pb.NewKVClient(t.conns[member-1]).Put(t.ctx, &pb.PutRequest{Key: []byte(key), Value: []byte("ripe")})
+		_, err := pb.NewKVClient(t.conns[member-1]).Put(ctx, &pb.PutRequest{Key: []byte(key), Value: []byte("ripe")})
 		result <- err
 	}()
 	for {

@@ -1,6 +1,9 @@
 package scenes
 
-import "fmt"
+import (
+	"context"
+	"fmt"
+)
 
 func put(t *attempt) {
 	t.begin()
@@ -58,7 +61,9 @@ func lostWrite(t *attempt) {
 	t.await("cut member=1")
 	t.say("The network fails: m1 is cut off from the other members. It does not know this, and clients can still reach it.")
 	t.do("advance 50ms")
-	result := t.request(1, "pear")
+	waiting, giveUp := context.WithCancel(t.ctx)
+	defer giveUp()
+	result := t.requestIn(waiting, 1, "pear")
 	t.sayInFlight("A client sends m1 a write: a put of the key “pear”.")
 	t.await("send type=append from=1 entries")
 	t.pass(midFlight)
@@ -74,17 +79,19 @@ func lostWrite(t *attempt) {
 	t.sayInFlight("With the vote of m3, m2 is the leader of term 3. Like every new leader, it begins with an empty entry.")
 	t.await("commit member=3")
 	t.say("m2 and m3 are a majority, so their entry is committed. m1 has a different entry at the same place in its log.")
+	giveUp() // for a client that still waits, m1 would propose the put again
+	t.expect(<-result != nil, "the put that was lost has succeeded")
 	t.do("advance 10ms")
 	t.do("join 1")
 	t.await("join member=1")
-	t.say("The network works again.")
+	t.say("The client gives up. Then the network works again.")
 	t.await("role member=1 role=follower term=3")
 	t.say("m1 hears from m2, and learns of term 3. The later term always wins, so m1 follows m2.")
 	t.await("append member=1")
 	t.await("commit member=1")
 	t.say("m1 has replaced “pear” with the entry of the new leader. The client has never received an OK.")
 	t.do("advance 10s")
-	t.expect(<-result != nil, "the put that was lost has succeeded")
+	t.byChance(len(t.find("append member=3")) == 0) // m1 has noticed in time that the client has left
 	t.answer("It is thrown away", "An entry in the leader's log is not safe until a majority has it. No promise was broken: a client gets its OK only for a committed entry.")
 }
 
