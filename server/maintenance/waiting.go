@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -51,6 +53,10 @@ func (c *Coordinator) noteOne(ctx context.Context, in PlanInput, key waitKey, ki
 		return
 	}
 	c.noted[key] = time.Now()
+	if reason != "" && reason == Gate(in) {
+		c.cfg.Logger.Info("postponed maintenance until the cluster is healthy",
+			zap.Stringer("kind", key.kind), zap.String("reason", reason))
+	}
 	c.put(ctx, &schedulepb.Command{Action: &schedulepb.Command_Note{Note: &schedulepb.Note{Event: &schedulepb.Event{
 		Type: kind, Kind: key.kind, Member: key.member, Reason: reason,
 	}}}})
