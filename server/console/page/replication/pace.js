@@ -9,6 +9,10 @@ export const speeds = [
 ];
 
 const lag = 2000, tooFar = 30000; // ms of virtual time
+const catchUp = 4; // times real time
+
+/** @type {(recording: {clock: string}) => boolean} reports whether the cluster's clock is too fast for slow motion */
+export const outruns = ({ clock }) => Number(clock) > catchUp;
 
 // advance returns the time to show after `passed` ms on the screen.
 export function advance(recording, time, passed, flight) {
@@ -18,6 +22,6 @@ export function advance(recording, time, passed, flight) {
   // The fastest message determines the speed. Otherwise, a delayed message would stop the picture for a long time.
   const fastest = Math.max(recording.delay, Math.min(...busy.map((m) => recording.arrival(m) - m.at)));
   if (busy.length && flight) return Math.min(recording.time, time + passed * fastest / flight);
-  const to = Math.min(recording.time, time + passed * (behind > lag ? 4 : 1));
+  const to = Math.min(recording.time, time + passed * (behind > lag ? catchUp : 1));
   return (flight && recording.sentBetween(time, to)) || to;
 }

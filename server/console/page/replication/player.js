@@ -1,7 +1,7 @@
 // The position in a recording, and the buttons that move it.
 import { html, useEffect, useRef, useState } from "../ui.js";
 import { isFramed } from "../framed.js";
-import { advance, speeds } from "./pace.js";
+import { advance, outruns, speeds } from "./pace.js";
 
 const frame = 33, stillFrame = 800; // ms between two pictures, normally and with reduced motion
 const instant = 0.01; // ms; even while time is stopped, each request takes less than this
@@ -34,7 +34,8 @@ export function usePlayer(recording, cluster, still, from = recording.start) {
       last = at;
       if (left < instant) return;
       const flight = deadline.current === null ? speeds[speed].flight : commandFlight;
-      const next = still ? recording.next(now.current) ?? end : advance(recording, now.current, passed, flight);
+      const next = cluster && outruns(recording) ? end
+        : still ? recording.next(now.current) ?? end : advance(recording, now.current, passed, flight);
       go(Math.min(end, next));
     };
     timer = requestAnimationFrame(tick);
@@ -113,7 +114,9 @@ export function Player({ player, recording, live, children }) {
     <button aria-label="Step to the next message" title="Next message" onClick=${player.step}>▸</button>
     <input type="range" aria-label="Time" min=${recording.start} max=${recording.time} step="1" value=${time} aria-valuetext=${seconds(time)} onInput=${(e) => player.seek(Number(e.target.value))} />
     <output>${seconds(time)}${live && atEnd ? " now" : ""}</output>
-    <select aria-label="Speed" value=${speed} onChange=${(e) => player.setSpeed(Number(e.target.value))}>${speeds.map(({ name }, i) => html`<option value=${i}>${name}</option>`)}</select>
+    ${live && outruns(recording) ? html`<span class="muted">${recording.clock} × real time</span>`
+      : html`<select aria-label="Speed" value=${speed} onChange=${(e) => player.setSpeed(Number(e.target.value))}>
+        ${speeds.map(({ name }, i) => html`<option value=${i}>${name}</option>`)}</select>`}
     ${children}
   </div>`;
 }

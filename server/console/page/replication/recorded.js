@@ -5,6 +5,7 @@ import { hold } from "../api.js";
 import { isFramed } from "../framed.js";
 import { follow, reach } from "../moment.js";
 import { typed } from "./actions.js";
+import { outruns } from "./pace.js";
 import { savePage, useSource } from "./save.js";
 import { Stage } from "./stage.js";
 
@@ -23,6 +24,8 @@ export function Recorded({ recording, error, again, member, chooseMember, more, 
     release: () => run("release"), step: () => run("step"),
     drop: (message) => run(`drop ${message}`), delay: (message, ms) => run(`delay ${message} ${ms}ms`),
   };
-  const save = (time) => html`<button onClick=${() => savePage(recording, source, time)}>Save as a page</button>`;
+  const save = (time) => html`${outruns(recording)
+    && html`<button onClick=${() => run("clock 1")}>Slow down to see messages</button>`}
+    <button onClick=${() => savePage(recording, source, time)}>Save as a page</button>`;
   return html`<${Stage} ...${{ recording, cluster, source, scale, member, chooseMember, more, actions }} buttons=${save} shows=${(state) => reach(recording.shownSince(state.time), state.members)} />`;
 }

@@ -76,5 +76,6 @@ export function Problem({ status, again }) {
         <p class="muted"><${Marked} text=${line} /></p>`)}`}</div>`;
 }
 
-// Fill shows how full each member is.
-export const Fill = ({ members }) => members.map((m, i) => html`${i ? ", " : ""}<span class="figures">${nameOf(m)} <b>${percent(shareOf(m), 1)}</b></span>`);
+// Fill shows how full each member is. One that does not answer has no file size.
+export const Fill = ({ members }) => members.map((m, i) => html`${i ? ", " : ""}<span class="figures">${nameOf(m)}${" "}
+  <b>${Number(m.file) ? percent(shareOf(m), 1) : "unknown"}</b></span>`);

@@ -2,7 +2,7 @@
 // @ts-check
 import { html, useEffect, useRef, useState } from "../ui.js";
 import { useApp } from "../app.js";
-import { compactedOf, revisionOf } from "../cluster.js";
+import { compactedOf, isRunning, revisionOf } from "../cluster.js";
 import { count } from "../format.js";
 import { isFramed } from "../framed.js";
 import { Failure } from "../parts.js";
@@ -22,7 +22,9 @@ const stories = new Map();
 
 const retries = isFramed ? 2 : 0; // a real cluster may never stand still
 const censusRest = 20; // counting the pages of a large file takes seconds, so it gets only this part of the time
-const tolerated = 2000; // ms for which the picture may lag without a warning; it is read once per second
+// The picture of a busy member always lags a little. It gets a warning only if the next one is this late, in ms.
+const tolerated = 5000;
+const longestQuietRest = 10000; // ms; a longer rest leaves a picture that is old enough for the warning
 
 /** @param {{ bytes?: number }} props bytes is the present size of the file, if it is known */
 export function Storage({ bytes }) {
@@ -41,13 +43,14 @@ export function Storage({ bytes }) {
     if (now !== known?.now && !signal.aborted) stories.set(number, extend(known, now));
     return stories.get(number);
   }, [], 1000, 1);
-  const hasLagged = useLasting(story && lags(story, app.member, bytes), story);
-  const isStale = Boolean(error) || !app.member?.raft || hasLagged;
+  // One reading can fail because the file changes meanwhile, so errors, too, count only if they last.
+  const isBehind = Boolean(error) || !app.member?.raft || Boolean(story && lags(story, app.member, bytes));
+  const isStale = useLasting(isBehind, story, rested.current) || !isRunning(app.member ?? {});
   const get = (/** @type {string} */ key) => performGet(app, key).then(again);
   const asked = app.route.query.page && Number(app.route.query.page); // by a link to a page
   return html`<div class=${`storage-view ${isStale ? "outdated" : ""}`}>
     <h2 class="muted">Inside the file of ${name}</h2>
-    <${Failure} error=${error} what="the pages of the file" />
+    <${Failure} error=${isStale || !story ? error : null} what="the pages of the file" />
     ${story ? html`<p class="latest" role="status">${isStale ? warning(story, name) : caption(story)}</p>
       <div class="parts"><${Index} ...${story} get=${get} /><${Tree} ...${story} />
         <${Space} ...${story} name=${name} /></div>
@@ -66,12 +69,16 @@ function lags({ now: { head, pages } }, member, bytes = pages.bytes) {
   return revisionOf(member) !== head.revision || compactedOf(member) !== head.compacted || bytes !== pages.bytes;
 }
 
-/** @type {(isLagging: boolean, story: Story) => boolean} reports whether the same story has lagged for too long */
-function useLasting(isLagging, story) {
+/**
+ * useLasting reports whether the same story has lagged for too long. due is the earliest time for the next reading.
+ * @type {(isLagging: boolean, story: Story, due: number) => boolean}
+ */
+function useLasting(isLagging, story, due) {
   const [late, setLate] = useState(undefined);
   useEffect(() => {
     setLate(undefined);
-    const timer = isLagging ? setTimeout(() => setLate(story), tolerated) : 0;
+    const rest = Math.min(Math.max(0, due - performance.now()), longestQuietRest);
+    const timer = isLagging ? setTimeout(() => setLate(story), rest + tolerated) : 0;
     return () => clearTimeout(timer);
   }, [isLagging, story]);
   return isLagging && late === story;
