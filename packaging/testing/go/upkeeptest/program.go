@@ -2,6 +2,7 @@ package upkeeptest
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -34,15 +35,15 @@ var builtProgram = sync.OnceValues(buildProgram)
 
 // buildProgram returns the path of upkeep in the user's cache. It builds the program unless that is up to date.
 func buildProgram() (string, error) {
-	if cacheErr != nil {
-		return "", cacheErr
-	}
 	from, err := findSource()
 	if err != nil {
 		return "", err
 	}
 	id := sha256.Sum256([]byte(fmt.Sprintln(from, runtime.GOOS, runtime.GOARCH)))
-	dir := filepath.Join(userCache, "upkeeptest", fmt.Sprintf("%x", id[:8]))
+	dir, err := cacheDir(filepath.Join("upkeeptest", fmt.Sprintf("%x", id[:8])))
+	if err != nil {
+		return "", err
+	}
 	program := filepath.Join(dir, "upkeep")
 	if runtime.GOOS == "windows" {
 		program += ".exe"
@@ -50,15 +51,29 @@ func buildProgram() (string, error) {
 	if isUpToDate(program, from) {
 		return program, nil
 	}
-	if err := os.MkdirAll(dir, 0o777); err != nil {
-		return "", err
-	}
 	unlock := lock(dir)
 	defer unlock()
 	if isUpToDate(program, from) { // another process has built it
 		return program, nil
 	}
 	return program, build(program, from)
+}
+
+// cacheDir creates a directory in the user's cache. Without a usable home, as in some containers, it uses the cache of
+// the go command, which every build needs. In the temporary directory, another user could replace the program.
+func cacheDir(name string) (string, error) {
+	if dir := filepath.Join(userCache, name); cacheErr == nil && os.MkdirAll(dir, 0o777) == nil {
+		return dir, nil
+	}
+	goCache, err := output(goCommand(startDir, "env", "GOCACHE"))
+	if err != nil {
+		return "", err
+	}
+	if !filepath.IsAbs(goCache) {
+		return "", errors.New("there is no cache directory; set HOME or GOCACHE to a writable directory")
+	}
+	dir := filepath.Join(goCache, name)
+	return dir, os.MkdirAll(dir, 0o777)
 }
 
 // buildArguments end the command lines that build the program. They override the flags in GOFLAGS that are meant for

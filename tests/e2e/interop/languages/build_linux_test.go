@@ -2,9 +2,12 @@ package languages
 
 import (
 	"bufio"
+	"crypto/sha256"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -148,6 +151,16 @@ func TestGoBuildsProgram(t *testing.T) {
 		m.fails("undefined: missing")
 		check(t, os.RemoveAll(filepath.Join(m.repository, "cmd")))
 		m.fails("is not inside a checkout of Upkeep")
+	})
+	t.Run("without a home", func(t *testing.T) {
+		m := newUserMachine(t, tests)
+		m.replace(m.repository + "/packaging/testing/go")
+		m.environ = append(m.environ, "HOME=", "XDG_CACHE_HOME=")
+		id := sha256.Sum256(fmt.Appendln(nil, m.repository, runtime.GOOS, runtime.GOARCH))
+		defer os.RemoveAll(fmt.Sprintf("%s/upkeeptest/%x", m.run(m.module, "go", "env", "GOCACHE"), id[:8]))
+		m.test("first", 1)
+		m.environ = append(m.environ, "HOME=/dev/null")
+		m.test("first", 0)
 	})
 	t.Run("commit", func(t *testing.T) {
 		m := newUserMachine(t, tests)

@@ -3,6 +3,7 @@
 package worker
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -16,10 +17,11 @@ func TestOldRevisionIsGone(t *testing.T) {
 	etcd := upkeeptest.Start(t, upkeeptest.LikeEtcd, "--", "--auto-compaction-retention=10m")
 	client, _ := clientv3.New(clientv3.Config{Endpoints: etcd.Client("shop")})
 	defer client.Close()
-	old, _ := client.Put(t.Context(), "price", "3")
-	client.Put(t.Context(), "price", "4")
+	ctx := context.Background()
+	old, _ := client.Put(ctx, "price", "3")
+	client.Put(ctx, "price", "4")
 	etcd.Advance(time.Hour)
-	_, err := client.Get(t.Context(), "price", clientv3.WithRev(old.Header.Revision))
+	_, err := client.Get(ctx, "price", clientv3.WithRev(old.Header.Revision))
 	if err != rpctypes.ErrCompacted {
 		t.Fatal("expected a compaction, got", err)
 	}
