@@ -11,16 +11,21 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
-// list prints the chapters of the course, on one screen of 24 lines.
+// list prints the chapters of the course, with their labs and missions.
 func list(out io.Writer) {
 	fmt.Fprintln(out, "A course on how etcd works. Each lab and each rescue mission takes about ten")
 	fmt.Fprint(out, "minutes on a temporary cluster, and names the next one at its end.\n\n")
 	for i, c := range lessons.Course() {
-		fmt.Fprintf(out, "%d. %s: %s\n   %s", i+1, c.Title, c.Question, playable(c.Stops))
-		if more := playable(c.More); more != "" {
-			fmt.Fprint(out, "; optional: ", more)
+		fmt.Fprintf(out, "%d. %s: %s\n", i+1, c.Title, c.Question)
+		for at, name := range slices.Concat(c.Stops, c.More) {
+			if arguments := argumentsFor(name); arguments != "" {
+				l, _ := lessons.Find(name) // cannot fail: TestCourse opens all lessons
+				if fmt.Fprintf(out, "   %-18s  %s", arguments, l.Title); at >= len(c.Stops) {
+					fmt.Fprint(out, " (optional)")
+				}
+				fmt.Fprintln(out)
+			}
 		}
-		fmt.Fprintln(out)
 	}
 	fmt.Fprintf(out, "\nStart in this terminal:             %s learn 1.1\n", helptext.Upkeep())
 	fmt.Fprintf(out, "Or in a browser, with pictures:     %s learn --browser\n", helptext.Upkeep())
@@ -36,17 +41,6 @@ func explainNumber(number int) string {
 			number, title, helptext.Upkeep())
 	}
 	return text + " `" + helptext.Upkeep() + " learn` lists the chapters."
-}
-
-// playable lists the arguments that start the labs and missions among the lessons.
-func playable(names []string) string {
-	var all []string
-	for _, name := range names {
-		if arguments := argumentsFor(name); arguments != "" {
-			all = append(all, arguments)
-		}
-	}
-	return strings.Join(all, ", ")
 }
 
 // listMissions prints the rescue missions.

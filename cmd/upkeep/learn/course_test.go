@@ -20,7 +20,7 @@ func TestCourse(t *testing.T) {
 		want = append(want, "source/"+anchorOf(m[1]))
 	}
 	var got []string
-	order := regexp.MustCompile(`^scenes/\S+( lab/\S+)+( rescue/\S+)+ source/\S+$`)
+	order := regexp.MustCompile(`^scenes/\S+( lab/\S+)+( rescue/\S+)+( source/\S+)+$`)
 	for _, c := range lessons.Course() {
 		if got = slices.Concat(got, c.Stops, c.More); !order.MatchString(strings.Join(c.Stops, " ")) {
 			t.Errorf("%s has the stops %v", c.Title, c.Stops)
@@ -42,14 +42,14 @@ func TestCourse(t *testing.T) {
 	}
 }
 
-// TestList checks that the list fits on one screen, and that its labs are in order and open under both names.
+// TestList checks that the list has titles and short lines, and that its labs are in order and open under both names.
 func TestList(t *testing.T) {
 	var out strings.Builder
 	list(&out)
-	if lines := strings.Split(out.String(), "\n"); len(lines) > 24 || slices.ContainsFunc(lines, func(line string) bool {
+	if lines := strings.Split(out.String(), "\n"); slices.ContainsFunc(lines, func(line string) bool {
 		return columnsOf(line) > 80
 	}) {
-		t.Errorf("the list does not fit on 24 lines of 80 columns:\n%s", &out)
+		t.Errorf("the list does not fit in 80 columns:\n%s", &out)
 	}
 	chapters, _, _ := strings.Cut(out.String(), "Start in")
 	labels := regexp.MustCompile(`\d\.\d`).FindAllString(chapters, -1)
@@ -57,7 +57,8 @@ func TestList(t *testing.T) {
 		t.Errorf("the labs are %v", labels)
 	}
 	for _, name := range []string{"2.1", "3"} {
-		if l, _, err := open(name); err != nil || l.Title != "What compaction keeps" {
+		l, _, err := open(name)
+		if err != nil || l.Title != "What compaction keeps" || !strings.Contains(chapters, l.Title) {
 			t.Errorf("lab %s is %v: %v", name, l, err)
 		}
 	}

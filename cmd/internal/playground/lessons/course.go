@@ -25,7 +25,9 @@ func Course() []Chapter {
 		names("scenes/revisions lab/1 lab/2 rescue/overwritten source/2-the-index"), names("lab/16"),
 	}, {
 		"Compaction and watches", "What is lost when the history is deleted?",
-		names("scenes/compaction lab/3 lab/6 lab/20 rescue/stuck source/5-compaction"), names("source/4-watches"),
+		names("scenes/compaction lab/3 lab/6 lab/20 rescue/stuck source/5-compaction " +
+			"source/10-the-periodic-compactor"),
+		names("source/4-watches"),
 	}, {
 		"The database file", "Why does the file not shrink?",
 		names("scenes/storage lab/19 lab/4 rescue/oversized source/3-the-backend"), names("scenes/defragmentation"),
@@ -44,7 +46,8 @@ func Course() []Chapter {
 		names("scenes/dead-leader lab/11 rescue/locked source/9-leases"), names("scenes/two-candidates lab/18"),
 	}, {
 		"Backup and recovery", "The disks are gone. What now?",
-		names("scenes/returning-member lab/14 rescue/restore rescue/majority source/7-snapshots"), names("lab/10"),
+		names("scenes/returning-member lab/14 rescue/restore rescue/majority source/7-snapshots source/11-a-restore"),
+		names("lab/10"),
 	}}
 }
 
