@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 )
 
@@ -22,6 +23,15 @@ func (r *Runner) RunningEndpoint(ctx context.Context) string {
 		}
 	}
 	return r.firstEndpoint(ctx)
+}
+
+// bareProgram runs a command of upkeepctl that was typed without the name of the program.
+func (r *Runner) bareProgram(ctx context.Context, c *shell.Call) error {
+	c.Name, c.Args = "upkeepctl", append([]string{c.Name}, c.Args...)
+	if err := vocabulary.CheckArguments(c.Args); err != nil {
+		return err
+	}
+	return r.program(ctx, c, r.RunningEndpoint)
 }
 
 // program runs one of lab.Programs. It adapts a command line from a guide to this cluster.

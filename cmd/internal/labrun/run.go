@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/statustable"
@@ -63,9 +64,15 @@ func (r *Runner) serve(_ context.Context, c *shell.Call) error {
 // verb executes a command of package verbs.
 func (r *Runner) verb(ctx context.Context, c *shell.Call) error {
 	words, flags := lab.SplitFlags(append([]string{c.Name}, c.Args...))
+	if vocabulary.IsForClient(words) {
+		return r.bareProgram(ctx, c)
+	}
 	command, _, err := lab.ParseVerb(words)
 	if err != nil {
 		return err
+	}
+	if _, outside := c.Path(command.Name); outside == nil {
+		command.Dir = r.Dir
 	}
 	if len(flags) == 0 {
 		return r.do(ctx, command, c.Out)
@@ -100,7 +107,7 @@ func (r *Runner) status(ctx context.Context, c *shell.Call) error {
 		if m.Cut {
 			role += ", cut"
 		}
-		rows = append(rows, m.Name+"\t"+role+"\t"+statustable.FiguresIn(m, humanize.IBytes)) // as in the console
+		rows = append(rows, m.Name+"\t"+role+"\t"+statustable.Figures(m, humanize.IBytes)) // as in the console
 		alarms = cmp.Or(alarms, strings.Join(m.Alarms, ", "))
 	}
 	if alarms != "" {

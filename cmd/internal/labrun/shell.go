@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
@@ -26,7 +27,10 @@ func (r *Runner) NewShell(session *lab.Session, more map[string]shell.Command) *
 	if session.State().Mission {
 		for _, v := range verbs.Table {
 			if !lab.InMission(v.Name) {
-				config.Commands[v.Name] = func(context.Context, *shell.Call) error {
+				config.Commands[v.Name] = func(ctx context.Context, c *shell.Call) error {
+					if v.Name == "compact" || vocabulary.IsForClient(append([]string{c.Name}, c.Args...)) {
+						return r.bareProgram(ctx, c)
+					}
 					return fmt.Errorf("%s is not possible in a mission; type help", v.Name)
 				}
 			}
@@ -43,11 +47,12 @@ func (r *Runner) NewShell(session *lab.Session, more map[string]shell.Command) *
 }
 
 // PromptShell returns a shell for a cluster without a lab, which may use the files in dir. It has the given commands,
-// and the variables and the command write of labs.
+// and the variables and the commands write, wait and timeout of labs.
 func PromptShell(cluster *localcluster.Cluster, dir string, commands map[string]shell.Command) *shell.Shell {
-	r := &Runner{Cluster: cluster, Dir: dir, Root: dir}
+	r := &Runner{Cluster: cluster, Dir: dir, Root: dir, Virtual: cluster.Plan().Virtual}
 	config := r.shellConfig(nil)
 	config.Commands = maps.Clone(commands)
+	config.Commands["wait"], config.Commands["timeout"] = r.wait, timeout(timedOut)
 	config.Commands["write"] = func(ctx context.Context, c *shell.Call) error {
 		return r.writeTo(ctx, c, func() (*grpc.ClientConn, error) { return cluster.DialServing(ctx) })
 	}
@@ -73,6 +78,9 @@ func (r *Runner) shellConfig(endpoint func(context.Context) string) shell.Config
 		commands[v.Name] = r.verb
 	}
 	commands["status"] = r.status
+	for _, name := range vocabulary.Client {
+		commands[name] = r.bareProgram
+	}
 	for _, name := range lab.Programs {
 		commands[name] = func(ctx context.Context, c *shell.Call) error { return r.program(ctx, c, endpoint) }
 	}

@@ -9,16 +9,15 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
 )
 
 // complete writes the words that can replace the last, unfinished word of a command line, one in each line.
 func (t *Tab) complete(_ context.Context, line string, out io.Writer) error {
-	last := line[strings.LastIndexAny(line, "|&;(\n")+1:]
-	words := strings.Split(strings.TrimLeft(last, " "), " ")
-	before, begun := words[:len(words)-1], words[len(words)-1]
+	before, begun := shell.LastCommand(line)
 	for _, word := range slices.Compact(slices.Sorted(slices.Values(t.candidates(before, begun)))) {
 		if strings.HasPrefix(word, begun) {
 			fmt.Fprintln(out, word)
@@ -46,17 +45,11 @@ func (t *Tab) candidates(before []string, begun string) (words []string) {
 	if len(before) == 0 {
 		return t.shell.Names()
 	}
-	for _, v := range verbs.Table {
-		if v.Name == before[0] && len(before) <= len(v.Takes) {
-			argument := v.Takes[len(before)-1]
-			words = append(words, argument.Values...)
-			if argument.Field == verbs.Member || argument.Field == verbs.To {
-				words = append(words, "leader", "follower")
-				for _, m := range t.cluster.List() {
-					words = append(words, m.Name)
-				}
-			}
-		}
+	if vocabulary.IsForClient(before) {
+		return t.candidates(append([]string{"upkeepctl"}, before...), begun)
 	}
-	return words
+	for _, m := range t.cluster.List() {
+		words = append(words, m.Name)
+	}
+	return vocabulary.NextOfVerb(before, words)
 }

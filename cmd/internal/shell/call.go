@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -66,9 +65,6 @@ var builtins = strings.Fields(": [ alias break continue echo exit false jobs kil
 // notBuiltin is put before a name to hide the interpreter's command.
 const notBuiltin = "./"
 
-// job matches an argument of kill or wait that names a background job: %1, or the value of $!.
-var job = regexp.MustCompile(`^(%.*|g\d+)$`)
-
 // admit is called before each command, including builtins and functions.
 func (s *Shell) admit(ctx context.Context, args []string) ([]string, error) {
 	current, name := scriptOf(ctx), args[0]
@@ -91,7 +87,7 @@ func (s *Shell) admit(ctx context.Context, args []string) ([]string, error) {
 			return []string{"false"}, nil // an error would end the script
 		}
 		return append([]string{name}, formatted...), nil
-	case name == "wait" && len(args) == 1, (name == "wait" || name == "kill") && job.MatchString(args[len(args)-1]):
+	case ControlsJobs(args):
 	case interp.IsBuiltin(name) && (s.config.Commands[name] != nil || !slices.Contains(builtins, name)):
 		return append([]string{notBuiltin + name}, args[1:]...), nil
 	}

@@ -28,7 +28,7 @@ func read(ctx context.Context, text string, more func(context.Context) (string, 
 	if len(text) <= mostScriptBytes {
 		text = withoutPrompts(strings.ReplaceAll(text, "\r\n", "\n"))
 	}
-	for more != nil && isIncomplete(text) {
+	for more != nil && IsIncomplete(text) {
 		line, err := more(ctx)
 		if err != nil {
 			break // the parser says what is missing
@@ -39,8 +39,8 @@ func read(ctx context.Context, text string, more func(context.Context) (string, 
 	return text, file, err
 }
 
-// isIncomplete reports whether the last command of a text continues in the next line.
-func isIncomplete(text string) bool {
+// IsIncomplete reports whether the last command of a text continues in the next line.
+func IsIncomplete(text string) bool {
 	file, err := syntax.NewParser().Parse(strings.NewReader(text+"\n"), "")
 	if err != nil {
 		return syntax.IsIncomplete(err)
@@ -62,7 +62,7 @@ func withoutPrompts(text string) string {
 	for line := range strings.SplitSeq(text, "\n") {
 		command, hasPrompt := strings.CutPrefix(strings.TrimLeft(line, " \t"), "$ ")
 		switch last := len(commands) - 1; {
-		case last >= 0 && isIncomplete(commands[last]):
+		case last >= 0 && IsIncomplete(commands[last]):
 			commands[last] += "\n" + line
 		case hasPrompt || !prompted:
 			commands, prompted = append(commands, command), hasPrompt
@@ -84,15 +84,32 @@ func Outline(text string) (commands [][]string, assigned []string, err error) {
 	}
 	for node := range syntax.Preorder(file) {
 		assigned = append(assigned, assignedBy(node)...)
+	}
+	commands = Sources(text)
+	for _, words := range commands {
+		for i, word := range words {
+			words[i] = strings.Trim(word, `"'`)
+		}
+	}
+	return commands, assigned, nil
+}
+
+// Sources returns the words of each command in a script as they were typed, or nil after a syntax error.
+func Sources(text string) (commands [][]string) {
+	file, err := parse(text)
+	if err != nil {
+		return nil
+	}
+	for node := range syntax.Preorder(file) {
 		if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 0 {
 			var words []string
 			for _, word := range call.Args {
-				words = append(words, strings.Trim(sourceOf(text, word), `"'`))
+				words = append(words, sourceOf(text, word))
 			}
 			commands = append(commands, words)
 		}
 	}
-	return commands, assigned, nil
+	return commands
 }
 
 // assignedBy returns the variables that a node itself assigns to.
@@ -131,11 +148,14 @@ func IsScript(line string) bool {
 	}
 	file, err := parse(line)
 	if err != nil || len(file.Stmts) == 0 {
-		return strings.HasSuffix(line, " do") || strings.HasSuffix(line, " then")
+		return IsIncomplete(line) && opening.MatchString(line)
 	}
 	call, isSimple := file.Stmts[0].Cmd.(*syntax.CallExpr)
 	return !isSimple && rest != "" || isSimple && len(call.Assigns) > 0
 }
+
+// opening matches the first line of a loop, a condition, a function or an assignment.
+var opening = regexp.MustCompile(` (do|then)$|; *(do|then) |^for (\w+ in |\(\()|^while (true|:|\[)|^\w+(=|\(\))`)
 
 var needsNoQuotes = regexp.MustCompile(`^[\w./:,-]+$`)
 

@@ -43,10 +43,11 @@ type Terminal struct {
 // terminals. Only the changes of the newest one are kept.
 type Shell struct {
 	config Config
+	jobs   context.Context // see KeepJobs; nil without it
 
 	mu struct {
 		sync.Mutex
-		state  *interp.Runner // never runs: each script gets a copy
+		state  *interp.Runner // each script gets a copy, unless the shell keeps jobs
 		newest *script
 	}
 }
@@ -65,7 +66,8 @@ func scriptOf(ctx context.Context) *script { return ctx.Value(scriptKey{}).(*scr
 // New returns a shell without variables.
 func New(config Config) *Shell { return &Shell{config: config} }
 
-// Run runs a script, and waits for its background jobs. If it returns an error, it has already printed the reason.
+// Run runs a script, and waits for its background jobs, unless the shell keeps them. If it returns an error, it has
+// already printed the reason.
 func (s *Shell) Run(ctx context.Context, text string, t Terminal) error {
 	t.Out = Locked(t.Out)
 	err := s.run(ctx, text, t)
@@ -81,6 +83,10 @@ func (s *Shell) run(ctx context.Context, text string, t Terminal) error {
 		return err
 	}
 	current := &script{keyboard: t.Keyboard}
+	leavesJobs := s.jobs != nil && startsJob(file)
+	if leavesJobs {
+		current.keyboard = nil // it belongs to the prompt
+	}
 	ctx, current.abort = context.WithCancelCause(context.WithValue(ctx, scriptKey{}, current))
 	defer current.abort(nil)
 	runner, err := s.begin(current, t.Out)
@@ -101,7 +107,11 @@ func (s *Shell) run(ctx context.Context, text string, t Terminal) error {
 			break
 		}
 	}
-	runner.WaitBackground()
+	if leavesJobs {
+		announceJobs(ctx, runner, t.Out)
+	} else if s.jobs == nil {
+		runner.WaitBackground()
+	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -113,11 +123,15 @@ func (s *Shell) begin(current *script, out io.Writer) (runner *interp.Runner, er
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.state == nil {
-		if s.mu.state, err = s.newRunner([]string{"HOME=" + s.config.Dir}, interp.Interactive(true)); err != nil {
+		environ := []string{"HOME=" + s.config.Dir}
+		s.mu.state, err = s.newRunner(environ, interp.Interactive(true), interp.BackgroundContext(s.jobs))
+		if err != nil {
 			return nil, err
 		}
 	}
-	s.mu.newest, runner = current, s.mu.state.Subshell()
+	if runner = s.mu.state; s.jobs == nil { // a copy would not know the jobs
+		s.mu.newest, runner = current, runner.Subshell()
+	}
 	// The interpreter does not get the keyboard, because it would read from it before any command asks for input.
 	return runner, interp.StdIO(nil, out, out)(runner)
 }

@@ -195,3 +195,13 @@ func TestIsScript(t *testing.T) {
 		}
 	}
 }
+
+func TestJobsOutliveScripts(t *testing.T) {
+	s := newShell(t)
+	defer s.KeepJobs()() // would block if it did not end the second job
+	prints(t, s, "sleep 1h &", "Job 1 runs in the background. Type kill %1 to end it.\n")
+	prints(t, s, "sleep 1h &", "Job 2 runs in the background. Type kill %2 to end it.\n")
+	prints(t, s, "kill %1; wait %1; echo $?", "143\n")
+	prints(t, s, "exit", "")
+	prints(t, s, "jobs -p", "g2\n")
+}

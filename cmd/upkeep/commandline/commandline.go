@@ -40,10 +40,10 @@ Without flags, it runs a cluster of one with its data in default.etcd. Flags, en
 		"Shows the settings that result from the flags, the environment or the config file, and the source of each value. The output is a valid config file. No member is started.")
 	settings.Flags().AddFlagSet(root.Flags())
 	cluster := command("local [command] [flags] [-- flags of every member]", "Run a whole cluster on this machine",
-		"Runs a whole cluster on this machine until Ctrl-C, with one process per member. "+
+		"Runs a whole cluster on this machine until you quit, with one process per member. "+
 			"The next run continues with the same data and flags. "+
-			"The command start runs it in the background, where status, logs, env, stop and all commands of the "+
-			"prompt reach it. exec runs the command after -- with a new cluster. "+
+			"The command start runs it in the background, where status, logs, env, stop and commands such as "+
+			"kill reach it. exec runs the command after -- with a new cluster. "+
 			"With --virtual, the members run in one process and in virtual time, for tests.")
 	cluster.ValidArgs = local.Words()
 	localFlags, _ := local.Flags()

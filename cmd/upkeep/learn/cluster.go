@@ -18,6 +18,7 @@ type cluster struct {
 	labrun.Runner
 	members  *local.Cluster
 	programs programs
+	stopJobs func() // ends the learner's background jobs
 }
 
 // settings configure a cluster, in addition to the settings in the lab's file.
@@ -46,7 +47,7 @@ func startCluster(ctx context.Context, l *lab.Lab, s settings) (*cluster, error)
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{programs: s.programs}
+	c := &cluster{programs: s.programs, stopJobs: func() {}}
 	c.Runner = labrun.Runner{Dir: dir, Root: dir, Founders: l.Members, Virtual: !s.processes, Plain: !l.Shell}
 	flags := l.Flags
 	if !s.etcd {
@@ -80,6 +81,7 @@ func startCluster(ctx context.Context, l *lab.Lab, s settings) (*cluster, error)
 }
 
 func (c *cluster) close() error {
+	c.stopJobs()
 	c.Stop()
 	c.members.Close()
 	return os.RemoveAll(c.Dir)

@@ -1,76 +1,101 @@
 package learn
 
 import (
-	"bufio"
 	"context"
-	"fmt"
-	"io"
+	"errors"
 	"os"
-	"sync"
+	"slices"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
+	"github.com/upkeep-kv/upkeep/server/config"
 )
 
-// lineReader reads a line only when it is asked for one. In between, a command can read from the terminal.
-type lineReader struct {
-	scanner *bufio.Scanner
-	lines   chan string // holds the line that has been read but not received
-
-	mu      sync.Mutex
-	reading bool // stays set at the end of the input
+// openEditor begins to read the learner's lines.
+func (t *terminal) openEditor() {
+	t.editor = editor.New(os.Stdin, t.out)
+	t.editor.Quitting, t.editor.Transcribes, t.editor.Complete = "end the lab", true, t.complete
+	t.out = t.editor
 }
 
-func newLineReader(in io.Reader) *lineReader {
-	return &lineReader{scanner: bufio.NewScanner(in), lines: make(chan string, 1)}
-}
+// errChanged means that another view, such as the browser, has changed the session.
+var errChanged = errors.New("the session has changed")
 
-// next returns a channel for the next line, which is closed at the end of the input. The caller need not wait for it.
-func (r *lineReader) next() <-chan string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.reading && len(r.lines) == 0 {
-		r.reading = true
-		go r.read() // cannot be interrupted, and may end only with the program
+// readLine asks for a line. It returns errChanged or errAgain if the respective channel is ready first.
+func (t *terminal) readLine(ctx context.Context, prompt string, changed, again <-chan struct{}) (string, error) {
+	ctx, stop := context.WithCancel(ctx)
+	reason := make(chan error, 1)
+	go func() {
+		defer stop()
+		select {
+		case <-changed:
+			reason <- errChanged
+		case <-again:
+			reason <- errAgain
+		case <-ctx.Done():
+			reason <- nil
+		}
+	}()
+	line, err := t.editor.ReadLine(ctx, prompt+" ")
+	stop()
+	if why := <-reason; errors.Is(why, errAgain) || why != nil && errors.Is(err, context.Canceled) {
+		line, err = "", why
 	}
-	return r.lines
-}
-
-func (r *lineReader) read() {
-	if !r.scanner.Scan() {
-		close(r.lines)
-		return
+	if !errors.Is(err, errChanged) { // in that case, the learner is still typing
+		t.editor.Release() // a command may read from the terminal, as txn -i does
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.lines <- r.scanner.Text()
-	r.reading = false
+	return line, err
 }
 
-// script runs a typed line in the shell of labs.
-func (t *terminal) script(ctx context.Context, line string) {
+// typedShell returns the shell for the learner's commands.
+func (t *terminal) typedShell() *shell.Shell {
 	if t.interpreter == nil {
 		t.interpreter = t.cluster.NewShell(t.session, nil)
+		t.cluster.stopJobs = t.interpreter.KeepJobs()
 	}
-	user := shell.Terminal{Out: t.out, More: t.more, Around: t.session.Typed}
-	if !t.echo { // a pipe has the next lines of the lab, which no command may read
-		user.Keyboard = os.Stdin
-	}
-	_ = t.interpreter.Run(ctx, line, user) // the output already explains the error
+	return t.interpreter
 }
 
-// more asks for the next line of an incomplete command.
-func (t *terminal) more(ctx context.Context) (string, error) {
-	fmt.Fprint(t.out, "> ")
-	select {
-	case <-ctx.Done():
-		return "", ctx.Err()
-	case line, open := <-t.lines.next():
-		if !open {
-			return "", io.EOF
-		}
-		if t.echo {
-			t.say("%s", line)
-		}
-		return line, nil
+// commandNames returns the words with which a line can begin.
+func (t *terminal) commandNames() []string {
+	return slices.Concat([]string{"help", "back", "again", "skip", "quit"}, vocabulary.Client,
+		slices.Sorted(slices.Values(t.typedShell().Names())))
+}
+
+func (t *terminal) complete(ctx context.Context, line string) []string {
+	c := t.cluster
+	program := client.Program{
+		Path: c.programs.path("upkeepctl"), Dir: c.Dir, Environ: append(ownEnviron(), "ETCDCTL_ENDPOINTS="+c.Endpoints()),
+	}
+	return client.Completer{Cluster: c.Cluster, Program: program, Commands: t.commandNames()}.Complete(ctx, line)
+}
+
+// refuse answers a line that is no command.
+func (t *terminal) refuse(ctx context.Context, line string) {
+	if !shell.IsIncomplete(line) {
+		_, _ = t.editor.Finish(ctx, line) // only adds it to the history, so that the learner can correct it
+	}
+	advice, word := "Type help for a list.", shell.FirstWord(line)
+	if near := config.Nearest(word, t.commandNames()); near != "" && near != word {
+		advice = "Did you mean " + near + "?"
+	}
+	t.say("Unknown command %q. %s", line, advice)
+}
+
+// script runs a typed command in the shell of labs.
+func (t *terminal) script(ctx context.Context, text string) {
+	if err := vocabulary.CheckQuotes(text); err != nil {
+		t.say("%v", err)
+		return
+	}
+	user := shell.Terminal{Out: t.out, Around: t.session.Typed}
+	if !t.piped { // a pipe has the next lines of the lab, which no command may read
+		user.Keyboard = os.Stdin
+	}
+	_ = t.typedShell().Run(ctx, text, user) // the output already explains the error
+	if ctx.Err() != nil {
+		t.say("") // after the terminal's ^C
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
@@ -30,7 +31,7 @@ func (o *options) learn() (code int, err error) {
 		fmt.Printf("%s: %d steps, no mistakes found\n", o.lab, len(l.Steps))
 		return 0, nil
 	}
-	t := &terminal{out: os.Stdout, style: styleOf(os.Stdout), echo: !term.IsTerminal(int(os.Stdin.Fd()))}
+	t := &terminal{out: os.Stdout, style: styleOf(os.Stdout), piped: !term.IsTerminal(int(os.Stdin.Fd()))}
 	ctx, quit := untilSignal(t)
 	defer quit()
 	t.introduce(l, number, o.lab)
@@ -53,7 +54,8 @@ func (o *options) learn() (code int, err error) {
 	case l.Mission():
 		finished, err = t.rescue(ctx)
 	default:
-		t.lines = newLineReader(os.Stdin)
+		t.openEditor()
+		defer t.editor.Release()
 		for finished, err = t.run(ctx); errors.Is(err, errAgain); {
 			if err = o.repeat(ctx, t, l, number); err == nil {
 				finished, err = t.run(ctx)
@@ -61,7 +63,7 @@ func (o *options) learn() (code int, err error) {
 		}
 	}
 	switch {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil || errors.Is(err, editor.ErrQuit):
 		t.say("")
 		return interrupted, nil
 	case err != nil || !finished:

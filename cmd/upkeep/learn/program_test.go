@@ -30,7 +30,7 @@ func learner(t *testing.T, args ...string) (cmd *exec.Cmd, dir string) {
 	proc.Build(t, "upkeepctl")
 	dir = t.TempDir()
 	cmd = exec.Command(proc.Build(t, "upkeep"), append([]string{"learn", "--base-port", strconv.Itoa(basePort(t))}, args...)...)
-	cmd.Env = append(os.Environ(), "TMPDIR="+dir, "NO_COLOR=1")
+	cmd.Env = append(os.Environ(), "TMPDIR="+dir, "NO_COLOR=1", "UPKEEP_HISTORY=")
 	return cmd, dir
 }
 
@@ -112,12 +112,13 @@ func TestOnATerminal(t *testing.T) {
 	fmt.Fprint(screen, "b\r")
 	await("$ upkeepctl put k one")
 	for line := range strings.Lines(shown.String()) {
-		if !strings.HasPrefix(line, "export") && !strings.HasPrefix(line, "http") && columnsOf(strings.TrimRight(line, "\r\n")) > 50 {
+		line = strings.NewReplacer("\x1b[?2004h", "", "\x1b[?2004l", "", "\r", "", "\n", "").Replace(line)
+		if !strings.HasPrefix(line, "export") && !strings.HasPrefix(line, "http") && columnsOf(line) > 50 {
 			t.Errorf("wider than the terminal: %q", line)
 		}
 	}
 
-	// The first Ctrl-C ends the typed command, and the second one ends the lab.
+	// The first Ctrl-C ends the typed command, and two more end the lab.
 	fmt.Fprint(screen, "upkeepctl watch typed --rev=1\r")
 	_, address, _ := strings.Cut(shown.String(), "ETCDCTL_ENDPOINTS=")
 	put := exec.Command(proc.Build(t, "upkeepctl"), "put", "typed", "seen", "--command-timeout=1m", "--endpoints", strings.Fields(address)[0])
@@ -128,7 +129,13 @@ func TestOnATerminal(t *testing.T) {
 	shown.Reset()
 	fmt.Fprint(screen, "\x03")
 	await("$ upkeepctl put k one")
-	fmt.Fprint(screen, "\x03")
+	fmt.Fprint(screen, "pu\tk one\r") // counts as the command of the lab
+	await("(you have done this)")
+	_, after, _ := strings.Cut(shown.String(), "(you have done this)")
+	shown.Reset()
+	shown.WriteString(after)
+	await("[Enter]")
+	fmt.Fprint(screen, "\x03\x03")
 	_, _ = io.Copy(&shown, screen) // returns an error when the program ends
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 130 {
 		t.Errorf("after Ctrl-C: %v\n%s", err, shown.String())
@@ -155,6 +162,8 @@ func TestRescue(t *testing.T) {
 		{"rescue$ ", "before=$rev; write 2 k; echo more=$((rev - before)); rev=1; write 1 k; echo own=$rev\r"},
 		{"more=2", ""}, {"own=1", "sleep 300 & kill %1; wait $!; echo job=$?\r"}, {"job=143", "kill 1; start 1\r"},
 		{"m1 was killed", ""}, {"m1 serves clients", ""},
+		{"rescue$ ", "put k a b; put k 'c d'; get k; member list; defrag\r"},
+		{"put k 'a b'", ""}, {"k\r\nc d", ""}, {"started, m1", ""}, {"defragmented m1", ""},
 		{"rescue$ ", "etcdctl get packing/next; upkeepctl del packing/next\r"}, {"Type exit to read what happened", "exit\r"},
 		{"The cluster is well again.", ""}, {"A quick way to repair it", ""}, {"upkeepctl del packing/next", ""},
 	} {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
@@ -50,7 +51,15 @@ func (p programs) path(name string) string { return cmp.Or(p[name], p["upkeepctl
 
 // program runs upkeepctl, etcdctl or etcdutl in the directory of the cluster.
 func (c *cluster) program(ctx context.Context, call *shell.Call) error {
-	return client.Program{Path: c.programs.path(call.Name), Dir: c.Dir, Environ: ownEnviron()}.Run(ctx, call)
+	program := client.Program{Path: c.programs.path(call.Name), Dir: c.Dir, Environ: ownEnviron(), Patient: true}
+	if call.Keyboard != nil { // the learner has typed the command
+		if err := vocabulary.CheckArguments(call.Args); err != nil {
+			return err
+		}
+		program.Patient = client.DeservesPatience(ctx, c.Cluster, call.Args)
+	}
+	client.HideRetries(call)
+	return program.Run(ctx, call)
 }
 
 // ownEnviron returns the environment without the settings of clients, which are meant for another cluster.

@@ -22,7 +22,8 @@ func (t *terminal) rescue(ctx context.Context) (well bool, err error) {
 	_ = t.session.Run(ctx) // checks the goals, and returns ErrSick
 	goals := t.session.State().Goals
 	t.say("\n%s\n%s", lab.GoalList(goals), t.style.prose("This is a shell with `upkeepctl` and `etcdctl`. As in "+
-		"the labs, it has `$rev`, `status`, `write`, and `start`, `stop` and `kill` for members. "+
+		"the labs, it has `put`, `get`, `defrag`, `$rev`, `status`, `write`, and `start`, `stop` and `kill` "+
+		"for members. "+
 		"Type `member help` for more, `member hint` for a hint, and `exit` to leave.", ""))
 
 	var views sync.WaitGroup

@@ -13,10 +13,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
@@ -27,7 +29,9 @@ import (
 const (
 	memberCommand = "member"
 	memberAddress = "UPKEEP_LEARN_MEMBER"
-	maxLineBytes  = 4 << 10
+	// vetCommand makes `member` only check the arguments of upkeepctl.
+	vetCommand   = "vet"
+	maxLineBytes = 4 << 10
 )
 
 //go:embed mission.sh
@@ -87,7 +91,8 @@ func (c *cluster) missionEnviron() []string {
 const clientScript = `case " $*" in *" --endpoints"*) ;; *) export ETCDCTL_ENDPOINTS="${ETCDCTL_ENDPOINTS:-%s}" ;; esac
 exec %s`
 
-// linkPrograms creates a directory with the clients, `member`, and the commands of labs that `member` executes.
+// linkPrograms creates a directory with the clients and their commands, `member`, and the commands of labs that
+// `member` executes.
 func (c *cluster) linkPrograms(dir string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -105,6 +110,12 @@ func (c *cluster) linkPrograms(dir string) error {
 		err = cmp.Or(err, os.Symlink(c.programs.path(name), link))
 		scripts[name] = fmt.Sprintf(clientScript, c.Cluster.Endpoints()[0], shell.Join(link))
 	}
+	ctl := "exec " + shell.Join(filepath.Join(dir, "upkeepctl"))
+	for _, name := range slices.Concat(vocabulary.Client, []string{"alarm", "compact", "snapshot"}) {
+		scripts[name] = cmp.Or(scripts[name], ctl+" "+name)
+	}
+	scripts["put"] = shell.Join(self, "learn", memberCommand, vetCommand) + ` put "$@" && ` + scripts["put"]
+	scripts["defrag"] = fmt.Sprintf(`case $1 in -*) %s defrag "$@" ;; esac; %s defrag`, ctl, member)
 	for name, script := range scripts {
 		content := []byte("#!/bin/sh\n" + script + " \"$@\"\n")
 		err = cmp.Or(err, os.WriteFile(filepath.Join(dir, name), content, 0o700)) //nolint:gosec // it must be executable
@@ -136,6 +147,13 @@ func (t *terminal) serveMember(w http.ResponseWriter, r *http.Request) {
 
 // member sends the arguments of `member` to the program that started the shell, and returns the exit code.
 func member(address string, args []string, out io.Writer) (code int, err error) {
+	if len(args) > 0 && args[0] == vetCommand {
+		if err := vocabulary.CheckArguments(args[1:]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1, nil
+		}
+		return 0, nil
+	}
 	line := strings.NewReader(shell.Join(args...))
 	request, err := http.NewRequestWithContext(context.Background(), http.MethodPost, address, line)
 	if err != nil {

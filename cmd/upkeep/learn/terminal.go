@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
 
@@ -22,11 +25,11 @@ type terminal struct {
 	page    page
 	out     io.Writer
 	style   style
-	lines   *lineReader
-	// interpreter runs the typed commands; see script.
+	editor  *editor.Editor
+	// interpreter runs the typed commands; see typedShell.
 	interpreter *shell.Shell
-	// echo is set if the input does not appear in the output by itself, as with a pipe.
-	echo bool
+	// piped is set unless the input is a terminal.
+	piped bool
 
 	// typing cancels the typed command that is running; nil if there is none.
 	typing atomic.Pointer[context.CancelFunc]
@@ -77,26 +80,17 @@ func (t *terminal) run(ctx context.Context) (finished bool, err error) {
 		if ctx.Err() != nil {
 			return false, ctx.Err()
 		}
-		t.prompt(state.Steps[state.Step])
-		select {
-		case <-ctx.Done():
-			return false, ctx.Err()
-		case <-changed: // by another view, such as the browser
-			t.say("")
-		case <-t.page.again:
+		step := state.Steps[state.Step]
+		switch line, err := t.readLine(ctx, t.prompt(step), changed, t.page.again); {
+		case errors.Is(err, errChanged):
+		case errors.Is(err, io.EOF):
+			return false, nil
+		case err != nil:
+			return false, err
+		case line == "again":
 			return false, errAgain
-		case line, open := <-t.lines.next():
-			if !open {
-				t.say("")
-				return false, nil
-			}
-			if t.echo {
-				t.say("%s", line)
-			}
-			if strings.TrimSpace(line) == "again" {
-				return false, errAgain
-			}
-			if quit := t.typed(ctx, strings.TrimSpace(line), state.Steps[state.Step]); quit {
+		default:
+			if quit := t.typed(ctx, line, step); quit {
 				return false, nil
 			}
 		}
@@ -107,29 +101,16 @@ func (t *terminal) run(ctx context.Context) (finished bool, err error) {
 func (t *terminal) explore(ctx context.Context) {
 	t.say("\n%s", t.style.prose("The cluster is still running, so you can try more commands. Type `code 1` to read the first function of the list, and its counterpart in etcd. Press Enter to remove the cluster.", ""))
 	for {
-		fmt.Fprintf(t.out, "%s ", t.style.bold("$"))
-		select {
-		case <-ctx.Done():
+		line, err := t.readLine(ctx, t.style.bold("$"), nil, nil)
+		if err != nil || line == "" || line == "quit" || line == "exit" {
 			return
-		case line, open := <-t.lines.next():
-			if t.echo {
-				t.say("%s", line)
-			}
-			line = strings.TrimSpace(line)
-			if !open || line == "" || line == "quit" || line == "exit" {
-				return
-			}
-			if number, ok := strings.CutPrefix(line, "code "); ok {
-				t.code(ctx, number)
-				continue
-			}
-			if !lab.IsCommand(line) {
-				t.say("%s", help)
-				continue
-			}
-			if err := t.command(ctx, line); err != nil {
-				t.say("%v", err)
-			}
+		}
+		if number, ok := strings.CutPrefix(line, "code "); ok {
+			t.code(ctx, number)
+		} else if !lab.IsCommand(line) {
+			t.say("%s", help)
+		} else if err := t.command(ctx, line); err != nil {
+			t.say("%v", err)
 		}
 	}
 }
@@ -194,24 +175,24 @@ func (t *terminal) offerAgain(disturbed bool) {
 	}
 }
 
-// prompt shows what happens when the learner presses Enter.
-func (t *terminal) prompt(step lab.StepState) {
+// prompt says what happens when the learner presses Enter.
+func (t *terminal) prompt(step lab.StepState) string {
 	next := t.session.Next()
 	switch {
 	case next != "" && step.AtOnce:
-		fmt.Fprintf(t.out, "%s%s ", t.style.bold("$ "+next), t.style.dim("  [Enter runs all commands of this step]"))
+		return t.style.bold("$ "+next) + t.style.dim("  [Enter runs all commands of this step]")
 	case next != "":
-		fmt.Fprintf(t.out, "%s%s ", t.style.bold("$ "+next), t.style.dim("  [Enter]"))
+		return t.style.bold("$ "+next) + t.style.dim("  [Enter]")
 	case len(step.Choices) > 0 && !step.Done:
 		between := " to "
 		if len(step.Choices) == 2 {
 			between = " or "
 		}
-		fmt.Fprintf(t.out, "%s ", t.style.bold("a"+between+lab.Letter(len(step.Choices)-1)+"?"))
+		return t.style.bold("a" + between + lab.Letter(len(step.Choices)-1) + "?")
 	case step.Kind == lab.Answer && !step.Done:
-		fmt.Fprintf(t.out, "%s ", t.style.bold("?"))
+		return t.style.bold("?")
 	default:
-		fmt.Fprintf(t.out, "%s ", t.style.dim("[Enter]"))
+		return t.style.dim("[Enter]")
 	}
 }
 
@@ -219,10 +200,12 @@ const help = `Enter    run the command shown, or continue
 back     return to the previous step; its commands are not undone
 again    repeat the last question on a clean cluster
 skip     let the program do this step
-quit     end the lab and remove its cluster, as Ctrl-C does
+quit     end the lab and remove its cluster, as Ctrl-D does
 
-You can also enter other commands at any time. Ctrl-C ends a running one.
-  upkeepctl get k      or etcdctl; with pipes, loops, grep, jq and curl
+You can also enter other commands at any time. Ctrl-C ends a running one,
+Tab completes a word, and Up recalls a line.
+  put k v, get k       all of etcdctl; with pipes, loops, grep, jq and curl
+  watch k &            prints changes while you continue, until kill %1
   status               the members
   kill 2, start 2      also stop, pause, resume, cut and join
   write 20 k 500KB     20 puts to k, 500 KB each
@@ -260,8 +243,11 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 	switch {
 	case line == "quit" || line == "exit":
 		return true
-	case line == "help" || line == "?":
+	case strings.HasPrefix(line, "help ") && vocabulary.IsForClient(strings.Fields(line)[1:]):
+		t.script(ctx, "upkeepctl "+line)
+	case shell.FirstWord(line) == "help" || line == "?":
 		t.say("%s", help)
+	case strings.HasPrefix(line, "#"):
 	case line == "back":
 		err = t.session.Back(ctx)
 	case line == "skip":
@@ -270,7 +256,7 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 		t.say("Type an answer, or type skip.")
 	case line == "":
 		err = t.goOn(ctx)
-	case lab.IsCommand(line) && !(question && !step.Done && step.Fits(line)): // a choice may begin with "compact"
+	case lab.IsCommand(line) && !(question && !step.Done && mayAnswer(line, step)):
 		err = t.command(ctx, line)
 	case question:
 		// Clear the last result, so that the reply is printed again if the learner repeats a mistake.
@@ -278,7 +264,7 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 			t.result = ""
 		}
 	default:
-		t.say("Unknown command %q. Type help for a list.", line)
+		t.refuse(ctx, line)
 	}
 	if unexpected := new(lab.UnexpectedError); errors.As(err, &unexpected) {
 		t.say("%s", t.style.prose("("+err.Error()+"; press Enter to try again, or type skip)", ""))
@@ -288,6 +274,13 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 	}
 	return false
 }
+
+// mayAnswer reports whether a line that looks like a command is rather an answer, such as "compact" or "version 2".
+func mayAnswer(line string, step lab.StepState) bool {
+	return step.Fits(line) || namedNumber.MatchString(line)
+}
+
+var namedNumber = regexp.MustCompile(`^(version|member) \d`)
 
 // goOn runs the command shown in the prompt.
 func (t *terminal) goOn(ctx context.Context) error {
@@ -301,6 +294,10 @@ func (t *terminal) goOn(ctx context.Context) error {
 // command runs a typed command. If it equals the next command of the lab, the lab continues as if the learner had
 // pressed Enter.
 func (t *terminal) command(ctx context.Context, line string) error {
+	line, err := t.editor.Finish(ctx, line)
+	if t.editor.Release(); err != nil {
+		return nil //nolint:nilerr // the learner has abandoned the command
+	}
 	typed, _ := lab.Words(line) // nil if only the shell understands the quotes
 	if next, _ := lab.Words(t.session.Next()); len(next) > 0 && slices.Equal(typed, next) {
 		return t.goOn(ctx)

@@ -62,11 +62,11 @@ func (i *instance) promptBanner(ctx context.Context, p localcluster.Palette) str
 	}
 	examples := "put greeting hello, get greeting, status, kill leader"
 	if i.w.demo {
-		examples = "write 20 big 1MB to fill the files, clock 1 for real time"
+		examples = "get workers/ --prefix, put config/packing off, kill leader"
 	} else if i.w.Virtual {
 		examples = "put greeting hello, status, advance 2h, kill leader"
 	}
-	return text + i.peculiarities(ctx, p) + "\nTry " + examples + ", or help.\nCtrl-C stops all.\n"
+	return text + i.peculiarities(ctx, p) + "\nTry " + examples + ", or help.\nCtrl-D or a double Ctrl-C stops all.\n"
 }
 
 // peculiarities returns a paragraph each for the flags, the demo, and the problems, if the cluster has them.
@@ -79,7 +79,7 @@ func (i *instance) peculiarities(ctx context.Context, p localcluster.Palette) (t
 		text = "\nFlags of every member: " + shownFlags(flags) + "\n"
 	}
 	if i.w.demo {
-		text += "\n" + demoText
+		text += "\n" + demoText + speedText(i.w.speed)
 	}
 	status, _ := i.Status(ctx) // fails only if the cluster is stopping
 	if found := problems(status.Members) + i.hostWarning(ctx); found != "" {

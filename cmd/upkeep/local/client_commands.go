@@ -1,17 +1,18 @@
 package local
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
+	"fmt"
 	"io/fs"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -20,30 +21,17 @@ import (
 
 // The prompt runs the lines for upkeepctl in the shell of the labs, which gives them quotes, pipes and $rev.
 
-// ctlCommands are the commands of upkeepctl, apart from those in sharedWords. Linking the program for this list would
-// make every member larger.
-var ctlCommands = strings.Fields("adopt auth backup compaction completion del downgrade elect endpoint get hashkv " +
-	"inspect lease limit lock maintenance make-mirror member migrate move-leader options put role txn user version " +
-	"watch")
+// scriptWords are the further commands with which a line for the shell can begin. Tools such as rm and ls are missing,
+// because a user may mean keys, and not files.
+var scriptWords = slices.Concat(lab.Programs,
+	strings.Fields("write wait timeout jobs sleep echo printf cat curl clear export unset alias"))
 
-// clientWords are the commands that only the shell executes.
-var clientWords = slices.Concat(ctlCommands, lab.Programs, []string{"write"})
-
-// sharedWords are commands of both the cluster and upkeepctl, with the subcommands that only upkeepctl has.
-var sharedWords = map[string][]string{
-	"alarm": {"list", "disarm"}, "snapshot": {"save", "status", "verify", "restore"},
-	"check": nil, "compact": nil, "defrag": nil, "restore": nil,
+func needsShell(words []string) bool {
+	return vocabulary.IsForClient(words) || slices.Contains(scriptWords, words[0]) || shell.ControlsJobs(words)
 }
 
-// needsClient reports whether a command is one of clientWords, or a shared one in a form that only upkeepctl has.
-func needsClient(words []string) bool {
-	subcommands, shared := sharedWords[words[0]]
-	if !shared || len(words) == 1 {
-		return slices.Contains(clientWords, words[0])
-	}
-	return slices.Contains(subcommands, words[1]) || slices.ContainsFunc(words[1:], flagWord.MatchString) ||
-		words[0] == "check" && !strings.HasSuffix(words[1], "after-cleanup") // upkeepctl checks a file
-}
+// shellSyntax matches the syntax that makes a command of the cluster a line for the shell.
+var shellSyntax = regexp.MustCompile(`\$rev|[ =]["'$]|; | &| #|\\\s`)
 
 // scriptFor returns the script for a line, unless the line is for the cluster or is no command at all.
 func scriptFor(line string) (script string, ok bool) {
@@ -53,42 +41,59 @@ func scriptFor(line string) (script string, ok bool) {
 	commands, _, _ := shell.Outline(line) // after a syntax error, the first word decides
 	known := words(func(verbs.Verb) bool { return true })
 	switch {
-	case needsClient(strings.Fields(lowered)), lab.IsVerb(first) && strings.Contains(line, "$rev"):
+	case needsShell(strings.Fields(lowered)), lab.IsVerb(first) && shellSyntax.MatchString(line):
 		return lowered, true
-	case slices.ContainsFunc(commands, needsClient): // a pipe, a loop, or several commands
+	case slices.ContainsFunc(commands, needsShell): // a pipe, a loop, or several commands
 		return line, true
 	case first == "" || slices.Contains(known, first) || memberWord.MatchString(first):
 		return "", false
+	case shell.IsScript(line) && !shell.Has(first): // another loop, or an assignment
+		return line, true
 	}
 	// upkeepctl accepts flags before a command, and the beginning of a command. It also explains its own misspellings.
 	begins := func(command string) bool { return len(first) > 1 && strings.HasPrefix(command, first) }
-	return "upkeepctl " + line, flagWord.MatchString(first) || slices.ContainsFunc(ctlCommands, begins) ||
-		slices.Contains(ctlCommands, config.Nearest(first, known))
+	return "upkeepctl " + line, vocabulary.Flag.MatchString(first) || slices.ContainsFunc(vocabulary.Client, begins) ||
+		slices.Contains(vocabulary.Client, config.Nearest(first, known))
+}
+
+// openShell creates the shell, and returns the function that ends its background jobs.
+func (p *prompt) openShell() (stopJobs func()) {
+	commands := map[string]shell.Command{}
+	for _, v := range verbs.Table {
+		commands[v.Name] = p.runVerb
+	}
+	for _, name := range slices.Concat(vocabulary.Client, lab.Programs) {
+		commands[name] = p.runClient
+	}
+	p.shell = labrun.PromptShell(p.cluster.Cluster, absolute("."), commands)
+	p.printed = &wholeLines{to: p.out.out} // a value must not be mistaken for a line of the log
+	if p.editor.Edits() {
+		p.printed.to = withoutFloods{p.out.out}
+	}
+	return p.shell.KeepJobs()
 }
 
 // runScript runs a script in the shell, and prints its output and its errors.
 func (p *prompt) runScript(ctx context.Context, script string) error {
-	if p.shell == nil {
-		commands := map[string]shell.Command{}
-		for _, v := range verbs.Table {
-			commands[v.Name] = p.runVerb
-		}
-		for _, name := range clientWords {
-			commands[name] = p.runClient
-		}
-		p.shell = labrun.PromptShell(p.cluster.Cluster, absolute("."), commands)
+	defer p.printed.finish()
+	if err := vocabulary.CheckQuotes(script); err != nil {
+		fmt.Fprintln(p.printed, err)
+		return err
 	}
-	out := &wholeLines{to: p.out.out} // a value must not be mistaken for a line of the log
-	defer out.finish()
-	return p.shell.Run(ctx, script, shell.Terminal{Out: out})
+	return p.shell.Run(ctx, script, shell.Terminal{Out: p.printed})
 }
 
 func (p *prompt) runVerb(ctx context.Context, c *shell.Call) error {
 	words := append([]string{c.Name}, c.Args...)
-	if needsClient(words) {
+	if vocabulary.IsForClient(words) {
 		return p.runClient(ctx, c)
 	}
 	return p.execute(ctx, words)
+}
+
+// client returns upkeepctl with the endpoints of the cluster.
+func (i *instance) client() client.Program {
+	return client.Program{Path: findCtl(), Environ: i.commandEnviron()}
 }
 
 // runClient runs upkeepctl, also for the names of etcd's tools.
@@ -96,46 +101,40 @@ func (p *prompt) runClient(ctx context.Context, c *shell.Call) error {
 	if !slices.Contains(lab.Programs, c.Name) {
 		c.Args = append([]string{c.Name}, c.Args...)
 	}
-	c.Name = "upkeepctl"
+	if err := vocabulary.CheckArguments(c.Args); err != nil {
+		return err
+	}
 	messages := &wholeLines{to: withoutJSON{c.Err}}
 	defer messages.finish()
-	c.Err = messages
-	err := client.Program{Path: findCtl(), Environ: p.cluster.commandEnviron()}.Run(ctx, c)
+	if c.Name, c.Err = "upkeepctl", messages; p.cluster.w.terminal {
+		client.HideRetries(c)
+	}
+	if words := vocabulary.Operands(c.Args); len(words) > 0 && selfReporting[words[0]] != "" {
+		defer p.out.omitReports(selfReporting[words[0]])()
+	}
+	program := p.cluster.client()
+	program.Patient = p.script || client.DeservesPatience(ctx, p.cluster.Cluster, c.Args)
+	err := program.Run(ctx, c)
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return errors.New("upkeepctl was found neither next to upkeep nor in PATH; `make build` builds both programs")
+	}
+	if err == nil && restoresElsewhere(c.Args) {
+		fmt.Fprintln(messages, "The running cluster is unchanged: this command only creates a data directory.\n"+
+			"To return the cluster to a snapshot file, type restore FILE.")
 	}
 	return err
 }
 
-// withoutJSON shortens the log lines of a client to their messages. Each call of Write must pass whole lines.
-type withoutJSON struct{ to io.Writer }
+// selfReporting maps the commands of upkeepctl that print their effect to the same commands of the cluster.
+var selfReporting = map[string]string{"defrag": "defrag", "compact": "compact", "compaction": "compact"}
 
-func (w withoutJSON) Write(lines []byte) (int, error) {
-	_, err := io.WriteString(w.to, labrun.WithoutLogs(string(lines)))
-	return len(lines), err
-}
+var (
+	restoreCommand = regexp.MustCompile(`^((sn\w*|backup) )?res`)
+	notOffline     = regexp.MustCompile(`^(--online|--dry-run|--help|-h)(=true)?$`)
+)
 
-// wholeLines passes on only whole lines, as the screen requires.
-type wholeLines struct {
-	to    io.Writer
-	begun []byte
-}
-
-func (w *wholeLines) Write(text []byte) (int, error) {
-	end := bytes.LastIndexByte(text, '\n') + 1
-	if end > 0 {
-		if _, err := w.to.Write(append(w.begun, text[:end]...)); err != nil {
-			return 0, err
-		}
-		w.begun = nil
-	}
-	w.begun = append(w.begun, text[end:]...)
-	return len(text), nil
-}
-
-// finish ends the last line.
-func (w *wholeLines) finish() {
-	if len(w.begun) > 0 {
-		_, _ = w.Write([]byte("\n")) // an error of the terminal cannot be reported anywhere
-	}
+// restoresElsewhere reports whether the arguments of upkeepctl restore into a new data directory.
+func restoresElsewhere(args []string) bool {
+	return restoreCommand.MatchString(strings.Join(vocabulary.Operands(args), " ")) &&
+		!slices.ContainsFunc(args, notOffline.MatchString)
 }

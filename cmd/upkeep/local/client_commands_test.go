@@ -1,11 +1,7 @@
 package local
 
 import (
-	"slices"
 	"testing"
-
-	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
-	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
 )
 
 func TestWhoGetsALine(t *testing.T) {
@@ -23,6 +19,7 @@ func TestWhoGetsALine(t *testing.T) {
 		"snapshot save", "snapshot save f.db", "snapshot verify f.db", "alarm list",
 		"alarm disarm", "defrag --cluster", "compact $rev",
 		"compact 7 --physical", "check f.db", "kill 2; get k", "for i in 1 2; do put k $i; done", "echo v | put k",
+		"kill %1", "jobs", "id=7", "export A=1", "restore 'my backup.db'", "for m in 1 2\ndo kill $m\ndone", "wait 1h",
 	} {
 		if script, ok := scriptFor(line); !ok || script != line {
 			t.Errorf("%q becomes %q, %v", line, script, ok)
@@ -35,20 +32,5 @@ func TestWhoGetsALine(t *testing.T) {
 		if script, ok := scriptFor(line); !ok || script != want {
 			t.Errorf("%q becomes %q, %v, want %q", line, script, ok, want)
 		}
-	}
-}
-
-// Each command of upkeepctl must work at the prompt, and must not take a word away from the cluster.
-func TestPromptKnowsUpkeepctl(t *testing.T) {
-	var own []string
-	for _, c := range command.Root().Commands() {
-		if _, shared := sharedWords[c.Name()]; shared != lab.IsVerb(c.Name()) {
-			t.Errorf("sharedWords is wrong about %s", c.Name())
-		} else if !shared && c.Name() != "help" {
-			own = append(own, c.Name())
-		}
-	}
-	if slices.Sort(own); !slices.Equal(own, ctlCommands) {
-		t.Errorf("ctlCommands must be %s", own)
 	}
 }

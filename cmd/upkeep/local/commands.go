@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
@@ -16,7 +17,7 @@ import (
 
 // words returns all commands, for completion.
 func words(supports func(verbs.Verb) bool) []string {
-	out := slices.Concat([]string{"help", "logs", "quit", "exit"}, clientWords)
+	out := slices.Concat([]string{"help", "logs", "quit", "exit"}, vocabulary.Client, scriptWords)
 	for _, v := range verbs.Table {
 		if supports(v) {
 			out = append(out, v.Name)
@@ -29,48 +30,48 @@ func words(supports func(verbs.Verb) bool) []string {
 type prompt struct {
 	cluster *instance
 	out     *quietOutput
+	editor  *editor.Editor
 	// script is set if the lines come from a pipe or a file. Nobody may read the errors, so they make the run fail.
-	script bool
-	shell  *shell.Shell // created by the first line that needs it
-	// running ends the command that is running. It is nil if there is none, or if it has been interrupted.
-	running atomic.Pointer[context.CancelFunc]
+	script  bool
+	shell   *shell.Shell
+	printed *wholeLines // the output of the shell
 }
 
-// play executes lines until quit is entered or ctx ends. It also returns at the end of a script that has failed.
-func (p *prompt) play(ctx context.Context, lines <-chan string) (failure error) {
-	for lines != nil || failure == nil {
-		var line string
-		var open bool
-		select {
-		case <-ctx.Done():
+// play executes commands until the user quits or ctx ends. It also returns at the end of a script that has failed.
+func (p *prompt) play(ctx context.Context) (failure error) {
+	ctx, quit := context.WithCancel(ctx)
+	defer quit()
+	defer p.openShell()()
+	for {
+		line, err := p.editor.ReadLine(ctx, "upkeep> ")
+		plain := strings.ToLower(line)
+		if plain == "quit" || plain == "exit" {
 			return failure
-		case line, open = <-lines:
-			if !open {
-				lines = nil
-			}
 		}
-		switch plain := strings.ToLower(strings.TrimSpace(line)); {
+		if err == nil {
+			line, err = p.editor.Finish(ctx, line)
+		}
+		switch {
+		case errors.Is(err, editor.ErrAbandoned):
+		case err != nil || ctx.Err() != nil:
+			if !p.editor.Edits() && failure == nil {
+				<-ctx.Done() // the cluster outlasts its input
+			}
+			return failure
 		case plain == "" || plain[0] == '#':
 		case plain == "help" || plain == "?":
 			fmt.Fprintln(p.out, help(p.cluster.Supports))
-		case plain == "quit" || plain == "exit":
-			return failure
 		default:
-			err := p.attempt(ctx, strings.TrimSpace(line))
+			p.editor.Run(ctx, quit, func(ctx context.Context) { err = p.attempt(ctx, line) })
 			if err != nil && p.script && failure == nil && !errors.Is(err, engine.ErrUnconfirmed) {
 				failure = fmt.Errorf("the command %q has failed: %w", line, err)
 			}
 		}
 	}
-	return failure
 }
 
 // attempt executes a line, and prints its error. An interruption is no error.
 func (p *prompt) attempt(ctx context.Context, line string) (err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	p.running.Store(&cancel)
-	defer p.running.Store(nil)
 	if script, ok := scriptFor(line); ok {
 		err = p.runScript(ctx, script) // prints its errors
 	} else if err = p.execute(ctx, strings.Fields(line)); err != nil && ctx.Err() == nil {
@@ -80,16 +81,6 @@ func (p *prompt) attempt(ctx context.Context, line string) (err error) {
 		return nil
 	}
 	return err
-}
-
-// interrupt ends the command that is running, and reports whether there was one. It does so once for each command.
-func (p *prompt) interrupt() bool {
-	cancel := p.running.Swap(nil)
-	if cancel != nil {
-		fmt.Fprintln(p.out.out, "^C")
-		(*cancel)()
-	}
-	return cancel != nil
 }
 
 // execute executes a command of the cluster or of the prompt itself.
@@ -102,7 +93,11 @@ func (p *prompt) execute(ctx context.Context, words []string) error {
 	case "kill", "stop", "pause", "cut":
 		defer p.out.delayReports()()
 	}
-	_, err := p.cluster.Execute(ctx, words, localcluster.AtPrompt)
+	user := localcluster.Caller{Origin: localcluster.AtPrompt, Dir: absolute("."), Terminal: p.cluster.w.terminal}
+	_, err := p.cluster.Execute(ctx, words, user)
+	if err == nil && user.Terminal && strings.EqualFold(words[0], "status") && p.cluster.console != "" {
+		fmt.Fprintln(p.out, "console", p.cluster.console)
+	}
 	return err
 }
 
@@ -112,7 +107,7 @@ func (p *prompt) explain(ctx context.Context, topics []string) error {
 		switch topic = strings.ToLower(topic); {
 		case topic == "connect":
 			fmt.Fprint(p.out, p.cluster.connectionHints())
-		case slices.Contains(ctlCommands, topic):
+		case slices.Contains(vocabulary.Client, topic):
 			_ = p.runScript(ctx, "upkeepctl help "+shell.Join(topics[i:]...)) // prints its errors
 			return nil
 		default:
@@ -138,31 +133,4 @@ func (p *prompt) switchLogs(how string) error {
 		fmt.Fprintln(p.out, "Only the errors of the members are shown. Type logs to see all.")
 	}
 	return nil
-}
-
-// completer returns a function that is called for each key press. At a Tab, it completes the first word as far as the
-// completion is unambiguous.
-func completer(words []string) func(line string, pos int, key rune) (newLine string, newPos int, ok bool) {
-	return func(line string, pos int, key rune) (string, int, bool) {
-		typed := strings.ToLower(line[:pos])
-		if key != '\t' || typed == "" {
-			return "", 0, false
-		}
-		common, found := "", 0
-		for _, word := range words {
-			if !strings.HasPrefix(word, typed) {
-				continue
-			}
-			if found++; found == 1 {
-				common = word + " "
-			}
-			for !strings.HasPrefix(word+" ", common) {
-				common = common[:len(common)-1]
-			}
-		}
-		if found == 0 {
-			return "", 0, false
-		}
-		return common + strings.TrimLeft(line[pos:], " "), len(common), true
-	}
 }

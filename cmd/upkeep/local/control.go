@@ -22,7 +22,7 @@ import (
 // port has these routes for `upkeep local` itself:
 //
 //	GET  /local/describe    a description
-//	POST /local/line        executes the words in the parameters "word"
+//	POST /local/line        executes the words in the parameters "word"; "dir" and "terminal" describe the caller
 //	POST /local/banner      waits until the cluster serves clients
 //	POST /local/vacate      closes etcd's usual port, if --explore has opened it
 //	POST /local/quit        ends the run; the connection closes once the members have stopped
@@ -118,7 +118,10 @@ func (i *instance) routes() http.Handler {
 		_ = json.NewEncoder(w).Encode(d) // fails only if the client has disconnected
 	})
 	mux.HandleFunc("POST /local/line", func(w http.ResponseWriter, r *http.Request) {
-		said, err := i.Execute(r.Context(), r.URL.Query()["word"], localcluster.InShell)
+		query := r.URL.Query()
+		said, err := i.Execute(r.Context(), query["word"], localcluster.Caller{
+			Origin: localcluster.InShell, Dir: query.Get("dir"), Terminal: query.Get("terminal") == "true",
+		})
 		answer(w, said, err)
 	})
 	mux.HandleFunc("POST /local/banner", func(w http.ResponseWriter, r *http.Request) {

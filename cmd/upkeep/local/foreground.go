@@ -7,21 +7,26 @@ import (
 	"os"
 	"time"
 
+	"golang.org/x/term"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 	"github.com/upkeep-kv/upkeep/internal/harness/history"
 )
 
 // runInForeground runs a cluster, and executes the lines on standard input.
 func (o *options) runInForeground(ctx context.Context) error {
-	ctx, interrupt := context.WithCancel(ctx)
-	defer interrupt()
-	screen := &screen{in: os.Stdin, out: os.Stdout}
-	defer screen.restore()
+	screen := editor.New(os.Stdin, os.Stdout)
+	if screen.Quitting = "stop the cluster"; o.Virtual {
+		screen.Quitting += " and delete its data"
+	}
+	defer screen.Release()
 	o.terminal = isTerminal(os.Stdout)
-	o.atPrompt = o.terminal && isTerminal(os.Stdin)
+	o.atPrompt = screen.Edits()
 	out, color := o.quiet(screen), o.useColor(o.terminal)
 	return o.runForUser(ctx, out, color, func(ctx context.Context, i *instance, serves <-chan struct{}) error {
-		p := &prompt{cluster: i, out: out, script: !isTerminal(os.Stdin)}
-		lines := screen.read(words(o.Supports), p.interrupt, interrupt)
+		p := &prompt{cluster: i, out: out, editor: screen, script: !isTerminal(os.Stdin)}
+		screen.Complete = client.Completer{Cluster: i.Cluster, Program: i.client(), Commands: words(o.Supports)}.Complete
 		if p.script || o.Virtual {
 			select {
 			case <-serves:
@@ -29,9 +34,11 @@ func (o *options) runInForeground(ctx context.Context) error {
 			case <-ctx.Done():
 			}
 		}
-		return p.play(ctx, lines)
+		return p.play(ctx)
 	})
 }
+
+func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
 // attendant accompanies a running cluster, which stops when it returns. serves is closed after the banner.
 type attendant func(ctx context.Context, i *instance, serves <-chan struct{}) error
@@ -44,9 +51,10 @@ func (o *options) runForUser(ctx context.Context, out *quietOutput, color bool, 
 	return o.withWorkspace(ctx, out.out, func(w *workspace) error {
 		w.quit, w.config.Out, w.config.Palette.On = quit, out, color
 		if o.terminal {
+			w.config.ExpectReport = out.expectReport
 			w.config.Engine.Report = func(r history.Report) {
-				if ctx.Err() == nil && !(r.Frequent && o.demo) {
-					out.report(r.Text)
+				if ctx.Err() == nil {
+					out.report(r, r.Frequent && o.demo)
 				}
 			}
 		}

@@ -2,6 +2,7 @@ package local
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -11,22 +12,32 @@ import (
 // commonCommands are the commands that help explains. It only names the others, so that it fits on a screen.
 var commonCommands = [][2]string{
 	{"put KEY VALUE", "also get, del, watch and all other commands of upkeepctl"},
-	{"write 20 k 1MB", "put 20 values of 1 MB to the key k"},
-	{"status", "show every member"},
-	{"kill MEMBER", "end a member as in a crash; stop ends it gracefully"},
-	{"start MEMBER", "start it again; its number alone does the same"},
-	{"pause MEMBER", "suspend it, until resume"},
-	{"cut MEMBER", "cut it off from the others, until join"},
+	{"watch KEY &", "print its changes while you type, until kill %1"},
+	{"write 20 k 1MiB", "put 20 values of 1 MiB to the key k"},
+	{"kill MEMBER", "end a member as in a crash; its number starts it again"},
+	{"pause MEMBER", "suspend it, until resume; cut partitions it, until join"},
 	{"logs", "show all logs of the members, or hide them again"},
 	{"help connect", "show how to use the cluster from another terminal"},
-	{"quit", "stop all members and exit, as Ctrl-C does if no command runs"},
+	{"quit", "stop all members and exit, as Ctrl-D does"},
+}
+
+// purposes groups the commands of package verbs.
+var purposes = [][2]string{
+	{"inspect", "status timeline"},
+	{"maintenance", "compact defrag alarm disarm snapshot restore reset"},
+	{"members", "start stop restart kill pause resume wipe"},
+	{"membership", "add promote remove lead"},
+	{"time", "advance clock hold release step set-clock"},
+	{"network", "cut join heal slow-link narrow-link"},
+	{"raft messages", "lose-messages message-delay delay drop"},
+	{"disks", "fill-disk empty-disk slow-disk damage"},
+	{"test clients", "client crash isolate disconnect fail expect check"},
 }
 
 const (
 	aboutMembers = "MEMBER is a number, leader or follower. Several are possible, as in kill 2 3.\n"
-	helpWidth    = 79
 
-	quitHelp  = "Stop all members and exit, as Ctrl-C does if no command runs."
+	quitHelp  = "Stop all members and exit, as Ctrl-D does."
 	logsHelp  = "Show all logs of the members, or only their errors. Without an argument, switch between the two."
 	writeHelp = "Put values of a size to a key, as in write 20 k 500KB. A # in the key becomes the number of the put."
 	ctlHelp   = "Run upkeepctl, also for words that the cluster has, too, such as defrag. " +
@@ -38,27 +49,24 @@ var promptItems = map[string]string{
 	"write": helptext.Item("write COUNT KEY [SIZE]", writeHelp), "logs": helptext.Item("logs [on|off]", logsHelp),
 	"etcdctl": helptext.Item("etcdctl ARGUMENTS", ctlHelp), "upkeepctl": helptext.Item("upkeepctl ARGUMENTS", ctlHelp),
 	"quit": helptext.Item("quit", quitHelp), "exit": helptext.Item("exit", quitHelp),
+	"wait": helptext.Item("wait [DURATION]", "Let time pass. Without a duration, wait for the background jobs."),
 }
 
 // help returns the output of the command "help", for the verbs for which supports returns true.
 func help(supports func(verbs.Verb) bool) string {
 	text := aboutMembers + "\n"
 	for _, c := range commonCommands {
-		text += fmt.Sprintf("  %-16s%s\n", c[0], c[1])
+		text += fmt.Sprintf("  %-17s%s\n", c[0], c[1])
 	}
 	text += "\nAll commands for the cluster; help kill explains one, and help all each:\n"
-	line := " "
-	for _, v := range verbs.Table {
-		if !supports(v) {
-			continue
+	available := words(supports)
+	isMissing := func(name string) bool { return !slices.Contains(available, name) }
+	for _, purpose := range purposes {
+		if names := slices.DeleteFunc(strings.Fields(purpose[1]), isMissing); len(names) > 0 {
+			text += fmt.Sprintf("  %-17s%s\n", purpose[0]+":", strings.Join(names, " "))
 		}
-		if len(line)+1+len(v.Name) > helpWidth {
-			text += line + "\n"
-			line = " "
-		}
-		line += " " + v.Name
 	}
-	return text + line
+	return text + "Tab completes a word, Up recalls a line, and Ctrl-C ends a command."
 }
 
 // helpOn returns the output of "help TOPIC".
@@ -72,6 +80,10 @@ func helpOn(topic string, supports func(verbs.Verb) bool) (string, error) {
 		}
 	case promptItems[topic] != "":
 		text = promptItems[topic]
+	case topic == "restore":
+		text += helptext.Item("restore FILE [BUMP]", "Do the same with a file, such as one from snapshot save FILE.")
+	case slices.Contains(scriptWords, topic):
+		text = helptext.Item(topic, "As in a shell, with the most common options.")
 	case topic == "help":
 		text = help(supports)
 	case text == "":

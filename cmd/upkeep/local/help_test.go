@@ -1,6 +1,7 @@
 package local
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,7 +16,7 @@ func TestHelpOfPrompt(t *testing.T) {
 	}
 	for _, v := range verbs.Table {
 		text, err := helpOn(v.Name, all)
-		if err != nil || !strings.HasPrefix(text, "  "+v.Name) || !strings.Contains(overview, " "+v.Name) {
+		if err != nil || !strings.HasPrefix(text, "  "+v.Name) || !slices.Contains(strings.Fields(overview), v.Name) {
 			t.Errorf("help %s: %q, %v", v.Name, text, err)
 		}
 	}

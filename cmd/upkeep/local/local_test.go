@@ -22,6 +22,7 @@ import (
 
 	"github.com/creack/pty"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -170,6 +171,16 @@ type session struct {
 	err      error // valid once done is closed
 }
 
+// typedLines is an input that receives its lines from a channel.
+type typedLines chan string
+
+func (lines typedLines) Read(p []byte) (int, error) {
+	if line, open := <-lines; open {
+		return copy(p, line+"\n"), nil
+	}
+	return 0, io.EOF
+}
+
 func startSession(t *testing.T, o *options) *session {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -180,10 +191,10 @@ func startSession(t *testing.T, o *options) *session {
 		defer close(s.done)
 		out := o.quiet(s.out)
 		s.err = o.runForUser(ctx, out, false, func(ctx context.Context, i *instance, _ <-chan struct{}) error {
-			return (&prompt{cluster: i, out: out}).play(ctx, s.commands)
+			return (&prompt{cluster: i, out: out, editor: editor.New(typedLines(s.commands), out)}).play(ctx)
 		})
 	}()
-	t.Cleanup(func() { cancel(); <-s.done })
+	t.Cleanup(func() { cancel(); <-s.done; close(s.commands) })
 	return s
 }
 
@@ -362,7 +373,7 @@ func TestFailedStartNamesReason(t *testing.T) {
 func program(t *testing.T, terminal bool, args ...string) (*exec.Cmd, *transcript, io.Writer) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], args...)
-	cmd.Env = append(os.Environ(), "LOCAL_TEST_PART=local")
+	cmd.Env = append(os.Environ(), "LOCAL_TEST_PART=local", "UPKEEP_HISTORY=")
 	out := newTranscript()
 	if !terminal {
 		in, err := cmd.StdinPipe()
@@ -407,7 +418,7 @@ func TestProgramOnTerminal(t *testing.T) {
 	fmt.Fprint(keys, "1\r")
 	out.await(t, "m1 was killed", "serves clients on "+o.Specs()[0].ClientURL())
 	out.await(t, "starting m1", "upkeep> ")
-	fmt.Fprint(keys, "\x03") // Ctrl-C
+	fmt.Fprint(keys, "\x04") // Ctrl-D
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -23,20 +23,21 @@ import (
 const usageFormat = `Usage:
 
   upkeep local [flags] [-- flags of every member]
-    Run a whole cluster on this machine until Ctrl-C, with one process per
+    Run a whole cluster on this machine until you quit, with one process per
     member. The next run continues with the same data and flags.
 
   upkeep local --demo
-    Run a cluster with a load and a fast clock, and watch in a browser how it
-    compacts and defragments. The data is deleted at the end.
+    Run a cluster with a small shop and a fast clock, and watch in a browser how
+    it compacts and defragments. The data is deleted at the end.
 
   upkeep local start [flags] [-- flags of every member]
     Run it in the background, and return once it serves clients.
 
   upkeep local status | stop | env | logs [MEMBER] | COMMAND
     Show the running cluster, stop it, print the variables for its clients, or
-    print its log. Every command of the prompt works, too, such as kill leader;
-    upkeep local commands lists them. --data-dir selects the cluster.
+    print its log. A COMMAND controls the cluster, such as kill leader;
+    upkeep local commands lists them. --data-dir selects the cluster. For put,
+    get and the other commands of a client, run upkeepctl.
 
   upkeep local exec [flags] [-- flags of every member] -- command
     Run a command with a new cluster in ETCDCTL_ENDPOINTS, delete the cluster,
@@ -159,11 +160,6 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("console-port", &o.consolePort, "Port of the console, a web page for browsers on this machine. "+
 		"With 0, the console keeps the port of the last run if it is free, and otherwise selects another one.")
 	f.Add("no-console", &o.noConsole, "Do not serve the console.")
-	f.Add("json", &o.json, "Run for a program instead of a user: use free ports, print one line of JSON with the addresses once the "+
-		"cluster serves clients, and stop when standard input is closed. "+
-		"Without --data-dir, the data is deleted at the end.")
-	f.Add("end-with-parent", &o.endWithParent, "With --json, also stop when the parent process ends, although its children keep standard "+
-		"input open. On Linux, this is the default if the parent has the other end of the pipe.")
 	f.Add("logs", &o.logs, "Show all logs of the members; at the prompt, the command logs switches this on and off. "+
 		"With --json, write all logs to standard error.")
 	f.Add("demo", &o.demo, "Run a cluster that maintains itself under a load, in virtual time: an hour passes in five "+
@@ -171,6 +167,22 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("virtual", &o.Virtual, "Run the members in virtual time.")
 	f.Add("clock", &o.speed, "Speed of virtual time: 0 freezes it, except for requests that need time to pass; 1 is real time; 60 makes a "+
 		"minute of every second.")
+	f.Add("color", &o.color, "When to use colors: 'always', 'never', or 'auto' for terminals only.")
+	f.Add("follow", &o.follow, "With logs, keep printing new lines until the cluster stops.")
+	f.Add("shell", &o.shell, "With env, the syntax: 'sh', 'fish' or 'powershell'.")
+	f.Set.BoolVar(&o.follow, "f", false, "The same as --follow.")
+	f.List += "\nFlags for tests:\n"
+	o.addFlagsForTests(f)
+	return f
+}
+
+func (o *options) addFlagsForTests(f *helptext.Flags) {
+	f.Add("json", &o.json, "Run for a program instead of a user: use free ports, print one line of JSON "+
+		"with the addresses once the cluster serves clients, and stop when standard input is closed. "+
+		"Without --data-dir, the data is deleted at the end.")
+	f.Add("end-with-parent", &o.endWithParent, "With --json, also stop when the parent process ends, "+
+		"although its children keep standard input open. "+
+		"On Linux, this is the default if the parent has the other end of the pipe.")
 	f.Add("strict-leases", &o.strictLeases, "Let leases expire when virtual time is advanced, although their clients are connected. By "+
 		"default, leases that a client keeps alive survive.")
 	f.Add("seed", &o.seed, "With --virtual, determines the random faults. The same seed repeats them.")
@@ -183,11 +195,6 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("env", o.addEnv, "With exec or --explore, a further variable for the endpoints: a name, or a pattern such as "+
 		"'ETCD_URL=http://{host}:{port}' for the first member. The flag can be repeated.")
 	f.Add("instances", &o.instances, "With --virtual and --json, number of separate clusters, for parallel tests.")
-	f.Add("color", &o.color, "When to use colors: 'always', 'never', or 'auto' for terminals only.")
-	f.Add("follow", &o.follow, "With logs, keep printing new lines until the cluster stops.")
-	f.Add("shell", &o.shell, "With env, the syntax: 'sh', 'fish' or 'powershell'.")
-	f.Set.BoolVar(&o.follow, "f", false, "The same as --follow.")
-	return f
 }
 
 // addProgram parses a value of --etcd, such as 2=/usr/bin/etcd.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 )
 
 // untilUnneeded calls end once, when standard input is closed or the program that uses the cluster has ended. Usually, the end of this program
@@ -15,7 +17,7 @@ import (
 func (o *options) untilUnneeded(end func()) {
 	end = sync.OnceFunc(end)
 	go func() {
-		_, _ = io.Copy(io.Discard, foregroundReader(os.Stdin)) // an error also means that the parent has ended
+		_, _ = io.Copy(io.Discard, editor.ForegroundReader(os.Stdin)) // an error also means that the parent has ended
 		end()
 	}()
 	if parent := os.Getppid(); o.endWithParent || !o.given["end-with-parent"] && holdsInput(parent) {

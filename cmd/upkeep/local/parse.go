@@ -12,13 +12,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
-
-// flagWord matches a flag, but not a negative duration such as -1h.
-var flagWord = regexp.MustCompile(`^--?[^\d.-]`)
 
 // parseOptions parses the arguments after "upkeep local". Flags may come before and after the words of a command.
 func parseOptions(args []string) (*options, error) {
@@ -29,7 +27,7 @@ func parseOptions(args []string) (*options, error) {
 	}
 	set := o.flags().Set
 	for len(args) > 0 && (len(o.words) < 2 || o.words[0] != "exec") {
-		if !flagWord.MatchString(args[0]) {
+		if !vocabulary.Flag.MatchString(args[0]) {
 			o.words, args = append(o.words, args[0]), args[1:]
 			continue
 		}

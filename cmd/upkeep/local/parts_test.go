@@ -136,16 +136,6 @@ func TestCheckPortsNamesPortAndProcess(t *testing.T) {
 	}
 }
 
-func TestTabCompletes(t *testing.T) {
-	for typed, want := range map[string]string{
-		"st": "st", "sta": "sta", "stat": "status ", "sto": "stop ", "K": "kill ", "re": "re", "resta": "restart ", "resu": "resume ", "kil 2": "", "x": "", "": "",
-	} {
-		if got, at, _ := completer(words(localcluster.Plan{}.Supports))(typed, len(typed), '\t'); got != want || at != len(want) {
-			t.Errorf("%q and Tab give %q at %d, want %q", typed, got, at, want)
-		}
-	}
-}
-
 // TestVirtualTempDir checks that TMPDIR determines where the data of a cluster in virtual time is.
 func TestVirtualTempDir(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())

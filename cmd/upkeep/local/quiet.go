@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/harness/history"
 )
 
 // slowStart is how long a start may take before its log lines are shown.
@@ -42,6 +44,10 @@ type quietOutput struct {
 	// While a command causes a fault, the reports of its effects wait for its answer.
 	delaying bool
 	delayed  []string
+	// expected has a channel for each command whose report would replace its answer.
+	expected map[string]chan struct{}
+	// omitted is the command whose reports would repeat the output of upkeepctl, or "".
+	omitted string
 }
 
 type outputPhase int
@@ -59,7 +65,7 @@ const bannerStart = "\nA cluster of "
 
 // quiet returns the output for a cluster that is about to start. With --logs, it hides nothing.
 func (o *options) quiet(out io.Writer) *quietOutput {
-	q := &quietOutput{out: out, brief: o.terminal && !o.logs}
+	q := &quietOutput{out: out, brief: o.terminal && !o.logs, expected: map[string]chan struct{}{}}
 	if o.logs {
 		q.phase = showingAll
 	}
@@ -96,17 +102,53 @@ func (q *quietOutput) Write(text []byte) (int, error) {
 
 func isUnusual(line string) bool { return warning.MatchString(line) && !routineLine.MatchString(line) }
 
-// report prints an event. Up to the banner, events are only the usual steps of a start.
-func (q *quietOutput) report(sentence string) {
+// report prints an event. Up to the banner, events are only the usual steps of a start. A minor event appears only if a
+// command has asked for it.
+func (q *quietOutput) report(r history.Report, minor bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	switch {
-	case !q.hasBanner || q.phase == showingNothing:
+	switch told := q.expected[r.Verb]; {
+	case !q.hasBanner || q.phase == showingNothing, r.Verb != "" && r.Verb == q.omitted:
+	case told != nil:
+		fmt.Fprintln(q.out, r.Text)
+		close(told)
+		delete(q.expected, r.Verb)
+	case minor:
 	case q.delaying:
-		q.delayed = append(q.delayed, sentence)
+		q.delayed = append(q.delayed, r.Text)
 	default:
-		fmt.Fprintln(q.out, sentence)
+		fmt.Fprintln(q.out, r.Text)
 	}
+}
+
+// reportDelay is how much later than the answer to a command its report may arrive from the log of a member.
+const reportDelay = 500 * time.Millisecond
+
+// expectReport implements localcluster.Config.ExpectReport.
+func (q *quietOutput) expectReport(verb string) (arrived func() bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	told := make(chan struct{})
+	q.expected[verb], q.omitted = told, ""
+	return func() bool {
+		select {
+		case <-told:
+			return true
+		case <-time.After(reportDelay):
+			return false
+		}
+	}
+}
+
+// omitReports drops the reports for a command, until shortly after end is called.
+func (q *quietOutput) omitReports(verb string) (end func()) {
+	omit := func(verb string) {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.omitted = verb
+	}
+	omit(verb)
+	return func() { time.AfterFunc(reportDelay, func() { omit("") }) }
 }
 
 // delayReports holds the reports back until release is called.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/internal/harness/history"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/server/logtext"
 )
@@ -43,7 +44,7 @@ func TestReportsReplaceLogsInTerminal(t *testing.T) {
 	var out strings.Builder
 	q := &quietOutput{out: &out, brief: true}
 	const log = "m1 │ 10:04:05.123 "
-	q.report("m1 leads now (term 2).")
+	q.report(history.Report{Text: "m1 leads now (term 2)."}, false)
 	for _, line := range []string{
 		log + "starting", "\nA cluster of 3", log + "raft: 8e9e05c5 became follower", log + "WARN peer became inactive",
 		log + "ERROR the disk has failed", "m1 │ panic: no way", "m1 exited on its own", log + "still hidden",
@@ -51,7 +52,7 @@ func TestReportsReplaceLogsInTerminal(t *testing.T) {
 		fmt.Fprintln(q, line)
 	}
 	release := q.delayReports()
-	q.report("m3 leads now (term 3).")
+	q.report(history.Report{Text: "m3 leads now (term 3)."}, false)
 	fmt.Fprintln(q, "m2 was killed")
 	release()
 	for _, all := range []bool{true, false} {

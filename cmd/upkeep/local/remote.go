@@ -45,7 +45,8 @@ func (o *options) runRemote() error {
 		}
 		return err
 	}
-	return r.print(context.Background(), "line?"+url.Values{"word": o.words}.Encode())
+	query := url.Values{"word": o.words, "dir": {absolute(".")}, "terminal": {fmt.Sprint(isTerminal(os.Stdout))}}
+	return r.print(context.Background(), "line?"+query.Encode())
 }
 
 // remote is a cluster of another process. It is only ever reached through its control port, and never by a signal,

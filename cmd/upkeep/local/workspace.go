@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/shop"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/snapshot/backup/s3"
@@ -89,7 +90,7 @@ func (w *workspace) setEngine() (err error) {
 	s := &w.config.Engine
 	s.Speed, s.StrictLeases, s.Seed = w.speed, w.strictLeases, w.seed
 	if w.demo {
-		s.Load = demoLoad
+		s.Load = shop.Run
 	}
 	if s.LongestAdvance, err = longestAdvance(); err != nil || !w.forProgram() {
 		return err

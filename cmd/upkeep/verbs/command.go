@@ -39,6 +39,8 @@ type Command struct {
 	// Typed is set for a command from the prompt or the console. Their user sees when a process serves clients, so "start" and "restart" do not
 	// wait for that.
 	Typed bool
+	// Dir is the working directory of the user. If it is set, "restore" also accepts the name of a file.
+	Dir string
 }
 
 // Cluster executes commands. Its methods may be called by any goroutine.

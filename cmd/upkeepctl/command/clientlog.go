@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+	"golang.org/x/term"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -20,8 +22,10 @@ import (
 // If a connection is impossible, the library returns only that the deadline was exceeded. The logger records the real
 // reason, so that the command can print it.
 func (c *connector) clientLogger(endpoints []string) *zap.Logger {
+	file, isFile := c.rawErr.(*os.File)
+	terminal := isFile && term.IsTerminal(int(file.Fd()))
 	return c.logger().Named("etcd-client").WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
-		return errorFilter{Core: core, endpoints: endpoints, reasons: c.reasons}
+		return errorFilter{Core: core, endpoints: endpoints, reasons: c.reasons, terminal: terminal}
 	}))
 }
 
@@ -92,6 +96,7 @@ type errorFilter struct {
 	zapcore.Core
 	endpoints []string
 	reasons   *unreachable
+	terminal  bool // a user reads the log, and needs no entry for each failed attempt
 }
 
 func (c errorFilter) With(fields []zapcore.Field) zapcore.Core {
@@ -126,6 +131,9 @@ func (c errorFilter) Write(entry zapcore.Entry, fields []zapcore.Field) error {
 		if answered(err) || status.Convert(err).Message() == notExecuted {
 			return nil
 		}
+	}
+	if c.terminal && entry.Message == "retrying of unary invoker failed" {
+		return nil
 	}
 	return c.Core.Write(entry, fields)
 }

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 )
@@ -20,7 +22,7 @@ type (
 // commands are the same for virtual members and for processes, unless their kind has its own version.
 var commands = map[string]commandFunc{
 	"status": func(c *Cluster, ctx context.Context, _ verbs.Command) (string, error) {
-		return table(c.status(ctx)), nil
+		return Table(c.status(ctx), humanize.Bytes), nil
 	},
 	"reset": reset, "timeline": timeline, "expect": expect, "check": check,
 

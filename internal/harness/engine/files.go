@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -45,14 +46,46 @@ func (f *files) newDir() (string, error) {
 
 // save saves a snapshot of a member, with all acknowledged writes, and returns the path of the file.
 func (f *files) save(ctx context.Context, o fleet.Operator, m *fleet.Member) (string, error) {
+	return f.create(func(file *os.File) error {
+		return o.Snapshot(ctx, m, func(stream io.Reader) error { return copySnapshot(ctx, stream, file) })
+	})
+}
+
+// load copies a user's file, which may be in the directory of a member, and makes it the snapshot of the same name.
+func (f *files) load(ctx context.Context, name, dir string) error {
+	path := name
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, name)
+	}
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return cmp.Or(err, errors.New("it is not a regular file"))
+	}
+	source, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	if path, err = f.create(func(file *os.File) error { return copySnapshot(ctx, source, file) }); err == nil {
+		f.snapshots[name] = path
+	} else if errors.Is(err, snapshot.ErrIncomplete) {
+		return errors.New("it is not a complete snapshot; snapshot save FILE creates one")
+	}
+	return err
+}
+
+// copySnapshot copies a snapshot, and checks its hash.
+func copySnapshot(ctx context.Context, from io.Reader, to *os.File) error {
+	_, err := snapshot.Copy(ctx, snapshot.FromReader(from), to, snapshot.SaveOptions{})
+	return err
+}
+
+// create creates the file of a snapshot, and returns its path.
+func (f *files) create(write func(*os.File) error) (string, error) {
 	file, err := os.CreateTemp(f.dir, SnapshotFiles)
 	if err != nil {
 		return "", err
 	}
-	err = o.Snapshot(ctx, m, func(stream io.Reader) error {
-		_, err := snapshot.Copy(ctx, snapshot.FromReader(stream), file, snapshot.SaveOptions{})
-		return err
-	})
+	err = write(file)
 	if err == nil && f.durable {
 		err = file.Sync()
 	}
@@ -64,10 +97,14 @@ func (f *files) save(ctx context.Context, o fleet.Operator, m *fleet.Member) (st
 
 // forgetSnapshots deletes the snapshots of a test.
 func (f *files) forgetSnapshots() {
-	for _, path := range f.snapshots {
-		f.discard(path)
+	for name := range f.snapshots {
+		f.forget(name)
 	}
-	f.snapshots = map[string]string{}
+}
+
+func (f *files) forget(name string) {
+	f.discard(f.snapshots[name])
+	delete(f.snapshots, name)
 }
 
 // discard deletes a snapshot, unless its restore has not completed.

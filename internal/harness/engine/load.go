@@ -1,6 +1,10 @@
 package engine
 
-import "context"
+import (
+	"context"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
 
 // startLoad runs Settings.Load until the cluster ends. Only goroutines of the bubble may call it.
 func (c *Cluster) startLoad() {
@@ -8,7 +12,7 @@ func (c *Cluster) startLoad() {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		c.settings.Load(ctx, c.fleet.Client)
+		c.settings.Load(ctx, c.clientOfLoad)
 	}()
 	endMembers := c.end
 	c.end = func() error {
@@ -18,4 +22,13 @@ func (c *Cluster) startLoad() {
 		})
 		return endMembers()
 	}
+}
+
+func (c *Cluster) clientOfLoad(number int) *clientv3.Client {
+	for _, m := range c.fleet.Connected() {
+		if m.Number == number && m.HasStarted() {
+			return m.Client()
+		}
+	}
+	return c.fleet.Client()
 }

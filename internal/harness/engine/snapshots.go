@@ -3,7 +3,9 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"slices"
@@ -38,11 +40,20 @@ func saveSnapshot(c *Cluster, ctx context.Context, command verbs.Command) (strin
 
 func restore(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
 	name := cmp.Or(command.Name, defaultSnapshot)
+	if c.files.snapshots[name] == "" && command.Name != "" && command.Dir != "" {
+		if err := c.files.load(ctx, name, command.Dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return "", verbs.Conflict("the file %q cannot be restored, and the cluster is unchanged: %v", name, err)
+		}
+		defer c.files.forget(name) // the file may change before the next restore
+	}
 	path := c.files.snapshots[name]
 	if path == "" {
 		hint := "the command snapshot saves one"
 		if len(c.files.snapshots) > 0 {
 			hint = "the snapshots are " + strings.Join(slices.Sorted(maps.Keys(c.files.snapshots)), ", ")
+		}
+		if command.Name != "" && command.Dir != "" {
+			hint += ", and there is no such file either"
 		}
 		return "", notFound("there is no snapshot %q; %s", name, hint)
 	}

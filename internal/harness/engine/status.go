@@ -119,8 +119,8 @@ func describe(row *verbs.MemberStatus, v fleet.View) {
 	row.Alarms = slices.Compact(slices.Sorted(slices.Values(v.Alarms)))
 }
 
-// table formats the status for a terminal of 80 columns.
-func table(s verbs.Status) string {
+// Table formats the status for a terminal of 80 columns.
+func Table(s verbs.Status, size func(uint64) string) string {
 	rows := []string{"member\tstate\tclients\trole\trevision\tdb size\tin use\talarms"}
 	for _, m := range s.Members {
 		if m.Cut {
@@ -128,7 +128,7 @@ func table(s verbs.Status) string {
 		}
 		cells := []string{
 			m.Name, m.State, statustable.Port(m.ClientURL), cmp.Or(m.Role, "-"),
-			statustable.Figures(m), strings.Join(m.Alarms, ","),
+			statustable.Figures(m, size), strings.Join(m.Alarms, ","),
 		}
 		rows = append(rows, strings.Join(cells, "\t"))
 	}

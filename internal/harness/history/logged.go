@@ -32,6 +32,8 @@ func (f logFields) size(names ...string) string {
 	return humanize.IBytes(bytes)
 }
 
+const waitingMessage = "postponed maintenance until the cluster is healthy"
+
 // loggedEvents maps the message of a log line to the function that describes it. A function returns "" for a line that
 // does not matter.
 var loggedEvents = map[string]func(logFields) string{
@@ -50,6 +52,7 @@ var loggedEvents = map[string]func(logFields) string{
 		}
 		return "restored online; the revision is " + f.text("revision")
 	},
+	waitingMessage:             func(logFields) string { return "" }, // only for News
 	"maintenance task started": func(f logFields) string { return taskText(f, "starts", f.text("reason")) },
 	"maintenance task ended": func(f logFields) string {
 		if f.text("result") == "DONE" && f["message"] == nil {

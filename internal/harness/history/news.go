@@ -15,7 +15,12 @@ type Report struct {
 	Text string
 	// Frequent is set for a compaction. With a fast clock, there is one every few seconds.
 	Frequent bool
+	// Verb is the command that can cause this event, or "".
+	Verb string
 }
+
+// ReportedVerbs are the values of Report.Verb.
+var ReportedVerbs = []string{"lead", "compact", "defrag", "alarm", "disarm"}
 
 // News reports elections, alarms and maintenance as they happen. Its methods do nothing if it is nil.
 type News struct {
@@ -25,6 +30,7 @@ type News struct {
 	mu     sync.Mutex
 	leader string    // the member that was elected last
 	lost   time.Time // since when it cannot lead; zero if nothing is known against it
+	waits  string    // the reason for which defragmentations were last reported to wait
 }
 
 // Lose notes that a member has ended or cannot reach the others. If it leads, the wait for a new leader begins.
@@ -67,7 +73,7 @@ func (n *News) elected(member string, term any) {
 		after = fmt.Sprintf(", after %.1f s", waited.Seconds())
 	}
 	n.leader, n.lost = member, time.Time{}
-	n.Tell(Report{Text: fmt.Sprintf("%s leads now (term %v%s).", member, term, after)})
+	n.Tell(Report{Verb: "lead", Text: fmt.Sprintf("%s leads now (term %v%s).", member, term, after)})
 }
 
 // logged reports a log line whose message is in loggedEvents.
@@ -78,6 +84,12 @@ func (n *News) logged(member, message string, f logFields) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := Report{Text: ownEvent(member, message, f)}
+	switch reason := f.text("reason"); {
+	case message == "finished defragmenting directory":
+		r.Verb, n.waits = "defrag", ""
+	case message == waitingMessage && f.text("kind") == "DEFRAG" && reason != n.waits: // one line for each member
+		r.Text, n.waits = "Defragmentation waits until all members are healthy: "+reason+".", reason
+	}
 	if r.Text == "" && member == n.leader { // all members log these, and one that starts may repeat old ones
 		r = sharedEvent(message, f)
 	}
@@ -114,18 +126,20 @@ func sharedEvent(message string, f logFields) (r Report) {
 	}
 	switch message {
 	case "finished scheduled compaction":
-		r.Frequent, r.Text = true, "The history was compacted at revision "+f.text("compact-revision")+"."
+		r.Verb, r.Frequent = "compact", true
+		r.Text = "The history was compacted at revision " + f.text("compact-revision") + "."
 		var deleted int
 		if _, err := fmt.Sscan(f.text("number-of-keys-compacted"), &deleted); err == nil {
 			r.Text = fmt.Sprintf("The compaction at revision %s has deleted %s.",
 				f.text("compact-revision"), english.Plural(deleted, "old change", ""))
 		}
 	case "alarm raised":
+		r.Verb = "alarm"
 		if r.Text = alarm + " is raised. maintenance status says what to do."; f.text("alarm") == "NOSPACE" {
 			r.Text = alarm + " is raised. Puts fail until you compact, defrag and disarm."
 		}
 	case "alarm disarmed":
-		r.Text = alarm + " is cleared."
+		r.Verb, r.Text = "disarm", alarm+" is cleared."
 	case "restored a snapshot":
 		if f["revision"] != nil {
 			r.Text = "The cluster was restored. Its revision is " + f.text("revision") + "."

@@ -30,6 +30,7 @@ func TestNews(t *testing.T) {
 		logs(`{"msg":"raft.node: a1 changed leader from a1 to b2 at term 3"}`, "m1")
 		logs(`{"msg":"alarm raised","alarm":"NOSPACE","member-name":"m3"}`, "m1", "m2", "m3")
 		logs(`{"msg":"finished scheduled compaction","compact-revision":7,"number-of-keys-compacted":1}`, "m3", "m2")
+		logs(`{"msg":"`+waitingMessage+`","kind":"DEFRAG","reason":"m1 does not answer"}`, "m2", "m2")
 		logs(`{"msg":"finished defragmenting directory","size-bytes-before":4096,"size-bytes-after":2048}`, "m3")
 		logs(`{"msg":"maintenance task ended","kind":"DEFRAG","result":"DONE"}`, "m3")
 		logs(`{"msg":"maintenance task ended","kind":"CHECK","result":"FAILED","message":"m1 differs"}`, "m3")
@@ -40,6 +41,7 @@ func TestNews(t *testing.T) {
 			"m2 leads now (term 3, after 1.2 s).",
 			"The alarm NOSPACE of m3 is raised. Puts fail until you compact, defrag and disarm.",
 			"The compaction at revision 7 has deleted 1 old change.",
+			"Defragmentation waits until all members are healthy: m1 does not answer.",
 			"m3 was defragmented, from 4.0 KiB to 2.0 KiB.",
 			"m3 has ended the task check: failed; m1 differs.",
 			"The alarm NOSPACE of m3 is cleared.",

@@ -28,6 +28,9 @@ type Config struct {
 	// Out receives the logs of the members and the answers to typed lines, as whole lines from any goroutine.
 	Out     io.Writer
 	Palette Palette
+	// ExpectReport is called before a typed command whose effect Engine.Report may describe. If the report has arrived
+	// afterwards, the answer is not printed. It may be nil.
+	ExpectReport func(verb string) (arrived func() bool)
 	// Allow may refuse a command.
 	Allow func(verbs.Command) error
 
@@ -75,6 +78,8 @@ type Cluster struct {
 type memberSet interface {
 	do(context.Context, verbs.Command) (said string, err error)
 	states(context.Context) ([]control.Member, error)
+	// table returns the answer to the command "status".
+	table(ctx context.Context, size func(uint64) string) (string, error)
 	// show prints the answer to a command.
 	show(command verbs.Command, said string)
 	console() control.Cluster

@@ -8,8 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/history"
 )
 
 // Supports reports whether the members of the plan know a verb.
@@ -72,14 +75,23 @@ const (
 	InShell
 )
 
+// Caller describes the user or the script from which a line comes.
+type Caller struct {
+	Origin Origin
+	// Dir is the working directory, or "" if the caller may not name files.
+	Dir string
+	// Terminal is set if a user reads the answer. Its sizes then have the units of the reports and of the console.
+	Terminal bool
+}
+
 // Command implements control.Cluster.
 func (c *Cluster) Command(ctx context.Context, line string) (string, error) {
-	return c.Execute(ctx, strings.Fields(line), InConsole)
+	return c.Execute(ctx, strings.Fields(line), Caller{Origin: InConsole})
 }
 
 // Execute executes the commands of a typed line, and returns their answers. It also prints them, unless they only
 // inform a user elsewhere. It does nothing if the line names a member that does not exist.
-func (c *Cluster) Execute(ctx context.Context, words []string, origin Origin) (string, error) {
+func (c *Cluster) Execute(ctx context.Context, words []string, caller Caller) (string, error) {
 	commands, err := verbs.ParseWords(words)
 	if err != nil {
 		return "", err
@@ -90,17 +102,33 @@ func (c *Cluster) Execute(ctx context.Context, words []string, origin Origin) (s
 	var texts []string
 	var failures []error
 	for _, command := range commands {
-		command.Typed = origin != InShell || command.Verb != "start" && command.Verb != "restart"
-		said, err := c.Do(ctx, command)
-		if err != nil {
+		if said, err := c.answer(ctx, command, caller); err != nil {
 			failures = append(failures, err)
-			continue
-		}
-		if texts = append(texts, said); origin == AtPrompt || command.Verb != "status" && command.Verb != "timeline" {
-			c.members.show(command, said)
+		} else {
+			texts = append(texts, said)
 		}
 	}
 	return strings.Join(texts, "\n"), errors.Join(failures...)
+}
+
+// answer executes and prints one command of a line.
+func (c *Cluster) answer(ctx context.Context, command verbs.Command, caller Caller) (said string, err error) {
+	command.Typed = caller.Origin != InShell || command.Verb != "start" && command.Verb != "restart"
+	command.Dir = caller.Dir
+	isReported := func() bool { return false }
+	if c.config.ExpectReport != nil && command.By == 0 && slices.Contains(history.ReportedVerbs, command.Verb) {
+		isReported = c.config.ExpectReport(command.Verb)
+	}
+	if command.Verb == "status" && caller.Terminal {
+		said, err = c.members.table(ctx, humanize.IBytes)
+	} else {
+		said, err = c.Do(ctx, command)
+	}
+	onlyInforms := command.Verb == "status" || command.Verb == "timeline"
+	if err == nil && (caller.Origin == AtPrompt || !onlyInforms) && !isReported() {
+		c.members.show(command, said)
+	}
+	return said, err
 }
 
 func (c *Cluster) namesStranger(command verbs.Command) bool {

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/links"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
@@ -157,14 +159,7 @@ func (p *processes) limitStart() {
 func (p *processes) do(ctx context.Context, command verbs.Command) (said string, err error) {
 	switch command.Verb {
 	case "status":
-		members, _ := p.states(ctx)
-		refusal := p.driver.WatchLogins()
-		status, err := p.Status(ctx)
-		said = statusTable(members, status.Members)
-		if why := refusal(); why != nil {
-			said += "\nRoles and sizes are missing: " + why.Error()
-		}
-		return said, err
+		return p.table(ctx, humanize.Bytes)
 	case "start":
 		if err := p.adoptSpare(command.Member); err != nil {
 			return "", err
@@ -176,6 +171,17 @@ func (p *processes) do(ctx context.Context, command verbs.Command) (said string,
 		}
 	}
 	return p.engine.Do(ctx, command)
+}
+
+func (p *processes) table(ctx context.Context, size func(uint64) string) (said string, err error) {
+	members, _ := p.states(ctx)
+	refusal := p.driver.WatchLogins()
+	status, err := p.Status(ctx)
+	said = statusTable(members, status.Members, size)
+	if why := refusal(); why != nil {
+		said += "\nRoles and sizes are missing: " + why.Error()
+	}
+	return said, err
 }
 
 func (p *processes) states(context.Context) (members []control.Member, _ error) {

@@ -45,14 +45,16 @@ func awaitHealth(ctx context.Context, config *tls.Config, url string) error {
 
 // statusTable formats the members and their status for a terminal of 80 columns. It shows only ports; the banner has
 // the full URLs.
-func statusTable(members []control.Member, status []verbs.MemberStatus) string {
+func statusTable(members []control.Member, status []verbs.MemberStatus, size func(uint64) string) string {
 	rows := []string{"member\tstate\tpid\tports\trole\trevision\tdb size\tin use\talarms"}
 	for _, m := range status {
 		pid, ports := "-", statustable.Port(m.ClientURL)+","+statustable.Port(m.PeerURL)
 		if i := slices.IndexFunc(members, func(p control.Member) bool { return p.Number == m.Number }); i >= 0 && members[i].PID > 0 {
 			pid = fmt.Sprint(members[i].PID)
 		}
-		cells := []string{m.Name, m.State, pid, ports, cmp.Or(m.Role, "-"), statustable.Figures(m), strings.Join(m.Alarms, ",")}
+		cells := []string{
+			m.Name, m.State, pid, ports, cmp.Or(m.Role, "-"), statustable.Figures(m, size), strings.Join(m.Alarms, ","),
+		}
 		rows = append(rows, strings.Join(cells, "\t"))
 	}
 	return statustable.Format(rows)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
@@ -23,7 +25,7 @@ func TestStatusFitsATerminal(t *testing.T) {
 		}
 		members, status = append(members, control.Member{Number: s.Number, PID: 12345}), append(status, row)
 	}
-	table := statusTable(members, status)
+	table := statusTable(members, status, humanize.Bytes)
 	if !strings.Contains(table, "2389,2390  leader    12345678  123 MB   12 MB   NOSPACE\n") {
 		t.Errorf("the leader's line is not in\n%s", table)
 	}

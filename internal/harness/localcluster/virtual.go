@@ -98,6 +98,11 @@ func (v virtualMembers) states(ctx context.Context) (members []control.Member, e
 	return members, err
 }
 
+func (v virtualMembers) table(ctx context.Context, size func(uint64) string) (string, error) {
+	status, err := v.Status(ctx)
+	return engine.Table(status, size), err
+}
+
 func (v virtualMembers) show(command verbs.Command, said string) {
 	if v.config.Engine.Report != nil { // a user is watching
 		said = v.withHint(command, said)

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/dustin/go-humanize"
-
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 )
 
@@ -25,10 +23,7 @@ func Format(rows []string) string {
 }
 
 // Figures returns the cells for a member's revision, the size of its database, and the part of it that is in use.
-func Figures(m verbs.MemberStatus) string { return FiguresIn(m, humanize.Bytes) }
-
-// FiguresIn is like Figures, with a function that formats the sizes.
-func FiguresIn(m verbs.MemberStatus, size func(bytes uint64) string) string {
+func Figures(m verbs.MemberStatus, size func(bytes uint64) string) string {
 	if m.Role == "" {
 		return "-\t-\t-"
 	}

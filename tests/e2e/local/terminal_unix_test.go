@@ -24,7 +24,7 @@ type terminal struct {
 }
 
 func (d *developer) openTerminal() *terminal {
-	shell := d.command("PS1='ready> ' HISTFILE= exec bash --norc --noediting -i")
+	shell := d.command("PS1='ready> ' HISTFILE= UPKEEP_HISTORY= exec bash --norc --noediting -i")
 	screen := must[*os.File](d.t)(pty.StartWithSize(shell, &pty.Winsize{Rows: 50, Cols: 200}))
 	term := &terminal{t: d.t, keys: screen}
 	go func() { _, _ = io.Copy(&term.output, screen) }() // ends with the last process of the terminal
@@ -83,6 +83,8 @@ func TestPrompt(t *testing.T) {
 				{"write 2 k", "put 1 was refused"},
 				{"alarm disarm", "The alarm NOSPACE of m2 is cleared."},
 				{"etcdctl compact $rev", "compacted revision 2"},
+				{"put greeting good bye", "put greeting 'good bye'"},
+				{"status", "KiB"},
 				{"lead 1", "m1"},
 				{fault + " leader", " leads now (term "},
 				{"write 2 k 1KB", "2 puts were acknowledged"},
@@ -92,10 +94,25 @@ func TestPrompt(t *testing.T) {
 			d.run("test -s 'my backup.db'")
 			term.types("watch greeting --rev 2\r", "PUT")
 			term.types("\x03", "upkeep> ")
+			term.enters("watch greeting --rev 3 &", "kill %1")
+			term.types("put gree\tagain\r", "PUT\r\ngreeting\r\nagain")
+			term.types("kill %1; wait; echo ended=$?\r", "ended=0")
+			term.types("lease ti\t", "timetolive ")
+			term.types("\x03", "upkeep> ")
 			term.types("put a 1\rget a\r", "a\r\n1\r\n") // pasted lines wait for their turn
 			if shown := term.output.String(); !strings.Contains(shown, "Type 1 to start it again.") ||
 				strings.Contains(shown, "raft") || strings.Contains(shown, "peer became") {
 				t.Errorf("the terminal shows\n%s", shown)
+			}
+			if strings.Contains(flags, "virtual") { // processes would need another election
+				term.enters("snapshot restore 'my backup.db'", "cluster is unchanged")
+				d.run("{ head -c -1 'my backup.db'; echo x; } >broken.db")
+				term.enters("restore broken.db", "cluster is unchanged")
+				term.enters("restore 'my backup.db'", "continue from revision 2")
+				term.enters("get greeting", "hello, world")
+				if strings.Contains(term.output.String(), "alarm NOSPACE of m2 is raised\r") {
+					t.Error("the alarm has both a report and an answer")
+				}
 			}
 			term.enters("logs", "All logs")
 			term.enters("defrag 2", "finished defragmenting directory")
@@ -114,6 +131,7 @@ func TestJobControl(t *testing.T) {
 	term.types("jobs\n", "Running")
 	term.types("fg\n", "upkeep> ")
 	term.enters("status", "leader")
+	term.types("stat\x03\x03", "press Ctrl-C again")
 	term.types("\x03", "ready> ")
 
 	// The job is already reading the terminal when it moves to the background.

@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
@@ -43,7 +44,7 @@ func (s *Session) Note(name string) (string, bool) { return s.noted(name) }
 func IsCommand(line string) bool {
 	word := shell.FirstWord(strings.TrimSpace(line))
 	return slices.Contains(Programs, word) || slices.Contains(labCommands, word) || IsVerb(word) ||
-		shell.IsScript(strings.TrimSpace(line))
+		word == "jobs" || slices.Contains(vocabulary.Client, word) || shell.IsScript(strings.TrimSpace(line))
 }
 
 // Write contains the arguments of a command such as "write 20 k 500KB", which writes 20 values of 500 KB. Each "#" in

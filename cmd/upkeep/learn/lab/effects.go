@@ -52,6 +52,9 @@ func effectsOf(line string) (all []effect) {
 }
 
 func effectOf(words []string) effect {
+	if shell.ControlsJobs(words) {
+		return reads
+	}
 	plain := new(attempt).plainWords(words)
 	if len(plain) == 0 || slices.Contains(words, "--") { // a watch runs the command after "--"
 		return unknown

@@ -268,7 +268,7 @@ func (s *Session) complete(ctx context.Context, index int) error {
 // Other commands, such as heal, would simply remove the fault.
 var missionVerbs = []string{
 	"status", "start", "stop", "restart", "kill", "pause", "resume", "wipe", "add", "remove", "promote", "wait", "write",
-	"etcd",
+	"etcd", "defrag",
 }
 
 const memberHelp = `member status                        the members and their roles
@@ -289,6 +289,8 @@ func (s *Session) Command(ctx context.Context, line string) (printed string, err
 	command, ofMember := strings.CutPrefix(line, "member")
 	word, _, _ := strings.Cut(strings.TrimSpace(command), " ")
 	switch {
+	case isBare(strings.Fields(line)), word == "defrag" && !ofMember:
+		command = line
 	case ofMember && (word == "" || word == "help"):
 		return memberHelp, nil
 	case word == "goals" && s.lab.Mission():

@@ -2,8 +2,11 @@ package lab
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 )
 
 // attempt is a line that the learner has run.
@@ -56,6 +59,9 @@ func (a *attempt) plainWords(words []string) (plain []string) {
 	if len(words) > 2 && (words[0] == "retry" || words[0] == "timeout" || words[0] == "await") {
 		words = words[2:]
 	}
+	if isBare(words) {
+		plain = []string{"upkeepctl"}
+	}
 	var flags []string
 	for i := 0; i < len(words); i++ {
 		if !strings.HasPrefix(words[i], "-") {
@@ -78,4 +84,12 @@ func (a *attempt) plainWords(words []string) (plain []string) {
 	}
 	slices.Sort(flags)
 	return append(plain, flags...)
+}
+
+// memberOfClient matches the forms of "member" that belong to upkeepctl. The others control the members of a lab.
+var memberOfClient = regexp.MustCompile(`^member (list|update|leave|add .*--peer-urls|(remove|promote) [0-9a-f]{8})`)
+
+// isBare reports whether a command is one of upkeepctl, without the name of the program.
+func isBare(words []string) bool {
+	return vocabulary.IsForClient(words) && (words[0] != "member" || memberOfClient.MatchString(strings.Join(words, " ")))
 }

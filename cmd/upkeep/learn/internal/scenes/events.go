@@ -116,7 +116,9 @@ func (t *attempt) rest() {
 }
 
 // request sends a put to a member, and moves the story to the moment at which it leaves the client. The channel receives its result.
-func (t *attempt) request(member int, key string) <-chan error { return t.requestIn(t.ctx, member, key) }
+func (t *attempt) request(member int, key string) <-chan error {
+	return t.requestIn(t.ctx, member, key)
+}
 
 // requestIn is like request, for a client that gives up when ctx ends.
 func (t *attempt) requestIn(ctx context.Context, member int, key string) <-chan error {
