@@ -68,7 +68,8 @@
 //	power cuts   in the middle of a sync: of the log, a commit, a defragmentation, a rebuild, a start, or a state transfer
 //	leadership   move it
 //	membership   add a member (sometimes as a learner that is promoted), remove one
-//	maintenance  compact, defragment, defragment all members at once, save a snapshot, exceed the quota and recover
+//	maintenance  compact, defragment, defragment all members at once, save a snapshot, exceed the quota and recover,
+//	             change the retention and the quota of the policy
 //
 // Every loss of power takes a random subset of the pages that were not synced, from all files; see cluster.LosePages.
 // In two runs of three, syncs take time, some values span several pages, and the files of the log are small. A power cut
