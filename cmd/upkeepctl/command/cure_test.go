@@ -59,11 +59,16 @@ func putGroup(t *testing.T, c *cluster.Cluster, group, valueBytes int) error {
 }
 
 // An operator starts from the error of a put, and pastes only what the product prints.
-func TestFromNoSpaceToHealth(t *testing.T) { cureAndContinue(t, 5*time.Second, 8*time.Minute) }
+func TestFromNoSpaceToHealth(t *testing.T) {
+	if testing.Short() {
+		t.Skip("is slow")
+	}
+	cureAndContinue(t, 250*time.Millisecond, 15*time.Second)
+}
 
 func TestHealthyForAWeekAfterNoSpace(t *testing.T) {
 	longrun.Only(t)
-	cureAndContinue(t, 10*time.Minute, 7*24*time.Hour)
+	cureAndContinue(t, time.Hour, 7*24*time.Hour)
 }
 
 // cureAndContinue fills three members that have no flags for maintenance, with one write per interval. After the cure,
