@@ -61,7 +61,7 @@ func kindOf(seed uint64) runKind {
 // seeds yields the seeds of the test, until one fails.
 func seeds(t *testing.T) iter.Seq[uint64] {
 	first, single := longrun.Seed(t)
-	fixed := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 14, 15, 35, 10, 30, 50, 70, 90, 110, 18, 20, 38, 13, 37}
+	fixed := []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 14, 15, 35, 10, 30, 50, 70, 90, 110, 243, 18, 20, 38, 13, 37}
 	switch {
 	case single:
 		fixed = []uint64{first}
