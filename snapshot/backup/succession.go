@@ -99,6 +99,9 @@ func (t tree) owned(b *listedBranch, now time.Time) []*Manifest {
 		f, _ := b.fork(other.Name)
 		// This is stricter than succeeds, which assumes that the branch of an earlier release has ended.
 		ended := other.head == nil || other.head.Index <= f.Index
+		if last := other.last(); last != other.head && last.TakenAt.After(b.Began) {
+			ended = false // an unreadable manifest has no index, but its name has the time
+		}
 		if f.Own || inherits && ended {
 			foreign := func(m *Manifest) bool { return m.ToRevision > f.Revision }
 			backups = append(backups, slices.DeleteFunc(slices.Clone(other.backups), foreign)...)

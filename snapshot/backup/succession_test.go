@@ -245,3 +245,25 @@ func TestManifestOfAnotherUserStopsNoBackup(t *testing.T) {
 	w.take(production, backup.Incremental)
 	w.gives(production)
 }
+
+func TestForcedStagingDoesNotSucceedARecovery(t *testing.T) {
+	w, production := inProduction(t)
+	staging := w.startCopy(production)
+	w.days(1, production)
+	recovered := w.startCopy(production)
+	w.days(1, recovered, staging)
+	for range 2 {
+		staging.lineage++ // it is forced
+		w.days(1, staging)
+		w.asks(recovered, staging)
+	}
+}
+
+func TestUnreadableBackupShowsThatTheOriginalWentOn(t *testing.T) {
+	w, production := inProduction(t)
+	staging := w.startCopy(production)
+	w.days(1, production)
+	must(t, os.Truncate(filepath.Join(w.dir, w.last(production).ID+".json"), 9))
+	w.days(8, staging)
+	w.keeps(production, 3)
+}
