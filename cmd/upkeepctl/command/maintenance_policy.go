@@ -95,6 +95,10 @@ func (f *policyFlags) register(flags *pflag.FlagSet) {
 var errEarlierRelease = errors.New("the member runs an earlier release, which ignores --retention and --quota: " +
 	"upgrade all members, or restart them with --auto-compaction-retention and --quota-backend-bytes")
 
+var errWouldDropRoom = errors.New("the member runs an earlier release, which would remove the retention and the " +
+	"quota from the policy: use the endpoint of an upgraded member or, after a rollback, run " +
+	"`upkeepctl maintenance policy reset` and set the other parts again")
+
 func newPolicySet(a *app) *cobra.Command {
 	var f policyFlags
 	cmd := &cobra.Command{
@@ -139,6 +143,10 @@ to the members that were started with --join or, if there are none, to all.`,
 				return errEarlierRelease
 			}
 			changed := f.change(cmd, now)
+			// The request has the whole policy, and an earlier release stores only the parts that it knows.
+			if (changed.Retention != nil || changed.Quota != 0) && !now.KnowsRetentionAndQuota {
+				return errWouldDropRoom
+			}
 			remark, err := f.chooseMembers(ctx, cmd, c, now.Set.GetMembers() == nil, changed.Members)
 			if err != nil {
 				return err
@@ -148,8 +156,8 @@ to the members that were started with --join or, if there are none, to all.`,
 				return err
 			}
 			// With several endpoints, another member may have answered this call.
-			if p := r.Policy; setsRoom && (p.Quota != changed.Quota || p.Retention == nil && changed.Retention != nil) {
-				return fmt.Errorf("%w. It may have stored the values for the other members; check that with "+
+			if p := r.Policy; p.GetQuota() != changed.Quota || changed.Retention != nil && p.Retention == nil {
+				return fmt.Errorf("%w. The stored policy may have lost both; check that with "+
 					"`upkeepctl maintenance policy get`", errEarlierRelease)
 			}
 			if err := c.out.PolicySet(r); err != nil {

@@ -155,7 +155,7 @@ type earlierRelease struct {
 }
 
 func (e earlierRelease) GetPolicy(context.Context, *upkeeppb.GetPolicyRequest) (*upkeeppb.GetPolicyResponse, error) {
-	return &upkeeppb.GetPolicyResponse{KnowsRetentionAndQuota: e.mixed}, nil
+	return &upkeeppb.GetPolicyResponse{Set: &schedulepb.Policy{Quota: 1 << 30}, KnowsRetentionAndQuota: e.mixed}, nil
 }
 
 func (earlierRelease) SetPolicy(context.Context, *upkeeppb.SetPolicyRequest) (*upkeeppb.SetPolicyResponse, error) {
@@ -168,7 +168,7 @@ func TestEarlierReleaseDoesNotSeemToAccept(t *testing.T) {
 			server, l := grpc.NewServer(), n.listen()
 			upkeeppb.RegisterUpkeepServer(server, earlierRelease{mixed: mixed})
 			go server.Serve(l)
-			for _, flag := range []string{"--retention 0", "--quota 8GiB"} {
+			for _, flag := range []string{"--retention 0", "--quota 8GiB", "--settle 1s"} {
 				code, _, text := n.run(policySet+flag, "--endpoints", l.Addr().String())
 				if mustSay(t, text, "earlier release"); code == exitOK || strings.Contains(text, "stored") != mixed {
 					t.Errorf("%s ends with %d: %s", flag, code, text)
