@@ -37,7 +37,16 @@ const (
 )
 
 // copier copies the backend's database to another bbolt file, without its free pages, while the
-// database continues to change. It belongs to one goroutine.
+// database continues to change. It belongs to one goroutine. The calls nest like this:
+//
+//	copyAndCatchUp            rests between the pieces, and decides when few enough changes are left
+//	    piece
+//	        begin             takes the changed keys from the journal, and pins a state
+//	        write
+//	            loadFrom      at first: appends pages of revisions to the new file
+//	            update        later: one bbolt transaction on the new file
+//	                replay    a key that has changed
+//	                copyFrom  keys that were not copied yet
 type copier struct {
 	b       *Backend
 	ctx     context.Context
@@ -132,16 +141,16 @@ func (c *copier) listBuckets() (hasPages bool, err error) {
 }
 
 // copyAndCatchUp copies until the copy has almost caught up with the database. phase is the name for
-// progress reports until the copy first reaches the end of the database, and chasePhase the name after
+// progress reports until the copy first reaches the end of the database, and catchUpPhase the name after
 // that. Without a name, there are no reports.
-func (c *copier) copyAndCatchUp(phase, chasePhase string) error {
+func (c *copier) copyAndCatchUp(phase, catchUpPhase string) error {
 	for rounds := 0; ; {
 		moved, atEnd, err := c.piece()
 		if err != nil {
 			return err
 		}
 		if atEnd {
-			phase = chasePhase
+			phase = catchUpPhase
 		}
 		all := max(c.total, c.copied())
 		if phase != "" {
@@ -179,7 +188,8 @@ func (c *copier) piece() (moved int, atEnd bool, err error) {
 }
 
 // begin starts a piece: it moves the changed keys from the journal to the backlog, and returns a
-// transaction to copy from. The order of the calls matters; see journal.
+// transaction to copy from. The order of the calls matters; see journal. Unless all is set, it moves them only to an
+// empty backlog.
 func (c *copier) begin(all bool) (source *sharedTx, err error) {
 	c.journal.reading()
 	// Until the backlog is worked off, later changes stay in the journal, which keeps each key only once.
@@ -191,10 +201,11 @@ func (c *copier) begin(all bool) (source *sharedTx, err error) {
 	return c.b.pin()
 }
 
-// cut is like begin, but the backlog and the returned transaction describe exactly the same state. This is usually so
-// anyway. Only if a commit is just ending does cut wait for its turn between two commits, which takes long under load.
-func (c *copier) cut(onCommitter bool) (source *sharedTx, err error) {
-	if source, err = c.begin(true); err != nil || onCommitter {
+// beginExact is like begin, but the backlog has all keys that have changed up to the returned transaction. This is
+// usually so anyway. Only if a commit is just ending does it wait for its turn between two commits, which takes long
+// under load. So the committer must not call it.
+func (c *copier) beginExact() (source *sharedTx, err error) {
+	if source, err = c.begin(true); err != nil {
 		return source, err
 	}
 	if source.version() == c.journaled || source.version() == c.equal {
@@ -209,7 +220,7 @@ func (c *copier) cut(onCommitter bool) (source *sharedTx, err error) {
 }
 
 // catchUpWith makes the content of the copy equal to source, which must be a transaction returned by
-// cut. Until all of source has been copied, the journal records every change. If a key changes
+// beginExact. Until all of source has been copied, the journal records every change. If a key changes
 // meanwhile, the copy may receive its old value from source, so the key must be copied again later.
 func (c *copier) catchUpWith(source *sharedTx) error {
 	if c.ctx.Err() != nil {
@@ -267,9 +278,10 @@ func (c *copier) loadFrom(source *sharedTx) (moved int, err error) {
 	if err := c.loader.Flush(); err != nil {
 		return 0, err
 	}
-	// The loader cannot delete, so a full journal stops compactions until its end. Near the quota, they cannot wait.
-	blocks := c.journal.full() && c.b.room() < c.total-c.copied()
-	if from.AtEnd() || blocks || bytes.Compare(from.Key, c.loadUpTo) > 0 {
+	// The loader cannot delete, so the journal only grows while it works, and a full journal stops compactions. Near
+	// the quota, they cannot wait, so bbolt takes over early.
+	blocksCompaction := c.journal.full() && c.b.room() < c.total-c.copied()
+	if from.AtEnd() || blocksCompaction || bytes.Compare(from.Key, c.loadUpTo) > 0 {
 		err = c.finishLoading()
 	}
 	return moved, err

@@ -78,8 +78,7 @@ func (c *copier) discard() {
 	if c.path != "" {
 		err = errors.Join(err, os.Remove(c.path))
 	}
-	c.b.reaper.opened()
-	c.b.reaper.release(c.file)
+	c.b.reaper.releaseCopy(c.file)
 	if err != nil {
 		c.b.cfg.Logger.Warn("could not remove a temporary copy of the database",
 			zap.String("path", c.path), zap.Error(err))

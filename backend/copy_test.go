@@ -205,7 +205,7 @@ func TestDeletionWhileLevelling(t *testing.T) {
 		}
 	}
 	for range 2 {
-		source, err := c.cut(false)
+		source, err := c.beginExact()
 		must(t, err)
 		must(t, c.catchUpWith(source))
 		source.unref()

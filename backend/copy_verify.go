@@ -82,7 +82,7 @@ type verifier struct {
 }
 
 func (v *verifier) piece() (done bool, err error) {
-	source, err := v.cut(false)
+	source, err := v.beginExact()
 	if err != nil {
 		return false, err
 	}

@@ -22,8 +22,8 @@ type DefragOptions struct {
 	// up", "verify structure", "verify" or "swap"), the number of bytes completed in that phase,
 	// and the estimated total. It must return quickly.
 	Progress pace.ProgressFunc
-	// MayGrowTo, if positive, is the size up to which the file may grow. A copy can be larger than the original; see
-	// Backend.repack. If it also exceeds this size, it is discarded, and the old file stays.
+	// MayGrowTo, if positive, is the size up to which the file may grow. A copy can be larger than the original,
+	// whose pages may be fuller. If it also exceeds this size, it is discarded, and the old file stays.
 	MayGrowTo int64
 }
 
@@ -102,7 +102,7 @@ func (d *defrag) run(ctx context.Context, opts DefragOptions) (err error) {
 
 	// 3. Catch up once more, and sync, so that the last phase has little to write.
 	d.b.cfg.step("sync", d.path)
-	d.journal.ending.Store(true)
+	d.journal.ending.Store(true) // keeps compactions from adding many changes; see lastTouched
 	if err := d.copyAndCatchUp("swap", "swap"); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (d *defrag) finish() error {
 	if err := d.b.pipeline.ended(); err != nil {
 		return err
 	}
-	source, err := d.cut(true)
+	source, err := d.begin(true) // as good as beginExact, because no commit is running
 	if err != nil {
 		return err
 	}

@@ -28,15 +28,19 @@
 // The other files can be skipped, and so can the packages below this one. This is enough to know of them:
 //
 //   - Long work proceeds in pieces. A pace.Job gives the Size of the next piece, and a Rest after it. If the work
-//     falls behind the writes of clients, its pace.Debt delays them.
+//     falls behind the writes of clients, its pace.Debt delays them. Writes add to the debt, Pay subtracts from it,
+//     Round forgives all but the recent writes, and Excuse suspends it.
 //   - Package dbfile opens, locks and maps files. A dbfile.Cursor scans a bucket in pieces, each of which may use
 //     another transaction: Resume continues after the last key, and InPiece holds until the budget or the bucket ends.
 //     dbfile.Catch turns bbolt's panic on a damaged page into an error that matches ErrCorrupt.
 //   - Package integrity knows whether the data can be trusted (trust.go). An integrity.Scrubber compares the file with
-//     its checksums, piece by piece, so that no copy passes damage on.
+//     its checksums, piece by piece, so that no copy passes damage on. If a copy fails, Backend.blame finds out
+//     whether the original is damaged.
 //   - Package boltfile reads and writes pages in bbolt's format, without bbolt.
 //
-// Calls of Config.step only let tests interrupt the work. The small buckets are all buckets except Key.
+// Calls of Config.step only let tests interrupt the work. The small buckets are all buckets except Key. A pair is a
+// key of bbolt with its value, and a pair in bucket Key is also called a revision or a change. The room is the space
+// that writes can still fill below the quota (Backend.room), except in copy_file.go, where it is that on the disk.
 //
 // # Writes
 //
@@ -81,7 +85,8 @@
 // the transaction itself, because that takes bbolt's locks; a separate goroutine, the reaper, does it.
 //
 // bbolt never changes a page in place, and cannot reuse an old page while a transaction may read it: the transaction
-// pins its pages. So long work takes a new transaction for each piece (Backend.pin), or the file would grow.
+// pins its pages. So long work takes a new transaction for each piece (Backend.pin), or the file would grow. Pages
+// that only old transactions need are called held.
 //
 // # Compaction
 //
@@ -90,20 +95,22 @@
 //
 // # Defragmentation
 //
-// Defrag copies the file in pieces, each in a short read transaction of its own. Meanwhile a
+// First, Defrag copies the file in pieces, each in a short read transaction of its own. Meanwhile a
 // journal records the keys that change in the part that is already copied. Almost all of the data
 // is revisions, which the loader writes as finished pages (boltfile.Loader). Changed keys and new revisions
 // are then copied through bbolt transactions, until the copy has almost caught up.
 //
-// Next, the copy is verified. Its pages are walked, and every key and value is compared with the
+// Second, the copy is verified. Its pages are walked, and every key and value is compared with the
 // original. This too happens in pieces, each in a new transaction, and the copy catches up with
 // that transaction before the piece is compared.
 //
-// The remaining changes are copied between two commits. Then the copy is synced and renamed over
+// Third, the copy catches up once more and is synced, while commits still continue.
+//
+// Fourth, the remaining changes are copied between two commits. Then the copy is synced and renamed over
 // the original, the directory is synced, and the backend switches to the new file. Old views keep
 // the old file until they are closed.
 //
-// This last step blocks the committer, but its duration does not depend on the size of the file.
+// This last phase blocks the committer, but its duration does not depend on the size of the file.
 // Everything that takes longer for a larger file happens before it or after it:
 //
 //   - The copy is written back to the disk as it grows, so the last fsync has little to write.
@@ -122,13 +129,14 @@
 //
 // # Snapshots and hashes
 //
-// A Snapshot is read from the file. The reader gets its first byte at once, and no disk space is
-// needed, even if the file is so large that reading it takes an hour. But until the snapshot is closed,
-// bbolt cannot reuse its pages, even if the current state no longer needs them. A slow reader would
-// therefore make the file grow forever. Once the pages that only the snapshot needs amount to a quarter
-// of its size, or of the room below the quota, it is moved to a private copy.
-// In the same situation, Hash makes a private copy too, and
-// starts again from its beginning.
+// Backend.Snapshot commits the pending changes and pins the result. Stream sends the two meta pages of that state from
+// memory, because later commits overwrite them, and all other pages from the file. A Scrubber follows the reader, and
+// the last piece is sent only if it has found no damage. A member that receives the file installs it with Replace.
+//
+// The reader gets its first byte at once, and needs no disk space, even if reading takes an hour. But the pages stay
+// pinned until the snapshot is closed, so a slow reader would make the file grow forever. Once the held pages amount to
+// a quarter of its size, or of the room, the snapshot is copied byte for byte to a private file, in which the reader
+// continues. In the same situation, Hash starts again on a CompactSnapshot.
 //
 // A CompactSnapshot is copied and verified like the copy of a defragmentation. For a file of 1 GiB
 // with 300 MiB in use, it sends 300 MiB instead of 1 GiB. But the first byte is sent only when the

@@ -32,6 +32,7 @@ func newReaper() *reaper {
 	return &reaper{wake: make(chan struct{}, 1), done: make(chan struct{}), hurry: make(chan struct{})}
 }
 
+// opened makes Backend.Close wait for one more file.
 func (r *reaper) opened() {
 	r.mu.Lock()
 	r.mu.open++
@@ -66,6 +67,12 @@ func (r *reaper) release(f *os.File) {
 		return
 	}
 	r.closed(errors.Join(err, f.Close()))
+}
+
+// releaseCopy is like release, for a temporary copy, for which opened was not called.
+func (r *reaper) releaseCopy(f *os.File) {
+	r.opened()
+	r.release(f)
 }
 
 // pause sleeps for d, or until the backend is being closed.

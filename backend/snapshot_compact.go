@@ -51,7 +51,7 @@ func (c *copier) snapshot() (*Snapshot, error) {
 	if err := c.verify(); err != nil {
 		return nil, err
 	}
-	source, err := c.cut(false)
+	source, err := c.beginExact()
 	if err != nil {
 		return nil, err
 	}

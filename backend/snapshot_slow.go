@@ -71,10 +71,7 @@ func (s *Snapshot) copyLater(ctx context.Context) {
 	s.check.Close()
 	s.source.release()
 	s.source.from, s.source.shared = file, nil
-	s.source.release = func() {
-		s.b.reaper.opened()
-		s.b.reaper.release(file)
-	}
+	s.source.release = func() { s.b.reaper.releaseCopy(file) }
 }
 
 // copyImage copies the pages of the snapshot to a temporary file without a name.
@@ -91,8 +88,7 @@ func (s *Snapshot) copyImage(ctx context.Context, debt *pace.Debt) (_ *os.File, 
 	s.b.reaper.nameless.add(file)
 	defer func() {
 		if err != nil {
-			s.b.reaper.opened()
-			s.b.reaper.release(file)
+			s.b.reaper.releaseCopy(file)
 		}
 	}()
 	job := s.b.cfg.Pace.Start(copySizes)
@@ -106,7 +102,7 @@ func (s *Snapshot) copyImage(ctx context.Context, debt *pace.Debt) (_ *os.File, 
 		if _, err = file.WriteAt(piece, at); err != nil {
 			break
 		}
-		// Until the copy is complete, writes may take half of the room.
+		// Until the copy is complete, writes may take half of the room. share is what they may write per copied byte.
 		share := float64(max(s.b.room(), 0)/2/pageFactor) / float64(s.size-at)
 		debt.Pay(int64(min(share, 1) * float64(len(piece))))
 		at += int64(len(piece))
