@@ -133,9 +133,13 @@ func (s *Snapshot) WriteFrom(w io.Writer, offset int64) (written int64, err erro
 func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64) (written int64, err error) {
 	job := s.b.cfg.Pace.Start(streamSizes)
 	defer job.Close()
-	buffer := make([]byte, streamSizes.Most)
+	// For a small file, allocating a large buffer would take longer than the reads that it saves.
+	buffer := make([]byte, streamSizes.First)
+	if s.size >= LargeBytes {
+		buffer = make([]byte, streamSizes.Most)
+	}
 	for at < s.size {
-		piece := buffer[:min(int64(job.Size()), s.size-at)]
+		piece := buffer[:min(int64(job.Size()), int64(len(buffer)), s.size-at)]
 		if err := s.readChecked(ctx, job, piece, at); err != nil {
 			return written, err
 		}

@@ -292,7 +292,10 @@ func (w *blobWriter) flush() error {
 		return nil
 	}
 	blob := w.blob
-	w.blob = make([]byte, 0, snapshotBlobBytes) // allocate a new blob, because tracing may still read the sent one
+	// Send encodes the blob before it returns. Only gRPC's tracing may read it later.
+	if w.blob = blob[:0]; grpc.EnableTracing {
+		w.blob = make([]byte, 0, snapshotBlobBytes)
+	}
 	w.sum.Write(blob)
 	w.remaining -= int64(len(blob))
 	if w.remaining < 0 {

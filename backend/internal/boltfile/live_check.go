@@ -14,6 +14,10 @@ import (
 // refer to, because the keys of this page are out of order for one of them. And it finds a page that overlaps the next
 // one, because this page is longer than its content.
 type LiveCheck struct {
+	// InPlace checks the pages in the memory map, which saves copying them. The leaves of a large file are still
+	// prefetched, but a small file should be in memory.
+	InPlace bool
+
 	next     []byte // the key at which the next piece starts
 	prefetch Prefetcher
 }
@@ -31,7 +35,7 @@ func (c *LiveCheck) Piece(bucket *bolt.Bucket, file *os.File, pages int) (whole 
 		return true, nil // an inline bucket is checked with the page that contains it
 	}
 	w := liveWalker(bucket, file, &c.prefetch)
-	w.from = c.next
+	w.from, w.ahead.off = c.next, c.InPlace
 	more := w.Step(pages)
 	for more && bytes.Compare(w.nextKey(), c.next) <= 0 { // the piece has only descended to its first leaf
 		more = w.Step(1)

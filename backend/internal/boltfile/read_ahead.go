@@ -8,6 +8,7 @@ type readAhead struct {
 	file io.ReaderAt
 	// single limits each read to one page. Set it if a Prefetcher loads the pages, which leaves out unneeded ones.
 	single bool
+	off    bool // no page is read
 
 	buf   []byte
 	first uint64 // number of the first page in buf
@@ -20,6 +21,9 @@ const readAheadBytes = 256 << 10
 
 // page returns the bytes of a page, or nil if it cannot be read. The bytes are valid until the next call.
 func (r *readAhead) page(id, size uint64) []byte {
+	if r.off {
+		return nil
+	}
 	if id < r.first || id >= r.first+r.pages {
 		r.read(id, size)
 	}

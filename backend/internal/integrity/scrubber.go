@@ -45,9 +45,10 @@ func (s *State) ScrubForCopy() *Scrubber {
 	return &Scrubber{pagesDone: s.expectation()(nil).Complete(), done: !s.checksums}
 }
 
-// ScrubForSnapshot begins the check of a state that is already committed. All pieces must use this state.
+// ScrubForSnapshot begins the check of a state that is already committed. All pieces must use this state. They
+// follow a read of the file, which has loaded its pages.
 func (s *State) ScrubForSnapshot() *Scrubber {
-	return &Scrubber{expected: s.expectation(), done: !s.checksums}
+	return &Scrubber{expected: s.expectation(), pages: boltfile.LiveCheck{InPlace: true}, done: !s.checksums}
 }
 
 // NoScrub returns a check that has nothing to do.
