@@ -21,13 +21,14 @@ type Backend struct {
 	pipeline *pipeline
 	reaper   *reaper
 
-	state   atomic.Pointer[readState] // nil after Close; written with pipeline.mu held
-	durable atomic.Pointer[applied]
-	views   atomic.Int64
-	origin  atomic.Pointer[Origin]
-	replay  atomic.Pointer[replayPeriod] // the latest one; nil if there was none
-	sizes   sizeGauges
-	cold    dbfile.ColdReads
+	state    atomic.Pointer[readState] // nil after Close; written with pipeline.mu held
+	durable  atomic.Pointer[applied]
+	views    atomic.Int64
+	origin   atomic.Pointer[Origin]
+	replay   atomic.Pointer[replayPeriod]   // the latest one; nil if there was none
+	received atomic.Pointer[dbfile.Checked] // the result of CheckReceived, until Replace takes it
+	sizes    sizeGauges
+	cold     dbfile.ColdReads
 
 	journals journals
 	freeing  atomic.Int64 // number of tasks that will free pages; see Freeing

@@ -14,6 +14,14 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
+// CheckReceived checks the pages of a database from another member, like OpenFile. If the next call of Replace installs
+// this file unchanged, it does not check them again.
+func (b *Backend) CheckReceived(ctx context.Context, file string) error {
+	checked, err := dbfile.CheckPages(ctx, file)
+	b.received.Store(checked)
+	return err
+}
+
 // Replace installs newFile, a database received from another member. newFile is renamed to Path and
 // becomes the current state. All pending changes are dropped, and calls that wait for them return
 // ErrReplaced. A running defragmentation is canceled. Views taken earlier keep the old state.
@@ -32,7 +40,9 @@ func (b *Backend) Replace(ctx context.Context, newFile string) error {
 	}
 	defer release()
 	err = b.pipeline.exclusively(ctx, func() error {
-		db, err := dbfile.Open(newFile, b.cfg.fileOptions())
+		options := b.cfg.fileOptions()
+		options.Walked = b.received.Swap(nil).WalkOf(newFile)
+		db, err := dbfile.Open(newFile, options)
 		if err != nil {
 			return err
 		}

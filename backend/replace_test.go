@@ -15,6 +15,8 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
+	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
@@ -330,4 +332,40 @@ func TestOpenSyncsDirectory(t *testing.T) {
 		t.Errorf("Open: %v, want EIO", err)
 	}
 	closeAndCheck(t, open(t, Config{Path: path}))
+}
+
+// The result of CheckReceived must not vouch for another file, or for later writes, even if the meta pages are equal.
+func TestReplaceChecksWhatWasNotChecked(t *testing.T) {
+	sender := holed(t, Config{NoSync: true}, 100)
+	want, root := dumpNow(t, sender), sender.state.Load().shared.buckets[schema.Key].Root()
+	closeAndCheck(t, sender)
+	damaged, err := os.ReadFile(sender.Path())
+	must(t, err)
+	damaged[int(root)*dbfile.NewPageBytes]++ // the ID in the header of the page
+
+	b := open(t, Config{NoSync: true})
+	defer closeAndCheck(t, b)
+	longAgo := time.Unix(1e9, 0)
+	receive := func() string {
+		path := copyOf(t, sender.Path())
+		must(t, errors.Join(os.Chtimes(path, longAgo, longAgo), b.CheckReceived(t.Context(), path)))
+		return path
+	}
+	other, written := receive(), receive()
+	must(t, errors.Join(os.WriteFile(other, damaged, 0o600), os.Chtimes(other, longAgo, longAgo)))
+	must(t, os.WriteFile(written, damaged, 0o600))
+	checked := b.received.Load()
+	for _, path := range []string{other, written} {
+		b.received.Store(checked)
+		if err := b.Replace(t.Context(), path); !errors.Is(err, ErrCorrupt) || checked.WalkOf(path) != nil {
+			t.Fatalf("Replace relies on the check, and returns %v", err)
+		}
+	}
+	sound := receive()
+	if b.received.Load().WalkOf(sound) == nil {
+		t.Error("an unchanged file would be checked twice")
+	}
+	if must(t, b.Replace(t.Context(), sound)); dumpNow(t, b) != want {
+		t.Error("the content differs from that of the sender")
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/server/internal/healing"
 	"github.com/upkeep-kv/upkeep/server/internal/lifetime"
 )
@@ -38,10 +37,9 @@ func (s *Server) irreparable() bool { return !s.cfg.likeEtcd() && s.isAlone() &&
 
 // checkImage checks the pages of a database from another member. The sender has checked the changes, unless it runs
 // etcd or an earlier release.
-func checkImage(ctx context.Context, path string) error {
-	file, err := backend.OpenFile(ctx, path)
-	if err != nil {
+func (s *Server) checkImage(ctx context.Context, path string) error {
+	if err := s.replica.Backend.CheckReceived(ctx, path); err != nil {
 		return fmt.Errorf("the received database cannot be used: %w", err)
 	}
-	return file.Close()
+	return nil
 }

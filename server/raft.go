@@ -34,7 +34,7 @@ func (s *Server) startNode(ctx context.Context, o *boot.Opened, opts Options) er
 		Correct:     boot.CorrectMembers,
 		Dial:        s.boot.Dial, Secure: s.certificates.SecurePeer, FS: s.disk.Files(), SnapDir: s.dir.Snap, FreeBytes: s.disk.Free,
 		AwaitName:     s.boot.AwaitName,
-		CheckImage:    checkImage,
+		CheckImage:    s.checkImage,
 		LogStalled:    func() bool { return s.logStall().For() > 0 }, // peers are served once s.node is set
 		ProbeInterval: max(minProbeInterval, heartbeatsPerProbe*s.cfg.HeartbeatInterval),
 		Admit:         s.selfCheck.Admit, Refused: s.selfCheck.Refused,

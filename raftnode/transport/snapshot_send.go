@@ -213,6 +213,7 @@ func (p *peer) snapshotAttempt(
 	}
 	w := &chunkWriter{peer: p, stream: stream, header: header, size: header.SizeBytes, skip: from, hash: hash, sums: sent,
 		watchdog: watchdog, buffer: make([]byte, 0, chunkBytes), throttle: newThrottle(&p.transport.config), ctx: ctx}
+	w.reuse = !grpc.EnableTracing // tracing may read sent messages at any later time
 	if image, ok := s.Image.(raftnode.PartialImage); ok {
 		w.position = from
 		_, err = image.WriteFrom(w, int64(from))
@@ -265,6 +266,7 @@ type chunkWriter struct {
 	buffer   []byte
 	sent     int64
 	throttle *throttle
+	reuse    bool // all chunks use the same buffer
 	failed   bool // Write has returned an error
 }
 
@@ -293,8 +295,7 @@ func (w *chunkWriter) Write(p []byte) (int, error) {
 	return total, nil
 }
 
-// flush sends the buffered data as a chunk. The last chunk also contains the checksum. It allocates a new buffer for each chunk, because
-// tracing may read sent messages at any later time.
+// flush sends the buffered data as a chunk. The last chunk also contains the checksum.
 func (w *chunkWriter) flush(last bool) error {
 	w.hash.Write(w.buffer)
 	if err := w.sums.note(w.position, w.hash); err != nil {
@@ -313,7 +314,9 @@ func (w *chunkWriter) flush(last bool) error {
 	w.header = nil
 	w.sent += int64(len(w.buffer))
 	w.peer.transport.config.Observer.Sent(w.peer.id, len(w.buffer))
-	w.buffer = make([]byte, 0, chunkBytes)
+	if w.buffer = w.buffer[:0]; !w.reuse {
+		w.buffer = make([]byte, 0, chunkBytes)
+	}
 	w.watchdog.Reset(stallTimeout)
 	return nil
 }

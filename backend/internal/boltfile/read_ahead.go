@@ -6,7 +6,8 @@ import "io"
 // takes a third of the time that it takes to access the same pages one by one in a memory map.
 type readAhead struct {
 	file io.ReaderAt
-	// single limits each read to one page. Set it if a Prefetcher loads the pages, which leaves out unneeded ones.
+	// single limits each read to one page or, while they follow each other, to those that are prefetched for one leaf.
+	// Set it if a Prefetcher loads the pages, which leaves out unneeded ones.
 	single bool
 	off    bool // no page is read
 
@@ -44,6 +45,9 @@ func (r *readAhead) read(id, size uint64) {
 	want = max(1, min(want, readAheadBytes/size))
 	if r.single {
 		want = 1
+		if id == r.first+r.pages && r.used >= r.pages {
+			want = leafPages
+		}
 	}
 	if uint64(len(r.buf)) < want*size {
 		r.buf = make([]byte, want*size)

@@ -61,3 +61,32 @@ func (f *File) checkRecords(ctx context.Context) (problems []string, err error) 
 	})
 	return problems, err
 }
+
+// Checked remembers a successful check of all pages of a file, so that Open need not repeat it.
+type Checked struct {
+	file os.FileInfo
+	walk *Walk
+}
+
+// CheckPages checks a file like OpenFile.
+func CheckPages(ctx context.Context, path string) (*Checked, error) {
+	f, err := OpenFile(ctx, path, "")
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.file.Stat()
+	if err = errors.Join(err, f.Close()); err != nil {
+		return nil, err
+	}
+	return &Checked{info, f.walk}, nil
+}
+
+// WalkOf returns the value of Options.Walked for the file at path. It is nil if c is nil, or about another file, or if
+// the file was written after the check.
+func (c *Checked) WalkOf(path string) *Walk {
+	info, err := os.Stat(path)
+	if c == nil || err != nil || !os.SameFile(info, c.file) || !info.ModTime().Equal(c.file.ModTime()) {
+		return nil
+	}
+	return c.walk
+}
