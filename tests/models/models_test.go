@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/proved"
+	"github.com/upkeep-kv/upkeep/tests/internal/unchanged"
 	"github.com/upkeep-kv/upkeep/tests/longrun"
 )
 
@@ -37,7 +37,7 @@ func TestModels(t *testing.T) {
 	for _, m := range models() {
 		t.Run(strings.TrimSuffix(m.file, ".pml"), func(t *testing.T) {
 			original := read(t, m.file, "raft.h")
-			proved.Skip(t, original[m.file], original["raft.h"], fmt.Sprint(m))
+			unchanged.Skip(t, original[m.file], original["raft.h"], fmt.Sprint(m))
 			runs := m.small
 			if longrun.Asked(t) {
 				runs = append(runs, m.large...)

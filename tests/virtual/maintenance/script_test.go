@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
-	"github.com/upkeep-kv/upkeep/tests/internal/proved"
 	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
+	"github.com/upkeep-kv/upkeep/tests/internal/unchanged"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -28,7 +28,7 @@ func TestEtcd(t *testing.T) {
 	}
 	scenario.Each(t, "testdata/*", func(t *testing.T, path string) {
 		if !scenario.Rewriting() {
-			proved.SkipOnEtcd(t, path)
+			unchanged.SkipOnEtcd(t, path)
 		}
 		scenario.Test(t, path, stage)
 	})

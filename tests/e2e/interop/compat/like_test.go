@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/internal/proved"
 	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
+	"github.com/upkeep-kv/upkeep/tests/internal/unchanged"
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
@@ -44,7 +44,7 @@ func TestLikeEtcd(t *testing.T) {
 
 func playLike(t *testing.T, path string, stage scenario.Stage) {
 	if stage.Etcd != "" && !scenario.Rewriting() {
-		proved.SkipOnEtcd(t, path)
+		unchanged.SkipOnEtcd(t, path)
 	}
 	stage.Probes = map[string]scenario.Probe{"burst": burst, "outlast": outlast, "compactions": compactions(time.Now())}
 	holdsChange := func(step scenario.Step) bool { return strings.Contains(step.Line, " hold ") }

@@ -1,4 +1,4 @@
-package proved
+package unchanged
 
 import "testing"
 
