@@ -154,8 +154,10 @@ lint: ## the linters of all languages, the types of all code on every system, an
 		$(BIN)/staticcheck -tags lint,suites ./...
 	$(REPORT) $(GO) test -json -tags lint $(UNCACHED) -timeout 30m ./tests/internal/systems
 
-bench: build peer ## compare with etcd, side by side on this machine (BENCHARGS="--help" lists the rows)
+bench: build ## compare with etcd, side by side on this machine (BENCHARGS="--help" lists the rows)
 	$(GO) build -o $(BIN)/upkeep-bench ./tests/e2e/bench
+	@needs=$$($(BIN)/upkeep-bench --needs $(BENCHARGS)) && \
+		$(MAKE) --no-print-directory $$(printf '$(PEER)/%s ' $$needs)
 	nice -n -10 $(BIN)/upkeep-bench --upkeep $(BIN)/upkeep --etcd $(PEER)/etcd $(BENCHARGS)
 
 # Generated files and releases.

@@ -48,6 +48,7 @@ type options struct {
 	rate      int // requests of each kind per second, in an open loop
 	dir       string
 	verbose   bool
+	listNeeds bool
 	fanOut    fanOut
 	// scenarios selects the scenarios of the row overload. memberBytes is the memory of a member there and in cloud.
 	scenarios   *regexp.Regexp
@@ -148,6 +149,7 @@ func parseOptions(args []string) (*options, error) {
 	f.IntVar(&o.rate, "rate", 200, "puts, linearizable gets and serializable gets per second each while maintenance runs")
 	f.StringVar(&o.dir, "dir", "", "directory for the data (default: the system's temporary directory)")
 	f.BoolVar(&o.verbose, "v", false, "print each measurement at once, with the times of the longest waits")
+	f.BoolVar(&o.listNeeds, "needs", false, "only print the programs of etcd that the rows need")
 	o.fanOut.flags(f)
 	f.Usage = func() {
 		fmt.Fprintf(f.Output(), "%s\nFlags:\n", usage)
@@ -201,6 +203,9 @@ func (o *options) validate() error {
 		if !slices.Contains(allRows, row) && !slices.Contains(moreRows, row) {
 			return fmt.Errorf("--rows: unknown row %q; the rows are %s", row, strings.Join(slices.Concat(allRows, moreRows), ", "))
 		}
+	}
+	if o.listNeeds {
+		return nil // the programs may not exist yet
 	}
 	for i, server := range o.servers {
 		if len(server.command) == 0 {
@@ -271,6 +276,10 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	if o.listNeeds {
+		fmt.Println(strings.Join(o.needs(), " "))
+		return nil
+	}
 	dir, err := os.MkdirTemp(o.dir, "bench")
 	if err != nil {
 		return err
@@ -315,7 +324,19 @@ type bench struct {
 	notes   []string // texts below the tables
 }
 
-func (b *bench) wants(row string) bool { return slices.Contains(b.rows, row) }
+func (o *options) wants(row string) bool { return slices.Contains(o.rows, row) }
+
+// needs returns the names of etcd's programs that the rows need.
+func (o *options) needs() []string {
+	programs := []string{"etcd"}
+	if o.wants("disk") {
+		programs = append(programs, "etcdctl")
+	}
+	if slices.ContainsFunc([]string{"backup", "disk", "waits", "modest"}, o.wants) {
+		programs = append(programs, "etcdutl")
+	}
+	return programs
+}
 
 func (b *bench) all(ctx context.Context) error {
 	for _, part := range []struct {
