@@ -22,6 +22,7 @@ const (
 	keys       = 2000
 	valueBytes = 512
 	history    = 2000 // revisions that a compaction keeps
+	leaseTTL   = 5 * time.Second
 )
 
 // load keeps a cluster busy until its context ends. Its clients, watchers and leases are short-lived.
@@ -31,6 +32,7 @@ type load struct {
 	requests atomic.Int64
 	failed   atomic.Int64
 	events   atomic.Int64
+	early    atomic.Int64 // requests that missed a lease before its time
 }
 
 func startLoad(ctx context.Context, c *proc.Cluster) *load {
@@ -60,6 +62,7 @@ func (l *load) connect(random *rand.Rand) *clientv3.Client {
 
 // count counts a request, and a failure if err is not nil. It ignores requests that were interrupted by the end of the
 // load. A lease that has expired is no failure, because a busy machine can delay its renewal for any time.
+// clients checks that it has not expired early.
 func (l *load) count(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
@@ -70,22 +73,33 @@ func (l *load) count(ctx context.Context, err error) {
 	}
 }
 
+// heldLease is the lease of a client. Its ID is 0 if the grant has failed.
+type heldLease struct {
+	id clientv3.LeaseID
+	// renewed is when the last successful grant or renewal was sent. The lease must last for leaseTTL from then.
+	renewed time.Time
+}
+
 // clients repeatedly connects, makes 300 requests and disconnects.
 func (l *load) clients(ctx context.Context, random *rand.Rand) {
 	for ctx.Err() == nil {
 		client := l.connect(random)
-		var lease clientv3.LeaseID
-		if granted, err := client.Grant(ctx, 5); err == nil {
-			lease = granted.ID
+		lease := &heldLease{renewed: time.Now()}
+		if granted, err := client.Grant(ctx, int64(leaseTTL.Seconds())); err == nil {
+			lease.id = granted.ID
 		}
 		for range 300 {
 			if ctx.Err() != nil {
 				break
 			}
-			l.count(ctx, request(ctx, client, random, lease))
+			err := request(ctx, client, random, lease)
+			if errors.Is(err, rpctypes.ErrLeaseNotFound) && time.Since(lease.renewed) < leaseTTL {
+				l.early.Add(1)
+			}
+			l.count(ctx, err)
 		}
 		if random.IntN(2) == 0 {
-			_, err := client.Revoke(ctx, lease)
+			_, err := client.Revoke(ctx, lease.id) // the client may repeat this, and then miss the lease
 			l.count(ctx, err)
 		}
 		client.Close()
@@ -95,7 +109,7 @@ func (l *load) clients(ctx context.Context, random *rand.Rand) {
 // key returns one of a fixed set of keys.
 func key(random *rand.Rand) string { return fmt.Sprintf("soak/%04d", random.IntN(keys)) }
 
-func request(ctx context.Context, client *clientv3.Client, random *rand.Rand, lease clientv3.LeaseID) error {
+func request(ctx context.Context, client *clientv3.Client, random *rand.Rand, lease *heldLease) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	var err error
@@ -109,10 +123,13 @@ func request(ctx context.Context, client *clientv3.Client, random *rand.Rand, le
 		_, err = client.Get(ctx, "soak/", clientv3.WithPrefix(), clientv3.WithLimit(100))
 	case n < 16:
 		_, err = client.Delete(ctx, key(random))
-	case n < 17 && lease != 0:
-		_, err = client.Put(ctx, "leased/"+key(random), value, clientv3.WithLease(lease))
-	case n < 18 && lease != 0:
-		_, err = client.KeepAliveOnce(ctx, lease)
+	case n < 17 && lease.id != 0:
+		_, err = client.Put(ctx, "leased/"+key(random), value, clientv3.WithLease(lease.id))
+	case n < 18 && lease.id != 0:
+		sent := time.Now()
+		if _, err = client.KeepAliveOnce(ctx, lease.id); err == nil {
+			lease.renewed = sent
+		}
 	default:
 		k := key(random)
 		_, err = client.Txn(ctx).If(clientv3.Compare(clientv3.Version(k), ">", 0)).

@@ -52,6 +52,9 @@ func TestSoak(t *testing.T) {
 	if failed := l.failed.Load(); failed*20 > l.requests.Load() {
 		t.Errorf("%d of %d requests failed, which is too many for a meaningful result", failed, l.requests.Load())
 	}
+	if early := l.early.Load(); early > 0 {
+		t.Errorf("%d requests did not find their lease, less than %v after its renewal", early, leaseTTL)
+	}
 	calmDown(t, c, idle)
 }
 
