@@ -145,12 +145,20 @@ cover: build peer ## test coverage of our own packages, as bin/cover.html
 	$(GO) test -timeout 60m -coverpkg=./... -coverprofile=$(BIN)/cover.out ./...
 	$(GO) tool cover -html=$(BIN)/cover.out -o $(BIN)/cover.html
 
+# The other modules with code of ours. The large ones need minutes to compile their dependencies, so they are left to
+# the full run. The modules in tests/e2e/interop/suites and tests/libraries/suites only assemble the tests of others.
+LARGE_MODULES := packaging/monitoring/promql tests/e2e/interop/s3
+MODULES = $(filter-out $(LARGE_MODULES) tests/e2e/interop/suites/% tests/libraries/suites, \
+	$(foreach dir,$(patsubst %/go.mod,%,$(shell git ls-files '*/go.mod')), \
+		$(if $(shell git ls-files '$(dir)/*.go'),$(dir))))
+vet_each = for module in $(1); do $(GO) -C $$module vet ./... || exit 1; done
+
 # staticcheck needs all tests compiled. With RACE=-race, `make test RACE=-race` can reuse most of this work.
 lint: ## the linters of all languages, the types of all code on every system, and the exported names of releases
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
 	$(GO) build $(TOOLS) -ldflags='-s -w' -o $(BIN)/ honnef.co/go/tools/cmd/staticcheck
 	$(CHOOSE_RACE); export GOFLAGS="$$GOFLAGS $$race"; \
-		$(GO) vet -tags lint,suites ./... && $(GO) -C $(CONFORMANCE) vet . && $(GO) -C tests/libraries vet ./... && \
+		$(GO) vet -tags lint,suites ./... && $(call vet_each,$(MODULES)) && \
 		$(BIN)/staticcheck -tags lint,suites ./...
 	$(REPORT) $(GO) test -json -tags lint $(UNCACHED) -timeout 30m ./tests/internal/systems
 

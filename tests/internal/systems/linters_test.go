@@ -13,11 +13,12 @@ import (
 	"testing"
 )
 
-// linters contains a command for each language other than Go, and a pattern for the paths of its files.
+// linters contains a command for each language other than Go, and a pattern for the paths of its files. Their
+// settings are in the root of the repository, where editors find them.
 var linters = []struct{ command, files string }{
-	{"ruff check --isolated --no-cache --target-version py39 --extend-select E501 --line-length 120", `\.py$`},
+	{"ruff check --no-cache", `\.py$`},
 	{"oxlint --deny-warnings", `\.([cm]?js|ts)$`},
-	{"shellcheck --external-sources --source-path SCRIPTDIR", `\.sh$|^\.ci/`},
+	{"shellcheck", `\.sh$|^\.ci/`},
 	{"actionlint", `^\.github/workflows/`},
 }
 
