@@ -2,12 +2,12 @@
 //
 // # A worked example
 //
-// The server reports every request and every sync of its log to one Governor:
+// The server reports every request and every fsync of its WAL to one Governor:
 //
 //	g.Begin()
-//	...                               // serve a put
-//	g.End(pace.Write, 1800*time.Microsecond)
-//	g.Synced(900 * time.Microsecond)  // the log's fdatasync
+//	...                   // serve a put
+//	g.End(pace.Write, 0)  // the kind and the latency are ignored
+//	g.Synced(0)           // and so is the duration of the fsync
 //
 // Every long task works in pieces. After each piece, its Job decides how long the task rests, and
 // how large the next piece is:

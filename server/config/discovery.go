@@ -65,7 +65,7 @@ func discoveryOptions(c *Config) []*option {
 		file("discovery-cacert", discoverySection, "", "CA certificates that verify the discovery service, in PEM format.", &d.TrustedCAFile),
 		secret("discovery-user", discoverySection, "User for the discovery service: name or name:password.", &d.User),
 		secret("discovery-password", discoverySection, "Password of --discovery-user.", &d.Password),
-		text("discovery-srv", discoverySection, "", "Domain whose SRV records _etcd-server-ssl._tcp and _etcd-server._tcp name the founding members.", &d.SRV),
+		text("discovery-srv", discoverySection, "", "Domain whose SRV records _etcd-server-ssl._tcp and _etcd-server._tcp name the initial members.", &d.SRV),
 		text("discovery-srv-name", discoverySection, "", "Suffix of the service name in the SRV records: _etcd-server-ssl-SUFFIX._tcp.", &d.SRVName),
 		{name: "discovery-fallback", section: discoverySection, preset: "exit", usage: "Action if discovery fails. Only 'exit' is supported.",
 			set: func(text string) error {

@@ -9,7 +9,7 @@ const defaultInitialCluster = DefaultName + "=" + DefaultListenPeerURL
 
 func initialClusterOption(c *Config, r *raw) *option {
 	o := text("initial-cluster", clusterSection, defaultInitialCluster,
-		"Founding members of the cluster: name=peerURL,... Ignored if this member already has data.", &r.initialCluster)
+		"Members that bootstrap the cluster: name=peerURL,... Ignored if this member already has data.", &r.initialCluster)
 	o.get = func() string {
 		if c.bootstrapErr != nil {
 			return r.initialCluster

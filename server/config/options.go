@@ -147,15 +147,15 @@ func clusterOptions(c *Config, r *raw) []*option {
 		urls("initial-advertise-peer-urls", clusterSection, DefaultListenPeerURL, "Peer URLs of this member to advertise to the other members.", &c.AdvertisePeerURLs),
 		urls("advertise-client-urls", clusterSection, DefaultListenClientURL, "Client URLs of this member to advertise to clients and other members.", &c.AdvertiseClientURLs),
 		initialClusterOption(c, r),
-		choice("initial-cluster-state", clusterSection, "'new' to found a cluster, 'existing' to join one.", &c.InitialClusterState, ClusterNew, ClusterExisting),
+		choice("initial-cluster-state", clusterSection, "'new' to bootstrap a cluster, 'existing' to join one.", &c.InitialClusterState, ClusterNew, ClusterExisting),
 		text("initial-cluster-token", clusterSection, DefaultInitialClusterToken, "Token that distinguishes clusters whose members have the same addresses.", &c.InitialClusterToken),
 		truth("strict-reconfig-check", clusterSection, true, "Reject membership changes that would cost the cluster its quorum.", &c.StrictReconfigCheck),
 		whole("max-learners", clusterSection, "1", "Maximum number of learners in the cluster.", &c.MaxLearners),
 		upkeepOnly(truth("rebuild-from-peers", clusterSection, false,
-			"If this member's database is damaged or missing, or differs from the majority, copy it from another "+
-				"member. The member keeps its log, its vote and its ID. A member whose log is lost or damaged is "+
+			"If this member's database is corrupt or missing, or differs from the majority, copy it from another "+
+				"member. The member keeps its WAL, its vote and its ID. A member whose WAL is lost or corrupt is "+
 				"removed from the cluster and added again as a learner, which is promoted once it has caught up. "+
-				"No effect if both the database and the log are intact.", &c.RebuildFromPeers)),
+				"No effect if both the database and the WAL are intact.", &c.RebuildFromPeers)),
 		truth("pre-vote", clusterSection, true, "Before a member starts an election, let it check whether it could win. This keeps members that were disconnected from disrupting the cluster.", &c.PreVote),
 		text("feature-gates", clusterSection, "", "Comma-separated Name=true|false pairs: InitialCorruptCheck, CompactHashCheck, LeaseCheckpoint, LeaseCheckpointPersist, SetMemberLocalAddr, StopGRPCServiceOnDefrag, AllAlpha, AllBeta. FastLeaseKeepAlive, PriorityRequest and TxnModeWriteWithSharedBuffer are accepted but have no effect.", &r.gates),
 	}
@@ -221,8 +221,8 @@ func tuningOptions(c *Config, r *raw) []*option {
 			set: func(text string) error { c.BackendFreelistArray = strings.ToLower(text) == "array"; return nil }},
 		truth("memory-mlock", tuningSection, false, "Lock the pages of the database in memory, so that they are not swapped out.", &c.MemoryMlock),
 		span("watch-progress-notify-interval", tuningSection, DefaultWatchProgressInterval, "Interval between progress notifications for idle watches, at least 100ms.", &c.WatchProgressNotifyInterval),
-		truth("force-new-cluster", unsafeSection, false, "Start a new cluster of one member with the data of this one. Use it only after the other members are lost for good: none of them may run any more. It has no effect on a member whose cluster has a running majority. Remove it after it has acted.", &c.ForceNewCluster),
-		truth("unsafe-no-fsync", unsafeSection, false, "Do not sync files to the disk. A power failure loses acknowledged writes.", &c.UnsafeNoFsync),
+		truth("force-new-cluster", unsafeSection, false, "Start a new cluster of one member with the data of this one. Use it only after the other members are lost for good: none of them may run any more. It has no effect on a member whose cluster has quorum. Remove it after it has acted.", &c.ForceNewCluster),
+		truth("unsafe-no-fsync", unsafeSection, false, "Do not fsync files. A power failure loses acknowledged writes.", &c.UnsafeNoFsync),
 		likeOption(c),
 	}
 }

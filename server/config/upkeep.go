@@ -87,7 +87,7 @@ func scheduleOptions(c *Config) []*option {
 		span("upkeep-check-interval", upkeepSection, preset.CheckInterval,
 			"Interval at which the data of all members is checked and compared. A member whose data differs "+
 				"rebuilds itself, or raises the CORRUPT alarm. 0 disables this.", &u.CheckInterval),
-		size("upkeep-keep-log-bytes", upkeepSection, "0", "Maximum size of the log that is kept on disk for members that are down. When they return, they catch up from this log instead of receiving the whole database. 0 means a quarter more than the database. A negative number keeps no log for them.", &u.KeepLogBytes),
+		size("upkeep-keep-log-bytes", upkeepSection, "0", "Maximum size of the WAL that is kept on disk for members that are down. When they return, they catch up from the WAL instead of receiving the whole database. 0 means a quarter more than the database. A negative number keeps no WAL for them.", &u.KeepLogBytes),
 	}
 	options = append(options, backupOptions(u, preset)...)
 	for _, o := range options {

@@ -11,5 +11,8 @@
 // raised for it. If m1 did not answer, neither m0 nor m2 would have a majority. This is a tie, and the alarm is then raised for member 0. A
 // binary search between revisions 20 and 70 finds the first revision at which the two histories differ (see Search).
 //
+// If a compaction at the compared revision leaves no key, the hash of a member depends on whether it has applied this
+// compaction, as in etcd. A member with another hash then counts as not compared, and gets no alarm.
+//
 // Hashing reads a consistent view of the database, a few pages at a time. It holds no lock that requests need.
 package integrity

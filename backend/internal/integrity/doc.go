@@ -18,7 +18,13 @@
 //	    it, and all changes soon after the start. Changes that no checkpoint covers are accepted.
 //	 3. Yes, if the store has accepted changes.
 //
-// Accepted data gets its checksums from the file, so only a comparison with other members can confirm it.
+// Accepted data gets its checksums from the file, so only a comparison with other members can confirm it. Until then,
+// members with such data, or with a copy that was not compared yet, cannot outvote a member whose checksums confirm
+// its data: this counts as a tie.
+//
+// The store writes a checkpoint at each clean stop, and after 100,000 changes or more. It keeps the previous one if the
+// new one needs more than a quarter of the free disk space. If a compaction has passed the last checkpoint, a start
+// after a crash finds wrong changes, but not lost ones.
 //
 // From then on, each commit updates the Sums, and the store supplies an Expectation for the changes. A Scrubber
 // compares the file with both: on request, during each copy and each snapshot, and before a small file is sealed.

@@ -30,9 +30,9 @@ func newCheck(a *app) *cobra.Command {
 		Use:         "check <file or directory>",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{takesPath: "yes"},
-		Short:       "Checks a member's files, or a snapshot, for damage",
-		Long: `Checks a file for damage and prints each problem on a line. It checks the pages
-and records of a database, the checksum of a snapshot, the records of a log
+		Short:       "Checks a member's files, or a snapshot, for corruption",
+		Long: `Checks a file for corruption, with one line per problem. It checks the pages
+and records of a database, the checksum of a snapshot, the records of a WAL
 segment (.wal), .snap files, and a member's small files such as lineage.json.
 For a directory, such as a member's data directory, it checks all of these
 files, except for the temporary files of a member or a restore that was

@@ -21,9 +21,9 @@ func newInspectLog(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "log",
 		Args:  cobra.NoArgs,
-		Short: "Shows the entries of a member's log and the revisions they created",
-		Long: `Shows entries of a member's log with their requests and the revisions that these
-created. It also shows the files of the log, and how many entries a restart
+		Short: "Shows the entries of a member's WAL and the revisions they created",
+		Long: `Shows entries of a member's WAL with their requests and the revisions that these
+created. It also shows the WAL files, and how many entries a restart
 would replay. Values and passwords are omitted. The revision is "-" if a request
 created none, and "?" if it is unknown. Only a running member knows revisions,
 for the latest entries that it has applied since its start.
@@ -56,7 +56,7 @@ type stoppedLog struct {
 
 func (s *stoppedLog) register(cmd *cobra.Command) {
 	s.stopped.register(cmd)
-	cmd.Flags().StringVar(&s.walDir, "wal-dir", "", "directory of the log, if not inside --data-dir")
+	cmd.Flags().StringVar(&s.walDir, "wal-dir", "", "directory of the WAL, if not inside --data-dir")
 	cmd.Flags().Lookup("data-dir").Usage = "inspect the data directory of a stopped member instead of a running member"
 }
 

@@ -17,7 +17,7 @@ func newMaintenanceCheck(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check", Short: "Compares the members' histories and reports members that differ", Args: cobra.NoArgs,
 		Long: `Compares the members' histories, users, roles, leases and member lists now, by
-hash. The command fails if a member differs, is damaged or cannot be compared.
+hash. The command fails if a member differs, is corrupt or cannot be compared.
 With --join or --rebuild-from-peers, a member that differs from the majority
 rebuilds itself. Otherwise the CORRUPT alarm is raised for it, and
 "maintenance rebuild" repairs it.`,

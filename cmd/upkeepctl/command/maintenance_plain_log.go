@@ -11,8 +11,8 @@ import (
 func newMaintenancePlainLog(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plain-log",
-		Short: "Controls whether the log has only entries that etcd understands",
-		Long: `Controls whether the log is plain. A plain log has only entries that etcd
+		Short: "Restricts the Raft log to entries that etcd understands",
+		Long: `Controls whether the Raft log is plain. A plain log has only entries that etcd
 understands, so that members can be changed back to etcd. "maintenance status"
 shows whether the log is plain.`,
 	}

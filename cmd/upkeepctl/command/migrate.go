@@ -25,15 +25,15 @@ func newMigrate(a *app) *cobra.Command {
 		Short: "Converts the data directory of a stopped member for use by etcd",
 		Long: `Converts the data directory of a stopped member, so that the target version of
 etcd can start from it. It applies all entries that are known to be committed to
-the database, and replaces the log with a new one that starts after them. To
+the database, and replaces the WAL with a new one that starts after them. To
 convert a cluster, stop all members and convert the directory of each.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&options.DataDir, "data-dir", "", "data directory of the stopped member")
-	f.StringVar(&options.WALDir, "wal-dir", "", "directory of the log, if not inside the data directory")
+	f.StringVar(&options.WALDir, "wal-dir", "", "directory of the WAL, if not inside the data directory")
 	f.StringVar(&target, "target-version", "3.7", "target version of etcd, 3.5 to 3.7")
 	f.BoolVar(&options.Force, "force", false,
-		"drop entries at the end of the log that etcd cannot read, even if they may have been acknowledged")
+		"drop entries at the end of the WAL that etcd cannot read, even if they may have been acknowledged")
 	lockTimeout(cmd, &lock)
 	_ = cmd.MarkFlagRequired("data-dir")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

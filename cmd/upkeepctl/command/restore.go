@@ -62,7 +62,7 @@ func newRestoreFlags(cmd *cobra.Command) *restoreFlags {
 	r := &restoreFlags{}
 	f, o := cmd.Flags(), &r.given
 	f.StringVar(&o.DataDir, "data-dir", "", "data directory to create (default: <name>.etcd)")
-	f.StringVar(&o.WALDir, "wal-dir", "", "directory of the log, if not inside the data directory")
+	f.StringVar(&o.WALDir, "wal-dir", "", "directory of the WAL, if not inside the data directory")
 	f.StringVar(&o.Name, "name", "default", "name of the member")
 	f.StringVar(&o.InitialCluster, "initial-cluster", "default=http://localhost:2380", "members of the new cluster")
 	f.StringVar(&o.InitialClusterToken, "initial-cluster-token", "etcd-cluster", "token from which the IDs are derived")

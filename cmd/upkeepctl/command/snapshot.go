@@ -31,7 +31,7 @@ func newSnapshot(a *app) *cobra.Command {
 		Example: fmt.Sprintf(`  # Save a snapshot of one member
   %[1]s --endpoints=127.0.0.1:2379 snapshot save /backup/monday.db
 
-  # Show the contents of the snapshot, and check it for damage
+  # Show the contents of the snapshot, and check it for corruption
   %[1]s snapshot status /backup/monday.db -w table
   %[1]s snapshot verify /backup/monday.db
 
@@ -247,7 +247,7 @@ func newSnapshotVerify(a *app) *cobra.Command {
 	var options snapshot.FileOptions
 	cmd := &cobra.Command{
 		Use:   "verify <filename>",
-		Short: "Checks a whole snapshot file for damage",
+		Short: "Checks a whole snapshot file for corruption",
 		Long: `Compares the contents of a snapshot file with the SHA-256 hash at its end, and
 checks the page structure of the database.`,
 	}

@@ -15,6 +15,29 @@
 // just replaced such a program, learns the lineage from the members that accept it; see selfcheck.Checker.LearnLineage.
 //
 // The lineage is stored in a file of each member, and not in the replicated state. Programs that do not know it could not keep it there.
+//
+// # Limits
+//
+// A split brain remains possible in these cases:
+//
+//   - Both of two voters restart with a new --force-new-cluster while they are partitioned. Both are then forced.
+//   - A held member restarts while it is partitioned from the whole forced cluster. It accepts writes until it reaches
+//     a member of that cluster that has quorum.
+//   - The forced member answers later than the one second for which a starting member waits. Both sides report this.
+//   - A member has lost lineage.json, and takes the side of the first member that accepts it. If the file was deleted,
+//     a forgotten --force-new-cluster also counts as new.
+//   - All running members have missed a change of the voters. --force-new-cluster-on counts only the voters that they
+//     know, so it may act although a quorum still has its disks.
+//
+// It may go unreported if the forced cluster has lost the forced member and has moved to new addresses, if the forced
+// member had no data and its flags named no other member, or if two members were each restored as a cluster of one.
+//
+// In two cases, the wrong side yields:
+//
+//   - A restored member is forced, and the same snapshot is restored again. The forced cluster holds the new one, and
+//     the advice names a running member for removal, which may be refused.
+//   - A member that was left behind joins the forced cluster once that has the addresses of most of its other voters.
+//     This is wrong if it has missed the addition of voters, and none of these answers. It sets its data aside.
 package lineage
 
 import (
