@@ -103,6 +103,9 @@ func retentionRemark(before, after *schedulepb.Policy, f *schedulepb.Figures) st
 	switch old, keep := room.RetentionUnder(before, f), room.RetentionUnder(after, f); {
 	case old.Enabled() && !keep.Enabled():
 		return "Warning: automatic compaction has stopped. Unless clients compact, the history will fill the database."
+	case !room.SetsRetention(after) && keep != old && (keep.Revisions > 0 || keep.Period < old.Period):
+		return fmt.Sprintf("Warning: --auto-compaction-retention=%s applies again, so older history is compacted.",
+			keep.String())
 	case old.Period == 0 && keep.Period > 0:
 		return fmt.Sprintf("The history that was written without a retention time counts as new, so it is compacted "+
 			"in %s. The status warns if the file fills up before then.", keep.String())

@@ -11,8 +11,8 @@ func accessMutations() []mutation {
 	}, {
 		what:    "TLS: revoked certificates are accepted",
 		pkg:     "server/tlsconfig",
-		old:     "if err := list.check(state.PeerCertificates); err != nil {",
-		mutated: "if err := list.check(nil); err != nil {",
+		old:     "lists.check(state.PeerCertificates)",
+		mutated: "lists.check(nil)",
 		tests:   []suite{{"server/tlsconfig", "TestWhoMayConnect"}},
 	}, {
 		what:    "TLS: the names in certificates are not checked",

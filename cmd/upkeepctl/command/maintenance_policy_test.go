@@ -94,7 +94,7 @@ func TestRetentionOfThePolicy(t *testing.T) {
 		}
 		mustSay(t, paste(t, c, prints(t, c, "maintenance pause")), "automatic compaction has stopped")
 		keeps(20, 39, 43)
-		prints(t, c, "maintenance policy reset")
+		prints(t, c, "maintenance policy reset", "--auto-compaction-retention=2 applies again")
 		keeps(6, 2, 7)
 	})
 }

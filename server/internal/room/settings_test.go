@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/upkeep-kv/upkeep/tests/virtual"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 func TestQuotaUnderAPolicy(t *testing.T) {
