@@ -19,7 +19,24 @@ func (b *listedBranch) had(earlier *listedBranch, m *Manifest) bool {
 
 // succeeds reports whether b has taken the place of another branch, which has added nothing since b began.
 func (b *listedBranch) succeeds(other *listedBranch) bool {
-	return b.Number > other.Number && b.had(other, other.head)
+	return b.Number > other.Number && b.had(other, other.head) && (other.isEarlier() || !other.unreadableSince(b))
+}
+
+// unreadableSince reports whether the last backup of b is unreadable, and was taken after another branch began. Such a
+// backup has no index, but its name has the time.
+func (b *listedBranch) unreadableSince(other *listedBranch) bool {
+	began := other.Began
+	if began.IsZero() {
+		began = other.backups[0].TakenAt
+	}
+	return b.last() != b.head && b.last().TakenAt.After(began)
+}
+
+// continues reports whether b descends from other and succeeds it, and so does each branch between them.
+func (t tree) continues(b, other *listedBranch) bool {
+	return b.descendsFrom(other.Name) && b.succeeds(other) && !slices.ContainsFunc(t, func(between *listedBranch) bool {
+		return b.descendsFrom(between.Name) && between.descendsFrom(other.Name) && !between.succeeds(other)
+	})
 }
 
 // descendsFrom reports whether b has started with data of the branch with the given name.
@@ -82,9 +99,14 @@ func (t tree) offered() tree {
 		return t
 	}
 	// Outlasted copies go first. They were no recoveries, so they have not taken the place of any other branch.
-	return readable.without(func(b, other *listedBranch) bool {
+	left := readable.without(func(b, other *listedBranch) bool {
 		return t.isOriginal(b, other) && !other.succeeds(b) && b.outlasts(other)
-	}).tips()
+	})
+	if tips := left.tips(); len(tips) == 1 {
+		return tips
+	}
+	// Any of the tips may be a drill, so it stands only for the branches that it continues.
+	return left.without(left.continues)
 }
 
 // isNewest reports whether a restore takes b without asking.
@@ -99,10 +121,7 @@ func (t tree) owned(b *listedBranch, now time.Time) []*Manifest {
 		f, _ := b.fork(other.Name)
 		// This is stricter than succeeds, which assumes that the branch of an earlier release has ended.
 		ended := other.head == nil || other.head.Index <= f.Index
-		if last := other.last(); last != other.head && last.TakenAt.After(b.Began) {
-			ended = false // an unreadable manifest has no index, but its name has the time
-		}
-		if f.Own || inherits && ended {
+		if f.Own || inherits && ended && !other.unreadableSince(b) {
 			foreign := func(m *Manifest) bool { return m.ToRevision > f.Revision }
 			backups = append(backups, slices.DeleteFunc(slices.Clone(other.backups), foreign)...)
 		}

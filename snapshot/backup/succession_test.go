@@ -72,6 +72,25 @@ func (w *world) asks(a, b *modelCluster) {
 	}
 }
 
+// offers fails unless a member's restore asks for exactly these clusters, and accepts each answer.
+func (w *world) offers(clusters ...*modelCluster) {
+	w.t.Helper()
+	err := w.choose("")
+	for _, c := range clusters {
+		if !errors.Is(err, backup.ErrOtherCluster) || !strings.Contains(err.Error(), "--choice "+w.last(c).ID) ||
+			strings.Count(err.Error(), "--choice") != len(clusters) {
+			w.t.Fatalf("a restore returns %v, want %s among %d choices", err, w.last(c).ID, len(clusters))
+		}
+		must(w.t, w.choose(w.last(c).ID))
+	}
+}
+
+// choose plans the restore of a member whose setting has the given ID.
+func (w *world) choose(id string) error {
+	_, err := w.repository.PlanRestore(w.t.Context(), backup.Target{Backup: id, Setting: "--choice"})
+	return err
+}
+
 func (w *world) toVerify() []*backup.Manifest {
 	inventory, err := w.repository.List(w.t.Context())
 	must(w.t, err)
@@ -264,6 +283,46 @@ func TestUnreadableBackupShowsThatTheOriginalWentOn(t *testing.T) {
 	staging := w.startCopy(production)
 	w.days(1, production)
 	must(t, os.Truncate(filepath.Join(w.dir, w.last(production).ID+".json"), 9))
+	w.last(production).unreadable = true
+	w.offers(production, staging)
 	w.days(8, staging)
+	w.offers(production, staging)
 	w.keeps(production, 3)
+	w.days(2, production)
+	w.gives(production)
+}
+
+func TestDrillOfStagingDoesNotHideProduction(t *testing.T) {
+	w, production := inProduction(t)
+	staging := w.startCopy(production)
+	w.days(1, production, staging)
+	drill := w.startCopy(staging)
+	w.days(1, staging)
+	w.offers(production, staging, drill)
+}
+
+// The manifests would be the same if the first copy were staging, and the second one a recovery that has died.
+func TestSecondCopyOfALostClusterStaysUntilItIsDropped(t *testing.T) {
+	w, production := inProduction(t)
+	recovered := w.startCopy(production)
+	w.days(1, recovered)
+	drill := w.startCopy(production)
+	w.days(10, recovered)
+	w.asks(recovered, drill)
+	_, err := w.repository.Drop(t.Context(), drill.memory.Branch.Name, backup.DropOptions{})
+	must(t, err)
+	w.gives(recovered)
+}
+
+// The manifests would be the same if the drill were a recovery, and the setting had remained from it.
+func TestSettingAfterADrillIsRefusedWithACure(t *testing.T) {
+	w, production := inProduction(t)
+	label := w.startCopy(production).memory.Branch.Name[:6]
+	err := w.choose(w.last(production).ID)
+	if err == nil || !strings.Contains(err.Error(), "backup drop --repository "+w.dir+" --force "+label) {
+		t.Fatalf("the restore returns %v", err)
+	}
+	_, err = w.repository.Drop(t.Context(), label, backup.DropOptions{Force: true})
+	must(t, err)
+	must(t, w.choose(w.last(production).ID))
 }
