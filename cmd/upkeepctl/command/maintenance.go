@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -74,15 +76,21 @@ func explain(client *clientv3.Client, err error) error {
 	return err
 }
 
-// problemOf returns the most severe problem that a member reports, or "" if there is none or the member runs etcd.
+// obstacle matches the problems that can delay or fail a call. The status of every release has them only as text, along
+// with warnings, such as those about backups.
+var obstacle = regexp.MustCompile(`^(there are two clusters|there is no leader|the (database|disk) of |writes )` +
+	`|: check whether its disk hangs| log entries behind: `)
+
+// problemOf returns the most severe obstacle that a member reports, or "" if there is none or the member runs etcd.
 func problemOf(client *clientv3.Client) string {
 	ctx, cancel := context.WithTimeout(context.Background(), explainPatience)
 	defer cancel()
 	r, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).Status(ctx, &upkeeppb.StatusRequest{})
-	if err != nil || len(r.Problems) == 0 {
+	at := slices.IndexFunc(r.GetProblems(), obstacle.MatchString)
+	if err != nil || at < 0 {
 		return ""
 	}
-	return r.Problems[0]
+	return r.Problems[at]
 }
 
 // askMember calls fn with a client, within the command timeout.

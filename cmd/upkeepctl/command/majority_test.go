@@ -27,7 +27,8 @@ func (l lonely) Status(context.Context, *upkeeppb.StatusRequest) (*upkeeppb.Stat
 	case l.asked <- struct{}{}:
 	default:
 	}
-	return &upkeeppb.StatusResponse{Problems: []string{missingMajority}}, nil
+	const unrelated = "a restore from /backups would ask which cluster is meant: this cluster writes branch 5f0c81"
+	return &upkeeppb.StatusResponse{Problems: []string{unrelated, missingMajority}}, nil
 }
 
 func (lonely) Limits(ctx context.Context, _ *upkeeppb.LimitsRequest) (*upkeeppb.LimitsResponse, error) {
