@@ -103,7 +103,7 @@ func walk(t *testing.T, members int, ctlPath string) {
 	wait.Until(t, "the commit of the values", func() bool { return largestFile(t, c) > quotaBytes/2 })
 	before := largestFile(t, c)
 	expect(t, "endpoint status", ctl.run("endpoint", "status", "-w", "table"), `(?s)DB SIZE.*alarm:NOSPACE`)
-	expect(t, "alarm list", ctl.run("alarm", "list"), `^memberID:\d+ alarm:NOSPACE`)
+	expect(t, "alarm list", ctl.run("alarm", "list"), `^memberID:\d+ +alarm:NOSPACE`)
 	for _, m := range c.Members {
 		one := tool{t, ctlPath, m.ClientURL}
 		one.fails(noSpace, "put", "more", "x")
