@@ -84,6 +84,7 @@ func TestHangingLogSendsClientsOn(t *testing.T) {
 				}
 				expectPuts(t, client)
 				_, _ = client.Grant(t.Context(), 60) // the lists show a failure
+				time.Sleep(time.Second)              // the list is not linearizable
 				for range 3 {
 					if list, err := client.Leases(t.Context()); err != nil || len(list.Leases) != 1 {
 						t.Errorf("the leases are %v, %v", list, err)
