@@ -356,7 +356,8 @@ func TestSlowLeaderHandsOver(t *testing.T) {
 		pause               time.Duration
 		moves               bool
 	}{
-		{"too slow", 100 << 10, 0, 200, 1 << 10, 0, true},
+		// One value fills the window, so each sync takes 0.75 s. From a second on, the leader would be overtaken.
+		{"too slow", 400 << 10, 0, 1, 300 << 10, 100 * time.Millisecond, true},
 		{"a little slow", 1 << 20, 0, 1, 200 << 10, 400 * time.Millisecond, false},
 		{"all are too slow", 100 << 10, 100 << 10, 200, 1 << 10, 0, false},
 	} {
