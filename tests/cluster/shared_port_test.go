@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 The connection of net/http has no method that sends a ping.
+
 package cluster_test
 
 import (
