@@ -90,7 +90,7 @@ func (w *workspace) setEngine() (err error) {
 	s := &w.config.Engine
 	s.Speed, s.StrictLeases, s.Seed = w.speed, w.strictLeases, w.seed
 	if w.demo {
-		s.Load = shop.Run
+		s.LoadByMember = shop.Run
 	}
 	if s.LongestAdvance, err = longestAdvance(); err != nil || !w.forProgram() {
 		return err

@@ -6,13 +6,17 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// startLoad runs Settings.Load until the cluster ends. Only goroutines of the bubble may call it.
+// startLoad runs the load of the settings until the cluster ends. Only goroutines of the bubble may call it.
 func (c *Cluster) startLoad() {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		c.settings.Load(ctx, c.clientOfLoad)
+		if load := c.settings.LoadByMember; load != nil {
+			load(ctx, c.clientOfLoad)
+		} else {
+			c.settings.Load(ctx, c.fleet.Client)
+		}
 	}()
 	endMembers := c.end
 	c.end = func() error {

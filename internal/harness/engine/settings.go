@@ -52,8 +52,11 @@ type Settings struct {
 	// Report receives elections, alarms and maintenance as they happen. It may be nil.
 	Report func(history.Report)
 	// Load runs in virtual time from the start of the cluster until ctx ends. It may be nil. The function client
-	// returns a client of the member with a number, or of another one if that member is down.
-	Load func(ctx context.Context, client func(number int) *clientv3.Client)
+	// returns a client for one request, because members come and go.
+	Load func(ctx context.Context, client func() *clientv3.Client)
+	// LoadByMember replaces Load, if it is not nil. Its function client returns a client of the member with a number,
+	// or of another one if that member is down.
+	LoadByMember func(ctx context.Context, client func(number int) *clientv3.Client)
 	// DataDir is an existing directory. Close does not delete it.
 	DataDir string
 	// BeginAtOnce makes Start and "reset" return without waiting for the next heartbeat of virtual members.

@@ -76,7 +76,7 @@ func Start(s Settings) (*Cluster, error) {
 		if err = c.found(context.Background()); err == nil {
 			c.beginTest(context.Background())
 		}
-		if err == nil && s.Load != nil {
+		if err == nil && (s.Load != nil || s.LoadByMember != nil) {
 			c.startLoad()
 		}
 	})
