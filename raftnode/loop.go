@@ -214,9 +214,9 @@ func (l *loop) stepPeer(m *raftpb.Message) {
 	l.queues.taken(m)
 	if m.GetType() == raftpb.MsgApp {
 		l.overtaking.noteCommit(m.GetCommit())
-	}
-	if m.GetType() == raftpb.MsgApp && l.isBehind() {
-		return // the leader will repeat the append
+		if l.isBehind() {
+			return // the leader will repeat the append
+		}
 	}
 	l.cfg.report(Event{Kind: Received, Message: m})
 	switch m.GetType() {

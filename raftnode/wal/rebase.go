@@ -21,6 +21,9 @@ func (w *WAL) Rebase(snap *walpb.Snapshot, ents []*raftpb.Entry, hs *raftpb.Hard
 	if err := w.datasync(); err != nil {
 		return err
 	}
+	if err := w.awaitPlace(); err != nil {
+		return err
+	}
 	head := &encoder{crc: w.enc.crc}
 	head.crcRecord()
 	head.record(TypeMetadata, w.metadata, nil)

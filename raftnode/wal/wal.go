@@ -35,8 +35,8 @@ type Options struct {
 	NoSync bool
 	// NoFill does not write zeroes ahead of the log. They only make the syncs of a real disk faster.
 	NoFill bool
-	// InPlace, if not nil, is called with the path of the open segment, after each sync and before a release. While it
-	// returns an error, the log waits as on a full disk.
+	// InPlace, if not nil, is called with the path of the open segment, before a segment is started or released, and
+	// after a sync, unless the last call was within 100 ms. While it returns an error, the log waits as on a full disk.
 	InPlace func(segment string) error
 	// OnWrite is called after each write, on the goroutine that uses the log. It may be nil.
 	OnWrite func(bytes int, d time.Duration)
@@ -113,6 +113,8 @@ type WAL struct {
 	nonce uint64
 	// marked is true if a mark was appended since the last sync.
 	marked bool
+	// seenInPlace is when Options.InPlace last succeeded.
+	seenInPlace time.Time
 	// cramped is true if the last attempt to start a new segment failed.
 	cramped bool
 	// kept and keepBytes are the arguments of the last call of Keep.
@@ -322,7 +324,7 @@ func (w *WAL) datasync() error {
 	if err := w.syncData(w.file, w.unsynced, w.off); err != nil {
 		return w.fail(fmt.Errorf("wal: sync: %w", err))
 	}
-	if err := w.awaitPlace(); err != nil {
+	if err := w.awaitPlaceIfDue(); err != nil {
 		return err
 	}
 	if w.unsynced = w.unsynced[:0]; cap(w.unsynced) > 2*flushBytes {
@@ -358,6 +360,9 @@ func (w *WAL) syncData(file vfs.File, data []byte, end int64) error {
 func (w *WAL) cut() error {
 	w.busy.begin()
 	defer w.busy.end()
+	if err := w.awaitPlace(); err != nil {
+		return err
+	}
 	ready, err := w.prep.take()
 	if err != nil {
 		// The current segment continues to grow, and the next Sync tries again to start a new one.

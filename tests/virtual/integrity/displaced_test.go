@@ -13,6 +13,9 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
+// noticedWithin is the bound in the manual.
+const noticedWithin = 100 * time.Millisecond
+
 func TestDisplacedFilesAcknowledgeNothing(t *testing.T) {
 	for name, pathOf := range map[string]func(*cluster.Member) string{
 		"directory": func(m *cluster.Member) string { return filepath.Dir(filepath.Dir(m.DatabaseFile())) },
@@ -27,6 +30,7 @@ func TestDisplacedFilesAcknowledgeNothing(t *testing.T) {
 				m.Defrag() // the member's own renames do not count
 				path, saved := pathOf(m), filepath.Join(t.TempDir(), "saved.db")
 				move(t, path, path+".old")
+				time.Sleep(noticedWithin)
 				if putSoon(t, m.Client(), "lost") == nil {
 					t.Error("a put was acknowledged")
 				}
@@ -55,6 +59,7 @@ func TestSwappedDirectory(t *testing.T) {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(noticedWithin)
 		hang(t, c, m, 0)
 		expectPuts(t, client)
 		snapshot, err := m.Client().Snapshot(t.Context())
