@@ -122,15 +122,16 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.Stream(context
 // snapshot can use most of one processor. Resting for them would double the duration, and shorten the longest wait of a
 // request by only a few milliseconds.
 func (s *Snapshot) Stream(ctx context.Context, w io.Writer) (written int64, err error) {
-	return s.streamFrom(ctx, w, 0)
+	return s.streamFrom(ctx, w, 0, false)
 }
 
-// WriteFrom writes the snapshot to w, starting at offset.
+// WriteFrom writes the snapshot to w, starting at offset. It is for a state transfer, where w limits the rate according
+// to the load. That also limits the check, so unlike Stream, it does not rest for checks between two writes.
 func (s *Snapshot) WriteFrom(w io.Writer, offset int64) (written int64, err error) {
-	return s.streamFrom(context.Background(), w, offset)
+	return s.streamFrom(context.Background(), w, offset, true)
 }
 
-func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64) (written int64, err error) {
+func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64, throttled bool) (written int64, err error) {
 	job := s.b.cfg.Pace.Start(streamSizes)
 	defer job.Close()
 	// For a small file, allocating a large buffer would take longer than the reads that it saves.
@@ -140,7 +141,7 @@ func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64) (writt
 	}
 	for at < s.size {
 		piece := buffer[:min(int64(job.Size()), int64(len(buffer)), s.size-at)]
-		if err := s.readChecked(ctx, job, piece, at); err != nil {
+		if err := s.readChecked(ctx, job, piece, at, throttled); err != nil {
 			return written, err
 		}
 		began := time.Now()
@@ -164,8 +165,8 @@ func (s *Snapshot) streamFrom(ctx context.Context, w io.Writer, at int64) (writt
 const checkLagBytes = LargeBytes
 
 // readChecked reads a part of the snapshot, and lets the check follow. It returns the last part only after the check is
-// complete, so no receiver gets all of a damaged snapshot.
-func (s *Snapshot) readChecked(ctx context.Context, job *pace.Job, p []byte, offset int64) error {
+// complete, so no receiver gets all of a damaged snapshot. throttled means that the caller limits its rate.
+func (s *Snapshot) readChecked(ctx context.Context, job *pace.Job, p []byte, offset int64, throttled bool) error {
 	if err := s.readAt(p, offset); err != nil {
 		return err
 	}
@@ -175,7 +176,12 @@ func (s *Snapshot) readChecked(ctx context.Context, job *pace.Job, p []byte, off
 		goal = math.MaxInt64
 	}
 	for {
-		if reached, err := s.checkPiece(goal, max(len(p), integrity.PieceSizes.Busy)); reached || err != nil {
+		began := time.Now()
+		reached, err := s.checkPiece(goal, max(len(p), integrity.PieceSizes.Busy))
+		if throttled && end < s.size {
+			job.Waited(time.Since(began))
+		}
+		if reached || err != nil {
 			return err
 		}
 		if err := job.Rest(ctx); err != nil {

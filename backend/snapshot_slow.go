@@ -96,7 +96,7 @@ func (s *Snapshot) copyImage(ctx context.Context, debt *pace.Debt) (_ *os.File, 
 	buffer := make([]byte, copySizes.Most)
 	for at := int64(0); err == nil && at < s.size; {
 		piece := buffer[:min(int64(job.Size()), s.size-at)]
-		if err = s.readChecked(ctx, job, piece, at); err != nil {
+		if err = s.readChecked(ctx, job, piece, at, false); err != nil {
 			break
 		}
 		if _, err = file.WriteAt(piece, at); err != nil {
