@@ -123,7 +123,7 @@ func memberOptions(c *Config, r *raw) []*option {
 	return []*option{
 		text("name", memberSection, DefaultName, "Human-readable name of this member.", &c.Name),
 		file("data-dir", memberSection, "${name}.etcd", "Path to the data directory.", &c.DataDir),
-		file("wal-dir", memberSection, "", "Path to a separate directory for the write-ahead log.", &c.WALDir),
+		file("wal-dir", memberSection, "", "Path to a separate directory for the write-ahead log (WAL).", &c.WALDir),
 		urls("listen-peer-urls", memberSection, DefaultListenPeerURL, "URLs to listen on for other members.", &c.ListenPeerURLs),
 		urls("listen-client-urls", memberSection, DefaultListenClientURL,
 			"URLs to listen on for clients: gRPC, and HTTP unless --listen-client-http-urls is set.", &c.ListenClientURLs),
@@ -174,7 +174,9 @@ func maintenanceOptions(c *Config, r *raw) []*option {
 		span("compaction-sleep-interval", upkeepSection, 0,
 			"Pause of a compaction after each batch. With 0, it pauses only while there are requests.",
 			&c.CompactionSleepInterval),
-		span("corrupt-check-time", upkeepSection, 0, "Interval at which the leader compares the histories of all members. 0 disables this.", &c.CorruptCheckTime),
+		span("corrupt-check-time", upkeepSection, 0,
+			"Interval between corruption checks, in which the leader compares the histories of all members. "+
+				"0 disables them.", &c.CorruptCheckTime),
 		span("compact-hash-check-time", upkeepSection, DefaultCompactHashCheckTime, "Interval at which the leader compares the hashes that the members compute during compactions. Requires the feature gate CompactHashCheck.", &c.CompactHashCheckTime),
 		span("downgrade-check-time", upkeepSection, DefaultDowngradeCheckTime, "Time after which a member logs that it is ready for a downgrade, once the cluster version has reached the target. 0 disables the log line.", &c.DowngradeCheckTime),
 		whole("bootstrap-defrag-threshold-megabytes", upkeepSection, "0", "Defragment the database at the start if this frees at least this many MiB. 0 disables this.", &c.BootstrapDefragThresholdMBytes),
@@ -182,7 +184,7 @@ func maintenanceOptions(c *Config, r *raw) []*option {
 		whole("snapshot-catchup-entries", upkeepSection, strconv.Itoa(DefaultSnapshotCatchUpEntries), "Maximum number of log entries to keep in memory for followers that lack them.", &c.SnapshotCatchUpEntries),
 		whole("max-snapshots", upkeepSection, "5", "Maximum number of raft snapshot files to keep. 0 keeps all.", &c.MaxSnapshots),
 		whole("max-wals", upkeepSection, "5",
-			"Number of log files to keep. More stay while this member or another one needs them. 0 keeps all.",
+			"Number of WAL files to keep. More stay while this member or another one needs them. 0 keeps all.",
 			&c.MaxWALs),
 	}
 }
@@ -214,7 +216,10 @@ func tuningOptions(c *Config, r *raw) []*option {
 		milliseconds("election-timeout", DefaultElectionTimeout, "Time without a heartbeat after which a follower starts an election, in milliseconds. At least five times --heartbeat-interval.", &c.ElectionTimeout),
 		truth("initial-election-tick-advance", tuningSection, true, "After a restart, start the first election sooner.", &c.InitialElectionTickAdvance),
 		upkeepOnly(truth("coalesce-proposals", tuningSection, true, "Let requests that wait at the same time share one log entry. If off, etcd's tools can read every entry.", &c.CoalesceProposals)),
-		upkeepOnly(truth("plain-log", tuningSection, false, "Keep entries that etcd does not understand out of the cluster's log, so that members can be changed back to etcd at any time. It is enough to set this on one member. `upkeepctl maintenance plain-log on` does the same without a restart.", &c.PlainLog)),
+		upkeepOnly(truth("plain-log", tuningSection, false,
+			"Keep entries that etcd does not understand out of the Raft log, so that members can be rolled back "+
+				"to etcd at any time. It is enough to set this on one member. "+
+				"`upkeepctl maintenance plain-log on` does the same without a restart.", &c.PlainLog)),
 		span("backend-batch-interval", tuningSection, DefaultBackendBatchInterval, "Maximum time between two commits to the database file.", &c.BackendBatchInterval),
 		whole("backend-batch-limit", tuningSection, strconv.Itoa(DefaultBackendBatchLimit), "Number of operations after which the database file is committed.", &c.BackendBatchLimit),
 		{name: "backend-bbolt-freelist-type", section: tuningSection, preset: "map", usage: "Data structure of the database's free list: 'map' or 'array'.",

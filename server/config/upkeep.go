@@ -75,18 +75,19 @@ func scheduleOptions(c *Config) []*option {
 			"Time window in which members may be defragmented, such as 'Mon-Fri 01:00-05:00 UTC; Sat,Sun 00:00-24:00'. "+
 				"Empty means any time. Requested defragmentations and --auto-recover-nospace ignore it.", &u.Window),
 		span("upkeep-settle", upkeepSection, preset.Settle,
-			"Pause between two maintenance tasks, except for those that make room or end a NOSPACE alarm. "+
+			"Pause between two maintenance tasks, except for those that prevent or end a NOSPACE alarm. "+
 				"The next task starts only if all members are healthy then.", &u.Settle),
 		truth("auto-recover-nospace", upkeepSection, preset.RecoverNoSpace,
 			"Defragment before the quota is reached, so that data which fits raises no NOSPACE alarm. After an alarm, "+
-				"compact, defragment, and lower it once the members are below 90 % of their quota.", &u.RecoverNoSpace),
+				"compact, defragment, and disarm it once the members are below 90 % of their quota.",
+			&u.RecoverNoSpace),
 		whole("upkeep-recover-keep-revisions", upkeepSection, strconv.FormatInt(preset.RecoverKeepRevisions, 10), "Number of revisions that --auto-recover-nospace keeps if --auto-compaction-retention is not set. 0 means that it does not compact.", &u.RecoverKeepRevisions),
 		span("upkeep-min-retention", upkeepSection, 0,
 			"Shortest time to which --auto-recover-nospace may reduce --auto-compaction-retention if the history "+
 				"does not fit into the quota. 0 means that the retention is never reduced.", &u.MinRetention),
 		span("upkeep-check-interval", upkeepSection, preset.CheckInterval,
-			"Interval at which the data of all members is checked and compared. A member whose data differs "+
-				"rebuilds itself, or raises the CORRUPT alarm. 0 disables this.", &u.CheckInterval),
+			"Interval between corruption checks of all members. A member whose data differs "+
+				"rebuilds itself, or raises the CORRUPT alarm. 0 disables the checks.", &u.CheckInterval),
 		size("upkeep-keep-log-bytes", upkeepSection, "0", "Maximum size of the WAL that is kept on disk for members that are down. When they return, they catch up from the WAL instead of receiving the whole database. 0 means a quarter more than the database. A negative number keeps no WAL for them.", &u.KeepLogBytes),
 	}
 	options = append(options, backupOptions(u, preset)...)

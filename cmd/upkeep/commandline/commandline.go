@@ -42,7 +42,7 @@ Without flags, it runs a cluster of one with its data in default.etcd. Flags, en
 	cluster := command("local [command] [flags] [-- flags of every member]", "Run a whole cluster on this machine",
 		"Runs a whole cluster on this machine until you quit, with one process per member. "+
 			"The next run continues with the same data and flags. "+
-			"The command start runs it in the background, where status, logs, env, stop and commands such as "+
+			"The start command runs it in the background, where status, logs, env, stop and commands such as "+
 			"kill reach it. exec runs the command after -- with a new cluster. "+
 			"With --virtual, the members run in one process and in virtual time, for tests.")
 	cluster.ValidArgs = local.Words()

@@ -35,7 +35,7 @@ const usageFormat = `Usage:
 
   upkeep local status | stop | env | logs [MEMBER] | COMMAND
     Show the running cluster, stop it, print the variables for its clients, or
-    print its log. A COMMAND controls the cluster, such as kill leader;
+    print its logs. A COMMAND controls the cluster, such as kill leader;
     upkeep local commands lists them. --data-dir selects the cluster. For put,
     get and the other commands of a client, run upkeepctl.
 
@@ -44,8 +44,8 @@ const usageFormat = `Usage:
     and exit with the status of the command.
 
   upkeep local --virtual [flags] [-- flags of every member]
-    Run a cluster for tests, in one process and in virtual time. The command
-    advance 2h takes about a second. The data is deleted at the end.
+    Run a cluster for tests, in one process and in virtual time. Skipping two
+    hours with advance 2h takes about a second. The data is deleted at the end.
 
   upkeep local --virtual --explore [flags] -- command
     Run a test command again and again, with faults and maintenance at its
@@ -59,7 +59,7 @@ Environment:
 
 Environment, with --json, exec and --explore:
   UPKEEP_RECORD
-    Directory in which the command timeline saves the recording as a web page.
+    Directory in which the timeline command saves the recording as a web page.
   UPKEEP_FAULTS
     Schedule of faults that each test suffers, as --explore reports it.
   UPKEEP_EXPLORE_TEST
@@ -150,7 +150,7 @@ func (o *options) flags() *helptext.Flags {
 		"containers and other machines can reach them.")
 	f.Add("fresh", &o.fresh, "Delete the data of the last run and start a new cluster.")
 	f.Add("from", &o.from, "Start with a copy of the data in a snapshot file, or in the newest backup of a repository. The source is only read. "+
-		"The command reset returns to these data.")
+		"The reset command returns to these data.")
 	f.Add("etcd", o.addProgram, "Run etcd as one member, such as '2=/usr/bin/etcd'. The flag can be repeated. "+
 		"An empty value returns to Upkeep.")
 	f.Add("like", &o.Like, "With 'etcd', the members behave like etcd where it is harder on clients: a defragmentation blocks, a put can be "+
@@ -160,7 +160,7 @@ func (o *options) flags() *helptext.Flags {
 	f.Add("console-port", &o.consolePort, "Port of the console, a web page for browsers on this machine. "+
 		"With 0, the console keeps the port of the last run if it is free, and otherwise selects another one.")
 	f.Add("no-console", &o.noConsole, "Do not serve the console.")
-	f.Add("logs", &o.logs, "Show all logs of the members; at the prompt, the command logs switches this on and off. "+
+	f.Add("logs", &o.logs, "Show all logs of the members; at the prompt, the logs command switches this on and off. "+
 		"With --json, write all logs to standard error.")
 	f.Add("demo", &o.demo, "Run a cluster that maintains itself under a load, in virtual time: an hour passes in five "+
 		"seconds, unless --clock sets another speed.")

@@ -21,11 +21,11 @@ func newInspect(a *app) *cobra.Command {
 		Use:         "inspect [data-dir]",
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: map[string]string{takesPath: "yes"},
-		Short:       "Shows the internal state of a member: key histories, space by prefix, pages, log, raft",
+		Short:       "Shows the internal state of a member: key histories, space by prefix, pages, WAL, Raft",
 		Long: `Shows the internal state of one member without changing anything: that of the
 leader, if --endpoints lists several members. Commands that read a lot of data
-slow down when the member is busy with requests. With only a data directory, it
-lists the contents of that directory.`,
+are throttled while the member is busy with requests. With only a data
+directory, it lists the contents of that directory.`,
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {

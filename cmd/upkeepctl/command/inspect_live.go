@@ -10,10 +10,10 @@ import (
 func newInspectRaft(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "raft",
-		Short: "Shows the raft state of a member, and how far the others lag",
-		Long: `Shows the cluster as one member sees it: the leader, and the log and applied
-index of the queried member. Only the leader also shows how much of the log each
-other member has, so list all members in --endpoints.`,
+		Short: "Shows the Raft state of a member, and how far the others lag",
+		Long: `Shows the cluster as one member sees it: the leader, and the last, commit and
+applied index of the member's Raft log. Only the leader also shows how many
+entries each other member has, so list all members in --endpoints.`,
 	}
 	return followable(a, cmd, &inspectpb.RaftRequest{}, inspectpb.InspectClient.Raft, (*printer.Inspect).Raft)
 }

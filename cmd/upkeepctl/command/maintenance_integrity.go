@@ -15,9 +15,11 @@ import (
 func newMaintenanceCheck(a *app) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "check", Short: "Compares the members' histories and reports members that differ", Args: cobra.NoArgs,
-		Long: `Compares the members' histories, users, roles, leases and member lists now, by
-hash. The command fails if a member differs, is corrupt or cannot be compared.
+		Use: "check", Short: "Runs a corruption check and reports members that differ", Args: cobra.NoArgs,
+		Long: `Runs a corruption check now, which compares hashes of the members' histories,
+users, roles, leases and member lists. The command fails if a member differs,
+is corrupt or cannot be checked.
+
 With --join or --rebuild-from-peers, a member that differs from the majority
 rebuilds itself. Otherwise the CORRUPT alarm is raised for it, and
 "maintenance rebuild" repairs it.`,

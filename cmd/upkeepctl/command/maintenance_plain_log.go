@@ -12,12 +12,13 @@ func newMaintenancePlainLog(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plain-log",
 		Short: "Restricts the Raft log to entries that etcd understands",
-		Long: `Controls whether the Raft log is plain. A plain log has only entries that etcd
-understands, so that members can be changed back to etcd. "maintenance status"
-shows whether the log is plain.`,
+		Long: `Restricts the Raft log to entries that etcd understands, so that members can be
+rolled back to etcd. Upkeep's messages call such a log "plain".
+"maintenance status" shows whether the restriction is in effect.`,
 	}
 	cmd.AddCommand(
-		newPlainLogTo(a, true, "on", "Makes the log plain, and waits until etcd can start on each member's directory"),
+		newPlainLogTo(a, true, "on",
+			"Restricts the Raft log, and waits until etcd can start on each member's data"),
 		newPlainLogTo(a, false, "off", "Allows entries that only Upkeep understands, once no member runs etcd"),
 	)
 	return cmd

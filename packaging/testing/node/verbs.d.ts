@@ -31,7 +31,7 @@ export class Verbs {
   stop(member: Member): Promise<string>;
   /** Stop a member gracefully, and start it again. */
   restart(member: Member): Promise<string>;
-  /** End a member at once, as a crash would. In virtual time this is a power cut: it loses what was not synced. */
+  /** End a member at once, as in a crash. In virtual time, writes since its last fsync are lost. */
   kill(member: Member): Promise<string>;
   /** Suspend a member. */
   pause(member: Member): Promise<string>;
@@ -41,9 +41,9 @@ export class Verbs {
   wipe(member: Member): Promise<string>;
   /** Cause a fault for the next request of a client, for several, or for a share of them. */
   fail(what: 'lost-answer' | 'unavailable' | 'too-many-requests' | 'hang' | 'late' | 'compacted', options?: Duration | { by?: Duration; count?: number; share?: number; prefix?: string; only?: 'reads' | 'writes' | 'compact' | 'defragment' | 'alarm' | 'snapshot'; client?: string; member?: Member }): Promise<string>;
-  /** Cut a member off from the others. Clients still reach it. */
+  /** Partition a member from its peers. Clients still reach it. */
   cut(member: Member): Promise<string>;
-  /** End the cut of one member. */
+  /** Heal the partition of one member. */
   join(member: Member): Promise<string>;
   /** End all faults of the network, also those between clients and members. */
   heal(): Promise<string>;
@@ -53,19 +53,19 @@ export class Verbs {
   narrowLink(member: Member, rate: number): Promise<string>;
   /** Break the connections between two members. They connect again. */
   loseMessages(member: Member, to: Member): Promise<string>;
-  /** Set how long each message of raft is under way. */
+  /** Set how long each Raft message is in flight. */
   messageDelay(by: Duration): Promise<string>;
-  /** Let a message that is under way take longer. */
+  /** Delay a message that is in flight. */
   delay(message: number, by: Duration): Promise<string>;
-  /** Lose a message that is under way. */
+  /** Drop a message that is in flight. */
   drop(message: number): Promise<string>;
   /** Leave no free space on a member's disk. */
   fillDisk(member: Member): Promise<string>;
   /** Free the space again. */
   emptyDisk(member: Member): Promise<string>;
-  /** Delay every sync of a member's disk; 0s ends it. */
+  /** Delay every fsync on a member's disk; 0s ends it. */
   slowDisk(member: Member, by: Duration): Promise<string>;
-  /** Flip a bit in a value in a member's database. */
+  /** Corrupt a member's database: flip a bit in a value. */
   damage(member: Member): Promise<string>;
   /** Set a member's wall clock ahead, or back with a negative duration. Maintenance, backups, certificates, JWTs and logs follow it; leases and elections do not. */
   setClock(member: Member, by: Duration): Promise<string>;
@@ -77,9 +77,9 @@ export class Verbs {
   remove(member: Member): Promise<string>;
   /** Transfer leadership to a member. */
   lead(member: Member): Promise<string>;
-  /** Raise an alarm, as a full or damaged member would. */
+  /** Raise an alarm, as a full or corrupt member would. */
   alarm(what: 'nospace' | 'corrupt', options?: Member | { member?: Member }): Promise<string>;
-  /** Lower all alarms. */
+  /** Disarm all alarms. */
   disarm(): Promise<string>;
   /** Compact the history up to a revision, or up to the current one. */
   compact(options?: number | { revision?: number }): Promise<string>;

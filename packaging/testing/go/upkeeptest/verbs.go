@@ -74,7 +74,7 @@ func (c *Cluster) Restart(member string) string {
 	return c.send("restart", nil, Option{"member", member})
 }
 
-// Kill sends the command kill. End a member at once, as a crash would. In virtual time this is a power cut: it loses what was not synced.
+// Kill sends the command kill. End a member at once, as in a crash. In virtual time, writes since its last fsync are lost.
 func (c *Cluster) Kill(member string) string {
 	c.t.Helper()
 	return c.send("kill", nil, Option{"member", member})
@@ -106,13 +106,13 @@ func (c *Cluster) Fail(what string, options ...Option) string {
 	return c.send("fail", options, Option{"what", what})
 }
 
-// Cut sends the command cut. Cut a member off from the others. Clients still reach it.
+// Cut sends the command cut. Partition a member from its peers. Clients still reach it.
 func (c *Cluster) Cut(member string) string {
 	c.t.Helper()
 	return c.send("cut", nil, Option{"member", member})
 }
 
-// Join sends the command join. End the cut of one member.
+// Join sends the command join. Heal the partition of one member.
 func (c *Cluster) Join(member string) string {
 	c.t.Helper()
 	return c.send("join", nil, Option{"member", member})
@@ -142,19 +142,19 @@ func (c *Cluster) LoseMessages(member string, to string) string {
 	return c.send("lose-messages", nil, Option{"member", member}, Option{"to", to})
 }
 
-// MessageDelay sends the command message-delay. Set how long each message of raft is under way.
+// MessageDelay sends the command message-delay. Set how long each Raft message is in flight.
 func (c *Cluster) MessageDelay(by time.Duration) string {
 	c.t.Helper()
 	return c.send("message-delay", nil, Option{"by", by})
 }
 
-// Delay sends the command delay. Let a message that is under way take longer.
+// Delay sends the command delay. Delay a message that is in flight.
 func (c *Cluster) Delay(message int, by time.Duration) string {
 	c.t.Helper()
 	return c.send("delay", nil, Option{"message", message}, Option{"by", by})
 }
 
-// Drop sends the command drop. Lose a message that is under way.
+// Drop sends the command drop. Drop a message that is in flight.
 func (c *Cluster) Drop(message int) string {
 	c.t.Helper()
 	return c.send("drop", nil, Option{"message", message})
@@ -172,13 +172,13 @@ func (c *Cluster) EmptyDisk(member string) string {
 	return c.send("empty-disk", nil, Option{"member", member})
 }
 
-// SlowDisk sends the command slow-disk. Delay every sync of a member's disk; 0s ends it.
+// SlowDisk sends the command slow-disk. Delay every fsync on a member's disk; 0s ends it.
 func (c *Cluster) SlowDisk(member string, by time.Duration) string {
 	c.t.Helper()
 	return c.send("slow-disk", nil, Option{"member", member}, Option{"by", by})
 }
 
-// Damage sends the command damage. Flip a bit in a value in a member's database.
+// Damage sends the command damage. Corrupt a member's database: flip a bit in a value.
 func (c *Cluster) Damage(member string) string {
 	c.t.Helper()
 	return c.send("damage", nil, Option{"member", member})
@@ -216,7 +216,7 @@ func (c *Cluster) Lead(member string) string {
 	return c.send("lead", nil, Option{"member", member})
 }
 
-// Alarm sends the command alarm. Raise an alarm, as a full or damaged member would. Values of what: "nospace", "corrupt".
+// Alarm sends the command alarm. Raise an alarm, as a full or corrupt member would. Values of what: "nospace", "corrupt".
 //
 // Options: [Member].
 func (c *Cluster) Alarm(what string, options ...Option) string {
@@ -224,7 +224,7 @@ func (c *Cluster) Alarm(what string, options ...Option) string {
 	return c.send("alarm", options, Option{"what", what})
 }
 
-// Disarm sends the command disarm. Lower all alarms.
+// Disarm sends the command disarm. Disarm all alarms.
 func (c *Cluster) Disarm() string {
 	c.t.Helper()
 	return c.send("disarm", nil)

@@ -62,7 +62,7 @@ class Verbs(ABC):
         return self._send("restart", member=member)
 
     def kill(self, member: int | str) -> str:
-        """End a member at once, as a crash would. In virtual time this is a power cut: it loses what was not synced."""
+        """End a member at once, as in a crash. In virtual time, writes since its last fsync are lost."""
         return self._send("kill", member=member)
 
     def pause(self, member: int | str) -> str:
@@ -82,11 +82,11 @@ class Verbs(ABC):
         return self._send("fail", what=what, by=by, count=count, share=share, prefix=prefix, only=only, client=client, member=member)
 
     def cut(self, member: int | str) -> str:
-        """Cut a member off from the others. Clients still reach it."""
+        """Partition a member from its peers. Clients still reach it."""
         return self._send("cut", member=member)
 
     def join(self, member: int | str) -> str:
-        """End the cut of one member."""
+        """Heal the partition of one member."""
         return self._send("join", member=member)
 
     def heal(self) -> str:
@@ -106,15 +106,15 @@ class Verbs(ABC):
         return self._send("lose-messages", member=member, to=to)
 
     def message_delay(self, by: str | timedelta) -> str:
-        """Set how long each message of raft is under way."""
+        """Set how long each Raft message is in flight."""
         return self._send("message-delay", by=by)
 
     def delay(self, message: int, by: str | timedelta) -> str:
-        """Let a message that is under way take longer."""
+        """Delay a message that is in flight."""
         return self._send("delay", message=message, by=by)
 
     def drop(self, message: int) -> str:
-        """Lose a message that is under way."""
+        """Drop a message that is in flight."""
         return self._send("drop", message=message)
 
     def fill_disk(self, member: int | str) -> str:
@@ -126,11 +126,11 @@ class Verbs(ABC):
         return self._send("empty-disk", member=member)
 
     def slow_disk(self, member: int | str, by: str | timedelta) -> str:
-        """Delay every sync of a member's disk; 0s ends it."""
+        """Delay every fsync on a member's disk; 0s ends it."""
         return self._send("slow-disk", member=member, by=by)
 
     def damage(self, member: int | str) -> str:
-        """Flip a bit in a value in a member's database."""
+        """Corrupt a member's database: flip a bit in a value."""
         return self._send("damage", member=member)
 
     def set_clock(self, member: int | str, by: str | timedelta) -> str:
@@ -154,11 +154,11 @@ class Verbs(ABC):
         return self._send("lead", member=member)
 
     def alarm(self, what: Literal["nospace", "corrupt"], member: int | str | None = None) -> str:
-        """Raise an alarm, as a full or damaged member would."""
+        """Raise an alarm, as a full or corrupt member would."""
         return self._send("alarm", what=what, member=member)
 
     def disarm(self) -> str:
-        """Lower all alarms."""
+        """Disarm all alarms."""
         return self._send("disarm")
 
     def compact(self, revision: int | None = None) -> str:

@@ -67,7 +67,7 @@ public abstract class Verbs {
     return send("restart", NONE, new Option("member", member));
   }
 
-  /** End a member at once, as a crash would. In virtual time this is a power cut: it loses what was not synced. */
+  /** End a member at once, as in a crash. In virtual time, writes since its last fsync are lost. */
   public String kill(String member) {
     return send("kill", NONE, new Option("member", member));
   }
@@ -92,12 +92,12 @@ public abstract class Verbs {
     return send("fail", options, new Option("what", what));
   }
 
-  /** Cut a member off from the others. Clients still reach it. */
+  /** Partition a member from its peers. Clients still reach it. */
   public String cut(String member) {
     return send("cut", NONE, new Option("member", member));
   }
 
-  /** End the cut of one member. */
+  /** Heal the partition of one member. */
   public String join(String member) {
     return send("join", NONE, new Option("member", member));
   }
@@ -122,17 +122,17 @@ public abstract class Verbs {
     return send("lose-messages", NONE, new Option("member", member), new Option("to", to));
   }
 
-  /** Set how long each message of raft is under way. */
+  /** Set how long each Raft message is in flight. */
   public String messageDelay(Duration by) {
     return send("message-delay", NONE, new Option("by", by));
   }
 
-  /** Let a message that is under way take longer. */
+  /** Delay a message that is in flight. */
   public String delay(long message, Duration by) {
     return send("delay", NONE, new Option("message", message), new Option("by", by));
   }
 
-  /** Lose a message that is under way. */
+  /** Drop a message that is in flight. */
   public String drop(long message) {
     return send("drop", NONE, new Option("message", message));
   }
@@ -147,12 +147,12 @@ public abstract class Verbs {
     return send("empty-disk", NONE, new Option("member", member));
   }
 
-  /** Delay every sync of a member's disk; 0s ends it. */
+  /** Delay every fsync on a member's disk; 0s ends it. */
   public String slowDisk(String member, Duration by) {
     return send("slow-disk", NONE, new Option("member", member), new Option("by", by));
   }
 
-  /** Flip a bit in a value in a member's database. */
+  /** Corrupt a member's database: flip a bit in a value. */
   public String damage(String member) {
     return send("damage", NONE, new Option("member", member));
   }
@@ -182,12 +182,12 @@ public abstract class Verbs {
     return send("lead", NONE, new Option("member", member));
   }
 
-  /** Raise an alarm, as a full or damaged member would. Values of what: "nospace", "corrupt". Options: {@link Option#member}. */
+  /** Raise an alarm, as a full or corrupt member would. Values of what: "nospace", "corrupt". Options: {@link Option#member}. */
   public String alarm(String what, Option... options) {
     return send("alarm", options, new Option("what", what));
   }
 
-  /** Lower all alarms. */
+  /** Disarm all alarms. */
   public String disarm() {
     return send("disarm", NONE);
   }
