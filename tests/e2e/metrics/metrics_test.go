@@ -88,7 +88,7 @@ func startPair(t *testing.T, members int, flags ...string) *pair {
 	}
 	p := &pair{t: t, etcd: newSide(t, etcd, members, flags)}
 	p.upkeep = newSide(t, upkeep, members, slices.Concat(flags, flagsOfUpkeep))
-	p.onlyInEtcd = slices.Collect(maps.Keys(table(t, "The log")))
+	p.onlyInEtcd = slices.Collect(maps.Keys(table(t, "Logs")))
 	p.onBoth((*side).start)
 	return p
 }
