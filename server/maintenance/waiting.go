@@ -2,7 +2,6 @@ package maintenance
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -10,7 +9,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
-// minNote is the minimum time between two events about the same blocked step.
+// minNote is the minimum time after an event about a step, before another one may say why it waits.
 const minNote = time.Minute
 
 type waitKey struct {
@@ -34,10 +33,7 @@ func (c *Coordinator) note(ctx context.Context, in PlanInput, steps []Proposal) 
 		key := waitKey{w.Kind, w.Member}
 		before[key] = w.Reason
 		if _, still := waiting[key]; !still {
-			isMember := func(f *schedulepb.Figures) bool { return f.Member == key.member }
-			if key.member != 0 && !slices.ContainsFunc(in.Members, isMember) {
-				delete(c.noted, key) // the member was removed, so nothing else will replace this entry
-			}
+			delete(c.noted, key) // without delay, because the followers show this entry in their status
 			c.noteOne(ctx, in, key, schedulepb.Event_IDLE, "no longer due")
 		}
 	}

@@ -52,7 +52,7 @@ func cannotFollow(p *schedulepb.Policy, f *schedulepb.Figures) string {
 			"start it with %s", name, flags)
 	case room.IgnoresPolicy(f):
 		return fmt.Sprintf("%s runs etcd or an earlier release, which takes the retention and the quota only from its "+
-			"flags: upgrade it, or start it with %s", name, flags)
+			"flags: upgrade it, or make sure that it has %s", name, flags)
 	case quota > 0 && quota < p.Quota:
 		return fmt.Sprintf("the memory map of %s allows a quota of at most %s: set that, or restart it with "+
 			"--quota-backend-bytes=%d", name, room.QuotaText(quota>>20<<20), p.Quota)

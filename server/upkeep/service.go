@@ -112,7 +112,7 @@ func (s Service) Status(ctx context.Context) (*upkeeppb.StatusResponse, error) {
 }
 
 // waiting returns the tasks that still wait, with their current reasons. next contains the steps that the policy requires. The list in the
-// schedule lags, because the leader updates an entry at most once a minute, and only between tasks.
+// schedule lags, because the leader updates a reason at most once a minute, and only between tasks.
 func (s Service) waiting(in maintenance.PlanInput, next []*upkeeppb.PlanStep) (waiting []*schedulepb.Waiting) {
 	var steps []*upkeeppb.PlanStep
 	for _, run := range in.State.Runs {

@@ -47,6 +47,24 @@ func TestAloneDespiteFlags(t *testing.T) {
 	}
 }
 
+// The last member with data must not be told to move it away.
+func TestNoteOfForcedMember(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		for _, m := range c.Members() {
+			m.Kill()
+		}
+		m := c.Member(0)
+		m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = true })
+		m.Restart()
+		status, err := m.UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
+		must(t, err)
+		if len(status.Notes) != 1 || !strings.Contains(status.Notes[0], "Keep its data") {
+			t.Errorf("the notes are %q", status.Notes)
+		}
+	})
+}
+
 func TestPasswordWithBlankLine(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -199,6 +199,25 @@ func TestStatusShowsCurrentReasons(t *testing.T) {
 	})
 }
 
+// A follower takes the waiting tasks from the schedule, so a task that is no longer due must leave it at once.
+func TestFollowerShowsNoEndedWait(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, unchecked(), cluster.DefragRule(smallRule))
+		c.Follower().Kill()
+		fragment(c)
+		c.Wait("a task to wait", func() bool { return len(c.Leader().Maintenance().Waiting) > 0 })
+		off := &upkeeppb.SetPolicyRequest{Policy: &schedulepb.Policy{Defrag: &schedulepb.DefragPolicy{}}}
+		if _, err := c.Leader().UpkeepClient().SetPolicy(t.Context(), off); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		status, err := c.Follower().UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
+		if err != nil || len(status.Waiting) > 0 {
+			t.Errorf("the waiting tasks are %v (%v)", status.GetWaiting(), err)
+		}
+	})
+}
+
 // Pause stops the task in progress, and no other task begins until Resume. The pause survives restarts.
 func TestPauseAndResume(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
