@@ -226,6 +226,10 @@ bench cross: export CGO_ENABLED = 0
 # environment, -toolexec does not affect the tests.
 THRIFTY := $(shell $(GO) env GOFLAGS) '-toolexec=env GOMAXPROCS=1 GOGC=400'
 test test-full lint peer: export GOFLAGS := $(THRIFTY)
+# Clusters inside a test have small heaps and much garbage. Processes keep their own setting, which their tests check.
+ifneq ($(ALL),)
+test-with-race test-without-race: export GOGC := 300
+endif
 # staticcheck and tests/internal/systems keep large programs in memory, and would spend a quarter of their time on
 # garbage collection.
 lint: export GOGC := 400
