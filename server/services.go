@@ -73,7 +73,7 @@ func (s *Server) maintained() maintainer.Member {
 		Observer: maintainer.Observer{Tasks: o.Tasks(), TasksOfOthers: o.TasksOfOthers(), Backups: o.Backups(), Copied: s.copied},
 		Jobs:     &o.Jobs, Pace: o.Governor, Metrics: s.metrics, Logger: s.logger, WritesWait: s.space.WritesWait,
 		LogStall: s.logStall().Err, LogStalledFor: s.logStall().For, LogSync: o.LogSync, Lineage: s.selfCheck.Lineage,
-		Settings: s.room, WriteRate: o.WriteRate.PerSecond,
+		Settings: s.room, WriteRate: o.WriteRate.PerSecond, Forced: s.lineage.Record.Survivor == s.id,
 	}
 }
 

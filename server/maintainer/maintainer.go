@@ -70,6 +70,8 @@ type Member struct {
 	WantedVoters func() int
 	// Lineage returns the lineage of the cluster, or 0 while it is unknown. It may be nil.
 	Lineage func() uint64
+	// Forced means that this cluster was forced out of another one, with this member as the survivor.
+	Forced bool
 	// Rival returns an error while there is another cluster beside this one.
 	Rival func() error
 	// LogStall returns an error while the log has been waiting for its disk for longer than a request may take.

@@ -107,7 +107,7 @@ func membersAt(ctx context.Context, through network, id uint64) *peerpb.MembersR
 }
 
 // aloneNote returns a note if this is the only member although its flags name several, and otherwise "". It is no
-// problem, because a member that was forced looks the same once it runs without that flag.
+// problem, because the member may be meant to be alone.
 func (m *Maintainer) aloneNote() string {
 	cfg := m.member.Config
 	if !slices.Equal(m.view.Members(), []uint64{m.member.ID}) || cfg.JoinStatefulSet != "" {
@@ -120,12 +120,12 @@ func (m *Maintainer) aloneNote() string {
 	if named < 2 {
 		return ""
 	}
-	if cfg.ForceNewCluster || cfg.ForceNewClusterOn != "" && cfg.ForceNewClusterOn == cfg.Name {
-		return fmt.Sprintf("%s names %d machines, but %s was forced to be a cluster of one. Keep its data, remove the "+
-			"flag that forces it, and add the others as members without data", flag, named, cfg.Name)
+	if m.member.Forced {
+		return fmt.Sprintf("%s names %d machines, but %s was forced to be a cluster of one. Keep its data, and add "+
+			"the others as members without data", flag, named, cfg.Name)
 	}
 	return fmt.Sprintf("%s names %d machines, but the data directory of %s belongs to a cluster of one, so the others "+
-		"are not members. If this member was forced or is meant to be alone, add members or correct %[1]s. "+
+		"are not members. If this member is meant to be alone, correct %[1]s. "+
 		"If each of them has once run alone, they are separate clusters. To form one, save the data "+
 		"of each with `upkeepctl snapshot save`, stop all, move their data directories away, and start them again, "+
 		"empty or restored from the same snapshot", flag, named, cfg.Name)

@@ -55,12 +55,14 @@ func TestNoteOfForcedMember(t *testing.T) {
 			m.Kill()
 		}
 		m := c.Member(0)
-		m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = true })
-		m.Restart()
-		status, err := m.UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
-		must(t, err)
-		if len(status.Notes) != 1 || !strings.Contains(status.Notes[0], "Keep its data") {
-			t.Errorf("the notes are %q", status.Notes)
+		for start, flag := range []bool{true, true, false} {
+			m.Reconfigure(func(cfg *config.Config) { cfg.ForceNewCluster = flag })
+			m.Restart()
+			status, err := m.UpkeepClient().Status(t.Context(), &upkeeppb.StatusRequest{})
+			must(t, err)
+			if len(status.Notes) != 1 || !strings.Contains(status.Notes[0], "Keep its data") {
+				t.Errorf("start %d: the notes are %q", start, status.Notes)
+			}
 		}
 	})
 }
