@@ -276,6 +276,7 @@ func (s *Server) loadReplica(o *boot.Opened) error {
 	s.snapFiles = snapFiles{
 		FS: s.disk.Files(), Dir: s.dir.Snap, Keep: int(s.cfg.MaxSnapshots), Cluster: s.replica.Cluster, Images: s.images,
 		Schedule: s.replica.Schedule, Ready: s.life.Ready, Metrics: s.metrics, Logger: s.logger,
+		InPlace: s.boot.InPlace,
 	}
 	return nil
 }

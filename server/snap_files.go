@@ -25,7 +25,8 @@ const purgeInterval = 30 * time.Second
 type snapFiles struct {
 	FS       vfs.FS
 	Dir      string
-	Keep     int // value of --max-snapshots; 0 keeps all files
+	InPlace  func() error // returns an error if Dir may be the directory of another member
+	Keep     int          // value of --max-snapshots; 0 keeps all files
 	Cluster  *member.Cluster
 	Schedule *schedule.State
 	Images   *peers.Images
@@ -37,6 +38,9 @@ type snapFiles struct {
 // save writes a snapshot file. The file contains the log index up to which the database is complete. The raft node never calls save
 // concurrently.
 func (f snapFiles) save(index, term uint64, confState *raftpb.ConfState) error {
+	if err := f.InPlace(); err != nil {
+		return err
+	}
 	start := time.Now()
 	err := f.write(index, term, confState, f.Cluster.Version())
 	f.Metrics.RaftSnapshotSaved(time.Since(start))
@@ -53,6 +57,9 @@ func (f snapFiles) write(index, term uint64, confState *raftpb.ConfState, versio
 // purge removes superseded files: those of failed online restores, and snapshot files beyond --max-snapshots.
 func (f snapFiles) purge(ctx context.Context) {
 	for routine.Sleep(ctx, purgeInterval) == nil {
+		if f.InPlace() != nil {
+			continue
+		}
 		select {
 		case <-f.Ready:
 			// During a restore, a staged file must not be removed, however old it seems. Sending the file to all members may take hours, and

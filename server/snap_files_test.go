@@ -39,7 +39,8 @@ func TestStagedFileOfARunningRestore(t *testing.T) {
 		propose(&schedulepb.Command{Action: &schedulepb.Command_Begin{Begin: &schedulepb.Begin{Task: &schedulepb.Task{Kind: schedulepb.Kind_RESTORE, Member: 1}}}})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go snapFiles{Schedule: s.State, Images: images, Ready: ready, Logger: zap.NewNop()}.purge(ctx)
+		inPlace := func() error { return nil }
+		go snapFiles{InPlace: inPlace, Schedule: s.State, Images: images, Ready: ready, Logger: zap.NewNop()}.purge(ctx)
 		time.Sleep(2*purgeInterval + time.Second)
 		if _, err := os.Stat(staged); err != nil {
 			t.Errorf("during the restore: %v", err)

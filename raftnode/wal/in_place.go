@@ -14,7 +14,8 @@ var ErrDisplaced = errors.New("deleted, moved or replaced while the member was r
 // next write, so that the sync can have an inode to write.
 //
 // So writes are acknowledged for up to this long after the files were displaced. They are in the same files as all
-// earlier writes, and are rescued or lost with them. Whatever renames or removes a file always checks first.
+// earlier writes, and are rescued or lost with them. The log always checks before it starts or removes a segment,
+// and when it syncs a snapshot record.
 const placeInterval = 100 * time.Millisecond
 
 // awaitPlaceIfDue calls awaitPlace, unless that has succeeded within placeInterval.

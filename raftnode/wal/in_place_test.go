@@ -29,6 +29,9 @@ func TestWhenDisplacementIsNoticed(t *testing.T) {
 		{"early sync", placeInterval - 1, func(w *WAL) error { return write(w, 1) }, nil},
 		{"sync", placeInterval, func(w *WAL) error { return write(w, 1) }, ErrDisplaced},
 		{"next segment", 0, func(w *WAL) error { return write(w, segmentBytes) }, ErrDisplaced},
+		{"snapshot record", 0, func(w *WAL) error {
+			return errors.Join(w.Append(nil, nil, &walpb.Snapshot{}), w.Sync())
+		}, ErrDisplaced},
 		{"release", 0, func(w *WAL) error { return w.Release(1) }, ErrDisplaced},
 		{"rebase", 0, func(w *WAL) error { return w.Rebase(&walpb.Snapshot{}, nil, hardState(1, 0, 0)) }, ErrDisplaced},
 	} {

@@ -35,8 +35,8 @@ type Options struct {
 	NoSync bool
 	// NoFill does not write zeroes ahead of the log. They only make the syncs of a real disk faster.
 	NoFill bool
-	// InPlace, if not nil, is called with the path of the open segment, before a segment is started or released, and
-	// after a sync, unless the last call was within 100 ms. While it returns an error, the log waits as on a full disk.
+	// InPlace, if not nil, is called with the path of the open segment before a segment is started or released. It is
+	// also called after syncs, but not after each one. While it returns an error, the log waits as on a full disk.
 	InPlace func(segment string) error
 	// OnWrite is called after each write, on the goroutine that uses the log. It may be nil.
 	OnWrite func(bytes int, d time.Duration)
@@ -113,7 +113,7 @@ type WAL struct {
 	nonce uint64
 	// marked is true if a mark was appended since the last sync.
 	marked bool
-	// seenInPlace is when Options.InPlace last succeeded.
+	// seenInPlace is when Options.InPlace last succeeded, or zero if the next sync must call it.
 	seenInPlace time.Time
 	// cramped is true if the last attempt to start a new segment failed.
 	cramped bool
@@ -181,6 +181,7 @@ func (w *WAL) Append(hs *raftpb.HardState, ents []*raftpb.Entry, snap *walpb.Sna
 		}
 		w.lastIndex = max(w.lastIndex, snap.GetIndex())
 		w.mustSync = true
+		w.seenInPlace = time.Time{} // after the sync, the caller may replace the database
 	}
 	for _, e := range ents {
 		w.enc.entry(e)

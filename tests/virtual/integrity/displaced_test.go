@@ -1,14 +1,17 @@
 package integrity
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
@@ -78,6 +81,37 @@ func TestSwappedDirectory(t *testing.T) {
 		}
 		move(t, dir+".old", dir)
 		m.Restart()
+	})
+}
+
+// The writes before the member notices the swap make a snapshot file due. It must neither write nor purge one.
+func TestSwappedDirectoryKeepsItsSnapshotFiles(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1),
+			cluster.Configure(func(cfg *config.Config) { cfg.SnapshotCount, cfg.MaxSnapshots = 20, 1 }))
+		m := c.Member(0)
+		dir, other := filepath.Dir(m.DatabaseFile()), t.TempDir()
+		var want []string
+		for index := range 2 {
+			name := fmt.Sprintf("%016x-%016x.snap", 1, index)
+			want = append(want, filepath.Join(dir, name))
+			if err := os.WriteFile(filepath.Join(other, name), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.Put("k", "before")
+		move(t, dir, dir+".old")
+		move(t, other, dir)
+		for range 30 {
+			_ = putSoon(t, m.Client(), "k") // may or may not succeed
+		}
+		time.Sleep(time.Minute)
+		if got, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || !slices.Equal(got, want) {
+			t.Errorf("the directory has %q (%v), want %q", got, err, want)
+		}
+		move(t, dir, other)
+		move(t, dir+".old", dir)
+		c.Put("k", "after")
 	})
 }
 
