@@ -157,7 +157,7 @@ to the members that were started with --join or, if there are none, to all.`,
 			}
 			// With several endpoints, another member may have answered this call.
 			if p := r.Policy; p.GetQuota() != changed.Quota || changed.Retention != nil && p.Retention == nil {
-				return fmt.Errorf("%w. If the policy had either, it may have lost them; check that with "+
+				return fmt.Errorf("%w. If either was stored, it may be lost; check that with "+
 					"`upkeepctl maintenance policy get`", errEarlierRelease)
 			}
 			if err := c.out.PolicySet(r); err != nil {
