@@ -122,7 +122,7 @@ func (a *appender) appendAll(jobs []appendJob) error {
 	return a.appendGroup(jobs[from:])
 }
 
-// appendGroup writes the entries of all jobs and the last hard state, syncs once, and then sends all responses.
+// appendGroup writes the entries of all jobs and the last hard state, syncs, and then sends all responses.
 func (a *appender) appendGroup(jobs []appendJob) error {
 	if err := a.sendVotes(); err != nil || len(jobs) == 0 {
 		return err
@@ -143,7 +143,7 @@ func (a *appender) appendGroup(jobs []appendJob) error {
 			a.released, release = job.record.GetIndex(), true
 			continue
 		}
-		if err := a.wal.Append(nil, job.message.Entries, nil); err != nil {
+		if err := a.write(job.message.Entries); err != nil {
 			return err
 		}
 		if job.message.Term != nil {
@@ -181,6 +181,24 @@ func (a *appender) appendGroup(jobs []appendJob) error {
 	}
 	a.deliver(ev, outgoing)
 	return nil
+}
+
+// write appends entries to the WAL. If they exceed maxSyncBytes, it syncs all but the last part of them.
+func (a *appender) write(entries []*raftpb.Entry) error {
+	from, bytes := 0, uint64(0)
+	for i, e := range entries {
+		if i > from && bytes+entrySize(e) > maxSyncBytes {
+			if err := a.wal.Append(nil, entries[from:i], nil); err != nil {
+				return err
+			}
+			if err := a.wal.Sync(); err != nil {
+				return err
+			}
+			from, bytes = i, 0
+		}
+		bytes += entrySize(e)
+	}
+	return a.wal.Append(nil, entries[from:], nil)
 }
 
 // stored adds entries, which are now durable, to raft's storage.

@@ -61,9 +61,13 @@ const (
 	// only if the disk is full or hangs: the leader sends at most maxInflight messages with entries, or feedMessages from its log files,
 	// before it needs an acknowledgement. After that, it sends one append for each heartbeat, so a dropped append is soon repeated.
 	maxAppendJobs = 2 * feedMessages
-	// syncBytes limits the size of the entries that share one sync. An append that is larger gets a sync of its own. On a disk that writes 2
-	// MB/s, a sync of this size takes half a second, which is less than an election timeout. Thousands of small commands fit into it.
+	// syncBytes limits the size of the appends that share one sync. On a disk that writes 2 MB/s, a sync of this size
+	// takes half a second, which is less than an election timeout. Thousands of small commands fit into it.
 	syncBytes = 1 << 20
+	// maxSyncBytes is the size above which one append takes several syncs. Raft joins all messages that arrive together
+	// into one append, and a single sync of it would make a slow disk look like one that hangs (see overtaken.go). The
+	// limit is above proposeBytes, so that the last command of a full shipment does not need a sync of its own.
+	maxSyncBytes = proposeBytes * 3 / 2
 )
 
 // maxApplyingBytes limits the committed entries that are queued for the applier.

@@ -29,6 +29,10 @@ type load struct {
 	slowest time.Duration
 }
 
+// maxLoadBytes ends a load whose test expects a slow disk to limit it. If leadership moved to a disk without a limit,
+// the load would fill the memory of the machine within a virtual second.
+const maxLoadBytes = 128 << 20
+
 func startLoad(m *member, clients, valueBytes int, pause time.Duration) *load {
 	l := &load{pause: pause, failed: map[string]int{}}
 	for i := range clients {
@@ -52,7 +56,10 @@ func (l *load) put(m *member, key string, valueBytes int) {
 		l.failed[err.Error()]++
 		return
 	}
-	l.written++
+	if l.written++; l.written*valueBytes > maxLoadBytes {
+		l.failed["no disk limits the load"]++
+		l.stopped.Store(true)
+	}
 }
 
 // stop ends the load. It fails the test if a put failed or took longer than limit.
@@ -129,6 +136,35 @@ func TestSlowLeaderServesItsClients(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A disk that needs seconds for one append is slow, but it does not hang.
+func TestLargeAppendIsNoHang(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		lead.mustPut("a")
+		lead.bytesPerSecond.Store(2 << 20)
+		keepsUp := lead.node.KeepsUp()
+		keys := []string{"b", "c", "d", "e", "f"}
+		c.must(lead.node.loop.call(func(l *loop) {
+			for _, key := range keys {
+				req := putBytes(key, 700<<10)
+				req.Header = &pb.RequestHeader{ID: lead.node.ids.Next()}
+				data, err := req.MarshalVT()
+				if err = errors.Join(err, l.raft.raw.Propose(data)); err != nil {
+					t.Error(err)
+				}
+			}
+		}))
+		time.Sleep(3 * time.Second)
+		if err := context.Cause(keepsUp); err != nil {
+			t.Error(err)
+		}
+		c.halt(lead.id)
+		c.start(lead.id)
+		c.converge(keys...)
+	})
 }
 
 // TestLargeValues: many large values are written at the same time, more than fit into the memory budget.
