@@ -103,7 +103,11 @@ func (o *Opened) moveTo(own member.Member) (member.Change, bool) {
 // contains the kept and the new entries.
 func (o *Opened) force(changes []member.Change, kept []*raftpb.Entry, end uint64) error {
 	hs := o.Recovered.HardState
-	term := max(hs.GetTerm(), 1)
+	term, vote := max(hs.GetTerm(), 1), hs.GetVote()
+	if len(kept) > 0 && kept[len(kept)-1].GetTerm() > term {
+		// A crash has kept these entries, and lost the hard state after them. This member has not voted in their term.
+		term, vote = kept[len(kept)-1].GetTerm(), 0
+	}
 	var added []*raftpb.Entry
 	for i, c := range changes {
 		data, err := proto.Marshal(c.ConfChange())
@@ -114,7 +118,7 @@ func (o *Opened) force(changes []member.Change, kept []*raftpb.Entry, end uint64
 			Type: raftpb.EntryConfChange.Enum(), Term: new(term), Index: new(end + uint64(i) + 1), Data: data,
 		})
 	}
-	forced := &raftpb.HardState{Term: new(term), Vote: new(hs.GetVote()), Commit: new(end + uint64(len(added)))}
+	forced := &raftpb.HardState{Term: new(term), Vote: new(vote), Commit: new(end + uint64(len(added)))}
 	if err := o.WAL.Append(forced, added, nil); err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
