@@ -65,7 +65,7 @@ func awaitHealed(t *testing.T, c *cluster.Cluster, m *cluster.Member) {
 	t.Helper()
 	c.WaitFor(10*time.Minute, m.Name+" to heal", func() bool {
 		kept, _ := filepath.Glob(m.DatabaseFile() + ".damaged-*")
-		return len(kept) == 1 && read(t, m, "k") == nil
+		return len(kept) == 1 && m.Running() && read(t, m, "k") == nil
 	})
 	c.Put("after", "the repair")
 	if ended := check(t, c); ended.State != schedulepb.Run_SUCCEEDED {
