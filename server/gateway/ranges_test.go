@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -149,6 +150,8 @@ func (d *discard) Write(b []byte) (int, error) {
 // whole response, it would need more than 200 MB.
 func TestRangeMemory(t *testing.T) {
 	const pairs, most = 30_000, 80 << 20
+	// The peak includes garbage, so it must not depend on GOGC.
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	g := start(t, pairs)
 	heap := func() uint64 {
 		var stats runtime.MemStats
