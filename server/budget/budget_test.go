@@ -383,7 +383,11 @@ func TestRefusedTakeDisturbsNoOther(t *testing.T) {
 			}
 		})
 	}
-	for range 5_000_000 {
+	rounds := 5_000_000
+	if virtual.RaceDetector {
+		rounds /= 20
+	}
+	for range rounds {
 		if !b.Take(1) {
 			t.Error("there was no room for 1 byte")
 			break

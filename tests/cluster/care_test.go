@@ -62,7 +62,7 @@ func TestLostVoterIsReplaced(t *testing.T) {
 		t.Skip("is slow")
 	}
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t)
+		c := cluster.Start(t, cluster.LongRun())
 		c.AddMember(true)
 		setMembersPolicy(t, c, &schedulepb.MembersPolicy{Voters: 3, All: true})
 		c.Member(2).Kill()
@@ -84,7 +84,7 @@ func TestNewMachineReplacesLostOne(t *testing.T) {
 		t.Skip("is slow")
 	}
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.Joined())
+		c := cluster.Start(t, cluster.Joined(), cluster.LongRun())
 		c.Put("k", "v")
 		lost := c.Member(1)
 		lost.Kill()

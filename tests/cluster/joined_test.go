@@ -146,7 +146,7 @@ func TestMachinesStartLate(t *testing.T) {
 		t.Skip("is slow")
 	}
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.Joined())
+		c := cluster.Start(t, cluster.Joined(), cluster.LongRun())
 		for _, m := range c.Members() {
 			m.Stop()
 			m.Wipe()
@@ -173,7 +173,7 @@ func TestMachineMeetsOnlyStrangers(t *testing.T) {
 		t.Skip("is slow")
 	}
 	virtual.Test(t, func(t *testing.T) {
-		c := cluster.Start(t, cluster.Joined())
+		c := cluster.Start(t, cluster.Joined(), cluster.LongRun())
 		wantVoters(t, c, 3)
 		c.Put("k", "v")
 		away := c.Member(0)
