@@ -36,7 +36,7 @@ func (o *officer) password() string { return fmt.Sprint("pw", o.IntN(2)) }
 // next returns a random step of a random user.
 func (o *officer) next() step {
 	st := o.act()
-	if st.stream == 0 {
+	if _, watches := st.req.(*pb.WatchRequest); !watches { // a watch stream stays on its member
 		st.member = o.IntN(o.members)
 	}
 	if o.members > 1 {
