@@ -61,7 +61,7 @@
     [/m1 is cut off/, () => is("m1", "cut off")],
     [/its messages do not arrive/, () => has("m1", `${put("pear")}, not committed`) && sends("m1", "m2", "(lost)") && sends("m1", "m3", "(lost)")],
     [/their entry is committed/, () => committed(empty, "m2", "m3") && has("m1", "conflicts with another log")],
-    [/^The network works again/, () => !is("m1", "cut off")],
+    [/Then the network works again/, () => !is("m1", "cut off")],
     [/m1 follows m2/, () => is("m1", "follower, term 3")],
     [/m1 has replaced “pear”/, () => text(".picture .lost text") === "pear" && has("m1", empty) && text(".client.unanswered") !== ""],
     [/m2 and m3 are candidates/, () => is("m2", "candidate, term 3") && is("m3", "candidate, term 3")],
