@@ -90,9 +90,15 @@ func (r *report) addOutput(e event) {
 	r.running[e.Package][e.Test] = append(r.running[e.Package][e.Test], e.Output)
 }
 
+var beginsCrash = regexp.MustCompile(`^(panic|fatal error): `)
+
 func (r *report) endTest(e event) {
 	output := r.running[e.Package][e.Test]
 	delete(r.running[e.Package], e.Test)
+	// Go attributes a crash or a timeout to the test that has printed last, even if that test has passed.
+	if i := slices.IndexFunc(output, beginsCrash.MatchString); i >= 0 && e.Action != "fail" {
+		r.running[e.Package][""] = append(r.running[e.Package][""], output[i:]...)
+	}
 	name := e.Package + " " + e.Test
 	isSubtest := strings.Contains(e.Test, "/")
 	r.ran[name] = r.ran[name] || e.Action != "skip"

@@ -93,6 +93,13 @@ func TestFailuresWithoutAFailedTest(t *testing.T) {
 		"FAIL a\nFAIL a TestA (has not ended)\nFAIL b\nFAIL in 1:05: 0 tests passed, 0 failed. Skipped: nothing.\n")
 }
 
+func TestTimeoutAfterAPassedTest(t *testing.T) {
+	r, out := start()
+	send(t, r, "pass", "a", "TestA", "harmless\npanic: test timed out after 1s\n\tTestB (1s)\n")
+	send(t, r, "fail", "a", "", "")
+	expect(t, out.String(), "--- FAIL: a\npanic: test timed out after 1s\n\tTestB (1s)\n 50%  1:05  FAIL  a\n")
+}
+
 func TestStrictRunFailsForASkipWithoutAListedReason(t *testing.T) {
 	const noBrowser = "no browser found"
 	for _, c := range []struct {
