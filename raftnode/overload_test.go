@@ -157,7 +157,7 @@ func TestLargeAppendIsNoHang(t *testing.T) {
 				}
 			}
 		}))
-		time.Sleep(3 * time.Second)
+		time.Sleep(3 * time.Second) // the disk needs 1.7 s for these values
 		if err := context.Cause(keepsUp); err != nil {
 			t.Error(err)
 		}

@@ -288,7 +288,7 @@ func (w *world) copyOf(c *modelCluster) {
 		next.memory = originOf(next.member)
 	case 1:
 		if c.forced && uint64(c.memory.Branch.Lineage) != c.lineage {
-			return // a known limit: this snapshot would not show that c has branched; see "Branches" in docs/backups.md
+			return // a known limit: this snapshot would not show that c has branched; see docs/backups.md
 		}
 		o.SnapshotPath, o.SkipHashCheck = c.saveImage(), true
 		_, err := snapshot.Restore(w.t.Context(), o)
