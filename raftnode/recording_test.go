@@ -83,6 +83,67 @@ func TestRecordingFitsModel(t *testing.T) {
 	recording.Replay(t, models.ReadIndex, 3)
 }
 
+// TestLateVotesFitModel delays the messages of an election with a slow disk, until their sender follows a leader that
+// was elected without them.
+func TestLateVotesFitModel(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		late   raftpb.MessageType
+		behind uint64 // the number of terms by which the message is behind the leader
+	}{
+		{"request in the leader's term", raftpb.MsgVote, 0},
+		{"request in an earlier term", raftpb.MsgVote, 1},
+		{"vote in an earlier term", raftpb.MsgVoteResp, 1},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			var recording models.Recorder
+			virtual.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, recordedBy(&recording))
+				record := func(m *raftpb.Message) bool {
+					recording.Sent([]*raftpb.Message{m})
+					return false
+				}
+				c.setDrop(record)
+				old := c.leader()
+				old.mustPut("a")
+				c.converge("a")
+				slow, winner := c.members[old.id%3+1], c.members[(old.id+1)%3+1]
+				term, wasLate := old.node.Term()+1, false
+				c.setDrop(func(m *raftpb.Message) bool {
+					record(m)
+					if m.GetFrom() == slow.id && m.GetType() == test.late && m.GetTerm() == term {
+						leader, _, _ := slow.node.leader.get()
+						wasLate = leader == winner.id && slow.node.Term() == term+test.behind
+					}
+					// Without the old leader's vote, the winner needs another term.
+					return m.GetType() == raftpb.MsgVoteResp && m.GetTerm() < term+test.behind
+				})
+				campaign := func(m *member) {
+					c.route(&raftpb.Message{
+						Type: raftpb.MsgTimeoutNow.Enum(), From: &old.id, To: &m.id, Term: new(m.node.Term()),
+					})
+					time.Sleep(10 * time.Millisecond)
+				}
+				slow.syncTime.Store(int64(500 * time.Millisecond))
+				if test.late == raftpb.MsgVote {
+					campaign(slow)
+				}
+				campaign(winner)
+				if test.behind > 0 {
+					c.must(winner.node.loop.call(func(l *loop) { _ = l.raft.raw.Campaign() }))
+				}
+				winner.mustPut("b")
+				c.converge("a", "b")
+				c.setDrop(nil)
+				if !wasLate {
+					t.Error("the message was not late")
+				}
+			})
+			recording.Replay(t, models.ReadIndex, 3)
+		})
+	}
+}
+
 // TestDroppedLogFitsModel records a cluster while members are away, and catch up from the memory, the files or the state of the leader. The
 // model log_dropped in tests/models must allow the same steps.
 func TestDroppedLogFitsModel(t *testing.T) {

@@ -33,9 +33,14 @@
 #define received   has(acked[t].by[index[next]], m)
 #define wrote      (termOf(log[m].at[index[next]]) == written[next] && log[m].at[index[next] + 1] == 0)
 
+/* A vote, or a request for one, is sent once it is durable. By then, its sender may follow a leader that was elected
+ * without it. Such a message decides nothing, so it is skipped, unless it is a second vote in the sender's term. */
+#define overtaken(candidate) \
+	(lead[m] != 0 && lead[m] != m && (term[m] > t || term[m] == t && (vote[m] == 0 || vote[m] == candidate)))
+
 	:: next < EVENTS && what[next] == CAMPAIGN ->
 		if
-		:: campaigned -> next++
+		:: campaigned || overtaken(m) -> next++
 		:: !campaigned && lead[m] == m -> lead[m] = 0 /* it has lost its quorum */
 		:: !campaigned -> learn(m)
 		:: !campaigned -> campaign(m)
@@ -43,6 +48,7 @@
 	:: next < EVENTS && what[next] == VOTE ->
 		if
 		:: voted || leader[t] == to[next] -> next++ /* the candidate may have won without this vote, and may have stopped since */
+		:: overtaken(to[next]) -> next++
 		:: !voted -> grant(m, to[next])
 		fi
 	:: next < EVENTS && what[next] == LEAD ->
