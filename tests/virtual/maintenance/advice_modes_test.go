@@ -72,7 +72,8 @@ func warningsOf(t *testing.T, c *cluster.Cluster) string {
 	return strings.Join(statusOf(t, c).Problems, "\n")
 }
 
-// inEachMode runs a test with each way of keeping too much history, with and without automatic recovery.
+// inEachMode runs a test with each way of keeping too much history, with and without automatic recovery. The race
+// detector gets only one way, because each takes minutes with it.
 func inEachMode(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
 	for name, mode := range map[string]struct {
 		retention config.Retention
@@ -84,6 +85,9 @@ func inEachMode(t *testing.T, test func(*testing.T, *cluster.Cluster)) {
 		"many revisions": {retention: config.Retention{Mode: config.CompactRevision, Revisions: 1000}},
 		"a minimum":      {config.Retention{Mode: config.CompactPeriodic, Period: 24 * time.Hour}, 5 * time.Hour},
 	} {
+		if virtual.RaceDetector && name != "a day" {
+			continue
+		}
 		for _, automatic := range []bool{false, true} {
 			if mode.least > 0 && !automatic {
 				continue

@@ -21,7 +21,11 @@ import (
 func TestCostOfRoom(t *testing.T) {
 	longrun.Only(t)
 	const quota, valueBytes, keysInWrite = 16 << 20, 900, 100
-	for _, share := range []int64{40, 50, 60, 70, 79} {
+	shares := []int64{40, 50, 60, 70, 79}
+	if virtual.RaceDetector {
+		shares = []int64{50} // a fuller file is copied so often that it takes many minutes
+	}
+	for _, share := range shares {
 		virtual.Test(t, func(t *testing.T) {
 			c := cluster.Start(t, cluster.Members(1), cluster.Quota(quota), cluster.Upkeep(recovers), cluster.LongRun(),
 				cluster.LogSegments(1<<20),

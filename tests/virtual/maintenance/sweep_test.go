@@ -75,7 +75,7 @@ func TestSweep(t *testing.T) {
 	}
 	least := uint64(3)
 	fixed := append([]shape{{objects: 2000, valueBytes: 1400}, {objects: 1000, valueBytes: 2800}}, shapes()[:2]...)
-	if testing.Short() {
+	if testing.Short() || virtual.RaceDetector {
 		least, fixed = 0, fixed[:1]
 	}
 	for seed := first; seed < first+least || single || virtual.RealTime() < end; seed++ {
