@@ -38,6 +38,11 @@
 #define overtaken(candidate) \
 	(lead[m] != 0 && lead[m] != m && (term[m] > t || term[m] == t && (vote[m] == 0 || vote[m] == candidate)))
 
+/* The candidate may also have given up by then. The vote elects nobody, but it is the sender's only one in that term.
+ * The logs are not compared, because the candidate's may have changed. */
+#define gave_up(candidate) (term[candidate] > t || term[candidate] == t && granted[candidate] == 0)
+#define may_vote           (term[m] < t || term[m] == t && vote[m] == 0 && lead[m] == 0)
+
 	:: next < EVENTS && what[next] == CAMPAIGN ->
 		if
 		:: campaigned || overtaken(m) -> next++
@@ -49,6 +54,7 @@
 		if
 		:: voted || leader[t] == to[next] -> next++ /* the candidate may have won without this vote, and may have stopped since */
 		:: overtaken(to[next]) -> next++
+		:: gave_up(to[next]) && may_vote && accepts(m, to[next]) -> follow(m, t, 0); vote[m] = to[next]; next++
 		:: !voted -> grant(m, to[next])
 		fi
 	:: next < EVENTS && what[next] == LEAD ->
