@@ -57,7 +57,8 @@ func (r Release) record(t *testing.T) {
 	root := login()
 	repository := "--repository=" + filepath.Join(out, "backups")
 
-	ctl("maintenance", "policy", "set", "--rule=free > 1GiB", "--window=daily 01:00-05:00", "--backup-keep-count=3")
+	ctl("maintenance", "policy", "set", "--rule=free > 1GiB", "--window=daily 01:00-05:00", "--backup-keep-count=3",
+		"--quota=512MiB")
 	compactAt := writeRound(t, root, 1)
 	writeRound(t, root, 2)
 	must(root.Compact(t.Context(), compactAt, clientv3.WithCompactPhysical()))
@@ -70,6 +71,7 @@ func (r Release) record(t *testing.T) {
 	ctl("snapshot", "save", filepath.Join(out, "snapshot.db"))
 	keep("saved.txt", contents(t, root))
 
+	ctl("maintenance", "policy", "set", "--retention=24h") // after the snapshot, because a restore drops the retention
 	writeRound(t, root, 5)
 	m.Kill()
 	datadir.Copy(t, m.DataDir, filepath.Join(out, "killed"))
