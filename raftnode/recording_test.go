@@ -122,7 +122,7 @@ func TestLateVotesFitModel(t *testing.T) {
 					c.route(&raftpb.Message{
 						Type: raftpb.MsgTimeoutNow.Enum(), From: &old.id, To: &m.id, Term: new(m.node.Term()),
 					})
-					time.Sleep(10 * time.Millisecond)
+					time.Sleep(10 * time.Millisecond) // in virtual time: the campaign begins, but no slow sync ends
 				}
 				slow.syncTime.Store(int64(500 * time.Millisecond))
 				if test.late == raftpb.MsgVote {
@@ -130,6 +130,7 @@ func TestLateVotesFitModel(t *testing.T) {
 				}
 				campaign(winner)
 				if test.behind > 0 {
+					// A candidate ignores MsgTimeoutNow.
 					c.must(winner.node.loop.call(func(l *loop) { _ = l.raft.raw.Campaign() }))
 				}
 				winner.mustPut("b")
