@@ -111,7 +111,8 @@
 // The disks are audited all the time, so a missing sync needs no power cut to show; see cluster.AuditDisks. Runs with
 // clients also check these invariants:
 //
-//   - No term is won twice, not even by the same member, and no member forgets a term that it has won.
+//   - No term is won twice, not even by the same member, and no member forgets a term that it has won, unless a step
+//     replaces its disk.
 //   - Each index of the log leads to the same revision, leases, keys of leases, users and members, on all members and
 //     after each restart (agreement_test.go).
 //   - Raft counts the votes of the applied members, unless a snapshot still waits for the applier.

@@ -228,3 +228,34 @@ func TestRemovedDuringRebuild(t *testing.T) {
 		}
 	})
 }
+
+// A step takes from a leader the log that records its term. The invariants must not blame the member for that, and the
+// machine must join again with a new ID, so that it cannot win the term a second time.
+func TestLeaderLosesItsTerm(t *testing.T) {
+	for name, lose := range map[string]func(*year, *cluster.Member){
+		"old disk":   (*year).useOldDisk,
+		"empty disk": (*year).wipe,
+		"no log":     (*year).removeLog,
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := openJournal(t)
+			virtual.Test(t, func(t *testing.T) {
+				y := newRun(t, yearAt, j, newStates()).startYear(yearAt)
+				m := y.other(y.c.Leader())
+				y.crash(m) // copies the disk
+				y.switchOn(m)
+				y.awaitRecovery()
+				y.c.MoveLeader(m)
+				id := m.Server().ID()
+
+				y.crash(m)
+				lose(y, m)
+				y.switchOn(m)
+				y.awaitRecovery()
+				if m.Server().ID() == id {
+					t.Errorf("%s has kept its ID, %x", m.Name, id)
+				}
+			})
+		})
+	}
+}

@@ -96,8 +96,7 @@ func (r *run) changeMachines() {
 		m = r.addMachine()
 		r.note("%s is lost for good, and %s is a new machine", old.Name, m.Name)
 	case 5:
-		r.note("%s loses its log", m.Name)
-		r.must(os.RemoveAll(filepath.Join(m.DataDir(), "member", "wal")))
+		r.removeLog(m)
 	case 6:
 		r.note("%s loses its database", m.Name)
 		r.suspects.harm(m)
@@ -141,6 +140,11 @@ func (r *run) wipe(m *cluster.Member) {
 	m.Wipe()
 	r.seen.forgetDisk(m)
 	m.Repaired() // it must be sound again at the end
+}
+
+func (r *run) removeLog(m *cluster.Member) {
+	r.note("%s loses its log", m.Name)
+	r.must(os.RemoveAll(filepath.Join(m.DataDir(), "member", "wal")))
 }
 
 // move gives a machine a new address, or one that another machine has had.

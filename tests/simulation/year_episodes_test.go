@@ -184,9 +184,8 @@ func (y *year) crash(m *cluster.Member) {
 }
 
 func (y *year) useOldDisk(m *cluster.Member) {
+	y.wipe(m)
 	y.note("%s gets an old copy of its disk", m.Name)
-	m.Wipe()
-	m.Repaired()
 	y.must(os.CopyFS(m.DataDir(), os.DirFS(y.copies[m])))
 	y.dropCopy(m)
 	y.setForced(m, false) // the copy may be from before the flag and from another address, and would then run on its own

@@ -43,14 +43,7 @@ type year struct {
 }
 
 func (r *run) year(plan replay.Plan) *linearizability.History {
-	r.pace = pace{heartbeat: yearHeartbeat, pause: 20 * yearHeartbeat, patience: 5 * yearHeartbeat}
-	r.machines = &machines{
-		list: filepath.Join(r.t.TempDir(), "machines"), voters: voters, replaceAfter: 10 * time.Minute,
-	}
-	y := &year{run: r, copies: map[*cluster.Member]string{}, beforeForcing: map[string]bool{}, taken: map[string]bool{}}
-	// The audit of each vote reads the whole log, so its files are small.
-	r.start(plan.Seed, []cluster.Option{cluster.Joined(), cluster.LogSegments(64 << 10)})
-	y.found(1 + plan.Seed/longCycle)
+	y := r.startYear(plan.Seed)
 	r.load = startLoad(r.t, r.c, plan.Seed, r.pace, r.omittedClients(plan), 0)
 	r.playEpisodes(plan, y.episodes(), *days, y.play)
 	end := r.load.now()
@@ -59,6 +52,19 @@ func (r *run) year(plan replay.Plan) *linearizability.History {
 		y.checkPauses(h, end)
 	}
 	return h
+}
+
+// startYear starts the cluster of a year, without clients.
+func (r *run) startYear(seed uint64) *year {
+	r.pace = pace{heartbeat: yearHeartbeat, pause: 20 * yearHeartbeat, patience: 5 * yearHeartbeat}
+	r.machines = &machines{
+		list: filepath.Join(r.t.TempDir(), "machines"), voters: voters, replaceAfter: 10 * time.Minute,
+	}
+	y := &year{run: r, copies: map[*cluster.Member]string{}, beforeForcing: map[string]bool{}, taken: map[string]bool{}}
+	// The audit of each vote reads the whole log, so its files are small.
+	r.start(seed, []cluster.Option{cluster.Joined(), cluster.LogSegments(64 << 10)})
+	y.found(1 + seed/longCycle)
+	return y
 }
 
 // found starts the machines of the nth year in a random order, up to an hour apart.
