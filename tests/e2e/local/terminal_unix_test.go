@@ -36,14 +36,19 @@ func (d *developer) openTerminal() *terminal {
 	return term
 }
 
-// types presses keys, and waits for a text in the output that follows.
-func (term *terminal) types(keys, want string) {
+// types presses keys, and waits until the output that follows has the given texts, in their order.
+func (term *terminal) types(keys string, want ...string) {
 	term.t.Helper()
 	before := len(term.output.String())
 	fmt.Fprint(term.keys, keys)
-	wait.ForSuccess(term.t, want, func() error {
-		if text := term.output.String()[before:]; !strings.Contains(text, want) {
-			return fmt.Errorf("after %q, the terminal shows\n%s", keys, text)
+	wait.ForSuccess(term.t, fmt.Sprintf("%q", want), func() error {
+		shown := term.output.String()[before:]
+		rest := shown
+		for _, text := range want {
+			var found bool
+			if _, rest, found = strings.Cut(rest, text); !found {
+				return fmt.Errorf("after %q, the terminal shows\n%s", keys, shown)
+			}
 		}
 		return nil
 	})
@@ -95,7 +100,8 @@ func TestPrompt(t *testing.T) {
 			term.types("watch greeting --rev 2\r", "PUT")
 			term.types("\x03", "upkeep> ")
 			term.enters("watch greeting --rev 3 &", "kill %1")
-			term.types("put gree\tagain\r", "PUT\r\ngreeting\r\nagain")
+			// The job prints line by line, so the OK of the put and the next prompt can come between its lines.
+			term.types("put gree\tagain\r", "PUT", "greeting", "again")
 			term.types("kill %1; wait; echo ended=$?\r", "ended=0")
 			term.types("lease ti\t", "timetolive ")
 			term.types("\x03", "upkeep> ")
