@@ -74,7 +74,10 @@ CHOOSE_RACE = race="$(RACE)"; if [ "$$race" ] && ! command -v "$$($(GO) env CC)"
 	[ -z "$$race" ] || export CGO_ENABLED=1
 
 # With the race detector, each test program waits at its end for late reports, by default for a second.
-test: export GORACE := atexit_sleep_ms=50
+# The detector also resets its records for each new buffer. From 64 KiB on, it maps new pages for this, and each of them
+# then costs a page fault. With a threshold of 64 MiB, it overwrites the old pages instead. Tests of the WAL and the
+# backend then need about a tenth less processor time and up to half more memory. Every access is still checked.
+test: export GORACE := atexit_sleep_ms=50 clear_shadow_mmap_threshold=67108864
 # UPKEEP_TEST_PROGRAMS tells tests/proc that the programs are already built, and identifies them.
 BUILT = export UPKEEP_TEST_PROGRAMS="$$(cksum $(BIN)/upkeep $(BIN)/upkeepctl)"
 # The stages run one after the other, because tests in virtual time use all processors, and would starve processes and
