@@ -161,7 +161,7 @@ func TestTransactionOnLargeValue(t *testing.T) {
 		h, b := startLimited(t, 20<<20, 0)
 		const size = 1 << 20
 		h.put("large", strings.Repeat("v", size))
-		others := must(b.Reserve(t.Context(), budget.Client{}, b.Largest()))(t)
+		others := b.TryReserve(budget.Client{}, b.Stats().Total) // all memory, but no processor
 		client := h.client()
 		var clients sync.WaitGroup
 		for i := range 30 { // together, the responses are larger than the budget
@@ -387,8 +387,11 @@ func TestManySmallReads(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if n := slow.reading.Load(); n < 5 || n > 10 {
-			t.Errorf("%d small responses are read at the same time, want a tenth of the budget", n)
+		// The other requests are treated like large ones: each reserves memory, and needs a processor.
+		const reservedBytes = largeBytes + largeBytes/8
+		stats := deps.Budget.Stats()
+		if n := slow.reading.Load() - stats.Answers/reservedBytes; n != stats.Total/10/largeBytes {
+			t.Errorf("%d responses are read without a reservation, want a tenth of the budget: %+v", n, stats)
 		}
 		close(done)
 		clients.Wait()
