@@ -76,7 +76,7 @@ func Open(cfg Config) (*Backend, error) {
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	if b.current, err = newHandle(db, b.reaper, integrity.Opened(!cfg.NoChecksums, cfg.Walked)); err != nil {
+	if b.current, err = newHandle(db.DB, b.reaper, integrity.Opened(!cfg.NoChecksums, cfg.Walked)); err != nil {
 		return nil, err
 	}
 	shared, err := b.current.firstTx()

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"os"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -62,8 +63,9 @@ type Config struct {
 	// step is a hook for tests. It is called before each step of a defragmentation or a snapshot,
 	// with the path of the file that is being written.
 	step func(name, path string)
-	// rename, syncDir and commit call the file system and bbolt. Tests replace them.
+	// rename, fstat, syncDir and commit call the file system and bbolt. Tests replace them.
 	rename  func(from, to string) error
+	fstat   func(*os.File) (os.FileInfo, error)
 	syncDir func(dir string) error
 	commit  func(*bolt.Tx) error
 }
@@ -111,6 +113,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.rename == nil {
 		c.rename = disk.Rename
+	}
+	if c.fstat == nil {
+		c.fstat = (*os.File).Stat
 	}
 	if c.syncDir == nil {
 		c.syncDir = disk.SyncDir

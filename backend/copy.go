@@ -66,7 +66,7 @@ type copier struct {
 	// newDB is the new file, opened as a bbolt database. It is nil while the loader is in use. It
 	// receives everything that the loader does not write: the other buckets, later revisions, and
 	// changed keys.
-	newDB *bolt.DB
+	newDB *dbfile.DB
 	// backlog contains the keys that have changed since they were copied. Neighbors follow each other, so that a piece
 	// changes few pages.
 	backlog []touch

@@ -73,7 +73,7 @@ func (c *copier) discard() {
 		if info, statErr := c.file.Stat(); statErr == nil {
 			size = min(info.Size(), c.total)
 		}
-		err = dbfile.CloseMapped(c.newDB, size, c.b.reaper.pause)
+		err = dbfile.CloseMapped(c.newDB.DB, size, c.b.reaper.pause)
 	}
 	if c.path != "" {
 		err = errors.Join(err, os.Remove(c.path))

@@ -110,7 +110,7 @@ func (b *Backend) PrepareReplacement(ctx context.Context, file string, keep []sc
 	if err == nil {
 		err = db.Sync()
 	}
-	if err = errors.Join(err, CloseBolt(db)); err != nil {
+	if err = errors.Join(err, CloseBolt(db.DB)); err != nil {
 		return fmt.Errorf("prepare %s: %w", file, err)
 	}
 	return nil

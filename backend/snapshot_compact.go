@@ -67,7 +67,7 @@ func (c *copier) snapshot() (*Snapshot, error) {
 		c.path = ""
 		c.b.reaper.nameless.add(c.file)
 	}
-	shared, err := sharedTxOf(c.newDB, c.file)
+	shared, err := sharedTxOf(c.newDB.DB, c.file)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"time"
 
-	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
@@ -28,10 +27,10 @@ const (
 
 // swap renames a synced bbolt file over the backend's file and switches to it. It runs on the
 // committer goroutine. It takes ownership of db, even if it returns an error.
-func (b *Backend) swap(db *bolt.DB, from string, kind swapKind) error {
+func (b *Backend) swap(db *dbfile.DB, from string, kind swapKind) error {
 	// 1. Prepare the new file for readers. A copy inherits what is known about its data.
 	old := b.current
-	h, err := newHandle(db, b.reaper, old.trust)
+	h, err := newHandle(db.DB, b.reaper, old.trust)
 	if err != nil {
 		return err
 	}
@@ -59,6 +58,10 @@ func (b *Backend) swap(db *bolt.DB, from string, kind swapKind) error {
 		shared.unref()
 		h.unref()
 		return err
+	}
+	if err := db.FollowRename(b.cfg.Path, h.file, b.cfg.fstat); err != nil {
+		b.cfg.Logger.Error("could not reopen the renamed database, so it cannot grow; restart the member",
+			zap.Error(err))
 	}
 	b.sizes.state.Store(state)
 	syncErr := b.cfg.syncDir(filepath.Dir(b.cfg.Path))

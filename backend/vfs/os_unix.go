@@ -79,6 +79,9 @@ func Unmap(data []byte) error { return syscall.Munmap(data) }
 // Unlinked reports whether an open file has no name any more.
 func Unlinked(f *os.File) (bool, error) {
 	info, err := f.Stat()
+	if errors.Is(err, fs.ErrNotExist) { // on a Windows drive in WSL, the file may only have been renamed
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}

@@ -36,5 +36,5 @@ func Edit(path string, ops []Op, drop ...schema.Bucket) error {
 		}
 		return nil
 	})
-	return errors.Join(err, CloseBolt(db))
+	return errors.Join(err, CloseBolt(db.DB))
 }

@@ -1,7 +1,6 @@
 package dbfile
 
 import (
-	"os"
 	"sync"
 	"unsafe"
 
@@ -27,7 +26,7 @@ func inMemory(address, size uintptr) bool {
 	}
 	const leastPage = 4096
 	var pages [warmerBytes/leastPage + 1]byte
-	page := uintptr(os.Getpagesize())
+	page := uintptr(unix.Getpagesize())
 	end := address + size
 	address -= address % page
 	if _, _, err := unix.Syscall(unix.SYS_MINCORE, address, end-address, uintptr(unsafe.Pointer(&pages))); err != 0 {

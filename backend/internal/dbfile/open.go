@@ -29,8 +29,14 @@ type Options struct {
 	Fresh bool
 }
 
+// DB is a database that Open has opened.
+type DB struct {
+	*bolt.DB
+	file *os.File // bbolt's descriptor
+}
+
 // Open opens or creates a bbolt file with the options that all files of the backend share.
-func Open(path string, cfg Options) (*bolt.DB, error) {
+func Open(path string, cfg Options) (*DB, error) {
 	if err := putBack(path); err != nil {
 		return nil, err
 	}
@@ -127,7 +133,7 @@ func linkNew(temp, path string) error {
 // transaction is open, and the backend always has one.
 //
 // openMapped calls the function prepare with the locked file before bbolt opens it.
-func openMapped(path string, opts *bolt.Options, mapBytes int64, prepare func(*os.File) error) (*bolt.DB, error) {
+func openMapped(path string, opts *bolt.Options, mapBytes int64, prepare func(*os.File) error) (*DB, error) {
 	size := int(min(mapBytes, MostBytes))
 	opts.InitialMmapSize, opts.MaxSize = size, size
 	return openWritable(path, opts, prepare)
@@ -135,7 +141,7 @@ func openMapped(path string, opts *bolt.Options, mapBytes int64, prepare func(*o
 
 // openWritable opens and locks a file for writing. It calls the function prepare with the locked file
 // before bbolt opens it.
-func openWritable(path string, opts *bolt.Options, prepare func(*os.File) error) (*bolt.DB, error) {
+func openWritable(path string, opts *bolt.Options, prepare func(*os.File) error) (*DB, error) {
 	f, err := openLocked(path, os.O_RDWR)
 	if err != nil {
 		return nil, err
@@ -143,7 +149,11 @@ func openWritable(path string, opts *bolt.Options, prepare func(*os.File) error)
 	if err := prepare(f); err != nil {
 		return nil, errors.Join(err, closeLocked(f))
 	}
-	return openOpened(f, opts)
+	db, err := openOpened(f, opts)
+	if err != nil {
+		return nil, err
+	}
+	return &DB{db, f}, nil
 }
 
 // openOpened lets bbolt use a file that is already open and locked. It takes ownership of the file.
@@ -183,7 +193,10 @@ func OpenCopy(path string, mapBytes int64, walked *Walk) (*bolt.DB, error) {
 	if errors.Is(err, syscall.ENOMEM) && mapBytes > 0 {
 		return OpenCopy(path, 0, nil)
 	}
-	return db, err
+	if err != nil {
+		return nil, err
+	}
+	return db.DB, nil
 }
 
 func createBuckets(db *bolt.DB) error {

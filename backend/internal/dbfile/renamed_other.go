@@ -1,0 +1,11 @@
+//go:build !linux
+
+package dbfile
+
+import (
+	"io/fs"
+	"os"
+)
+
+// FollowRename does nothing. Only Linux has a file system whose descriptors do not survive a rename.
+func (*DB) FollowRename(string, *os.File, func(*os.File) (fs.FileInfo, error)) error { return nil }
