@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
+	_ "github.com/upkeep-kv/upkeep/internal/testenv"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/ports"

@@ -2,7 +2,9 @@ package proc
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +13,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/backend/vfs"
+	_ "github.com/upkeep-kv/upkeep/internal/testenv" // programs must not inherit the developer's settings
 )
 
 var built struct {
@@ -61,6 +67,11 @@ func build(command, source string) (string, error) {
 	if built.done[path] {
 		return path, nil
 	}
+	lock, err := lockPrograms(filepath.Dir(path))
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
 	cmd := exec.Command("go", "build", "-mod=readonly", "-overlay", overlay, "-o", path, source)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -74,6 +85,20 @@ func build(command, source string) (string, error) {
 	}
 	built.done[path] = true
 	return path, nil
+}
+
+// lockPrograms waits until no other test process builds a program in dir. `go test ./...` runs several at a time. If two
+// of them found a program missing, one would still be writing the file while the other runs it ("text file busy").
+func lockPrograms(dir string) (io.Closer, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	for {
+		if lock, err := vfs.LockDir(dir); !errors.Is(err, vfs.ErrLocked) {
+			return lock, err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
 }
 
 const module = "github.com/upkeep-kv/upkeep"

@@ -1,12 +1,14 @@
 package command
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	_ "github.com/upkeep-kv/upkeep/internal/testenv"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -44,7 +46,7 @@ func TestDisarmNamesFullMember(t *testing.T) {
 func TestRefusalPrintsItsReasonOnce(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t)
-		c.Put("k", "precious"+strings.Repeat(".", 3000)) // bbolt may keep a smaller bucket in memory
+		c.Put("k", "precious"+strings.Repeat(".", os.Getpagesize())) // bbolt may keep a smaller bucket in memory
 		m, n := c.Follower(), &network{t: t, host: c.Network().Host("127.0.9.9")}
 		m.DamageValue("precious")
 		n.run("get k", "--endpoints", m.ClientURL())
