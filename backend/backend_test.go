@@ -153,8 +153,8 @@ func TestSizesOfFreshStore(t *testing.T) {
 		flush(t, b)
 	}
 	// These are the sizes that etcd 3.7.3 reports for a new store.
-	if s := b.Sizes(); s.File != 20480 || s.InUse != 16384 {
-		t.Errorf("file %d, in use %d; want 20480, 16384", s.File, s.InUse)
+	if s, page := b.Sizes(), int64(os.Getpagesize()); s.File != 5*page || s.InUse != 4*page {
+		t.Errorf("file %d, in use %d; want 5 and 4 pages", s.File, s.InUse)
 	}
 }
 

@@ -3,6 +3,7 @@ package backend
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -18,10 +19,10 @@ import (
 func manyPages(t *testing.T) *Backend {
 	b := open(t, Config{NoSync: true, BatchInterval: never}) // the timer would move the ends of the batches, and thus the pages
 	for i := 2; i < 40000; i++ {
-		put(b, i, strings.Repeat("x", 200))
+		put(b, i, strings.Repeat("x", os.Getpagesize()/20))
 	}
 	for i := range 20 {
-		put(b, 40000+i, strings.Repeat("large", 4000))
+		put(b, 40000+i, strings.Repeat("large", os.Getpagesize()))
 	}
 	for i := range uint64(500) {
 		e := b.Begin()

@@ -20,8 +20,10 @@ import (
 func filled(t *testing.T) checkpointed {
 	c := newCheckpointed(t)
 	c.edited = true
+	// The values grow with the pages, so that changes of the first and last keys do not rewrite the leaf of k150.
+	padding := 50 + (os.Getpagesize()-4096)/32
 	for i := range 300 {
-		c.put(fmt.Sprint("k", i), fmt.Sprintf("<value %d>%050d", i, 0))
+		c.put(fmt.Sprint("k", i), fmt.Sprintf("<value %d>%0*d", i, padding, 0))
 	}
 	must(t, c.backend.Flush(t.Context()))
 	_, err := c.backend.Defrag(t.Context(), backend.DefragOptions{})
@@ -33,7 +35,11 @@ func filled(t *testing.T) checkpointed {
 func (f *fixture) damageLeaf(change func(leaf []byte, at int)) {
 	data, err := os.ReadFile(f.path)
 	must(f.t, err)
-	at, size := bytes.Index(data, []byte("<value 150>")), os.Getpagesize()
+	value := []byte("<value 150>")
+	if copies := bytes.Count(data, value); copies != 1 {
+		f.t.Fatalf("the file has %d copies of the leaf, so the damage might hit a free page", copies)
+	}
+	at, size := bytes.Index(data, value), os.Getpagesize()
 	leaf := data[at-at%size:][:size]
 	change(leaf, at%size)
 	file, err := os.OpenFile(f.path, os.O_WRONLY, 0)

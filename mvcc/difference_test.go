@@ -11,6 +11,7 @@ import (
 )
 
 // contentWith returns the content of a store in which each key has the given value, and the path of its file.
+// The changes have a page of their own: bbolt keeps a bucket of less than a quarter of a page inside its parent.
 func contentWith(t *testing.T, value func(key string) string) (*Content, string) {
 	t.Helper()
 	b, err := backend.Open(backend.Config{Path: filepath.Join(t.TempDir(), "db"), NoSync: true})
@@ -26,7 +27,7 @@ func contentWith(t *testing.T, value func(key string) string) (*Content, string)
 	batch := b.Begin()
 	for _, key := range []string{"b", "d", "f"} {
 		w := s.Begin(batch)
-		w.Put([]byte(key), bytes.Repeat([]byte(value(key)), 500), 0)
+		w.Put([]byte(key), bytes.Repeat([]byte(value(key)), os.Getpagesize()/8), 0)
 		w.End()
 	}
 	batch.Commit(1, 1)

@@ -103,7 +103,7 @@ func TestLoaderFill(t *testing.T) {
 		path := filepath.Join(t.TempDir(), fmt.Sprint(length))
 		file, err := os.Create(path)
 		must(t, err)
-		l := boltfile.NewLoader(file, os.Getpagesize())
+		l := boltfile.NewLoader(file, 4096) // the lengths are chosen for this size
 		value, keys := make([]byte, length), 4<<20/length
 		for i := range keys {
 			l.Add(revKey(i+2), value)

@@ -15,6 +15,9 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
+// pageBytes is the page size of the files that bbolt creates.
+var pageBytes = os.Getpagesize()
+
 // soundFile creates a file with branch pages, overflow pages and inline buckets.
 func soundFile(t *testing.T) string {
 	t.Helper()
@@ -37,7 +40,7 @@ func TestCheckFindsDamage(t *testing.T) {
 	sound, err := os.ReadFile(soundFile(t))
 	must(t, err)
 	pages := int(boltfile.NewestMeta(sound).Pages)
-	sound = sound[:pages*4096] // without the reserve by which the file was extended
+	sound = sound[:pages*pageBytes] // without the reserve by which the file was extended
 	rng := rand.New(rand.NewSource(1))
 	path := filepath.Join(t.TempDir(), "db")
 	flips, found := 300, 0
@@ -46,7 +49,7 @@ func TestCheckFindsDamage(t *testing.T) {
 	}
 	for i := range flips {
 		data := append([]byte(nil), sound...)
-		at := (2+rng.Intn(pages-2))*4096 + rng.Intn(64)
+		at := (2+rng.Intn(pages-2))*pageBytes + rng.Intn(64)
 		data[at] ^= byte(1 + rng.Intn(255))
 		must(t, os.WriteFile(path, data, 0o600))
 		problems, err := backend.Check(context.Background(), path)
@@ -77,21 +80,21 @@ func TestCheckFindsDamage(t *testing.T) {
 func TestCheckNamesTheProblem(t *testing.T) {
 	sound, err := os.ReadFile(soundFile(t))
 	must(t, err)
-	root := boltfile.NewestMeta(sound).Root
+	root := int(boltfile.NewestMeta(sound).Root)
 	for _, c := range []struct {
 		want   string
 		damage func(data []byte) []byte
 	}{
-		{"neither meta page is valid", func(d []byte) []byte { d[40]++; d[4096+40]++; return d }},
-		{"it was cut off", func(d []byte) []byte { return d[:8*4096] }},
+		{"neither meta page is valid", func(d []byte) []byte { d[40]++; d[pageBytes+40]++; return d }},
+		{"it was cut off", func(d []byte) []byte { return d[:8*pageBytes] }},
 		{"has only 100 bytes", func(d []byte) []byte { return d[:100] }},
 		{"its header contains the ID 77", func(d []byte) []byte {
-			binary.LittleEndian.PutUint64(d[root*4096:], 77)
+			binary.LittleEndian.PutUint64(d[root*pageBytes:], 77)
 			return d
 		}},
-		{"neither branch nor leaf", func(d []byte) []byte { d[root*4096+8] = 0x20; return d }},
-		{"impossible number of keys", func(d []byte) []byte { d[root*4096+11] = 0xff; return d }},
-		{"lies outside of the page", func(d []byte) []byte { d[root*4096+16+11] = 0xff; return d }},
+		{"neither branch nor leaf", func(d []byte) []byte { d[root*pageBytes+8] = 0x20; return d }},
+		{"impossible number of keys", func(d []byte) []byte { d[root*pageBytes+11] = 0xff; return d }},
+		{"lies outside of the page", func(d []byte) []byte { d[root*pageBytes+16+11] = 0xff; return d }},
 	} {
 		path := filepath.Join(t.TempDir(), "db")
 		must(t, os.WriteFile(path, c.damage(append([]byte(nil), sound...)), 0o600))
@@ -115,7 +118,7 @@ func TestOneMetaPageIsEnough(t *testing.T) {
 	must(t, err)
 	for page := range 2 {
 		data := append([]byte(nil), sound...)
-		data[page*4096+60]++
+		data[page*pageBytes+60]++
 		path := filepath.Join(t.TempDir(), "db")
 		must(t, os.WriteFile(path, data, 0o600))
 		b, err := backend.Open(backend.Config{Path: path})

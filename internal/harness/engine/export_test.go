@@ -10,7 +10,6 @@ import (
 // The tests are in an external package, because package enginetest imports this one.
 
 const (
-	LargestEmpty    = largestEmpty
 	LongestElection = longestElection
 	LostRevisions   = lostRevisions
 )
@@ -32,3 +31,5 @@ func (c *Cluster) Command(ctx context.Context, do func(context.Context) (string,
 func (c *Cluster) RestoreAll(ctx context.Context, path string, bump int64) (string, error) {
 	return c.restoreAll(ctx, path, bump)
 }
+
+var LargestEmpty = largestEmpty

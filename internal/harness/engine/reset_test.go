@@ -62,7 +62,7 @@ func TestResetForgetsMaintenance(t *testing.T) {
 		}
 		Do(t, c, "reset")
 	}
-	Must(Connect(t, c).Put(Request(t), "a", strings.Repeat("x", 200<<10)))
+	Must(Connect(t, c).Put(Request(t), "a", strings.Repeat("x", 3*int(engine.LargestEmpty))))
 	if Do(t, c, "reset"); Status(t, c).Members[0].DBSize > engine.LargestEmpty {
 		t.Error("the file is still large")
 	}
