@@ -108,7 +108,7 @@ func numberedText(key []byte) string {
 	}
 	if rest, ok := strings.CutPrefix(string(key), schema.UpkeepTimeline); ok {
 		if nanos, ok := schema.ParseUint64([]byte(rest)); ok {
-			return "the revision that was current at " + time.Unix(0, int64(nanos)).UTC().Format(time.DateTime)
+			return "the revision that was current at " + time.Unix(0, int64(nanos)).UTC().Format(time.DateTime+" MST")
 		}
 	}
 	if rest, ok := strings.CutPrefix(string(key), schema.UpkeepMaintenanceEvents); ok {

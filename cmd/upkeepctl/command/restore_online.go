@@ -145,5 +145,5 @@ func (p *phases) show(phase string, _, total int64) {
 	if total > 0 {
 		phase = fmt.Sprintf("%s (%s)", phase, humanize.IBytes(uint64(total)))
 	}
-	fmt.Fprintf(p.out, "%s  %s\n", time.Now().UTC().Format("15:04:05"), phase)
+	fmt.Fprintf(p.out, "%s  %s\n", time.Now().UTC().Format("15:04:05Z07:00"), phase)
 }

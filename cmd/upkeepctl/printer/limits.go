@@ -2,7 +2,6 @@ package printer
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/dustin/go-humanize"
 
@@ -88,7 +87,7 @@ func rateText(perSecond int64) string {
 }
 
 func requestText(r *schedulepb.LimitedRequest) string {
-	text := "at " + time.Unix(0, r.Time).UTC().Format(time.DateTime)
+	text := "at " + at(r.Time)
 	if r.User != "" {
 		text += fmt.Sprintf(" from user %q", r.User)
 	}

@@ -114,7 +114,9 @@ func sizeOf(n int64) string {
 	return fmt.Sprintf("%d KiB", n>>10)
 }
 
-func at(nanos int64) string { return time.Unix(0, nanos).UTC().Format("2006-01-02 15:04:05") }
+// at returns a time for a sentence, and stamp for the start of a line. Both are valid values of `restore --at`.
+func at(nanos int64) string    { return time.Unix(0, nanos).UTC().Format(time.DateTime + " MST") }
+func stamp(nanos int64) string { return time.Unix(0, nanos).UTC().Format(time.DateTime + "Z07:00") }
 
 func lasted(nanos int64) string {
 	d := time.Duration(nanos)
@@ -303,7 +305,7 @@ func (m *Maintenance) members(r *upkeeppb.StatusResponse) {
 	row := func(name, role string, cells ...any) string {
 		return fmt.Sprintf("%-*s %-8s", column, name, role) + fmt.Sprintf(" %9s %9s %5s %5s  ", cells...)
 	}
-	fmt.Fprintln(m.out, row("MEMBER", "ROLE", "FILE", "IN USE", "FREE", "QUOTA")+"LAST DEFRAG")
+	fmt.Fprintln(m.out, row("MEMBER", "ROLE", "FILE", "IN USE", "FREE", "QUOTA")+"LAST DEFRAG (UTC)")
 	remarkAt := column + len(" follower ")
 	for _, f := range r.Members {
 		name, role := nameOf(f.Member), "follower"
@@ -462,7 +464,7 @@ func (m *Maintenance) Event(e *schedulepb.Event) error {
 	if strings.HasPrefix(e.Type.String(), "RUN_") {
 		text = strings.TrimSuffix(fmt.Sprintf("run %d: %s", e.Run, text), ": ")
 	}
-	m.wrap(at(e.Time)+"  "+what, 42, text)
+	m.wrap(stamp(e.Time)+" "+what, 42, text)
 	return nil
 }
 
@@ -483,6 +485,10 @@ func outcomeText(o *schedulepb.Outcome) string {
 	return text
 }
 
+func (m *Maintenance) progress(task *schedulepb.Task, text string) {
+	m.wrap(stamp(task.Reported)+" "+maintenance.KindName(task.Kind)+" "+m.name(task.Member), 42, text)
+}
+
 // Follow prints one message about the progress of a run.
 func (m *Maintenance) Follow(r *upkeeppb.FollowResponse) error {
 	if done, err := m.asJSON(r); done {
@@ -493,11 +499,10 @@ func (m *Maintenance) Follow(r *upkeeppb.FollowResponse) error {
 		return m.Event(r.Event)
 	case r.Open != nil && r.Open.Total > 0:
 		m.phase = r.Open.Phase
-		m.wrap(at(r.Open.Reported)+"  "+maintenance.KindName(r.Open.Kind)+" "+m.name(r.Open.Member), 42,
-			fmt.Sprintf("%s %d %%", r.Open.Phase, 100*r.Open.Done/r.Open.Total))
+		m.progress(r.Open, fmt.Sprintf("%s %d %%", r.Open.Phase, 100*r.Open.Done/r.Open.Total))
 	case r.Open.GetPhase() != "" && r.Open.Phase != m.phase:
 		m.phase = r.Open.Phase
-		m.wrap(at(r.Open.Reported)+"  "+maintenance.KindName(r.Open.Kind)+" "+m.name(r.Open.Member), 42, r.Open.Phase)
+		m.progress(r.Open, r.Open.Phase)
 	case r.Run != nil:
 		m.wrap(fmt.Sprintf("Run %d", r.Run.Id), 8, runText(r.Run))
 	}

@@ -59,7 +59,7 @@ var (
 		what *regexp.Regexp
 		word string
 	}{
-		{regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d`), "TIME"},
+		{regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(Z| UTC)`), "TIME"},
 		{regexp.MustCompile(`\d\d-\d\d \d\d:\d\d `), "TIME "},
 		{regexp.MustCompile(`\d+(\.\d+)? [KMG]iB`), "SIZE"},
 		{regexp.MustCompile(`\d+ %`), "N %"},
