@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -71,7 +72,12 @@ func TestOtherProcess(t *testing.T) {
 	l.Close()
 	_, err = net.Listen("tcp", taken)
 	var e *Error
-	if err = Explain(err, taken); !errors.As(err, &e) || e.PID != holder.Process.Pid || !strings.Contains(err.Error(), "holding-the-port") {
+	command := "holding-the-port"
+	if runtime.GOOS != "linux" { // the other systems name only the program
+		command = "portuse"
+	}
+	err = Explain(err, taken)
+	if !errors.As(err, &e) || e.PID != holder.Process.Pid || !strings.Contains(err.Error(), command) {
 		t.Errorf("got %v, want process %d", err, holder.Process.Pid)
 	}
 }

@@ -66,8 +66,17 @@ func resolved(location string) string {
 	if store, err := s3.Open(location); err == nil {
 		location = store.Location()
 	}
-	if real, err := filepath.EvalSymlinks(location); err == nil {
+	return withoutLinks(location)
+}
+
+// withoutLinks resolves the symbolic links in the part of a path that exists.
+func withoutLinks(path string) string {
+	if real, err := filepath.EvalSymlinks(path); err == nil {
 		return real
 	}
-	return location
+	parent := filepath.Dir(path)
+	if parent == path {
+		return path
+	}
+	return filepath.Join(withoutLinks(parent), filepath.Base(path))
 }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 )
@@ -8,7 +9,10 @@ import (
 // TestSourceUnderAnotherName checks that no spelling lets the copy of a cluster write backups to its source. It opens no repository.
 func TestSourceUnderAnotherName(t *testing.T) {
 	const server = "?endpoint=http://127.0.0.1:1"
-	dir := t.TempDir()
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(dir, link); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		from, backupTo string
 		refused        bool
@@ -17,6 +21,7 @@ func TestSourceUnderAnotherName(t *testing.T) {
 		{"s3://b/a" + server, "s3://b/a?endpoint=http://localhost:1", true},
 		{"s3://b/a" + server, "s3://b/ab" + server, false},
 		{filepath.Join(dir, "full.db"), dir, true},
+		{filepath.Join(link, "full.db"), dir, true},
 		{dir, dir + "2", false},
 	} {
 		o := defaultOptions()

@@ -145,6 +145,8 @@ func (w *workspace) checkPlan(ctx context.Context) error {
 	switch free := w.forProgram() && (!w.given["base-port"] || w.BasePort == 0); {
 	case c.Virtual && free:
 		c.BasePort = 0
+	case w.demo && !w.given["base-port"] && c.CheckPorts() != nil: // it keeps no data, so any ports will do
+		c.BasePort = 0
 	case c.Virtual:
 	case !free:
 		return c.CheckPorts()
