@@ -13,6 +13,7 @@ STRICT    ?=
 PART      ?=
 TESTFLAGS ?=
 BENCHARGS ?=
+LOCALARGS ?=
 REV       ?= HEAD
 PLATFORMS ?= linux/amd64 linux/arm64 linux/arm linux/386 darwin/amd64 darwin/arm64 windows/amd64
 
@@ -29,8 +30,9 @@ build: ## build bin/upkeep and bin/upkeepctl
 		echo "The first build compiles all dependencies, which takes about four minutes on two cores."
 	$(GO) build -o $(BIN)/ ./cmd/upkeep ./cmd/upkeepctl
 
-local: build ## run a cluster of MEMBERS=3 on this machine, in the foreground
-	$(BIN)/upkeep local --members $(MEMBERS)
+local: build ## run a cluster of MEMBERS=3 on this machine, in the foreground (LOCALARGS=--help lists the flags)
+	@$(BIN)/upkeep local --members $(MEMBERS) $(LOCALARGS) || { status=$$?; \
+		echo 'With make, flags go into LOCALARGS: make local LOCALARGS="--base-port 3379"' >&2; exit $$status; }
 
 exercise: ## write parts of Upkeep yourself: N=3 (HINT=1, BREAK=term); without N, list the exercises
 	@$(GO) run ./tests/internal/exercises $(if $(HINT),-hint $(HINT)) $(if $(BREAK),-break $(BREAK)) $(N)
@@ -87,7 +89,7 @@ test: build $(if $(ALL),peer) ## run the tests next to the code (ALL=1 RACE=-rac
 		-packages $(words $(CODE) $(if $(ALL),$(shell $(GO) list $(VIRTUAL) $(E2E)))) \
 		$(if $(ALL),,-left-out 'what needs ALL=1 ($(subst /...,,$(VIRTUAL) $(E2E)))') \
 		$(MAKE) --no-print-directory --keep-going --jobs=1 JSON=-json \
-		$(if $(ALL),test-e2e) test-with-race $(if $(ALL),test-without-race test-conformance)
+		$(if $(ALL),test-e2e) test-with-race $(if $(ALL),test-without-race test-processors test-conformance)
 
 # tests/cluster takes longest, so it begins first. With the race detector, the simulation chooses a few short seeds.
 RACED = ./tests/cluster $(if $(ALL),$(RACED_VIRTUAL) $(call without,$(CODE),$(NEVER_RACED)),$(CODE))
@@ -97,6 +99,12 @@ test-with-race: ## a stage of make test: the tests next to the code, with the ra
 		$(GO) test $(TEST_ARGS) $(UNRACED_TESTS) || status=$$?; fi; exit $$status
 test-without-race: ## a stage of make test ALL=1: whole clusters in virtual time, the models and the exercises
 	@$(GO) test $(TEST_ARGS) $(call without,$(VIRTUAL),$(RACED_VIRTUAL)) $(NEVER_RACED)
+# These packages size their work by the number of processors, or test such sizes. The other stages cannot show what
+# happens with many: with the race detector, virtual time uses only one.
+BY_PROCESSORS = ./server/rpc $(sort $(dir $(shell grep -rlF --include='*.go' --exclude='*_test.go' 'GOMAXPROCS(0)' \
+	./backend ./cmd ./internal ./mvcc ./quota ./raftnode ./server ./snapshot)))
+test-processors: ## a stage of make test ALL=1: the packages that read the number of processors, with 16
+	@$(GO) test $(TEST_ARGS) -short -cpu 16 $(BY_PROCESSORS)
 test-e2e: ## a stage of make test ALL=1: processes and other programs
 	@$(GO) test $(TEST_ARGS) ./cmd/upkeep/learn $(E2E)
 test-real-time: test-e2e ## the same as test-e2e
@@ -114,7 +122,7 @@ test-long: ## the tests and suites of the full run, with skips allowed; the rand
 # The suites are compiled from their own modules, which no other target needs. Their tests mostly wait for servers, so
 # several run at a time.
 SUITES := $(BIN)/suites
-COMPILE_SUITES = $(GO) test -c -vet=off -ldflags='-s -w' -o $(CURDIR)/$(SUITES)/
+COMPILE_SUITES = $(GO) test -c -vet=off -ldflags='-s -w' -o "$(CURDIR)/$(SUITES)/"
 test-suites: build $(addprefix $(PEER)/,etcdctl etcdutl) ## run the tests of etcd and Kubernetes against Upkeep
 	cd tests/e2e/interop/suites/etcd && $(COMPILE_SUITES) -tags e2e $(addprefix go.etcd.io/etcd/tests/v3/,common e2e)
 	cd tests/e2e/interop/suites/kubernetes && $(COMPILE_SUITES) -gcflags='k8s.io/api/...=$(PLAIN)' -gcflags='k8s.io/client-go/...=$(PLAIN)' \
@@ -194,7 +202,7 @@ dist: scenes ## archives, packages and an image for PLATFORMS="linux/amd64 …",
 
 test-dist: $(PEER)/etcd-3.5 ## make the packages for this machine, install them, and use them
 	$(MAKE) dist PLATFORMS="$$($(GO) env GOOS)/$$($(GO) env GOARCH)"
-	UPKEEP_DIST=$(CURDIR)/$(BIN)/dist $(GO) test $(JSON) -count=1 -v -timeout 60m ./tests/e2e/install
+	UPKEEP_DIST="$(CURDIR)/$(BIN)/dist" $(GO) test $(JSON) -count=1 -v -timeout 60m ./tests/e2e/install
 
 # go vet compiles everything except the tests. This takes a minute for each system the first time.
 cross: ## build the programs for PLATFORMS="windows/amd64 …", and vet everything there
@@ -247,16 +255,18 @@ PLAIN := -N -l -dwarf=false
 peer: $(PEERS) ## build etcd's programs and an S3 server into bin/peer
 
 $(PEER)/etcd: tests/e2e/interop/peer/v37/go.mod
-	cd tests/e2e/interop/peer/v37 && $(GO) build -ldflags='-s -w' -o $(CURDIR)/$@ go.etcd.io/etcd/server/v3
+	cd tests/e2e/interop/peer/v37 && $(GO) build -ldflags='-s -w' -o "$(CURDIR)/$@" go.etcd.io/etcd/server/v3
 $(PEER)/etcdctl: tests/e2e/interop/peer/v37/go.mod
-	cd tests/e2e/interop/peer/v37 && $(GO) build -ldflags='-s -w' -o $(CURDIR)/$@ go.etcd.io/etcd/etcdctl/v3
+	cd tests/e2e/interop/peer/v37 && $(GO) build -ldflags='-s -w' -o "$(CURDIR)/$@" go.etcd.io/etcd/etcdctl/v3
 $(PEER)/etcdutl: tests/e2e/interop/peer/v37/go.mod
-	cd tests/e2e/interop/peer/v37 && $(GO) build -ldflags='-s -w' -o $(CURDIR)/$@ go.etcd.io/etcd/etcdutl/v3
+	cd tests/e2e/interop/peer/v37 && $(GO) build -ldflags='-s -w' -o "$(CURDIR)/$@" go.etcd.io/etcd/etcdutl/v3
 # Older servers, for tests that start Upkeep on their data directories.
 $(PEER)/etcd-3.5: tests/e2e/interop/peer/v35/go.mod
-	cd tests/e2e/interop/peer/v35 && $(GO) build -ldflags='-s -w' -gcflags='go.etcd.io/...=$(PLAIN)' -o $(CURDIR)/$@ go.etcd.io/etcd/server/v3
+	cd tests/e2e/interop/peer/v35 && $(GO) build -ldflags='-s -w' -gcflags='go.etcd.io/...=$(PLAIN)' \
+		-o "$(CURDIR)/$@" go.etcd.io/etcd/server/v3
 $(PEER)/etcd-3.6: tests/e2e/interop/peer/v36/go.mod
-	cd tests/e2e/interop/peer/v36 && $(GO) build -ldflags='-s -w' -gcflags='go.etcd.io/...=$(PLAIN)' -o $(CURDIR)/$@ go.etcd.io/etcd/server/v3
+	cd tests/e2e/interop/peer/v36 && $(GO) build -ldflags='-s -w' -gcflags='go.etcd.io/...=$(PLAIN)' \
+		-o "$(CURDIR)/$@" go.etcd.io/etcd/server/v3
 # etcd 3.4 and its etcdctl come from the packages of Debian 12 or Ubuntu 24.04, because go.mod cannot require a release
 # of etcd 3.4 by its version. Most tests use recorded data directories of etcd 3.4 (server/boot/testdata), and do not
 # need these programs.
@@ -267,4 +277,4 @@ $(PEER)/etcd-3.4:
 		status=$$?; rm -rf $$dir; exit $$status
 # An S3 server for testing backups in buckets.
 $(PEER)/s3: tests/e2e/interop/s3/go.mod tests/e2e/interop/s3/main.go
-	cd tests/e2e/interop/s3 && $(GO) build -ldflags='-s -w' -gcflags='github.com/...=$(PLAIN)' -o $(CURDIR)/$@ .
+	cd tests/e2e/interop/s3 && $(GO) build -ldflags='-s -w' -gcflags='github.com/...=$(PLAIN)' -o "$(CURDIR)/$@" .

@@ -4,7 +4,7 @@
 # These parts run packages of tests in their long form. tests/longrun divides SECONDS among the random tests.
 LONG_PARTS  := code virtual race processes steps overload interop kubernetes browser course
 SUITE_PARTS := suite-common suite-e2e suite-kubernetes
-FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) libraries dist cross vet simulate fuzz prove-1 prove-2
+FULL_PARTS  := $(LONG_PARTS) $(SUITE_PARTS) libraries dist laptop cross vet simulate fuzz prove-1 prove-2
 .PHONY: $(addprefix full-,$(FULL_PARTS))
 
 code.packages       = $(CODE)
@@ -39,6 +39,8 @@ full-libraries full-dist: full-%:
 	@$(REPORTED) test-$*
 full-cross full-simulate full-fuzz: full-%:
 	@$(MAKE) --no-print-directory $*
+full-laptop:
+	tests/laptop.sh make test
 full-vet:
 	$(call vet_each,$(LARGE_MODULES))
 	$(GO) -C tests/e2e/interop/suites/kubernetes vet go.etcd.io/etcd/server/v3/embed

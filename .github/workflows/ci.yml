@@ -22,3 +22,17 @@ jobs:
         with:
           name: gate
       - run: .ci/run
+  # The README's command, as an ordinary user on the other machines that developers have.
+  quick:
+    strategy:
+      fail-fast: false
+      matrix:
+        machine: [macos-latest, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.machine }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - run: make test
