@@ -26,9 +26,23 @@ type applyFault func(ctx context.Context, c *cluster, member int) (end func() er
 var memberFaults = []memberFault{
 	{"killed", signalMember((*subprocess.Process).Kill)},
 	{"frozen", signalMember((*subprocess.Process).Pause)},
+	{"disk stalls for 2 s", endAfter(2*time.Second, delaySyncs("", time.Minute))},
 	{"disk hangs", delaySyncs("", time.Minute)},
 	{"database hangs", delaySyncs("member/snap/db", time.Minute)},
 	{"syncs of 300 ms", delaySyncs("", 300*time.Millisecond)},
+}
+
+// endAfter ends a fault during the measurement.
+func endAfter(length time.Duration, apply applyFault) applyFault {
+	return func(ctx context.Context, c *cluster, member int) (func() error, error) {
+		end, err := apply(ctx, c, member)
+		if err != nil {
+			return nil, err
+		}
+		ended := make(chan error, 1)
+		time.AfterFunc(length, func() { ended <- end() })
+		return func() error { return <-ended }, nil
+	}
 }
 
 func signalMember(send func(*subprocess.Process) error) applyFault {
