@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -24,6 +25,10 @@ func inTest(name string, fn func(t *testing.T)) {
 	}
 	defer func() { os.Stdout = output; quiet.Close() }()
 	os.Stdout = quiet // hides the output of package testing
+	// The matcher below accepts every pattern, so that of -skip would skip the test.
+	skip := flag.Lookup("test.skip").Value
+	defer skip.Set(skip.String())
+	_ = skip.Set("") // any string is valid
 	all := func(_, _ string) (bool, error) { return true, nil }
 	testing.RunTests(all, []testing.InternalTest{{Name: name, F: func(t *testing.T) {
 		os.Stdout = output
