@@ -53,6 +53,7 @@ func TestOtherProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	holder := exec.Command(os.Args[0], "holding-the-port")
+	holder.Args[0] = "portuse" // the error shortens a long command line
 	holder.Env = append(os.Environ(), "PORTUSE_HOLD=1")
 	holder.ExtraFiles = []*os.File{file}
 	stdin, err := holder.StdinPipe()
