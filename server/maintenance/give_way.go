@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/internal/phrases"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
@@ -17,7 +18,7 @@ import (
 // near the quota no backup might ever complete.
 
 // ErrGaveWay is the cancellation cause of a task that gives way. Its text marks the outcome of such a task.
-var ErrGaveWay = errors.New("gave way to writes that wait for room, and starts again")
+var ErrGaveWay = errors.New(phrases.GaveWay)
 
 const (
 	// stalledAfter is the time without progress after which a task gives way again.
@@ -38,7 +39,7 @@ func RequestWay(s *schedulepb.State, member uint64) *schedulepb.Event {
 }
 
 func wayReason(open *schedulepb.Task) string {
-	return fmt.Sprintf("writes wait for room, and task %d is open", open.GetSequence())
+	return fmt.Sprintf(phrases.WayRequest, open.GetSequence())
 }
 
 func wayRequested(s *schedulepb.State) bool {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/upkeep-kv/upkeep/internal/phrases"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
@@ -44,13 +45,13 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 	slices.Sort(silent) // the members are sorted by ID, but the message contains their names
 	if s.Rival != nil {
 		if rival := s.Rival(); rival != nil {
-			add("there are two clusters: %v", rival)
+			add(phrases.TwoClusters+": %v", rival)
 		}
 	}
 	majority, hasRival := voters/2+1, len(found) > 0
 	for _, f := range members {
 		if f.Damage != "" {
-			add("the database of %s is damaged: %s", maintenance.NameOf(f), f.Damage)
+			add(phrases.DatabaseOf+"%s is damaged: %s", maintenance.NameOf(f), f.Damage)
 		}
 	}
 	if leader == 0 && reached < majority {
@@ -61,15 +62,16 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 		if len(unstarted) > 0 {
 			remedies = append(remedies, fmt.Sprintf("start the new member at %s with --initial-cluster-state=existing", strings.Join(unstarted, " and at ")))
 		}
-		add("there is no leader and writes fail, because %s reaches %d of %d voters and %d are needed: %s; if that is impossible, restart "+
-			"one member with --force-new-cluster", s.Name, reached, voters, majority, strings.Join(remedies, "; "))
+		add(phrases.NoLeader+" and writes fail, because %s reaches %d of %d voters and %d are needed: %s; "+
+			"if that is impossible, restart one member with --force-new-cluster",
+			s.Name, reached, voters, majority, strings.Join(remedies, "; "))
 		if s.LeaderlessAdvice != "" {
 			add("%s", s.LeaderlessAdvice)
 		}
 	}
 	for _, f := range members {
 		if f.Unhealthy == LogStalled {
-			add("%s %s: check whether its disk hangs or is full, or its data directory is gone",
+			add("%s %s"+phrases.CheckDisk+" or is full, or its data directory is gone",
 				maintenance.NameOf(f), LogStalled)
 		}
 	}
@@ -78,20 +80,22 @@ func (s Service) problems(members []*schedulepb.Figures, leader uint64, sync tim
 			slow)
 	}
 	if leader == 0 && reached >= majority && !hasRival { // beside a forced member, there is no election
-		add("there is no leader and writes fail, although %s reaches %d of %d voters: wait for the election to end; if it does not, check the "+
-			"disks of the members and the network between them", s.Name, reached, voters)
+		add(phrases.NoLeader+" and writes fail, although %s reaches %d of %d voters: wait for the election to end; "+
+			"if it does not, check the disks of the members and the network between them", s.Name, reached, voters)
 	}
 	for _, f := range members {
 		switch d := f.FullDisk; {
 		case d != nil && !f.NoSpace:
-			add("the disk of %s is nearly full: %s has %.1f MiB of free space and needs %.1f MiB; free space there, because the other members "+
-				"continue without this one", maintenance.NameOf(f), d.Path, mebibytes(d.Free), mebibytes(d.Needed))
+			add(phrases.DiskOf+"%s is nearly full: %s has %.1f MiB of free space and needs %.1f MiB; "+
+				"free space there, because the other members continue without this one",
+				maintenance.NameOf(f), d.Path, mebibytes(d.Free), mebibytes(d.Needed))
 		case d != nil:
-			add("writes are refused because the disk of %s is nearly full: %s has %.1f MiB of free space and needs %.1f MiB; free space there, "+
-				"or delete keys and compact", maintenance.NameOf(f), d.Path, mebibytes(d.Free), mebibytes(d.Needed))
+			add(phrases.Writes+"are refused because the disk of %s is nearly full: %s has %.1f MiB of free space "+
+				"and needs %.1f MiB; free space there, or delete keys and compact",
+				maintenance.NameOf(f), d.Path, mebibytes(d.Free), mebibytes(d.Needed))
 		case f.File > 0 && f.DiskFree >= 0 && f.DiskFree < lowDisk:
-			add("the disk of %s is nearly full, with %d MiB left: free space, because writes are refused before it is full",
-				maintenance.NameOf(f), f.DiskFree>>20)
+			add(phrases.DiskOf+"%s is nearly full, with %d MiB left: free space, "+
+				"because writes are refused before it is full", maintenance.NameOf(f), f.DiskFree>>20)
 		}
 	}
 	found = append(found, roomProblems(members)...)
@@ -114,7 +118,7 @@ func (s Service) slowDisks(members []*schedulepb.Figures, ownSync time.Duration)
 			took = max(took, ownSync)
 		}
 		if took >= slowSync && f.Unhealthy != LogStalled {
-			slow = append(slow, fmt.Sprintf("the disk of %s is slow: a sync takes %v",
+			slow = append(slow, fmt.Sprintf(phrases.DiskOf+"%s is slow: a sync takes %v",
 				maintenance.NameOf(f), took.Round(100*time.Millisecond)))
 		}
 	}
@@ -126,7 +130,7 @@ func roomProblems(members []*schedulepb.Figures) (found []string) {
 	shortened := ""
 	for _, f := range members {
 		if f.WritesWaitFor != "" {
-			found = append(found, fmt.Sprintf("writes to %s wait for room, because its file is at the quota: %s",
+			found = append(found, fmt.Sprintf(phrases.Writes+"to %s wait for room, because its file is at the quota: %s",
 				maintenance.NameOf(f), f.WritesWaitFor))
 		}
 		shortened = cmp.Or(shortened, f.ShortenedRetention)
@@ -170,7 +174,8 @@ func lagging(members []*schedulepb.Figures) (found []string) {
 	}
 	for _, f := range members {
 		if f.Unhealthy == Lags {
-			found = append(found, fmt.Sprintf("%s is %d log entries behind: if this number does not fall, its disk, processor or network is too slow",
+			found = append(found, fmt.Sprintf("%s is %d"+phrases.EntriesBehind+
+				"if this number does not fall, its disk, processor or network is too slow",
 				maintenance.NameOf(f), committed-min(committed, f.Applied)))
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/upkeep-kv/upkeep/internal/phrases"
 )
 
 // clientLogger returns a logger for the client library. The library logs the error of each failed call. The command
@@ -81,7 +83,7 @@ func (u *unreachable) explain(text, endpoint string) string {
 	}
 	// Some errors end with a parenthesis: "failed to grant lease (context deadline exceeded)".
 	body, inside := strings.CutSuffix(text, ")")
-	vague := strings.HasSuffix(body, context.DeadlineExceeded.Error()) || strings.HasSuffix(body, notExecuted)
+	vague := strings.HasSuffix(body, context.DeadlineExceeded.Error()) || strings.HasSuffix(body, phrases.NotExecuted)
 	if reason == "" || !vague {
 		return text
 	}
@@ -128,7 +130,7 @@ func (c errorFilter) Write(entry zapcore.Entry, fields []zapcore.Field) error {
 			c.reasons.note(c.endpoints, reason)
 			return nil
 		}
-		if answered(err) || status.Convert(err).Message() == notExecuted {
+		if answered(err) || status.Convert(err).Message() == phrases.NotExecuted {
 			return nil
 		}
 	}
@@ -138,19 +140,15 @@ func (c errorFilter) Write(entry zapcore.Entry, fields []zapcore.Field) error {
 	return c.Core.Write(entry, fields)
 }
 
-// notExecuted is the error of a member that is starting or cannot serve. The library repeats the call. The details of
-// the error may have the reason.
-const notExecuted = "there is no connection available"
-
 // refusalOf returns the reason why a member has sent the client on to the others, or "" if err is something else.
 func refusalOf(err error) string {
 	refusal := status.Convert(err)
 	for _, detail := range refusal.Details() {
-		if reason, ok := detail.(*wrapperspb.StringValue); ok && refusal.Message() == notExecuted {
+		if reason, ok := detail.(*wrapperspb.StringValue); ok && refusal.Message() == phrases.NotExecuted {
 			return reason.Value
 		}
 	}
-	if strings.HasSuffix(refusal.Message(), "; use another member") {
+	if strings.HasSuffix(refusal.Message(), phrases.UseAnotherMember) {
 		return refusal.Message()
 	}
 	return ""

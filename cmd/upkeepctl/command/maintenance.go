@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
+	"github.com/upkeep-kv/upkeep/internal/phrases"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
@@ -76,17 +76,12 @@ func explain(client *clientv3.Client, err error) error {
 	return err
 }
 
-// obstacle matches the problems that can delay or fail a call. The status of every release has them only as text, along
-// with warnings, such as those about backups.
-var obstacle = regexp.MustCompile(`^(there are two clusters|there is no leader|the (database|disk) of |writes )` +
-	`|: check whether its disk hangs| log entries behind: `)
-
 // problemOf returns the most severe obstacle that a member reports, or "" if there is none or the member runs etcd.
 func problemOf(client *clientv3.Client) string {
 	ctx, cancel := context.WithTimeout(context.Background(), explainPatience)
 	defer cancel()
 	r, err := upkeeppb.NewUpkeepClient(client.ActiveConnection()).Status(ctx, &upkeeppb.StatusRequest{})
-	at := slices.IndexFunc(r.GetProblems(), obstacle.MatchString)
+	at := slices.IndexFunc(r.GetProblems(), phrases.IsObstacle)
 	if err != nil || at < 0 {
 		return ""
 	}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/internal/phrases"
 	"github.com/upkeep-kv/upkeep/mvcc"
 	"github.com/upkeep-kv/upkeep/mvcc/lease"
 	"github.com/upkeep-kv/upkeep/mvcc/watch"
@@ -79,7 +80,7 @@ func requestErrors() []wireError {
 }
 
 // ErrDamaged is returned by a member that has withdrawn from its clients.
-var ErrDamaged = errors.New("the database of this member is damaged; use another member")
+var ErrDamaged = errors.New("the database of this member is damaged" + phrases.UseAnotherMember)
 
 // stateErrors returns the errors of the store, of leases and of the disk.
 func stateErrors() []wireError {

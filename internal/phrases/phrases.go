@@ -1,0 +1,49 @@
+// Package phrases has the texts that one program writes and another one recognizes. They are part of the protocol:
+// members and clients of different releases meet, and the schedule stores some of them. So they must not be reworded.
+package phrases
+
+import (
+	"slices"
+	"strings"
+)
+
+// These mark the errors with which a member sends a client on.
+const (
+	// NotExecuted is the only text after which etcd's Go client repeats a write, with its next endpoint. It must never
+	// be sent once the handler has run, or a write could happen twice.
+	NotExecuted = "there is no connection available"
+	// UseAnotherMember ends the reason for a refusal.
+	UseAnotherMember = "; use another member"
+)
+
+// These mark events and outcomes in the schedule of maintenance.
+const (
+	// WayRequest is the format of the reason with which a member asks a task to give way.
+	WayRequest = "writes wait for room, and task %d is open"
+	// GaveWay is the message in the outcome of such a task.
+	GaveWay = "gave way to writes that wait for room, and starts again"
+	// ShortenedRetention ends the reason of a compaction inside the retention window.
+	ShortenedRetention = "(--upkeep-min-retention)"
+)
+
+// The status lists problems as text. Those that can delay or fail a call begin with one of these.
+const (
+	TwoClusters = "there are two clusters"
+	NoLeader    = "there is no leader"
+	DatabaseOf  = "the database of "
+	DiskOf      = "the disk of "
+	Writes      = "writes "
+)
+
+// If such a problem begins with the name of a member, it contains one of these.
+const (
+	CheckDisk     = ": check whether its disk hangs"
+	EntriesBehind = " log entries behind: "
+)
+
+// IsObstacle reports whether a problem in the status can delay or fail a call, unlike a warning about backups.
+func IsObstacle(problem string) bool {
+	beginsWith := func(phrase string) bool { return strings.HasPrefix(problem, phrase) }
+	return slices.ContainsFunc([]string{TwoClusters, NoLeader, DatabaseOf, DiskOf, Writes}, beginsWith) ||
+		strings.Contains(problem, CheckDisk) || strings.Contains(problem, EntriesBehind)
+}
