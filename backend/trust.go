@@ -28,9 +28,14 @@ func (b *Backend) trust() *integrity.State {
 // Provenance returns who has written the file before this backend.
 func (b *Backend) Provenance() Provenance { return b.trust().Provenance() }
 
-// Trusted reports whether the file has unconfirmed data, which was taken on trust after a crash or with Replace. A seal
+// Unconfirmed reports whether the file has data that was taken on trust after a crash or with Replace. A seal
 // preserves this, because its checksums only show that this data has not changed since.
-func (b *Backend) Trusted() bool { return b.trust().Unconfirmed() }
+func (b *Backend) Unconfirmed() bool { return b.trust().Unconfirmed() }
+
+// Trusted is the same as Unconfirmed.
+//
+// Deprecated: The name suggests the opposite. Use Unconfirmed.
+func (b *Backend) Trusted() bool { return b.Unconfirmed() }
 
 // SetTrusted sets the result of Trusted.
 func (b *Backend) SetTrusted(unconfirmed bool) { b.trust().SetUnconfirmed(unconfirmed) }

@@ -195,7 +195,7 @@ func TestAnotherProgramMayRewriteChanges(t *testing.T) {
 	must(t, tool.Close())
 	c.open()
 	must(t, c.Verify(t.Context()))
-	if !c.Trusted() {
+	if !c.Unconfirmed() {
 		t.Error("the store does not say that it has trusted the file")
 	}
 }

@@ -78,7 +78,7 @@ type Healer struct {
 
 // New returns a Healer. The caller must call Run.
 func New(cfg Config) *Healer {
-	h := &Healer{cfg: cfg, startedUnchecked: cfg.State.Store.Trusted()}
+	h := &Healer{cfg: cfg, startedUnchecked: cfg.State.Store.Unconfirmed()}
 	h.serving.Begin()
 	return h
 }
@@ -165,5 +165,5 @@ func (h *Healer) FoundAt() int64 {
 
 // WantsComparison reports whether only a comparison can show that the data from before the start is sound.
 func (h *Healer) WantsComparison() bool {
-	return h.mayRebuild() && h.startedUnchecked && h.cfg.State.Store.Trusted()
+	return h.mayRebuild() && h.startedUnchecked && h.cfg.State.Store.Unconfirmed()
 }

@@ -48,7 +48,7 @@ func TestSourceAfterTransfer(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		source.Restart()
-		if time.Sleep(time.Minute); !source.Server().Replica().Store.Trusted() {
+		if time.Sleep(time.Minute); !source.Server().Replica().Store.Unconfirmed() {
 			t.Fatal("the source is confirmed")
 		}
 		lost.Stop()
