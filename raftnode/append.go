@@ -185,20 +185,16 @@ func (a *appender) appendGroup(jobs []appendJob) error {
 
 // write appends entries to the WAL. If they exceed maxSyncBytes, it syncs all but the last part of them.
 func (a *appender) write(entries []*raftpb.Entry) error {
-	from, bytes := 0, uint64(0)
-	for i, e := range entries {
-		if i > from && bytes+entrySize(e) > maxSyncBytes {
-			if err := a.wal.Append(nil, entries[from:i], nil); err != nil {
-				return err
-			}
-			if err := a.wal.Sync(); err != nil {
-				return err
-			}
-			from, bytes = i, 0
+	for {
+		part := limitSize(entries, maxSyncBytes)
+		entries = entries[len(part):]
+		if err := a.wal.Append(nil, part, nil); err != nil || len(entries) == 0 {
+			return err
 		}
-		bytes += entrySize(e)
+		if err := a.wal.Sync(); err != nil {
+			return err
+		}
 	}
-	return a.wal.Append(nil, entries[from:], nil)
 }
 
 // stored adds entries, which are now durable, to raft's storage.

@@ -15,7 +15,8 @@
 //     entry, in which each keeps its ID.
 //  3. B's loop passes the entry to raft, which appends it to the log. Raft's next Ready contains a message to B's appender and messages
 //     to A and C, so the disk and the network work in parallel.
-//  4. B's appender writes all queued entries and syncs once. A and C do the same, and acknowledge the entry when it is durable.
+//  4. B's appender writes all queued entries and syncs once for each 1.5 MiB of them. A and C do the same, and
+//     acknowledge the entry when it is durable.
 //  5. The entry is committed once two of the three members have it on disk. On each member, the applier then decodes the entry and calls
 //     the state machine. A's applier finds the ID in waiters and delivers the result to the caller.
 //

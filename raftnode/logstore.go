@@ -120,15 +120,19 @@ func (s *logStore) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	if hi > s.lastLocked()+1 {
 		return nil, raft.ErrUnavailable
 	}
-	ents := s.ents[lo-s.base-1 : hi-s.base-1]
+	return limitSize(s.ents[lo-s.base-1:hi-s.base-1], maxSize), nil
+}
+
+// limitSize returns the first entries that fit into maxSize bytes, but at least one. The result has no spare capacity.
+func limitSize(ents []*raftpb.Entry, maxSize uint64) []*raftpb.Entry {
 	size := uint64(0)
 	for i, e := range ents {
 		size += entrySize(e)
 		if i > 0 && size > maxSize {
-			return ents[:i:i], nil
+			return ents[:i:i]
 		}
 	}
-	return ents[:len(ents):len(ents)], nil
+	return ents[:len(ents):len(ents)]
 }
 
 // entrySize returns an upper bound of the encoded size, which takes less time to compute than the exact size.
