@@ -175,9 +175,13 @@ lint: ## the linters of all languages, the types of all code on every system, an
 
 bench: build ## compare with etcd, side by side on this machine (BENCHARGS="--help" lists the rows)
 	$(GO) build -o $(BIN)/upkeep-bench ./tests/e2e/bench
+ifneq ($(filter -h -help --help,$(BENCHARGS)),)
+	@$(BIN)/upkeep-bench --help
+else
 	@needs=$$($(BIN)/upkeep-bench --needs $(BENCHARGS)) && \
 		$(MAKE) --no-print-directory $$(printf '$(PEER)/%s ' $$needs)
 	nice -n -10 $(BIN)/upkeep-bench --upkeep $(BIN)/upkeep --etcd $(PEER)/etcd $(BENCHARGS)
+endif
 
 # Generated files and releases.
 
