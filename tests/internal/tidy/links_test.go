@@ -1,6 +1,7 @@
 package tidy
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -87,3 +88,26 @@ func sections(t *testing.T, page string) []string {
 	}
 	return found
 }
+
+// TestFilesInGuides checks the Go files that the guides for contributors name. A name without a directory is in the
+// directory of the file before it.
+func TestFilesInGuides(t *testing.T) {
+	for _, page := range []string{"ARCHITECTURE.md", "CONTRIBUTING.md"} {
+		text, err := os.ReadFile(filepath.Join(root, page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		dir := ""
+		for _, found := range goFile.FindAllStringSubmatch(string(text), -1) {
+			dir = cmp.Or(found[1], dir)
+			if _, err := os.Stat(filepath.Join(root, dir, found[2])); err != nil {
+				t.Errorf("%s: %v", page, err)
+			}
+		}
+		if dir == "" {
+			t.Errorf("found no files in %s; does the pattern still match?", page)
+		}
+	}
+}
+
+var goFile = regexp.MustCompile("`([\\w/]+/)?(\\w+\\.go)`")
