@@ -26,6 +26,8 @@ type handle struct {
 	// file is a second descriptor of the file, beside bbolt's. It is used for reading ahead, and
 	// for truncating the file when it is closed.
 	file *os.File
+	// unlock is set if neither descriptor holds the lock of the file; see dbfile.DB.FollowRename.
+	unlock func() error
 	// aside is the name that the file was given when another file replaced it. It is empty if the
 	// file was not renamed.
 	aside string
@@ -84,6 +86,9 @@ func (h *handle) close() error {
 
 func (h *handle) closeFile() error {
 	err := dbfile.CloseSlowly(h.db, h.file, h.reaper.pause)
+	if h.unlock != nil {
+		err = errors.Join(err, h.unlock())
+	}
 	if h.aside != "" && !h.mayReturn {
 		err = errors.Join(err, os.Remove(h.aside))
 	}

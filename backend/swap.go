@@ -59,7 +59,7 @@ func (b *Backend) swap(db *dbfile.DB, from string, kind swapKind) error {
 		h.unref()
 		return err
 	}
-	if err := db.FollowRename(b.cfg.Path, h.file, b.cfg.fstat); err != nil {
+	if h.unlock, err = db.FollowRename(b.cfg.Path, h.file, b.cfg.fstat); err != nil {
 		b.cfg.Logger.Error("could not reopen the renamed database, so it cannot grow; restart the member",
 			zap.Error(err))
 	}

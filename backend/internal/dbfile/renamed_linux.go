@@ -17,13 +17,23 @@ import (
 // (https://github.com/microsoft/WSL/issues/8443), and bbolt calls it whenever the file grows. If that is the case,
 // FollowRename opens the file again, under the numbers of both descriptors.
 //
-// The file stays locked throughout. The lock belongs to the first open file description, which the memory map keeps
-// alive until the database is closed. bbolt never replaces this map; see openMapped.
-func (db *DB) FollowRename(path string, second *os.File, fstat func(*os.File) (fs.FileInfo, error)) error {
+// The file's lock belongs to bbolt's old descriptor, so a duplicate of it stays open. Unless unlock is nil, the caller
+// must call it after closing the database, even if there is an error.
+func (db *DB) FollowRename(
+	path string, second *os.File, fstat func(*os.File) (fs.FileInfo, error),
+) (unlock func() error, err error) {
 	if _, err := fstat(db.file); !errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return nil, nil
 	}
-	return errors.Join(reopen(db.file, path), reopen(second, path))
+	var locked int
+	if err := vfs.AwaitDescriptor(func() (err error) {
+		locked, err = unix.FcntlInt(db.file.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+		return os.NewSyscallError("fcntl", err)
+	}); err != nil {
+		return nil, err
+	}
+	unlock = func() error { return closeLocked(os.NewFile(uintptr(locked), path)) }
+	return unlock, errors.Join(reopen(db.file, path), reopen(second, path))
 }
 
 // reopen opens path under the descriptor of f.
