@@ -1,6 +1,7 @@
 package local
 
 import (
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -226,5 +227,23 @@ func TestHelpFitsATerminal(t *testing.T) {
 		if line = strings.TrimSuffix(line, "\n"); utf8.RuneCountInString(line) > 80 {
 			t.Errorf("wider than 80 columns: %s", line)
 		}
+	}
+}
+
+func TestDemoLeavesATakenPort(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	defer taken.Close()
+	port := taken.Addr().(*net.TCPAddr).Port
+	for args, want := range map[string]int{"--demo": 0, "--demo --base-port 3379": port, "--virtual": port} {
+		o, err := parseOptions(strings.Fields(args))
+		check(t, err)
+		o.BasePort = port
+		check(t, o.withWorkspace(t.Context(), io.Discard, func(w *workspace) error {
+			if w.config.BasePort != want {
+				t.Errorf("with %s, the port is %d, want %d", args, w.config.BasePort, want)
+			}
+			return nil
+		}))
 	}
 }
