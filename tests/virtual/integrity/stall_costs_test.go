@@ -3,14 +3,18 @@ package integrity
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+	"google.golang.org/grpc/metadata"
 
+	"github.com/upkeep-kv/upkeep/internal/phrases"
 	"github.com/upkeep-kv/upkeep/internal/stall"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
@@ -25,7 +29,7 @@ const (
 )
 
 // TestWhatAStallCosts crosses the length and the place of a stall with the kinds of clients. Below the request timeout,
-// no client sees an error. Each kind states what it may see beyond that.
+// none of them sees an error. Each kind states what it may see beyond that.
 func TestWhatAStallCosts(t *testing.T) {
 	for _, fault := range []struct {
 		name   string
@@ -65,6 +69,35 @@ func TestWhatAStallCosts(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// A put whose token a member does not know yet is sent on if the log hangs, even if it has arrived before the member
+// has noticed that. Otherwise, it waits for one request timeout.
+func TestPutWaitsForItsToken(t *testing.T) {
+	for _, c := range []struct {
+		stage  stall.Stage
+		want   string
+		within time.Duration
+	}{
+		{stall.Log, phrases.NotExecuted, asideTime},
+		{stall.Applier, "request timed out", requestTimeout + time.Second},
+	} {
+		virtual.Test(t, func(t *testing.T) {
+			s := newStallTrial(t, roles["follower"], time.Minute)
+			s.cluster.WaitApplied()
+			s.sick.Stall(c.stage, s.length)
+			defer s.sick.EndStalls()
+			login, err := s.healthy.Authenticate(t.Context(), "root", "secret")
+			s.must(nil, err)
+			ctx, cancel := context.WithTimeout(t.Context(), c.within)
+			defer cancel()
+			ctx = metadata.AppendToOutgoingContext(ctx, "token", login.Token, "client-api-version", "3.7")
+			_, err = pb.NewKVClient(otherClient(t, s.cluster, s.sick)).Put(ctx, &pb.PutRequest{Key: []byte("k")})
+			if err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("while the %v hangs, the put returns %v, want %q", c.stage, err, c.want)
+			}
+		})
 	}
 }
 
