@@ -4,16 +4,19 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/upkeep-kv/upkeep/backend/internal/dbfile"
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 )
 
 // holed returns a backend with n revisions, almost all of which have been deleted.
@@ -340,4 +343,31 @@ func TestCopyReusesPages(t *testing.T) {
 	if result.SizeAfter > result.SizeBefore*5/4 {
 		t.Errorf("the file has grown from %d to %d bytes", result.SizeBefore, result.SizeAfter)
 	}
+}
+
+// A backup job may be copying the old file when a defragmentation ends.
+func TestReaderKeepsOldFile(t *testing.T) {
+	b := open(t, Config{NoSync: true})
+	defer closeAndCheck(t, b)
+	old, err := vfs.OpenShared(b.cfg.Path, os.O_RDONLY, 0)
+	must(t, err)
+	defer old.Close()
+	if before, after := readAfterDefrag(t, b, old); after < before {
+		t.Errorf("the reader gets %d of %d bytes", after, before)
+	}
+}
+
+// readAfterDefrag fills and defragments b. It returns the size of the old file before that, and once b has closed it.
+func readAfterDefrag(t *testing.T, b *Backend, old *os.File) (before, after int64) {
+	put(b, 2, strings.Repeat("x", 3<<20))
+	flush(t, b)
+	before = b.Sizes().File
+	_, err := b.Defrag(t.Context(), DefragOptions{})
+	must(t, err)
+	for openFiles(b) > 1 {
+		time.Sleep(time.Millisecond)
+	}
+	after, err = io.Copy(io.Discard, old)
+	must(t, err)
+	return before, after
 }

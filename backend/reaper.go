@@ -58,7 +58,7 @@ func (r *reaper) closed(err error) {
 }
 
 // release closes a file for which opened was called. If the file has no name any more, it is first
-// truncated in small steps, on a separate goroutine.
+// truncated in small steps, on a separate goroutine, unless it has a reader; see vfs.Shrink.
 func (r *reaper) release(f *os.File) {
 	unlinked, err := vfs.Unlinked(f)
 	if unlinked {

@@ -290,8 +290,7 @@ func TestReplacedFileMayReturn(t *testing.T) {
 			}
 			flush(t, b)
 			before, _ := b.Durable()
-			old, err := os.Open(b.cfg.Path)
-			must(t, err)
+			old := observe(t, b)
 			defer old.Close()
 			if err := replace(b); !errors.Is(err, syscall.EIO) {
 				t.Errorf("%v, want EIO", err)

@@ -18,7 +18,8 @@ const (
 )
 
 // Shrink truncates an unlinked file in steps of shrinkBytes and calls the function pause after each
-// step.
+// step. It leaves the file alone if it may be open elsewhere: a program that copies it would succeed with only a part.
+// So the caller must first close its other descriptors and memory maps of the file.
 func Shrink(f *os.File, pause func(time.Duration)) error { return ShrinkUntil(nil, f, pause) }
 
 // ShrinkUntil is like Shrink, but returns once hurry is closed. Closing the file then frees the rest at once.
@@ -27,7 +28,7 @@ func ShrinkUntil(hurry <-chan struct{}, f *os.File, pause func(time.Duration)) e
 	if err != nil {
 		return err
 	}
-	for size := info.Size(); size > shrinkBytes; {
+	for size := info.Size(); size > shrinkBytes && isSoleUser(f); {
 		select {
 		case <-hurry:
 			return nil
@@ -45,7 +46,7 @@ func ShrinkUntil(hurry <-chan struct{}, f *os.File, pause func(time.Duration)) e
 
 // Unlink removes the name of a file that may be large. If there is no error, the caller must call
 // the returned function shrink, which makes the removal durable and frees the disk space in small steps; see Shrink.
-// It shortens only a regular file that has no other name.
+// It shortens only a regular file that has no other name and no reader.
 func Unlink(fsys FS, name string) (shrink func(pause func(time.Duration)) error, err error) {
 	nothing := func(func(time.Duration)) error { return nil }
 	if _, real := fsys.(OS); !real {

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +16,9 @@ func TestShrink(t *testing.T) {
 	must(t, err)
 	defer f.Close()
 	must(t, errors.Join(f.Truncate(5*shrinkBytes/2), os.Remove(path)))
+	if !isSoleUser(f) {
+		t.Skip("this file system does not show who has a file open")
+	}
 	var sizes []int64
 	if err := Shrink(f, func(time.Duration) {
 		info, err := f.Stat()
@@ -58,18 +62,24 @@ func TestUnlinkWithoutSync(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "dir")
 	path := filepath.Join(dir, "f")
 	must(t, errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(path, make([]byte, 2*shrinkBytes), 0o600)))
-	f, err := OpenShared(path, os.O_RDONLY, 0)
-	must(t, err)
-	defer f.Close()
 	shrink, err := Unlink(OS{}, path)
 	if err := errors.Join(err, os.Remove(dir)); err != nil { // a directory that does not exist cannot be synced
 		t.Fatal(err)
 	}
-	if err := shrink(func(time.Duration) {}); !errors.Is(err, fs.ErrNotExist) {
+	if err := shrink(func(time.Duration) { t.Error("the file was truncated") }); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("shrink: %v", err)
 	}
-	if info, err := f.Stat(); err != nil || info.Size() != 2*shrinkBytes {
-		t.Errorf("the file was truncated to %d bytes, error %v", info.Size(), err)
+}
+
+func TestRemovalSparesReaders(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "f")
+	must(t, os.WriteFile(path, make([]byte, 2*shrinkBytes), 0o600))
+	f, err := OpenShared(path, os.O_RDONLY, 0)
+	must(t, err)
+	defer f.Close()
+	must(t, RemoveGradually(OS{}, path))
+	if n, err := io.Copy(io.Discard, f); n != 2*shrinkBytes {
+		t.Errorf("the reader gets %d bytes: %v", n, err)
 	}
 }
 
