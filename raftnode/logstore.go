@@ -73,27 +73,18 @@ func newLogStore(cfg *Config) (*logStore, error) {
 	return s, nil
 }
 
-// initialState returns the hard state with which raft starts. A crash can keep entries and lose the hard state that
-// follows them in the log, so the recovered one may be too old.
+// initialState returns the hard state with which raft starts.
 //
 // The commit index must cover the applied entries. It must also cover all membership changes but the last: otherwise
 // this member could campaign with a configuration that is two changes old, whose majorities need not overlap with the
 // current ones.
-//
-// The term must be at least that of the last entry. Otherwise this member would follow a former leader, whose log may
-// contradict these committed entries. It has not voted in a term that it has lost, because votes wait for a sync.
 func initialState(cfg *Config) *raftpb.HardState {
-	hs, ents := cfg.Recovered.HardState, cfg.Recovered.Entries
-	term, vote := hs.GetTerm(), hs.GetVote()
-	if len(ents) > 0 && ents[len(ents)-1].GetTerm() > term {
-		term, vote = ents[len(ents)-1].GetTerm(), raft.None
-	}
-	commit := max(hs.GetCommit(), cfg.Applied, lastButOneChange(ents))
-	return &raftpb.HardState{Term: new(term), Vote: new(vote), Commit: new(commit)}
+	log := cfg.Recovered
+	return log.Resume(max(log.HardState.GetCommit(), cfg.Applied, lastButOneChange(log.Entries)))
 }
 
 // saveRaisedTerm makes the initial state durable if its term is new. The database must never be in a later term than
-// the log, because a forced start and a migration continue the log in the term of its hard state.
+// the hard state, which has the only record of the term once the entries are released.
 func saveRaisedTerm(cfg *Config, initial *raftpb.HardState) error {
 	if initial.GetTerm() == cfg.Recovered.HardState.GetTerm() {
 		return nil

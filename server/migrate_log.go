@@ -44,10 +44,9 @@ func (s *Server) migrateLog(ctx context.Context, log *boot.Opened, opts MigrateO
 	if err := s.snapFiles.write(index, term, conf, opts.Version); err != nil {
 		return err
 	}
-	hs := log.Recovered.HardState
 	opts.Logger.Info("applied the log to the database", zap.Uint64("index", index), zap.Int("entries-left", len(tail)))
 	return log.WAL.Rebase(&walpb.Snapshot{Index: new(index), Term: new(term), ConfState: wal.FromConfState(conf)}, tail,
-		&raftpb.HardState{Term: new(hs.GetTerm()), Vote: new(hs.GetVote()), Commit: new(index)})
+		log.Recovered.Resume(index))
 }
 
 // applyCommitted applies the entries that are known to be committed. It returns the resulting configuration and the remaining entries. If

@@ -155,6 +155,19 @@ type Recovered struct {
 	end logEnd
 }
 
+// Resume returns the hard state with which to continue the log, given a commit index. A crash can keep entries and lose
+// the hard state that follows them, so HardState may be too old.
+//
+// The term must be at least that of the last entry. Otherwise the member would follow a former leader, whose log may
+// contradict committed entries. It has not voted in a term that it has lost, because votes wait for a sync.
+func (r *Recovered) Resume(commit uint64) *raftpb.HardState {
+	term, vote := r.HardState.GetTerm(), r.HardState.GetVote()
+	if n := len(r.Entries); n > 0 && r.Entries[n-1].GetTerm() > term {
+		term, vote = r.Entries[n-1].GetTerm(), 0
+	}
+	return &raftpb.HardState{Term: &term, Vote: &vote, Commit: &commit}
+}
+
 // logEnd is the state at the end of a log, from which a WAL continues.
 type logEnd struct {
 	fs       vfs.FS

@@ -102,12 +102,9 @@ func (o *Opened) moveTo(own member.Member) (member.Change, bool) {
 // force truncates the log after the given index, appends the membership changes, and syncs the log. It also updates o.Recovered, which then
 // contains the kept and the new entries.
 func (o *Opened) force(changes []member.Change, kept []*raftpb.Entry, end uint64) error {
-	hs := o.Recovered.HardState
-	term, vote := max(hs.GetTerm(), 1), hs.GetVote()
-	if len(kept) > 0 && kept[len(kept)-1].GetTerm() > term {
-		// A crash has kept these entries, and lost the hard state after them. This member has not voted in their term.
-		term, vote = kept[len(kept)-1].GetTerm(), 0
-	}
+	forced := o.Recovered.Resume(end + uint64(len(changes)))
+	term := max(forced.GetTerm(), 1)
+	forced.Term = &term
 	var added []*raftpb.Entry
 	for i, c := range changes {
 		data, err := proto.Marshal(c.ConfChange())
@@ -118,7 +115,6 @@ func (o *Opened) force(changes []member.Change, kept []*raftpb.Entry, end uint64
 			Type: raftpb.EntryConfChange.Enum(), Term: new(term), Index: new(end + uint64(i) + 1), Data: data,
 		})
 	}
-	forced := &raftpb.HardState{Term: new(term), Vote: new(vote), Commit: new(end + uint64(len(added)))}
 	if err := o.WAL.Append(forced, added, nil); err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
@@ -387,9 +386,7 @@ func (r *rebuild) rebase(got *peers.Image) error {
 	if err != nil {
 		return err
 	}
-	hs := &raftpb.HardState{
-		Term: new(r.log.HardState.GetTerm()), Vote: new(r.log.HardState.GetVote()), Commit: new(got.Index),
-	}
+	hs := r.log.Resume(got.Index)
 	if got.Term > hs.GetTerm() {
 		hs.Term, hs.Vote = new(got.Term), new(uint64(0)) // this member has not voted in the newer term
 	}

@@ -1,17 +1,22 @@
 package integrity
 
 import (
+	"errors"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/backend"
 	"github.com/upkeep-kv/upkeep/backend/schema"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
+	"github.com/upkeep-kv/upkeep/raftnode/wal"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/tests/cluster"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
@@ -109,4 +114,28 @@ func TestLostScheduleIsRepaired(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A crash has kept an entry of a new term, and lost the hard state after it.
+func TestMigrationContinuesInTheTermOfTheLog(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		_, m := withSchedule(t)
+		dir := filepath.Join(m.DataDir(), "member", "wal")
+		w, log, err := wal.Open(vfs.OS{}, dir, wal.Options{SegmentBytes: 1 << 20})
+		if err != nil {
+			t.Fatal(err)
+		}
+		term, index := log.HardState.GetTerm()+1, log.Snapshot.GetIndex()+uint64(len(log.Entries))+1
+		kept := []*raftpb.Entry{{Term: &term, Index: &index}}
+		if err := errors.Join(w.Append(nil, kept, nil), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		migrate(t, m)
+		if log, err = wal.Load(vfs.OS{}, dir); err != nil {
+			t.Fatal(err)
+		}
+		if hs := log.HardState; hs.GetTerm() != term || hs.GetVote() != 0 {
+			t.Errorf("the hard state is %v, want term %d and no vote", hs, term)
+		}
+	})
 }
