@@ -94,7 +94,7 @@ func (s *Self) do(ctx context.Context, urls []string, idle time.Duration, build 
 		if u, err := url.Parse(peer); err == nil && u.Host != "" {
 			host = u.Host
 		}
-		r, err := build("http://" + host)
+		r, err := build((&url.URL{Scheme: "http", Host: host}).String()) // escapes the % of an IPv6 zone
 		if err != nil {
 			conn.Close()
 			return nil, err

@@ -295,7 +295,8 @@ func (t *Transport) dialWith(addresses []string, n int, to uint64, connect func(
 	if err != nil {
 		return nil, err
 	}
-	return grpc.NewClient("peer:///"+cmp.Or(first.Host, "localhost"), append(t.addressing(to),
+	target := url.URL{Scheme: "peer", Path: "/" + cmp.Or(first.Host, "localhost")} // escapes the % of an IPv6 zone
+	return grpc.NewClient(target.String(), append(t.addressing(to),
 		grpc.WithResolvers(builder),
 		grpc.WithContextDialer(connect),
 		// connect already returns a TLS connection if one is required.

@@ -1,7 +1,10 @@
 package transport
 
 import (
+	"context"
 	"errors"
+	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -132,6 +135,23 @@ func TestUselessURLIsLeft(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if !reaches(t, a, b) {
 			t.Error("the member is not reached at its new URL")
+		}
+	})
+}
+
+func TestPeerURLWithAZone(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		network := memnet.New(1)
+		a, b := start(t, network, 1, func(c *Config) {
+			dial := c.Dial
+			c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				return dial(ctx, strings.Replace(address, "[fe80::2%lo]", hostOf(2), 1))
+			}
+		}), start(t, network, 2, nil)
+		a.AddPeer(2, []string{"http://[fe80::2%25lo]:2380"})
+		b.AddPeer(1, []string{urlOf(1)})
+		if time.Sleep(5 * time.Second); !reaches(t, a, b) {
+			t.Error("the member at a link-local address gets no messages")
 		}
 	})
 }
