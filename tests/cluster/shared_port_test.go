@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
 	"testing"
@@ -108,4 +109,32 @@ func TestPingsWithTLS(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Headers mean the same after a gRPC call as on a new connection.
+func TestHeadersOfHTTPAfterGRPC(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c, conn := afterCall(t)
+		client, continued := &http.Client{Transport: conn, Timeout: time.Minute}, 0
+		ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{Got100Continue: func() { continued++ }})
+		for _, r := range []struct{ name, value, path, body string }{
+			{"Expect", "100-continue", "/v3/kv/put", `{"key":"YQ=="}`},
+			{"X-Trace-Bin", "a-b_", "/v3/kv/put", `{"key":"YQ=="}`},
+			{"Grpc-Timeout", "1S", "/v3/watch", `{"create_request":{"key":"Yg=="}}`},
+		} {
+			target := c.Member(0).ClientURL() + r.path
+			req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, strings.NewReader(r.body))
+			must(t, err)
+			req.Header.Set(r.name, r.value)
+			resp, err := client.Do(req)
+			must(t, err)
+			body, err := io.ReadAll(resp.Body)
+			if resp.Body.Close(); err != nil || !strings.Contains(string(body), "revision") {
+				t.Errorf("with %s, the response is %q, %v", r.name, body, err)
+			}
+		}
+		if continued != 1 {
+			t.Errorf("%d requests got the status 100, want 1", continued)
+		}
+	})
 }

@@ -30,6 +30,7 @@ type exchange struct {
 	status int         // 0 until the headers are complete
 	fields http.Header // the headers at that moment
 
+	awaitsContinue              bool  // the client sends the body only after the status 100; guarded by conn.mu
 	received                    int64 // bytes of the body that the handler has read
 	readDeadline, writeDeadline *time.Timer
 }
@@ -49,6 +50,10 @@ func (c *conn) newExchange(stream uint32, fields []hpack.HeaderField, isLast boo
 			r.Method = f.Value
 		case f.Name == ":authority", f.Name == "host" && r.Host == "":
 			r.Host = f.Value
+		case f.Name == timeoutField:
+			r.Header.Set(f.Name, c.headers.timeout)
+		case f.Name == "expect" && strings.EqualFold(f.Value, "100-continue"):
+			x.awaitsContinue = !isLast
 		case !f.IsPseudo():
 			r.Header.Add(f.Name, f.Value)
 		}
@@ -92,6 +97,7 @@ func (x *exchange) Read(p []byte) (int, error) {
 	k, length := x.call, x.request.ContentLength
 	k.conn.mu.Lock()
 	defer k.conn.mu.Unlock()
+	x.continueLocked()
 	switch err := k.awaitLocked(1, x.readDeadline.C); {
 	case err == errStalled:
 		x.readDeadline.Reset(0) // later reads fail, too
@@ -107,6 +113,17 @@ func (x *exchange) Read(p []byte) (int, error) {
 		return 0, errors.New("the body is longer than its Content-Length")
 	}
 	return n, nil
+}
+
+// continueLocked asks a client that waits for the status 100 for its body, unless the response has begun.
+func (x *exchange) continueLocked() {
+	k, c := x.call, x.call.conn
+	if x.awaitsContinue && !k.out.headerDue && !k.closed {
+		c.encodeLocked(":status", strconv.Itoa(http.StatusContinue))
+		c.control = c.appendBlockLocked(c.control, k.stream, 0)
+		c.flushLocked()
+	}
+	x.awaitsContinue = false
 }
 
 func (x *exchange) Header() http.Header { return x.header }

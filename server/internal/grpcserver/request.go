@@ -109,6 +109,9 @@ func (r *headerReader) describe(base context.Context, stream uint32) (*descripti
 	}
 	switch {
 	case r.bytes > maxHeaderBytes:
+		if !slices.ContainsFunc(fields, announcesGRPC) { // a client of HTTP would take the status 200 for a success
+			return nil, httpError{errLargeHeaders, http.StatusRequestHeaderFieldsTooLarge}
+		}
 		return nil, errLargeHeaders
 	case r.path != "" && r.description != nil && slices.Equal(fields, r.previous):
 		return r.description, nil
@@ -154,6 +157,7 @@ type httpError struct {
 
 func newDescription(base context.Context, fields []hpack.HeaderField) (*description, error) {
 	d, md, httpMethod, compression := &description{}, metadata.MD{}, "", ""
+	undecodable := "" // the name of a field; this matters only in a gRPC call
 	for _, f := range fields {
 		switch f.Name {
 		case ":method":
@@ -167,7 +171,7 @@ func newDescription(base context.Context, fields []hpack.HeaderField) (*descript
 		default:
 			value, err := decodeValue(f)
 			if err != nil {
-				return nil, status.Errorf(codes.Internal, "the value of the metadata %.100q is not in base64", f.Name)
+				undecodable = f.Name
 			}
 			md[f.Name] = append(md[f.Name], value)
 		}
@@ -175,6 +179,9 @@ func newDescription(base context.Context, fields []hpack.HeaderField) (*descript
 	if !IsGRPCContent(d.contentType) {
 		err := status.Errorf(codes.InvalidArgument, "the content type of a gRPC call must be %s, not %.100q", grpcContent, d.contentType)
 		return nil, httpError{err, http.StatusUnsupportedMediaType}
+	}
+	if undecodable != "" {
+		return nil, status.Errorf(codes.Internal, "the value of the metadata %.100q is not in base64", undecodable)
 	}
 	if httpMethod != http.MethodPost {
 		err := status.Errorf(codes.Internal, "the HTTP method of a gRPC call must be POST, not %.100q", httpMethod)
@@ -193,6 +200,10 @@ func newDescription(base context.Context, fields []hpack.HeaderField) (*descript
 func IsGRPCContent(kind string) bool {
 	rest, ok := strings.CutPrefix(kind, grpcContent)
 	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
+}
+
+func announcesGRPC(f hpack.HeaderField) bool {
+	return f.Name == "content-type" && IsGRPCContent(f.Value)
 }
 
 func decodeValue(f hpack.HeaderField) (string, error) {
