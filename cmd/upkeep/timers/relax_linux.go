@@ -2,7 +2,10 @@ package timers
 
 import (
 	"bytes"
+	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"runtime"
 	"syscall"
 	"time"
@@ -28,11 +31,27 @@ func Relax() {
 	if slack() != usual || isTraced() {
 		return
 	}
-	self, err := os.Executable()
-	if err != nil || unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(relaxed), 0, 0, 0) != nil || slack() != relaxed {
+	self := ownPath()
+	if self == "" || unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(relaxed), 0, 0, 0) != nil || slack() != relaxed {
 		return
 	}
 	_ = syscall.Exec(self, os.Args, os.Environ()) // returns only if it fails
+}
+
+// ownPath returns a path that executes this program under the current name of the process, or "" if it finds none.
+// Linux takes the name from the path, which may be a link such as etcd, and scripts look for that name with pgrep.
+func ownPath() string {
+	name, _ := os.ReadFile("/proc/self/comm") // after an error here or below, no path matches
+	running, _ := os.Stat("/proc/self/exe")
+	resolved, _ := os.Executable()
+	called, _ := exec.LookPath(os.Args[0])
+	for _, path := range []string{resolved, called} {
+		keepsName := fmt.Sprintf("%.15s\n", filepath.Base(path)) == string(name) // Linux keeps 15 bytes
+		if file, err := os.Stat(path); err == nil && keepsName && os.SameFile(file, running) {
+			return path
+		}
+	}
+	return ""
 }
 
 // PassOn calls start, which starts this program in a new process. That process inherits the relaxed slack, so it need not execute the program

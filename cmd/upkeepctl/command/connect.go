@@ -27,8 +27,6 @@ import (
 type connector struct {
 	streams
 	opts globalOptions
-	// standsInFor is "etcdctl" or "etcdutl" if the program runs under that name, and "" under its own.
-	standsInFor string
 	// quiet disables the client library's log, for commands that etcdctl does not have. --debug overrides it.
 	quiet bool
 	// reasons records why endpoints cannot be reached.
@@ -62,7 +60,7 @@ func (c *connector) settings(cmd *cobra.Command) (printer.Printer, error) {
 	if err := c.applyEnvironment(cmd); err != nil {
 		return nil, err
 	}
-	out, err := printer.New(c.opts.writeOut, c.opts.hex, c.rawOut)
+	out, err := printer.New(c.opts.writeOut, c.opts.hex, c.display(c.rawOut))
 	if err != nil {
 		return nil, err
 	}

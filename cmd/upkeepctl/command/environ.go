@@ -20,12 +20,12 @@ func environmentName(prefix, flag string) string {
 }
 
 // applyEnvironment sets global flags from the environment. A flag on the command line overrides its variable. Under the
-// name etcdctl, it is an error to give both.
+// name etcdctl, it is an error to give both. etcdutl reads no variables.
 //
 // Only the first call has an effect. A second call would mistake the flags that the first one has set for flags on the
 // command line.
 func (c *connector) applyEnvironment(cmd *cobra.Command) error {
-	if c.environmentApplied {
+	if c.environmentApplied || c.standsInFor == "etcdutl" {
 		return nil
 	}
 	c.environmentApplied = true

@@ -3,8 +3,12 @@ package command
 import (
 	"bytes"
 	"cmp"
+	"io"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/creack/pty"
 
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
@@ -100,5 +104,34 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 	}
 	if strings.Contains(out.String(), secret) {
 		t.Errorf("the secret was printed: %s", &out)
+	}
+}
+
+// A script must get the same output from etcdutl with the variables of etcdctl, and behind ssh -t.
+func TestEtcdutlIgnoresVariablesAndTerminals(t *testing.T) {
+	terminal, tty, err := pty.Open()
+	if err != nil {
+		t.Skipf("no pseudo terminal: %v", err)
+	}
+	defer terminal.Close()
+	if err := pty.Setsize(tty, &pty.Winsize{Rows: 24, Cols: 20}); err != nil {
+		t.Fatal(err)
+	}
+	dir := newDataDir(t, t.TempDir())
+	run := func(out io.Writer) {
+		RunAs("etcdutl", []string{"hashkv", "-w", "table", filepath.Join(dir, "member", "snap", "db")}, nil, out, out)
+		RunAs("etcdutl", []string{"defrag", "--data-dir", dir}, nil, out, out)
+	}
+	var want bytes.Buffer
+	run(&want)
+	t.Setenv("ETCDCTL_API", "3")
+	t.Setenv("ETCDCTL_WRITE_OUT", "json")
+	go func() {
+		defer tty.Close()
+		run(tty)
+	}()
+	got, _ := io.ReadAll(terminal) // returns an error when the other side is closed
+	if strings.ReplaceAll(string(got), "\r\n", "\n") != want.String() || !strings.Contains(want.String(), "HASH") {
+		t.Errorf("the output is\n%s\nwant\n%s", got, &want)
 	}
 }

@@ -44,7 +44,7 @@ func bytesUnit(n int64) string { return humanize.Bytes(uint64(max(n, 0))) }
 
 // startProgress starts a progress line that names the operation.
 func (s *streams) startProgress(operation string, of unit) *progress {
-	file, ok := s.rawErr.(*os.File)
+	file, ok := s.display(s.rawErr).(*os.File)
 	if !ok || !term.IsTerminal(int(file.Fd())) {
 		return &progress{}
 	}

@@ -26,10 +26,21 @@ type streams struct {
 	rawOut, rawErr io.Writer
 	lines          *bufio.Reader // buffered standard input; created by readLine
 	host           *Host         // nil in a process of its own
+	// standsInFor is "etcdctl" or "etcdutl" if the program runs under that name, and "" under its own.
+	standsInFor string
 }
 
 func newStreams(in io.Reader, out, errOut io.Writer) streams {
 	return streams{in: in, out: printable.Writer(out), err: printable.Writer(errOut), rawOut: out, rawErr: errOut}
+}
+
+// display returns a stream for output that adapts to a terminal. Under etcd's names, it hides the terminal: the output
+// of those tools has one form, on which scripts rely even behind ssh -t.
+func (s *streams) display(stream io.Writer) io.Writer {
+	if s.standsInFor != "" {
+		return struct{ io.Writer }{stream}
+	}
+	return stream
 }
 
 // readLine reads a line of text from standard input. On Windows, the input may start with a byte order mark, or be
