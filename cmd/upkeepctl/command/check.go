@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -62,6 +63,12 @@ const (
 	snapFileSuffix = ".snap"
 )
 
+// snapFileStart is the first byte of a .snap file, the protobuf tag of its checksum. No form of a snapshot has it.
+const snapFileStart = 0x08
+
+// snapFileName matches the names that a member gives to its .snap files.
+var snapFileName = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.snap$`)
+
 // fileCheck checks files that no server is using, and prints the results to out.
 type fileCheck struct{ out io.Writer }
 
@@ -74,7 +81,7 @@ func (c fileCheck) directory(ctx context.Context, dir string) error {
 			damaged = append(damaged, err.Error())
 		}
 	}
-	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+	err := walkMember(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -103,6 +110,19 @@ func (c fileCheck) directory(ctx context.Context, dir string) error {
 		return errors.New(strings.Join(damaged, "; "))
 	}
 	return nil
+}
+
+// walkMember is like filepath.WalkDir, but follows a symbolic link at dir, and those that replace a member's folders.
+func walkMember(dir string, visit fs.WalkDirFunc) error {
+	return filepath.WalkDir(dir+string(filepath.Separator), func(path string, entry fs.DirEntry, err error) error {
+		switch name := filepath.Base(path); {
+		case name == "lost+found" && errors.Is(err, fs.ErrPermission):
+			return fs.SkipDir
+		case err == nil && entry.Type() == fs.ModeSymlink && slices.Contains([]string{"member", "snap", "wal"}, name):
+			return walkMember(path, visit)
+		}
+		return visit(strings.TrimSuffix(path, string(filepath.Separator)), entry, err)
+	})
 }
 
 // isLeftover reports whether path is a temporary file of a member. Outside of a member's directory, the name of a file
@@ -147,9 +167,10 @@ func (c fileCheck) damaged(path string, problems ...string) error {
 }
 
 // kindOf returns segmentSuffix for a log segment, snapFileSuffix for a .snap file, and "" for any other file. It
-// recognizes a log segment even under another name.
+// recognizes a log segment even under another name, and a snapshot that an operator has named *.snap.
 func kindOf(path string) (string, error) {
-	if suffix := filepath.Ext(path); suffix == segmentSuffix || suffix == snapFileSuffix {
+	suffix := filepath.Ext(path)
+	if suffix == segmentSuffix || snapFileName.MatchString(filepath.Base(path)) {
 		return suffix, nil
 	}
 	f, err := os.Open(path)
@@ -161,6 +182,9 @@ func kindOf(path string) (string, error) {
 	n, _ := f.Read(head) // the check reads the file again and reports the error
 	if wal.IsSegment(head[:n]) {
 		return segmentSuffix, nil
+	}
+	if suffix == snapFileSuffix && head[0] == snapFileStart {
+		return suffix, nil
 	}
 	return "", nil
 }

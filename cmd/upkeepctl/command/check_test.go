@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -181,5 +182,21 @@ func TestCheckIgnoresReplacedEntries(t *testing.T) {
 	}
 	if err := log.Close(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestCheckAcceptsNamesAndLinksOfOperators(t *testing.T) {
+	root := t.TempDir()
+	dir := newDataDir(t, root)
+	in := func(name string) string { return filepath.Join(root, name) }
+	err := errors.Join(os.Rename(in("backup.db"), in("monday.snap")), os.Symlink(dir, in("latest")),
+		os.Rename(in("m1/member/wal"), in("disk")), os.Symlink(in("disk"), in("m1/member/wal")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"monday.snap": "monday.snap is sound", "latest": "member/wal is sound"} {
+		if out, code := runCheck(root, in(name)); code != exitOK || !strings.Contains(out, want) {
+			t.Errorf("%s: exit code %d, %s", name, code, out)
+		}
 	}
 }
