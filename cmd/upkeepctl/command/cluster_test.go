@@ -128,3 +128,18 @@ func TestSnapshotWithoutALeaderWarns(t *testing.T) {
 		}
 	})
 }
+
+func TestMirrorDetachesLeasesAtTheDestination(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		source, dest := cluster.Start(t, cluster.Members(1)), cluster.Start(t, cluster.Members(1))
+		source.Put("k", "v")
+		granted, _ := runAt(t, dest, "lease grant 5")
+		runAt(t, dest, "put k v --lease "+strings.Fields(granted)[1])
+		m := &mirroring{source: source.Leader().Client(), dest: dest.Leader().Client(), f: &mirrorFlags{maxOps: 1}}
+		if _, err := m.copy(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		prints(t, dest, "get k", "k v")
+	})
+}

@@ -48,7 +48,7 @@ func (m *mirroring) copy(ctx context.Context) (rev int64, err error) {
 			order = bytes.Compare([]byte(m.name(from.Key)), to.Key)
 		}
 		switch {
-		case order < 0 || order == 0 && !bytes.Equal(from.Value, to.Value):
+		case order < 0 || order == 0 && (to.Lease != 0 || !bytes.Equal(from.Value, to.Value)): // a put detaches a lease
 			err = m.write(ctx, clientv3.OpPut(m.name(from.Key), string(from.Value)), len(from.Value))
 		case order > 0 && m.f.deleteExtra && !isEmpty:
 			err = m.write(ctx, clientv3.OpDelete(string(to.Key)), 0)
