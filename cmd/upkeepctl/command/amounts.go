@@ -1,8 +1,11 @@
 package command
 
 import (
+	"fmt"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/pflag"
 
@@ -19,9 +22,23 @@ func spanVar(flags *pflag.FlagSet, field *time.Duration, name string, preset tim
 // sizeVar adds a flag for a number of bytes. The flag accepts the same formats as the flags of upkeep, such as 100GiB.
 // Use sizeVar only for flags that etcdctl does not have.
 func sizeVar(flags *pflag.FlagSet, field *int64, name, usage string) {
-	text := func(n int64) string { return strconv.FormatInt(n, 10) }
-	addAmount(flags, &amount[int64]{field, "size", config.ParseSize, text}, name, usage)
+	addAmount(flags, &amount[int64]{field, "size", config.ParseSize, formatSize}, name, usage)
 }
+
+// capacityVar is like sizeVar, for the size of a database or a repository. It refuses a number without a unit if it is
+// so small that the unit was surely forgotten.
+func capacityVar(flags *pflag.FlagSet, field *int64, name, usage string) {
+	parse := func(text string) (int64, error) {
+		n, err := config.ParseSize(text)
+		if n > 0 && n < 1<<20 && !strings.ContainsFunc(text, unicode.IsLetter) {
+			return 0, fmt.Errorf("this means only %d bytes: add a unit, such as MiB or GiB", n)
+		}
+		return n, err
+	}
+	addAmount(flags, &amount[int64]{field, "size", parse, formatSize}, name, usage)
+}
+
+func formatSize(n int64) string { return strconv.FormatInt(n, 10) }
 
 func addAmount[T comparable](flags *pflag.FlagSet, value *amount[T], name, usage string) {
 	flags.Var(value, name, usage)

@@ -66,7 +66,8 @@ type policyFlags struct {
 func (f *policyFlags) register(flags *pflag.FlagSet) {
 	flags.SortFlags = false
 	spanVar(flags, &f.retention, "retention", 0, "time for which history is kept; 0 stops automatic compaction")
-	sizeVar(flags, &f.quota, "quota", "quota of each member, unless its --quota-backend-bytes is larger; 0 removes it")
+	capacityVar(flags, &f.quota, "quota",
+		"quota of each member, unless its --quota-backend-bytes is larger; 0 removes it")
 	flags.BoolVar(&f.defrag, "defrag", false, "defragment members automatically, as --rule says")
 	flags.StringVar(&f.rule, "rule", "", "condition for defragmenting a member")
 	spanVar(flags, &f.minInterval, "min-interval", 0, "minimum time between two defragmentations of a member")
@@ -80,7 +81,7 @@ func (f *policyFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.backupWindow, "backup-window", "", "times at which backups may be taken, separated by semicolons; empty means any time")
 	flags.Int32Var(&f.backupKeepCount, "backup-keep-count", 0, "number of full backups to keep; 0 means all")
 	spanVar(flags, &f.backupKeepAge, "backup-keep-age", 0, "how far back a restore must remain possible; 0 means forever")
-	sizeVar(flags, &f.backupKeepBytes, "backup-keep-bytes", "maximum total size of the backups; 0 means no limit")
+	capacityVar(flags, &f.backupKeepBytes, "backup-keep-bytes", "maximum total size of the backups; 0 means no limit")
 	flags.BoolVar(&f.backupCompress, "backup-compress", false, "compress backups")
 	flags.BoolVar(&f.backupVerify, "backup-verify", false, "verify each full backup by restoring it")
 	spanVar(flags, &f.checkInterval, "check-interval", 0, "time between two corruption checks; 0 means never")

@@ -104,12 +104,14 @@ func TestRefusedRetentionAndQuota(t *testing.T) {
 		c := cluster.Start(t, cluster.Retention(time.Hour),
 			cluster.Upkeep(func(u *config.Upkeep) { u.RecoverNoSpace, u.MinRetention = true, 5*time.Minute }))
 		for flags, want := range map[string]string{
-			"--retention 1":   "expected a duration like",
-			"--retention -1h": "at least 1s",
-			"--retention 1ms": "at least 1s",
-			"--retention 5m":  "longer than the --upkeep-min-retention",
-			"--quota -1":      "must not be negative",
-			"--quota 100TiB":  "allows a quota of at most",
+			"--retention 1":           "expected a duration like",
+			"--retention -1h":         "at least 1s",
+			"--retention 1ms":         "at least 1s",
+			"--retention 5m":          "longer than the --upkeep-min-retention",
+			"--quota 16":              "add a unit",
+			"--backup-keep-bytes 100": "add a unit",
+			"--quota -1":              "must not be negative",
+			"--quota 100TiB":          "allows a quota of at most",
 		} {
 			mustSay(t, refusedAt(t, c, policySet+flags), want)
 		}
