@@ -129,6 +129,7 @@ func (c *Config) setDefaults() {
 func (c *Config) fileOptions() dbfile.Options {
 	return dbfile.Options{
 		InitialMmapBytes: c.InitialMmapBytes, FreelistArray: c.FreelistArray, NoSync: c.NoSync, Mlock: c.Mlock,
-		FreeBytes: c.FreeBytes,
+		FreeBytes:   c.FreeBytes,
+		NeededBytes: min(c.Quota(), MostBytes) / 2 * 3, // a file can exceed its quota by half
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	bolt "go.etcd.io/bbolt"
@@ -23,6 +24,9 @@ type Options struct {
 	NoSync           bool
 	Mlock            bool
 	FreeBytes        func(dir string) (int64, error) // may be nil
+	// NeededBytes, if positive, is the size to which the file may have to grow. The memory map gets only this size if
+	// the address space has no room for InitialMmapBytes, for example beside the map of the file that it will replace.
+	NeededBytes int64
 	// Walked is the result of an earlier check of this file. If it is nil, Open checks all pages.
 	Walked *Walk
 	// Fresh is set for a file that the caller has just written, and will check itself. Its free list is correct.
@@ -73,10 +77,18 @@ func Open(path string, cfg Options) (*DB, error) {
 		return boltfile.ListFree(f, cfg.Walked, cfg.NoSync)
 	})
 	// If the address space of the process is limited, a smaller map may still fit.
-	for _, bytes := range append(sizes[1:], max(cfg.InitialMmapBytes, 2*size)) {
+	sizes = append(sizes, max(cfg.InitialMmapBytes, 2*size))
+	if cfg.NeededBytes > 0 {
+		sizes = append(sizes, max(cfg.NeededBytes, 2*size, 1<<30)) // a few writes can exceed a small quota by far
+	}
+	for _, bytes := range sizes[1:] {
 		if errors.Is(err, syscall.ENOMEM) && bytes < sizes[0] {
 			db, err = openMapped(path, opts, bytes, boltfile.ForgetFreeList)
 		}
+	}
+	if errors.Is(err, syscall.ENOMEM) && !cfg.Mlock {
+		err = fmt.Errorf("%w; its memory map needs %d MiB of address space: raise ulimit -v, or LimitAS of the service",
+			err, slices.Min(sizes)>>20)
 	}
 	return db, err
 }
