@@ -15,13 +15,17 @@ import (
 // The outlook is a detail in the outcomes of backups, so every member reports it without reading the repository.
 
 // RestoreProblem returns backup.Outlook.Problem as of the last backup or verification, or "" if there is no repository.
-func (w *Worker) RestoreProblem() string {
-	var outlook backup.Outlook
+func (w *Worker) RestoreProblem() string { return w.outlook().Problem }
+
+// DropAdvice is like RestoreProblem, for backup.Outlook.DropAdvice.
+func (w *Worker) DropAdvice() string { return w.outlook().DropAdvice(w.policy().GetDestination()) }
+
+func (w *Worker) outlook() (o backup.Outlook) {
 	detail := maintenance.BackupOutlook(w.cfg.Schedule.Now())
-	if w.policy().GetDestination() == "" || json.Unmarshal([]byte(detail), &outlook) != nil {
-		return ""
+	if w.policy().GetDestination() == "" || json.Unmarshal([]byte(detail), &o) != nil {
+		return backup.Outlook{}
 	}
-	return outlook.Problem
+	return o
 }
 
 // Verified is like Carry, for a task that has verified backups in r. That may have changed the outlook.

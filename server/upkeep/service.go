@@ -103,6 +103,10 @@ func (s Service) Status(ctx context.Context) (*upkeeppb.StatusResponse, error) {
 		resp.Problems = append(resp.Problems, problem)
 	}
 	resp.Problems = append(resp.Problems, unmetPolicy(in)...)
+	// During an alarm, an operator pastes the commands of the status in a hurry.
+	if advice := s.Backups.DropAdvice(); advice != "" && len(in.Alarms) == 0 {
+		resp.Notes = append(resp.Notes, advice)
+	}
 	for _, a := range in.Alarms {
 		_, member := s.Cluster.Member(a.MemberID)
 		resp.Alarms = append(resp.Alarms, &upkeeppb.Alarm{Type: a.Alarm.String(), Member: a.MemberID, InCluster: member})

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -20,6 +21,10 @@ type Outlook struct {
 	GaplessFrom time.Time `json:"gaplessFrom,omitzero"`
 	// OtherBytes is the size of the backups that other clusters have written.
 	OtherBytes int64 `json:"otherBytes,omitempty"`
+	// Surplus has the names of the oldest succeeded branches that no retention covers, separated by spaces. The last of
+	// their backups was taken at SurplusUntil.
+	Surplus      string    `json:"surplus,omitempty"`
+	SurplusUntil time.Time `json:"surplusUntil,omitzero"`
 }
 
 // Outlook returns the outlook of the cluster that writes the branch with the given name.
@@ -42,6 +47,8 @@ func (r *Repository) Outlook(ctx context.Context, branch string) (o Outlook) {
 		problems := l.problems()
 		o.Problem = fmt.Sprintf(fails, l.place, strings.Join(problems[max(0, len(problems)-maxProblems):], "; ")+cure+
 			", and repair or delete any manifest that cannot be read")
+	default:
+		o.Surplus, o.SurplusUntil = t.surplus(own, inventory.retentionTime(ctx))
 	}
 	l.measure(&o)
 	for _, b := range t {
@@ -54,8 +61,44 @@ func (r *Repository) Outlook(ctx context.Context, branch string) (o Outlook) {
 	return o
 }
 
-// maxProblems limits the length of an Outlook, which a cluster keeps in its replicated state.
-const maxProblems = 3
+// These limit the length of an Outlook, which a cluster keeps in its replicated state.
+const maxProblems, maxSurplus = 3, 10
+
+// surplus returns Outlook.Surplus and its time. During the grace period, it spares the branch that own was restored
+// from, and the one that it has replaced: their cluster may still be the one that matters.
+func (t tree) surplus(own *listedBranch, now time.Time) (names string, until time.Time) {
+	var origin, replaced *listedBranch
+	if !own.isPastGrace(now) {
+		for _, b := range t[:slices.Index(t, own)] {
+			if replaced = b; own.descendsFrom(b.Name) {
+				origin = b
+			}
+		}
+	}
+	owned, tips := t.owned(own, now), t.tips()
+	var labels []string
+	for _, b := range t.readable() {
+		spared := b == origin || b == replaced || slices.Contains(tips, b)
+		if !spared && !slices.Contains(owned, b.head) && len(labels) < maxSurplus {
+			labels, until = append(labels, b.label()), later(until, b.head.TakenAt)
+		}
+	}
+	return strings.Join(labels, " "), until
+}
+
+// DropAdvice returns the commands that remove the surplus from the repository at a location, or "" if there is none.
+func (o Outlook) DropAdvice(location string) string {
+	var commands []string
+	for name := range strings.FieldsSeq(o.Surplus) {
+		commands = append(commands, fmt.Sprintf("`upkeepctl backup drop --repository %s %s`", quoted(location), name))
+	}
+	if commands == nil {
+		return ""
+	}
+	return fmt.Sprintf("at the last backup, the repository had branches of former clusters that no limit covers. If "+
+		"you no longer need them, run %s. This gives up their states up to %s, including any writes that a recovery "+
+		"has left behind", strings.Join(commands, ", "), o.SurplusUntil.UTC().Format(time.RFC3339))
+}
 
 // rivalry returns the problem of a cluster whose branch is not the newest one.
 func (l *line) rivalry() string {

@@ -11,6 +11,11 @@ import (
 // grace is the time for which a branch without new backups may still belong to the cluster that matters.
 const grace = 7 * 24 * time.Hour
 
+// isPastGrace reports whether the grace period has passed since b began.
+func (b *listedBranch) isPastGrace(now time.Time) bool {
+	return !b.Began.IsZero() && now.Sub(b.Began) >= grace
+}
+
 // had reports whether an earlier branch already had the backup m when b began.
 func (b *listedBranch) had(earlier *listedBranch, m *Manifest) bool {
 	f, known := b.fork(earlier.Name)
@@ -116,7 +121,7 @@ func (t tree) isNewest(b *listedBranch) bool { return slices.Equal(t.offered(), 
 func (t tree) owned(b *listedBranch, now time.Time) []*Manifest {
 	backups := slices.Clone(b.backups)
 	// While a restore asks, another cluster may rely on the backups of the same ancestors.
-	inherits := !b.Began.IsZero() && now.Sub(b.Began) >= grace && t.isNewest(b)
+	inherits := b.isPastGrace(now) && t.isNewest(b)
 	for _, other := range t {
 		f, _ := b.fork(other.Name)
 		// This is stricter than succeeds, which assumes that the branch of an earlier release has ended.

@@ -326,3 +326,35 @@ func TestSettingAfterADrillIsRefusedWithACure(t *testing.T) {
 	must(t, err)
 	must(t, w.choose(w.last(production).ID))
 }
+
+// The snapshot of a forced member does not show that the old cluster has used its last revisions, too.
+func TestSnapshotOfAForcedCluster(t *testing.T) {
+	w, old := inProduction(t)
+	forced, memory := openMember(t, old.saveImage()), old.memory
+	old.write("a=old")
+	w.days(1, old)
+	precious := w.last(old)
+	forced.write("a=forced")
+	forced.write("b=forced")
+	w.days(10, &modelCluster{
+		member: forced, memory: memory.Restored(forced.store.Revision()), lineage: 7, retention: old.retention,
+	})
+	if !precious.listed() {
+		t.Error("the only backup with the old cluster's last write was removed")
+	}
+}
+
+func TestSurplusAfterAWeek(t *testing.T) {
+	for _, leavesWrites := range []bool{false, true} {
+		w, old := inProduction(t)
+		next := &modelCluster{member: openMember(t, old.saveImage()), memory: old.memory.Restored(0), lineage: 7}
+		if leavesWrites {
+			old.write("a=lost")
+			w.days(1, old)
+		}
+		w.days(9, next)
+		if o := w.outlook(next); (o.Surplus != "") != leavesWrites {
+			t.Errorf("writes were left behind: %t; the status is %+v", leavesWrites, o)
+		}
+	}
+}
