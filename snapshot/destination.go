@@ -37,7 +37,7 @@ func writeTo(fsys vfs.FS, path string, write func(io.Writer) error) error {
 	if err == nil { // some network file systems have no locks
 		defer lock.Close()
 	}
-	return vfs.WriteDurably(fsys, part, path, write)
+	return vfs.WriteDurably(vfs.Lenient{FS: fsys}, part, path, write)
 }
 
 // isInUse reports whether a process has locked the file at path for writing, as Upkeep and etcd lock their databases.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -145,6 +146,8 @@ type RestoreResult struct {
 	// LostLeases is the number of keys that, at ToRevision, were attached to leases that the snapshot no longer has.
 	// These keys never expire.
 	LostLeases int
+	// Retention is that of the original's maintenance policy, or nil. A restored copy drops it at its first start.
+	Retention *time.Duration
 }
 
 // Plan checks all preconditions of a restore: the options, the directories, the file's trailer and its revisions. It

@@ -18,6 +18,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/raftnode/wal"
+	"github.com/upkeep-kv/upkeep/snapshot/internal/space"
 )
 
 // deleteBatch is the maximum number of entries deleted in one transaction.
@@ -38,6 +39,9 @@ func (p *RestorePlan) changeDatabase(ctx context.Context, path string, records [
 		return err
 	}
 	return view(ctx, path, FileOptions{}, func(f *backend.File) error {
+		if policy, _ := space.Read(f.Scan); policy != nil { // etcd can start even if the schedule is unreadable
+			result.Retention = policy.Retention
+		}
 		history, err := revision.ReadBounds(f.Scan)
 		result.Revision, result.CompactRevision = history.Current, history.Compacted
 		if err == nil && result.DroppedRevisions > 0 {

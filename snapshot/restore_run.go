@@ -185,7 +185,7 @@ func (p *RestorePlan) build(ctx context.Context, result *RestoreResult) error {
 
 func syncDirs(paths ...string) (err error) {
 	for _, path := range paths {
-		err = errors.Join(err, vfs.OS{}.SyncDir(path))
+		err = errors.Join(err, vfs.Lenient{FS: vfs.OS{}}.SyncDir(path))
 	}
 	return err
 }

@@ -4,10 +4,13 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // KeepOwner is called after files were written into a data directory. If this process runs as root, KeepOwner gives
@@ -68,7 +71,15 @@ func changeOwner(dir, part string) error {
 		if file.Uid != 0 || !d.IsDir() && (!d.Type().IsRegular() || file.Nlink > 1) {
 			return nil
 		}
-		return root.Lchown(path, int(owner.Uid), int(owner.Gid))
+		if err := root.Lchown(path, int(owner.Uid), int(owner.Gid)); err != nil {
+			return err
+		}
+		// In a container, root may be allowed to give a file away, but not to use it afterwards.
+		if err := unix.Access(filepath.Join(dir, path), unix.R_OK|unix.W_OK); errors.Is(err, fs.ErrPermission) {
+			return errors.Join(fmt.Errorf("root would lose access to %s: %w", path, err),
+				root.Lchown(path, 0, int(file.Gid)))
+		}
+		return nil
 	})
 }
 

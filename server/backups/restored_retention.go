@@ -15,8 +15,13 @@ func dropRetention(p *schedulepb.Policy, logger *zap.Logger) {
 	if !room.SetsRetention(p) {
 		return
 	}
-	logger.Warn("this cluster was restored, and inherits the quota of the original's policy, but not the retention; "+
-		"it uses --auto-compaction-retention until you run `upkeepctl maintenance policy set --retention "+
-		room.TimeText(time.Duration(p.GetRetention()))+"`", zap.Int64("quota-of-policy-bytes", p.Quota))
+	logger.Warn(RetentionWarning(time.Duration(p.GetRetention())), zap.Int64("quota-of-policy-bytes", p.Quota))
 	p.Retention = nil
+}
+
+// RetentionWarning says that a restored copy drops the given retention, and how to set it again.
+func RetentionWarning(dropped time.Duration) string {
+	return "this cluster was restored, and inherits the quota of the original's policy, but not the retention; " +
+		"it uses --auto-compaction-retention until you run `upkeepctl maintenance policy set --retention " +
+		room.TimeText(dropped) + "`"
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/upkeep-kv/upkeep/mvcc/revision"
 	"github.com/upkeep-kv/upkeep/proto/mvccpb"
 	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/internal/space"
 )
 
 // trailerBytes is the size of the hash at the end of a snapshot file.
@@ -28,6 +30,7 @@ const trailerBytes = 32
 //
 //	bucket key   all entries of these backups, exactly as they were on the member, even if they were compacted later
 //	tables       leases, users and so on as of the last backup, and older leases that had keys at the target revision
+//	policy       that of the full backup, with the last recorded quota and retention
 //	compaction   scheduled at the highest compacted revision in the backups that end at or below the target revision
 //
 // Because of this compaction, a server that starts from the file has the same history as the member had, and the same
@@ -88,6 +91,7 @@ func (a *assembly) addIncrementals(ctx context.Context, r *Repository, chain []*
 			err = errors.Join(err, a.tx.Rollback())
 		}
 	}()
+	var policy *space.Policy
 	for _, m := range chain[1:] {
 		if m.FromRevision != a.last {
 			return fmt.Errorf("%w: %s continues from revision %d, but the backup before it ends at %d", ErrDamaged, m.ID, m.FromRevision, a.last)
@@ -103,12 +107,13 @@ func (a *assembly) addIncrementals(ctx context.Context, r *Repository, chain []*
 		if err != nil {
 			return blame(m, fmt.Errorf("backup %s: %w", m.ID, err))
 		}
-		a.last = m.ToRevision
+		a.last, policy = m.ToRevision, cmp.Or(m.Policy, policy)
 	}
 	if err := a.begin(); err != nil {
 		return err
 	}
-	if err := errors.Join(a.keepLeases(target), a.scheduleCompaction(floorAt(chain, target))); err != nil {
+	err = errors.Join(a.keepLeases(target), a.scheduleCompaction(floorAt(chain, target)), space.Write(a.tx, policy))
+	if err != nil {
 		return err
 	}
 	return a.commit()

@@ -61,7 +61,7 @@ func (d *directory) make() error {
 	if err := d.fs.MkdirAll(d.dir, 0o700); err != nil {
 		return d.explain(err)
 	}
-	return d.fs.SyncDir(filepath.Dir(d.dir))
+	return vfs.Lenient{FS: d.fs}.SyncDir(filepath.Dir(d.dir))
 }
 
 func (d *directory) explain(err error) error {

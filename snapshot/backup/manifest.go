@@ -13,6 +13,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/internal/space"
 )
 
 // A backup consists of two objects in the repository:
@@ -136,6 +137,9 @@ type Manifest struct {
 	Object  Object   `json:"object"`
 	// Entries is the number of entries of the bucket `key` in an incremental backup.
 	Entries int64 `json:"entries,omitempty"`
+	// Policy has the quota and the retention at the end of an incremental backup, whose data does not contain them. It
+	// is nil if an earlier release has written the manifest.
+	Policy *space.Policy `json:"policy,omitempty"`
 	// Hash is the HashKV of the member at ToRevision.
 	Hash snapshot.KVHash `json:"hash"`
 	// Index and Term belong to the last log entry that was applied to the database.

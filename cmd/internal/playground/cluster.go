@@ -3,6 +3,7 @@ package playground
 import (
 	"context"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"os"
@@ -76,7 +77,8 @@ func listenOutside(plan localcluster.Plan) func(number int) (net.Listener, error
 
 // copyUpload checks the snapshot that the page has stored in dir, and returns the source for a cluster with its data.
 func copyUpload(ctx context.Context, dir string) (string, error) {
-	source, err := engine.CopySource(ctx, filepath.Join(dir, "snapshot.db"), filepath.Join(dir, "source"), backup.OpenStore)
+	source, err := engine.CopySource(ctx, filepath.Join(dir, "snapshot.db"), filepath.Join(dir, "source"),
+		backup.OpenStore, io.Discard)
 	if err != nil {
 		return "", fmt.Errorf("reading the snapshot: %w", err)
 	}

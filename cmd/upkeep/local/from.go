@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"strings"
 
@@ -13,7 +14,7 @@ import (
 )
 
 // copySource copies the data that --from names into a temporary directory.
-func (w *workspace) copySource(ctx context.Context, environ []string) error {
+func (w *workspace) copySource(ctx context.Context, environ []string, notes io.Writer) error {
 	if err := w.protectSource(environ); err != nil {
 		return err
 	}
@@ -22,7 +23,8 @@ func (w *workspace) copySource(ctx context.Context, environ []string) error {
 		return err
 	}
 	w.atEnd(remove)
-	if w.config.Engine.From, err = engine.CopySource(ctx, w.from, filepath.Join(dir, "source"), s3.Open); err != nil {
+	w.config.Engine.From, err = engine.CopySource(ctx, w.from, filepath.Join(dir, "source"), s3.Open, notes)
+	if err != nil {
 		return fmt.Errorf("--from %s: %w", w.from, err)
 	}
 	return nil

@@ -62,7 +62,7 @@ func (w *workspace) prepare(ctx context.Context, notes io.Writer) (err error) {
 		return err
 	}
 	if w.from != "" {
-		if err := w.copySource(ctx, environ); err != nil {
+		if err := w.copySource(ctx, environ, notes); err != nil {
 			return err
 		}
 	}

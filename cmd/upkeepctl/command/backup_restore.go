@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
@@ -96,8 +96,11 @@ do not change.`,
 		shown := a.startProgress("restoring into "+options.DataDir, bytesUnit)
 		defer shown.end()
 		result, err := plan.Run(cmd.Context(), options)
-		if err = plainJoin(err, vfs.KeepOwner(options.DataDir, options.WALDir)); err != nil {
+		if err = plainJoin(err, a.keepOwner(options.DataDir, options.WALDir)); err != nil {
 			return err
+		}
+		if result.Retention != nil {
+			fmt.Fprintln(a.err, "Note:", backups.RetentionWarning(*result.Retention))
 		}
 		if result.LostLeases > 0 {
 			options.Logger.Warn("some keys were attached to leases that are not in any backup; these keys will not expire",

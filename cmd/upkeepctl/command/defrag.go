@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/upkeep-kv/upkeep/backend"
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -42,7 +41,7 @@ that no server is using.`,
 				return errEmptyDataDir
 			}
 			err := a.defragFile(cmd, filepath.Join(dataDir, "member", "snap", "db"), options.LockTimeout)
-			if err = plainJoin(err, vfs.KeepOwner(dataDir, "")); err != nil {
+			if err = plainJoin(err, a.keepOwner(dataDir, "")); err != nil {
 				//lint:ignore ST1005 etcdutl's text
 				return fmt.Errorf("Failed to defragment etcd data[%s] (%w)", dataDir, err)
 			}
@@ -181,7 +180,8 @@ func (a *app) defragFile(cmd *cobra.Command, path string, timeout time.Duration)
 	defer shown.end()
 	var db *backend.Backend
 	err := unlocked(cmd.Context(), timeout, func() (err error) {
-		db, err = backend.Open(backend.Config{Path: path, Logger: a.logger()})
+		// The file does not grow, so a small map will do if the address space is limited.
+		db, err = backend.Open(backend.Config{Path: path, InitialMmapBytes: 1 << 30, Logger: a.logger()})
 		return err
 	})
 	if err != nil {

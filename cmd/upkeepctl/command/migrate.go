@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/server"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
@@ -53,7 +52,7 @@ convert a cluster, stop all members and convert the directory of each.`,
 		}
 		options.Logger = a.logger()
 		err = unlocked(cmd.Context(), lock.LockTimeout, func() error { return server.Migrate(cmd.Context(), options) })
-		return plainJoin(err, vfs.KeepOwner(options.DataDir, options.WALDir))
+		return plainJoin(err, a.keepOwner(options.DataDir, options.WALDir))
 	}
 	return cmd
 }

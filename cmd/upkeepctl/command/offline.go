@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"go.uber.org/zap"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/printer"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -36,6 +38,17 @@ func unlocked(ctx context.Context, timeout time.Duration, fn func() error) error
 			return err
 		}
 	}
+}
+
+// keepOwner calls vfs.KeepOwner. etcdutl does without this step, so a missing permission only causes a warning.
+func (s *streams) keepOwner(dataDir, walDir string) error {
+	err := vfs.KeepOwner(dataDir, walDir)
+	if !vfs.IsRefused(err) {
+		return err
+	}
+	s.logger().Warn("the new files belong to root; use chown -R before a member runs as the owner of the directory",
+		zap.String("data-dir", dataDir), zap.Error(err))
+	return nil
 }
 
 // fileExists returns an error if path is not an existing file. Without this check, a misspelled name would create a

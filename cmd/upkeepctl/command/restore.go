@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/backend/vfs"
+	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
@@ -39,8 +39,11 @@ func newSnapshotRestore(a *app) *cobra.Command {
 		if err != nil {
 			return naming(args[0], err)
 		}
-		if err := vfs.KeepOwner(o.DataDir, o.WALDir); err != nil {
+		if err := a.keepOwner(o.DataDir, o.WALDir); err != nil {
 			return err
+		}
+		if result.Retention != nil {
+			o.Logger.Warn(backups.RetentionWarning(*result.Retention))
 		}
 		if result.LostLeases > 0 {
 			o.Logger.Warn("some keys were attached to leases that are not in the snapshot; these keys will not expire",

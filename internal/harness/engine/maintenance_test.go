@@ -247,7 +247,7 @@ func TestSourceIsNotChanged(t *testing.T) {
 	}}))
 	Do(t, original, "advance 30s")
 	before := fmt.Sprint(Must(os.ReadDir(repository)))
-	from := Must(engine.CopySource(t.Context(), repository, t.TempDir(), backup.OpenStore))
+	from := Must(engine.CopySource(t.Context(), repository, t.TempDir(), backup.OpenStore, t.Output()))
 	c, client := Start(t, func(s *engine.Settings) { s.Members, s.Speed, s.From = 1, 0, from })
 	Put(t, client, "k2")
 	Do(t, c, "advance 10m")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,46 +17,55 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
+	"github.com/upkeep-kv/upkeep/server/backups"
 	"github.com/upkeep-kv/upkeep/snapshot"
 	"github.com/upkeep-kv/upkeep/snapshot/backup"
 )
 
 // CopySource copies a snapshot, a database file, or the newest backup of a repository into a new directory, and returns the value for
 // Settings.From. It only reads the source. open opens the location of a repository.
-func CopySource(ctx context.Context, source, dir string, open func(string) (backup.Store, error)) (string, error) {
+func CopySource(
+	ctx context.Context, source, dir string, open func(string) (backup.Store, error), notes io.Writer,
+) (string, error) {
+	var result snapshot.RestoreResult
 	o := snapshot.RestoreOptions{DataDir: dir, Open: snapshot.FileOptions{LockTimeout: time.Second}}
 	info, err := os.Stat(source)
 	switch {
 	case strings.Contains(source, "://"), err == nil && info.IsDir():
-		err = restoreNewest(ctx, source, open, o)
+		result, err = restoreNewest(ctx, source, open, o)
 	case err == nil:
 		o.SnapshotPath = source
-		if _, err = snapshot.Restore(ctx, o); errors.Is(err, snapshot.ErrMissingHash) {
+		if result, err = snapshot.Restore(ctx, o); errors.Is(err, snapshot.ErrMissingHash) {
 			o.SkipHashCheck = true // a member's database has no hash, but its pages are checked
-			_, err = snapshot.Restore(ctx, o)
+			result, err = snapshot.Restore(ctx, o)
 		}
 	}
 	if err != nil {
 		return "", err
 	}
+	if result.Retention != nil {
+		fmt.Fprintln(notes, "Note:", backups.RetentionWarning(*result.Retention))
+	}
 	path := filepath.Join(dir, "member", "snap", "db")
 	return path, detach(path, false)
 }
 
-func restoreNewest(ctx context.Context, location string, open func(string) (backup.Store, error), o snapshot.RestoreOptions) error {
+func restoreNewest(
+	ctx context.Context, location string, open func(string) (backup.Store, error), o snapshot.RestoreOptions,
+) (result snapshot.RestoreResult, err error) {
 	store, err := open(location)
 	if err != nil {
-		return err
+		return result, err
 	}
 	plan, err := backup.NewRepository(store).PlanRestore(ctx, backup.Target{})
 	if errors.Is(err, backup.ErrOtherCluster) {
-		return fmt.Errorf("%w. These are flags of `upkeepctl restore`: run it with --data-dir DIR, and then use "+
-			"DIR/member/snap/db here", err)
+		return result, fmt.Errorf("%w. These are flags of `upkeepctl restore`: run it with --data-dir DIR, and then "+
+			"use DIR/member/snap/db here", err)
 	}
 	if err == nil {
-		_, err = plan.Run(ctx, o)
+		result, err = plan.Run(ctx, o)
 	}
-	return err
+	return result, err
 }
 
 // detach removes the tasks and the policies from a database that concern the machines and the backups of the original cluster. Otherwise, the

@@ -1,0 +1,25 @@
+package vfs
+
+import (
+	"errors"
+	"io/fs"
+	"syscall"
+)
+
+// IsRefused reports whether err means that the process lacks a permission, or the file system a feature. It is false
+// for errors of the disk. EINVAL is the answer of file systems that cannot sync a directory, and of a user namespace
+// for an owner that it does not know.
+func IsRefused(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL)
+}
+
+// Lenient is an FS that syncs a directory only if it may. It is for the directories of an operator, which may allow
+// writing, but not the reading that a sync needs. Never use it for a WAL or a database.
+type Lenient struct{ FS }
+
+func (l Lenient) SyncDir(name string) error {
+	if err := l.FS.SyncDir(name); !IsRefused(err) {
+		return err
+	}
+	return nil
+}
