@@ -71,6 +71,8 @@ type fileState struct {
 	// ByPolicy reports whether the policy can set the retention. LargerQuota is a quota that it can set, or 0.
 	ByPolicy    bool
 	LargerQuota int64
+	// ForBackups is the shortest retention to advise; see room.RetentionForBackups.
+	ForBackups time.Duration
 	// Shortens reports whether Window is --upkeep-min-retention.
 	Shortens bool
 	// FirstExpiry is the time until any history is older than Window. It is 0 once the retention has run for that long.

@@ -49,20 +49,27 @@ func (o outlook) cause() string {
 // A retention of revisions acts at once. A time must also be short enough for the first history to expire before the
 // file is full. If that would cost more than half of the retention, the advice includes a compaction instead.
 func (o outlook) retentionAdvice(fitting float64) string {
+	least := inIntervals(o.ForBackups)
+	if fitting < least {
+		return fmt.Sprintf("incremental backups need a retention of %s, which does not fit: take them more often, "+
+			"or %s", retentionText(o.ForBackups), raiseQuota(o.LargerQuota))
+	}
+	cost := func(kept float64) string { return room.CostToWatchers(roundRetention(intervals(kept))) }
 	flags := o.retentionFlag()
 	setting := func(d time.Duration) string { return flags + "=" + retentionText(d) }
 	if o.ByPolicy && !o.Shortens {
 		setting = func(d time.Duration) string { return room.Change{Retention: roundRetention(d)}.Command() }
 	} else if o.ByRevision {
-		if revisions := int64((fitting - revisionsLag) * o.revisions); revisions > 0 {
-			return fmt.Sprintf("%s=%d would fit", flags, revisions)
+		kept := fitting - revisionsLag
+		if revisions := int64(kept * o.revisions); revisions > 0 && kept >= least {
+			return fmt.Sprintf("%s=%d would fit", flags, revisions) + cost(kept)
 		}
 		flags = "--auto-compaction-mode=periodic " + flags // the other mode does not compact often enough
 	}
-	if inTime := advisedShare*o.left + o.knownAge(intervals(fitting/2)); inTime >= fitting/2 {
-		return setting(intervals(min(fitting, inTime))) + " would fit"
+	if inTime := advisedShare*o.left + o.knownAge(intervals(fitting/2)); inTime >= max(fitting/2, least) {
+		return setting(intervals(min(fitting, inTime))) + " would fit" + cost(min(fitting, inTime))
 	}
-	return fmt.Sprintf("%s would fit, if you also run %s", setting(intervals(fitting)), o.compaction())
+	return fmt.Sprintf("%s would fit, if you also run %s", setting(intervals(fitting)), o.compaction()) + cost(fitting)
 }
 
 // knownAge returns the age in intervals that a new retention would find for the oldest history. A much shorter

@@ -19,7 +19,11 @@ func cureText(in PlanInput, c room.Cure, automatic string) string {
 	if c.Verdict.State == room.Full {
 		lines = append(lines, "Cause: "+causeText(c))
 	}
-	in.Members = recovering(in)
+	// A requested recovery would wait for a member that is down. The automatic one does not, so turn that on first.
+	first, running := room.Change{Quota: c.Quota}, present(in.Members)
+	if len(running) < len(in.Members) {
+		in.Members, first.Recover, c.Lasting.Recover = running, c.Lasting.Recover, false
+	}
 	if blocked, _ := recoverGate(in); blocked != "" {
 		lines = append(lines, "The recovery has to wait: "+blocked)
 	} else if blocked = lacksDisk(c.Member); blocked != "" && c.Step == room.Defragment {
@@ -29,7 +33,7 @@ func cureText(in PlanInput, c room.Cure, automatic string) string {
 		c.Lasting.Quota = max(c.Lasting.Quota, c.Quota)
 		lines = append(lines, "To accept writes again: "+automatic)
 	} else {
-		lines = append(lines, "To accept writes again: "+reliefText(in, c))
+		lines = append(lines, "To accept writes again: "+reliefText(in, c, first))
 	}
 	if c.Lasting != (room.Change{}) {
 		lines = append(lines, "To prevent the next alarm: "+lastingText(c))
@@ -53,16 +57,15 @@ func causeText(c room.Cure) string {
 	return "history fills the database, because no retention compacts it. " + text
 }
 
-// reliefText names the commands that end the alarm, and the history that they give up.
-func reliefText(in PlanInput, c room.Cure) string {
+// reliefText names the commands that end the alarm, and the history that they give up. change may be empty.
+func reliefText(in PlanInput, c room.Cure, change room.Change) string {
 	var steps []string
 	f, size, before := c.Member, c.Verdict.Size, int64(0)
 	if r := (recoverSteps{in: in, leader: f}); r.hasMore(r.target()) {
 		before = r.target()
 	}
 	switch {
-	case c.Quota > 0:
-		steps = append(steps, room.Change{Quota: c.Quota}.Command())
+	case c.Quota > 0: // it is part of the change
 	case c.Step == room.DeleteKeys:
 		return fmt.Sprintf("delete keys, and look at the status again. Even without its history, %s needs about %s. "+
 			"A larger quota needs more disk space, or a restart with --quota-backend-bytes", NameOf(f), SizeText(size))
@@ -70,7 +73,10 @@ func reliefText(in PlanInput, c room.Cure) string {
 		size, before = f.Account.GetPackedData(), f.Revision
 		steps = append(steps, fmt.Sprintf("`upkeepctl compaction %d`", before))
 	}
-	if len(steps) == 0 || !in.Policy.GetRecover().GetAutoRecoverNospace() {
+	if change != (room.Change{}) {
+		steps = append(steps, change.Command())
+	}
+	if len(steps) == 0 || !change.Recover && !in.Policy.GetRecover().GetAutoRecoverNospace() {
 		steps = append(steps, commandFollowRecovery)
 	}
 	text := "run " + strings.Join(steps, ", then ") + ". This gives up "
@@ -82,6 +88,9 @@ func reliefText(in PlanInput, c room.Cure) string {
 	if c.Quota == 0 && c.Verdict.State == room.Full {
 		text += ", and leaves a file of about " + SizeText(size)
 	}
+	if change.Recover {
+		text += ". The cluster then recovers by itself, and a member that is down makes room when it returns"
+	}
 	return text
 }
 
@@ -91,8 +100,13 @@ func lastingText(c room.Cure) string {
 		return text + ". This leaves the retention as it is"
 	}
 	text += ". From then on, this gives up the history that is older than " + room.TimeText(c.Lasting.Retention)
-	if !c.Measured {
-		return text + "; the status warns if the rest does not fit"
+	if c.ForBackups {
+		text += ", which is the least that incremental backups need"
 	}
-	return text + ". The rest fits at the recent rate of writes"
+	if c.Measured {
+		text += ". The rest fits at the recent rate of writes"
+	} else {
+		text += "; the status warns if the rest does not fit"
+	}
+	return text + room.CostToWatchers(c.Lasting.Retention)
 }

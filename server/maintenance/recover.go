@@ -72,7 +72,12 @@ func recovering(in PlanInput) []*schedulepb.Figures {
 	if !in.Policy.GetRecover().GetAutoRecoverNospace() || in.PlainLog || len(in.raised(pb.AlarmType_CORRUPT)) > 0 {
 		return in.Members
 	}
-	return slices.DeleteFunc(slices.Clone(in.Members), func(f *schedulepb.Figures) bool {
+	return present(in.Members)
+}
+
+// present returns the members for which an automatic recovery waits.
+func present(members []*schedulepb.Figures) []*schedulepb.Figures {
+	return slices.DeleteFunc(slices.Clone(members), func(f *schedulepb.Figures) bool {
 		down := f.Unhealthy == NoAnswer || f.Unhealthy == contract.LogStalled
 		return !f.IsLeader && (down || (f.FullDisk != nil || f.Damage != "") && !f.NoSpace)
 	})
@@ -123,7 +128,8 @@ func recoverGate(in PlanInput) (blocked string, forGood bool) {
 	}
 	for _, f := range in.Members {
 		if f.Unhealthy == NoAnswer {
-			return fmt.Sprintf("%s %s; start it, or remove it with `upkeepctl member remove %x`", NameOf(f), NoAnswer, f.Member), false
+			// Operators paste the commands in this text, so it has none that removes a member.
+			return fmt.Sprintf("%s %s; start it, or remove it if it is lost for good", NameOf(f), NoAnswer), false
 		}
 	}
 	if corrupt := in.corrupt(); len(corrupt) > 0 {

@@ -102,6 +102,10 @@ func cureAndContinue(t *testing.T, interval, length time.Duration) {
 				status := paste(t, c, refusal)
 				mustSay(t, status, load.cause, load.loss, "gives up the history that is older than")
 				t.Log("\n" + paste(t, c, status))
+				interval := interval
+				if load.groups > 1 { // the import has ended, and its rate says nothing about later writes
+					interval = max(interval, 4*time.Second)
+				}
 				for i := range int(length / interval) {
 					if err := putGroup(t, c, i%min(written, load.groups), load.valueBytes); err != nil {
 						t.Fatalf("%v after the cure: %v", time.Duration(i)*interval, err)
@@ -111,6 +115,55 @@ func cureAndContinue(t *testing.T, interval, length time.Duration) {
 				if status, _ = runAt(t, c, "maintenance status"); strings.Contains(status, "Problem") {
 					t.Errorf("in the end:\n%s", status)
 				}
+			})
+		})
+	}
+}
+
+// fillUp writes to a number of groups in turn until the alarm is raised, and returns the status.
+func fillUp(t *testing.T, c *cluster.Cluster, groups int) string {
+	for i := 0; putGroup(t, c, i%groups, 1950) == nil; i++ {
+		time.Sleep(time.Second)
+	}
+	time.Sleep(5 * time.Second)
+	status, _ := runAt(t, c, "maintenance status")
+	return status
+}
+
+func TestCureKeepsAMemberThatIsDown(t *testing.T) {
+	for _, groups := range []int{1, 1000} {
+		inVirtualTime(t, func(t *testing.T, _ *network) {
+			c := cluster.Start(t, cluster.Quota(smallQuota))
+			down := c.Follower()
+			down.Stop()
+			paste(t, c, fillUp(t, c, groups))
+			if list, _ := runAt(t, c, "member list"); strings.Count(list, "\n") != 3 {
+				t.Fatalf("the members are:\n%s", list)
+			}
+			c.Wait("the end of the alarm", func() bool { return len(c.Alarms()) == 0 })
+			down.Restart()
+			c.Put("k", "v")
+		})
+	}
+}
+
+func TestCureSparesBackupsAndWarnsOfWatchers(t *testing.T) {
+	for name, test := range map[string]struct {
+		groups       int
+		policy, want string
+	}{
+		"import":     {1000, "--backup", "--retention 1h "},
+		"backups":    {1, "--backup", "--retention 10m "},
+		"no backups": {1, "--backup=false", "A watcher that"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, _ *network) {
+				c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), backupsTo(t.TempDir()))
+				runAt(t, c, policySet+test.policy)
+				status := fillUp(t, c, test.groups)
+				mustSay(t, status, test.want)
+				paste(t, c, status)
+				c.Put("k", "v")
 			})
 		})
 	}

@@ -14,7 +14,7 @@ import (
 const (
 	// A retention is advised if its writes would fit rateMargin times. Pages can be half empty, and loads vary.
 	rateMargin = 3
-	// usualRetention is advised if the rate of writes is unknown, as it is after a restart.
+	// usualRetention is advised if the rate of writes is unknown, as it is after a restart or an import.
 	usualRetention = time.Hour
 )
 
@@ -78,8 +78,10 @@ type Cure struct {
 	Step  Step
 	// Lasting keeps the alarm from returning.
 	Lasting Change
-	// Measured reports whether Lasting.Retention follows from the rate of writes.
+	// Measured reports whether Lasting.Retention is known to fit at the rate of writes.
 	Measured bool
+	// ForBackups reports whether Lasting.Retention would be shorter without incremental backups.
+	ForBackups bool
 }
 
 // FindCure returns the cure for the members under a policy. ok is false if the policy cannot help: a member ignores it,
@@ -114,9 +116,17 @@ func FindCure(members []*schedulepb.Figures, p *schedulepb.Policy) (c Cure, ok b
 		return c, false
 	}
 	c.chooseStep(most)
-	c.chooseLasting(most, rate, least)
+	if isImport(c.Member) {
+		rate = 0
+	}
+	c.chooseLasting(most, rate, least, RetentionForBackups(p))
 	c.Lasting.Recover = !p.GetRecover().GetAutoRecoverNospace()
 	return c, true
+}
+
+// isImport reports whether new keys have filled a member. Their rate says nothing about the growth of the history.
+func isImport(f *schedulepb.Figures) bool {
+	return f.Account.GetPackedData() > f.Quota/4 && f.Account.GetHistory() < f.Account.GetData()/4
 }
 
 // chooseStep raises the quota if the data takes more than half of it, and otherwise gives up the history if necessary.
@@ -138,14 +148,15 @@ func (c *Cure) chooseStep(most int64) {
 }
 
 // chooseLasting chooses a retention if there is none, or if the current one keeps too much. The policy refuses one that
-// does not exceed least, so the quota has to grow in that case.
-func (c *Cure) chooseLasting(most int64, rate float64, least time.Duration) {
+// does not exceed least, and one below forBackups ends incremental backups. The quota has to grow in both cases.
+func (c *Cure) chooseLasting(most int64, rate float64, least, forBackups time.Duration) {
 	a := c.Member.Account
 	content := a.GetPackedRetained()
 	if c.Quota == 0 && c.Step >= DropHistory {
 		content = a.GetPackedLater()
 	}
-	left := percent(max(c.Member.Quota, c.Quota, c.Lasting.Quota), promisedPercent) - content
+	quota := max(c.Member.Quota, c.Quota, c.Lasting.Quota)
+	left := percent(quota, promisedPercent) - content
 	fitting := usualRetention
 	if c.Measured = rate > 0 && left > 0; c.Measured {
 		fitting = roundTime(float64(left) / rate / rateMargin)
@@ -153,6 +164,15 @@ func (c *Cure) chooseLasting(most int64, rate float64, least time.Duration) {
 	switch current := c.Retention; {
 	case current.Enabled() && c.Step != DropHistory:
 	case current.Period > 0 && current.Period <= fitting:
+	case forBackups > max(fitting, least):
+		keep := min(forBackups, cmp.Or(current.Period, forBackups))
+		if keep != current.Period {
+			c.Lasting.Retention, c.ForBackups = keep, true
+		}
+		needed := LargerQuota(content+int64(rate*keep.Seconds()), most)
+		if c.Measured = c.Measured && needed > 0; needed > quota {
+			c.Lasting.Quota = needed
+		}
 	case fitting > least:
 		c.Lasting.Retention = fitting
 	case c.Quota == 0:

@@ -200,3 +200,14 @@ func TestAdviceIsGivenOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestForecastSparesIncrementalBackups(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t, cluster.Members(1), cluster.Quota(smallQuota), cluster.LongRun())
+		setSpacePolicy(t, c, &schedulepb.Policy{Backup: &schedulepb.BackupPolicy{
+			Enabled: true, Destination: t.TempDir(), IncrementalInterval: int64(time.Hour),
+		}})
+		addHistory(t, c, 20)
+		find(t, `(incremental backups need a retention of 2h.* --quota )`, warningsOf(t, c))
+	})
+}

@@ -122,15 +122,15 @@ func TestAlarmOfARemovedMemberIsLoweredByItself(t *testing.T) {
 }
 
 // A member that has raised an alarm is down for a long time. Without automatic recovery, it would raise the alarm again
-// when it returns, so the alarm stays until the member answers or is removed. The status says so.
+// when it returns, so the alarm stays until the member answers or is removed. The status advises the recovery.
 func TestAlarmOfASilentMember(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c, full := fullMember(t)
-		id := full.Server().ID()
 		full.Stop()
 		time.Sleep(time.Hour)
-		remedy := fmt.Sprintf("m1 does not answer; start it, or remove it with `upkeepctl member remove %x`", id)
-		refuses(t, c.Leader(), "NOSPACE is raised for m1", remedy)
+		const remedy = "m1 does not answer; start it, or remove it if it is lost for good"
+		refuses(t, c.Leader(), "NOSPACE is raised for m1", "recover")
+		find(t, "(again: run `upkeepctl maintenance policy set --auto-recover-nospace`)", statusOf(t, c).WayOut)
 		if run := recoverNow(t, c, time.Minute); run.State != schedulepb.Run_FAILED || !strings.Contains(run.Message, remedy) {
 			t.Errorf("the run ended as %v", run)
 		}
