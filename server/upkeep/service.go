@@ -261,7 +261,7 @@ func (s Service) Follow(ctx context.Context, r *upkeeppb.FollowRequest, send fun
 			return err
 		}
 	}
-	reports := uint64(0)
+	reports, wait := uint64(0), runWait{interval: firstLook}
 	for {
 		changed := s.Schedule.Changed()
 		now := s.Schedule.Now()
@@ -270,6 +270,7 @@ func (s Service) Follow(ctx context.Context, r *upkeeppb.FollowRequest, send fun
 			if r.Run != 0 && e.Run != r.Run && !(e.Type == schedulepb.Event_WAITING && concerns(now, r.Run, e)) {
 				continue
 			}
+			wait = runWait{interval: firstLook, reason: e.Reason}
 			if err := send(&upkeeppb.FollowResponse{Event: e}); err != nil {
 				return err
 			}
@@ -288,8 +289,18 @@ func (s Service) Follow(ctx context.Context, r *upkeeppb.FollowRequest, send fun
 			if run.State != schedulepb.Run_OPEN {
 				return send(&upkeeppb.FollowResponse{Run: run})
 			}
+			if wait.look == nil {
+				wait.look = time.After(wait.interval)
+			}
 		}
 		select {
+		case <-wait.look:
+			if e := s.explainWait(ctx, r.Run, &wait); e != nil {
+				e.Sequence = after // a client may resume after any event
+				if err := send(&upkeeppb.FollowResponse{Event: e}); err != nil {
+					return err
+				}
+			}
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-s.Stopping:

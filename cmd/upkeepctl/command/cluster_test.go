@@ -59,6 +59,18 @@ func TestRefusalPrintsItsReasonOnce(t *testing.T) {
 	})
 }
 
+func TestFollowExplainsEachPauseOnce(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		c := cluster.Start(t)
+		runAt(t, c, "maintenance policy set --settle 30s")
+		out, _ := runAt(t, c, "maintenance run defrag --cluster --follow")
+		_, afterFirst, _ := strings.Cut(strings.Join(strings.Fields(out), " "), "ended defrag")
+		if strings.Count(afterFirst, "to settle") != 2 || !strings.Contains(afterFirst, "28s left") {
+			t.Errorf("the run pauses twice, but the command prints:\n%s", out)
+		}
+	})
+}
+
 func TestPolicyResetPrintsVotersOfJoin(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.Joined())
