@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -23,7 +24,21 @@ import (
 // defaultSnapshot is the name of a snapshot for which the test has chosen none.
 const defaultSnapshot = "snapshot"
 
+// namesFile reports whether the name in a user's command is that of an existing file. The command restore prefers
+// such a file to a snapshot of the same name.
+func namesFile(command verbs.Command) bool {
+	path := command.Name
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(command.Dir, path)
+	}
+	info, err := os.Stat(path)
+	return command.Dir != "" && err == nil && info.Mode().IsRegular()
+}
+
 func saveSnapshot(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
+	if namesFile(command) {
+		return "", verbs.Conflict("%q is a file; replace it with snapshot save, or choose another name", command.Name)
+	}
 	leader, err := c.fleet.Leader(ctx)
 	if err != nil {
 		return "", err
@@ -35,11 +50,19 @@ func saveSnapshot(c *Cluster, ctx context.Context, command verbs.Command) (strin
 	name := cmp.Or(command.Name, defaultSnapshot)
 	c.files.discard(c.files.snapshots[name])
 	c.files.snapshots[name] = path
-	return fmt.Sprintf("%s has saved the snapshot %q", leader.Name, name), nil
+	said := fmt.Sprintf("%s has saved the snapshot %q", leader.Name, name)
+	if command.Dir != "" && filepath.Ext(name) != "" {
+		said += " for this run; snapshot save writes a file"
+	}
+	return said, nil
 }
 
 func restore(c *Cluster, ctx context.Context, command verbs.Command) (string, error) {
 	name := cmp.Or(command.Name, defaultSnapshot)
+	if saved := c.files.snapshots[name]; saved != "" && namesFile(command) {
+		delete(c.files.snapshots, name)
+		defer func() { c.files.snapshots[name] = saved }()
+	}
 	if c.files.snapshots[name] == "" && command.Name != "" && command.Dir != "" {
 		if err := c.files.load(ctx, name, command.Dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", verbs.Conflict("the file %q cannot be restored, and the cluster is unchanged: %v", name, err)
