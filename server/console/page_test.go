@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
 // TestVendored checks that the third-party modules are as published, except for the change described in vendor/README.md.
@@ -100,5 +102,14 @@ func TestImports(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestEachKindOfTaskHasAName(t *testing.T) {
+	view := get(Page(Settings{}), "GET", "/views/maintenance.js").Body.String()
+	for kind, number := range schedulepb.Kind_value {
+		if number != 0 && !strings.Contains(view, " "+kind+`: "`) {
+			t.Errorf("the Maintenance view has no name for %s", kind)
+		}
 	}
 }

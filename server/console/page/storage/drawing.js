@@ -49,7 +49,7 @@ export function Index({ now, before, get }) {
 /** @param {Story} story shows the path of a get, or else that to the newest leaves */
 export function Tree({ now, before }) {
   const { metas } = now.head, valid = metas.indexOf(validOf(now.head)), changes = changesOf(now.index);
-  const { root, branches, leaves, hasOlder, hasNewer } = now.way?.tree ?? now.tree;
+  const { root, branches, leaves, hasOlder, hasNewer, isOvertaken } = now.way?.tree ?? now.tree;
   const wanted = now.way?.tree && now.way.change, old = isReplaced({ now, before }) ? [] : before.tree.leaves;
   /** @type {(record: import("./tree.js").Record) => boolean} */
   const isWanted = (record) => wanted ? compare(record, wanted) === 0 : false;
@@ -75,7 +75,8 @@ export function Tree({ now, before }) {
     ${more(skipped)}${shown.map(line)}${more(records - skipped - shown.length)}
     ${records === 0 && html`<code>empty</code>`}`;
   const older = hasNewer ? "older leaves" : plural(now.pages.leaves - leaves.length, "older leaf", "older leaves");
-  return html`<div class="part paged page-tree"><h2>B+tree <small>in the file: revision → value</small></h2>
+  const place = isOvertaken ? "at an earlier commit" : "in the file";
+  return html`<div class="part paged page-tree"><h2>B+tree <small>${place}: revision → value</small></h2>
     <div class="meta-pages">${metas.map(({ commit }, i) =>
       box(i, i === valid ? `${path} valid` : "free", `meta ${i}: commit ${commit}`))}</div>
     ${box(root, `${path} inner`, `page ${root}: list of buckets`)}

@@ -7,6 +7,7 @@ import { leafOf, newest, numberIn, readTree } from "./tree.js";
  * @typedef {(path: string, body: object) => Promise<any>} Call
  * @typedef {import("./gets.js").Get} Get
  * @typedef {import("./tree.js").Tree} Tree
+ * @typedef {import("./tree.js").Position} Position
  * @typedef {object} Origin how the member got its file; see inspect.proto
  * @property {string} [opened]
  * @property {string} [replacements]
@@ -41,7 +42,7 @@ import { leafOf, newest, numberIn, readTree } from "./tree.js";
  * @property {Way} [way] its way, until the next write, compaction or defragmentation
  */
 
-const mostCells = 1500;
+const mostCells = 1500, mostAttempts = 8;
 
 /** @type {(a: unknown, b: unknown) => boolean} */
 export const isEqual = (a, b) => JSON.stringify(a) === JSON.stringify(b);
@@ -61,20 +62,20 @@ export const savedOf = ({ leaves }) => leaves.at(-1)?.records.at(-1)?.revision ?
  * @type {(call: Call, known: Stored | undefined, told: Get | undefined, retries: number) => Promise<Stored>}
  */
 export async function readStorage(call, known, told, retries) {
-  const head = await readHead(call), isNew = Boolean(told) && told !== known?.told;
-  const same = isEqual(head, known?.head) ? known : undefined;
+  const first = await readHead(call), isNew = Boolean(told) && told !== known?.told;
+  const same = isEqual(first, known?.head) ? known : undefined;
   if (same && !isNew) return same;
+  const { head, tree } = same ?? await readPath(call, first, newest, known?.tree);
   const continued = known && isSameEvent(head, known.head) ? known.way?.get : undefined;
   const get = isNew && told?.current === head.revision ? told : continued;
   const index = await readIndex(call, head.revision, get), pages = same?.pages ?? await readPages(call);
-  /** @param {import("./tree.js").Position} wanted */
-  const pathTo = async (wanted) => {
-    const tree = await readTree(call, validOf(head).root, wanted);
-    if (pages.leaves > 0 || tree.leaves.length > 0) return tree;
-    // The bucket has no pages of its own. It contains the oldest changes of the index.
-    return { ...tree, leaves: [leafOf(0, 0, changesOf(index).slice(0, pages.records), wanted)] };
-  };
-  /** @type {Stored} */ const stored = { head, index, pages, told, tree: same?.tree ?? await pathTo(newest) };
+  // A small bucket has no pages of its own. It contains the oldest changes of the index.
+  /** @type {(path: Tree, wanted: Position) => Tree} */
+  const withLeaf = (path, wanted) => pages.leaves > 0 || path.leaves.length > 0 ? path
+    : { ...path, leaves: [leafOf(0, 0, changesOf(index).slice(0, pages.records), wanted)] };
+  /** @param {Position} wanted */
+  const pathTo = async (wanted) => withLeaf((await readPath(call, head, wanted)).tree, wanted);
+  /** @type {Stored} */ const stored = { head, index, pages, told, tree: withLeaf(tree, newest) };
   if (get) {
     const entry = index.entries.find(({ encoded }) => encoded === get.key);
     const change = entry?.changes.filter(({ revision }) => revision === get.found).at(-1);
@@ -83,6 +84,20 @@ export async function readStorage(call, known, told, retries) {
   }
   const last = await readHead(call), isMixed = retries > 0 ? !isEqual(last, head) : !isEqual(last.origin, head.origin);
   return isMixed ? readStorage(call, known, told, retries - 1) : stored;
+}
+
+/**
+ * readPath reads a path between two commits, because each commit frees the root. If the member is too busy for that,
+ * the earlier path stays.
+ * @type {(call: Call, head: Head, wanted: Position, earlier?: Tree) => Promise<{ head: Head, tree: Tree }>}
+ */
+async function readPath(call, head, wanted, earlier) {
+  for (let attempt = 1; ; attempt++) {
+    const tree = await readTree(call, validOf(head).root, wanted);
+    if (!tree.isOvertaken) return { head, tree };
+    if (attempt === mostAttempts) return { head, tree: earlier ? { ...earlier, isOvertaken: true } : tree };
+    head = await readHead(call);
+  }
 }
 
 /** @type {(call: Call) => Promise<Head>} */

@@ -16,6 +16,7 @@ import { decode } from "../bytes.js";
  * @property {Leaf[]} leaves that leaf and its neighbors; none while the bucket is stored in the list of buckets
  * @property {boolean} hasOlder whether there are further leaves to the left
  * @property {boolean} hasNewer
+ * @property {boolean} [isOvertaken] whether a commit has freed a page of the path before it was read
  * @typedef {{ key: string, text: string, child: string }} Element
  */
 
@@ -71,7 +72,8 @@ export async function readTree(call, root, wanted) {
   while (list.kind === "branch" && !list.bucket) {
     list = await read(Number(list.elements.filter((e, i) => i === 0 || e.text <= "from bucket key").at(-1)?.child));
   }
-  const top = numberIn(/page (\d+)/, list.elements.find((e) => e.text.startsWith("bucket key,"))?.text);
+  const bucket = list.elements.find((e) => e.text.startsWith("bucket key,"));
+  const top = numberIn(/page (\d+)/, bucket?.text);
   /** @type {Tree} */ const tree = { root, branches: [], leaves: [], hasOlder: false, hasNewer: false };
   let level = top ? [await read(top)] : [];
   for (let page = level[0]; page?.kind === "branch" && page.bucket === "key";) {
@@ -85,5 +87,6 @@ export async function readTree(call, root, wanted) {
   }
   tree.leaves = level.filter((p) => p.kind === "leaf" && p.bucket === "key")
     .map((p) => leafOf(p.page, (1 + Number(p.overflow ?? 0)) * p.page_size, p.elements.map(recordOf), wanted));
+  tree.isOvertaken = !bucket || top > 0 && tree.leaves.length < level.length;
   return tree;
 }

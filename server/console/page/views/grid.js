@@ -144,7 +144,7 @@ function Backdrop({ columns, axis, height, floor, line, reading }) {
 function Row({ row, axis, scale, line, reading, floor, select, cell, left, y, selected }) {
   const read = reading >= floor && reading ? inForce(row.changes, reading) : null;
   const drawn = row.changes.filter((c) => c.revision >= axis.first);
-  // The value of the last change that is out of view is repeated at the left edge.
+  // The last change that is out of view is repeated at the left edge.
   const isPassed = (c) => c.revision < axis.first
     || axis.middle(c.revision) + (8 + letter * brief(c, Infinity).length) * scale < left;
   const passed = row.changes.findLast(isPassed), next = row.changes[row.changes.indexOf(passed) + 1];
@@ -158,7 +158,7 @@ function Row({ row, axis, scale, line, reading, floor, select, cell, left, y, se
       return html`${!g.begin && !g.changes[0].deletion && g.changes[0].revision >= axis.first && html`<line class="life before" x1=${Math.max(0, x - 22 * scale)} x2=${x} y1=${y} y2=${y} />`}<line class="life" x1=${g.changes[0].revision < axis.first ? 0 : x} x2=${g.end ? axis.middle(g.end) : axis.end} y1=${y} y2=${y} />`;
     })}
     ${passed && html`<text class="value old" x=${left + 4} y=${y - 6 * scale}>
-      ${brief(passed, ((next ? axis.middle(next.revision) - 12 : axis.end) - left) / scale)}</text>`}
+      ${reminder(passed, ((next ? axis.middle(next.revision) - 12 : axis.end) - left) / scale)}</text>`}
     ${drawn.map((c, i) => {
       const x = axis.middle(c.revision), r = 5 * scale;
       const room = ((i + 1 < drawn.length ? axis.middle(drawn[i + 1].revision) : axis.end) - x - 2 * r) / scale;
@@ -178,6 +178,12 @@ const letter = 6.7; // width of a letter in a value
 const mostLetters = 36;
 
 const brief = (c, room) => c.deletion || room < 2 * letter ? "" : show(c.value, Math.min(mostLetters, Math.floor(room / letter))) || (c.bytes ? `${c.bytes} B` : "“”");
+
+/** @type {(change: { deletion: boolean, revision: number }, room: number) => string} */
+function reminder(change, room) {
+  const deleted = `✕ deleted at revision ${count(change.revision)}`;
+  return change.deletion && room >= deleted.length * letter ? deleted : brief(change, room);
+}
 
 function describe(row, c) {
   const what = c.deletion ? "deleted" : c.version === 1 ? `created as ${show(c.value, 40)}` : `put to ${show(c.value, 40)}, version ${c.version}`;

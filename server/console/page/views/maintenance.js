@@ -9,7 +9,10 @@ import { Stale } from "../age.js";
 import { Bar, Failure, Line, Marked, Table, useLargest } from "../parts.js";
 import { fullness, isOpen, partsOf, Problem, problemOf, sorted } from "./space.js";
 
-const kinds = { DEFRAG: "defragment", COMPACT: "compact", MOVE_LEADER: "move leadership", RECOVER: "recover", BACKUP: "backup", CHECK: "check", REBUILD: "rebuild", RESTORE: "restore" };
+const kinds = {
+  DEFRAG: "defragment", COMPACT: "compact", MOVE_LEADER: "move leadership", RECOVER: "recover", BACKUP: "backup",
+  CHECK: "check", REBUILD: "rebuild", RESTORE: "restore", MEMBERS: "change membership",
+};
 const kind = (k) => kinds[k] || "maintenance";
 
 export const Maintenance = () => html`<${MemberMaintenance} key=${useApp().member?.number} />`;

@@ -121,6 +121,28 @@ func TestChart(t *testing.T) {
 	s.picture("restart")
 }
 
+// TestBusyStore checks that no view has gaps while the demo's shop writes and deletes.
+func TestBusyStore(t *testing.T) {
+	s := startStory(t, "--demo")
+	s.do(`command("advance 2h")`)
+	got := s.Eval(`(async () => {
+		const [{ call }, { readStorage }] = await Promise.all([import("/api.js"), import("/storage/read.js")]);
+		const read = (known, commits) => readStorage(async (path, body) => {
+			if (body.page > 1 && commits-- > 0) return { kind: "free" };
+			return call(1, path, body);
+		}, known, undefined, 0);
+		const first = await read(undefined, 2);
+		await story.command("advance 20m");
+		return [first, await read(first, Infinity)].map(({ tree }) => [tree.leaves.length > 0, tree.isOvertaken]).join();
+	})()`)
+	if got != "true,false,true,true" {
+		t.Errorf("whether the tree has leaves and is marked as old, after two commits and after endless ones: %v", got)
+	}
+	s.Click("nav a", "History")
+	s.Wait("the row of a packed order", `document.querySelector(".grid")?.textContent.includes("deleted at revision")`)
+	s.picture("busy-history")
+}
+
 // TestChartOfHealthyDay runs upkeep local --demo for most of a day. With -rewrite, it takes the README's picture.
 func TestChartOfHealthyDay(t *testing.T) {
 	longrun.Only(t)
