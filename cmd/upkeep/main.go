@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/experimental"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/commandline"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn"
@@ -30,6 +31,7 @@ import (
 )
 
 func main() {
+	window.EnableEscapeCodes()
 	args := wordsAsFlags(os.Args[1:])
 	if len(args) > 0 {
 		switch args[0] {

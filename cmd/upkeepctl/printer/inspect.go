@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/server/inspect"
 )
 
@@ -32,7 +33,7 @@ func NewInspect(format string, out io.Writer) (*Inspect, error) {
 	switch format {
 	case "simple", "table", "json":
 		return &Inspect{
-			out: textOutput(format, out), terminal: out, json: format == "json", width: terminalWidth(out),
+			out: textOutput(format, out), terminal: out, json: format == "json", width: window.Columns(out),
 		}, nil
 	}
 	return nil, notSupported(format)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/internal/printable"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
@@ -37,7 +38,7 @@ func NewMaintenance(format string, out io.Writer) (*Maintenance, error) {
 	}
 	return &Maintenance{
 		out: textOutput(format, out), json: format == "json", names: map[uint64]string{},
-		width: max(terminalWidth(out), defaultWidth),
+		width: max(window.Columns(out), defaultWidth),
 	}, nil
 }
 

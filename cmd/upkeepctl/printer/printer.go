@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/internal/printable"
 )
 
@@ -31,7 +32,7 @@ func New(format string, hex bool, out io.Writer) (Printer, error) {
 		w := &checkedWriter{Writer: out}
 		return checkedPrinter{&fieldsPrinter{out: printable.Writer(w), hex: hex}, w}, nil
 	case "table":
-		return &tablePrinter{out: out, width: terminalWidth(out)}, nil
+		return &tablePrinter{out: out, width: window.Columns(out)}, nil
 	case "protobuf":
 		return &protobufPrinter{out: out}, nil
 	}

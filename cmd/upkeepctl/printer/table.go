@@ -3,12 +3,10 @@ package printer
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"unicode/utf8"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"golang.org/x/term"
 )
 
 // tablePrinter draws tables. Only some responses have a table format.
@@ -17,19 +15,6 @@ type tablePrinter struct {
 	// width is the width of the terminal in columns, or 0 without a terminal. A wider table is drawn with one line per
 	// field. Without a terminal, the format never depends on the width, so that scripts can rely on it.
 	width int
-}
-
-// terminalWidth returns the width of the terminal in columns, or 0 if out is not a terminal.
-func terminalWidth(out io.Writer) int {
-	file, ok := out.(*os.File)
-	if !ok {
-		return 0
-	}
-	width, _, err := term.GetSize(int(file.Fd()))
-	if err != nil {
-		return 0
-	}
-	return width
 }
 
 // cellsOf returns the names of the columns, separated by |, and the rows. header is empty if the response is not a table.
