@@ -14,6 +14,9 @@ func Item(name, description string) string {
 	return fold(name, "  ", "      ") + fold(description, "    ", "    ")
 }
 
+// Paragraph folds a text without indentation.
+func Paragraph(text string) string { return fold(text, "", "") }
+
 // fold breaks text at spaces into lines of at most Columns. A word that is longer than a line is not broken. The string indent is put
 // before the first line, and the string hang before all others.
 func fold(text, indent, hang string) string {

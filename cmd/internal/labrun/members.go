@@ -87,9 +87,9 @@ func (r *Runner) Variable(name string) string {
 		return member.PeerURL
 	case "dir":
 		if dir, err := filepath.Rel(r.Dir, member.DataDir); err == nil && filepath.IsLocal(dir) {
-			return dir
+			return filepath.ToSlash(dir) // the shell would remove backslashes
 		}
-		return member.DataDir
+		return filepath.ToSlash(member.DataDir)
 	}
 	return r.idOf(member.PeerURL)
 }

@@ -8,12 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
+	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/statustable"
@@ -31,7 +34,11 @@ func (r *Runner) Run(ctx context.Context, line string) (printed string, err erro
 func (r *Runner) run(ctx context.Context, line string, plain bool, out io.Writer) error {
 	sh := shell.New(r.shellConfig(r.RunningEndpoint))
 	if !plain {
-		return sh.Run(ctx, line, shell.Terminal{Out: out})
+		terminal := shell.Terminal{Out: out}
+		if lab.IsShown(ctx) {
+			terminal.Columns = window.Columns(r.Window)
+		}
+		return sh.Run(ctx, line, terminal)
 	}
 	for _, command := range lab.Commands(line) {
 		if err := RunPlain(ctx, sh, command, r.Endpoints(), out); err != nil {
@@ -120,12 +127,16 @@ func (r *Runner) status(ctx context.Context, c *shell.Call) error {
 // mostPrinted is how many bytes of a command's output are kept.
 const mostPrinted = 16 << 10
 
-// WithoutLogs replaces each JSON log line in a program's output with its message.
+// WithoutLogs replaces each JSON log line in a program's output with its message. The program's own warnings keep their
+// fields, which name the variable or the setting that they are about.
 func WithoutLogs(printed string) string {
 	var out strings.Builder
 	for line := range strings.Lines(printed) {
-		var logged struct{ Level, Msg, Error string }
+		var logged struct{ Level, Logger, Msg, Error string }
 		if strings.HasPrefix(line, "{") && json.Unmarshal([]byte(line), &logged) == nil && logged.Level != "" {
+			if logged.Level != "info" && logged.Logger == "" {
+				logged.Msg += fieldsOf(line)
+			}
 			line = logged.Msg + "\n"
 			if logged.Error != "" {
 				line = logged.Msg + ": " + logged.Error + "\n"
@@ -134,6 +145,18 @@ func WithoutLogs(printed string) string {
 		out.WriteString(line)
 	}
 	return out.String()
+}
+
+// fieldsOf formats the particular fields of a JSON log line.
+func fieldsOf(line string) (text string) {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal([]byte(line), &fields) // the caller has checked the syntax
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		if !slices.Contains([]string{"level", "ts", "caller", "msg", "error", "stacktrace"}, name) {
+			text += fmt.Sprintf(" %s=%s", name, fields[name])
+		}
+	}
+	return text
 }
 
 // cut shortens a text, of which some bytes may have been dropped already.

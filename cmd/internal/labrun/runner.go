@@ -7,6 +7,7 @@ package labrun
 import (
 	"context"
 	"fmt"
+	"io"
 	"regexp"
 	"sync"
 	"time"
@@ -51,6 +52,8 @@ type Runner struct {
 	Program shell.Command
 	// ByteTime is how long the command write pauses for each byte, except in a plain line. It may be 0.
 	ByteTime time.Duration
+	// Window is the terminal that shows the lab. It may be nil.
+	Window io.Writer
 
 	services services
 	ids      struct {

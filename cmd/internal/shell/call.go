@@ -29,7 +29,19 @@ type Call struct {
 	In, Keyboard io.Reader
 	Out, Err     io.Writer
 
-	shell *Shell
+	shell    *Shell
+	terminal Terminal
+}
+
+// Typed reports whether a user has written the command at a prompt.
+func (c *Call) Typed() bool { return c.terminal.Typed }
+
+// Columns returns the width of the window, or 0 if Out is a pipe or a file.
+func (c *Call) Columns() int {
+	if c.Out != c.terminal.Out {
+		return 0
+	}
+	return c.terminal.Columns
 }
 
 // Status returns the error for an exit status, which is nil for 0.
@@ -80,6 +92,12 @@ func (s *Shell) admit(ctx context.Context, args []string) ([]string, error) {
 		return nil, errors.New("read needs a pipe or a file in this shell")
 	case name == "alias" && slices.ContainsFunc(args, func(arg string) bool { return strings.ContainsAny(arg, "(`;\n") }):
 		return nil, errors.New("an alias can have only one command in this shell; define a function")
+	case name == "alias":
+		for _, arg := range args[1:] {
+			if alias, _, defines := strings.Cut(arg, "="); defines {
+				s.defined.Store(alias, true)
+			}
+		}
 	case name == "printf":
 		formatted, err := withNumbersFormatted(args[1:])
 		if err != nil {
@@ -99,8 +117,8 @@ func (s *Shell) execute(ctx context.Context, args []string) error {
 	if args[0] == refreshCommand {
 		return s.refresh(ctx, args[1:])
 	}
-	handler := interp.HandlerCtx(ctx)
-	c := Call{In: handler.Stdin, Keyboard: scriptOf(ctx).keyboard, Out: handler.Stdout, Err: handler.Stderr, shell: s}
+	handler, t := interp.HandlerCtx(ctx), scriptOf(ctx).terminal
+	c := Call{In: handler.Stdin, Keyboard: t.Keyboard, Out: handler.Stdout, Err: handler.Stderr, shell: s, terminal: t}
 	for name, v := range maps.Collect(handler.Env.Each) { // of two variables with one name, the inner one comes last
 		if v.Exported && v.IsSet() && v.Kind == expand.String {
 			c.Env = append(c.Env, name+"="+v.Str)
@@ -112,7 +130,7 @@ func (s *Shell) execute(ctx context.Context, args []string) error {
 
 // Run runs another command with the variables and streams of c. It prints errors, and returns a [Status].
 func (c Call) Run(ctx context.Context, words ...string) (err error) {
-	c.Name, c.Args = strings.TrimPrefix(words[0], notBuiltin), words[1:]
+	c.Name, c.Args = WithoutPath(strings.TrimPrefix(words[0], notBuiltin)), words[1:]
 	if command := c.shell.config.Commands[c.Name]; command != nil && !CutsText(words) {
 		err = command(ctx, &c)
 	} else if tool := tools()[c.Name]; tool != nil {

@@ -76,7 +76,7 @@ func sourceOf(text string, node syntax.Node) string {
 }
 
 // Outline returns the words of each command in a script, and the variables that the script assigns to. It expands
-// nothing, and removes only the quotes around a word.
+// nothing, and removes only the quotes around a word, and the path to a client.
 func Outline(text string) (commands [][]string, assigned []string, err error) {
 	file, err := parse(text)
 	if err != nil {
@@ -84,33 +84,22 @@ func Outline(text string) (commands [][]string, assigned []string, err error) {
 	}
 	for node := range syntax.Preorder(file) {
 		assigned = append(assigned, assignedBy(node)...)
-	}
-	commands = Sources(text)
-	for _, words := range commands {
-		for i, word := range words {
-			words[i] = strings.Trim(word, `"'`)
+		if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 0 {
+			var words []string
+			for _, word := range call.Args {
+				words = append(words, strings.Trim(sourceOf(text, word), `"'`))
+			}
+			words[0] = WithoutPath(words[0])
+			commands = append(commands, words)
 		}
 	}
 	return commands, assigned, nil
 }
 
-// Sources returns the words of each command in a script as they were typed, or nil after a syntax error.
-func Sources(text string) (commands [][]string) {
-	file, err := parse(text)
-	if err != nil {
-		return nil
-	}
-	for node := range syntax.Preorder(file) {
-		if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 0 {
-			var words []string
-			for _, word := range call.Args {
-				words = append(words, sourceOf(text, word))
-			}
-			commands = append(commands, words)
-		}
-	}
-	return commands
-}
+var clientPath = regexp.MustCompile(`^(?:.*[/\\])?(upkeepctl|etcdctl|etcdutl)(?:\.exe)?["']?$`)
+
+// WithoutPath returns the name of a client for any path to it, such as bin/upkeepctl. Other words stay as they are.
+func WithoutPath(word string) string { return clientPath.ReplaceAllString(word, "$1") }
 
 // assignedBy returns the variables that a node itself assigns to.
 func assignedBy(node syntax.Node) (names []string) {
@@ -143,7 +132,8 @@ func FirstWord(line string) string { return line[:strings.IndexAny(line+" ", " \
 func IsScript(line string) bool {
 	first := FirstWord(line)
 	rest := line[len(first):]
-	if tools()[first] != nil || first == "$" || rest != "" && slices.Contains(builtins, first) {
+	if tools()[first] != nil || clientPath.MatchString(first) || first == "$" ||
+		rest != "" && slices.Contains(builtins, first) {
 		return true
 	}
 	file, err := parse(line)
@@ -151,7 +141,10 @@ func IsScript(line string) bool {
 		return IsIncomplete(line) && opening.MatchString(line)
 	}
 	call, isSimple := file.Stmts[0].Cmd.(*syntax.CallExpr)
-	return !isSimple && rest != "" || isSimple && len(call.Assigns) > 0
+	if !isSimple {
+		return rest != ""
+	}
+	return len(call.Assigns) > 0 || clientPath.MatchString(sourceOf(line, call.Args[0]))
 }
 
 // opening matches the first line of a loop, a condition, a function or an assignment.

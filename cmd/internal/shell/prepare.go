@@ -23,6 +23,12 @@ func (s *Shell) prepare(root syntax.Node) {
 	nodes := slices.Collect(syntax.Preorder(root))
 	for _, node := range nodes {
 		switch node := node.(type) {
+		case *syntax.FuncDecl:
+			s.defined.Store(node.Name.Value, true)
+		case *syntax.CallExpr: // the expansion would remove the backslashes from a path on Windows
+			if len(node.Args) > 0 && clientPath.MatchString(node.Args[0].Lit()) {
+				node.Args[0].Parts = []syntax.WordPart{&syntax.Lit{Value: WithoutPath(node.Args[0].Lit())}}
+			}
 		case *syntax.WhileClause:
 			node.Do = slices.Insert(node.Do, 0, refreshing(nil))
 		case *syntax.ForClause:

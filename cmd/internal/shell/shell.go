@@ -33,6 +33,10 @@ type Terminal struct {
 	Out io.Writer
 	// Keyboard is passed on as [Call.Keyboard].
 	Keyboard io.Reader
+	// Typed is set if a user has written the script at a prompt.
+	Typed bool
+	// Columns is the width of the window that shows Out, or 0.
+	Columns int
 	// More returns the next line of a script that is incomplete, without its line break.
 	More func(context.Context) (string, error)
 	// Around is called for each statement at the top level of the script, and must call run.
@@ -42,8 +46,9 @@ type Terminal struct {
 // Shell keeps variables, functions and aliases from one script to the next. Scripts may run concurrently, as in several
 // terminals. Only the changes of the newest one are kept.
 type Shell struct {
-	config Config
-	jobs   context.Context // see KeepJobs; nil without it
+	config  Config
+	jobs    context.Context // see KeepJobs; nil without it
+	defined sync.Map        // has the names of functions and aliases as keys
 
 	mu struct {
 		sync.Mutex
@@ -54,7 +59,7 @@ type Shell struct {
 
 // script is the state of one call of Run. The handlers of the interpreter find it in their context.
 type script struct {
-	keyboard io.Reader
+	terminal Terminal
 	commands atomic.Int64
 	abort    context.CancelCauseFunc
 }
@@ -65,6 +70,12 @@ func scriptOf(ctx context.Context) *script { return ctx.Value(scriptKey{}).(*scr
 
 // New returns a shell without variables.
 func New(config Config) *Shell { return &Shell{config: config} }
+
+// Defines reports whether a script has defined a function or an alias with a name.
+func (s *Shell) Defines(name string) bool {
+	_, ok := s.defined.Load(name)
+	return ok
+}
 
 // Run runs a script, and waits for its background jobs, unless the shell keeps them. If it returns an error, it has
 // already printed the reason.
@@ -82,10 +93,10 @@ func (s *Shell) run(ctx context.Context, text string, t Terminal) error {
 	if err != nil {
 		return err
 	}
-	current := &script{keyboard: t.Keyboard}
+	current := &script{terminal: t}
 	leavesJobs := s.jobs != nil && startsJob(file)
 	if leavesJobs {
-		current.keyboard = nil // it belongs to the prompt
+		current.terminal.Keyboard = nil // it belongs to the prompt
 	}
 	ctx, current.abort = context.WithCancelCause(context.WithValue(ctx, scriptKey{}, current))
 	defer current.abort(nil)

@@ -2,7 +2,6 @@ package vocabulary
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -40,29 +39,6 @@ func CheckArguments(args []string) error {
 	case strings.HasPrefix("get", words[0]), words[0] == "del":
 		return fmt.Errorf("%s takes a key or the two ends of a range, but got %d words. For one key, use quotes:\n  %s",
 			words[0], len(words)-1, shell.Join(words[0], strings.Join(words[1:], " ")))
-	}
-	return nil
-}
-
-var (
-	// bareJSON matches JSON from which the shell would remove the quotes, or whose braces it would expand.
-	bareJSON = regexp.MustCompile(`^(\[[^\\']*"|\{[^\\']*[",])`)
-)
-
-// CheckQuotes returns an error if a script puts JSON that the shell would change.
-func CheckQuotes(script string) error {
-	for _, words := range shell.Sources(script) {
-		words = Operands(words)
-		if len(words) > 0 && strings.HasSuffix(words[0], "ctl") {
-			words = words[1:]
-		}
-		if len(words) < 3 || words[0] != "put" {
-			continue
-		}
-		if value := strings.Join(words[2:], " "); bareJSON.MatchString(value) {
-			return fmt.Errorf("the shell would change this value, so nothing was stored. Use single quotes:\n  put %s %s",
-				words[1], shell.Join(value))
-		}
 	}
 	return nil
 }

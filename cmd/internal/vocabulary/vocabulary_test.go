@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/cmd/upkeepctl/command"
 )
@@ -45,9 +46,36 @@ func TestValuesStayWhole(t *testing.T) {
 		`put b ["a"]`: `put b '["a"]'`, `put b '{"a":1}'`: accepted, `put b {\"a\":1}`: accepted, "put b [1,2]": accepted,
 		"put a 1 --lease 7 -w json": accepted, "get a b --rev 3": accepted, "lock a echo b c": accepted,
 	} {
-		err := cmp.Or(CheckQuotes(line), CheckArguments(strings.Fields(line)))
+		err := cmp.Or(CheckQuotes(shell.New(shell.Config{}), line), CheckArguments(strings.Fields(line)))
 		if !strings.HasSuffix(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", line, err, want)
+		}
+	}
+}
+
+func TestShellDropsNothing(t *testing.T) {
+	dir := t.TempDir()
+	sh := shell.New(shell.Config{Root: dir, Dir: dir})
+	defer sh.KeepJobs()()
+	if err := sh.Run(t.Context(), "known=1", shell.Terminal{Out: t.Output()}); err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]string{
+		"put u http://shop/?a=1&b=2": "'http://shop/?a=1&b=2'", "put k host=db;port=5432": "'host=db;port=5432'",
+		"bin/upkeepctl put k a->b": "'a->b'", "put k true|false": "'true|false'", "put a>b v": "'a>b'",
+		"del a&b": "'a&b'", `put k C:\dir`: `'C:\dir'`, `put k "costs $5"`: "$5 is not set", "put k pa$$word": "$$ is",
+	} {
+		if err := CheckQuotes(sh, line); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %s", line, err, want)
+		}
+	}
+	for _, line := range []string{
+		"put k 'a&b$c'", `put k a\&b`, "put k v; get k", "put k v;echo ok", "put k v&", "put k v | cat", "put k<file",
+		"put k v>/dev/null", "for i in 1 2;do put k $i;done", "f() { put k $1;}", "put k $known$RANDOM${empty}",
+		"seq 3|while read n; do put k $n; done", `bin\upkeepctl.exe put k v`, "get k|wc",
+	} {
+		if err := CheckQuotes(sh, line); err != nil {
+			t.Errorf("%s: %v", line, err)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
@@ -68,8 +69,9 @@ func startCluster(ctx context.Context, l *lab.Lab, s settings) (*cluster, error)
 	}
 	if c.Virtual {
 		// Create a link from each member's name to its data, so that the commands of a lab can use the name as a path.
+		// Windows lets only some users create links, but $dir1 works everywhere.
 		for _, m := range c.members.Members() {
-			if err := os.Symlink(m.DataDir, filepath.Join(dir, m.Name)); err != nil {
+			if err := os.Symlink(m.DataDir, filepath.Join(dir, m.Name)); err != nil && runtime.GOOS != "windows" {
 				return nil, errors.Join(err, c.close())
 			}
 		}

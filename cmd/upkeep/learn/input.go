@@ -5,11 +5,13 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -72,6 +74,31 @@ func (t *terminal) complete(ctx context.Context, line string) []string {
 	return client.Completer{Cluster: c.Cluster, Program: program, Commands: t.commandNames()}.Complete(ctx, line)
 }
 
+// isCommand reports whether a line is certainly meant for the shell.
+func (t *terminal) isCommand(line string) bool {
+	return lab.IsCommand(line) || t.typedShell().Defines(shell.FirstWord(line))
+}
+
+// interpret handles a line that cannot be an answer, so it also accepts capitals and abbreviations.
+func (t *terminal) interpret(ctx context.Context, line string) error {
+	first := shell.FirstWord(line)
+	switch lowered := strings.ToLower(first) + line[len(first):]; {
+	case first == "help" && vocabulary.IsForClient(strings.Fields(line)[1:]):
+		t.script(ctx, "upkeepctl "+line)
+	case first == "help" || line == "?":
+		t.say("%s", help)
+	case t.isCommand(line):
+		return t.command(ctx, line)
+	case t.isCommand(lowered):
+		return t.command(ctx, lowered)
+	case vocabulary.MayBeginClient(first):
+		return t.command(ctx, "upkeepctl "+line)
+	default:
+		t.refuse(ctx, line)
+	}
+	return nil
+}
+
 // refuse answers a line that is no command.
 func (t *terminal) refuse(ctx context.Context, line string) {
 	if !shell.IsIncomplete(line) {
@@ -86,15 +113,11 @@ func (t *terminal) refuse(ctx context.Context, line string) {
 
 // script runs a typed command in the shell of labs.
 func (t *terminal) script(ctx context.Context, text string) {
-	if err := vocabulary.CheckQuotes(text); err != nil {
-		t.say("%v", err)
-		return
-	}
-	user := shell.Terminal{Out: t.out, Around: t.session.Typed}
+	user := shell.Terminal{Around: t.session.Typed}
 	if !t.piped { // a pipe has the next lines of the lab, which no command may read
 		user.Keyboard = os.Stdin
 	}
-	_ = t.typedShell().Run(ctx, text, user) // the output already explains the error
+	_ = client.RunTyped(ctx, t.typedShell(), text, t.editor, user) // the output already explains the error
 	if ctx.Err() != nil {
 		t.say("") // after the terminal's ^C
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime"
 	"strconv"
 	"syscall"
 	"time"
@@ -30,6 +31,9 @@ func (o *options) learn() (code int, err error) {
 	if o.check {
 		fmt.Printf("%s: %d steps, no mistakes found\n", o.lab, len(l.Steps))
 		return 0, nil
+	}
+	if l.Mission() && !o.yes && runtime.GOOS == "windows" {
+		return 1, errors.New("a mission needs a Unix shell; run it in WSL, or in the playground: upkeep learn --browser")
 	}
 	t := &terminal{out: os.Stdout, style: styleOf(os.Stdout), piped: !term.IsTerminal(int(os.Stdin.Fd()))}
 	ctx, quit := untilSignal(t)
@@ -76,7 +80,7 @@ func (o *options) learn() (code int, err error) {
 		}
 	}
 	t.conclude(t.session.State())
-	if score.Skipped > 0 {
+	if score.Skipped > 0 && !o.yes { // which solves a mission by skipping it
 		code = 1
 	}
 	if l.Mission() {
@@ -111,7 +115,7 @@ func (o *options) start(ctx context.Context, t *terminal, l *lab.Lab, number int
 	}
 	session := lab.NewSession(l, number, c, set.etcd)
 	session.Virtual, session.Source, session.Label = c.Virtual, sourceOf, lessons.Label(number)
-	t.cluster = c
+	t.cluster, c.Window = c, os.Stdout
 	t.session = session
 	if to != (lab.Repeat{}) {
 		if err := session.Replay(ctx, to); err != nil {

@@ -2,6 +2,22 @@
 # shell has commands or variables with these names. Only bash runs the last part.
 # shellcheck shell=bash
 
+help() {
+	if [ $# -gt 0 ]; then
+		upkeepctl help "$@"
+		return
+	fi
+	cat <<'END'
+This is a real shell, so put single quotes around values with & ; > or $.
+put k v, get k, defrag               all of upkeepctl; help put explains one
+write 20 k 500KB                     puts 20 values of 500 KB to k
+quit                                 ends the mission, as exit does
+END
+	member help
+}
+
+quit() { exit; }
+
 # kill ends a member if it is given one, as in `kill 2`. For jobs and processes, it is the shell's own.
 kill() {
 	for _last; do :; done

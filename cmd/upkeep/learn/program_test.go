@@ -162,9 +162,10 @@ func TestRescue(t *testing.T) {
 		{"rescue$ ", "before=$rev; write 2 k; echo more=$((rev - before)); rev=1; write 1 k; echo own=$rev\r"},
 		{"more=2", ""}, {"own=1", "sleep 300 & kill %1; wait $!; echo job=$?\r"}, {"job=143", "kill 1; start 1\r"},
 		{"m1 was killed", ""}, {"m1 serves clients", ""},
+		{"rescue$ ", "help; etcdctl put k 1 2\r"}, {"member goals", ""}, {"put k '1 2'", ""},
 		{"rescue$ ", "put k a b; put k 'c d'; get k; member list; defrag\r"},
 		{"put k 'a b'", ""}, {"k\r\nc d", ""}, {"started, m1", ""}, {"defragmented m1", ""},
-		{"rescue$ ", "etcdctl get packing/next; upkeepctl del packing/next\r"}, {"Type exit to read what happened", "exit\r"},
+		{"rescue$ ", "etcdctl get packing/next; upkeepctl del packing/next\r"}, {"Type exit to read what happened", "quit\r"},
 		{"The cluster is well again.", ""}, {"A quick way to repair it", ""}, {"upkeepctl del packing/next", ""},
 	} {
 		buffer := make([]byte, 4096)
@@ -189,6 +190,11 @@ func TestRescue(t *testing.T) {
 	if want := `{"mission":"stuck","title":"The packers have nothing to do","finished":"`; err != nil || !strings.HasPrefix(string(text), want) || !strings.HasSuffix(string(text), `"skipped":0}`+"\n") {
 		t.Errorf("the report is %s, %v", text, err)
 	}
+}
+
+func TestCheckOfMissionSucceeds(t *testing.T) {
+	cmd, _ := learner(t, "--yes", "rescue", "stuck")
+	proc.Run(t, cmd)
 }
 
 // TestChoiceThatBeginsWithACommand checks that the beginning of a choice answers the question, and is not run.

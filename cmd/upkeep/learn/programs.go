@@ -3,15 +3,12 @@ package learn
 import (
 	"cmp"
 	"context"
-	"errors"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
@@ -23,27 +20,15 @@ type programs map[string]string
 // nor etcdctl.
 func findPrograms() (programs, error) {
 	found := programs{}
-	self, err := os.Executable()
 	for _, name := range lab.Programs {
-		if err == nil {
-			if beside := filepath.Join(filepath.Dir(self), name); isProgram(beside) {
-				found[name] = beside
-				continue
-			}
-		}
-		if path, err := exec.LookPath(name); err == nil {
+		if path, err := exec.LookPath(cmp.Or(client.Beside(name), name)); err == nil {
 			found[name] = path
 		}
 	}
 	if found["upkeepctl"] == "" && found["etcdctl"] == "" {
-		return nil, errors.New("upkeepctl was found neither next to upkeep nor in PATH; `make build` builds both programs")
+		return nil, client.ErrMissing
 	}
 	return found, nil
-}
-
-func isProgram(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }
 
 // path returns the path of a program, or of its substitute: upkeepctl has the commands of the other two.
@@ -51,14 +36,10 @@ func (p programs) path(name string) string { return cmp.Or(p[name], p["upkeepctl
 
 // program runs upkeepctl, etcdctl or etcdutl in the directory of the cluster.
 func (c *cluster) program(ctx context.Context, call *shell.Call) error {
-	program := client.Program{Path: c.programs.path(call.Name), Dir: c.Dir, Environ: ownEnviron(), Patient: true}
-	if call.Keyboard != nil { // the learner has typed the command
-		if err := vocabulary.CheckArguments(call.Args); err != nil {
-			return err
-		}
-		program.Patient = client.DeservesPatience(ctx, c.Cluster, call.Args)
+	program := client.Program{
+		Path: c.programs.path(call.Name), Dir: c.Dir, Environ: ownEnviron(), Cluster: c.Cluster,
+		Patient: call.Keyboard == nil, Verbatim: !call.Typed(),
 	}
-	client.HideRetries(call)
 	return program.Run(ctx, call)
 }
 

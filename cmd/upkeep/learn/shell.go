@@ -21,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/child"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
 
@@ -29,9 +30,9 @@ import (
 const (
 	memberCommand = "member"
 	memberAddress = "UPKEEP_LEARN_MEMBER"
-	// vetCommand makes `member` only check the arguments of upkeepctl.
-	vetCommand   = "vet"
-	maxLineBytes = 4 << 10
+	// clientCommand makes `member` run a client. Its path, its name and its arguments follow.
+	clientCommand = "run-client"
+	maxLineBytes  = 4 << 10
 )
 
 //go:embed mission.sh
@@ -89,7 +90,7 @@ func (c *cluster) missionEnviron() []string {
 // clientScript runs a client with the endpoint of m1, unless the learner names others. etcdctl refuses to run if it
 // gets both the flag and the variable.
 const clientScript = `case " $*" in *" --endpoints"*) ;; *) export ETCDCTL_ENDPOINTS="${ETCDCTL_ENDPOINTS:-%s}" ;; esac
-exec %s`
+%s %s`
 
 // linkPrograms creates a directory with the clients and their commands, `member`, and the commands of labs that
 // `member` executes.
@@ -103,18 +104,15 @@ func (c *cluster) linkPrograms(dir string) error {
 	for _, name := range []string{"etcd", "status", "start", "stop", "restart", "pause", "resume", "write"} {
 		scripts[name] = member + " " + name
 	}
-	links := filepath.Join(dir, "clients") // upkeepctl follows the rules of the tool under whose name it runs
-	err = os.MkdirAll(links, 0o700)
+	err = os.MkdirAll(dir, 0o700)
 	for _, name := range lab.Programs {
-		link := filepath.Join(links, name)
-		err = cmp.Or(err, os.Symlink(c.programs.path(name), link))
-		scripts[name] = fmt.Sprintf(clientScript, c.Cluster.Endpoints()[0], shell.Join(link))
+		run := shell.Join(clientCommand, c.programs.path(name), name)
+		scripts[name] = fmt.Sprintf(clientScript, c.Cluster.Endpoints()[0], member, run)
 	}
 	ctl := "exec " + shell.Join(filepath.Join(dir, "upkeepctl"))
 	for _, name := range slices.Concat(vocabulary.Client, []string{"alarm", "compact", "snapshot"}) {
 		scripts[name] = cmp.Or(scripts[name], ctl+" "+name)
 	}
-	scripts["put"] = shell.Join(self, "learn", memberCommand, vetCommand) + ` put "$@" && ` + scripts["put"]
 	scripts["defrag"] = fmt.Sprintf(`case $1 in -*) %s defrag "$@" ;; esac; %s defrag`, ctl, member)
 	for name, script := range scripts {
 		content := []byte("#!/bin/sh\n" + script + " \"$@\"\n")
@@ -147,12 +145,9 @@ func (t *terminal) serveMember(w http.ResponseWriter, r *http.Request) {
 
 // member sends the arguments of `member` to the program that started the shell, and returns the exit code.
 func member(address string, args []string, out io.Writer) (code int, err error) {
-	if len(args) > 0 && args[0] == vetCommand {
-		if err := vocabulary.CheckArguments(args[1:]); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1, nil
-		}
-		return 0, nil
+	if len(args) > 2 && args[0] == clientCommand {
+		fmt.Fprintln(os.Stderr, client.Exec(args[1], args[2], args[3:]))
+		return 1, nil
 	}
 	line := strings.NewReader(shell.Join(args...))
 	request, err := http.NewRequestWithContext(context.Background(), http.MethodPost, address, line)

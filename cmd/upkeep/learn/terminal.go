@@ -13,7 +13,6 @@ import (
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/playground/lessons"
 	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
-	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/learn/lab"
 )
@@ -107,9 +106,7 @@ func (t *terminal) explore(ctx context.Context) {
 		}
 		if number, ok := strings.CutPrefix(line, "code "); ok {
 			t.code(ctx, number)
-		} else if !lab.IsCommand(line) {
-			t.say("%s", help)
-		} else if err := t.command(ctx, line); err != nil {
+		} else if err := t.interpret(ctx, line); err != nil {
 			t.say("%v", err)
 		}
 	}
@@ -243,10 +240,8 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 	switch {
 	case line == "quit" || line == "exit":
 		return true
-	case strings.HasPrefix(line, "help ") && vocabulary.IsForClient(strings.Fields(line)[1:]):
-		t.script(ctx, "upkeepctl "+line)
 	case shell.FirstWord(line) == "help" || line == "?":
-		t.say("%s", help)
+		err = t.interpret(ctx, line)
 	case strings.HasPrefix(line, "#"):
 	case line == "back":
 		err = t.session.Back(ctx)
@@ -256,7 +251,7 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 		t.say("Type an answer, or type skip.")
 	case line == "":
 		err = t.goOn(ctx)
-	case lab.IsCommand(line) && !(question && !step.Done && mayAnswer(line, step)):
+	case t.isCommand(line) && !(question && !step.Done && mayAnswer(line, step)):
 		err = t.command(ctx, line)
 	case question:
 		// Clear the last result, so that the reply is printed again if the learner repeats a mistake.
@@ -264,7 +259,7 @@ func (t *terminal) typed(ctx context.Context, line string, step lab.StepState) (
 			t.result = ""
 		}
 	default:
-		t.refuse(ctx, line)
+		err = t.interpret(ctx, line)
 	}
 	if unexpected := new(lab.UnexpectedError); errors.As(err, &unexpected) {
 		t.say("%s", t.style.prose("("+err.Error()+"; press Enter to try again, or type skip)", ""))

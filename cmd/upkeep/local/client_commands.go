@@ -2,10 +2,6 @@ package local
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -50,9 +46,8 @@ func scriptFor(line string) (script string, ok bool) {
 	case shell.IsScript(line) && !shell.Has(first): // another loop, or an assignment
 		return line, true
 	}
-	// upkeepctl accepts flags before a command, and the beginning of a command. It also explains its own misspellings.
-	begins := func(command string) bool { return len(first) > 1 && strings.HasPrefix(command, first) }
-	return "upkeepctl " + line, vocabulary.Flag.MatchString(first) || slices.ContainsFunc(vocabulary.Client, begins) ||
+	// upkeepctl explains its own misspellings.
+	return "upkeepctl " + line, vocabulary.MayBeginClient(first) ||
 		slices.Contains(vocabulary.Client, config.Nearest(first, known))
 }
 
@@ -66,21 +61,12 @@ func (p *prompt) openShell() (stopJobs func()) {
 		commands[name] = p.runClient
 	}
 	p.shell = labrun.PromptShell(p.cluster.Cluster, absolute("."), commands)
-	p.printed = &wholeLines{to: p.out.out} // a value must not be mistaken for a line of the log
-	if p.editor.Edits() {
-		p.printed.to = withoutFloods{p.out.out}
-	}
 	return p.shell.KeepJobs()
 }
 
 // runScript runs a script in the shell, and prints its output and its errors.
 func (p *prompt) runScript(ctx context.Context, script string) error {
-	defer p.printed.finish()
-	if err := vocabulary.CheckQuotes(script); err != nil {
-		fmt.Fprintln(p.printed, err)
-		return err
-	}
-	return p.shell.Run(ctx, script, shell.Terminal{Out: p.printed})
+	return client.RunTyped(ctx, p.shell, script, p.editor, shell.Terminal{})
 }
 
 func (p *prompt) runVerb(ctx context.Context, c *shell.Call) error {
@@ -93,7 +79,7 @@ func (p *prompt) runVerb(ctx context.Context, c *shell.Call) error {
 
 // client returns upkeepctl with the endpoints of the cluster.
 func (i *instance) client() client.Program {
-	return client.Program{Path: findCtl(), Environ: i.commandEnviron()}
+	return client.Program{Path: findCtl(), Environ: i.commandEnviron(), Cluster: i.Cluster}
 }
 
 // runClient runs upkeepctl, also for the names of etcd's tools.
@@ -101,40 +87,14 @@ func (p *prompt) runClient(ctx context.Context, c *shell.Call) error {
 	if !slices.Contains(lab.Programs, c.Name) {
 		c.Args = append([]string{c.Name}, c.Args...)
 	}
-	if err := vocabulary.CheckArguments(c.Args); err != nil {
-		return err
-	}
-	messages := &wholeLines{to: withoutJSON{c.Err}}
-	defer messages.finish()
-	if c.Name, c.Err = "upkeepctl", messages; p.cluster.w.terminal {
-		client.HideRetries(c)
-	}
+	c.Name = "upkeepctl"
 	if words := vocabulary.Operands(c.Args); len(words) > 0 && selfReporting[words[0]] != "" {
 		defer p.out.omitReports(selfReporting[words[0]])()
 	}
 	program := p.cluster.client()
-	program.Patient = p.script || client.DeservesPatience(ctx, p.cluster.Cluster, c.Args)
-	err := program.Run(ctx, c)
-	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return errors.New("upkeepctl was found neither next to upkeep nor in PATH; `make build` builds both programs")
-	}
-	if err == nil && restoresElsewhere(c.Args) {
-		fmt.Fprintln(messages, "The running cluster is unchanged: this command only creates a data directory.\n"+
-			"To return the cluster to a snapshot file, type restore FILE.")
-	}
-	return err
+	program.Patient = p.script
+	return program.Run(ctx, c)
 }
 
 // selfReporting maps the commands of upkeepctl that print their effect to the same commands of the cluster.
 var selfReporting = map[string]string{"defrag": "defrag", "compact": "compact", "compaction": "compact"}
-
-var (
-	restoreCommand = regexp.MustCompile(`^((sn\w*|backup) )?res`)
-	notOffline     = regexp.MustCompile(`^(--online|--dry-run|--help|-h)(=true)?$`)
-)
-
-// restoresElsewhere reports whether the arguments of upkeepctl restore into a new data directory.
-func restoresElsewhere(args []string) bool {
-	return restoreCommand.MatchString(strings.Join(vocabulary.Operands(args), " ")) &&
-		!slices.ContainsFunc(args, notOffline.MatchString)
-}

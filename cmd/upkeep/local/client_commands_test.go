@@ -19,6 +19,7 @@ func TestWhoGetsALine(t *testing.T) {
 		"snapshot save", "snapshot save f.db", "snapshot verify f.db", "alarm list",
 		"alarm disarm", "defrag --cluster", "compact $rev",
 		"compact 7 --physical", "check f.db", "kill 2; get k", "for i in 1 2; do put k $i; done", "echo v | put k",
+		"/opt/Bin/upkeepctl get k", "head -c 9 /dev/zero | bin/upkeepctl put k", "'/my programs/etcdctl' get k",
 		"kill %1", "jobs", "id=7", "export A=1", "restore 'my backup.db'", "for m in 1 2\ndo kill $m\ndone", "wait 1h",
 	} {
 		if script, ok := scriptFor(line); !ok || script != line {

@@ -32,9 +32,8 @@ type prompt struct {
 	out     *quietOutput
 	editor  *editor.Editor
 	// script is set if the lines come from a pipe or a file. Nobody may read the errors, so they make the run fail.
-	script  bool
-	shell   *shell.Shell
-	printed *wholeLines // the output of the shell
+	script bool
+	shell  *shell.Shell
 }
 
 // play executes commands until the user quits or ctx ends. It also returns at the end of a script that has failed.
@@ -72,7 +71,11 @@ func (p *prompt) play(ctx context.Context) (failure error) {
 
 // attempt executes a line, and prints its error. An interruption is no error.
 func (p *prompt) attempt(ctx context.Context, line string) (err error) {
-	if script, ok := scriptFor(line); ok {
+	script, isScript := scriptFor(line)
+	if p.shell.Defines(shell.FirstWord(line)) {
+		script, isScript = line, true
+	}
+	if isScript {
 		err = p.runScript(ctx, script) // prints its errors
 	} else if err = p.execute(ctx, strings.Fields(line)); err != nil && ctx.Err() == nil {
 		fmt.Fprintln(p.out, err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"path/filepath"
 	"strconv"
 	"sync"
 
@@ -29,7 +30,7 @@ func openConsoleServer(port int, client *tls.Config) (*consoleServer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--console-port: %w", portuse.Explain(err, address))
 	}
-	config := control.Config{Token: control.NewToken(), Program: findCtl(), TLS: client}
+	config := control.Config{Token: control.NewToken(), Program: quoted(filepath.ToSlash(findCtl())), TLS: client}
 	return &consoleServer{httpServer: httpServer{listener: l}, config: config}, nil
 }
 

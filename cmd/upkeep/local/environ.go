@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/editor"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/explore"
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/memory"
 )
@@ -42,7 +43,7 @@ func memberEnv(environ []string, members int) []string {
 	environ = slices.DeleteFunc(environ, named(forceVariable)) // see takeForce
 	for _, own := range []string{
 		recordVariable, faultsVariable, requestsVariable, controlVariable, etcdVariable, longestAdvanceVariable,
-		standInVariable, explore.TestVariable,
+		standInVariable, explore.TestVariable, editor.HistoryVariable,
 	} {
 		environ = slices.DeleteFunc(environ, named(own)) // a member would report it as an unknown setting
 	}

@@ -4,11 +4,15 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"go.uber.org/zap/zapcore"
+
 	"github.com/upkeep-kv/upkeep/internal/harness/history"
+	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
 // slowStart is how long a start may take before its log lines are shown.
@@ -22,11 +26,16 @@ var (
 	// logLine matches a line of a member's log, but not other output, such as a panic.
 	logLine   = regexp.MustCompile(`^(m\d+ │ )?\d\d:\d\d:\d\d\.\d+ `)
 	errorLine = regexp.MustCompile(`^(m\d+ │ )?\S+ (ERROR|D?PANIC|FATAL) `)
+	// settingWarning matches a warning whose message is about a setting, such as a retention that a restore has dropped.
+	settingWarning = regexp.MustCompile(`^(m\d+) │ \S+ WARN ([^=]*(?: --[a-z]| flag| policy| setting).*)`)
 	// routineLine matches what members log in each start, in part after the banner. They warn because they do not start at the same moment.
 	routineLine = regexp.MustCompile(`peer became (in)?active|cannot found or join a cluster yet|established TCP streaming|elected leader|` +
 		`set cluster version|published local member|serving client traffic|ready to serve|--like=etcd: this member|` +
 		`^m\d+ │ \S+ raft: |task started kind=CHECK|task ended kind=CHECK.* result=DONE`)
 )
+
+// lineWriter returns a writer that several goroutines may use. Each call of Write must contain whole lines.
+func lineWriter(to io.Writer) io.Writer { return zapcore.Lock(zapcore.AddSync(to)) }
 
 // quietOutput hides the log lines of a healthy start, so that the user sees only the banner and unusual warnings. If anything else happens
 // first, or the start is slow, it shows all lines. Each call of Write must pass whole lines.
@@ -48,6 +57,10 @@ type quietOutput struct {
 	expected map[string]chan struct{}
 	// omitted is the command whose reports would repeat the output of upkeepctl, or "".
 	omitted string
+	// lastFrequent is when a frequent event was last reported without a command.
+	lastFrequent time.Time
+	// warned has, for each warning about a setting, the members that have logged it since it was last shown.
+	warned map[string][]string
 }
 
 type outputPhase int
@@ -55,7 +68,7 @@ type outputPhase int
 const (
 	beforeBanner  outputPhase = iota // log lines are held back
 	afterBanner                      // routine lines are dropped, until another line arrives
-	showingErrors                    // of the log lines, only errors are shown
+	showingErrors                    // of the log lines, only errors and warnings about settings are shown
 	showingAll
 	showingNothing
 )
@@ -66,6 +79,7 @@ const bannerStart = "\nA cluster of "
 // quiet returns the output for a cluster that is about to start. With --logs, it hides nothing.
 func (o *options) quiet(out io.Writer) *quietOutput {
 	q := &quietOutput{out: out, brief: o.terminal && !o.logs, expected: map[string]chan struct{}{}}
+	q.warned = map[string][]string{}
 	if o.logs {
 		q.phase = showingAll
 	}
@@ -83,9 +97,13 @@ func (q *quietOutput) Write(text []byte) (int, error) {
 	case q.phase == showingNothing:
 		return len(text), nil
 	case isBanner && q.brief:
-		q.releaseLocked(showingErrors, isUnusual)
+		q.releaseLocked(showingErrors, func(line string) bool {
+			return q.warnsOfSettingLocked(line) || isUnusual(line) && !settingWarning.MatchString(line)
+		})
 	case q.phase == showingErrors && logLine.MatchString(plain) && !errorLine.MatchString(plain):
-		return len(text), nil
+		if !q.warnsOfSettingLocked(plain) {
+			return len(text), nil
+		}
 	case q.phase == showingAll, q.phase == showingErrors:
 	case q.phase == beforeBanner && isBanner:
 		q.releaseLocked(afterBanner, isUnusual)
@@ -100,6 +118,20 @@ func (q *quietOutput) Write(text []byte) (int, error) {
 	return q.out.Write(text)
 }
 
+// warnsOfSettingLocked reports whether a line warns of a setting, and does not just repeat that of another member.
+func (q *quietOutput) warnsOfSettingLocked(line string) bool {
+	parts := settingWarning.FindStringSubmatch(line)
+	if parts == nil || routineLine.MatchString(line) {
+		return false
+	}
+	member, text := parts[1], parts[2]
+	if slices.Contains(q.warned[text], member) {
+		delete(q.warned, text)
+	}
+	q.warned[text] = append(q.warned[text], member)
+	return len(q.warned[text]) == 1
+}
+
 func isUnusual(line string) bool { return warning.MatchString(line) && !routineLine.MatchString(line) }
 
 // report prints an event. Up to the banner, events are only the usual steps of a start. A minor event appears only if a
@@ -107,18 +139,30 @@ func isUnusual(line string) bool { return warning.MatchString(line) && !routineL
 func (q *quietOutput) report(r history.Report, minor bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	r.Text = strings.TrimSuffix(helptext.Paragraph(r.Text), "\n")
 	switch told := q.expected[r.Verb]; {
 	case !q.hasBanner || q.phase == showingNothing, r.Verb != "" && r.Verb == q.omitted:
 	case told != nil:
 		fmt.Fprintln(q.out, r.Text)
 		close(told)
 		delete(q.expected, r.Verb)
-	case minor:
+	case minor, r.Frequent && !q.admitFrequentLocked():
 	case q.delaying:
 		q.delayed = append(q.delayed, r.Text)
 	default:
 		fmt.Fprintln(q.out, r.Text)
 	}
+}
+
+// frequentInterval keeps the compactions of a short retention from filling the screen.
+const frequentInterval = 10 * time.Second
+
+func (q *quietOutput) admitFrequentLocked() bool {
+	if time.Since(q.lastFrequent) < frequentInterval {
+		return false
+	}
+	q.lastFrequent = time.Now()
+	return true
 }
 
 // reportDelay is how much later than the answer to a command its report may arrive from the log of a member.

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/upkeep-kv/upkeep/internal/harness/history"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
 	"github.com/upkeep-kv/upkeep/server/logtext"
+	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
 func TestQuietStart(t *testing.T) {
@@ -66,4 +68,31 @@ func TestReportsReplaceLogsInTerminal(t *testing.T) {
 	if out.String() != strings.Join(want, "\n")+"\n" {
 		t.Errorf("the terminal shows\n%s", &out)
 	}
+}
+
+func TestWarningOfSettingAppearsOncePerEvent(t *testing.T) {
+	var out strings.Builder
+	q := &quietOutput{out: &out, phase: showingErrors, warned: map[string][]string{}}
+	const lost = " │ 10:04:05.123 WARN the retention of the policy is lost\n"
+	for _, member := range []string{"m1", "m2", "m3", "m3", "m2"} {
+		fmt.Fprint(q, member+lost)
+		fmt.Fprintln(q, member+` │ 10:04:05.123 WARN apply request took too long request="put my policy"`)
+	}
+	if out.String() != "m1"+lost+"m3"+lost {
+		t.Errorf("the terminal shows\n%s", &out)
+	}
+}
+
+func TestFrequentReportsAreThinnedOut(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		q := &quietOutput{out: &out, hasBanner: true}
+		for i := range 5 {
+			q.report(history.Report{Text: fmt.Sprint(i), Frequent: true}, false)
+			time.Sleep(frequentInterval / 2)
+		}
+		if out.String() != "0\n2\n4\n" {
+			t.Errorf("the terminal shows\n%s", &out)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/internal/client"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
 )
 
@@ -134,9 +135,8 @@ func absolute(path string) string {
 // findCtl returns the command that calls upkeepctl: its path if it is in the same directory as this program, otherwise
 // just its name.
 func findCtl() string {
-	program, _ := os.Executable() // on an error, the file is not found
-	path := filepath.Join(filepath.Dir(program), "upkeepctl"+filepath.Ext(program))
-	if _, err := os.Stat(path); err != nil {
+	path := client.Beside("upkeepctl")
+	if path == "" {
 		return "upkeepctl"
 	}
 	if dir, err := os.Getwd(); err == nil {

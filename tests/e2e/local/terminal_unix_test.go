@@ -127,6 +127,37 @@ func TestPrompt(t *testing.T) {
 	}
 }
 
+// TestOnePrompt types the same lines at the prompt of a local cluster and in a lab.
+func TestOnePrompt(t *testing.T) {
+	for command, prompt := range map[string]string{"local --virtual --members 1": "upkeep> ", "learn 1.1": "[Enter]"} {
+		t.Run(command, func(t *testing.T) {
+			term := newDeveloper(t).openTerminal()
+			term.types("ETCDCTL_API=3 upkeep "+command+" --base-port $port\n", "token=", prompt)
+			for _, step := range [][2]string{
+				{"put u a=1&b=2", "'a=1&b=2'"},
+				{"save() { echo $1 | /any/upkeepctl put v; }; alias e=bin/upkeepctl; echo status=$?", "status=0"},
+				{"save old", "OK"},
+				{"e endpoint status -w table", " ENDPOINT │ 127"},
+				{`bin\upkeepctl.exe endpoint status -w table | wc -l`, "5\r\n"},
+				{"mem li", "started"},
+				{"ETCDCTL_TYPO=1 get v", `"ETCDCTL_TYPO"`},
+				{"write 1 big 64KiB; get big", "(64 KiB; add > FILE"},
+				{"snapshot my.db", "snapshot save writes a file"},
+				{"save newer; snapshot save my.db", "Snapshot saved"},
+				{"snapshot my.db", "is a file"},
+				{"del v; snapshot restore my.db", "cluster is unchanged"},
+				{"restore my.db; get v", "v\r\nnewer"},
+			} {
+				term.types(step[0]+"\r", step[1], prompt)
+			}
+			if shown := term.output.String(); strings.Count(shown, "unrecognized") != 1 {
+				t.Errorf("the terminal shows\n%s", shown)
+			}
+			term.types("quit\r", "ready> ")
+		})
+	}
+}
+
 func TestJobControl(t *testing.T) {
 	d := newDeveloper(t)
 	term := d.openTerminal()

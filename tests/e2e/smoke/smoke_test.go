@@ -44,7 +44,10 @@ func TestNative(t *testing.T) { play(native(t)) }
 
 func TestWindows(t *testing.T) {
 	longrun.Only(t)
-	play(windows(t))
+	p := windows(t)
+	play(p)
+	mission, _ := p.start(p.upkeep, "learn", "rescue", "stuck")
+	mission.Await("needs a Unix shell")
 }
 
 // play runs all steps with the given programs, and checks the result of each step with a read.
@@ -105,6 +108,18 @@ func play(p *programs) {
 
 	p.playLocal()
 	p.playBackground()
+	p.playLab()
+}
+
+// playLab runs a lab that passes the path of a data directory to upkeepctl.
+func (p *programs) playLab() {
+	base := ports.FreeWith(p.t, 1, 2, 10, 11, 12, 20, 21, 22)
+	lab, _ := p.start(p.upkeep, "learn", "--yes", fmt.Sprint("--base-port=", base), "13")
+	lab.Await("In the source of Upkeep")
+	const wineCannotRemove = "unlinkat C:" // see the documentation of the package
+	if lab.WaitExit() != 0 && !strings.Contains(lab.Output(), wineCannotRemove) {
+		p.t.Errorf("the lab has failed:\n%s", lab.Output())
+	}
 }
 
 // playBackground controls a cluster in the background, and continues with its data for one command.

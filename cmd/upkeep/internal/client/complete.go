@@ -48,7 +48,7 @@ func (c Completer) after(ctx context.Context, words []string, begun string) (nex
 	switch {
 	case len(words) == 0, slices.Equal(words, []string{"help"}):
 		return c.Commands
-	case slices.Contains(lab.Programs, words[0]):
+	case slices.Contains(lab.Programs, shell.WithoutPath(words[0])):
 		return c.ofClient(ctx, words[1:], begun)
 	}
 	if _, shared := vocabulary.Shared[words[0]]; shared || vocabulary.IsForClient(words) {
@@ -77,7 +77,7 @@ func (c Completer) ofClient(ctx context.Context, args []string, begun string) (n
 	}
 	var out strings.Builder
 	args = slices.Concat([]string{"__completeNoDesc"}, args, []string{begun}) // as the completion scripts of shells do
-	_ = c.Program.Run(ctx, &shell.Call{Name: "upkeepctl", Args: args, Out: &out, Err: io.Discard})
+	_ = c.Program.execute(ctx, &shell.Call{Name: "upkeepctl", Args: args}, &out, io.Discard)
 	return slices.DeleteFunc(strings.Fields(out.String()), func(word string) bool { return word[0] == ':' })
 }
 

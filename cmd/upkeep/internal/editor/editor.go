@@ -76,7 +76,7 @@ func (e *Editor) Edits() bool { return e.line != nil }
 var (
 	// copiedPrompt and copiedProgram match the parts of a line from a manual that precede the command.
 	copiedPrompt  = regexp.MustCompile(`^(\$|upkeep>|rescue\$)\s+`)
-	copiedProgram = regexp.MustCompile(`^(?:\./)?(?:bin/)?(?:upkeep local +(\w)|((?:upkeepctl|etcd[cu]tl) ))`)
+	copiedProgram = regexp.MustCompile(`^(?:\S*[/\\])?upkeep(?:\.exe)? local +(\w)`)
 )
 
 // ReadLine returns the next line, or io.EOF, ErrQuit or the error of ctx. In the last case, the next call continues
@@ -97,7 +97,7 @@ func (e *Editor) ReadLine(ctx context.Context, prompt string) (string, error) {
 		case pasted && e.transcript && command == line:
 		default:
 			e.warned, e.transcript = false, pasted && command != line
-			return copiedProgram.ReplaceAllString(command, "$1$2"), err
+			return copiedProgram.ReplaceAllString(command, "$1"), err
 		}
 	}
 }

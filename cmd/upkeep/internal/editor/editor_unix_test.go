@@ -57,7 +57,7 @@ func commands(t *testing.T, e *Editor) (all string) {
 const up, paste = "\x1b[A", "\x1b[200~"
 
 func TestKeys(t *testing.T) {
-	t.Setenv(historyVariable, "")
+	t.Setenv(HistoryVariable, "")
 	long := strings.Repeat("x", fullLine+9)
 	for _, c := range []struct{ keys, want, shows string }{
 		{"half\x03\x03a\r\x03b\x03\x03c\r", "a|c|EOF", "press Ctrl-C again"},
@@ -66,7 +66,7 @@ func TestKeys(t *testing.T) {
 		{"put 'open\r\x03a\r", "a|EOF", "> ^C"},
 		{"s\t\tt\td\t\rx\t\r", "status dir/|x|EOF", "start   status"},
 		{"for i in 1\rdo\r\tb\rdone\r" + up + "\r", "for i in 1\ndo\nb\ndone|for i in 1; do b; done|EOF", ""},
-		{"$ bin/upkeepctl get \\\r k\r$ upkeep local kill 1\r", "upkeepctl get \\\n k|kill 1|EOF", ""},
+		{"$ bin/upkeepctl get \\\r k\r$ upkeep local kill 1\r", "bin/upkeepctl get \\\n k|kill 1|EOF", ""},
 		{paste + "$ a\rOK\rupkeep> s\tb\r" + pasteEnd + paste + "c\r" + pasteEnd, "a|s\tb|c|EOF", ""},
 		{long + "\r", long + "|EOF", ""},
 	} {
@@ -78,7 +78,7 @@ func TestKeys(t *testing.T) {
 }
 
 func TestHistoryOmitsPasswords(t *testing.T) {
-	t.Setenv(historyVariable, filepath.Join(t.TempDir(), "history"))
+	t.Setenv(HistoryVariable, filepath.Join(t.TempDir(), "history"))
 	first, _ := typing(t, "get users/a\ruser list\ruser add a:hidden\rus a b:hidden\rget k --user \\\ra:hidden\r"+
 		"export ETCDCTL_USER=a:hidden\recho hidden | user passwd a\rget k --password=hidden\r")
 	commands(t, first)

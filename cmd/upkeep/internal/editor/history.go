@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	historyVariable = "UPKEEP_HISTORY"
+	// HistoryVariable names the file of the history.
+	HistoryVariable = "UPKEEP_HISTORY"
 	historyLines    = 1000
 )
 
@@ -25,7 +26,7 @@ type history struct {
 }
 
 func historyPath() string {
-	if path, isSet := os.LookupEnv(historyVariable); isSet {
+	if path, isSet := os.LookupEnv(HistoryVariable); isSet {
 		return path
 	}
 	if home, err := os.UserHomeDir(); err == nil {

@@ -2,6 +2,7 @@ package editor
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/window"
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
@@ -108,9 +110,7 @@ func (s *screen) Release() {
 // fit adapts the line to the window. It is called before anything is drawn, because Windows has no signal for a resize.
 func (s *screen) fit() { _ = s.line.SetSize(s.width(), 0) }
 
-func (s *screen) width() int {
-	if width, _, err := term.GetSize(int(s.out.(*os.File).Fd())); err == nil && width > 0 {
-		return width
-	}
-	return 80
-}
+func (s *screen) width() int { return cmp.Or(s.Columns(), 80) }
+
+// Columns returns the width of the window, or 0 if the output is no terminal.
+func (s *screen) Columns() int { return window.Columns(s.out) }

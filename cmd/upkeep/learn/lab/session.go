@@ -279,7 +279,7 @@ member add, member remove 2          changes the membership
 member wait 1h                       lets time pass
 member goals                         shows which goals are reached
 member hint                          shows the next hint
-member solve                         repairs the cluster for you, and explains how
+member solve                         repairs the cluster, and explains how
 `
 
 // Command runs a command that the learner has typed, and returns its output. In a mission, the commands for members begin

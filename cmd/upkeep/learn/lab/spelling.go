@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/upkeep-kv/upkeep/cmd/internal/shell"
 	"github.com/upkeep-kv/upkeep/cmd/internal/vocabulary"
 )
 
@@ -41,7 +42,8 @@ func (a *attempt) same(typed, wanted string) bool {
 
 var (
 	synonyms = map[string]string{
-		"etcdctl": "upkeepctl", "etcdutl": "upkeepctl", "compaction": "compact", "sleep": "wait", "-w": "--write-out",
+		"etcdctl": "upkeepctl", "etcdutl": "upkeepctl", "upkeepctl": "upkeepctl",
+		"compaction": "compact", "sleep": "wait", "-w": "--write-out",
 	}
 	flagsWithValue = []string{
 		"--bump-revision", "--command-timeout", "--consistency", "--data-dir", "--endpoints", "--lease", "--limit",
@@ -65,7 +67,7 @@ func (a *attempt) plainWords(words []string) (plain []string) {
 	var flags []string
 	for i := 0; i < len(words); i++ {
 		if !strings.HasPrefix(words[i], "-") {
-			plain = append(plain, cmp.Or(synonyms[words[i]], words[i]))
+			plain = append(plain, cmp.Or(synonyms[shell.WithoutPath(words[i])], words[i]))
 			continue
 		}
 		name, value, hasValue := strings.Cut(words[i], "=")

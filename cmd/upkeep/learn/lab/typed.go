@@ -136,10 +136,15 @@ func (s *Session) hasEffect(ctx context.Context, a Action, line string) bool {
 	return ok
 }
 
+type shownKey struct{}
+
+// IsShown reports whether a call of [Cluster.Run] is for the learner to read. The output of other calls is evaluated.
+func IsShown(ctx context.Context) bool { return ctx.Value(shownKey{}) != nil }
+
 // runOwn runs a command of the lab, and claims its changes.
 func (s *Session) runOwn(ctx context.Context, line string) (printed string, err error) {
 	before := s.revision(ctx)
-	printed, err = s.cluster.Run(ctx, line)
+	printed, err = s.cluster.Run(context.WithValue(ctx, shownKey{}, true), line)
 	s.claim(before, s.revision(ctx))
 	return printed, err
 }

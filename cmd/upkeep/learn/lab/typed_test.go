@@ -15,6 +15,7 @@ func TestTyped(t *testing.T) {
 		end           int
 		counts        bool
 	}{
+		{"$ upkeepctl get k", "/opt/bin/upkeepctl get k", works, true},
 		{"$ upkeepctl get k --rev=2 -w fields", "ETCDCTL_API=3 etcdctl --write-out=json get --rev 2 'k'", works, true},
 		{"$ upkeepctl get k --rev=2", "etcdctl get k --rev=3", works, false},
 		{"$ upkeepctl get k -w fields", "etcdctl get k", works, false},

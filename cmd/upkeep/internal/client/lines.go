@@ -1,21 +1,21 @@
-package local
+package client
 
 import (
 	"bytes"
 	"fmt"
 	"io"
+	"regexp"
 	"sync"
 
 	"github.com/dustin/go-humanize"
-	"go.uber.org/zap/zapcore"
 
 	"github.com/upkeep-kv/upkeep/cmd/internal/labrun"
 )
 
-// lineWriter returns a writer that several goroutines may use. Each call of Write must contain whole lines.
-func lineWriter(to io.Writer) io.Writer { return zapcore.Lock(zapcore.AddSync(to)) }
+// question matches an incomplete line after which a program waits for an answer, such as a password.
+var question = regexp.MustCompile(`^[A-Z].{0,200}: $`)
 
-// wholeLines passes on only whole lines, so that other output cannot split one.
+// wholeLines passes on only whole lines and questions, so that other output cannot split one.
 type wholeLines struct {
 	to io.Writer
 
@@ -27,6 +27,9 @@ func (w *wholeLines) Write(text []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	end := bytes.LastIndexByte(text, '\n') + 1
+	if question.Match(text[end:]) {
+		end = len(text)
+	}
 	if end > 0 {
 		if _, err := w.to.Write(append(w.begun, text[:end]...)); err != nil {
 			return 0, err
@@ -53,6 +56,16 @@ type withoutJSON struct{ to io.Writer }
 func (w withoutJSON) Write(lines []byte) (int, error) {
 	_, err := io.WriteString(w.to, labrun.WithoutLogs(string(lines)))
 	return len(lines), err
+}
+
+// withoutRetries drops the line that etcd's client logs for each failed attempt. The program prints the last error.
+type withoutRetries struct{ to io.Writer }
+
+var retryLine = regexp.MustCompile(`(?m)^\{"level":"warn".*"msg":"retrying of unary invoker failed".*\n`)
+
+func (w withoutRetries) Write(text []byte) (int, error) {
+	_, err := w.to.Write(retryLine.ReplaceAll(text, nil))
+	return len(text), err
 }
 
 // withoutFloods shortens the lines that would fill many screens. Each call of Write must pass whole lines.
