@@ -17,9 +17,21 @@
 //	err := limit.Admit(request)      // quota.ErrNoSpace, since 15.9 MiB + Cost(request) ≥ 16 MiB
 //	propose(AlarmRequest{ACTIVATE, memberID, NOSPACE})
 //
-// This package only compares and refuses. Whether maintenance can make room instead, and with which step, is decided in
-// server/internal/room, whose comment has the table of states.
-//
 // Once the alarm is applied, alarms.Check(request) refuses puts on every member. Ranges, deletions,
 // compaction, defragmentation and lease revocation still work, because they are needed to free space.
+//
+// # Order of reading
+//
+// This package only compares and refuses. A student of etcd needs these three parts:
+//
+//	Does the write fit?         cost.go, limit.go
+//	Who raises the alarm?       server/internal/nospace/guard.go
+//	Who refuses afterwards?     alarms.go, server/apply/machine.go
+//
+// Upkeep adds the others:
+//
+//	What would make room?       server/internal/room
+//	Who acts before an alarm?   server/internal/nospace/wait.go, backend/quota.go, server/maintainer/room*.go
+//	Who acts after it?          server/maintenance/recover.go
+//	Who warns?                  server/internal/forecast
 package quota

@@ -1,9 +1,9 @@
 // Package room decides what a member must do to stay below its quota. *Room* is the part of the quota that the database
 // file does not take yet.
 //
-// [Decide] is a pure function, and the only one that compares sizes with a quota. The admission of writes, the
-// automatic tasks, the recovery from NOSPACE, the status, the plan and the forecast all call it, so they cannot
-// disagree. They decide only who acts, and when.
+// [Decide] is a pure function, and the only one that chooses a step. The admission of writes, the automatic tasks, the
+// recovery from NOSPACE, the status, the plan and the forecast all call it, so they cannot disagree. They decide only
+// who acts, and when. Whether a single write fits is checked by quota.Limit, package nospace and the backend.
 //
 // The quota and the retention can change while a member runs. [Settings] derives both from the flags and the policy.
 // After an alarm, [FindCure] chooses the values that the status advises.

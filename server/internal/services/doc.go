@@ -2,7 +2,6 @@
 // rpc has already checked the requests of clients and their permissions, and package server connects the two.
 //
 //	Reader       answers reads from the state that this member has applied
-//	SpaceGuard   admits writes while there is space, and raises the NOSPACE alarm otherwise
 //	Leases       renews leases, and revokes those that have expired
 //	Grants       detaches the keys of a lost lease before its ID is granted again
 //	Tokens       keeps the tokens of clients valid on all members

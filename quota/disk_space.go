@@ -48,6 +48,8 @@ func (s *DiskSpace) Open(database *backend.Backend, refused bool) {
 }
 
 // Watch measures until ctx ends. It calls onFull after each measurement that finds too little space.
+//
+// Deprecated: Call Measure, which also shows when there is space again.
 func (s *DiskSpace) Watch(ctx context.Context, onFull func()) {
 	for {
 		if s.Measure() {
