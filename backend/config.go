@@ -130,6 +130,6 @@ func (c *Config) fileOptions() dbfile.Options {
 	return dbfile.Options{
 		InitialMmapBytes: c.InitialMmapBytes, FreelistArray: c.FreelistArray, NoSync: c.NoSync, Mlock: c.Mlock,
 		FreeBytes:   c.FreeBytes,
-		NeededBytes: min(c.Quota(), MostBytes) / 2 * 3, // a file can exceed its quota by half
+		NeededBytes: min(c.Quota(), MostBytes) / 2 * 3, // a file can exceed its quota for a while
 	}
 }

@@ -67,11 +67,10 @@ func (c *copier) open() (err error) {
 func (c *copier) discard() {
 	var err error
 	if c.newDB != nil {
-		// The size passed to dbfile.CloseMapped must not exceed the memory map. The map is larger than c.total;
-		// see open.
+		// The size passed to dbfile.CloseMapped must not exceed the memory map.
 		size := int64(0)
 		if info, statErr := c.file.Stat(); statErr == nil {
-			size = min(info.Size(), c.total)
+			size = min(info.Size(), c.total, int64(c.newDB.MaxSize))
 		}
 		err = dbfile.CloseMapped(c.newDB.DB, size, c.b.reaper.pause)
 	}

@@ -3,13 +3,18 @@ package vfs
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"syscall"
 )
 
 // IsRefused reports whether err means that the process lacks a permission, or the file system a feature. It is false
 // for errors of the disk. EINVAL is the answer of file systems that cannot sync a directory, and of a user namespace
-// for an owner that it does not know.
+// for an owner that it does not know. Of joined errors, all must be refusals.
 func IsRefused(err error) bool {
+	var joined interface{ Unwrap() []error }
+	if errors.As(err, &joined) {
+		return !slices.ContainsFunc(joined.Unwrap(), func(part error) bool { return !IsRefused(part) })
+	}
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL)
 }
 
