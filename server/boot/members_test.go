@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -217,6 +218,7 @@ func TestRefusedAdditionChangesNoMember(t *testing.T) {
 				m.Stop()
 				commitChanges(t, m, at(old, url, learner).ConfChange())
 				m.Restart()
+				synctest.Wait() // until the entries of the start are applied
 				m.Stop()
 				recordSnapshot(t, m, &raftpb.ConfState{Voters: []uint64{id}, Learners: []uint64{old}})
 				m.Restart()
@@ -242,7 +244,8 @@ func TestRefusedAdditionChangesNoMember(t *testing.T) {
 	}
 }
 
-// recordSnapshot appends a snapshot record for the last entry to the log of a stopped member.
+// recordSnapshot appends a snapshot record for the last entry to the log of a stopped member, which must have
+// applied this entry.
 func recordSnapshot(t *testing.T, m *cluster.Member, conf *raftpb.ConfState) {
 	t.Helper()
 	log, found, err := wal.Open(vfs.OS{}, filepath.Join(m.DataDir(), "member", "wal"))
