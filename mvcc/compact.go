@@ -45,6 +45,7 @@ type CompactionInfo struct {
 type CompactionProgress struct {
 	Revision    int64
 	Done, Total int64 // main revisions, counted from the first one that was examined
+	Scanned     int   // changes examined so far
 	Deleted     int   // changes deleted so far
 	Took        time.Duration
 	// PieceDeleted and PieceTook describe the latest piece.

@@ -104,7 +104,7 @@ func (d *deletion) report(took, pieceTook time.Duration) {
 	d.info.LongestPiece = max(d.info.LongestPiece, pieceTook)
 	p := CompactionProgress{
 		Revision: d.lastRev, Total: max(d.lastRev-d.first+1, 1), Deleted: d.info.Deleted, Took: took,
-		PieceDeleted: len(d.ops), PieceTook: pieceTook,
+		Scanned: d.info.Scanned, PieceDeleted: len(d.ops), PieceTook: pieceTook,
 	}
 	if d.done {
 		p.Done = p.Total

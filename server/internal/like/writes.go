@@ -19,10 +19,10 @@ type proposer struct {
 func (p proposer) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any, error) {
 	caller := placeOf(ctx)
 	caller.proposing(req)
-	start := time.Now()
+	start, overflowed := time.Now(), p.etcd.overflowed.Load()
 	value, err := p.proposeOnce(ctx, req)
 	caller.applied(req, value)
-	if err == nil && quota.Cost(req) > 0 && p.full() {
+	if err == nil && quota.Cost(req) > 0 && p.etcd.overflowed.Load() > overflowed && p.full() {
 		// Concurrent writes have used up the room since this one was admitted. Admit raises the alarm.
 		err = p.admission.Admit(ctx, req)
 	}
