@@ -43,6 +43,10 @@ func CopySource(
 	if err != nil {
 		return "", err
 	}
+	if o.SkipHashCheck {
+		fmt.Fprintf(notes, "Warning: %s has no hash, so `snapshot restore` would refuse it. "+
+			"Unless it is a member's database, it is incomplete; save the snapshot again.\n", source)
+	}
 	if result.Retention != nil {
 		fmt.Fprintln(notes, "Note:", backups.RetentionWarning(*result.Retention))
 	}

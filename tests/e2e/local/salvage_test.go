@@ -15,7 +15,7 @@ func TestDatabaseWithoutLog(t *testing.T) {
 	for _, flags := range []string{"--members 2", "-- --force-new-cluster"} {
 		d.exits(1, "upkeep local start "+flags, "the cluster is unchanged", "db has no log")
 	}
-	d.run("cp upkeep-local/m1/member/snap/db .; "+start+" --fresh --from db; ctl get k", "k\nv")
+	d.run("cp upkeep-local/m1/member/snap/db .; "+start+" --fresh --from db; ctl get k", "db has no hash", "k\nv")
 }
 
 // TestLearnerIsNoWitness loses the only voter, after a write that the learner has missed.
