@@ -29,6 +29,7 @@ const (
 	StillFull          // a job leaves a full cluster as it was, or with its alarm
 	LeftOut            // a job does not defragment every member
 	AllAtOnce          // a job defragments several members at once
+	StillRefused       // NOSPACE refuses a write after a job, although no schedule has filled the cluster
 )
 
 // Sure reports whether the rule describes a mistake even if the test passes.

@@ -48,6 +48,7 @@ func TestRules(t *testing.T) {
 	history := Test{change(Written, 2, 0), change(Written, 3, 0), change(Written, 4, 0)}
 	compactAt := func(revision int64) Fact { return compact.but(func(f *Fact) { f.Revision = revision }) }
 	grant := call("grant", "", "").but(func(f *Fact) { f.Grows = true })
+	removal := Fact{Kind: Removed, Members: members[:1]}
 	lock := registered.but(func(f *Fact) { f.Key, f.Conditional = []byte("lock"), true })
 
 	for name, c := range map[string]struct {
@@ -101,10 +102,36 @@ func TestRules(t *testing.T) {
 		"leaves one out":   {nil, Test{first}, LeftOut, "left out m2"},
 		"does all at once": {nil, Test{begins, begins.but(atSecond), first, second}, AllAtOnce, "m1 and m2"},
 		"takes turns":      {nil, Test{begins, first, begins.but(atSecond), second}, Unexplained, ""},
+		"leaves it blocked": {nil, Test{first, {Kind: Defragging, Member: "m2", Members: members[:1]}, second},
+			AllAtOnce, "m1 and m2"},
+		"skips the removed":  {Test{removal}, Test{first}, Unexplained, ""},
+		"skips the restored": {Test{removal, {Kind: Restored}}, Test{first}, LeftOut, "left out m2"},
 	} {
 		causes := slices.Concat(Test{{Kind: Began, Members: members}}, c.before, c.after).Causes()
 		if best := append(causes, Cause{})[0]; best.Rule != c.want || !strings.Contains(best.Text, c.text) {
 			t.Errorf("%s: %+v; want rule %d with %q", name, causes, c.want, c.text)
+		}
+	}
+}
+
+func TestWhyStillRefused(t *testing.T) {
+	compact, defragment, disarm := call("compact", "", ""), call("defragment", "", ""), call("disarm", "", "")
+	written, refused := change(Written, 2, 0), call("put", "k", "database space exceeded")
+	for name, c := range map[string]struct {
+		job  Test
+		want string
+	}{
+		"no job":             {Test{refused}, ""},
+		"no defragmentation": {Test{compact, disarm, refused}, "defragmentation of m1,"},
+		"one write fits":     {Test{compact, disarm, written, refused}, "defragmentation of m1,"},
+		"wrong order":        {Test{defragment, compact, disarm, refused}, "defragmentation of m1,"},
+		"no disarm":          {Test{compact, defragment, refused}, "not disarmed"},
+		"full again":         {Test{compact, defragment, disarm, written, refused}, ""},
+		"larger quota":       {Test{disarm, call("put", "k", "")}, ""},
+	} {
+		got := slices.Concat(Test{{Kind: Began, Members: []string{"m1"}}, written, refused}, c.job).whyStillRefused()
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -27,7 +27,8 @@ const (
 	Refused    Kind = "refused"     // a renewal was answered with the end of its Lease
 	Restored   Kind = "restored"    // all members start from a snapshot
 	Filled     Kind = "filled"      // all Members need a compaction and then a defragmentation
-	Defragging Kind = "defragments" // a Member has begun; the Call follows
+	Defragging Kind = "defragments" // a Member has begun while Members are blocked; the Call follows
+	Removed    Kind = "removed"     // a member has left the cluster, and Members remain
 )
 
 // The errors of a WatchEnd. They complete a sentence about the watcher.

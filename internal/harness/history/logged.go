@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -62,6 +63,10 @@ var loggedEvents = map[string]func(logFields) string{
 	},
 }
 
+// replicated are the messages that all members log for the same event. The others get a line for each member, so that
+// the timeline shows their order.
+var replicated = []string{"finished scheduled compaction", "alarm raised", "alarm disarmed", "restored a snapshot"}
+
 func compactedText(revision any) string {
 	return fmt.Sprint("compacted the history before revision ", revision)
 }
@@ -89,9 +94,13 @@ func (t *Timeline) Logged(member, line string) {
 func (t *Timeline) logged(member, message string, fields logFields) {
 	if describe := loggedEvents[message]; describe != nil {
 		t.News.logged(member, message, fields)
-		// A member may finish the compaction of a reset when the next test has begun.
-		if text := describe(fields); text != "" && text != compactedText(t.Emptied.Load()) {
+		switch text := describe(fields); {
+		case text == "":
+		case text == compactedText(t.Emptied.Load()): // a member may finish the compaction of a reset in the next test
+		case slices.Contains(replicated, message):
 			t.report(member, text)
+		default:
+			t.add(&moment{who: member, what: text, routine: true})
 		}
 	}
 }

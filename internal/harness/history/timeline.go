@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // Timeline lists what has happened since the last reset, for the reader of a failed test. Only goroutines of the bubble
@@ -39,10 +41,17 @@ type moment struct {
 	answer string
 	took   time.Duration
 	times  int // how often the same request has got the same answer in a row
+	// wrote is set for a prompt and successful write. folded counts the writes before it that have lost their lines.
+	wrote  bool
+	folded int
 }
 
 // keptMoments is the maximum number of lines in the timeline.
 const keptMoments = 300
+
+// Of a client's writes in a row, the timeline shows the first shownWrites and the last. It also shows each one that has
+// taken slowWrite or longer.
+const shownWrites, slowWrite = 10, time.Second
 
 // Authors of moments, besides members and clients.
 const (
@@ -62,7 +71,7 @@ func (t *Timeline) Note(who, format string, args ...any) {
 	t.add(&moment{who: who, what: fmt.Sprintf(format, args...)})
 }
 
-// report adds an event of a member. If other members have just reported the same, the event remains one line.
+// report adds an event that all members report. If others have just done so, the event remains one line.
 func (t *Timeline) report(member, what string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -83,9 +92,15 @@ func (t *Timeline) report(member, what string) {
 
 // Ask adds a request or a command, and returns the function that adds its answer.
 func (t *Timeline) Ask(who, what string) (answered func(answer string)) {
+	done := t.Request(who, what)
+	return func(answer string) { done(answer, false) }
+}
+
+// Request is like Ask. Its caller also says whether the request has written keys without a fault.
+func (t *Timeline) Request(who, what string) (answered func(answer string, wrote bool)) {
 	m := &moment{who: who, what: what, routine: who != ByTest, open: true}
 	t.add(m)
-	return func(answer string) {
+	return func(answer string, wrote bool) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		m.open, m.answer, m.took = false, answer, time.Since(m.at)
@@ -95,7 +110,33 @@ func (t *Timeline) Ask(who, what string) (answered func(answer string)) {
 				t.moments = t.moments[:n-1]
 			}
 		}
+		if m.wrote = wrote && m.took < slowWrite; m.wrote {
+			t.foldLocked()
+		}
 	}
+}
+
+// foldLocked shortens each long run of writes by one client. Open requests do not end a run, because a client may write
+// concurrently.
+func (t *Timeline) foldLocked() {
+	run, last := 0, 0 // the length of the current run, and the index of its last write
+	for i, m := range t.moments {
+		switch {
+		case m.open:
+			continue
+		case !m.wrote:
+			run = 0
+		case run == 0 || m.who != t.moments[last].who:
+			run = 1
+		case run <= shownWrites:
+			run++
+		default:
+			m.folded += t.moments[last].folded + t.moments[last].times
+			t.moments[last] = nil
+		}
+		last = i
+	}
+	t.moments = slices.DeleteFunc(t.moments, func(m *moment) bool { return m == nil })
 }
 
 func (t *Timeline) add(m *moment) {
@@ -139,6 +180,9 @@ func (t *Timeline) Text() string {
 		width = max(width, utf8.RuneCountInString(m.who))
 	}
 	for _, m := range t.moments {
+		if m.folded > 0 {
+			fmt.Fprintf(&b, "\n%10s  %-*s  (%s)", "", width, m.who, english.Plural(m.folded, "more write", ""))
+		}
 		fmt.Fprintf(&b, "\n%10s  %-*s  %s", seconds(m.at.Sub(t.begin)), width, m.who, m.what)
 		if m.open {
 			b.WriteString(" -> no answer yet")

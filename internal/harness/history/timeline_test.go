@@ -58,6 +58,18 @@ func TestFullTimeline(t *testing.T) {
 	HasLines(t, line.Text(), `^\(301 of the older lines are omitted\)$`, `first command$`, `request 301 `, `request 599 `)
 }
 
+func TestTimelineFoldsWrites(t *testing.T) {
+	var line history.Timeline
+	for i := 0; i < 600; i += 2 { // two at a time, answered in reverse order
+		first, second := line.Request("a", fmt.Sprint("put ", i)), line.Request("a", fmt.Sprint("put ", i+1))
+		second("ok", true)
+		first("ok", true)
+	}
+	line.Request("b", "put b")("ok", true)
+	line.Request("a", "put 600")("error", false)
+	HasLines(t, line.Text(), `put 0 `, `put 9 .*\n +a +\(589 more writes\)\n.*put 599 `, `put b`, `put 600 -> error$`)
+}
+
 func TestSavedPage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	c, client := Start(t, func(s *engine.Settings) { s.Speed, s.RecordDir = 0, dir })
