@@ -77,12 +77,16 @@ func TestMistakesAreNamed(t *testing.T) {
 
 func TestSeveralMembers(t *testing.T) {
 	for typed, want := range map[string][]Command{
-		"kill 2 m3 2":        {{Verb: "kill", Member: 2}, {Verb: "kill", Member: 3}},
-		"2 M3":               {{Verb: "start", Member: 2}, {Verb: "start", Member: 3}},
-		"Restart  2":         {{Verb: "restart", Member: 2}},
-		"lose-messages 1 2":  {{Verb: "lose-messages", Member: 1, To: 2}},
-		"heal":               {{Verb: "heal"}},
-		"slow-disk 1 2s":     {{Verb: "slow-disk", Member: 1, By: 2 * time.Second}},
+		"kill 2 m3 2":          {{Verb: "kill", Member: 2}, {Verb: "kill", Member: 3}},
+		"2 M3":                 {{Verb: "start", Member: 2}, {Verb: "start", Member: 3}},
+		"Restart  2":           {{Verb: "restart", Member: 2}},
+		"lose-messages 1 2":    {{Verb: "lose-messages", Member: 1, To: 2}},
+		"heal":                 {{Verb: "heal"}},
+		"slow-disk 1 2s":       {{Verb: "slow-disk", Member: 1, By: 2 * time.Second}},
+		"restart 2 --a=1 --b":  {{Verb: "restart", Member: 2, Flags: "--a=1 --b"}},
+		"restart 1 2 flags=-a": {{Verb: "restart", Member: 1, Flags: "-a"}, {Verb: "restart", Member: 2, Flags: "-a"}},
+		"restart 1 flags=a":    nil, "restart --a": nil, "kill 1 --a": nil,
+		"fail blocked by=1s": nil, "fail blocked only=defragment": nil,
 		"alarm nospace by=1": nil, "kill 2 x": nil, "": nil,
 	} {
 		if got, err := ParseLines(typed); !slices.Equal(got, want) || (err == nil) != (want != nil) {
@@ -144,7 +148,7 @@ func TestHandler(t *testing.T) {
 func TestUsageIsValid(t *testing.T) {
 	sample := strings.NewReplacer("MEMBER", "1", "TO", "2", "BY", "1s", "SPEED", "2", "MESSAGE", "17", "RATE", "3", "KEY", "k", "nospace|corrupt", "nospace",
 		strings.Join(Keeps, "|"), KeepRenewed, strings.Join(Faults, "|"), Late, "COUNT", "2", "SHARE", "0.5",
-		strings.Join(kindsOfRequests, "|"), "reads", "REVISION", "7", "BUMP", "100")
+		strings.Join(kindsOfRequests, "|"), "reads", "REVISION", "7", "BUMP", "100", "FLAGS", "--a")
 	for i := range Table {
 		v := &Table[i]
 		if v.Name == "advance" || v.Name == "crash" || v.Name == "isolate" || v.Name == "disconnect" {

@@ -31,6 +31,32 @@ func (o Observer) recordCall(
 	return fact
 }
 
+// recordDefragging records that a client has asked the member for a defragmentation.
+func (o Observer) recordDefragging() {
+	fact := diagnosis.Fact{Kind: diagnosis.Defragging, Member: o.port.name}
+	for _, p := range o.path.Ports() {
+		if p.blocked() {
+			fact.Members = append(fact.Members, p.name)
+		}
+	}
+	o.path.Test.Traffic.Add(fact)
+}
+
+// recordRemoval records that a client has removed a member.
+func (o Observer) recordRemoval(response *pb.MemberRemoveResponse) {
+	fact := diagnosis.Fact{Kind: diagnosis.Removed}
+	for _, m := range response.Members {
+		fact.Members = append(fact.Members, m.Name)
+	}
+	o.path.Test.Traffic.Add(fact)
+}
+
+// wroteKeys reports whether a successful request was a put or a deletion whose condition, if any, was true.
+func wroteKeys(a faults.Access, response any) bool {
+	txn, isTxn := response.(*pb.TxnResponse)
+	return (a.Op == "put" || a.Op == "delete") && (!isTxn || txn.Succeeded)
+}
+
 // recordChanges records the keys that a successful request has changed. change has the fields that they share.
 func (o Observer) recordChanges(change diagnosis.Fact, request, response any) {
 	if r, ok := response.(interface{ GetHeader() *pb.ResponseHeader }); ok && change.Revision == 0 {

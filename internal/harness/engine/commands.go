@@ -87,6 +87,13 @@ func memberOf(f *fleet.Fleet, number int) (*fleet.Member, error) {
 	return nil, notFound("there is no member %d; the members are %s", number, strings.Join(names, ", "))
 }
 
+func namesOf(members []*fleet.Member) (names []string) {
+	for _, m := range members {
+		names = append(names, m.Name)
+	}
+	return names
+}
+
 // runningMember is like memberOf, but returns an error if the member is stopped or paused.
 func runningMember(f *fleet.Fleet, number int) (*fleet.Member, error) {
 	m, err := memberOf(f, number)

@@ -68,6 +68,8 @@ func TestRefusals(t *testing.T) {
 		{"start 1", http.StatusConflict, "already running"},
 		{"resume 1", http.StatusConflict, "not paused"},
 		{"wipe 1", http.StatusConflict, "stop or kill it first"},
+		{"fail blocked only=defragment by=1s", http.StatusNotImplemented, "only with --like etcd"},
+		{"restart 1 --max-txn-ops=1", http.StatusNotImplemented, "flags cannot be changed from here"},
 		{"restore old", http.StatusNotFound, `there is no snapshot "old"`},
 		{"compact 5", http.StatusConflict, "revision 5 is in the future"},
 		{"join 1", http.StatusConflict, "not cut off"},

@@ -58,10 +58,7 @@ func (s *scheduledSpace) showIn(response any, member string) {
 
 // fill makes all members count as full.
 func (d *disturber) fill() {
-	filled := diagnosis.Fact{Kind: diagnosis.Filled}
-	for _, m := range d.fleet.Running() {
-		filled.Members = append(filled.Members, m.Name)
-	}
+	filled := diagnosis.Fact{Kind: diagnosis.Filled, Members: namesOf(d.fleet.Running())}
 	d.test.Timeline.Note(history.ByCluster, "every member is full until it is compacted and defragmented")
 	d.test.Traffic.Add(filled)
 	d.space.follow(filled)

@@ -16,6 +16,7 @@ const (
 
 var (
 	Condition     = condition
+	SplitFlags    = splitFlags
 	ErrNoPassword = errNoPassword
 )
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
+	"github.com/upkeep-kv/upkeep/internal/harness/diagnosis"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
 )
 
@@ -65,6 +66,7 @@ func remove(c *Cluster, ctx context.Context, command verbs.Command) (string, err
 		c.path.Port(m.Number).SetDown(!m.Runs())
 		return "", verbs.Conflict("removing %s: %v", m.Name, err)
 	}
+	c.test.Traffic.Add(diagnosis.Fact{Kind: diagnosis.Removed, Members: namesOf(c.fleet.All())})
 	c.messages.Recorder.ForgetMembers(func(number int) bool { return number == m.Number })
 	return m.Name + " was removed from the cluster", nil
 }

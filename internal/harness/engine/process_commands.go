@@ -13,6 +13,13 @@ import (
 
 var processCommands = map[string]commandFunc{
 	"advance": sleep,
+	"clock": func(_ *Cluster, _ context.Context, command verbs.Command) (string, error) {
+		if command.Speed == 1 { // a test that asks for real time must not be skipped
+			return "processes run in real time", nil
+		}
+		return "", verbs.Impossible("clock is not possible with processes, except at speed 1; " +
+			"it needs the clock of `upkeep local --virtual`")
+	},
 	"start": onMember(func(ctx context.Context, f *fleet.Fleet, m *fleet.Member, c verbs.Command) (string, error) {
 		return startWithin(ctx, m, func() time.Duration {
 			switch {

@@ -101,8 +101,8 @@ func (c *Cluster) Logged(number int, line string) { c.test.Members.Printed(fleet
 // attach puts a relay between a process and its port.
 func (p *Processes) attach(m *fleet.Member) error {
 	c := p.Cluster
-	r := relayed{ported{m.Control, m, c.path.Port(m.Number)}, c.path, &p.relays, relay.Config{
-		Member: m, Fleet: c.fleet, Flags: c.flags.Load(), Observer: c.path.Port(m.Number).Observer(),
+	r := relayed{ported{m.Control, m, c.path.Port(m.Number)}, c.path, &p.relays, c.flagsOf, relay.Config{
+		Member: m, Fleet: c.fleet, Observer: c.path.Port(m.Number).Observer(),
 		MemberTLS: c.settings.MemberTLS, ClientTLS: c.settings.ClientTLS, Identities: c.settings.Identities,
 	}}
 	m.Control = r
@@ -117,14 +117,21 @@ func (p *Processes) attach(m *fleet.Member) error {
 // while it is paused.
 type relayed struct {
 	ported
-	path   *clientpath.Path
-	relays *sync.Map
-	config relay.Config
+	path    *clientpath.Path
+	relays  *sync.Map
+	flagsOf func(member int) *config.Config
+	config  relay.Config
 }
 
+// open opens the relay, unless one with the current flags of the process is open.
 func (r relayed) open() error {
-	if _, ok := r.relays.Load(r.member.Number); ok {
-		return nil
+	r.config.Flags = r.flagsOf(r.member.Number)
+	if former, ok := r.relays.Load(r.member.Number); ok {
+		if former.(*relay.Relay).Flags == r.config.Flags {
+			return nil
+		}
+		r.relays.Delete(r.member.Number)
+		former.(*relay.Relay).Close()
 	}
 	l, err := r.path.Network.Listen(r.Address())
 	if err != nil {

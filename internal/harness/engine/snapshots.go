@@ -114,10 +114,7 @@ func (c *Cluster) restoreAll(ctx context.Context, path string, bump int64) (stri
 		return "", err
 	}
 	c.test.Compare(ctx, "a restore")
-	var names []string
-	for _, m := range c.fleet.All() {
-		names = append(names, m.Name)
-	}
+	names := namesOf(c.fleet.All())
 	said := fmt.Sprintf("%s continue from revision %d", strings.Join(names, ", "), after)
 	if len(names) == 1 {
 		said = fmt.Sprintf("%s continues from revision %d", names[0], after)

@@ -27,7 +27,7 @@ type ScheduledFault struct {
 // Kinds of maintenance that a schedule can do around a request.
 const (
 	Gap           = "gap"            // the watchers are disconnected, and the history is compacted beyond the request
-	Blocked       = "blocked"        // the member is blocked, as etcd is by a defragmentation
+	Blocked       = verbs.Blocked    // the member is blocked, as etcd is by a defragmentation
 	NoSpace       = "nospace"        // NOSPACE is raised
 	NoSpaceStored = "nospace-stored" // the write is stored, but answered with NOSPACE; the same as NoSpace unless the cluster is like etcd
 	Restored      = "restore"        // the write is undone by a restore that takes the revision back

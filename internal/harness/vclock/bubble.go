@@ -39,6 +39,7 @@ type Bubble struct {
 	ticking  sync.WaitGroup
 	hurry    chan struct{} // asks for quick ticks; goroutines of the bubble may send on it, too
 	walkers  atomic.Int64  // see Walk
+	stood    atomic.Int64  // counts the ticks for Standstill
 	brakes   brakes
 
 	clock clock
@@ -225,6 +226,10 @@ func (b *Bubble) RealTime() bool { return b.realTime }
 // Frozen reports whether time passes only for commands and for open calls.
 func (b *Bubble) Frozen() bool { return !b.realTime && b.Speed() == 0 }
 
+// Standstill returns the total real time for which the clock was frozen outside of commands and walks. It omits the
+// time in which this process could not run.
+func (b *Bubble) Standstill() time.Duration { return time.Duration(b.stood.Load()) * tickInterval }
+
 // Ended returns a channel that is closed when the bubble has ended.
 func (b *Bubble) Ended() <-chan struct{} { return b.ended }
 
@@ -258,6 +263,9 @@ func (b *Bubble) tick() {
 			b.Do(func() {})
 		case <-ticker.C:
 			b.wakeSleepers()
+			if b.Frozen() && b.walkers.Load() == 0 && b.tasks.Load() == 0 {
+				b.stood.Add(1)
+			}
 			if quick--; quick == 0 {
 				ticker.Reset(tickInterval)
 			}

@@ -18,6 +18,8 @@ func TestControlNeedsItsSecret(t *testing.T) {
 	proc.Needs(t, "curl")
 	const curl, refused = `curl -s --noproxy "*" `, "not the control URL"
 	d.run("upkeep local exec --virtual --members 1 -- sh -c '"+curl+"${UPKEEP_CONTROL%/*}/status'", refused)
+	d.run("upkeep local exec --virtual --members 1 -- sh -c 'upkeepctl snapshot save s.db; "+
+		curl+"-X POST ${UPKEEP_CONTROL%/*}/restore?name=s.db'", refused)
 
 	ask := curl + run(t, "--virtual", "--members=1").Control + "/status"
 	d.run(ask, "m1")

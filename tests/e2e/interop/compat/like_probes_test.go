@@ -13,7 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/internal/scenario"
 )
 
-// This file has the probes of the scripts for --like=etcd that compare times or concurrent calls.
+// This file has the probes of the scripts for --like=etcd that compare times, sizes or concurrent calls.
 
 // burst is the probe `burst COUNT VALUE`. It sends puts concurrently, and reports one that has failed but is stored,
 // with the alarm that follows.
@@ -56,6 +56,18 @@ func awaitAlarm(c scenario.Client) (pb.AlarmType, error) {
 		}
 	}
 	return pb.AlarmType_NONE, nil
+}
+
+// space is the probe `space`. It says whether the status shows more than half of the file as free.
+func space(c scenario.Client, _ []string) (string, error) {
+	var s pb.StatusResponse
+	if err := c.Call("Maintenance/Status", &pb.StatusRequest{}, &s); err != nil {
+		return "", err
+	}
+	if s.DbSizeInUse < s.DbSize/2 {
+		return "mostly free", nil
+	}
+	return "mostly in use", nil
 }
 
 // outlast is the probe `outlast COMMAND`. It describes how a command ends a watch. The load of the machine can only

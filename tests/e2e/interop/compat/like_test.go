@@ -46,7 +46,9 @@ func playLike(t *testing.T, path string, stage scenario.Stage) {
 	if stage.Etcd != "" && !scenario.Rewriting() {
 		unchanged.SkipOnEtcd(t, path)
 	}
-	stage.Probes = map[string]scenario.Probe{"burst": burst, "outlast": outlast, "compactions": compactions(time.Now())}
+	stage.Probes = map[string]scenario.Probe{
+		"burst": burst, "outlast": outlast, "compactions": compactions(time.Now()), "space": space,
+	}
 	holdsChange := func(step scenario.Step) bool { return strings.Contains(step.Line, " hold ") }
 	if slices.ContainsFunc(readScript(t, path), holdsChange) {
 		interceptChanges(t, &stage)
