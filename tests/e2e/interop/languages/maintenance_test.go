@@ -14,7 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/proc"
 )
 
-const catalog = "services/go/catalog"
+const catalog, janitor = "services/go/catalog", "services/go/janitor"
 
 const staleCache = `the cache has ["fig" "pear"`
 
@@ -41,6 +41,66 @@ var symptoms = map[string]string{
 
 var exploreAll = flag.Bool("explore-all", false, "let TestCatalog explore all tests of the service for each bug, and try 50 schedules without a bug")
 
+// expect runs a command, which must succeed if there is no bug, and fail otherwise.
+func expect(t *testing.T, bug, etcd, message string, command ...string) string {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	cmd.Env, cmd.WaitDelay = append(cmd.Environ(), "BUG="+bug, "UPKEEP_ETCD="+etcd), patience
+	if etcd != "" {
+		cmd.Env = append(cmd.Env, "ETCD_ELECTION_TIMEOUT=5000", "ETCD_UNSAFE_NO_FSYNC=true")
+	}
+	out, err := cmd.CombinedOutput()
+	if (err == nil) != (bug == "") || !strings.Contains(string(out), message) ||
+		strings.Contains(string(out), "--- SKIP") {
+		t.Errorf("BUG=%s %s: %v, want %q in\n%s", bug, command, err, message, out)
+	}
+	return string(out)
+}
+
+// TestJanitor checks that each recipe for a maintenance job passes, and fails with its bug.
+func TestJanitor(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for blocked members in real time")
+	}
+	t.Parallel()
+	tests := suites["go"](t, janitor).command[0]
+	recipes := func(t *testing.T, etcd string) {
+		for _, c := range []struct{ bug, recipe, message string }{
+			{"", "", "PASS: TestRecipeBackup"},
+			{"asks-one", "Threshold", "was not defragmented"},
+			{"all-at-once", "InTurn", "blocked at once"},
+			{"moves-on", "Timeout", "blocked at once"},
+			{"one-quota", "Quota", `want "a member is still full"`},
+			{"keeps-partial", "Backup", "not a complete snapshot"},
+		} {
+			t.Run("BUG="+c.bug, func(t *testing.T) {
+				t.Parallel()
+				expect(t, c.bug, etcd, c.message, tests, "-test.v", "-test.run=TestRecipe"+c.recipe)
+			})
+		}
+	}
+	t.Run("virtual", func(t *testing.T) { recipes(t, "") })
+	t.Run("etcd", func(t *testing.T) {
+		longrun.Only(t)
+		recipes(t, proc.Peer(t, "etcd"))
+	})
+}
+
+// TestCommandsForTools checks that the other packages can send the commands of TestJanitor.
+func TestCommandsForTools(t *testing.T) {
+	longrun.Only(t)
+	t.Parallel()
+	for _, language := range []string{"python", "node", "java"} {
+		t.Run(language, func(t *testing.T) {
+			s := suites[language](t, "testdata/tools/"+language)
+			s.pass(t)
+			s.environ = append(s.environ, "UPKEEP_ETCD="+proc.Peer(t, "etcd"), "ETCD_UNSAFE_NO_FSYNC=true")
+			s.pass(t)
+		})
+	}
+}
+
 // TestCatalog checks the recipes of the manual and --explore on the example service.
 func TestCatalog(t *testing.T) {
 	if testing.Short() {
@@ -48,21 +108,6 @@ func TestCatalog(t *testing.T) {
 	}
 	t.Parallel()
 	tests := suites["go"](t, catalog).command[0]
-	// expect runs a command, which must succeed if there is no bug, and fail otherwise.
-	expect := func(t *testing.T, bug, etcd, message string, command ...string) string {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
-		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-		cmd.Env, cmd.WaitDelay = append(cmd.Environ(), "BUG="+bug, "UPKEEP_ETCD="+etcd), patience
-		if etcd != "" {
-			cmd.Env = append(cmd.Env, "ETCD_ELECTION_TIMEOUT=5000", "ETCD_UNSAFE_NO_FSYNC=true")
-		}
-		out, err := cmd.CombinedOutput()
-		if (err == nil) != (bug == "") || !strings.Contains(string(out), message) || strings.Contains(string(out), "--- SKIP") {
-			t.Errorf("BUG=%s %s: %v, want %q in\n%s", bug, command, err, message, out)
-		}
-		return string(out)
-	}
 	recipes := func(t *testing.T, etcd string) {
 		t.Parallel()
 		t.Run("no bug", func(t *testing.T) {
@@ -121,12 +166,11 @@ func TestCatalog(t *testing.T) {
 	})
 }
 
-// TestRecipesAreTested checks that the manual shows the recipes as they are in the example.
+// TestRecipesAreTested checks that the manual shows the recipes as they are in the examples.
 func TestRecipesAreTested(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/testing-maintenance.md")
 	check(t, err)
-	source, err := os.ReadFile(catalog + "/recipes_test.go")
-	check(t, err)
+	source := []byte(readFile(t, catalog+"/recipes_test.go") + readFile(t, janitor+"/recipes_test.go"))
 	words := func(text []byte) string { return strings.Join(strings.Fields(string(text)), " ") }
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(page, -1)
 	if recipes := strings.Count(string(source), "func TestRecipe"); len(blocks) != recipes {
@@ -134,7 +178,7 @@ func TestRecipesAreTested(t *testing.T) {
 	}
 	for _, block := range blocks {
 		if !strings.Contains(words(source), "{ "+words(block[1])+" }") {
-			t.Errorf("this recipe is not in %s:\n%s", catalog, block[1])
+			t.Errorf("this recipe is in neither %s nor %s:\n%s", catalog, janitor, block[1])
 		}
 	}
 }
