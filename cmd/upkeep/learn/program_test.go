@@ -165,7 +165,8 @@ func TestRescue(t *testing.T) {
 		{"rescue$ ", "help; etcdctl put k 1 2\r"}, {"member goals", ""}, {"put k '1 2'", ""},
 		{"rescue$ ", "put k a b; put k 'c d'; get k; member list; defrag\r"},
 		{"put k 'a b'", ""}, {"k\r\nc d", ""}, {"started, m1", ""}, {"defragmented m1", ""},
-		{"rescue$ ", "etcdctl get packing/next; upkeepctl del packing/next\r"}, {"Type exit to read what happened", "quit\r"},
+		{"rescue$ ", "etcdctl get packing/next; upkeepctl del packing/next\r"},
+		{"Type exit to read what happened", "quit\r"},
 		{"The cluster is well again.", ""}, {"A quick way to repair it", ""}, {"upkeepctl del packing/next", ""},
 	} {
 		buffer := make([]byte, 4096)
