@@ -1,7 +1,6 @@
 import urllib.request
 
 import pytest
-
 from upkeep_testing import Cluster, UpkeepError
 
 
