@@ -135,7 +135,7 @@ func TestLikeEtcdStoresRefusedPuts(t *testing.T) {
 		client, value := c.Client(), strings.Repeat("v", 10_000)
 		var writers sync.WaitGroup
 		var acknowledged atomic.Int64
-		for w := range 16 {
+		for w := range 130 { // all first puts are admitted, although together they exceed the quota
 			writers.Go(func() {
 				for i := 0; ; i++ {
 					if _, err := client.Put(t.Context(), fmt.Sprint("k/", w, "/", i), value); err != nil {
