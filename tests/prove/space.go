@@ -47,13 +47,13 @@ func spaceMutations() []mutation {
 		tests:   []suite{{"backend", "TestPiecesFit"}},
 	}, {
 		what:    "harm: a restart forgets that the alarm was for the disk",
-		pkg:     "server/internal/services",
+		pkg:     "server/internal/nospace",
 		old:     "g.forDisk.Store(true)",
 		mutated: "",
 		tests:   []suite{{"tests/virtual/maintenance", "TestAlarmEndsWithTheFullDisk"}},
 	}, {
 		what:    "room: a member raises the alarm although its data fits",
-		pkg:     "server/internal/services",
+		pkg:     "server/internal/nospace",
 		old:     "g.outgrown() && !g.MakesRoom(ctx, 0)",
 		mutated: "g.outgrown()",
 		tests:   []suite{{"tests/virtual/maintenance", "TestWritesThatFit"}},
@@ -71,19 +71,19 @@ func spaceMutations() []mutation {
 		tests:   []suite{{"backend/internal/boltfile", "TestDeletionsNeedNoPages"}},
 	}, {
 		what:    "nospace: a request is refused before the alarm is raised",
-		pkg:     "server/internal/services",
+		pkg:     "server/internal/nospace",
 		old:     "\t\tg.raiseForQuota(ctx, due)",
 		mutated: "go g.raiseForQuota(context.WithoutCancel(ctx), func() bool { return due != nil })",
 		tests:   []suite{{"tests/virtual/maintenance", "TestAlarmComesBeforeTheRefusal"}},
 	}, {
 		what:    "nospace: growth from before a disarm raises the alarm again",
-		pkg:     "server/internal/services",
+		pkg:     "server/internal/nospace",
 		old:     "g.Log.Alarms.Written() && ",
 		mutated: "",
 		tests:   []suite{{"tests/virtual/maintenance", "TestEarlierGrowthRaisesNoAlarm"}},
 	}, {
 		what:    "nospace: an alarm that a disarm has overtaken remains",
-		pkg:     "server/internal/services",
+		pkg:     "server/internal/nospace",
 		old:     "err == nil && outdated()",
 		mutated: "false",
 		tests:   []suite{{"tests/virtual/maintenance", "TestDisarmOvertakesAnAlarm"}},
