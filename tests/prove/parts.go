@@ -108,10 +108,10 @@ func quotaMutations() []mutation {
 		tests:   []suite{{"quota", "TestRefusals"}},
 	}, {
 		what:    "quota: there is no warning of data that will not fit",
-		pkg:     "server/maintainer",
+		pkg:     "server/internal/forecast",
 		old:     "if len(s) < short || s.likeYesterday() {",
 		mutated: "if true {",
-		tests:   []suite{{"server/maintainer", "TestWarnings"}},
+		tests:   []suite{{"server/internal/forecast", "TestWarnings"}},
 	}}
 }
 
