@@ -140,7 +140,7 @@ func (c *Cure) chooseStep(most int64) {
 		if a.GetPackedRetained()-a.GetPackedData() > f.Quota/4 {
 			c.Step = max(c.Step, DropHistory)
 		}
-	case c.Step <= Compact:
+	case c.Step <= Compact && !c.Verdict.Crowded: // otherwise, an error of the estimate could make the step fall short
 		c.Lasting.Quota = LargerQuota(max(f.Quota, f.File), most)
 	default:
 		c.Quota = LargerQuota(max(f.Quota, f.File), most)
