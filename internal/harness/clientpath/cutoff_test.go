@@ -89,5 +89,9 @@ func TestIsolateAwaitsFirstRenewal(t *testing.T) {
 	lease := Must(a.Grant(Request(t), 10)).ID
 	time.AfterFunc(100*time.Millisecond, func() { _, _ = a.KeepAliveOnce(t.Context(), lease) })
 	Do(t, c, "isolate a")
+	// The command waits until the renewal has arrived, but only the member's answer slows the clock.
+	for ctx := Request(t); !strings.Contains(Do(t, c, "timeline"), "slows the clock") && ctx.Err() == nil; {
+		time.Sleep(10 * time.Millisecond)
+	}
 	HasLines(t, Do(t, c, "timeline"), `slows the clock.*because a is cut off`)
 }
