@@ -82,9 +82,15 @@ func (g *Governor) Synced(time.Duration) {
 
 func (g *Governor) noteActivity() { g.idleFrom.Store(int64(time.Since(g.started) + idleAfter)) }
 
+// Idle reports whether the member has had no request for a moment. Background work may then use a second processor. A
+// nil Governor sees no requests, so it cannot tell, and is never idle.
+func (g *Governor) Idle() bool {
+	return g != nil && g.inFlight.Load() == 0 && int64(time.Since(g.started)) >= g.idleFrom.Load()
+}
+
 // share returns the share of the time that all jobs together get.
 func (g *Governor) share() float64 {
-	if g == nil || g.inFlight.Load() == 0 && int64(time.Since(g.started)) >= g.idleFrom.Load() {
+	if g == nil || g.Idle() {
 		return 1
 	}
 	return max(usualShare, g.need())

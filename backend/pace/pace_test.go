@@ -66,6 +66,32 @@ func TestOldRequests(t *testing.T) {
 	})
 }
 
+func TestIdle(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		g := New(false)
+		job := g.Start(pieces)
+		defer job.Close()
+		check := func(when string, want bool) {
+			t.Helper()
+			if got := From(With(t.Context(), job)).Idle(); got != want {
+				t.Errorf("%s, Idle returned %v", when, got)
+			}
+		}
+		g.Begin()
+		time.Sleep(time.Second)
+		check("during a long request", false)
+		g.End(Read, 0)
+		check("just after a request", false)
+		time.Sleep(idleAfter)
+		check("after a pause", true)
+		g.Synced(0)
+		check("just after a sync", false)
+		if From(t.Context()).Idle() {
+			t.Error("work without a governor counts as idle")
+		}
+	})
+}
+
 func TestNilGovernor(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var g *Governor

@@ -84,12 +84,16 @@ func RemoveGradually(fsys FS, name string) error {
 }
 
 // RemoveAllGradually removes a directory of the real file system that may contain large files.
-func RemoveAllGradually(dir string) error {
+func RemoveAllGradually(dir string) error { return RemoveAllWithPauses(dir, time.Sleep) }
+
+// RemoveAllWithPauses is like RemoveAllGradually, but calls pause after each step instead of sleeping.
+func RemoveAllWithPauses(dir string, pause func(time.Duration)) error {
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
-		return RemoveGradually(OS{}, path)
+		shrink, err := Unlink(OS{}, path)
+		return errors.Join(err, shrink(pause))
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/upkeep-kv/upkeep/backend/pace"
 	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/snapshot"
@@ -107,7 +108,12 @@ func (r *Repository) VerifyByRestoring(ctx context.Context, chain []*Manifest, s
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, vfs.RemoveAllGradually(dir)) }()
+	pause := func(d time.Duration) {
+		if !pace.From(ctx).Idle() { // the pauses only leave the disk to requests
+			time.Sleep(d)
+		}
+	}
+	defer func() { err = errors.Join(err, vfs.RemoveAllWithPauses(dir, pause)) }()
 	return result(MethodRestored, start, r.restoreInto(ctx, chain, dir))
 }
 
