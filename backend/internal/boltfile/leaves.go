@@ -30,10 +30,11 @@ func leaves(sizes []int, pageSize int) iter.Seq2[int, int] {
 		if end > i {
 			best[i] = choice{pairs: end - i, pages: 1, allPages: 1 + best[end].allPages}
 		}
-		size, pages := pageHeaderBytes, 0
+		size, pages := pageHeaderBytes, 1
 		for n := 1; n <= stableKeys && i+n <= len(sizes) && pages < mostLeafPages; n++ {
-			size += sizes[i+n-1]
-			pages = pagesOf(size, pageSize)
+			if size += sizes[i+n-1]; size > pages*pageSize {
+				pages = pagesOf(size, pageSize)
+			}
 			next := best[i+n]
 			if best[i].pairs > 0 && pages+next.allPages >= best[i].allPages {
 				continue
