@@ -27,6 +27,7 @@ type defragmenter struct {
 	limit   quota.Limit
 	backend *backend.Backend
 	store   *mvcc.Store
+	pace    *pace.Governor
 	jobs    *Jobs
 	copied  func(done, total int64) // see Observer.Copied
 	metrics *metrics.Metrics
@@ -48,7 +49,12 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	d.metrics.DefragStarted()
 	job := d.jobs.Start(JobDefrag, "copy", d.logger)
 	defer job.End()
+	hash := defragHash{store: d.store}
+	defer hash.stop()
 	progress := func(phase string, done, total int64) {
+		if d.pace.Idle() {
+			hash.startEarly(ctx)
+		}
 		d.metrics.DefragProgress(phase, done, total)
 		job.Report(phase, done, total)
 		report(phase, done, total)
@@ -82,7 +88,7 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	}
 	job.Report("hash", 0, 0)
 	report("hash", 0, 0)
-	h, err := d.store.ReadHashKV(ctx, 0)
+	h, err := hash.result(ctx)
 	if err != nil {
 		d.logger.Warn("failed to hash the defragmented database", zap.Error(err))
 		return outcome, nil
