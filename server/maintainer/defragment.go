@@ -15,6 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/quota"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/room"
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/server/metrics"
@@ -44,6 +45,10 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	d.running.Add(1)
 	defer d.running.Add(-1)
 	before := d.backend.Sizes()
+	compacted := strconv.FormatInt(d.store.CompactRevision(), 10)
+	if d.store.Compacting() {
+		compacted = "in progress"
+	}
 	log := d.logger.With(zap.String("local-member-id", identity.Hex(d.id)), zap.String("path", d.backend.Path()))
 	log.Info("defragmenting", before.Fields()...)
 	d.metrics.DefragStarted()
@@ -81,6 +86,7 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	outcome := &schedulepb.Outcome{
 		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter, Bytes: result.BytesCopied,
 		LongestPause: int64(result.LongestPause), Duration: int64(result.Duration),
+		Details: []*schedulepb.Parameter{{Name: contract.DetailCompacted, Value: compacted}},
 	}
 	if result.DiscardedBytes > 0 {
 		outcome.Message = fmt.Sprintf("the old file stays, because its copy would take %s more of the quota",
@@ -94,7 +100,8 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 		return outcome, nil
 	}
 	outcome.Hash = h.Hash
-	outcome.Details = []*schedulepb.Parameter{{Name: hashRevision, Value: strconv.FormatInt(h.HashRevision, 10)}}
+	outcome.Details = append(outcome.Details,
+		&schedulepb.Parameter{Name: hashRevision, Value: strconv.FormatInt(h.HashRevision, 10)})
 	return outcome, nil
 }
 

@@ -63,6 +63,9 @@ func TestPlans(t *testing.T) {
 				for _, o := range in.State.Outcomes { // convert the times, which the script gives in minutes before now
 					o.Begun, o.Ended = ago(in.Now, o.Begun), ago(in.Now, o.Ended)
 					for _, p := range o.Details {
+						if o.Kind == schedulepb.Kind_DEFRAG { // its details are not times
+							continue
+						}
 						minutes, _ := strconv.ParseInt(p.Value, 10, 64)
 						p.Value = strconv.FormatInt(ago(in.Now, minutes), 10)
 					}

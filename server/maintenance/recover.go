@@ -246,7 +246,7 @@ func (r *recoverSteps) pointless(f *schedulepb.Figures) (time.Time, string) {
 	if o.SizeAfter > 0 && f.File*100 > o.SizeAfter*(100+room.HiddenGainPercent) {
 		return time.Time{}, "" // the file has grown since that defragmentation
 	}
-	if f.Account != nil && r.verdicts[f.Member].Copy.Shrinks {
+	if f.Account != nil && r.verdicts[f.Member].Copy.Shrinks && !disproves(o, f) {
 		return time.Time{}, "" // the file has changed since then
 	}
 	outcomes := r.in.State.Outcomes // in the order in which the tasks ended
@@ -258,6 +258,13 @@ func (r *recoverSteps) pointless(f *schedulepb.Figures) (time.Time, string) {
 		return until, fmt.Sprintf("%s was defragmented a moment ago; next attempt at %s", NameOf(f), until.UTC().Format("15:04:05 MST"))
 	}
 	return time.Time{}, ""
+}
+
+// disproves reports whether a defragmentation shows that the estimate of a member's gain is wrong: it has freed
+// nothing, and no revisions are known to have been deleted since it began.
+func disproves(o *schedulepb.Outcome, f *schedulepb.Figures) bool {
+	then := Parameter(o.Details, contract.DetailCompacted)
+	return o.SizeAfter >= o.SizeBefore && (then == "" || then == strconv.FormatInt(f.CompactRevision, 10))
 }
 
 // full reports whether a member's file is too large for the alarms to be lowered.

@@ -6,3 +6,7 @@ const (
 	NoAnswer   = "does not answer"
 	LogStalled = "cannot write to its log"
 )
+
+// DetailCompacted is a detail in the outcome of a defragmentation: the compacted revision at its start. It is not a
+// number if the member was still deleting revisions.
+const DetailCompacted = "compacted"
