@@ -55,6 +55,7 @@ CODE     = $(filter-out $(shell $(GO) list $(VIRTUAL) $(E2E)),$(shell $(GO) list
 # A module of its own, with the test suites of HTTP/2 and gRPC.
 CONFORMANCE := server/internal/grpcserver/conformance
 # The race detector also covers these folders of VIRTUAL. It leaves out the packages that only start compilers.
+# It cannot see into other processes, and makes virtual time several times slower. TESTFLAGS=-race uses it everywhere.
 RACED_VIRTUAL := $(addprefix ./tests/virtual/,backups identity integrity)
 NEVER_RACED   := ./tests/models ./tests/internal/exercises
 # These tests next to the code skip themselves with the race detector, so they run a second time without it.

@@ -24,7 +24,8 @@
 // While there are requests, pieces are small, and the task rests for as long as it has worked. So a request waits for
 // one piece at most, and the task takes at most twice as long as without rests. Jobs that run at the same time share
 // this half of the time. Without requests, pieces are large and nothing rests. A job does not rest for the time in
-// which it has waited for its receiver or its source; see Job.Waited.
+// which it has waited for its receiver or its source; see Job.Waited. A task may also ask Governor.Idle whether it
+// can run two of its steps at the same time.
 //
 // A piece does not shrink if it takes long. Its time may be a fixed cost, such as a sync or the wait for a processor,
 // which smaller pieces would pay more often. For the same reason, only the first 5 ms of a piece count for its rest.

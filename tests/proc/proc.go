@@ -1,5 +1,18 @@
 // Package proc runs members as real processes on loopback ports, for tests that kill them. The program may be Upkeep or
 // etcd, which accept the same flags. The package also runs the other programs that these tests need.
+//
+// # Tests that pass on a busy machine
+//
+//   - Wait for conditions with tests/internal/wait. A timeout only ends a test that has failed, so give it a minute or
+//     more.
+//   - Kill a process at a certain step with WatchChanges, not after a sleep.
+//   - A fast machine gets far within 100 ms. If a test needs data in the database file, or purged WAL files, wait for
+//     it.
+//   - Wait until a watch has started before you write. A member's output includes its earlier starts, so wait for a
+//     message that is new.
+//   - Clusters of this package have an election timeout of 5 s, so that a pause does not change the leader. Pass
+//     [Steady] to `upkeep local`, too.
+//   - Reserve ports with tests/ports, and copy data directories with tests/internal/datadir.
 package proc
 
 import (

@@ -13,6 +13,8 @@
 // With -fit, it only checks that each mutation still fits: its code and its tests exist. This takes a second.
 //
 // With -simulation, it measures how many mutations the simulation catches without the other tests; see simulation.go.
+// The simulation does not replace them: in a minute, it misses most changes that need a particular history of the
+// members, a corrupt file, or a rare order of events.
 //
 // With -overlay, it runs no tests. It writes the overlay of one mutation to a directory and prints its path, for use with
 // `go build -overlay` or `go test -overlay`.

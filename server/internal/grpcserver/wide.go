@@ -27,6 +27,8 @@ import (
 // Once HAProxy hangs, it notices neither a refusal nor the end of the connection. So its windows are always wide, and only refusals limit
 // its early bytes. The server recognizes it by the largest possible window for the connection: such a client can only slow the server down
 // by not reading.
+//
+// Even so, HAProxy 2.6 sometimes closes its connection with INTERNAL_ERROR at the end of a large response.
 const (
 	earlyShare = 4
 	// minEarlyLimit is the lowest limit with which the windows become wide. One connection cannot exceed it.

@@ -12,4 +12,11 @@
 //
 // A goroutine is switched only when it blocks or takes a lock (see internal/simlock), so a replay cannot find a data
 // race. The same simulation also runs with the ordinary runtime and the race detector.
+//
+// # The result of a search
+//
+// A search that passes ends with the rare states that no seed has reached. When a seed fails, `make simulate` leaves
+// out steps and clients until each remaining one is needed, and prints a command such as
+// `make replay SEED=7 ONLY=c2,s1,s4`. bin/simulation/7 then contains all events, and a page that plays them in the
+// console's Replication view. Print statements do not change a run.
 package replay

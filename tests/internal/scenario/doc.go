@@ -67,4 +67,13 @@
 //
 // No result may depend on the load of the machine. So a probe waits for minutes for an answer, but only for a moment if
 // the script expects "error: no answer". The load cannot cause an answer that is not expected.
+//
+// # Adding a script on maintenance
+//
+// Write its commands without their output. `go test ./tests/virtual/maintenance -run TestUpkeep -rewrite` fills in the
+// output, and -run TestEtcd runs the script with etcd. If the results differ, add "differs" to the command, and the
+// reason in the next line. The script then contains both results.
+//
+// At the end of such a script, no tasks may have overlapped, no member may have stopped by itself, and the hashes and
+// the files must be right.
 package scenario
