@@ -54,12 +54,10 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	d.metrics.DefragStarted()
 	job := d.jobs.Start(JobDefrag, "copy", d.logger)
 	defer job.End()
-	hash := defragHash{store: d.store}
+	hash := newDefragHash(d.store)
 	defer hash.stop()
 	progress := func(phase string, done, total int64) {
-		if d.pace.Idle() {
-			hash.startEarly(ctx)
-		}
+		hash.follow(ctx, d.pace.Idle())
 		d.metrics.DefragProgress(phase, done, total)
 		job.Report(phase, done, total)
 		report(phase, done, total)

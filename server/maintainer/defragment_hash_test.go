@@ -1,6 +1,8 @@
 package maintainer
 
 import (
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -8,52 +10,61 @@ import (
 
 	"github.com/upkeep-kv/upkeep/backend/pace"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
+	"github.com/upkeep-kv/upkeep/server/maintenance"
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// TestHashOfDefragmentation writes during a defragmentation. The revision of the hash shows when the hash has started.
-// The new file must reproduce it in any case.
+// TestHashOfDefragmentation checks that only an idle member with an unchanged store saves the hash after the swap.
 func TestHashOfDefragmentation(t *testing.T) {
-	for name, c := range map[string]struct{ busy, compact, wantEarly bool }{
-		"idle": {wantEarly: true}, "busy": {busy: true}, "compacted meanwhile": {compact: true},
+	for name, c := range map[string]struct {
+		busy      bool
+		meanwhile *pb.InternalRaftRequest
+	}{
+		"idle":       {},
+		"busy":       {busy: true},
+		"put":        {meanwhile: &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("late")}}},
+		"compaction": {meanwhile: &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: 3}}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			virtual.Test(t, func(t *testing.T) {
-				m := newTestMember(t)
-				m.put(t, "k", "before")
-				store := m.state.Store
-				before := store.Revision()
-				d := &defragmenter{
-					backend: m.state.Backend, store: store, pace: pace.New(false), jobs: &Jobs{},
-					metrics: m.metrics, logger: zap.NewNop(),
-				}
-				if c.busy {
-					d.pace.Begin()
-				}
-				outcome, err := d.run(t.Context(), func(string, int64, int64) {
-					if store.Revision() > before {
-						return
+		test := func(t *testing.T) {
+			m := newTestMember(t)
+			for range 4 { // so that a hash has several pieces
+				m.put(t, "k", strings.Repeat("v", 600_000))
+			}
+			d := &defragmenter{
+				backend: m.state.Backend, store: m.state.Store, pace: pace.New(false), jobs: &Jobs{},
+				metrics: m.metrics, logger: zap.NewNop(),
+			}
+			if c.busy {
+				d.pace.Begin()
+			}
+			var pieces atomic.Int64 // since the last report
+			ctx, pending := pace.Observe(t.Context(), func() { pieces.Add(1) }), c.meanwhile
+			outcome, err := d.run(ctx, func(phase string, _, _ int64) {
+				time.Sleep(time.Second) // an early hash ends meanwhile
+				pieces.Store(0)
+				if phase == "swap" && pending != nil {
+					if _, err := m.Propose(t.Context(), pending); err != nil {
+						t.Error(err)
 					}
-					time.Sleep(time.Second) // an early hash ends meanwhile
-					m.put(t, "k", "meanwhile")
-					if c.compact {
-						compaction := &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: before + 1}}
-						if _, err := m.Propose(t.Context(), compaction); err != nil {
-							t.Error(err)
-						}
-					}
-				})
-				if err != nil {
-					t.Fatal(err)
-				}
-				got := defragmentResponse(outcome)
-				if early := got.HashRevision == before; early != c.wantEarly {
-					t.Errorf("the hash has revision %d, and the copy has begun at %d", got.HashRevision, before)
-				}
-				if want, err := store.ReadHashKV(t.Context(), got.HashRevision); err != nil || want.Hash != got.HashKv {
-					t.Errorf("got hash %d, but the new file has %d (%v)", got.HashKv, want.Hash, err)
+					pending = nil
 				}
 			})
-		})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, want := pieces.Load() > 0, c.busy || c.meanwhile != nil; got != want {
+				t.Errorf("hashed after the swap: got %v, want %v", got, want)
+			}
+			got := defragmentResponse(outcome)
+			want, err := d.store.ReadHashKV(t.Context(), 0)
+			if err != nil || got.HashKv != want.Hash || got.HashRevision != want.HashRevision {
+				t.Errorf("got %v, but the new file has %+v (%v)", got, want, err)
+			}
+			if got := maintenance.Parameter(outcome.Details, contract.DetailCompacted); got != "-1" {
+				t.Errorf("the compacted revision at the start is %q, want -1", got)
+			}
+		}
+		t.Run(name, func(t *testing.T) { virtual.Test(t, test) })
 	}
 }
