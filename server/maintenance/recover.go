@@ -261,10 +261,12 @@ func (r *recoverSteps) pointless(f *schedulepb.Figures) (time.Time, string) {
 }
 
 // disproves reports whether a defragmentation shows that the estimate of a member's gain is wrong: it has freed
-// nothing, and no revisions are known to have been deleted since it began.
+// nothing, and neither a compaction nor free pages show a change since then.
 func disproves(o *schedulepb.Outcome, f *schedulepb.Figures) bool {
-	then := Parameter(o.Details, contract.DetailCompacted)
-	return o.SizeAfter >= o.SizeBefore && (then == "" || then == strconv.FormatInt(f.CompactRevision, 10))
+	then := Parameter(o.Details, contract.DetailCompacted) // earlier releases do not record it
+	compacted := then != "" && then != strconv.FormatInt(f.CompactRevision, 10)
+	freed := f.InUse*100 < o.SizeAfter*(100-room.HiddenGainPercent)
+	return o.SizeAfter >= o.SizeBefore && !compacted && !freed
 }
 
 // full reports whether a member's file is too large for the alarms to be lowered.

@@ -140,9 +140,9 @@ func (c *Cure) chooseStep(most int64) {
 		if a.GetPackedRetained()-a.GetPackedData() > f.Quota/4 {
 			c.Step = max(c.Step, DropHistory)
 		}
-	case c.Step <= Compact && !c.Verdict.Crowded: // otherwise, an error of the estimate could make the step fall short
+	case c.Step <= Compact && !c.Verdict.Crowded:
 		c.Lasting.Quota = LargerQuota(max(f.Quota, f.File), most)
-	default:
+	default: // near the quota, a wrong estimate could leave the file too large, so the quota is raised first
 		c.Quota = LargerQuota(max(f.Quota, f.File), most)
 	}
 }
