@@ -15,7 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// TestHashOfDefragmentation checks that only an idle member with an unchanged store saves the hash after the swap.
+// TestHashOfDefragmentation checks that only an idle member with an unchanged store skips the hash after the swap.
 func TestHashOfDefragmentation(t *testing.T) {
 	for name, c := range map[string]struct {
 		busy      bool

@@ -32,7 +32,7 @@ func leaves(sizes []int, pageSize int) iter.Seq2[int, int] {
 		}
 		size, pages := pageHeaderBytes, 1
 		for n := 1; n <= stableKeys && i+n <= len(sizes) && pages < mostLeafPages; n++ {
-			if size += sizes[i+n-1]; size > pages*pageSize {
+			if size += sizes[i+n-1]; size > pages*pageSize { // spares small pairs a slow division
 				pages = pagesOf(size, pageSize)
 			}
 			next := best[i+n]

@@ -20,6 +20,14 @@ func frozenAlone(s *engine.Settings) {
 	s.Members = 1
 }
 
+// awaitTimeline polls until the timeline contains a text, or until a request would time out.
+func awaitTimeline(t *testing.T, c *engine.Cluster, text string) {
+	t.Helper()
+	for ctx := Request(t); !strings.Contains(Do(t, c, "timeline"), text) && ctx.Err() == nil; {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
 // TestLossDuringJump cuts off a client whose TTL is too long for real time. Its next renewal is due after the timeout
 // of the test, so only the cluster can tell it of the loss.
 func TestLossDuringJump(t *testing.T) {
@@ -70,9 +78,7 @@ func TestHealWaitsForNextRenewal(t *testing.T) {
 		_, err := Try(t, c, "heal")
 		healed.Store(err == nil)
 	})
-	for ctx := Request(t); !strings.Contains(Do(t, c, "timeline"), "waits for a") && ctx.Err() == nil; {
-		time.Sleep(10 * time.Millisecond)
-	}
+	awaitTimeline(t, c, "waits for a")
 	if time.Sleep(100 * time.Millisecond); healed.Load() {
 		t.Error("heal has returned before the client has asked")
 	}
@@ -90,8 +96,6 @@ func TestIsolateAwaitsFirstRenewal(t *testing.T) {
 	time.AfterFunc(100*time.Millisecond, func() { _, _ = a.KeepAliveOnce(t.Context(), lease) })
 	Do(t, c, "isolate a")
 	// The command waits until the renewal has arrived, but only the member's answer slows the clock.
-	for ctx := Request(t); !strings.Contains(Do(t, c, "timeline"), "slows the clock") && ctx.Err() == nil; {
-		time.Sleep(10 * time.Millisecond)
-	}
+	awaitTimeline(t, c, "slows the clock")
 	HasLines(t, Do(t, c, "timeline"), `slows the clock.*because a is cut off`)
 }
