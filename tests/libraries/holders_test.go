@@ -83,16 +83,26 @@ func TestHolders(t *testing.T) {
 			for i, h := range holders {
 				// Each has a cluster of its own, because it would profit from the real time that another one gets.
 				runs.Go(func() {
-					t.Run(h.name, func(t *testing.T) {
-						fine, coarse := o.suffer(t, "", 1, h)[0], o.suffer(t, "", outageSeconds, h)[0]
-						t.Logf("etcd %+v, short steps %+v, long steps %+v", want[i], fine, coarse)
-						if !fine.resembles(want[i]) || coarse != want[i].coarse() {
-							t.Error("the fates differ")
-						}
-					})
+					t.Run(h.name, func(t *testing.T) { o.compare(t, h, want[i]) })
 				})
 			}
 		})
+	}
+}
+
+// compare checks the fate of a holder in virtual time. shared is its fate on an etcd that it shared with all others.
+//
+// In virtual time, the fault begins right after a renewal. On the shared etcd, up to a third of the lease may have
+// passed, and the rest can be too short to move to another member. So if the fates differ, the holder gets an etcd of
+// its own, where the fault also begins right after a renewal.
+func (o outage) compare(t *testing.T, h holder, shared fate) {
+	fine, coarse := o.suffer(t, "", 1, h)[0], o.suffer(t, "", outageSeconds, h)[0]
+	matches := func(etcd fate) bool {
+		t.Logf("etcd %+v, short steps %+v, long steps %+v", etcd, fine, coarse)
+		return fine.resembles(etcd) && coarse == etcd.coarse()
+	}
+	if !matches(shared) && !matches(o.suffer(t, "etcd", 1, h)[0]) {
+		t.Error("the fates differ")
 	}
 }
 
@@ -135,7 +145,9 @@ func (o outage) suffer(t *testing.T, etcd string, step int, holders ...holder) [
 			told[i].Store(line == "lost\n")
 		}()
 	}
-	time.Sleep(3 * time.Second) // a program that has just started may be slow to handle an answer
+	if etcd == "" {
+		time.Sleep(3 * time.Second) // a program that has just started may be too slow for virtual time
+	}
 	fates, now := make([]fate, len(holders)), 0
 	pass := func(seconds int) {
 		for end := now + seconds; now < end; {

@@ -2,6 +2,7 @@ package libraries
 
 import (
 	"testing"
+	"time"
 
 	"github.com/zeromicro/go-zero/core/discov"
 )
@@ -29,6 +30,8 @@ func TestGoZeroPublisher(t *testing.T) {
 	check(t, b.KeepAlive())
 	defer b.Stop()
 	eventually(t, servers, "a:80", "b:80")
+	// etcd cancels compacted watchers only every 100 ms. A publisher that stops before then does not show its bug.
+	time.Sleep(400 * time.Millisecond)
 	a.Stop()
 	eventually(t, servers, "b:80")
 }
