@@ -28,7 +28,6 @@ type defragmenter struct {
 	limit   quota.Limit
 	backend *backend.Backend
 	store   *mvcc.Store
-	pace    *pace.Governor
 	jobs    *Jobs
 	copied  func(done, total int64) // see Observer.Copied
 	metrics *metrics.Metrics
@@ -54,10 +53,7 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	d.metrics.DefragStarted()
 	job := d.jobs.Start(JobDefrag, "copy", d.logger)
 	defer job.End()
-	hash := newDefragHash(d.store)
-	defer hash.stop()
 	progress := func(phase string, done, total int64) {
-		hash.follow(ctx, d.pace.Idle())
 		d.metrics.DefragProgress(phase, done, total)
 		job.Report(phase, done, total)
 		report(phase, done, total)
@@ -92,7 +88,8 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	}
 	job.Report("hash", 0, 0)
 	report("hash", 0, 0)
-	h, err := hash.result(ctx)
+	// The hash must follow the swap, because it also checks the revisions in the new file against their checksums.
+	h, err := d.store.ReadHashKV(ctx, 0)
 	if err != nil {
 		d.logger.Warn("failed to hash the defragmented database", zap.Error(err))
 		return outcome, nil
