@@ -93,15 +93,19 @@ func TestHolders(t *testing.T) {
 // compare checks the fate of a holder in virtual time. shared is its fate on an etcd that it shared with all others.
 //
 // In virtual time, the fault begins right after a renewal. On the shared etcd, up to a third of the lease may have
-// passed, and the rest can be too short to move to another member. So if the fates differ, the holder gets an etcd of
-// its own, where the fault also begins right after a renewal.
+// passed, and the rest can be too short to leave a partitioned member. So a holder that has lost its key there gets an
+// etcd of its own if the fates differ. On that one, the partition also begins right after a renewal.
 func (o outage) compare(t *testing.T, h holder, shared fate) {
 	fine, coarse := o.suffer(t, "", 1, h)[0], o.suffer(t, "", outageSeconds, h)[0]
 	matches := func(etcd fate) bool {
 		t.Logf("etcd %+v, short steps %+v, long steps %+v", etcd, fine, coarse)
 		return fine.resembles(etcd) && coarse == etcd.coarse()
 	}
-	if !matches(shared) && !matches(o.suffer(t, "etcd", 1, h)[0]) {
+	same := matches(shared)
+	if !same && o.name == "cut" && shared.gone > 0 {
+		same = matches(o.suffer(t, "etcd", 1, h)[0])
+	}
+	if !same {
 		t.Error("the fates differ")
 	}
 }
