@@ -2,6 +2,7 @@ package mixed
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"regexp"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
@@ -47,6 +49,9 @@ func changeMembers(t *testing.T, c *proc.Cluster, random *rand.Rand) {
 			_, err = client.MemberAdd(ctx, []string{m.PeerURL})
 		case "update":
 			_, err = client.MemberUpdate(ctx, id, urls)
+			if errors.Is(err, rpctypes.ErrPeerURLExist) {
+				supersedeRefusedUpdate(ctx, t, c, id, urls)
+			}
 		case "promote":
 			_, err = client.MemberPromote(ctx, id)
 		case "remove":
@@ -57,6 +62,25 @@ func changeMembers(t *testing.T, c *proc.Cluster, random *rand.Rand) {
 		if cured := cureLists(t, c); cured > 0 && !mayDiffer {
 			t.Fatal("the members have decided differently")
 		}
+	}
+}
+
+// supersedeRefusedUpdate checks that no member has applied a refused update, and then makes a valid one. etcd 3.7
+// replays updates at a restart without validating them, so it would otherwise list the refused URLs from then on.
+func supersedeRefusedUpdate(ctx context.Context, t *testing.T, c *proc.Cluster, id uint64, refused []string) {
+	t.Helper()
+	isUpdated := func(m *pb.Member) bool { return m.ID == id && slices.Equal(m.PeerURLs, refused) }
+	for _, m := range c.Members {
+		client := m.Client()
+		defer client.Close()
+		if slices.ContainsFunc(membersOf(t, client), isUpdated) {
+			t.Fatalf("%s has applied a refused update", m.Name)
+		}
+	}
+	client := c.Client()
+	defer client.Close()
+	if _, err := client.MemberUpdate(ctx, id, []string{"http://" + ports.Address(t)}); err != nil {
+		t.Fatal(err)
 	}
 }
 
