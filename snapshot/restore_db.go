@@ -39,7 +39,11 @@ func (p *RestorePlan) changeDatabase(ctx context.Context, path string, records [
 		return err
 	}
 	return view(ctx, path, FileOptions{}, func(f *backend.File) error {
-		if policy, _ := space.Read(f.Scan); policy != nil { // etcd can start even if the schedule is unreadable
+		policy, err := space.Read(f.Scan)
+		if err != nil {
+			return err
+		}
+		if policy != nil {
 			result.Retention = policy.Retention
 		}
 		history, err := revision.ReadBounds(f.Scan)

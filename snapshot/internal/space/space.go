@@ -1,8 +1,10 @@
 // Package space reads and changes the quota and the retention of the maintenance policy in a database file.
+//
+// It ignores a schedule that cannot be decoded, and leaves it as it is. The keys in such a file are still worth a
+// backup or a restore, and etcd can start from it.
 package space
 
 import (
-	"fmt"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -22,11 +24,10 @@ type Policy struct {
 func Read(scan revision.Scan) (p *Policy, err error) {
 	start, end := schema.KeyRange(schema.UpkeepMaintenanceState)
 	err = scan(schema.Upkeep, start, end, func(_, v []byte) error {
-		state, err := decode(v)
-		if err == nil {
+		if state, ok := decode(v); ok {
 			p = &Policy{state.Policy.Quota, (*time.Duration)(state.Policy.Retention)}
 		}
-		return err
+		return nil
 	})
 	return p, err
 }
@@ -37,9 +38,9 @@ func Write(tx *bolt.Tx, p *Policy) error {
 	if p == nil || own == nil {
 		return nil
 	}
-	state, err := decode(own.Get(key))
-	if err != nil {
-		return err
+	state, ok := decode(own.Get(key))
+	if !ok {
+		return nil
 	}
 	state.Policy.Quota, state.Policy.Retention = p.QuotaBytes, (*int64)(p.Retention)
 	if state.Policy.SizeVT() == 0 {
@@ -52,11 +53,9 @@ func Write(tx *bolt.Tx, p *Policy) error {
 	return own.Put(key, value)
 }
 
-// decode returns a schedule whose policy is not nil.
-func decode(value []byte) (*schedulepb.State, error) {
+// decode returns a schedule whose policy is not nil, and reports whether value is valid.
+func decode(value []byte) (*schedulepb.State, bool) {
 	state := &schedulepb.State{Policy: &schedulepb.Policy{}}
-	if err := state.UnmarshalVT(value); err != nil {
-		return nil, fmt.Errorf("bucket upkeep: read the maintenance schedule: %w", err)
-	}
-	return state, nil
+	err := state.UnmarshalVT(value)
+	return state, err == nil
 }
