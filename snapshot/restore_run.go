@@ -180,12 +180,15 @@ func (p *RestorePlan) build(ctx context.Context, result *RestoreResult) error {
 	if err := p.writeSnap(snapDir); err != nil {
 		return err
 	}
-	return syncDirs(filepath.Join(p.stage, memberName), p.stage, p.options.DataDir, filepath.Dir(p.options.DataDir))
+	if err := syncDirs(filepath.Join(p.stage, memberName), p.stage, p.options.DataDir); err != nil {
+		return err
+	}
+	return vfs.Lenient{FS: vfs.OS{}}.SyncDir(filepath.Dir(p.options.DataDir)) // the parent belongs to the operator
 }
 
 func syncDirs(paths ...string) (err error) {
 	for _, path := range paths {
-		err = errors.Join(err, vfs.Lenient{FS: vfs.OS{}}.SyncDir(path))
+		err = errors.Join(err, vfs.OS{}.SyncDir(path))
 	}
 	return err
 }
