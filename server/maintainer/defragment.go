@@ -80,7 +80,10 @@ func (d *defragmenter) run(ctx context.Context, report pace.ProgressFunc) (*sche
 	outcome := &schedulepb.Outcome{
 		SizeBefore: result.SizeBefore, SizeAfter: result.SizeAfter, Bytes: result.BytesCopied,
 		LongestPause: int64(result.LongestPause), Duration: int64(result.Duration),
-		Details: []*schedulepb.Parameter{{Name: contract.DetailCompacted, Value: compacted}},
+		Details: []*schedulepb.Parameter{
+			{Name: contract.DetailCompacted, Value: compacted},
+			{Name: contract.DetailInUse, Value: strconv.FormatInt(max(before.Live(), after.Live()), 10)},
+		},
 	}
 	if result.DiscardedBytes > 0 {
 		outcome.Message = fmt.Sprintf("the old file stays, because its copy would take %s more of the quota",

@@ -61,6 +61,9 @@ func TestOutcomeOfDefragmentation(t *testing.T) {
 			if got := maintenance.Parameter(outcome.Details, contract.DetailCompacted); got != "-1" {
 				t.Errorf("the compacted revision at the start is %q, want -1", got)
 			}
+			if got := maintenance.Parameter(outcome.Details, contract.DetailInUse); got == "" || got == "0" {
+				t.Errorf("the size in use is %q", got)
+			}
 		}
 		t.Run(name, func(t *testing.T) { virtual.Test(t, test) })
 	}

@@ -261,12 +261,22 @@ func (r *recoverSteps) pointless(f *schedulepb.Figures) (time.Time, string) {
 }
 
 // disproves reports whether a defragmentation shows that the estimate of a member's gain is wrong: it has freed
-// nothing, and neither a compaction nor free pages show a change since then.
+// almost nothing, and since then there has been no compaction, no growth of the file, and no newly freed pages.
 func disproves(o *schedulepb.Outcome, f *schedulepb.Figures) bool {
-	then := Parameter(o.Details, contract.DetailCompacted) // earlier releases do not record it
-	compacted := then != "" && then != strconv.FormatInt(f.CompactRevision, 10)
-	freed := f.InUse*100 < o.SizeAfter*(100-room.HiddenGainPercent)
-	return o.SizeAfter >= o.SizeBefore && !compacted && !freed
+	revision := Parameter(o.Details, contract.DetailCompacted)
+	compacted := revision != "" && revision != strconv.FormatInt(f.CompactRevision, 10)
+	grown := room.Shrinks(f.File, o.SizeAfter)
+	return !room.Shrinks(o.SizeBefore, o.SizeAfter) && !compacted && !grown && !freedSince(o, f)
+}
+
+// freedSince reports whether a member has freed pages since a defragmentation. For a member of an earlier release, old
+// free pages cannot be told from new ones, so only a large share counts.
+func freedSince(o *schedulepb.Outcome, f *schedulepb.Figures) bool {
+	inUse, err := strconv.ParseInt(Parameter(o.Details, contract.DetailInUse), 10, 64)
+	if err != nil {
+		return f.InUse*100 < o.SizeAfter*(100-room.HiddenGainPercent)
+	}
+	return room.Shrinks(inUse, f.InUse)
 }
 
 // full reports whether a member's file is too large for the alarms to be lowered.

@@ -7,6 +7,13 @@ const (
 	LogStalled = "cannot write to its log"
 )
 
-// DetailCompacted is a detail in the outcome of a defragmentation: the compacted revision at its start. It is not a
-// number if the member was still deleting revisions.
-const DetailCompacted = "compacted"
+// These details in the outcome of a defragmentation show later whether the content has changed. Earlier releases do not
+// record them.
+const (
+	// DetailCompacted is the compacted revision at the start. It is not a number if the member was still deleting
+	// revisions.
+	DetailCompacted = "compacted"
+	// DetailInUse is Figures.InUse at the start or at the end, whichever is larger. So pages that were freed during the
+	// copy count as a change.
+	DetailInUse = "in-use"
+)

@@ -188,11 +188,15 @@ func (m Member) copy() Copy {
 	size := m.Packed[Defragment]
 	return Copy{
 		Gain:      max(0, m.File-size),
-		Shrinks:   m.File-size > max(percent(m.File, errorPercent), errorBytes),
+		Shrinks:   Shrinks(m.File, size),
 		Grows:     size-m.File > errorBytes,
 		LacksDisk: !m.diskHolds(size),
 	}
 }
+
+// Shrinks reports whether a size falls by more than the error of the estimate. The few pages that a member's own
+// records take or free are within this error.
+func Shrinks(from, to int64) bool { return from-to > max(percent(from, errorPercent), errorBytes) }
 
 func (m Member) diskHolds(copyBytes int64) bool {
 	return m.DiskFree < 0 || m.DiskFree >= backend.DiskForCopy(copyBytes)
