@@ -22,16 +22,19 @@ func startUnder(t *testing.T, schedule string, like bool) (*engine.Cluster, *cli
 }
 
 // watch returns the events of the key "k", once the watcher exists.
-func watch(t *testing.T, client *clientv3.Client) clientv3.WatchChan {
-	events := client.Watch(Request(t), "k", clientv3.WithCreatedNotify())
+func watch(t *testing.T, client *clientv3.Client, options ...clientv3.OpOption) clientv3.WatchChan {
+	events := client.Watch(Request(t), "k", append(options, clientv3.WithCreatedNotify())...)
 	<-events
 	return events
 }
 
+// after starts a watcher after a write. Without it, a watcher on a member that lags would receive that write.
+func after(revision int64) clientv3.OpOption { return clientv3.WithRev(revision + 1) }
+
 func TestScheduledGap(t *testing.T) {
 	c, client := startUnder(t, "2:gap", false)
-	Put(t, client, "k")
-	disconnected, spared := watch(t, client), watch(t, Named(t, c, faults.SparedClient))
+	start := after(Put(t, client, "k"))
+	disconnected, spared := watch(t, client, start), watch(t, Named(t, c, faults.SparedClient), start)
 	Must(client.Delete(Request(t), "k"))
 	if response := <-disconnected; response.Err() != rpctypes.ErrCompacted {
 		t.Errorf("the watcher: %+v", response)
@@ -94,8 +97,7 @@ func TestNamedFault(t *testing.T) {
 	c, client := startUnder(t, "delete:k:gap", false)
 	for others := range 2 {
 		Do(t, c, "reset")
-		Put(t, client, "k")
-		events := watch(t, client)
+		events := watch(t, client, after(Put(t, client, "k")))
 		for range others {
 			Must(client.Delete(Request(t), "other"))
 		}
