@@ -31,7 +31,6 @@ func TestRecoveryWaitsAfterUselessCopy(t *testing.T) {
 		c.RunMaintenance(&upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG}) // packs the file
 		for range 5 {
 			c.RunMaintenance(&upkeeppb.RunRequest{Kind: schedulepb.Kind_DEFRAG})
-			time.Sleep(time.Second)
 			step := planWithWrongEstimate(m)
 			if step.Kind != schedulepb.Kind_DEFRAG || !strings.Contains(step.Blocked, "defragmented a moment ago") {
 				t.Fatalf("the next step is %+v, want a defragmentation that waits", step)
