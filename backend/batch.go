@@ -123,25 +123,25 @@ func (r *row) before(main, sub uint64) bool {
 	return r.main < main || r.main == main && r.sub < sub
 }
 
-const rowsPerChunk = 256
+const rowsPerBlock = 256
 
-type rowChunk [rowsPerChunk]row
+type rowBlock [rowsPerBlock]row
 
 // run is an append-only list of revisions in ascending order. One goroutine appends to it. Any
 // number of goroutines may read it without locks.
 //
 // Invariants:
 //   - Rows are only added. Once length includes a row, the row never changes.
-//   - A chunk is added to the directory before length includes its first row. A reader that loads
+//   - A block is added to the directory before length includes its first row. A reader that loads
 //     length first and the directory second therefore finds every row.
 type run struct {
-	directory atomic.Pointer[[]*rowChunk]
+	directory atomic.Pointer[[]*rowBlock]
 	length    atomic.Int64
 }
 
 func newRun() *run {
 	r := &run{}
-	r.directory.Store(&[]*rowChunk{})
+	r.directory.Store(&[]*rowBlock{})
 	return r
 }
 
@@ -149,19 +149,19 @@ func (r *run) len() int { return int(r.length.Load()) }
 
 func (r *run) append(main, sub uint64, key, value []byte) {
 	n := int(r.length.Load())
-	chunks := *r.directory.Load()
-	if n == len(chunks)*rowsPerChunk {
-		chunks = append(slices.Clip(chunks), new(rowChunk))
-		r.directory.Store(&chunks)
+	blocks := *r.directory.Load()
+	if n == len(blocks)*rowsPerBlock {
+		blocks = append(slices.Clip(blocks), new(rowBlock))
+		r.directory.Store(&blocks)
 	}
-	chunks[n/rowsPerChunk][n%rowsPerChunk] = row{main, sub, key, value}
+	blocks[n/rowsPerBlock][n%rowsPerBlock] = row{main, sub, key, value}
 	r.length.Store(int64(n + 1))
 }
 
 // rows contains the rows that a run had at one moment. Rows that are added later do not appear in
 // it.
 type rows struct {
-	chunks []*rowChunk
+	blocks []*rowBlock
 	length int
 }
 
@@ -173,7 +173,7 @@ func (r *run) rows() rows {
 	return rows{*r.directory.Load(), n}
 }
 
-func (s rows) at(i int) *row { return &s.chunks[i/rowsPerChunk][i%rowsPerChunk] }
+func (s rows) at(i int) *row { return &s.blocks[i/rowsPerBlock][i%rowsPerBlock] }
 
 // get returns the value of a revision key. Most entries write one revision, so the position of a
 // row is usually the distance between its main revision and that of the first row. get tries that

@@ -43,7 +43,7 @@ func manyPages(t *testing.T) *Backend {
 }
 
 // TestCensus compares the result with bbolt's own statistics, and checks that it does not depend on
-// the number of pieces.
+// the number of chunks.
 func TestCensus(t *testing.T) {
 	b := manyPages(t)
 	defer closeAndCheck(t, b)
@@ -74,13 +74,13 @@ func TestCensus(t *testing.T) {
 		t.Errorf("unexpected counts for the bucket key: %+v", key)
 	}
 	for _, budget := range []int{1, 7, 100} {
-		pieces := boltfile.NewCounter(100)
+		chunks := boltfile.NewCounter(100)
 		for whole := false; !whole; {
-			whole, err = pieces.Piece(shared.tx, shared.file, budget)
+			whole, err = chunks.Chunk(shared.tx, shared.file, budget)
 			must(t, err)
 		}
-		if other := pieces.Census(c.Free); !reflect.DeepEqual(other, c) {
-			t.Errorf("in pieces of %d pages: %+v, want %+v", budget, other, c)
+		if other := chunks.Census(c.Free); !reflect.DeepEqual(other, c) {
+			t.Errorf("in chunks of %d pages: %+v, want %+v", budget, other, c)
 		}
 	}
 }

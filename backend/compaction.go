@@ -17,48 +17,48 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 )
 
-// Package mvcc decides which revisions a compaction deletes. This file commits the deletions, in pieces.
+// Package mvcc decides which revisions a compaction deletes. This file commits the deletions, in chunks.
 
 const (
-	// A piece may rewrite leastPieceBytes of pages, or a 400th of the file if that is more.
-	leastPieceBytes, piecesInFile = 2 << 20, 400
-	// A piece takes at most a quarter of the room. bbolt reuses a page only in the second commit after the one that has
-	// freed it, so two pieces need room at a time, and writes need some, too.
-	piecesInRoom = 4
+	// A chunk may rewrite leastChunkBytes of pages, or a 400th of the file if that is more.
+	leastChunkBytes, chunksInFile = 2 << 20, 400
+	// A chunk takes at most a quarter of the free space, both below the quota and on the disk. bbolt reuses a page only
+	// in the second commit after the one that has freed it, so two chunks need space at a time, and writes need some.
+	chunksInFreeSpace = 4
 )
 
-// errPieceFailed ends a piece whose commit has failed, if a later commit may succeed.
-var errPieceFailed = errors.New("backend: the commit of a piece has failed")
+// errChunkFailed ends a chunk whose commit has failed, if a later commit may succeed.
+var errChunkFailed = errors.New("backend: the commit of a chunk has failed")
 
-// piece is a background write of which the committer chooses a part.
-type piece struct {
+// chunk is a background write of which the committer chooses a part.
+type chunk struct {
 	ops      []Op
 	failures int  // of the previous attempts
 	splits   bool // set by the committer; see Backend.repack
 }
 
-// BackgroundPiece is like Background, but commits only the first operations, and returns their number. ops must begin
+// BackgroundPiece is like Background, but commits only a chunk of ops, and returns its length. ops must begin
 // with its deletions of revisions, in ascending order.
 //
-// Deletions need new pages before they free any. A piece therefore ends before it would grow the file much, or exceed
-// the room below the quota or on the disk. It always has the deletions of one leaf, or a full database would stay full.
-// If its commit fails, the changes of clients are committed without it, and a smaller piece is tried later.
+// Deletions need new pages before they free any. A chunk therefore ends before it would grow the file much, or exceed
+// the quota or the free disk space. It always has the deletions of one leaf, or a full database would stay full.
+// If its commit fails, the changes of clients are committed without it, and a smaller chunk is tried later.
 func (b *Backend) BackgroundPiece(ctx context.Context, ops []Op) (done int, err error) {
 	for failures, pause := 0, minBackoff; ; failures, pause = failures+1, min(2*pause, maxBackoff) {
-		w, size := &backgroundWrite{piece: &piece{ops: ops, failures: failures}}, b.sizes.file.Load()
+		w, size := &backgroundWrite{chunk: &chunk{ops: ops, failures: failures}}, b.sizes.file.Load()
 		worked, err := b.pipeline.writeBackground(ctx, w)
 		grown := err == nil && b.sizes.file.Load() > size
-		if grown && w.piece.splits {
+		if grown && w.chunk.splits {
 			b.repack(ctx)
 		}
 		if grown && b.pipeline.pendingBytes.Load() == 0 {
-			// After one more commit, the next piece can use the pages that this one has freed.
+			// After one more commit, the next chunk can use the pages that this one has freed.
 			_, err = b.Background(ctx, nil)
 		}
 		if err == nil {
 			return len(w.ops), nil
 		}
-		if err == errPieceFailed {
+		if err == errChunkFailed {
 			err = routine.Sleep(ctx, max(pause, min(failedCommitRest*worked, maxCommitRest)))
 		}
 		if err != nil {
@@ -67,43 +67,43 @@ func (b *Backend) BackgroundPiece(ctx context.Context, ops []Op) (done int, err 
 	}
 }
 
-// cutPieces chooses the operations of the pieces in a job. tx must still be unchanged.
-func (b *Backend) cutPieces(tx *bolt.Tx, j *job) error {
+// cutChunks chooses the operations of the chunks in a job. tx must still be unchanged.
+func (b *Backend) cutChunks(tx *bolt.Tx, j *job) error {
 	for _, w := range j.background {
-		if w.piece == nil {
+		if w.chunk == nil {
 			continue
 		}
 		var keys [][]byte
-		for _, o := range w.piece.ops {
+		for _, o := range w.chunk.ops {
 			if !deletesRevision(o) {
 				break
 			}
 			keys = append(keys, o.Key)
 		}
 		revisions := tx.Bucket(schema.Key.Bytes())
-		n, splits, err := boltfile.Deletable(revisions, b.current.file, keys, b.pieceBytes()>>w.piece.failures)
+		n, splits, err := boltfile.Deletable(revisions, b.current.file, keys, b.chunkBytes()>>w.chunk.failures)
 		if err != nil {
 			return err
 		}
-		w.piece.splits = splits
-		if w.ops = w.piece.ops; n < len(keys) {
+		w.chunk.splits = splits
+		if w.ops = w.chunk.ops; n < len(keys) {
 			w.ops = w.ops[:n]
 		}
 	}
 	return nil
 }
 
-// pieceBytes returns the size of the pages that the next piece may rewrite.
-func (b *Backend) pieceBytes() int64 {
+// chunkBytes returns the size of the pages that the next chunk may rewrite.
+func (b *Backend) chunkBytes() int64 {
 	file := b.sizes.file.Load()
-	most := max(leastPieceBytes, file/piecesInFile)
-	if quota := b.cfg.Quota(); file < quota { // beyond the quota, small pieces would only delay the recovery
-		most = min(most, (quota-file+b.sizes.reusable())/piecesInRoom)
+	most := max(leastChunkBytes, file/chunksInFile)
+	if quota := b.cfg.Quota(); file < quota { // beyond the quota, small chunks would only delay the recovery
+		most = min(most, (quota-file+b.sizes.reusable())/chunksInFreeSpace)
 	}
 	if free, err := b.cfg.FreeBytes(filepath.Dir(b.cfg.Path)); err == nil {
-		onDisk := free / piecesInRoom
+		onDisk := free / chunksInFreeSpace
 		if onDisk < most && vfs.OverwritingOf(b.cfg.Path) == vfs.InPlace {
-			onDisk += b.sizes.reusable() / piecesInRoom
+			onDisk += b.sizes.reusable() / chunksInFreeSpace
 		}
 		most = min(most, onDisk)
 	}
@@ -157,7 +157,7 @@ func (b *Backend) AwaitCopies(ctx context.Context) error {
 // repackShare is the part of the quota from which a file is copied.
 const repackShare = 0.75
 
-// repack is called after a piece has split leaves, and has made the file grow.
+// repack is called after a chunk has split leaves, and has made the file grow.
 func (b *Backend) repack(ctx context.Context) {
 	sizes := b.Sizes()
 	if quota := b.cfg.Quota(); quota <= 0 || float64(sizes.File) < repackShare*float64(quota) {

@@ -28,8 +28,8 @@ func putHeartbeats(t *testing.T, b *Backend) (ops []Op) {
 	return ops
 }
 
-func deleteInPieces(t *testing.T, b *Backend, ops []Op) (pieces int) {
-	for ; len(ops) > 0; pieces++ {
+func deleteInChunks(t *testing.T, b *Backend, ops []Op) (chunks int) {
+	for ; len(ops) > 0; chunks++ {
 		done, err := b.BackgroundPiece(t.Context(), ops)
 		must(t, err)
 		ops = ops[done:]
@@ -37,10 +37,10 @@ func deleteInPieces(t *testing.T, b *Backend, ops []Op) (pieces int) {
 	if strings.Contains(dumpNow(t, b), "alive") {
 		t.Error("a heartbeat is left")
 	}
-	return pieces
+	return chunks
 }
 
-func TestPiecesFit(t *testing.T) {
+func TestChunksFit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("is slow")
 	}
@@ -59,7 +59,7 @@ func TestPiecesFit(t *testing.T) {
 				FreeBytes: func(string) (int64, error) { return c.onDisk, nil },
 			})
 			defer closeAndCheck(t, b)
-			deleteInPieces(t, b, ops)
+			deleteInChunks(t, b, ops)
 			if growth := b.Sizes().File - before; growth >= c.growth {
 				t.Errorf("the file has grown by %d bytes", growth)
 			}
@@ -75,13 +75,13 @@ func TestEmptiedLeavesCostNothing(t *testing.T) {
 	for i := 2; i < 3000; i++ {
 		all = append(all, Op{Bucket: schema.Key, Key: revKey(i), Delete: true})
 	}
-	if pieces := deleteInPieces(t, b, all); pieces != 1 {
-		t.Errorf("%d pieces, want 1", pieces)
+	if chunks := deleteInChunks(t, b, all); chunks != 1 {
+		t.Errorf("%d chunks, want 1", chunks)
 	}
 }
 
 // The disk reports free space, but refuses large commits, as it does for a user with a quota.
-func TestFailedPieceGetsSmaller(t *testing.T) {
+func TestFailedChunkGetsSmaller(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		var tight atomic.Bool
 		b := open(t, Config{NoSync: true, commit: func(tx *bolt.Tx) error {
@@ -95,7 +95,7 @@ func TestFailedPieceGetsSmaller(t *testing.T) {
 		tight.Store(true)
 		put(b, 3000, "a client's")
 		defer time.AfterFunc(time.Hour, b.Abandon).Stop()
-		deleteInPieces(t, b, ops)
+		deleteInChunks(t, b, ops)
 		if index, _ := b.Durable(); index != 3000 {
 			t.Errorf("the file ends at entry %d", index)
 		}

@@ -24,13 +24,13 @@ func (t touch) compare(other touch) int {
 // journal records which keys change while a copy of the file is being made, so that keys that have
 // already been copied can be copied again. It may record too many keys, but never too few.
 //
-// Copying a piece consists of four steps: call reading(), open a transaction, copy from it, and
+// Copying a chunk consists of four steps: call reading(), open a transaction, copy from it, and
 // call reached(). When a commit is durable, the committer calls record(). No change is missed:
 //
-//   - If the commit was durable before the transaction was opened, the piece contains the new values.
+//   - If the commit was durable before the transaction was opened, the chunk contains the new values.
 //   - Otherwise, record() is called after reading(). Until reached() is called, record() records all
 //     changed keys. Later, it records the changed keys that are already in the copy, including
-//     those of this piece.
+//     those of this chunk.
 //
 // Appended revisions need not be recorded. They are greater than all keys that have been copied, so
 // the copy will still reach them.
@@ -47,7 +47,7 @@ type journal struct {
 		// limit is the last key of bucket Key whose changes are recorded. If it is empty, no changes
 		// of bucket Key are recorded. Changes of other buckets are always recorded.
 		limit string
-		// everything is set while a piece is being copied. All changes are then recorded, whatever the limit.
+		// everything is set while a chunk is being copied. All changes are then recorded, whatever the limit.
 		everything bool
 		// drop is set when the state has been replaced, which makes a copy of the old state useless.
 		drop error
@@ -115,15 +115,15 @@ func (j *journal) recordLocked(o Op) {
 	j.mu.touched[touch{o.Bucket, string(o.Key)}] = struct{}{}
 }
 
-// reading starts a piece: the journal records all changes until reached is called. The transaction
-// from which the piece is copied must be opened after the call of reading.
+// reading starts a chunk: the journal records all changes until reached is called. The transaction
+// from which the chunk is copied must be opened after the call of reading.
 func (j *journal) reading() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.mu.everything = true
 }
 
-// reached ends a piece: all revisions up to the given key have been copied. Later revisions will be
+// reached ends a chunk: all revisions up to the given key have been copied. Later revisions will be
 // copied anyway, so their changes are no longer recorded. backlog is the number of changed keys
 // that must be copied again.
 func (j *journal) reached(key []byte, backlog int) {
@@ -166,8 +166,8 @@ func (j *journal) drop(why error) {
 	j.mu.drop = why
 }
 
-// dropped returns the error passed to drop, if any. The copier checks it after every piece, because
-// the transaction of the piece may already have read the new state.
+// dropped returns the error passed to drop, if any. The copier checks it after every chunk, because
+// the transaction of the chunk may already have read the new state.
 func (j *journal) dropped() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()

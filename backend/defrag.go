@@ -18,7 +18,7 @@ import (
 
 // DefragOptions configures Defrag.
 type DefragOptions struct {
-	// Progress, if set, is called after every piece. Its arguments are the phase ("copy", "catch
+	// Progress, if set, is called after every chunk. Its arguments are the phase ("copy", "catch
 	// up", "verify structure", "verify" or "swap"), the number of bytes completed in that phase,
 	// and the estimated total. It must return quickly.
 	Progress pace.ProgressFunc

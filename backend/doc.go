@@ -12,7 +12,7 @@
 //	                  commit.go             one bbolt transaction; commit_failure.go if it fails
 //	read              view.go               the file and the batches together
 //	                  shared_tx.go          read transactions and their files; reaper.go closes them
-//	compaction        compaction.go         deleting revisions in pieces
+//	compaction        compaction.go         deleting revisions in chunks
 //	defragmentation   defrag.go             the four phases, in defrag.run
 //	                  copy.go               copying a database that changes; copy_file.go has the new file
 //	                  copy_journal.go       the keys that change meanwhile
@@ -27,20 +27,21 @@
 //
 // The other files can be skipped, and so can the packages below this one. This is enough to know of them:
 //
-//   - Long work proceeds in pieces. A pace.Job gives the Size of the next piece, and a Rest after it. If the work
+//   - Long work proceeds in chunks. A pace.Job gives the Size of the next chunk, and a Rest after it. If the work
 //     falls behind the writes of clients, its pace.Debt delays them. Writes add to the debt, Pay subtracts from it,
 //     Round forgives all but the recent writes, and Excuse suspends it.
-//   - Package dbfile opens, locks and maps files. A dbfile.Cursor scans a bucket in pieces, each of which may use
-//     another transaction: Resume continues after the last key, and InPiece holds until the budget or the bucket ends.
+//   - Package dbfile opens, locks and maps files. A dbfile.Cursor scans a bucket in chunks, each of which may use
+//     another transaction: Resume continues after the last key, and InChunk holds until the budget or the bucket ends.
 //     dbfile.Catch turns bbolt's panic on a damaged page into an error that matches ErrCorrupt.
 //   - Package integrity knows whether the data can be trusted (trust.go). An integrity.Scrubber compares the file with
-//     its checksums, piece by piece, so that no copy passes damage on. If a copy fails, Backend.blame finds out
+//     its checksums, chunk by chunk, so that no copy passes damage on. If a copy fails, Backend.blame finds out
 //     whether the original is damaged.
 //   - Package boltfile reads and writes pages in bbolt's format, without bbolt.
 //
 // Calls of Config.step only let tests interrupt the work. The small buckets are all buckets except Key. A pair is a
 // key of bbolt with its value, and a pair in bucket Key is also called a revision or a change. The room is the space
-// that writes can still fill below the quota (Backend.room), except in copy_file.go, where it is that on the disk.
+// that writes can still fill below the quota (Backend.quotaHeadroom). A batch holds the writes of clients, and a chunk
+// is one step of background work. Some exported names call a chunk a piece.
 //
 // # Writes
 //
@@ -85,7 +86,7 @@
 // the transaction itself, because that takes bbolt's locks; a separate goroutine, the reaper, does it.
 //
 // bbolt never changes a page in place, and cannot reuse an old page while a transaction may read it: the transaction
-// pins its pages. So long work takes a new transaction for each piece (Backend.pin), or the file would grow. Pages
+// pins its pages. So long work takes a new transaction for each chunk (Backend.pin), or the file would grow. Pages
 // that only old transactions need are called held.
 //
 // # Compaction
@@ -95,14 +96,14 @@
 //
 // # Defragmentation
 //
-// First, Defrag copies the file in pieces, each in a short read transaction of its own. Meanwhile a
+// First, Defrag copies the file in chunks, each in a short read transaction of its own. Meanwhile a
 // journal records the keys that change in the part that is already copied. Almost all of the data
 // is revisions, which the loader writes as finished pages (boltfile.Loader). Changed keys and new revisions
 // are then copied through bbolt transactions, until the copy has almost caught up.
 //
 // Second, the copy is verified. Its pages are walked, and every key and value is compared with the
-// original. This too happens in pieces, each in a new transaction, and the copy catches up with
-// that transaction before the piece is compared.
+// original. This too happens in chunks, each in a new transaction, and the copy catches up with
+// that transaction before the chunk is compared.
 //
 // Third, the copy catches up once more and is synced, while commits still continue.
 //
@@ -131,7 +132,7 @@
 //
 // Backend.Snapshot commits the pending changes and pins the result. Stream sends the two meta pages of that state from
 // memory, because later commits overwrite them, and all other pages from the file. A Scrubber follows the reader, and
-// the last piece is sent only if it has found no damage. A member that receives the file installs it with Replace.
+// the last chunk is sent only if it has found no damage. A member that receives the file installs it with Replace.
 //
 // The reader gets its first byte at once, and needs no disk space, even if reading takes an hour. But the pages stay
 // pinned until the snapshot is closed, so a slow reader would make the file grow forever. Once the held pages amount to
@@ -142,7 +143,7 @@
 // with 300 MiB in use, it sends 300 MiB instead of 1 GiB. But the first byte is sent only when the
 // copy is complete, and the copy needs disk space, so this is not the default.
 //
-// Defragmentations, snapshots, hashes and the Census work in pieces whose size and frequency
+// Defragmentations, snapshots, hashes and the Census work in chunks whose size and frequency
 // package pace controls. None of them holds a lock that a request needs.
 //
 // # Lock order

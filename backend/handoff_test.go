@@ -18,7 +18,7 @@ func TestFrozenDuringBackgroundStaysVisible(t *testing.T) {
 	var background sync.WaitGroup
 	background.Go(func() {
 		for ctx.Err() == nil {
-			_, err := b.Background(ctx, []Op{{Bucket: schema.Meta, Key: []byte("piece"), Value: []byte("done")}})
+			_, err := b.Background(ctx, []Op{{Bucket: schema.Meta, Key: []byte("chunk"), Value: []byte("done")}})
 			if err != nil && !errors.Is(err, context.Canceled) {
 				t.Error(err)
 				return

@@ -19,7 +19,7 @@ import (
 // The hash describes the state at one moment. While it is computed, bbolt cannot reuse the pages of
 // that state, even if the current state no longer needs them. If too many pages are needed only by
 // the hash, Hash releases them and starts again on a private copy, like that of CompactSnapshot. The
-// copy takes disk space until Hash returns. If the disk has no room for it, Hash continues with the
+// copy takes disk space until Hash returns. If the disk is too full for it, Hash continues with the
 // file and logs a warning.
 func (b *Backend) Hash(ctx context.Context) (uint32, error) {
 	if err := b.CompleteCheck(ctx); err != nil {

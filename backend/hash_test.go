@@ -68,7 +68,7 @@ func atOnce(ctx context.Context) (context.Context, func()) {
 	return ctx, func() {}
 }
 
-// filled returns a backend with two megabytes of data, which is more than one piece of a hash.
+// filled returns a backend with two megabytes of data, which is more than one chunk of a hash.
 func filled(t *testing.T, cfg Config, value string) *Backend {
 	b := open(t, cfg)
 	for i := range 2000 {

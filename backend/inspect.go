@@ -30,7 +30,7 @@ const (
 // Census visits every page and counts it. It also divides the file into about the given number of parts,
 // the cells, and counts the pages in each. If cells is 0, this is omitted.
 //
-// The pages are visited in pieces, each in a short transaction, so that the file can reuse its pages
+// The pages are visited in chunks, each in a short transaction, so that the file can reuse its pages
 // meanwhile. Pages that change during the census may be counted as they were before the change.
 func (b *Backend) Census(ctx context.Context, cells int) (Census, error) {
 	ctx, done, err := b.jobs.start(ctx)
@@ -51,7 +51,7 @@ func (b *Backend) Census(ctx context.Context, cells int) (Census, error) {
 		}
 		whole := false
 		err = dbfile.Catch(func() (err error) {
-			whole, err = counted.Piece(shared.tx, shared.file, job.Size())
+			whole, err = counted.Chunk(shared.tx, shared.file, job.Size())
 			return err
 		})
 		free := int64(shared.handle.db.Stats().FreePageN)

@@ -18,13 +18,13 @@ const (
 	reservePart, mostReserve = 16, 64 << 20
 	// pageFactor is the most space that keys and values usually take in pages, as a multiple of their size.
 	pageFactor = 2
-	// roomLook is the interval at which AwaitRoom checks the room.
-	roomLook = 10 * time.Millisecond
+	// roomPollInterval is the interval at which AwaitRoom checks the room.
+	roomPollInterval = 10 * time.Millisecond
 )
 
-// room returns the size of the pages that writes can still fill before the file comes close to the quota. It may be
-// negative.
-func (b *Backend) room() int64 {
+// quotaHeadroom returns the size of the pages that writes can still fill before the file comes close to the quota. It
+// may be negative.
+func (b *Backend) quotaHeadroom() int64 {
 	if b.cfg.Quota() <= 0 {
 		return math.MaxInt64
 	}
@@ -59,7 +59,7 @@ func (b *Backend) Freeing() (debt *pace.Debt, done func(context.Context)) {
 		// bbolt reuses a page only in the second commit after the one that has freed it. Near the quota, writes may
 		// need the pages earlier.
 		for range 2 {
-			if ctx.Err() == nil && b.sizes.held.Load() > b.room() {
+			if ctx.Err() == nil && b.sizes.held.Load() > b.quotaHeadroom() {
 				_, _ = b.Background(ctx, nil) // the committer reports errors
 			}
 		}
@@ -69,14 +69,14 @@ func (b *Backend) Freeing() (debt *pace.Debt, done func(context.Context)) {
 }
 
 // AwaitRoom blocks while a write of the given size would bring the file close to the quota, and a task is about to free
-// pages. It reports false if this is still so after the given time, or when ctx ends. It does not wait if the file is
+// pages. It reports false if this is still so after maxWait, or when ctx ends. It does not wait if the file is
 // already too large for the write, because free pages would not change that, or if commits fail.
-func (b *Backend) AwaitRoom(ctx context.Context, bytes int64, patience time.Duration) bool {
-	for b.freeing.Load() > 0 && b.room() < bytes && b.sizes.file.Load()+bytes < b.cfg.Quota() {
+func (b *Backend) AwaitRoom(ctx context.Context, bytes int64, maxWait time.Duration) bool {
+	for b.freeing.Load() > 0 && b.quotaHeadroom() < bytes && b.sizes.file.Load()+bytes < b.cfg.Quota() {
 		if b.Err() != nil {
 			break
 		}
-		if patience -= roomLook; patience < 0 || routine.Sleep(ctx, roomLook) != nil {
+		if maxWait -= roomPollInterval; maxWait < 0 || routine.Sleep(ctx, roomPollInterval) != nil {
 			return false
 		}
 	}

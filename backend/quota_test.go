@@ -20,7 +20,7 @@ func TestRoomOfAFullDatabase(t *testing.T) {
 	left := quota - b.Sizes().File
 	_, done := b.Freeing()
 	if !b.AwaitRoom(t.Context(), left/4, 0) || b.AwaitRoom(t.Context(), left*9/10, 0) {
-		t.Errorf("%d bytes are left below the quota, and writes may use %d", left, b.room())
+		t.Errorf("%d bytes are left below the quota, and writes may use %d", left, b.quotaHeadroom())
 	}
 	if done(t.Context()); !b.AwaitRoom(t.Context(), left*9/10, 0) {
 		t.Error("a write waits although no task will free pages")

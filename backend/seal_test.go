@@ -79,16 +79,16 @@ func TestSeal(t *testing.T) {
 	if _, err := os.Stat(integrity.SealPath(path)); err == nil {
 		t.Error("the seal is still there, so a crash at a damaged page would repeat itself")
 	}
-	pieces := 0
+	chunks := 0
 	ctx := pace.Observe(t.Context(), func() {
-		pieces++
-		put(b, sealedRevisions+pieces, "new")
+		chunks++
+		put(b, sealedRevisions+chunks, "new")
 		flush(t, b)
-		background(t, b, []Op{{Bucket: schema.Key, Key: revKey(1 + 300*pieces), Delete: true}})
+		background(t, b, []Op{{Bucket: schema.Key, Key: revKey(1 + 300*chunks), Delete: true}})
 	})
 	must(t, b.CompleteCheck(ctx))
-	if pieces == 0 {
-		t.Error("the check had only one piece")
+	if chunks == 0 {
+		t.Error("the check had only one chunk")
 	}
 	closeAndCheck(t, b)
 }

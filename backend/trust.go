@@ -105,7 +105,7 @@ func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 	}
 	defer done()
 	started, trust := time.Now(), b.trust()
-	job := b.cfg.Pace.Start(integrity.PieceSizes)
+	job := b.cfg.Pace.Start(integrity.ChunkSizes)
 	defer job.Close()
 	check := trust.Scrub()
 	defer check.Close()
@@ -115,7 +115,7 @@ func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 				return err
 			}
 		}
-		done, err := b.verifyPiece(check, trust, job.Size())
+		done, err := b.verifyChunk(check, trust, job.Size())
 		if err != nil {
 			return fmt.Errorf("check %s: %w", b.cfg.Path, err)
 		}
@@ -135,7 +135,7 @@ func (b *Backend) verify(ctx context.Context, pauseForDefrag bool) error {
 	return nil
 }
 
-func (b *Backend) verifyPiece(check *integrity.Scrubber, of *integrity.State, budget int) (done bool, err error) {
+func (b *Backend) verifyChunk(check *integrity.Scrubber, of *integrity.State, budget int) (done bool, err error) {
 	shared, err := b.pin()
 	if err != nil {
 		return false, err
@@ -144,7 +144,7 @@ func (b *Backend) verifyPiece(check *integrity.Scrubber, of *integrity.State, bu
 	if shared.handle.trust != of {
 		return true, nil // a file from another member was checked when it arrived
 	}
-	err = check.Piece(shared.forCheck(), budget)
+	err = check.Chunk(shared.forCheck(), budget)
 	return check.Done(), err
 }
 
@@ -189,7 +189,7 @@ func (b *Backend) seal() {
 	var err error
 	switch failure := b.Err(); {
 	case failure == nil:
-		err = b.cfg.sealer().Seal(b.state.Load().shared.forCheck(), b.cfg.checkRoom)
+		err = b.cfg.sealer().Seal(b.state.Load().shared.forCheck(), b.cfg.checkDiskSpace)
 	case !errors.Is(failure, ErrAbandoned) && b.Damage() != nil:
 		err = b.unseal()
 	}

@@ -122,7 +122,7 @@ func BenchmarkRange(b *testing.B) {
 // BenchmarkCompact overwrites every key and then compacts.
 func BenchmarkCompact(b *testing.B) {
 	f := newFixture(b, Config{OnCompaction: func(i CompactionInfo) {
-		b.ReportMetric(float64(i.LongestPiece.Microseconds()), "µs-longest-piece")
+		b.ReportMetric(float64(i.LongestPiece.Microseconds()), "µs-longest-chunk")
 		b.ReportMetric(float64(i.Deleted)/i.Duration.Seconds(), "deletions/s")
 	}})
 	keys := fill(f, 200_000)

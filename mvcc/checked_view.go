@@ -51,13 +51,13 @@ func (v *checkedView) checkPair(f *index.Found, raw []byte) error {
 	return nil
 }
 
-// piece is like h.piece for whole values, but checks each record before fn gets it, and that none is missing. If
-// tolerant is set, a wrong or missing change is only reported, and the piece continues.
-func (v *checkedView) piece(h *historyReader, tolerant bool, fn func(record) error) error {
+// chunk is like h.chunk for whole values, but checks each record before fn gets it, and that none is missing. If
+// tolerant is set, a wrong or missing change is only reported, and the chunk continues.
+func (v *checkedView) chunk(h *historyReader, tolerant bool, fn func(record) error) error {
 	from, _, _ := revision.ParseKey(h.next)
 	v.sums.Seek(from)
 	var found error
-	err := h.piece(v.View, (*backend.View).ScanValues, func(r record) error {
+	err := h.chunk(v.View, (*backend.View).ScanValues, func(r record) error {
 		if found == nil {
 			found = v.sums.Next(r.k, r.v)
 		}

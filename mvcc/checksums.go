@@ -155,7 +155,7 @@ func (s *Store) Verify(ctx context.Context) error {
 	var ahead backend.Prefetcher
 	defer ahead.Close()
 	for {
-		if done, err := s.learnPiece(&ahead, job.Size()); done || err != nil {
+		if done, err := s.learnChunk(&ahead, job.Size()); done || err != nil {
 			return err
 		}
 		if err := job.Rest(ctx); err != nil {
@@ -164,8 +164,8 @@ func (s *Store) Verify(ctx context.Context) error {
 	}
 }
 
-// learnPiece computes the missing checksums for about budget bytes of the history.
-func (s *Store) learnPiece(ahead *backend.Prefetcher, budget int) (done bool, err error) {
+// learnChunk computes the missing checksums for about budget bytes of the history.
+func (s *Store) learnChunk(ahead *backend.Prefetcher, budget int) (done bool, err error) {
 	if err := s.beginRead(); err != nil {
 		return false, err
 	}
@@ -175,7 +175,7 @@ func (s *Store) learnPiece(ahead *backend.Prefetcher, budget int) (done bool, er
 	return done, err
 }
 
-// learn does the work of learnPiece, and also returns the number of new checksums.
+// learn does the work of learnChunk, and also returns the number of new checksums.
 func (c *changeSums) learn(ahead *backend.Prefetcher, budget int) (learned int64, done bool, err error) {
 	h := c.unlearned
 	if h == nil || h.done {
@@ -185,7 +185,7 @@ func (c *changeSums) learn(ahead *backend.Prefetcher, budget int) (learned int64
 	err = c.Learn(func(add func(checksums.Entry)) (bool, error) {
 		view := c.backend.View()
 		defer view.Close()
-		err := h.piece(view, (*backend.View).ScanValues, func(r record) error {
+		err := h.chunk(view, (*backend.View).ScanValues, func(r record) error {
 			if budget <= 0 {
 				return errStop
 			}

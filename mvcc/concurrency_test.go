@@ -193,7 +193,7 @@ func readHistory(f *fixture, rng *rand.Rand) error {
 func TestCancelledReads(t *testing.T) {
 	f := newFixture(t, Config{})
 	f.write(func(w *WriteTxn) {
-		for i := range 3 * chunk {
+		for i := range 3 * chunkKeys {
 			w.Put(fmt.Appendf(nil, "%06d", i), []byte("x"), 0)
 		}
 	})
@@ -208,7 +208,7 @@ func TestCancelledReads(t *testing.T) {
 	f.put("one", "more")
 	must(t, f.compact(3))
 	res, err := f.Range(t.Context(), []byte("0"), []byte{0}, RangeOptions{})
-	if err != nil || res.Count != 3*chunk+1 || len(res.KVs) != 3*chunk+1 {
+	if err != nil || res.Count != 3*chunkKeys+1 || len(res.KVs) != 3*chunkKeys+1 {
 		t.Fatalf("range after compaction: %v, %v", res, err)
 	}
 }

@@ -240,7 +240,7 @@ func TestDefragMeetsDamagedKey(t *testing.T) {
 // The store learns the missing checksums after its start.
 func TestCheckpointWithoutChecksums(t *testing.T) {
 	c := withoutChecksums(t)
-	_, err := c.learnPiece(&backend.Prefetcher{}, 5000)
+	_, err := c.learnChunk(&backend.Prefetcher{}, 5000)
 	must(t, err)
 	c.put("k1", "new")
 	must(t, c.compact(c.put("k299", "new"))) // deletes one change that is learned, and one that is not

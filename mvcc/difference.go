@@ -94,7 +94,7 @@ func (c *Content) digests(seed maphash.Seed, yield func(*digest) bool) error {
 	h := newHistoryReader(0, c.rev)
 	defer h.prefetch(nil)()
 	defer c.view.Prefetch(nil)
-	return h.piece(c.view, (*backend.View).ScanValues, func(r record) error {
+	return h.chunk(c.view, (*backend.View).ScanValues, func(r record) error {
 		if !r.rev.GreaterThan(d.rev) {
 			return fmt.Errorf("%w: revision %v follows revision %v", ErrCorrupt, r.rev, d.rev)
 		}

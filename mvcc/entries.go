@@ -9,7 +9,7 @@ import (
 const entriesBytes = 1 << 20
 
 // Entries calls fn for each change with a revision in (after, to], in ascending order. k and v are the key and the
-// value in bucket `key`, exactly as stored. They are valid only during the call. Entries works in pieces, and holds no
+// value in bucket `key`, exactly as stored. They are valid only during the call. Entries works in chunks, and holds no
 // lock and no view while fn runs, so fn may be slow.
 //
 // Entries returns ErrCompacted if a compaction has reached revisions that remain to be read, because it may have
@@ -19,18 +19,18 @@ func (s *Store) Entries(ctx context.Context, after, to int64, fn func(k, v []byt
 	if to > s.Revision() {
 		return ErrFutureRevision
 	}
-	var piece entriesPiece
+	var chunk entriesChunk
 	h := newHistoryReader(max(after, 0)+1, to)
 	defer h.prefetch(nil)()
 	for !h.done {
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
-		if err := piece.read(s, h); err != nil {
+		if err := chunk.read(s, h); err != nil {
 			return err
 		}
-		for rest, i := piece.bytes, 0; i < len(piece.lengths); i += 2 {
-			k, v := piece.lengths[i], piece.lengths[i+1]
+		for rest, i := chunk.bytes, 0; i < len(chunk.lengths); i += 2 {
+			k, v := chunk.lengths[i], chunk.lengths[i+1]
 			if err := fn(rest[:k], rest[k:k+v]); err != nil {
 				return err
 			}
@@ -40,14 +40,14 @@ func (s *Store) Entries(ctx context.Context, after, to int64, fn func(k, v []byt
 	return nil
 }
 
-// entriesPiece is a copy of some consecutive changes.
-type entriesPiece struct {
+// entriesChunk is a copy of some consecutive changes.
+type entriesChunk struct {
 	bytes   []byte
 	lengths []int // of the first key, its value, the second key, its value, ...
 }
 
-// read replaces the content of p with the next piece of h.
-func (p *entriesPiece) read(s *Store, h *historyReader) error {
+// read replaces the content of p with the next chunk of h.
+func (p *entriesChunk) read(s *Store, h *historyReader) error {
 	if err := s.beginRead(); err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (p *entriesPiece) read(s *Store, h *historyReader) error {
 		return ErrCompacted
 	}
 	p.bytes, p.lengths = p.bytes[:0], p.lengths[:0]
-	err := view.piece(h, false, func(r record) error {
+	err := view.chunk(h, false, func(r record) error {
 		if len(p.bytes) >= entriesBytes {
 			return errStop
 		}

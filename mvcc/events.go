@@ -58,7 +58,7 @@ func (s *Store) history(from int64, maxRevs int) (revs []revisionEvents, next in
 		return nil, from, ErrCompacted
 	}
 	size, h := 0, newHistoryReader(from, next-1)
-	err = view.piece(h, false, func(r record) error {
+	err = view.chunk(h, false, func(r record) error {
 		if len(r.v) == 0 {
 			return nil // not a change: restoring with --bump-revision adds an empty entry
 		}

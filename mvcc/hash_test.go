@@ -15,7 +15,7 @@ import (
 	"github.com/upkeep-kv/upkeep/tests/virtual"
 )
 
-// between is a context that calls fn between two pieces of a hash, when the hash checks whether its context has ended.
+// between is a context that calls fn between two chunks of a hash, when the hash checks whether its context has ended.
 type between struct {
 	context.Context
 	fn func()
@@ -70,7 +70,7 @@ func testHashDuringCompaction(t *testing.T, floor int64) {
 				t.Error(err)
 			}
 		}
-		// Let the compaction continue until it is finished or has to wait for the hash. It may pause between pieces.
+		// Let the compaction continue until it is finished or has to wait for the hash. It may pause between chunks.
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if _, finished := f.marks(); finished >= rev-1 {
@@ -105,9 +105,9 @@ func testHashDuringCompaction(t *testing.T, floor int64) {
 func TestHashOfReplacedStore(t *testing.T) {
 	f := newFixture(t, Config{})
 	megabytes(f, 5)
-	pieces := 0
+	chunks := 0
 	got, err := f.ReadHashKV(between{t.Context(), func() {
-		if pieces++; pieces != 2 {
+		if chunks++; chunks != 2 {
 			return
 		}
 		if err := f.Replace(func() error {

@@ -29,8 +29,8 @@ func parseRecord(k, v []byte) (record, error) {
 	return record{k, v, rev, deletion}, nil
 }
 
-// historyReader reads a range of revisions in pieces, oldest first. Each piece may come from another view. While a view
-// is open, the file cannot reuse its pages, so a long read takes a new view for each piece.
+// historyReader reads a range of revisions in chunks, oldest first. Each chunk may come from another view. While a view
+// is open, the file cannot reuse its pages, so a long read takes a new view for each chunk.
 type historyReader struct {
 	next, end []byte // keys in bucket `key`; [next, end) remains to be read
 	nextRev   int64  // main revision of next
@@ -68,9 +68,9 @@ func mayHave(set *index.Set, low, high []byte) bool {
 // viewScan is View.Scan, or View.ScanValues for callers that read whole values.
 type viewScan func(view *backend.View, start, end []byte, fn func(k, v []byte) error) error
 
-// piece calls fn for the remaining records. To end the piece, fn returns errStop; the next piece then starts with the
-// same record. If piece reaches the end of the range, it sets done.
-func (h *historyReader) piece(view *backend.View, scan viewScan, fn func(record) error) error {
+// chunk calls fn for the remaining records. To end the chunk, fn returns errStop; the next chunk then starts with the
+// same record. If chunk reaches the end of the range, it sets done.
+func (h *historyReader) chunk(view *backend.View, scan viewScan, fn func(record) error) error {
 	if h.ahead != nil {
 		view.Prefetch(h.ahead)
 	}
@@ -103,12 +103,12 @@ type historyWalk struct {
 	// values is set if visit reads whole values. They are then checked, but damage is only reported to the backend: the
 	// hash of a damaged history must differ from that of the other members, as in etcd.
 	values bool
-	// sizes bounds the total cost of the records in one piece. The walk holds Store.gate while it reads a piece, so
-	// large pieces would delay Store.Replace.
+	// sizes bounds the total cost of the records in one chunk. The walk holds Store.gate while it reads a chunk, so
+	// large chunks would delay Store.Replace.
 	sizes pace.Sizes
 	visit func(record) (cost int, err error)
-	// afterPiece is called after each piece, when the walk holds no lock and no view.
-	afterPiece func() error
+	// afterChunk is called after each chunk, when the walk holds no lock and no view.
+	afterChunk func() error
 }
 
 // walkHistory runs w to its end. It returns ErrReplaced, the error of ctx, or the first error of w's functions.
@@ -117,10 +117,10 @@ func (s *Store) walkHistory(ctx context.Context, w *historyWalk) error {
 	defer job.Close()
 	defer w.prefetch(nil)()
 	for first := int64(0); ; {
-		if err := s.walkPiece(job, w); err != nil {
+		if err := s.walkChunk(job, w); err != nil {
 			return err
 		}
-		if err := w.afterPiece(); err != nil || w.done {
+		if err := w.afterChunk(); err != nil || w.done {
 			return err
 		}
 		first = cmp.Or(first, w.nextRev)
@@ -131,7 +131,7 @@ func (s *Store) walkHistory(ctx context.Context, w *historyWalk) error {
 	}
 }
 
-func (s *Store) walkPiece(job *pace.Job, w *historyWalk) error {
+func (s *Store) walkChunk(job *pace.Job, w *historyWalk) error {
 	if err := s.beginRead(); err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (s *Store) walkPiece(job *pace.Job, w *historyWalk) error {
 		return err
 	}
 	if w.values {
-		return view.piece(w.historyReader, true, visit)
+		return view.chunk(w.historyReader, true, visit)
 	}
-	return w.piece(view.View, (*backend.View).Scan, visit)
+	return w.chunk(view.View, (*backend.View).Scan, visit)
 }

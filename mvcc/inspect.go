@@ -32,14 +32,14 @@ type Histories struct {
 	CutBelow int64
 }
 
-// lookSizes bounds the keys that Store.Histories visits in one piece.
-var lookSizes = pace.Sizes{First: 10000, Most: 100000}
+// historiesSizes bounds the keys that Store.Histories visits in one chunk.
+var historiesSizes = pace.Sizes{First: 10000, Most: 100000}
 
 // Histories returns the changes that the index has for a range of keys. It visits every key in the range, at the pace
 // of background work. It does not delay compactions, so some of the returned changes may already be deleted.
 func (s *Store) Histories(ctx context.Context, q HistoryQuery) (*Histories, error) {
 	h := &Histories{}
-	job := s.cfg.Pace.Start(lookSizes)
+	job := s.cfg.Pace.Start(historiesSizes)
 	defer job.Close()
 	for span, looked := index.NewSpan(q.Key, q.End), 0; !span.Done(); {
 		if err := s.beginRead(); err != nil {

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// chunk is the number of keys that a long read handles at a time. For each chunk, the read locks the index once,
+	// chunkKeys is the number of keys that a long read handles at once. For each chunk, the read locks the index once,
 	// opens one view of the database, and allocates the memory for all keys and values together.
-	chunk = 1000
+	chunkKeys = 1000
 	// denseSpacing is the average distance between revisions below which it is faster to scan the file than to search
 	// for each revision.
 	denseSpacing = 4

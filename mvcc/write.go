@@ -45,7 +45,7 @@ func (s *Store) Writable() error {
 // share a batch.
 func (s *Store) Begin(batch *backend.Batch) *WriteTxn {
 	clear(s.txn.changes) // drop references to changes that are shared with watchers
-	if cap(s.txn.changes) > chunk {
+	if cap(s.txn.changes) > chunkKeys {
 		s.txn.changes = nil // do not keep the memory of one large deletion forever
 	}
 	s.txn = WriteTxn{store: s, batch: batch, main: s.AppliedRevision() + 1, changes: s.txn.changes[:0]}
@@ -108,7 +108,7 @@ func (w *WriteTxn) DeleteRange(key, end []byte) (deleted, rev int64) {
 	buf := w.store.buffer()
 	defer w.store.release(buf)
 	for span := index.NewSpan(key, end); !span.Done(); {
-		buf.found = w.store.index.Collect(buf.found[:0], &span, w.main, chunk)
+		buf.found = w.store.index.Collect(buf.found[:0], &span, w.main, chunkKeys)
 		w.changes = slices.Grow(w.changes, len(buf.found))
 		for _, f := range buf.found {
 			w.delete(f)

@@ -26,7 +26,10 @@
 //
 //	Does the write fit?         cost.go, limit.go
 //	Who raises the alarm?       server/internal/nospace/guard.go
-//	Who refuses afterwards?     alarms.go, server/apply/machine.go
+//	Who refuses afterwards?     Alarms.Check in alarms.go
+//
+// Alarms.Check is called twice: server/proposal/log.go keeps a put out of the Raft log during an alarm, and
+// server/apply/machine.go refuses a put that was already in flight.
 //
 // Upkeep adds the others:
 //

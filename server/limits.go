@@ -12,7 +12,7 @@ type Limits struct {
 	CheckpointChanges  int
 	// WatchQueue, WatchFeed and WatchHistory set QueueEntries, FeedCommits and CatchUpRevisions of watch.Config.
 	WatchQueue, WatchFeed, WatchHistory int
-	// PieceDivisor makes the first pieces of background work smaller, and PieceTime lets each piece take time.
+	// PieceDivisor makes the first chunks of background work smaller, and PieceTime lets each chunk take time.
 	PieceDivisor int
 	PieceTime    time.Duration
 	// MemoryBytes is the memory for the requests of clients, and Descriptors the limit of open files.

@@ -27,7 +27,7 @@ func TestSaveIntoPipe(t *testing.T) {
 			data, _ := os.ReadFile(pipe)
 			received <- data
 		}()
-		_, err := Save(t.Context(), pieces(c.data, 1000, io.EOF), pipe, SaveOptions{})
+		_, err := Save(t.Context(), chunks(c.data, 1000, io.EOF), pipe, SaveOptions{})
 		if got := <-received; !bytes.Equal(got, c.data) {
 			t.Errorf("received %d bytes, want %d", len(got), len(c.data))
 		}

@@ -14,7 +14,7 @@ import (
 // Restore checks only the copy of a snapshot. It must refuse the same files as Plan, and leave nothing of them.
 func TestRestoreChecksItsCopy(t *testing.T) {
 	f := historyFixture(t)
-	f.set("large", strings.Repeat("x", 2*offlinePieceBytes), 0)
+	f.set("large", strings.Repeat("x", 2*offlineChunkBytes), 0)
 	path := f.snapshot()
 	whole, err := os.ReadFile(path)
 	must(t, err)
@@ -31,7 +31,7 @@ func TestRestoreChecksItsCopy(t *testing.T) {
 		want       error
 	}{
 		"sound":                  {data: whole},
-		"second piece differs":   {data: flipped(offlinePieceBytes), want: ErrHashMismatch},
+		"second chunk differs":   {data: flipped(offlineChunkBytes), want: ErrHashMismatch},
 		"trailer differs":        {data: flipped(len(whole) - 1), want: ErrHashMismatch},
 		"no trailer":             {data: whole[:len(whole)-32], want: ErrMissingHash},
 		"damaged after saving":   {data: withoutTree, want: ErrHashMismatch},

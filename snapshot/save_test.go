@@ -20,42 +20,42 @@ func database(pages int) []byte {
 	return bytes.Repeat([]byte("0123456789abcdef"), pages*4096/16)
 }
 
-// pieces returns a Source that delivers the data in pieces of the given size, and then the given error. It reports the
+// chunks returns a Source that delivers the data in chunks of the given size, and then the given error. It reports the
 // number of remaining bytes.
-func pieces(data []byte, size int, end error) Source {
+func chunks(data []byte, size int, end error) Source {
 	return SourceFunc(func() ([]byte, uint64, error) {
 		if len(data) == 0 {
 			return nil, 0, end
 		}
-		piece := data[:min(size, len(data))]
-		data = data[len(piece):]
-		return piece, uint64(len(data)), nil
+		chunk := data[:min(size, len(data))]
+		data = data[len(chunk):]
+		return chunk, uint64(len(data)), nil
 	})
 }
 
-func TestSaveWithPiecesOfAnySize(t *testing.T) {
+func TestSaveWithChunksOfAnySize(t *testing.T) {
 	whole := withTrailer(database(5))
 	for _, size := range []int{1, 31, 32, 33, 64, 4096, len(whole) - 1, len(whole)} {
 		disk := vfs.NewMem()
 		var seen []int64
-		saved, err := Save(t.Context(), pieces(whole, size, io.EOF), "backup", SaveOptions{
+		saved, err := Save(t.Context(), chunks(whole, size, io.EOF), "backup", SaveOptions{
 			FS: disk, Progress: func(received, total int64) { seen = append(seen, received, total) },
 		})
 		if err != nil {
-			t.Fatalf("pieces of %d: %v", size, err)
+			t.Fatalf("chunks of %d: %v", size, err)
 		}
 		got, err := vfs.ReadFile(disk.CrashClone(0), "backup")
 		if err != nil || !bytes.Equal(got, whole) {
-			t.Errorf("pieces of %d: %d bytes are durable, %v", size, len(got), err)
+			t.Errorf("chunks of %d: %d bytes are durable, %v", size, len(got), err)
 		}
 		if saved.Size != int64(len(whole)) || string(saved.SHA256[:]) != string(whole[len(whole)-32:]) {
-			t.Errorf("pieces of %d: %+v", size, saved)
+			t.Errorf("chunks of %d: %+v", size, saved)
 		}
 		if n := len(seen); seen[0] != int64(min(size, len(whole))) || seen[n-2] != saved.Size {
-			t.Errorf("pieces of %d: progress %v", size, seen)
+			t.Errorf("chunks of %d: progress %v", size, seen)
 		}
 		if size < len(whole) && seen[1] != saved.Size {
-			t.Errorf("pieces of %d: announced total %d", size, seen[1])
+			t.Errorf("chunks of %d: announced total %d", size, seen[1])
 		}
 	}
 }
@@ -77,16 +77,17 @@ func TestSaveFromReader(t *testing.T) {
 func TestTwoSavesAtOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup")
 	first, second := withTrailer(database(100)), withTrailer(database(50))
-	rest, tried := pieces(first, 4096, io.EOF), false
+	rest, tried := chunks(first, 4096, io.EOF), false
 	_, err := Save(t.Context(), SourceFunc(func() ([]byte, uint64, error) {
-		piece, remaining, err := rest.Next()
+		chunk, remaining, err := rest.Next()
 		if remaining < uint64(len(first)/2) && !tried {
 			tried = true
-			if _, err := Save(t.Context(), pieces(second, 4096, io.EOF), path, SaveOptions{}); err == nil || !strings.Contains(err.Error(), "another snapshot is being saved") {
+			_, err := Save(t.Context(), chunks(second, 4096, io.EOF), path, SaveOptions{})
+			if err == nil || !strings.Contains(err.Error(), "another snapshot is being saved") {
 				t.Errorf("the second save: %v", err)
 			}
 		}
-		return piece, remaining, err
+		return chunk, remaining, err
 	}), path, SaveOptions{})
 	must(t, err)
 	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, first) {
@@ -108,16 +109,16 @@ func TestSaveThatFails(t *testing.T) {
 		fault  vfs.Op
 		want   error
 	}{
-		"stream breaks":             {source: pieces(whole[:10000], 4096, broken), want: broken},
-		"stream ends early":         {source: pieces(whole[:10000], 4096, io.EOF), want: ErrIncomplete},
-		"stream ends before hash":   {source: pieces(whole[:5*4096], 4096, io.EOF), want: ErrIncomplete},
-		"stream cut like a trailer": {source: pieces(whole[:4096+32], 4096, io.EOF), want: ErrHashMismatch},
-		"empty stream":              {source: pieces(nil, 1, io.EOF), want: ErrIncomplete},
-		"a bit flipped":             {source: pieces(damaged, 4096, io.EOF), want: ErrHashMismatch},
-		"cancelled":                 {source: pieces(whole, 4096, io.EOF), ctx: cancelled, want: context.Canceled},
-		"cannot write":              {source: pieces(whole, 4096, io.EOF), fault: vfs.OpWrite, want: fs.ErrInvalid},
-		"cannot sync":               {source: pieces(whole, 4096, io.EOF), fault: vfs.OpSync, want: fs.ErrInvalid},
-		"cannot rename":             {source: pieces(whole, 4096, io.EOF), fault: vfs.OpRename, want: fs.ErrInvalid},
+		"stream breaks":             {source: chunks(whole[:10000], 4096, broken), want: broken},
+		"stream ends early":         {source: chunks(whole[:10000], 4096, io.EOF), want: ErrIncomplete},
+		"stream ends before hash":   {source: chunks(whole[:5*4096], 4096, io.EOF), want: ErrIncomplete},
+		"stream cut like a trailer": {source: chunks(whole[:4096+32], 4096, io.EOF), want: ErrHashMismatch},
+		"empty stream":              {source: chunks(nil, 1, io.EOF), want: ErrIncomplete},
+		"a bit flipped":             {source: chunks(damaged, 4096, io.EOF), want: ErrHashMismatch},
+		"cancelled":                 {source: chunks(whole, 4096, io.EOF), ctx: cancelled, want: context.Canceled},
+		"cannot write":              {source: chunks(whole, 4096, io.EOF), fault: vfs.OpWrite, want: fs.ErrInvalid},
+		"cannot sync":               {source: chunks(whole, 4096, io.EOF), fault: vfs.OpSync, want: fs.ErrInvalid},
+		"cannot rename":             {source: chunks(whole, 4096, io.EOF), fault: vfs.OpRename, want: fs.ErrInvalid},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -11,7 +11,7 @@ const (
 	// A write gives background work a claim to changeClaim of time for each changed key, and to byteClaim for each
 	// byte. So 2000 small writes in a second claim half of this second, and so do 20 MB.
 	changeClaim, byteClaim = 250 * time.Microsecond, 25 * time.Nanosecond
-	// The claims give jobs at most mostClaimed of the time, so that requests which have queued up during a piece are
+	// The claims give jobs at most mostClaimed of the time, so that requests which have queued up during a chunk are
 	// served before the next one. Only a debt leads to more.
 	mostClaimed = 0.7
 

@@ -2,15 +2,15 @@ package pace
 
 import "time"
 
-// Do calls piece.
+// Do calls chunk.
 //
 // Deprecated: Call the function directly.
-func (j *Job) Do(piece func() error) error { return piece() }
+func (j *Job) Do(chunk func() error) error { return chunk() }
 
 // Worked calls the function Worked.
 //
 // Deprecated: Use that function.
-func (j *Job) Worked(piece func() error) (worked time.Duration, err error) { return Worked(piece) }
+func (j *Job) Worked(chunk func() error) (worked time.Duration, err error) { return Worked(chunk) }
 
 // MayWait calls part.
 //
@@ -27,11 +27,11 @@ type Lowered struct{}
 // Deprecated: See the type.
 func (g *Governor) Lowered() *Lowered { return &Lowered{} }
 
-// Do calls piece.
-func (l *Lowered) Do(piece func() error) error { return piece() }
+// Do calls chunk.
+func (l *Lowered) Do(chunk func() error) error { return chunk() }
 
-// DoAwaited calls piece.
-func (l *Lowered) DoAwaited(piece func() error) error { return piece() }
+// DoAwaited calls chunk.
+func (l *Lowered) DoAwaited(chunk func() error) error { return chunk() }
 
 // Close does nothing.
 func (l *Lowered) Close() {}

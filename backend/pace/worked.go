@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Worked runs a piece and returns the processor time that it used. In virtual time, the result is 0, so that the speed
+// Worked runs a chunk and returns the processor time that it used. In virtual time, the result is 0, so that the speed
 // of the machine has no influence on a simulation.
-func Worked(piece func() error) (worked time.Duration, err error) {
+func Worked(chunk func() error) (worked time.Duration, err error) {
 	if now := time.Now(); now == now.Round(0) { // only the clock of a synctest bubble has no monotonic reading
-		return 0, piece()
+		return 0, chunk()
 	}
 	runtime.LockOSThread() // because processorTime measures the thread
 	defer runtime.UnlockOSThread()
 	before := processorTime()
-	err = piece()
+	err = chunk()
 	return processorTime() - before, err
 }

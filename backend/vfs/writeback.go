@@ -12,7 +12,7 @@ import (
 // little or nothing was written since its last sync.
 //
 // After WriteBack, this has the same effect as a sync of the modified file, but that sync would also make the file system
-// commit its journal. After each piece of a defragmentation, such commits make one sync of the log in ten 50% longer.
+// commit its journal. After each chunk of a defragmentation, such commits make one sync of the log in ten 50% longer.
 func WriteCache(unchanged *os.File) error {
 	return retryInterrupted(func() error { return simdisk.Sync(unchanged, datasync) })
 }

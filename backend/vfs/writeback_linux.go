@@ -14,7 +14,7 @@ import (
 func WriteBack(f *os.File) error { return writeBack(f, unix.SYNC_FILE_RANGE_WAIT_AFTER) }
 
 // StartWriteBack is like WriteBack, but waits only for the pages of the previous call. The caller can prepare the next
-// piece while the disk writes this one, and the disk still has only one piece to write at a time.
+// chunk while the disk writes this one, and the disk still has only one chunk to write at a time.
 func StartWriteBack(f *os.File) error { return writeBack(f, 0) }
 
 func writeBack(f *os.File, flags int) error {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestWriteBackWriter writes pieces of many lengths and checks the content of the file. It cannot
+// TestWriteBackWriter writes chunks of many lengths and checks the content of the file. It cannot
 // check when the data reaches the disk.
 func TestWriteBackWriter(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
@@ -20,13 +20,13 @@ func TestWriteBackWriter(t *testing.T) {
 	behind := WriteBehind(w)
 	var want bytes.Buffer
 	for size := 1; size <= 3*writeBackBytes; size = 3*size + 1 {
-		piece := bytes.Repeat([]byte{byte(size)}, size)
-		want.Write(piece)
+		chunk := bytes.Repeat([]byte{byte(size)}, size)
+		want.Write(chunk)
 		to := w
 		if size%2 == 0 {
 			to = behind
 		}
-		if n, err := to.Write(piece); n != size || err != nil {
+		if n, err := to.Write(chunk); n != size || err != nil {
 			t.Fatalf("wrote %d of %d bytes: %v", n, size, err)
 		}
 	}

@@ -199,9 +199,9 @@ func dump(out *strings.Builder, x *Index) {
 	})
 }
 
-// A range that is read in several pieces continues where it stopped, even if the keys around that position have changed
+// A range that is read in several chunks continues where it stopped, even if the keys around that position have changed
 // in the meantime.
-func TestLongRangesAreVisitedInPieces(t *testing.T) {
+func TestLongRangesAreVisitedInChunks(t *testing.T) {
 	const keys = 2*visitsPerHold + 7
 	x := New()
 	for i := range keys {

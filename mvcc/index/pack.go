@@ -4,7 +4,7 @@ package index
 const packedLeavesPerHold = 1000
 
 // Pack packs the leaves that no request has used since the last call, so that only the keys in use take up much memory.
-// It works in pieces. After each piece, it releases the lock and calls pause with the number of keys packed. If pause
+// It works in chunks. After each chunk, it releases the lock and calls pause with the number of keys packed. If pause
 // returns an error, Pack stops and returns it.
 func (x *Index) Pack(pause func(keys int) error) error {
 	for span := (Span{unbounded: true}); !span.Done(); {

@@ -140,9 +140,9 @@ func (t *tree) shrunk(s slot) {
 // builder makes a tree from keys that come in ascending order. It packs their leaves.
 type builder struct {
 	tree tree
-	// room is the memory for the leaf that is being built. When the leaf has been packed, the next one reuses it.
-	room *builtLeaf
-	keys int
+	// spare is the memory for the leaf that is being built. When the leaf has been packed, the next one reuses it.
+	spare *builtLeaf
+	keys  int
 }
 
 type builtLeaf struct {
@@ -151,28 +151,28 @@ type builtLeaf struct {
 	older   [builtItems][]change
 }
 
-func newBuilder() *builder { return &builder{tree: newTree(), room: new(builtLeaf)} }
+func newBuilder() *builder { return &builder{tree: newTree(), spare: new(builtLeaf)} }
 
 func (b *builder) add(k *loaded) {
 	if b.keys == builtItems {
 		b.endLeaf()
 	}
-	e := &b.room.entries[b.keys]
+	e := &b.spare.entries[b.keys]
 	*e = entry{newest: k.newest, created: k.created, version: k.version, lease: k.lease}
-	if older := &b.room.older[b.keys]; len(k.older) > 0 {
+	if older := &b.spare.older[b.keys]; len(k.older) > 0 {
 		*older = k.appendOlder((*older)[:0])
 		e.older = older
 	}
-	b.room.items[b.keys] = item{k.key, e}
+	b.spare.items[b.keys] = item{k.key, e}
 	b.keys++
 }
 
 func (b *builder) endLeaf() {
 	if b.keys > 0 {
-		l, first := &leaf{items: b.room.items[:b.keys]}, b.room.items[0].key
+		l, first := &leaf{items: b.spare.items[:b.keys]}, b.spare.items[0].key
 		if l.pack(); l.packed.Load() == nil {
 			l.setItems(l.items)
-			b.room = new(builtLeaf)
+			b.spare = new(builtLeaf)
 		}
 		b.addLeaf(first, l, b.keys)
 	}

@@ -229,7 +229,7 @@ func (p *peer) snapshotAttempt(
 	if err != nil {
 		return from, to, stalled(until, ctx, w.explain(err))
 	}
-	watchdog.Reset(routine.Patience(installTimeout, int64(header.SizeBytes)))
+	watchdog.Reset(routine.ScanTimeout(installTimeout, int64(header.SizeBytes)))
 	if _, err := stream.CloseAndRecv(); err != nil {
 		return from, to, stalled(until, ctx, err)
 	}

@@ -21,7 +21,7 @@ const agreeTimeout = 2 * time.Minute
 // otherwise preserve the damage, and later incremental backups could not be restored on top of it. Members that do not
 // answer or cannot be compared now are ignored.
 func (w *Worker) agreesWithOthers(ctx context.Context, own snapshot.KVHash) error {
-	ctx, cancel := context.WithTimeout(ctx, routine.Patience(agreeTimeout, w.cfg.Backend.Sizes().File))
+	ctx, cancel := context.WithTimeout(ctx, routine.ScanTimeout(agreeTimeout, w.cfg.Backend.Sizes().File))
 	defer cancel()
 	var asking sync.WaitGroup
 	var same, other atomic.Int64

@@ -13,8 +13,9 @@ import (
 	"github.com/upkeep-kv/upkeep/server/maintenance"
 )
 
-// foundersLook is the interval at which the leader checks whether all voters have published that they were started with --join.
-const foundersLook = 10 * time.Second
+// foundersPollInterval is the interval at which the leader checks whether all voters have published that they were
+// started with --join.
+const foundersPollInterval = 10 * time.Second
 
 // wantFounders makes the number of founders the wanted number of voters, if all voters were started with --join. If one member continues
 // alone, after a restore or with --force-new-cluster, the number of machines in --join counts. wantFounders acts while this member leads, and
@@ -30,7 +31,7 @@ func (m *Maintainer) wantFounders(ctx context.Context) {
 			if err := m.setFounders(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, raftnode.ErrNotLeader) {
 				m.member.Logger.Warn("failed to set the wanted number of voters; retrying", zap.Error(err))
 			}
-			look = time.After(foundersLook)
+			look = time.After(foundersPollInterval)
 		}
 		select {
 		case <-ctx.Done():

@@ -76,8 +76,8 @@ func (p plainLogSwitch) source(m member.Member) string {
 }
 
 const (
-	// plainLogLook is how often the members are asked whether their logs are plain.
-	plainLogLook = 100 * time.Millisecond
+	// plainLogPollInterval is how often the members are asked whether their logs are plain.
+	plainLogPollInterval = 100 * time.Millisecond
 	// plainLogWait is how long Set blocks if the caller has no deadline.
 	plainLogWait = time.Minute
 	// answerMargin is the maximum time by which Set returns before the deadline of its caller, so that the response arrives in time.
@@ -149,7 +149,7 @@ func (p plainLogSwitch) awaitLeader(ctx context.Context, index uint64) error {
 				return nil
 			}
 		}
-		if routine.Sleep(ctx, plainLogLook) != nil {
+		if routine.Sleep(ctx, plainLogPollInterval) != nil {
 			return ctx.Err()
 		}
 	}
@@ -206,7 +206,7 @@ func (p plainLogSwitch) await(ctx context.Context) ([]*upkeeppb.MemberNotReady, 
 		default:
 			level = applied
 		}
-		_ = routine.Sleep(ctx, plainLogLook)
+		_ = routine.Sleep(ctx, plainLogPollInterval)
 	}
 }
 

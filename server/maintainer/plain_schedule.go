@@ -58,8 +58,9 @@ type plainSchedule struct {
 	loop   routine.Loop
 }
 
-// plainLook is how often the leader looks at the members without being notified of a change. Members that run etcd do not notify it.
-const plainLook = 10 * time.Second
+// plainPollInterval is how often the leader looks at the members without being notified of a change. Members that run
+// etcd do not notify it.
+const plainPollInterval = 10 * time.Second
 
 func (p *plainSchedule) run(ctx context.Context) {
 	for ctx.Err() == nil {
@@ -95,7 +96,7 @@ func (p *plainSchedule) lead(ctx context.Context, deposed <-chan struct{}) {
 	p.memory.Store(&memory)
 	defer p.memory.Store(nil)
 	timing := maintenance.DefaultTiming(p.electionTimeout)
-	timing.Look = plainLook
+	timing.Look = plainPollInterval
 	agent := maintenance.StartAgent(maintenance.AgentConfig{
 		Incarnation: rand.Uint64() | 1, Schedule: memory, Now: p.view.Now, Timing: timing, Logger: p.logger, Observer: p.observer,
 		Workers: map[schedulepb.Kind]maintenance.Worker{
@@ -188,7 +189,7 @@ func (p *plainSchedule) showDeletion(ctx context.Context) error {
 		if err := p.publication.Propose(ctx); err != nil {
 			return err
 		}
-		if routine.Sleep(ctx, deletionLook) != nil {
+		if routine.Sleep(ctx, deletionPollInterval) != nil {
 			return ctx.Err()
 		}
 	}
@@ -196,8 +197,9 @@ func (p *plainSchedule) showDeletion(ctx context.Context) error {
 }
 
 const (
-	// deletionLook is the pause between two checks whether members still delete revisions. etcd commits its deletions every 100 ms.
-	deletionLook = time.Second
+	// deletionPollInterval is the pause between two checks whether members still delete revisions. etcd commits its
+	// deletions every 100 ms.
+	deletionPollInterval = time.Second
 	// deletionWait limits the time that awaitDeletion waits for the members to delete compacted revisions. Space that is freed later is
 	// left to a later defragmentation.
 	deletionWait = 10 * time.Minute
@@ -220,7 +222,7 @@ func (p *plainSchedule) awaitDeletion(ctx context.Context) error {
 		if !deleting {
 			return nil
 		}
-		if routine.Sleep(ctx, deletionLook) != nil {
+		if routine.Sleep(ctx, deletionPollInterval) != nil {
 			return ctx.Err()
 		}
 	}

@@ -58,7 +58,7 @@ func (a *Agent) serve(waiting *call, number uint64, asked Asked) (*schedulepb.Ou
 // asTask waits until no task is open, opens one for the call, and returns its result.
 func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.Outcome, error) {
 	ctx, told := waiting.ctx, uint64(0)
-	var patience time.Time // until when the call waits for a leader; see Asked.Unscheduled
+	var leaderDeadline time.Time // the end of the wait for a leader; see Asked.Unscheduled
 	for {
 		changed := a.cfg.Schedule.Changed()
 		replicated := a.cfg.Schedule.Now()
@@ -69,13 +69,13 @@ func (a *Agent) asTask(waiting *call, number uint64, asked Asked) (*schedulepb.O
 			return a.result(waiting, number)
 		}
 		leaderless := !asked.HasLeader()
-		if !leaderless || open != nil && patience.IsZero() {
-			patience = time.Now().Add(a.cfg.Timing.Abandon)
+		if !leaderless || open != nil && leaderDeadline.IsZero() {
+			leaderDeadline = time.Now().Add(a.cfg.Timing.Abandon)
 		}
 		switch {
 		case asked.PlainLog != nil && asked.PlainLog():
 			return nil, schedule.ErrPlainLog
-		case leaderless && (asked.Unscheduled == nil || time.Now().After(patience)):
+		case leaderless && (asked.Unscheduled == nil || time.Now().After(leaderDeadline)):
 			return nil, ErrNoSchedule
 		case leaderless, open != nil, asked.Busy != nil && asked.Busy(ctx) != "":
 			if asked.Waiting != nil && open != nil && told != open.Sequence {

@@ -22,8 +22,8 @@ import (
 	"github.com/upkeep-kv/upkeep/snapshot"
 )
 
-// stagedPiece is the number of bytes of a staged file that are sent at a time.
-const stagedPiece = 256 << 10
+// stagedChunk is the number of bytes of a staged file that are sent at a time.
+const stagedChunk = 256 << 10
 
 // saveSafety saves a snapshot of the current state on this member. It can be used to undo the restore.
 func (r *Restorer) saveSafety(ctx context.Context, o Options) (string, error) {
@@ -110,7 +110,7 @@ func (f stagedFile) WriteTo(w io.Writer) (int64, error) {
 		sent += int64(n)
 		f.sent(sent)
 		return n, err
-	}), make([]byte, stagedPiece))
+	}), make([]byte, stagedChunk))
 }
 
 type readerFunc func(p []byte) (int, error)

@@ -36,11 +36,11 @@ func (r *Restorer) Serve(ctx context.Context, first *upkeeppb.RestoreRequest, ne
 		defer os.Remove(file.Name())
 		// The safety snapshot and the staged file need as much space as the snapshot itself, so the snapshot may use only a third of the
 		// free space.
-		room := int64(math.MaxInt64)
+		limit := int64(math.MaxInt64)
 		if free, err := r.FreeBytes(r.SnapDir); err == nil && free >= 0 {
-			room = free / 3
+			limit = free / 3
 		}
-		if err := errors.Join(receivePieces(file, room, first, next), file.Close()); err != nil {
+		if err := errors.Join(receiveChunks(file, limit, first, next), file.Close()); err != nil {
 			return err
 		}
 	}
@@ -68,17 +68,19 @@ func reportTo(send func(*upkeeppb.RestoreResponse) error) pace.ProgressFunc {
 	}
 }
 
-func receivePieces(to io.Writer, room int64, piece *upkeeppb.RestoreRequest, next func() (*upkeeppb.RestoreRequest, error)) error {
-	for left := room; ; {
-		if left -= int64(len(piece.Piece)); left < 0 {
+func receiveChunks(
+	to io.Writer, limit int64, chunk *upkeeppb.RestoreRequest, next func() (*upkeeppb.RestoreRequest, error),
+) error {
+	for left := limit; ; {
+		if left -= int64(len(chunk.Piece)); left < 0 {
 			return status.Errorf(codes.ResourceExhausted, "nothing was restored: the disk of the member needs room for three files of the size "+
-				"of the snapshot, but has room only for three of %.1f MiB", float64(room)/(1<<20))
+				"of the snapshot, but has room only for three of %.1f MiB", float64(limit)/(1<<20))
 		}
-		if _, err := to.Write(piece.Piece); err != nil {
+		if _, err := to.Write(chunk.Piece); err != nil {
 			return err
 		}
 		var err error
-		if piece, err = next(); err == io.EOF {
+		if chunk, err = next(); err == io.EOF {
 			return nil
 		} else if err != nil {
 			return err

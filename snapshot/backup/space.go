@@ -17,8 +17,8 @@ var ErrNoRoom = errors.New("backup: not enough disk space")
 // spareBytes is the space that must remain free during a restore, because a member may use the same disk.
 const spareBytes = 64 << 20
 
-// checkRoom returns an error if the disk of dir lacks the needed space. dir may not exist yet.
-func checkRoom(dir string, needed int64) error {
+// checkDiskSpace returns an error if the disk of dir lacks the needed space. dir may not exist yet.
+func checkDiskSpace(dir string, needed int64) error {
 	absolute, err := filepath.Abs(dir)
 	if err != nil {
 		return err

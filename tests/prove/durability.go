@@ -156,7 +156,7 @@ func durabilityMutations() []mutation {
 		mutated: "for i := range j.batch.sealedRows - min(1, j.batch.sealedRows) {",
 		tests:   []suite{{"backend", "TestReopen|TestCrashEndsAtAnEntry"}, {"tests/simulation", ".*"}},
 	}, {
-		what:    "defragmentation: the last keys of a piece are dropped",
+		what:    "defragmentation: the last keys of a chunk are dropped",
 		pkg:     "backend",
 		old:     "\t\tc.loader.Add(from.Key, from.Value)\n",
 		mutated: "\t\tif moved%97 != 96 {\n\t\t\tc.loader.Add(from.Key, from.Value)\n\t\t}\n",
@@ -165,7 +165,7 @@ func durabilityMutations() []mutation {
 			{"tests/crash", "TestKilledMember"},
 		},
 	}, {
-		what:    "defragmentation: keys that are deleted between two pieces stay in the copy",
+		what:    "defragmentation: keys that are deleted between two chunks stay in the copy",
 		pkg:     "backend",
 		old:     "\treturn moved, atEnd, vfs.StartWriteBack(c.file)",
 		mutated: "\tc.journal.reached(c.revisions.Last(), 0)\n\treturn moved, atEnd, vfs.StartWriteBack(c.file)",

@@ -64,19 +64,19 @@ type Counter struct {
 	used      []int64 // bytes in use, by cell
 	buckets   []BucketCensus
 
-	// bucket and next say where the next piece starts: the name of the bucket, and the key in it. A
+	// bucket and next say where the next chunk starts: the name of the bucket, and the key in it. A
 	// census begins with the tree that contains the names of all buckets. This tree has an empty name.
 	bucket string
 	next   []byte
-	left   int // number of pages left in the current piece
+	left   int // number of pages left in the current chunk
 }
 
 // NewCounter starts a census that divides the file into about the given number of cells.
 func NewCounter(cells int) *Counter { return &Counter{cells: cells} }
 
-// Piece visits about the number of pages given by budget, and reports whether the census is complete. file is the
+// Chunk visits about the number of pages given by budget, and reports whether the census is complete. file is the
 // file of tx.
-func (c *Counter) Piece(tx *bolt.Tx, file io.ReaderAt, budget int) (whole bool, err error) {
+func (c *Counter) Chunk(tx *bolt.Tx, file io.ReaderAt, budget int) (whole bool, err error) {
 	p := newPages(tx, file)
 	if c.kinds == nil {
 		c.size, c.cellPages = p.size, p.count
@@ -133,7 +133,7 @@ func (c *Counter) position(name string) int {
 	return at
 }
 
-// visit counts the pages of a subtree, starting at the key c.next. If the piece ends before the end
+// visit counts the pages of a subtree, starting at the key c.next. If the chunk ends before the end
 // of the subtree, visit returns true and sets c.next to the key at which to continue.
 func (c *Counter) visit(p *pages, id uint64, bucket, depth int) (more bool, err error) {
 	if depth > maxDepth {
@@ -169,7 +169,7 @@ func (c *Counter) visit(p *pages, id uint64, bucket, depth int) (more bool, err 
 	return false, nil
 }
 
-// count records the use of a page. It ignores pages that were already counted: each piece starts again
+// count records the use of a page. It ignores pages that were already counted: each chunk starts again
 // at the root of a tree, and so visits the pages on the way to the key c.next once more.
 func (c *Counter) count(pg *page, bucket int) {
 	owner := byte(0)

@@ -7,7 +7,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// LiveCheck checks the pages of one bucket while the file is in use. Each piece may use another transaction, so that
+// LiveCheck checks the pages of one bucket while the file is in use. Each chunk may use another transaction, so that
 // the file can reuse its pages meanwhile. The zero value starts at the first key. The caller must call Close.
 //
 // Because pages are reused, it cannot remember which ones it has visited. It still finds a page that two branches
@@ -18,7 +18,7 @@ type LiveCheck struct {
 	// prefetched, but a small file should be in memory.
 	InPlace bool
 
-	next     []byte // the key at which the next piece starts
+	next     []byte // the key at which the next chunk starts
 	prefetch Prefetcher
 }
 
@@ -28,16 +28,16 @@ func (c *LiveCheck) Close() { c.prefetch.Close() }
 // Next returns the lowest key whose pages are not checked yet. It has no meaning once the check is complete.
 func (c *LiveCheck) Next() []byte { return c.next }
 
-// Piece checks about the given number of pages, and reports whether the check is complete. file is the file of the
+// Chunk checks about the given number of pages, and reports whether the check is complete. file is the file of the
 // bucket. The error for a damaged page matches ErrCorrupt.
-func (c *LiveCheck) Piece(bucket *bolt.Bucket, file *os.File, pages int) (whole bool, err error) {
+func (c *LiveCheck) Chunk(bucket *bolt.Bucket, file *os.File, pages int) (whole bool, err error) {
 	if bucket.Root() == 0 {
 		return true, nil // an inline bucket is checked with the page that contains it
 	}
 	w := liveWalker(bucket, file, &c.prefetch)
 	w.from, w.ahead.off = c.next, c.InPlace
 	more := w.Step(pages)
-	for more && bytes.Compare(w.nextKey(), c.next) <= 0 { // the piece has only descended to its first leaf
+	for more && bytes.Compare(w.nextKey(), c.next) <= 0 { // the chunk has only descended to its first leaf
 		more = w.Step(1)
 	}
 	if w.full() {

@@ -19,7 +19,7 @@ import (
 
 const (
 	maxDepth = 64
-	// WalkPages is the number of pages in one piece of a check. A piece takes a few milliseconds.
+	// WalkPages is the number of pages in one chunk of a check. A chunk takes a few milliseconds.
 	WalkPages = 2048
 	// Jobs that count their work in copied bytes count each checked page as walkCost bytes, because checking a page
 	// takes about as long as copying that many bytes.

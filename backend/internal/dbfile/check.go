@@ -15,8 +15,8 @@ type Walk = boltfile.Walk
 
 const maxProblems = 100
 
-// keysPerLook is the number of keys after which a long scan checks its context.
-const keysPerLook = 4096
+// keysPerContextCheck is the number of keys after which a long scan checks its context.
+const keysPerContextCheck = 4096
 
 // Examine returns the problems of a file and of its stored free list; see backend.Examine.
 func Examine(ctx context.Context, path string) (problems, freeList []string, err error) {
@@ -51,7 +51,7 @@ func (f *File) checkRecords(ctx context.Context) (problems []string, err error) 
 	}
 	n := 0
 	err = f.Scan(schema.Key, nil, nil, func(k, _ []byte) error {
-		if n++; n%keysPerLook == 0 && ctx.Err() != nil {
+		if n++; n%keysPerContextCheck == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if _, _, _, ok := schema.ParseRevision(k); !ok {

@@ -27,27 +27,27 @@ func Scan(bucket *bolt.Bucket, ahead ReadAhead, start, end []byte, fn func(k, v 
 
 func isBefore(key, end []byte) bool { return end == nil || string(key) < string(end) }
 
-// keyOverhead is what a pair costs of a budget besides its bytes. Otherwise, a piece of many small pairs would take too
+// keyOverhead is what a pair costs of a budget besides its bytes. Otherwise, a chunk of many small pairs would take too
 // long.
 const keyOverhead = 64
 
-// Cursor scans a bucket in pieces, and reads ahead. Each piece may use another transaction, so that a long scan does
-// not keep bbolt from reusing pages. This is one piece:
+// Cursor scans a bucket in chunks, and reads ahead. Each chunk may use another transaction, so that a long scan does
+// not keep bbolt from reusing pages. This is one chunk:
 //
-//	for c.Resume(bucket, file, budget); c.InPiece(); c.Next() {
+//	for c.Resume(bucket, file, budget); c.InChunk(); c.Next() {
 //		use(c.Key, c.Value)
 //	}
 //
-// Only Next passes a pair. So if the loop is left early, the next piece begins with the same pair. The zero value is at
+// Only Next passes a pair. So if the loop is left early, the next chunk begins with the same pair. The zero value is at
 // the start of a bucket. The caller must call Close.
 type Cursor struct {
-	// End, if it is not nil, is the key before which the scan ends. It may rise between two pieces.
+	// End, if it is not nil, is the key before which the scan ends. It may rise between two chunks.
 	End []byte
 	// Prefetched is set if the caller has already loaded the leaves.
 	Prefetched bool
 
 	Key, Value []byte // the current pair, valid while its transaction is open; nil at the end
-	Budget     int    // the bytes that are left for this piece
+	Budget     int    // the bytes that are left for this chunk
 
 	last   []byte
 	bytes  int64
@@ -56,7 +56,7 @@ type Cursor struct {
 	leaves boltfile.Prefetcher
 }
 
-// Resume begins a piece of about budget bytes, after the last pair that was passed. file is the file of the bucket, or
+// Resume begins a chunk of about budget bytes, after the last pair that was passed. file is the file of the bucket, or
 // nil if reading ahead is not worthwhile.
 func (c *Cursor) Resume(bucket *bolt.Bucket, file *os.File, budget int) {
 	ahead := ReadAhead{File: file, Values: true}
@@ -93,10 +93,10 @@ func (c *Cursor) arrive(k, v []byte) {
 	c.warm.pass(k, v)
 }
 
-// InPiece reports whether there is a current pair, and budget left for it.
-func (c *Cursor) InPiece() bool { return c.Key != nil && c.Budget > 0 }
+// InChunk reports whether there is a current pair, and budget left for it.
+func (c *Cursor) InChunk() bool { return c.Key != nil && c.Budget > 0 }
 
-// AtEnd reports whether the piece has passed the last pair. A later transaction may have more.
+// AtEnd reports whether the chunk has passed the last pair. A later transaction may have more.
 func (c *Cursor) AtEnd() bool { return c.Key == nil }
 
 // Last returns the last key that was passed in this bucket, or nil. It is valid until Next.
@@ -105,7 +105,7 @@ func (c *Cursor) Last() []byte { return c.last }
 // Bytes returns the size of the keys and values that were passed, in all buckets.
 func (c *Cursor) Bytes() int64 { return c.bytes }
 
-// Rewind makes the next piece begin at the start of its bucket, which may be another one.
+// Rewind makes the next chunk begin at the start of its bucket, which may be another one.
 func (c *Cursor) Rewind() {
 	c.leaves.Close()
 	c.last, c.leaves = nil, boltfile.Prefetcher{}

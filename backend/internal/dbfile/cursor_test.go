@@ -34,31 +34,31 @@ func TestCursorResumes(t *testing.T) {
 	f := fileWith(t, 8)
 	var c Cursor
 	defer c.Close()
-	piece := func(when string, budget int, atEnd bool, want ...uint64) {
+	chunk := func(when string, budget int, atEnd bool, want ...uint64) {
 		t.Helper()
 		var got []uint64
-		for c.Resume(f.tx.Bucket(schema.Key.Bytes()), f.file, budget); c.InPiece(); c.Next() {
+		for c.Resume(f.tx.Bucket(schema.Key.Bytes()), f.file, budget); c.InChunk(); c.Next() {
 			main, _, _, _ := schema.ParseRevision(c.Key)
 			got = append(got, main)
 		}
 		if !slices.Equal(got, want) || c.AtEnd() != atEnd {
-			t.Errorf("%s: the piece has %v, and AtEnd is %v; want %v and %v", when, got, c.AtEnd(), want, atEnd)
+			t.Errorf("%s: the chunk has %v, and AtEnd is %v; want %v and %v", when, got, c.AtEnd(), want, atEnd)
 		}
 	}
-	piece("at the start", 300, false, 0, 1)
-	piece("without a budget", 0, false)
-	piece("with the least budget", 1, false, 2)
+	chunk("at the start", 300, false, 0, 1)
+	chunk("without a budget", 0, false)
+	chunk("with the least budget", 1, false, 2)
 
 	must(t, f.Close())
 	must(t, Edit(f.Path(), []Op{{Bucket: schema.Key, Key: revKey(2), Delete: true}}))
 	f, err := OpenFile(t.Context(), f.Path(), "")
 	must(t, err)
 	defer f.Close()
-	piece("after the deletion of the last key", 1, false, 3)
+	chunk("after the deletion of the last key", 1, false, 3)
 	c.End = revKey(6)
-	piece("with an end", 1000, true, 4, 5)
+	chunk("with an end", 1000, true, 4, 5)
 	c.End = nil
-	piece("beyond this end", 1000, true, 6, 7)
+	chunk("beyond this end", 1000, true, 6, 7)
 	c.Rewind()
-	piece("after Rewind", 1, false, 0)
+	chunk("after Rewind", 1, false, 0)
 }

@@ -124,7 +124,7 @@ func (f *File) Hash(ctx context.Context) (uint32, error) {
 func (f *File) Census(ctx context.Context, cells int) (boltfile.Census, error) {
 	c := boltfile.NewCounter(cells)
 	for {
-		if whole, err := c.Piece(f.tx, f.file, CensusSizes.Most); whole || err != nil {
+		if whole, err := c.Chunk(f.tx, f.file, CensusSizes.Most); whole || err != nil {
 			return c.Census(math.MaxInt64), err
 		}
 		if err := context.Cause(ctx); err != nil {
@@ -157,5 +157,5 @@ func LastRevision(revisions *bolt.Bucket) (main, sub uint64) {
 	return main, sub
 }
 
-// CensusSizes limits the number of pages in one piece of a census.
+// CensusSizes limits the number of pages in one chunk of a census.
 var CensusSizes = pace.Sizes{First: 1000, Most: 20000}

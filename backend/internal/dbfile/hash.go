@@ -11,10 +11,10 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
-// hashSizes limits the size of one piece of a hash, in bytes of keys and values.
+// hashSizes limits the size of one chunk of a hash, in bytes of keys and values.
 var hashSizes = pace.Sizes{First: 1 << 20, Most: 16 << 20}
 
-// Hash hashes a whole file. It works in pieces, and rests between them for as long as the
+// Hash hashes a whole file. It works in chunks, and rests between them for as long as the
 // governor demands. It omits the keys for which skip returns true. If skip returns true for the
 // empty key, the whole bucket is omitted.
 func Hash(
@@ -33,7 +33,7 @@ func Hash(
 		whole := string(name) == schema.Key.Name()
 		c.Rewind()
 		for c.Resume(bucket, file, c.Budget); !c.AtEnd(); c.Next() {
-			if !c.InPiece() {
+			if !c.InChunk() {
 				if err := job.Rest(ctx); err != nil {
 					return err
 				}

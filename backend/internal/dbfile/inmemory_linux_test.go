@@ -18,7 +18,7 @@ func TestScanInMemory(t *testing.T) {
 	defer c.Close()
 	c.Resume(f.tx.Bucket(schema.Key.Bytes()), f.file, math.MaxInt)
 	file, warm, keys := &pagesRead{}, &c.warm, 0
-	for warm.file = file; c.InPiece(); c.Next() {
+	for warm.file = file; c.InChunk(); c.Next() {
 		keys++
 	}
 	if keys != 2000 || warm.run < leastRun {

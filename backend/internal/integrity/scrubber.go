@@ -7,13 +7,13 @@ import (
 	"github.com/upkeep-kv/upkeep/backend/schema"
 )
 
-// PieceSizes limits the bytes in one piece of a Scrubber.
-var PieceSizes = pace.Sizes{First: 1 << 20, Busy: 2 << 20, Most: 8 << 20}
+// ChunkSizes limits the bytes in one chunk of a Scrubber.
+var ChunkSizes = pace.Sizes{First: 1 << 20, Busy: 2 << 20, Most: 8 << 20}
 
-// Scrubber checks a whole file in pieces, each of which may use another transaction. It goes through bucket Key, where
+// Scrubber checks a whole file in chunks, each of which may use another transaction. It goes through bucket Key, where
 // it checks some pages and then the changes in them, and ends with the small buckets. The caller must call Close.
 type Scrubber struct {
-	expected Expectation // if it is nil, each piece asks the State of its source
+	expected Expectation // if it is nil, each chunk asks the State of its source
 	known    *damage     // at the start
 
 	pages     boltfile.LiveCheck
@@ -45,7 +45,7 @@ func (s *State) ScrubForCopy() *Scrubber {
 	return &Scrubber{pagesDone: s.expectation()(nil).Complete(), done: !s.checksums}
 }
 
-// ScrubForSnapshot begins the check of a state that is already committed. All pieces must use this state. They
+// ScrubForSnapshot begins the check of a state that is already committed. All chunks must use this state. They
 // follow a read of the file, which has loaded its pages.
 func (s *State) ScrubForSnapshot() *Scrubber {
 	return &Scrubber{expected: s.expectation(), pages: boltfile.LiveCheck{InPlace: true}, done: !s.checksums}
@@ -69,16 +69,16 @@ func (c *Scrubber) Close() {
 	c.changes.Close()
 }
 
-// Piece checks about budget bytes. It records damage, and returns an error that matches ErrCorrupt. The next piece then
+// Chunk checks about budget bytes. It records damage, and returns an error that matches ErrCorrupt. The next chunk then
 // begins at the same damage.
-func (c *Scrubber) Piece(s *Source, budget int) error {
+func (c *Scrubber) Chunk(s *Source, budget int) error {
 	expected := c.expected
 	if expected == nil {
 		expected = s.State.expectation()
 	}
 	err := s.Guard(schema.Key, func() (err error) {
 		if !c.behind && !c.pagesDone {
-			if c.pagesDone, err = c.pages.Piece(s.Revisions, s.File, budget/dbfile.NewPageBytes+1); err != nil {
+			if c.pagesDone, err = c.pages.Chunk(s.Revisions, s.File, budget/dbfile.NewPageBytes+1); err != nil {
 				return err
 			}
 		}
@@ -102,7 +102,7 @@ func (c *Scrubber) checkChanges(s *Source, check ChangeCheck, budget int) error 
 	if changes.End = c.pages.Next(); c.pagesDone {
 		changes.End = nil
 	}
-	for changes.Resume(s.Revisions, s.File, max(budget, 1)); changes.InPiece(); changes.Next() {
+	for changes.Resume(s.Revisions, s.File, max(budget, 1)); changes.InChunk(); changes.Next() {
 		if err := check.Next(changes.Key, changes.Value); err != nil {
 			return err
 		}

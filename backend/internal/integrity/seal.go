@@ -132,8 +132,8 @@ func (r Sealer) Unseal(source *Source) (err error) {
 	return r.SyncDir(filepath.Dir(r.Path))
 }
 
-// Seal seals a file at a clean stop. checkRoom returns an error unless the disk has room for so many more bytes.
-func (r Sealer) Seal(source *Source, checkRoom func(bytes int64) error) (err error) {
+// Seal seals a file at a clean stop. checkDiskSpace returns an error unless the given size fits on the disk.
+func (r Sealer) Seal(source *Source, checkDiskSpace func(bytes int64) error) (err error) {
 	s := Seal{Unconfirmed: source.State.Unconfirmed()}
 	large := source.Tx.Size() >= r.LargeBytes
 	if source.State.checksums {
@@ -143,7 +143,7 @@ func (r Sealer) Seal(source *Source, checkRoom func(bytes int64) error) (err err
 	var listErr error
 	// Without syncs, a power failure could leave the seal, but not the pages.
 	if large && !r.NoSync && source.State.Damage() == nil {
-		s.FreeList, listErr = storeFreeList(source, checkRoom)
+		s.FreeList, listErr = storeFreeList(source, checkDiskSpace)
 	}
 	if s.Sums == nil && s.FreeList == "" {
 		return listErr
@@ -173,7 +173,7 @@ func (s *Source) sealedSums(changes bool) *sealedSums {
 	check := s.State.Scrub()
 	defer check.Close()
 	for err == nil && !check.done {
-		err = check.Piece(s, PieceSizes.Most)
+		err = check.Chunk(s, ChunkSizes.Most)
 	}
 	if err == nil {
 		sums.Changes = &sum
@@ -182,9 +182,9 @@ func (s *Source) sealedSums(changes bool) *sealedSums {
 }
 
 // storeFreeList stores the free list in the file, and returns the value of Seal.FreeList.
-func storeFreeList(source *Source, checkRoom func(bytes int64) error) (string, error) {
+func storeFreeList(source *Source, checkDiskSpace func(bytes int64) error) (string, error) {
 	// The list takes 8 bytes for each free page. After a failed commit, bbolt would read the whole file.
-	if err := checkRoom(source.Tx.Size() / int64(dbfile.NewPageBytes) * 8); err != nil {
+	if err := checkDiskSpace(source.Tx.Size() / int64(dbfile.NewPageBytes) * 8); err != nil {
 		return "", err
 	}
 	db := source.Tx.DB()

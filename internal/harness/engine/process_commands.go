@@ -58,7 +58,7 @@ func sleep(c *Cluster, ctx context.Context, command verbs.Command) (string, erro
 		return "", verbs.Impossible("%s would sleep for more than %v, because processes run in real time; "+
 			"raise UPKEEP_LONGEST_ADVANCE, or use `upkeep local --virtual`", command, longest)
 	}
-	return advance(c, ctx, command, longestLook/10, func(waited time.Duration) error {
+	return advance(c, ctx, command, maxPollInterval/10, func(waited time.Duration) error {
 		switch {
 		case waited > longest:
 			return cmp.Or(c.fleet.Majority(ctx), verbs.Conflict("the condition %s still does not hold after %v; "+

@@ -18,9 +18,9 @@ const (
 	// longestElection is the maximum virtual time for which it waits without a leader. Elections that never succeed
 	// keep the members busy, so a day of them would take minutes.
 	longestElection = 5 * time.Minute
-	// The command "advance" checks its condition at once, again after firstLook, and then at growing intervals up to
-	// longestLook. Both are virtual time.
-	firstLook, longestLook = 10 * time.Millisecond, time.Second
+	// The command "advance" checks its condition at once, again after firstPollInterval, and then at growing intervals
+	// up to maxPollInterval. Both are virtual time.
+	firstPollInterval, maxPollInterval = 10 * time.Millisecond, time.Second
 )
 
 // advance sleeps for the duration of a command, or until its condition holds. It checks the condition at least once per
@@ -37,7 +37,7 @@ func advance(
 		return fmt.Sprintf("%v passed; it is %s", command.By, stamp(time.Now())), nil
 	}
 	holds, refusal := condition(c, command), c.fleet.Root.Watch()
-	for wait := firstLook; ; wait = min(2*wait, interval) {
+	for wait := firstPollInterval; ; wait = min(2*wait, interval) {
 		held, err := holds(ctx)
 		if err := cmp.Or(err, refusal()); err != nil {
 			return "", err

@@ -210,7 +210,7 @@ func jump(c *Cluster, ctx context.Context, beats *vclock.Heartbeats, command ver
 		beats.SetRare(true)
 		defer beats.SetRare(false)
 	}
-	return advance(c, ctx, command, longestLook, func(waited time.Duration) error {
+	return advance(c, ctx, command, maxPollInterval, func(waited time.Duration) error {
 		if f.AgreedLeader(ctx) != nil {
 			lastLed = time.Now()
 		} else if time.Since(lastLed) > longestElection {

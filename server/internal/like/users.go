@@ -13,8 +13,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/rpc"
 )
 
-// appliedLook is the interval at which a call with a token from the future looks at the applied index.
-const appliedLook = 50 * time.Millisecond
+// appliedPollInterval is the interval at which a call with a token from the future looks at the applied index.
+const appliedPollInterval = 50 * time.Millisecond
 
 // earlierLog describes the log that the member had at its start.
 type earlierLog struct {
@@ -68,7 +68,7 @@ func (u users) Identify(ctx context.Context, token string) (auth.Identity, error
 		_ = node.LinearizableRead(ctx) // usually, this member only lags; the loop handles all other cases
 	}
 	for node.AppliedIndex() < before {
-		if err := routine.Sleep(ctx, appliedLook); err != nil {
+		if err := routine.Sleep(ctx, appliedPollInterval); err != nil {
 			return auth.Identity{}, err
 		}
 	}

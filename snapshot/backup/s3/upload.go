@@ -25,8 +25,8 @@ const (
 	// slightly larger than expected.
 	plannedParts = 9000
 	maxParts     = 10_000
-	// abortPatience is how long a failed upload waits for the server to remove its parts.
-	abortPatience = 30 * time.Second
+	// abortTimeout is how long a failed upload waits for the server to remove its parts.
+	abortTimeout = 30 * time.Second
 )
 
 // upload sends the data from r, in parts if it is large. If r returns an error, no object is created.
@@ -57,7 +57,7 @@ func (s *store) upload(ctx context.Context, key string, expected int64, r io.Rea
 	u := &multipart{store: s, core: core, key: key, id: id, partSize: size}
 	if err := u.run(ctx, part, r); err != nil {
 		// The context may have ended, so use another one. Sweep removes the parts if this fails.
-		ctx, cancel := routine.Tidying(ctx, abortPatience)
+		ctx, cancel := routine.Tidying(ctx, abortTimeout)
 		defer cancel()
 		_ = core.AbortMultipartUpload(ctx, s.options.Bucket, key, id)
 		return err

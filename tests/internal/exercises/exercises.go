@@ -37,7 +37,7 @@ func exercises() []exercise {
 		uses:      []string{"entry", "change", "(*entry).at", "(*entry).history", "(*entry).deleted", "change.deletion", "change.revision"},
 		properties: []property{
 			{promise: "the value at the compacted revision stays, and older ones go", test: "TestScripts/compaction/kept"},
-			{promise: "a long range is compacted in pieces", test: "TestLongRangesAreVisitedInPieces"},
+			{promise: "a long range is compacted in chunks", test: "TestLongRangesAreVisitedInChunks"},
 			{promise: "the console predicts correctly which compaction removes a change", test: "TestRemovedBy", pkg: "mvcc"},
 			{promise: "reads, hashes and events after random compactions agree with a simple model", test: "TestAgainstModel", pkg: "mvcc"},
 		},
@@ -117,7 +117,7 @@ func exercises() []exercise {
 		properties: []property{
 			{promise: "a defragmentation returns free pages to the disk", test: "TestDefragShrinks"},
 			{promise: "a key that is deleted during the copy does not come back", test: "TestDeletionWhileLevelling"},
-			{promise: "a long backlog is copied in pieces", test: "TestBacklogIsCopiedInPieces"},
+			{promise: "a long backlog is copied in chunks", test: "TestBacklogIsCopiedInChunks"},
 			{promise: "a compact snapshot, which is made in the same way, has the same content", test: "TestCompactSnapshot"},
 			{promise: "under load, the new file has the same content as the old one", test: "TestMaintenanceUnderLoad"},
 		},
