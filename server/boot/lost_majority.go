@@ -13,6 +13,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	"github.com/upkeep-kv/upkeep/internal/smallfile"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/joining"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 	"github.com/upkeep-kv/upkeep/server/member"
@@ -154,7 +155,7 @@ func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Dura
 			continue
 		}
 		theirs := r.count(replies, membersIn(a))
-		if a.Refusal == member.ErrIDRemoved.Error() || theirs.voters > 0 && !theirs.isLost() {
+		if contract.RefusalOf(a.JoiningAnswer) == contract.Removed || theirs.voters > 0 && !theirs.isLost() {
 			f.HalfEmpty = false // this member has missed a change of the voters
 		}
 		switch {

@@ -21,6 +21,7 @@ import (
 	"github.com/upkeep-kv/upkeep/quota/writers"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
 	"github.com/upkeep-kv/upkeep/server/inspect"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/member"
 	"github.com/upkeep-kv/upkeep/server/metrics"
 	"github.com/upkeep-kv/upkeep/server/proposal"
@@ -204,7 +205,7 @@ func (l limiter) askMember(ctx context.Context, m member.Member, r *schedulepb.F
 	}
 	f, err := peerpb.NewPeerClient(conn).Figures(ctx, r)
 	if err != nil {
-		return &schedulepb.Figures{Unhealthy: "does not answer"}
+		return &schedulepb.Figures{Unhealthy: contract.NoAnswer}
 	}
 	f.Unhealthy = "" // Unhealthy describes the fitness for maintenance, which does not matter here
 	return f

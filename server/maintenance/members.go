@@ -108,10 +108,14 @@ type memberSteps struct {
 }
 
 // Answers reports whether a member answers calls. If it does, it may still lag.
-func Answers(f *schedulepb.Figures) bool { return f.Unhealthy != NoAnswer && !f.NotStarted }
+func Answers(f *schedulepb.Figures) bool {
+	return contract.HealthOf(f) != contract.Unreachable && !f.NotStarted
+}
 
 // TakesPart reports whether a member answers, and its log does not hang. Only such voters count towards a majority.
-func TakesPart(f *schedulepb.Figures) bool { return Answers(f) && f.Unhealthy != contract.LogStalled }
+func TakesPart(f *schedulepb.Figures) bool {
+	return Answers(f) && contract.HealthOf(f) != contract.WALStalled
+}
 
 // caresFor reports whether the policy allows the cluster to promote and remove a member. Other members belong to the operators who added
 // them.
@@ -274,7 +278,7 @@ func (m *memberSteps) countText() string {
 // noStandby returns the reason why there is no standby, and what an operator can do about it.
 func (m *memberSteps) noStandby() string {
 	for _, f := range byName(m.in.Members) {
-		if f.IsLearner && m.caresFor(f) && f.Unhealthy != NoAnswer {
+		if f.IsLearner && m.caresFor(f) && contract.HealthOf(f) != contract.Unreachable {
 			return fmt.Sprintf("the learner %s is not ready", NameOf(f))
 		}
 	}

@@ -1,7 +1,6 @@
 package selfcheck
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,11 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/upkeep-kv/upkeep/raftnode/etcdpeer"
 	"github.com/upkeep-kv/upkeep/raftnode/identity"
-	"github.com/upkeep-kv/upkeep/raftnode/transport"
 	"github.com/upkeep-kv/upkeep/server/boot"
-	"github.com/upkeep-kv/upkeep/server/member"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 )
 
 // refusals contains the peers that reject this member's streams, with their reasons.
@@ -43,14 +40,12 @@ func (r *refusals) peers(matches func(reason error) bool) []uint64 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.mu.reasons)), func(id uint64) bool { return !matches(r.mu.reasons[id]) })
 }
 
-func saysRemoved(reason error) bool {
-	return errors.Is(reason, etcdpeer.ErrRemoved) || strings.Contains(reason.Error(), member.ErrIDRemoved.Error())
+func saysRemoved(reason error) bool { return contract.RefusalOfStream(reason) == contract.Removed }
+func saysOtherLineage(reason error) bool {
+	return contract.RefusalOfStream(reason) == contract.OtherLineage
 }
-
-func saysOtherLineage(reason error) bool { return errors.Is(reason, transport.ErrOtherLineage) }
-
 func saysOtherCluster(reason error) bool {
-	return strings.Contains(reason.Error(), "cluster ID mismatch")
+	return contract.RefusalOfStream(reason) == contract.OtherCluster
 }
 
 // Refused is called when a peer rejects this member's stream. If the peer says that this member was removed, an inquiry begins; see
@@ -62,7 +57,7 @@ func saysOtherCluster(reason error) bool {
 // With --join, machines may exchange their addresses, also with those of another cluster. So it means nothing if another member answers at
 // the address of the peer. No refusal stops a new member that replays the log: it knows former members, whose addresses may be in use again.
 func (c *Checker) Refused(peer uint64, err error) {
-	if c.Joins && errors.Is(err, transport.ErrMemberMismatch) {
+	if c.Joins && contract.RefusalOfStream(err) == contract.OtherMember {
 		return
 	}
 	c.refusals.note(peer, err)

@@ -1,6 +1,7 @@
-// Package contract contains what clients and operators rely on, as far as the wings below package rpc need it: the
+// Package contract contains what clients and operators rely on, as far as the layers below package rpc need it: the
 // table that maps errors to gRPC statuses, which also applies to calls between members, the log lines about slow and
-// failed requests, and the interface that package maintainer returns.
+// failed requests, and the interface that package maintainer returns. It also turns the texts that members send to
+// each other into values; see [Health] and [Refusal].
 package contract
 
 import (

@@ -1,12 +1,5 @@
 package contract
 
-// These values of Figures.Unhealthy mean that a member does not help to commit entries. Members of different releases
-// compare them, so they must not change.
-const (
-	NoAnswer   = "does not answer"
-	LogStalled = "cannot write to its log"
-)
-
 // These details in the outcome of a defragmentation show later whether the content has changed. Earlier releases do not
 // record them.
 const (

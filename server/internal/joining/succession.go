@@ -9,13 +9,13 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/routine"
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
-	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/internal/lineage"
 )
 
 // Succeeds reports whether an answer comes from a cluster that was forced out of the given cluster and lineage.
 func Succeeds(a *peerpb.JoiningAnswer, cluster, of uint64) bool {
-	leftBehind := a.Left && a.Refusal == transport.ErrOtherLineage.Error()
+	leftBehind := a.Left && contract.RefusalOf(a) == contract.OtherLineage
 	return a.From.ClusterId == cluster && !IsFrom(a, cluster, of) &&
 		(leftBehind || slices.Contains(a.From.Ancestors, of))
 }

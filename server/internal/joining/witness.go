@@ -7,7 +7,7 @@ import (
 
 	pb "github.com/upkeep-kv/upkeep/proto/etcdserverpb"
 	"github.com/upkeep-kv/upkeep/proto/peerpb"
-	"github.com/upkeep-kv/upkeep/raftnode/transport"
+	"github.com/upkeep-kv/upkeep/server/internal/contract"
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
@@ -35,7 +35,7 @@ func SpeaksFor(a *peerpb.JoiningAnswer, cluster, lineage uint64) bool {
 // LeavesBehind reports whether an answer comes from a running cluster that was forced, and has left the asking member behind. list is the --join
 // of this member. If the lists differ, one of the two runs on a copy at another place.
 func LeavesBehind(a *peerpb.JoiningAnswer, list []string) bool {
-	return a.Left && a.Refusal == transport.ErrOtherLineage.Error() && a.From.HasLeader && slices.Equal(a.From.List, list)
+	return a.Left && contract.RefusalOf(a) == contract.OtherLineage && a.From.HasLeader && slices.Equal(a.From.List, list)
 }
 
 // KnowsMore reports whether an answer lists a voter that is not a voter in members. The asking member may then have missed a change of the voters.
@@ -64,7 +64,7 @@ func (m *Member) Inquire(ctx context.Context) (witnesses []Witness) {
 		case !m.isFellow(a):
 			witnesses = append(witnesses, Witness{URL: u})
 		default:
-			removed := a.Refusal == member.ErrIDRemoved.Error()
+			removed := contract.RefusalOf(a) == contract.Removed
 			witnesses = append(witnesses, Witness{
 				URL: u, ID: a.From.MemberId, SaysRemoved: removed, SaysLeft: a.Left, SaysReplaced: removed && a.From.Thorough && !a.Left,
 				HasMajority: a.From.Thorough && SpeaksFor(a, m.ClusterID, m.Lineage()), KnowsMore: KnowsMore(a, m.Cluster.Members()),

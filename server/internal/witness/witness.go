@@ -40,7 +40,7 @@ func Choose(all []*schedulepb.Figures, doubted ...uint64) Panel {
 			p.Excused = append(p.Excused, f.Member)
 		case slices.Contains(doubted, f.Member):
 			defendants = append(defendants, f)
-		case f.Unhealthy == contract.NoAnswer || f.Unhealthy == contract.LogStalled:
+		case contract.HealthOf(f).IsDown():
 			away = append(away, f.Member)
 		default:
 			sources = append(sources, f)
