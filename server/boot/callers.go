@@ -28,21 +28,21 @@ const (
 	mostCallers  = 16
 )
 
-// untilCalled returns the time within which the members that know this machine call it: if it does not answer, they try again after at most half an
-// election timeout. On the same machine, they notice at once that nobody listens.
-func (n *newcomer) untilCalled(list []string) time.Duration {
+// callDelay returns the time within which the members that know this machine call it: if it does not answer, they try
+// again after at most half an election timeout. On the same machine, they notice at once that nobody listens.
+func (n *newcomer) callDelay(list []string) time.Duration {
 	if n.cfg.JoinIsComplete {
 		return 0
 	}
 	if config.AreLocal(list) {
 		return n.cfg.ElectionTimeout * 6 / 10
 	}
-	return n.network.untilCalledFromAfar()
+	return n.network.remoteCallDelay()
 }
 
-// untilCalledFromAfar is untilCalled for members on other machines. If this one has a new address, they must complete a
+// remoteCallDelay is callDelay for members on other machines. If this one has a new address, they must complete a
 // look-up that still finds the old one, and then another one.
-func (n network) untilCalledFromAfar() time.Duration {
+func (n network) remoteCallDelay() time.Duration {
 	return n.cfg.ElectionTimeout + callTimeout + 2*n.names.Delay()
 }
 

@@ -20,17 +20,18 @@ func (c census) isLost() bool { return c.lost > 0 && 2*c.lost >= c.voters }
 // needsThis reports whether every majority contains this member.
 func (c census) needsThis() bool { return c.present > c.others && c.voters <= 2 }
 
-func (r *resting) count(replies []reply, members []member.Member) (c census) {
+func (r *preflight) count(replies []reply, members []member.Member) (c census) {
 	for _, m := range members {
 		if m.IsLearner {
 			continue
 		}
 		c.voters++
 		isPresent := func(a reply) bool {
-			return r.isFellow(a) && a.From.MemberId == m.ID && !r.hasShortLog(a)
+			return r.isSameCluster(a) && a.From.MemberId == m.ID && !r.hasShortLog(a)
 		}
 		isLost := func(a reply) bool {
-			return slices.Contains(m.PeerURLs, a.url) && a.From.MemberId == 0 && (a.From.ClusterId == 0 || r.isFellow(a))
+			return slices.Contains(m.PeerURLs, a.url) && a.From.MemberId == 0 &&
+				(a.From.ClusterId == 0 || r.isSameCluster(a))
 		}
 		switch {
 		case m.ID == r.id:
@@ -47,7 +48,7 @@ func (r *resting) count(replies []reply, members []member.Member) (c census) {
 
 // hasShortLog reports whether an answer comes from a member that has lost log entries without knowing it, for example
 // because it was started with an empty directory and its old flags. It would stop as soon as this member runs.
-func (r *resting) hasShortLog(a reply) bool {
+func (r *preflight) hasShortLog(a reply) bool {
 	reaches := raftnode.Position{Term: a.From.LogTerm, Index: a.From.LogIndex}
 	return reaches.Term != 0 && slices.ContainsFunc(r.members, func(m member.Member) bool {
 		return m.ID == a.From.MemberId && reaches.Compare(raftnode.Position{Term: m.LogTerm, Index: m.LogIndex}) < 0

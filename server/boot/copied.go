@@ -25,7 +25,7 @@ func CheckPlace(ctx context.Context, o Options, listen Listen) error {
 	if err != nil || unreadable != nil || len(record.Join) == 0 || overlap(record.Join, list) {
 		return nil // the start reports the errors
 	}
-	return whileResting(o, listen, false, func(r *resting) error {
+	return runPreflight(o, listen, false, func(r *preflight) error {
 		for {
 			list, _ := r.cfg.Machines() // if it is a file, it may have been corrected
 			replies, ofCopies := r.askAround(ctx), lineage.Copied(r.clusterID, list)
@@ -49,10 +49,10 @@ func CheckPlace(ctx context.Context, o Options, listen Listen) error {
 }
 
 // findOriginal returns the address of a member that runs where it was before, if the running cluster has nothing to do with the list.
-func (r *resting) findOriginal(replies []reply, list []string) (url string) {
+func (r *preflight) findOriginal(replies []reply, list []string) (url string) {
 	for _, a := range replies {
 		switch {
-		case !r.isFellow(a) || !a.From.HasLeader:
+		case !r.isSameCluster(a) || !a.From.HasLeader:
 		case a.inList || overlap(a.From.List, list):
 			return ""
 		case a.From.MemberId == a.expected.ID:
@@ -72,8 +72,8 @@ func (b *Boot) locateCopy(listed []string, isAlone bool) ([]string, error) {
 	}
 	scheme := b.Config.PeerScheme() + "://"
 	list, _ := b.Config.Machines() // none if the list cannot be read
-	mayAsk := func(machine string) bool { return !slices.Contains(record.Shunned, scheme+machine) }
-	if len(list) == 0 || slices.ContainsFunc(list, mayAsk) || !isAlone && !overlap(listed, record.Shunned) {
+	mayAsk := func(machine string) bool { return !slices.Contains(record.NeverCall, scheme+machine) }
+	if len(list) == 0 || slices.ContainsFunc(list, mayAsk) || !isAlone && !overlap(listed, record.NeverCall) {
 		return listed, nil
 	}
 	if fixed := b.Config.PeerURLs(); len(fixed) > 0 {

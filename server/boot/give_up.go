@@ -29,13 +29,13 @@ func IsLogLost(err error) bool {
 // If the log is missing or damaged, it returns cause in two cases: no other machine is known, or --wal-dir has changed, so that the log may only be
 // somewhere else.
 func AwaitMajority(ctx context.Context, o Options, listen Listen, cause error) error {
-	return whileResting(o, listen, true, func(r *resting) error { return r.awaitMajority(ctx, cause) })
+	return runPreflight(o, listen, true, func(r *preflight) error { return r.awaitMajority(ctx, cause) })
 }
 
 // AwaitReadmission is AwaitMajority for a member with --rebuild-from-peers. It returns the note with which Rebuild
 // gives the member a new ID and a new log. It also returns cause if the remaining files do not identify the member.
 func AwaitReadmission(ctx context.Context, o Options, listen Listen, cause error) (note Note, err error) {
-	err = whileResting(o, listen, true, func(r *resting) error {
+	err = runPreflight(o, listen, true, func(r *preflight) error {
 		isOwn := func(m member.Member) bool { return identity.Match(m.PeerURLs, r.cfg.PeerURLs()) }
 		i := slices.IndexFunc(r.members, isOwn)
 		if i < 0 || r.clusterID == 0 || r.id != 0 && r.id != r.members[i].ID || len(r.members) == 1 {
@@ -47,7 +47,7 @@ func AwaitReadmission(ctx context.Context, o Options, listen Listen, cause error
 	return note, err
 }
 
-func (r *resting) awaitMajority(ctx context.Context, cause error) error {
+func (r *preflight) awaitMajority(ctx context.Context, cause error) error {
 	list, _ := r.cfg.Machines() // none if the list cannot be read
 	isAlone := len(list) <= 1 && !slices.ContainsFunc(r.members, func(m member.Member) bool { return m.ID != r.id })
 	switch {
@@ -73,13 +73,13 @@ func (r *resting) awaitMajority(ctx context.Context, cause error) error {
 
 // hasGoneOver reports whether most of the other voters, and at least two, belong to a forced cluster or have lost their data, too. The cluster of
 // this member can then never have a majority again.
-func (r *resting) hasGoneOver(replies []reply, list []string) bool {
+func (r *preflight) hasGoneOver(replies []reply, list []string) bool {
 	others := slices.DeleteFunc(slices.Clone(r.members), func(m member.Member) bool { return m.IsLearner || m.ID == r.id })
 	forced := map[uint64]uint64{} // the IDs in the forced cluster, by the voter whose address they have
 	for _, a := range replies {
 		isOther := slices.ContainsFunc(others, func(m member.Member) bool { return m.ID == a.expected.ID })
 		switch {
-		case r.isFellow(a) && joining.KnowsMore(a.JoiningAnswer, r.members):
+		case r.isSameCluster(a) && joining.KnowsMore(a.JoiningAnswer, r.members):
 			return false
 		case isOther && joining.LeavesBehind(a.JoiningAnswer, list):
 			forced[a.expected.ID] = a.From.MemberId
@@ -91,7 +91,7 @@ func (r *resting) hasGoneOver(replies []reply, list []string) bool {
 
 // hasMajority reports whether the answers show that a majority of the cluster runs. A member of Upkeep 0.3.0 does not verify that it still has a
 // leader, so two of them have to answer, unless it is the only voter.
-func (r *resting) hasMajority(replies []reply) bool {
+func (r *preflight) hasMajority(replies []reply) bool {
 	witnesses := map[uint64]bool{}
 	voters := slices.DeleteFunc(slices.Clone(r.members), func(m member.Member) bool { return m.IsLearner })
 	for _, a := range replies {

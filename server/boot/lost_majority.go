@@ -19,11 +19,26 @@ import (
 	"github.com/upkeep-kv/upkeep/server/member"
 )
 
-// This file collects the facts for lineage.Facts.Decide, and records its verdict. forced.go changes the log.
+// Forcing a new cluster makes one member the only voter. This ends a loss of quorum, but causes a split brain if the
+// other members still run. So the member first asks them. This file turns their answers into facts for
+// lineage.Facts.Decide, and records the verdict. forced.go then removes the other members in the WAL.
+//
+// For example, the voters are m1, m2 and m3, and an operator adds --force-new-cluster to m1:
+//
+//	m1 observes                        fact                verdict
+//	m2 answers, and has a leader       Runs                Ignore: the cluster works
+//	m2 answers without a leader        Answering is 1      Ignore: m1 and m2 are a quorum
+//	m2 was forced before               Successor           Ignore: one new cluster is enough
+//	m2 and m3 answer without data      HalfEmpty           Force
+//	nobody answers                     Answering is 0      Wait for 2 s, and then Force
+//	another process answers as m1      Place is Copy       ForceCopy: this is a copy of the disk of m1
+//
+// After Force, m1 keeps the addresses of m2 and m3, so that it can report a split brain if they return. After
+// ForceCopy, it must not call them, because their cluster has to continue undisturbed. See preflight.ancestry.
 
 // MayForce reports whether --force-new-cluster acts at this start. It may first wait for the other members.
 func MayForce(ctx context.Context, o Options, listen Listen) (may bool, err error) {
-	err = whileResting(o, listen, false, func(r *resting) error {
+	err = runPreflight(o, listen, false, func(r *preflight) error {
 		if r.record.Damaged {
 			r.logger.Warn("the record of the last start is damaged, so --force-new-cluster does not count as new",
 				zap.String("file", filepath.Join(r.dir.Snap, smallfile.Lineage)))
@@ -59,7 +74,7 @@ func MajorityIsLost(ctx context.Context, o Options, listen Listen) (lost bool, e
 	if started, err := NewDir(o.Config).Started(); err != nil || !started {
 		return false, err
 	}
-	err = whileResting(o, listen, false, func(r *resting) error {
+	err = runPreflight(o, listen, false, func(r *preflight) error {
 		lost, err = r.decideForcing(ctx, lineage.SharedFlag, "--force-new-cluster-on")
 		return err
 	})
@@ -67,11 +82,11 @@ func MajorityIsLost(ctx context.Context, o Options, listen Listen) (lost bool, e
 }
 
 // decideForcing asks the other machines until there is a verdict. name is that of the flag.
-func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name string) (bool, error) {
+func (r *preflight) decideForcing(ctx context.Context, flag lineage.Flag, name string) (bool, error) {
 	next := r.record
 	for began, waits := time.Now(), false; ; waits = true {
-		waited := time.Since(began) // the last round of questions must begin after the patience has ended
-		replies := r.askWidely(ctx)
+		waited := time.Since(began) // the last round of questions must begin after Facts.MaxWait
+		replies := r.askAllKnown(ctx)
 		facts := r.factsFrom(replies, flag, waited)
 		if ctx.Err() != nil {
 			return false, ctx.Err()
@@ -81,7 +96,7 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 		case verdict == lineage.Ignore:
 			r.logger.Warn("ignoring "+name+", because it is not needed or could lose writes; remove the flag. To "+
 				"force this member anyway, stop the others, "+lineage.AskAgain, zap.String("reason", reason))
-			// The member may wait for long before it starts, and stores its record.
+			// Record the flag at once. The start stores the record, too, but may first wait for a long time.
 			next.Forced, next.Pending = flag != lineage.SharedFlag, flag.IsRequest()
 			next.Preset, next.ForcedIn = flag == lineage.PresetFlag, r.dir.Absolute()
 			_ = next.Write(r.disk.Files(), r.dir.Snap) // a member must start on a full disk
@@ -89,11 +104,11 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 		case verdict != lineage.Wait:
 			r.logger.Warn(name+" takes effect", zap.String("reason", reason))
 			// If this start is interrupted, the flag counts as new at the next one, which completes the change.
-			next.Forced, next.Parting = false, r.parting(verdict, facts.Place, replies)
+			next.Forced, next.Ancestry = false, r.ancestry(verdict, facts.Place, replies)
 			return true, next.Write(r.disk.Files(), r.dir.Snap)
 		case !waits:
 			r.logger.Warn("waiting before "+name+" takes effect", zap.String("reason", reason),
-				zap.Duration("at-most", facts.Patience()))
+				zap.Duration("at-most", facts.MaxWait()))
 		}
 		if err := routine.Sleep(ctx, max(askInterval, waited/20)); err != nil {
 			return false, err
@@ -103,7 +118,7 @@ func (r *resting) decideForcing(ctx context.Context, flag lineage.Flag, name str
 
 // peersFromFlags returns the URLs of the others in --initial-cluster, if the data directory has no member list with
 // this member. The flag is then all that the member knows about its cluster.
-func (r *resting) peersFromFlags() (urls []string) {
+func (r *preflight) peersFromFlags() (urls []string) {
 	for _, m := range r.cfg.InitialCluster {
 		if !r.cfg.Joins() && m.Name != r.cfg.Name && !r.isListed() {
 			urls = append(urls, m.PeerURLs...)
@@ -112,14 +127,15 @@ func (r *resting) peersFromFlags() (urls []string) {
 	return urls
 }
 
-// askWidely is askAround, and also asks successors, and the members in --initial-cluster and in the answers. This member
-// may have missed their addition, and members of etcd do not reveal themselves by their calls.
-func (r *resting) askWidely(ctx context.Context) []reply {
+// askAllKnown is like askAround, but also asks the members of forced clusters that this member has met, those in
+// --initial-cluster, and those that the answers list. This member may have missed their addition, and the calls of
+// members that run etcd do not reveal their addresses.
+func (r *preflight) askAllKnown(ctx context.Context) []reply {
 	more := slices.Concat(r.record.Successors.URLs(), r.peersFromFlags())
 	replies, asked := r.askAround(ctx, more...), len(more)
 	for _, a := range replies {
 		for _, m := range a.Members {
-			if r.isFellow(a) && m.ID != r.id && !hasMember(r.members, m.ID) {
+			if r.isSameCluster(a) && m.ID != r.id && !hasMember(r.members, m.ID) {
 				more = append(more, m.PeerURLs...)
 			}
 		}
@@ -131,13 +147,15 @@ func (r *resting) askWidely(ctx context.Context) []reply {
 }
 
 // isListed reports whether this member is in its own member list. A new member with a part of the log is not.
-func (r *resting) isListed() bool { return hasMember(r.members, r.id) }
+func (r *preflight) isListed() bool { return hasMember(r.members, r.id) }
 
-func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Duration) lineage.Facts {
+// factsFrom summarizes one round of answers. It counts the voters twice, with and without the membership changes at
+// the end of the WAL, because the member cannot know whether those were committed.
+func (r *preflight) factsFrom(replies []reply, flag lineage.Flag, waited time.Duration) lineage.Facts {
 	c, pending := r.count(replies, r.members), r.count(replies, r.pending)
 	f := lineage.Facts{
 		Flag: flag, Place: r.place(replies), Waited: waited, LostLog: r.lostLog,
-		Unheard:   !r.isListed() && waited < r.network.untilCalledFromAfar(),
+		Unheard:   !r.isListed() && waited < r.network.remoteCallDelay(),
 		HalfEmpty: c.isLost() && pending.isLost(),
 		Needed:    c.needsThis() && pending.needsThis(),
 		WasHeld:   len(r.record.Successors) > 0,
@@ -151,7 +169,7 @@ func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Dura
 		if joining.Succeeds(a.JoiningAnswer, r.clusterID, r.record.Lineage) && !slices.Contains(r.removed, survivor) {
 			f.Successor = a.url
 		}
-		if !r.isFellow(a) || r.hasShortLog(a) {
+		if !r.isSameCluster(a) || r.hasShortLog(a) {
 			continue
 		}
 		theirs := r.count(replies, membersIn(a))
@@ -168,7 +186,10 @@ func (r *resting) factsFrom(replies []reply, flag lineage.Flag, waited time.Dura
 	return f
 }
 
-func (r *resting) place(replies []reply) lineage.Place {
+// place determines whether the data directory runs where its member belongs, or was moved or copied. The best evidence
+// is a question to the member's own address, which either this process or another one answers. Without an answer, the
+// flags and the path of the directory decide.
+func (r *preflight) place(replies []reply) lineage.Place {
 	list, _ := r.cfg.Machines() // none if the list cannot be read
 	sharesList := overlap(list, r.record.Join)
 	isAtHome := func(a reply) bool { return a.From.Run == r.run && (a.expected.ID == r.id || a.inList && sharesList) }
@@ -194,15 +215,15 @@ func (d Dir) Absolute() string {
 }
 
 // listedURLs returns the peer URLs of this member in its member list.
-func (r *resting) listedURLs() []string {
+func (r *preflight) listedURLs() []string {
 	if i := slices.IndexFunc(r.members, func(m member.Member) bool { return m.ID == r.id }); i >= 0 {
 		return r.members[i].PeerURLs
 	}
 	return nil
 }
 
-// parting returns what a member that is forced must remember about its cluster.
-func (r *resting) parting(verdict lineage.Verdict, place lineage.Place, replies []reply) lineage.Parting {
+// ancestry returns the record that a forced member keeps of the cluster that it leaves: its lineage and its addresses.
+func (r *preflight) ancestry(verdict lineage.Verdict, place lineage.Place, replies []reply) lineage.Ancestry {
 	p := r.record.Leave(cmp.Or(r.record.Lineage, r.clusterID), r.id)
 	others := r.peersFromFlags()
 	for _, m := range slices.Concat(r.members, r.pending) {
@@ -216,11 +237,12 @@ func (r *resting) parting(verdict lineage.Verdict, place lineage.Place, replies 
 			p.Home = lineage.Remember(p.Home, r.cfg.PeerURLs()...)
 		}
 	}
-	// Other copies call nobody anyway. They may be survivors that were forced on spare ports, and return home later.
+	// A copy would call the original cluster only if it has --join, or the peer URLs of the original member. Any other
+	// copy gets no NeverCall, because it may be the real member, forced on spare ports before it returns to its own.
 	if verdict == lineage.ForceCopy && (r.cfg.Joins() || overlap(p.Home, r.cfg.PeerURLs())) {
-		p.Shunned = slices.Concat(p.Former, r.listedURLs())
+		p.NeverCall = slices.Concat(p.Former, r.listedURLs())
 		for _, machine := range r.record.Join {
-			p.Shunned = append(p.Shunned, r.cfg.PeerScheme()+"://"+machine)
+			p.NeverCall = append(p.NeverCall, r.cfg.PeerScheme()+"://"+machine)
 		}
 		p.Host = ""
 		for _, a := range replies {

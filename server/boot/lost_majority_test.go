@@ -48,7 +48,7 @@ func TestRunningEtcdIsFound(t *testing.T) {
 		cfg.DataDir, cfg.InitialCluster = t.TempDir(), []config.Member{{Name: "m2", PeerURLs: at(2)}}
 		b := New(Options{Config: cfg, Logger: zap.NewNop(), Dial: network.Host("127.0.1.4").Dial})
 		b.dir.Snap = cfg.DataDir
-		r := &resting{
+		r := &preflight{
 			cfg: cfg, dir: b.dir, network: b.network(), logger: b.Logger,
 			id: 4, clusterID: 7, run: "self", members: []member.Member{{ID: 1, PeerURLs: at(1)}},
 		}
@@ -57,7 +57,7 @@ func TestRunningEtcdIsFound(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer r.asker.Transport.Close()
-		facts := r.factsFrom(r.askWidely(t.Context()), lineage.NewFlag, time.Hour)
+		facts := r.factsFrom(r.askAllKnown(t.Context()), lineage.NewFlag, time.Hour)
 		if verdict, reason := facts.Decide(); verdict != lineage.Ignore {
 			t.Errorf("verdict %d, because %s", verdict, reason)
 		}
@@ -67,7 +67,7 @@ func TestRunningEtcdIsFound(t *testing.T) {
 // With a long election timeout, the present members call a new one later than the flag alone would wait.
 func TestNewMemberWaitsForCalls(t *testing.T) {
 	cfg := &config.Config{ElectionTimeout: time.Minute}
-	r := &resting{cfg: cfg, network: New(Options{Config: cfg}).network(), members: []member.Member{{ID: 1}}}
+	r := &preflight{cfg: cfg, network: New(Options{Config: cfg}).network(), members: []member.Member{{ID: 1}}}
 	r.id = 4
 	for waited, want := range map[time.Duration]lineage.Verdict{time.Minute: lineage.Wait, time.Hour: lineage.Force} {
 		if got, reason := r.factsFrom(nil, lineage.NewFlag, waited).Decide(); got != want {

@@ -135,7 +135,7 @@ func (r *rebuild) run(ctx context.Context, listen Listen) error {
 		return err
 	}
 	server := r.transport.NewServer()
-	self := &resting{cfg: r.cfg, id: r.id, clusterID: r.clusterID, run: rand.Text(), lostLog: r.note.Readmit != 0}
+	self := &preflight{cfg: r.cfg, id: r.id, clusterID: r.clusterID, run: rand.Text(), lostLog: r.note.Readmit != 0}
 	self.record.Lineage = r.network.storedLineage(r.clusterID)
 	peerpb.RegisterJoiningServer(server, &joining.Service{Secret: secret, Answer: self.answer, Logger: r.logger})
 	stop := r.network.servePeers(server, ports)

@@ -25,8 +25,8 @@ func (m *Member) CallStrangers(ctx context.Context) {
 		maps.DeleteFunc(quiet, func(_ string, at time.Time) bool { return time.Since(at) > checkInterval })
 		answers := map[string]*peerpb.JoiningAnswer{}
 		m.askAll(ctx, slices.DeleteFunc(strangers, func(u string) bool {
-			isFellow := last[u].GetFrom().GetClusterId() != 0 && m.isFellow(last[u])
-			return !quiet[u].IsZero() && (follows || isFellow || m.isListed(u) || !m.isInJoin(u))
+			isSameCluster := last[u].GetFrom().GetClusterId() != 0 && m.isSameCluster(last[u])
+			return !quiet[u].IsZero() && (follows || isSameCluster || m.isListed(u) || !m.isInJoin(u))
 		}), false, answers)
 		for u, a := range answers {
 			quiet[u] = time.Now()

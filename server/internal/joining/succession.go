@@ -46,12 +46,12 @@ func (m *Member) isRidOf(id uint64) bool {
 // SurvivorOf returns the ID of the member that was forced out of a lineage, according to a member of a successor. If an
 // earlier release has not recorded this ID, the result is a guess.
 func SurvivorOf(heir *peerpb.JoiningMachine, of uint64) (id uint64, isCertain bool) {
-	id = partingOf(heir).SurvivorOf(cmp.Or(of, heir.ClusterId))
+	id = ancestryOf(heir).SurvivorOf(cmp.Or(of, heir.ClusterId))
 	return cmp.Or(id, heir.Survivor, heir.MemberId), id != 0
 }
 
-func partingOf(m *peerpb.JoiningMachine) lineage.Parting {
-	return lineage.Parting{Ancestors: m.Ancestors, Survivors: m.Survivors, Survivor: m.Survivor, Former: m.Former}
+func ancestryOf(m *peerpb.JoiningMachine) lineage.Ancestry {
+	return lineage.Ancestry{Ancestors: m.Ancestors, Survivors: m.Survivors, Survivor: m.Survivor, Former: m.Former}
 }
 
 // noteSuccessor is called with a caller of another lineage. This member may know no address of its successor.
@@ -77,11 +77,11 @@ func (m *Member) heirs() (members []*pb.Member) {
 
 // former returns the peer URLs of the members that this cluster has left behind, unless it is a copy.
 func (m *Member) former() []string {
-	p := m.parting.Load()
+	p := m.ancestry.Load()
 	if !overlap(m.Settings.PeerURLs(), p.Home) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(p.Former), func(u string) bool { return slices.Contains(p.Shunned, u) })
+	return slices.DeleteFunc(slices.Clone(p.Former), func(u string) bool { return slices.Contains(p.NeverCall, u) })
 }
 
 // Inherit learns from the other members whom this cluster succeeds, so that it does not depend on the one that was
@@ -106,11 +106,11 @@ func (m *Member) tryInherit(ctx context.Context) bool {
 			continue
 		}
 		if answered[from.MemberId] = true; len(from.Ancestors) > 0 {
-			p := partingOf(from)
+			p := ancestryOf(from)
 			p.Survivor = cmp.Or(p.Survivor, from.MemberId) // under Upkeep 0.5.0, only the forced member has ancestors
 			p.Home = m.Settings.PeerURLs()
-			m.parting.Store(&p)
-			return m.ChangeRecord(func(r *lineage.Record) { r.Parting = p }) == nil
+			m.ancestry.Store(&p)
+			return m.ChangeRecord(func(r *lineage.Record) { r.Ancestry = p }) == nil
 		}
 	}
 	return len(answered) >= len(m.Cluster.Members())

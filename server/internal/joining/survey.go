@@ -43,7 +43,7 @@ func (m *Member) Survey(ctx context.Context) (s Survey) {
 		answers[caller.PeerUrls[0]] = &peerpb.JoiningAnswer{From: caller}
 	}
 	for _, a := range answers {
-		if a != nil && m.isFellow(a) {
+		if a != nil && m.isSameCluster(a) {
 			s.Removed = append(s.Removed, a.Removed...)
 		}
 	}
@@ -62,14 +62,14 @@ func (m *Member) Survey(ctx context.Context) (s Survey) {
 			continue
 		}
 		s.Answered = append(s.Answered, u)
-		if m.isFellow(a) {
+		if m.isSameCluster(a) {
 			s.Obsolete = append(s.Obsolete, u)
 		}
 		switch from := a.From; {
 		case from.ClusterId != m.ClusterID || from.Run == m.run:
 		case m.isSucceededBy(a):
 			m.addSuccessor(&s, u, a)
-		case m.isFellow(a):
+		case m.isSameCluster(a):
 			s.Runs = s.Runs || from.Thorough && takesWrites(from)
 			s.HasRun = s.HasRun || from.Lineage != 0 && from.LogTerm != 1
 		case from.Lineage == m.ClusterID:
@@ -78,7 +78,9 @@ func (m *Member) Survey(ctx context.Context) (s Survey) {
 			s.Later = from.Lineage
 		}
 	}
-	maps.DeleteFunc(s.Successors, func(u string, _ uint64) bool { return answers[u] != nil && m.isFellow(answers[u]) })
+	maps.DeleteFunc(s.Successors, func(u string, _ uint64) bool {
+		return answers[u] != nil && m.isSameCluster(answers[u])
+	})
 	return s
 }
 

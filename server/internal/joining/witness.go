@@ -35,7 +35,8 @@ func SpeaksFor(a *peerpb.JoiningAnswer, cluster, lineage uint64) bool {
 // LeavesBehind reports whether an answer comes from a running cluster that was forced, and has left the asking member behind. list is the --join
 // of this member. If the lists differ, one of the two runs on a copy at another place.
 func LeavesBehind(a *peerpb.JoiningAnswer, list []string) bool {
-	return a.Left && contract.RefusalOf(a) == contract.OtherLineage && a.From.HasLeader && slices.Equal(a.From.List, list)
+	return a.Left && contract.RefusalOf(a) == contract.OtherLineage &&
+		a.From.HasLeader && slices.Equal(a.From.List, list)
 }
 
 // KnowsMore reports whether an answer lists a voter that is not a voter in members. The asking member may then have missed a change of the voters.
@@ -61,7 +62,7 @@ func (m *Member) Inquire(ctx context.Context) (witnesses []Witness) {
 		case a == nil:
 		case m.isLeftBehindBy(a):
 			witnesses = append(witnesses, Witness{URL: u, ForcedID: a.From.MemberId})
-		case !m.isFellow(a):
+		case !m.isSameCluster(a):
 			witnesses = append(witnesses, Witness{URL: u})
 		default:
 			removed := contract.RefusalOf(a) == contract.Removed

@@ -95,7 +95,7 @@ func OpenLineage(o *boot.Opened, state *replica.State, files vfs.FS, hasFlag boo
 	}
 	if list, err := o.Config.Machines(); err == nil {
 		l.Join = list
-		l.Shunned = slices.DeleteFunc(slices.Clone(l.Shunned), func(u string) bool { // the operator has added these
+		l.NeverCall = slices.DeleteFunc(slices.Clone(l.NeverCall), func(u string) bool { // the operator has added these
 			_, machine, _ := strings.Cut(u, "://")
 			return len(before.Join) > 0 && slices.Contains(list, machine) && !slices.Contains(before.Join, machine)
 		})

@@ -82,11 +82,11 @@ const (
 
 // Decide is the only place that determines whether a flag for forcing acts. The reason is for the log.
 func (f Facts) Decide() (verdict Verdict, reason string) {
-	obstacle, isPatient := f.obstacle(), f.Waited < f.Patience()
+	obstacle, mayWait := f.obstacle(), f.Waited < f.MaxWait()
 	switch {
 	case f.Flag != SharedFlag && f.Place == Copy, f.Flag == NewFlag && f.Place == Away:
 		return ForceCopy, "this data directory runs at another address than its member"
-	case f.Flag == NewFlag && f.Place == Nearby && isPatient:
+	case f.Flag == NewFlag && f.Place == Nearby && mayWait:
 		return Wait, "this machine does not find itself at the address of its member"
 	case f.Flag == NewFlag && f.Place == Nearby && obstacle != "":
 		return ForceCopy, "this data directory runs at another address than its member, and " + obstacle
@@ -100,7 +100,7 @@ func (f Facts) Decide() (verdict Verdict, reason string) {
 		return Ignore, "this member is the only voter"
 	case f.HalfEmpty && !f.Unheard:
 		return Force, "at least half of the voters run without data"
-	case isPatient || f.Unheard:
+	case mayWait || f.Unheard:
 		return Wait, "the other voters may be starting, too"
 	case f.actsOnSilence():
 		return Force, "no majority of the voters answers"
@@ -131,8 +131,8 @@ func (f Facts) obstacle() string {
 	return ""
 }
 
-// Patience returns how long the member waits for machines that start at the same time.
-func (f Facts) Patience() time.Duration {
+// MaxWait returns how long the member waits for machines that start at the same time.
+func (f Facts) MaxWait() time.Duration {
 	switch {
 	case f.Flag == SharedFlag:
 		return 30 * time.Second

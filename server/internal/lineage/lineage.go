@@ -79,7 +79,7 @@ type Record struct {
 	// Pending and Preset say that this flag is a KeptFlag or a PresetFlag.
 	Pending bool `json:"pending,omitempty"`
 	Preset  bool `json:"preset,omitempty"`
-	Parting
+	Ancestry
 
 	// Successors contains the members of the forced clusters beside which this member was held.
 	Successors Successors `json:"successors,omitempty"`
@@ -110,8 +110,9 @@ type Successors map[string]uint64
 // URLs returns the sorted peer URLs.
 func (s Successors) URLs() []string { return slices.Sorted(maps.Keys(s)) }
 
-// Parting describes the clusters that a member has left because it was forced. Members that join it later inherit this.
-type Parting struct {
+// Ancestry describes the clusters that a member has left because it was forced. Members that join it later inherit
+// this.
+type Ancestry struct {
 	// Ancestors are their lineages.
 	Ancestors []uint64 `json:"ancestors,omitempty"`
 	// Survivors contains, for each of them, the ID of the member that was forced out of it. Upkeep 0.6.0 knows only the
@@ -122,22 +123,22 @@ type Parting struct {
 	// member runs at Home, it looks for a second cluster at Former.
 	Home   []string `json:"home,omitempty"`
 	Former []string `json:"former,omitempty"`
-	// Shunned contains the peer URLs of the original, if this member is a copy. It never calls them.
-	Shunned []string `json:"shunned,omitempty"`
+	// NeverCall contains the peer URLs of the original, if this member is a copy. It never calls them.
+	NeverCall []string `json:"shunned,omitempty"`
 	// Host is the address of this machine as the original saw it when the copy was forced. "" means unknown.
 	Host string `json:"host,omitempty"`
 }
 
 // SurvivorOf returns the ID of the member that was forced out of an ancestor, or 0 if it is unknown.
-func (p Parting) SurvivorOf(ancestor uint64) uint64 {
+func (p Ancestry) SurvivorOf(ancestor uint64) uint64 {
 	if len(p.Ancestors) > 0 && p.Ancestors[len(p.Ancestors)-1] == ancestor {
 		return p.Survivor
 	}
 	return p.Survivors[ancestor]
 }
 
-// Leave returns the Parting after one more member was forced out of a lineage.
-func (p Parting) Leave(lineage, survivor uint64) Parting {
+// Leave returns the Ancestry after one more member was forced out of a lineage.
+func (p Ancestry) Leave(lineage, survivor uint64) Ancestry {
 	next := p
 	next.Ancestors = Remember(p.Ancestors, lineage)
 	next.Survivor = survivor
@@ -149,10 +150,10 @@ func (p Parting) Leave(lineage, survivor uint64) Parting {
 	return next
 }
 
-// mostRemembered limits the lists in a Parting.
+// mostRemembered limits the lists in an Ancestry.
 const mostRemembered = 32
 
-// Remember returns a list of a Parting with more values. If it becomes too long, the oldest ones are dropped.
+// Remember returns a list of an Ancestry with more values. If it becomes too long, the oldest ones are dropped.
 func Remember[T comparable](list []T, more ...T) []T {
 	list = slices.Clone(list)
 	for _, value := range more {

@@ -19,6 +19,19 @@ import (
 	"github.com/upkeep-kv/upkeep/server/auth"
 )
 
+// Each member has its own copy of the users file. If a copy has an earlier password, either the copy is stale, or an
+// operator has changed the password back. A stale copy must not undo a change, so the two cases must be told apart.
+//
+// For this, the cluster stores the history of the versions that it has applied. Each member also stores a mark on its
+// own disk: the newest version at the last time when its copy was up to date. For example, root has password A, and m2
+// is down when it changes:
+//
+//	event                        history      mark of m1   mark of m2   effect
+//	both copies have A           1:A          1            1
+//	the copy of m1 gets B        1:A 2:B      2            1            B is new, and is applied
+//	m2 returns with A            1:A 2:B      2            1            ignored: m2 has never had version 2
+//	the copy of m1 gets A again  1:A 2:B 3:A  3            1            applied: m1 has had version 2
+
 const (
 	// historyRole is a role without users, whose permissions store the history. Members of earlier releases and of etcd replicate a role
 	// like any other, and snapshots contain it.
@@ -90,7 +103,8 @@ func (u Users) parts() []part {
 	return parts
 }
 
-func (p part) is(v version) bool {
+// matches reports whether v is the hash of p.
+func (p part) matches(v version) bool {
 	if p.name == listPart {
 		return p.content == v.hash
 	}
@@ -128,7 +142,7 @@ func (h history) find(p part) (found bool, successor int) {
 		if v.part != p.name {
 			continue
 		}
-		if p.is(v) {
+		if p.matches(v) {
 			return true, successor
 		}
 		successor = i
@@ -136,11 +150,12 @@ func (h history) find(p part) (found bool, successor int) {
 	return false, successor
 }
 
-// backdate records the parts of which h has only other versions as older than all of those. It returns the resulting history.
+// recordAsOldest inserts a part at the start of the history, if h has versions of it but none that matches. The file
+// then counts as outdated. It returns the resulting history.
 //
 // It is meant for a member that has served without a mark, usually on an earlier release. Its file may have been replaced before the history
 // began. If the file is new instead, it takes effect when it reaches a member with a mark, for which it looks like a change back.
-func (k Keeper) backdate(ctx context.Context, h history, parts []part) (history, error) {
+func (k Keeper) recordAsOldest(ctx context.Context, h history, parts []part) (history, error) {
 	for _, p := range parts {
 		if found, successor := h.find(p); !found && successor >= 0 {
 			v, err := k.add(ctx, p, 0)
@@ -161,7 +176,7 @@ func (k Keeper) record(ctx context.Context, h history, changed []part) (history,
 		}
 	}
 	for _, p := range changed {
-		v, err := k.asOf(h).add(ctx, p, h.newest().serial+1)
+		v, err := k.ifHistoryUnchanged(h).add(ctx, p, h.newest().serial+1)
 		if err != nil {
 			return nil, err
 		}
@@ -184,36 +199,36 @@ func (k Keeper) add(ctx context.Context, p part, serial uint64) (v version, err 
 	}})
 }
 
-var errOvertaken = errors.New("another member applies its file at the same time")
+var errConcurrentChange = errors.New("another member applies its file at the same time")
 
-// asOf returns a Keeper whose proposals fail once another member has added a version to h. A member records a version before it applies
-// it. So a Keeper that sees an effect of a newer file cannot undo it.
-func (k Keeper) asOf(h history) Keeper {
+// ifHistoryUnchanged returns a Keeper whose proposals fail once another member has added a version to h. A member
+// records a version before it applies it. So a Keeper that sees an effect of a newer file cannot undo it.
+func (k Keeper) ifHistoryUnchanged(h history) Keeper {
 	propose := k.Propose
 	k.Propose = func(ctx context.Context, command *pb.InternalRaftRequest) error {
 		if readHistory(k.Auth).newest() != h.newest() {
-			return errOvertaken
+			return errConcurrentChange
 		}
 		return propose(ctx, command)
 	}
 	return k
 }
 
-// forget returns the commands that remove the oldest versions. The passwords of users that the file no longer has share one limit. They are
-// not removed at once, because such a user may be added again.
-func (h history) forget(parts []part) (commands []*pb.InternalRaftRequest) {
+// prune returns the commands that remove the oldest versions. The passwords of users that the file no longer has share
+// one limit. They are not removed at once, because such a user may be added again.
+func (h history) prune(parts []part) (commands []*pb.InternalRaftRequest) {
 	const removed = ""
-	room := map[string]int{removed: keptLists}
+	slots := map[string]int{removed: keptLists}
 	for _, p := range parts {
-		room[p.name] = keptPasswords
+		slots[p.name] = keptPasswords
 	}
-	room[listPart] = keptLists
+	slots[listPart] = keptLists
 	for _, v := range slices.Backward(h) {
 		name := v.part
-		if _, stays := room[name]; !stays {
+		if _, stays := slots[name]; !stays {
 			name = removed
 		}
-		if room[name]--; room[name] < 0 {
+		if slots[name]--; slots[name] < 0 {
 			commands = append(commands, &pb.InternalRaftRequest{AuthRoleRevokePermission: &pb.AuthRoleRevokePermissionRequest{
 				Role: historyRole, Key: []byte(v.key),
 			}})

@@ -75,7 +75,7 @@ func (k Keeper) Run(ctx context.Context, ready chan<- struct{}) {
 		pause := readInterval
 		if err == nil {
 			handled, failures = users, 0
-		} else if errors.Is(err, errOvertaken) {
+		} else if errors.Is(err, errConcurrentChange) {
 			pause = retryInterval // not a failure, because the other member makes progress
 		} else if failures++; failures < quietAttempts {
 			pause = retryInterval
@@ -135,7 +135,7 @@ func (k Keeper) apply(ctx context.Context, users Users, mark *string) (err error
 	}
 	h, parts := readHistory(k.Auth), users.parts()
 	if *mark == "" && k.Restarted {
-		if h, err = k.backdate(ctx, h, parts); err != nil {
+		if h, err = k.recordAsOldest(ctx, h, parts); err != nil {
 			return err
 		}
 	}
@@ -154,10 +154,10 @@ func (k Keeper) apply(ctx context.Context, users Users, mark *string) (err error
 		*mark = newest
 		k.writeMark(newest)
 	}
-	if err := k.asOf(h).match(ctx, users); err != nil {
+	if err := k.ifHistoryUnchanged(h).match(ctx, users); err != nil {
 		return err
 	}
-	return k.asOf(h).proposeAll(ctx, h.forget(parts))
+	return k.ifHistoryUnchanged(h).proposeAll(ctx, h.prune(parts))
 }
 
 // match proposes the commands that make the cluster match the file. If it does already, there are none, and the tokens of all users stay valid.

@@ -27,7 +27,8 @@ import (
 	"github.com/upkeep-kv/upkeep/server/peers"
 )
 
-// resting is a member that has data, and asks the other machines before it starts. It does so before a step that cannot be undone:
+// preflight is the state of a member that has data, and asks the other machines before it starts Raft. It does so
+// before a step that cannot be undone:
 //
 //	lost_majority.go   before it is forced to continue alone
 //	copied.go          before it continues at another place
@@ -35,7 +36,7 @@ import (
 //
 // Meanwhile it answers as a member without a leader, so that no cluster is founded beside its data. If its log is lost, it
 // answers without its member ID, and perhaps without the ID of its cluster.
-type resting struct {
+type preflight struct {
 	cfg     *config.Config
 	dir     Dir
 	disk    Disk
@@ -55,17 +56,17 @@ type resting struct {
 	reported time.Time // when the log has last said why this member waits
 }
 
-// restInterval is the pause between two rounds of questions.
-const restInterval = time.Second
+// preflightPollInterval is the pause between two rounds of questions.
+const preflightPollInterval = time.Second
 
-// whileResting locks and reads the data directory, answers other machines, and calls do.
-func whileResting(o Options, listen Listen, lostLog bool, do func(*resting) error) error {
+// runPreflight locks and reads the data directory, answers other machines, and calls do.
+func runPreflight(o Options, listen Listen, lostLog bool, do func(*preflight) error) error {
 	b := New(o)
 	if err := b.Lock(); err != nil {
 		return err
 	}
 	defer b.Close()
-	r := &resting{
+	r := &preflight{
 		cfg: b.Config, dir: b.dir, disk: b.Disk, network: b.network(), logger: b.Logger,
 		run: rand.Text(), lostLog: lostLog,
 	}
@@ -96,7 +97,7 @@ func whileResting(o Options, listen Listen, lostLog bool, do func(*resting) erro
 }
 
 // recall reads the IDs and the members from those files that are intact. log is empty if it cannot be read.
-func (r *resting) recall(log *wal.Recovered) (err error) {
+func (r *preflight) recall(log *wal.Recovered) (err error) {
 	if r.record, err = lineage.Read(r.disk.Files(), r.dir.Snap); err != nil {
 		return dirError("--data-dir", r.dir.Root, err)
 	}
@@ -135,7 +136,7 @@ func (r *resting) recall(log *wal.Recovered) (err error) {
 }
 
 // adoptPods handles a volume that comes from another StatefulSet. The other members are then the pods of this one that have the same numbers.
-func (r *resting) adoptPods() {
+func (r *preflight) adoptPods() {
 	i := slices.IndexFunc(r.members, func(m member.Member) bool { return m.ID == r.id })
 	if i < 0 || r.cfg.JoinStatefulSet == "" {
 		return
@@ -176,7 +177,7 @@ func (d Dir) membersBefore(files vfs.FS, log *wal.Recovered) *membership {
 	return known
 }
 
-func (r *resting) describe() *peerpb.JoiningMachine {
+func (r *preflight) describe() *peerpb.JoiningMachine {
 	list, _ := r.cfg.Machines() // none if the list cannot be read
 	return &peerpb.JoiningMachine{
 		Run: r.run, Name: r.cfg.Name, ClusterId: r.clusterID, Lineage: r.record.Lineage, MemberId: r.id, List: list, Thorough: true,
@@ -184,7 +185,7 @@ func (r *resting) describe() *peerpb.JoiningMachine {
 	}
 }
 
-func (r *resting) answer(context.Context, string, *peerpb.JoiningQuestion) *peerpb.JoiningAnswer {
+func (r *preflight) answer(context.Context, string, *peerpb.JoiningQuestion) *peerpb.JoiningAnswer {
 	a := &peerpb.JoiningAnswer{From: r.describe(), Refusal: "this member has not started yet"}
 	if r.lostLog {
 		a.From.MemberId = 0 // it no longer counts as that member
@@ -202,7 +203,7 @@ type reply struct {
 
 // askAround asks at the addresses of the known members, of the machines in --join, of the members that have called, and
 // at more peer URLs. It returns the answers.
-func (r *resting) askAround(ctx context.Context, more ...string) []reply {
+func (r *preflight) askAround(ctx context.Context, more ...string) []reply {
 	list, _ := r.cfg.Machines() // none if the list cannot be read
 	addresses, _ := r.network.resolve(ctx, list)
 	var replies []reply
@@ -226,7 +227,7 @@ func (r *resting) askAround(ctx context.Context, more ...string) []reply {
 		}
 	}
 	replies = slices.DeleteFunc(replies, func(one reply) bool {
-		return slices.Contains(r.record.Shunned, one.url) && (one.expected.ID == 0 || one.expected.ID == r.id)
+		return slices.Contains(r.record.NeverCall, one.url) && (one.expected.ID == 0 || one.expected.ID == r.id)
 	})
 	var asking sync.WaitGroup
 	for i := range replies {
@@ -238,7 +239,7 @@ func (r *resting) askAround(ctx context.Context, more ...string) []reply {
 
 // ask returns nil if there is no answer. A member that takes no questions, such as one of etcd, reveals only its
 // cluster and its member list. If this list lacks the URL, it is assumed to be the expected member.
-func (r *resting) ask(ctx context.Context, url string, expected uint64) *peerpb.JoiningAnswer {
+func (r *preflight) ask(ctx context.Context, url string, expected uint64) *peerpb.JoiningAnswer {
 	ctx, cancel := r.asker.Transport.WithTimeout(ctx, peers.ReachTimeout, url)
 	defer cancel()
 	a, err := r.asker.Ask(ctx, url, &peerpb.JoiningQuestion{From: r.describe(), Verify: true})
@@ -272,18 +273,18 @@ func askMembersAt(ctx context.Context, through *transport.Transport, urls []stri
 }
 
 // wait pauses before the next round of questions, and logs the reason from time to time.
-func (r *resting) wait(ctx context.Context, reason string) error {
+func (r *preflight) wait(ctx context.Context, reason string) error {
 	if time.Since(r.reported) >= reportInterval {
 		r.reported = time.Now()
 		r.logger.Warn("this member cannot start yet", zap.String("reason", reason))
 	}
-	return routine.Sleep(ctx, restInterval)
+	return routine.Sleep(ctx, preflightPollInterval)
 }
 
-// isFellow reports whether another process of the same cluster and lineage has answered.
-func (r *resting) isFellow(a reply) bool {
+// isSameCluster reports whether another process of the same cluster and lineage has answered.
+func (r *preflight) isSameCluster(a reply) bool {
 	return a.From.Run != r.run && a.From.ClusterId != 0 && joining.IsFrom(a.JoiningAnswer, r.clusterID, r.record.Lineage)
 }
 
 // isDuplicate reports whether another process has answered as this member.
-func (r *resting) isDuplicate(a reply) bool { return r.isFellow(a) && a.From.MemberId == r.id }
+func (r *preflight) isDuplicate(a reply) bool { return r.isSameCluster(a) && a.From.MemberId == r.id }

@@ -14,7 +14,7 @@ import (
 
 // Member 1 has lost its log, and a forced cluster answers at the addresses of the other two voters.
 func TestHasGoneOver(t *testing.T) {
-	r := &resting{id: 1, clusterID: 7, run: "self", members: []member.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
+	r := &preflight{id: 1, clusterID: 7, run: "self", members: []member.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
 	forced := func(at, id uint64) reply {
 		return reply{expected: member.Member{ID: at}, JoiningAnswer: &peerpb.JoiningAnswer{
 			From: &peerpb.JoiningMachine{ClusterId: 7, MemberId: id, HasLeader: true}, Left: true, Refusal: transport.ErrOtherLineage.Error(),
@@ -42,7 +42,7 @@ func TestCopiedPodMayBeForced(t *testing.T) {
 	cfg := &config.Config{Join: []string{service}, JoinStatefulSet: "new", ListMachines: func() ([]string, error) {
 		return []string{"new-0." + service + ":2380", "new-1." + service + ":2380", "new-2." + service + ":2380"}, nil
 	}}
-	r := &resting{cfg: cfg, id: 1, clusterID: 7, run: "self", record: lineage.Record{Cluster: 7, Lineage: 7}}
+	r := &preflight{cfg: cfg, id: 1, clusterID: 7, run: "self", record: lineage.Record{Cluster: 7, Lineage: 7}}
 	for i, pod := range []string{"old-0", "old-1", "old-2"} {
 		r.members = append(r.members, member.Member{ID: uint64(i + 1), PeerURLs: []string{"http://" + pod + ".old.shop.svc:2380"}})
 	}
