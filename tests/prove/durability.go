@@ -331,7 +331,7 @@ func durabilityMutations() []mutation {
 		tests:   []suite{{"snapshot/backup", "TestAgeByAClockThatIsAhead"}},
 	}, {
 		what:    "clocks: a leader whose clock is ahead compacts the whole retention window",
-		pkg:     "server/apply",
+		pkg:     "server/internal/autocompact",
 		old:     "if gap > 2*interval {",
 		mutated: "if false {",
 		tests: []suite{
