@@ -36,4 +36,14 @@
 //
 // JWTs (jwt.go) are not stored at all. They contain the user name and the revision, and are signed. The member that the
 // client has called signs the token, after apply has returned the revision.
+//
+// # Revoked access
+//
+// A watcher is cancelled with "permission denied" when its user is deleted, or may no longer read all of its keys
+// (lasting.go). Observe of the election service ends as well, and a waiting Lock or Campaign fails when its turn comes.
+// In two cases, a watcher can be cancelled although its user keeps access:
+//
+//   - After a state transfer, a user with a new password may count as a new user.
+//   - If a permission is lowered, and another one of the role starts at the same key, the range is revoked and granted
+//     again; see [Store.Exceeds].
 package auth

@@ -41,4 +41,10 @@
 //	a small bucket is wrong, or Condemn was called   everything    never
 //
 // Meanwhile the file is not copied. The owner of the backend decides on everything else.
+//
+// # Limits
+//
+// The process can crash if, while it runs, a page comes to point to itself or to a page above it, or claims a huge
+// length, or if the disk fails to read a large value or the first two pages. The next start then checks all pages.
+// docs/troubleshooting.md has the limits that can cost data.
 package integrity

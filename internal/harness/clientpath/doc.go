@@ -11,4 +11,18 @@
 // therefore repeats their renewals (standin.go). If a fault breaks these, the clock follows real time, and the clients
 // act by themselves (breaks.go). The same holds for clients that the test has cut off (cutoff.go), and for the lease of
 // a key whose end the test waits for (trial.go).
+//
+// The stand-in renews as the same user and at the same member. The client's setting "keep" selects the leases:
+//
+//	streamed   those that it has renewed through a stream that is still open; the default, also for shared endpoints
+//	renewed    those that it has renewed at least once
+//	granted    all
+//
+// A command follows real time for at most Config.LongestAdvance:
+//
+//	event                        real time for the client                      at the limit
+//	a renewal fails or is late   up to three TTLs                              the command fails
+//	crash                        none
+//	isolate, disconnect          two TTLs to step down, and one after heal     time jumps
+//	advance until key-gone       one TTL to renew the key's lease by itself    the stand-in renews it again
 package clientpath
