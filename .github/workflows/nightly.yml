@@ -1,4 +1,4 @@
-# Runs each part of the full run on a machine of its own. docs/testing.md describes the full run.
+# Runs each part of the full run on a machine of its own. CONTRIBUTING.md describes the full run.
 name: Nightly
 on:
   schedule:

@@ -12,13 +12,13 @@ import (
 
 // TestReleaseNotes checks that the newest release notes are for the version that upkeep and upkeepctl print.
 func TestReleaseNotes(t *testing.T) {
-	notes, err := os.ReadFile("../../docs/releases.md")
+	notes, err := os.ReadFile("../../CHANGELOG.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	newest := regexp.MustCompile(`(?m)^### (\d+\.\d+\.\d+)$`).FindSubmatch(notes)
+	newest := regexp.MustCompile(`(?m)^## (\d+\.\d+\.\d+)$`).FindSubmatch(notes)
 	if newest == nil {
-		t.Fatal("docs/releases.md has no notes")
+		t.Fatal("CHANGELOG.md has no notes")
 	}
 	var server, client bytes.Buffer
 	writeVersion(&server)

@@ -17,13 +17,13 @@
 //
 // Some models include raft.h, a model of raft. The constants at the top of a model set its size, and a larger model
 // takes more time and memory: spin -DMEMBERS=4 -DTERMS=2 -search -bfs read_index.pml. If tcc is installed, the tests
-// use it for short searches. With -v, they print all counterexamples; docs/testing.md shows how to read one.
+// use it for short searches. With -v, they print all counterexamples; docs/course.md shows how to read one.
 //
 // # What the models exclude
 //
 // members.pml checks the four rules of membership in ARCHITECTURE.md, and the tests show that each is needed. This
-// model and lost_log.pml exclude some orders of events, in which a cluster can lose writes. "Limits of the protection"
-// in docs/members.md lists them for operators; update that list when you change the models. members.pml also leaves out
+// model and lost_log.pml exclude some orders of events, in which a cluster can lose writes. docs/troubleshooting.md
+// warns operators of them; update it when you change the models. members.pml also leaves out
 // the step in which a member that was left behind joins the cluster that --force-new-cluster has created.
 //
 // # Recordings

@@ -26,7 +26,7 @@ import (
 //   - if several clusters acknowledge writes on these machines, each of them says so;
 //   - members do not guess; see guesses_test.go;
 //   - the step that a held member names leads back to writes; see holds_test.go;
-//   - the steps in docs/members.md then lead to one cluster with all the data of the member that the operator chooses;
+//   - the steps in the manual then lead to one cluster with all the data of the member that the operator chooses;
 //   - every other acknowledged write can be read from a directory that was moved away.
 func (r *run) panic(plan replay.Plan) *linearizability.History {
 	const steps = 14

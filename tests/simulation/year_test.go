@@ -26,7 +26,7 @@ const (
 )
 
 // year is a run of five machines with --join, which have one episode a day. Nobody repairs the cluster, except where
-// docs/members.md says so. In addition to the invariants, it checks that
+// the manual says so. In addition to the invariants, it checks that
 //
 //   - writes stop only for an election, or while a majority of the voters is down;
 //   - after each episode, all machines are members of one cluster, have all writes, and the wanted number of them vote.

@@ -78,7 +78,7 @@ func TestCoursePage(t *testing.T) {
 	}
 	for i, c := range lessons.Course() {
 		heading := fmt.Sprintf("%d. %s", i+1, c.Title)
-		table += fmt.Sprintf("| [%s](#%s) |", heading, anchorOf(heading))
+		table += fmt.Sprintf("| [%s](exercises/README.md#%s) |", heading, anchorOf(heading))
 		for _, column := range columns {
 			var cell []string
 			for at, stop := range slices.Concat(c.Stops, c.More) {

@@ -79,7 +79,10 @@ func documents(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return append(all, filepath.Join(proc.Root(t), "README.md"))
+	for _, page := range []string{"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs/exercises/README.md"} {
+		all = append(all, filepath.Join(proc.Root(t), page))
+	}
+	return all
 }
 
 // unknown returns the errors in a command line: its first word if there is no such command, and the flags that the

@@ -1,4 +1,4 @@
-// Package manual runs the commands in README.md and docs/*.md as a reader would type them, and compares their output with the page.
+// Package manual runs the commands of the manual as a reader would type them, and compares their output with the page.
 //
 // # What is run
 //

@@ -1,9 +1,11 @@
 package manual
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,7 +14,7 @@ import (
 
 // page is a file of the manual.
 type page struct {
-	name  string // of the file, without .md
+	name  string // of the file without .md, or of the folder that it introduces
 	path  string
 	lines []string
 }
@@ -23,13 +25,22 @@ func readPages(t *testing.T) []page {
 	if err != nil {
 		t.Fatal(err)
 	}
+	named := map[string]string{
+		"README":       filepath.Join(proc.Root(t), "README.md"),
+		"CONTRIBUTING": filepath.Join(proc.Root(t), "CONTRIBUTING.md"),
+		"exercises":    filepath.Join(proc.Root(t), "docs", "exercises", "README.md"),
+	}
+	for _, path := range paths {
+		named[strings.TrimSuffix(filepath.Base(path), ".md")] = path
+	}
 	var pages []page
-	for _, path := range append(paths, filepath.Join(proc.Root(t), "README.md")) {
+	for _, name := range slices.Sorted(maps.Keys(named)) {
+		path := named[name]
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		pages = append(pages, page{strings.TrimSuffix(filepath.Base(path), ".md"), path, strings.Split(string(text), "\n")})
+		pages = append(pages, page{name, path, strings.Split(string(text), "\n")})
 	}
 	return pages
 }
@@ -93,10 +104,10 @@ const size = `[\d.]+ [kKMG]?i?B\b`
 var varying = map[string]string{
 	"backups": `\d{8}T\d{6}Z|-[0-9a-f]{10}\b|\bm\d\b|(?m:^[0-9a-f]+,)|` + size,
 	"console": size + `|\d+(\.\d+)?`,
+	"course":  `pml:\d+`,
 	"http":    `"(raft_term|raftTerm|raftIndex|raftAppliedIndex|dbSize|dbSizeInUse|hash)": ?"?\d+"?|(?m:^[0-9a-f]+,)|` + size,
 	"members": `leader|follower|\d+ %|` + size,
 	"sizing":  `:\d{5}\b`,
-	"testing": `pml:\d+`,
 	"tour":    `\bm\d\b|\d+ %|revision\s+\d+|` + size,
 }
 

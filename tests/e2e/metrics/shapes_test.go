@@ -37,12 +37,31 @@ func shapeOf(f *dto.MetricFamily) string {
 	return text
 }
 
-// compareShapes checks that the metrics have had the same names, types, labels and buckets, except for the differences
-// in the manual.
+// unshared has the metrics that only one program has, with their shapes in etcd and in Upkeep. docs/metrics.md sums
+// them up.
+var unshared = map[string]string{
+	"etcd_debugging_snap_save_marshalling_duration_seconds": "histogram 0.001 to 8.192 in 14 | -",
+
+	"etcd_debugging_store_expires_total":        "counter | -",
+	"etcd_debugging_store_reads_total":          "counter {action} | -",
+	"etcd_debugging_store_watch_requests_total": "counter | -",
+	"etcd_debugging_store_watchers":             "gauge | -",
+	"etcd_debugging_store_writes_total":         "counter {action} | -",
+
+	"etcd_grpc_proxy_cache_hits_total":          "gauge | -",
+	"etcd_grpc_proxy_cache_keys_total":          "gauge | -",
+	"etcd_grpc_proxy_cache_misses_total":        "gauge | -",
+	"etcd_grpc_proxy_events_coalescing_total":   "counter | -",
+	"etcd_grpc_proxy_watchers_coalescing_total": "gauge | -",
+
+	"promhttp_metric_handler_errors_total": "- | counter {cause}",
+}
+
+// compareShapes checks that the metrics have had the same names, types, labels and buckets, except for those in
+// unshared.
 func (p *pair) compareShapes() {
 	ours, theirs := p.upkeep.shapes, p.etcd.shapes
-	want := table(p.t, "Metrics that only one program has")
-	names := maps.Clone(want)
+	names := maps.Clone(unshared)
 	maps.Copy(names, ours)
 	maps.Copy(names, theirs)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
@@ -50,10 +69,10 @@ func (p *pair) compareShapes() {
 		switch {
 		case strings.HasPrefix(name, "upkeep_"):
 		case slices.Contains(incidental, name) && (ours[name] == "" || theirs[name] == ""):
-		case ours[name] == theirs[name] && want[name] != "":
-			p.t.Errorf("docs/metrics.md lists %s, but there is no difference: %s", name, got)
-		case ours[name] != theirs[name] && !strings.HasPrefix(want[name], got+" | "):
-			p.t.Errorf("| `%s` | %s | is missing in docs/metrics.md, which has %q", name, got, want[name])
+		case ours[name] == theirs[name] && unshared[name] != "":
+			p.t.Errorf("%s is listed as unshared, but there is no difference: %s", name, got)
+		case ours[name] != theirs[name] && unshared[name] != got:
+			p.t.Errorf("%s has the shapes %q in etcd and Upkeep, want %q", name, got, cmp.Or(unshared[name], "equal"))
 		}
 	}
 	if len(theirs) < 120 {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The two sets of tests; see docs/testing.md.
+// The two sets of tests; see CONTRIBUTING.md.
 const gate, full = "gate", "full"
 
 // notTests are the reasons of functions that only look like tests, and of cases that cannot exist. They may be skipped

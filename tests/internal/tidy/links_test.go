@@ -69,12 +69,42 @@ func TestLinks(t *testing.T) {
 	}
 }
 
+// TestReleasedLinks checks the sections to which the alerts and packages of releases link. Their users keep these
+// links, so a section that moves leaves an <a id="..."> behind, next to a link to its new place.
+func TestReleasedLinks(t *testing.T) {
+	for page, released := range map[string][]string{
+		"backups":       {"failed-backups", "would-a-restore-work"},
+		"compatibility": {"differences-in-behavior"},
+		"maintenance": {
+			"a-member-whose-data-differs", "maintenance-under-load", "members-that-were-down", "pause-maintenance",
+			"results-and-events", "status", "when-a-disk-hangs", "when-the-database-is-full", "why-maintenance-waits",
+		},
+		"members": {
+			"a-member-whose-data-differs", "if-there-are-two-clusters", "lost-members", "repair-a-member",
+		},
+		"metrics":              {"metrics-with-another-meaning"},
+		"overload":             {"connections", "leadership", "metrics", "what-clients-notice"},
+		"security":             {"when-a-certificate-expires"},
+		"sizing":               {"members-that-were-down"},
+		"testing-any-language": {"commands", "on-real-etcd"},
+		"troubleshooting":      {"a-corrupt-member", "a-disk-that-hangs", "lost-quorum", "split-brain"},
+	} {
+		anchors := sections(t, filepath.Join(root, "docs", page+".md"))
+		for _, section := range released {
+			if !slices.Contains(anchors, section) {
+				t.Errorf("docs/%s.md has no section %s", page, section)
+			}
+		}
+	}
+}
+
 var (
+	anchorTag   = regexp.MustCompile(`<a id="([^"]+)">`)
 	headingLine = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	punctuation = regexp.MustCompile(`[^\w -]`)
 )
 
-// sections returns the anchors that GitHub generates for the headings of a page.
+// sections returns the anchors that GitHub generates for the headings of a page, and those that the page sets itself.
 func sections(t *testing.T, page string) []string {
 	t.Helper()
 	text, err := os.ReadFile(page)
@@ -85,6 +115,9 @@ func sections(t *testing.T, page string) []string {
 	for _, heading := range headingLine.FindAllStringSubmatch(string(text), -1) {
 		plain := punctuation.ReplaceAllString(strings.ToLower(heading[1]), "")
 		found = append(found, strings.ReplaceAll(plain, " ", "-"))
+	}
+	for _, tag := range anchorTag.FindAllStringSubmatch(string(text), -1) {
+		found = append(found, tag[1])
 	}
 	return found
 }
