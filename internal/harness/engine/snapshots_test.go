@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/upkeep-kv/upkeep/cmd/upkeep/verbs"
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
 	"github.com/upkeep-kv/upkeep/internal/harness/fleet"
@@ -95,4 +96,23 @@ func TestSnapshotOutlastsItsRestore(t *testing.T) {
 		Do(t, c, "snapshot")
 	}
 	rescued(2)
+}
+
+func TestSnapshotBesideAFileOfItsName(t *testing.T) {
+	c := withSnapshot(t)
+	command := verbs.Command{Verb: "snapshot", Name: "backup.sh", Dir: t.TempDir()}
+	if err := os.WriteFile(filepath.Join(command.Dir, command.Name), []byte("#!/bin/sh"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Do(t.Context(), command); err == nil || !strings.Contains(err.Error(), "is a file") {
+		t.Errorf("a person gets %v, want a refusal", err)
+	}
+	command.FromProgram = true
+	if said, err := c.Do(t.Context(), command); err != nil || strings.Contains(said, "file") {
+		t.Fatalf("a program gets %q, %v", said, err)
+	}
+	command.Verb = "restore"
+	if said, err := c.Do(t.Context(), command); err != nil || !strings.Contains(said, "from revision 3") {
+		t.Errorf("the restore returns %q, %v", said, err)
+	}
 }
