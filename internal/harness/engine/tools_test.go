@@ -115,6 +115,23 @@ func TestLargeValuesStayInUseLikeEtcd(t *testing.T) {
 	}
 }
 
+// On etcd, a write waits for the first batch of a compaction, so its commit shows the space of this batch.
+func TestWriteDuringACompactionShowsItsSpace(t *testing.T) {
+	c, client := Start(t, func(s *engine.Settings) { FrozenLikeEtcd(s); s.Members = 1 })
+	putMegabytes(t, client, 20)
+	revision := Put(t, client, "large")
+	Do(t, c, "slow-disk 1 10ms") // so that the deletion outlasts the write
+	c.Bubble().Run(func() {
+		inside := c.Parts().Fleet.Client()
+		Must(inside.Compact(context.Background(), revision))
+		Must(inside.Put(context.Background(), "k", ""))
+	})
+	Do(t, c, "advance 5s")
+	if inUse := Must(client.Status(Request(t), c.Endpoints()[0])).DbSizeInUse; inUse > 1<<20 {
+		t.Errorf("%d bytes are in use", inUse)
+	}
+}
+
 func TestSplitFlags(t *testing.T) {
 	want := []string{"--a", "1", "--rule=used > 50%", "-b"}
 	if got := engine.SplitFlags(strings.Join(want, " ")); !slices.Equal(got, want) {
