@@ -128,6 +128,8 @@ func TestLikeEtcdTokensAfterCrash(t *testing.T) {
 	})
 }
 
+// On etcd, a few writers suffice, because their admitted puts wait for the commit that takes the file beyond the quota.
+// Our apply does not wait for commits, and admission counts pending changes, so a few writers overflow only by chance.
 func TestLikeEtcdStoresRefusedPuts(t *testing.T) {
 	virtual.Test(t, func(t *testing.T) {
 		c := cluster.Start(t, cluster.LikeEtcd(), cluster.Members(1), cluster.Quota(1<<20))

@@ -22,6 +22,9 @@ func (p proposer) Propose(ctx context.Context, req *pb.InternalRaftRequest) (any
 	start, overflowed := time.Now(), p.etcd.overflowed.Load()
 	value, err := p.proposeOnce(ctx, req)
 	caller.applied(req, value)
+	if txn, ok := value.(*pb.TxnResponse); ok {
+		omitLeasesInTxn(req.Txn, txn)
+	}
 	if err == nil && quota.Cost(req) > 0 && p.etcd.overflowed.Load() > overflowed && p.full() {
 		// Concurrent writes have used up the room since this one was admitted. Admit raises the alarm.
 		err = p.admission.Admit(ctx, req)

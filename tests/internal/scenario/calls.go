@@ -78,6 +78,9 @@ func (c Client) show(response proto.Message) (string, error) {
 	}
 	value := protoreflect.ValueOfMessage(response.ProtoReflect())
 	for name := range strings.SplitSeq(path, ".") {
+		if list, ok := value.Interface().(protoreflect.List); ok && list.Len() > 0 {
+			value = list.Get(0)
+		}
 		message, ok := value.Interface().(protoreflect.Message)
 		if !ok || message.Descriptor().Fields().ByTextName(name) == nil {
 			return "", invalid("the response has no field %s", path)

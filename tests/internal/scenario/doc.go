@@ -57,7 +57,8 @@
 //	times=N           repeats the line N times, unless it fails; $i counts from 0
 //	as=NAME           stores the ID of a new lease, or the field that `show` selects, in $NAME
 //	background=NAME   continues with the next line at once; with `times`, after the first repetition
-//	show=FIELD        shows a field of the response of a call, such as header.revision
+//	show=FIELD        shows a field of the response of a call, such as header.revision; a list stands for its
+//	                  first element
 //	token=TOKEN       sends a token with the calls of a probe
 //	upkeep-only       skips the line on etcd; on the first line, it skips the script
 //	differs           expects lines that begin with "upkeep: " of Upkeep, and those with "etcd: " of etcd
