@@ -22,6 +22,8 @@ export interface MemberStatus {
   state: 'starting' | 'serving' | 'paused' | 'exited';
   cut: boolean;
   client_url: string;
+  peer_url: string;
+  data_dir: string;
   role?: 'leader' | 'follower' | 'learner' | 'no leader';
   revision?: number;
   db_size?: number;
