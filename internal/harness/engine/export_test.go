@@ -12,6 +12,8 @@ import (
 const (
 	LongestElection = longestElection
 	LostRevisions   = lostRevisions
+
+	ResetsPerCollection = resetsPerCollection
 )
 
 var (
@@ -32,5 +34,3 @@ func (c *Cluster) Command(ctx context.Context, do func(context.Context) (string,
 func (c *Cluster) RestoreAll(ctx context.Context, path string, bump int64) (string, error) {
 	return c.restoreAll(ctx, path, bump)
 }
-
-var LargestEmpty = largestEmpty

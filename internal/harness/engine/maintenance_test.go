@@ -220,7 +220,7 @@ func TestTimelineShowsARecovery(t *testing.T) {
 	Do(t, c, "reset")
 	Do(t, c, "advance 1s")
 	if text := Do(t, c, "timeline"); strings.Contains(text, "compacted") {
-		t.Error("the next test sees the compaction of the reset")
+		t.Error("the next test sees the compaction of this one")
 	}
 }
 

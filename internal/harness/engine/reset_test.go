@@ -1,15 +1,19 @@
 package engine_test
 
 import (
+	"errors"
 	"runtime"
-	"strings"
+	"runtime/debug"
 	"testing"
 	"time"
+	"weak"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	. "github.com/upkeep-kv/upkeep/internal/harness/enginetest"
+	"github.com/upkeep-kv/upkeep/internal/harness/machine"
 	"github.com/upkeep-kv/upkeep/internal/virtualtime"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 	"github.com/upkeep-kv/upkeep/server/config"
@@ -33,9 +37,6 @@ func TestReset(t *testing.T) {
 		must(client.AuthEnable(ctx))
 		Do(t, c, fault)
 		Do(t, c, "reset")
-		begin := time.Now()
-		Do(t, c, "reset")
-		t.Logf("the second reset took %v", time.Since(begin))
 		leases, err := client.Leases(ctx)
 		must(leases, err)
 		users, err := client.UserList(ctx)
@@ -54,16 +55,28 @@ func TestReset(t *testing.T) {
 	}
 }
 
-func TestResetForgetsMaintenance(t *testing.T) {
-	c, _ := Start(t, func(s *engine.Settings) { s.Speed, s.Members = 0, 1 })
-	for round := range int64(20) { // small tests keep their members
-		if revision := Put(t, Connect(t, c), "a"); revision < 2*round {
-			t.Fatalf("reset %d has replaced the member", round)
+// Each round is a test that compares revisions with constants. All of them use the same client.
+func TestResetBeginsANewHistory(t *testing.T) {
+	c, client := Start(t, FrozenLikeEtcd)
+	for round := range 3 {
+		Must(client.Get(Request(t), "k", clientv3.WithRev(1)))
+		for want := int64(2); want <= 4; want++ {
+			if got := Put(t, client, "k"); got != want {
+				t.Fatalf("round %d: a put has revision %d, want %d", round, got, want)
+			}
+		}
+		Must(client.Compact(Request(t), 3))
+		if _, err := client.Get(Request(t), "k", clientv3.WithRev(2)); !errors.Is(err, rpctypes.ErrCompacted) {
+			t.Fatalf("round %d: reading revision 2 returns %v", round, err)
 		}
 		Do(t, c, "reset")
 	}
-	Must(Connect(t, c).Put(Request(t), "a", strings.Repeat("x", 3*int(engine.LargestEmpty))))
-	if Do(t, c, "reset"); Status(t, c).Members[0].DBSize > engine.LargestEmpty {
+}
+
+func TestResetForgetsMaintenance(t *testing.T) {
+	c, client := Start(t, func(s *engine.Settings) { s.Speed, s.Members = 0, 1 })
+	putMegabytes(t, client, 3)
+	if Do(t, c, "reset"); Status(t, c).Members[0].DBSize > 2<<20 {
 		t.Error("the file is still large")
 	}
 	operator := func() upkeeppb.UpkeepClient { return upkeeppb.NewUpkeepClient(Connect(t, c).ActiveConnection()) }
@@ -97,22 +110,27 @@ func TestResetIsCheap(t *testing.T) {
 		t.Skip("the race detector allocates memory, too")
 	}
 	c, _ := Start(t, nil)
-	// After "kill 1", the reset starts one member. After "remove 1", it replaces all members.
-	for harm, limit := range map[string]uint64{"kill 1": 4 << 20, "remove 1": 5 << 20} {
-		const resets = 5
-		var sum uint64
-		for range resets {
-			Do(t, c, harm)
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			Do(t, c, "reset")
-			runtime.ReadMemStats(&after)
-			sum += after.TotalAlloc - before.TotalAlloc
-		}
-		if bytes := sum / resets; bytes > limit {
-			t.Errorf("a reset after %s allocates %d bytes, want at most %d", harm, bytes, limit)
-		} else {
-			t.Logf("a reset after %s allocates %d bytes", harm, bytes)
-		}
+	const resets, limit = 5, 5 << 20
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range resets {
+		Do(t, c, "reset")
+	}
+	runtime.ReadMemStats(&after)
+	if bytes := (after.TotalAlloc - before.TotalAlloc) / resets; bytes > limit {
+		t.Errorf("a reset allocates %d bytes, want at most %d", bytes, limit)
+	}
+}
+
+func TestResetFreesDiscardedMembers(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	c, client := Start(t, func(s *engine.Settings) { s.Speed, s.Members = 0, 1 })
+	Put(t, client, "k")
+	first := weak.Make(machine.ServerOf(c.Parts().Fleet.All()[0].Machine))
+	for range 4 * engine.ResetsPerCollection {
+		Do(t, c, "reset")
+	}
+	if first.Value() != nil {
+		t.Error("the member of the first test is still in memory")
 	}
 }

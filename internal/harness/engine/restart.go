@@ -35,7 +35,6 @@ func restart(c *Cluster, ctx context.Context, command verbs.Command) (string, er
 	said, err := stopAndStart(c, ctx, command)
 	if err != nil && m.MustRun() != nil {
 		c.dropLastFlags()
-		c.fleet.Spoiled = true // the attempt may have changed the member's data
 		return "", verbs.Conflict("%v; its next start has the previous flags", err)
 	}
 	return said, err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -34,8 +33,6 @@ type Fleet struct {
 
 	// LastNumber is the highest number of a member of this cluster, including removed ones.
 	LastNumber int
-	// Spoiled is set if members have lost data, or were added or removed. Only Replace undoes that.
-	Spoiled bool
 
 	current atomic.Pointer[[]*Member]
 }
@@ -88,7 +85,6 @@ func (f *Fleet) newMember(control Control) (m *Member, err error) {
 // Replace ends all members, and starts a new cluster. If prepare is not nil, it is called before the start, and may
 // fill the data directories of the founders.
 func (f *Fleet) Replace(ctx context.Context, prepare func(founders []*Member) error) error {
-	f.Spoiled = true
 	_ = f.KillAll() // an error concerns files that are about to be deleted
 	controls, err := f.Runner.Found()
 	if err != nil {
@@ -108,7 +104,6 @@ func (f *Fleet) Replace(ctx context.Context, prepare func(founders []*Member) er
 	if err == nil {
 		err = f.startAll(ctx)
 	}
-	f.Spoiled = err != nil
 	return err
 }
 
@@ -127,26 +122,6 @@ func (f *Fleet) startAll(ctx context.Context) error {
 		return err
 	}
 	return nil // a process serves clients only once it has a leader
-}
-
-// Repair ends all faults, and starts the members that are stopped.
-func (f *Fleet) Repair(ctx context.Context) error {
-	for _, m := range f.All() {
-		if m.Machine != nil {
-			m.Machine.EmptyDisk()
-			m.Machine.SlowDisk(0)
-			m.Machine.SetClock(0)
-		} else if m.MustRun() == nil && slices.Contains(m.Glance(ctx).Alarms, "CORRUPT") {
-			return fmt.Errorf("the data of %s may be damaged", m.Name)
-		}
-		if m.IsPaused() {
-			if err := m.Resume(); err != nil {
-				return err
-			}
-		}
-	}
-	f.Heal()
-	return f.startAll(ctx)
 }
 
 // KillAll ends all members.

@@ -42,7 +42,7 @@ func TestFleet(t *testing.T) {
 			check(f.Replace(ctx, nil))
 			learner, err := f.Add(ctx, true)
 			check(err)
-			check(f.Repair(ctx))
+			check(f.startAll(ctx))
 			f.Runner.Limit(learner.Name, 1)
 			check(f.All()[0].Kill())
 			check(f.Majority(ctx))
@@ -71,9 +71,9 @@ func TestDiscardedMembersOpenNoClients(t *testing.T) {
 				t.Errorf("%s has an open client", m.Name)
 			}
 		}
-		repaired := f.Repair(t.Context())
+		started := f.startAll(t.Context())
 		_, err := f.Client().Put(t.Context(), "k", "")
-		if err := errors.Join(repaired, err, f.KillAll()); err != nil {
+		if err := errors.Join(started, err, f.KillAll()); err != nil {
 			t.Errorf("after another start: %v", err)
 		}
 	})

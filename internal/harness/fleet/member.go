@@ -3,7 +3,6 @@ package fleet
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/upkeep-kv/upkeep/internal/harness/machine"
-	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/server/config"
 )
 
@@ -98,8 +96,6 @@ type probe interface {
 	// look may omit the expensive fields, unless complete is set.
 	look(ctx context.Context, complete bool) View
 	busy(ctx context.Context) bool
-	// schedule returns at least the policy, the pause, the limits and the outcomes.
-	schedule(ctx context.Context) *schedulepb.State
 	runsEtcd(ctx context.Context) bool
 }
 
@@ -126,15 +122,6 @@ func (m *Member) Glance(ctx context.Context) View { return m.probe.look(ctx, fal
 
 // Busy reports whether the member is blocked, or has a maintenance task that is open or in progress.
 func (m *Member) Busy(ctx context.Context) bool { return m.Blocked() || m.probe.busy(ctx) }
-
-// WasMaintained reports whether the schedule of maintenance has a policy, a pause, a limit, or a defragmentation that
-// delays the next one.
-func (m *Member) WasMaintained(ctx context.Context) bool {
-	s := m.probe.schedule(ctx)
-	defragmented := func(o *schedulepb.Outcome) bool { return o.Kind == schedulepb.Kind_DEFRAG }
-	return s.GetPolicy() != nil || s.GetPaused() != nil || len(s.GetLimits()) > 0 ||
-		slices.ContainsFunc(s.GetOutcomes(), defragmented)
-}
 
 // IsCut reports whether Fleet.SetCut has cut the member off.
 func (m *Member) IsCut() bool { return m.cut.Load() }

@@ -33,7 +33,6 @@ func (f *Fleet) Add(ctx context.Context, learner bool) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.Spoiled = true
 	defer f.applyCuts()
 	return f.Adopt(added)
 }
@@ -71,7 +70,6 @@ func (f *Fleet) ForgetRemoved(ctx context.Context) error {
 
 func (f *Fleet) drop(m *Member) {
 	m.discarded.Store(true)
-	f.Spoiled = true
 	f.current.Store(new(slices.DeleteFunc(f.All(), func(other *Member) bool { return other == m })))
 }
 

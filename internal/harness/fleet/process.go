@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/connectivity"
 	grpcstatus "google.golang.org/grpc/status"
 
-	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 	"github.com/upkeep-kv/upkeep/proto/upkeeppb"
 )
 
@@ -79,21 +78,6 @@ func (m process) busy(ctx context.Context) bool {
 	// etcd has no such tasks.
 	s, _ := upkeeppb.NewUpkeepClient(m.Client().ActiveConnection()).Status(ctx, &upkeeppb.StatusRequest{})
 	return s.GetOpen() != nil || errors.Is(ctx.Err(), context.DeadlineExceeded)
-}
-
-// schedule ignores errors, because etcd has no schedule.
-func (m process) schedule(ctx context.Context) *schedulepb.State {
-	ctx, cancel := context.WithTimeout(ctx, LookTimeout)
-	defer cancel()
-	client := upkeeppb.NewUpkeepClient(m.Client().ActiveConnection())
-	policy, _ := client.GetPolicy(ctx, &upkeeppb.GetPolicyRequest{})
-	limits, _ := client.Limits(ctx, &upkeeppb.LimitsRequest{})
-	status, _ := client.Status(ctx, &upkeeppb.StatusRequest{})
-	s := &schedulepb.State{Policy: policy.GetSet(), Paused: status.GetPaused(), Outcomes: status.GetOutcomes()}
-	for _, use := range limits.GetLimits() {
-		s.Limits = append(s.Limits, use.Limit)
-	}
-	return s
 }
 
 func (m process) runsEtcd(ctx context.Context) bool {

@@ -1,15 +1,11 @@
 package fleet
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
-	"sync"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -37,67 +33,4 @@ func (f *Fleet) Holder(ctx context.Context, key string) (*mvccpb.KeyValue, error
 		}
 	}
 	return nil, nil
-}
-
-// Empty deletes all alarms, users, leases and keys, and their history. It returns the current revision.
-func (o Operator) Empty(ctx context.Context) (revision int64, err error) {
-	if err := o.Disarm(ctx); err != nil {
-		return 0, err
-	}
-	client := o.ClientBesides(nil)
-	if err := cmp.Or(removeUsers(ctx, client), revokeLeases(ctx, client)); err != nil {
-		return 0, err
-	}
-	deleted, err := client.Delete(ctx, "\x00", clientv3.WithFromKey())
-	if err != nil {
-		return 0, err
-	}
-	if err = o.Compact(ctx, deleted.Header.Revision); errors.Is(err, rpctypes.ErrCompacted) {
-		err = o.Settle(ctx)
-	}
-	return deleted.Header.Revision, err
-}
-
-func removeUsers(ctx context.Context, client *clientv3.Client) error {
-	status, err := client.AuthStatus(ctx)
-	if err != nil {
-		return err
-	}
-	if status.Enabled {
-		if _, err := client.AuthDisable(ctx); err != nil {
-			return err
-		}
-	}
-	users, err := client.UserList(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range users.Users {
-		if _, err := client.UserDelete(ctx, name); err != nil {
-			return err
-		}
-	}
-	roles, err := client.RoleList(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range roles.Roles {
-		if _, err := client.RoleDelete(ctx, name); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func revokeLeases(ctx context.Context, client *clientv3.Client) error {
-	leases, err := client.Leases(ctx)
-	if err != nil {
-		return err
-	}
-	var revoked sync.WaitGroup
-	for _, lease := range leases.Leases {
-		revoked.Go(func() { _, _ = client.Revoke(ctx, lease.ID) }) // fails if the lease has just expired
-	}
-	revoked.Wait()
-	return nil
 }

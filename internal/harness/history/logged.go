@@ -38,7 +38,9 @@ const waitingMessage = "postponed maintenance until the cluster is healthy"
 // loggedEvents maps the message of a log line to the function that describes it. A function returns "" for a line that
 // does not matter.
 var loggedEvents = map[string]func(logFields) string{
-	"finished scheduled compaction": func(f logFields) string { return compactedText(f.text("compact-revision")) },
+	"finished scheduled compaction": func(f logFields) string {
+		return "compacted the history before revision " + f.text("compact-revision")
+	},
 	"defragmenting": func(f logFields) string {
 		return "starts to defragment " + f.size("current-db-size-bytes")
 	},
@@ -67,10 +69,6 @@ var loggedEvents = map[string]func(logFields) string{
 // the timeline shows their order.
 var replicated = []string{"finished scheduled compaction", "alarm raised", "alarm disarmed", "restored a snapshot"}
 
-func compactedText(revision any) string {
-	return fmt.Sprint("compacted the history before revision ", revision)
-}
-
 func alarmText(f logFields, how string) string {
 	return fmt.Sprintf("alarm %s of %s is %s", f.text("alarm"), cmp.Or(f.text("member-name"), "member "+f.text("member-id", "from")), how)
 }
@@ -96,7 +94,6 @@ func (t *Timeline) logged(member, message string, fields logFields) {
 		t.News.logged(member, message, fields)
 		switch text := describe(fields); {
 		case text == "":
-		case text == compactedText(t.Emptied.Load()): // a member may finish the compaction of a reset in the next test
 		case slices.Contains(replicated, message):
 			t.report(member, text)
 		default:

@@ -17,7 +17,7 @@ type Test struct {
 	Members  Members
 	Changes  Changes
 	Traffic  *diagnosis.Log
-	// TouchedMembers is set once a command has named a member.
+	// TouchedMembers is set once a command has named or added a member.
 	TouchedMembers bool
 	read           Reader
 }
@@ -49,7 +49,7 @@ func (t *Test) Command(command verbs.Command, run func() (string, error)) (strin
 	if slices.Contains(unlisted, command.Verb) {
 		return run()
 	}
-	t.TouchedMembers = t.TouchedMembers || command.Member != 0
+	t.TouchedMembers = t.TouchedMembers || command.Member != 0 || command.Verb == "add"
 	answered := t.Timeline.Ask(ByTest, command.String())
 	said, err := run()
 	t.Changes.TestContinues()

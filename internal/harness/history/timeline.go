@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -16,8 +15,6 @@ import (
 // may use it.
 type Timeline struct {
 	RealTime bool // the members are processes
-	// Emptied is the revision at which the last reset has compacted the history. That compaction is not listed.
-	Emptied atomic.Int64
 	// News also gets the events of the members. It may be nil.
 	News *News
 

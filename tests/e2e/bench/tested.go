@@ -28,6 +28,8 @@ const (
 // testCluster is a cluster of three members for the tests of another program.
 type testCluster interface {
 	addresses() []string
+	// reset prepares the cluster for a test.
+	reset(ctx context.Context) error
 	// killLeader kills the leader and returns a function that restarts it. It does not wait for the election of a new
 	// leader.
 	killLeader(ctx context.Context, client *clientv3.Client) (start func() error, err error)
@@ -60,6 +62,9 @@ func (b *bench) tests(ctx context.Context) error {
 		for i, test := range []func(context.Context, testCluster, *clientv3.Client) error{
 			leaseExpires, leaderIsKilled, watchMeetsCompaction, storeIsFull, leaseExpires,
 		} {
+			if err := c.reset(ctx); err != nil {
+				return err
+			}
 			if err := test(ctx, c, client); err != nil {
 				return fmt.Errorf("test %d: %w", i+1, err)
 			}
@@ -163,6 +168,9 @@ type realForTests struct{ *cluster }
 
 func (c realForTests) addresses() []string { return c.endpoints }
 
+// reset lets the tests share the processes, which favors them: new ones would add a start to each test.
+func (realForTests) reset(context.Context) error { return nil }
+
 func (c realForTests) killLeader(ctx context.Context, client *clientv3.Client) (start func() error, err error) {
 	for i, endpoint := range c.endpoints {
 		status, err := client.Status(ctx, endpoint)
@@ -225,6 +233,9 @@ func startVirtual(ctx context.Context, server contender) (*virtualForTests, erro
 }
 
 func (c *virtualForTests) addresses() []string { return c.output.Endpoints }
+
+// reset starts a new cluster, as the packages for tests do.
+func (c *virtualForTests) reset(ctx context.Context) error { return c.post(ctx, "/reset") }
 
 func (c *virtualForTests) remove() {
 	c.stdin.Close()
