@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/upkeep-kv/upkeep/tests/ports"
@@ -131,7 +132,10 @@ func checkOwnFileCommands(t *testing.T, s *session) {
 	expect(`check $DIR/db`, 0, "<DIR>/db is sound\n")
 	expect(`check $DIR/nothing`, 1, "")
 	expect(`snapshot restore $DIR/db --data-dir $DIR/past --to-revision 3`, 0, "")
-	expect(`snapshot status $DIR/past/member/snap/db -w json`, 0, s.mask(s.run(step{args: `snapshot status $DIR/past/member/snap/db -w json`}).stdout))
+	past := s.run(step{args: `snapshot status $DIR/past/member/snap/db -w json`})
+	if past.code != 0 || !strings.Contains(past.stdout, `"revision":3,"totalKey":2,`) {
+		t.Errorf("want revision 3 with the keys a and b: %s", past)
+	}
 	expect(`snapshot restore $DIR/db --data-dir $DIR/future --to-revision 99`, 1, "")
 }
 

@@ -54,8 +54,11 @@ func TestAlarmOutlastsDamageThatEndsWithoutARebuild(t *testing.T) {
 		m.Reconfigure(heals)
 		m.Restart()
 		time.Sleep(10 * time.Second)
-		if len(corruptAlarms(c)) == 0 { // a rebuild must have come first
-			_ = read(t, m, "k")
+		if err := read(t, m, "second"); err != nil {
+			t.Fatalf("the damage has ended, but a read fails: %v", err)
+		}
+		if alarms := corruptAlarms(c); len(alarms) != 1 || alarms[0] != m.Server().ID() {
+			t.Errorf("%s still differs in the key k, but CORRUPT is raised for %x", m.Name, alarms)
 		}
 	})
 }
