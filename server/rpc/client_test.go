@@ -102,6 +102,16 @@ func TestReadPaths(t *testing.T) {
 	}
 }
 
+// Consecutive IDs share a page of the database. Another member or start must not repeat them.
+func TestLeaseIDsAreConsecutive(t *testing.T) {
+	h, other := start(t, newFake(), Options{}), start(t, newFake(), Options{})
+	first, second := must(h.client().Grant(h.ctx, 60))(t), must(h.client().Grant(h.ctx, 60))(t)
+	elsewhere := must(other.client().Grant(other.ctx, 60))(t)
+	if second.ID != first.ID+1 || elsewhere.ID == first.ID {
+		t.Errorf("one member has granted %x and %x, and another one %x", first.ID, second.ID, elsewhere.ID)
+	}
+}
+
 func TestClientLease(t *testing.T) {
 	h := start(t, newFake(), Options{})
 	c := h.client()

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"math/rand/v2"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 
@@ -17,9 +17,20 @@ import (
 type leaseService struct {
 	pb.UnimplementedLeaseServer
 	service
+	// lastID is the last ID that this member has chosen. Leases are stored in the order of their IDs, so consecutive
+	// ones share a page of the database, whereas each random one would rewrite a page of its own.
+	lastID atomic.Int64
 }
 
-// LeaseGrant creates a lease. If the client has sent no ID, a random one is chosen before the command
+func newLeaseService(s service) *leaseService {
+	leases := &leaseService{service: s}
+	// A random start keeps members and their restarts apart. The upper half of the range gives all IDs the same length.
+	const first, reserve = 1 << 62, 1 << 56
+	leases.lastID.Store(first + rand.Int64N(first-reserve))
+	return leases
+}
+
+// LeaseGrant creates a lease. If the client has sent no ID, one is chosen before the command
 // is proposed, so that all members use the same.
 func (s *leaseService) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	command := &pb.InternalRaftRequest{LeaseGrant: r}
@@ -32,11 +43,11 @@ func (s *leaseService) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) 
 	chosen := r.ID == 0
 	for {
 		if chosen {
-			r.ID = rand.Int64N(math.MaxInt64) + 1
+			r.ID = s.lastID.Add(1)
 		}
 		resp, err := propose[*pb.LeaseGrantResponse](ctx, s.Proposer, command)
 		if chosen && errors.Is(err, lease.ErrExists) {
-			continue // another lease has the same random ID of 63 bits
+			continue // a client has chosen this ID for another lease
 		}
 		return resp, err
 	}

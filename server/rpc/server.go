@@ -126,7 +126,7 @@ func chainStream(outer, inner grpc.StreamServerInterceptor) grpc.StreamServerInt
 
 // register adds all services to a server.
 func (s service) register(server reflection.GRPCServer) {
-	keys, leases := kvServer{kvService: &kvService{s}}, &leaseService{service: s}
+	keys, leases := kvServer{kvService: &kvService{s}}, newLeaseService(s)
 	registerBoth(server, keys.description(), keys)
 	registerBoth(server, &pb.Watch_ServiceDesc, &watchService{service: s, ids: newWatchIDs()})
 	registerBoth(server, &pb.Lease_ServiceDesc, leases)
