@@ -17,8 +17,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/upkeep-kv/upkeep/backend"
+	"github.com/upkeep-kv/upkeep/backend/schema"
 	"github.com/upkeep-kv/upkeep/backend/vfs"
 	"github.com/upkeep-kv/upkeep/internal/leftover"
+	"github.com/upkeep-kv/upkeep/internal/ownrecords"
 	"github.com/upkeep-kv/upkeep/internal/smallfile"
 	"github.com/upkeep-kv/upkeep/proto/walpb"
 	"github.com/upkeep-kv/upkeep/raftnode/snapfile"
@@ -278,6 +280,11 @@ func problemsIn(ctx context.Context, path string) (problems, freeList []string, 
 	if problems, freeList, err = backend.Examine(ctx, plain); err != nil {
 		return nil, nil, err
 	}
+	if len(problems) == 0 {
+		if problems, err = corruptRecordsIn(ctx, plain); err != nil {
+			return nil, nil, err
+		}
+	}
 	// If a bit in a value has flipped, all pages are still valid. Only the checksum at the end of a snapshot reveals
 	// such damage.
 	switch err := snapshot.Verify(ctx, plain); {
@@ -288,4 +295,20 @@ func problemsIn(ctx context.Context, path string) (problems, freeList []string, 
 		return nil, nil, err
 	}
 	return problems, freeList, nil
+}
+
+// corruptRecordsIn describes those of Upkeep's own records from which a member could not start.
+func corruptRecordsIn(ctx context.Context, path string) (problems []string, err error) {
+	f, err := backend.OpenFile(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	err = f.Scan(schema.Upkeep, nil, nil, func(key, value []byte) error {
+		if ownrecords.IsCorrupt(key, value) {
+			problems = append(problems, fmt.Sprintf(
+				"bucket upkeep: the record %q cannot be decoded; a restore drops it, and keeps all keys", key))
+		}
+		return nil
+	})
+	return problems, errors.Join(err, f.Close())
 }
