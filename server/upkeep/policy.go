@@ -54,10 +54,15 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 	_, err := s.Schedule.Propose(ctx, &schedulepb.Command{Time: s.View.Now().UnixNano(), Action: &schedulepb.Command_SetPolicy{
 		SetPolicy: &schedulepb.SetPolicy{Policy: policy, Summary: summary},
 	}})
-	if err == nil && changesRoom {
-		resp.Remarks = roomRemarks(resp.Before, maintenance.Input(s.View, s.Schedule.Now(), members))
+	if err != nil {
+		return resp, err
 	}
-	return resp, err
+	resp.Remarks = endedProtections(resp.Before, resp.Policy)
+	if changesRoom {
+		in := maintenance.Input(s.View, s.Schedule.Now(), members)
+		resp.Remarks = append(resp.Remarks, roomRemarks(resp.Before, in)...)
+	}
+	return resp, nil
 }
 
 // suitRule keeps the figures for the gain out of a policy while a member does not know them. As the leader, this member

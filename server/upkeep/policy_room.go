@@ -89,7 +89,7 @@ func roomRemarks(before *schedulepb.Policy, in maintenance.PlanInput) (remarks [
 	}
 	about(full, "Warning: the file no longer fits into the quota on %s, so the next write can raise NOSPACE. "+
 		"To undo this, run "+room.Change{Quota: before.Quota}.Command()+".")
-	about(larger, "The policy never lowers a quota, so --quota-backend-bytes still applies on %s.")
+	about(larger, "--quota-backend-bytes allows more than this, so the flag applies on %s.")
 	about(silent, "There was no answer from %s. The status will show if a member cannot follow the policy.")
 	if way := maintenance.WayOut(in); way != "" {
 		remarks = append(remarks, "The alarm is still raised.")
@@ -102,7 +102,12 @@ func roomRemarks(before *schedulepb.Policy, in maintenance.PlanInput) (remarks [
 func retentionRemark(before, after *schedulepb.Policy, f *schedulepb.Figures) string {
 	switch old, keep := room.RetentionUnder(before, f), room.RetentionUnder(after, f); {
 	case old.Enabled() && !keep.Enabled():
-		return "Warning: automatic compaction has stopped. Unless clients compact, the history will fill the database."
+		undo := fmt.Sprintf("To undo this, run `upkeepctl maintenance policy set --retention %s`.", old.String())
+		if old.Period == 0 { // the policy cannot count revisions
+			undo = "To start it again, set a --retention above 0, or reset the policy."
+		}
+		return "Warning: automatic compaction has stopped. Unless clients compact, the history will fill the " +
+			"database. " + undo
 	case !room.SetsRetention(after) && keep != old && (keep.Revisions > 0 || keep.Period < old.Period):
 		return fmt.Sprintf("Warning: --auto-compaction-retention=%s applies again, so older history is compacted.",
 			keep.String())

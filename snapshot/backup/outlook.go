@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/upkeep-kv/upkeep/internal/shellword"
 )
 
 // Outlook says what a cluster can expect from a restore, as far as a listing of its repository shows that.
@@ -90,7 +92,8 @@ func (t tree) surplus(own *listedBranch, now time.Time) (names string, until tim
 func (o Outlook) DropAdvice(location string) string {
 	var commands []string
 	for name := range strings.FieldsSeq(o.Surplus) {
-		commands = append(commands, fmt.Sprintf("`upkeepctl backup drop --repository %s %s`", quoted(location), name))
+		commands = append(commands,
+			fmt.Sprintf("`upkeepctl backup drop --repository %s %s`", shellword.Quote(location), name))
 	}
 	if commands == nil {
 		return ""
@@ -114,7 +117,7 @@ func (l *line) rivalry() string {
 	return fmt.Sprintf("a restore from %s %s: this cluster writes branch %s, but there is also %s. Stop the cluster "+
 		"that does not belong there, or give it another repository. Then run `upkeepctl backup drop --repository %s` "+
 		"with its branch, and `upkeepctl backup run`",
-		l.place, effect, l.branch.label(), strings.Join(others, " and "), quoted(l.place))
+		l.place, effect, l.branch.label(), strings.Join(others, " and "), shellword.Quote(l.place))
 }
 
 // measure sets the fields that say how far back the line reaches.

@@ -39,11 +39,3 @@ func TestProgramWithTLS(t *testing.T) {
 		t.Error("--fresh does not delete the certificates")
 	}
 }
-
-func TestQuoted(t *testing.T) {
-	for word, want := range map[string]string{"/a/b.crt": "/a/b.crt", "/a b": "'/a b'", "/it's": `'/it'\''s'`, "a\nb": "'a\nb'", "$x": "'$x'"} {
-		if got := quoted(word); got != want {
-			t.Errorf("%s: %s, want %s", word, got, want)
-		}
-	}
-}

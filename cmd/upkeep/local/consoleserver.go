@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/upkeep-kv/upkeep/cmd/upkeep/control"
+	"github.com/upkeep-kv/upkeep/internal/shellword"
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
 
@@ -30,7 +31,8 @@ func openConsoleServer(port int, client *tls.Config) (*consoleServer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--console-port: %w", portuse.Explain(err, address))
 	}
-	config := control.Config{Token: control.NewToken(), Program: quoted(filepath.ToSlash(findCtl())), TLS: client}
+	ctl := shellword.Quote(filepath.ToSlash(findCtl()))
+	config := control.Config{Token: control.NewToken(), Program: ctl, TLS: client}
 	return &consoleServer{httpServer: httpServer{listener: l}, config: config}, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/harness/faults"
 	"github.com/upkeep-kv/upkeep/internal/helptext"
+	"github.com/upkeep-kv/upkeep/internal/shellword"
 )
 
 // A test command usually starts its clusters itself. They inherit these environment variables from --explore.
@@ -102,9 +103,9 @@ func (e *explorer) search(ctx context.Context) error {
 }
 
 func (e *explorer) commandToRepeat(t explore.Trial) string {
-	variables := faultsVariable + "=" + quoted(t.Schedule.String())
+	variables := faultsVariable + "=" + shellword.Quote(t.Schedule.String())
 	if t.Test != "" {
-		variables += " " + explore.TestVariable + "=" + quoted(t.Test)
+		variables += " " + explore.TestVariable + "=" + shellword.Quote(t.Test)
 	}
 	return variables + " " + helptext.Upkeep() + " local " + shellWords(e.args)
 }

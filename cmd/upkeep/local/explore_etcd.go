@@ -18,6 +18,7 @@ import (
 
 	"github.com/upkeep-kv/upkeep/internal/harness/engine"
 	"github.com/upkeep-kv/upkeep/internal/harness/localcluster"
+	"github.com/upkeep-kv/upkeep/internal/shellword"
 	"github.com/upkeep-kv/upkeep/server/config"
 	"github.com/upkeep-kv/upkeep/server/portuse"
 )
@@ -45,7 +46,7 @@ func (e *explorer) offerEtcd(ofRun []string) (environ []string, err error) {
 		environ = []string{etcdVariable + "=" + e.Programs[1]} // a name without a directory would lead to the script
 	}
 	own := slices.Concat(ofRun, environ, []string{standInVariable + "=" + e.refusals(), likeVariable + "=" + e.Like})
-	script := fmt.Sprintf("#!/bin/sh\n%sexec %s local \"$@\"\n", assignments("sh", "", own), quoted(program))
+	script := fmt.Sprintf("#!/bin/sh\n%sexec %s local \"$@\"\n", assignments("sh", "", own), shellword.Quote(program))
 	if err = os.MkdirAll(dir, 0o700); err == nil {
 		err = os.WriteFile(filepath.Join(dir, "etcd"), []byte(script), 0o700) //nolint:gosec // it is a program
 	}

@@ -36,7 +36,7 @@ func TestQuotaOfThePolicy(t *testing.T) {
 		for i := 0; putGroup(t, c, i, 1950) == nil; i++ {
 			time.Sleep(200 * time.Millisecond)
 		}
-		next := prints(t, c, policySet+"--quota 8MiB", "still applies on m1 and m2", "alarm is still raised")
+		next := prints(t, c, policySet+"--quota 8MiB", "the flag applies on m1 and m2", "alarm is still raised")
 		refusedAt(t, c, "put k v")
 		paste(t, c, next)
 		c.Put("k", "v")
@@ -178,5 +178,36 @@ func TestEarlierReleaseDoesNotSeemToAccept(t *testing.T) {
 			}
 			server.Stop()
 		}
+	})
+}
+
+// Each protection that a command ends gets a warning, whose command restores it with all its settings.
+func TestEndedProtections(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		c := cluster.Start(t, cluster.Members(1), cluster.Upkeep(func(u *config.Upkeep) { u.Defrag = false }))
+		on := prints(t, c, policySet+"--retention 1h --defrag --rule free>1GiB --min-interval 3h "+
+			"--backup-to "+t.TempDir()+" --backup-keep-age 2000h --backup-keep-bytes 5GiB --backup-full-interval 6h "+
+			"--auto-recover-nospace --recover-keep-revisions 70 --voters 1 --replace-after 1h")
+		if strings.Contains(on, "Warning") {
+			t.Errorf("no protection has ended:\n%s", on)
+		}
+		want := prints(t, c, "maintenance policy get")
+		for _, test := range []struct {
+			line string
+			says []string
+		}{
+			{"maintenance policy reset", []string{"backups have stopped", "compaction has stopped",
+				"defragmentation has stopped", "ends NOSPACE", "no longer replaced", "--rule='free>1GiB'"}},
+			{policySet + "--backup=false", []string{"backups have stopped"}},
+			{policySet + "--backup-verify=false", []string{"no longer verified"}},
+			{policySet + "--check-interval 0", []string{"checks have stopped"}},
+		} {
+			warnings := prints(t, c, test.line, test.says...)
+			paste(t, c, strings.ReplaceAll(warnings, "'", "")) // paste has no shell to remove the quotes
+			if got := prints(t, c, "maintenance policy get"); got != want {
+				t.Errorf("after undoing %q, the policy is\n%s\nwant\n%s", test.line, got, want)
+			}
+		}
+		prints(t, c, "maintenance pause", "Backups", "`upkeepctl maintenance resume`")
 	})
 }

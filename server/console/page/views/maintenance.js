@@ -67,7 +67,10 @@ function Steer({ status, again }) {
     e.preventDefault();
     act({ line: `${ctl} maintenance run ${runs[what]} ${chosen ? `--member ${word(chosen.name)}` : "--cluster"}`, run: async () => `run ${(await call("upkeep/run", { kind: what, members: whom ? [whom] : [] })).run}` });
   };
-  const pause = () => act({ line: `${ctl} maintenance pause`, run: async () => { await call("upkeep/pause", { reason: "requested in the console" }); return "paused all maintenance"; } });
+  const pause = () => act({ line: `${ctl} maintenance pause`, run: async () => {
+    await call("upkeep/pause", { reason: "requested in the console" });
+    return "paused all maintenance, including backups, until you resume it";
+  } });
   const resume = () => act({ line: `${ctl} maintenance resume`, run: async () => { await call("upkeep/resume", {}); return "resumed maintenance"; } });
   return html`<form class="block" onSubmit=${run}><h2>Run a task now</h2>
     <label>Task <select value=${what} onChange=${(e) => setWhat(e.target.value)}>${Object.keys(runs).map((k) => html`<option value=${k}>${kind(k)}</option>`)}</select></label>
