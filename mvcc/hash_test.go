@@ -149,3 +149,26 @@ func TestHasOneHashKV(t *testing.T) {
 		}
 	}
 }
+
+// A put and a compaction overtake a hash of the newest revision, while it waits for a replacement of the state.
+func TestHashOfNewestRevisionIsNeverCompacted(t *testing.T) {
+	virtual.Test(t, func(t *testing.T) {
+		f := newFixture(t, Config{})
+		hashed := make(chan error, 1)
+		_, err := f.ReplaceAnd(func() error { return nil }, func() error {
+			go func() {
+				_, err := f.HashKV(t.Context(), 0)
+				hashed <- err
+			}()
+			synctest.Wait()
+			batch := f.backend.Begin()
+			defer batch.Commit(1, 1)
+			w := f.Begin(batch)
+			w.Put([]byte("a"), nil, 0)
+			_, err := f.Compact(batch, w.End())
+			return err
+		})
+		must(t, err)
+		must(t, <-hashed)
+	})
+}
