@@ -1,7 +1,7 @@
 // Package ownrecords checks the records that Upkeep adds to etcd's database, in the bucket upkeep.
 //
-// A member does not start if it cannot decode one of them. They contain no keys of users, so a restore drops such a
-// record instead of failing.
+// A member must decode some of them to start. They contain no keys of users, so a restore drops such a
+// record, if it is corrupt, instead of failing.
 package ownrecords
 
 import (
@@ -23,6 +23,8 @@ func IsCorrupt(key, value []byte) bool {
 		return !isNumber(key[len(schema.UpkeepTimeline):]) || !isNumber(value)
 	case name == schema.UpkeepRestoreBarrier:
 		return !isNumber(value)
+	case name == schema.UpkeepRestoredFrom:
+		return !json.Valid(value)
 	case name == schema.UpkeepPlainLog:
 		var request struct { // member.PlainLogWish, which is in a higher layer
 			Time  int64

@@ -57,7 +57,7 @@ func (s Service) SetPolicy(ctx context.Context, r *upkeeppb.SetPolicyRequest) (*
 	if err != nil {
 		return resp, err
 	}
-	resp.Remarks = endedProtections(resp.Before, resp.Policy)
+	resp.Remarks = endedProtections(resp.Before, resp.Policy, r.Policy == nil)
 	if changesRoom {
 		in := maintenance.Input(s.View, s.Schedule.Now(), members)
 		resp.Remarks = append(resp.Remarks, roomRemarks(resp.Before, in)...)

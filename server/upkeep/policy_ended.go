@@ -5,13 +5,15 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/upkeep-kv/upkeep/internal/shellword"
 	"github.com/upkeep-kv/upkeep/proto/schedulepb"
 )
 
 // endedProtections returns a warning for each protection that a change of the policy has turned off, with the command
-// that turns it on as it was. Both policies must include the flags. roomRemarks covers the retention and the quota.
-func endedProtections(before, after *schedulepb.Policy) (warnings []string) {
+// that turns it on again. Both policies must include the flags. roomRemarks covers the retention and the quota.
+func endedProtections(before, after *schedulepb.Policy, isReset bool) (warnings []string) {
 	warn := func(what string, undo policyFlags) {
 		warnings = append(warnings, fmt.Sprintf(
 			"Warning: %s. To undo this, run `upkeepctl maintenance policy set %s`.", what, strings.Join(undo, " ")))
@@ -20,6 +22,10 @@ func endedProtections(before, after *schedulepb.Policy) (warnings []string) {
 	case !old.GetEnabled():
 	case !now.GetEnabled():
 		warn("scheduled backups have stopped, and no alert reports their age", backupFlags(old, now))
+	case isReset && !proto.Equal(old, now): // with `policy set`, the operator has typed the new limits
+		warn("backups follow the flags again, whose limits may remove older backups", backupFlags(old, now))
+	case old.IncrementalInterval > 0 && now.IncrementalInterval == 0:
+		warn("incremental backups have stopped", backupFlags(old, now))
 	case !old.SkipVerify && now.SkipVerify:
 		warn("backups are no longer verified", policyFlags{"--backup-verify"})
 	}

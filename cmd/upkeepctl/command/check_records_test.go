@@ -19,6 +19,7 @@ func TestCorruptOwnRecord(t *testing.T) {
 		"event":     schema.Numbered(schema.UpkeepMaintenanceEvents, 1),
 		"sample":    schema.Numbered(schema.UpkeepTimeline, 1),
 		"barrier":   []byte(schema.UpkeepRestoreBarrier),
+		"origin":    []byte(schema.UpkeepRestoredFrom),
 		"plain log": []byte(schema.UpkeepPlainLog),
 	} {
 		t.Run(name, func(t *testing.T) {

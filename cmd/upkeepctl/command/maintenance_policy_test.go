@@ -200,6 +200,7 @@ func TestEndedProtections(t *testing.T) {
 				"defragmentation has stopped", "ends NOSPACE", "no longer replaced", "--rule='free>1GiB'"}},
 			{policySet + "--backup=false", []string{"backups have stopped"}},
 			{policySet + "--backup-verify=false", []string{"no longer verified"}},
+			{policySet + "--backup-incremental-interval 0", []string{"incremental backups have stopped"}},
 			{policySet + "--check-interval 0", []string{"checks have stopped"}},
 		} {
 			warnings := prints(t, c, test.line, test.says...)
@@ -209,5 +210,22 @@ func TestEndedProtections(t *testing.T) {
 			}
 		}
 		prints(t, c, "maintenance pause", "Backups", "`upkeepctl maintenance resume`")
+	})
+}
+
+// The flags keep the backups running after a reset, but with their own limits.
+func TestResetOfBackupLimits(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, _ *network) {
+		dir := t.TempDir()
+		c := cluster.Start(t, cluster.Members(1), cluster.Upkeep(func(u *config.Upkeep) { u.BackupTo = dir }))
+		if out := prints(t, c, "maintenance policy reset"); strings.Contains(out, "Warning") {
+			t.Errorf("nothing has changed:\n%s", out)
+		}
+		prints(t, c, policySet+"--backup-keep-age 2000h")
+		want := prints(t, c, "maintenance policy get")
+		paste(t, c, prints(t, c, "maintenance policy reset", "may remove older backups"))
+		if got := prints(t, c, "maintenance policy get"); got != want {
+			t.Errorf("after the undo, the policy is\n%s\nwant\n%s", got, want)
+		}
 	})
 }
