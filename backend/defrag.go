@@ -40,7 +40,7 @@ type DefragResult struct {
 }
 
 // Defrag copies the database into a new file without free pages, verifies that both files have the
-// same content, and switches to the new file. Requests continue to be served. After a crash, the
+// same content, and switches to the new file (swap.go). Requests continue to be served. After a crash, the
 // database is either the old file or the new one, and both are complete.
 //
 // If Defrag returns an error, the old file stays in use. There is one exception: if the directory

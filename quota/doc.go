@@ -24,15 +24,16 @@
 //
 // This package only compares and refuses. A student of etcd needs these three parts:
 //
-//	Does the write fit?         cost.go, limit.go
+//	Does the write fit?         limit.go
 //	Who raises the alarm?       server/internal/nospace/guard.go
 //	Who refuses afterwards?     Alarms.Check in alarms.go
 //
-// Alarms.Check is called twice: server/proposal/log.go keeps a put out of the Raft log during an alarm, and
+// Alarms.Check refuses in two places: server/proposal/log.go keeps a put out of the Raft log during an alarm, and
 // server/apply/machine.go refuses a put that was already in flight.
 //
 // Upkeep adds the others:
 //
+//	Is the disk nearly full?    server/internal/nospace/disk.go, which raises the same alarm
 //	What would make room?       server/internal/room
 //	Who acts before an alarm?   server/internal/nospace/wait.go, backend/quota.go, server/maintainer/room*.go
 //	Who acts after it?          server/maintenance/recover.go

@@ -22,10 +22,11 @@
 // to /var/lib/m1/member. After a crash, the member is therefore either missing or complete, and a second run starts
 // over. Restore does the work of both, and is faster, because it checks only the copy of the snapshot.
 //
-// A restore keeps the keys with their history, the leases, users, roles and alarms. It replaces the members, which
-// gives the cluster a new identity, and starts a new Raft log. Clients must authenticate again. The revision is that of
-// the snapshot, unless an option raises or lowers it. RestorePlan.changeAll in restore_db.go makes every change to the
-// database, and restore_run.go builds the directory around it.
+// A restore keeps the keys with their history, the leases, users, roles and alarms. It starts a new Raft log, and
+// replaces the members; their IDs and that of the cluster follow from the peer URLs and the cluster token. Clients must
+// authenticate again. The revision is that of the snapshot, unless an option raises or lowers it. RestorePlan.changeAll
+// in restore_db.go changes the database. The first start then drops the policy's retention and its destination of
+// backups, unless the cluster takes the place of the original; see Detach in server/backups/restored.go.
 //
 // The file formats are those of etcd. This package can restore snapshots saved by etcdctl, and etcd and etcdutl can use
 // the snapshots and data directories that it creates.

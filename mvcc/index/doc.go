@@ -9,7 +9,7 @@
 //	delete a   // revision 7
 //	put a      // revision 9
 //
-// the entry of a is
+// the entry of a is as follows, where 5/0 is the first change in the transaction with revision 5:
 //
 //	older:  2/0  5/0  7/0(deletion)
 //	newest: 9/0  created 9, version 1

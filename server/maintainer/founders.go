@@ -26,18 +26,18 @@ func (m *Maintainer) wantFounders(ctx context.Context) {
 	}
 	for ctx.Err() == nil {
 		led, changed := m.view.LeaderChanged(), m.schedule.Changed()
-		var look <-chan time.Time
+		var poll <-chan time.Time
 		if m.view.IsLeader() && m.schedule.Now().Policy.GetMembers() == nil {
 			if err := m.setFounders(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, raftnode.ErrNotLeader) {
 				m.member.Logger.Warn("failed to set the wanted number of voters; retrying", zap.Error(err))
 			}
-			look = time.After(foundersPollInterval)
+			poll = time.After(foundersPollInterval)
 		}
 		select {
 		case <-ctx.Done():
 		case <-led:
 		case <-changed:
-		case <-look:
+		case <-poll:
 		}
 	}
 }
