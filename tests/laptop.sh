@@ -13,14 +13,8 @@ git clone --quiet --no-hardlinks --config core.autocrlf=true . "$clone"
 mkdir -p "$work/private/folders/T"
 ln -s private/folders "$work/folders"
 
-# As on Apple silicon, pages have 16 KiB.
-original=$(go env GOROOT)/src/os/types.go
-sed 's/return syscall.Getpagesize()/return max(16384, syscall.Getpagesize())/' "$original" >"$work/types.go"
-if cmp --silent "$original" "$work/types.go"; then
-  echo "tests/laptop.sh: cannot change the page size in $original; adapt this script to your version of Go" >&2
-  exit 1
-fi
-printf '{"Replace": {"%s": "%s"}}\n' "$original" "$work/types.go" >"$work/overlay.json"
+# The programs are compiled from the files for macOS, and get its pages, its fsyncs and its rule for ports.
+"$clone/tests/macos-overlay.sh" "$work/macos"
 
 localedef --inputfile de_DE --charmap UTF-8 "$work/de_DE.UTF-8"
 
@@ -30,7 +24,7 @@ cp -R "$(go env GOMODCACHE)/cache/download" "$work/modules"
 
 variables=(
   HOME="$work" PATH="$(go env GOROOT)/bin:/usr/bin:/bin" TMPDIR="$work/folders/T/"
-  GOPROXY="file://$work/modules" GOFLAGS="-overlay=$work/overlay.json" GOMAXPROCS="${GOMAXPROCS:-10}"
+  GOPROXY="file://$work/modules" GOFLAGS="-overlay=$work/macos/overlay.json" GOMAXPROCS="${GOMAXPROCS:-10}"
   LANG=de_DE.UTF-8 LOCPATH="$work" TZ=Asia/Kolkata
   ETCDCTL_API=3 ETCDCTL_ENDPOINTS=http://127.0.0.1:1 NO_COLOR=1
 )
