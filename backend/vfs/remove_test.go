@@ -6,11 +6,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 )
 
 func TestShrink(t *testing.T) {
+	if runtime.GOOS == "linux" {
+		t.Setenv("GOTMPDIR", "/dev/shm") // in a container, the usual directory is on an overlay
+	}
 	path := filepath.Join(t.TempDir(), "f")
 	f, err := OpenShared(path, os.O_RDWR|os.O_CREATE, 0o600)
 	must(t, err)
