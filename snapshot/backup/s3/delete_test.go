@@ -28,13 +28,14 @@ func (answer scripted) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func scriptedStore(t *testing.T, answer scripted) *store {
 	t.Helper()
-	client, err := minio.New("127.0.0.1:1", &minio.Options{
-		Creds: credentials.NewStaticV4("id", "secret", ""), Transport: answer, Region: "test", MaxRetries: 1,
-	})
-	if err != nil {
+	s := &store{
+		options: Options{Bucket: "bucket", Prefix: "prod/", Endpoint: "127.0.0.1:1", FirstPause: time.Nanosecond},
+		access:  minio.Options{Creds: credentials.NewStaticV4("id", "secret", ""), Transport: answer, MaxRetries: 1},
+	}
+	if err := s.useRegion("test"); err != nil {
 		t.Fatal(err)
 	}
-	return &store{options: Options{Bucket: "bucket", Prefix: "prod/"}, client: client}
+	return s
 }
 
 func TestSweepAbortsOnlyOldUploadsOfBackups(t *testing.T) {
@@ -93,7 +94,7 @@ func TestLockedVersionsAreReported(t *testing.T) {
 		}
 		err := s.Sweep(t.Context(), time.Now())
 		reported := errors.As(err, new(*backup.RemainsError)) && strings.Contains(err.Error(), "object lock")
-		if reported != refusal.kept {
+		if reported != refusal.kept || reported && !strings.Contains(err.Error(), refusal.code) {
 			t.Errorf("%s: %v", refusal.code, err)
 		}
 	}

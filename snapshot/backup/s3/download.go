@@ -46,7 +46,7 @@ func (d *download) open() error {
 			return err
 		}
 	}
-	core := minio.Core{Client: d.store.client}
+	core := d.store.core()
 	body, info, header, err := core.GetObject(d.ctx, d.store.options.Bucket, d.store.options.Prefix+d.name, options)
 	switch {
 	case minio.ToErrorResponse(err).Code == minio.PreconditionFailed:

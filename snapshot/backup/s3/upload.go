@@ -39,27 +39,27 @@ func (s *store) upload(ctx context.Context, key string, expected int64, r io.Rea
 	if int64(len(part)) < size {
 		_, err := s.try(ctx, func() (err error) {
 			fips140.WithoutEnforcement(func() { // MD5 only detects damage in transit
-				_, err = s.client.PutObject(ctx, s.options.Bucket, key, bodyOf(ctx, part), int64(len(part)),
+				_, err = s.client().PutObject(ctx, s.options.Bucket, key, bodyOf(ctx, part), int64(len(part)),
 					minio.PutObjectOptions{ContentType: contentType, SendContentMd5: true, DisableMultipart: true})
 			})
 			return err
 		})
 		return err
 	}
-	core := minio.Core{Client: s.client}
 	var id string
 	if _, err := s.try(ctx, func() (err error) {
-		id, err = core.NewMultipartUpload(ctx, s.options.Bucket, key, minio.PutObjectOptions{ContentType: contentType})
+		id, err = s.core().NewMultipartUpload(ctx, s.options.Bucket, key,
+			minio.PutObjectOptions{ContentType: contentType})
 		return err
 	}); err != nil {
 		return err
 	}
-	u := &multipart{store: s, core: core, key: key, id: id, partSize: size}
+	u := &multipart{store: s, key: key, id: id, partSize: size}
 	if err := u.run(ctx, part, r); err != nil {
 		// The context may have ended, so use another one. Sweep removes the parts if this fails.
 		ctx, cancel := routine.Tidying(ctx, abortTimeout)
 		defer cancel()
-		_ = core.AbortMultipartUpload(ctx, s.options.Bucket, key, id)
+		_ = s.core().AbortMultipartUpload(ctx, s.options.Bucket, key, id)
 		return err
 	}
 	return nil
@@ -110,7 +110,6 @@ func readPart(r io.Reader, part []byte, size int64) ([]byte, error) {
 // multipart is an object that is sent in several parts.
 type multipart struct {
 	*store
-	core     minio.Core
 	key, id  string
 	partSize int64
 	parts    []minio.CompletePart
@@ -138,7 +137,7 @@ func (u *multipart) run(ctx context.Context, part []byte, r io.Reader) error {
 		}
 	}
 	_, err := u.try(ctx, func() error {
-		_, err := u.core.CompleteMultipartUpload(ctx, u.options.Bucket, u.key, u.id, u.parts, minio.PutObjectOptions{})
+		_, err := u.core().CompleteMultipartUpload(ctx, u.options.Bucket, u.key, u.id, u.parts, minio.PutObjectOptions{})
 		return err
 	})
 	if err == nil {
@@ -157,7 +156,7 @@ func (u *multipart) send(ctx context.Context, part []byte) (failed bool, err err
 	var sum [md5.Size]byte
 	fips140.WithoutEnforcement(func() { sum = md5.Sum(part) }) // only detects damage in transit
 	failed, err = u.try(ctx, func() error {
-		sent, err := u.core.PutObjectPart(ctx, u.options.Bucket, u.key, u.id, number, bodyOf(ctx, part),
+		sent, err := u.core().PutObjectPart(ctx, u.options.Bucket, u.key, u.id, number, bodyOf(ctx, part),
 			int64(len(part)), minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(sum[:])})
 		if err == nil {
 			u.parts = append(u.parts, minio.CompletePart{PartNumber: number, ETag: sent.ETag})

@@ -1,0 +1,140 @@
+package backup_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/upkeep-kv/upkeep/snapshot"
+	"github.com/upkeep-kv/upkeep/snapshot/backup"
+)
+
+// archive is a store with a full and two incremental backups of each of the last three days.
+type archive struct {
+	backup.Store
+	member  *member
+	backups []*backup.Manifest
+	cold    []string // the beginnings of the names of the archived objects
+}
+
+func newArchive(t *testing.T, idle bool) *archive {
+	a := &archive{Store: store(t, t.TempDir()), member: newMember(t)}
+	a.member.write("a=first")
+	for n := range 9 {
+		if idle {
+			a.member.grant(int64(n + 1)) // adds no revision
+		} else {
+			a.member.write(fmt.Sprint("a=", n))
+		}
+		o := a.member.options(a.with(), backup.Incremental)
+		if n%3 == 0 {
+			o.Kind = backup.Full
+		}
+		then := func() time.Time { return time.Now().Add(time.Duration(n-9) * 8 * time.Hour) }
+		m, err := backup.Run(backup.WithClock(t.Context(), then), o)
+		must(t, err)
+		a.backups = append(a.backups, m)
+	}
+	return a
+}
+
+func (a *archive) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if slices.ContainsFunc(a.cold, func(start string) bool { return strings.HasPrefix(name, start) }) {
+		return nil, fmt.Errorf("%s: %w", name, backup.ErrArchived)
+	}
+	return a.Store.Get(ctx, name)
+}
+
+// with archives exactly the given backups, and returns a repository that has not read any manifest yet.
+func (a *archive) with(archived ...*backup.Manifest) *backup.Repository {
+	a.cold = nil
+	for _, m := range archived {
+		a.cold = append(a.cold, m.ID)
+	}
+	return backup.NewRepository(a)
+}
+
+func TestArchiveDoesNotChangeTheRetention(t *testing.T) {
+	for _, idle := range []bool{false, true} {
+		a := newArchive(t, idle)
+		for _, keep := range []backup.Retention{
+			{Count: 1}, {Count: 2}, {Count: 2, Interval: time.Hour}, {Age: 30 * time.Hour}, {Bytes: 1},
+		} {
+			removed := func(archived int) (ids []string) {
+				decisions, err := a.with(a.backups[:archived]...).Prune(t.Context(), 0, keep, true)
+				must(t, err)
+				for _, d := range decisions {
+					if d.Remove {
+						ids = append(ids, d.Backup.ID)
+					}
+				}
+				return ids
+			}
+			want := removed(0)
+			for n := range len(a.backups) + 1 {
+				if got := removed(n); len(got) == 0 || !slices.Equal(got, want) {
+					t.Errorf("idle %v, %+v, %d archived: removes %v, want %v", idle, keep, n, got, want)
+				}
+			}
+		}
+	}
+}
+
+// Whichever backups are archived, a restore gives the same state as before, or says that it needs the archive.
+func TestArchiveNeverGivesOlderData(t *testing.T) {
+	for _, idle := range []bool{false, true} {
+		a := newArchive(t, idle)
+		targets := []backup.Target{{}}
+		for _, m := range a.backups[:8] {
+			targets = append(targets, backup.Target{Backup: m.ID}, backup.Target{Revision: m.ToRevision},
+				backup.Target{At: m.TakenAt.Add(time.Minute)})
+		}
+		for _, target := range targets {
+			want, err := a.with().PlanRestore(t.Context(), target)
+			must(t, err)
+			for _, cold := range [][2]int{{0, 1}, {0, 4}, {0, 6}, {0, 7}, {0, 9}, {3, 6}, {4, 5}, {6, 9}, {8, 9}} {
+				got, err := a.with(a.backups[cold[0]:cold[1]]...).PlanRestore(t.Context(), target)
+				if err != nil {
+					if !strings.Contains(err.Error(), "is archived") || target == (backup.Target{}) && cold[1] <= 6 {
+						t.Errorf("idle %v, %+v, %d archived: %v", idle, target, cold, err)
+					}
+				} else if last := got.Chain[len(got.Chain)-1]; got.Revision != want.Revision ||
+					last.Index < want.Chain[len(want.Chain)-1].Index {
+					t.Errorf("idle %v, %+v, %d archived: restores %s", idle, target, cold, last.ID)
+				}
+			}
+		}
+	}
+}
+
+func TestArchivedFullBackup(t *testing.T) {
+	ctx, a := t.Context(), newArchive(t, false)
+	full, last := a.backups[6], a.backups[8]
+	for _, cold := range []string{full.ID, full.Object.Name} { // a bucket may leave small objects where they are
+		r := a.with()
+		a.cold = []string{cold}
+		inventory, err := r.List(ctx)
+		must(t, err)
+		if v, err := r.Verify(ctx, inventory, last, false, t.TempDir()); !errors.Is(err, backup.ErrArchived) {
+			t.Errorf("without %s, the verdict is %+v: %v", cold, v, err)
+		}
+	}
+	plan, err := backup.NewRepository(a).PlanRestore(ctx, backup.Target{})
+	must(t, err)
+	_, err = plan.Run(ctx, snapshot.RestoreOptions{DataDir: t.TempDir()})
+	if !errors.Is(err, backup.ErrArchived) || !strings.Contains(err.Error(), last.Object.Name) {
+		t.Errorf("the restore does not name all that it needs: %v", err)
+	}
+	restored(t, a.with(), backup.Target{})
+
+	r := a.with(a.backups[:7]...)
+	if m := a.member.run(r, backup.Incremental); m.Kind != backup.Full {
+		t.Errorf("the next backup continues %s", m.Parent)
+	}
+	restored(t, r, backup.Target{})
+}
